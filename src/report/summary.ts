@@ -8,7 +8,7 @@ import { describeRunHistory, type Report } from '../verify/results/history.ts';
 import { listDiagnosisDetails, listResultDetails } from '../verify/results/report.ts';
 import { findResultsFiles } from './read.ts';
 import { formatCounts, formatPassedLabs, summarizeLabs, type TestedLab } from './terminal/format.ts';
-import { formatCaveats } from './terminal/verdict.ts';
+import { formatCaveats, formatCoverage } from './terminal/verdict.ts';
 
 /** GitHub limits a step summary to 1 MiB. */
 const MAX_LINE_LENGTH = 400;
@@ -51,8 +51,8 @@ function formatParagraph(lines: readonly string[]): string {
   return `${lines.map((line) => escapeMarkdown(line.slice(0, MAX_LINE_LENGTH))).join('<br>\n')}\n`;
 }
 
-function formatLabCaveats({ lab, caveats }: Report): readonly string[] {
-  const lines = formatCaveats(lab, caveats).slice(1, MAX_CHECKS);
+function formatLabCaveats(report: Report): readonly string[] {
+  const lines = [...formatCoverage(report), ...formatCaveats(report.lab, report.caveats)].slice(1, MAX_CHECKS);
   return lines.length > 0 ? [formatParagraph(lines)] : [];
 }
 

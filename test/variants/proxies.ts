@@ -1,6 +1,6 @@
 /** Proxies whose needs and routes only the running program shows. A replay does not repeat that, so all are live. */
 import { expect } from 'vitest';
-import { renderVirtualServer } from '../support/keepalived-configs.ts';
+import { renderInstance, renderVirtualServer } from '../support/keepalived-configs.ts';
 import { type Files, writeOwnFiles } from '../support/own-files.ts';
 import type { Variant } from '../support/variant.ts';
 
@@ -66,6 +66,18 @@ const renderUdp = (lines: string): Files => ({
 const OLD_SYNTAX = haproxy(listen(String.raw`option httpchk GET / HTTP/1.1\r\nHost:\ shop`));
 const BEHIND_LVS = listen('').replaceAll('10.40.', '10.50.');
 
+/** Returns a pair whose backup has a changed copy of a file with several host names. */
+function renderHostPair(from: string | RegExp, to: string): Files {
+  const rule = 'use_backend api if { hdr(host) a.test b.test c.test d.test }';
+  const { 'haproxy.cfg': text = '' } = haproxy(`${listen(rule)}backend api\n  server a 10.40.0.31:80`);
+  return {
+    'a.conf': renderInstance(150),
+    'b.conf': renderInstance(100),
+    'a.cfg': text,
+    'b.cfg': text.replace(from, to),
+  };
+}
+
 const CASES: readonly Case[] = [
   {
     title: 'a proxy gets its files and names, and requests pass both of its stages',
@@ -98,6 +110,27 @@ const CASES: readonly Case[] = [
     },
     code: 3,
     output: /backend app.*GET b\.test:80\/ gets status 500/s,
+  },
+  {
+    title: 'the last host name of a site is inconclusive if it ends in an error',
+    files: {
+      'site.conf':
+        'server {\n  server_name a.test b.test c.test;\n  if ($host ~ ^c) { return 502; }\n  location / { proxy_pass http://10.40.0.21; }\n}\n',
+    },
+    code: 3,
+    output: /GET c\.test:80\/ gets status 502/,
+  },
+  {
+    title: 'the last host name of a rule fails if a backup lacks it',
+    files: renderHostPair(' d.test', ''),
+    code: 1,
+    output: /request GET d\.test:80\/.*backend api on lb1, but status 200 from backend web on lb2/,
+  },
+  {
+    title: 'a host name may lead to a backend that has another name on the backup',
+    files: renderHostPair(/api/g, 'app'),
+    code: 0,
+    output: /`backend app` differs from line.*Coverage of \S+ 7 of 20 exercised/s,
   },
   {
     title: 'a rule fails if it reads the request in TCP mode without waiting for it',

@@ -1,4 +1,4 @@
-import { useMemo, useState } from 'preact/hooks';
+import { useEffect, useMemo, useState } from 'preact/hooks';
 import { countResults } from '../../src/core/events.ts';
 import type { LabPage, Period } from '../../src/report/page/data.ts';
 import { Diagnoses } from '../components/Diagnoses.tsx';
@@ -7,11 +7,13 @@ import { Environment } from '../components/Environment.tsx';
 import { Files } from '../components/Files.tsx';
 import type { CheckFilter } from '../components/FilterBar.tsx';
 import { formatDate, formatMs, summarizeVerdict } from '../components/format.ts';
+import { Tabs } from '../components/Tabs.tsx';
 import { TimelineView, type TimelineViewProps } from '../components/TimelineView.tsx';
 import { Topology } from '../components/Topology.tsx';
 import { VerdictMark } from '../components/VerdictMark.tsx';
 import { Inspector, type Selection } from './Inspector.tsx';
 import type { ReportRoute } from './route.ts';
+import { SourceView } from './SourceView.tsx';
 import { StepView } from './StepView.tsx';
 import { getEnvironmentEntries, getLabVerdict, getOutageRows } from './selectors.ts';
 
@@ -26,6 +28,10 @@ export interface LabViewProps {
 /** Shows one lab: the timeline of its run, and below it the steps beside the selected moment. */
 export function LabView({ lab, filter, route, isOnlyLab }: LabViewProps) {
   const outageRows = getOutageRows([lab]);
+  const [tab, setTab] = useState<'Run' | 'Source'>('Run');
+  // Links and filters refer to the checks.
+  useEffect(() => setTab('Run'), [route, filter]);
+  const run = <Run lab={lab} filter={filter} route={route} />;
   return (
     <article class="lab" aria-label={lab.name}>
       <header class="lab-head">
@@ -57,7 +63,13 @@ export function LabView({ lab, filter, route, isOnlyLab }: LabViewProps) {
         ))}
       </header>
       {!isOnlyLab && <Diagnoses diagnoses={lab.diagnoses} />}
-      <Run lab={lab} filter={filter} route={route} />
+      {lab.sources ? (
+        <Tabs label={lab.name} names={['Run', 'Source']} selected={tab} onSelect={setTab}>
+          {tab === 'Run' ? run : <SourceView {...lab.sources} />}
+        </Tabs>
+      ) : (
+        run
+      )}
       {lab.caveats?.map(({ heading, texts }) => (
         <details class="collapsible" open>
           <summary>{heading}</summary>

@@ -18,9 +18,11 @@ import { findFirewallDoubts, findUnloadableRules } from './firewall.ts';
 import { withMailServers } from './mail.ts';
 import { listBfdDependencies, withBfdPeers } from './nodes.ts';
 import { findRateLimitDoubts, findVersionFallbacks, reviewBackends } from './proxies.ts';
+import { reviewResponses } from './responses.ts';
 import { findVipDoubts, reviewRouting } from './routing.ts';
 import { withDependencySteps, withDerivedScenario } from './scenario.ts';
 import { findStandInDoubts, getStandInPath } from './scripts.ts';
+import { buildSourceMap } from './source-map.ts';
 import { findLinkDoubts, findLoneInstances } from './vrrp.ts';
 
 /** Per kind. More would bury the verdict. */
@@ -57,6 +59,7 @@ export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], con
     ...mismatches,
     ...findUnsuppliedServers(context),
     ...reviewBackends(entries, context),
+    ...reviewResponses(context),
     ...findBypassedListeners(context),
   ];
   const findings = [
@@ -116,6 +119,7 @@ export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], con
         ...local.dependencies,
         ...listBfdDependencies(lab, context),
       ]);
+  const sourceMap = buildSourceMap(tested, context);
   // The user has never seen a lab file that was imported on the fly.
   const isGenerated = resolve(source.file).startsWith(getImportFolder());
   const guesses = source.lines.flatMap((line, i) => {
@@ -132,7 +136,9 @@ export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], con
       : texts;
   };
   const acceptedTexts = accepted.flatMap((subject) =>
-    /^firewall$|^(script|instance|snat|backend) /.test(subject) ? `${subject}: the lab file lists it as untested` : [],
+    /^firewall$|^(script|instance|snat|backend|request) /.test(subject)
+      ? `${subject}: the lab file lists it as untested`
+      : [],
   );
   const doubts = [
     ...findFirewallDoubts(tested, context),
@@ -143,6 +149,7 @@ export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], con
   ];
   return {
     ...tested,
+    sourceMap,
     ...(doubts[0] && { doubts }),
     caveats: {
       assumed: listCaveats('assumed', guesses),

@@ -18,7 +18,6 @@ import type { LabNode } from '../../core/model/node.ts';
 import type {
   BackendServer,
   Listener,
-  MissedRule,
   ObservedBackend,
   ObservedListener,
   ProxyObservation,
@@ -55,6 +54,7 @@ import { withNames } from '../import/cluster.ts';
 import type { RawEntry } from '../schema/lab.ts';
 import { hasUserServer } from './backends.ts';
 import type { DeriveContext, DerivedEntry, DerivedProxy, NextHop } from './context.ts';
+import { describeRequest, describeResponse } from './responses.ts';
 import { listAnycastVips } from './routing.ts';
 import { findStage, isShadowed, listReachedBackends, listRealServerHops } from './stages.ts';
 
@@ -163,13 +163,6 @@ export function toUserProxy(proxy: DerivedProxy, context: DeriveContext, isObser
   return { node, program, hints, setup: { programs, preparation } };
 }
 
-/** Describes what a request got instead of its backend, such as `GET shop.example.org:80/api gets status 502`. */
-function describeMissedRule({ vip, request, status, isLoop }: MissedRule, port: number): string {
-  const { method = 'GET', host = vip, path = '/' } = request;
-  const response = status > 0 ? `status ${status}` : 'no response';
-  return `${method} ${formatEndpoint(host, port)}${path} gets ${isLoop ? 'a redirect to itself' : response}`;
-}
-
 function isBehindLoopback(backend: string, { hints }: DerivedProxy): boolean {
   const listeners = hints.listeners.filter(({ rules }) => rules.some((rule) => rule.backend === backend));
   const addresses = listeners.map(({ address }) => parseAddress(address));
@@ -178,16 +171,14 @@ function isBehindLoopback(backend: string, { hints }: DerivedProxy): boolean {
 
 /**
  * Finds the backends to which no service of the lab leads, and those to which one of the rules leads only in an error.
- * A rule whose request gets another response, such as a redirect, is only noted.
+ * A rule whose request gets another response, such as a redirect, only lacks coverage.
  */
 export function reviewBackends(entries: readonly DerivedEntry[], context: DeriveContext): readonly FileFinding[] {
   return context.proxies.flatMap((proxy) => {
     const reached = listReachedBackends(proxy, entries, context);
     const misses = proxy.listeners.flatMap(({ port, missedRules = [] }) =>
-      missedRules.map((rule) => ({ ...rule, text: describeMissedRule(rule, port) })),
+      missedRules.map((rule) => ({ ...rule, text: `${describeRequest(rule, port)} gets ${describeResponse(rule)}` })),
     );
-    for (const { backend, text } of misses.filter((miss) => isAnswered(miss) && reached.includes(miss.backend)))
-      context.notes.warn(undefined, `a rule for backend ${backend}: ${text} without passing through it`);
     const absent = misses.flatMap(({ backend: name }) =>
       proxy.backends.some((backend) => backend.name === name) ? [] : { name, obstacle: undefined, servers: [] },
     );

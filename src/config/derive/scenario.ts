@@ -26,9 +26,7 @@ import { type Expectation, type FaultStep, listStepFaults, type Step } from '../
 import type { Dependency, ScriptObservation } from '../../core/model/user-files.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { formatEndpoint, isInNetwork, isLoopback } from '../../core/net/cidr.ts';
-import { formatList } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
-import type { ImportNotes } from '../../programs/common/notes.ts';
 import { getScriptPath } from '../../programs/common/statements.ts';
 import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 import type { CheckerConfig } from '../../programs/keepalived/config-model.ts';
@@ -232,18 +230,12 @@ function runsStandIn(command: string, standIns: readonly string[] = []): boolean
   return standIns.includes(getStandInPath(getScriptPath(command)) ?? '');
 }
 
-/** Takes a sample, and reports what it leaves out. */
-function sampleServers<T extends { readonly node: string }>(servers: readonly T[], notes: ImportNotes): readonly T[] {
+/** The coverage shows the checks that the sample leaves out. */
+function sampleServers<T extends { readonly node: string }>(servers: readonly T[]): readonly T[] {
   const distinct = uniqueBy(servers, ({ node }) => node);
   // The last server of a list is the likeliest to differ from the others.
   const size = distinct.length > VERY_MANY_SERVERS ? MAX_STOPPED_SERVERS / 2 : MAX_STOPPED_SERVERS;
-  const sample = distinct.length > size ? [...distinct.slice(0, size - 1), ...distinct.slice(-1)] : distinct;
-  if (sample.length < distinct.length)
-    notes.warn(
-      undefined,
-      `the failure of ${distinct.length - sample.length} of ${distinct.length} servers: the sample is ${formatList(sample.map(({ node }) => node))}`,
-    );
-  return sample;
+  return distinct.length > size ? [...distinct.slice(0, size - 1), ...distinct.slice(-1)] : distinct;
 }
 
 /** Stops the real servers in turn. One that alone has no health check comes first, to show that it keeps getting requests. */
@@ -251,7 +243,7 @@ function buildServerSteps(context: ScenarioContext): readonly Step[] {
   const { lab, notes } = context;
   const servers = listCheckedServers(context);
   const sorted = servers.toSorted((a, b) => Number(a.isChecked) - Number(b.isChecked));
-  return sampleServers(sorted, notes).flatMap(({ node }) => {
+  return sampleServers(sorted).flatMap(({ node }) => {
     const own = servers.filter((server) => server.node === node);
     const program = own.every((server) => server.program === own[0]?.program) ? own[0]?.program : undefined;
     for (const { service } of own.filter((server) => !server.program))
@@ -337,7 +329,7 @@ function buildProxySteps(context: ScenarioContext): readonly Step[] {
   const servers = [...backends.values()]
     .flatMap((nodes) => nodes.map((node, index) => ({ node, index, isUnchecked: isUncheckedBackend(node, context) })))
     .sort((a, b) => Number(b.isUnchecked) - Number(a.isUnchecked) || a.index - b.index);
-  const backendSteps = sampleServers(servers, notes).flatMap(({ node: name, isUnchecked }) => {
+  const backendSteps = sampleServers(servers).flatMap(({ node: name, isUnchecked }) => {
     const node = getNode(lab, name);
     const program =
       node.kind === 'director'

@@ -69,8 +69,6 @@ export function addStageRoutes(entries: readonly DerivedService[], context: Deri
       const { vip, port, protocol, app } = value;
       return { ...entry, name: `${entry.name}-route${i + 2}`, value: { vip, port, protocol, app, ...describe(route) } };
     });
-    if (stage.proxy.backends[0])
-      context.notes.warn(undefined, `the failure of the servers behind ${stage.proxy.config.program}`);
     const tested = routes.slice(0, isFragile ? 1 : undefined);
     return {
       entry: first ? { ...entry, value: { ...value, ...describe(first) } } : entry,

@@ -133,11 +133,11 @@ export const labFileSchema = mappingSchema('a lab: lab, segments, nodes', {
   timeouts: timeoutsSchema.optional(),
   untested: listSchema(
     stringSchema(
-      'a service such as tcp 10.0.0.100:25, "tcp [fd00::100]:25" or fwm 7; or script NAME, backend NAME, instance NAME, include PATH, line FILE:LINE, route VIP, hung PROGRAM or firewall',
+      'a service such as tcp 10.0.0.100:25, "tcp [fd00::100]:25" or fwm 7; or script NAME, backend NAME, instance NAME, include PATH, line FILE:LINE, route VIP, request METHOD URL, hung PROGRAM or firewall',
       'A service',
       (v) =>
         parseTableEntryKey(v) !== undefined ||
-        /^firewall$|^(script|instance|snat|backend|hung|include|line|route) \S/.test(v),
+        /^firewall$|^(script|instance|snat|backend|hung|include|line|route|request) \S/.test(v),
     ),
     'a list of virtual services: [tcp 10.0.0.100:25, fwm 7]',
     'service',

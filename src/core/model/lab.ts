@@ -1,3 +1,4 @@
+import type { SourceMap } from './coverage.ts';
 import type { ClockChoice, DriverName, KernelChoice, LintRuleId, PortBackend } from './keywords.ts';
 import type { LabNode } from './node.ts';
 import type { ProxyObservation, ProxyRejection, UserProxy } from './proxy.ts';
@@ -61,6 +62,7 @@ export interface Lab {
   /** The clock of its tests, unless the command line chooses one. Defaults to `auto`. */
   readonly clock?: ClockChoice;
   readonly caveats?: Caveats;
+  readonly sourceMap?: SourceMap;
   /** Custom kernel and programs that replace those in the images. */
   readonly builds?: CustomBuilds;
   /** Extra container labels that let other tools find and remove the lab's containers. */

@@ -16,18 +16,22 @@ export interface Listener {
   readonly port: number;
 }
 
+type Location = { readonly file: string; readonly line: number };
+
 /** A rule that sends some requests to a backend. */
 export interface RouteHint {
   /** Undefined if the proxy may respond itself. */
   readonly backend: string | undefined;
-  /** Requests that may match the rule, the likeliest first. */
+  /** Absent for a default that no statement sets. */
+  readonly location?: Location | undefined;
+  /** Requests that may match the rule, the likeliest first. They have every host name and path that it names. */
   readonly requests: readonly RouteRequest[];
   /** A mistake in the files that explains it if none of them does, with its fix. */
   readonly flaw?: string | undefined;
 }
 
 export interface ListenerHint extends Listener {
-  readonly location: { readonly file: string; readonly line: number };
+  readonly location: Location;
   /** The end of a range of ports. */
   readonly lastPort?: number | undefined;
   readonly usesTls: boolean;
@@ -40,9 +44,14 @@ export interface ListenerHint extends Listener {
   readonly isOneWay?: boolean;
   /** Empty if it closes every connection on purpose, or if the lab does not speak its protocol. */
   readonly rules: readonly RouteHint[];
+  /** Requests for its other conditions, such as those of redirects. */
+  readonly requests: readonly RouteRequest[];
 }
 
 export interface BackendServer {
+  readonly location?: Location;
+  /** What the proxy logs when the health check takes it out of service. Absent if it has none. */
+  readonly failureMessage?: string;
   /** Its name in the proxy's statistics. */
   readonly name?: string;
   /** An address, a host name or the path of a Unix socket. */
@@ -138,6 +147,13 @@ export interface MissedRule extends Pick<Route, 'vip' | 'request'>, Pick<RouteHi
   readonly isLoop?: boolean;
 }
 
+/** What a proxy did with a request that its files, or those of a counterpart, name. */
+export interface NamedResponse extends Route, Pick<MissedRule, 'status' | 'isLoop'> {
+  /** The target of a redirect, without its query. */
+  readonly redirect?: string;
+  readonly isTimeout?: boolean;
+}
+
 /**
  * What the lab puts at a path at which a proxy has found nothing. `pem` has certificates, a key, a CRL and DH parameters, and
  * `packaged` is the file of that name from Debian's packages, if they have one.
@@ -168,6 +184,9 @@ export interface ProxyRejection {
 export interface ObservedListener extends Listener {
   readonly routes: readonly Route[];
   readonly missedRules?: readonly MissedRule[];
+  readonly responses?: readonly NamedResponse[];
+  /** How many of the named requests exceeded the limit. */
+  readonly unsentCount?: number;
 }
 
 export interface ObservedServer extends BackendServer {
@@ -185,6 +204,17 @@ export interface ObservedBackend extends Omit<Backend, 'servers'> {
 
 /** More servers than this are not all required to respond: 32 clients may miss one. */
 export const MAX_REQUIRED_SERVERS = 4;
+
+/** More guesses for one rule would rarely find a backend that the first ones have missed. */
+export const MAX_GUESSES_PER_RULE = 6;
+
+/** How many of the requests that its rules name a port gets. Each takes about 20 ms. */
+export const MAX_NAMED_REQUESTS = 1000;
+
+/** Returns a text that equal requests share. */
+export function getRequestKey({ method = 'GET', host, path = '/', headers = {} }: RouteRequest): string {
+  return JSON.stringify([method, host, path, headers]);
+}
 
 /** Returns whether a listener accepts the connections to an address. A hint with a host name may mean any address. */
 export function listensOn(listener: Pick<Listener, 'address'>, address: string): boolean {

@@ -127,6 +127,25 @@ export class Redactor {
   }
 }
 
+/** Each matches what precedes a credential in group 1, and then the credential. */
+const CREDENTIALS = [
+  // `proxy_pass` and its like name a backend.
+  /((?:(?<!(?:proxy|cgi|grpc|uwsgi)_)pass(?!ive)|pwd|secret|token|auth(?!_type)|key|credential|bearer|cookie|hmac|md5|signature|community)[\w-]{0,40}["')]{0,2}[ \t=:(]+)(?![\s{]|\/(?:etc|var|opt)\/\S*$).+/i,
+  /((?:(?:set|add)[-_]headers?|(?:pre)?setenv|[a-z]_param|\bset)[ \t]+\S+[ \t]+)(?!\s|[$%][\w[\]]+;?$).+/,
+  /((?:hdr\w{0,4}\((?!host\))[\w-]+\)|\$(?:http|arg)_\w+ !?[=~]|-check send(?:-binary)?(?! meth))[ \t]+).+/i,
+  /(^\s*(?:script|misc_path|notify\w*|quorum_\w+)\s+\S+\s+).+/,
+  /(:\/\/)[^\s/@]+(?=@)/g,
+  /(^|[^\w+-])(?=[\w+-]*\d)(?=[\w+-]*[a-z\d]{16})[\w+=/-]{20,}/gi,
+];
+
+/**
+ * Masks whatever may be a credential in a line of any program's configuration. It masks more than a `Redactor`, which
+ * can only afford values that it is sure of, because it looks for them everywhere.
+ */
+export function maskCredentials(line: string): string {
+  return CREDENTIALS.reduce((text, pattern) => text.replace(pattern, `$1${MASK}`), line);
+}
+
 interface SecretSetting {
   /** The word directly before the value. */
   readonly keyword: string;

@@ -50,8 +50,11 @@ export function renderLines(lines: readonly string[]): string {
 
 /** Returns a file that lvslab has generated, for a node's `files`. */
 export function createFile(text: string, mode = 0o644): UserFile {
-  return { path: 'a stand-in', base64: Buffer.from(text).toString('base64'), mode };
+  return { path: STAND_IN_PATH, base64: Buffer.from(text).toString('base64'), mode };
 }
+
+/** The `path` of a file that is not the user's. */
+export const STAND_IN_PATH = 'a stand-in';
 
 /** Returns an empty string for a missing or external file. */
 export function readFileText(file: NodeFile = ''): string {

@@ -1,10 +1,12 @@
 // What the reader of a proxy's files returns. The proxy itself validates and runs them.
 
 import type { ProxyHints, RouteRequest } from '../../core/model/proxy.ts';
+import { MAX_GUESSES_PER_RULE } from '../../core/model/proxy.ts';
 import type { ProxyTimers } from '../../core/model/user-files.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
 import type { LocalFile } from './config-folder.ts';
 import type { ConfigLocation } from './notes.ts';
+import type { Block } from './statements.ts';
 
 export interface Endpoint {
   readonly host: string;
@@ -14,6 +16,8 @@ export interface Endpoint {
 export interface ProxyConfig extends ProxyHints {
   /** The paths of the files that it was read from. */
   readonly sources: readonly string[];
+  /** Their statements, with includes expanded. */
+  readonly tree: Block;
   readonly command: string;
   /** The command that validates the files. */
   readonly check: string;
@@ -74,17 +78,16 @@ export function guessPathRequests(text = ''): readonly RouteRequest[] {
   return /^[\w/.~%+=&?:@,;-]+$/.test(path) ? [{ path }] : [];
 }
 
-/** More guesses for one rule would rarely find what the first ones have missed. */
-const MAX_GUESSES = 6;
-
-/** Returns the requests that combine one of each list. */
+/** Returns requests that combine one of each list: the first few combinations, and then enough to use every item. */
 export function combineRequests(...lists: (readonly RouteRequest[])[]): readonly RouteRequest[] {
   const merge = (a: RouteRequest, b: RouteRequest): RouteRequest => ({
     ...a,
     ...b,
     ...(a.headers && { headers: { ...a.headers, ...b.headers } }),
   });
-  return lists
-    .filter((list) => list.length > 0)
-    .reduce((all, list) => all.flatMap((a) => list.map((b) => merge(a, b))).slice(0, MAX_GUESSES), [{}]);
+  const combine = (all: readonly RouteRequest[], list: readonly RouteRequest[]) =>
+    all.flatMap((a, i) =>
+      list.slice(0, i === 0 ? undefined : Math.max(1, MAX_GUESSES_PER_RULE - i * list.length)).map((b) => merge(a, b)),
+    );
+  return lists.filter((list) => list.length > 0).reduce(combine, [{}]);
 }

@@ -35,15 +35,20 @@ function parseEndpoint(text: string) {
 /** @param clientPorts The ports that a server without one of its own gets its connections on. */
 function readBackend(section: Section, clientPorts: readonly number[]): Backend {
   const { remark: _, ...responses } = readHealthCheck(section.own, section.inherited);
-  const servers = listServers(section).flatMap(({ name, endpoint, options }): readonly BackendServer[] => {
+  const servers = listServers(section).flatMap(({ name, endpoint, options, location }): readonly BackendServer[] => {
+    const source = {
+      location,
+      ...(options.includes('check') && { failureMessage: `Server ${section.name}/${name} is DOWN` }),
+    };
     const { host, port } = parseEndpoint(endpoint);
-    if (host.startsWith('/')) return [{ name, host, port: 0, protocol: 'tcp' }];
+    if (host.startsWith('/')) return [{ ...source, name, host, port: 0, protocol: 'tcp' }];
     if (/[@$]/.test(host) || /^(0\.0\.0\.0|\*)?$/.test(host)) return [];
     const checkPort = Number(getValue(options, 'port')) || undefined;
     const certificateName = getValue(options, 'verifyhost');
     // The port of an SRV record is the lab's choice.
     const defaultPorts = host.startsWith('_') ? [80] : clientPorts;
     return (port ? [port] : defaultPorts).map((own) => ({
+      ...source,
       name,
       host,
       port: own,
@@ -87,6 +92,7 @@ function readListeners(section: Section, backends: readonly string[], readList: 
         isTransparent,
         isStatusPage,
         rules: words.includes('strict-sni') ? withServerNames(rules, words, readList) : rules,
+        requests: listMentionedRequests(section, readList),
       };
     }),
   );
@@ -181,6 +187,7 @@ export function readHaproxyConfig(
   const listOwners = (keyword: string) => owners.flatMap((words) => getValue(words, keyword) ?? []);
   return {
     sources: given.map(({ path }) => path),
+    tree: sections.map(({ head, own: block }) => ({ ...head, block })),
     command: `haproxy -W -db ${getGlobal('pidfile') ? '' : '-p /run/haproxy.pid '}${args}`,
     check: `haproxy -c ${args}`,
     packages: ['haproxy'],

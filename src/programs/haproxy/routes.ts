@@ -1,10 +1,12 @@
 // Guesses the requests that match HAProxy's ACLs (configuration manual for 3.0, §7). The running proxy shows which do.
 
 import type { RouteHint, RouteRequest } from '../../core/model/proxy.ts';
+import { MAX_GUESSES_PER_RULE } from '../../core/model/proxy.ts';
 import { findMatchingText } from '../../core/text/patterns.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
 import { combineRequests, guessHostRequests, guessPathRequests } from '../common/proxy-config.ts';
-import { findLines, getValue, isHttpMode, type Section, tokenizeLine } from './sections.ts';
+import { findLastStatement, findStatements } from '../common/statements.ts';
+import { findLines, getValue, isHttpMode, listStatements, type Section, tokenizeLine } from './sections.ts';
 
 /** Returns the words of each line of a map or a list of patterns. */
 export type ListReader = (path: string) => readonly (readonly string[])[];
@@ -32,7 +34,7 @@ function guessAclRequests([sample = '', ...words]: readonly string[], readList: 
     if (words[i - 1] === '-f') return readList(word).flatMap((line) => line.slice(0, 1));
     return /^-[a-zM-]$/.test(word) || words[i - 1] === '-m' ? [] : word;
   });
-  return (method === 'found' ? ['1'] : patterns.slice(0, 3)).flatMap((text) => guessRequests(sample, method, text));
+  return (method === 'found' ? ['1'] : patterns).flatMap((text) => guessRequests(sample, method, text));
 }
 
 /** Guesses for each alternative of a condition. A negated term, like one about the connection, probably holds already. */
@@ -90,18 +92,21 @@ function findFlaw(section: Section, condition: readonly string[]): string | unde
 
 /** Reads the rules of a frontend. The last is for a request that meets no condition. */
 export function readRules(section: Section, backends: readonly string[], readList: ListReader): readonly RouteHint[] {
-  const rules = findLines(section, /^use_backend /).flatMap(([, backend = '', keyword, ...condition]) => {
+  const rules = findStatements(section.own, 'use_backend').flatMap(({ tokens, location }): RouteHint | RouteHint[] => {
+    const [, backend = '', keyword, ...condition] = tokens;
     const requests = keyword === 'if' ? guessConditionRequests(section, condition, readList) : [{}];
-    if (!backend.includes('%[')) return { backend, requests, flaw: findFlaw(section, condition) };
+    if (!backend.includes('%[')) return { backend, location, requests, flaw: findFlaw(section, condition) };
     return readDynamicRules(backend, backends, readList).map((rule) => ({
       ...rule,
+      location,
       // A conditional rule that extends the name may be meant for only some entries of its map.
       flaw: keyword && !/^%\[.*\]$/.test(backend) ? undefined : rule.flaw,
       requests: combineRequests(requests, rule.requests),
     }));
   });
   const own = findLines(section, /^server/)[0] && section.name;
-  return [...rules, { backend: findLines(section, /^default_backend /).at(-1)?.[1] ?? own, requests: [{}] }];
+  const fallback = findLastStatement(listStatements(section), 'default_backend');
+  return [...rules, { backend: fallback?.tokens[1] ?? own, location: fallback?.location, requests: [{}] }];
 }
 
 /** Guesses requests for every condition of a section, and for the maps that its variables come from. */
@@ -110,7 +115,9 @@ export function listMentionedRequests(section: Section, readList: ListReader): r
     const condition = words.slice(words.findIndex((word) => word === 'if' || word === 'unless') + 1 || words.length);
     const maps = words.flatMap((word) => (word.includes(',map') ? readDynamicRules(`%[${word}]`, [], readList) : []));
     const affirmed = condition.flatMap((word) => tokenizeLine(word.replace(/^!/, '')));
-    return [...maps.flatMap(({ requests }) => requests), ...guessConditionRequests(section, affirmed, readList)];
+    // A condition that is no route may be a block list of any length.
+    const own = guessConditionRequests(section, affirmed, readList).slice(0, MAX_GUESSES_PER_RULE);
+    return [...maps.flatMap(({ requests }) => requests), ...own];
   });
 }
 

@@ -9,6 +9,8 @@ const SECTION =
 export interface Section {
   readonly kind: string;
   readonly name: string;
+  /** The line that begins it. */
+  readonly head: ConfigStatement;
   /** The statements of its `defaults`. */
   readonly inherited: Block;
   readonly own: ConfigStatement[];
@@ -48,13 +50,14 @@ export function parseSections(files: readonly Pick<LocalFile, 'path' | 'bytes'>[
       const parent = getValue(words, 'from');
       const defaults = sections.findLast((s) => s.kind === 'defaults' && (parent ?? s.name) === s.name);
       const inherited = defaults && (/end$|listen/.test(kind) || parent !== undefined) ? listStatements(defaults) : [];
-      if (SECTION.test(kind)) sections.push({ kind, name, inherited, own: [] });
-      else if (kind !== '') sections.at(-1)?.own.push({ tokens: words, location: { file: path, line: i + 1 } });
+      const statement = { tokens: words, location: { file: path, line: i + 1 } };
+      if (SECTION.test(kind)) sections.push({ kind, name, head: statement, inherited, own: [] });
+      else if (kind !== '') sections.at(-1)?.own.push(statement);
     }
   return sections;
 }
 
-function listStatements({ inherited, own }: Section): Block {
+export function listStatements({ inherited, own }: Section): Block {
   return [...inherited, ...own];
 }
 

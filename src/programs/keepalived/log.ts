@@ -192,6 +192,16 @@ export function findTroubledScript(line: string): string | undefined {
   return (SCRIPT_FAILED.exec(message) ?? SCRIPT_SKIPPED.exec(message) ?? SCRIPT_TIMED_OUT.exec(message))?.[1];
 }
 
+/** Lists the messages, or their beginnings, with which keepalived 2.3 reports that a tracked item has failed. */
+export function listTrackerMessages(kind: 'script' | 'process' | 'interface' | 'bfd', name: string): readonly string[] {
+  return {
+    script: [`VRRP_Script(${name}) failed`, `VRRP_Script(${name}) timed_out`],
+    process: [`Quorum lost for tracked process ${name}`],
+    interface: [`Netlink reports ${name} down`],
+    bfd: [`Tracked BFD instance ${name} is DOWN`],
+  }[kind];
+}
+
 /** Logged with the reason for FAULT: a tracked item, or the instance's interface or address (vrrp/vrrp_track.c). */
 const ENTERING_FAULT = /^\((.+?)\):? entering FAULT state (\(.+\)|due to .+)$/;
 /** Logged when an instance recovers. */

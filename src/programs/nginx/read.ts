@@ -19,7 +19,7 @@ import {
   readStringArg,
 } from '../common/statements.ts';
 import { parseDirectives } from './directives.ts';
-import { listMentionedRequests, type NginxRule, readBackend, readRules } from './routes.ts';
+import { listMentionedRequests, listServerRequests, type NginxRule, readBackend, readRules } from './routes.ts';
 
 const FOLDER = posix.dirname(NGINX_CONF);
 
@@ -88,6 +88,7 @@ function readListeners({ tokens: [kind], block: outer = [], location }: ConfigSt
         isOneWay:
           protocol === 'udp' && !REPLYING_PORTS.includes(port) && readStringArg(settings, 'proxy_responses') === '0',
         rules: options.includes('quic') ? [] : readRules(block, outer, protocol),
+        requests: listServerRequests(block),
       };
       return listener;
     });
@@ -200,6 +201,7 @@ export function readNginxConfig(given: readonly LocalFile[], folder: ConfigFolde
   );
   return {
     sources: given.filter((file) => !unused().includes(file)).map(({ path }) => path),
+    tree: root,
     command: `/usr/sbin/nginx${settings[0] ? ` -g '${settings.join(' ')}'` : ''}`,
     check: `nginx -t -q${loads[0] ? ` -c ${FOLDER}/check.conf` : ''}`,
     packages: MODULES.flatMap(([name]) =>
@@ -229,7 +231,7 @@ export function readNginxConfig(given: readonly LocalFile[], folder: ConfigFolde
       .filter((listener) => !isInner(listener))
       .map((listener) => ({
         ...listener,
-        rules: listener.rules.map(({ backend, requests }) => ({ backend, requests })),
+        rules: listener.rules.map(({ backend, location, requests }) => ({ backend, location, requests })),
       })),
     // An upstream may serve both TCP and UDP.
     backends: [
@@ -241,7 +243,7 @@ export function readNginxConfig(given: readonly LocalFile[], folder: ConfigFolde
       ...uses[0],
       servers: uniqueBy(
         uses.flatMap(({ servers }) => servers),
-        (server) => JSON.stringify(server),
+        ({ location: _, ...server }) => JSON.stringify(server),
       ),
     })),
     requests: [

@@ -38,9 +38,12 @@ export function readBackend(target: string, context: Block, protocol: BackendSer
   const names = isKnown ? [] : upstreams.map(({ tokens }) => tokens[1] ?? '');
   const similar = findClosestMatch(name, names);
   if (similar) return { name, servers: [], obstacle: `it is no upstream, and may be a typo for "${similar}"` };
-  const endpoints = upstream ? findStatements(upstream, 'server').map(({ tokens }) => tokens[1] ?? '') : [name];
   const defaultPort = scheme.endsWith('s') && !upstream ? 443 : 80;
-  return { name, servers: endpoints.flatMap((endpoint) => readServer(endpoint, defaultPort, protocol)) };
+  if (!upstream) return { name, servers: [readServer(name, defaultPort, protocol)].flat() };
+  const servers = findStatements(upstream, 'server').flatMap(({ tokens: [, endpoint = ''], location }) =>
+    [readServer(endpoint, defaultPort, protocol)].flat().map((server) => ({ ...server, location })),
+  );
+  return { name, servers };
 }
 
 /** Returns a text that a `server_name` or the key of a `map` matches. */
@@ -115,11 +118,18 @@ function readBlockRules(
 ): readonly NginxRule[] {
   const [block = []] = scopes;
   const own = findStatements(block, ...PASS_DIRECTIVES)
-    .flatMap(({ tokens: [, target = ''] }) => expandTarget(target, scopes))
+    .flatMap(({ tokens: [, target = ''], location }) =>
+      expandTarget(target, scopes).map((pass) => ({ ...pass, location })),
+    )
     .map((pass) => {
       const backend = readBackend(pass.target, scopes.at(-1) ?? [], protocol);
       const target = findStatements(block, 'internal')[0] ? { ...backend, getsSubrequests: true } : backend;
-      return { target, backend: target.name, requests: combineRequests(requests, pass.requests) };
+      return {
+        target,
+        backend: target.name,
+        location: pass.location,
+        requests: combineRequests(requests, pass.requests),
+      };
     });
   const nested = findStatements(block, 'location', 'if').flatMap(({ tokens, block: inner = [] }) =>
     readBlockRules([inner, ...scopes], combineRequests(requests, guessBlockRequests(tokens)), protocol),
@@ -134,10 +144,19 @@ function closesConnections(server: Block): boolean {
   return isKeywordEnabled(server, 'ssl_reject_handshake') || scopes.some((s) => readStringArg(s, 'return') === '444');
 }
 
+function guessServerRequests(server: Block): readonly RouteRequest[] {
+  const names = findStatements(server, 'server_name').flatMap(({ tokens }) => tokens.slice(1));
+  return combineRequests(names.flatMap((name) => guessHostRequests(findSample(name))));
+}
+
+/** Guesses a request for every name, `location` and `if` of a `server` block. */
+export function listServerRequests(server: Block): readonly RouteRequest[] {
+  return combineRequests(guessServerRequests(server), listMentionedRequests(server));
+}
+
 /** Reads the rules of a `server` block. Without any, it responds itself, unless it closes its connections. */
 export function readRules(server: Block, context: Block, protocol: BackendServer['protocol']): readonly NginxRule[] {
-  const names = findStatements(server, 'server_name').flatMap(({ tokens }) => tokens.slice(1));
-  const hosts = combineRequests(names.flatMap((name) => guessHostRequests(findSample(name))).slice(0, 2));
+  const hosts = guessServerRequests(server);
   const rules = readBlockRules([server, context], hosts, protocol);
   return rules[0] || closesConnections(server) ? rules : [{ backend: undefined, requests: hosts }];
 }

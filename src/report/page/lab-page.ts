@@ -132,6 +132,7 @@ export function buildLabPage(folder: string, prefix: string, report: Report, lim
     verdict: getRunVerdict(report),
     diagnoses: report.diagnoses,
     ...(report.caveats && { caveats: listCaveats(report.caveats) }),
+    ...(report.coverage && { sources: { files: lab?.sourceMap?.files ?? [], coverage: report.coverage } }),
     counts: report.counts,
     ...(report.history?.flaky && { flaky: describeFlakiness(report.history) }),
     engine: { version: report.engine.version, kernel: report.engine.kernel },

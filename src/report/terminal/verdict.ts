@@ -1,6 +1,9 @@
 import { EXIT_CODES } from '../../core/errors/failure.ts';
+import { formatExercised } from '../../core/model/coverage.ts';
 import { type Caveats, listCaveats } from '../../core/model/user-files.ts';
 import { escapeToSingleLine } from '../../core/text/escape.ts';
+import { formatList, pluralize } from '../../core/text/format.ts';
+import { groupBy } from '../../core/util/lists.ts';
 import { getWorstRunVerdict, type Report } from '../../verify/results/history.ts';
 import { listDiagnosisDetails } from '../../verify/results/report.ts';
 import { abbreviateFrames } from './format.ts';
@@ -27,10 +30,19 @@ export function formatDiagnoses(reports: readonly Pick<Report, 'lab' | 'diagnose
   return [...detailsByHeading].flatMap(([heading, details]) => ['', heading, ...details].map(escapeToSingleLine));
 }
 
-/** Prints each lab's caveats, then the diagnoses. */
+/** Formats how much of the user's files a run has exercised, as a blank line and one more. */
+export function formatCoverage({ lab, coverage }: Pick<Report, 'lab' | 'coverage'>): readonly string[] {
+  if (!coverage) return [];
+  const missed = coverage.items.filter(({ isExercised }) => !isExercised);
+  const counts = [...groupBy(missed, ({ kind }) => kind)].map(([kind, own]) => pluralize(own.length, kind));
+  const rest = counts[0] ? `; see the report's Source tab for ${formatList(counts)}` : '';
+  return ['', `Coverage of ${lab}: ${formatExercised(coverage.items)}${rest}`];
+}
+
+/** Prints each lab's caveats and coverage, then the diagnoses. */
 export function printFindings(reports: readonly Report[]): void {
-  for (const [lab, caveats] of new Map(reports.map((r) => [r.lab, r.caveats])))
-    for (const line of formatCaveats(lab, caveats)) print(line);
+  for (const [lab, report] of new Map(reports.map((r) => [r.lab, r])))
+    for (const line of [...formatCaveats(lab, report.caveats), ...formatCoverage(report)]) print(line);
   for (const line of formatDiagnoses(reports)) print(line);
 }
 

@@ -111,7 +111,8 @@ async function observeProxy(
   const { name: _, ...copy } = toRehearsalLab(lab, subject);
   const images = getLabImages({ ...copy, name: '' }).map(getImageTag);
   const code = readFileSync(fileURLToPath(import.meta.url), 'utf8');
-  const key = [copy, subject, lab.nodes.map(getNodeAddresses), images, code];
+  const allListeners = lab.proxies?.map(({ hints }) => hints?.listeners);
+  const key = [copy, subject, allListeners, lab.nodes.map(getNodeAddresses), images, code];
   const cached = OBSERVATIONS.read(key);
   if (cached) return ok(cached);
   const title = getProgramTitle(subject.program);
@@ -131,7 +132,10 @@ async function observeProxy(
   }
   // Any other result may be due to the machine.
   const { listeners, backends } = result.value;
-  const hasFailedRequest = listeners.some(({ missedRules = [] }) => !missedRules.every(isAnswered));
+  const hasFailedRequest = listeners.some(
+    ({ missedRules = [], responses = [] }) =>
+      !missedRules.every(isAnswered) || responses.some(({ isTimeout }) => isTimeout),
+  );
   if (!hasFailedRequest && !listUnreachedBackends(result.value)[0] && !backends.some(({ obstacle }) => obstacle))
     OBSERVATIONS.write(key, result.value);
   return result;

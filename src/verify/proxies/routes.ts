@@ -1,4 +1,4 @@
-// Sends requests to a running proxy until each of its backends has received one.
+// Sends requests to a running proxy until each of its backends has received one, and then every request that a rule names.
 
 import { isDeepStrictEqual } from 'node:util';
 import { AUTHORITY } from '../../cluster/stand-ins.ts';
@@ -7,16 +7,25 @@ import type {
   Listener,
   ListenerHint,
   MissedRule,
+  NamedResponse,
   ObservedBackend,
   ProxyObservation,
   Route,
   RouteHint,
   RouteRequest,
 } from '../../core/model/proxy.ts';
-import { findListenerHints, isAnswered, listensOn, MAX_REQUIRED_SERVERS } from '../../core/model/proxy.ts';
-import { formatServerEndpoint, guessRoutes } from '../../core/model/proxy-servers.ts';
+import {
+  findListenerHints,
+  getRequestKey,
+  isAnswered,
+  listensOn,
+  MAX_GUESSES_PER_RULE,
+  MAX_NAMED_REQUESTS,
+  MAX_REQUIRED_SERVERS,
+} from '../../core/model/proxy.ts';
+import { formatServerEndpoint, guessRoutes, listCounterparts } from '../../core/model/proxy-servers.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
-import { groupBy, uniqueBy } from '../../core/util/lists.ts';
+import { groupBy, sum, uniqueBy } from '../../core/util/lists.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import { renderLines } from '../../nodes/base/node-config.ts';
 import { type Rehearsal, readLookups, supplyFiles } from './start.ts';
@@ -30,12 +39,14 @@ interface Target {
   readonly sources: readonly string[];
   readonly routes: Route[];
   readonly missedRules: MissedRule[];
+  readonly responses: NamedResponse[];
+  unsentCount: number;
 }
 
 interface Rule extends RouteHint {
   readonly target: Target;
   /** What its requests have got instead of the backend. A response that is no error takes precedence. */
-  miss?: Outcome;
+  miss?: NamedResponse;
 }
 
 interface Attempt extends Omit<Route, 'backends' | 'servers'> {
@@ -44,11 +55,11 @@ interface Attempt extends Omit<Route, 'backends' | 'servers'> {
   readonly count: number;
 }
 
-type Outcome = Route & Pick<MissedRule, 'status' | 'isLoop'>;
-
 const TIMEOUT_SECONDS = 3;
+const CURL_TIMEOUT_CODE = '28';
 
-const RESPONSE_FORMAT = '> %{http_code} %header{x-server-address}\\n< %{url} %{redirect_url} %header{set-cookie}\\n';
+const RESPONSE_FORMAT =
+  '> %{http_code} %header{x-server-address}\\n<%{exitcode} %{url} %{redirect_url} %header{set-cookie}\\n';
 
 /** @param redirect The URL of a request, the location in its response, and the cookie that may end a loop. */
 function isRedirectLoop(redirect: string): boolean {
@@ -100,9 +111,9 @@ async function send(
   rehearsal: Rehearsal,
   backends: readonly ObservedBackend[],
   attempts: readonly Attempt[],
-): Promise<readonly Outcome[]> {
+): Promise<readonly NamedResponse[]> {
   const simple = uniqueBy(attempts.filter(findOnlyBackend), findOnlyBackend);
-  const outcomes = new Map<Attempt, Outcome>();
+  const outcomes = new Map<Attempt, NamedResponse>();
   const shorten = (attempt: Attempt) => ({ ...attempt, count: Math.ceil(attempt.count / CLIENTS_PER_SERVER) });
   const together = simple.length > MAX_SEPARATE_ATTEMPTS ? simple.map(shorten) : [];
   const groups = [
@@ -126,7 +137,7 @@ async function sendGroups(
   { executor, lab, node, program }: Rehearsal,
   backends: readonly ObservedBackend[],
   groups: readonly (readonly Attempt[])[],
-): Promise<readonly Outcome[]> {
+): Promise<readonly NamedResponse[]> {
   if (!groups[0]) return [];
   const command = shellCommand(
     `set +e -f; IFS=$(printf '\\t'); eval "$1"
@@ -139,7 +150,7 @@ while read -r arguments; do echo =; curl $arguments < /dev/null; eval "$1"; done
   const parts = (await executor.run(node, command, Buffer.from(renderLines(lines)))).split(/^=$/m);
   return groups.flatMap((group, i) => {
     const [before = '', output = ''] = parts.slice(i);
-    const unread = [...output.matchAll(/^> (\d+) (.*)\n< (.*)$/gm)];
+    const unread = [...output.matchAll(/^> (\d+) (.*)\n<(\d+) (.*)$/gm)];
     const [earlier, later] = [parseCounts(before), parseCounts(output)];
     return group.map(({ target: _, count, ...route }) => {
       const responses = unread.splice(0, count);
@@ -150,9 +161,16 @@ while read -r arguments; do echo =; curl $arguments < /dev/null; eval "$1"; done
           : own.some((server) => servers.includes(formatServerEndpoint(lab, server)));
       // The user may have servers for a backend that no stand-in can serve.
       const reached = backends.filter((backend) => isReached(backend) && (servers[0] ?? backend.obstacle));
-      const [, status = 0, , redirect = ''] = responses[0] ?? [];
-      const isLoop = isRedirectLoop(redirect);
-      return { ...route, status: Number(status), isLoop, servers, backends: reached.map(({ name }) => name) };
+      const [, status = 0, , exitCode, urls = ''] = responses[0] ?? [];
+      return {
+        ...route,
+        status: Number(status),
+        isLoop: isRedirectLoop(urls),
+        isTimeout: exitCode === CURL_TIMEOUT_CODE,
+        redirect: urls.split(' ')[1]?.replace(/\?.*/, '') ?? '',
+        servers,
+        backends: reached.map(({ name }) => name),
+      };
     });
   });
 }
@@ -187,7 +205,7 @@ class RouteSearch {
   readonly #backends: readonly ObservedBackend[];
   readonly #targets: readonly Target[];
   /** The first response of each port that came from the proxy itself, or from a backend that no rule was aimed at. */
-  readonly #fallbacks = new Map<Target, Outcome>();
+  readonly #fallbacks = new Map<Target, NamedResponse>();
 
   constructor(rehearsal: Rehearsal, backends: readonly ObservedBackend[], targets: readonly Target[]) {
     this.#rehearsal = rehearsal;
@@ -200,7 +218,7 @@ class RouteSearch {
       const own = target.hints[0]
         ? target.hints.flatMap((hint) => hint.rules)
         : [{ backend: undefined, requests: [{}] }];
-      return own.map((rule): Rule => ({ target, ...rule }));
+      return own.map((rule): Rule => ({ target, ...rule, requests: rule.requests.slice(0, MAX_GUESSES_PER_RULE) }));
     });
     let missed = await this.#followRules(rules);
     if (await this.#supplyRequestedFiles(missed)) missed = await this.#followRules(missed);
@@ -218,8 +236,9 @@ class RouteSearch {
     await this.#findAllServers();
   }
 
-  #add({ routes }: Target, { status: _, isLoop: __, ...route }: Outcome): void {
-    if (!routes.some(({ request }) => isDeepStrictEqual(request, route.request))) routes.push(route);
+  #add({ routes }: Target, { vip, request, usesTls, sendsProxyHeader, backends, servers }: Route): void {
+    if (!routes.some((route) => isDeepStrictEqual(request, route.request)))
+      routes.push({ vip, request, usesTls, sendsProxyHeader, backends, servers });
   }
 
   #hasBackend(name: string | undefined): boolean {
@@ -286,7 +305,7 @@ class RouteSearch {
     const rules = hints.listeners
       .flatMap((listener) => listener.rules)
       .filter(({ backend = '' }) => unreached.includes(backend));
-    const aimed = rules.flatMap(({ requests }) => requests);
+    const aimed = rules.flatMap(({ requests }) => requests.slice(0, MAX_GUESSES_PER_RULE));
     const combined = aimed.flatMap((request) => hints.requests.map((other) => ({ ...other, ...request })));
     const requests = uniqueBy([...aimed, ...hints.requests, ...combined], (request) => JSON.stringify(request));
     const attempts = requests.slice(0, MAX_GUESSES).flatMap((request) =>
@@ -326,6 +345,28 @@ class RouteSearch {
   }
 }
 
+/** Lists the requests that any director names for a port. Those with a new host name or path come first. */
+function listNamedRequests({ lab, node, program }: Rehearsal, { listener, vip }: Target): readonly RouteRequest[] {
+  const all = listCounterparts(lab, lab.proxies ?? [], { node, program: program.name })
+    .flatMap(({ hints }) => (hints ? findListenerHints(hints, { ...listener, address: vip }) : []))
+    .flatMap((hint) => [...hint.rules, hint].flatMap(({ requests }) => requests));
+  return uniqueBy([...uniqueBy(all, (r) => r.host), ...uniqueBy(all, (r) => r.path), ...all], getRequestKey);
+}
+
+/** Sends each named request once. A port with only one has a service for it, which the test requests on every director. */
+async function sendNamedRequests(rehearsal: Rehearsal, backends: readonly ObservedBackend[], target: Target) {
+  const requests = listNamedRequests(rehearsal, target);
+  const groups = requests.slice(0, requests[1] ? MAX_NAMED_REQUESTS : 0).map((request) => {
+    const attempts = listAttempts(target, request);
+    const works = ({ usesTls, sendsProxyHeader }: Attempt) =>
+      target.routes.some((route) => route.usesTls === usesTls && route.sendsProxyHeader === sendsProxyHeader);
+    return [...attempts.filter(works), ...attempts].slice(0, 1);
+  });
+  for (let i = 0; i < groups.length; i += GUESSES_PER_BATCH)
+    target.responses.push(...(await sendGroups(rehearsal, backends, groups.slice(i, i + GUESSES_PER_BATCH))));
+  target.unsentCount = Math.max(0, requests.length - MAX_NAMED_REQUESTS);
+}
+
 /**
  * Finds the routes of each listener on each VIP. A UDP listener has no choice of backends, so its hint is trusted.
  * @param getSources Returns the addresses from which clients reach a VIP, which the proxy's node must have.
@@ -348,14 +389,23 @@ export async function findRoutes(
           sources: getSources(vip),
           routes: [],
           missedRules: [],
+          responses: [],
+          unsentCount: 0,
         }),
       ),
   );
   await new RouteSearch(rehearsal, backends, targets).run();
+  for (const target of targets) await sendNamedRequests(rehearsal, backends, target);
   return listeners.map((listener) => {
     const own = targets.filter((target) => target.listener === listener);
     return listener.protocol === 'udp'
       ? { ...listener, routes: guessRoutes(lab, hints, listener) }
-      : { ...listener, routes: own.flatMap((t) => t.routes), missedRules: own.flatMap((t) => t.missedRules) };
+      : {
+          ...listener,
+          routes: own.flatMap((t) => t.routes),
+          missedRules: own.flatMap((t) => t.missedRules),
+          responses: own.flatMap((t) => t.responses),
+          unsentCount: sum(own.map((t) => t.unsentCount)),
+        };
   });
 }

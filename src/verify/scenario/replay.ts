@@ -1,4 +1,6 @@
 import type { CheckResult } from '../../core/events.ts';
+import type { Coverage } from '../../core/model/coverage.ts';
+import { computeCoverage } from '../analysis/coverage.ts';
 import { applyDoubts, evaluateStage, toCheckResult } from '../checks/verdict.ts';
 import { EntryLog, Recording } from '../recording/recording.ts';
 import type { SavedRun } from '../recording/saved-run.ts';
@@ -21,4 +23,14 @@ export function replayRun({ lab, entries, capture }: SavedRun): readonly CheckRe
       results.push(applyDoubts(toCheckResult(outcome, plan.title, entry, stalls), lab, results));
   }
   return results;
+}
+
+/** Computes the coverage of a finished run from the results of `replayRun`. */
+export function replayCoverage(
+  { lab, entries, capture }: SavedRun,
+  results: readonly CheckResult[],
+): Coverage | undefined {
+  const log = new EntryLog();
+  for (const entry of entries) log.append(entry);
+  return computeCoverage(new Recording(lab, log, capture, { startUs: 0, timeUs: Infinity }), results);
 }

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { withServerPools } from '../../cluster/server-pools.ts';
 import { environmentError, Failure, getErrorMessage, usageError } from '../../core/errors/failure.ts';
 import { type CheckResult, countResults, type Diagnosis, type EventSink } from '../../core/events.ts';
+import type { Coverage } from '../../core/model/coverage.ts';
 import type { ClockChoice } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
@@ -31,6 +32,7 @@ import { GuestFailure } from '../../runtime/virtual/guest.ts';
 import type { VirtualEngine } from '../../runtime/virtual/virtual-engine.ts';
 import { discoverServices } from '../actions/discover-services.ts';
 import { forgetFormerMasters } from '../actions/neighbours.ts';
+import { computeCoverage } from '../analysis/coverage.ts';
 import { Testbed } from '../collect/testbed.ts';
 import { diagnoseRun } from '../diagnosis/diagnose-run.ts';
 import { RECORDING_FILE } from '../recording/entries.ts';
@@ -44,6 +46,7 @@ import {
   SAVED_LAB_FILE,
 } from '../results/evidence.ts';
 import { buildRunHistory, getRunVerdict, type Report } from '../results/history.ts';
+import { formatLcov, LCOV_FILE } from '../results/lcov.ts';
 import { redactDiagnosis, redactEvent, redactResult } from '../results/redact.ts';
 import { formatJunit } from '../results/report.ts';
 import { type ClockOptions, chooseClock, createSeed } from './choose-clock.ts';
@@ -154,6 +157,7 @@ async function testOnClock(host: Engine, run: PlannedRun, emit: EventSink, signa
   const results: CheckResult[] = [];
   const leftoverChanges: string[] = [];
   let running: RunningLab | undefined;
+  let coverage: Coverage | undefined;
   /** Set if this call created the lab. */
   let createdFabricId: string | undefined;
   let releaseLock: (() => void) | undefined;
@@ -193,8 +197,9 @@ async function testOnClock(host: Engine, run: PlannedRun, emit: EventSink, signa
     await setLabCpuWeight(engine, tested, TESTED_LAB_CPU_WEIGHT);
     const keepsRunning = existed || run.keep;
     const session = { ...run, lab, evidence, emit: record, results, leftoverChanges, keepsRunning, hadLeftovers };
-    await withCombinedSignal([signal, labRemoved.signal, ...(virtual ? [virtual.guest.ended] : [])], (signal) =>
-      runTest(engine, tested, { ...session, signal, labRemoved: labRemoved.signal }),
+    coverage = await withCombinedSignal(
+      [signal, labRemoved.signal, ...(virtual ? [virtual.guest.ended] : [])],
+      (signal) => runTest(engine, tested, { ...session, signal, labRemoved: labRemoved.signal }),
     ).finally(() => keepsRunning && setLabCpuWeight(engine, tested, 1));
   });
   if (virtual?.guest.ended.aborted) failure = virtual.guest.ended.reason;
@@ -238,6 +243,7 @@ async function testOnClock(host: Engine, run: PlannedRun, emit: EventSink, signa
     // An interrupted run keeps these, because reading its packets again can take long.
     diagnoses: uniqueBy(stepDiagnoses, ({ summary }) => summary),
     ...(caveats ? { caveats: mapStrings(caveats, redactor.redact) } : {}),
+    ...(coverage && { coverage: mapStrings(coverage, redactor.redact) }),
     retryReasons: earlierAttempts.map(describeStalledChecks),
     ...(earlierAttempts.length > 0 ? { attempts: earlierAttempts } : {}),
     cleanupFailures: leftoverChanges,
@@ -285,6 +291,7 @@ async function testOnClock(host: Engine, run: PlannedRun, emit: EventSink, signa
   record({ type: 'summary', lab: lab.name, counts, ms, interrupted, ...(virtualTime && { virtualTime }) });
   evidence.write('results.json', toPrintableJson(report, 2));
   evidence.write('junit.xml', formatJunit([report]));
+  if (report.coverage) evidence.write(LCOV_FILE, formatLcov(report.coverage));
   record({ type: 'note', text: `report: ${evidence.folder}` });
   evidence.close();
   const hadProblem = !['passed', 'skipped'].includes(getRunVerdict(report)) || report.attempts || evidence.writeError;
@@ -311,11 +318,11 @@ async function setLabCpuWeight(engine: Engine, { containers }: RunningLab, facto
  * Runs `work` with a signal that aborts with any of `signals`. Node keeps the listeners of an `AbortSignal.any` signal
  * until it aborts, and with them the recordings of all finished labs.
  */
-async function withCombinedSignal(signals: readonly AbortSignal[], work: (signal: AbortSignal) => Promise<void>) {
+async function withCombinedSignal<T>(signals: readonly AbortSignal[], work: (signal: AbortSignal) => Promise<T>) {
   const combined = new AbortController();
   setMaxListeners(0, combined.signal, ...signals); // every concurrent operation adds a listener
   const listeners = signals.map((signal) => addAbortListener(signal, () => combined.abort(signal.reason)));
-  await work(combined.signal).finally(() => {
+  return work(combined.signal).finally(() => {
     for (const listener of listeners) listener[Symbol.dispose]();
   });
 }
@@ -340,7 +347,7 @@ interface TestSession extends TestRun {
 }
 
 /** Runs a lab's scenario. If the lab keeps running, changes that could not be undone are added to `leftoverChanges`. */
-async function runTest(engine: Engine, running: RunningLab, session: TestSession): Promise<void> {
+async function runTest(engine: Engine, running: RunningLab, session: TestSession): Promise<Coverage | undefined> {
   const { lab, bootTimeoutMs, evidence, emit, signal, labRemoved, keepsRunning } = session;
   const segments = running.lab.segments.map((s) => s.name);
   const savePackets = createRedactingSink(evidence.appendPacket, evidence.redactor);
@@ -351,6 +358,7 @@ async function runTest(engine: Engine, running: RunningLab, session: TestSession
   try {
     if (session.hadLeftovers) await forgetFormerMasters(testbed);
     await runScenario(testbed, session.bail, session.results, keepsRunning);
+    return computeCoverage(testbed.recording, session.results);
   } finally {
     const { activeDescriptions } = testbed.changes;
     if (keepsRunning && activeDescriptions.length > 0) {

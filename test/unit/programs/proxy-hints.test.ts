@@ -69,7 +69,11 @@ describe('the hints of haproxy.cfg', () => {
     ['use_backend app if { src 10.0.0.1 }', {}],
   ])('guess a request for %j', (rules, request) => {
     const [listener] = read('haproxy', renderHaproxy(rules), { 'hosts.map': 'a.example.org app\n' }).listeners;
-    expect(listener?.rules[0]).toEqual({ backend: 'app', requests: expect.arrayContaining([request]) });
+    expect(listener?.rules[0]).toEqual({
+      backend: 'app',
+      location: expect.anything(),
+      requests: expect.arrayContaining([request]),
+    });
   });
 
   it('mention the requests that get past a rule', () =>
@@ -159,6 +163,7 @@ describe('the hints of nginx.conf', () => {
   ])('guess a request for %s', (lines, backend, request) =>
     expect(read('nginx', renderNginx(lines)).listeners[0]?.rules[0]).toEqual({
       backend,
+      location: expect.objectContaining({ line: 9 }),
       requests: expect.arrayContaining([request]),
     }),
   );

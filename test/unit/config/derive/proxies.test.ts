@@ -115,8 +115,8 @@ describe('an observation', () => {
   };
   const listener = { protocol: 'tcp', address: '0.0.0.0', port: 80, routes: [route] } as const;
   const servers = [21, 22].map((n) => ({ host: `10.40.0.${n}`, port: 8080, protocol: 'tcp' }) as const);
-  const observe = (changes: Partial<ProxyObservation>) => {
-    const { folder } = importFixture({ 'haproxy.cfg': renderHaproxy('', '', ':80') });
+  const observe = (changes: Partial<ProxyObservation>, rules = '') => {
+    const { folder } = importFixture({ 'haproxy.cfg': renderHaproxy(rules, '', ':80') });
     const observation = {
       node: 'lb1',
       program: 'haproxy',
@@ -157,9 +157,14 @@ describe('an observation', () => {
     [{ status: 403 }, undefined],
   ])('names a rule whose request got %j, although its backend is reached', (response, verdict) => {
     const missedRules = [{ vip: route.vip, request: { host: 'shop' }, backend: 'app', ...response }];
-    const { findings = [], caveats } = observe({ listeners: [{ ...listener, missedRules }] });
+    const { findings = [], sourceMap } = observe(
+      { listeners: [{ ...listener, missedRules }] },
+      'use_backend app if { hdr(host) shop }',
+    );
     expect(findings[0]?.verdict).toBe(verdict);
-    expect(findings[0]?.actual ?? caveats?.untested?.join()).toContain('GET shop:80/ gets');
+    expect(findings[0]?.actual ?? sourceMap?.items.find(({ kind }) => kind === 'route')?.criterion).toContain(
+      'GET shop:80/ gets',
+    );
   });
 
   it('gives the node the files and names that were missing, which the verdict lists', () => {

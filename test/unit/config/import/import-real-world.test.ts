@@ -141,6 +141,7 @@ virtual_server 10.0.0.200 3306 {
       importFixture({ 'a.conf': conf(100, '10.0.0.11'), 'b.conf': conf(90, secondRealServer) });
     expect(importPair('10.0.0.12').lab.scenario.at(-1)).toMatchObject({ faults: [{ text: 'kill:lb1' }] });
     expect(importPair('10.0.0.12').warnings).toEqual([
+      'b.conf:10 `real_server 10.0.0.12 3306 {` differs from line 10 on lb1',
       expect.stringMatching(
         /^tcp 10\.0\.0\.200:3306: a\.conf:7: each director forwards it to a different single server/,
       ),

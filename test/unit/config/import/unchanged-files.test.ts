@@ -202,11 +202,15 @@ describe('the scenario', () => {
     expect(JSON.stringify(imported.lab.scenario).match(/front\.sh has run/g)).toHaveLength(1);
   });
 
-  it('states its sample of a large table', () => {
+  it('stops a sample of a large table, and counts the checks of all its servers', () => {
     const servers = Array.from({ length: 9 }, (_, i) => `10.40.0.${i + 1}`);
-    expect(importFixture({ 'a.conf': renderVirtualServer('', undefined, servers) }).warnings.join()).toMatch(
-      /the failure of 5 of 9 servers: the sample is rs1, rs2, rs3 and rs9/,
-    );
+    const imported = importFixture({ 'a.conf': renderVirtualServer('', undefined, servers) });
+    expect(
+      listImportedSteps(imported)
+        .join()
+        .match(/(?<=stop:)rs\d/g),
+    ).toEqual(['rs1', 'rs2', 'rs3', 'rs9']);
+    expect(imported.lab.sourceMap?.items.filter(({ kind }) => kind === 'check')).toHaveLength(9);
   });
 
   it('routes through a pair of routers while each side is cut', () => {
@@ -438,7 +442,10 @@ it('rejects a pair that has one VIP on different interfaces', () => {
 it('reports a different auth_type, not a different password', () => {
   const render = (type: string) => `authentication {\n    auth_type ${type}\n    auth_pass sesame\n  }`;
   const { warnings } = importFixture(renderPair((p) => renderInstance(p, render(p === 150 ? 'AH' : 'PASS'))));
-  expect(warnings.filter((text) => text.includes('differs'))).toEqual([expect.stringContaining('(AH and PASS)')]);
+  expect(warnings.filter((text) => text.includes('differs'))).toEqual([
+    expect.stringContaining('(AH and PASS)'),
+    expect.stringContaining('`auth_type PASS` differs'),
+  ]);
 });
 
 it('keeps one-packet scheduling on a NAT service, although no reply can return', () => {

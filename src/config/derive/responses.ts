@@ -1,0 +1,113 @@
+// Judges how the proxies have responded to the host names and paths that their files name.
+
+import type { ListenerHint, NamedResponse, ObservedListener, RouteHint } from '../../core/model/proxy.ts';
+import { findListenerHints, getRequestKey, isAnswered } from '../../core/model/proxy.ts';
+import { formatServerEndpoint, listCounterparts } from '../../core/model/proxy-servers.ts';
+import type { FileFinding } from '../../core/model/user-files.ts';
+import { formatEndpoint } from '../../core/net/cidr.ts';
+import { formatList } from '../../core/text/format.ts';
+import { groupBy } from '../../core/util/lists.ts';
+import type { DeriveContext, DerivedProxy } from './context.ts';
+import { createAnonymizer } from './differences.ts';
+
+/** One wrong line can change the response to many requests. */
+const MAX_MISMATCHES = 3;
+
+/** Returns a text such as `GET shop.example.org:80/api`. The values of headers may be secret. */
+export function describeRequest({ vip, request }: Pick<NamedResponse, 'vip' | 'request'>, port: number): string {
+  const { method = 'GET', host = vip, path = '/', headers } = request;
+  return `${method} ${formatEndpoint(host, port)}${path}${headers ? ` with ${formatList(Object.keys(headers))}` : ''}`;
+}
+
+export function describeResponse({ status, isLoop, redirect, backends = [] }: Partial<NamedResponse>): string {
+  if (isLoop) return 'a redirect to itself';
+  const source = backends[0] ? ` from backend ${formatList(backends)}` : '';
+  return status ? `status ${status}${redirect ? ` to ${redirect}` : ''}${source}` : 'no response';
+}
+
+/** Returns why a rule has not been seen to work for every request that it names, or undefined if it has. */
+export function explainUnfollowedRule(rule: RouteHint, hint: ListenerHint, proxy: DerivedProxy): string | undefined {
+  const seen = proxy.listeners.flatMap((listener) =>
+    listener.port === hint.port
+      ? [
+          ...(listener.responses ?? []),
+          ...listener.routes.map((route) => ({ ...route, status: 200 })),
+          ...(listener.missedRules ?? []).map((miss) => ({ backends: [] as string[], ...miss })),
+        ].filter(({ vip }) => findListenerHints(proxy.hints, { ...listener, address: vip }).includes(hint))
+      : [],
+  );
+  const byRequest = groupBy(seen, ({ request }) => getRequestKey(request));
+  const backend = proxy.backends.find(({ name }) => name === rule.backend)?.name;
+  const responses = rule.requests.map((request) => byRequest.get(getRequestKey(request))?.[0]);
+  const miss = responses.find((one) => one && !(backend ? one.backends.includes(backend) : isAnswered(one)));
+  if (miss) return `${describeRequest(miss, hint.port)} gets ${describeResponse(miss)}`;
+  return responses[0] && responses.every(Boolean) ? undefined : 'not every request that it names was sent';
+}
+
+/** Leaves out the responses that the lab may have caused. */
+function listTrustedResponses({ responses = [] }: ObservedListener, { config, backends }: DerivedProxy) {
+  const hasObstacle = backends.some(({ obstacle }) => obstacle);
+  return responses.filter(
+    (response) =>
+      !response.isTimeout && response.status !== config.rateLimitStatus && (isAnswered(response) || !hasObstacle),
+  );
+}
+
+/** Finds the rules that work for some of their host names and paths, and end in an error for another. */
+function findBrokenNames(listener: ObservedListener, proxy: DerivedProxy): readonly FileFinding[] {
+  return [...groupBy(listTrustedResponses(listener, proxy), ({ vip }) => vip)].flatMap(([address, responses]) => {
+    const byRequest = groupBy(responses, ({ request }) => getRequestKey(request));
+    const rules = findListenerHints(proxy.hints, { ...listener, address }).flatMap((hint) => hint.rules);
+    return rules.flatMap(({ backend, requests }): FileFinding | [] => {
+      const own = requests.flatMap((request) => byRequest.get(getRequestKey(request)) ?? []);
+      const broken = own.find((one) => (one.request.host ?? one.request.path) && one.status > 0 && !isAnswered(one));
+      if (!backend || !broken || !own.some(isAnswered)) return [];
+      const subject = `backend ${backend}`;
+      const actual = `one of its rules does not work: ${describeRequest(broken, listener.port)} gets ${describeResponse(broken)} on ${proxy.node}; if that is intended, add \`untested: ["${subject}"]\` to the lab file`;
+      return { id: 'files.tested', subject, verdict: 'inconclusive', actual };
+    });
+  });
+}
+
+/** Finds the requests to a VIP whose response changes when another director gets them. */
+function findMismatches(first: DerivedProxy, other: DerivedProxy, context: DeriveContext): readonly FileFinding[] {
+  const anonymize = createAnonymizer(context.nodes);
+  const index = (proxy: DerivedProxy) =>
+    groupBy(
+      proxy.listeners.flatMap((l) => listTrustedResponses(l, proxy).map((response) => ({ ...response, port: l.port }))),
+      ({ vip, port, request }) => `${vip} ${port} ${getRequestKey(request)}`,
+    );
+  // A backend may have another name on each director, and a route may split its requests between several.
+  const listAlternatives = ({ backends }: NamedResponse) => {
+    const splits = first.listeners
+      .flatMap(({ routes }) => routes)
+      .filter((route) => backends[0] && backends.every((name) => route.backends.includes(name)));
+    const servers = first.backends.flatMap((backend) => (backends.includes(backend.name) ? backend.servers : []));
+    return [...splits.flatMap((route) => route.servers), ...servers.map((s) => formatServerEndpoint(context, s))];
+  };
+  const areAlike = (a: NamedResponse, b: NamedResponse) =>
+    anonymize(describeResponse(a)) === anonymize(describeResponse(b)) ||
+    (a.status === b.status && b.servers.some((server) => listAlternatives(a).includes(server)));
+  const theirs = index(other);
+  return [...index(first)].flatMap(([key, [a]]): FileFinding | [] => {
+    const [b] = theirs.get(key) ?? [];
+    // Only one director ever has its own address.
+    if (!b || anonymize(a.vip) !== a.vip || areAlike(a, b)) return [];
+    const subject = `request ${describeRequest(a, a.port)}`;
+    const actual = `it gets ${describeResponse(a)} on ${first.node}, but ${describeResponse(b)} on ${other.node}; give both the same rules, or add \`untested: ["${subject}"]\` to the lab file`;
+    return { id: 'files.match', subject, verdict: 'failed', actual };
+  });
+}
+
+export function reviewResponses(context: DeriveContext): readonly FileFinding[] {
+  const isOpen = ({ subject }: FileFinding) => !context.accepted.includes(subject);
+  return context.proxies.flatMap((proxy) => {
+    const [first = proxy] = listCounterparts(context, context.proxies, proxy);
+    for (const { port, unsentCount } of proxy.listeners.filter((listener) => listener.unsentCount))
+      context.notes.warn(undefined, `${unsentCount} of the requests that the rules of port ${port} name: too many`);
+    return [
+      ...(first === proxy ? [] : findMismatches(first, proxy, context).filter(isOpen).slice(0, MAX_MISMATCHES)),
+      ...proxy.listeners.flatMap((listener) => findBrokenNames(listener, proxy)).filter(isOpen),
+    ];
+  });
+}

@@ -1,0 +1,203 @@
+// Maps the statements of the user's files to what a test must show of them.
+
+import type { SourceDifference, SourceItem, SourceMap } from '../../core/model/coverage.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { findNodeByAddress, getNode, listServices } from '../../core/model/lookup.ts';
+import { getRequestKey, type ListenerHint, listensOn } from '../../core/model/proxy.ts';
+import { findServerNode, formatServerEndpoint } from '../../core/model/proxy-servers.ts';
+import { maskCredentials, Redactor } from '../../core/text/secrets.ts';
+import { groupBy, uniqueBy } from '../../core/util/lists.ts';
+import { readFileText, STAND_IN_PATH } from '../../nodes/base/node-config.ts';
+import { tryReadConfigText } from '../../programs/common/files.ts';
+import { type ConfigLocation, toDisplayPath } from '../../programs/common/notes.ts';
+import { type Block, flattenTree } from '../../programs/common/statements.ts';
+import { listTrackerMessages } from '../../programs/keepalived/log.ts';
+import { getTrackerKey } from '../../programs/keepalived/read-vrrp.ts';
+import type { ImportedDirector } from '../import/cluster.ts';
+import type { DeriveContext, DerivedProxy } from './context.ts';
+import { compareBlocks, createAnonymizer, parseLines } from './differences.ts';
+import { explainUnfollowedRule } from './responses.ts';
+
+type Item = Omit<SourceItem, 'node'>;
+
+/** The report has all of them. */
+const MAX_LISTED_DIFFERENCES = 10;
+
+function createItem(kind: Item['kind'], location: ConfigLocation, criterion: Item['criterion']): Item {
+  return { kind, ...location, criterion };
+}
+
+function listVirtualServerItems({ config }: ImportedDirector, lab: Lab): readonly Item[] {
+  return config.services.flatMap(({ location, vip, port, protocol, realServers, sorry }) => {
+    const services = lab.services.flatMap((s) =>
+      s.vip === vip.text && s.protocol === protocol && (s.port === port || port === 0) ? s.name : [],
+    );
+    const findServer = (address: string) => findNodeByAddress(lab, address)?.name ?? address;
+    const servers = [...realServers.map(({ address, statement }) => ({ address, ...statement })), sorry ?? []].flat();
+    return [
+      createItem('service', location, { kind: 'response', services }),
+      ...servers.map((r) =>
+        createItem('server', r.location, { kind: 'response', services, server: findServer(r.address.text) }),
+      ),
+      ...realServers.flatMap(({ address, checkers }) => {
+        const criterion = checkers[1]
+          ? 'no fault makes only one of the checks of a server fail'
+          : ({ kind: 'removal', services, server: findServer(address.text) } as const);
+        return checkers.map(({ statement }) => createItem('check', statement.location, criterion));
+      }),
+    ];
+  });
+}
+
+function listVrrpItems({ name: node, config }: ImportedDirector): readonly Item[] {
+  return config.instances.flatMap(({ name: instance, location, tracked, trackedBfd }) => [
+    createItem('instance', location, { kind: 'master', instance }),
+    ...[...tracked, ...trackedBfd.map((s) => ({ ...s, kind: 'bfd', name: s.tokens[0] ?? '' }) as const)].map((item) => {
+      // keepalived does not log the change of a file.
+      const causes =
+        item.kind === 'file'
+          ? [`write:${node}=${config.trackers.get(getTrackerKey(item))?.target}`]
+          : listTrackerMessages(item.kind, item.name);
+      return createItem('tracker', item.location, { kind: 'handover', instance, causes });
+    }),
+  ]);
+}
+
+/** Lists the lines of a routing daemon that announce a VIP. */
+function listAnnouncementItems({ routing }: ImportedDirector, lab: Lab): readonly Item[] {
+  const lines = routing ? parseLines(routing.file.path, routing.file.bytes.toString()) : [];
+  return lines.flatMap(({ tokens: [keyword, prefix = ''], location }) => {
+    const services = listServices(lab).flatMap(({ vip, name }) => (prefix.startsWith(`${vip}/`) ? name : []));
+    const isAnnouncement = services[0] && (keyword === 'network' || keyword === 'route');
+    return isAnnouncement ? createItem('route', location, { kind: 'response', services }) : [];
+  });
+}
+
+function listProxyItems(proxy: DerivedProxy, lab: Lab): readonly Item[] {
+  const { hints, node } = proxy;
+  const routes = proxy.listeners.flatMap(({ port, protocol, routes: own }) =>
+    own.flatMap((route) =>
+      (lab.blackBoxServices ?? [])
+        .filter((s) => s.vip === route.vip && s.port === port && s.protocol === protocol)
+        .filter(({ request = {} }) => getRequestKey(request) === getRequestKey(route.request))
+        .map(({ name }) => ({ ...route, port, protocol, name })),
+    ),
+  );
+  const listListenerItems = (hint: ListenerHint) => {
+    const services = routes.flatMap(({ port, protocol, vip, name }) =>
+      port === hint.port && protocol === hint.protocol && listensOn(hint, vip) ? name : [],
+    );
+    const response = { kind: 'response', services } as const;
+    return [
+      createItem('service', hint.location, response),
+      ...hint.rules.flatMap((rule) =>
+        rule.location ? createItem('route', rule.location, explainUnfollowedRule(rule, hint, proxy) ?? response) : [],
+      ),
+    ];
+  };
+  const servers = hints.backends.flatMap((backend) =>
+    backend.servers.flatMap((own) => {
+      const { location, failureMessage: text } = own;
+      const server = findServerNode(lab, own, node)?.name ?? own.host;
+      // A response names only the node, which may have several servers of this backend.
+      const isShared = backend.servers.some((other) => other.host === own.host && other.port !== own.port);
+      const services = routes
+        .filter((route) => route.protocol === own.protocol && route.backends.includes(backend.name))
+        .filter((route) => !isShared || route.servers.includes(formatServerEndpoint(lab, own)))
+        .map(({ name }) => name);
+      if (!location) return [];
+      const check = text ? ({ kind: 'log', text, server } as const) : ({ kind: 'bypass', services, server } as const);
+      return [
+        createItem('server', location, { kind: 'response', services, server }),
+        ...(text || backend.servers[1] ? [createItem('check', location, check)] : []),
+      ];
+    }),
+  );
+  return [...hints.listeners.flatMap(listListenerItems), ...servers];
+}
+
+/** The lab has been allowed to read every file that a statement is in. */
+function readText(file: string, { notes }: DeriveContext): string {
+  return notes.inputs.get(file) ?? tryReadConfigText(file, { allowOutside: true }) ?? '';
+}
+
+/** Lists the statements of all programs of a director. */
+function listStatements({ name, conf, config, routing, dpvsConf }: ImportedDirector, context: DeriveContext): Block {
+  const flatFiles = [
+    !conf && config.file,
+    dpvsConf,
+    ...(routing ? [routing.file, ...routing.included.values()].map(({ path }) => path) : []),
+    ...(context.firewalls.get(name) ?? []).map(({ file }) => file),
+  ];
+  return [
+    ...(conf ? config.tree : []),
+    ...context.proxies.flatMap((proxy) => (proxy.node === name ? proxy.config.tree : [])),
+    ...[...new Set(flatFiles)].flatMap((file) => (file ? parseLines(file, readText(file, context)) : [])),
+  ];
+}
+
+/** Compares the files that have no statements, such as scripts and maps. They may be secret, so only a line number is given. */
+function compareOtherFiles(lab: Lab, first: string, other: string, parsed: readonly string[]) {
+  const anonymize = createAnonymizer(lab.nodes);
+  const [ours = {}, theirs = {}] = [first, other].map((node) => getNode(lab, node).files);
+  return Object.keys({ ...ours, ...theirs }).flatMap((path): SourceDifference | [] => {
+    const [a, b] = [ours[path], theirs[path]].map((file) => (file?.path === STAND_IN_PATH ? undefined : file));
+    const file = (b ?? a)?.path;
+    if (file === undefined || parsed.includes(file) || a?.base64 === b?.base64) return [];
+    if (!a || !b) return { node: b ? other : first, file, line: 1, text: `is missing on ${b ? first : other}` };
+    const [linesA = [], linesB = []] = [a, b].map((one) => anonymize(readFileText(one)).split('\n'));
+    const line = 1 + [...linesB, undefined].findIndex((text, i) => text !== linesA[i]);
+    return line > 0 ? { node: other, file, line, text: `differs from ${a.path} on ${first}` } : [];
+  });
+}
+
+function noteDifferences({ files, differences }: SourceMap, { notes }: DeriveContext): void {
+  for (const { file, line, text } of differences.slice(0, MAX_LISTED_DIFFERENCES)) {
+    const statement = files.find(({ path }) => path === file)?.lines[line - 1]?.trim();
+    notes.warn({ file, line }, statement ? `\`${statement.replaceAll(/\s+/g, ' ')}\` ${text}` : text);
+  }
+  const rest = differences.length - MAX_LISTED_DIFFERENCES;
+  if (rest > 0) notes.warn(undefined, `${rest} more of the differences between the directors: see the report`);
+}
+
+/** Builds the source map of a lab, and notes how its directors differ. A derived backup has no files of the user's. */
+export function buildSourceMap(lab: Lab, context: DeriveContext): SourceMap {
+  const { directors } = context.cluster;
+  const given = directors.filter(({ derived }) => !derived);
+  const withDisplayPath = <T extends ConfigLocation>(item: T) => ({ ...item, file: toDisplayPath(item.file) });
+  const blocks = given.map((director) => ({ node: director.name, block: listStatements(director, context) }));
+  const trees = [...blocks.map(({ block }) => block), ...context.proxies.map(({ config }) => config.tree)];
+  const paths = [...new Set(flattenTree(trees.flat()).map(({ location }) => location.file))];
+  const texts = paths.map((path) => readText(path, context));
+  const { redact } = new Redactor().scan([...texts, ...context.notes.inputs.values()]);
+  const files = paths.map((path, i) => ({
+    path: toDisplayPath(path),
+    lines: (texts[i] ?? '').trimEnd().split(/\r?\n/).map(redact).map(maskCredentials),
+  }));
+  const [first, ...others] = blocks.filter(({ block }) => block[0]);
+  const differences = first
+    ? others.flatMap((other) => [
+        ...compareBlocks(first, other, createAnonymizer(lab.nodes)).map(withDisplayPath),
+        ...compareOtherFiles(lab, first.node, other.node, paths.map(toDisplayPath)),
+      ])
+    : [];
+  const place = (node: string, ...lists: (readonly Item[])[]) =>
+    lists.flat().map((item) => withDisplayPath({ node, ...item }));
+  const all = [
+    ...given.flatMap((d) =>
+      place(d.name, listVrrpItems(d), listVirtualServerItems(d, lab), listAnnouncementItems(d, lab)),
+    ),
+    ...context.proxies
+      .filter(({ node }) => !directors.some(({ name, derived }) => derived && name === node))
+      .flatMap((proxy) => place(proxy.node, listProxyItems(proxy, lab))),
+  ];
+  // A passing test has not noticed that a statement differs, so it cannot vouch for it.
+  const getLineKey = ({ node, file, line }: SourceItem | SourceDifference) => `${node} ${file}:${line}`;
+  const differing = groupBy(differences, getLineKey);
+  const items = uniqueBy(all, (item) => JSON.stringify(item)).map((item) =>
+    differing.has(getLineKey(item)) ? { ...item, criterion: 'the directors differ here' } : item,
+  );
+  const map = { files, items, differences };
+  noteDifferences(map, context);
+  return map;
+}

@@ -1,0 +1,89 @@
+import { describe, expect, it } from 'vitest';
+import { maskCredentials } from '../../../../src/core/text/secrets.ts';
+import { importFixture } from '../../../support/import-fixtures.ts';
+import { renderInstance } from '../../../support/keepalived-configs.ts';
+import { type Files, HAPROXY_CFG } from '../../../support/own-files.ts';
+
+const CFG = `global\n${HAPROXY_CFG}`;
+
+function importPair(first: Files, second: Files) {
+  const place = (folder: string, priority: number, files: Files) =>
+    Object.entries({ 'keepalived.conf': renderInstance(priority), ...files }).map(([name, text]) => [
+      `${folder}/${name}`,
+      text,
+    ]);
+  return importFixture(Object.fromEntries([...place('lb1', 150, first), ...place('lb2', 100, second)])).lab;
+}
+
+describe('the differences between directors', () => {
+  it('leave out priorities, own addresses, comments and spacing', () => {
+    const render = (priority: number, own: number, peer: number) =>
+      renderInstance(priority, `unicast_src_ip 10.40.0.${own}\nunicast_peer {\n10.40.0.${peer}\n}`);
+    const lab = importPair(
+      { 'keepalived.conf': render(150, 1, 2), 'haproxy.cfg': CFG },
+      { 'keepalived.conf': render(100, 2, 1), 'haproxy.cfg': `# backup\n${CFG.replaceAll('  ', '\t')}` },
+    );
+    expect(lab.sourceMap?.differences).toEqual([]);
+  });
+
+  it.each([
+    ['client 1m', 'client 2m', /lb2.haproxy.cfg:5 `timeout client 2m` differs from line 5 on lb1/],
+    ['timeout client 1m', '', /lb1.haproxy.cfg:5 `timeout client 1m` is missing on lb2/],
+    ['global', 'global\n  maxconn 9', /lb2.haproxy.cfg:2 `maxconn 9` is missing on lb1/],
+    [/(.*client.*\n)(.*\n)/, '$2$1', /`timeout client 1m` comes earlier on lb1/],
+  ])('include %s changed to "%s"', (from, to, text) => {
+    const lab = importPair({ 'haproxy.cfg': CFG }, { 'haproxy.cfg': CFG.replace(from, to) });
+    expect(lab.caveats?.untested).toEqual([expect.stringMatching(text)]);
+  });
+
+  it('include other files, without their content', () => {
+    const files = { 'haproxy.cfg': `${CFG}  http-request deny if { src -f /etc/haproxy/bad.lst }\n` };
+    const lab = importPair({ ...files, 'bad.lst': '10.9.9.1\n' }, { ...files, 'bad.lst': '10.9.9.1\n10.9.9.2\n' });
+    expect(lab.caveats?.untested?.join()).toMatch(/lb2.bad.lst:2 differs from .*bad.lst on lb1/);
+    expect(JSON.stringify(lab.sourceMap)).not.toContain('10.9.9.');
+  });
+
+  it('cannot be exercised', () => {
+    const lab = importPair({ 'haproxy.cfg': CFG }, { 'haproxy.cfg': CFG.replace('check', 'check fall 9') });
+    const blocked = lab.sourceMap?.items.filter(({ criterion }) => typeof criterion === 'string');
+    expect(blocked?.map(({ node, kind, line }) => `${node} ${kind} ${line}`)).toEqual(['lb2 server 9', 'lb2 check 9']);
+  });
+});
+
+it('has a request for every host name and path of a rule', () => {
+  const names = Array.from({ length: 9 }, (_, i) => `n${i}`);
+  const rule = `use_backend b if { hdr(host) ${names.join(' ')} } { path /${names.join(' /')} }`;
+  const { lab } = importFixture({ 'haproxy.cfg': `${CFG}  ${rule}\nbackend b\n  server a 10.40.0.22:80\n` });
+  const requests = lab.proxies?.[0]?.hints?.listeners[0]?.rules[0]?.requests ?? [];
+  expect(new Set(requests.flatMap(({ host, path }) => [host, path])).size).toBe(18);
+});
+
+describe('the shown source', () => {
+  it.each([
+    'auth_pass hunter2',
+    'stats auth admin:hunter2',
+    'user admin insecure-password hunter2',
+    'http-request set-header X-Internal hunter2',
+    'acl staff hdr(X-Staff) hunter2',
+    'tcp-check send AUTH\\ hunter2\\r\\n',
+    'option httpchk GET /?token=hunter2',
+    'proxy_set_header Authorization "Basic hunter2";',
+    'if ($http_x_staff != "hunter2") {',
+    'proxy_pass http://admin:hunter2@app;',
+    'script "/usr/bin/mysqladmin -phunter2 ping"',
+    'neighbor 10.0.0.1 password hunter2',
+    '# was hunter2hunter2hunter2',
+  ])('hides the credential in %s', (line) => expect(maskCredentials(line)).not.toContain('hunter2'));
+
+  it.each(['proxy_pass http://app;', 'authentication {', 'proxy_set_header Host $host;', 'acl a hdr(host) a.test'])(
+    'keeps %s',
+    (line) => expect(maskCredentials(line)).toBe(line),
+  );
+
+  it('has no secret, even one that differs', () => {
+    const render = (word: string) => ({ 'haproxy.cfg': `${CFG}  stats auth admin:${word}\n` });
+    const { sourceMap, caveats } = importPair(render('hunter2'), render('hunter3'));
+    expect(sourceMap?.differences).toHaveLength(1);
+    expect(JSON.stringify([sourceMap, caveats])).not.toContain('hunter');
+  });
+});
