@@ -1,0 +1,100 @@
+// Changes or deletes one line of a backup's files, and compares the default test with what curl sees.
+// Exits with code 1 if a mutant that behaves differently passes with its line shown as exercised, or if less than 90 % of
+// those that behave differently are rejected.
+//
+// Usage: npm run bench -- backup-mutants [--seed N] [--from INDEX] [--count N] [--out FOLDER] [--list]
+//
+// Results that are already in the folder are reused, so an interrupted run can continue.
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { parseArgs } from 'node:util';
+import { $, echo } from 'zx';
+import { generateMutants } from './generate.mjs';
+import { PAIRS } from './pairs.mjs';
+import { observe } from './witness.mjs';
+
+const { values: options } = parseArgs({
+  options: {
+    seed: { type: 'string', default: '1' },
+    from: { type: 'string', default: '0' },
+    count: { type: 'string', default: '100' },
+    out: { type: 'string' },
+    list: { type: 'boolean' },
+  },
+});
+const VERDICTS = { 0: 'passed', 1: 'failed', 2: 'refused', 3: 'inconclusive' };
+const LAB_NAME = `mutant-${process.pid}`;
+const readJson = (path) => (existsSync(path) ? JSON.parse(readFileSync(path, 'utf8')) : undefined);
+
+/** Returns the relative paths. A deleted line stays as an empty one, so that the others keep their numbers. */
+function writeFiles(folder, pair, mutant) {
+  return [1, 2].flatMap((n) => {
+    mkdirSync(join(folder, `lb${n}`), { recursive: true });
+    return Object.entries(pair.render(n)).map(([file, text]) => {
+      const lines = text.split('\n');
+      if (n === 2 && file === mutant?.file) lines[mutant.line - 1] = mutant.after;
+      writeFileSync(join(folder, `lb${n}`, file), lines.join('\n'));
+      return `lb${n}/${file}`;
+    });
+  });
+}
+
+/** Tests a pair, and has the witness observe it in the network of the original files. */
+async function run(cwd, pair, mutant) {
+  const saved = readJson(join(cwd, 'result.json'));
+  if (saved) return saved;
+  rmSync(cwd, { recursive: true, force: true });
+  const lab = (...args) => $({ cwd, quiet: true })`${resolve('bin/lab')} ${args}`;
+  await lab('import', ...writeFiles(cwd, pair), '--dir', '.');
+  const files = writeFiles(cwd, pair, mutant);
+  const test = await lab('test', ...files, '--name', LAB_NAME, '--bail', '--report', 'report').nothrow();
+  writeFileSync(join(cwd, 'test.log'), test.text());
+  const { coverage } = readJson(join(cwd, 'report/results.json')) ?? {};
+  const result = { verdict: VERDICTS[test.exitCode], coverage, seen: await observe(lab, './lab.yaml', LAB_NAME, pair) };
+  writeFileSync(join(cwd, 'result.json'), JSON.stringify(result));
+  return result;
+}
+
+function isExercised({ coverage }, { file, line }) {
+  const items = coverage?.items.filter((item) => item.file === `lb2/${file}` && item.line === line) ?? [];
+  return items.length > 0 && items.every((item) => item.isExercised);
+}
+
+function describe({ pair, file, line, before, after }) {
+  return `${pair} ${file}:${line} "${before.trim()}" → "${after.trim()}"`;
+}
+
+async function testMutants(mutants, out) {
+  const rows = [];
+  for (const [index, mutant] of mutants) {
+    const pair = PAIRS.find(({ name }) => name === mutant.pair);
+    const original = await run(join(out, pair.name), pair);
+    if (original.verdict !== 'passed' || !original.seen[0].includes(' 200 '))
+      throw new Error(`the original files do not work; see ${join(out, pair.name)}`);
+    const result = await run(join(out, `${options.seed}-${index}`), pair, mutant);
+    const differs = result.seen.join() !== original.seen.join();
+    // A line that differs is never shown as exercised, so the claim of the original's test counts too.
+    const isClaimed = isExercised(result, mutant) || isExercised(original, mutant);
+    rows.push({ ...result, differs, isClaimed });
+    echo`${index} ${result.verdict}, ${differs ? 'differs' : 'same'}${isClaimed ? ', exercised' : ''}: ${describe(mutant)}`;
+  }
+  return rows;
+}
+
+function summarize(rows) {
+  const tally = (some) => Object.values(VERDICTS).map((v) => `${some.filter((row) => row.verdict === v).length} ${v}`);
+  const [different, same] = [true, false].map((value) => rows.filter(({ differs }) => differs === value));
+  const passed = rows.filter(({ verdict }) => verdict === 'passed');
+  const falseClaims = passed.filter(({ differs, isClaimed }) => differs && isClaimed);
+  const rejected = different.filter(({ verdict }) => verdict === 'failed' || verdict === 'refused');
+  echo`${different.length} behave differently: ${tally(different).join(', ')}`;
+  echo`${same.length} look the same to the witness: ${tally(same).join(', ')}`;
+  echo`${falseClaims.length} behave differently and pass with their line shown as exercised`;
+  echo`${passed.filter(({ coverage }) => !coverage?.differences[0]).length} pass without a listed difference`;
+  if (falseClaims[0] || rejected.length < 0.9 * different.length) process.exitCode = 1;
+}
+
+const sample = [...generateMutants(options.seed).entries()].slice(Number(options.from)).slice(0, Number(options.count));
+if (options.list) for (const [index, mutant] of sample) echo`${index} ${describe(mutant)}`;
+else summarize(await testMutants(sample, options.out ?? mkdtempSync(join(tmpdir(), 'lvslab-mutants-'))));
