@@ -6,6 +6,7 @@ import { formatServerEndpoint, listCounterparts } from '../../core/model/proxy-s
 import type { FileFinding } from '../../core/model/user-files.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
+import { maskCredentials } from '../../core/text/secrets.ts';
 import { groupBy } from '../../core/util/lists.ts';
 import type { DeriveContext, DerivedProxy } from './context.ts';
 import { createAnonymizer } from './differences.ts';
@@ -16,7 +17,7 @@ const MAX_MISMATCHES = 3;
 /** Returns a text such as `GET shop.example.org:80/api`. The values of headers may be secret. */
 export function describeRequest({ vip, request }: Pick<NamedResponse, 'vip' | 'request'>, port: number): string {
   const { method = 'GET', host = vip, path = '/', headers } = request;
-  return `${method} ${formatEndpoint(host, port)}${path}${headers ? ` with ${formatList(Object.keys(headers))}` : ''}`;
+  return `${method} ${formatEndpoint(host, port)}${maskCredentials(path)}${headers ? ` with ${formatList(Object.keys(headers))}` : ''}`;
 }
 
 export function describeResponse({ status, isLoop, redirect, backends = [] }: Partial<NamedResponse>): string {

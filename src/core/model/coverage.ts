@@ -3,7 +3,7 @@
 export const SOURCE_ITEM_KINDS = ['service', 'route', 'server', 'check', 'instance', 'tracker'] as const;
 
 /** A line of one of the user's files, as one node runs it. Lines start at 1. */
-export interface SourceLine {
+interface SourceLine {
   readonly node: string;
   readonly file: string;
   readonly line: number;

@@ -62,9 +62,9 @@ const FILE_DIRECTIVE = /_(certificate|certificate_key|dhparam|crl|file|key)$/;
 /** The clients of DNS, NTP and RADIUS wait for a reply, whatever `proxy_responses` says. */
 const REPLYING_PORTS = [53, 123, 1812, 1813];
 
-function readListeners({ tokens: [kind], block: outer = [], location }: ConfigStatement) {
-  const defaultListen = { tokens: ['listen', '80'], location };
-  return findStatements(outer, 'server').flatMap(({ block = [] }) => {
+function readListeners({ tokens: [kind], block: outer = [] }: ConfigStatement) {
+  return findStatements(outer, 'server').flatMap(({ block = [], location: start }) => {
+    const defaultListen = { tokens: ['listen', '80'], location: start };
     const settings = [...outer, ...block];
     const listens = findStatements(block, 'listen');
     return (listens[0] ? listens : [defaultListen]).map(({ tokens, location }) => {

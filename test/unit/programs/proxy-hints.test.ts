@@ -163,7 +163,7 @@ describe('the hints of nginx.conf', () => {
   ])('guess a request for %s', (lines, backend, request) =>
     expect(read('nginx', renderNginx(lines)).listeners[0]?.rules[0]).toEqual({
       backend,
-      location: expect.objectContaining({ line: 9 }),
+      location: expect.objectContaining({ line: lines.includes('_pass') ? 9 : 10 }),
       requests: expect.arrayContaining([request]),
     }),
   );
