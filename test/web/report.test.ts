@@ -31,6 +31,22 @@ async function expandAll({ document, waitForRender }: JsdomPage): Promise<void> 
   expect(document.querySelectorAll('.step > .checks')).toHaveLength(document.querySelectorAll('.step').length);
 }
 
+it('marks the exercised, missed and differing lines in the Source tab', async () => {
+  const item = { node: 'lb2', file: 'a.cfg', line: 1, kind: 'server', isExercised: true, detail: 'why' } as const;
+  const items = [item, { ...item, line: 2, isExercised: false }];
+  const coverage = { items, differences: [{ ...item, line: 3, text: 'is missing on lb1' }] };
+  const sources = { files: [{ path: 'a.cfg', lines: ['<b>', 'two', 'three', 'four'] }], coverage };
+  const page = await open({ ...data, labs: singleLabData.labs.map((lab) => ({ ...lab, sources })) });
+  await page.waitForRender();
+  page.document.querySelectorAll<HTMLElement>('[role=tab]')[1]?.click();
+  await page.waitForRender();
+  expect(['exercised', 'missed', 'partial'].map((state) => getTexts(page, `.source-${state} td`))).toEqual([
+    ['<b>', '✓ server on lb2'],
+    ['two', '✗ server on lb2: why'],
+    ['three', '≠ is missing on lb1'],
+  ]);
+});
+
 describe('multi-lab report', () => {
   it('starts with the verdict, the counts and the reasons for failures', async () => {
     const page = await open(data);

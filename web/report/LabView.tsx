@@ -1,4 +1,4 @@
-import { useEffect, useMemo, useState } from 'preact/hooks';
+import { useLayoutEffect, useMemo, useState } from 'preact/hooks';
 import { countResults } from '../../src/core/events.ts';
 import type { LabPage, Period } from '../../src/report/page/data.ts';
 import { Diagnoses } from '../components/Diagnoses.tsx';
@@ -30,7 +30,7 @@ export function LabView({ lab, filter, route, isOnlyLab }: LabViewProps) {
   const outageRows = getOutageRows([lab]);
   const [tab, setTab] = useState<'Run' | 'Source'>('Run');
   // Links and filters refer to the checks.
-  useEffect(() => setTab('Run'), [route, filter]);
+  useLayoutEffect(() => setTab('Run'), [route, filter]);
   const run = <Run lab={lab} filter={filter} route={route} />;
   return (
     <article class="lab" aria-label={lab.name}>

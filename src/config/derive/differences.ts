@@ -1,8 +1,10 @@
 // Compares the statements of two directors.
 
 import type { SourceDifference } from '../../core/model/coverage.ts';
-import { getDirectors, getNodeAddresses } from '../../core/model/lookup.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { getDirectors, getNodeAddresses, isDirector } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import type { FileFinding, Supply } from '../../core/model/user-files.ts';
 import { substituteNames } from '../../core/text/output-diff.ts';
 import { groupBy } from '../../core/util/lists.ts';
 import type { Block, ConfigStatement } from '../../programs/common/statements.ts';
@@ -73,4 +75,19 @@ export function compareBlocks(
     ];
   };
   return compare(select(first.block), select(other.block));
+}
+
+/** Finds the local ports that a script needs and only some directors' proxies have. A stand-in there would hide a typo. */
+export function findMissingListeners(lab: Lab, supplies: readonly Supply[]): readonly FileFinding[] {
+  const proxies = (lab.proxyObservations ?? []).filter(({ node }) => isDirector(lab, node));
+  return supplies.flatMap((supply): FileFinding | [] => {
+    if (supply.kind !== 'port' || supply.address) return [];
+    const owners = proxies.filter(({ listeners }) =>
+      listeners.some((l) => l.protocol === 'tcp' && l.port === supply.port),
+    );
+    const lacking = proxies.find((proxy) => proxy.program === owners[0]?.program && !owners.includes(proxy));
+    if (!lacking) return [];
+    const actual = `a script connects to it, and ${lacking.program} listens there on ${owners[0]?.node} but not on ${lacking.node}; give both the same listener`;
+    return { id: 'files.match', subject: `port ${supply.port}`, verdict: 'failed', actual };
+  });
 }

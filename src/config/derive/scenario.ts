@@ -36,6 +36,7 @@ import { hasUnmanagedVip } from '../import/obstacles.ts';
 import { isOnSegments } from '../resolve/routing.ts';
 import { MARGIN_MS, maxMasterChangeMs } from '../resolve/step.ts';
 import { type DeriveContext, isGuessedLink } from './context.ts';
+import { findMissingListeners } from './differences.ts';
 import { findMailbox } from './mail.ts';
 import { listProxyOutages, listRedundantNextHops } from './routing.ts';
 import { getStandInPath } from './scripts.ts';
@@ -621,7 +622,7 @@ export function withScriptObservation(lab: Lab, scriptObservation: ScriptObserva
   const observed = {
     ...lab,
     scriptObservation,
-    findings: [...(lab.findings ?? []), ...findings],
+    findings: [...(lab.findings ?? []), ...findings, ...findMissingListeners(lab, supplies)],
     caveats: { ...lab.caveats, replaced, untested },
   };
   return withDependencySteps(withSupplies(observed, supplies), dependencies);

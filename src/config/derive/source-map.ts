@@ -3,7 +3,7 @@
 import type { SourceDifference, SourceItem, SourceMap } from '../../core/model/coverage.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { findNodeByAddress, getNode, listServices } from '../../core/model/lookup.ts';
-import { getRequestKey, type ListenerHint, listensOn } from '../../core/model/proxy.ts';
+import { findListenerHints, getRequestKey, type ListenerHint } from '../../core/model/proxy.ts';
 import { findServerNode, formatServerEndpoint } from '../../core/model/proxy-servers.ts';
 import { maskCredentials, Redactor } from '../../core/text/secrets.ts';
 import { groupBy, uniqueBy } from '../../core/util/lists.ts';
@@ -84,9 +84,12 @@ function listProxyItems(proxy: DerivedProxy, lab: Lab): readonly Item[] {
     ),
   );
   const listListenerItems = (hint: ListenerHint) => {
-    const services = routes.flatMap(({ port, protocol, vip, name }) =>
-      port === hint.port && protocol === hint.protocol && listensOn(hint, vip) ? name : [],
-    );
+    const named = new Set(hint.rules.flatMap(({ requests }) => requests.map(getRequestKey)));
+    const services = routes.flatMap(({ port, protocol, vip, request, name }) => {
+      // Of several virtual hosts, one does not stand for another.
+      const hosts = port === hint.port ? findListenerHints(hints, { port, protocol, address: vip }) : [];
+      return hosts.includes(hint) && (!hosts[1] || named.has(getRequestKey(request))) ? name : [];
+    });
     const response = { kind: 'response', services } as const;
     return [
       createItem('service', hint.location, response),

@@ -208,7 +208,7 @@ export const MAX_REQUIRED_SERVERS = 4;
 /** More guesses for one rule would rarely find a backend that the first ones have missed. */
 export const MAX_GUESSES_PER_RULE = 6;
 
-/** How many of the requests that its rules name a port gets. Each takes about 20 ms. */
+/** How many of the requests that its rules name a port gets. Each starts a curl. */
 export const MAX_NAMED_REQUESTS = 1000;
 
 /** Returns a text that equal requests share. */

@@ -356,12 +356,18 @@ function listNamedRequests({ lab, node, program }: Rehearsal, { listener, vip }:
 /** Sends each named request once. A port with only one has a service for it, which the test requests on every director. */
 async function sendNamedRequests(rehearsal: Rehearsal, backends: readonly ObservedBackend[], target: Target) {
   const requests = listNamedRequests(rehearsal, target);
-  const groups = requests.slice(0, requests[1] ? MAX_NAMED_REQUESTS : 0).map((request) => {
-    const attempts = listAttempts(target, request);
-    const works = ({ usesTls, sendsProxyHeader }: Attempt) =>
-      target.routes.some((route) => route.usesTls === usesTls && route.sendsProxyHeader === sendsProxyHeader);
-    return [...attempts.filter(works), ...attempts].slice(0, 1);
-  });
+  // Only a longer path tells a prefix on one director from an exact match on another.
+  const longer = requests.flatMap((r) =>
+    /^[^?]*\w(?<!lvslab)$/.test(r.path ?? '') ? { ...r, path: `${r.path}/lvslab` } : [],
+  );
+  const groups = [...requests, ...(rehearsal.lab.proxies?.[1] ? longer : [])]
+    .slice(0, requests[1] ? MAX_NAMED_REQUESTS : 0)
+    .map((request) => {
+      const attempts = listAttempts(target, request);
+      const works = ({ usesTls, sendsProxyHeader }: Attempt) =>
+        target.routes.some((route) => route.usesTls === usesTls && route.sendsProxyHeader === sendsProxyHeader);
+      return [...attempts.filter(works), ...attempts].slice(0, 1);
+    });
   for (let i = 0; i < groups.length; i += GUESSES_PER_BATCH)
     target.responses.push(...(await sendGroups(rehearsal, backends, groups.slice(i, i + GUESSES_PER_BATCH))));
   target.unsentCount = Math.max(0, requests.length - MAX_NAMED_REQUESTS);

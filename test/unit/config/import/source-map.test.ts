@@ -1,8 +1,10 @@
 import { describe, expect, it } from 'vitest';
+import { withScriptObservation } from '../../../../src/config/derive/scenario.ts';
 import { maskCredentials } from '../../../../src/core/text/secrets.ts';
 import { importFixture } from '../../../support/import-fixtures.ts';
 import { renderInstance } from '../../../support/keepalived-configs.ts';
 import { type Files, HAPROXY_CFG } from '../../../support/own-files.ts';
+import { observeAsHinted } from '../../../support/proxy-observations.ts';
 
 const CFG = `global\n${HAPROXY_CFG}`;
 
@@ -12,7 +14,10 @@ function importPair(first: Files, second: Files) {
       `${folder}/${name}`,
       text,
     ]);
-  return importFixture(Object.fromEntries([...place('lb1', 150, first), ...place('lb2', 100, second)])).lab;
+  return observeAsHinted(
+    importFixture(Object.fromEntries([...place('lb1', 150, first), ...place('lb2', 100, second)])),
+    {},
+  );
 }
 
 describe('the differences between directors', () => {
@@ -41,6 +46,19 @@ describe('the differences between directors', () => {
     const lab = importPair({ ...files, 'bad.lst': '10.9.9.1\n' }, { ...files, 'bad.lst': '10.9.9.1\n10.9.9.2\n' });
     expect(lab.caveats?.untested?.join()).toMatch(/lb2.bad.lst:2 differs from .*bad.lst on lb1/);
     expect(JSON.stringify(lab.sourceMap)).not.toContain('10.9.9.');
+  });
+
+  it.each([
+    [8404, ['failed']],
+    [5432, []],
+  ])('are not hidden by a stand-in on port %i', (port, verdicts) => {
+    const lab = importPair({ 'haproxy.cfg': `${CFG}  bind 127.0.0.1:8404\n` }, { 'haproxy.cfg': CFG });
+    const { findings } = withScriptObservation(lab, {
+      supplies: [{ kind: 'port', port }],
+      dependencies: [],
+      findings: [],
+    });
+    expect(findings?.map(({ verdict }) => verdict)).toEqual(verdicts);
   });
 
   it('cannot be exercised', () => {
