@@ -19,9 +19,11 @@ import { findFirewallDoubts, findUnloadableRules } from './firewall.ts';
 import { withMailServers } from './mail.ts';
 import { listBfdDependencies, withBfdPeers } from './nodes.ts';
 import { findRateLimitDoubts, findVersionFallbacks, reviewBackends } from './proxies.ts';
+import { reviewResponses } from './responses.ts';
 import { findVipDoubts, reviewRouting } from './routing.ts';
 import { withDependencySteps, withDerivedScenario } from './scenario.ts';
 import { findStandInDoubts, getStandInPath } from './scripts.ts';
+import { buildSourceMap } from './source-map.ts';
 import { findLinkDoubts, findLoneInstances } from './vrrp.ts';
 
 /** Per kind. More would bury the verdict. */
@@ -58,6 +60,7 @@ export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], con
     ...mismatches,
     ...findUnsuppliedServers(context),
     ...reviewBackends(entries, context),
+    ...reviewResponses(context),
     ...findBypassedListeners(context),
   ];
   const findings = [
@@ -120,6 +123,7 @@ export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], con
         ...local.dependencies,
         ...listBfdDependencies(lab, context),
       ]);
+  const sourceMap = buildSourceMap(tested, context);
   // The user has never seen a lab file that was imported on the fly.
   const isGenerated = resolve(source.file).startsWith(getImportFolder());
   const guesses = source.lines.flatMap((line, i) => {
@@ -136,7 +140,9 @@ export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], con
       : texts;
   };
   const acceptedTexts = accepted.flatMap((subject) =>
-    /^firewall$|^(script|instance|snat|backend) /.test(subject) ? `${subject}: the lab file lists it as untested` : [],
+    /^firewall$|^(script|instance|snat|backend|request) /.test(subject)
+      ? `${subject}: the lab file lists it as untested`
+      : [],
   );
   const doubts = [
     ...findFirewallDoubts(tested, context),
@@ -147,6 +153,7 @@ export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], con
   ];
   return {
     ...tested,
+    sourceMap,
     ...(doubts[0] && { doubts }),
     caveats: {
       assumed: listCaveats('assumed', guesses),

@@ -28,9 +28,7 @@ import { type Expectation, type FaultStep, listStepFaults, type Step } from '../
 import type { Dependency, ScriptObservation } from '../../core/model/user-files.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { formatEndpoint, isInNetwork, isLoopback } from '../../core/net/cidr.ts';
-import { formatList } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
-import type { ImportNotes } from '../../programs/common/notes.ts';
 import { splitEndpoint } from '../../programs/common/proxy-config.ts';
 import { getScriptPath } from '../../programs/common/statements.ts';
 import { getProxyProgram } from '../../programs/index.ts';
@@ -42,6 +40,7 @@ import { hasUnmanagedVip } from '../import/obstacles.ts';
 import { isOnSegments } from '../resolve/routing.ts';
 import { MARGIN_MS, maxMasterChangeMs } from '../resolve/step.ts';
 import { type DeriveContext, isGuessedLink } from './context.ts';
+import { findMissingListeners } from './differences.ts';
 import { findMailbox } from './mail.ts';
 import { listProxyOutages, listRedundantNextHops } from './routing.ts';
 import { getStandInPath } from './scripts.ts';
@@ -237,18 +236,12 @@ function runsStandIn(command: string, standIns: readonly string[] = []): boolean
   return standIns.includes(getStandInPath(getScriptPath(command)) ?? '');
 }
 
-/** Takes a sample, and reports what it leaves out. */
-function sampleServers<T extends { readonly node: string }>(servers: readonly T[], notes: ImportNotes): readonly T[] {
+/** The coverage shows the checks that the sample leaves out. */
+function sampleServers<T extends { readonly node: string }>(servers: readonly T[]): readonly T[] {
   const distinct = uniqueBy(servers, ({ node }) => node);
   // The last server of a list is the likeliest to differ from the others.
   const size = distinct.length > VERY_MANY_SERVERS ? MAX_STOPPED_SERVERS / 2 : MAX_STOPPED_SERVERS;
-  const sample = distinct.length > size ? [...distinct.slice(0, size - 1), ...distinct.slice(-1)] : distinct;
-  if (sample.length < distinct.length)
-    notes.warn(
-      undefined,
-      `the failure of ${distinct.length - sample.length} of ${distinct.length} servers: the sample is ${formatList(sample.map(({ node }) => node))}`,
-    );
-  return sample;
+  return distinct.length > size ? [...distinct.slice(0, size - 1), ...distinct.slice(-1)] : distinct;
 }
 
 /** Stops the real servers in turn. One that alone has no health check comes first, to show that it keeps getting requests. */
@@ -256,7 +249,7 @@ function buildServerSteps(context: ScenarioContext): readonly Step[] {
   const { lab, notes } = context;
   const servers = listCheckedServers(context);
   const sorted = servers.toSorted((a, b) => Number(a.isChecked) - Number(b.isChecked));
-  return sampleServers(sorted, notes).flatMap(({ node }) => {
+  return sampleServers(sorted).flatMap(({ node }) => {
     const own = servers.filter((server) => server.node === node);
     const program = own.every((server) => server.program === own[0]?.program) ? own[0]?.program : undefined;
     for (const { service } of own.filter((server) => !server.program))
@@ -386,7 +379,7 @@ function buildProxySteps(context: ScenarioContext): readonly Step[] {
   const servers = [...backends.values()]
     .flatMap((nodes) => nodes.map((node, index) => ({ node, index, isUnchecked: isUncheckedBackend(node, context) })))
     .sort((a, b) => Number(b.isUnchecked) - Number(a.isUnchecked) || a.index - b.index);
-  const backendSteps = sampleServers(servers, notes).flatMap(({ node: name, isUnchecked }) => {
+  const backendSteps = sampleServers(servers).flatMap(({ node: name, isUnchecked }) => {
     const node = getNode(lab, name);
     const program =
       node.kind === 'director'
@@ -687,7 +680,7 @@ export function withScriptObservation(lab: Lab, scriptObservation: ScriptObserva
   const observed = {
     ...lab,
     scriptObservation,
-    findings: [...(lab.findings ?? []), ...findings],
+    findings: [...(lab.findings ?? []), ...findings, ...findMissingListeners(lab, supplies)],
     caveats: { ...lab.caveats, replaced, untested },
   };
   return withDependencySteps(withSupplies(observed, supplies), dependencies);

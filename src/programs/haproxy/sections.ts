@@ -1,7 +1,6 @@
 // Section numbers refer to HAProxy's configuration manual for 3.0.
 
 import type { LocalFile } from '../common/config-folder.ts';
-import type { ConfigLocation } from '../common/notes.ts';
 import { splitEndpoint } from '../common/proxy-config.ts';
 import type { Block, ConfigStatement } from '../common/statements.ts';
 
@@ -11,7 +10,8 @@ const SECTION =
 export interface Section {
   readonly kind: string;
   readonly name: string;
-  readonly location: ConfigLocation;
+  /** The line that begins it. */
+  readonly head: ConfigStatement;
   /** The statements of its `defaults`. */
   readonly inherited: Block;
   readonly own: ConfigStatement[];
@@ -51,14 +51,14 @@ export function parseSections(files: readonly Pick<LocalFile, 'path' | 'bytes'>[
       const parent = getValue(words, 'from');
       const defaults = sections.findLast((s) => s.kind === 'defaults' && (parent ?? s.name) === s.name);
       const inherited = defaults && (/end$|listen/.test(kind) || parent !== undefined) ? listStatements(defaults) : [];
-      const location = { file: path, line: i + 1 };
-      if (SECTION.test(kind)) sections.push({ kind, name, location, inherited, own: [] });
-      else if (kind !== '') sections.at(-1)?.own.push({ tokens: words, location });
+      const statement = { tokens: words, location: { file: path, line: i + 1 } };
+      if (SECTION.test(kind)) sections.push({ kind, name, head: statement, inherited, own: [] });
+      else if (kind !== '') sections.at(-1)?.own.push(statement);
     }
   return sections;
 }
 
-function listStatements({ inherited, own }: Section): Block {
+export function listStatements({ inherited, own }: Section): Block {
   return [...inherited, ...own];
 }
 

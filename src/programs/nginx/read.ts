@@ -19,7 +19,7 @@ import {
   readStringArg,
 } from '../common/statements.ts';
 import { parseDirectives } from './directives.ts';
-import { listMentionedRequests, type NginxRule, readBackend, readRules } from './routes.ts';
+import { listMentionedRequests, listServerRequests, type NginxRule, readBackend, readRules } from './routes.ts';
 
 const FOLDER = posix.dirname(NGINX_CONF);
 
@@ -76,9 +76,9 @@ function readRateLimits(server: Block, outer: Block): readonly number[] {
   });
 }
 
-function readListeners({ tokens: [kind], block: outer = [], location }: ConfigStatement) {
-  const defaultListen = { tokens: ['listen', '80'], location };
-  return findStatements(outer, 'server').flatMap(({ block = [] }) => {
+function readListeners({ tokens: [kind], block: outer = [] }: ConfigStatement) {
+  return findStatements(outer, 'server').flatMap(({ block = [], location: start }) => {
+    const defaultListen = { tokens: ['listen', '80'], location: start };
     const settings = [...outer, ...block];
     const listens = findStatements(block, 'listen');
     return (listens[0] ? listens : [defaultListen]).map(({ tokens, location }) => {
@@ -103,6 +103,7 @@ function readListeners({ tokens: [kind], block: outer = [], location }: ConfigSt
           protocol === 'udp' && !REPLYING_PORTS.includes(port) && readStringArg(settings, 'proxy_responses') === '0',
         rateLimits: readRateLimits(block, outer),
         rules: options.includes('quic') ? [] : readRules(block, outer, protocol),
+        requests: listServerRequests(block),
       };
       return listener;
     });
@@ -215,6 +216,7 @@ export function readNginxConfig(given: readonly LocalFile[], folder: ConfigFolde
   );
   return {
     sources: given.filter((file) => !unused().includes(file)).map(({ path }) => path),
+    tree: root,
     command: `/usr/sbin/nginx${settings[0] ? ` -g '${settings.join(' ')}'` : ''}`,
     check: `nginx -t -q${loads[0] ? ` -c ${FOLDER}/check.conf` : ''}`,
     packages: MODULES.flatMap(([name]) =>
@@ -244,7 +246,7 @@ export function readNginxConfig(given: readonly LocalFile[], folder: ConfigFolde
       .filter((listener) => !isInner(listener))
       .map((listener) => ({
         ...listener,
-        rules: listener.rules.map(({ backend, requests }) => ({ backend, requests })),
+        rules: listener.rules.map(({ backend, location, requests }) => ({ backend, location, requests })),
       })),
     // An upstream may serve both TCP and UDP.
     backends: [
@@ -256,7 +258,7 @@ export function readNginxConfig(given: readonly LocalFile[], folder: ConfigFolde
       ...uses[0],
       servers: uniqueBy(
         uses.flatMap(({ servers }) => servers),
-        (server) => JSON.stringify(server),
+        ({ location: _, ...server }) => JSON.stringify(server),
       ),
     })),
     requests: [
