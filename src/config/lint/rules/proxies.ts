@@ -95,7 +95,11 @@ export const proxyRules = {
       const sections = readSections(node);
       for (const { location: at } of matchStatements(sections, /^option httpchk .* HTTP\/\S+\\r\\n/))
         yield { at, message: 'HAProxy 3.0 does not start with a header after the HTTP version' };
-      for (const { kind, name, location: at } of sections) {
+      for (const {
+        kind,
+        name,
+        head: { location: at },
+      } of sections) {
         if (kind === 'program') yield { at, message: 'HAProxy 3.4 does not start with a program section' };
         if (kind === 'backend' && sections.some((other) => other.kind === 'frontend' && other.name === name))
           yield { at, message: `HAProxy 3.4 does not start with both a frontend and a backend named ${name}` };
