@@ -1,5 +1,6 @@
 // Judges how the proxies have responded to the host names and paths that their files name.
 
+import { isDeepStrictEqual } from 'node:util';
 import type { ListenerHint, NamedResponse, ObservedListener, RouteHint } from '../../core/model/proxy.ts';
 import { findListenerHints, getRequestKey, isAnswered } from '../../core/model/proxy.ts';
 import { formatServerEndpoint, listCounterparts } from '../../core/model/proxy-servers.ts';
@@ -8,6 +9,7 @@ import { formatEndpoint } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
 import { maskCredentials } from '../../core/text/secrets.ts';
 import { groupBy } from '../../core/util/lists.ts';
+import { flattenTree } from '../../programs/common/statements.ts';
 import type { DeriveContext, DerivedProxy } from './context.ts';
 import { createAnonymizer } from './differences.ts';
 
@@ -23,7 +25,7 @@ export function describeRequest({ vip, request }: Pick<NamedResponse, 'vip' | 'r
 export function describeResponse({ status, isLoop, redirect, backends = [] }: Partial<NamedResponse>): string {
   if (isLoop) return 'a redirect to itself';
   const source = backends[0] ? ` from backend ${formatList(backends)}` : '';
-  return status ? `status ${status}${redirect ? ` to ${redirect}` : ''}${source}` : 'no response';
+  return status ? `status ${status}${redirect ? ` to ${maskCredentials(redirect)}` : ''}${source}` : 'no response';
 }
 
 /** Returns why a rule has not been seen to work for every request that it names, or undefined if it has. */
@@ -37,6 +39,10 @@ export function explainUnfollowedRule(rule: RouteHint, hint: ListenerHint, proxy
         ].filter(({ vip }) => findListenerHints(proxy.hints, { ...listener, address: vip }).includes(hint))
       : [],
   );
+  const hasSameEffect = (later: RouteHint) =>
+    later.backend === rule.backend && isDeepStrictEqual(later.requests, rule.requests);
+  if (hint.rules.slice(hint.rules.indexOf(rule) + 1).some(hasSameEffect))
+    return 'a later rule gives its requests the same response';
   const byRequest = groupBy(seen, ({ request }) => getRequestKey(request));
   const backend = proxy.backends.find(({ name }) => name === rule.backend)?.name;
   const responses = rule.requests.map((request) => byRequest.get(getRequestKey(request))?.[0]);
@@ -45,18 +51,16 @@ export function explainUnfollowedRule(rule: RouteHint, hint: ListenerHint, proxy
   return responses[0] && responses.every(Boolean) ? undefined : 'not every request that it names was sent';
 }
 
-/** Leaves out the responses that the lab may have caused. */
-function listTrustedResponses({ responses = [] }: ObservedListener, { config, backends }: DerivedProxy) {
+/** Returns false for a response that the lab may have caused. */
+function isTrusted(response: NamedResponse, { config, backends }: DerivedProxy): boolean {
   const hasObstacle = backends.some(({ obstacle }) => obstacle);
-  return responses.filter(
-    (response) =>
-      !response.isTimeout && response.status !== config.rateLimitStatus && (isAnswered(response) || !hasObstacle),
-  );
+  return !response.isTimeout && response.status !== config.rateLimitStatus && (isAnswered(response) || !hasObstacle);
 }
 
 /** Finds the rules that work for some of their host names and paths, and end in an error for another. */
 function findBrokenNames(listener: ObservedListener, proxy: DerivedProxy): readonly FileFinding[] {
-  return [...groupBy(listTrustedResponses(listener, proxy), ({ vip }) => vip)].flatMap(([address, responses]) => {
+  const trusted = (listener.responses ?? []).filter((response) => isTrusted(response, proxy));
+  return [...groupBy(trusted, ({ vip }) => vip)].flatMap(([address, responses]) => {
     const byRequest = groupBy(responses, ({ request }) => getRequestKey(request));
     const rules = findListenerHints(proxy.hints, { ...listener, address }).flatMap((hint) => hint.rules);
     return rules.flatMap(({ backend, requests }): FileFinding | [] => {
@@ -72,10 +76,13 @@ function findBrokenNames(listener: ObservedListener, proxy: DerivedProxy): reado
 
 /** Finds the requests to a VIP whose response changes when another director gets them. */
 function findMismatches(first: DerivedProxy, other: DerivedProxy, context: DeriveContext): readonly FileFinding[] {
+  const listTexts = ({ config }: DerivedProxy) =>
+    [...config.files.values()].map((file) => (typeof file === 'string' ? file : file.bytes));
+  if (isDeepStrictEqual(listTexts(first), listTexts(other))) return [];
   const anonymize = createAnonymizer(context.nodes);
   const index = (proxy: DerivedProxy) =>
     groupBy(
-      proxy.listeners.flatMap((l) => listTrustedResponses(l, proxy).map((response) => ({ ...response, port: l.port }))),
+      proxy.listeners.flatMap(({ port, responses = [] }) => responses.map((response) => ({ ...response, port }))),
       ({ vip, port, request }) => `${vip} ${port} ${getRequestKey(request)}`,
     );
   // A backend may have another name on each director, and a route may split its requests between several.
@@ -86,8 +93,11 @@ function findMismatches(first: DerivedProxy, other: DerivedProxy, context: Deriv
     const servers = first.backends.flatMap((backend) => (backends.includes(backend.name) ? backend.servers : []));
     return [...splits.flatMap((route) => route.servers), ...servers.map((s) => formatServerEndpoint(context, s))];
   };
+  const isRandom = flattenTree(first.config.tree).some(({ tokens }) => /\brand\b|split_clients/.test(tokens.join(' ')));
+  const describe = (response: NamedResponse) =>
+    anonymize([response.status, response.redirect, isRandom || response.backends].join(' '));
   const areAlike = (a: NamedResponse, b: NamedResponse) =>
-    anonymize(describeResponse(a)) === anonymize(describeResponse(b)) ||
+    describe(a) === describe(b) ||
     (a.status === b.status && b.servers.some((server) => listAlternatives(a).includes(server)));
   const theirs = index(other);
   return [...index(first)].flatMap(([key, [a]]): FileFinding | [] => {
@@ -96,7 +106,12 @@ function findMismatches(first: DerivedProxy, other: DerivedProxy, context: Deriv
     if (!b || anonymize(a.vip) !== a.vip || areAlike(a, b)) return [];
     const subject = `request ${describeRequest(a, a.port)}`;
     const actual = `it gets ${describeResponse(a)} on ${first.node}, but ${describeResponse(b)} on ${other.node}; give both the same rules, or add \`untested: ["${subject}"]\` to the lab file`;
-    return { id: 'files.match', subject, verdict: 'failed', actual };
+    return {
+      id: 'files.match',
+      subject,
+      verdict: isTrusted(a, first) && isTrusted(b, other) ? 'failed' : 'inconclusive',
+      actual,
+    };
   });
 }
 
@@ -105,7 +120,10 @@ export function reviewResponses(context: DeriveContext): readonly FileFinding[] 
   return context.proxies.flatMap((proxy) => {
     const [first = proxy] = listCounterparts(context, context.proxies, proxy);
     for (const { port, unsentCount } of proxy.listeners.filter((listener) => listener.unsentCount))
-      context.notes.warn(undefined, `${unsentCount} of the requests that the rules of port ${port} name: too many`);
+      context.notes.warn(
+        undefined,
+        `${unsentCount} of the requests that the rules of port ${port} name: too many, or too slow`,
+      );
     return [
       ...(first === proxy ? [] : findMismatches(first, proxy, context).filter(isOpen).slice(0, MAX_MISMATCHES)),
       ...proxy.listeners.flatMap((listener) => findBrokenNames(listener, proxy)).filter(isOpen),

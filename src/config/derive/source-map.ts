@@ -3,6 +3,7 @@
 import type { SourceDifference, SourceItem, SourceMap } from '../../core/model/coverage.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { findNodeByAddress, getNode, listServices } from '../../core/model/lookup.ts';
+import type { UserFile } from '../../core/model/node.ts';
 import { findListenerHints, getRequestKey, type ListenerHint } from '../../core/model/proxy.ts';
 import { findServerNode, formatServerEndpoint } from '../../core/model/proxy-servers.ts';
 import { maskCredentials, Redactor } from '../../core/text/secrets.ts';
@@ -143,13 +144,14 @@ function listStatements({ name, conf, config, routing, dpvsConf }: ImportedDirec
 function compareOtherFiles(lab: Lab, first: string, other: string, parsed: readonly string[]) {
   const anonymize = createAnonymizer(lab.nodes);
   const [ours = {}, theirs = {}] = [first, other].map((node) => getNode(lab, node).files);
+  const getContent = (file: UserFile | undefined) => file?.external?.sha256 ?? file?.base64;
   return Object.keys({ ...ours, ...theirs }).flatMap((path): SourceDifference | [] => {
     const [a, b] = [ours[path], theirs[path]].map((file) => (file?.path === STAND_IN_PATH ? undefined : file));
     const file = (b ?? a)?.path;
-    if (file === undefined || parsed.includes(file) || a?.base64 === b?.base64) return [];
+    if (file === undefined || parsed.includes(file) || getContent(a) === getContent(b)) return [];
     if (!a || !b) return { node: b ? other : first, file, line: 1, text: `is missing on ${b ? first : other}` };
     const [linesA = [], linesB = []] = [a, b].map((one) => anonymize(readFileText(one)).split('\n'));
-    const line = 1 + [...linesB, undefined].findIndex((text, i) => text !== linesA[i]);
+    const line = (a.external ?? b.external) ? 1 : 1 + [...linesB, undefined].findIndex((text, i) => text !== linesA[i]);
     return line > 0 ? { node: other, file, line, text: `differs from ${a.path} on ${first}` } : [];
   });
 }

@@ -56,6 +56,8 @@ interface Attempt extends Omit<Route, 'backends' | 'servers'> {
 }
 
 const TIMEOUT_SECONDS = 3;
+/** A tarpit for a long list of paths would otherwise take an hour. */
+const MAX_TIMEOUTS = 5;
 const CURL_TIMEOUT_CODE = '28';
 
 const RESPONSE_FORMAT =
@@ -368,9 +370,10 @@ async function sendNamedRequests(rehearsal: Rehearsal, backends: readonly Observ
         target.routes.some((route) => route.usesTls === usesTls && route.sendsProxyHeader === sendsProxyHeader);
       return [...attempts.filter(works), ...attempts].slice(0, 1);
     });
-  for (let i = 0; i < groups.length; i += GUESSES_PER_BATCH)
+  const isSlow = () => target.responses.filter(({ isTimeout }) => isTimeout).length > MAX_TIMEOUTS;
+  for (let i = 0; i < groups.length && !isSlow(); i += GUESSES_PER_BATCH)
     target.responses.push(...(await sendGroups(rehearsal, backends, groups.slice(i, i + GUESSES_PER_BATCH))));
-  target.unsentCount = Math.max(0, requests.length - MAX_NAMED_REQUESTS);
+  target.unsentCount = groups[0] ? Math.max(0, requests.length - target.responses.length) : 0;
 }
 
 /**

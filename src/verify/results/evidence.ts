@@ -8,7 +8,7 @@ import { collectLabSecrets, listUserFiles } from '../../core/model/lab-secrets.t
 import type { UserFile } from '../../core/model/node.ts';
 import type { Fault } from '../../core/model/step.ts';
 import { escapeUnprintable, mapStrings, toPrintableJson } from '../../core/text/escape.ts';
-import { Redactor } from '../../core/text/secrets.ts';
+import { maskCredentials, Redactor } from '../../core/text/secrets.ts';
 import {
   DEFAULT_MODES,
   ensureFolder,
@@ -20,6 +20,7 @@ import {
   toReportWriteError,
   writeRestricted,
 } from '../../core/util/safe-files.ts';
+import { readFileText } from '../../nodes/base/node-config.ts';
 
 /**
  * The evidence folder of a test run. Data is written as it arrives, so it survives an interruption. Write errors do not
@@ -121,6 +122,7 @@ export class Evidence {
 /** Returns the modes for a lab's report: private if the lab file, or any file that it uses, is private. */
 export function getReportModes(lab: Lab): OutputModes {
   const modes = listUserFiles(lab).map((file) => file.mode);
+  for (const { path } of lab.sourceMap?.files ?? []) if (existsSync(path)) modes.push(statSync(path).mode);
   if (lab.from !== undefined && existsSync(lab.from)) {
     const inFolder = join(lab.from, 'lab.yaml');
     modes.push(statSync(existsSync(inFolder) ? inFolder : lab.from).mode);
@@ -144,6 +146,11 @@ export const SAVED_LAB_FILE = 'lab.json';
  */
 export function redactLab(lab: Lab): Lab {
   const withoutContent = ({ path, mode }: UserFile): UserFile => ({ path, base64: '', mode });
+  // A diagnosis reads the routing files.
+  const withoutSecrets = (file: UserFile): UserFile => {
+    const text = readFileText(file).split('\n').map(maskCredentials).join('\n');
+    return { ...file, base64: Buffer.from(text).toString('base64') };
+  };
   const redactFault = (fault: Fault): Fault =>
     fault.configFile ? { ...fault, configFile: withoutContent(fault.configFile) } : fault;
   const { builds: _, from: __, origin: ___, proxyObservations: ____, ...rest } = lab;
@@ -151,6 +158,7 @@ export function redactLab(lab: Lab): Lab {
     ...rest,
     nodes: lab.nodes.map(({ setup, keepalived, builds: _, ...node }) => ({
       ...node,
+      ...(node.routing && { routing: { ...node.routing, file: withoutSecrets(node.routing.file) } }),
       ...(setup ? { setup: withoutContent(setup) } : {}),
       ...(keepalived ? { keepalived: withoutContent(keepalived) } : {}),
       files: Object.fromEntries(Object.entries(node.files).map(([path, file]) => [path, withoutContent(file)])),

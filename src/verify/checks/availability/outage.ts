@@ -187,7 +187,10 @@ function evaluateEarlyFailback({ recording, phase, damage }: ObservedDamage, res
   const advert =
     isUnconditional && failover && servers.every(isCutOff) && findFailbackAdvert(recording, fault, failover.vrrp);
   if (!advert) return result;
-  const { intervalMs } = service.health;
+  const { intervalMs, probe } = service.health;
+  // A script may not need the link.
+  const remaining = listServersInService(recording, service, [fault.node], readChange(recording, phase).startUs);
+  if (['misc', 'custom'].includes(probe.kind) && remaining[0]) return result;
   const failbackMs = (advert.timeUs - readChange(recording, phase).value.startUs) / 1000;
   const emptyTableMs = intervalMs - failbackMs;
   const probability = Math.max(0, (emptyTableMs - damage.budget.ms) / intervalMs) ** servers.length;

@@ -91,6 +91,10 @@ describe('the shown source', () => {
     'script "/usr/bin/mysqladmin -phunter2 ping"',
     'neighbor 10.0.0.1 password hunter2',
     '# was hunter2hunter2hunter2',
+    '@lb1 notify_master "/x.sh hunter2"',
+    'acl ok req.cook(sid) hunter2',
+    'http-check send meth GET uri /h hdr X-Api hunter2',
+    'curl -u admin:hunter2 http://a.test/',
   ])('hides the credential in %s', (line) => expect(maskCredentials(line)).not.toContain('hunter2'));
 
   it.each(['proxy_pass http://app;', 'authentication {', 'proxy_set_header Host $host;', 'acl a hdr(host) a.test'])(
