@@ -3,6 +3,7 @@ import { PassThrough, type Readable } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import type Docker from 'dockerode';
 import * as z from 'zod';
+import { getErrorMessage } from '../../core/errors/failure.ts';
 import { realClock } from '../../core/util/clock.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { DockerApi, parseEnvironment } from './docker-api.ts';
@@ -189,8 +190,10 @@ export function createDockerEngine(): Engine {
     },
 
     async remove(id) {
-      const removal = api.callContainer(id, (container) => container.remove({ force: true, v: true }));
-      await removal.catch(async (error: unknown) => {
+      const remove = () => api.callContainer(id, (container) => container.remove({ force: true, v: true }));
+      await remove().catch(async (error: unknown) => {
+        // Podman 4.3 gives up if the container exits by itself just before it is killed.
+        if (getErrorMessage(error).includes('container state improper')) return remove();
         if (hasHttpStatus(error, 404)) return;
         if (!hasHttpStatus(error, 409)) throw error; // another process is already removing it
         await api.callContainer(id, (container) => container.wait({ condition: 'removed' })).catch(() => undefined);
