@@ -80,6 +80,8 @@ containerRuntimeEndpoint: unix:///run/containerd.sock
 evictionHard: { memory.available: 1Mi, nodefs.available: 1%, imagefs.available: 1% }
 END
   start containerd containerd --config "$folder/containerd.toml"
+  # The kubelet exits if it cannot reach its runtime.
+  timeout 60 sh -c 'until [ -S /run/containerd.sock ]; do sleep 0.1; done'
   start kubelet kubelet --config "$folder/kubelet.yaml" --kubeconfig "$shared/config" --root-dir "$folder/kubelet" \
     --hostname-override "machine$1" --node-ip "10.214.0.$1"
 }
