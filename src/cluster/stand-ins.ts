@@ -17,7 +17,6 @@ import type { Supply } from '../core/model/user-files.ts';
 import { getHostPrefix } from '../core/net/cidr.ts';
 import { uniqueBy } from '../core/util/lists.ts';
 import { createFile } from '../nodes/base/node-config.ts';
-import { HOST_KERNEL } from '../nodes/kernels/index.ts';
 import { listNodePrograms } from './faults/enumerate.ts';
 import { buildNodeConfig } from './provision/build-node-config.ts';
 
@@ -255,5 +254,5 @@ function withHost(lab: Lab, address: string): Lab {
 /** Returns a node that has one interface, and runs nothing. */
 export function createHost(name: string, link: Interface): LabNode {
   const empty = { needs: [], devices: [], routes: [], lips: [], sysctls: {}, serve: [], files: {} };
-  return { ...empty, name, kind: 'host', kernel: HOST_KERNEL, interfaces: [link], carrier: false, manual: false };
+  return { ...empty, name, kind: 'host', kernel: 'auto', interfaces: [link], carrier: false, manual: false };
 }
