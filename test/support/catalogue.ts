@@ -8,5 +8,10 @@ export function expectDeclaredChecks(lab: Lab, report: Pick<Report, 'lab' | 'res
   // The tested copy has another name, which is the subject of some checks.
   const copy = { ...lab, lab: report?.lab ?? lab.lab };
   const declared = copy.scenario.flatMap((step) => declareStepChecks(copy, step));
-  expect(report?.results.map((r) => `${r.id} ${r.subject}`)).toEqual(declared.map((c) => `${c.id} ${c.subject}`));
+  // These come from running the scripts, before the lab starts.
+  const scripts = new Set(lab.scripts?.map(({ name }) => `script.works script ${name}`));
+  expect(report?.results.map((r) => `${r.id} ${r.subject}`)).toEqual([
+    ...scripts,
+    ...declared.map((c) => `${c.id} ${c.subject}`),
+  ]);
 }

@@ -105,7 +105,7 @@ interface UnheldServers {
 
 /**
  * Holds a connection or a UDP flow to every server of these series. If responses do not name their server, it opens one for
- * each, and leaves the rest to the scheduler.
+ * each real server, and leaves the rest to the scheduler.
  */
 export function createHoldAction(phase: Phase, all: readonly ProbeSeries[] = []): Action<readonly UnheldServers[]> {
   return { name: `hold connections (${phase.key})`, run: (testbed) => holdToEveryServer(testbed, phase, all) };
