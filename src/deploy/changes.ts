@@ -5,7 +5,7 @@ import { scriptCommand, shellCommand } from '../core/util/shell.ts';
 import type { Engine } from '../runtime/engine/engine.ts';
 
 /** The methods of `LabExecutor` that record and undo temporary changes. */
-interface CommandRunner {
+export interface CommandRunner {
   readonly engine: Engine;
   /** Runs a command on a node and returns its output. */
   run(node: string, command: readonly string[]): Promise<string>;
