@@ -2,8 +2,9 @@
 // Exits with code 1 if a mutant that behaves differently passes with its line shown as exercised, or if less than 90 % of
 // those that behave differently are rejected.
 //
-// Usage: npm run bench -- backup-mutants [--seed N] [--from INDEX] [--count N] [--out FOLDER] [--list]
+// Usage: npm run bench -- backup-mutants [--seed N] [--from INDEX] [--count N] [--out FOLDER] [--all] [--list]
 //
+// A mutant that looks the same to curl is tested only with --all, because it counts for neither condition.
 // Results that are already in the folder are reused, so an interrupted run can continue.
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -20,6 +21,7 @@ const { values: options } = parseArgs({
     from: { type: 'string', default: '0' },
     count: { type: 'string', default: '100' },
     out: { type: 'string' },
+    all: { type: 'boolean' },
     list: { type: 'boolean' },
   },
 });
@@ -40,20 +42,26 @@ function writeFiles(folder, pair, mutant) {
   });
 }
 
-/** Tests a pair, and has the witness observe it in the network of the original files. */
-async function run(cwd, pair, mutant) {
+/** Has the witness observe a pair in the network of the original files, and tests it. */
+async function run(cwd, pair, mutant, original) {
   const saved = readJson(join(cwd, 'result.json'));
   if (saved) return saved;
   rmSync(cwd, { recursive: true, force: true });
   const lab = (...args) => $({ cwd, quiet: true })`${resolve('bin/lab')} ${args}`;
   await lab('import', ...writeFiles(cwd, pair), '--dir', '.');
   const files = writeFiles(cwd, pair, mutant);
+  const seen = await observe(lab, './lab.yaml', LAB_NAME, pair);
+  const isSkipped = !options.all && seen.join() === original?.seen.join();
+  const result = { seen, ...(isSkipped ? { verdict: 'not tested' } : await testFiles(lab, cwd, files)) };
+  writeFileSync(join(cwd, 'result.json'), JSON.stringify(result));
+  return result;
+}
+
+async function testFiles(lab, cwd, files) {
   const test = await lab('test', ...files, '--name', LAB_NAME, '--bail', '--report', 'report').nothrow();
   writeFileSync(join(cwd, 'test.log'), test.text());
   const { coverage } = readJson(join(cwd, 'report/results.json')) ?? {};
-  const result = { verdict: VERDICTS[test.exitCode], coverage, seen: await observe(lab, './lab.yaml', LAB_NAME, pair) };
-  writeFileSync(join(cwd, 'result.json'), JSON.stringify(result));
-  return result;
+  return { verdict: VERDICTS[test.exitCode], coverage };
 }
 
 function isExercised({ coverage }, { file, line }) {
@@ -72,7 +80,7 @@ async function testMutants(mutants, out) {
     const original = await run(join(out, pair.name), pair);
     if (original.verdict !== 'passed' || !original.seen[0].includes(' 200 '))
       throw new Error(`the original files do not work; see ${join(out, pair.name)}`);
-    const result = await run(join(out, `${options.seed}-${index}`), pair, mutant);
+    const result = await run(join(out, `${options.seed}-${index}`), pair, mutant, original);
     const differs = result.seen.join() !== original.seen.join();
     // A line that differs is never shown as exercised, so the claim of the original's test counts too.
     const isClaimed = isExercised(result, mutant) || isExercised(original, mutant);
