@@ -273,6 +273,16 @@ const BROKEN: readonly Case[] = [
     /FAIL bgp\.nexthops[\s\S]*On lb2, FRR announces no route/,
   ],
   [
+    'anycast-no-neighbour',
+    { 'a.conf': renderAnycast(), 'b.conf': renderAnycast().replace(/ neighbor.*\n/, '') },
+    /FAIL bgp\./,
+  ],
+  [
+    'anycast-hold-time',
+    { 'a.conf': `${renderAnycast()} timers bgp 1 3\n`, 'b.conf': renderAnycast() },
+    /FAIL files\.match BGP hold time/,
+  ],
+  [
     'ecmp-second-proxy',
     { 'a.cfg': MAIN_HAPROXY_CFG, 'b.cfg': MAIN_HAPROXY_CFG.replace('  server', '  http-request deny\n  server') },
     /FAIL service\.responds/,

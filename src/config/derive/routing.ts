@@ -16,6 +16,7 @@ import type { FaultStep } from '../../core/model/step.ts';
 import type { Doubt, FileFinding } from '../../core/model/user-files.ts';
 import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
 import { type Address, formatEndpoint, parseAddress } from '../../core/net/cidr.ts';
+import { formatMs } from '../../core/net/duration.ts';
 import { formatList } from '../../core/text/format.ts';
 import { toUserFile } from '../../programs/common/config-folder.ts';
 import { formatConfigLocation, toDisplayPath } from '../../programs/common/notes.ts';
@@ -102,6 +103,20 @@ export function withAssumedMasquerading(node: LabNode, context: DeriveContext): 
   };
 }
 
+/** A session uses the shorter of two hold times (RFC 4271 §4.2), so the lab's router would hide a director's longer one. */
+function compareHoldTimes({ cluster, nodes }: DeriveContext): readonly FileFinding[] {
+  const [first, ...others] = cluster.directors.flatMap(({ name, routing }) => {
+    const router = routing?.hints.neighbours.find(
+      ({ address }) => !parseAddress(address) || findNodeByAddress({ nodes }, address)?.kind === 'switch',
+    );
+    return router ? { name, time: formatMs(router.holdTimeMs) } : [];
+  });
+  const other = others.find(({ time }) => time !== first?.time);
+  if (!first || !other) return [];
+  const actual = `it is ${first.time} on ${first.name} but ${other.time} on ${other.name}, so a router can take longer to notice the loss of one; use the same timers`;
+  return [{ id: 'files.match', subject: 'BGP hold time', verdict: 'failed', actual }];
+}
+
 /** Finds the routing files, VIPs and neighbours that the lab does not test, and notes what it assumes about the others. */
 export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFinding[] {
   const { cluster, notes, accepted } = context;
@@ -158,6 +173,7 @@ export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFi
   );
   if (lacking[0] && announced[0]) notes.warn(undefined, `the session with the neighbour ${formatList(lacking)}`);
   return [
+    ...compareHoldTimes(context),
     ...unannounced.flatMap((vip) =>
       createFinding(
         `route ${vip}`,

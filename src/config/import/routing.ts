@@ -255,7 +255,10 @@ export function withRouters(topology: InferredTopology, cluster: Cluster) {
   const builder = new UplinkBuilder(topology, cluster, vips);
   const staticRoutes: (readonly [destination: string, gateways: readonly string[]])[] = [];
   for (const family of new Set(vips.map((vip) => vip.family))) {
-    const uplinks = directors.map((d) => listUplinks(d, cluster, vips).filter((uplink) => uplink.family === family));
+    const named = directors.map((d) => listUplinks(d, cluster, vips).filter((uplink) => uplink.family === family));
+    // A daemon that names no router joins the links of its peer, where the test shows whether it finds one.
+    const ofPeer = (named.find((own) => own[0]) ?? []).map(({ local: _, ...uplink }) => uplink);
+    const uplinks = named.map((own, i) => (own[0] || !directors[i]?.routing ? own : ofPeer));
     // Every router must have a session with every director.
     const routerCount = Math.min(...uplinks.map(({ length }) => length));
     for (let index = 0; index < routerCount; index++)

@@ -489,6 +489,8 @@ function addBgpSettings(scope: Resolver, stated: Stated, domain: BgpDomain): Bgp
     });
   if (!sessions[0]) return domain;
   const read = createSettingReader(scope, stated, sessions);
+  // An import runs with the first director's timers, and its test reports another hold time.
+  const readTimer = createSettingReader(scope, stated, scope.raw.from_files ? sessions.slice(0, 1) : sessions);
   const minOf = (ends: (typeof sessions)[number]['ends'], key: 'holdTimeMs' | 'keepaliveMs') =>
     Math.min(...ends.map((end) => end[key]));
   // Directors may each have their own AS.
@@ -532,8 +534,8 @@ function addBgpSettings(scope: Resolver, stated: Stated, domain: BgpDomain): Bgp
     // So may their routers.
     peer: read('peer', domain.peer, (s) => routerAs ?? (stated['peer'] ? s : sessions[0])?.near?.as ?? externalAs),
     ...(ownSessions[0] && { sessions: ownSessions }),
-    holdTimeMs: read('hold', domain.holdTimeMs, (s) => minOf(s.ends, 'holdTimeMs'), ' ms'),
-    keepaliveMs: read('keepalive', domain.keepaliveMs, readKeepaliveMs, ' ms'),
+    holdTimeMs: readTimer('hold', domain.holdTimeMs, (s) => minOf(s.ends, 'holdTimeMs'), ' ms'),
+    keepaliveMs: readTimer('keepalive', domain.keepaliveMs, readKeepaliveMs, ' ms'),
     advertisementIntervalMs: Math.max(...ends.map((end) => end.advertisementIntervalMs)),
     startDelayMs: Math.max(...listSpeakers(nodes).map(({ hints }) => hints.startDelayMs)),
     // A generated end connects sooner.
