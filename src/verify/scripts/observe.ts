@@ -359,6 +359,27 @@ function explainFailure({ script, run }: ScriptResult, lab: Lab): string {
   return `the lab cannot make it succeed on ${script.node}: ${cause}${run.stderr && ` (${run.stderr})`}; supply what it needs with ${keys}`;
 }
 
+/**
+ * Describes a script that fails at a loopback port of the user's proxy, where its counterpart on another director succeeds.
+ * That shows that the lab lacks nothing.
+ */
+function compareWithPeers({ script, run }: ScriptResult, results: readonly ScriptResult[], lab: Lab) {
+  const listProxyPorts = (node: string, { contacts }: ScriptRun) =>
+    contacts.flatMap(({ address, port }) =>
+      /^(127\.|::1$)/.test(address) &&
+      lab.proxyObservations?.some((proxy) => proxy.node === node && proxy.listeners.some((l) => l.port === port))
+        ? port
+        : [],
+    );
+  const [port] = listProxyPorts(script.node, run);
+  const peer = results.find(
+    ({ script: { node, name }, run: other }) =>
+      node !== script.node && name === script.name && other.succeeded && listProxyPorts(node, other).includes(port),
+  );
+  if (!peer || listMissingPrograms(run, readSource(lab, script, run))[0]) return undefined;
+  return `it succeeds on ${peer.script.node} but exits with ${run.exitCode} on ${script.node}; compare their scripts, and their listeners on port ${port}`;
+}
+
 /** Returns one finding for each script: the worst of its runs. */
 function judgeScripts(
   results: readonly ScriptResult[],
@@ -382,6 +403,8 @@ function judgeScripts(
       return run.exitCode === 0 && !listMissingPrograms(run, readSource(lab, script, run))[0]
         ? judge('passed', 'it exits with 0')
         : judge('inconclusive', explainFailure(result, lab));
+    const difference = run.exitCode ? compareWithPeers(result, results, lab) : undefined;
+    if (difference) return judge('failed', difference);
     if (!run.succeeded)
       return succeededAtFirst.has(script)
         ? judge('failed', `on ${node}, it succeeds while what it looks for is missing, and fails once that exists`)
