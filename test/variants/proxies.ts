@@ -1,6 +1,6 @@
 import { expect } from 'vitest';
 import { renderInstance, renderPair, renderTrackingPair, renderVirtualServer } from '../support/keepalived-configs.ts';
-import { type Files, writeOwnFiles } from '../support/own-files.ts';
+import { type Files, HAPROXY_CFG, writeOwnFiles } from '../support/own-files.ts';
 import type { Variant } from '../support/variant.ts';
 
 interface Case {
@@ -9,6 +9,7 @@ interface Case {
   /** A pattern for the steps to run besides the contracts. */
   readonly steps?: string;
   readonly flags?: readonly string[];
+  readonly fails?: readonly string[];
   readonly code: number;
   readonly output: RegExp;
 }
@@ -94,7 +95,71 @@ function renderHostPair(from: string | RegExp, to: string): Files {
   };
 }
 
+/** Returns a lab that runs a command, and then reloads a proxy with a changed copy of its file. */
+function renderReload(files: Files, from: string, to: string, command = ':'): Files {
+  const [[name, text] = ['', '']] = Object.entries(files);
+  const [program] = name.split('.');
+  const lab = `lab: reload
+segments: { lan: 10.40.0.0/24 }
+nodes:
+  client: { kind: client, lan: 10.40.0.48 }
+  lb1: { kind: director, lan: 10.40.0.11, ${program}: ./${name} }
+scenario:
+  - run: { on: lb1, command: "${command}" }
+  - fault: { inject: reload:lb1/${program}, with: ./changed }
+`;
+  return { ...files, changed: text.replace(from, to), 'lab.yaml': lab };
+}
+
+const SAVED_STATE = haproxy(
+  `global\n  stats socket /run/admin\n  server-state-file /run/state\n${listen('load-server-state-from-file global')}`,
+);
+const PLAIN_SITE = { 'nginx.conf': 'server {\n  listen 80;\n  location / { proxy_pass http://10.40.0.21:80; }\n}\n' };
+
 const CASES: readonly Case[] = [
+  {
+    title: 'a saved state keeps a reload from changing a port',
+    files: renderReload(SAVED_STATE, '21:80', '21:81', 'echo show servers state | nc -NU /run/admin > /run/state'),
+    steps: '.',
+    code: 1,
+    fails: ['fault.applied'],
+    output: /web\/s21 is at 10.40.0.21:80, not 10.40.0.21:81/,
+  },
+  {
+    title: 'a reload replaces a server with a new one',
+    files: renderReload(SAVED_STATE, '21:80', '24:81'),
+    steps: '.',
+    code: 0,
+    output: /^passed fault.applied/m,
+  },
+  {
+    title: 'a reload with an invalid file fails',
+    files: renderReload(PLAIN_SITE, 'listen', 'lisen'),
+    steps: '.',
+    code: 1,
+    output: /nginx rejects it: .*"lisen" in .\/changed:2/,
+  },
+  {
+    title: 'a reload that moves a listener fails',
+    files: renderReload(PLAIN_SITE, 'listen 80', 'listen 81'),
+    steps: '.',
+    code: 1,
+    output: /^failed fault.outage port80/m,
+  },
+  {
+    title: 'a backup fails if its proxy lacks the page that is tracked',
+    files: {
+      ...renderTrackingPair('/usr/bin/curl -fs http://127.0.0.1:8404/up'),
+      ...Object.fromEntries(
+        Object.entries({ 'a.cfg': '/up', 'b.cfg': '/other' }).map(([name, path]) => [
+          name,
+          `global\n${HAPROXY_CFG}frontend status\n  bind 127.0.0.1:8404\n  monitor-uri ${path}\n`,
+        ]),
+      ),
+    },
+    code: 1,
+    output: /it succeeds on lb1 but exits with 22 on lb2/,
+  },
   {
     title: 'a proxy gets its files and names, and requests pass both of its stages',
     files: haproxy(TWO_STAGES),
@@ -435,10 +500,14 @@ const CASES: readonly Case[] = [
 ];
 
 export const PROXY_VARIANTS = CASES.map(
-  ({ title, files, steps = 'no other step', flags = [], ...expected }): Variant => ({
+  ({ title, files, steps = 'no other step', flags = [], fails, ...expected }): Variant => ({
     title,
     live: true,
-    write: async (folder) => [...writeOwnFiles(folder, files), '--bail', '--grep', `correctly|${steps}`, ...flags],
+    fails,
+    async write(folder) {
+      const configs = writeOwnFiles(folder, files);
+      return [...(files['lab.yaml'] ? [folder] : configs), '--bail', '--grep', `correctly|${steps}`, ...flags];
+    },
     verify({ code, stdout, output }) {
       expect(stdout + output).toMatch(expected.output);
       expect(code, stdout + output).toBe(expected.code);

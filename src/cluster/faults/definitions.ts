@@ -458,10 +458,10 @@ export const faultDefinitions = {
     },
     isOneShot: true,
     summary:
-      'reload keepalived or a program; for keepalived in a scenario, `with: FILE` supplies a different configuration',
+      'reload keepalived or a program; in a scenario, `with: FILE` gives keepalived or a proxy another configuration',
     describe({ node, program, configFile }) {
       if (!configFile) return [`${program} on ${node} is reloaded`, `${program} on ${node} is reloaded again`];
-      const reloaded = `keepalived on ${node} is reloaded with`;
+      const reloaded = `${program} on ${node} is reloaded with`;
       return [`${reloaded} ${configFile.path}`, `${reloaded} its original configuration`];
     },
     losslessReason: 'a reload must not interrupt the service',

@@ -33,7 +33,7 @@ export function isPortTaken(
 }
 
 /** Lists a proxy's servers with their nodes. The key is the same for a server and its counterpart on another director. */
-function listPlacedServers(proxy: DerivedProxy, context: DeriveContext) {
+function listPlacedServers(proxy: Pick<DerivedProxy, 'node' | 'program' | 'backends'>, context: DeriveContext) {
   const counterparts = listCounterparts(context, context.proxies, proxy);
   return listServerUses(proxy.backends).flatMap((use) => {
     const { server } = use;
@@ -60,7 +60,11 @@ function listAllServers(context: DeriveContext) {
 
 /** Returns a function that gives the stand-ins that a node needs as a backend. */
 export function planBackends(context: DeriveContext): (node: LabNode) => NodeExtension {
-  const byNode = groupBy(listAllServers(context), ({ node }) => node.name);
+  const reloaded = context.reloads
+    .flatMap(({ node, proxy: { program, backends } }) => listPlacedServers({ node, program, backends }, context))
+    .filter(({ node }) => node.kind !== 'director')
+    .map((use) => ({ ...use, originals: [use] }));
+  const byNode = groupBy([...listAllServers(context), ...reloaded], ({ node }) => node.name);
   return (node) => {
     const uses = (byNode.get(node.name) ?? [])
       .filter(({ server }) => !hasUserServer(node, server))

@@ -19,6 +19,7 @@ import { findFirewallDoubts, findUnloadableRules } from './firewall.ts';
 import { withMailServers } from './mail.ts';
 import { listBfdDependencies, withBfdPeers } from './nodes.ts';
 import { findRateLimitDoubts, findVersionFallbacks, reviewBackends } from './proxies.ts';
+import { withReloadedServers } from './reloads.ts';
 import { reviewResponses } from './responses.ts';
 import { findVipDoubts, reviewRouting } from './routing.ts';
 import { withDependencySteps, withDerivedScenario } from './scenario.ts';
@@ -117,7 +118,7 @@ export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], con
   );
   const standIns = new Map([...plans].map(([name, plan]) => [name, plan.standIns]));
   const tested = context.file.scenario
-    ? lab
+    ? withReloadedServers(lab, context)
     : withDependencySteps(withStickySteps(withDerivedScenario({ ...context, lab, backends, standIns }), context), [
         ...collect('dependencies'),
         ...local.dependencies,

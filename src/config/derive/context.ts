@@ -89,6 +89,8 @@ export interface DeriveContext {
   readonly accepted: readonly string[];
   /** Those of the directors come first. */
   readonly proxies: readonly DerivedProxy[];
+  /** What each proxy has once the scenario has reloaded it with another file. */
+  readonly reloads: readonly { readonly node: string; readonly file: string; readonly proxy: ProxyFiles }[];
   /** The name of the proxy's processes, if it is not the usual one. */
   readonly proxyProcess: string | undefined;
   readonly notes: ImportNotes;

@@ -43,11 +43,15 @@ function previewTopology(source: LabSource, file: DeclaredLab, overrides: LabOve
 }
 
 /** Returns a node for each server that the files name and the lab file does not, if it is on a segment of the lab. */
-function deriveMissingServers(cluster: Cluster, resolver: Resolver): Record<string, RawNode> {
+function deriveMissingServers(
+  cluster: Cluster,
+  reloads: DeriveContext['reloads'],
+  resolver: Resolver,
+): Record<string, RawNode> {
   const { raw, nodes } = resolver;
   const addresses = [
     ...cluster.services.flatMap(listServers).map(({ address }) => address),
-    ...listBackendHosts(cluster).flatMap((host) => parseAddress(host) ?? []),
+    ...listBackendHosts(cluster, reloads).flatMap((host) => parseAddress(host) ?? []),
   ];
   const added: Record<string, RawNode> = {};
   for (const address of uniqueBy(addresses, ({ text }) => text)) {
@@ -105,9 +109,9 @@ export function deriveLab(
   const declared = previewTopology(source, original, overrides);
   const notes = new ImportNotes();
   const given = { source, file: original, nodes: declared.nodes };
-  const { cluster, inputs, firewalls, errors } = readDirectors(given, access, notes);
+  const { cluster, inputs, firewalls, reloads, errors } = readDirectors(given, access, notes);
   if (!cluster) return fail([...errors, ...notes.listErrors()]);
-  const added = deriveMissingServers(cluster, declared);
+  const added = deriveMissingServers(cluster, reloads, declared);
   const file = { ...original, nodes: { ...original.nodes, ...added } };
   const { nodes } = Object.keys(added)[0] ? previewTopology(source, file, overrides) : declared;
   const topology = { cluster, source, file, nodes };
@@ -120,6 +124,7 @@ export function deriveLab(
     plans: new Map(),
     inputs,
     firewalls,
+    reloads,
     openFolder: (path) => new ConfigFolder(path, { allowOutside: access.allowOutside, inputs }),
   };
   const candidates = mergeDeclarations(deriveEntries(context), context);

@@ -5,7 +5,7 @@ import type { Result } from '../../core/errors/result.ts';
 import { getDirectors, getLinks, getNode, type Link } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { tryReadConfigText } from '../../programs/common/files.ts';
-import type { ImportNotes } from '../../programs/common/notes.ts';
+import { ImportNotes } from '../../programs/common/notes.ts';
 import { CUSTOM_BUILD_DRIVER } from '../../programs/drivers/index.ts';
 import { detectProgram, PROXY_PROGRAMS } from '../../programs/index.ts';
 import { readIpvsadmRules } from '../../programs/ipvs/read-rules.ts';
@@ -22,6 +22,7 @@ import { type ReferencedFileReader, requireAddress } from '../resolve/resolver.t
 import { listRoutingKeys } from '../resolve/routing.ts';
 import type { YamlPath } from '../source.ts';
 import { type DeriveContext, isGuessedLink } from './context.ts';
+import { listReloadFiles } from './reloads.ts';
 
 /** How a lab may read the configuration files that it names. */
 export interface FileAccess {
@@ -81,6 +82,17 @@ export function readDirectors(
         return proxy ?? [];
       });
   const proxies = new Map(nodes.map((node) => [node.name, readProxies(node)]));
+  const reloads = nodes.flatMap(({ name: node, environment = [] }) =>
+    PROXY_PROGRAMS.flatMap((program) =>
+      listReloadFiles(file, node, program.name).flatMap((name) => {
+        // The resolver reports a file that cannot be read.
+        const path = access.locate(name);
+        const paths = path.ok ? [path.value, ...locateKey(node, program.name).slice(1)] : [];
+        const proxy = readProxy(program, paths, { allowOutside, inputs: [], environment }, new ImportNotes());
+        return proxy ? { node, file: name, proxy } : [];
+      }),
+    ),
+  );
   const stages = nodes.flatMap(({ name, kind }) =>
     (proxies.get(file.nodes[name]?.backup_of ?? name) ?? [])
       .slice(kind === 'director' ? 1 : 0)
@@ -147,5 +159,6 @@ export function readDirectors(
   };
   const firewalls = new Map(nodes.map(({ name }) => [name, readFirewall(name)]));
   const hasErrors = errors.length + notes.diagnostics.count > 0;
-  return { errors, inputs, firewalls, cluster: hasErrors ? undefined : buildCluster(sources, facts, notes, stages) };
+  const cluster = hasErrors ? undefined : buildCluster(sources, facts, notes, stages);
+  return { errors, inputs, firewalls, reloads, cluster };
 }

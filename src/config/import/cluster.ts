@@ -203,8 +203,11 @@ export function listServers({ realServers, sorry, mode }: VirtualServerConfig): 
 }
 
 /** Lists the servers of all backends of the directors' proxies, by address or host name. A socket has no host. */
-export function listBackendHosts({ directors, stages }: Cluster): readonly string[] {
-  const backends = [...directors, ...stages].flatMap(({ proxy }) => proxy?.backends ?? []);
+export function listBackendHosts(
+  { directors, stages }: Cluster,
+  others: readonly { readonly proxy: ProxyFiles }[] = [],
+): readonly string[] {
+  const backends = [...directors, ...stages, ...others].flatMap(({ proxy }) => proxy?.backends ?? []);
   return [
     ...new Set(backends.flatMap(({ servers }) => servers.flatMap((server) => (isSocket(server) ? [] : server.host)))),
   ];

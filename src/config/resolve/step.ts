@@ -7,6 +7,7 @@ import type { DriverName, StepKeyword } from '../../core/model/keywords.ts';
 import {
   findVrrpInstanceByAddress,
   getAddressFamily,
+  getNode,
   getPreferredMasters,
   getRealServerName,
   getVrrpMemberNames,
@@ -273,8 +274,10 @@ function validateOptions(scope: Resolver, raw: RawOptions, faults: Fault[], sele
   const reloads = faults.filter(({ kind }) => kind === 'reload');
   if (raw.with && faults[0] && !reloads[0])
     scope.rejectKey('with', `${faults[0].kind} takes no file; only reload does`);
-  if (raw.with && reloads.some(({ program }) => program !== KEEPALIVED))
-    scope.rejectKey('with', 'only a reload of keepalived takes a file');
+  const takesFile = ({ node, program }: Fault) =>
+    program === KEEPALIVED || getNode(scope.lab, node).programs?.some(({ name, check }) => name === program && check);
+  if (raw.with && !reloads.every(takesFile))
+    scope.rejectKey('with', 'only a reload of keepalived, or of a proxy that `haproxy` or `nginx` names, takes a file');
   if (raw.flow && raw.outage === 'until-healed')
     scope.rejectKey(
       'flow',

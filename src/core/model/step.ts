@@ -1,5 +1,6 @@
 import type { ExpectationKind, FlowOutcome } from './keywords.ts';
 import type { UserFile } from './node.ts';
+import type { ServerState } from './proxy.ts';
 import type { Service } from './service.ts';
 
 /**
@@ -26,6 +27,8 @@ export interface Fault {
   readonly amount?: string;
   /** A replacement configuration file, provided by the scenario step. */
   readonly configFile?: UserFile;
+  /** The servers in that file, if it is a proxy's. */
+  readonly servers?: readonly Pick<ServerState, 'backend' | 'name' | 'address' | 'port'>[];
 }
 
 /** The program name that refers to a node's guest kernel, which runs as a process in its container. */

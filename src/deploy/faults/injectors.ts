@@ -59,6 +59,7 @@ import {
   reloadKeepalived,
   reloadProgram,
   restartFaultTarget,
+  restoreProgram,
   resumeProgram,
   reviveKeepalived,
   signalProgram,
@@ -297,7 +298,7 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
     heal: (executor, fault) =>
       fault.program === KEEPALIVED
         ? executor.runTimed(fault.node, scriptCommand('reload', 'restore', KEEPALIVED_CONF, KEEPALIVED_PID_FILE))
-        : reloadProgram(executor, fault).catch(() => executor.nowUs()),
+        : restoreProgram(executor, fault),
   },
   'restart-network': {
     inject(executor, { node }) {

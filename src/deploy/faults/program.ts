@@ -4,7 +4,9 @@ import { getFaultFilePath } from '../../cluster/provision/files.ts';
 import { getNode } from '../../core/model/lookup.ts';
 import { type Fault, KERNEL_PROGRAM } from '../../core/model/step.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
+import { STAND_IN_PATH, withEnvironment } from '../../nodes/base/node-config.ts';
 import { HOST_KERNEL, kernels } from '../../nodes/kernels/index.ts';
+import { getProxyProgram } from '../../programs/index.ts';
 import { KEEPALIVED, KEEPALIVED_CONF, KEEPALIVED_PID_FILE } from '../../programs/keepalived/conf.ts';
 import { readContainerLog } from '../../runtime/engine/streams.ts';
 import { type LabExecutor, ObservationError } from '../executor.ts';
@@ -157,13 +159,51 @@ export async function describeExitAfterRestart(executor: LabExecutor, fault: Fau
     : undefined;
 }
 
+/** Returns the path of the first of the user's files that a program reads, and the command that validates them. */
+function getProgramConfig({ lab }: LabExecutor, fault: Fault) {
+  const node = getNode(lab, fault.node);
+  const { configPaths = [], check = 'true' } = node.programs?.find(({ name }) => name === fault.program) ?? {};
+  const path = configPaths.find((one) => node.files[one]?.path !== STAND_IN_PATH) ?? '';
+  // Next to the original, a wildcard could include the copy.
+  return { path, backup: `/lab/${fault.program}.before-reload`, check: withEnvironment(node, check.split(' ')) };
+}
+
+/** Asks a proxy to validate its files, among which is that of a fault. Returns its errors. */
+export async function findProxyErrors(executor: LabExecutor, fault: Fault): Promise<readonly string[]> {
+  const { path, check } = getProgramConfig(executor, fault);
+  const { code, stderr } = await executor.tryRun(fault.node, check);
+  if (code === 0) return [];
+  const lines = stderr.replaceAll(path, fault.configFile?.path ?? path).split('\n');
+  const errors = lines.filter((line) => getProxyProgram(fault.program ?? '').errorPattern.test(line));
+  return errors[0] ? errors : [`exit code ${code}`];
+}
+
+/**
+ * Reloads a program, with the fault's file if it has one. Like HAProxy's systemd unit, it sends no signal if that is invalid.
+ * @throws ObservationError if no new process appears.
+ */
+export async function reloadProgram(executor: LabExecutor, fault: Fault): Promise<TimestampUs> {
+  if (!fault.configFile) return signalReload(executor, fault);
+  const { path, backup } = getProgramConfig(executor, fault);
+  const script = '[ -e "$2" ] || cp -p "$1" "$2"; cp "$3" "$1"';
+  await executor.run(fault.node, shellCommand(script, path, backup, getFaultFilePath(fault.configFile)));
+  return (await findProxyErrors(executor, fault))[0] ? executor.nowUs() : signalReload(executor, fault);
+}
+
+/** Reloads a program with its original file. If it has exited, it reads that at its next start. */
+export async function restoreProgram(executor: LabExecutor, fault: Fault): Promise<TimestampUs> {
+  const { path, backup } = getProgramConfig(executor, fault);
+  await executor.run(fault.node, shellCommand('[ ! -e "$2" ] || mv "$2" "$1"', path, backup));
+  return signalReload(executor, fault).catch(() => executor.nowUs());
+}
+
 const OLD_WORKER_TIMEOUT_MS = 1000;
 
 /**
  * Sends SIGHUP to a program's main process, and waits for a new child process to take over.
  * @throws ObservationError if none appears.
  */
-export async function reloadProgram(executor: LabExecutor, fault: Fault): Promise<TimestampUs> {
+async function signalReload(executor: LabExecutor, fault: Fault): Promise<TimestampUs> {
   const before = await listProcesses(executor, fault);
   const signal = shellCommand(`status=$(svc status "$1") && kill -s HUP "\${status##* }"`, fault.program ?? '');
   const startedAtUs = await executor.runTimed(fault.node, signal);

@@ -4,7 +4,7 @@ import type { LabNode, UserFile } from '../../core/model/node.ts';
 import type { VirtualService } from '../../core/model/service.ts';
 import { listStepFaults } from '../../core/model/step.ts';
 import { ImportNotes } from '../common/notes.ts';
-import { KEEPALIVED_CONF } from './conf.ts';
+import { KEEPALIVED, KEEPALIVED_CONF } from './conf.ts';
 import type { DirectorConfig, VirtualServerConfig } from './config-model.ts';
 import { createNodeFileSource } from './file-source.ts';
 import { isDerivedConfig } from './line-markers.ts';
@@ -42,8 +42,8 @@ export function readCustomConfigs(lab: Pick<Lab, 'nodes' | 'scenario'>, folder: 
   };
   const directors = new Map<string, DirectorConfig>();
   for (const node of lab.nodes) if (node.keepalived) directors.set(node.name, read(node, node.keepalived));
-  for (const { node, configFile } of lab.scenario.flatMap(listStepFaults))
-    if (configFile) read(getNode(lab, node), configFile);
+  for (const { node, program, configFile } of lab.scenario.flatMap(listStepFaults))
+    if (configFile && program === KEEPALIVED) read(getNode(lab, node), configFile);
   return { directors, files, rejectedKeywords: notes.rejectedKeywords };
 }
 

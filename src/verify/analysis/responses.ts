@@ -9,7 +9,7 @@ import {
 import type { LabNode } from '../../core/model/node.ts';
 import type { BlackBoxService, Service, VirtualService } from '../../core/model/service.ts';
 import { getRealServers, isVirtualService } from '../../core/model/service.ts';
-import { listStepFaults } from '../../core/model/step.ts';
+import { type Fault, listStepFaults } from '../../core/model/step.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { findTableEntry } from '../../programs/drivers/table-entry.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
@@ -100,12 +100,23 @@ function isExpectedServer(recording: Recording, service: Service, name: string, 
   const servers = (service as BlackBoxService).servers ?? findBaseline(recording, service)?.servers;
   if (!servers || servers.includes(name)) return true;
   if (isDirector(lab, name)) return servers.some((other) => isDirector(lab, other));
+  const step = recording.stepAt(timeUs);
+  const faults = step ? listStepFaults(step) : [];
+  if (faults.some((fault) => addsServer(lab, fault, name, servers))) return true;
   if ('servers' in service) return false;
   const usual = [...servers, ...((service as BlackBoxService).alternateServers ?? [])];
   // A proxy may have a spare server, and keep using it until it notices that the usual one is back.
-  const step = recording.stepAt(timeUs);
-  const faults = step ? listStepFaults(step) : [];
   return usual.includes(name) || faults.some((fault) => usual.includes(fault.node));
+}
+
+/** Returns whether the file of a proxy's reload has a node beside a usual server, or as one that no service had. */
+function addsServer(lab: Lab, { servers = [] }: Fault, name: string, usual: readonly string[]): boolean {
+  const listBackends = (names: readonly string[]) => {
+    const nodes = listUnpooledNodes(lab).filter((node) => names.includes(node.name));
+    return servers.flatMap(({ backend, address = '' }) => (nodes.some((n) => hasAddress(n, address)) ? backend : []));
+  };
+  const isNew = !lab.blackBoxServices?.some(({ backends }) => backends?.includes(name));
+  return listBackends([name]).some((backend) => isNew || listBackends(usual).includes(backend));
 }
 
 /** A table is read a moment after it changes. */

@@ -26,6 +26,7 @@ import { maxHealthSettleMs } from '../../prediction/budget.ts';
 import type { Phase } from '../../prediction/phases.ts';
 import type { Recording } from '../../recording/recording.ts';
 import type { Check, Evaluation, Stage } from '../check.ts';
+import { planProxyReloadCheck } from './proxy-reload.ts';
 
 /** Checks that the user's configuration files were loaded without warnings. */
 export function buildConfigurationChecks(lab: Lab, subject: string): readonly Check[] {
@@ -113,7 +114,11 @@ const SETTLED_MS = 1000;
 
 /** Checks that a reload applies the configuration and disturbs nothing else. The stages surround the reload. */
 export function planReloadChecks({ lab, fault, heals }: Phase): Record<'before' | 'after', readonly Stage[]> {
-  if (fault.kind !== 'reload' || fault.program !== KEEPALIVED) return { before: [], after: [] };
+  if (fault.kind !== 'reload' || fault.program !== KEEPALIVED)
+    return {
+      before: [],
+      after: fault.configFile && !heals ? [planProxyReloadCheck(fault, fault.configFile.path)] : [],
+    };
   const phase = heals ? 'heal' : 'fault';
   const { node } = fault;
   const { untestedServices = [] } = lab;

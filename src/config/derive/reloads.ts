@@ -1,0 +1,36 @@
+// The files with which the scenario reloads a proxy.
+
+import type { Lab } from '../../core/model/lab.ts';
+import { isSocket } from '../../core/model/proxy.ts';
+import { getServerAddress } from '../../core/model/proxy-servers.ts';
+import type { Fault } from '../../core/model/step.ts';
+import type { DeclaredLab } from '../declarations.ts';
+import type { DeriveContext } from './context.ts';
+
+/** Lists the `with` of each step that reloads a program of a node. */
+export function listReloadFiles({ scenario = [] }: DeclaredLab, node: string, program: string): readonly string[] {
+  return scenario.flatMap(({ fault }) =>
+    typeof fault === 'object' && [fault.inject].flat().includes(`reload:${node}/${program}`) ? (fault.with ?? []) : [],
+  );
+}
+
+/** Returns a lab in which each such reload knows the servers of its file. */
+export function withReloadedServers(lab: Lab, { reloads }: DeriveContext): Lab {
+  const complete = (fault: Fault): Fault => {
+    const reload = reloads.find(({ node, file }) => node === fault.node && file === fault.configFile?.path);
+    const servers = reload?.proxy.backends.flatMap(({ name: backend, servers: own }) =>
+      own.flatMap((server) =>
+        !isSocket(server)
+          ? { backend, name: server.name ?? '', address: getServerAddress(lab, server), port: server.port }
+          : [],
+      ),
+    );
+    return servers ? { ...fault, servers } : fault;
+  };
+  const scenario = lab.scenario.map((step) =>
+    step.kind === 'fault'
+      ? { ...step, faults: [complete(step.faults[0]), ...step.faults.slice(1).map(complete)] as const }
+      : step,
+  );
+  return { ...lab, scenario };
+}
