@@ -140,6 +140,39 @@ const CASES: readonly Case[] = [
     output: /nginx rejects it: .*"lisen" in .\/changed:2/,
   },
   {
+    title: 'a reload fails if a valid file starts no worker',
+    files: renderReload(SAVED_STATE, 'bind :80', 'bind 10.40.0.99:80'),
+    steps: '.',
+    code: 1,
+    output: /started no new worker: .*cannot bind/,
+  },
+  {
+    title: 'a reload with a server outside the lab has no verdict',
+    files: renderReload(PLAIN_SITE, '10.40.', '10.99.'),
+    steps: '.',
+    code: 3,
+    output: /has no node for 10.99.0.21/,
+  },
+  {
+    title: 'a reload of a backup has no verdict',
+    files: {
+      ...renderPair((priority) => renderInstance(priority)),
+      'haproxy.cfg': HAPROXY_CFG,
+      'lab.yaml': `lab: reload
+segments: { lan: 10.40.0.0/24 }
+nodes:
+  client: { kind: client, lan: 10.40.0.48 }
+  lb1: { kind: director, lan: 10.40.0.11, keepalived: ./a.conf, haproxy: ./haproxy.cfg }
+  lb2: { kind: director, lan: 10.40.0.12, keepalived: ./b.conf, haproxy: ./haproxy.cfg }
+scenario:
+  - fault: { inject: reload:lb2/haproxy, with: ./haproxy.cfg }
+`,
+    },
+    steps: '.',
+    code: 3,
+    output: /lb2 is a backup of \w+, so no request uses the file/,
+  },
+  {
     title: 'a reload that moves a listener fails',
     files: renderReload(PLAIN_SITE, 'listen 80', 'listen 81'),
     steps: '.',

@@ -19,7 +19,7 @@ import { findFirewallDoubts, findUnloadableRules } from './firewall.ts';
 import { withMailServers } from './mail.ts';
 import { listBfdDependencies, withBfdPeers } from './nodes.ts';
 import { findRateLimitDoubts, findVersionFallbacks, reviewBackends } from './proxies.ts';
-import { withReloadedServers } from './reloads.ts';
+import { findReloadDoubts, withReloadedServers } from './reloads.ts';
 import { reviewResponses } from './responses.ts';
 import { findVipDoubts, reviewRouting } from './routing.ts';
 import { withDependencySteps, withDerivedScenario } from './scenario.ts';
@@ -151,6 +151,7 @@ export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], con
     ...findStandInDoubts(tested, context),
     ...findVipDoubts(context),
     ...findRateLimitDoubts(context),
+    ...findReloadDoubts(context),
   ];
   return {
     ...tested,

@@ -2,8 +2,9 @@
 
 import type { Lab } from '../../core/model/lab.ts';
 import { isSocket } from '../../core/model/proxy.ts';
-import { getServerAddress } from '../../core/model/proxy-servers.ts';
+import { findServerNode, getServerAddress } from '../../core/model/proxy-servers.ts';
 import type { Fault } from '../../core/model/step.ts';
+import type { Doubt } from '../../core/model/user-files.ts';
 import type { DeclaredLab } from '../declarations.ts';
 import type { DeriveContext } from './context.ts';
 
@@ -33,4 +34,13 @@ export function withReloadedServers(lab: Lab, { reloads }: DeriveContext): Lab {
       : step,
   );
   return { ...lab, scenario };
+}
+
+/** Finds the servers of those files that the lab lacks, because they are on none of its segments. */
+export function findReloadDoubts(context: DeriveContext): readonly Doubt[] {
+  return context.reloads.flatMap(({ node, file, proxy }) =>
+    proxy.backends
+      .flatMap(({ servers }) => servers.filter((server) => !findServerNode(context, server, node)))
+      .map(({ host }) => ({ text: `the lab, which has no node for ${host} of ${file}; add one` })),
+  );
 }

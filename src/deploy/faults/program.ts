@@ -31,7 +31,7 @@ function runBesideProgram(executor: LabExecutor, { node, program }: Fault, comma
 }
 
 /** Returns the IDs of the processes of a fault's program. */
-async function listProcesses(executor: LabExecutor, fault: Fault): Promise<readonly string[]> {
+export async function listProcesses(executor: LabExecutor, fault: Fault): Promise<readonly string[]> {
   const kernel = kernels[getRunningKernels(executor.running).get(fault.node) ?? HOST_KERNEL];
   const name = fault.program === KERNEL_PROGRAM ? kernel.processName : fault.program;
   if (name === undefined) return [];
@@ -180,7 +180,7 @@ export async function findProxyErrors(executor: LabExecutor, fault: Fault): Prom
 
 /**
  * Reloads a program, with the fault's file if it has one. Like HAProxy's systemd unit, it sends no signal if that is invalid.
- * @throws ObservationError if no new process appears.
+ * @throws ObservationError if no new process appears for an unchanged file.
  */
 export async function reloadProgram(executor: LabExecutor, fault: Fault): Promise<TimestampUs> {
   if (!fault.configFile) return signalReload(executor, fault);
@@ -199,16 +199,15 @@ export async function restoreProgram(executor: LabExecutor, fault: Fault): Promi
 
 const OLD_WORKER_TIMEOUT_MS = 1000;
 
-/**
- * Sends SIGHUP to a program's main process, and waits for a new child process to take over.
- * @throws ObservationError if none appears.
- */
+/** Sends SIGHUP to a program's main process, and waits for a new child process to take over. */
 async function signalReload(executor: LabExecutor, fault: Fault): Promise<TimestampUs> {
   const before = await listProcesses(executor, fault);
   const signal = shellCommand(`status=$(svc status "$1") && kill -s HUP "\${status##* }"`, fault.program ?? '');
   const startedAtUs = await executor.runTimed(fault.node, signal);
   const hasNewProcess = async () => (await listProcesses(executor, fault)).some((pid) => !before.includes(pid));
-  if (!(await waitFor(executor, hasNewProcess, { timeoutMs: SIGNAL_TIMEOUT_MS, intervalMs: 50 })))
+  const hasReloaded = await waitFor(executor, hasNewProcess, { timeoutMs: SIGNAL_TIMEOUT_MS, intervalMs: 50 });
+  // A check reports that another file was refused.
+  if (!hasReloaded && !fault.configFile)
     throw new ObservationError(`${describeFaultTarget(fault)} started no new process after SIGHUP`);
   // The old workers close their idle connections a moment later. One that still has a connection stays.
   const isOnlyMainLeft = async () =>

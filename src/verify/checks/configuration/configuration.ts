@@ -1,3 +1,4 @@
+import { reloadsProxy } from '../../../cluster/faults/definitions.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { getDirectors, getNode } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
@@ -26,7 +27,7 @@ import { maxHealthSettleMs } from '../../prediction/budget.ts';
 import type { Phase } from '../../prediction/phases.ts';
 import type { Recording } from '../../recording/recording.ts';
 import type { Check, Evaluation, Stage } from '../check.ts';
-import { planProxyReloadCheck } from './proxy-reload.ts';
+import { planProxyReload } from './proxy-reload.ts';
 
 /** Checks that the user's configuration files were loaded without warnings. */
 export function buildConfigurationChecks(lab: Lab, subject: string): readonly Check[] {
@@ -113,12 +114,10 @@ export function buildFindingCheck({ id, subject, verdict, actual }: FileFinding)
 const SETTLED_MS = 1000;
 
 /** Checks that a reload applies the configuration and disturbs nothing else. The stages surround the reload. */
-export function planReloadChecks({ lab, fault, heals }: Phase): Record<'before' | 'after', readonly Stage[]> {
-  if (fault.kind !== 'reload' || fault.program !== KEEPALIVED)
-    return {
-      before: [],
-      after: fault.configFile && !heals ? [planProxyReloadCheck(fault, fault.configFile.path)] : [],
-    };
+export function planReloadChecks(change: Phase): Record<'before' | 'after', readonly Stage[]> {
+  const { lab, fault, heals } = change;
+  if (reloadsProxy(fault) && fault.configFile && !heals) return planProxyReload(change, fault.configFile.path);
+  if (fault.kind !== 'reload' || fault.program !== KEEPALIVED) return { before: [], after: [] };
   const phase = heals ? 'heal' : 'fault';
   const { node } = fault;
   const { untestedServices = [] } = lab;

@@ -2,11 +2,13 @@ import type { ServerState } from '../../../core/model/proxy.ts';
 import type { Fault } from '../../../core/model/step.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import { userShellCommand } from '../../../core/util/shell.ts';
-import { findProxyErrors } from '../../../deploy/faults/program.ts';
+import { findProxyErrors, listProcesses } from '../../../deploy/faults/program.ts';
 import { getProgramTitle, getProxyProgram } from '../../../programs/index.ts';
 import { formatFirstItems } from '../../analysis/requests.ts';
 import type { Testbed } from '../../collect/testbed.ts';
-import { type Evaluation, planCheck, type Stage } from '../check.ts';
+import { isBackup, type Phase } from '../../prediction/phases.ts';
+import type { Recording } from '../../recording/recording.ts';
+import type { Evaluation, Stage } from '../check.ts';
 
 /** The lab supplies only the files and names that a proxy needs at its start. */
 const MISSING_INPUT = /no such file|could not resolve|host not found|unable to (stat|load)|(failed to|error) open/i;
@@ -23,27 +25,48 @@ function findStaleServers({ servers = [] }: Fault, states: readonly ServerState[
   });
 }
 
-/** Checks that a proxy has applied the file with which a fault has reloaded it. */
-export function planProxyReloadCheck(fault: Fault, path: string): Stage {
+/** Checks that a proxy has applied the file with which a fault reloads it. The stages surround the reload. */
+export function planProxyReload(
+  { lab, step, fault }: Phase,
+  path: string,
+): Record<'before' | 'after', readonly Stage[]> {
   const { node, program = '' } = fault;
-  const { state } = getProxyProgram(program);
+  const { state, errorPattern } = getProxyProgram(program);
   const title = getProgramTitle(program);
+  const listOld = { name: `list processes on ${node}`, run: (testbed: Testbed) => listProcesses(testbed, fault) };
   const run = async (testbed: Testbed) => ({
     errors: await findProxyErrors(testbed, fault),
+    pids: await listProcesses(testbed, fault),
     states: state?.parse(await testbed.run(node, userShellCommand(state.command))) ?? [],
   });
-  const check = { id: 'fault.applied', subject: node, expected: `${title} accepts ${path}, and has its servers` };
-  return planCheck({ name: `read ${program} on ${node}`, run }, check, ({ value: { errors, states } }): Evaluation => {
+  const read = { name: `read ${program} on ${node}`, run };
+  const evaluate = (recording: Recording): Evaluation => {
+    const { errors, pids, states } = recording.result(read).value;
     const rejection = `${title} rejects it: ${formatFirstItems(errors, 3)}`;
     if (errors.some((error) => MISSING_INPUT.test(error)))
-      return {
-        verdict: 'inconclusive',
-        actual: `${rejection}; supply what is missing with \`files\` or \`hostnames\``,
-      };
+      return { verdict: 'inconclusive', actual: `${rejection}; if that is no typo, add \`files\` or \`hostnames\`` };
     if (errors[0]) return { verdict: 'failed', actual: rejection };
+    const old = recording.result(listOld);
+    if (pids.every((pid) => old.value.includes(pid))) {
+      const lines = recording.logs(node, old.startUs).map(({ text }) => text.replace(`${program}: `, ''));
+      const reason = lines.find((line) => errorPattern.test(line)) ?? 'see its error log';
+      return { verdict: 'failed', actual: `the file is valid, but ${title} started no new worker: ${reason}` };
+    }
     const stale = findStaleServers(fault, states);
     if (stale[0])
       return { verdict: 'failed', actual: `${formatFirstItems(stale, 3)}; a saved server state overrides the file` };
-    return { verdict: 'passed', actual: 'applied', untested: [`listeners and routes that only ${path} has`] };
-  });
+    const idle = lab.vrrp.find((vrrp) => step.faults.every((one) => !one.configFile || isBackup(vrrp, one.node)));
+    if (idle) {
+      const actual = `${node} is a backup of ${idle.name}, so no request uses the file; add stop:${idle.members[0]?.node}/keepalived before the reload in \`inject\``;
+      return { verdict: 'inconclusive', actual };
+    }
+    const untested = [
+      `listeners and routes that only ${path} has`,
+      `whether your servers pass the health checks of ${path}: a stand-in answers whatever it asks for`,
+    ];
+    return { verdict: 'passed', actual: 'applied', untested };
+  };
+  const expected = `${title} accepts ${path}, and has its servers`;
+  const check = { id: 'fault.applied', subject: node, expected, evaluate };
+  return { before: [{ actions: [listOld] }], after: [{ actions: [read], checks: [check] }] };
 }
