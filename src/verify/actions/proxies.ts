@@ -9,6 +9,7 @@ import type { ServerState, UserProxy } from '../../core/model/proxy.ts';
 import { findServerNode } from '../../core/model/proxy-servers.ts';
 import type { Fault } from '../../core/model/step.ts';
 import { userShellCommand } from '../../core/util/shell.ts';
+import { findProxyErrors, listProcesses } from '../../deploy/faults/program.ts';
 import { getProxyProgram } from '../../programs/index.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { SCHEDULING_MARGIN_MS } from '../prediction/budget.ts';
@@ -103,4 +104,18 @@ export function waitForServerState(testbed: Testbed, { lab, fault, heals, active
     (health === 'pending' || health === (isBack ? 'down' : 'up'));
   const reporting = proxies.filter((proxy) => nodes[0] && !active.some(({ fault: other }) => disturbs(other, proxy)));
   return waitForStates(testbed, reporting, isPending, isBack ? removalMs + recoveryMs : timeoutMs);
+}
+
+/** Returns the actions that read a proxy before and after a fault reloads it with another file. */
+export function createProxyReloadActions(fault: Fault) {
+  const { node, program = '' } = fault;
+  const { state } = getProxyProgram(program);
+  const listOld = { name: `list processes on ${node}`, run: (testbed: Testbed) => listProcesses(testbed, fault) };
+  const run = async (testbed: Testbed) => ({
+    errors: await findProxyErrors(testbed, fault),
+    pids: await listProcesses(testbed, fault),
+    states: state?.parse(await testbed.run(node, userShellCommand(state.command))) ?? [],
+  });
+  const read = { name: `read ${program} on ${node}`, run };
+  return { listOld, read };
 }

@@ -1,11 +1,9 @@
 import type { ServerState } from '../../../core/model/proxy.ts';
 import type { Fault } from '../../../core/model/step.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
-import { userShellCommand } from '../../../core/util/shell.ts';
-import { findProxyErrors, listProcesses } from '../../../deploy/faults/program.ts';
 import { getProgramTitle, getProxyProgram } from '../../../programs/index.ts';
+import { createProxyReloadActions } from '../../actions/proxies.ts';
 import { formatFirstItems } from '../../analysis/requests.ts';
-import type { Testbed } from '../../collect/testbed.ts';
 import { isBackup, type Phase } from '../../prediction/phases.ts';
 import type { Recording } from '../../recording/recording.ts';
 import type { Evaluation, Stage } from '../check.ts';
@@ -31,15 +29,9 @@ export function planProxyReload(
   path: string,
 ): Record<'before' | 'after', readonly Stage[]> {
   const { node, program = '' } = fault;
-  const { state, errorPattern } = getProxyProgram(program);
+  const { errorPattern } = getProxyProgram(program);
   const title = getProgramTitle(program);
-  const listOld = { name: `list processes on ${node}`, run: (testbed: Testbed) => listProcesses(testbed, fault) };
-  const run = async (testbed: Testbed) => ({
-    errors: await findProxyErrors(testbed, fault),
-    pids: await listProcesses(testbed, fault),
-    states: state?.parse(await testbed.run(node, userShellCommand(state.command))) ?? [],
-  });
-  const read = { name: `read ${program} on ${node}`, run };
+  const { listOld, read } = createProxyReloadActions(fault);
   const evaluate = (recording: Recording): Evaluation => {
     const { errors, pids, states } = recording.result(read).value;
     const rejection = `${title} rejects it: ${formatFirstItems(errors, 3)}`;
