@@ -114,6 +114,7 @@ scenario:
 const SAVED_STATE = haproxy(
   `global\n  stats socket /run/admin\n  server-state-file /run/state\n${listen('load-server-state-from-file global')}`,
 );
+const DENY_LIST = renderReload(haproxy(listen('http-request deny if { src -f /etc/haproxy/deny.lst }')), '', '');
 const PLAIN_SITE = { 'nginx.conf': 'server {\n  listen 80;\n  location / { proxy_pass http://10.40.0.21:80; }\n}\n' };
 
 const CASES: readonly Case[] = [
@@ -171,6 +172,30 @@ scenario:
     steps: '.',
     code: 3,
     output: /lb2 is a backup of \w+, so no request uses the file/,
+  },
+  {
+    title: 'a reload fails if a new backend takes the requests of another',
+    files: renderReload(
+      SAVED_STATE,
+      'listen web',
+      'backend api\n  server a 10.40.0.31:80\nlisten web\n  use_backend api unless { path_beg /api }',
+    ),
+    steps: '.',
+    code: 1,
+    output: /from rs4, which is not one of its servers/,
+  },
+  {
+    title: 'a reload has no verdict if a file beside the new one has changed',
+    files: {
+      ...DENY_LIST,
+      'lab.yaml': DENY_LIST['lab.yaml']?.replace('./changed', './next/haproxy.cfg') ?? '',
+      'next/haproxy.cfg': DENY_LIST['haproxy.cfg'] ?? '',
+      'deny.lst': '192.0.2.1\n',
+      'next/deny.lst': '10.40.0.0/24\n',
+    },
+    steps: '.',
+    code: 3,
+    output: /does not install .*next\/deny.lst/,
   },
   {
     title: 'a reload that moves a listener fails',

@@ -19,7 +19,7 @@ import { findFirewallDoubts, findUnloadableRules } from './firewall.ts';
 import { withMailServers } from './mail.ts';
 import { listBfdDependencies, withBfdPeers } from './nodes.ts';
 import { findRateLimitDoubts, findVersionFallbacks, reviewBackends } from './proxies.ts';
-import { findReloadDoubts, withReloadedServers } from './reloads.ts';
+import { findReloadDoubts, findUninstalledFiles, withReloadedServers } from './reloads.ts';
 import { reviewResponses } from './responses.ts';
 import { findVipDoubts, reviewRouting } from './routing.ts';
 import { withDependencySteps, withDerivedScenario } from './scenario.ts';
@@ -70,6 +70,7 @@ export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], con
     ...collect('findings'),
     ...findLoneInstances(context),
     ...findUnloadableRules(context),
+    ...findUninstalledFiles(resolved, context),
     ...reviewRouting(resolved, context),
     ...untestable,
   ];

@@ -1,10 +1,12 @@
 // The files with which the scenario reloads a proxy.
 
 import type { Lab } from '../../core/model/lab.ts';
+import { getNode } from '../../core/model/lookup.ts';
 import { isSocket } from '../../core/model/proxy.ts';
 import { findServerNode, getServerAddress } from '../../core/model/proxy-servers.ts';
 import type { Fault } from '../../core/model/step.ts';
-import type { Doubt } from '../../core/model/user-files.ts';
+import type { Doubt, FileFinding } from '../../core/model/user-files.ts';
+import { toUserFile } from '../../programs/common/config-folder.ts';
 import type { DeclaredLab } from '../declarations.ts';
 import type { DeriveContext } from './context.ts';
 
@@ -42,5 +44,18 @@ export function findReloadDoubts(context: DeriveContext): readonly Doubt[] {
     proxy.backends
       .flatMap(({ servers }) => servers.filter((server) => !findServerNode(context, server, node)))
       .map(({ host }) => ({ text: `the lab, which has no node for ${host} of ${file}; add one` })),
+  );
+}
+
+/** Finds the includes, lists and certificates of those files that differ from the node's. A reload replaces only one file. */
+export function findUninstalledFiles(lab: Lab, { reloads }: DeriveContext): readonly FileFinding[] {
+  return reloads.flatMap(({ node, file: main, proxy: { files, sources } }) =>
+    [...files].flatMap(([target, file]): FileFinding | [] => {
+      if (typeof file === 'string' || file.path === sources[0]) return [];
+      const { path, base64 } = toUserFile(file);
+      if (getNode(lab, node).files[target]?.base64 === base64) return [];
+      const actual = `the reload with ${main} does not install ${path}; put it at ${target} with \`files\`, or test the new files on their own`;
+      return { id: 'files.tested', subject: path, verdict: 'inconclusive', actual };
+    }),
   );
 }

@@ -105,6 +105,8 @@ export function withAssumedMasquerading(node: LabNode, context: DeriveContext): 
 
 /** A session uses the shorter of two hold times (RFC 4271 §4.2), so the lab's router would hide a director's longer one. */
 function compareHoldTimes({ cluster, nodes }: DeriveContext): readonly FileFinding[] {
+  // With the user's own router, the resolver compares the negotiated timers.
+  if (nodes.some(({ kind, routing }) => kind === 'switch' && routing)) return [];
   const [first, ...others] = cluster.directors.flatMap(({ name, routing }) => {
     const router = routing?.hints.neighbours.find(
       ({ address }) => !parseAddress(address) || findNodeByAddress({ nodes }, address)?.kind === 'switch',

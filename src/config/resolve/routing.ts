@@ -490,7 +490,8 @@ function addBgpSettings(scope: Resolver, stated: Stated, domain: BgpDomain): Bgp
   if (!sessions[0]) return domain;
   const read = createSettingReader(scope, stated, sessions);
   // An import runs with the first director's timers, and its test reports another hold time.
-  const readTimer = createSettingReader(scope, stated, scope.raw.from_files ? sessions.slice(0, 1) : sessions);
+  const followsFirst = scope.raw.from_files && !ownRouters[0] && !(stated['hold'] ?? stated['keepalive']);
+  const readTimer = createSettingReader(scope, stated, followsFirst ? sessions.slice(0, 1) : sessions);
   const minOf = (ends: (typeof sessions)[number]['ends'], key: 'holdTimeMs' | 'keepaliveMs') =>
     Math.min(...ends.map((end) => end[key]));
   // Directors may each have their own AS.

@@ -109,14 +109,18 @@ function isExpectedServer(recording: Recording, service: Service, name: string, 
   return usual.includes(name) || faults.some((fault) => usual.includes(fault.node));
 }
 
-/** Returns whether the file of a proxy's reload has a node beside a usual server, or as one that no service had. */
+/** Returns whether the file of a proxy's reload has a node beside a usual server, or in place of the usual ones. */
 function addsServer(lab: Lab, { servers = [] }: Fault, name: string, usual: readonly string[]): boolean {
   const listBackends = (names: readonly string[]) => {
     const nodes = listUnpooledNodes(lab).filter((node) => names.includes(node.name));
     return servers.flatMap(({ backend, address = '' }) => (nodes.some((n) => hasAddress(n, address)) ? backend : []));
   };
   const isNew = !lab.blackBoxServices?.some(({ backends }) => backends?.includes(name));
-  return listBackends([name]).some((backend) => isNew || listBackends(usual).includes(backend));
+  const remaining = listBackends(usual);
+  // A new backend that takes the requests of servers that remain is a wrong route.
+  const replacesServers = (backend: string) =>
+    !remaining[0] || lab.proxyObservations?.some(({ backends }) => backends.some((old) => old.name === backend));
+  return listBackends([name]).some((backend) => remaining.includes(backend) || (isNew && replacesServers(backend)));
 }
 
 /** A table is read a moment after it changes. */

@@ -21,7 +21,7 @@ export const kernelRules = {
       if (tracksConnections(node, lab)) return;
       for (const service of listKernelServices(node, lab))
         for (const { text, at } of listApplicableLines(node, service)) {
-          const translatesToVip = listWords(/\bdnat\b.*/i.exec(text)?.[0] ?? '').includes(service.vip);
+          const translatesToVip = splitTokens(/\bdnat\b.*/i.exec(text)?.[0] ?? '').includes(service.vip);
           const limits = /\bct count\b|--connlimit-above|\bsynproxy\b/i.test(text);
           if (dropsInvalid(text) || limits || translatesToVip)
             yield { at, message: `"${text}" misjudges balanced connections while net.ipv4.vs.conntrack is 0` };
@@ -107,7 +107,7 @@ function masqueradesServers(rule: string, node: LabNode, { realServers }: Virtua
   );
 }
 
-function listWords(text: string): readonly string[] {
+function splitTokens(text: string): readonly string[] {
   return text.split(/[^\w.:]+|(?<=\.\d+):/);
 }
 
@@ -125,7 +125,7 @@ function listApplicableLines({ files, setup }: LabNode, { vip, port }: VirtualSe
         at: file === setup ? { file: file.path, line: i + 1 } : ['firewall'],
       })),
   );
-  const namesService = (text: string) => listWords(text).some((word) => word === vip || word === String(port));
+  const namesService = (text: string) => splitTokens(text).some((token) => token === vip || token === String(port));
   const end = lines.findIndex(
     ({ text }) => /\b(accept|notrack)\b/i.test(text) && !/state\b|\bsyn\b/i.test(text) && namesService(text),
   );

@@ -1,4 +1,6 @@
+import { getRoutingDomains } from '../../../core/model/lookup.ts';
 import type { ServerState } from '../../../core/model/proxy.ts';
+import { listNextHops, listStandbys } from '../../../core/model/routing-protocols.ts';
 import type { Fault } from '../../../core/model/step.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import { getProgramTitle, getProxyProgram } from '../../../programs/index.ts';
@@ -23,11 +25,17 @@ function findStaleServers({ servers = [] }: Fault, states: readonly ServerState[
   });
 }
 
+/** Returns the master or next hop of a VIP for which every node that gets the file is a backup. */
+function findActiveDirector({ lab, step }: Phase): string | undefined {
+  const nodes = step.faults.flatMap(({ node, configFile }) => (configFile ? node : []));
+  const vrrp = lab.vrrp.find((instance) => nodes.every((node) => isBackup(instance, node)));
+  const domain = getRoutingDomains(lab).find((one) => nodes.every((node) => listStandbys(one).includes(node)));
+  return vrrp?.members[0]?.node ?? (domain && listNextHops(domain)[0]);
+}
+
 /** Checks that a proxy has applied the file with which a fault reloads it. The stages surround the reload. */
-export function planProxyReload(
-  { lab, step, fault }: Phase,
-  path: string,
-): Record<'before' | 'after', readonly Stage[]> {
+export function planProxyReload(phase: Phase, path: string): Record<'before' | 'after', readonly Stage[]> {
+  const { fault } = phase;
   const { node, program = '' } = fault;
   const { errorPattern } = getProxyProgram(program);
   const title = getProgramTitle(program);
@@ -47,9 +55,9 @@ export function planProxyReload(
     const stale = findStaleServers(fault, states);
     if (stale[0])
       return { verdict: 'failed', actual: `${formatFirstItems(stale, 3)}; a saved server state overrides the file` };
-    const idle = lab.vrrp.find((vrrp) => step.faults.every((one) => !one.configFile || isBackup(vrrp, one.node)));
-    if (idle) {
-      const actual = `${node} is a backup of ${idle.name}, so no request uses the file; add stop:${idle.members[0]?.node}/keepalived before the reload in \`inject\``;
+    const active = findActiveDirector(phase);
+    if (active) {
+      const actual = `${node} is a backup of ${active}, so no request uses the file; add kill:${active} before the reload in \`inject\``;
       return { verdict: 'inconclusive', actual };
     }
     const untested = [
