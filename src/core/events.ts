@@ -82,6 +82,12 @@ export interface CheckResult {
   readonly actual: string;
   /** The measured value in a few words, such as `outage 3.21 s`. */
   readonly value?: string;
+  /** What a failure concerns, where the subject does not say: a service, nodes, and the messages about the user's files. */
+  readonly about?: {
+    readonly service?: string;
+    readonly nodes?: readonly string[];
+    readonly messages?: readonly string[];
+  };
   /** What the check could not cover. The report lists it among its caveats. */
   readonly untested?: readonly string[];
   /** A shell command that reproduces a failure. */

@@ -2,11 +2,12 @@
 
 import type { SourceDifference } from '../../core/model/coverage.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getDirectors, getNodeAddresses, isDirector } from '../../core/model/lookup.ts';
+import { getDirectors, getNode, getNodeAddresses, isDirector } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { FileFinding, Supply } from '../../core/model/user-files.ts';
 import { substituteNames } from '../../core/text/output-diff.ts';
 import { groupBy } from '../../core/util/lists.ts';
+import { readFileText } from '../../nodes/base/node-config.ts';
 import type { Block, ConfigStatement } from '../../programs/common/statements.ts';
 
 /** A block of one director. */
@@ -86,8 +87,23 @@ export function findMissingListeners(lab: Lab, supplies: readonly Supply[]): rea
       listeners.some((l) => l.protocol === 'tcp' && l.port === supply.port),
     );
     const lacking = proxies.find((proxy) => proxy.program === owners[0]?.program && !owners.includes(proxy));
-    if (!lacking) return [];
+    if (!lacking) return findMistypedPort(lab, supply.port) ?? [];
     const actual = `a script connects to it, and ${lacking.program} listens there on ${owners[0]?.node} but not on ${lacking.node}; give both the same listener`;
-    return { id: 'files.match', subject: `port ${supply.port}`, verdict: 'failed', actual };
+    return { id: 'files.match', subject: `port ${supply.port}`, verdict: 'failed', actual, node: lacking.node };
   });
+}
+
+/** Finds a tracker that asks a port without a listener, where its counterpart on a peer asks the proxy. */
+function findMistypedPort(lab: Lab, port: number): FileFinding | undefined {
+  const trackers = (lab.scripts ?? []).flatMap(({ role, node, name, argv }) => {
+    const text = argv.map((word) => `${word} ${readFileText(getNode(lab, node).files[word])}`).join(' ');
+    return role === 'tracker' ? { node, name, numbers: (text.match(/\d+/g) ?? []).map(Number) } : [];
+  });
+  const own = trackers.find(({ numbers }) => numbers.includes(port));
+  const peer = trackers.find(({ name, numbers }) => name === own?.name && !numbers.includes(port));
+  const proxy = lab.proxyObservations?.find(({ node }) => node === peer?.node);
+  const meant = proxy?.listeners.find((listener) => peer?.numbers.includes(listener.port));
+  if (!own || !proxy || !meant) return undefined;
+  const actual = `the tracker ${own.name} on ${own.node} connects to it, but ${proxy.program} does not listen there; that on ${proxy.node} uses port ${meant.port}`;
+  return { id: 'files.match', subject: `port ${port}`, verdict: 'failed', actual, node: own.node };
 }

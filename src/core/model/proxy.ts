@@ -177,6 +177,7 @@ export interface ProxyObservation extends Pick<UserProxy, 'node' | 'program'> {
 
 /** Why a proxy does not start. `environment` if a stand-in or the lab's choice of version may be the cause. */
 export interface ProxyRejection {
+  readonly node?: string;
   readonly kind: 'failed' | 'environment';
   readonly message: string;
   readonly hint: string;

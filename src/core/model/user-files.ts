@@ -44,6 +44,8 @@ export interface FileFinding {
   readonly subject: string;
   readonly verdict: 'passed' | 'failed' | 'inconclusive';
   readonly actual: string;
+  /** The node whose files are at fault, if that is known. */
+  readonly node?: string;
   /** Set if the lab cannot work as a result, so that the other checks would only repeat this one. */
   readonly isFatal?: true;
 }

@@ -9,7 +9,10 @@ import type { ActionResult, Recording } from '../recording/recording.ts';
 /** What the recording shows about one check. */
 export interface Evaluation
   extends Partial<
-    Pick<CheckResult, 'value' | 'reproduce' | 'evidence' | 'metrics' | 'series' | 'frames' | 'stalled' | 'untested'>
+    Pick<
+      CheckResult,
+      'about' | 'value' | 'reproduce' | 'evidence' | 'metrics' | 'series' | 'frames' | 'stalled' | 'untested'
+    >
   > {
   /** The verdict if the recording ended here. `passed` needs positive evidence that covers the whole time window. */
   readonly verdict: 'passed' | 'failed' | 'inconclusive' | 'measured';

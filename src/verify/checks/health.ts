@@ -320,7 +320,12 @@ function evaluateResults(
       (c) =>
         `${c.director}: ${c.method} of ${findNode(c.realServer)}${c.destination && ` (${c.destination})`} ${STATE_DESCRIPTIONS[c.state]}`,
     );
-    return { verdict: 'failed', actual: descriptions.join('; '), timing: { startUs, endUs, nodes, delayMs } };
+    return {
+      verdict: 'failed',
+      actual: descriptions.join('; '),
+      about: { nodes: [...new Set(nodes)] },
+      timing: { startUs, endUs, nodes, delayMs },
+    };
   }
   const problems = states.flatMap((s) =>
     findUncheckedServers(recording, service, s).map((text) => `${s.director}: ${text}`),

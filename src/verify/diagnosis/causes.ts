@@ -18,6 +18,12 @@ export const USUAL_FIXES = {
   'icmp-scheduling': 'Set net.ipv4.vs.schedule_icmp and net.ipv4.vs.sloppy_tcp to 1 on every director.',
   'foreign-vrrp': 'Give each cluster on a segment its own virtual_router_id.',
   lint: '',
+  line: 'Correct that line.',
+  rule: 'Remove the rule, or exclude the traffic of the VIP from it.',
+  'own-sysctl': 'Remove that setting, or correct its value.',
+  vrf: 'IPVS looks up real servers in the main table only. Add their routes to it, or take the interfaces out of the VRF.',
+  'early-election':
+    'Set vrrp_startup_delay (`startup` in a lab file). With unicast, adverts reach a restarted peer only after its address has been resolved again.',
   script: 'Correct the script.',
   'hung-program':
     'Track a request with a timeout, such as `curl -fsm 1 URL`. A check for the process or its port passes while it hangs.',
@@ -124,19 +130,56 @@ export interface Suspect {
   readonly correction?: Correction | undefined;
   /** For a route: the address that it should reach. */
   readonly destination?: string;
+  /** Set for a setting that is not a default, but has ordinary uses. Only an experiment can blame it. */
+  readonly mayBeNeeded?: true;
+  /** For a firewall's policy or final rule: its chain, after the command for its table, such as `iptables -t filter`. */
+  readonly chain?: readonly [table: string, name: string] | undefined;
 }
 
-/** The settings whose correction made a failed request succeed, and whose return made it fail again. */
-export interface ConfirmedCause {
+/** The causes that describe a state, behind which there is usually a line of a file. */
+const OBSERVATIONS: readonly Cause[] = [
+  'announcement',
+  'backend',
+  'health-check',
+  'health-script',
+  'health-status',
+  'hung-program',
+  'listener',
+  'mark',
+  'no-health-check',
+  'proxy-affinity',
+  'proxy-connections',
+  'script',
+  'service',
+  'table',
+  'vrrp-log',
+  'vrrp-tracking',
+];
+
+export function isObservation({ cause, setting }: Suspect): boolean {
+  return OBSERVATIONS.includes(cause) && !setting;
+}
+
+/** What the search for a cause has found. */
+export interface SearchResult {
   /** The index of the step that failed. */
   readonly step: number;
   readonly suspects: readonly Suspect[];
-  readonly confirmation: string;
+  /** Set if their correction cured the failure, and their return brought it back. */
+  readonly confirmation?: string;
+  /** The nodes whose files could as well be changed instead. */
+  readonly peers?: readonly string[];
+  /** Set if the suspects only fit the failure, without a working copy or an experiment behind them. */
+  readonly isGuess?: boolean;
+  /** A sentence of further evidence, such as the line that made a setting. */
+  readonly source?: string | undefined;
 }
 
 /** What went wrong where, and the settings that can explain it, most likely first. */
 export interface Symptom {
   readonly nodes: readonly string[];
   readonly observation: string;
+  /** Sentences with the programs' alerts and the order of events. */
+  readonly events?: readonly string[];
   readonly suspects: readonly Suspect[];
 }

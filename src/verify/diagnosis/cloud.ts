@@ -41,7 +41,7 @@ function explainUnmovedAddress(incident: Incident): readonly Suspect[] {
     const vrrp = findVrrpInstanceByAddress({ vrrp: instances }, address);
     const [master, rival] = vrrp ? getCurrentMasters(recording, vrrp) : [];
     const sent = incident.readStepPackets().filter((p) => p.segment === segment && 'dst' in p && p.dst === address);
-    const isNamed = failure.id === 'vip.assigned' && failure.actual.startsWith(`${address} `);
+    const isNamed = failure.id === 'vip.assigned' && (incident.target?.vip ?? failure.subject) === address;
     const owner = isNamed ? failure.value : toHops(recording, sent.slice(-1))[0]?.to;
     if (!master || rival || !owner || owner === master) return [];
     const text = `${vrrp?.name} is master, but the cloud segment ${segment} still delivers ${address} to ${owner}`;

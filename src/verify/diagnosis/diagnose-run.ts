@@ -1,21 +1,21 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { CheckResult, Diagnosis } from '../../core/events.ts';
 import type { LintRuleId } from '../../core/model/keywords.ts';
+import type { Lab } from '../../core/model/lab.ts';
 import { formatList } from '../../core/text/format.ts';
+import { groupBy } from '../../core/util/lists.ts';
 import { parseUnexecutableScript } from '../../programs/keepalived/log.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
 import { EntryLog, Recording } from '../recording/recording.ts';
 import type { SavedRun } from '../recording/saved-run.ts';
-import { type ConfirmedCause, type Suspect, type Symptom, USUAL_FIXES } from './causes.ts';
+import { isObservation, type SearchResult, type Suspect, type Symptom, USUAL_FIXES } from './causes.ts';
 import { explainCloudLimits } from './cloud.ts';
+import { describeEvents, REQUEST_CHECKS } from './clues.ts';
 import { describeFailedCheck, explainFailedCheck } from './explain-check.ts';
-import { CONFIRM_ACTION_NAME, Incident, SNAPSHOT_ACTION_NAME } from './incident.ts';
+import { Incident, SEARCH_ACTION_NAME, SNAPSHOT_ACTION_NAME } from './incident.ts';
 import type { OfflineSnapshot } from './node-settings.ts';
+import { describeLineChange, rankLineChanges } from './rank-lines.ts';
 import { traceFailedRequest } from './trace-request.ts';
-
-/** The checks that fail when a request gets no response. */
-const REQUEST_CHECKS =
-  /^service\.(?!integrity|affinity|idle)|\.(responds|outage|impact|clients|requests|replies|retransmissions|spread)$|^snat\./;
 
 /** The lint rules that predict a failure with certainty, each with a test for that failure. */
 const PREDICTING_RULES: Readonly<Partial<Record<LintRuleId, (incident: Incident) => boolean>>> = {
@@ -26,7 +26,7 @@ const PREDICTING_RULES: Readonly<Partial<Record<LintRuleId, (incident: Incident)
   'hash-drained': ({ failure, fault }) => REQUEST_CHECKS.test(failure.id) && fault?.kind === 'drain',
   'dpvs-persistent-drain': ({ failure, fault }) => REQUEST_CHECKS.test(failure.id) && fault?.kind === 'drain',
   'notify-stops-tracked': ({ failure, fault, directors }) =>
-    /FAULT state/.test(failure.actual) ||
+    (failure.id === 'vrrp.standby' && failure.about !== undefined) ||
     (/\.(master|outage|impact)$/.test(failure.id) &&
       ['stop', 'disable'].includes(fault?.kind ?? '') &&
       directors.includes(fault?.node ?? '')),
@@ -51,8 +51,8 @@ export function diagnoseRun(
   const log = new EntryLog();
   const pending = [...results];
   const steps: { index: number; symptoms: Symptom[] }[] = [];
-  const experiment = entries.findLast((entry) => entry.kind === 'action' && entry.name === CONFIRM_ACTION_NAME);
-  const confirmed = (experiment?.kind === 'action' ? experiment.value : undefined) as ConfirmedCause | undefined;
+  const experiment = entries.findLast((entry) => entry.kind === 'action' && entry.name === SEARCH_ACTION_NAME);
+  const found = (experiment?.kind === 'action' ? experiment.value : undefined) as SearchResult | undefined;
   const warnings = new Map<string, Diagnosis>();
   for (const [index, entry] of entries.entries()) {
     log.append(entry);
@@ -65,7 +65,7 @@ export function diagnoseRun(
     }
   }
   const diagnoses = steps
-    .flatMap(({ index, symptoms }) => toDiagnosis(symptoms, confirmed?.step === index ? confirmed : undefined) ?? [])
+    .flatMap(({ index, symptoms }) => toDiagnosis(symptoms, found?.step === index ? found : undefined) ?? [])
     .sort((a, b) => Number(!a.confirmation) - Number(!b.confirmation));
   const distinct = diagnoses.filter((diagnosis, i) => diagnoses.slice(0, i).every((other) => addsTo(other, diagnosis)));
   return [...distinct, ...warnings.values()].sort(
@@ -78,7 +78,9 @@ export function diagnoseRun(
  * it contributes nothing that could hide the cause of another failure.
  */
 export function listStepSymptoms(incident: Incident): readonly Symptom[] {
-  return incident.failure.id === 'configuration.clean' ? [] : listSymptoms(incident);
+  if (incident.failure.id === 'configuration.clean') return [];
+  const events = describeEvents(incident);
+  return listSymptoms(incident).map((symptom) => ({ ...symptom, events }));
 }
 
 /** Returns whether a diagnosis is worth reporting after an earlier one. */
@@ -91,8 +93,7 @@ function diagnoseWarnings(incident: Incident): Diagnosis {
   const { actual } = incident.failure;
   const warned = toDiagnosis([{ ...describeFailedCheck(incident), suspects: findWarnings(incident) }]);
   if (warned?.cause === 'lint') return warned;
-  // `actual` has the form "NODE: WARNING; NODE: WARNING".
-  const [, first] = actual.split(new RegExp(`(?:^|; )(?:${nodes.join('|')}): `));
+  const [first] = incident.failure.about?.messages ?? [];
   const summary = `On ${formatList(nodes)}, loading the configuration gave the warning "${first ?? actual}".`;
   const cause = parseUnexecutableScript(first ?? actual) === undefined ? 'configuration' : 'script-mode';
   return { cause, nodes, summary, evidence: [actual], fix: USUAL_FIXES[cause] };
@@ -126,34 +127,76 @@ function findSnapshots(entries: readonly RecordingEntry[], checkpointIndex: numb
   return latest?.kind === 'action' ? ((latest.value ?? []) as readonly OfflineSnapshot[]) : [];
 }
 
-/** Reports the confirmed cause, or the first symptom that a setting explains, or else only what was observed. */
-export function toDiagnosis(symptoms: readonly Symptom[], confirmed?: ConfirmedCause): Diagnosis | undefined {
+/** Names the line that kept a node from starting. `output` has the messages of the program that rejected it. */
+export function diagnoseStartFailure(
+  lab: Lab,
+  nodes: readonly string[],
+  output: string,
+  previous?: Lab,
+): Diagnosis | undefined {
+  const lines = rankLineChanges(lab, { nodes, topics: [], words: [], alerts: [output] }, previous);
+  const best = lines.find(({ file }) => nodes.includes(file.node));
+  if (!best) return undefined;
+  const suspects = lines.map(describeLineChange).filter(({ text }) => text === describeLineChange(best).text);
+  return toDiagnosis([{ nodes, observation: `${best.file.node} did not start`, suspects }]);
+}
+
+/** Combines what the search has found with the known cause that the symptoms show, which words its effect and its fix. */
+function selectSuspects(traced: readonly Suspect[], found: SearchResult | undefined): readonly Suspect[] {
+  const [likely] = traced;
+  const { suspects = [], confirmation, isGuess } = found ?? {};
+  if (!likely) return suspects;
+  const alike = traced.filter(({ text }) => text === likely.text);
+  const isShared = (others: readonly Suspect[]) => (one: Suspect) => others.some(({ node }) => node === one.node);
+  if (isGuess || !suspects[0]) return [...alike, ...suspects.filter(isShared(alike))];
+  if (suspects[0].cause === 'line') {
+    // A difference from the model only repeats the line, and an experiment overrules another setting.
+    const isEffect =
+      isObservation(likely) || (!confirmation && !likely.setting) || likely.cause === 'health-check-port';
+    return [...suspects, ...(isEffect && likely.cause !== 'table' ? alike.filter(isShared(suspects)) : [])];
+  }
+  // The trace describes a wrong route in terms of the failed request.
+  const worded = suspects.map((s) =>
+    s.cause === 'route' && likely.destination && s.node === likely.node ? { ...s, text: likely.text } : s,
+  );
+  // A peer with the same mistake would fail in the same way.
+  return [...worded, ...traced.filter(({ text, chain }) => !chain && worded.some((s) => s.text === text))];
+}
+
+/** Reports what the search has found, or the first symptom that a setting explains, or else only what was observed. */
+export function toDiagnosis(symptoms: readonly Symptom[], found?: SearchResult): Diagnosis | undefined {
   const symptom = symptoms.find(({ suspects }) => suspects.length > 0) ?? symptoms[0];
   if (!symptom) return undefined;
-  const traced = symptoms.flatMap(({ suspects }) => suspects);
-  const [likely] = symptom.suspects;
-  // The trace describes a wrong route in terms of the failed request.
-  const isLikely = ({ node, cause, text }: Suspect) =>
-    text === likely?.text || (cause === 'route' && likely?.destination !== undefined && node === likely.node);
-  const suspects =
-    confirmed?.suspects.map((s) => (likely && isLikely(s) ? { ...s, text: likely.text } : s)) ?? [likely ?? []].flat();
-  const [culprit] = suspects;
-  if (!culprit) {
-    const evidence = symptoms.slice(1, 3).map(({ observation }) => observation);
-    return { cause: 'unknown', nodes: symptom.nodes, summary: symptom.observation, evidence, fix: USUAL_FIXES.unknown };
+  const { observation, events = [] } = symptom;
+  const suspects = selectSuspects(
+    symptoms.flatMap((one) => one.suspects),
+    found,
+  );
+  if (!suspects[0]) {
+    const evidence = [...symptoms.slice(1, 3).map((one) => one.observation), ...events];
+    return { cause: 'unknown', nodes: symptom.nodes, summary: observation, evidence, fix: USUAL_FIXES.unknown };
   }
-  const { cause, fix = USUAL_FIXES[cause] } = culprit;
-  // A peer with the same mistake would fail in the same way.
-  const findNodes = (text: string) =>
-    [...new Set([...traced, ...suspects].flatMap((s) => (s.text === text ? s.node : [])))].sort();
-  const texts = [...new Set(suspects.map(({ text }) => text))];
-  const evidence = new Set(suspects.flatMap((suspect) => suspect.evidence ?? []));
+  const { cause } = suspects.find((s) => s.cause !== 'line') ?? suspects[0];
+  const listNodes = (own: readonly Suspect[], others: readonly string[] = []) =>
+    [...new Set([...own.map(({ node }) => node), ...others])].sort();
+  const sentences = [...groupBy(suspects, ({ text }) => text)].map(
+    ([text, own]) => `On ${formatList(listNodes(own))}, ${text}.`,
+  );
+  const evidence = new Set(
+    [...suspects.map((suspect) => suspect.evidence), found?.source].flatMap((text) => text ?? []),
+  );
+  const unquoted = events.filter((event) => ![...evidence].some((text) => event.includes(text)));
+  const fixes = suspects
+    .filter((s) => (s.cause === 'line') === (suspects[0]?.cause === 'line'))
+    .map((s) => s.fix ?? USUAL_FIXES[s.cause]);
   return {
     cause,
-    nodes: [...new Set(texts.flatMap(findNodes))].sort(),
-    summary: texts.map((text) => `On ${formatList(findNodes(text))}, ${text}.`).join(' '),
-    evidence: [symptom.observation, ...evidence].map((sentence) => `${sentence}.`),
-    fix,
-    ...(confirmed && { confirmation: confirmed.confirmation }),
+    nodes: listNodes(suspects, found?.peers),
+    summary: sentences.join(' '),
+    evidence: [observation, ...evidence, ...unquoted].map((sentence) => `${sentence}.`),
+    fix: found?.peers
+      ? 'Make the two files agree there. The test does not show which of them is the intended one.'
+      : [...new Set(fixes)].join(' '),
+    ...(found?.confirmation && { confirmation: found.confirmation }),
   };
 }

@@ -1,6 +1,6 @@
 import { predictFailovers } from '../../cluster/faults/failovers.ts';
 import { readRoutingHints } from '../../cluster/provision/routing.ts';
-import { findRoutingDomain, getAnyService, getNode, getNodeMacs, getRoutingDomains } from '../../core/model/lookup.ts';
+import { findRoutingDomain, getNode, getNodeMacs, getRoutingDomains } from '../../core/model/lookup.ts';
 import type { HostAddress } from '../../core/model/node.ts';
 import { listNextHops } from '../../core/model/routing-protocols.ts';
 import type { Affinity } from '../../core/model/service.ts';
@@ -12,8 +12,6 @@ import { getRoutingProgram } from '../../programs/index.ts';
 import { getVipRoutes } from '../analysis/directors.ts';
 import { toHops } from '../analysis/hops.ts';
 import { getDestinationEndpoint, getSourceEndpoint, isServiceRequest, isTooBig } from '../analysis/traffic.ts';
-import { getOutageBudget } from '../prediction/damage.ts';
-import { listPhases } from '../prediction/phases.ts';
 import type { Cause, Suspect, Symptom } from './causes.ts';
 import {
   explainElection,
@@ -25,6 +23,7 @@ import {
 } from './director.ts';
 import type { Incident } from './incident.ts';
 import {
+  explainEarlyElection,
   explainEmptyTable,
   explainEndedConnections,
   explainForgottenHealth,
@@ -67,7 +66,7 @@ const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
   [/^service\.|\.(outage|impact)$/, explainWrongResponder, explainHaproxyBackend, explainExhaustedNginx],
   [/^script\./, explainScript],
   [/^(service\.idle|run)$/, explainIdleTimeout],
-  [/^cluster\./, explainTables, explainTableChange, explainElection],
+  [/^cluster\./, explainTables, explainTableChange, explainElection, explainEarlyElection],
   [/^vrrp\.|\.master$/, explainForeignAdverts],
   [/^vrrp\.(id|adverts)/, onDirectors('vrrp-advert')],
   [/^(failover|expect)\.master/, explainMissingResignation],
@@ -162,7 +161,7 @@ const AFFINITY_PROBLEMS: Readonly<Record<Affinity['kind'], string>> = {
 
 function explainMovedProxyClients({ lab, failure, directors }: Incident): readonly Suspect[] {
   const { affinity } = lab.blackBoxServices?.find(({ name }) => name === failure.subject) ?? {};
-  if (!affinity || !failure.actual.includes('moved')) return [];
+  if (!affinity || !failure.metrics?.['moved']) return [];
   return directors.map((node) => ({ cause: 'proxy-affinity', node, text: AFFINITY_PROBLEMS[affinity.kind] }));
 }
 
@@ -217,7 +216,7 @@ function explainWeights(incident: Incident, [node = '']: readonly string[]): rea
     service.realServers.flatMap((server): Suspect[] => {
       const entry = table && findTableEntry(table, service)?.entry;
       const weight = (entry && findRealServerRow(entry, server)?.weight) ?? server.weight;
-      if (weight === server.weight || !incident.failure.actual.includes(server.address)) return [];
+      if (weight === server.weight) return [];
       const text = `real server ${server.address} has weight ${weight}, but the lab file expects ${server.weight}`;
       return [{ cause: 'table', node, text }];
     }),
@@ -242,10 +241,10 @@ function explainMissingOutage({ fault, target }: Incident): readonly Suspect[] {
 }
 
 /** Explains an outage that is over the step's limit, but no longer than the lab file's timers allow. */
-function explainSlowTimers({ lab, step, fault, target, directors, failure }: Incident): readonly Suspect[] {
+function explainSlowTimers(incident: Incident): readonly Suspect[] {
+  const { directors, failure } = incident;
   const { outageMs = 0, budgetMs = Infinity, errorMs = 0 } = failure.metrics ?? {};
-  const phase = step?.kind === 'fault' ? listPhases(lab, step).find((p) => p.fault === fault) : undefined;
-  const budget = phase && target && getOutageBudget(phase, getAnyService(phase.lab, target.name));
+  const budget = incident.findBudget();
   if (!budget || budget.ms === budgetMs || outageMs <= budgetMs || outageMs > budget.ms + errorMs) return [];
   const text = `the timers allow an outage of ${formatMs(budget.ms)} (${budget.description}), but the step's limit is ${formatMs(budgetMs)}`;
   return directors.map((node) => ({ cause: 'timers', node, text }));
@@ -395,9 +394,12 @@ function explainIdleTimeout(incident: Incident): readonly Suspect[] {
 
 /** Explains a response that came from a director instead of the servers, or that a director sent from another address. */
 function explainWrongResponder(incident: Incident): readonly Suspect[] {
-  const { recording, target, service, failure, directors } = incident;
+  const { recording, target, service, directors } = incident;
   if (!target) return [];
-  const responder = directors.find((name) => failure.actual.includes(`from ${name}, which`));
+  const samples = recording.samples(recording.stepStartUs);
+  const responder = directors.find(
+    (name) => !incident.servers.includes(name) && samples.some(({ sample }) => sample.server === name),
+  );
   if (responder && service?.entry?.kind === 'mark') return explainMissingMark(incident, responder, service.entry.mark);
   if (service) return [];
   const packets = incident.readStepPackets().filter((p) => p.kind === 'udp');

@@ -4,6 +4,7 @@ import type { CheckResult } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   getAddressFamily,
+  getAnyService,
   getDirectors,
   getNode,
   getRoutingDomains,
@@ -18,6 +19,8 @@ import type { Packet } from '../../core/net/packet.ts';
 import type { ServiceTable } from '../../programs/drivers/table-entry.ts';
 import { getDomainVips } from '../../programs/frr/domain.ts';
 import { getRoutingProgram } from '../../programs/index.ts';
+import { getOutageBudget } from '../prediction/damage.ts';
+import { listPhases } from '../prediction/phases.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Cause, Suspect } from './causes.ts';
 import {
@@ -29,7 +32,7 @@ import {
 } from './node-settings.ts';
 
 export const SNAPSHOT_ACTION_NAME = 'snapshot nodes';
-export const CONFIRM_ACTION_NAME = 'confirm the cause';
+export const SEARCH_ACTION_NAME = 'confirm the cause';
 
 /**
  * Returns the programs that a step expects to be down, because an earlier command left them stopped. An SNAT step
@@ -90,12 +93,9 @@ export class Incident {
     this.snapshots = new Map(snapshots.filter((s) => 'output' in s).map((snapshot) => [snapshot.node, snapshot]));
 
     const target = step?.kind === 'check' ? step.expect : step;
-    // A check of several services starts its message with the one that failed.
     const names = [
       ...failure.subject.split(', ', 1),
-      ...(failure.subject === lab.lab
-        ? [failure.actual.split(': ', 1), / in (\S+) from /.exec(failure.actual)?.[1] ?? []].flat()
-        : []),
+      failure.about?.service,
       target && 'service' in target ? target.service : '',
     ];
     const selected = step?.kind === 'fault' ? listServices(lab).filter((s) => isSelected(step, s)) : [];
@@ -119,9 +119,14 @@ export class Incident {
   }
 
   /** Returns whether a setting is an expected effect of the step's fault, or of an earlier command. */
-  #isIntended({ node, cause, scope, text, correction }: Suspect): boolean {
+  #isIntended({ node, cause, scope, correction }: Suspect): boolean {
     const { fault, lab } = this;
-    if (this.#stoppedPrograms.some((p) => p.node === node && text === `${p.program} is stopped`)) return true;
+    if (
+      this.#stoppedPrograms.some(
+        (p) => p.node === node && cause === 'program' && correction?.keywords?.includes(p.program ?? ''),
+      )
+    )
+      return true;
     // A director withdraws its route by removing the VIP.
     if (fault && cause === 'address' && scope) return getRoutingDomains(lab).some((d) => d.members.includes(node));
     const isFaultEffect = FAULT_EFFECTS.includes(cause) || (cause === 'link' && correction !== undefined);
@@ -142,7 +147,7 @@ export class Incident {
   findSilentDaemons(directors: readonly string[]): readonly Suspect[] {
     return directors.flatMap((node): Suspect | [] => {
       const { routing } = getNode(this.lab, node);
-      if (!routing) return [];
+      if (!routing || this.isFaulty(node)) return [];
       const { name, title = name } = getRoutingProgram(routing.program);
       return { cause: 'announcement', node, text: `${title} announces no route to the VIP that the routers use` };
     });
@@ -178,6 +183,13 @@ export class Incident {
     const endpoints = ['*', address.includes(':') ? '::' : '0.0.0.0', address].map((a) => formatEndpoint(a, port));
     const words = this.snapshots.get(node)?.output.listeners.split(/\s+/);
     return words?.every((word) => !endpoints.includes(word)) ?? false;
+  }
+
+  /** Returns the outage that the timers allow for the latest of the active faults. */
+  findBudget() {
+    const { lab, step, fault, target } = this;
+    const phase = step?.kind === 'fault' ? listPhases(lab, step).find((p) => p.fault === fault) : undefined;
+    return phase && target && getOutageBudget(phase, getAnyService(phase.lab, target.name));
   }
 
   readStepPackets(): readonly Packet[] {

@@ -12,6 +12,7 @@ import { getProgramTitle, getProxyProgram } from '../../programs/index.ts';
 import { createShutdownWaitAction } from '../actions/held-connections.ts';
 import { isHeld } from '../analysis/samples.ts';
 import { findServerWeight } from '../analysis/tables.ts';
+import { readMasterTransitions } from '../analysis/transitions.ts';
 import { listPhases } from '../prediction/phases.ts';
 import type { Suspect } from './causes.ts';
 import type { Incident } from './incident.ts';
@@ -81,6 +82,18 @@ export function explainEndedConnections({ fault, failure, directors, service }: 
   if (fault?.kind !== 'unhealthy' || !failure.metrics?.['flowsBroken'] || service?.health?.inhibit) return [];
   const text = `a failed health check ends the connections of ${fault.node}, which still serves them`;
   return directors.map((node) => ({ cause: 'ended-connections', node, text }));
+}
+
+/** A director that must not preempt still becomes master if it hears no advert in time after its start. */
+export function explainEarlyElection({ lab, step, recording, faultChangeUs }: Incident): readonly Suspect[] {
+  const change = recording.entries('fault').at(-1);
+  const node = step && change?.healed && listStepFaults(step).find(({ text }) => text === change.spec)?.node;
+  return lab.vrrp.flatMap((vrrp): Suspect | [] => {
+    if (!node || vrrp.preempt) return [];
+    const takeover = readMasterTransitions(recording, vrrp, faultChangeUs).find((t) => t.isUp && t.director === node);
+    const text = `keepalived became master of ${vrrp.name} despite nopreempt, because no advert reached it in time after its return`;
+    return takeover ? { cause: 'early-election', node, text } : [];
+  });
 }
 
 export function explainEmptyTable({ step, recording, failure }: Incident): readonly Suspect[] {

@@ -11,7 +11,9 @@ import {
 } from '../../core/model/lookup.ts';
 import type { HostAddress, LabNode } from '../../core/model/node.ts';
 import { parseAddress, parseDestination, subnetContains } from '../../core/net/cidr.ts';
-import type { NodeConfig } from '../../nodes/base/node-config.ts';
+import { formatList } from '../../core/text/format.ts';
+import { groupBy } from '../../core/util/lists.ts';
+import { type NodeConfig, readFileText } from '../../nodes/base/node-config.ts';
 import type { KernelNetworkScope } from '../../programs/drivers/driver.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import type { Cause, Suspect } from './causes.ts';
@@ -31,7 +33,9 @@ export interface NodeSnapshot {
 /** What is known about a node that a fault has taken down. */
 export type OfflineSnapshot = Omit<NodeSnapshot, 'output'>;
 
-type Settings = Iterable<[cause: Cause, text: string, details?: Pick<Suspect, 'scope' | 'correction' | 'fix'>]>;
+type Settings = Iterable<
+  [cause: Cause, text: string, details?: Pick<Suspect, 'scope' | 'correction' | 'fix' | 'mayBeNeeded' | 'chain'>]
+>;
 
 /** Returns the configuration that the lab would generate for a node without custom files or scripts. */
 export function buildReferenceConfig(lab: Lab, { keepalived: _, ...node }: LabNode): NodeConfig {
@@ -47,7 +51,7 @@ export function listNodeSuspects(lab: Lab, snapshot: NodeSnapshot): readonly Sus
   const inspectKernel = () => [
     ...inspectLinks(node, stack, reference, snapshot),
     ...inspectSysctls(lab, node, reference, snapshot),
-    ...inspectRoutes(lab, node, reference, snapshot),
+    ...inspectRoutes(node, reference, snapshot),
   ];
   const settings = [
     ...(stack.addresses ? inspectKernel() : []),
@@ -78,7 +82,7 @@ function* inspectPrograms({ output }: NodeSnapshot): Settings {
     yield [
       'program',
       `${name} ${['0', '143'].includes(code) ? 'is stopped' : `exited with code ${code}`}`,
-      correct(`${name} running`, `timeout 2 svc start ${name}`, `svc stop ${name}`),
+      correct(`${name} running`, `timeout 2 svc start ${name}`, `svc stop ${name}`, 'svc stop', name ?? ''),
     ];
 }
 
@@ -108,6 +112,19 @@ function* inspectLinks(
       yield ['link', `${device.name} has VLAN ID ${id} instead of ${device.id}`];
     for (const name of device.kind === 'bond' || device.kind === 'bridge' ? device.over : [])
       if (!findLink(name).includes(` master ${device.name} `)) yield ['link', `${name} is not part of ${device.name}`];
+  }
+  const members = [...output.links.matchAll(/^\d+: ([^:@]+).* master (\S+) .* vrf_slave /gm)];
+  for (const [vrf = '', own] of groupBy(members, ([, , master]) => master)) {
+    const names = own.map(([, name = '']) => name);
+    const set = (value: string) => names.map((name) => `ip link set ${name} ${value}`).join('; ');
+    const details = correct(
+      `${formatList(names)} outside the VRF`,
+      set('nomaster'),
+      set(`master ${vrf}`),
+      'master',
+      vrf,
+    );
+    yield ['vrf', `the VRF ${vrf} has ${formatList(names)}, whose routes are therefore not in the main table`, details];
   }
   const netem = /^qdisc netem \S+ dev (\S+) root .*?(limit .*?)( seed .*)?$/gm;
   for (const [, name, options] of output.qdiscs.matchAll(netem)) {
@@ -197,7 +214,7 @@ export function formatAddRoute(route: string): string {
 }
 
 /** Finds static routes and rules that the lab file does not have, and routes of the lab file that are missing. */
-function* inspectRoutes(lab: Lab, node: LabNode, reference: NodeConfig, { output }: NodeSnapshot): Settings {
+function* inspectRoutes(node: LabNode, reference: NodeConfig, { output }: NodeSnapshot): Settings {
   const toSubnet = (text: string, line: string) => formatDestination(text, line.includes('::') ? 6 : 4);
   const actual = output.routes.split('\n').flatMap((line) => {
     const route = line.replace(/ ?(\b(scope|pref|linkdown)\b|\\).*/, '').trim();
@@ -207,7 +224,7 @@ function* inspectRoutes(lab: Lab, node: LabNode, reference: NodeConfig, { output
   });
   const wanted = node.routes.flatMap(({ to, via, bfd }) => (bfd ? [] : { to: toSubnet(to, via ?? ''), via }));
   const generated = reference.ip.filter((line) => line.startsWith('route ')).flatMap((line) => line.split(' '));
-  const mayHaveVirtualRoutes = node.keepalived && getNodeVrrpInstances(lab, node).length > 0;
+  const mayHaveVirtualRoutes = /_routes|include|notify/.test(readFileText(node.keepalived));
   for (const { to, route, line } of actual) {
     const own = wanted.find((one) => one.to === to);
     // The gateways of a multipath route follow on further lines.
@@ -307,6 +324,59 @@ function* inspectSysctls(lab: Lab, node: LabNode, reference: NodeConfig, snapsho
     yield ['accept-local', 'accept_local is 0, so replies from its own VIP are dropped as martians', { scope: 'IPv4' }];
 }
 
+/** Lists the sysctls that the user sets on a node, other than those whose working value is known. */
+export function listOwnSysctls({ sysctls, setup }: LabNode): readonly string[] {
+  const names = [...Object.keys(sysctls), ...(readFileText(setup).match(/\bnet[./][\w./-]+/g) ?? [])];
+  return [...new Set(names.map((name) => name.replaceAll('/', '.')))].filter(
+    (name) => /^[\w.-]+$/.test(name) && !SYSCTL_CAUSES[name.replace(/.*\./, '')],
+  );
+}
+
+/** Compares those sysctls with a node on which the user has not set them. If no such node has one, it is taken for a switch. */
+export function compareOwnSysctls(lab: Lab, node: string, snapshots: readonly NodeSnapshot[]): readonly Suspect[] {
+  return listOwnSysctls(getNode(lab, node)).flatMap((name): Suspect | [] => {
+    const read = (matches: (other: string) => boolean) =>
+      snapshots
+        .flatMap((s) => (matches(s.node) ? s.output.sysctls.split('\n') : []))
+        .find((line) => line.startsWith(`${name} = `))
+        ?.slice(name.length + 3)
+        .replaceAll(/[^\w,-]/g, ' ');
+    const value = read((other) => other === node);
+    const usual = read((other) => !listOwnSysctls(getNode(lab, other)).includes(name)) ?? (value === '0' ? '1' : '0');
+    if (value === undefined || value === usual) return [];
+    const set = (to: string) => `sysctl -qw '${name}=${to}'`;
+    const details = correct(`${name}=${usual}`, set(usual), set(value), name.replace(/.*\./, ''));
+    return { cause: 'own-sysctl', node, text: `${name} is ${value}`, mayBeNeeded: true, ...details };
+  });
+}
+
+/** IANA's numbers, for nodes without /etc/protocols. */
+const PROTOCOL_NUMBERS: Readonly<Record<string, number>> = { vrrp: 112, ospf: 89 };
+
+/** Turns the correction of a firewall's policy or final rule into one that admits only some traffic before it. */
+export function admitTraffic(suspect: Suspect, { protocol, port }: { protocol: string; port?: number }): Suspect {
+  if (!suspect.chain) return suspect;
+  const [table, name] = suspect.chain;
+  const number = PROTOCOL_NUMBERS[protocol] ?? protocol;
+  const isNft = table.startsWith('nft ');
+  const rule = isNft
+    ? `${port ? `${protocol} dport ${port}` : `meta l4proto ${number}`} accept`
+    : `-p ${number}${port ? ` --dport ${port}` : ''} -j ACCEPT`;
+  const chain = `${table.slice(4)} ${name}`;
+  const [apply, undo] = isNft
+    ? [
+        `nft insert rule ${chain} ${rule} comment lvslab`,
+        `nft delete rule ${chain} handle "$(nft -a list chain ${chain} | sed -n 's/.*"lvslab" # handle //p')"`,
+      ]
+    : [`${table} -I ${name} ${rule}`, `${table} -D ${name} ${rule}`];
+  return {
+    ...suspect,
+    text: `${suspect.text}, and no rule of ${name} accepts this traffic (${protocol}${port ? ` port ${port}` : ''}) first`,
+    fix: `Add \`${rule}\` to the chain ${name}, or correct the rule that should do that.`,
+    ...correct(`\`${rule}\` first in ${name}`, apply, undo, ...(suspect.correction?.keywords ?? [])),
+  };
+}
+
 function* inspectIptables(lab: Lab, { output }: NodeSnapshot): Settings {
   let [program, table, chain, position] = ['iptables', '', '', 0];
   for (const line of output.iptables.split('\n')) {
@@ -316,7 +386,12 @@ function* inspectIptables(lab: Lab, { output }: NodeSnapshot): Settings {
     const [, policyChain = ''] = /^:(\S+) DROP \[[1-9]/.exec(line) ?? [];
     const setPolicy = (policy: string) => `${command} -P ${policyChain} ${policy}`;
     const acceptance = correct('the policy ACCEPT', setPolicy('ACCEPT'), setPolicy('DROP'), policyChain, 'DROP');
-    if (policyChain) yield ['firewall', `the iptables policy "-P ${policyChain} DROP" drops packets`, acceptance];
+    if (policyChain)
+      yield [
+        'firewall',
+        `the iptables policy "-P ${policyChain} DROP" drops packets`,
+        { ...acceptance, chain: [command, policyChain] },
+      ];
     const [, packets, name = '', match = '', target = ''] = /^\[(\d+):\d+\] -A (\S+) (.*?)-j (\w+.*)$/.exec(line) ?? [];
     if (!line.includes('] -A ')) position = 0;
     else [chain, position] = [line.split(' ')[2] ?? '', line.split(' ')[2] === chain ? position + 1 : 1];
@@ -324,18 +399,29 @@ function* inspectIptables(lab: Lab, { output }: NodeSnapshot): Settings {
     // A rule without a target keeps its position.
     const replace = (rule: string) => `${command} -R ${name} ${position} ${rule}`;
     const rule = `${match}-j ${target}`;
-    const keywords = ['tables', name, target.replace(/ .*/, '')];
+    const keywords = [name, target.replace(/ .*/, '')];
     const details = correct('that rule disabled', replace(match), replace(rule), ...keywords);
     if (/^(DROP|REJECT)/.test(target))
-      yield ['firewall', `the iptables rule "-A ${name} ${rule}" drops packets`, details];
-    if (/^(\w?NAT|MASQUERADE|REDIRECT)/.test(target) && !lab.services.some((s) => s.masquerades))
+      yield [
+        'firewall',
+        `the iptables rule "-A ${name} ${rule}" drops packets`,
+        { ...details, chain: match ? undefined : [command, name] },
+      ];
+    else if (/^(\w?NAT|MASQUERADE|REDIRECT)/.test(target) && !lab.services.some((s) => s.masquerades))
       yield ['translation', `the iptables rule "-A ${name} ${rule}" translates packets`, details];
+    else if (/^(?!ACCEPT|RETURN|LOG)/.test(target) && !output.iptables.includes(`\n:${target} `))
+      yield [
+        'rule',
+        `the ${table} table has the iptables rule "-A ${name} ${rule}"`,
+        { ...details, mayBeNeeded: true },
+      ];
   }
 }
 
 function* inspectNftables(lab: Lab, { output }: NodeSnapshot): Settings {
   const ports = lab.services.flatMap((s) => [s, ...s.realServers]).map((s) => s.port);
   ports.push(...lab.nodes.flatMap((node) => [...node.serve, ...(node.standIns ?? [])].flatMap((s) => s.port ?? [])));
+  if (lab.bgp) ports.push(179);
   let [table, chain] = ['', ''];
   for (const line of output.nftables.split('\n')) {
     const [, rule = '', handle] = /^\s*(.*?)(?: # handle (\d+))?$/.exec(line) ?? [];
@@ -345,9 +431,11 @@ function* inspectNftables(lab: Lab, { output }: NodeSnapshot): Settings {
     const isNative = !table.endsWith(' keepalived') && !output.iptables.includes(`*${table.replace(/^ip6? /, '')}\n`);
     const isRuleOrPolicy = handle ?? /^type .* hook .* policy drop/.test(rule);
     // A rule without a counter may never have matched.
-    const mayHaveDropped = /\b(drop|reject)\b/.test(rule) && !rule.includes('packets 0 ');
+    const action = rule.includes('packets 0 ')
+      ? undefined
+      : /\b(drop|reject|masquerade|[sd]nat|redirect|notrack|flow|queue|synproxy|tproxy|(?<= )set)\b/.exec(rule)?.[0];
     const port = /dport (\d+) /.exec(rule)?.[1];
-    if (!isNative || !isRuleOrPolicy || !mayHaveDropped || (port && !ports.includes(Number(port)))) continue;
+    if (!isNative || !isRuleOrPolicy || !action || rule.endsWith('{')) continue;
     // Only firewalld may change its table, and the user never wrote these rules.
     if (table === 'inet firewalld') {
       const fix = 'Open the ports of the services in the zone, and admit VRRP with `firewall-cmd --add-protocol=112`.';
@@ -366,8 +454,12 @@ function* inspectNftables(lab: Lab, { output }: NodeSnapshot): Settings {
     const set = (text: string) =>
       `nft ${quote(handle ? `replace rule ${table} ${chain} handle ${handle} ${text}` : `chain ${table} ${chain} { ${text}; }`)}`;
     const [apply, undo] = handle ? [set('counter'), set(rule)] : [set('policy accept'), set('policy drop')];
-    const details = correct('that rule disabled', apply, undo, rule.includes('drop') ? 'drop' : 'reject');
-    yield ['firewall', `nftables has the rule "${rule}"`, details];
+    const details = correct('that rule disabled', apply, undo, action);
+    const text = `nftables has the rule "${rule}"`;
+    const isFinal = !handle || /^(counter packets \d+ bytes \d+ )?(drop|reject)/.test(rule);
+    if (!/drop|reject/.test(action) || (port && !ports.includes(Number(port))))
+      yield ['rule', text, { ...details, mayBeNeeded: true }];
+    else yield ['firewall', text, { ...details, chain: isFinal ? [`nft ${table}`, chain] : undefined }];
   }
   for (const [, client] of output.denyList.matchAll(/:\d+ +(\S+)/g))
     yield ['firewall', `${client} is on the deny list of DPVS`];

@@ -69,7 +69,11 @@ export function traceFailedRequest(incident: Incident): Symptom | undefined {
   const replies = hops.flatMap(({ frame, to }) => (frame.src === target && clients.includes(to) ? frame : []));
   const repliesByClient = new Map(replies.reverse().map((p) => [getDestinationEndpoint(p), p]));
   const rejected = packets.filter(isUnreachableError).flatMap((p) => p.quotedPacket ?? []);
+  const permittedUntilUs = findPermittedOutageEndUs(incident);
+  // A connection that began earlier still retransmits.
+  const excused = new Set(requests.filter(({ timeUs }) => timeUs < permittedUntilUs).map(getSourceEndpoint));
   const lost = requests.findLast(({ src, srcPort, timeUs }) => {
+    if (excused.has(formatEndpoint(src, srcPort))) return false;
     const reply = repliesByClient.get(formatEndpoint(src, srcPort));
     // A recent request may still be in flight, unless an ICMP error has ended it.
     if (!reply)
@@ -77,6 +81,18 @@ export function traceFailedRequest(incident: Incident): Symptom | undefined {
     return isRefusal(reply) || reply.timeUs > timeUs + TRACE_WINDOW_US;
   });
   return lost && explainPath(incident, lost);
+}
+
+/** Returns the time before which a lost request has broken no rule: the end of the budget, or of an outage that was judged earlier. */
+function findPermittedOutageEndUs(incident: Incident): number {
+  const { recording, failure, faultChangeUs } = incident;
+  const { budgetMs = /\.(outage|impact)$/.test(failure.id) ? incident.findBudget()?.ms : undefined, errorMs = 0 } =
+    failure.metrics ?? {};
+  if (budgetMs !== undefined) return faultChangeUs + 1000 * (budgetMs - errorMs);
+  const judged = recording
+    .entries('checkpoint')
+    .findLast(({ timeUs, checks }) => timeUs < recording.nowUs && checks.some((key) => /^\w+\.outage /.test(key)));
+  return judged?.timeUs ?? 0;
 }
 
 function explainPath(incident: Incident, lost: TransportPacket): Symptom | undefined {

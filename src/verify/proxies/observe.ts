@@ -82,7 +82,7 @@ export async function observeProxies(engine: Engine, lab: Lab, options: ObserveO
   for (const [i, subject] of subjects.entries()) {
     const twin = observations[subjects.slice(0, i).findIndex((other) => areAlike(lab, subject, other))];
     const result = twin ? ok(twin) : await observeProxy(engine, lab, subject, options);
-    if (!result.ok) return { ...lab, proxyRejection: result.error };
+    if (!result.ok) return { ...lab, proxyRejection: { ...result.error, node: subject.node } };
     observations.push({ ...result.value, node: subject.node });
   }
   return withProxyObservations(lab, observations);

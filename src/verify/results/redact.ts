@@ -4,9 +4,10 @@ import type { Redactor } from '../../core/text/secrets.ts';
 
 /** Masks secrets in the free text of a result. IDs, verdicts and file names stay intact. */
 export function redactResult(result: CheckResult, { redact }: Redactor): CheckResult {
-  const { step, expected, actual, value, reproduce } = result;
+  const { step, expected, actual, value, reproduce, about } = result;
   return {
     ...result,
+    ...(about?.messages && { about: { ...about, messages: about.messages.map(redact) } }),
     step: redact(step),
     expected: redact(expected),
     actual: redact(actual),

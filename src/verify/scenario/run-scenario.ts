@@ -10,8 +10,8 @@ import { listStepSymptoms, toDiagnosis } from '../diagnosis/diagnose-run.ts';
 import { Incident } from '../diagnosis/incident.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
 import { declareStepChecks, type PlannedStage, planStep } from '../steps/plan.ts';
-import { addExperiment, createConfirmAction, type Experiment } from './confirm-cause.ts';
 import { trackProgress } from './progress.ts';
+import { CauseSearch, type SearchOptions } from './search-causes.ts';
 import { needsSnapshot, snapshotNodesAction } from './snapshot-nodes.ts';
 
 /** The shortest time between two runs of a repeated action. */
@@ -25,10 +25,10 @@ export async function runScenario(
   testbed: Testbed,
   bail: boolean,
   results: CheckResult[],
-  keepsRunning = false,
+  options: SearchOptions = {},
 ): Promise<void> {
   const { lab, emit } = testbed;
-  const experiments: Experiment[] = [];
+  const search = new CauseSearch(testbed, options);
   const getProgress = trackProgress(lab, testbed.clock.isVirtual);
   for (const [index, step] of lab.scenario.entries()) {
     const { title, repetitions, stages } = planStep(lab, step);
@@ -37,7 +37,7 @@ export async function runScenario(
       const { recording } = testbed;
       const incident = new Incident(recording, failure, recording.results(snapshotNodesAction).at(-1)?.value ?? []);
       if (symptoms.every(({ suspects }) => !suspects[0])) symptoms.push(...listStepSymptoms(incident));
-      addExperiment(experiments, incident);
+      search.addFailure(incident);
     };
     emit({ type: 'step', lab: lab.name, title, progress: getProgress(index, index) });
     for (let repetition = 0; repetition < repetitions; repetition++) {
@@ -58,8 +58,8 @@ export async function runScenario(
     if (bail && results.some((r) => r.verdict === 'failed' || r.doubt)) break;
   }
   // Only now, when every verdict is final, may the lab be changed.
-  if (experiments.length === 0) return;
-  await runAction(testbed, createConfirmAction(experiments, keepsRunning));
+  if (!search.action) return;
+  await runAction(testbed, search.action);
   await testbed.changes.undoAll('step');
 }
 

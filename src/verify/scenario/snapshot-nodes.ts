@@ -9,7 +9,12 @@ import type { Action } from '../actions/action.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { compareConfigFiles } from '../diagnosis/config-differences.ts';
 import { SNAPSHOT_ACTION_NAME } from '../diagnosis/incident.ts';
-import type { NodeSnapshot, OfflineSnapshot } from '../diagnosis/node-settings.ts';
+import {
+  compareOwnSysctls,
+  listOwnSysctls,
+  type NodeSnapshot,
+  type OfflineSnapshot,
+} from '../diagnosis/node-settings.ts';
 import type { Recording } from '../recording/recording.ts';
 
 const COMMANDS: NodeSnapshot['output'] & Record<'keepalived' | 'frr', string> = {
@@ -51,9 +56,13 @@ export const snapshotNodesAction: Action<readonly (NodeSnapshot | OfflineSnapsho
     });
     const directors = getDirectors(testbed.lab).map(({ name }) => name);
     const readable = (await Promise.all(snapshots)).filter((snapshot) => snapshot !== undefined);
+    const online = readable.filter((snapshot): snapshot is NodeSnapshot => 'output' in snapshot);
     return readable.map(({ differences, ...snapshot }) => {
       const own = directors.includes(snapshot.node) ? warnings.map((w) => ({ ...w, node: snapshot.node })) : [];
-      return { ...snapshot, differences: [...differences, ...own] };
+      return {
+        ...snapshot,
+        differences: [...differences, ...own, ...compareOwnSysctls(testbed.lab, snapshot.node, online)],
+      };
     });
   },
 };
@@ -65,7 +74,11 @@ export function needsSnapshot(recording: Recording): boolean {
 }
 
 export async function snapshotNode(testbed: Testbed, node: LabNode): Promise<NodeSnapshot> {
-  const command = shellCommand('for part; do eval "$part" || true; printf "\\f"; done', ...Object.values(COMMANDS));
+  const sysctls = [COMMANDS.sysctls, ...new Set(testbed.lab.nodes.flatMap(listOwnSysctls))].join(' ');
+  const command = shellCommand(
+    'for part; do eval "$part" || true; printf "\\f"; done',
+    ...Object.values({ ...COMMANDS, sysctls }),
+  );
   // In a guest kernel, these processes would otherwise delay keepalived's adverts.
   const parts = (await testbed.run(node.name, ['nice', ...command])).split('\f');
   const outputs = Object.fromEntries(Object.keys(COMMANDS).map((name, i) => [name, parts[i] ?? '']));

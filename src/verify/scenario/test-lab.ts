@@ -34,7 +34,7 @@ import { discoverServices } from '../actions/discover-services.ts';
 import { forgetFormerMasters } from '../actions/neighbours.ts';
 import { computeCoverage } from '../analysis/coverage.ts';
 import { Testbed } from '../collect/testbed.ts';
-import { diagnoseRun } from '../diagnosis/diagnose-run.ts';
+import { diagnoseRun, diagnoseStartFailure } from '../diagnosis/diagnose-run.ts';
 import { RECORDING_FILE } from '../recording/entries.ts';
 import { loadSavedRun } from '../recording/saved-run.ts';
 import {
@@ -57,6 +57,8 @@ import { runScenario, skipScenario } from './run-scenario.ts';
 export interface TestRun extends ClockOptions {
   /** The lab with the scenario to run, as `observeLab` returns it. */
   readonly lab: Lab;
+  /** The lab of the old files, with the same node names. The diagnosis tries its lines first. */
+  readonly previous?: Lab | undefined;
   /** The lab as given on the command line. */
   readonly argument: string;
   /** If true, the lab is tested as is and left running. */
@@ -132,6 +134,7 @@ async function testOnClock(host: Engine, run: PlannedRun, emit: EventSink, signa
   let engine = host;
   let virtual: VirtualEngine | undefined;
   const redactor = collectLabSecrets(lab);
+  if (run.previous) collectLabSecrets(run.previous, redactor);
   const evidence = new Evidence(run.report, redactor, getReportModes(lab));
   let failure: unknown;
   /** Records the first error instead of throwing, so that the remaining stages still run. */
@@ -143,7 +146,9 @@ async function testOnClock(host: Engine, run: PlannedRun, emit: EventSink, signa
     }
   };
   const stepDiagnoses: Diagnosis[] = [];
+  const failedNodes = [lab.proxyRejection?.node ?? []].flat();
   const record: EventSink = (event) => {
+    if (event.type === 'node' && event.state === 'failed') failedNodes.push(event.node);
     const redacted = redactEvent(event, redactor);
     if (redacted.type === 'diagnosis') stepDiagnoses.push(redacted.diagnosis);
     evidence.appendEvent(redacted);
@@ -275,6 +280,10 @@ async function testOnClock(host: Engine, run: PlannedRun, emit: EventSink, signa
       const diagnoses = diagnoseRun(loadSavedRun(evidence.folder), report.results);
       report = { ...report, diagnoses: diagnoses.map((diagnosis) => redactDiagnosis(diagnosis, redactor)) };
     });
+  if (!running && failure instanceof Failure && failure.kind === 'failed') {
+    const diagnosis = diagnoseStartFailure(lab, failedNodes, failure.message, run.previous);
+    if (diagnosis) report = { ...report, diagnoses: [redactDiagnosis(diagnosis, redactor)] };
+  }
   if (leftoverChanges.length > 0) {
     record({ type: 'cleanup-failed', lab: lab.name, changes: leftoverChanges });
     failure = createUndoFailure(lab.name, leftoverChanges, failure);
@@ -357,7 +366,7 @@ async function runTest(engine: Engine, running: RunningLab, session: TestSession
   const testbed = new Testbed(engine, { ...running, lab }, signal, options);
   try {
     if (session.hadLeftovers) await forgetFormerMasters(testbed);
-    await runScenario(testbed, session.bail, session.results, keepsRunning);
+    await runScenario(testbed, session.bail, session.results, session);
     return computeCoverage(testbed.recording, session.results);
   } finally {
     const { activeDescriptions } = testbed.changes;

@@ -81,6 +81,7 @@ function buildAvailabilityCheck(subject: string, { series, getExcuse, explainedB
         metrics,
         timing: timings.every(Boolean) ? timings[0] : undefined,
         explainedBy: causes,
+        about: { service: failed[0].service.name },
         evidence: [RECORDING_FILE],
       };
     }
@@ -138,6 +139,7 @@ function buildStabilityCheck(
       actual: first
         ? formatFirstItems(unexpected.map(describe), MAX_LISTED)
         : `${pluralize(transitions.length, 'transition')}, none unexpected`,
+      ...(typeof first === 'object' && { about: { service: first.subject, nodes: [first.director] } }),
       timing: typeof first === 'object' ? getTransitionTiming(lab, first) : undefined,
       ...(untested[0] && { untested }),
     };

@@ -224,7 +224,11 @@ export function planProxiedServersCheck(
     const responders = batches.flatMap((batch) => getRespondingServers(batch.requests));
     const missed = listMissed(recording, responders);
     if (missed[0])
-      return { verdict: 'failed', actual: `${responses.actual}; no request reached ${formatList(missed)}` };
+      return {
+        verdict: 'failed',
+        actual: `${responses.actual}; no request reached ${formatList(missed)}`,
+        about: { nodes: missed },
+      };
     const unused = listUnused(recording, responders).map(
       (name) => `${name} as a server of ${service.name}: it got no request after the scenario had changed the lab`,
     );

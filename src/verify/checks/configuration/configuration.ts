@@ -75,6 +75,8 @@ export function buildKeepalivedChecks(
       const startup = hasStartupScript(node) ? loads.findLast(({ kind }) => kind === 'startup') : undefined;
       const warnings = [...new Set([startup, latest].flatMap((load) => load?.warnings ?? []))].map((warning) => ({
         text: `${node.name}: ${restoreSourcePaths(node, warning)}`,
+        message: restoreSourcePaths(node, warning),
+        node: node.name,
         isHarmless: concernsIneffectiveStatement(node, warning),
       }));
       // The absence of warnings proves something only while keepalived runs.
@@ -88,7 +90,12 @@ export function buildKeepalivedChecks(
     const actual = all.map(({ text }) => text).join('; ');
     const hint = explainUnknownKeyword(actual);
     if (all.some(({ isHarmless }) => isStrict || !isHarmless))
-      return { verdict: 'failed', actual: hint ? `${actual} (${hint})` : actual, final: !starting };
+      return {
+        verdict: 'failed',
+        actual: hint ? `${actual} (${hint})` : actual,
+        final: !starting,
+        about: { nodes: [...new Set(all.map(({ node }) => node))], messages: all.map(({ message }) => message) },
+      };
     if (starting)
       return { verdict: 'inconclusive', actual: `keepalived on ${starting.node.name} did not log its startup` };
     if (!actual) return { verdict: 'passed', actual: 'no warnings' };
@@ -106,8 +113,14 @@ const FINDING_EXPECTATIONS: Readonly<Record<FileFinding['id'], string>> = {
   'script.works': 'the script succeeds with everything that it looks for, and a tracked one fails without any of it',
 };
 
-export function buildFindingCheck({ id, subject, verdict, actual }: FileFinding): Check {
-  return { id, subject, expected: FINDING_EXPECTATIONS[id], evaluate: () => ({ verdict, actual }) };
+export function buildFindingCheck({ id, subject, verdict, actual, node }: FileFinding): Check {
+  const about = { nodes: [node ?? []].flat(), messages: [actual] };
+  return {
+    id,
+    subject,
+    expected: FINDING_EXPECTATIONS[id],
+    evaluate: () => ({ verdict, actual, ...(verdict === 'failed' && { about }) }),
+  };
 }
 
 /** How long a table must be stable after a reload, since the director may not have read its configuration yet. */

@@ -211,10 +211,12 @@ export function buildStandbyCheck(vrrp: VrrpInstance, { faults, isAsDeclared, de
     const descriptions = states.map(({ node, state }) =>
       state ? `${node} is in the ${state} state` : `keepalived on ${node} does not run ${vrrp.name}`,
     );
+    const unready = states.flatMap(({ node, state }) => (state === 'BACKUP' ? [] : node));
     const isElected = masters.length === 1 && eligible.includes(masters.join());
     const summary = `${formatList(masters) || 'no director'} ${masters.length > 1 ? 'are masters' : 'is master'}`;
     return {
-      verdict: passIf(isElected && states.every(({ state }) => state === 'BACKUP')),
+      verdict: passIf(isElected && !unready[0]),
+      ...(unready[0] && { about: { nodes: unready } }),
       actual: [summary, ...descriptions].join('; '),
       timing: masters.length === 1 ? undefined : getMissedAdvertsTiming(recording, vrrp),
       ...(!isElected && { explainedBy: ['vrrp.master', 'failover.master'].map((id) => ({ id, subject: vrrp.name })) }),

@@ -43,7 +43,7 @@ export function evaluateProxyAffinity(
   const elapsedMs = (second.endUs - first.startUs) / 1000;
   if (moved > 0 && elapsedMs > (affinity?.timeoutMs ?? Infinity))
     return leaveOpen(`${actual}; the requests span ${formatMs(elapsedMs)}, longer than the table keeps them`);
-  if (moved > 0) return { verdict: 'failed', actual };
+  if (moved > 0) return { verdict: 'failed', actual, metrics: { moved } };
   if (new Set(assigned.map(({ server }) => server)).size > 1) return { verdict: 'passed', actual };
   const untested = [
     `whether clients of the other servers of ${name} keep them: all of the lab's clients get ${assigned[0].server}`,

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { minimize } from '../../../src/verify/scenario/confirm-cause.ts';
+import { minimize } from '../../../src/verify/scenario/search-causes.ts';
 
 const CANDIDATES = [0, 1, 2, 3, 4, 5, 6];
 

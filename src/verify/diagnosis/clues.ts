@@ -1,0 +1,112 @@
+// Reads what took part in a failure: the nodes that misbehaved, their programs' alerts and the order of events.
+
+import { ignoreObservationError } from '../../core/errors/observation-error.ts';
+import { getNodeAddresses, getRoutingDomains, listUnpooledNodes } from '../../core/model/lookup.ts';
+import { listNextHops } from '../../core/model/routing-protocols.ts';
+import { formatMs } from '../../core/net/duration.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
+import { getCurrentMasters, getVipRoutes } from '../analysis/directors.ts';
+import { readTransitions } from '../analysis/transitions.ts';
+import type { Symptom } from './causes.ts';
+import type { Incident } from './incident.ts';
+import type { Clues } from './rank-lines.ts';
+
+/** The checks that fail when a request gets no response. */
+export const REQUEST_CHECKS =
+  /^service\.(?!integrity|affinity|idle)|\.(responds|outage|impact|clients|requests|replies|retransmissions|spread)$|^snat\./;
+
+/** The messages with which HAProxy, nginx, keepalived, FRR and BIRD report trouble. */
+const ALERT =
+  /Server \S+ is DOWN.*?(?=, check duration)|\[(ALERT|emerg|alert|crit|error)\].*|\S+ Entering FAULT STATE|VRRP_Script\S+ (failed|timed).*|%NOTIFICATION.*|\S+: (Error|Received): .*/;
+const MAX_QUOTED = 2;
+const MAX_TRANSITIONS = 4;
+
+/** Returns the latest alerts of a node's programs, since the last fault changed. */
+function readAlerts({ recording, faultChangeUs }: Incident, node: string): readonly string[] {
+  // What a backup has reported before the first fault shows only when it takes over.
+  const sinceUs = recording.entries('fault')[1] ? faultChangeUs : 0;
+  const lines = recording.entries('log').filter((line) => line.node === node && line.timeUs >= sinceUs);
+  return [...new Set(lines.flatMap(({ text }) => ALERT.exec(text)?.[0].slice(0, 200) ?? []))].slice(-MAX_QUOTED);
+}
+
+function readIfRecorded<T>(read: () => readonly T[]): readonly T[] {
+  try {
+    return read();
+  } catch (error) {
+    return ignoreObservationError(error) ?? [];
+  }
+}
+
+/** Returns sentences that quote the directors' alerts, and that give the order of the transitions since the last fault changed. */
+export function describeEvents(incident: Incident): readonly string[] {
+  const { recording, faultChangeUs, directors } = incident;
+  const alerts = directors.flatMap((node) => readAlerts(incident, node).map((text) => `${node} logged "${text}"`));
+  const change = faultChangeUs > recording.stepStartUs ? recording.entries('fault').at(-1) : undefined;
+  const transitions = change
+    ? uniqueBy(
+        readIfRecorded(() => readTransitions(recording, faultChangeUs)),
+        (t) => `${t.signal} ${t.director} ${t.isUp}`,
+      ).slice(0, MAX_TRANSITIONS)
+    : [];
+  const clauses = transitions.map(
+    ({ text, timeUs }, i) =>
+      `${formatMs((timeUs - (transitions[i - 1]?.timeUs ?? faultChangeUs)) / 1000)} later ${text}`,
+  );
+  return [...alerts.slice(-MAX_QUOTED), ...(clauses[0] ? [[change?.text, ...clauses].join('; ')] : [])];
+}
+
+/** Returns the directors that a failure singles out, if any. */
+function findMisbehavingDirectors(incident: Incident, symptoms: readonly Symptom[]): readonly string[] {
+  const { lab, recording, failure, directors, instances } = incident;
+  // These compare a director with a model that may come from its peer's mistake.
+  if (/^(table\.|files\.|vrrp\.(id|adverts))/.test(failure.id) && lab.sourceMap) return failure.about?.nodes ?? [];
+  const unaffected = directors.filter((node) => !incident.isFaulty(node));
+  const suspects = symptoms.flatMap((symptom) => symptom.suspects).filter(({ setting }) => !(setting && lab.sourceMap));
+  const routes = getRoutingDomains(lab).flatMap((domain) =>
+    getVipRoutes(recording, domain).map((route) => ({ ...route, expected: listNextHops(domain) })),
+  );
+  const usesMaster = REQUEST_CHECKS.test(failure.id) || /^(service|dr|tun|f?nat|scheduler)\.|sticky/.test(failure.id);
+  const lists = [
+    failure.about?.nodes ?? [],
+    unaffected.filter((node) =>
+      routes.some((route) => route.expected.includes(node) && !route.directors.includes(node)),
+    ),
+    usesMaster ? readIfRecorded(() => instances.flatMap((vrrp) => getCurrentMasters(recording, vrrp))) : [],
+    suspects.flatMap(({ node, text }) => (text === suspects[0]?.text ? node : [])),
+    unaffected.filter((node) => readAlerts(incident, node)[0]),
+    unaffected,
+    symptoms[0]?.nodes ?? [],
+  ].map((nodes) => directors.filter((node) => nodes.includes(node)));
+  return lists.find((nodes) => nodes[0] && (nodes.length < directors.length || !directors[1])) ?? [];
+}
+
+export function readClues(incident: Incident, symptoms: readonly Symptom[]): Clues {
+  const { lab, failure, fault, target, directors } = incident;
+  const [suspect] = symptoms.flatMap(({ suspects }) => suspects);
+  const involved = [...(failure.about?.nodes ?? []), ...(symptoms[0]?.nodes ?? []), suspect?.node, fault?.node];
+  const others = listUnpooledNodes(lab).filter(
+    ({ name, kind }) => involved.includes(name) && kind !== 'director' && kind !== 'client',
+  );
+  const alerts = directors.flatMap((node) => (incident.isFaulty(node) ? [] : readAlerts(incident, node)));
+  const hasFailedServer = fault && !directors.includes(fault.node);
+  const hasUnhealthyServer = !hasFailedServer && alerts.some((text) => text.includes(' is DOWN'));
+  const statuses = incident.recording
+    .samples(incident.faultChangeUs)
+    .flatMap(({ sample }) => (!sample.ok && sample.status) || []);
+  return {
+    nodes: [
+      ...findMisbehavingDirectors(incident, symptoms),
+      ...others.flatMap(({ name }) => (incident.isFaulty(name) ? [] : name)),
+    ],
+    topics: [
+      suspect?.cause ?? [],
+      hasFailedServer ? 'no-health-check' : [],
+      hasUnhealthyServer ? 'backend' : [],
+      failure.id,
+    ].flat(),
+    words: [failure.subject, target?.vip, target?.port, ...new Set(statuses), ...others.flatMap(getNodeAddresses)].map(
+      (word) => String(word ?? ''),
+    ),
+    alerts: [...alerts, ...(failure.about?.messages ?? [])],
+  };
+}

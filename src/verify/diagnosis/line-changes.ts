@@ -1,0 +1,271 @@
+// Lists the ways in which the lines of a node's files differ from a counterpart that may work.
+
+import { basename, normalize } from 'node:path';
+import { distance } from 'fastest-levenshtein';
+import type { Lab } from '../../core/model/lab.ts';
+import { getNodeAddresses, listServices, listUnpooledNodes } from '../../core/model/lookup.ts';
+import type { LabNode, UserFile } from '../../core/model/node.ts';
+import { substituteNames } from '../../core/text/output-diff.ts';
+import { groupBy, uniqueBy } from '../../core/util/lists.ts';
+import { readFileText, STAND_IN_PATH } from '../../nodes/base/node-config.ts';
+import { toDisplayPath } from '../../programs/common/notes.ts';
+import { detectProgram, getRoutingProgram } from '../../programs/index.ts';
+import { KEEPALIVED_CONF } from '../../programs/keepalived/conf.ts';
+import { isDerivedConfig } from '../../programs/keepalived/line-markers.ts';
+
+/** A line without its comment and extra spaces. */
+export interface Line {
+  /** Starts at 1. */
+  readonly number: number;
+  readonly text: string;
+  /** The line under which it is indented. */
+  readonly parent?: Line | undefined;
+}
+
+/** One of the user's files, as a node has it. */
+export interface NodeText {
+  readonly node: string;
+  /** As the user knows it. */
+  readonly name: string;
+  /** Its path in the node. A file that takes effect only at boot has the name of its role instead, such as `setup`. */
+  readonly path: string;
+  readonly text: string;
+  readonly lines: readonly Line[];
+}
+
+/** Replaces adjacent lines of a file with those of a counterpart. */
+export interface LineChange {
+  /** `spelling` is a similar word elsewhere, and `default` is the program's behaviour without the line. */
+  readonly origin: 'previous' | 'peer' | 'sibling' | 'spelling' | 'default';
+  readonly file: NodeText;
+  /** The first of the removed lines, or else the one after which the others are added. */
+  readonly at: Line;
+  readonly removed: readonly Line[];
+  readonly added: readonly Line[];
+  /** The file that has the added lines. */
+  readonly counterpart?: NodeText | undefined;
+}
+
+/** Bounds the work on large files, which grows with the square of their size. */
+const MAX_COMPARISONS = 4e6;
+const FILE_START: Line = { number: 0, text: '' };
+
+function parseLines(text: string): readonly Line[] {
+  const open: { line: Line; indent: number }[] = [];
+  return text.split('\n').flatMap((raw, i) => {
+    const words = raw.replace(/^\s*!.*|(^|\s)#.*|\[\d+:\d+\]|packets \d+ bytes \d+/g, '').match(/\S+/g);
+    if (!words) return [];
+    const indent = raw.search(/\S/);
+    while ((open.at(-1)?.indent ?? -1) >= indent) open.pop();
+    const line = { number: i + 1, text: words.join(' '), parent: open.at(-1)?.line };
+    open.push({ line, indent });
+    return line;
+  });
+}
+
+/** Lists a node's configuration files and scripts. Other files may be secret, and are never quoted. */
+export function listNodeTexts({ sourceMap }: Lab, node: LabNode): readonly NodeText[] {
+  const { keepalived, routing, setup, dpvsConf } = node;
+  const toName = (path: string) => (path.startsWith('/') ? toDisplayPath(path) : normalize(path));
+  const findSource = (name: string) => sourceMap?.files.find(({ path }) => path === name)?.lines.join('\n');
+  const isQuotable = ([path, file]: readonly [string, UserFile]) =>
+    findSource(toName(file.path)) ??
+    (/\.(conf|cfg|sh)$/.test(path) || readFileText(file).startsWith('#!') || detectProgram(readFileText(file)));
+  const files = Object.entries({
+    [KEEPALIVED_CONF]: keepalived,
+    ...(routing && { [getRoutingProgram(routing.program).path]: routing.file }),
+    ...Object.fromEntries(Object.entries(node.files).filter(isQuotable)),
+    setup,
+    dpvsConf,
+  }).flatMap(([path, file]) => {
+    if (!file || file.path === STAND_IN_PATH || isDerivedConfig(readFileText(file))) return [];
+    const name = toName(file.path);
+    if (!/^\/(etc\/firewall|lab)\//.test(path)) return { name, path, text: readFileText(file) };
+    return { name, path: basename(path), text: findSource(name) ?? readFileText(file) };
+  });
+  // The lab builds the table from ipvsadm rules, and does not install them.
+  const rules = !keepalived && sourceMap?.items.find((item) => item.node === node.name && item.kind === 'service');
+  if (rules) files.push({ name: rules.file, path: 'table', text: findSource(rules.file) ?? '' });
+  return uniqueBy(files, ({ name }) => name).map((file) => ({
+    ...file,
+    node: node.name,
+    lines: parseLines(file.text),
+  }));
+}
+
+/** Splits a text into names, numbers, paths and addresses. */
+export function splitWords(text: string): readonly string[] {
+  return text.match(/[\da-f]*:[\da-f]*:[\da-f:]+|\w(?:[\w.-]*\w)?/gi) ?? [];
+}
+
+export function listAncestors({ parent }: Line): readonly Line[] {
+  return parent ? [parent, ...listAncestors(parent)] : [];
+}
+
+function getKeyword({ text }: Line): string {
+  return /^[\d[]/.test(text) ? '' : text.replace(/[ =].*/, '');
+}
+
+type Hunk = Pick<LineChange, 'at' | 'removed' | 'added'>;
+
+/** Aligns two lists of lines (Needleman and Wunsch, 1970). Lines with the same keyword may replace each other. */
+function diffLines(ours: readonly Line[], theirs: readonly Line[], isSame = (a: Line, b: Line) => a.text === b.text) {
+  const get = (lines: readonly Line[], i: number) => lines[i] ?? FILE_START;
+  let [start, ourEnd, theirEnd] = [0, ours.length, theirs.length];
+  const isOpen = () => start < ourEnd && start < theirEnd;
+  while (isOpen() && isSame(get(ours, start), get(theirs, start))) start++;
+  while (isOpen() && isSame(get(ours, ourEnd - 1), get(theirs, theirEnd - 1)))
+    [ourEnd, theirEnd] = [ourEnd - 1, theirEnd - 1];
+  const [a, b] = [ours.slice(start, ourEnd), theirs.slice(start, theirEnd)];
+  if (a.length * b.length > MAX_COMPARISONS) return [];
+  const [ourKeywords, theirKeywords] = [a.map(getKeyword), b.map(getKeyword)];
+  const scores = new Int32Array((a.length + 1) * (b.length + 1));
+  const score = (i: number, j: number) => scores[i * (b.length + 1) + j] ?? 0;
+  const pair = (i: number, j: number) => {
+    if (i === a.length || j === b.length) return -1;
+    if (isSame(get(a, i), get(b, j))) return 3 + score(i + 1, j + 1);
+    return ourKeywords[i] === theirKeywords[j] ? 1 + score(i + 1, j + 1) : -1;
+  };
+  for (let i = a.length - 1; i >= 0; i--)
+    for (let j = b.length - 1; j >= 0; j--)
+      scores[i * (b.length + 1) + j] = Math.max(pair(i, j), score(i + 1, j), score(i, j + 1));
+  const hunks: Hunk[] = [];
+  for (let i = 0, j = 0; i < a.length || j < b.length; i++, j++) {
+    const [removed, added]: [Line[], Line[]] = [[], []];
+    while ((i < a.length || j < b.length) && pair(i, j) !== score(i, j))
+      if (i < a.length && score(i + 1, j) === score(i, j)) removed.push(get(a, i++));
+      else added.push(get(b, j++));
+    if (removed[0] ?? added[0]) hunks.push({ at: removed[0] ?? get(ours, start + i - 1), removed, added });
+    const [our, their] = [a[i], b[j]];
+    if (our && their && !isSame(our, their)) hunks.push({ at: our, removed: [our], added: [their] });
+  }
+  return hunks;
+}
+
+/** Returns the names and addresses that two nodes swap in their files: their own, and those of their separate routers. */
+function pairNames({ nodes }: Lab, ...pair: readonly [LabNode, LabNode]): Readonly<Record<string, string>> {
+  const listNeighbours = (node: LabNode, segment: string) =>
+    nodes.flatMap((other) => (other === node ? [] : other.interfaces.filter((link) => link.segment === segment)));
+  const [ours = [], theirs = []] = pair.map((node, i) => [
+    node.name,
+    ...getNodeAddresses(node),
+    ...node.lips.map(({ address }) => address),
+    ...node.interfaces
+      .filter(({ segment }) => !pair[1 - i]?.interfaces.some((link) => link.segment === segment))
+      .flatMap(({ segment }) => listNeighbours(node, segment).flatMap((link) => link.addresses.map((a) => a.address))),
+  ]);
+  return Object.fromEntries(
+    ours.flatMap((word, i) =>
+      theirs[i]
+        ? [
+            [word, theirs[i]],
+            [theirs[i], word],
+          ]
+        : [],
+    ),
+  );
+}
+
+/** Matches the statements that a director must not copy from its peer word for word. */
+const OWN_ADDRESS = /^(unicast_peer|\w+_src_ip|(bgp |ospf )?router[ -]id)\b/;
+
+function compareWithPeer(file: NodeText, counterpart: NodeText, names: Readonly<Record<string, string>>) {
+  const originals = new Map(counterpart.lines.map(({ number, text }) => [number, text]));
+  const translated = counterpart.lines.map((line) => ({ ...line, text: substituteNames(line.text, names) }));
+  const isSame = (our: Line, their: Line) =>
+    our.text === their.text ||
+    (our.text === originals.get(their.number) && ![our, our.parent].some((line) => OWN_ADDRESS.test(line?.text ?? '')));
+  return diffLines(file.lines, translated, isSame).map(
+    (hunk): LineChange => ({ ...hunk, origin: 'peer', file, counterpart }),
+  );
+}
+
+/** Matches a statement that declares a server. The groups are its start, its address and its options. */
+export const SERVER_LINE =
+  /^((?:real_)?server (?:\S+ )??|.* -r )(\d+(?:\.\d+){3}|\[[\da-f:]+\]|[\da-f]*:[\da-f]*:[\da-f:]+)(.*)/;
+
+/** Compares each server with the next one of its service. */
+function compareSiblings(file: NodeText): readonly LineChange[] {
+  const servers = file.lines.flatMap((line, i) => {
+    const [, head = '', address, options = ''] = SERVER_LINE.exec(line.text) ?? [];
+    if (!address) return [];
+    const end = file.lines.findIndex((other, j) => j > i && !listAncestors(other).includes(line));
+    return { line, head, address, options, block: file.lines.slice(i + 1, end < 0 ? undefined : end) };
+  });
+  return [...groupBy(servers, ({ line, head }) => line.parent ?? head).values()].flatMap((group) =>
+    group.flatMap((own, i) => {
+      const other = group[(i + 1) % group.length] ?? own;
+      const theirs = [
+        { ...other.line, text: `${own.head}${own.address}${other.options}` },
+        ...other.block.map((line) => ({ ...line, text: substituteNames(line.text, { [other.address]: own.address }) })),
+      ];
+      return diffLines([own.line, ...own.block], theirs).map(
+        (hunk): LineChange => ({ ...hunk, origin: 'sibling', file, counterpart: file }),
+      );
+    }),
+  );
+}
+
+/** Finds the arguments that nothing else refers to, and that nearly equal an address of the lab or another statement's argument. */
+function compareSpellings(lab: Lab, files: readonly NodeText[]): readonly LineChange[] {
+  const vips = listServices(lab).map(({ vip }) => vip);
+  const known = [...vips, ...listUnpooledNodes(lab).flatMap(getNodeAddresses)];
+  const uses = files.flatMap((file) =>
+    file.lines.flatMap((line) =>
+      splitWords(line.text).flatMap((word) =>
+        word.length > 2 && word !== getKeyword(line) ? { word, file, line } : [],
+      ),
+    ),
+  );
+  if (uses.length ** 2 > MAX_COMPARISONS) return [];
+  const byWord = groupBy(uses, ({ word }) => word);
+  return [...byWord.values()].flatMap(([{ word, file, line }, again]): LineChange | [] => {
+    if (again || known.includes(word) || SERVER_LINE.test(line.text)) return [];
+    const isNear = (other: string) =>
+      other !== word &&
+      (distance(word.toLowerCase(), other.toLowerCase()) <= (word.length > 6 ? 2 : 1) ||
+        [...word].sort().join() === [...other].sort().join());
+    const isAddress = /^\d+\.|:/.test(word);
+    const use = isAddress ? undefined : uses.find((u) => isNear(u.word) && getKeyword(u.line) !== getKeyword(line));
+    const meant = use?.word ?? vips.find((vip) => isNear(vip) && !splitWords(file.text).includes(vip));
+    if (!meant) return [];
+    const added = [{ ...(use?.line ?? line), text: substituteNames(line.text, { [word]: meant }) }];
+    return { origin: 'spelling', file, at: line, removed: [line], added, counterpart: use?.file };
+  });
+}
+
+/** Lists the changes that would make a part of a node's files equal a counterpart. `previous` is the lab of the old files. */
+export function listLineChanges(lab: Lab, previous?: Lab): readonly LineChange[] {
+  const nodes = lab.nodes.map((node) => ({ node, files: listNodeTexts(lab, node) })).filter(({ files }) => files[0]);
+  const findSame = (files: readonly NodeText[], { path, text }: NodeText) =>
+    files.filter((other) => other.path === path && other.text !== text);
+  return nodes.flatMap(({ node, files }) => {
+    const old = previous?.nodes.flatMap((one) => (one.name === node.name ? listNodeTexts(previous, one) : [])) ?? [];
+    const peers = nodes.filter((peer) => peer.node !== node && peer.node.kind === node.kind).slice(0, 2);
+    const changes = files.flatMap((file): readonly LineChange[] => [
+      ...findSame(old, file).flatMap((counterpart) =>
+        diffLines(file.lines, counterpart.lines).map((hunk) => ({
+          ...hunk,
+          origin: 'previous' as const,
+          file,
+          counterpart,
+        })),
+      ),
+      ...peers.flatMap((peer) =>
+        findSame(peer.files, file).flatMap((other) => compareWithPeer(file, other, pairNames(lab, node, peer.node))),
+      ),
+      ...compareSiblings(file),
+      ...file.lines.map((at) => ({ origin: 'default' as const, file, at, removed: [at], added: [] })),
+    ]);
+    return [...changes, ...compareSpellings(lab, files)];
+  });
+}
+
+/** Returns the text of a file after some of its changes. */
+export function applyLineChanges({ text }: NodeText, changes: readonly LineChange[]): string {
+  const removed = new Set(changes.flatMap((change) => change.removed.map(({ number }) => number)));
+  const listAdded = (number: number) =>
+    changes.flatMap(({ at, added }) => (at.number === number ? added.map((line) => line.text) : []));
+  const lines = text.split('\n').flatMap((line, i) => [...(removed.has(i + 1) ? [] : [line]), ...listAdded(i + 1)]);
+  return [...listAdded(0), ...lines].join('\n');
+}

@@ -1,0 +1,252 @@
+// Orders the changes of lines by how well they fit a failure, and words them.
+
+import { basename } from 'node:path';
+import type { Lab } from '../../core/model/lab.ts';
+import { getNodeAddresses, listServices, listUnpooledNodes } from '../../core/model/lookup.ts';
+import { subtractLines } from '../../core/text/output-diff.ts';
+import { maskCredentials } from '../../core/text/secrets.ts';
+import { groupBy, sum, uniqueBy } from '../../core/util/lists.ts';
+import type { Suspect } from './causes.ts';
+import {
+  type Line,
+  type LineChange,
+  listAncestors,
+  listLineChanges,
+  listNodeTexts,
+  SERVER_LINE,
+  splitWords,
+} from './line-changes.ts';
+
+/** What the failures of a run say about the place of their cause. */
+export interface Clues {
+  /** The nodes that misbehaved. */
+  readonly nodes: readonly string[];
+  /** The IDs of the failed checks and the kinds of cause that were observed, the most telling first. */
+  readonly topics: readonly string[];
+  /** Names, addresses and ports that took part. */
+  readonly words: readonly string[];
+  /** What the programs themselves have reported. */
+  readonly alerts: readonly string[];
+}
+
+/** For each topic, the statements that usually decide it, and others that take part in it. They only set the order of the search. */
+const TOPICS: readonly (readonly [topic: RegExp, deciding: RegExp, related: RegExp])[] = [
+  [
+    /no-health-check|^health\.removed/,
+    /^(real_)?server |next_upstream/,
+    /check|_GET|redispatch|retr|inter |fall |delay_loop/i,
+  ],
+  [
+    /^health|^backend|^table\.servers/,
+    /httpchk|-check |connect_(port|ip)|path |status_code|digest|check.* port /,
+    /check|_GET|server /i,
+  ],
+  [
+    /tracking|^script|vrrp-log|standby|hung-program/,
+    /^(script|weight -|process)|curl|pidof|pgrep|killall/,
+    /track|script|notify|exit|interface/,
+  ],
+  [
+    /^vrrp|\.(master|garp)|^vip|^cluster/,
+    /virtual_router_id|auth_|unicast|advert_int|preempt|vrrp_strict|\b(vrrp|112)\b/,
+    /vrrp/,
+  ],
+  [
+    /nexthops|^(bgp|ospf|announcement|routing|multipath)/,
+    /prefix-list|export|network|redistribute|remote-as|\bnet\b|passive|shutdown/,
+    /neighbor|route|filter|protocol|ospf|bgp/,
+  ],
+  [/sticky|affinity|^persistence|^schedul/, /stick|hash|balance|persistence|lb_algo|cookie/, /peer|server /],
+  [/connection-sync/, /sync_daemon/, /preempt/],
+  [/integrity|mtu|idle|connections/, /size|buffer|mtu|mss|timeout|maxconn|_connections/i, /limit/],
+  [/certificate/, /crt|certificate/, /ssl/],
+  [/^(firewall|translation|mark)/, /accept|masquerade|nat\b|mark/i, /drop|reject/i],
+  [/^(proxy|files)\./, /use_backend|^acl|location|server_name|proxy_pass/, /backend|server|listen|bind|virtual/],
+  [
+    /^(service|table|listener|forwarding|dr|tun|f?nat)|outage|responds/,
+    /deny|reject|return [45]|-proxy|proxy_protocol|\b(ssl|https|disabled|down|source|proxy_bind)\b|weight 0|timeout.* \d\d?(ms)?;?$/,
+    /^(bind|listen|mode|timeout|proxy_|http-|\w+_backend|(\w+_)?server |virtual_ip|ip |sysctl|tc )|-[aA] -/,
+  ],
+];
+
+/** Matches the statements that name or rank a node. They differ on purpose, and changing one only moves the traffic. */
+const IDENTITY =
+  /^(priority|state|hostname|node|localpeer|description|lvs_id|router_id|log|notification_\w+|set (metric|as-path|local-preference)|(ip ospf )?cost|bgp_(med|path|local_pref))\b/;
+
+const ORIGIN_SCORES: Readonly<Record<LineChange['origin'], number>> = {
+  previous: 12,
+  peer: 7,
+  sibling: 2,
+  spelling: 1.5,
+  default: 0,
+};
+
+export interface RankedChange extends LineChange {
+  readonly score: number;
+  /** Whether the failure is about this kind of statement, or a program has named it. */
+  readonly isRelevant: boolean;
+  /** The words that only one side has. */
+  readonly words: readonly string[];
+}
+
+/** Returns whether a change is one from another copy of the same file. */
+export function hasOtherCopy({ origin }: LineChange): boolean {
+  return origin === 'previous' || origin === 'peer';
+}
+
+/** Returns whether a program's message has a line's position, as `FILE:12`, `FILE: Line 12` or only `(Line 12)`. */
+function isCited({ file, removed }: LineChange, citations: readonly (readonly string[])[]): boolean {
+  return citations.some(
+    ([, name = 'keepalived.conf', line]) =>
+      removed.some(({ number }) => number === Number(line)) &&
+      [file.name, file.path].some((path) => basename(path) === name),
+  );
+}
+
+/** Lists the changes that may cure a failure, the likeliest first. */
+export function rankLineChanges(lab: Lab, clues: Clues, previous?: Lab): readonly RankedChange[] {
+  const listWords = (lines: readonly Line[]) => lines.flatMap(({ text }) => splitWords(text));
+  const topics = [
+    ...new Set(clues.topics.flatMap((topic) => TOPICS.filter(([pattern]) => pattern.test(topic)).slice(0, 1))),
+  ];
+  const citations = [...clues.alerts.join('\n').matchAll(/(?:\(Line |([\w.-]+):(?: [Ll]ine )?)(\d+)/g)];
+  const mentioned = new Set([...clues.words, ...clues.alerts].flatMap(splitWords));
+  const addresses = [...listServices(lab).map(({ vip }) => vip), ...listUnpooledNodes(lab).flatMap(getNodeAddresses)];
+  const files = uniqueBy(
+    lab.nodes.flatMap((node) => listNodeTexts(lab, node)),
+    ({ name }) => name,
+  );
+  const uses = groupBy([...files.flatMap(({ lines }) => listWords(lines)), ...new Set(addresses)], (word) => word);
+  const countUses = (words: readonly string[]) => Math.min(...words.map((word) => uses.get(word)?.length ?? 0));
+  const changes = listLineChanges(lab, previous);
+  const getPlace = ({ file, at }: LineChange) => `${file.node} ${file.name}:${at.number}`;
+  const witnesses = groupBy(
+    changes.filter(({ origin }) => origin !== 'default'),
+    getPlace,
+  );
+  const ranked = changes.flatMap((change): RankedChange | [] => {
+    const { origin, file, at, removed, added } = change;
+    const lines = [...removed, ...added];
+    const cited = isCited(change, citations);
+    if (origin !== 'previous' && !cited && lines.every(({ text }) => IDENTITY.test(text) || !/\w/.test(text)))
+      return [];
+    const [ours, theirs] = [
+      subtractLines(listWords(removed), listWords(added)),
+      subtractLines(listWords(added), listWords(removed)),
+    ];
+    // Servers differ in these on purpose.
+    if (origin === 'sibling' && [...ours, ...theirs].every((word) => /^(weight|backup|[1-9])$/.test(word))) return [];
+    const ancestors = listAncestors(removed[0] ?? added[0] ?? at);
+    const matches = (pattern: RegExp, among: readonly Line[]) => among.some(({ text }) => pattern.test(text));
+    const fit = Math.max(
+      0,
+      ...topics.map(
+        ([, deciding, related], i) =>
+          (matches(deciding, lines)
+            ? 3
+            : Number(matches(related, origin === 'default' ? lines : [...lines, ...ancestors]))) *
+          0.7 ** i,
+      ),
+    );
+    const countMentions = (words: readonly string[]) =>
+      Math.min(2, new Set(words.filter((w) => w.length > 1 && mentioned.has(w))).size);
+    if (!hasOtherCopy(change) && fit === 0 && !cited) return [];
+    const score = sum([
+      ORIGIN_SCORES[origin],
+      fit,
+      cited ? 8 : 0,
+      clues.nodes.includes(file.node) ? 3 : 0,
+      0.5 * countMentions(listWords(lines)) + 0.3 * countMentions(listWords(ancestors)),
+      // A mistyped word, unlike a constant such as UDP, is rarer than the intended one. It also stands out from more counterparts.
+      ours[0] && theirs[0] && !/^[A-Z]{2,4}$/.test(ours[0]) ? 0.5 * Math.sign(countUses(theirs) - countUses(ours)) : 0,
+      hasOtherCopy(change) && witnesses.get(getPlace(change))?.[1] ? 0.5 : 0,
+      // Of two sides, the one that lacks something is more often wrong, and so is the backup, which gets no traffic.
+      ours[0] ? 0 : 0.2,
+      0.1 * (lab.nodes.findIndex(({ name }) => name === file.node) / lab.nodes.length),
+    ]);
+    return { ...change, score, isRelevant: fit > 0 || cited, words: [...ours, ...theirs] };
+  });
+  return uniqueBy(
+    ranked.sort((a, b) => b.score - a.score),
+    (change) => `${getPlace(change)} ${change.added.map(({ text }) => text)}`,
+  );
+}
+
+/** Returns whether trying a change can show anything. Without a server or a whole block, a failure is only hidden. */
+export function isTestable({ file, origin, at }: LineChange): boolean {
+  return file.path.startsWith('/') && (origin !== 'default' || !(SERVER_LINE.test(at.text) || at.text.endsWith('{')));
+}
+
+function quote(lines: readonly Line[]): string {
+  return `\`${lines
+    .slice(0, 4)
+    .map(({ text }) => maskCredentials(text))
+    .join(' ')}${lines[4] ? ' ...' : ''}\``;
+}
+
+/** Words a change as the cause of a failure. */
+export function describeLineChange({
+  origin,
+  file,
+  at,
+  removed,
+  added,
+  counterpart,
+}: LineChange): Suspect & { readonly change: string } {
+  const place = `${file.name}:${Math.max(1, at.number)}`;
+  const originals = counterpart?.lines.filter(({ number }) => added.some((line) => line.number === number)) ?? [];
+  const position = `${counterpart?.name}${added[0] ? `:${added[0].number}` : ''}`;
+  const other = {
+    previous: 'the old version',
+    peer: `${counterpart?.node} (${position})`,
+    sibling: `another server (${position})`,
+    spelling: position,
+    default: '',
+  }[origin];
+  const suspect = { cause: 'line', node: file.node } as const;
+  if (!removed[0]) {
+    const text = `${file.name} lacks ${quote(added)} after line ${at.number}, which ${other} has`;
+    return { ...suspect, text, fix: `Add ${quote(added)} after ${place}.`, change: `${quote(added)} after ${place}` };
+  }
+  const text = `${place} has ${quote(removed)}`;
+  if (!added[0])
+    return {
+      ...suspect,
+      text: counterpart ? `${text}, which ${other} does not have there` : text,
+      fix: `Correct or remove ${place}.`,
+      change: `${place} removed`,
+    };
+  if (quote(removed) === quote(added) && counterpart)
+    return {
+      ...suspect,
+      text: `${text}, whose masked part differs from ${other}`,
+      fix: `Make ${place} match ${other}.`,
+      change: `${place} matching ${other}`,
+    };
+  const contrast = counterpart ? `, but ${other} has ${quote(originals)}` : ` instead of ${quote(added)}`;
+  return {
+    ...suspect,
+    text: `${text}${contrast}`,
+    fix: `Change ${place} to ${quote(added)}.`,
+    change: `${quote(added)} at ${place}`,
+  };
+}
+
+/** Returns where the user made a setting, as a sentence. Of the lines with its keywords, that is the one most like it. */
+export function findSourceLine(lab: Lab, { node: name, text, correction, setting }: Suspect): string | undefined {
+  const node = lab.nodes.find((one) => one.name === name);
+  const keywords =
+    correction?.keywords ?? (setting?.value === undefined ? [] : [`${setting.keyword} ${setting.value}`]);
+  if (!node || !keywords[0]) return undefined;
+  const matches = (line: string) => keywords.every((word) => line.includes(word));
+  const wanted = splitWords(text);
+  const rate = (line: Line) => sum(splitWords(line.text).map((word) => (wanted.includes(word) ? 1 : -0.1)));
+  const [best] = listNodeTexts(lab, node)
+    .flatMap((file) => file.lines.flatMap((line) => (matches(line.text) ? { file, line } : [])))
+    .reverse()
+    .sort((a, b) => rate(b.line) - rate(a.line));
+  if (best) return `${best.file.name}:${best.line.number} has "${maskCredentials(best.line.text)}"`;
+  return Object.entries(node.sysctls).some((entry) => matches(entry.join('=')))
+    ? `The lab file sets it in \`sysctls\` of ${name}`
+    : undefined;
+}

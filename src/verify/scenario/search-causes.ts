@@ -1,0 +1,527 @@
+// Searches for the cause of a failure by experiment: it removes the differences from a working counterpart until the failure
+// goes, and then finds the smallest set that is needed (Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input", 2002).
+
+import { faultDefinitions } from '../../cluster/faults/definitions.ts';
+import { lintLab } from '../../config/lint/lint.ts';
+import { ignoreObservationError } from '../../core/errors/observation-error.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import {
+  findSubnetLink,
+  getAddressFamily,
+  getNode,
+  getNodeAddresses,
+  getRoutingDomains,
+  listServices,
+} from '../../core/model/lookup.ts';
+import { type BlackBoxService, getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
+import { masterDownIntervalMs } from '../../core/model/vrrp.ts';
+import { formatList } from '../../core/text/format.ts';
+import { groupBy, uniqueBy } from '../../core/util/lists.ts';
+import { injectFault } from '../../deploy/faults/active.ts';
+import type { Action } from '../actions/action.ts';
+import type { Testbed } from '../collect/testbed.ts';
+import { isObservation, type SearchResult, type Suspect } from '../diagnosis/causes.ts';
+import { readClues } from '../diagnosis/clues.ts';
+import { listSymptoms } from '../diagnosis/diagnose-run.ts';
+import { type Incident, SEARCH_ACTION_NAME } from '../diagnosis/incident.ts';
+import { splitWords } from '../diagnosis/line-changes.ts';
+import { admitTraffic, formatAddRoute, listNodeSuspects } from '../diagnosis/node-settings.ts';
+import {
+  type Clues,
+  describeLineChange,
+  findSourceLine,
+  hasOtherCopy,
+  isTestable,
+  type RankedChange,
+  rankLineChanges,
+} from '../diagnosis/rank-lines.ts';
+import { getAdjacencyBudget } from '../prediction/budget.ts';
+import { getOutageBudget } from '../prediction/damage.ts';
+import { listFaultNodes, listPhases } from '../prediction/phases.ts';
+import { getTimerCycleMs } from '../prediction/transitions.ts';
+import { snapshotNode } from './snapshot-nodes.ts';
+import {
+  type Candidate,
+  isRepeatable,
+  listTrials,
+  type Reproduction,
+  type Trial,
+  type TrialResult,
+  withCorrections,
+} from './trials.ts';
+
+/** In real time, whatever the lab's clock. */
+const MAX_DURATION_MS = 30_000;
+/** The real time that a trial takes apart from its wait, until one has been measured. */
+const TRIAL_MS = 1500;
+const VIRTUAL_SPEEDUP = 10;
+const MAX_EXPERIMENTS = 3;
+/** How many lines are tried alone, and named without an experiment. */
+const MAX_TRIED_LINES = 6;
+const MAX_LIKELY_LINES = 3;
+/** With more servers, 20 requests can miss one by chance. */
+const MAX_COUNTED_SERVERS = 4;
+
+/** A failure, and the settings to try. */
+interface Experiment extends Reproduction {
+  readonly step: number;
+  /** How long the cluster may take to react to the faults. */
+  readonly reactionMs: number;
+  /** Differences from a node with defaults, most likely first. */
+  readonly differences: readonly Suspect[];
+  /** Other gateways for a route that the trace blames. They could also bypass the cause, so they are tried last. */
+  readonly alternatives: readonly Suspect[];
+}
+
+export interface SearchOptions {
+  /** Whether the lab stays up. A fault or a restarted program could then leave it with another master. */
+  readonly keepsRunning?: boolean;
+  readonly previous?: Lab | undefined;
+}
+
+/** Corrections that are made together, such as the same one on several nodes. */
+type Group = readonly Candidate[];
+
+/** Collects the failures of a run, and searches for their cause once every verdict is final. */
+export class CauseSearch {
+  readonly #testbed: Testbed;
+  readonly #options: SearchOptions;
+  readonly #experiments: Experiment[] = [];
+  readonly #failures: { step: number; clues: Clues; suspect: Suspect | undefined }[] = [];
+  #deadlineMs = 0;
+  #trialMs = TRIAL_MS;
+  #trialCount = 0;
+
+  constructor(testbed: Testbed, options: SearchOptions) {
+    this.#testbed = testbed;
+    this.#options = options;
+  }
+
+  /** Notes a check that has just failed, and plans an experiment unless an earlier one covers it. */
+  addFailure(incident: Incident): void {
+    const { lab, recording, failure, step } = incident;
+    const faults = recording.faultsAt();
+    if (!step || this.#experiments.length > MAX_EXPERIMENTS) return;
+    const symptoms = listSymptoms(incident);
+    const traced = symptoms.flatMap(({ suspects }) => suspects);
+    const index = lab.scenario.indexOf(step);
+    // A warning has its own diagnosis, and may be harmless.
+    this.#failures.push({
+      step: failure.id === 'configuration.clean' ? -1 : index,
+      clues: readClues(incident, symptoms),
+      suspect: traced[0],
+    });
+    // With random loss, any correction could seem to help.
+    if (
+      !isRepeatable(failure.id) ||
+      faults.some(({ kind }) => this.#options.keepsRunning || faultDefinitions[kind].isErratic)
+    )
+      return;
+    const service =
+      incident.target ??
+      listServices(lab).find(({ vip }) => incident.instances.some((v) => v.addresses.some((a) => a.address === vip)));
+    const missedServers = failure.id === 'service.servers' ? [...(failure.about?.nodes ?? [])] : [];
+    const earlier = this.#experiments.find(
+      (e) => e.service?.name === service?.name && e.faults.at(-1) === faults.at(-1),
+    );
+    earlier?.checks.push(failure.id);
+    earlier?.missedServers.push(...missedServers);
+    if (earlier) return;
+    const nodes = symptoms.flatMap((symptom) => symptom.nodes);
+    const rank = (suspect: Suspect) => (traced.includes(suspect) ? 0 : 2) + (nodes.includes(suspect.node) ? 0 : 1);
+    const phases =
+      step.kind === 'fault' ? listPhases(lab, step).filter((p) => !p.heals && faults.includes(p.fault)) : [];
+    this.#experiments.push({
+      step: index,
+      checks: [failure.id],
+      missedServers,
+      service,
+      faults,
+      reactionMs: Math.max(
+        0,
+        ...phases.map((phase) => (service ? getOutageBudget(phase, service)?.ms : undefined) ?? getSettlingMs(lab)),
+      ),
+      faultyNodes: lab.nodes.flatMap(({ name }) => (incident.isFaulty(name) ? name : [])),
+      // What a fault has changed on its node would look like a mistake.
+      differences: incident.suspects
+        .filter(({ node, correction }) => correction && !faults.flatMap(listFaultNodes).includes(node))
+        .filter(({ cause }) => cause !== 'program' || !this.#options.keepsRunning)
+        .sort((a, b) => rank(a) - rank(b)),
+      alternatives: traced.flatMap((suspect) => (traced[0]?.destination ? listAlternativeRoutes(lab, suspect) : [])),
+    });
+  }
+
+  /** The action that runs the search. Undefined if nothing has failed. */
+  get action(): Action<SearchResult | undefined> | undefined {
+    return this.#failures[0] && { name: SEARCH_ACTION_NAME, run: () => this.#search() };
+  }
+
+  async #search(): Promise<SearchResult | undefined> {
+    const { lab } = this.#testbed;
+    this.#deadlineMs = performance.now() + MAX_DURATION_MS;
+    const step = this.#failures.find((failure) => failure.step >= 0)?.step;
+    if (step === undefined) return undefined;
+    const first = this.#failures.filter((failure) => failure.step <= step);
+    const all = this.#failures.map(({ clues }) => clues);
+    const collect = (key: keyof Clues) => first.flatMap(({ clues }) => clues[key]);
+    // The lab expects the services of all directors, so each fails the one that only its peer has.
+    const isDisputed = lab.sourceMap !== undefined && collect('topics').includes('table.services');
+    const nodes = isDisputed
+      ? []
+      : (all.find((clues) => clues.nodes.some((name) => getNode(lab, name).kind === 'director'))?.nodes ??
+        collect('nodes'));
+    const lines = rankLineChanges(
+      lab,
+      { nodes, topics: collect('topics'), words: collect('words'), alerts: collect('alerts') },
+      this.#options.previous,
+    );
+    const known = first.find(({ suspect }) => suspect)?.suspect;
+    const isExplained = known !== undefined && !isObservation(known);
+    const eligible = lines.filter(
+      (line) => !isExplained || hasOtherCopy(line) || (known.setting && line.origin === 'sibling'),
+    );
+    const cure = await this.#runExperiments(
+      eligible.filter(({ origin }) => !isDisputed || origin === 'previous'),
+      known,
+    ).catch(ignoreObservationError);
+    // Only the script or ruleset can show what a node's state lacks, such as a rule that accepts the traffic.
+    const listSources = (suspect: Suspect) =>
+      suspect.correction && (suspect.chain || !findSourceLine(lab, suspect))
+        ? lines
+            .filter(
+              (line) =>
+                hasOtherCopy(line) &&
+                line.file.node === suspect.node &&
+                !isTestable(line) &&
+                sharesWords(line, suspect),
+            )
+            .slice(0, 1)
+        : [];
+    if (cure) {
+      const related = cure.suspects.flatMap(listSources).map(describeLineChange);
+      return { ...cure, suspects: [...cure.suspects, ...related].map((suspect) => toRecorded(lab, suspect)) };
+    }
+    const likely = selectLikelyLines(
+      eligible.filter(
+        (line) => !isExplained || line.origin === 'previous' || line.isRelevant || sharesWords(line, known),
+      ),
+    );
+    return {
+      step,
+      suspects: likely.map((line) => toRecorded(lab, toCandidate(line))),
+      ...(!nodes[0] && likely[0]?.origin === 'peer' && { peers: [likely[0].counterpart?.node ?? []].flat() }),
+      isGuess: !likely.some(hasOtherCopy),
+      source: known && findSourceLine(lab, known),
+    };
+  }
+
+  #hasTime(waitMs: number): boolean {
+    return performance.now() + this.#toRealMs(waitMs) + this.#trialMs < this.#deadlineMs;
+  }
+
+  #toRealMs(waitMs: number): number {
+    return this.#testbed.clock.isVirtual ? waitMs / VIRTUAL_SPEEDUP : waitMs;
+  }
+
+  async #runExperiments(lines: readonly RankedChange[], known: Suspect | undefined): Promise<SearchResult | undefined> {
+    const testbed = this.#testbed;
+    for (const experiment of this.#experiments) {
+      const { faults, reactionMs, differences, alternatives, step } = experiment;
+      const stopped = faults.flatMap((fault) =>
+        faultDefinitions[fault.kind].getNodeEffect(fault) === 'running' ? [] : fault.node,
+      );
+      const reloaded = faults.flatMap(({ node, configFile }) => (configFile ? node : []));
+      const edits = this.#options.keepsRunning
+        ? []
+        : lines.filter((line) => isTestable(line) && ![...stopped, ...reloaded].includes(line.file.node));
+      if (differences.length + alternatives.length + edits.length === 0 || !this.#hasTime(2 * reactionMs)) continue;
+      await testbed.probes.setPaused(true);
+      for (const node of stopped) testbed.unwatchNode(node);
+      for (const fault of faults) await injectFault(testbed, fault);
+      await testbed.clock.sleep(reactionMs, testbed.signal);
+      const settings = groupByCorrection(await findCurrentDifferences(testbed, experiment));
+      let isReproduced = false;
+      for (const trial of listTrials(testbed, experiment)) {
+        // A trial that takes its port from the files cannot judge a change of them.
+        const attempts = planAttempts(experiment, trial, settings, trial.ignoresFiles ? [] : edits, known);
+        const baseline = attempts[0] && (await this.#runTrial(trial, [], 0));
+        if (!baseline || baseline.success) continue;
+        const cure = await this.#findCure(experiment, trial, baseline, attempts);
+        if (cure) return { step, ...cure };
+        isReproduced = !trial.ignoresFiles;
+        if (isReproduced) break;
+      }
+      // There is no time to heal a fault, or to try the same corrections again.
+      if (faults[0] || isReproduced) break;
+    }
+    return undefined;
+  }
+
+  /** Returns undefined if there is no time left. */
+  async #runTrial(trial: Trial, candidates: Group, waitMs: number): Promise<TrialResult | undefined> {
+    const testbed = this.#testbed;
+    if (!this.#hasTime(waitMs)) return undefined;
+    const startMs = performance.now();
+    const what = candidates[2]
+      ? `${candidates.length} corrections`
+      : describeCorrections(candidates) || 'no correction';
+    testbed.emit({
+      type: 'wait',
+      lab: testbed.lab.name,
+      text: `experiment ${++this.#trialCount} of the diagnosis, with ${what}`,
+    });
+    const result = await withCorrections(testbed, candidates, () =>
+      testbed.clock.sleep(waitMs, testbed.signal).then(trial.run),
+    );
+    this.#trialMs = Math.max(this.#trialMs, performance.now() - startMs - this.#toRealMs(waitMs));
+    return result;
+  }
+
+  async #findCure(
+    { service, faultyNodes }: Experiment,
+    trial: Trial,
+    baseline: TrialResult,
+    attempts: readonly Attempt[],
+  ) {
+    const { lab } = this.#testbed;
+    const expected =
+      service &&
+      (isVirtualService(service) ? service.realServers.map(({ node }) => node) : (service as BlackBoxService).servers);
+    const unused = (expected ?? []).filter((node) => !faultyNodes.includes(node) && !baseline.servers.includes(node));
+    // A correction that takes the traffic away from the broken node has not repaired it.
+    const avoidsNode = ({ directors, servers }: TrialResult) =>
+      baseline.directors.some((node) => !directors.includes(node)) ||
+      (baseline.servers[0] && unused[0] && servers.every((node) => baseline.servers.includes(node)));
+    const results = new Map<string, TrialResult | undefined>();
+    for (const { groups, waits } of attempts) {
+      const waitMs = waits ? getSettlingMs(lab) : 0;
+      const tryGroups = async (tried: readonly Group[]) => {
+        const key = JSON.stringify([
+          waits,
+          tried
+            .flat()
+            .map((one) => `${one.text} ${describeCorrections([one])}`)
+            .sort(),
+        ]);
+        if (!results.has(key)) results.set(key, await this.#runTrial(trial, tried.flat(), waitMs));
+        const result = results.get(key);
+        return result?.success && !avoidsNode(result) ? result : undefined;
+      };
+      const whole = await tryGroups(groups);
+      if (!whole) continue;
+      // A health check can hide a second mistake, so a part must reach as many servers as the whole.
+      const serverCount = whole.servers.length > MAX_COUNTED_SERVERS ? 0 : whole.servers.length;
+      let suspects: Group = (
+        await minimize(groups, async (part) => ((await tryGroups(part))?.servers.length ?? -1) >= serverCount)
+      ).flat();
+      // Undoing restarts the same programs, so this also tells a cure from the effect of a restart.
+      const control = await this.#runTrial(trial, [], waitMs);
+      // Without time to finish, the set may still hold innocent settings.
+      if (!control) return groupByCorrection(suspects)[1] ? undefined : { suspects };
+      if (control.success) return undefined;
+      let result = waits ? whole : await this.#runTrial(trial, suspects, 0);
+      if (!result?.success) return undefined;
+      for (const narrower of listNarrowerCures(lab, service, trial, suspects)) {
+        const kept = await tryGroups([narrower]);
+        if (kept) [suspects, result] = [narrower, kept];
+        if (kept) break;
+      }
+      const confirmation = `with ${describeCorrections(suspects)}, ${result.success}`;
+      // Removing a statement also cures a mistake in whatever it refers to.
+      if (suspects.some(({ line }) => line?.origin === 'default'))
+        return { suspects, source: `W${confirmation.slice(1)}` };
+      // Directors that disagree are reconciled by a change of either, so that cure does not show which is wrong.
+      const peers = baseline.hasRivals
+        ? suspects.flatMap(({ line }) => (line?.origin === 'peer' && line.counterpart?.node) || [])
+        : [];
+      return { suspects, confirmation, ...(peers[0] && { peers }) };
+    }
+    return undefined;
+  }
+}
+
+/** Returns how long a lab's programs take to react to a correction. */
+function getSettlingMs(lab: Lab): number {
+  return (
+    500 +
+    Math.max(
+      getTimerCycleMs(lab),
+      lab.proxyTimers?.recoveryMs ?? 0,
+      lab.proxyTimers?.timeoutMs ?? 0,
+      ...lab.vrrp.map((vrrp) => (vrrp.trackerDelayMs ?? 0) + masterDownIntervalMs(vrrp, 1)),
+      ...getRoutingDomains(lab).map((domain) => getAdjacencyBudget(domain).ms),
+    )
+  );
+}
+
+/** A set of corrections that may contain a cure, and whether its trials wait for the programs' timers. */
+interface Attempt {
+  readonly groups: readonly Group[];
+  readonly waits: boolean;
+}
+
+/** Orders the sets to try. One correction can break what another repairs, so each set is followed by its parts. */
+function planAttempts(
+  { alternatives }: Experiment,
+  trial: Trial,
+  settings: readonly Group[],
+  lines: readonly RankedChange[],
+  known: Suspect | undefined,
+): readonly Attempt[] {
+  const toAttempts = (waits: boolean, ...sets: readonly (readonly Group[])[]) =>
+    sets.flatMap((groups) => (groups[0] ? { groups, waits } : []));
+  const separate = (groups: readonly Group[]) => groups.map((group) => [group]);
+  const deviations = settings.filter(([one]) => !one?.mayBeNeeded);
+  // Most routers send redirects, and no timer depends on them.
+  const lasting = deviations.filter(([one]) => one?.cause !== 'redirects');
+  const routes = [...groupBy(alternatives, ({ correction }) => correction?.description).values()].map(
+    groupByCorrection,
+  );
+  const copies = [
+    ...groupBy(lines.filter(hasOtherCopy), ({ origin, file, counterpart }) =>
+      origin === 'peer' ? `${file.node} ${counterpart?.node}` : origin,
+    ).values(),
+  ].map((own) => groupByCorrection(own.map(toCandidate)));
+  const [ofFiles, ofState] = [toAttempts(true, ...copies), trial.ignoresFiles ? [] : toAttempts(true, lasting)];
+  return [
+    ...(trial.isDelayed
+      ? []
+      : toAttempts(false, deviations, settings, ...(copies[0] ? [] : [...separate(settings), ...routes]))),
+    ...(known?.correction && !lines.some((line) => hasOtherCopy(line) && line.isRelevant)
+      ? [...ofState, ...ofFiles]
+      : [...ofFiles, ...ofState]),
+    ...toAttempts(
+      true,
+      copies[0] ? [...copies[0], ...lasting] : [],
+      ...separate(groupByCorrection(lines.map(toCandidate)).slice(0, MAX_TRIED_LINES)),
+    ),
+    ...toAttempts(trial.isDelayed, ...separate(settings), ...routes),
+  ];
+}
+
+/** Lists cures that keep a firewall whose policy or final rule is to blame: each admits one kind of the lab's traffic. */
+function listNarrowerCures(lab: Lab, service: Service | undefined, trial: Trial, suspects: Group): readonly Group[] {
+  if (!suspects.some(({ chain }) => chain)) return [];
+  const ports = service
+    ? [service, ...getRealServers(service)].map(({ port }) => ({ protocol: service.protocol, port }))
+    : [];
+  const control = [
+    ...(lab.vrrp[0] ? [{ protocol: 'vrrp' }] : []),
+    ...(lab.bgp?.[0] ? [{ protocol: 'tcp', port: 179 }] : []),
+    ...(lab.ospf[0] ? [{ protocol: 'ospf' }] : []),
+  ];
+  return uniqueBy(trial.isDelayed ? control : ports, (traffic) => JSON.stringify(traffic)).map((traffic) =>
+    suspects.map((suspect) => admitTraffic(suspect, traffic)),
+  );
+}
+
+function toCandidate(line: RankedChange): Candidate {
+  return { ...describeLineChange(line), line };
+}
+
+/** Leaves out the commands and the files' texts, which may have secrets. */
+function toRecorded(lab: Lab, candidate: Candidate): Suspect {
+  const { correction: _, line: __, ...suspect } = candidate;
+  const evidence = findSourceLine(lab, candidate) ?? suspect.evidence;
+  const conflict =
+    ['rule', 'translation'].includes(suspect.cause) && lintLab({ lab }).find(({ id }) => id === 'conntrack-conflict');
+  return {
+    ...suspect,
+    evidence,
+    ...(conflict && { evidence: [evidence ?? [], conflict.message].flat().join('; '), fix: conflict.fix }),
+  };
+}
+
+function sharesWords({ removed, added }: RankedChange, { correction, setting, chain }: Suspect): boolean {
+  const text = [...removed, ...added].map((line) => line.text).join(' ');
+  return chain
+    ? /accept/i.test(text)
+    : [...(correction?.keywords ?? []), setting?.keyword ?? '']
+        .flatMap(splitWords)
+        .some((word) => word.length > 2 && text.includes(word));
+}
+
+/** Returns the best line, on every node that has it, and the other differences of its node that fit the failure. */
+function selectLikelyLines(lines: readonly RankedChange[]): readonly RankedChange[] {
+  const [best] = lines;
+  if (!best) return [];
+  const own = lines
+    .filter(
+      (line) =>
+        line === best ||
+        (hasOtherCopy(best) &&
+          line.origin === best.origin &&
+          line.file.node === best.file.node &&
+          line.isRelevant === best.isRelevant),
+    )
+    .slice(0, MAX_LIKELY_LINES);
+  return lines.filter((line) =>
+    own.some(
+      ({ origin, file, at }) => origin === line.origin && file.name === line.file.name && at.number === line.at.number,
+    ),
+  );
+}
+
+function describeCorrections(candidates: Group): string {
+  const groups = groupBy(candidates, ({ change, correction }) => change ?? correction?.description);
+  return formatList(
+    [...groups].map(([change, own]) => `${change} on ${formatList([...new Set(own.map(({ node }) => node))].sort())}`),
+  );
+}
+
+/** Returns a correction for each router that a node could use for the destination of a suspected route. */
+function listAlternativeRoutes(lab: Lab, suspect: Suspect): readonly Suspect[] {
+  const { node, destination } = suspect;
+  // Another route on a router could lead around the mistake.
+  if (!destination || getNode(lab, node).kind === 'switch') return [];
+  const routers = lab.nodes.filter(({ name, kind }) => name !== node && (kind === 'director' || kind === 'switch'));
+  const vrrpAddresses = lab.vrrp.flatMap((v) => v.addresses.map((a) => a.address));
+  return [...vrrpAddresses, ...routers.flatMap(getNodeAddresses)]
+    .filter((via) => getAddressFamily(via) === getAddressFamily(destination) && findSubnetLink(getNode(lab, node), via))
+    .filter((via) => !listServices(lab).some(({ vip }) => vip === via))
+    .map((via) => {
+      const route = `${destination} via ${via}`;
+      return { ...suspect, correction: { description: `a route to ${route}`, apply: formatAddRoute(route), undo: '' } };
+    });
+}
+
+/** Returns the differences that still exist. A later step may have changed or restarted a node. */
+async function findCurrentDifferences(testbed: Testbed, { differences }: Experiment): Promise<readonly Suspect[]> {
+  const { lab } = testbed;
+  const nodes = [...new Set(differences.map(({ node }) => node))];
+  const snapshots = await Promise.all(nodes.map((node) => snapshotNode(testbed, getNode(lab, node))));
+  const current = snapshots.flatMap((snapshot) => listNodeSuspects(lab, snapshot));
+  const identify = ({ node, text }: Suspect) => `${node} ${text.replace(/ packets \d+ bytes \d+/, '')}`;
+  return differences.flatMap((suspect) => {
+    const correction = current.find((other) => identify(other) === identify(suspect))?.correction;
+    if (suspect.cause === 'own-sysctl') return suspect;
+    return correction ? { ...suspect, correction } : [];
+  });
+}
+
+/** Groups the nodes that have the same mistake. */
+function groupByCorrection(suspects: Group): readonly Group[] {
+  const groups = new Map<string, Suspect[]>();
+  for (const suspect of suspects) {
+    const key = `${suspect.correction?.description} ${suspect.text}`;
+    groups.set(key, [...(groups.get(key) ?? []).filter(({ node }) => node !== suspect.node), suspect]);
+  }
+  return [...groups.values()];
+}
+
+/**
+ * Returns a part of `items` that is sufficient, and from which nothing can be left out. All of them together must be
+ * sufficient. Earlier items are preferred (Junker, "QuickXplain", AAAI 2004).
+ */
+export async function minimize<T>(
+  items: readonly T[],
+  isSufficient: (items: readonly T[]) => Promise<unknown>,
+  base: readonly T[] = [],
+): Promise<readonly T[]> {
+  if (items.length === 1) return items;
+  const [first, second] = [items.slice(0, items.length >> 1), items.slice(items.length >> 1)];
+  if (await isSufficient([...base, ...first])) return minimize(first, isSufficient, base);
+  const ofSecond = await minimize(second, isSufficient, [...base, ...first]);
+  if (await isSufficient([...base, ...ofSecond])) return ofSecond;
+  return [...(await minimize(first, isSufficient, [...base, ...ofSecond])), ...ofSecond];
+}

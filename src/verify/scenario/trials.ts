@@ -1,0 +1,323 @@
+// Repeats what failed in the running lab, with and without corrections.
+
+import { buildNodeConfig } from '../../cluster/provision/build-node-config.ts';
+import { ObservationError } from '../../core/errors/observation-error.ts';
+import { listExpectedClients } from '../../core/model/client-addresses.ts';
+import { describeMacOwner, getDirectors, getNode, getRoutingDomains } from '../../core/model/lookup.ts';
+import { listNextHops } from '../../core/model/routing-protocols.ts';
+import { getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
+import type { Fault } from '../../core/model/step.ts';
+import { formatEndpoint } from '../../core/net/cidr.ts';
+import { formatList } from '../../core/text/format.ts';
+import { groupBy } from '../../core/util/lists.ts';
+import { shellCommand } from '../../core/util/shell.ts';
+import { createCommandChange } from '../../deploy/changes.ts';
+import { getServiceApp } from '../../nodes/apps/index.ts';
+import { detectProgram } from '../../programs/index.ts';
+import { KEEPALIVED, KEEPALIVED_PID_FILE } from '../../programs/keepalived/conf.ts';
+import { getLargeRequestBytes, getPaddingOptions } from '../actions/large-transfer.ts';
+import { createCacheFlushAction } from '../actions/neighbours.ts';
+import { readServiceCheckers } from '../actions/readiness.ts';
+import { sendBatch } from '../actions/requests.ts';
+import { findAddressClaims, findLoggedState, getCurrentMasters, getVipRoutes } from '../analysis/directors.ts';
+import { getRespondingServers, limitRequestCount, type RequestOptions } from '../analysis/requests.ts';
+import { describeUnexpectedResponse } from '../analysis/responses.ts';
+import type { Testbed } from '../collect/testbed.ts';
+import type { Suspect } from '../diagnosis/causes.ts';
+import { applyLineChanges, type NodeText } from '../diagnosis/line-changes.ts';
+import { CORRECTION_PROTOCOL } from '../diagnosis/node-settings.ts';
+import type { RankedChange } from '../diagnosis/rank-lines.ts';
+
+const REQUEST_TIMEOUT_MS = 200;
+const REQUEST_COUNT = 20;
+/** If fewer of these requests fail, all can succeed by chance. */
+const MIN_FAILURES = 3;
+
+/** A difference that an experiment can remove: a setting with its `correction`, or a `line` with its `change` in words. */
+export interface Candidate extends Suspect {
+  readonly line?: RankedChange;
+  readonly change?: string;
+}
+
+/** A failure to reproduce. */
+export interface Reproduction {
+  /** The IDs of the checks that failed. */
+  readonly checks: string[];
+  readonly service: Service | undefined;
+  readonly faults: readonly Fault[];
+  /** The nodes on which the scenario has broken something on purpose. */
+  readonly faultyNodes: readonly string[];
+  /** The servers that got no request. */
+  readonly missedServers: string[];
+}
+
+/** What is repeated for which checks, the most direct first. Other checks get no experiment. */
+const TRIAL_CHECKS = {
+  election: /^vrrp\.(master|standby)|^failover\.master/,
+  routes: /\.nexthops$/,
+  connections: /^health\.result|^table\.(servers|weight)|^service\.(responds|servers)/,
+  healthChecks: /^health\.result/,
+  requests:
+    /^service\.(responds|clients|servers|available)|\.(outage|impact|return|reply)$|^expect\.responds|^failover\.master/,
+  vipOwner: /^vip\.arp|^(dr|tun)\.source/,
+  largeRequests: /\.(mtu|integrity)$/,
+} as const;
+
+export function isRepeatable(checkId: string): boolean {
+  return Object.values(TRIAL_CHECKS).some((pattern) => pattern.test(checkId));
+}
+
+export interface TrialResult {
+  /** What succeeds now, such as "20 of 20 requests succeed". Undefined if the failure is still there. */
+  readonly success: string | undefined;
+  /** The servers that responded, and the unaffected directors that had the traffic. */
+  readonly servers: readonly string[];
+  readonly directors: readonly string[];
+  /** Whether an instance had two masters. */
+  readonly hasRivals: boolean;
+}
+
+export interface Trial {
+  /** Set if its result changes only after the programs' timers have expired. */
+  readonly isDelayed: boolean;
+  /** Set if it bypasses the programs that read the user's files. */
+  readonly ignoresFiles: boolean;
+  run(): Promise<TrialResult>;
+}
+
+/** Saves what the kernel changes as a side effect: static routes go with their address, and `ip_forward` sets each interface. */
+const SAVE_STATE = `set +e; cd /proc/sys
+  for family in 4 6; do for proto in boot static; do ip -$family route save proto $proto > /run/saved-routes-$family$proto; done; done
+  sysctl net/ipv?/conf/*/forwarding net/ipv4/conf/all/accept_redirects net/ipv4/conf/all/promote_secondaries > /run/saved-sysctls
+  sysctl -qw net.ipv4.conf.all.promote_secondaries=1`;
+const RESTORE_ROUTES = 'for file in /run/saved-routes-*; do ip route restore < $file; done';
+const RESTORE_STATE = `ip -4 route flush proto ${CORRECTION_PROTOCOL}; ip -6 route flush proto ${CORRECTION_PROTOCOL}
+  ${RESTORE_ROUTES}; sysctl -qp /run/saved-sysctls; rm -f /run/saved-*`;
+
+/** Returns the command with which the running programs of a node read these files again. A script needs none. */
+async function formatReload(testbed: Testbed, name: string, files: readonly NodeText[]): Promise<string> {
+  const configs = files.filter(({ text }) => !text.startsWith('#!'));
+  if (!configs[0]) return '';
+  const status = await testbed.run(name, ['svc', 'status']);
+  const readers = Object.entries(buildNodeConfig(testbed.lab, getNode(testbed.lab, name)).programs)
+    .filter(([program, { command, configPaths = [] }]) =>
+      configs.some(({ path, text }) => {
+        const owner = detectProgram(text)?.name ?? path.split('/')[2];
+        return (
+          configPaths.some((one) => path.startsWith(one)) ||
+          program === owner ||
+          command.some((word) => word.startsWith(`/usr/lib/${owner}/`))
+        );
+      }),
+    )
+    .flatMap(([program]) => (`\n${status}`.includes(`\n${program} running`) ? program : []));
+  // A restart of keepalived would move the VIP. It ignores a signal during a reload.
+  const restarted = readers.filter((program) => program !== KEEPALIVED);
+  return [
+    ...restarted.toReversed().map((program) => `svc stop ${program}`),
+    ...restarted.map((program) => `timeout 3 svc start ${program}`),
+    ...(readers.includes(KEEPALIVED)
+      ? [`kill -s HUP "$(cat ${KEEPALIVED_PID_FILE})" || timeout 3 svc start ${KEEPALIVED}; sleep 0.3`]
+      : []),
+  ].join('\n');
+}
+
+/** Runs `work` while the nodes have these corrections. Only the nodes' copies of files change. */
+export async function withCorrections<T>(
+  testbed: Testbed,
+  candidates: readonly Candidate[],
+  work: () => Promise<T>,
+): Promise<T> {
+  const plans = await Promise.all(
+    [...groupBy(candidates, ({ node }) => node)].map(async ([node, own]) => {
+      const corrections = own.flatMap(({ correction }) => correction ?? []);
+      const edits = groupBy(
+        own.flatMap(({ line }) => line ?? []),
+        ({ file }) => file,
+      );
+      const files = [...edits.keys()];
+      const reload = await formatReload(testbed, node, files);
+      const toCommand = (...lines: readonly string[]) =>
+        shellCommand(
+          'set +e; script=$1; shift; eval "$script"; true',
+          lines.join('\n'),
+          ...files.map(({ path }) => path),
+        );
+      const commands = corrections.map(({ apply }) => apply);
+      // Routes need the links and addresses that other corrections restore.
+      const routes = commands.filter((command) => command.startsWith('ip route'));
+      const apply = [SAVE_STATE, ...commands.filter((command) => !routes.includes(command)), RESTORE_ROUTES, ...routes];
+      const undo = [...corrections.map((correction) => correction.undo).reverse(), RESTORE_STATE];
+      const change = createCommandChange(
+        `an experiment on ${node}`,
+        node,
+        toCommand(...(commands[0] ? undo : []), RESTORE_FILES, reload),
+      );
+      return { node, edits, change, command: toCommand(...(commands[0] ? apply : []), reload) };
+    }),
+  );
+  return testbed.changes.withChanges(
+    plans.map(({ change }) => change),
+    (executor) =>
+      Promise.all(
+        plans.map(async ({ node, edits, command }) => {
+          for (const [file, changes] of edits)
+            await executor.tryRun(
+              node,
+              shellCommand(REPLACE_FILE, file.path),
+              Buffer.from(applyLineChanges(file, changes)),
+            );
+          await executor.tryRun(node, command);
+        }),
+      ),
+    work,
+  );
+}
+
+const REPLACE_FILE = 'install -D -m 600 "$1" "/run/originals$1" && cat > "$1"';
+const RESTORE_FILES = 'for file; do [ ! -e "/run/originals$file" ] || cat "/run/originals$file" > "$file"; done';
+
+/** Lists the ways in which the failed checks can be repeated. */
+export function listTrials(testbed: Testbed, reproduction: Reproduction): readonly Trial[] {
+  const { lab } = testbed;
+  const { checks, service, faultyNodes } = reproduction;
+  const isUnaffected = (node: string) => !faultyNodes.includes(node);
+  const listRoutes = () =>
+    getRoutingDomains(lab).flatMap((domain) =>
+      getVipRoutes(testbed.recording, domain).map((route) => ({ ...route, domain })),
+    );
+  const listMasters = () => lab.vrrp.map((vrrp) => ({ vrrp, masters: getCurrentMasters(testbed.recording, vrrp) }));
+  const election: Attempt = async () =>
+    listMasters().every(
+      ({ vrrp, masters }) =>
+        masters.length === 1 &&
+        masters.every(isUnaffected) &&
+        vrrp.members.every(
+          ({ node }) =>
+            !isUnaffected(node) ||
+            masters.includes(node) ||
+            findLoggedState(testbed.recording, vrrp, node) === 'BACKUP',
+        ),
+    )
+      ? 'each instance has one working master, and its backups are ready'
+      : undefined;
+  const routes: Attempt = async () =>
+    listRoutes().every(
+      ({ directors, domain }) =>
+        directors[0] &&
+        directors.every(isUnaffected) &&
+        listNextHops(domain)
+          .filter(isUnaffected)
+          .every((node) => directors.includes(node)),
+    )
+      ? 'the routers have the expected next hops for every VIP'
+      : undefined;
+  const attempts: Attempts = {
+    election,
+    routes,
+    ...(service && !getServiceApp(service).oneWay && listServiceAttempts(testbed, service, reproduction)),
+  };
+  return Object.entries(TRIAL_CHECKS).flatMap(([kind, pattern]) => {
+    const attempt = attempts[kind as keyof Attempts];
+    if (!attempt || !checks.some((id) => pattern.test(id))) return [];
+    const run = async () => {
+      const servers = new Set<string>();
+      await testbed.refresh();
+      const success = await attempt(servers);
+      const active = [
+        ...listMasters().flatMap(({ masters }) => (masters[1] ? [] : masters)),
+        ...listRoutes().flatMap((route) => route.directors),
+      ];
+      // A repaired director may take its place back from a standby.
+      const directors = attempt === election || attempt === routes ? [] : active.filter(isUnaffected);
+      return { success, servers: [...servers], directors, hasRivals: listMasters().some(({ masters }) => masters[1]) };
+    };
+    return {
+      isDelayed: [election, routes, attempts.healthChecks].includes(attempt),
+      ignoresFiles: attempt === attempts.connections,
+      run,
+    };
+  });
+}
+
+/** Returns the `success` of a trial, and adds the servers that respond to `responders`. */
+type Attempt = (responders: Set<string>) => Promise<string | undefined>;
+type Attempts = Partial<Record<keyof typeof TRIAL_CHECKS, Attempt | undefined>>;
+
+function listServiceAttempts(
+  testbed: Testbed,
+  service: Service,
+  { faults, faultyNodes, missedServers }: Reproduction,
+): Attempts {
+  const { lab } = testbed;
+  const isUnaffected = (node: string) => !faultyNodes.includes(node);
+  const running = lab.nodes.flatMap(({ name }) => (faults.some(({ node }) => node === name) ? [] : name));
+  const flush = () => createCacheFlushAction(running).run(testbed);
+  const directors = getDirectors(lab).flatMap(({ name }) => (isUnaffected(name) ? name : []));
+  const count = limitRequestCount(service, REQUEST_COUNT);
+  const clients = listExpectedClients(lab, service).flatMap(({ name }) => (isUnaffected(name) ? name : []));
+  const send = async (options: RequestOptions = {}, responders?: Set<string>) => {
+    await flush();
+    const all = clients.map((client) =>
+      sendBatch(testbed, service, { client, count, timeoutMs: REQUEST_TIMEOUT_MS, ...options }),
+    );
+    const requests = (await Promise.all(all)).flatMap(({ requests: own, endUs }) =>
+      own.map((request) => ({
+        ...request,
+        ok:
+          request.ok &&
+          (options.count !== undefined || !describeUnexpectedResponse(testbed.recording, service, request, endUs)),
+      })),
+    );
+    for (const server of getRespondingServers(requests.filter(({ ok }) => ok))) if (server) responders?.add(server);
+    const failures = requests.filter(({ ok }) => !ok).length;
+    if (requests.length >= REQUEST_COUNT && failures > 0 && failures < MIN_FAILURES)
+      throw new ObservationError('the failure is too rare for an experiment');
+    return requests.length > 0 && failures === 0 ? `${requests.length} of ${requests.length}` : undefined;
+  };
+
+  const sendRequests: Attempt = async (responders) => {
+    const tally = await send({}, responders);
+    if (!tally || missedServers.some((name) => !responders.has(name))) return undefined;
+    return `${tally} requests succeed${missedServers[0] ? ` and reach ${formatList([...responders].sort())}` : ''}`;
+  };
+  const sendLargeRequests: Attempt = async () => {
+    const postBytes = getLargeRequestBytes(lab, service) ?? 0;
+    if (getServiceApp(service).largeResponseBytes === undefined)
+      return (await send({ ...getPaddingOptions(service, postBytes), count: 4 }))?.concat(' large requests succeed');
+    // Each download starts with empty caches, so that it needs path MTU discovery.
+    for (let i = 0; i < 8; i++) if (!(await send({ path: '/big', count: 2 }))) return undefined;
+    return `${16 * clients.length} of ${16 * clients.length} large responses arrive`;
+  };
+  const countOwners: Attempt = async () => {
+    const startUs = await testbed.sync();
+    if (!(await send())) return undefined;
+    const claims = findAddressClaims(testbed.recording.packets({ startUs }, 'control'), [service.vip]);
+    const [owner = '', ...others] = new Set(claims.map(({ srcMac }) => describeMacOwner(lab, srcMac)));
+    return others.length === 0 && directors.includes(owner) ? `only ${owner} claims ${service.vip}` : undefined;
+  };
+  // A failed health check hides its server from the requests, and takes too long to recover.
+  const health = isVirtualService(service) && service.protocol === 'tcp' ? service.health : undefined;
+  const servers = getRealServers(service).filter(({ node }) => isUnaffected(node));
+  const targets = servers.map(({ address, port }) => ({ address, port: health?.port ?? port }));
+  const connectToServers: Attempt = async () => {
+    await flush();
+    const commands = targets.map(({ address, port }) => ['timeout', '0.3', 'nc', '-z', address, String(port)]);
+    const connections = directors.flatMap((director) => commands.map((command) => testbed.tryRun(director, command)));
+    if ((await Promise.all(connections)).some(({ code }) => code !== 0)) return undefined;
+    return `the health checks can connect to ${formatList(targets.map((t) => formatEndpoint(t.address, t.port)))}`;
+  };
+
+  const readHealth: Attempt = async () => {
+    const states = await readServiceCheckers(testbed, [service].filter(isVirtualService), faultyNodes);
+    const results = states.flatMap(({ checkers = [] }) => checkers.filter(({ state }) => state !== 'suspended'));
+    return results[0] && results.every(({ state }) => state === 'passing') ? 'every health check passes' : undefined;
+  };
+  return {
+    connections: health && connectToServers,
+    healthChecks: readHealth,
+    requests: sendRequests,
+    vipOwner: countOwners,
+    largeRequests: sendLargeRequests,
+  };
+}
