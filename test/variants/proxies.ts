@@ -522,6 +522,15 @@ scenario:
     output: /hash has different results.*^failed fault.sticky port80: 32 of 32/ms,
   },
   {
+    title: 'only the backup sends a PROXY header to the servers',
+    files: renderProxyPair(
+      (own) =>
+        `DEFAULTS\nlisten web\n  bind :80\n  server a 10.40.0.21:80 check${Number(own) === 2 ? ' send-proxy' : ''}`,
+    ),
+    code: 1,
+    output: /On lb2, .*send-proxy.*^failed files.match backend protocol: lb2 uses the PROXY protocol/ms,
+  },
+  {
     title: 'a stick table that is too small forgets its clients',
     files: haproxy(listen('stick-table type ip size 4\n  stick on src')),
     code: 1,

@@ -11,6 +11,8 @@ import { findServerNode, getServerAddress, listCounterparts } from '../../core/m
 import type { FileFinding } from '../../core/model/user-files.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { groupBy } from '../../core/util/lists.ts';
+import { formatConfigLocation } from '../../programs/common/notes.ts';
+import { flattenTree } from '../../programs/common/statements.ts';
 import type { DeriveContext, DerivedProxy } from './context.ts';
 
 /** Returns whether the lab file gives a node the server itself, so that the lab adds none. */
@@ -94,6 +96,37 @@ export function findUnsuppliedServers(context: DeriveContext): readonly FileFind
       return { id: 'files.match', subject: `server ${endpoint}`, verdict: 'failed', actual };
     });
   });
+}
+
+/** The statements of HAProxy and nginx that wrap the connections to a server in another protocol. */
+const TRANSPORTS = {
+  TLS: /^(default-)?server .* ssl( |$)|^proxy_pass https:|^proxy_ssl on/,
+  'the PROXY protocol': /^(default-)?server .* send-proxy|^proxy_protocol on/,
+} as const;
+
+/** Finds a protocol that only one director speaks to the servers. A stand-in detects it, but a real server expects one or the other. */
+export function findTransportMismatches(context: DeriveContext): readonly FileFinding[] {
+  const subject = 'backend protocol';
+  const listEndpoints = (proxy: DerivedProxy) =>
+    listPlacedServers(proxy, context)
+      .map(({ key }) => key)
+      .sort()
+      .join();
+  return (context.accepted.includes(subject) ? [] : context.proxies).flatMap((proxy) =>
+    Object.entries(TRANSPORTS).flatMap(([name, pattern]): FileFinding | [] => {
+      const find = ({ config }: DerivedProxy) =>
+        flattenTree(config.tree).find(({ tokens }) => pattern.test(tokens.join(' ')));
+      const statement = find(proxy);
+      const other =
+        statement &&
+        listCounterparts(context, context.proxies, proxy).find(
+          (one) => !find(one) && listEndpoints(one) === listEndpoints(proxy),
+        );
+      if (!other) return [];
+      const actual = `${proxy.node} uses ${name} (${formatConfigLocation(statement.location)}) and ${other.node} does not, for the same servers; if they accept both, add \`untested: ["${subject}"]\` to the lab file`;
+      return { id: 'files.match', subject, verdict: 'failed', actual, node: proxy.node };
+    }),
+  );
 }
 
 /**

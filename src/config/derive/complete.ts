@@ -13,7 +13,7 @@ import { formatConfigLocation, formatImportWarning, toDisplayPath } from '../../
 import { includesAddress } from '../../programs/keepalived/config-model.ts';
 import { getImportFolder } from '../discovery.ts';
 import { withStickySteps } from './affinity.ts';
-import { findBypassedListeners, findUnsuppliedServers } from './backends.ts';
+import { findBypassedListeners, findTransportMismatches, findUnsuppliedServers } from './backends.ts';
 import type { DeriveContext, DerivedEntry, ScriptPlan } from './context.ts';
 import { findFirewallDoubts, findUnloadableRules } from './firewall.ts';
 import { withMailServers } from './mail.ts';
@@ -60,6 +60,7 @@ export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], con
   const differences = [
     ...mismatches,
     ...findUnsuppliedServers(context),
+    ...findTransportMismatches(context),
     ...reviewBackends(entries, context),
     ...reviewResponses(context),
     ...findBypassedListeners(context),

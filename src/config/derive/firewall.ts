@@ -48,6 +48,8 @@ export function findFirewallDoubts(lab: Lab, context: DeriveContext): readonly D
   const isGuessed = ({ name, interfaces }: LabNode) =>
     interfaces.some(({ segment }) => isGuessedLink(context.source, name, segment));
   const isDerived = ({ name }: LabNode) => context.cluster.directors.some((d) => d.name === name && d.derived);
+  // An import always names its source. In another lab file, the user has chosen the clients.
+  const isImported = context.source.lines.some((line) => /^source:|# guess:/.test(line));
   const explain = (rule: RuleHint, node: LabNode) => {
     const { action, sources, devices, protocol } = rule;
     const hasPort = rule.ports.some(([first, last]) => ports.some((port) => first <= port && port <= last));
@@ -56,7 +58,7 @@ export function findFirewallDoubts(lab: Lab, context: DeriveContext): readonly D
     const device = devices.find((name) => !links.some((link) => link.startsWith(name.replace(/[+*]$/, ''))));
     if (device && action === 'pass' && isGuessed(node)) return `${node.name} has no ${device}`;
     const peers = getDirectors(lab).filter((peer) => peer !== node && (isGuessed(peer) || isDerived(node)));
-    const senders = protocol === 'vrrp' ? peers : lab.nodes.filter(({ kind }) => kind === 'client');
+    const senders = protocol === 'vrrp' ? peers : lab.nodes.filter(({ kind }) => kind === 'client' && isImported);
     const isListed = (sender: LabNode) =>
       getNodeAddresses(sender).some((address) => sources.some((one) => one === address || isInNetwork(address, one)));
     const isNegated = /! -(s|-source) |saddr != /.test(rule.text);

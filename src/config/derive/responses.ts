@@ -99,6 +99,7 @@ function findMismatches(first: DerivedProxy, other: DerivedProxy, context: Deriv
   const areAlike = (a: NamedResponse, b: NamedResponse) =>
     describe(a) === describe(b) ||
     (a.status === b.status && b.servers.some((server) => listAlternatives(a).includes(server)));
+  const isServed = (response: NamedResponse) => isAnswered(response) && response.status < 400;
   const theirs = index(other);
   return [...index(first)].flatMap(([key, [a]]): FileFinding | [] => {
     const [b] = theirs.get(key) ?? [];
@@ -111,6 +112,7 @@ function findMismatches(first: DerivedProxy, other: DerivedProxy, context: Deriv
       subject,
       verdict: isTrusted(a, first) && isTrusted(b, other) ? 'failed' : 'inconclusive',
       actual,
+      ...(isServed(a) !== isServed(b) && { node: isServed(a) ? other.node : first.node }),
     };
   });
 }
