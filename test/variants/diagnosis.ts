@@ -1,3 +1,5 @@
+import { cpSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect } from 'vitest';
 import { type LabFile, writeLab } from '../support/cli.ts';
 import { writeBrokenLab } from '../support/negative.ts';
@@ -52,7 +54,60 @@ const OPS_LAB: LabFile = {
   scenario: [{ contract: 'dns' }],
 };
 
+const PAIR = ['lb1/keepalived.conf', 'lb2/keepalived.conf'];
+
+/** The labs in test/fixtures/diagnosis: the nodes and the text of the first diagnosis, and the arguments if there is no lab file. */
+const MISTAKES: Record<string, readonly [nodes: readonly string[], text: RegExp, ...args: string[]]> = {
+  'backup-tracker-port': [
+    ['lb2'],
+    /^On lb2, lb2\/keepalived.conf:6 .*8440.*8404/,
+    ...PAIR,
+    'haproxy.cfg',
+    '--grep',
+    'killed',
+  ],
+  'dr-masquerade': [['lb'], /masquerade.*lb.sh:5.*conntrack is 1.*with that rule disabled/],
+  'drop-packet': [['lb'], /drop_packet is 3.*with net.ipv4.vs.drop_packet=0/],
+  flowtable: [['lb'], /flow add @fast.*lb.sh:6.*with that rule disabled/],
+  'frr-standby-prefix-list': [['lb2'], /^On lb2, lb2.conf:3 .*100.80\/32.*the routers have the expected next hops/],
+  'haproxy-no-check': [
+    ['lb1', 'lb2'],
+    /haproxy.cfg:21 has `server rs2 10.7.0.22:80`.*20 of 20/,
+    ...PAIR,
+    'haproxy.cfg',
+    '--grep',
+    'rs2 is killed',
+  ],
+  'haproxy-two-on-backup': [
+    ['lb2'],
+    /^(?!.*ended at lb1)(?=.*lb2.cfg:17 has)(?=.*lb2.cfg:18 has).*rs1 is DOWN.*later lb2 became master.*20 of 20/,
+  ],
+  'output-mark': [['lb'], /mangle .*-A OUTPUT .*DSCP.*lb.sh:1.*with that rule disabled/],
+  'three-nopreempt-v6': [['lb3'], /despite nopreempt/, '.', '--seed', '1798724473'],
+  'udp-backup-protocol': [
+    ['lb1', 'lb2'],
+    /^On lb2, lb2\/keepalived.conf:33 has `protocol TCP`, but lb1 .*`protocol UDP`/,
+    ...PAIR,
+  ],
+  vrf: [['lb'], /VRF red has eth0 and eth1.*outside the VRF/],
+};
+
 export const DIAGNOSIS_VARIANTS: readonly Variant[] = [
+  ...Object.entries(MISTAKES).map(
+    ([title, [nodes, text, ...args]]): Variant => ({
+      title,
+      // A replay does not run the search.
+      live: ['haproxy-two-on-backup', 'output-mark'].includes(title),
+      write(folder) {
+        cpSync(join('test/fixtures/diagnosis', title), folder, { recursive: true });
+        return [...(args[0] ? args : [folder]), '--bail'];
+      },
+      verify({ code, diagnoses: [first], output }) {
+        expect([first?.summary, first?.evidence, first?.confirmation].join(' '), output).toMatch(text);
+        expect([code, first?.nodes]).toEqual([1, nodes]);
+      },
+    }),
+  ),
   {
     title: 'a wrong health check port is reported once, and blocks what depends on it',
     live: true,

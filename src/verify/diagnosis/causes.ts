@@ -171,8 +171,8 @@ export interface SearchResult {
   readonly peers?: readonly string[];
   /** Set if the suspects only fit the failure, without a working copy or an experiment behind them. */
   readonly isGuess?: boolean;
-  /** A sentence of further evidence, such as the line that made a setting. */
-  readonly source?: string | undefined;
+  /** Sentences of further evidence, such as the line that made a setting. */
+  readonly evidence?: readonly string[];
 }
 
 /** What went wrong where, and the settings that can explain it, most likely first. */

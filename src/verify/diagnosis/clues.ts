@@ -26,7 +26,16 @@ function readAlerts({ recording, faultChangeUs }: Incident, node: string): reado
   // What a backup has reported before the first fault shows only when it takes over.
   const sinceUs = recording.entries('fault')[1] ? faultChangeUs : 0;
   const lines = recording.entries('log').filter((line) => line.node === node && line.timeUs >= sinceUs);
-  return [...new Set(lines.flatMap(({ text }) => ALERT.exec(text)?.[0].slice(0, 200) ?? []))].slice(-MAX_QUOTED);
+  return [
+    ...new Set(
+      lines.flatMap(
+        ({ text }) =>
+          ALERT.exec(text)?.[0]
+            .replace(/ \d+#\d+: \*\d+|, client: .*(?=, upstream)/g, '')
+            .slice(0, 200) ?? [],
+      ),
+    ),
+  ].slice(-MAX_QUOTED);
 }
 
 function readIfRecorded<T>(read: () => readonly T[]): readonly T[] {
@@ -93,9 +102,17 @@ export function readClues(incident: Incident, symptoms: readonly Symptom[]): Clu
   const statuses = incident.recording
     .samples(incident.faultChangeUs)
     .flatMap(({ sample }) => (!sample.ok && sample.status) || []);
+  const misbehaving = findMisbehavingDirectors(incident, symptoms);
+  // A session has two ends. If no director has a route, they more often share a mistake.
+  const routers = getRoutingDomains(lab).flatMap((domain) => domain.routers);
+  const isRouting = failure.id.endsWith('.nexthops');
+  const ends = misbehaving[0] ? routers : directors;
+  const named = [...others, ...lab.nodes.filter(({ name }) => isRouting && misbehaving.includes(name))];
   return {
+    statuses: [...new Set(statuses)].map(String),
     nodes: [
-      ...findMisbehavingDirectors(incident, symptoms),
+      ...misbehaving,
+      ...(isRouting ? ends : []),
       ...others.flatMap(({ name }) => (incident.isFaulty(name) ? [] : name)),
     ],
     topics: [
@@ -104,8 +121,8 @@ export function readClues(incident: Incident, symptoms: readonly Symptom[]): Clu
       hasUnhealthyServer ? 'backend' : [],
       failure.id,
     ].flat(),
-    words: [failure.subject, target?.vip, target?.port, ...new Set(statuses), ...others.flatMap(getNodeAddresses)].map(
-      (word) => String(word ?? ''),
+    words: [failure.subject, target?.vip, target?.port, ...named.flatMap(getNodeAddresses)].map((word) =>
+      String(word ?? ''),
     ),
     alerts: [...alerts, ...(failure.about?.messages ?? [])],
   };

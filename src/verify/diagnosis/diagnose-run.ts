@@ -134,7 +134,7 @@ export function diagnoseStartFailure(
   output: string,
   previous?: Lab,
 ): Diagnosis | undefined {
-  const lines = rankLineChanges(lab, { nodes, topics: [], words: [], alerts: [output] }, previous);
+  const lines = rankLineChanges(lab, { nodes, topics: [], words: [], statuses: [], alerts: [output] }, previous);
   const best = lines.find(({ file }) => nodes.includes(file.node));
   if (!best) return undefined;
   const suspects = lines.map(describeLineChange).filter(({ text }) => text === describeLineChange(best).text);
@@ -148,7 +148,8 @@ function selectSuspects(traced: readonly Suspect[], found: SearchResult | undefi
   if (!likely) return suspects;
   const alike = traced.filter(({ text }) => text === likely.text);
   const isShared = (others: readonly Suspect[]) => (one: Suspect) => others.some(({ node }) => node === one.node);
-  if (isGuess || !suspects[0]) return [...alike, ...suspects.filter(isShared(alike))];
+  if (isGuess || !suspects[0])
+    return [...alike, ...suspects.filter((one) => likely.cause === 'announcement' || isShared(alike)(one))];
   if (suspects[0].cause === 'line') {
     // A difference from the model only repeats the line, and an experiment overrules another setting.
     const isEffect =
@@ -183,7 +184,7 @@ export function toDiagnosis(symptoms: readonly Symptom[], found?: SearchResult):
     ([text, own]) => `On ${formatList(listNodes(own))}, ${text}.`,
   );
   const evidence = new Set(
-    [...suspects.map((suspect) => suspect.evidence), found?.source].flatMap((text) => text ?? []),
+    [...suspects.map((suspect) => suspect.evidence), ...(found?.evidence ?? [])].flatMap((text) => text ?? []),
   );
   const unquoted = events.filter((event) => ![...evidence].some((text) => event.includes(text)));
   const fixes = suspects

@@ -16,6 +16,7 @@ import {
   findTroubledScript,
   findUnexecutableScripts,
 } from '../../programs/keepalived/log.ts';
+import { findLoggedState } from '../analysis/directors.ts';
 import { findAdvertSenders } from '../analysis/vrrp-sender.ts';
 import type { Cause, Suspect } from './causes.ts';
 import { DEFAULT_STATUS_CODES } from './config-differences.ts';
@@ -206,11 +207,20 @@ export function explainMissingResignation(incident: Incident): readonly Suspect[
       ? `the track weight lowers the priority to ${priority}, ${obstacle}`
       : `no track_script or track_interface of ${vrrp.name} has reacted to ${fault.text}`;
     const evidence = `${node} still sends adverts for ${vrrp.name} with priority ${priority}`;
+    const moved = lab.vrrp.find(
+      (other) =>
+        other !== vrrp &&
+        (!other.sync || other.sync !== vrrp.sync) &&
+        incident.fault?.segments.includes(other.segment) &&
+        findLoggedState(recording, other, node) === 'FAULT',
+    );
+    const apart = `no vrrp_sync_group or track_interface makes ${vrrp.name} fail over with ${moved?.name}`;
     return [
       ...findDisabledTrackScripts(incident, node),
       ...quoteLog(incident, node, findTrackerWarnings),
       ...(incident.isFaulty(backup.node) ? [] : quoteLog(incident, backup.node, findFailingTrackScripts)),
       ...incident.findSuspects([node], 'vrrp-tracking'),
+      ...(moved ? [{ cause: 'vrrp-sync', node, text: apart, evidence } as const] : []),
       {
         cause: incident.fault?.kind === 'hang' && !hasDropped ? 'hung-program' : 'vrrp-tracking',
         node,

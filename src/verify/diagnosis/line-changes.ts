@@ -35,8 +35,8 @@ export interface NodeText {
 
 /** Replaces adjacent lines of a file with those of a counterpart. */
 export interface LineChange {
-  /** `spelling` is a similar word elsewhere, and `default` is the program's behaviour without the line. */
-  readonly origin: 'previous' | 'peer' | 'sibling' | 'spelling' | 'default';
+  /** `spelling` is a similar word elsewhere, `unused` a definition without a reference, and `default` is the program's behaviour without the line. */
+  readonly origin: 'previous' | 'peer' | 'sibling' | 'spelling' | 'unused' | 'default';
   readonly file: NodeText;
   /** The first of the removed lines, or else the one after which the others are added. */
   readonly at: Line;
@@ -206,21 +206,62 @@ function compareSiblings(file: NodeText): readonly LineChange[] {
   );
 }
 
+/** Compares what a router's file says about each neighbour or interface with what it says about the next one. */
+function compareNeighbours(file: NodeText): readonly LineChange[] {
+  const findOwner = (line: Line) =>
+    [line, ...listAncestors(line)]
+      .flatMap(({ text }) => /^(neighbor|interface|protocol bgp) (?!lo\b)\S+/.exec(text)?.[0] ?? [])
+      .at(-1);
+  const owners = [...groupBy(file.lines, findOwner)].flatMap(([owner, lines]) =>
+    owner ? { kind: owner.replace(/ .*/, ''), name: owner.replace(/.* /, ''), lines } : [],
+  );
+  const withoutAddresses = ({ text }: Line) => text.replaceAll(/\d+(\.\d+){3}/g, '');
+  return [...groupBy(owners, ({ kind }) => kind).values()].flatMap((group) =>
+    group.flatMap((own, i) => {
+      const other = group[(i + 1) % group.length] ?? own;
+      const theirs = other.lines.map((line) => ({
+        ...line,
+        text: substituteNames(line.text, { [other.name]: own.name }),
+      }));
+      return diffLines(own.lines, theirs, (a, b) => withoutAddresses(a) === withoutAddresses(b)).map(
+        (hunk): LineChange => {
+          // The lines of a neighbour are spread over several blocks.
+          const at = hunk.removed[0] ?? (own.kind === 'neighbor' ? hunk.added[0] : undefined);
+          return {
+            ...hunk,
+            at: at && at.number > hunk.at.number ? at : hunk.at,
+            origin: 'sibling',
+            file,
+            counterpart: file,
+          };
+        },
+      );
+    }),
+  );
+}
+
+/** Matches a statement that has no effect unless another one refers to its name. */
+const DEFINITION =
+  /^(?:route-map|(?:ip|ipv6) prefix-list|filter|vrrp_script|vrrp_track_\w+|acl|backend|upstream|peers) ([\w.-]+)/;
+
 /** Finds the arguments that nothing else refers to, and that nearly equal an address of the lab or another statement's argument. */
 function compareSpellings(lab: Lab, files: readonly NodeText[]): readonly LineChange[] {
   const vips = listServices(lab).map(({ vip }) => vip);
   const known = [...vips, ...listUnpooledNodes(lab).flatMap(getNodeAddresses)];
   const uses = files.flatMap((file) =>
     file.lines.flatMap((line) =>
-      splitWords(line.text).flatMap((word) =>
-        word.length > 2 && word !== getKeyword(line) ? { word, file, line } : [],
-      ),
+      splitWords(line.text).flatMap((word) => (word.length > 2 ? { word, file, line } : [])),
     ),
   );
   if (uses.length ** 2 > MAX_COMPARISONS) return [];
   const byWord = groupBy(uses, ({ word }) => word);
   return [...byWord.values()].flatMap(([{ word, file, line }, again]): LineChange | [] => {
-    if (again || known.includes(word) || SERVER_LINE.test(line.text)) return [];
+    if (again || word === getKeyword(line) || known.includes(word) || SERVER_LINE.test(line.text)) return [];
+    const unused: LineChange | [] =
+      DEFINITION.exec(line.text)?.[1] === word ? { origin: 'unused', file, at: line, removed: [line], added: [] } : [];
+    // Keywords, timers, AS numbers and networks resemble each other without being mistyped.
+    const isPathOrPort = [':', '/'].some((sign) => line.text.includes(`${sign}${word}`));
+    if (/\.0$/.test(word) || !(isPathOrPort || /[A-Z_.:]/.test(word))) return unused;
     const isNear = (other: string) =>
       other !== word &&
       (distance(word.toLowerCase(), other.toLowerCase()) <= (word.length > 6 ? 2 : 1) ||
@@ -228,7 +269,7 @@ function compareSpellings(lab: Lab, files: readonly NodeText[]): readonly LineCh
     const isAddress = /^\d+\.|:/.test(word);
     const use = isAddress ? undefined : uses.find((u) => isNear(u.word) && getKeyword(u.line) !== getKeyword(line));
     const meant = use?.word ?? vips.find((vip) => isNear(vip) && !splitWords(file.text).includes(vip));
-    if (!meant) return [];
+    if (!meant || DEFINITION.exec(line.text)?.[1] === word) return unused;
     const added = [{ ...(use?.line ?? line), text: substituteNames(line.text, { [word]: meant }) }];
     return { origin: 'spelling', file, at: line, removed: [line], added, counterpart: use?.file };
   });
@@ -254,7 +295,7 @@ export function listLineChanges(lab: Lab, previous?: Lab): readonly LineChange[]
       ...peers.flatMap((peer) =>
         findSame(peer.files, file).flatMap((other) => compareWithPeer(file, other, pairNames(lab, node, peer.node))),
       ),
-      ...compareSiblings(file),
+      ...(detectProgram(file.text)?.role === 'router' ? compareNeighbours(file) : compareSiblings(file)),
       ...file.lines.map((at) => ({ origin: 'default' as const, file, at, removed: [at], added: [] })),
     ]);
     return [...changes, ...compareSpellings(lab, files)];

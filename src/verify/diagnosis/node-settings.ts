@@ -428,7 +428,9 @@ function* inspectNftables(lab: Lab, { output }: NodeSnapshot): Settings {
     table = /^table (\S+ \S+)/.exec(line)?.[1] ?? table;
     chain = /^chain (\S+)/.exec(rule)?.[1] ?? chain;
     // The rules of iptables-nft are reported with iptables.
-    const isNative = !table.endsWith(' keepalived') && !output.iptables.includes(`*${table.replace(/^ip6? /, '')}\n`);
+    const isNative =
+      !table.endsWith(' keepalived') &&
+      !(output.iptables.includes(`*${table.replace(/^ip6? /, '')}\n`) && output.iptables.includes(`\n:${chain} `));
     const isRuleOrPolicy = handle ?? /^type .* hook .* policy drop/.test(rule);
     // A rule without a counter may never have matched.
     const action = rule.includes('packets 0 ')

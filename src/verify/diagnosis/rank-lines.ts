@@ -25,6 +25,8 @@ export interface Clues {
   readonly topics: readonly string[];
   /** Names, addresses and ports that took part. */
   readonly words: readonly string[];
+  /** The HTTP statuses of the failed requests. */
+  readonly statuses: readonly string[];
   /** What the programs themselves have reported. */
   readonly alerts: readonly string[];
 }
@@ -33,7 +35,7 @@ export interface Clues {
 const TOPICS: readonly (readonly [topic: RegExp, deciding: RegExp, related: RegExp])[] = [
   [
     /no-health-check|^health\.removed/,
-    /^(real_)?server |next_upstream/,
+    /^(real_)?server |next_upstream|^retries 0/,
     /check|_GET|redispatch|retr|inter |fall |delay_loop/i,
   ],
   [
@@ -43,8 +45,8 @@ const TOPICS: readonly (readonly [topic: RegExp, deciding: RegExp, related: RegE
   ],
   [
     /tracking|^script|vrrp-log|standby|hung-program/,
-    /^(script|weight -|process)|curl|pidof|pgrep|killall/,
-    /track|script|notify|exit|interface/,
+    /^(script |weight |process |exit)|curl|pidof|pgrep|killall/,
+    /track|vrrp_script|notify|interface/,
   ],
   [
     /^vrrp|\.(master|garp)|^vip|^cluster/,
@@ -53,8 +55,8 @@ const TOPICS: readonly (readonly [topic: RegExp, deciding: RegExp, related: RegE
   ],
   [
     /nexthops|^(bgp|ospf|announcement|routing|multipath)/,
-    /prefix-list|export|network|redistribute|remote-as|\bnet\b|passive|shutdown/,
-    /neighbor|route|filter|protocol|ospf|bgp/,
+    /^ip(v6)? (prefix-list|route)|^export|^network|redistribute|\bnet\b|passive|shutdown|\b(deny|stub|disabled)\b|maximum-paths 1$/,
+    /neighbor|route|filter|protocol|ospf|bgp|match/,
   ],
   [/sticky|affinity|^persistence|^schedul/, /stick|hash|balance|persistence|lb_algo|cookie/, /peer|server /],
   [/connection-sync/, /sync_daemon/, /preempt/],
@@ -64,7 +66,7 @@ const TOPICS: readonly (readonly [topic: RegExp, deciding: RegExp, related: RegE
   [/^(proxy|files)\./, /use_backend|^acl|location|server_name|proxy_pass/, /backend|server|listen|bind|virtual/],
   [
     /^(service|table|listener|forwarding|dr|tun|f?nat)|outage|responds/,
-    /deny|reject|return [45]|-proxy|proxy_protocol|\b(ssl|https|disabled|down|source|proxy_bind)\b|weight 0|timeout.* \d\d?(ms)?;?$/,
+    /deny|reject|return [45]|-proxy|proxy_protocol|\b(ssl|https|disabled|down|source|proxy_bind)\b|weight 0|timeout \w+ \d\d?$| \d\d?ms/,
     /^(bind|listen|mode|timeout|proxy_|http-|\w+_backend|(\w+_)?server |virtual_ip|ip |sysctl|tc )|-[aA] -/,
   ],
 ];
@@ -73,11 +75,15 @@ const TOPICS: readonly (readonly [topic: RegExp, deciding: RegExp, related: RegE
 const IDENTITY =
   /^(priority|state|hostname|node|localpeer|description|lvs_id|router_id|log|notification_\w+|set (metric|as-path|local-preference)|(ip ospf )?cost|bgp_(med|path|local_pref))\b/;
 
+/** Matches the statements that turn something off, which a working file rarely has. */
+const DISABLING = /\b(deny|drop|shutdown|disabled|down|passive|stub|off|export none|weight 0)\b|=0\b|^ip(v6)? route \d/;
+
 const ORIGIN_SCORES: Readonly<Record<LineChange['origin'], number>> = {
   previous: 12,
   peer: 7,
-  sibling: 2,
+  sibling: 3,
   spelling: 1.5,
+  unused: 3.5,
   default: 0,
 };
 
@@ -85,8 +91,6 @@ export interface RankedChange extends LineChange {
   readonly score: number;
   /** Whether the failure is about this kind of statement, or a program has named it. */
   readonly isRelevant: boolean;
-  /** The words that only one side has. */
-  readonly words: readonly string[];
 }
 
 /** Returns whether a change is one from another copy of the same file. */
@@ -150,21 +154,27 @@ export function rankLineChanges(lab: Lab, clues: Clues, previous?: Lab): readonl
     );
     const countMentions = (words: readonly string[]) =>
       Math.min(2, new Set(words.filter((w) => w.length > 1 && mentioned.has(w))).size);
-    if (!hasOtherCopy(change) && fit === 0 && !cited) return [];
+    const hasStatus = clues.statuses.some((status) => listWords(removed).includes(status));
+    // The last command of a script gives its exit status.
+    const isResult = file.text.startsWith('#!') && mentioned.has(basename(file.path)) && at === file.lines.at(-1);
+    if (!hasOtherCopy(change) && fit === 0 && !cited && !hasStatus && !isResult) return [];
     const score = sum([
       ORIGIN_SCORES[origin],
       fit,
       cited ? 8 : 0,
+      hasStatus ? 3 : 0,
+      isResult ? 5 : 0,
+      matches(DISABLING, removed) && !matches(DISABLING, added) ? 1.5 : 0,
       clues.nodes.includes(file.node) ? 3 : 0,
       0.5 * countMentions(listWords(lines)) + 0.3 * countMentions(listWords(ancestors)),
       // A mistyped word, unlike a constant such as UDP, is rarer than the intended one. It also stands out from more counterparts.
       ours[0] && theirs[0] && !/^[A-Z]{2,4}$/.test(ours[0]) ? 0.5 * Math.sign(countUses(theirs) - countUses(ours)) : 0,
       hasOtherCopy(change) && witnesses.get(getPlace(change))?.[1] ? 0.5 : 0,
       // Of two sides, the one that lacks something is more often wrong, and so is the backup, which gets no traffic.
-      ours[0] ? 0 : 0.2,
+      (origin === 'sibling' ? ours : removed)[0] ? 0 : 0.2,
       0.1 * (lab.nodes.findIndex(({ name }) => name === file.node) / lab.nodes.length),
     ]);
-    return { ...change, score, isRelevant: fit > 0 || cited, words: [...ours, ...theirs] };
+    return { ...change, score, isRelevant: fit > 0 || cited };
   });
   return uniqueBy(
     ranked.sort((a, b) => b.score - a.score),
@@ -174,7 +184,11 @@ export function rankLineChanges(lab: Lab, clues: Clues, previous?: Lab): readonl
 
 /** Returns whether trying a change can show anything. Without a server or a whole block, a failure is only hidden. */
 export function isTestable({ file, origin, at }: LineChange): boolean {
-  return file.path.startsWith('/') && (origin !== 'default' || !(SERVER_LINE.test(at.text) || at.text.endsWith('{')));
+  return (
+    file.path.startsWith('/') &&
+    origin !== 'unused' &&
+    (origin !== 'default' || !(SERVER_LINE.test(at.text) || at.text.endsWith('{')))
+  );
 }
 
 function quote(lines: readonly Line[]): string {
@@ -199,8 +213,9 @@ export function describeLineChange({
   const other = {
     previous: 'the old version',
     peer: `${counterpart?.node} (${position})`,
-    sibling: `another server (${position})`,
+    sibling: `its sibling (${position})`,
     spelling: position,
+    unused: '',
     default: '',
   }[origin];
   const suspect = { cause: 'line', node: file.node } as const;
@@ -209,6 +224,13 @@ export function describeLineChange({
     return { ...suspect, text, fix: `Add ${quote(added)} after ${place}.`, change: `${quote(added)} after ${place}` };
   }
   const text = `${place} has ${quote(removed)}`;
+  if (origin === 'unused')
+    return {
+      ...suspect,
+      text: `${text}, which no statement uses`,
+      fix: `Add the statement that refers to ${place}.`,
+      change: '',
+    };
   if (!added[0])
     return {
       ...suspect,

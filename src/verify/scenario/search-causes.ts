@@ -88,6 +88,10 @@ export class CauseSearch {
   readonly #options: SearchOptions;
   readonly #experiments: Experiment[] = [];
   readonly #failures: { step: number; clues: Clues; suspect: Suspect | undefined }[] = [];
+  /** The lines whose change alone has not helped. */
+  readonly #refuted = new Set<RankedChange | undefined>();
+  /** The cure of an earlier trial, which stays in place while the search looks for a second mistake. */
+  #base: Group = [];
   #deadlineMs = 0;
   #trialMs = TRIAL_MS;
   #trialCount = 0;
@@ -165,14 +169,21 @@ export class CauseSearch {
     const all = this.#failures.map(({ clues }) => clues);
     const collect = (key: keyof Clues) => first.flatMap(({ clues }) => clues[key]);
     // The lab expects the services of all directors, so each fails the one that only its peer has.
-    const isDisputed = lab.sourceMap !== undefined && collect('topics').includes('table.services');
+    const isRequested = !lab.hasDerivedScenario && collect('topics').includes('service.responds');
+    const isDisputed = lab.sourceMap !== undefined && !isRequested && collect('topics').includes('table.services');
     const nodes = isDisputed
       ? []
       : (all.find((clues) => clues.nodes.some((name) => getNode(lab, name).kind === 'director'))?.nodes ??
         collect('nodes'));
     const lines = rankLineChanges(
       lab,
-      { nodes, topics: collect('topics'), words: collect('words'), alerts: collect('alerts') },
+      {
+        nodes,
+        topics: collect('topics'),
+        words: collect('words'),
+        statuses: collect('statuses'),
+        alerts: collect('alerts'),
+      },
       this.#options.previous,
     );
     const known = first.find(({ suspect }) => suspect)?.suspect;
@@ -197,21 +208,50 @@ export class CauseSearch {
             )
             .slice(0, 1)
         : [];
+    const describeOthers = (heading: string, others: readonly RankedChange[]) =>
+      others
+        .slice(0, MAX_LIKELY_LINES - 1)
+        .map((line) => `${heading}: on ${line.file.node}, ${describeLineChange(line).text}`);
+    // A second mistake may show only in a step that did not run.
+    const listOtherDifferences = (named: Group) => {
+      const isNamed = ({ file, counterpart, removed, added }: RankedChange) =>
+        named.some(
+          ({ node, line }) =>
+            [file.node, counterpart?.node].includes(node) &&
+            (line
+              ? line.file.path === file.path &&
+                [...removed, ...added].some(({ number }) =>
+                  [...line.removed, ...line.added].some((one) => one.number === number),
+                )
+              : !file.path.startsWith('/')),
+        );
+      const rest = lines.filter((line) => hasOtherCopy(line) && !isNamed(line));
+      return describeOthers(
+        'Another difference, not tested',
+        uniqueBy(rest, ({ file }) => file.path),
+      );
+    };
     if (cure) {
-      const related = cure.suspects.flatMap(listSources).map(describeLineChange);
-      return { ...cure, suspects: [...cure.suspects, ...related].map((suspect) => toRecorded(lab, suspect)) };
+      const suspects = [...cure.suspects, ...cure.suspects.flatMap(listSources).map(toCandidate)];
+      const evidence = [...(cure.evidence ?? []), ...listOtherDifferences(suspects)];
+      return { ...cure, suspects: suspects.map((suspect) => toRecorded(lab, suspect)), evidence };
     }
-    const likely = selectLikelyLines(
-      eligible.filter(
-        (line) => !isExplained || line.origin === 'previous' || line.isRelevant || sharesWords(line, known),
-      ),
+    const remaining = eligible.filter((line) =>
+      isExplained
+        ? line.origin === 'previous' || (hasOtherCopy(line) && (line.isRelevant || sharesWords(line, known)))
+        : hasOtherCopy(line) || line.origin === 'default' || !this.#refuted.has(line),
     );
+    const likely = selectLikelyLines(remaining);
+    const isGuess = !likely.some(hasOtherCopy);
+    const others = isGuess
+      ? describeOthers('This line also fits', uniqueBy(remaining, ({ at }) => at.text).slice(1))
+      : listOtherDifferences(likely.map(toCandidate));
     return {
       step,
       suspects: likely.map((line) => toRecorded(lab, toCandidate(line))),
       ...(!nodes[0] && likely[0]?.origin === 'peer' && { peers: [likely[0].counterpart?.node ?? []].flat() }),
-      isGuess: !likely.some(hasOtherCopy),
-      source: known && findSourceLine(lab, known),
+      isGuess,
+      evidence: [(isGuess && known && findSourceLine(lab, known)) || [], others].flat(),
     };
   }
 
@@ -241,25 +281,44 @@ export class CauseSearch {
       await testbed.clock.sleep(reactionMs, testbed.signal);
       const settings = groupByCorrection(await findCurrentDifferences(testbed, experiment));
       let isReproduced = false;
+      let found: SearchResult | undefined;
       for (const trial of listTrials(testbed, experiment)) {
         // A trial that takes its port from the files cannot judge a change of them.
-        const attempts = planAttempts(experiment, trial, settings, trial.ignoresFiles ? [] : edits, known);
+        const open = settings.filter(
+          (group) =>
+            !group.some((one) => this.#base.some(({ node, text }) => node === one.node && text.startsWith(one.text))),
+        );
+        const untouched = edits.filter(
+          ({ at }) => !trial.ignoresFiles && !this.#base.some(({ line }) => line?.at === at),
+        );
+        const attempts = planAttempts(experiment, trial, open, untouched, known);
+        if (found && (trial.isDelayed || trial.ignoresFiles)) continue;
         const baseline = attempts[0] && (await this.#runTrial(trial, [], 0));
         if (!baseline || baseline.success) continue;
         const cure = await this.#findCure(experiment, trial, baseline, attempts);
-        if (cure) return { step, ...cure };
+        if (found && cure?.confirmation)
+          return {
+            ...found,
+            suspects: [...found.suspects, ...cure.suspects],
+            confirmation: `${found.confirmation}; then, ${cure.confirmation}`,
+          };
+        found ??= cure && { step, ...cure };
+        this.#base = found?.suspects ?? [];
         isReproduced = !trial.ignoresFiles;
-        if (isReproduced) break;
+        // Once the directors are in order, the requests can show a second mistake.
+        if (cure ? !cure.confirmation || !(trial.isDelayed || trial.ignoresFiles) : isReproduced) break;
       }
+      if (found) return found;
       // There is no time to heal a fault, or to try the same corrections again.
       if (faults[0] || isReproduced) break;
     }
     return undefined;
   }
 
-  /** Returns undefined if there is no time left. */
-  async #runTrial(trial: Trial, candidates: Group, waitMs: number): Promise<TrialResult | undefined> {
+  /** Returns undefined if there is no time left, or the trial shows nothing. */
+  async #runTrial(trial: Trial, candidates: Group, ownWaitMs: number): Promise<TrialResult | undefined> {
     const testbed = this.#testbed;
+    const waitMs = this.#base[0] ? getSettlingMs(testbed.lab) : ownWaitMs;
     if (!this.#hasTime(waitMs)) return undefined;
     const startMs = performance.now();
     const what = candidates[2]
@@ -270,9 +329,10 @@ export class CauseSearch {
       lab: testbed.lab.name,
       text: `experiment ${++this.#trialCount} of the diagnosis, with ${what}`,
     });
-    const result = await withCorrections(testbed, candidates, () =>
+    const result = await withCorrections(testbed, [...this.#base, ...candidates], () =>
       testbed.clock.sleep(waitMs, testbed.signal).then(trial.run),
-    );
+    ).catch(ignoreObservationError);
+    if (result && !result.success) for (const { line } of candidates) this.#refuted.add(line);
     this.#trialMs = Math.max(this.#trialMs, performance.now() - startMs - this.#toRealMs(waitMs));
     return result;
   }
@@ -282,7 +342,7 @@ export class CauseSearch {
     trial: Trial,
     baseline: TrialResult,
     attempts: readonly Attempt[],
-  ) {
+  ): Promise<Omit<SearchResult, 'step'> | undefined> {
     const { lab } = this.#testbed;
     const expected =
       service &&
@@ -327,9 +387,13 @@ export class CauseSearch {
         if (kept) break;
       }
       const confirmation = `with ${describeCorrections(suspects)}, ${result.success}`;
-      // Removing a statement also cures a mistake in whatever it refers to.
-      if (suspects.some(({ line }) => line?.origin === 'default'))
-        return { suspects, source: `W${confirmation.slice(1)}` };
+      // Removing a statement also cures a mistake in whatever it refers to. If the directors' files contradict each other,
+      // the lab's servers follow one of them, which may be the wrong one.
+      const isContradicted =
+        lab.sourceMap &&
+        this.#failures.some(({ clues }) => clues.topics.some((id) => id === 'files.match' || id === 'table.forward'));
+      if (suspects.some(({ line }) => line?.origin === 'default' || (line?.origin === 'peer' && isContradicted)))
+        return { suspects, evidence: [`W${confirmation.slice(1)}`] };
       // Directors that disagree are reconciled by a change of either, so that cure does not show which is wrong.
       const peers = baseline.hasRivals
         ? suspects.flatMap(({ line }) => (line?.origin === 'peer' && line.counterpart?.node) || [])
@@ -386,7 +450,12 @@ function planAttempts(
   return [
     ...(trial.isDelayed
       ? []
-      : toAttempts(false, deviations, settings, ...(copies[0] ? [] : [...separate(settings), ...routes]))),
+      : toAttempts(
+          false,
+          deviations,
+          settings,
+          ...(copies[0] ? [] : [...separate(settings.filter(([one], i) => i === 0 || one?.mayBeNeeded)), ...routes]),
+        )),
     ...(known?.correction && !lines.some((line) => hasOtherCopy(line) && line.isRelevant)
       ? [...ofState, ...ofFiles]
       : [...ofFiles, ...ofState]),
@@ -455,11 +524,17 @@ function selectLikelyLines(lines: readonly RankedChange[]): readonly RankedChang
           line.isRelevant === best.isRelevant),
     )
     .slice(0, MAX_LIKELY_LINES);
-  return lines.filter((line) =>
-    own.some(
-      ({ origin, file, at }) => origin === line.origin && file.name === line.file.name && at.number === line.at.number,
-    ),
-  );
+  const keys = own.map(getLineKey);
+  return lines.filter((line) => keys.includes(getLineKey(line))).slice(0, 2 * MAX_LIKELY_LINES);
+}
+
+/** Returns a text that the copies of a mistake share, in one file or in those of several nodes. */
+function getLineKey(line: RankedChange): string {
+  const { origin, file, at, added } = line;
+  const place = hasOtherCopy(line)
+    ? [file.name, at.number]
+    : [file.path, at.text, origin !== 'default' && at.parent?.text];
+  return JSON.stringify([origin, place, added.map(({ text }) => text)]);
 }
 
 function describeCorrections(candidates: Group): string {
@@ -501,10 +576,10 @@ async function findCurrentDifferences(testbed: Testbed, { differences }: Experim
 
 /** Groups the nodes that have the same mistake. */
 function groupByCorrection(suspects: Group): readonly Group[] {
-  const groups = new Map<string, Suspect[]>();
+  const groups = new Map<string, Candidate[]>();
   for (const suspect of suspects) {
-    const key = `${suspect.correction?.description} ${suspect.text}`;
-    groups.set(key, [...(groups.get(key) ?? []).filter(({ node }) => node !== suspect.node), suspect]);
+    const key = suspect.line ? getLineKey(suspect.line) : `${suspect.correction?.description} ${suspect.text}`;
+    groups.set(key, [...(groups.get(key) ?? []).filter(({ node, line }) => line || node !== suspect.node), suspect]);
   }
   return [...groups.values()];
 }

@@ -58,7 +58,7 @@ const TRIAL_CHECKS = {
   connections: /^health\.result|^table\.(servers|weight)|^service\.(responds|servers)/,
   healthChecks: /^health\.result/,
   requests:
-    /^service\.(responds|clients|servers|available)|\.(outage|impact|return|reply)$|^expect\.responds|^failover\.master/,
+    /^service\.(responds|clients|servers|available)|\.(outage|impact|return|reply)$|^expect\.responds|^failover\.master|^health\.result|^table\.forward|\.nexthops$|^vrrp\.(master|standby)/,
   vipOwner: /^vip\.arp|^(dr|tun)\.source/,
   largeRequests: /\.(mtu|integrity)$/,
 } as const;

@@ -144,7 +144,11 @@ describe('a failed request to a proxy', () => {
     expect(diagnoseRequest('10.0.0.100', down)).toMatchObject([
       {
         summary: "On lb1, HAProxy's backend app has no available server.",
-        evidence: [expect.any(String), 'Server app/web1 is DOWN, reason: Layer4 connection problem.'],
+        evidence: [
+          expect.any(String),
+          'Server app/web1 is DOWN, reason: Layer4 connection problem.',
+          expect.stringContaining('lb1 logged "[ALERT]'),
+        ],
       },
     ]));
 
@@ -327,12 +331,19 @@ describe('an outage', () => {
       }),
     ).toEqual(['On lb1, web has no health check, so rs stays in the table after it fails.']));
 
+  const overdue = { ...outage, result: { ...outage.result, metrics: { budgetMs: 5 } } };
+
+  it('is not traced through a request that the budget allows to be lost', () =>
+    expect(diagnose({ ...outage, packets: TO_DIRECTOR, lab: createLab('fault: "kill:lb1"') })).toMatchObject([
+      { cause: 'unknown', nodes: [] },
+    ]));
+
   it.each([
     ['loss:c=100%', TO_DIRECTOR, { cause: 'expectation', nodes: ['c'] }],
     ['mute:lb1', TO_SERVER, { nodes: ['lb1'], summary: expect.stringContaining('c → lb1, and it ended at lb1') }],
     ['mute:rs', [...TO_SERVER, reply(12, 'lb2')], { cause: 'no-health-check', nodes: ['lb1'] }],
   ])('is not blamed on a node that a frame did not reach because of %s', (fault, packets, expected) =>
-    expect(diagnose({ ...outage, lab: createLab(`fault: "${fault}"`, ''), packets })).toMatchObject([expected]),
+    expect(diagnose({ ...overdue, lab: createLab(`fault: "${fault}"`, ''), packets })).toMatchObject([expected]),
   );
 
   it.each([
@@ -371,7 +382,7 @@ describe('an outage', () => {
 
   it('is explained by a stale neighbour entry', () => {
     const packets = [vrrpPacket(100, { srcMac: getMac('lb2'), priority: 90 }), hop(900, 'c', 'lb1')];
-    expect(diagnose({ ...outage, lab: createLab('fault: "kill:lb1"'), packets })).toMatchObject([
+    expect(diagnose({ ...overdue, lab: createLab('fault: "kill:lb1"'), packets })).toMatchObject([
       { cause: 'stale-neighbour', nodes: ['c'] },
     ]);
   });
@@ -467,7 +478,15 @@ it.each([
 });
 
 it('reports the warnings about a configuration once', () =>
-  expect(diagnose({ result: { id: 'configuration.clean', actual: "lb2: Unknown keyword 'priorty'" } })).toMatchObject([
+  expect(
+    diagnose({
+      result: {
+        id: 'configuration.clean',
+        actual: "lb2: Unknown keyword 'priorty'",
+        about: { messages: ["Unknown keyword 'priorty'"] },
+      },
+    }),
+  ).toMatchObject([
     {
       cause: 'configuration',
       summary: `On lb2, loading the configuration gave the warning "Unknown keyword 'priorty'".`,

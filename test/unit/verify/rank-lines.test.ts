@@ -1,0 +1,83 @@
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import type { Lab } from '../../../src/core/model/lab.ts';
+import { createFile } from '../../../src/nodes/base/node-config.ts';
+import { diagnoseStartFailure } from '../../../src/verify/diagnosis/diagnose-run.ts';
+import { applyLineChanges, listLineChanges } from '../../../src/verify/diagnosis/line-changes.ts';
+import { describeLineChange, rankLineChanges } from '../../../src/verify/diagnosis/rank-lines.ts';
+import { labFromYaml } from '../../support/lab-fixtures.ts';
+
+const LAB = labFromYaml(`lab: x
+segments: { lan: 10.0.0.0/24 }
+nodes:
+  lb1: { kind: director, lan: 10.0.0.1 }
+  lb2: { kind: director, lan: 10.0.0.2 }
+  c: { kind: client, lan: 10.0.0.9 }
+  rs: { kind: realserver, lan: 10.0.0.3 }
+services:
+  web: { vip: 10.0.0.100, port: 80, mode: dr, reals: { rs: 1 } }
+vrrp:
+  VI: { on: lan, id: 51, priorities: { lb1: 100, lb2: 90 }, addresses: [web] }
+`);
+
+/** Returns a lab whose directors have these files. */
+function createLab(...texts: readonly string[]): Lab {
+  const nodes = LAB.nodes.map((node, i) =>
+    texts[i] ? { ...node, files: { '/etc/x.conf': { ...createFile(texts[i]), path: `${node.name}.conf` } } } : node,
+  );
+  return { ...LAB, nodes };
+}
+
+function findBest(lab: Lab, topic: string, previous?: Lab): string | undefined {
+  const [best] = rankLineChanges(
+    lab,
+    { nodes: ['lb1'], topics: [topic], words: [], statuses: [], alerts: [] },
+    previous,
+  );
+  return best && describeLineChange(best).text;
+}
+
+it('restores the old version with all of its changes', () => {
+  const text = fc
+    .array(fc.constantFrom('a 1', 'a 2', 'b', 'c {', '}'), { minLength: 1 })
+    .map((lines) => lines.join('\n'));
+  fc.assert(
+    fc.property(text, text, (now, old) => {
+      const changes = listLineChanges(createLab(now), createLab(old)).filter(({ origin }) => origin === 'previous');
+      expect(changes[0] ? applyLineChanges(changes[0].file, changes) : now).toBe(old);
+    }),
+  );
+});
+
+it('prefers the old version to the peer', () =>
+  expect(findBest(createLab('a 1\nb 2', 'a 3\nb 2'), 'run', createLab('a 1\nb 1'))).toBe(
+    'lb1.conf:2 has `b 2`, but the old version has `b 1`',
+  ));
+
+it('ignores what directors differ in on purpose', () =>
+  expect(
+    findBest(createLab('priority 9\nunicast_src_ip 10.0.0.1', 'priority 8\nunicast_src_ip 10.0.0.2'), 'run'),
+  ).toBeUndefined());
+
+it('does not quote a password', () =>
+  expect(findBest(createLab('auth_pass sesame', 'auth_pass other'), 'vrrp.master')).toMatch(
+    /^lb1.conf:1 has `auth_pass \*+`, whose masked/,
+  ));
+
+it.each([
+  ['health.removed', 'backend b\n server a 10.0.0.3:80 check\n server b 10.0.0.4:80', /:3 has .* its sibling/],
+  [
+    'bgp.nexthops',
+    'router bgp 1\n neighbor a remote-as 2\n neighbor b remote-as 2\n neighbor b shutdown',
+    /:4 has `neighbor b shutdown`/,
+  ],
+  ['bgp.nexthops', 'route-map OUT permit 10\nrouter bgp 1', /:1 .* which no statement uses/],
+  ['bgp.nexthops', 'router bgp 1\n network 10.0.0.10/32', /:2 .* instead of `network 10.0.0.100\/32`/],
+])('without a peer, explains %s by a line of %j', (topic, text, expected) =>
+  expect(findBest(createLab(text), topic)).toMatch(expected),
+);
+
+it('names the line that a program has rejected', () =>
+  expect(diagnoseStartFailure(createLab('a\nb\nc'), ['lb1'], 'parsing [/etc/x.conf:2]: unknown keyword')?.summary).toBe(
+    'On lb1, lb1.conf:2 has `b`.',
+  ));
