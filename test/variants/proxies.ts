@@ -531,6 +531,15 @@ scenario:
     output: /On lb2, .*send-proxy.*^failed files.match backend protocol: lb2 uses the PROXY protocol/ms,
   },
   {
+    title: 'no experiment confirms a listener that only the backup has',
+    files: renderProxyPair(
+      (own) =>
+        `DEFAULTS\nlisten web\n  bind :80${Number(own) === 2 ? ' accept-proxy' : ''}\n  server a 10.40.0.21:80 check`,
+    ),
+    code: 1,
+    output: /^Diagnosis of \S+ \(likely\) On lb2, \S+ has `bind :80 accept-proxy`/m,
+  },
+  {
     title: 'a stick table that is too small forgets its clients',
     files: haproxy(listen('stick-table type ip size 4\n  stick on src')),
     code: 1,

@@ -101,6 +101,7 @@ export function findUnsuppliedServers(context: DeriveContext): readonly FileFind
 /** The statements of HAProxy and nginx that wrap the connections to a server in another protocol. */
 const TRANSPORTS = {
   TLS: /^(default-)?server .* ssl( |$)|^proxy_pass https:|^proxy_ssl on/,
+  'TLS for health checks': /^(default-)?server .* (check-)?ssl( |$)|^(tcp|http)-check connect.* ssl/,
   'the PROXY protocol': /^(default-)?server .* send-proxy|^proxy_protocol on/,
 } as const;
 
@@ -127,6 +128,28 @@ export function findTransportMismatches(context: DeriveContext): readonly FileFi
       return { id: 'files.match', subject, verdict: 'failed', actual, node: proxy.node };
     }),
   );
+}
+
+/** Finds a port of a real server that one director checks with SSL_GET, and another with HTTP_GET. */
+export function findCheckerMismatches({ cluster, accepted }: DeriveContext): readonly FileFinding[] {
+  const checks = cluster.directors.flatMap(({ name: node, config }) =>
+    config.services
+      .flatMap(({ realServers }) => realServers)
+      .flatMap(({ address, port, checkers }) =>
+        checkers.map(({ statement, ...checker }) => ({
+          node,
+          ...statement,
+          endpoint: formatEndpoint(address.text, checker.port ?? port),
+        })),
+      ),
+  );
+  return [...groupBy(checks, ({ endpoint }) => endpoint)].flatMap(([endpoint, own]): FileFinding | [] => {
+    const [tls, plain] = ['SSL_GET', 'HTTP_GET'].map((keyword) => own.find(({ tokens }) => tokens[0] === keyword));
+    const subject = 'backend protocol';
+    if (!tls || !plain || tls.node === plain.node || accepted.includes(subject)) return [];
+    const actual = `${tls.node} checks ${endpoint} with TLS (${formatConfigLocation(tls.location)}) and ${plain.node} without; if it accepts both, add \`untested: ["${subject}"]\` to the lab file`;
+    return { id: 'files.match', subject, verdict: 'failed', actual, node: tls.node };
+  });
 }
 
 /**

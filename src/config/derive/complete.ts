@@ -13,7 +13,12 @@ import { formatConfigLocation, formatImportWarning, toDisplayPath } from '../../
 import { includesAddress } from '../../programs/keepalived/config-model.ts';
 import { getImportFolder } from '../discovery.ts';
 import { withStickySteps } from './affinity.ts';
-import { findBypassedListeners, findTransportMismatches, findUnsuppliedServers } from './backends.ts';
+import {
+  findBypassedListeners,
+  findCheckerMismatches,
+  findTransportMismatches,
+  findUnsuppliedServers,
+} from './backends.ts';
 import type { DeriveContext, DerivedEntry, ScriptPlan } from './context.ts';
 import { findFirewallDoubts, findUnloadableRules } from './firewall.ts';
 import { withMailServers } from './mail.ts';
@@ -61,6 +66,7 @@ export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], con
     ...mismatches,
     ...findUnsuppliedServers(context),
     ...findTransportMismatches(context),
+    ...findCheckerMismatches(context),
     ...reviewBackends(entries, context),
     ...reviewResponses(context),
     ...findBypassedListeners(context),

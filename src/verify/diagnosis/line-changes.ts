@@ -1,6 +1,5 @@
 // Lists the ways in which the lines of a node's files differ from a counterpart that may work.
 
-import { basename, normalize } from 'node:path';
 import { distance } from 'fastest-levenshtein';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNodeAddresses, listServices, listUnpooledNodes } from '../../core/model/lookup.ts';
@@ -50,6 +49,10 @@ export interface LineChange {
 const MAX_COMPARISONS = 4e6;
 const FILE_START: Line = { number: 0, text: '' };
 
+export function getFileName(path: string): string {
+  return path.slice(path.lastIndexOf('/') + 1);
+}
+
 function parseLines(text: string): readonly Line[] {
   const open: { line: Line; indent: number }[] = [];
   return text.split('\n').flatMap((raw, i) => {
@@ -66,7 +69,7 @@ function parseLines(text: string): readonly Line[] {
 /** Lists a node's configuration files and scripts. Other files may be secret, and are never quoted. */
 export function listNodeTexts({ sourceMap }: Lab, node: LabNode): readonly NodeText[] {
   const { keepalived, routing, setup, dpvsConf } = node;
-  const toName = (path: string) => (path.startsWith('/') ? toDisplayPath(path) : normalize(path));
+  const toName = (path: string) => (path.startsWith('/') ? toDisplayPath(path) : path.replace(/^\.\//, ''));
   const findSource = (name: string) => sourceMap?.files.find(({ path }) => path === name)?.lines.join('\n');
   const isQuotable = ([path, file]: readonly [string, UserFile]) =>
     findSource(toName(file.path)) ??
@@ -81,7 +84,7 @@ export function listNodeTexts({ sourceMap }: Lab, node: LabNode): readonly NodeT
     if (!file || file.path === STAND_IN_PATH || isDerivedConfig(readFileText(file))) return [];
     const name = toName(file.path);
     if (!/^\/(etc\/firewall|lab)\//.test(path)) return { name, path, text: readFileText(file) };
-    return { name, path: basename(path), text: findSource(name) ?? readFileText(file) };
+    return { name, path: getFileName(path), text: findSource(name) ?? readFileText(file) };
   });
   // The lab builds the table from ipvsadm rules, and does not install them.
   const rules = !keepalived && sourceMap?.items.find((item) => item.node === node.name && item.kind === 'service');

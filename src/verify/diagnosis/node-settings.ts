@@ -359,9 +359,14 @@ export function admitTraffic(suspect: Suspect, { protocol, port }: { protocol: s
   const [table, name] = suspect.chain;
   const number = PROTOCOL_NUMBERS[protocol] ?? protocol;
   const isNft = table.startsWith('nft ');
-  const rule = isNft
-    ? `${port ? `${protocol} dport ${port}` : `meta l4proto ${number}`} accept`
-    : `-p ${number}${port ? ` --dport ${port}` : ''} -j ACCEPT`;
+  const [nft, iptables] =
+    protocol === 'established'
+      ? ['ct state established,related', '-m conntrack --ctstate ESTABLISHED,RELATED']
+      : [
+          port ? `${protocol} dport ${port}` : `meta l4proto ${number}`,
+          `-p ${number}${port ? ` --dport ${port}` : ''}`,
+        ];
+  const rule = isNft ? `${nft} accept` : `${iptables} -j ACCEPT`;
   const chain = `${table.slice(4)} ${name}`;
   const [apply, undo] = isNft
     ? [

@@ -1,6 +1,5 @@
 // Orders the changes of lines by how well they fit a failure, and words them.
 
-import { basename } from 'node:path';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNodeAddresses, listServices, listUnpooledNodes } from '../../core/model/lookup.ts';
 import { subtractLines } from '../../core/text/output-diff.ts';
@@ -8,6 +7,7 @@ import { maskCredentials } from '../../core/text/secrets.ts';
 import { groupBy, sum, uniqueBy } from '../../core/util/lists.ts';
 import type { Suspect } from './causes.ts';
 import {
+  getFileName,
   type Line,
   type LineChange,
   listAncestors,
@@ -72,8 +72,9 @@ const TOPICS: readonly (readonly [topic: RegExp, deciding: RegExp, related: RegE
 ];
 
 /** Matches the statements that name or rank a node. They differ on purpose, and changing one only moves the traffic. */
-const IDENTITY =
-  /^(priority|state|hostname|node|localpeer|description|lvs_id|router_id|log|notification_\w+|set (metric|as-path|local-preference)|(ip ospf )?cost|bgp_(med|path|local_pref))\b/;
+const IDENTITY = /^(priority|state|hostname|node|localpeer|description|lvs_id|router_id|log|notification_\w+)\b/;
+/** These rank its routes. They count only if a healthy lab lacks a next hop. */
+const ROUTE_RANK = /^(set (metric|as-path|local-preference)|(ip ospf )?cost|bgp_(med|path|local_pref))\b/;
 
 /** Matches the statements that turn something off, which a working file rarely has. */
 const DISABLING = /\b(deny|drop|shutdown|disabled|down|passive|stub|off|export none|weight 0)\b|=0\b|^ip(v6)? route \d/;
@@ -103,7 +104,7 @@ function isCited({ file, removed }: LineChange, citations: readonly (readonly st
   return citations.some(
     ([, name = 'keepalived.conf', line]) =>
       removed.some(({ number }) => number === Number(line)) &&
-      [file.name, file.path].some((path) => basename(path) === name),
+      [file.name, file.path].some((path) => getFileName(path) === name),
   );
 }
 
@@ -122,6 +123,7 @@ export function rankLineChanges(lab: Lab, clues: Clues, previous?: Lab): readonl
   );
   const uses = groupBy([...files.flatMap(({ lines }) => listWords(lines)), ...new Set(addresses)], (word) => word);
   const countUses = (words: readonly string[]) => Math.min(...words.map((word) => uses.get(word)?.length ?? 0));
+  const lacksNextHop = clues.topics.some((id) => /^(bgp|ospf)\.nexthops/.test(id));
   const changes = listLineChanges(lab, previous);
   const getPlace = ({ file, at }: LineChange) => `${file.node} ${file.name}:${at.number}`;
   const witnesses = groupBy(
@@ -132,7 +134,11 @@ export function rankLineChanges(lab: Lab, clues: Clues, previous?: Lab): readonl
     const { origin, file, at, removed, added } = change;
     const lines = [...removed, ...added];
     const cited = isCited(change, citations);
-    if (origin !== 'previous' && !cited && lines.every(({ text }) => IDENTITY.test(text) || !/\w/.test(text)))
+    if (
+      origin !== 'previous' &&
+      !cited &&
+      lines.every(({ text }) => IDENTITY.test(text) || (!lacksNextHop && ROUTE_RANK.test(text)) || !/\w/.test(text))
+    )
       return [];
     const [ours, theirs] = [
       subtractLines(listWords(removed), listWords(added)),
@@ -156,7 +162,7 @@ export function rankLineChanges(lab: Lab, clues: Clues, previous?: Lab): readonl
       Math.min(2, new Set(words.filter((w) => w.length > 1 && mentioned.has(w))).size);
     const hasStatus = clues.statuses.some((status) => listWords(removed).includes(status));
     // The last command of a script gives its exit status.
-    const isResult = file.text.startsWith('#!') && mentioned.has(basename(file.path)) && at === file.lines.at(-1);
+    const isResult = file.text.startsWith('#!') && mentioned.has(getFileName(file.path)) && at === file.lines.at(-1);
     if (!hasOtherCopy(change) && fit === 0 && !cited && !hasStatus && !isResult) return [];
     const score = sum([
       ORIGIN_SCORES[origin],
@@ -164,6 +170,8 @@ export function rankLineChanges(lab: Lab, clues: Clues, previous?: Lab): readonl
       cited ? 8 : 0,
       hasStatus ? 3 : 0,
       isResult ? 5 : 0,
+      // A script's command says more than the statement that runs it.
+      file.text.startsWith('#!') && fit > 1 ? 0.5 : 0,
       matches(DISABLING, removed) && !matches(DISABLING, added) ? 1.5 : 0,
       clues.nodes.includes(file.node) ? 3 : 0,
       0.5 * countMentions(listWords(lines)) + 0.3 * countMentions(listWords(ancestors)),

@@ -87,7 +87,7 @@ export class CauseSearch {
   readonly #testbed: Testbed;
   readonly #options: SearchOptions;
   readonly #experiments: Experiment[] = [];
-  readonly #failures: { step: number; clues: Clues; suspect: Suspect | undefined }[] = [];
+  readonly #failures: { step: number; clues: Clues; suspect: Suspect | undefined; isDisputed: boolean }[] = [];
   /** The lines whose change alone has not helped. */
   readonly #refuted = new Set<RankedChange | undefined>();
   /** The cure of an earlier trial, which stays in place while the search looks for a second mistake. */
@@ -114,6 +114,7 @@ export class CauseSearch {
       step: failure.id === 'configuration.clean' ? -1 : index,
       clues: readClues(incident, symptoms),
       suspect: traced[0],
+      isDisputed: failure.id === 'table.services' || hasOtherListeners(lab, incident.target),
     });
     // With random loss, any correction could seem to help.
     if (
@@ -169,8 +170,11 @@ export class CauseSearch {
     const all = this.#failures.map(({ clues }) => clues);
     const collect = (key: keyof Clues) => first.flatMap(({ clues }) => clues[key]);
     // The lab expects the services of all directors, so each fails the one that only its peer has.
-    const isRequested = !lab.hasDerivedScenario && collect('topics').includes('service.responds');
-    const isDisputed = lab.sourceMap !== undefined && !isRequested && collect('topics').includes('table.services');
+    const isRequested =
+      !lab.hasDerivedScenario &&
+      lab.scenario[step]?.kind === 'contract' &&
+      collect('topics').includes('service.responds');
+    const isDisputed = lab.sourceMap !== undefined && !isRequested && first.some((failure) => failure.isDisputed);
     const nodes = isDisputed
       ? []
       : (all.find((clues) => clues.nodes.some((name) => getNode(lab, name).kind === 'director'))?.nodes ??
@@ -238,7 +242,9 @@ export class CauseSearch {
     }
     const remaining = eligible.filter((line) =>
       isExplained
-        ? line.origin === 'previous' || (hasOtherCopy(line) && (line.isRelevant || sharesWords(line, known)))
+        ? line.origin === 'previous' ||
+          (hasOtherCopy(line) &&
+            (line.isRelevant || sharesWords(line, known) || (known.setting && line.file.node === known.node)))
         : hasOtherCopy(line) || line.origin === 'default' || !this.#refuted.has(line),
     );
     const likely = selectLikelyLines(remaining);
@@ -404,6 +410,17 @@ export class CauseSearch {
   }
 }
 
+/** Returns whether the directors' proxies disagree on whether they have a service's port, or on what it speaks. */
+function hasOtherListeners(lab: Lab, service: Service | undefined): boolean {
+  const proxies = (lab.proxyObservations ?? []).filter(({ node }) => getNode(lab, node).kind === 'director');
+  const protocols = [...groupBy(proxies, ({ node }) => node).values()].map((own) => {
+    const listeners = own.flatMap((proxy) => proxy.listeners).filter(({ port }) => port === service?.port);
+    const routes = listeners.flatMap((listener) => listener.routes);
+    return [listeners.length > 0, routes.some((r) => r.usesTls), routes.some((r) => r.sendsProxyHeader)].join();
+  });
+  return new Set(protocols).size > 1;
+}
+
 /** Returns how long a lab's programs take to react to a correction. */
 function getSettlingMs(lab: Lab): number {
   return (
@@ -479,9 +496,9 @@ function listNarrowerCures(lab: Lab, service: Service | undefined, trial: Trial,
     ...(lab.bgp?.[0] ? [{ protocol: 'tcp', port: 179 }] : []),
     ...(lab.ospf[0] ? [{ protocol: 'ospf' }] : []),
   ];
-  return uniqueBy(trial.isDelayed ? control : ports, (traffic) => JSON.stringify(traffic)).map((traffic) =>
-    suspects.map((suspect) => admitTraffic(suspect, traffic)),
-  );
+  return uniqueBy([...(trial.isDelayed ? control : ports), { protocol: 'established' }], (traffic) =>
+    JSON.stringify(traffic),
+  ).map((traffic) => suspects.map((suspect) => admitTraffic(suspect, traffic)));
 }
 
 function toCandidate(line: RankedChange): Candidate {
