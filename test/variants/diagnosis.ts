@@ -96,8 +96,18 @@ export const DIAGNOSIS_VARIANTS: readonly Variant[] = [
   ...Object.entries(MISTAKES).map(
     ([title, [nodes, text, ...args]]): Variant => ({
       title,
-      // A replay does not run the search.
-      live: ['haproxy-two-on-backup', 'output-mark'].includes(title),
+      // A replay does not run the search, and the recordings of long runs are large.
+      live: [
+        'haproxy-two-on-backup',
+        'flowtable',
+        'backup-tracker-port',
+        'drop-packet',
+        'udp-backup-protocol',
+        'haproxy-no-check',
+        'three-nopreempt-v6',
+        'frr-standby-prefix-list',
+        'output-mark',
+      ].includes(title),
       write(folder) {
         cpSync(join('test/fixtures/diagnosis', title), folder, { recursive: true });
         return [...(args[0] ? args : [folder]), '--bail'];

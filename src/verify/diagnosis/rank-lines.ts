@@ -137,7 +137,10 @@ export function rankLineChanges(lab: Lab, clues: Clues, previous?: Lab): readonl
     if (
       origin !== 'previous' &&
       !cited &&
-      lines.every(({ text }) => IDENTITY.test(text) || (!lacksNextHop && ROUTE_RANK.test(text)) || !/\w/.test(text))
+      lines.every(
+        ({ text }) =>
+          IDENTITY.test(text) || (!(lacksNextHop && removed[0]) && ROUTE_RANK.test(text)) || !/\w/.test(text),
+      )
     )
       return [];
     const [ours, theirs] = [

@@ -8,6 +8,7 @@ import type { Lab } from '../../core/model/lab.ts';
 import {
   findSubnetLink,
   getAddressFamily,
+  getDirectors,
   getNode,
   getNodeAddresses,
   getRoutingDomains,
@@ -177,7 +178,7 @@ export class CauseSearch {
     const isDisputed = lab.sourceMap !== undefined && !isRequested && first.some((failure) => failure.isDisputed);
     const nodes = isDisputed
       ? []
-      : (all.find((clues) => clues.nodes.some((name) => getNode(lab, name).kind === 'director'))?.nodes ??
+      : (all.find((clues) => getDirectors(lab).some(({ name }) => clues.nodes.includes(name)))?.nodes ??
         collect('nodes'));
     const lines = rankLineChanges(
       lab,
