@@ -115,6 +115,9 @@ export function rankLineChanges(lab: Lab, clues: Clues, previous?: Lab): readonl
     ...new Set(clues.topics.flatMap((topic) => TOPICS.filter(([pattern]) => pattern.test(topic)).slice(0, 1))),
   ];
   const citations = [...clues.alerts.join('\n').matchAll(/(?:\(Line |([\w.-]+):(?: [Ll]ine )?)(\d+)/g)];
+  // FRR gives a line's number and text, but not its file.
+  const isQuoted = ({ number, text }: Line) =>
+    clues.alerts.some((alert) => alert.includes(`line ${number}:`) && alert.includes(text));
   const mentioned = new Set([...clues.words, ...clues.alerts].flatMap(splitWords));
   const addresses = [...listServices(lab).map(({ vip }) => vip), ...listUnpooledNodes(lab).flatMap(getNodeAddresses)];
   const files = uniqueBy(
@@ -133,7 +136,7 @@ export function rankLineChanges(lab: Lab, clues: Clues, previous?: Lab): readonl
   const ranked = changes.flatMap((change): RankedChange | [] => {
     const { origin, file, at, removed, added } = change;
     const lines = [...removed, ...added];
-    const cited = isCited(change, citations);
+    const cited = isCited(change, citations) || removed.some(isQuoted);
     if (
       origin !== 'previous' &&
       !cited &&
