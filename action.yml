@@ -5,7 +5,10 @@ branding: { icon: activity, color: green }
 
 inputs:
   labs:
-    description: Space-separated lab names (folders in labs/) or paths to lab files. Defaults to all labs in the repository's labs/
+    description: Space-separated lab names (folders in labs/) or paths to lab files, or the configuration files of one cluster. Defaults to all labs in the repository's labs/
+    default: ''
+  since:
+    description: Git revision to compare one lab, or the files of one cluster, with. Only new failures then fail
     default: ''
   shard:
     description: Shard to test, such as 2/8
@@ -69,6 +72,7 @@ runs:
       shell: bash
       env:
         LABS: ${{ inputs.labs }}
+        SINCE: ${{ inputs.since }}
         SHARD: ${{ inputs.shard }}
         ARGS: ${{ inputs.args }}
         REPORT: ${{ inputs.report }}
@@ -76,7 +80,16 @@ runs:
       run: |
         read -r -a labs <<< "${LABS//$'\n'/ }"
         read -r -a args <<< "${ARGS//$'\n'/ }"
-        if [ ${#labs[@]} -eq 0 ]; then labs=(--all); fi
+        if [ -n "$SINCE" ]; then
+          # actions/checkout fetches only one commit by default.
+          if [ ! -d "$SINCE" ] && ! git cat-file -e "$SINCE^{commit}" 2> /dev/null; then
+            git fetch --depth 1 origin "${SINCE#origin/}"
+            SINCE=$(git rev-parse --short FETCH_HEAD)
+          fi
+          args+=(--since "$SINCE")
+        elif [ ${#labs[@]} -eq 0 ]; then
+          labs=(--all)
+        fi
         if [ -n "$SHARD" ]; then args+=(--shard "$SHARD"); fi
         "$ACTION/bin/lab" test "${labs[@]}" --report "$REPORT" "${args[@]}"
     - if: ${{ always() && inputs.artifact != '' }}

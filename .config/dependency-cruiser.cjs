@@ -26,9 +26,9 @@ const SUBFOLDER_ORDER = {
   cluster: ['provision', 'faults', 'paths'],
   config: ['schema', 'resolve', 'import', 'derive', 'lint'],
   runtime: ['engine|images', 'fabric'],
-  verify: ['recording|results', 'analysis', 'prediction', 'collect', 'actions', 'checks', 'diagnosis', 'steps', 'proxies|scripts', 'scenario'],
-  report: ['graph', 'terminal', 'page'],
-  app: ['library', 'live', 'fleet', 'cli'],
+  verify: ['recording|results', 'analysis', 'prediction', 'collect', 'actions', 'checks', 'diagnosis', 'steps', 'proxies|scripts', 'scenario', 'change'],
+  report: ['graph', 'terminal', 'change', 'page'],
+  app: ['library', 'live', 'fleet', 'change', 'cli'],
 };
 
 const anyOf = (names) => `(${names.join('|')})`;

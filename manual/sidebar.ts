@@ -7,7 +7,19 @@ const SECTIONS: readonly { title: string; folder?: string; names: readonly strin
   {
     title: 'How-to guides',
     folder: 'docs/guides',
-    names: ['import', 'writing', 'edit', 'report', 'coverage', 'live', 'load', 'virtual-time', 'explore', 'ci'],
+    names: [
+      'import',
+      'change',
+      'writing',
+      'edit',
+      'report',
+      'coverage',
+      'live',
+      'load',
+      'virtual-time',
+      'explore',
+      'ci',
+    ],
   },
   {
     title: 'Reference',

@@ -37,7 +37,18 @@ export function groupAlikeServers(nodes: readonly LabNode[]): readonly (readonly
  * responses, and a process of that name.
  */
 export function withServerPools(lab: Lab): Lab {
-  const { nodes, caveats, scenario, services, snat, vrrp, ospf, bgp, staticDomains, scripts } = lab;
+  const {
+    nodes,
+    caveats,
+    scenario,
+    preparedServices: services = lab.services,
+    snat,
+    vrrp,
+    ospf,
+    bgp,
+    staticDomains,
+    scripts,
+  } = lab;
   const users = [scenario, services.filter(needsSeparateServers), snat, vrrp, ospf, bgp, staticDomains, scripts];
   const named = new Set(JSON.stringify(users).match(/[\w-]+/g));
   const groups = groupAlikeServers(nodes.filter(({ name }) => !named.has(name)));

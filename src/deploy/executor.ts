@@ -62,7 +62,8 @@ type ExecFlag = '--tether' | '--time' | '--outside';
 /** Runs commands in the nodes and the fabric of a running lab. */
 export class LabExecutor {
   readonly engine: Engine;
-  readonly running: RunningLab;
+  /** Replaced when a rollout gives a node a new container. */
+  running: RunningLab;
   readonly signal: AbortSignal;
   readonly #options: LabExecutorOptions;
   /** Whether its commands are marked as changes. See `waitForChangeCommands`. */

@@ -1,3 +1,4 @@
+import type { Settings } from '../core/model/change.ts';
 import type { DriverName } from '../core/model/keywords.ts';
 import type { Lab } from '../core/model/lab.ts';
 import type { LabNode, UserFile } from '../core/model/node.ts';
@@ -87,6 +88,10 @@ export interface ProxyProgram extends ProgramBase {
   readonly readyCommand: string;
   /** The statement that limits how long old workers serve after a reload. The group is its duration, by default in `unitMs`. */
   readonly shutdownTimeout: { readonly pattern: RegExp; readonly unitMs: number };
+  /** Present if it reports its backends and servers. `command` is a shell command. */
+  readonly settings?: { readonly command: string; parse(output: string): Settings };
+  /** Returns the shell command that must precede a reload, if its configuration reads a saved state. */
+  formatSaveCommand?(config: string): string | undefined;
   /** Present if it checks its servers, and reports on them. */
   readonly state?: {
     readonly command: string;
@@ -111,6 +116,8 @@ export interface RoutingProgram extends ProgramBase {
   addToImage?(parent: Image, hints: RoutingHints): Image;
   /** The process that speaks every protocol. FRR, which also runs the lab's own routers, has one for each. */
   readonly process?: string;
+  /** The command that applies changed files, and the process that stands for all of the daemon's in a reload. */
+  readonly reload: { readonly process: string; readonly command: readonly string[] };
   /** Prints its sessions. */
   readonly inspectCommand: readonly string[];
   /** Reads a main file. It skips what it does not know, and never fails. */

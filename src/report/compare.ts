@@ -212,21 +212,33 @@ function detectLabChange({ lab, before, after }: Pair<Report>): LabChange | unde
 function pairChecks({ lab, before, after }: Pair<Report>): readonly CheckPair[] {
   if (explainMissingResults(before) || explainMissingResults(after)) return [];
   const getResults = (reports: readonly Report[]) => reports.flatMap((r) => r.results);
-  const a = groupBy(getResults(before), getCheckKey);
-  const b = groupBy(getResults(after), getCheckKey);
-  return [...new Map([...a, ...b])].map(([key, [{ id, subject, step }]]) => ({
-    lab,
-    check: `${id} ${subject} (${step})`,
-    interrupted: after.every((r) => r.interrupted),
-    before: a.get(key) ?? [],
-    after: b.get(key) ?? [],
-  }));
+  return pairResults(getResults(before), getResults(after), getCheckKey).map(
+    ({ first: { id, subject, step }, all }) => ({
+      lab,
+      check: `${id} ${subject} (${step})`,
+      interrupted: after.every((r) => r.interrupted),
+      ...all,
+    }),
+  );
+}
+
+/** Pairs the results that have the same key. `before` and `after` are the worst of each side. */
+export function pairResults<R extends CheckResult>(
+  before: readonly R[],
+  after: readonly R[],
+  getKey: (result: R) => string,
+) {
+  const [a, b] = [groupBy(before, getKey), groupBy(after, getKey)];
+  return [...new Map([...a, ...b])].map(([key, [first]]) => {
+    const all = { before: a.get(key) ?? [], after: b.get(key) ?? [] };
+    return { first, all, before: findWorstResult<R>(all.before), after: findWorstResult<R>(all.after) };
+  });
 }
 
 const WORST_FIRST: readonly Verdict[] = ['failed', 'inconclusive', 'blocked', 'skipped', 'measured', 'passed'];
 
-function findWorstResult(results: readonly CheckResult[]): CheckResult | undefined {
-  return WORST_FIRST.flatMap((verdict) => results.find((r) => r.verdict === verdict) ?? [])[0];
+function findWorstResult<R extends CheckResult>(results: readonly R[]): R | undefined {
+  return results.toSorted((a, b) => WORST_FIRST.indexOf(a.verdict) - WORST_FIRST.indexOf(b.verdict))[0];
 }
 
 /**
@@ -269,7 +281,7 @@ function compareMetrics({ lab, check, ...results }: CheckPair, probeIntervalMs: 
 }
 
 /** Describes differences in engines, kernels, load balancers and software versions. */
-function describeEnvironmentChanges(before: readonly Report[], after: readonly Report[]): readonly string[] {
+export function describeEnvironmentChanges(before: readonly Report[], after: readonly Report[]): readonly string[] {
   const a = collectEnvironment(before);
   const b = collectEnvironment(after);
   if (a.size === 0 || b.size === 0) return [];

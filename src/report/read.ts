@@ -7,6 +7,7 @@ import { SOURCE_ITEM_KINDS } from '../core/model/coverage.ts';
 import { listRegularFiles } from '../core/util/safe-files.ts';
 import { getWorstRunVerdict, type Report } from '../verify/results/history.ts';
 import type { Trial } from '../verify/results/statistics.ts';
+import { CHANGE_FILE, CHANGE_SCHEMA, type ChangeReport } from './change/entries.ts';
 
 /** How many folder levels to search for reports. */
 const MAX_REPORT_DEPTH = 4;
@@ -203,6 +204,15 @@ const trialsSchema = z.array(
 export function readTrials(folder: string): readonly Trial[] | undefined {
   const path = join(folder, TRIALS_FILE);
   return existsSync(path) ? readJson(path, trialsSchema, '`lab explore`') : undefined;
+}
+
+/**
+ * Reads the answer of `lab test --since` from a report folder, if it has one.
+ * @throws Failure if it is invalid.
+ */
+export function readChange(folder: string): ChangeReport | undefined {
+  const path = join(folder, CHANGE_FILE);
+  return existsSync(path) ? readJson(path, CHANGE_SCHEMA, '`lab test --since`') : undefined;
 }
 
 /**

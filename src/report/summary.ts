@@ -14,7 +14,14 @@ import { formatCaveats, formatCoverage } from './terminal/verdict.ts';
 const MAX_LINE_LENGTH = 400;
 const MAX_CHECKS = 100;
 
-const ICONS = { passed: '✅', failed: '❌', error: '💥', inconclusive: '❔', untested: '🚫', skipped: '⏭️' } as const;
+export const ICONS = {
+  passed: '✅',
+  failed: '❌',
+  error: '💥',
+  inconclusive: '❔',
+  untested: '🚫',
+  skipped: '⏭️',
+} as const;
 
 /** Formats reports as Markdown: one row per lab, then the checks that did not pass. Text from nodes is escaped. */
 export function formatMarkdownSummary(reports: readonly Report[]): string {
@@ -74,7 +81,7 @@ function formatFailures(report: Report): readonly string[] {
 }
 
 /** Escapes line breaks and every character that is special in Markdown or HTML. */
-function escapeMarkdown(text: string): string {
+export function escapeMarkdown(text: string): string {
   return escapeToSingleLine(text).replaceAll(/[!-+\-/:-@[-`{-~]/g, (c) => `&#${c.charCodeAt(0)};`);
 }
 

@@ -8,6 +8,7 @@ import { formatCountWithNoun, summarizeVerdict, VERDICTS } from '../components/f
 import { LabList } from '../components/LabList.tsx';
 import { Problems } from '../components/Problems.tsx';
 import { Summary } from '../components/Summary.tsx';
+import { Change } from './Change.tsx';
 import { isFiltering, labMatchesFilter } from './filter.ts';
 import { toFragment } from './route.ts';
 import {
@@ -28,6 +29,8 @@ export function Overview({ data, filter }: { data: PageData; filter: CheckFilter
   const startTimes = labs.map((lab) => lab.started).sort();
   const endTimesMs = labs.map((lab) => Date.parse(lab.started) + lab.durationMs);
   const hasMultipleLabs = labs.length > 1;
+  if (data.change && !isFiltering(filter)) return <Change change={data.change} />;
+  if (data.change) return <LabsOverview data={data} filter={filter} />;
   return (
     <>
       <Summary

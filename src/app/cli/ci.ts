@@ -28,14 +28,18 @@ export function createPublisher({ json, summary }: { readonly json?: boolean; re
     print(stopCommands);
     process.once('exit', () => print(resumeCommands));
   }
-  return ({ emit, note }: CommandSession, reports: readonly Report[], { pageFolder, isMatrix }: Publication) => {
+  return (
+    { emit, note }: CommandSession,
+    reports: readonly Report[],
+    { pageFolder, isMatrix, markdown }: Publication,
+  ) => {
     // Matrix instances cannot be rerun by name, so they are not recorded.
     const historyError = isMatrix ? undefined : saveLastRuns(resolve(), toLastRuns(groupReportsByLab(reports)));
     if (historyError !== undefined) note(`cannot record this run for --last-failed: ${historyError}`);
     const isPageWritten = tryWriteHtmlReport(pageFolder, emit);
     if (token)
       print([resumeCommands, ...buildGithubAnnotations(reports, createStepLocator()), stopCommands].join('\n'));
-    const summaryError = appendSummary(reports, summary);
+    const summaryError = appendSummary(markdown ?? formatMarkdownSummary(reports), summary);
     if (summaryError !== undefined) note(summaryError);
     return isPageWritten && summaryError === undefined ? EXIT_CODES.ok : EXIT_CODES.environment;
   };
@@ -44,16 +48,18 @@ export function createPublisher({ json, summary }: { readonly json?: boolean; re
 interface Publication {
   readonly pageFolder: string | undefined;
   readonly isMatrix: boolean;
+  /** Replaces the summary of the reports. */
+  readonly markdown?: string;
 }
 
 /**
  * Appends a Markdown summary to `file`, or else to $GITHUB_STEP_SUMMARY if set. Returns an error message on failure.
  */
-export function appendSummary(reports: readonly Report[], file: string | undefined): string | undefined {
+export function appendSummary(markdown: string, file: string | undefined): string | undefined {
   const path = file ?? process.env['GITHUB_STEP_SUMMARY'];
   if (path === undefined || path === '') return undefined;
   try {
-    appendFileSync(path, `${formatMarkdownSummary(reports)}\n`);
+    appendFileSync(path, `${markdown}\n`);
     return undefined;
   } catch (error) {
     return `cannot write the summary to ${path}: ${(error as Error).message}`;

@@ -83,9 +83,13 @@ export class GitRepository {
   }
 
   #git(args: readonly string[]) {
-    return spawnSync('git', ['-C', this.folder, ...args], {
-      encoding: 'utf8',
-      env: { ...process.env, LC_ALL: 'C', GIT_PAGER: 'cat' },
-    });
+    return runGit(this.folder, args);
   }
+}
+
+export function runGit(folder: string, args: readonly string[], env: NodeJS.ProcessEnv = {}) {
+  return spawnSync('git', ['-C', folder, ...args], {
+    encoding: 'utf8',
+    env: { ...process.env, LC_ALL: 'C', GIT_PAGER: 'cat', ...env },
+  });
 }

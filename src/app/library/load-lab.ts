@@ -3,6 +3,7 @@ import { hasKernelRequirements } from '../../cluster/provision/kernel-requiremen
 import { listLabNames } from '../../config/discovery.ts';
 import { lintLab } from '../../config/lint/lint.ts';
 import { findLabFile, readLabFile } from '../../config/read.ts';
+import type { LabOverrides } from '../../config/resolve/resolver.ts';
 import type { LabSource } from '../../config/source.ts';
 import { type Diagnostic, formatDiagnostic } from '../../core/errors/diagnostic.ts';
 import { environmentError, type Failure, usageError } from '../../core/errors/failure.ts';
@@ -59,7 +60,11 @@ function findSoftwareLines({ nodes }: Lab, source: LabSource): Readonly<Record<s
  * Finds, reads and validates a lab. With `printWarnings`, summarises lint warnings on stderr.
  * @throws Failure listing all errors in the file.
  */
-export function loadLab(argument: string, options: LabOptions = {}, { printWarnings = false } = {}): Lab {
+export function loadLab(
+  argument: string,
+  options: LabOptions & Pick<LabOverrides, 'servers'> = {},
+  { printWarnings = false } = {},
+): Lab {
   applyBuildOverrides(options);
   if (options.name !== undefined) validateLabName(options.name);
   const file = findLabFile(argument);
@@ -69,8 +74,13 @@ export function loadLab(argument: string, options: LabOptions = {}, { printWarni
   if (warnings !== '') printError(warnings);
   // `--qemu` implies `--kernel qemu`.
   const kernel = options.kernel ?? (options.qemu === undefined ? undefined : CUSTOMIZABLE_KERNEL);
-  const { driver, dpvsPorts, allowOutside = false } = options;
-  const overrides = { ...(kernel && { kernel }), ...(driver && { driver }), ...(dpvsPorts && { dpvsPorts }) };
+  const { driver, dpvsPorts, servers, allowOutside = false } = options;
+  const overrides = {
+    ...(kernel && { kernel }),
+    ...(driver && { driver }),
+    ...(dpvsPorts && { dpvsPorts }),
+    ...(servers && { servers }),
+  };
   const buildFlags = [...BUILD_NAMES, CUSTOMIZABLE_KERNEL].flatMap((name) =>
     process.env[getBuildVariable(name)] ? `--${name}` : [],
   );

@@ -14,7 +14,7 @@ import { getNode } from '../../core/model/lookup.ts';
 import { runsCustomCommand } from '../../core/model/step.ts';
 import { describeJournalEntry, type JournalEntry, readJournal } from '../../deploy/changes.ts';
 import { applyEdit } from '../../deploy/edit/apply-edit.ts';
-import { describeNodeEdit, type EditPlan, listNodes, planEdit } from '../../deploy/edit/plan-edit.ts';
+import { describeNodeEdit, type EditPlan, listNodes, type NodeUpdate, planEdit } from '../../deploy/edit/plan-edit.ts';
 import { LabExecutor } from '../../deploy/executor.ts';
 import { healFault, listActiveFaults, reinjectFaults } from '../../deploy/faults/active.ts';
 import { acquireLabLock, acquireTestLock, type LockedLabState } from '../../deploy/lab-lock.ts';
@@ -28,9 +28,8 @@ import {
 } from '../../deploy/lifecycle.ts';
 import { formatUpCommand, inspectDeployment, requireRunningLab } from '../../deploy/observe.ts';
 import { diffLabs } from '../../deploy/reconcile.ts';
-import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
-import { prepareReloadConfirmation } from '../../verify/actions/confirm-reload.ts';
+import { reloadUpdatedNodes } from '../../verify/actions/confirm-reload.ts';
 import { observeLab } from '../../verify/scenario/observe-lab.ts';
 import { type LabOptions, loadLab } from './load-lab.ts';
 
@@ -219,19 +218,15 @@ async function updateLab(
   for (const node of plan.nodes) emit({ type: 'note', text: describeNodeEdit(node) });
 
   const executor = new LabExecutor(engine, running, signal);
-  const reloaded = plan.nodes.flatMap((e) =>
-    e.action === 'update' && e.programs.some((p) => p.name === KEEPALIVED) ? e.node : [],
-  );
-  const confirmReloads = await prepareReloadConfirmation(executor, lab, reloaded, emit);
   const started = listNodes(plan, 'add', 'recreate');
   let hasElection =
     !isDeepStrictEqual(running.lab.vrrp, lab.vrrp) || started.some((name) => getNode(lab, name).kind === 'director');
-  const confirm = async () => {
-    const { restarted, stale } = await confirmReloads();
-    if (restarted.length > 0) hasElection = true;
+  const reload = async (updates: readonly NodeUpdate[]) => {
+    const { restarted, stale } = await reloadUpdatedNodes(executor, lab, updates, emit);
+    if (restarted.some((name) => getNode(lab, name).kind === 'director')) hasElection = true;
     return stale;
   };
-  await applyEdit(executor, lock, plan, { ...options, unfinished, confirm });
+  await applyEdit(executor, lock, plan, { ...options, unfinished, reload });
 
   noteMissingCapabilities(running.lab, lab, emit, started);
   const detail = plan.changes.join(', ') || 'the software has changed';

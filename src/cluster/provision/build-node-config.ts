@@ -34,7 +34,7 @@ interface Listener extends ServerPort {
 
 /** Returns a node's listeners: those behind a service, which have addresses, and then the node's `serve` list. */
 function getListeners(lab: Lab, node: LabNode): readonly Listener[] {
-  const balanced = (node.container === undefined ? lab.services : []).flatMap((service) => {
+  const balanced = (node.container === undefined ? (lab.preparedServices ?? lab.services) : []).flatMap((service) => {
     const app = getServiceApp(service);
     const realServers = service.realServers.filter((r) => r.node === node.name);
     return realServers.flatMap((r) => {
@@ -209,7 +209,7 @@ function buildRoleConfig(lab: Lab, node: LabNode): Partial<NodeConfig> {
         node.manual ? {} : buildHiddenVipConfig(lab, node),
       ]);
     case 'realserver': {
-      const config = buildRealServerConfig(lab, node);
+      const config = buildRealServerConfig({ ...lab, services: lab.preparedServices ?? lab.services }, node);
       // If the user's own script sets up the node, the kernel must still have the modules.
       return node.manual ? { modules: config.modules } : config;
     }

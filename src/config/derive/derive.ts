@@ -47,9 +47,11 @@ function deriveMissingServers(
   cluster: Cluster,
   reloads: DeriveContext['reloads'],
   resolver: Resolver,
+  { servers = [] }: LabOverrides,
 ): Record<string, RawNode> {
   const { raw, nodes } = resolver;
   const addresses = [
+    ...servers.flatMap((server) => parseAddress(server) ?? []),
     ...cluster.services.flatMap(listServers).map(({ address }) => address),
     ...listBackendHosts(cluster, reloads).flatMap((host) => parseAddress(host) ?? []),
   ];
@@ -111,7 +113,7 @@ export function deriveLab(
   const given = { source, file: original, nodes: declared.nodes };
   const { cluster, inputs, firewalls, reloads, errors } = readDirectors(given, access, notes);
   if (!cluster) return fail([...errors, ...notes.listErrors()]);
-  const added = deriveMissingServers(cluster, reloads, declared);
+  const added = deriveMissingServers(cluster, reloads, declared, overrides);
   const file = { ...original, nodes: { ...original.nodes, ...added } };
   const { nodes } = Object.keys(added)[0] ? previewTopology(source, file, overrides) : declared;
   const topology = { cluster, source, file, nodes };

@@ -4,7 +4,7 @@ import { extendNode } from '../../cluster/stand-ins.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, getLinks, getNode, getNodeAddresses, listServices } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { Doubt, FileFinding } from '../../core/model/user-files.ts';
+import { type Doubt, FIREWALL_FOLDER, type FileFinding } from '../../core/model/user-files.ts';
 import { isInNetwork } from '../../core/net/cidr.ts';
 import { createFile } from '../../nodes/base/node-config.ts';
 import { toDisplayPath } from '../../programs/common/notes.ts';
@@ -18,7 +18,10 @@ function listLoadedRules(node: string, { firewalls, accepted }: DeriveContext): 
 }
 
 export function withFirewall(node: LabNode, context: DeriveContext): LabNode {
-  const rules = listLoadedRules(node.name, context).map((one, i) => ({ ...one, path: `/etc/firewall/${i + 1}.rules` }));
+  const rules = listLoadedRules(node.name, context).map((one, i) => ({
+    ...one,
+    path: `${FIREWALL_FOLDER}${i + 1}.rules`,
+  }));
   if (!rules[0]) return node;
   // Other rules refer to the sets.
   const ordered = rules.toSorted((a, b) => Number(b.command === IPSET_COMMAND) - Number(a.command === IPSET_COMMAND));

@@ -104,7 +104,7 @@ function listSteps(context: ScenarioContext): readonly Step[] {
 }
 
 /** Returns no step if the lab cannot have the fault. */
-function createFaultStep(lab: Lab, text: string, options: Partial<FaultStep> = {}): readonly FaultStep[] {
+export function createFaultStep(lab: Lab, text: string, options: Partial<FaultStep> = {}): readonly FaultStep[] {
   const fault = parseFault(text, lab);
   if (!fault.ok || validateFaultProgram(lab, fault.value)) return [];
   const defaults = { flows: 1, expectsSameServer: false, during: [], healed: [], repeat: 1 };

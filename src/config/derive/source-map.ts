@@ -1,6 +1,6 @@
 // Maps the statements of the user's files to what a test must show of them.
 
-import type { SourceDifference, SourceItem, SourceMap } from '../../core/model/coverage.ts';
+import type { SourceDifference, SourceItem, SourceMap, SourceSection } from '../../core/model/coverage.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { findNodeByAddress, getNode, listServices } from '../../core/model/lookup.ts';
 import type { UserFile } from '../../core/model/node.ts';
@@ -156,6 +156,16 @@ function compareOtherFiles(lab: Lab, first: string, other: string, parsed: reado
   });
 }
 
+const SECTION_KEYWORDS = ['virtual_server', 'frontend', 'backend', 'listen', 'upstream', 'server'];
+
+function listSections(tree: Block): readonly SourceSection[] {
+  return flattenTree(tree).flatMap(({ tokens, location: { file, line }, block }) => {
+    if (!block || !SECTION_KEYWORDS.includes(tokens[0] ?? '')) return [];
+    const lines = flattenTree(block).flatMap(({ location }) => (location.file === file ? location.line : []));
+    return { file, line, lastLine: Math.max(line, ...lines), title: tokens.join(' ') };
+  });
+}
+
 function noteDifferences({ files, differences }: SourceMap, { notes }: DeriveContext): void {
   for (const { file, line, text } of differences.slice(0, MAX_LISTED_DIFFERENCES)) {
     const statement = files.find(({ path }) => path === file)?.lines[line - 1]?.trim();
@@ -202,7 +212,8 @@ export function buildSourceMap(lab: Lab, context: DeriveContext): SourceMap {
   const items = uniqueBy(all, (item) => JSON.stringify(item)).map((item) =>
     differing.has(getLineKey(item)) ? { ...item, criterion: 'the directors differ here' } : item,
   );
-  const map = { files, items, differences };
+  const sections = uniqueBy(listSections(trees.flat()), ({ file, line }) => `${file}:${line}`).map(withDisplayPath);
+  const map = { files, items, sections, differences };
   noteDifferences(map, context);
   return map;
 }

@@ -1,4 +1,5 @@
 import { basename, dirname, relative, resolve, sep } from 'node:path';
+import type { Versions } from '../../core/model/change.ts';
 import { modes, requiresSharedLink } from '../../core/modes/index.ts';
 import {
   type Address,
@@ -101,6 +102,8 @@ function listCandidateVips(service: VirtualServerConfig, configs: readonly Direc
 export interface ImportRequest {
   /** The configurations and the files that they refer to, ordered by director role if roles were specified. */
   readonly files: readonly string[];
+  /** The files of two versions, one of which is `files`. The topology suits both, if it can. */
+  readonly versions?: Versions<readonly string[]> | undefined;
   readonly facts: string | undefined;
   readonly lab: string;
   /** The folder of the lab file, which refers to the files relative to it. Without one, it uses absolute paths. */

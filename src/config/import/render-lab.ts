@@ -1,9 +1,11 @@
 // Writes the topology of an import as a lab file. Everything else is derived from the directors' files on every run.
 
 import { basename, relative, resolve } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import { stringify } from 'yaml';
 import type { Diagnostic } from '../../core/errors/diagnostic.ts';
 import { fail, ok, type Result } from '../../core/errors/result.ts';
+import { mapVersions } from '../../core/model/change.ts';
 import { addsAddressWithDpip } from '../../core/model/dpvs.ts';
 import { MODES } from '../../core/model/keywords.ts';
 import { listensOn } from '../../core/model/proxy.ts';
@@ -26,6 +28,7 @@ import { type RoutedTopology, withRouters } from './routing.ts';
 import { type AddressAssignment, locateAddress } from './segments.ts';
 import type { SnatSide } from './snat.ts';
 import { type InferredServer, type InferredTopology, inferTopology } from './topology.ts';
+import { haveSameDirectors, withAddressesOfBoth } from './versions.ts';
 
 /** The address family that the directors route between their segments, if they are routers. */
 type RoutedFamily = 4 | 6 | undefined;
@@ -66,9 +69,28 @@ function toMapping(entries: readonly (readonly [string, unknown])[]): object | u
   return entries[0] && Object.fromEntries(entries);
 }
 
+function inferNetwork(cluster: Cluster, notes: ImportNotes): RoutedTopology {
+  const services = cluster.services.filter((service) => !findServiceObstacle(service, cluster));
+  return withRouters(inferTopology(cluster, services, notes), cluster);
+}
+
+/** Returns undefined unless the request has two versions that fit on one network. */
+function inferSharedNetwork(cluster: Cluster, request: ImportRequest): RoutedTopology | undefined {
+  const notes = new ImportNotes();
+  const { versions } = request;
+  const { old, new: current } = mapVersions((version) =>
+    isDeepStrictEqual(versions?.[version], request.files)
+      ? cluster
+      : versions && readImportInput({ ...request, files: versions[version] }, notes),
+  );
+  if (!old || !current || !haveSameDirectors({ old, new: current })) return undefined;
+  const topology = inferNetwork(withAddressesOfBoth(cluster, { old, new: current }), notes);
+  return notes.diagnostics.count > 0 ? undefined : topology;
+}
+
 function renderImportedLab(cluster: Cluster, request: ImportRequest, notes: ImportNotes): string {
   const services = cluster.services.filter((service) => !findServiceObstacle(service, cluster));
-  const topology = withRouters(inferTopology(cluster, services, notes), cluster);
+  const topology = inferSharedNetwork(cluster, request) ?? inferNetwork(cluster, notes);
   const referred = new Set<string>();
   const refer = (file: string) => {
     referred.add(resolve(file));

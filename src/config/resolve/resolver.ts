@@ -53,6 +53,8 @@ export interface LabOverrides {
   readonly driver?: DriverName | undefined;
   /** The DPVS port backend for directors that do not specify one. */
   readonly dpvsPorts?: PortBackend | undefined;
+  /** The addresses of servers that get a node even if the files do not name them, in the order of their names. */
+  readonly servers?: readonly string[] | undefined;
   /** Locates custom builds. By default their paths are used as written. */
   readonly findBuild?: BuildLocator | undefined;
 }

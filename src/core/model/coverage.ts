@@ -42,10 +42,17 @@ export interface SourceFile {
   readonly lines: readonly string[];
 }
 
+/** A block whose statements apply only to its own services, such as `backend api`. */
+export interface SourceSection extends Omit<SourceLine, 'node'> {
+  readonly title: string;
+  readonly lastLine: number;
+}
+
 /** The user's files, with what there is to exercise. */
 export interface SourceMap {
   readonly files: readonly SourceFile[];
   readonly items: readonly SourceItem[];
+  readonly sections?: readonly SourceSection[];
   readonly differences: readonly SourceDifference[];
 }
 

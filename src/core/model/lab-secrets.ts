@@ -14,6 +14,7 @@ export function listUserFiles(lab: Lab): readonly UserFile[] {
 
 /** Returns a redactor for the secrets in a lab's definition, files and commands. Extends `redactor` if one is given. */
 export function collectLabSecrets(lab: Lab, redactor = new Redactor()): Redactor {
+  if (lab.change?.labs) collectLabSecrets(lab.change.labs.new, redactor);
   const texts = [...new Set(listUserFiles(lab).map(decodeFile))].filter((text) => !text.includes('\0'));
   const routing = [
     ...(lab.bgp ?? []).flatMap((d) => d.sessions ?? []),
@@ -39,7 +40,7 @@ export function collectLabSecrets(lab: Lab, redactor = new Redactor()): Redactor
     else Object.values(value).forEach(visit);
   };
   // What is copied from a proxy's files is no more public than they are.
-  const copied = { proxies: undefined, proxyObservations: undefined, sourceMap: undefined };
+  const copied = { proxies: undefined, proxyObservations: undefined, sourceMap: undefined, change: undefined };
   visit({
     ...lab,
     ...copied,

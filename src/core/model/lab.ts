@@ -1,9 +1,10 @@
+import type { RolloutService, Snapshot, Versions } from './change.ts';
 import type { SourceMap } from './coverage.ts';
 import type { ClockChoice, DriverName, KernelChoice, LintRuleId, PortBackend } from './keywords.ts';
 import type { LabNode } from './node.ts';
 import type { ProxyObservation, ProxyRejection, UserProxy } from './proxy.ts';
 import type { BgpDomain, OspfDomain, StaticDomain } from './routing-protocols.ts';
-import type { BlackBoxService, IpvsTimeouts, VirtualService } from './service.ts';
+import type { BlackBoxService, IpvsTimeouts, Service, VirtualService } from './service.ts';
 import type { SnatRule } from './snat.ts';
 import type { Step } from './step.ts';
 import type { Caveats, Doubt, FileFinding, ProxyTimers, ScriptObservation, UserScript } from './user-files.ts';
@@ -63,6 +64,9 @@ export interface Lab {
   readonly isStrict?: true;
   /** The clock of its tests, unless the command line chooses one. Defaults to `auto`. */
   readonly clock?: ClockChoice;
+  readonly change?: ChangeTest;
+  /** The services that the real servers are set up for, if that is more than `services`. */
+  readonly preparedServices?: readonly VirtualService[];
   readonly caveats?: Caveats;
   readonly sourceMap?: SourceMap;
   /** Custom kernel and programs that replace those in the images. */
@@ -71,6 +75,26 @@ export interface Lab {
   readonly labels?: Readonly<Record<string, string>>;
   /** Suppressed lint rules, each with the reason. */
   readonly lintSuppressions?: Readonly<Partial<Record<LintRuleId, string>>>;
+}
+
+/** What a run of `lab test --since` needs to know about both versions. */
+interface ChangeTest {
+  /** The requests that either version names. */
+  readonly requests?: readonly Service[];
+  /** The VRRP addresses of both versions. */
+  readonly vips?: readonly string[];
+  /** The services of this lab that the change can affect. */
+  readonly affected?: readonly string[];
+  readonly rollout?: Rollout;
+  /** The two ends of the rollout. Each has the servers of both. */
+  readonly labs?: Versions<Lab>;
+}
+
+/** What a rollout is judged by. */
+export interface Rollout {
+  readonly services: readonly RolloutService[];
+  /** Each version after a fresh start. */
+  readonly snapshots: Versions<Snapshot>;
 }
 
 /** How a lab was loaded, so that a running lab can be compared with its files. */
@@ -86,6 +110,7 @@ interface LabOrigin {
     readonly kernel?: KernelChoice;
     readonly driver?: DriverName;
     readonly dpvsPorts?: PortBackend;
+    readonly servers?: readonly string[];
   };
 }
 

@@ -2,6 +2,7 @@
 // from running them, and the services follow from it.
 
 import { parseAddress } from '../net/cidr.ts';
+import type { Settings } from './change.ts';
 import type { LabNode, Page, Speech } from './node.ts';
 import type { Affinity, Service } from './service.ts';
 
@@ -173,6 +174,8 @@ export interface ProxyObservation extends Pick<UserProxy, 'node' | 'program'> {
   /** Set if it runs in another version, because the default one rejects its files. */
   readonly fallback?: ProxyRejection;
   readonly backends: readonly ObservedBackend[];
+  /** What it reported after this fresh start. */
+  readonly settings?: Settings;
 }
 
 /** Why a proxy does not start. `environment` if a stand-in or the lab's choice of version may be the cause. */

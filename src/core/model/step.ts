@@ -1,3 +1,4 @@
+import type { ChangeStep } from './change.ts';
 import type { ExpectationKind, FlowOutcome } from './keywords.ts';
 import type { UserFile } from './node.ts';
 import type { ServerState } from './proxy.ts';
@@ -75,6 +76,7 @@ export type Step = StepBase &
     | { readonly kind: 'snat'; readonly rule: string }
     | { readonly kind: 'vrrp'; readonly instance: string }
     | FaultStep
+    | ChangeStep
     | { readonly kind: 'check'; readonly expect: Expectation }
     | ({ readonly kind: 'load'; readonly load: Load; readonly durationMs: number } & ServiceSelection)
     | ({ readonly kind: 'idle'; readonly durationMs: number; readonly flow: FlowOutcome } & ServiceSelection)

@@ -99,3 +99,6 @@ export function listCaveats({ assumed = [], replaced = [], untested = [] }: Cave
 
 /** Where a director has the script from which its table was read. The lab does not run it, but its interpreter must accept it. */
 export const RULES_SCRIPT = '/lab/rules.sh';
+
+/** Where a node has the user's firewall rules. */
+export const FIREWALL_FOLDER = '/etc/firewall/';

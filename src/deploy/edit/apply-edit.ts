@@ -1,10 +1,11 @@
+import { sortBackupsFirst } from '../../cluster/versions.ts';
 import { type Failure, usageError } from '../../core/errors/failure.ts';
 import { hasCloudSegment } from '../../core/model/cloud.ts';
 import { LABEL } from '../../core/model/docker-labels.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
 import { getNode } from '../../core/model/lookup.ts';
-import { scriptCommand } from '../../core/util/shell.ts';
+import { scriptCommand, userShellCommand } from '../../core/util/shell.ts';
 import type { NodeFile } from '../../nodes/base/node-config.ts';
 import { NODE_IMAGE } from '../../nodes/images/images.ts';
 import { restoreSourcePaths } from '../../programs/keepalived/source-paths.ts';
@@ -14,21 +15,22 @@ import { configureCloud } from '../../runtime/fabric/cloud.ts';
 import { buildBridgeCommands, packFiles } from '../../runtime/fabric/wiring.ts';
 import { startHelper } from '../containers.ts';
 import { type ExecuteOptions, PlanRunner } from '../execute.ts';
-import type { LabExecutor } from '../executor.ts';
+import { type LabExecutor, ObservationError } from '../executor.ts';
 import type { LabLock } from '../lab-lock.ts';
 import type { LabDeployment } from '../lab-state.ts';
-import { inspectDeployment } from '../observe.ts';
+import { prepareLab } from '../lifecycle.ts';
+import { inspectDeployment, requireRunningLab } from '../observe.ts';
 import { getRunningKernels, planRepair } from '../reconcile.ts';
 import { waitForAll } from '../wait.ts';
-import { type EditPlan, listNodes, NETWORK_FILES, type NodeUpdate, sortBackupsFirst } from './plan-edit.ts';
+import { type EditPlan, listNodes, NETWORK_FILES, type NodeUpdate } from './plan-edit.ts';
 
 const LOG_LINE_COUNT = 15;
 
 interface ApplyOptions extends ExecuteOptions {
   /** The nodes that the lock recorded as unfinished before this edit. */
   readonly unfinished: readonly string[];
-  /** Verifies the reloaded programs, and returns the nodes to recreate. If it throws, the edit is rolled back. */
-  readonly confirm: () => Promise<readonly string[]>;
+  /** Reloads the programs of these nodes, and returns the nodes to recreate. If it throws, the edit is rolled back. */
+  readonly reload: (updates: readonly NodeUpdate[]) => Promise<readonly string[]>;
 }
 
 /** An edit that is being applied. */
@@ -96,7 +98,6 @@ async function stageUpdate(executor: LabExecutor, lab: Lab, update: NodeUpdate):
   const files: Record<string, NodeFile> = {
     '/paths': toText(Object.keys(update.files)),
     '/checks': toText(update.checks.map((command) => command.join(' '))),
-    '/programs': toText(update.programs.map(({ name, ready }) => [name, ...ready].join(' '))),
   };
   for (const batch of Object.values(NETWORK_FILES)) files[`/${batch}`] = toText(update.network[batch]);
   for (const [path, file] of Object.entries(update.files)) if (file !== undefined) files[`/new${path}`] = file;
@@ -158,14 +159,15 @@ async function commitUpdates(edit: Edit): Promise<void> {
   const commit = async ({ node }: NodeUpdate) => {
     modified.push(node);
     const { code, stdout } = await executor.tryRun(node, scriptCommand('edit', 'commit'));
-    const output = stdout.trim();
-    if (code !== 0) throw await createReloadFailure(executor, lab, node, output);
-    if (output !== '') options.emit({ type: 'note', text: `${node}: ${output}` });
+    if (code !== 0) throw await createReloadFailure(executor, lab, node, stdout.trim());
   };
   const isDirector = ({ node }: NodeUpdate) => getNode(lab, node).kind === 'director';
-  await waitForAll(updates.filter((update) => !isDirector(update)).map(commit));
-  await waitForAll(updates.filter(isDirector).map(commit));
-  const stale = await options.confirm();
+  const stale: string[] = [];
+  for (const group of [updates.filter((update) => !isDirector(update)), updates.filter(isDirector)]) {
+    await waitForAll(group.map(commit));
+    stale.push(...(await options.reload(group)));
+  }
+  await waitForAll(updates.map((update) => removeOldFiles(executor, update)));
   // keepalived deletes an address that is no longer its own, even if it has just become a static one.
   for (const { node, network } of updates.filter(isDirector)) {
     const addresses = network['ip.batch']?.filter((line) => line.startsWith('addr replace ')) ?? [];
@@ -209,7 +211,10 @@ async function removeNodes({ engine, running }: LabExecutor, nodes: readonly str
 }
 
 /** Removes the containers of these nodes, and creates those that the lab has. */
-async function replaceNodes({ executor, plan: { lab, kernels }, options }: Edit, nodes: readonly string[]) {
+async function replaceNodes(
+  { executor, plan: { lab, kernels }, options }: Pick<Edit, 'executor' | 'plan'> & { readonly options: ExecuteOptions },
+  nodes: readonly string[],
+) {
   if (nodes.length === 0) return;
   await removeNodes(executor, nodes);
   const remaining = await inspectDeployment(executor.engine, lab.name);
@@ -218,4 +223,39 @@ async function replaceNodes({ executor, plan: { lab, kernels }, options }: Edit,
   const stages = planRepair({ ...lab, nodes: newNodes }, kernels, remaining);
   const runner = new PlanRunner(executor.engine, lab, kernels, remaining, options);
   await runner.run(stages.map((stage) => stage.filter(({ op }) => op !== 'remove')));
+}
+
+/** Deletes the scripts that a node no longer has. They must stay until keepalived has reloaded. */
+export async function removeOldFiles(executor: LabExecutor, { node, files }: NodeUpdate): Promise<void> {
+  const paths = Object.keys(files).filter((path) => files[path] === undefined);
+  if (paths[0]) await executor.run(node, ['rm', '-f', '--', ...paths]);
+}
+
+/**
+ * Gives one node its new files, network and firewall, without reloading a program. The lab's stored definition stays.
+ * @throws ObservationError if the node rejects them.
+ */
+export async function installUpdate(executor: LabExecutor, lab: Lab, update: NodeUpdate): Promise<void> {
+  const rejection = await stageUpdate(executor, lab, update);
+  if (rejection) throw new ObservationError(rejection.message);
+  await executor.run(update.node, scriptCommand('edit', 'commit'));
+  for (const command of update.firewall ?? []) await executor.run(update.node, userShellCommand(command));
+}
+
+/**
+ * Starts a node in a new container, as `lab` defines it. The executor then uses its new container.
+ * @throws Failure if it does not start.
+ */
+export async function recreateNode(
+  executor: LabExecutor,
+  lab: Lab,
+  node: string,
+  bootTimeoutMs: number,
+): Promise<void> {
+  const { engine, running, signal } = executor;
+  const options = { emit: () => undefined, signal, bootTimeoutMs };
+  const hasOtherKernel = getNode(lab, node).kernel !== 'auto';
+  const kernels = hasOtherKernel ? await prepareLab(engine, lab, options.emit) : getRunningKernels(running);
+  await replaceNodes({ executor, plan: { lab, kernels }, options }, [node]);
+  executor.running = { ...(await requireRunningLab(engine, running.name)), lab: running.lab };
 }

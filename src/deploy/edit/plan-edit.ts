@@ -5,12 +5,14 @@ import { buildInstalledFiles, FAULT_FILES_FOLDER } from '../../cluster/provision
 import { LABEL } from '../../core/model/docker-labels.ts';
 import type { KernelName } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { requireDefined } from '../../core/model/lookup.ts';
+import { getNode, requireDefined } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import { FIREWALL_FOLDER, RULES_SCRIPT } from '../../core/model/user-files.ts';
 import { formatList } from '../../core/text/format.ts';
-import { type NodeFile, type NodeProgram, readFileText } from '../../nodes/base/node-config.ts';
+import { type NodeFile, readFileText } from '../../nodes/base/node-config.ts';
 import { getImageTag } from '../../nodes/images/images.ts';
-import { kernels } from '../../nodes/kernels/index.ts';
+import { HOST_KERNEL, kernels } from '../../nodes/kernels/index.ts';
+import { ROUTING_PROGRAMS } from '../../programs/index.ts';
 import { hasStartupScript, KEEPALIVED } from '../../programs/keepalived/conf.ts';
 import { collectHooks } from '../../programs/keepalived/hooks.ts';
 import { restoreSourcePaths } from '../../programs/keepalived/source-paths.ts';
@@ -66,6 +68,8 @@ export interface NodeUpdate {
   readonly checks: readonly (readonly string[])[];
   /** The commands that change the network, by the name of their batch file. */
   readonly network: Readonly<Record<string, readonly string[]>>;
+  /** Shell commands that replace its firewall rules. */
+  readonly firewall?: readonly string[];
   /** The programs to reload, with the readiness conditions that they did not have before. */
   readonly programs: readonly { readonly name: string; readonly ready: readonly string[] }[];
 }
@@ -118,7 +122,9 @@ export function planEdit(
     if (container.labels[LABEL.kernel] !== getKernel(node)) return recreate('its kernel has changed');
     if (hasOtherImage(node)) return recreate('its software has changed');
     const before = renderNode(running.lab, previous, getKernel(node));
-    const result = planNodeUpdate(before, renderNode(lab, node, getKernel(node)));
+    const after = renderNode(lab, node, getKernel(node));
+    const update = planNodeUpdate(before, after);
+    const result = typeof update === 'string' ? update : (explainInexactUpdate(before, after, update) ?? update);
     if (typeof result === 'string') return recreate(restoreSourcePaths(node, result));
     return Object.keys(result.files).length > 0 ? result : [];
   });
@@ -139,69 +145,132 @@ function renderNode(lab: Lab, node: LabNode, kernel: KernelName) {
   return { node, links, programs, checks, capabilities, resources, files };
 }
 
+/**
+ * Returns how an operator would take a node from one version to another, or undefined if they are the same there. Unlike
+ * `planEdit`, it reloads where that may not be enough, because the test of a rollout finds out.
+ */
+export function planRolloutEdit(from: Lab, to: Lab, name: string, kernel = HOST_KERNEL): NodeEdit | undefined {
+  const render = (lab: Lab) => renderNode(lab, getNode(lab, name), kernel);
+  const getSoftware = (lab: Lab, node = getNode(lab, name)) =>
+    `${node.kernel} ${getImageTag(getNodeImage(lab, node, node.kernel === 'auto' ? kernel : node.kernel))}`;
+  const result =
+    getSoftware(from) === getSoftware(to) ? planNodeUpdate(render(from), render(to)) : 'its software has changed';
+  if (typeof result !== 'string') return Object.keys(result.files)[0] ? result : undefined;
+  return { action: 'recreate', node: name, cause: restoreSourcePaths(getNode(to, name), result) };
+}
+
+function findReader(path: string, ...nodes: readonly RenderedNode[]): string | undefined {
+  return nodes.flatMap(({ programs }) =>
+    Object.keys(programs).filter((p) => isUnder(path, programs[p]?.configPaths)),
+  )[0];
+}
+
+/** Returns whether a file of the user's is only read on demand, like a script that keepalived runs. */
+function isReadOnDemand(path: string, { node, checks }: RenderedNode): boolean {
+  const readers = [readFileText(node.setup), ...(node.programs ?? []).map(({ command }) => command)];
+  const isScript = readFileText(node.files[path]).startsWith('#!');
+  const isChecked = checks.some(({ file }) => file === path);
+  return path === RULES_SCRIPT || (isScript && !isChecked && !readers.some((text) => text.includes(path)));
+}
+
 /** Returns how to change a running node, or else the reason why it must be recreated. */
 function planNodeUpdate(before: RenderedNode, after: RenderedNode): NodeUpdate | string {
   const { node } = after;
   if (!isDeepStrictEqual(before.links, after.links)) return 'its interfaces have changed';
   if (!isDeepStrictEqual(before.node.container, node.container)) return 'its image has changed';
-  if (!keepsPrograms(before.programs, after.programs) || !isDeepStrictEqual(before.node.programs, node.programs))
-    return 'its programs have changed';
+  const listCommands = ({ programs, node: own }: RenderedNode) => [
+    Object.entries(programs).map(([name, { command, after: others }]) => [name, command, others]),
+    own.programs?.map(({ command }) => command),
+  ];
+  if (!isDeepStrictEqual(listCommands(before), listCommands(after))) return 'its programs have changed';
   if (!isDeepStrictEqual(before.resources, after.resources) || !isSubset(after.capabilities, before.capabilities))
     return 'it needs other privileges';
-  if (!isDeepStrictEqual(before.node.sysctls, node.sysctls)) return 'its sysctls have changed';
 
   const paths = Object.keys({ ...before.files, ...after.files }).filter(
-    (path) => !isDeepStrictEqual(before.files[path], after.files[path]),
+    (path) => !isDeepStrictEqual(getContent(before.files[path]), getContent(after.files[path])),
   );
-  const setupScript = readFileText(node.setup);
+  const hasOtherRules = paths.some((path) => path.startsWith(FIREWALL_FOLDER));
   const network: Record<string, string[]> = {};
   const reloaded = new Set<string>();
   for (const path of paths) {
     const batch = NETWORK_FILES[path];
-    const program = Object.keys(after.programs).find((name) => isUnder(path, after.programs[name]?.configPaths));
+    const program = findReader(path, after, before);
+    const [oldText = '', text = ''] = [before, after].map(({ files }) => readFileText(files[path]));
+    const passive = [...PASSIVE_PATHS, ...(hasOtherRules ? [FIREWALL_FOLDER, '/lab/prepare.sh'] : [])];
     if (batch) {
-      if (node.setup) return 'its setup script must run after its network setup, which has changed';
-      const commands = diffNetworkFile(readFileText(before.files[path]), readFileText(after.files[path]));
+      // `sysctl -p` and modprobe leave what is no longer listed.
+      const commands = diffNetworkFile(oldText, text) ?? (batch.endsWith('.batch') ? undefined : toLines(text));
       if (!commands) return 'a part of its network setup is gone';
       network[batch] = [...(network[batch] ?? []), ...commands];
     } else if (program !== undefined) {
-      if (setupScript.includes(posix.dirname(path))) return `its setup script may work on ${path}, which has changed`;
-      if (findSyncDaemon(before.files[path]) !== findSyncDaemon(after.files[path]))
-        return 'a reload does not change the sync daemon';
+      if (readFileText(node.setup).includes(posix.dirname(path)))
+        return `its setup script may work on ${path}, which has changed`;
       reloaded.add(program);
-    } else if (!isUnder(path, PASSIVE_PATHS)) return `${path} has changed`;
+    } else if (!isUnder(path, passive) && ![before, after].some((side) => isReadOnDemand(path, side)))
+      return `${path} has changed`;
   }
-  if (reloaded.has(KEEPALIVED) && [before.node, node].some(hasStartupScript))
-    return 'a reload does not run its startup_script';
-  if (reloaded.has(KEEPALIVED) && !isDeepStrictEqual(collectHooks(before.files), collectHooks(after.files)))
-    return 'its notify or quorum scripts have changed, and a reload does not undo their effects';
-  // The files are validated before the network changes.
-  if (node.kind !== 'director' && network['ip.batch'] && paths.some((path) => path in node.files))
-    return 'its files may need its new addresses';
   return {
     action: 'update',
     node: node.name,
     files: Object.fromEntries(paths.map((path) => [path, after.files[path]])),
     checks: after.checks.filter(({ program }) => reloaded.has(program)).map(({ command }) => command),
     network,
-    programs: [...reloaded].map((name) => ({
-      name,
-      ready: after.programs[name]?.ready.filter((condition) => !before.programs[name]?.ready.includes(condition)) ?? [],
-    })),
+    ...(hasOtherRules && { firewall: listFirewallCommands(before.node, node) }),
+    // keepalived may track the others.
+    programs: Object.entries(after.programs)
+      .filter(([name]) => reloaded.has(name))
+      .map(([name, { ready }]) => ({
+        name,
+        ready: ready.filter((one) => !before.programs[name]?.ready.includes(one)),
+      })),
   };
+}
+
+/** Where a file comes from makes no difference to a node. */
+function getContent(file: NodeFile | undefined) {
+  return typeof file === 'object' ? [file.external?.sha256 ?? file.base64, file.mode] : file;
+}
+
+/** iptables-restore replaces a table. nft adds to it, unless the same transaction deletes it first (nft(8)). */
+function listFirewallCommands(before: LabNode, after: LabNode): readonly string[] {
+  const rules = Object.entries(before.files).flatMap(([path, file]) => (path.startsWith(FIREWALL_FOLDER) ? file : []));
+  const tables = rules.flatMap((file) => readFileText(file).match(/^table [\w -]+/gm) ?? []);
+  const deletions = tables.map((table) => `echo delete ${table}; `).join('');
+  return (after.preparation ?? [])
+    .filter((line) => line.includes(FIREWALL_FOLDER))
+    .map((line) => line.replace(/^(nft -f -) < (\S+)/, `{ ${deletions}cat $2; } | $1`));
+}
+
+/** Returns why an update may leave a node in another state than a fresh start, in a way that `lab up` would not see. */
+function explainInexactUpdate(before: RenderedNode, after: RenderedNode, update: NodeUpdate): string | undefined {
+  const { node } = after;
+  const paths = Object.keys(update.files);
+  // The init process reads the readiness conditions once.
+  if (Object.entries(before.programs).some(([name, { ready }]) => !isSubset(ready, after.programs[name]?.ready ?? [])))
+    return 'its programs have changed';
+  if (!isDeepStrictEqual(before.node.sysctls, node.sysctls)) return 'its sysctls have changed';
+  for (const path of paths) {
+    const [oldFile, file] = [before.files[path], after.files[path]];
+    if (NETWORK_FILES[path]) {
+      if (node.setup) return 'its setup script must run after its network setup, which has changed';
+      if (!diffNetworkFile(readFileText(oldFile), readFileText(file))) return 'a part of its network setup is gone';
+    } else if (!findReader(path, after, before) && !isUnder(path, PASSIVE_PATHS)) return `${path} has changed`;
+    else if (findSyncDaemon(oldFile) !== findSyncDaemon(file)) return 'a reload does not change the sync daemon';
+  }
+  if (update.programs.some(({ name }) => name === KEEPALIVED)) {
+    if ([before.node, node].some(hasStartupScript)) return 'a reload does not run its startup_script';
+    if (!isDeepStrictEqual(collectHooks(before.files), collectHooks(after.files)))
+      return 'its notify or quorum scripts have changed, and a reload does not undo their effects';
+  }
+  // The files are validated before the network changes.
+  return node.kind !== 'director' && update.network['ip.batch'] && paths.some((path) => path in node.files)
+    ? 'its files may need its new addresses'
+    : undefined;
 }
 
 /** keepalived 2.3.3 leaves the kernel's sync daemons running if a reload removes them. */
 function findSyncDaemon(file: NodeFile | undefined): string | undefined {
   return /^[^#!\n]*\blvs_sync_daemon\b.*/m.exec(readFileText(file))?.[0].trim();
-}
-
-/** The init process reads its list of programs once, so that list must stay valid. */
-function keepsPrograms(before: Readonly<Record<string, NodeProgram>>, after: typeof before): boolean {
-  return Object.keys({ ...before, ...after }).every((name) => {
-    const [a, b] = [before[name], after[name]];
-    return a && b && isDeepStrictEqual([a.command, a.after], [b.command, b.after]) && isSubset(a.ready, b.ready);
-  });
 }
 
 function isSubset(items: readonly string[], all: readonly string[]): boolean {
@@ -217,20 +286,16 @@ export function listNodes({ nodes }: EditPlan, ...actions: readonly NodeEdit['ac
   return nodes.filter(({ action }) => actions.includes(action)).map(({ node }) => node);
 }
 
-/** Orders directors so that restarting them one at a time moves a VIP as little as possible. */
-export function sortBackupsFirst({ vrrp }: Lab, directors: readonly string[]): readonly string[] {
-  const getPriority = (name: string) =>
-    Math.max(0, ...vrrp.flatMap((v) => v.members.find((m) => m.node === name)?.priority ?? []));
-  return directors.toSorted((a, b) => getPriority(a) - getPriority(b));
-}
-
 /** Describes what happens to a node, such as `lb1: reload keepalived`. */
 export function describeNodeEdit(edit: NodeEdit): string {
   if (edit.action === 'recreate') return `${edit.node}: recreate, because ${edit.cause}`;
   if (edit.action !== 'update') return `${edit.node}: ${edit.action}`;
   const parts = [
     ...(Object.keys(edit.network).length > 0 ? ['update the network'] : []),
-    ...edit.programs.map(({ name }) => `reload ${name}`),
+    ...(edit.firewall ? ['load the firewall rules'] : []),
+    ...edit.programs.map(
+      ({ name }) => `reload ${ROUTING_PROGRAMS.find(({ reload }) => reload.process === name)?.name ?? name}`,
+    ),
   ];
   return `${edit.node}: ${formatList(parts) || 'copy files'}`;
 }

@@ -23,7 +23,6 @@ import { parseDuration } from '../../core/net/duration.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
 import { includesAddress } from '../../nodes/base/devices.ts';
 import type { BalancerAdmin } from '../../programs/drivers/driver.ts';
-import { KEEPALIVED, KEEPALIVED_CONF, KEEPALIVED_PID_FILE } from '../../programs/keepalived/conf.ts';
 import { type LabExecutor, ObservationError } from '../executor.ts';
 import { waitFor } from '../wait.ts';
 import {
@@ -56,10 +55,9 @@ import {
 } from './node.ts';
 import {
   findProgramObstacle,
-  reloadKeepalived,
-  reloadProgram,
+  healReload,
+  injectReload,
   restartFaultTarget,
-  restoreProgram,
   resumeProgram,
   reviveKeepalived,
   signalProgram,
@@ -293,13 +291,7 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
     inject: (executor, { node }) => configureFrr(executor, node, buildVipCommands(executor.lab, node, 'no ')),
     heal: (executor, { node }) => configureFrr(executor, node, buildVipCommands(executor.lab, node, '')),
   },
-  reload: {
-    inject: (executor, f) => (f.program === KEEPALIVED ? reloadKeepalived(executor, f) : reloadProgram(executor, f)),
-    heal: (executor, fault) =>
-      fault.program === KEEPALIVED
-        ? executor.runTimed(fault.node, scriptCommand('reload', 'restore', KEEPALIVED_CONF, KEEPALIVED_PID_FILE))
-        : restoreProgram(executor, fault),
-  },
+  reload: { inject: injectReload, heal: healReload },
   'restart-network': {
     inject(executor, { node }) {
       const links = getLinks(getNode(executor.lab, node)).map(({ name }) => name);

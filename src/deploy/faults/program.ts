@@ -1,16 +1,17 @@
 import { faultDefinitions } from '../../cluster/faults/definitions.ts';
 import { describeFaultTarget, type TimestampUs, targetsEntireNode } from '../../cluster/faults/fault.ts';
 import { getFaultFilePath } from '../../cluster/provision/files.ts';
+import { ignoreObservationError } from '../../core/errors/observation-error.ts';
 import { getNode } from '../../core/model/lookup.ts';
 import { type Fault, KERNEL_PROGRAM } from '../../core/model/step.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
 import { STAND_IN_PATH, withEnvironment } from '../../nodes/base/node-config.ts';
 import { HOST_KERNEL, kernels } from '../../nodes/kernels/index.ts';
 import { getProxyProgram } from '../../programs/index.ts';
-import { KEEPALIVED, KEEPALIVED_CONF, KEEPALIVED_PID_FILE } from '../../programs/keepalived/conf.ts';
-import { readContainerLog } from '../../runtime/engine/streams.ts';
+import { KEEPALIVED, KEEPALIVED_CONF } from '../../programs/keepalived/conf.ts';
 import { type LabExecutor, ObservationError } from '../executor.ts';
 import { getRunningKernels } from '../reconcile.ts';
+import { requestReload } from '../reload.ts';
 import { waitFor } from '../wait.ts';
 import { restartExitedNodes } from './node.ts';
 
@@ -163,7 +164,10 @@ export async function describeExitAfterRestart(executor: LabExecutor, fault: Fau
 function getProgramConfig({ lab }: LabExecutor, fault: Fault) {
   const node = getNode(lab, fault.node);
   const { configPaths = [], check = 'true' } = node.programs?.find(({ name }) => name === fault.program) ?? {};
-  const path = configPaths.find((one) => node.files[one]?.path !== STAND_IN_PATH) ?? '';
+  const path =
+    fault.program === KEEPALIVED
+      ? KEEPALIVED_CONF
+      : (configPaths.find((one) => node.files[one]?.path !== STAND_IN_PATH) ?? '');
   // Next to the original, a wildcard could include the copy.
   return { path, backup: `/lab/${fault.program}.before-reload`, check: withEnvironment(node, check.split(' ')) };
 }
@@ -179,62 +183,28 @@ export async function findProxyErrors(executor: LabExecutor, fault: Fault): Prom
 }
 
 /**
- * Reloads a program, with the fault's file if it has one. Like HAProxy's systemd unit, it sends no signal if that is invalid.
- * @throws ObservationError if no new process appears for an unchanged file.
+ * Reloads a program, with the fault's file if it has one. Like HAProxy's systemd unit, it sends a proxy no signal if that
+ * file is invalid.
+ * @throws ObservationError if the program does not react. A check reports a proxy that refuses another file.
  */
-export async function reloadProgram(executor: LabExecutor, fault: Fault): Promise<TimestampUs> {
-  if (!fault.configFile) return signalReload(executor, fault);
+export async function injectReload(executor: LabExecutor, fault: Fault): Promise<TimestampUs> {
+  const { node, program = '', configFile } = fault;
   const { path, backup } = getProgramConfig(executor, fault);
-  const script = '[ -e "$2" ] || cp -p "$1" "$2"; cp "$3" "$1"';
-  await executor.run(fault.node, shellCommand(script, path, backup, getFaultFilePath(fault.configFile)));
-  return (await findProxyErrors(executor, fault))[0] ? executor.nowUs() : signalReload(executor, fault);
+  const script = '[ -e "$2" ] || cp -p "$1" "$2"; cp -p "$3" "$1"';
+  if (configFile) await executor.run(node, shellCommand(script, path, backup, getFaultFilePath(configFile)));
+  const mayRefuse = configFile && program !== KEEPALIVED;
+  if (mayRefuse && (await findProxyErrors(executor, fault))[0]) return executor.nowUs();
+  const { startedAtUs, refusal } = await requestReload(executor, { node, program });
+  if (refusal && !mayRefuse) throw new ObservationError(`cannot reload ${describeFaultTarget(fault)}: ${refusal}`);
+  return startedAtUs;
 }
 
 /** Reloads a program with its original file. If it has exited, it reads that at its next start. */
-export async function restoreProgram(executor: LabExecutor, fault: Fault): Promise<TimestampUs> {
+export async function healReload(executor: LabExecutor, fault: Fault): Promise<TimestampUs> {
+  const { node, program = '' } = fault;
   const { path, backup } = getProgramConfig(executor, fault);
-  await executor.run(fault.node, shellCommand('[ ! -e "$2" ] || mv "$2" "$1"', path, backup));
-  return signalReload(executor, fault).catch(() => executor.nowUs());
-}
-
-const OLD_WORKER_TIMEOUT_MS = 1000;
-
-/** Sends SIGHUP to a program's main process, and waits for a new child process to take over. */
-async function signalReload(executor: LabExecutor, fault: Fault): Promise<TimestampUs> {
-  const before = await listProcesses(executor, fault);
-  const signal = shellCommand(`status=$(svc status "$1") && kill -s HUP "\${status##* }"`, fault.program ?? '');
-  const startedAtUs = await executor.runTimed(fault.node, signal);
-  const hasNewProcess = async () => (await listProcesses(executor, fault)).some((pid) => !before.includes(pid));
-  const hasReloaded = await waitFor(executor, hasNewProcess, { timeoutMs: SIGNAL_TIMEOUT_MS, intervalMs: 50 });
-  // A check reports that another file was refused.
-  if (!hasReloaded && !fault.configFile)
-    throw new ObservationError(`${describeFaultTarget(fault)} started no new process after SIGHUP`);
-  // The old workers close their idle connections a moment later. One that still has a connection stays.
-  const isOnlyMainLeft = async () =>
-    (await listProcesses(executor, fault)).filter((pid) => before.includes(pid)).length <= 1;
-  await waitFor(executor, isOnlyMainLeft, { timeoutMs: OLD_WORKER_TIMEOUT_MS, intervalMs: 50 });
-  return startedAtUs;
-}
-
-/** How long to wait for keepalived to log the reload. */
-const RELOAD_TIMEOUT_MS = 10_000;
-
-/**
- * Reloads keepalived, with the fault's configuration file if it has one.
- * @throws ObservationError if keepalived does not log the reload.
- */
-export async function reloadKeepalived(executor: LabExecutor, { node, configFile }: Fault): Promise<TimestampUs> {
-  const countReloadMessages = async () => {
-    const log = await readContainerLog(executor.engine, executor.getContainerId(node));
-    return log.split('\n').filter((line) => line.startsWith(`${KEEPALIVED}: `) && /\breload/i.test(line)).length;
-  };
-  const initialCount = await countReloadMessages();
-  const files = [KEEPALIVED_CONF, KEEPALIVED_PID_FILE, ...(configFile ? [getFaultFilePath(configFile)] : [])];
-  const startedAtUs = await executor.runTimed(node, scriptCommand('reload', 'apply', ...files));
-  const hasReloaded = async () => (await countReloadMessages()) > initialCount;
-  if (!(await waitFor(executor, hasReloaded, { timeoutMs: RELOAD_TIMEOUT_MS, intervalMs: 50 })))
-    throw new ObservationError(`keepalived on ${node} did not react to SIGHUP`);
-  return startedAtUs;
+  const timeUs = await executor.runTimed(node, shellCommand('[ ! -e "$2" ] || mv "$2" "$1"', path, backup));
+  return (await requestReload(executor, { node, program }).catch(ignoreObservationError))?.startedAtUs ?? timeUs;
 }
 
 /**

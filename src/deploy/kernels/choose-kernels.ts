@@ -131,7 +131,13 @@ export function getRequestedKernel(lab: Lab, node: LabNode): KernelChoice {
 export function getLabImages(lab: Lab): readonly Image[] {
   const images = getLabDrivers(lab).map(getDriverImage);
   const nodeImages = lab.nodes.map((node) => getNodeImage(lab, node, HOST_KERNEL));
-  return [NODE_IMAGE, ...images, ...nodeImages, ...getUpgradeImages(lab)];
+  return [
+    NODE_IMAGE,
+    ...images,
+    ...nodeImages,
+    ...getUpgradeImages(lab),
+    ...(lab.change?.labs ? getLabImages(lab.change.labs.new) : []),
+  ];
 }
 
 /**

@@ -28,6 +28,7 @@ export const bird: RoutingProgram = {
   addToImage: (parent, { version = '2' }) =>
     version === '1' ? addDebianVersion(parent, BIRD_1) : addPackages(parent, [`bird${version}`]),
   process: 'bird',
+  reload: { process: 'bird', command: shellCommand('birdc configure | tee /dev/stderr | grep -q ^Reconfig') },
   inspectCommand: ['birdc', 'show', 'protocols'],
   read: readBirdHints,
   findMultipathLimit: (text) =>
@@ -50,7 +51,9 @@ export const bird: RoutingProgram = {
       capabilities: ['NET_BIND_SERVICE'],
       files: { ...Object.fromEntries(folders), [BIRD_CONF]: file },
       checks: [{ program: 'BIRD', file: BIRD_CONF, command: [daemon, '-p', '-c', BIRD_CONF] }],
-      programs: { bird: { command, ready: [CONTROL_SOCKET], after: [], configPaths: [BIRD_CONF] } },
+      programs: {
+        bird: { command, ready: [CONTROL_SOCKET], after: [], configPaths: [`${posix.dirname(BIRD_CONF)}/`] },
+      },
     };
   },
 };

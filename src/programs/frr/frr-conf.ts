@@ -26,6 +26,9 @@ import {
 } from './protocols.ts';
 import { announcesVip } from './read-frr-conf.ts';
 
+/** Has frr-reload.py, which needs Python and so is not in the node image. */
+export const FRR_RELOAD_PACKAGE = 'frr-pythontools';
+
 const START_SCRIPT_PATH = '/lab/start-frr-daemon.sh';
 
 /** Returns the file that shows that a daemon has accepted frr.conf. */
@@ -110,6 +113,7 @@ export function buildFrrConfig(lab: Lab, node: LabNode, source: AnnouncementSour
     return {
       command: ['sh', START_SCRIPT_PATH, name, targets.join(' '), ...command],
       ready: [getLoadedMarker(name)],
+      ...(name === 'zebra' && node.packages?.includes(FRR_RELOAD_PACKAGE) && { configPaths: [FRR_CONF] }),
       after: [...mgmtd, ...daemons.slice(0, daemons.indexOf(name))],
     };
   };

@@ -11,6 +11,7 @@ export const frr: RoutingProgram = {
   fileName: 'frr.conf',
   recognizes: (text) => /^(frr (version|defaults)|router (bgp|ospf6?))\b/m.test(text),
   path: FRR_CONF,
+  reload: { process: 'zebra', command: ['/usr/lib/frr/frr-reload.py', '--reload', '--stdout', FRR_CONF] },
   inspectCommand: ['vtysh', '-c', 'show bgp summary', '-c', 'show ip ospf neighbor'],
   read: readFrrHints,
   findMultipathLimit(text, pathCount, systemCount) {

@@ -1,7 +1,8 @@
+import { posix } from 'node:path';
 import type { ProxyProgram } from '../program.ts';
 import { HAPROXY_BUILDS } from './builds.ts';
 import { LAB_SETTINGS, readHaproxyConfig, STATS_SOCKET } from './read.ts';
-import { parseHaproxyState } from './state.ts';
+import { parseHaproxySettings, parseHaproxyState } from './state.ts';
 
 /** Sends a command to the Runtime API (management guide, §9.3). */
 function formatQuery(command: string): string {
@@ -23,6 +24,13 @@ export const haproxy: ProxyProgram = {
   otherBuildPattern: /not supported any ?more|no longer supported|(was|been) removed|deprecated/i,
   shutdownTimeout: { pattern: /\bhard-stop-after\s+"?(\w+)"?/, unitMs: 1 },
   readyCommand: `${formatQuery('show version')} | grep -q .`,
+  settings: { command: formatQuery('show stat -1 6 -1'), parse: parseHaproxySettings },
+  formatSaveCommand(config) {
+    const read = (keyword: string) => new RegExp(`^\\s*${keyword}\\s+([\\w./-]+)`, 'm').exec(config)?.[1];
+    const file = read('server-state-file');
+    const path = file && posix.resolve('/', read('server-state-base') ?? '', file);
+    return path && `${formatQuery('show servers state')} | install -D -m 644 /dev/stdin ${path}`;
+  },
   state: {
     command: formatQuery('show stat -1 4 -1'),
     parse: parseHaproxyState,

@@ -1,3 +1,4 @@
+import type { Settings } from '../../core/model/change.ts';
 import type { ServerState } from '../../core/model/proxy.ts';
 import { splitEndpoint } from '../common/proxy-config.ts';
 
@@ -16,11 +17,32 @@ function parseHealth(status: string, checkStatus: string): ServerState['health']
   return 'up';
 }
 
+function parseRows(output: string): readonly ((column: string) => string)[] {
+  const [header = [], ...rows] = output.replace(/^# /, '').split('\n').filter(Boolean).map(splitCsvLine);
+  return rows.map((row) => (column) => row[header.indexOf(column)] ?? '');
+}
+
+/** Parses the settings of the backends and servers in the output of `show stat`. Health does not affect them. */
+export function parseHaproxySettings(output: string): Settings {
+  const entries = parseRows(output).flatMap((get) => {
+    const backend = `backend ${get('pxname')}`;
+    if (get('svname') === 'BACKEND') return [[backend, `mode ${get('mode')}, balance ${get('algo')}`]];
+    const options = [
+      `weight ${get('uweight') || get('weight')}`,
+      get('bck') === '1' && 'backup',
+      get('slim') && `maxconn ${get('slim')}`,
+      get('status') === 'MAINT' && 'disabled',
+      get('status') === 'no check' && 'no check',
+      get('check_rise') && `rise ${get('check_rise')}, fall ${get('check_fall')}`,
+    ];
+    return get('addr') ? [[`server ${get('addr')} of ${backend}`, options.filter(Boolean).join(', ')]] : [];
+  });
+  return Object.fromEntries(entries);
+}
+
 /** Parses the servers in the output of `show stat` (management guide, §9.1). */
 export function parseHaproxyState(output: string): readonly ServerState[] {
-  const [header = [], ...rows] = output.replace(/^# /, '').split('\n').filter(Boolean).map(splitCsvLine);
-  return rows.map((row) => {
-    const get = (column: string) => row[header.indexOf(column)] ?? '';
+  return parseRows(output).map((get) => {
     const { host, port } = splitEndpoint(get('addr'));
     return {
       backend: get('pxname'),

@@ -4,6 +4,7 @@ import type { LoadSecond } from '../../core/model/step.ts';
 import type { CaveatList } from '../../core/model/user-files.ts';
 import type { Report, RunVerdict } from '../../verify/results/history.ts';
 import type { Trial } from '../../verify/results/statistics.ts';
+import type { ChangeReport, ChangeSection } from '../change/entries.ts';
 import type { GraphPath } from '../graph/graph.ts';
 
 /** The data of an HTML report, built by `buildPageData` from a report folder and rendered by web/report. */
@@ -13,8 +14,15 @@ export interface PageData {
   readonly labs: readonly LabPage[];
   /** Set if `lab explore` ran the labs. */
   readonly trials?: readonly Trial[];
+  /** Set if `lab test --since` ran them. */
+  readonly change?: ChangePage;
   /** Explains what was omitted to keep the page small, if anything. */
   readonly truncationNotice?: string;
+}
+
+export interface ChangePage extends Omit<ChangeReport, 'entries'> {
+  readonly sections: readonly ChangeSection[];
+  readonly timeline?: Timeline;
 }
 
 /** One tested lab. The `driver` of a director is the proxy that it runs, if that is its load balancer. */

@@ -5,8 +5,9 @@ import { Failure } from '../../core/errors/failure.ts';
 import { escapeUnprintable, mapStrings } from '../../core/text/escape.ts';
 import { PACKAGE_ROOT } from '../../core/util/folders.ts';
 import { compareStrings } from '../../core/util/lists.ts';
-import { createNoReportFailure, findResultsFiles, readStoredReports, readTrials } from '../read.ts';
+import { createNoReportFailure, findResultsFiles, readChange, readStoredReports, readTrials } from '../read.ts';
 import { writeSummaryFile } from '../summary.ts';
+import { buildChangePage } from './change.ts';
 import type { PageData } from './data.ts';
 import { buildLabPage, type PageLimits } from './lab-page.ts';
 
@@ -50,7 +51,12 @@ export function buildPageData(folder: string, generatedAt: string, limits: PageL
   });
   const sorted = distinct.sort((a, b) => compareStrings(a.name, b.name));
   const trials = readTrials(folder);
-  return mapStrings({ generatedAt, labs: sorted, ...(trials && { trials }) }, escapeUnprintable);
+  // A later plain test may have used the same folder.
+  const change = labs.some((lab) => lab.folder === 'new') && readChange(folder);
+  return mapStrings(
+    { generatedAt, labs: sorted, ...(trials && { trials }), ...(change && { change: buildChangePage(change, labs) }) },
+    escapeUnprintable,
+  );
 }
 
 export const PAGE_FILE = 'report.html';

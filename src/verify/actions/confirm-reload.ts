@@ -1,98 +1,107 @@
 import { buildNodeConfig } from '../../cluster/provision/build-node-config.ts';
+import { sortBackupsFirst } from '../../cluster/versions.ts';
 import type { EventSink } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode } from '../../core/model/lookup.ts';
+import { shellCommand } from '../../core/util/shell.ts';
 import { createReloadFailure } from '../../deploy/edit/apply-edit.ts';
-import { sortBackupsFirst } from '../../deploy/edit/plan-edit.ts';
+import type { NodeUpdate } from '../../deploy/edit/plan-edit.ts';
 import type { LabExecutor } from '../../deploy/executor.ts';
+import { type NodeProgramName, reloadProgram, restartProgram } from '../../deploy/reload.ts';
+import { waitFor } from '../../deploy/wait.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import { formatTableEntryKey, getTableEntryKey } from '../../programs/drivers/table-entry.ts';
 import { KEEPALIVED, KEEPALIVED_CONF } from '../../programs/keepalived/conf.ts';
 import { type ConfiguredTable, parseConfiguredTable } from '../../programs/keepalived/configured-table.ts';
-import { CONFIG_LOAD_TIMEOUT_MS, type ConfigLoad, parseConfigLoads } from '../../programs/keepalived/log.ts';
-import { readContainerLog } from '../../runtime/engine/streams.ts';
+import { compareSettings, type Difference, describeUnapplied } from '../analysis/snapshots.ts';
 import { findUnapplied } from '../analysis/tables.ts';
 import { readCheckerStates } from './readiness.ts';
+import { readProxySettings } from './snapshot.ts';
 
-/** How long keepalived gets to reload, and to bring the table in line with its configuration. */
+/** How long a program gets to bring its settings in line with its configuration. */
 const APPLY_TIMEOUT_MS = 3000;
 
-/** The directors on which a reload was not enough. */
+/** The nodes on which a reload was not enough. */
 interface ReloadOutcome {
   readonly restarted: readonly string[];
-  /** Those that must be recreated, because their table has old entries. DPVS's keepalived removes only those that it knows. */
+  /** Those that must be recreated, because old table entries or a saved server state outlast a restart. */
   readonly stale: readonly string[];
 }
 
 /**
- * Returns a function to call after these directors were told to reload. It waits until they match the new configuration.
- * If one does not, it says why and restarts its keepalived.
- * @param executor Its lab is the one from before the reload.
- * @throws Failure from that function, if a restart does not apply the new configuration.
+ * Reloads the programs whose files have changed. If one then differs from a fresh start, it says why and restarts it.
+ * @param executor Its lab is the one from before the edit.
+ * @throws Failure if a restart does not apply the new configuration.
  */
-export async function prepareReloadConfirmation(
+export async function reloadUpdatedNodes(
   executor: LabExecutor,
   lab: Lab,
-  directors: readonly string[],
+  updates: readonly NodeUpdate[],
   emit: EventSink,
-) {
-  const names = sortBackupsFirst(lab, directors);
-  const waitForReloads = await Promise.all(names.map((name) => watchNextLoad(executor, name)));
-  const findProblems = async (name: string, i: number) => {
-    const reload = await waitForReloads[i]?.();
-    // For example, because the new file fails `reload_check_config`.
-    if (!reload) return ['it has not read its configuration'];
-    if (reload.refusal) return [`it logged "${reload.refusal}"`];
-    return [...listDynamicWeights(readConfiguredTable(lab, name)), ...(await waitForTable(executor, lab, name))];
+): Promise<ReloadOutcome> {
+  const nodes = sortBackupsFirst(
+    lab,
+    updates.map(({ node }) => node),
+  );
+  const targets = nodes.flatMap((node) =>
+    (updates.find((update) => update.node === node)?.programs ?? []).map(({ name, ready }) => ({
+      node,
+      program: name,
+      ready,
+    })),
+  );
+  const compare = async (target: NodeProgramName) =>
+    target.program === KEEPALIVED ? waitForTable(executor, lab, target.node) : waitForProxy(executor, lab, target);
+  const reload = async (target: NodeProgramName) => {
+    const weights = target.program === KEEPALIVED ? listDynamicWeights(readConfiguredTable(lab, target.node)) : [];
+    return (await reloadProgram(executor, target)) ?? [...weights, ...(await compare(target))].join('; ');
   };
-  return async (): Promise<ReloadOutcome> => {
-    const problems = new Map(
-      await Promise.all(names.map(async (name, i) => [name, (await findProblems(name, i)).join('; ')] as const)),
-    );
-    const restarted = names.filter((name) => problems.get(name));
-    const stale: string[] = [];
-    for (const name of restarted) {
-      emit({ type: 'note', text: `${name}: restarting ${KEEPALIVED}, because after the reload ${problems.get(name)}` });
-      await restartKeepalived(executor, name);
-      const differences = await waitForTable(executor, lab, name);
-      if (differences.length === 0) continue;
-      const reason = `after a restart of ${KEEPALIVED}, ${differences.join('; ')}`;
-      // Recreating only removes old entries, so everything else must be right already.
-      if ((await waitForTable(executor, lab, name, lab)).length > 0)
-        throw await createReloadFailure(executor, lab, name, reason);
-      emit({ type: 'note', text: `${name}: recreate, because ${reason}` });
-      stale.push(name);
-    }
-    return { restarted, stale };
+  const problems = new Map<NodeProgramName, string>();
+  // keepalived may track the node's other programs, so it comes last.
+  const reloadNode = async (name: string) => {
+    for (const target of targets.filter(({ node }) => node === name)) problems.set(target, await reload(target));
   };
+  await Promise.all(nodes.map(reloadNode));
+  const restarted = targets.filter((target) => problems.get(target));
+  const stale: string[] = [];
+  for (const target of restarted) {
+    const { node, program } = target;
+    const problem = problems.get(target);
+    emit({ type: 'note', text: `${node}: restarting ${program}, because after the reload ${problem}` });
+    const failure = await restartProgram(executor, target);
+    const differences = failure ?? (await compare(target)).join('; ');
+    if (!differences) continue;
+    const reason = `after a restart of ${program}, ${differences}`;
+    // Recreating only removes old state, so everything else must be right already.
+    if (failure || (program === KEEPALIVED && (await waitForTable(executor, lab, node, lab))[0]))
+      throw await createReloadFailure(executor, lab, node, reason);
+    emit({ type: 'note', text: `${node}: recreate, because ${reason}` });
+    stale.push(node);
+  }
+  for (const { node, program, ready } of targets.filter((target) => target.ready[0])) {
+    const wait = shellCommand('until nodectl await "$@"; do sleep 0.02; done', ...ready);
+    if ((await executor.tryRun(node, ['timeout', '10', ...wait])).code !== 0)
+      throw await createReloadFailure(
+        executor,
+        lab,
+        node,
+        `${program} is not ready after its reload: ${ready.join(' ')}`,
+      );
+  }
+  return { restarted: restarted.map(({ node }) => node), stale };
 }
 
-async function restartKeepalived(executor: LabExecutor, name: string): Promise<void> {
-  await executor.run(name, ['svc', 'stop', KEEPALIVED]);
-  const waitForStartup = await watchNextLoad(executor, name);
-  // If it does not start, waitForTable says so.
-  await executor.tryRun(name, ['svc', 'start', KEEPALIVED]);
-  await waitForStartup();
-}
-
-/**
- * Returns a function that waits for the end of keepalived's next startup or reload, until which it can still exit on an
- * error in its configuration. That function resolves to undefined if none began.
- */
-async function watchNextLoad(executor: LabExecutor, name: string): Promise<() => Promise<ConfigLoad | undefined>> {
-  const { engine, clock, signal } = executor;
-  const readLog = () => readContainerLog(engine, executor.getContainerId(name), { timestamps: false });
-  const readLoads = async () => parseConfigLoads((await readLog()).split('\n'));
-  const { length } = await readLoads();
-  const readNext = async () => (await readLoads())[length];
-  const readIfComplete = () => readNext().then((load) => (load?.complete ? load : undefined));
-  const wait = { intervalMs: 20, signal };
-  return async () => {
-    const load = await clock.pollUntil(readNext, { ...wait, timeoutMs: APPLY_TIMEOUT_MS });
-    if (!load || load.complete) return load;
-    return (await clock.pollUntil(readIfComplete, { ...wait, timeoutMs: CONFIG_LOAD_TIMEOUT_MS })) ?? load;
+/** Waits until a proxy has the settings of the fresh start in which it was observed. Returns the differences on timeout. */
+async function waitForProxy(executor: LabExecutor, lab: Lab, target: NodeProgramName): Promise<readonly string[]> {
+  const fresh = lab.proxyObservations?.find(({ node, program }) => node === target.node && program === target.program);
+  let differences: readonly Difference[] = [];
+  const isApplied = async () => {
+    differences = compareSettings(fresh?.settings, await readProxySettings(executor, target));
+    return !differences[0];
   };
+  if (fresh) await waitFor(executor, isApplied, { timeoutMs: APPLY_TIMEOUT_MS, intervalMs: 100 });
+  return differences.map(describeUnapplied);
 }
 
 /**

@@ -242,7 +242,10 @@ export function createShutdownWaitAction(phase: Phase): Action<ShutdownTimer | u
   return { name: `wait for the old workers (${key})`, run };
 }
 
-function findShutdownTimer(lab: Lab, fault: Fault): Omit<ShutdownTimer, 'hasExpired'> | undefined {
+export function findShutdownTimer(
+  lab: Lab,
+  fault: Pick<Fault, 'node' | 'program'>,
+): Omit<ShutdownTimer, 'hasExpired'> | undefined {
   const { files, programs } = getNode(lab, fault.node);
   const paths = programs?.find(({ name }) => name === fault.program)?.configPaths ?? [];
   const own = Object.entries(files).filter(([path]) => paths.some((prefix) => path.startsWith(prefix)));

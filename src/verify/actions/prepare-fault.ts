@@ -104,7 +104,7 @@ export function getRequiredMaster(vrrp: VrrpInstance, { node, other }: Target): 
  * Makes the required directors master by stopping keepalived on their rivals until they take over.
  * @throws ObservationError if that fails, because the fault would then not cause a failover.
  */
-async function handOver(testbed: Testbed, target: Target) {
+export async function handOver(testbed: Testbed, target: Target) {
   const findPending = () =>
     listMemberInstances(testbed.lab, target).flatMap((vrrp) => {
       const to = getRequiredMaster(vrrp, target);

@@ -49,7 +49,7 @@ const NO_SUMMARY = { server: '', digest: 0, hasText: false };
 const TRANSFER_LINE = /^(\d+) (\d+) (\d+) ([\d.]+) (\d+) (\S*) (.*)$/gm;
 
 /** Returns curl's options for one transfer, each with its value. `quote` protects a value that may have any character. */
-function getTransferOptions(
+export function getTransferOptions(
   service: Service,
   { port = service.port, path, postBytes, timeoutMs }: CurlOptions,
   quote: (text: string) => string,

@@ -74,6 +74,16 @@ export function describeUnexpectedResponse(
   timeUs: number,
 ): string | undefined {
   if (status === undefined) return undefined;
+  // During a rollout, the servers and the pages of either version are right.
+  const { statuses } = recording.lab.change?.rollout?.services.find(({ name }) => name === service.name) ?? {};
+  if (statuses) {
+    const isSorry =
+      isVirtualService(service) &&
+      service.sorry?.node === server &&
+      !service.realServers.some((r) => r.node === server);
+    if (isSorry) return 'a response from the sorry server';
+    return statuses.includes(status) ? undefined : formatStatus(service, status);
+  }
   const baseline = service.hasCustomServers && findBaseline(recording, service);
   if (baseline && status !== (service.response?.status ?? baseline.status))
     return `${formatStatus(service, status)} instead of ${service.app === 'dns' ? formatStatus(service, baseline.status) : baseline.status}`;
@@ -164,4 +174,10 @@ export function isBuiltInServer(lab: Lab, name: string): boolean {
     !node.container &&
     !Object.keys(node.files).some((path) => path.startsWith('/etc/nginx/'))
   );
+}
+
+/** @param redirect The URL of a request, the location in its response, and the cookie that may end a loop. */
+export function isRedirectLoop(redirect: string): boolean {
+  const [url = '', location = '', cookie] = redirect.split(' ');
+  return !cookie && URL.canParse(url) && URL.canParse(location) && new URL(url).href === new URL(location).href;
 }

@@ -28,6 +28,7 @@ import { formatEndpoint } from '../../core/net/cidr.ts';
 import { groupBy, sum, uniqueBy } from '../../core/util/lists.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import { renderLines } from '../../nodes/base/node-config.ts';
+import { isRedirectLoop } from '../analysis/responses.ts';
 import { type Rehearsal, readLookups, supplyFiles } from './start.ts';
 
 /** A port of a VIP. */
@@ -62,12 +63,6 @@ const CURL_TIMEOUT_CODE = '28';
 
 const RESPONSE_FORMAT =
   '> %{http_code} %header{x-lab-server-address}\\n<%{exitcode} %{url} %{redirect_url} %header{set-cookie}\\n';
-
-/** @param redirect The URL of a request, the location in its response, and the cookie that may end a loop. */
-function isRedirectLoop(redirect: string): boolean {
-  const [url = '', location = '', cookie] = redirect.split(' ');
-  return !cookie && URL.canParse(url) && URL.canParse(location) && new URL(url).href === new URL(location).href;
-}
 
 /** The first client is the lab's own. The others keep a burst of guesses below any rate limit. */
 function listCurlArguments({ target, vip, request, usesTls, sendsProxyHeader, count }: Attempt, firstClient: number) {

@@ -153,9 +153,10 @@ export function redactLab(lab: Lab): Lab {
   };
   const redactFault = (fault: Fault): Fault =>
     fault.configFile ? { ...fault, configFile: withoutContent(fault.configFile) } : fault;
-  const { builds: _, from: __, origin: ___, proxyObservations: ____, ...rest } = lab;
+  const { builds: _, from: __, origin: ___, proxyObservations: ____, change, ...rest } = lab;
   const stripped: Lab = {
     ...rest,
+    ...(change?.rollout && { change: { rollout: change.rollout } }),
     nodes: lab.nodes.map(({ setup, keepalived, builds: _, ...node }) => ({
       ...node,
       ...(node.routing && { routing: { ...node.routing, file: withoutSecrets(node.routing.file) } }),

@@ -58,7 +58,7 @@ export async function runScenario(
     if (bail && results.some((r) => r.verdict === 'failed' || r.doubt)) break;
   }
   // Only now, when every verdict is final, may the lab be changed.
-  if (!search.action) return;
+  if (!search.action || options.skipsExperiments) return;
   await runAction(testbed, search.action);
   await testbed.changes.undoAll('step');
 }

@@ -78,6 +78,7 @@ export interface SearchOptions {
   /** Whether the lab stays up. A fault or a restarted program could then leave it with another master. */
   readonly keepsRunning?: boolean;
   readonly previous?: Lab | undefined;
+  readonly skipsExperiments?: boolean;
 }
 
 /** Corrections that are made together, such as the same one on several nodes. */

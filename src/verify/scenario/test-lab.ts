@@ -59,6 +59,8 @@ export interface TestRun extends ClockOptions {
   readonly lab: Lab;
   /** The lab of the old files, with the same node names. The diagnosis tries its lines first. */
   readonly previous?: Lab | undefined;
+  /** Set if the cause of a failure is not needed, as for the old version. */
+  readonly skipsExperiments?: boolean;
   /** The lab as given on the command line. */
   readonly argument: string;
   /** If true, the lab is tested as is and left running. */
@@ -71,6 +73,8 @@ export interface TestRun extends ClockOptions {
   /** Whether a statement that keepalived ignores without effect fails the test. */
   readonly strict?: boolean | undefined;
   readonly bootTimeoutMs: number;
+  /** The seed if the lab runs in virtual time. Unlike `seed`, it does not choose the clock. */
+  readonly defaultSeed?: number;
   /** Describes the matrix combination under test. */
   readonly cell?: string;
   /** Set if this combination cannot run, in which case all checks are skipped. */
@@ -129,7 +133,7 @@ async function testOnClock(host: Engine, run: PlannedRun, emit: EventSink, signa
   const { alreadyRunning, skipReason, cellFailure, bootTimeoutMs, previousReports, earlierAttempts, realTimeReason } =
     run;
   const isVirtual = run.clock !== 'real';
-  const seed = run.seed ?? createSeed();
+  const seed = run.seed ?? run.defaultSeed ?? createSeed();
   let lab = isVirtual ? withSharedKernel(run.lab) : run.lab;
   let engine = host;
   let virtual: VirtualEngine | undefined;
@@ -254,6 +258,8 @@ async function testOnClock(host: Engine, run: PlannedRun, emit: EventSink, signa
     cleanupFailures: leftoverChanges,
   };
   await attempt(async () => {
+    // A rollout may have replaced containers.
+    if (running && lab.change?.rollout) running = await requireRunningLab(engine, lab.name);
     const observed = running ?? (await inspectDeployment(engine, lab.name));
     await attempt(() => saveLogs(engine, evidence, observed.nodes));
     const wait = { timeoutMs: TEARDOWN_TIMEOUT_MS, intervalMs: 20 };

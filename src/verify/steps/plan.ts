@@ -4,6 +4,7 @@ import type { Step, StepOf } from '../../core/model/step.ts';
 import { describeExpectation, planExpectation } from '../checks/availability/expectations.ts';
 import { type Check, type Stage, withPrerequisites } from '../checks/check.ts';
 import { buildConfigurationChecks, buildFindingCheck } from '../checks/configuration/configuration.ts';
+import { changeStepHandler } from './change.ts';
 import { contractStepHandler, snatStepHandler, vrrpStepHandler } from './contract.ts';
 import { faultStepHandler } from './fault.ts';
 import type { StepHandler } from './step-handler.ts';
@@ -49,6 +50,7 @@ function withFileFindings({ findings = [], scenario }: Lab, step: Step, stages: 
 
 /** Contracts check keepalived's warnings. A scenario without one does so in its first step. */
 function planConfigurationCheck(lab: Lab, step: Step): readonly Stage[] {
+  if (lab.change?.rollout) return [];
   if (step !== lab.scenario[0] || lab.scenario.some(({ kind }) => kind === 'contract' || kind === 'vrrp')) return [];
   return [{ checks: buildConfigurationChecks(lab, 'keepalived') }];
 }
@@ -67,6 +69,7 @@ const STEP_HANDLERS: { readonly [K in Step['kind']]: StepHandler<StepOf<K>> } = 
   snat: snatStepHandler,
   vrrp: vrrpStepHandler,
   fault: faultStepHandler,
+  change: changeStepHandler,
   check: {
     title: (lab, { expect }) => describeExpectation(lab, expect),
     plan: (lab, { expect }) => [planExpectation(lab, expect, 'check')],

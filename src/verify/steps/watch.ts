@@ -96,7 +96,7 @@ function isCommand(step: Step): boolean {
 }
 
 function isContract({ kind }: Step): boolean {
-  return ['contract', 'vrrp', 'snat'].includes(kind);
+  return ['contract', 'vrrp', 'snat', 'change'].includes(kind);
 }
 
 /** Returns the run of `run` and `check` steps that ends with the step at `index`, or with `forward` begins there. */
@@ -317,7 +317,7 @@ export function withClusterChecks(lab: Lab, step: Step, ownStages: readonly Stag
     ...planUnwatchedWait(lab, step, index),
     ...baseline.map((stage) => ({ ...stage, isFirstRunOnly: true })),
   ];
-  if (step.kind === 'fault') return [...before, ...ownStages];
+  if (step.kind === 'fault' || step.kind === 'change') return [...before, ...ownStages];
   const lastCommand = lab.scenario.findLastIndex(isCommand);
   const mayHaveChanged = (service: Service) =>
     lastCommand >= 0 &&

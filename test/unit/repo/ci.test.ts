@@ -51,10 +51,11 @@ describe('action.yml', () => {
   it.each([
     [{}, ['test', '--all', '--report', 'report']],
     [{ LABS: './labs/a b', SHARD: '2/8' }, ['test', './labs/a', 'b', '--report', 'report', '--shard', '2/8']],
+    [{ LABS: 'a', SINCE: 'docs' }, ['test', 'a', '--report', 'report', '--since', 'docs']],
     [{ LABS: 'a\nb', ARGS: '--retries 2' }, ['test', 'a', 'b', '--report', 'report', '--retries', '2']],
     [{ LABS: '$(id) `id`;id' }, ['test', '$(id)', '`id`;id', '--report', 'report']],
   ])('passes the right arguments to lab for %j', (env, expected) => {
-    const inputs = { LABS: '', SHARD: '', ARGS: '', REPORT: 'report', ACTION: folder, ...env };
+    const inputs = { LABS: '', SHARD: '', SINCE: '', ARGS: '', REPORT: 'report', ACTION: folder, ...env };
     expect(captureLabArgs(script, inputs)).toEqual(expected);
   });
 });
@@ -101,10 +102,11 @@ const jobSchema = z.strictObject({
 
 describe('docs/guides/ci.md', () => {
   it('has valid YAML recipes that shard consistently', () => {
-    expect(recipes).toHaveLength(4);
-    const [oneJob, github, gitlab] = recipes.map((recipe) => parse(recipe));
+    expect(recipes).toHaveLength(5);
+    const [oneJob, pullRequest, github, gitlab] = recipes.map((recipe) => parse(recipe));
     expect(Object.keys(oneJob.jobs)).toEqual(['test']);
     for (const name of Object.keys(oneJob.jobs.test.steps[1].with)) expect(action.inputs).toHaveProperty(name);
+    expect(JSON.stringify(pullRequest)).toContain('"since":');
     expect(github.jobs.test.strategy.matrix.shard).toEqual([1, 2, 3, 4]);
     const inputs = github.jobs.test.steps[1].with;
     for (const name of Object.keys(inputs)) expect(action.inputs).toHaveProperty(name);
@@ -114,7 +116,7 @@ describe('docs/guides/ci.md', () => {
   });
 
   it('has a Kubernetes Job that runs each shard exactly once', () => {
-    const { spec } = jobSchema.parse(parse(recipes[3] ?? ''));
+    const { spec } = jobSchema.parse(parse(recipes[4] ?? ''));
     const pod = spec.template.spec;
     const [test] = pod.containers;
     const volumes = pod.volumes.map((v) => v.name);

@@ -10,6 +10,7 @@ import type { LabFile } from '../../../config/read.ts';
 import { readLabFile, recordImport } from '../../../config/read.ts';
 import { formatSchemaComment } from '../../../config/template.ts';
 import { commandError, EXIT_CODES, environmentError, Failure } from '../../../core/errors/failure.ts';
+import { mapVersions, type Versions } from '../../../core/model/change.ts';
 import { getDirectors, listServices } from '../../../core/model/lookup.ts';
 import { listCaveats } from '../../../core/model/user-files.ts';
 import { escapeToSingleLine } from '../../../core/text/escape.ts';
@@ -101,6 +102,7 @@ export const importCommand = defineCommand({
 });
 
 interface ImportOptions {
+  readonly versions?: Versions<readonly string[]>;
   readonly role?: string | undefined;
   readonly facts?: string | undefined;
   readonly env?: readonly EnvironmentValue[] | undefined;
@@ -115,12 +117,12 @@ function writeLab(
 ) {
   const files = sortByRole(confs, options.role);
   const folder = dirname(resolve(file));
-  const { facts, env: environment, allowOutside = false } = options;
+  const { versions, facts, env: environment, allowOutside = false } = options;
   // A relative path must start from the real folder, which may not exist yet.
   const toRealPath = (path: string): string =>
     existsSync(path) ? realpathSync(path) : join(toRealPath(dirname(path)), basename(path));
   const realFolder = isMovable ? toRealPath(folder) : undefined;
-  const imported = importLab({ files, facts, environment, lab, allowOutside, folder: realFolder });
+  const imported = importLab({ files, versions, facts, environment, lab, allowOutside, folder: realFolder });
   if (!imported.ok) throw createInvalidLabFailure(imported.error, formatList(confs));
   const modes = getDerivedModes(imported.value.inputs, folder);
   ensureFolder(folder, modes.folder);
@@ -179,7 +181,19 @@ export function importSingleLab(args: readonly string[], options: ImportOptions)
   return lab;
 }
 
-function isConfigFile(argument: string): boolean {
+/**
+ * Writes a lab file for each version next to `labFile`, and returns their paths.
+ * @throws Failure if the files have errors.
+ */
+export function importVersions(versions: Versions<readonly string[]>, labFile: string, options: ImportOptions) {
+  return mapVersions((version) => {
+    const [file, lab] = [join(dirname(labFile), `${version}.yaml`), basename(dirname(labFile))];
+    writeLab(versions[version], { file, lab, isMovable: false }, { ...options, versions });
+    return file;
+  });
+}
+
+export function isConfigFile(argument: string): boolean {
   if (/\.ya?ml$/.test(argument) || !isFile(argument) || listLabNames().includes(argument)) return false;
   return !/^lab:/m.test(tryReadConfigText(argument, { allowOutside: true }) ?? 'lab:');
 }

@@ -9,6 +9,7 @@ import { PAGE_FILE, writeHtml } from '../../../report/page/write.ts';
 import { createNoReportFailure, getReportsExitCode } from '../../../report/read.ts';
 import { replayReports } from '../../../report/replay.ts';
 import { findLastReport } from '../../../report/saved-reports.ts';
+import { formatMarkdownSummary } from '../../../report/summary.ts';
 import { openDisplay } from '../../../report/terminal/display.ts';
 import { formatBatchSummary, formatRunSummary } from '../../../report/terminal/format.ts';
 import { isTerminal, print, printJson } from '../../../report/terminal/print.ts';
@@ -119,7 +120,7 @@ function writeMergedReport(merged: MergedReports, out: string, summary: string |
   for (const note of merged.notes) print(note);
   print(`report: ${out}`);
   print(`page: ${writeHtml(out)}`);
-  const summaryError = appendSummary(reports, summary);
+  const summaryError = appendSummary(formatMarkdownSummary(reports), summary);
   if (summaryError !== undefined) print(summaryError);
   const exitCode = getReportsExitCode(reports) || (summaryError === undefined ? EXIT_CODES.ok : EXIT_CODES.environment);
   printVerdict(reports, formatBatchSummary(reports, getReportsSpanMs(reports)), exitCode);

@@ -44,6 +44,17 @@ export const testFlags = {
     lastFailed: flag('--last-failed', 'Test only labs that did not pass their last run from this folder'),
     failedIn: flag('--failed-in <dir>', 'Test only labs that did not pass in this report folder', 'folder'),
   }),
+  ...groupFlags('Test a change', {
+    since: flag(
+      '--since <rev|dir>',
+      'Compare with the files of this git revision or folder, and test the rollout; only new failures fail',
+      'folder',
+    ),
+    accept: flag(
+      '--accept <name>',
+      'Accept an intended removal or loss, by the name that the failure shows',
+    ).repeatable((name) => [name]),
+  }),
   ...groupFlags('Run', {
     watch: flag('--watch', 'Apply the changes and test again whenever a file of the lab is saved'),
     keep: commonFlags.keep(),

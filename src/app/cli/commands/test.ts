@@ -44,6 +44,7 @@ export const testCommand = defineCommand({
     'lab test fnat-keepalived',
     'lab test fnat-keepalived --report ./report',
     'lab test lb1/keepalived.conf lb2/keepalived.conf haproxy.cfg',
+    'lab test lb1/keepalived.conf lb2/keepalived.conf haproxy.cfg --since HEAD',
     'lab test fnat-keepalived --json',
     'lab test ./my/lab.yaml --watch',
     'lab test --all -j 4 --report ./report',
@@ -65,6 +66,10 @@ export const testCommand = defineCommand({
  */
 async function runTest(args: readonly string[], options: TestCommandOptions): Promise<number> {
   validateFlagsForMode(options);
+  if (options.since !== undefined) {
+    const exitCode = await (await import('./test-since.ts')).testSince(args, options.since, options);
+    if (exitCode !== undefined) return exitCode;
+  } else if (options.accept) throw commandError('--accept has no effect without --since');
   const all = options.all || options.bundled;
   if (options.attach !== undefined) {
     if (args.length > 0 || all || options.on === 'array')

@@ -1,0 +1,202 @@
+import { existsSync, rmSync } from 'node:fs';
+import { join, relative } from 'node:path';
+import { explainDifferentMachines } from '../../../cluster/versions.ts';
+import { findLabFile, recordImport } from '../../../config/read.ts';
+import { commandError, EXIT_CODES } from '../../../core/errors/failure.ts';
+import { mapVersions, type Versions } from '../../../core/model/change.ts';
+import type { Lab } from '../../../core/model/lab.ts';
+import { collectLabSecrets } from '../../../core/model/lab-secrets.ts';
+import { getNodeAddresses } from '../../../core/model/lookup.ts';
+import { mapStrings, toPrintableJson } from '../../../core/text/escape.ts';
+import { isFile } from '../../../core/util/safe-read.ts';
+import { CHANGE_FILE, type ChangeEntry, type ChangeReport } from '../../../report/change/entries.ts';
+import {
+  buildChangeReport,
+  formatChangeSummary,
+  formatSections,
+  listSections,
+  MAX_ENTRIES,
+  toRunReport,
+} from '../../../report/change/format.ts';
+import { listFolders } from '../../../report/read.ts';
+import { writeSummaryFile } from '../../../report/summary.ts';
+import { print, printError, printJson, printStyled } from '../../../report/terminal/print.ts';
+import { planRolloutSteps } from '../../../verify/change/rollout.ts';
+import { SAVED_LAB_FILE } from '../../../verify/results/evidence.ts';
+import type { Report } from '../../../verify/results/history.ts';
+import { formatJunit } from '../../../verify/results/report.ts';
+import { blameBaseline, InvalidBaselineError, testChange } from '../../change/test-change.ts';
+import { type LabOptions, loadLab } from '../../library/load-lab.ts';
+import { appendSummary, createPublisher } from '../ci.ts';
+import { listLabFiles, OldFiles } from '../old-files.ts';
+import { withReportFolder } from '../report-folder.ts';
+import { withSession } from '../session.ts';
+import { traceRuleScripts } from '../trace-rules.ts';
+import { importSingleLab, importVersions, isConfigFile } from './import.ts';
+import { getRunSettings, type TestCommandOptions, toFlagName } from './test-options.ts';
+
+const CONFLICTING_FLAGS = [
+  ...['all', 'bundled', 'grep', 'lastFailed', 'failedIn', 'watch', 'keep', 'bail', 'retries', 'repeat', 'untilFailure'],
+  ...['failFast', 'matrix', 'shard', 'durations', 'on', 'attach'],
+] as readonly (keyof TestCommandOptions)[];
+
+const VERDICTS = {
+  passed: [EXIT_CODES.ok, 'green'],
+  failed: [EXIT_CODES.failed, 'red'],
+  inconclusive: [EXIT_CODES.environment, 'yellow'],
+} as const;
+
+/**
+ * `lab test --since`: compares the files with their old version, and tests the rollout.
+ * @returns The exit code, or undefined if the old files are invalid, so that only a plain test is possible.
+ */
+export async function testSince(
+  args: readonly string[],
+  since: string,
+  options: TestCommandOptions,
+): Promise<number | undefined> {
+  const { driver, ...rest } = options;
+  const conflict = CONFLICTING_FLAGS.find((flag) => options[flag] !== undefined);
+  if (conflict || driver === 'both')
+    throw commandError(
+      `--since cannot be combined with ${conflict ? toFlagName(conflict) : '--driver both'}`,
+      'it tests one change of one lab, and chooses the steps itself',
+    );
+  await traceRuleScripts(args, options.allowOutside);
+  const argument = importSingleLab(args, options);
+  const labOptions = { ...rest, ...(driver && { driver }) };
+  const current = loadLab(argument, labOptions);
+  const configs = args.filter(isConfigFile);
+  const oldFiles = new OldFiles(since, configs[0] ? configs : [findLabFile(argument)]);
+  try {
+    oldFiles.complete(current);
+    const labs = await loadVersions(current, configs, oldFiles, labOptions).catch(blameBaseline);
+    return await compareVersions(labs, oldFiles, listUncomparedFiles(labs.old, oldFiles, configs), {
+      ...options,
+      since,
+      argument,
+    });
+  } catch (error) {
+    if (!(error instanceof InvalidBaselineError)) throw error;
+    const reason = oldFiles.describePaths(error.message).split('\n').slice(0, 4).join('\n  ');
+    printError(`note: the files of ${since} are invalid, so this is a plain test of the new ones:\n  ${reason}`);
+    appendSummary('The old files are invalid, so this is a plain test of the new ones.\n', options.summary);
+    return undefined;
+  } finally {
+    oldFiles.remove();
+  }
+}
+
+function listDeletedConfigs(oldFiles: OldFiles, configs: readonly string[]): readonly string[] {
+  return oldFiles.listDeletedSiblings(configs).filter((file) => isConfigFile(oldFiles.locate(file)));
+}
+
+/** Lists the files whose change the comparison would miss. A shell pattern, for example, does not match a deleted file. */
+function listUncomparedFiles(old: Lab, oldFiles: OldFiles, configs: readonly string[]): readonly ChangeEntry[] {
+  const deleted = listDeletedConfigs(oldFiles, configs).filter(
+    (file) => !listLabFiles(old).includes(oldFiles.locate(file)),
+  );
+  const toEntry = (file: string, reason: string): ChangeEntry => ({
+    section: 'skipped',
+    kind: 'inconclusive',
+    text: `${file}: ${reason}`,
+    names: [file],
+  });
+  return [
+    ...oldFiles.listCurrentFiles(old).map((file) => toEntry(file, 'the old version refers to the current file')),
+    ...deleted.map((file) => toEntry(file, 'it was deleted, and may have been a part of the old version')),
+  ];
+}
+
+/** Loads both versions on one network, which has the servers of both. */
+async function loadVersions(current: Lab, configs: readonly string[], oldFiles: OldFiles, options: LabOptions) {
+  const labFile = current.origin?.file ?? '';
+  const listOld = (files: readonly string[]) => files.map((file) => oldFiles.locate(file)).filter(isFile);
+  const mayBeRenamed = listOld(configs).length < configs.length;
+  const old = listOld(
+    configs[0] ? [...configs, ...(mayBeRenamed ? listDeletedConfigs(oldFiles, configs) : [])] : [labFile],
+  );
+  if (!old[0]) throw commandError(`there is no ${oldFiles.locate(configs[0] ?? labFile)}`);
+  // The old lab file may read outside its folder what the new one may.
+  if (!configs[0]) recordImport(old[0], listOld(listLabFiles(current)));
+  await traceRuleScripts(old, options.allowOutside);
+  const paths = configs[0] ? importVersions({ old, new: configs }, labFile, options) : { old: old[0], new: labFile };
+  const load = (servers: readonly string[]) =>
+    mapVersions((v) => loadLab(paths[v], { ...options, name: current.name, servers }));
+  const nodes = Object.values(load([])).flatMap((lab) => lab.nodes.filter(({ kind }) => kind === 'realserver'));
+  return load(nodes.flatMap(getNodeAddresses));
+}
+
+async function compareVersions(
+  labs: Versions<Lab>,
+  oldFiles: OldFiles,
+  uncompared: readonly ChangeEntry[],
+  options: TestCommandOptions & { readonly since: string; readonly argument: string },
+): Promise<number> {
+  const { since, argument, json, jobs } = options;
+  const accepted = (options.accept ?? []).flat();
+  const files = oldFiles.pair(labs);
+  if (
+    files.every((file) => file.old.text === file.new.text) &&
+    !explainDifferentMachines(labs) &&
+    !planRolloutSteps(labs)[0]
+  ) {
+    const change = {
+      ...buildChangeReport(since, uncompared, accepted),
+      summary: 'the files have not changed, so nothing was run',
+    };
+    if (options.report)
+      await withReportFolder(
+        options.report,
+        () => undefined,
+        async (folder) => writeChange(folder, change, []),
+      );
+    const error = appendSummary(formatChangeSummary(change), options.summary);
+    if (error) printError(error);
+    return printChange(change, options) || (error ? EXIT_CODES.environment : EXIT_CODES.ok);
+  }
+  const { redact } = collectLabSecrets(labs.old, collectLabSecrets(labs.new)).scan(
+    files.flatMap((f) => [f.old.text, f.new.text]),
+  );
+  const publish = createPublisher(options);
+  const { change, exitCode } = await withSession({ quiet: json, stream: 'stdout' }, (session) =>
+    withReportFolder(options.report, session.emit, async (folder) => {
+      // The page would show the runs of an earlier test in this folder.
+      for (const run of existsSync(folder) ? listFolders(folder, () => false, 1) : [])
+        if (/^(|rollout|(old|new)-\d+)$/.test(relative(folder, run)) && isFile(join(run, SAVED_LAB_FILE)))
+          rmSync(join(run, 'results.json'), { force: true });
+      const { entries, report } = await testChange(labs, files, {
+        ...session,
+        ...getRunSettings(options),
+        argument,
+        folder,
+        jobs,
+        accepted,
+      });
+      const shown = mapStrings([...entries, ...uncompared], (text) => redact(oldFiles.describePaths(text)));
+      const change = buildChangeReport(since, shown, accepted);
+      const reports = [toRunReport(change, { ...report, lab: labs.new.name })];
+      writeChange(folder, change, reports);
+      session.note(`report: ${folder}`);
+      const publication = { pageFolder: options.report, isMatrix: false, markdown: formatChangeSummary(change) };
+      return { change, exitCode: publish(session, reports, publication) };
+    }),
+  );
+  return printChange(change, options) || exitCode;
+}
+
+function writeChange(folder: string, change: ChangeReport, reports: readonly Report[]): void {
+  writeSummaryFile(folder, CHANGE_FILE, toPrintableJson(change, 2));
+  writeSummaryFile(folder, 'junit.xml', formatJunit(reports));
+}
+
+/** Returns the exit code. */
+function printChange(change: ChangeReport, { json, verbose }: TestCommandOptions): number {
+  const [exitCode, colour] = VERDICTS[change.verdict];
+  if (json) printJson(change);
+  else {
+    print([...formatSections(listSections(change, verbose ? undefined : MAX_ENTRIES)), ''].join('\n'));
+    printStyled(`${change.verdict.toUpperCase()} since ${change.since}: ${change.summary}`, colour);
+  }
+  return exitCode;
+}

@@ -1,0 +1,166 @@
+// Finds the old version of the files that `lab test --since` is given.
+
+import { createHash } from 'node:crypto';
+import {
+  chmodSync,
+  cpSync,
+  existsSync,
+  lstatSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  statSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, extname, join, relative, resolve, sep } from 'node:path';
+import { getImportFolder } from '../../config/discovery.ts';
+import { commandError } from '../../core/errors/failure.ts';
+import type { Versions } from '../../core/model/change.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { listUserFiles } from '../../core/model/lab-secrets.ts';
+import { isFile, tryStat } from '../../core/util/safe-read.ts';
+import { toDisplayPath } from '../../programs/common/notes.ts';
+import type { FilePair } from '../../verify/change/lines.ts';
+import { runGit } from './git.ts';
+
+/** A folder with the old version of another. */
+export class OldFiles {
+  readonly #since: string;
+  readonly #roots: Versions<string>;
+  readonly #temporary: string | undefined;
+
+  /**
+   * @param since A folder, or a revision of the repository that the first file is in. Its index and work tree stay as they are.
+   * @throws Failure if it is neither.
+   */
+  constructor(since: string, files: readonly string[]) {
+    this.#since = since;
+    const paths = files.map((file) => resolve(file));
+    const folder = dirname(paths[0] ?? '');
+    const git = (args: readonly string[], env = {}) => runGit(folder, args, env);
+    const commit = git(['rev-parse', '--verify', '--quiet', '--end-of-options', `${since}^{commit}`]);
+    if (commit.status !== 0) {
+      if (!tryStat(since)?.isDirectory())
+        throw commandError(
+          `--since ${since} is neither a folder nor a revision of a git repository at ${folder}`,
+          'use a revision such as HEAD or origin/main, which a shallow clone must fetch first, or a folder with the old files',
+        );
+      const count = (root: string) => paths.filter((path) => isFile(join(since, relative(root, path)))).length;
+      // The folder may stand for that of the files, or for any above it.
+      const roots = listAncestors(folder).filter((root) => paths.every((path) => isInside(path, root)));
+      this.#roots = { old: resolve(since), new: roots.reduce((a, b) => (count(b) > count(a) ? b : a)) };
+      return;
+    }
+    const top = git(['rev-parse', '--show-toplevel']).stdout.trim();
+    const root = listAncestors(folder).find((path) => realpathSync(path) === top);
+    if (!root)
+      throw commandError(
+        `${folder} is a link into the repository ${top}`,
+        'name the files by their paths in the repository',
+      );
+    this.#temporary = realpathSync(mkdtempSync(join(tmpdir(), 'lvslab-')));
+    this.#roots = { old: join(this.#temporary, 'old'), new: root };
+    // git-archive(1) would apply export-ignore and export-subst.
+    for (const args of [
+      ['read-tree', commit.stdout.trim()],
+      ['checkout-index', '--all', `--prefix=${this.#roots.old}/`],
+    ]) {
+      const { status, stderr } = runGit(root, args, { GIT_INDEX_FILE: join(this.#temporary, 'index') });
+      if (status === 0) continue;
+      this.remove();
+      throw commandError(`git cannot check out ${since}: ${stderr.trim()}`);
+    }
+  }
+
+  remove(): void {
+    if (this.#temporary) rmSync(this.#temporary, { recursive: true, force: true });
+  }
+
+  /** Returns the path of the old version of a file, which may not exist. */
+  locate(file: string): string {
+    return join(this.#roots.old, relative(this.#roots.new, resolve(file)));
+  }
+
+  /** Lists the files that were next to these, had the same extension, and are gone. */
+  listDeletedSiblings(files: readonly string[]): readonly string[] {
+    const siblings = files.flatMap((file) => {
+      const folder = dirname(this.locate(file));
+      const names = tryStat(folder)?.isDirectory() ? readdirSync(folder) : [];
+      return names.flatMap((name) => (extname(name) === extname(file) ? join(dirname(file), name) : []));
+    });
+    return [...new Set(siblings)].filter((file) => !existsSync(file));
+  }
+
+  /** Adds to a checkout what git does not keep of a lab's files: those that it ignores, such as keys, and the exact modes. */
+  complete(lab: Lab): void {
+    for (const file of this.#temporary ? listLabFiles(lab).filter((path) => isInside(path, this.#roots.new)) : []) {
+      const [old, { mode }] = [this.locate(file), statSync(file)];
+      // A link in the old tree may lead anywhere.
+      if (!isInside(realpathSync(listAncestors(old).find(existsSync) ?? old), this.#roots.old)) continue;
+      if (isFile(old) && !((statSync(old).mode ^ mode) & 0o100)) chmodSync(old, mode);
+      else if (
+        !lstatSync(old, { throwIfNoEntry: false }) &&
+        runGit(this.#roots.new, ['check-ignore', '--quiet', file]).status === 0
+      )
+        cpSync(file, old, { dereference: true });
+    }
+  }
+
+  /** Lists the files of the old lab that are the current ones, as with an absolute path or a symbolic link. */
+  listCurrentFiles(old: Lab): readonly string[] {
+    const root = realpathSync(this.#roots.old);
+    return listLabFiles(old).flatMap((file) => (isInside(realpathSync(file), root) ? [] : toDisplayPath(file)));
+  }
+
+  /** Reads the files that either version uses. One that a version does not use is empty there. */
+  pair(labs: Versions<Lab>): readonly FilePair[] {
+    const [old, current] = [listLabFiles(labs.old), listLabFiles(labs.new)];
+    const former = old.flatMap((f) =>
+      isInside(f, this.#roots.old) ? join(this.#roots.new, relative(this.#roots.old, f)) : [],
+    );
+    const read = (path: string, used: readonly string[]) => ({
+      path: toDisplayPath(path),
+      text: used.includes(path) ? readComparableText(path) : '',
+    });
+    return [...new Set([...current, ...former])].map((file) => ({
+      name: toDisplayPath(file),
+      old: read(old.includes(file) ? file : this.locate(file), old),
+      new: read(file, current),
+    }));
+  }
+
+  /** Writes the paths of a checkout as git does: `HEAD:haproxy.cfg`. */
+  readonly describePaths = (text: string): string =>
+    this.#temporary ? text.replaceAll(`${this.#roots.old}/`, `${this.#since}:`) : text;
+}
+
+function listAncestors(path: string): readonly string[] {
+  return dirname(path) === path ? [path] : [path, ...listAncestors(dirname(path))];
+}
+
+function isInside(path: string, folder: string): boolean {
+  return relative(folder, path).split(sep)[0] !== '..';
+}
+
+/** Lists the absolute paths of the user's files that a lab is made of. */
+export function listLabFiles(lab: Lab): readonly string[] {
+  const labFile = lab.origin?.file ?? '';
+  const files = [...listUserFiles(lab), ...lab.nodes.flatMap(({ dpvsConf }) => dpvsConf ?? [])];
+  const paths = [
+    ...(isInside(labFile, getImportFolder()) ? [] : [labFile]),
+    ...(lab.sourceMap?.files ?? []).map(({ path }) => resolve(path)),
+    // A path is relative to the lab file if that names it, and otherwise to the working directory.
+    ...files.flatMap(({ path }) => [resolve(dirname(labFile), path), resolve(path)].find(isFile) ?? []),
+  ];
+  return [...new Set(paths)].filter(isFile);
+}
+
+/** Keys, and files that are binary or large, are compared by their digest. */
+function readComparableText(path: string): string {
+  const bytes = readFileSync(path);
+  const isOpaque = bytes.length > 1024 * 1024 || bytes.includes(0) || bytes.includes('-----BEGIN');
+  const text = isOpaque ? `SHA-256 ${createHash('sha256').update(bytes).digest('hex').slice(0, 12)}` : bytes.toString();
+  return statSync(path).mode & 0o100 ? `${text.trimEnd()}\n(the file is executable)` : text;
+}

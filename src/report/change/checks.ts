@@ -1,0 +1,270 @@
+// Compares the checks of two versions: what fails only now, what has failed before, and the outage of each fault.
+
+import { faultDefinitions } from '../../cluster/faults/definitions.ts';
+import { listRolloutOrder } from '../../cluster/versions.ts';
+import { getRequestLabel, type Versions } from '../../core/model/change.ts';
+import { formatMs } from '../../core/net/duration.ts';
+import { formatList } from '../../core/text/format.ts';
+import { groupBy, uniqueBy } from '../../core/util/lists.ts';
+import { formatFirstItems } from '../../verify/analysis/requests.ts';
+import { type ChangedLine, findLinesBehind, scoreLine } from '../../verify/change/lines.ts';
+import type { KeyedResult, VersionRun } from '../../verify/change/runs.ts';
+import { getStepKey } from '../../verify/change/scenarios.ts';
+import { pairResults } from '../compare.ts';
+import { formatLocations } from './behaviour.ts';
+import type { ChangeEntry } from './entries.ts';
+
+/** The ID of the check that measures an outage depends on what the version is expected to do. */
+const OUTAGE_CHECK = /\.(outage|impact)$|^fault\.unreachable$/;
+/** These checks read files, logs and tables, so they say the same in every run. */
+const STATIC_CHECK = /^(files|script|configuration|proxy|table)\./;
+
+function getKind({ id, isHealed }: KeyedResult): string {
+  return `${OUTAGE_CHECK.test(id) ? 'outage' : id} ${isHealed}`;
+}
+
+function pairChecks(runs: Versions<VersionRun>) {
+  return pairResults(runs.old.results, runs.new.results, (r) => `${r.stepKey} ${getKind(r)} ${r.subject}`);
+}
+
+/** Returns Infinity for a service that stays down, and undefined for another check. */
+function getOutageMs(result: KeyedResult | undefined): number | undefined {
+  if (!result || !OUTAGE_CHECK.test(result.id) || result.verdict === 'blocked') return undefined;
+  const { outageMs, lost } = result.metrics ?? {};
+  return result.id === 'fault.unreachable' || (outageMs === undefined && lost) ? Number.POSITIVE_INFINITY : outageMs;
+}
+
+/** The moment of a fault within the cycle of a timer changes an outage by less than this. */
+function isClearlyLonger(ms = 0, otherMs = 0): boolean {
+  return ms > 1.5 * otherMs + 1000;
+}
+
+/** Returns whether a check that fails in both versions has found something new: a longer outage, or another culprit. */
+function isWorse(
+  before: KeyedResult,
+  after: KeyedResult,
+  nodes: readonly string[],
+  servers: readonly string[] = [],
+): boolean {
+  if (OUTAGE_CHECK.test(after.id)) return isClearlyLonger(getOutageMs(after), getOutageMs(before));
+  const listTerms = ({ actual }: KeyedResult) =>
+    actual.replaceAll(/\S*\/\S*|\S+\.[a-z]+:\d+|\bline \d+/gi, '').match(/\w+(?:[.-]\w+)*/g) ?? ([] as string[]);
+  const isNewCulprit = (node: string) => servers.includes(node) && before.about?.nodes?.includes(node) === false;
+  if (after.about?.nodes?.some(isNewCulprit)) return true;
+  const known = listTerms(before);
+  return listTerms(after).some(
+    (term) => !known.includes(term) && (STATIC_CHECK.test(after.id) ? /\D/.test(term) : nodes.includes(term)),
+  );
+}
+
+function describeMoment({ definition, isHealed, step }: KeyedResult): string {
+  if (definition.kind !== 'fault') return step;
+  return formatList(definition.faults.map((f) => faultDefinitions[f.kind].describe(f)[isHealed ? 1 : 0]));
+}
+
+function getFaultName({ definition }: KeyedResult): string | undefined {
+  return definition.kind === 'fault' ? definition.faults.at(-1)?.text : undefined;
+}
+
+/** Classifies each check that does not pass in the new version. */
+function classifyChecks(runs: Versions<VersionRun>, lines: readonly ChangedLine[]) {
+  const directors = listRolloutOrder(runs.new.lab);
+  // Another master makes the same weakness name another director.
+  const hasSameRoles =
+    directors.join() === listRolloutOrder(runs.old.lab).join() && runs.new.lab.vrrp.every((v) => v.preempt);
+  const nodes = runs.new.lab.nodes.flatMap(({ name }) => (directors.includes(name) && hasSameRoles ? name : []));
+  const servers = runs.new.lab.nodes.flatMap(({ name, kind }) => (kind === 'realserver' ? name : []));
+  const oldFailures = runs.old.results.filter(({ verdict }) => verdict === 'failed');
+  const getTarget = (r: KeyedResult) =>
+    directors.some((d) => getFaultName(r)?.includes(`:${d}`)) ? r.stepKey : 'server';
+  // A new service or server shares the weaknesses of the old ones.
+  const isInherited = (after: KeyedResult) =>
+    oldFailures.some(
+      (old) =>
+        getKind(old) === getKind(after) &&
+        (after.definition.kind === 'fault'
+          ? old.definition.kind === 'fault' && getTarget(old) === getTarget(after)
+          : STATIC_CHECK.test(after.id) && !isWorse(old, after, nodes)),
+    );
+  const classify = (before: KeyedResult | undefined, after: KeyedResult) => {
+    if (after.verdict === 'inconclusive') {
+      // A part that cannot be tested is no obstacle to a change of another part.
+      const subject = after.subject.replace(/^\S+ /, '');
+      const isUntouched = lines.every((line) => scoreLine(line, subject) === 0);
+      return before?.verdict === 'inconclusive' && STATIC_CHECK.test(after.id) && isUntouched
+        ? 'known'
+        : 'inconclusive';
+    }
+    if (!before) return isInherited(after) ? 'known' : 'failed';
+    if (before.verdict === 'failed') return isWorse(before, after, nodes, servers) ? 'failed' : 'known';
+    return ['blocked', 'inconclusive'].includes(before.verdict) ? 'inconclusive' : 'failed';
+  };
+  const pairs = pairChecks(runs);
+  const classified = pairs.flatMap(({ before, after }) =>
+    after && ['failed', 'inconclusive'].includes(after.verdict)
+      ? ({ before, after, kind: classify(before, after) } as const)
+      : [],
+  );
+  if (classified.some(({ kind }) => kind !== 'known')) return classified;
+  // An old failure that blocks more than it did may have become worse.
+  const hidden = pairs.flatMap(({ before, after }) =>
+    before?.verdict === 'passed' && after?.verdict === 'blocked'
+      ? ({ before, after, kind: 'inconclusive' } as const)
+      : [],
+  );
+  return [...classified, ...hidden];
+}
+
+/** Lists the failures, one entry for each step. */
+export function compareChecks(runs: Versions<VersionRun>, lines: readonly ChangedLine[]): readonly ChangeEntry[] {
+  const classified = classifyChecks(runs, lines);
+  const isBroken = classified.some(
+    ({ kind, after }) => kind === 'failed' && !getFaultName(after) && !STATIC_CHECK.test(after.id),
+  );
+  const all = uniqueBy(
+    // A cluster that fails without any fault also fails under each.
+    classified.filter(({ after }) => !isBroken || !getFaultName(after)),
+    ({ kind, after }) => `${kind} ${getFaultName(after)} ${after.id} ${after.actual}`,
+  );
+  const getGroup = (r: KeyedResult) => (STATIC_CHECK.test(r.id) ? r.actual : r.stepKey);
+  const entries = [...groupBy(all, ({ kind, after }) => `${kind} ${getGroup(after)}`).values()].map(
+    (same): ChangeEntry => {
+      const [{ kind, before, after }, ...others] = same;
+      const { id, subject, actual, expected } = after;
+      const name = getFaultName(after);
+      const text = `${name ? `when ${describeMoment(after)}, ` : ''}${id} ${subject}`;
+      if (kind === 'known') return { section: 'known', kind: 'note', text, details: [actual] };
+      const details = [
+        `expected: ${expected}`,
+        ...(before ? [`before:   ${before.value ?? before.actual}`] : []),
+        `now:      ${actual}`,
+        ...(others[0] ? [`also:     ${formatFirstItems([...new Set(others.map((one) => one.after.id))], 3)}`] : []),
+      ];
+      const behind = kind === 'failed' ? findLinesBehind(lines, { text: `${text} ${actual}`, request: subject }) : [];
+      return {
+        section: 'checks',
+        kind,
+        text,
+        details,
+        lines: formatLocations(behind),
+        names: name ? [name] : undefined,
+      };
+    },
+  );
+  const fixed = pairChecks(runs).flatMap(({ before, after }) =>
+    before?.verdict === 'failed' && after?.verdict === 'passed' ? before : [],
+  );
+  const fixes = uniqueBy(
+    uniqueBy(fixed, ({ stepKey }) => stepKey),
+    ({ id }) => id,
+  ).map(
+    (r): ChangeEntry => ({
+      section: 'behaviour',
+      kind: 'added',
+      text: `${r.id} ${r.subject} no longer fails${getFaultName(r) ? ` when ${describeMoment(r)}` : ''}`,
+      lines: formatLocations(findLinesBehind(lines, { text: r.actual })),
+    }),
+  );
+  return [...entries, ...fixes, ...listLostSafeguards(runs, lines)];
+}
+
+/** Finds what the old version was seen to do, and the new one has no step for. */
+function listLostSafeguards(
+  { old, new: { lab } }: Versions<VersionRun>,
+  lines: readonly ChangedLine[],
+): readonly ChangeEntry[] {
+  const keys = lab.scenario.map((step) => getStepKey(lab, step));
+  const steps = [...groupBy(old.results, ({ stepKey }) => stepKey).values()].filter((results) =>
+    results.every(({ verdict, stepKey }) => !keys.includes(stepKey) && ['passed', 'measured'].includes(verdict)),
+  );
+  const losses = steps.flatMap(([result]) => {
+    const step = result.definition;
+    if (step.kind === 'snat' && !lab.snat.some(({ name }) => name === step.rule))
+      return { name: step.rule, text: `SNAT rule ${step.rule} is gone` };
+    const isTracked =
+      lab.hasDerivedScenario && step.kind === 'fault' && step.during.some(({ kind }) => kind === 'master');
+    return isTracked
+      ? { name: getFaultName(result) ?? '', text: `no tracker moves the VIP any more when ${describeMoment(result)}` }
+      : [];
+  });
+  const unprotected = lab.services.flatMap((service) => (service.sorry ? [] : getRequestLabel(service)));
+  for (const service of old.lab.services)
+    if (service.sorry && unprotected.includes(getRequestLabel(service)))
+      losses.push({
+        name: service.sorry.address,
+        text: `${getRequestLabel(service)}: the sorry server ${service.sorry.address} is gone`,
+      });
+  return losses.map(({ name, text }) => ({
+    section: 'behaviour',
+    kind: 'failed',
+    text,
+    names: [name],
+    lines: formatLocations(findLinesBehind(lines, { text })),
+  }));
+}
+
+/** Lists the outage of each fault and recovery that has one. A service or connection that no longer survives it fails. */
+export function compareOutages(runs: Versions<VersionRun>, lines: readonly ChangedLine[]): readonly ChangeEntry[] {
+  const pairs = pairChecks(runs).flatMap(({ before, after }) => {
+    const [oldMs, newMs] = [before, after].map(getOutageMs);
+    return before && after && oldMs !== undefined && newMs !== undefined ? { before, after, oldMs, newMs } : [];
+  });
+  // With two masters, the connections may never have passed through the director that fails.
+  const hadOneMaster = Object.values(runs.old.snapshot?.owners ?? {}).every((owners) => !owners[1]);
+  const format = (ms: number) => (Number.isFinite(ms) ? formatMs(ms) : 'no recovery');
+  return [...groupBy(pairs, ({ after }) => `${after.stepKey} ${after.isHealed}`).values()].flatMap(
+    (same): ChangeEntry | [] => {
+      const lost = same.find(
+        ({ oldMs, newMs, after }) => Number.isFinite(oldMs) && !Number.isFinite(newMs) && after.verdict !== 'failed',
+      );
+      const broken = same.find(({ before, after }) => {
+        const { flows = 0, flowsBroken } = after.metrics ?? {};
+        return (
+          hadOneMaster &&
+          after.id === 'failover.outage' &&
+          before.metrics?.['flowsBroken'] === 0 &&
+          flows > 0 &&
+          flowsBroken === flows
+        );
+      });
+      const changed = same.find(({ oldMs, newMs }) => isClearlyLonger(oldMs, newMs) || isClearlyLonger(newMs, oldMs));
+      const { after, oldMs, newMs } = lost ?? broken ?? changed ?? same.reduce((a, b) => (b.newMs > a.newMs ? b : a));
+      const subject = same[1] && (lost ?? broken ?? changed) ? ` (${after.subject})` : '';
+      const text = `${describeMoment(after)}: ${format(oldMs)} → ${format(newMs)}${broken ? ', and open connections now break' : ''}${subject}`;
+      const behind = formatLocations(findLinesBehind(lines, { text: '', request: after.subject, aspect: 'timers' }));
+      if (lost ?? broken)
+        return { section: 'outages', kind: 'failed', text, lines: behind, names: [getFaultName(after) ?? ''] };
+      if (changed) return { section: 'outages', kind: 'changed', text, lines: behind };
+      return after.isHealed && Math.max(oldMs, newMs) < 1000 ? [] : { section: 'outages', kind: 'note', text };
+    },
+  );
+}
+
+/** Lists the stages of a rollout, each with its cost. */
+export function listRolloutStages({ results, report }: VersionRun): readonly ChangeEntry[] {
+  const stages = [...groupBy(results, ({ stepKey }) => stepKey).values()].map((own): ChangeEntry => {
+    const [{ step, definition }] = own;
+    const problems = own.filter(({ verdict }) => !['passed', 'measured'].includes(verdict));
+    const isComparison = 'stage' in definition && definition.stage === 'compare';
+    const cost = own.find(({ id }) => id === 'rollout.traffic' || id === 'rollout.failover')?.actual;
+    const remark = own.find(({ id, verdict }) => id === 'rollout.applied' && verdict === 'measured');
+    if (remark && !problems[0]) return { section: 'rollout', kind: 'changed', text: step, details: [remark.actual] };
+    if (!problems[0]) return { section: 'rollout', kind: 'passed', text: isComparison ? step : `${step} (${cost})` };
+    const failures = problems.filter(({ verdict }) => verdict === 'failed');
+    const needsRestart = failures.some(({ id }) => id === 'rollout.applied');
+    const isRollback = 'version' in definition && definition.version === 'old';
+    const isLasting = failures.some(({ id, metrics }) => id === 'rollout.master' || metrics?.['unrecovered']);
+    const name = needsRestart && !isLasting ? 'restart' : 'rollout';
+    return {
+      section: 'rollout',
+      kind: failures[0] ? 'failed' : 'inconclusive',
+      text: step,
+      details: [...new Set(problems.map(({ actual }) => actual))],
+      names: isRollback ? ['rollback', name] : [name],
+    };
+  });
+  const error =
+    report.error &&
+    ({ section: 'rollout', kind: 'inconclusive', text: 'it ended early', details: report.error.split('\n') } as const);
+  return error ? [...stages, error] : stages;
+}

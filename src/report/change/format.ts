@@ -1,0 +1,133 @@
+import { type CheckResult, countResults } from '../../core/events.ts';
+import { escapeToSingleLine } from '../../core/text/escape.ts';
+import { pluralize } from '../../core/text/format.ts';
+import { formatFirstItems } from '../../verify/analysis/requests.ts';
+import type { Report } from '../../verify/results/history.ts';
+import { escapeMarkdown, ICONS } from '../summary.ts';
+import { type ChangeEntry, type ChangeReport, type ChangeSection, ENTRY_MARKS, SECTION_HEADINGS } from './entries.ts';
+
+/** Per section, unless the user asks for all. Problems come first. */
+export const MAX_ENTRIES = 12;
+
+function isProblem({ kind }: ChangeEntry): boolean {
+  return kind === 'failed' || kind === 'inconclusive';
+}
+
+function getUrgency(entry: ChangeEntry): number {
+  return Number(isProblem(entry)) + Number(entry.kind !== 'note');
+}
+
+/** Applies `--accept`, and reaches the verdict. */
+export function buildChangeReport(
+  since: string,
+  found: readonly ChangeEntry[],
+  accepted: readonly string[],
+): ChangeReport {
+  const unused = accepted.filter((name) => !found.some((entry) => isProblem(entry) && entry.names?.includes(name)));
+  const entries = [
+    ...found.map(
+      (e): ChangeEntry => (isProblem(e) && e.names?.some((n) => accepted.includes(n)) ? { ...e, kind: 'accepted' } : e),
+    ),
+    ...unused.map(
+      (name): ChangeEntry => ({ section: 'assumed', kind: 'note', text: `--accept ${name} matches nothing` }),
+    ),
+  ];
+  const count = (kind: ChangeEntry['kind']) => entries.filter((entry) => entry.kind === kind).length;
+  const differences = entries.filter(
+    (e) => ['behaviour', 'outages', 'checks'].includes(e.section) && !['note', 'inconclusive'].includes(e.kind),
+  );
+  const parts = [
+    differences[0]
+      ? `${pluralize(differences.length, 'difference')} in behaviour`
+      : 'no difference in behaviour was seen',
+    ...(['failed', 'inconclusive', 'accepted'] as const).flatMap((kind) =>
+      count(kind) ? `${count(kind)} ${kind}` : [],
+    ),
+  ];
+  const verdict = (['failed', 'inconclusive'] as const).find(count) ?? 'passed';
+  return { since, verdict, summary: parts.join(', '), entries };
+}
+
+function listDetails(entry: ChangeEntry): readonly string[] {
+  const { details = [], lines = [], names: [name] = [] } = entry;
+  const quoted = name && (/^[\w@+=:./-]+$/.test(name) ? name : `'${name.replaceAll("'", String.raw`'\''`)}'`);
+  return [
+    ...details,
+    ...(lines[0] ? [`see ${formatFirstItems(lines, 3)}`] : []),
+    ...(quoted && isProblem(entry) ? [`if that is intended, add --accept ${quoted}`] : []),
+  ];
+}
+
+/** Returns the sections that have entries, ready to be shown. */
+export function listSections(
+  { entries }: ChangeReport,
+  maxEntries = Number.POSITIVE_INFINITY,
+): readonly ChangeSection[] {
+  return Object.entries(SECTION_HEADINGS).flatMap(([section, heading]) => {
+    const own = entries.filter((entry) => entry.section === section);
+    const first = own.toSorted((a, b) => getUrgency(b) - getUrgency(a)).slice(0, maxEntries);
+    const rest = own.length - first.length;
+    const rows = [
+      ...own
+        .filter((e) => first.includes(e))
+        .map((e) => ({ kind: e.kind, mark: ENTRY_MARKS[e.kind], text: e.text, details: listDetails(e) })),
+      ...(rest > 0 ? [{ kind: 'note', mark: '', text: `and ${rest} more: see the report`, details: [] } as const] : []),
+    ];
+    return own[0] ? { section, heading, rows } : [];
+  });
+}
+
+export function formatSections(sections: readonly ChangeSection[]): readonly string[] {
+  const lines = sections.flatMap(({ heading, rows }) => [
+    '',
+    `${heading}:`,
+    ...rows.flatMap(({ mark, text, details }) => [
+      `  ${mark.padStart(4)} ${text}`,
+      ...details.map((d) => `         ${d}`),
+    ]),
+  ]);
+  return lines.map((line) => escapeToSingleLine(line));
+}
+
+/** Formats a change as Markdown. Only its effects and its problems are unfolded. */
+export function formatChangeSummary(change: ChangeReport): string {
+  const sections = listSections(change, MAX_ENTRIES).map(({ section, heading, rows }) => {
+    const isOpen = section === 'behaviour' || rows.some(({ kind }) => kind === 'failed' || kind === 'inconclusive');
+    // An indented block needs no escaping, and nothing in it can end it.
+    const lines = formatSections([{ section, heading, rows }])
+      .slice(2)
+      .map((line) => `    ${line}`);
+    return `<details${isOpen ? ' open' : ''}><summary>${heading}</summary>\n\n${lines.join('\n')}\n\n</details>\n`;
+  });
+  return [
+    `### ${ICONS[change.verdict]} Since ${escapeMarkdown(change.since)}: ${change.summary}`,
+    '',
+    ...sections,
+  ].join('\n');
+}
+
+/** Returns a run whose checks are the entries of a change, for JUnit and annotations. */
+export function toRunReport({ entries, since, summary }: ChangeReport, run: Report): Report {
+  const base = { subject: '', expected: '', evidence: [], ms: 0 };
+  const results = [
+    {
+      ...base,
+      id: 'change.compared',
+      subject: since,
+      step: SECTION_HEADINGS.behaviour,
+      verdict: 'passed',
+      actual: summary,
+    } as const,
+    ...entries.flatMap((entry): CheckResult | [] => {
+      const { kind: verdict, section, text } = entry;
+      if (verdict !== 'passed' && verdict !== 'failed' && verdict !== 'inconclusive') return [];
+      const texts = {
+        subject: text,
+        expected: 'what has worked still works',
+        actual: [text, ...listDetails(entry)].join('\n'),
+      };
+      return { ...base, ...texts, id: `change.${section}`, step: SECTION_HEADINGS[section], verdict };
+    }),
+  ];
+  return { ...run, results, counts: countResults(results), diagnoses: [] };
+}

@@ -1,0 +1,151 @@
+// The lines in which two versions differ, and the services that each can affect.
+
+import { diffArrays } from 'diff';
+import { getRequestLabel, type Version, type Versions } from '../../core/model/change.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { listServices } from '../../core/model/lookup.ts';
+
+/** A file in both versions. `name` is its path in messages, and `path` the one in that version's source map. */
+export interface FilePair extends Versions<{ readonly path: string; readonly text: string }> {
+  readonly name: string;
+}
+
+export interface ChangedLine {
+  readonly file: string;
+  /** In the new file, unless the line was removed. */
+  readonly line: number;
+  readonly before: string | undefined;
+  readonly after: string | undefined;
+  /** Set outside configuration files, as in scripts and password files, whose secrets have no known form. */
+  readonly mayBeSecret: boolean;
+  /** The head of the section that it is in, such as `backend api`. */
+  readonly section?: string | undefined;
+  /** The labels of the only services that it can affect. Undefined if it may affect anything. */
+  readonly services?: readonly string[] | undefined;
+  /** The nodes that it names as servers. */
+  readonly servers: readonly string[];
+}
+
+interface Line {
+  readonly number: number;
+  readonly text: string;
+}
+
+function isConfiguration(lab: Lab, path: string): boolean {
+  return lab.sourceMap?.files.some((file) => file.path === path) ?? false;
+}
+
+/** Leaves out blank lines and comments. In a program's configuration, indentation makes no difference either. */
+function listLines({ path, text }: FilePair[Version], lab: Lab): readonly Line[] {
+  const isParsed = isConfiguration(lab, path);
+  return text.split('\n').flatMap((line, i) => {
+    const isComment = isParsed ? /^[ \t]*([#!]|\r?$)/.test(line) : /^[ \t]*(#(?!!)|$)/.test(line);
+    return isComment ? [] : { number: i + 1, text: isParsed ? line.replace(/^[ \t]+|[ \t\r]+$/g, '') : line };
+  });
+}
+
+function findScope(lab: Lab, file: string, { number }: Line) {
+  const { sections = [], items = [] } = lab.sourceMap ?? {};
+  const section = sections.find((one) => one.file === file && one.line <= number && number <= one.lastLine);
+  const criteria = items.flatMap(({ criterion, ...item }) =>
+    section &&
+    item.file === file &&
+    section.line <= item.line &&
+    item.line <= section.lastLine &&
+    typeof criterion !== 'string'
+      ? { ...criterion, line: item.line }
+      : [],
+  );
+  const names = criteria.flatMap((criterion) => ('services' in criterion ? criterion.services : []));
+  return {
+    section: section?.title,
+    services: listServices(lab).flatMap((service) => (names.includes(service.name) ? getRequestLabel(service) : [])),
+    servers: criteria.flatMap((one) => (one.line === number && 'server' in one && one.server) || []),
+  };
+}
+
+export function listChangedLines(files: readonly FilePair[], labs: Versions<Lab>): readonly ChangedLine[] {
+  return files.flatMap((file) => {
+    const [oldLines, newLines] = [listLines(file.old, labs.old), listLines(file.new, labs.new)];
+    const parts = diffArrays([...oldLines], [...newLines], { comparator: (a, b) => a.text === b.text });
+    const describe = (before: Line | undefined, after: Line | undefined): ChangedLine => {
+      const scopes = [
+        after && findScope(labs.new, file.new.path, after),
+        before && findScope(labs.old, file.old.path, before),
+      ].flatMap((scope) => scope ?? []);
+      return {
+        file: file.name,
+        line: (after ?? before)?.number ?? 1,
+        before: before?.text.trim(),
+        after: after?.text.trim(),
+        mayBeSecret: !isConfiguration(labs.new, file.new.path) && !/\.(ya?ml|conf|cfg|nft|rules)$/.test(file.name),
+        section: scopes[0]?.section,
+        services: scopes.every(({ services }) => services[0]) ? scopes.flatMap(({ services }) => services) : undefined,
+        servers: scopes.flatMap(({ servers }) => servers),
+      };
+    };
+    const getKeyword = ({ text }: Line) => /\S+/.exec(text)?.[0];
+    return parts.flatMap(({ added, removed, value }, i) => {
+      if (!added && (!removed || parts[i + 1]?.added)) return [];
+      const previous = removed ? parts[i] : parts[i - 1];
+      const unpaired = new Set(previous?.removed ? previous.value : []);
+      const lines = (added ? value : []).map((line) => {
+        const isReplacement = value.length === 1 && unpaired.size === 1;
+        const partner = [...unpaired].find((old) => isReplacement || getKeyword(old) === getKeyword(line));
+        if (partner) unpaired.delete(partner);
+        return describe(partner, line);
+      });
+      return [...[...unpaired].map((line) => describe(line, undefined)), ...lines];
+    });
+  });
+}
+
+function listTerms(text = ''): readonly string[] {
+  return text.toLowerCase().match(/[a-z\d]+(?:[.-][a-z\d]+)*/g) ?? [];
+}
+
+/** Counts the terms that a line and its section share with a text. Those that the edit itself has changed count most. */
+export function scoreLine({ before, after, section }: ChangedLine, text: string): number {
+  const [terms, a, b] = [new Set(listTerms(text)), listTerms(before), listTerms(after)];
+  const count = (own: readonly string[]) => new Set(own.filter((term) => terms.has(term))).size;
+  const edited = [...a, ...b].filter((term) => a.includes(term) !== b.includes(term));
+  return 2 * count(edited) + count([...a, ...b]) + count(listTerms(section).slice(1));
+}
+
+/** Parts of the keywords that decide each aspect, in all programs. */
+const KEYWORDS = {
+  shares: /server|weight|balance|algo|sched|hash|least|random|stick|persist|ipvsadm|reals|cache/,
+  affinity: /balance|algo|sched|hash|stick|persist|ipvsadm/,
+  headers: /header|forward|rewrite|path|uri|proxy_(pass|http)|cookie|close|keep-?alive|^mode/i,
+  timers: /inter|_int\b|advert|delay|fall|rise|fail|retr|time|check|track|preempt|sync/i,
+} as const;
+
+export interface Clues {
+  /** Has the addresses, names and values that a line may share. */
+  readonly text: string;
+  /** The label of the request. */
+  readonly request?: string | undefined;
+  readonly aspect?: keyof typeof KEYWORDS | undefined;
+}
+
+/** A longer list of lines that share no term with a difference would point at nothing. */
+const MAX_UNRANKED_LINES = 8;
+
+/** Returns the lines that fit a difference best. Each clue narrows the choice, unless it would leave no line. */
+export function findLinesBehind(
+  lines: readonly ChangedLine[],
+  { text, request, aspect }: Clues,
+): readonly ChangedLine[] {
+  const getPort = (label: string) => label.split(/,? /)[0];
+  const conditions: readonly ((line: ChangedLine) => unknown)[] = [
+    ({ before, after }) => listTerms(before ?? after)[0],
+    ({ services }) => !request || !services || services.some((label) => getPort(label) === getPort(request)),
+    ({ before = '', after = '' }) => aspect && [before, after].some((line) => KEYWORDS[aspect].test(line)),
+    ({ services }) =>
+      !request || !services || services.includes(request) || !lines.some((l) => l.services?.includes(request)),
+  ];
+  const candidates = conditions.reduce((some, isMet) => (some.some(isMet) ? some.filter(isMet) : some), lines);
+  const scores = candidates.map((line) => scoreLine(line, text));
+  const best = Math.max(...scores);
+  return best === 0 && candidates.length > MAX_UNRANKED_LINES ? [] : candidates.filter((_, i) => scores[i] === best);
+}

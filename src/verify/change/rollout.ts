@@ -1,0 +1,101 @@
+// Builds the lab that starts with the old version, installs the new one node by node, and rolls it back.
+
+import { listRolloutOrder, withSharedSupplies } from '../../cluster/versions.ts';
+import {
+  type ChangeStep,
+  getRequestLabel,
+  isServed,
+  type RolloutService,
+  type Snapshot,
+  type Version,
+  type Versions,
+} from '../../core/model/change.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { getNode, listServices } from '../../core/model/lookup.ts';
+import { isVirtualService, type Service } from '../../core/model/service.ts';
+import { describeNodeEdit, planRolloutEdit } from '../../deploy/edit/plan-edit.ts';
+import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
+import type { VersionRun } from './runs.ts';
+import { createFailoverStep, getStepKey } from './scenarios.ts';
+
+/** Lists the stages of a rollout. There are none if every node is the same in both versions. */
+export function planRolloutSteps(versions: Versions<Lab>): readonly ChangeStep[] {
+  const labs = withSharedSupplies(versions);
+  const directors = listRolloutOrder(labs.old);
+  const nodes = [...labs.old.nodes.flatMap(({ name }) => (directors.includes(name) ? [] : name)), ...directors];
+  const install = (version: Version, node: string): ChangeStep | [] => {
+    const edit = planRolloutEdit(labs[version === 'new' ? 'old' : 'new'], labs[version], node);
+    if (!edit) return [];
+    const method = edit.action === 'recreate' ? `${node}: reboot, because ${edit.cause}` : describeNodeEdit(edit);
+    // The lab loads ipvsadm rules through a keepalived.conf of its own.
+    const hasRules = labs.new.hasDerivedScenario && !getNode(labs.new, node).keepalived && !labs.new.vrrp[0];
+    const text = hasRules ? method.replace(`reload ${KEEPALIVED}`, 'edit the table') : method;
+    return { kind: 'change', stage: 'install', version, node, method: text };
+  };
+  const master = nodes.at(-1) ?? '';
+  const [first = [], last = []] = [nodes.slice(0, -1), [master]].map((some) => some.flatMap((n) => install('new', n)));
+  const isMixed = createFailoverStep(labs.old) && first.some((step) => 'node' in step && directors.includes(step.node));
+  const failover: ChangeStep[] = isMixed ? [{ kind: 'change', stage: 'failover', node: master }] : [];
+  const compare = (version: Version): ChangeStep => ({ kind: 'change', stage: 'compare', version });
+  if (!first[0] && !last[0]) return [];
+  return [
+    ...first,
+    ...(last[0] ? [...failover, ...last, compare('new')] : [compare('new'), ...failover]),
+    ...nodes.toReversed().flatMap((node) => install('old', node)),
+    compare('old'),
+  ];
+}
+
+/** Without a failover to go by, the service must survive. */
+function findSurvivor(label: string, runs: readonly VersionRun[]): RolloutService['survives'] {
+  const outages = runs.flatMap(({ lab, results }) => {
+    const step = createFailoverStep(lab);
+    const key = step && getStepKey(lab, step);
+    return results.filter((r) => r.stepKey === key && !r.isHealed && r.subject.split(', ')[0] === label);
+  });
+  if (outages.some(({ id, verdict }) => verdict === 'failed' || id === 'fault.unreachable')) return 'nothing';
+  const flows = outages.flatMap(({ id, metrics }) => (id === 'failover.outage' ? (metrics?.['flowsBroken'] ?? 1) : []));
+  return flows.length > 0 && flows.every((count) => count === 0) ? 'connections' : 'service';
+}
+
+/** @param httpPorts The ports on which a proxy reads HTTP. */
+export function buildRolloutLab(
+  versions: Versions<Lab>,
+  runs: Versions<VersionRun>,
+  snapshots: Versions<Snapshot>,
+  httpPorts: readonly number[],
+): Lab {
+  const labs = withSharedSupplies(versions);
+  const { requests = [], vips = [], affected = [] } = runs.old.lab.change ?? {};
+  const both = [runs.old, runs.new];
+  const services = listServices(labs.old).flatMap((service): RolloutService | [] => {
+    const label = getRequestLabel(service);
+    const responses = [snapshots.old, snapshots.new].map((snapshot) => snapshot.responses[label]);
+    const isBroken = both.some(({ results }) =>
+      results.some(
+        (r) =>
+          r.definition.kind === 'contract' &&
+          r.id === 'service.responds' &&
+          r.subject === label &&
+          r.verdict === 'failed',
+      ),
+    );
+    if (!responses.every(isServed) || isBroken) return [];
+    return {
+      name: service.name,
+      statuses: responses.flatMap((response) => response?.status ?? []),
+      mayCloseConnections: !isVirtualService(service) && httpPorts.includes(service.port),
+      survives: findSurvivor(label, both),
+    };
+  });
+  services.sort((a, b) => Number(affected.includes(b.name)) - Number(affected.includes(a.name)));
+  const acceptAnyPage = <S extends Service>(service: S): S => ({ ...service, response: {} });
+  const { findings: _, sourceMap: __, caveats: ___, blackBoxServices, ...lab } = labs.old;
+  return {
+    ...lab,
+    services: lab.services.map(acceptAnyPage),
+    ...(blackBoxServices && { blackBoxServices: blackBoxServices.map(acceptAnyPage) }),
+    scenario: planRolloutSteps(versions),
+    change: { requests, vips, affected, labs, rollout: { services, snapshots } },
+  };
+}

@@ -1,0 +1,57 @@
+// The runs of one version, in terms that do not depend on the version.
+
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { CheckResult, EventSink } from '../../core/events.ts';
+import { SNAPSHOT_FILE, type Snapshot } from '../../core/model/change.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import type { Step } from '../../core/model/step.ts';
+import type { Engine } from '../../runtime/engine/engine.ts';
+import { type TestOutcome, type TestRun, testLab } from '../scenario/test-lab.ts';
+import { getStepKey, withServiceLabels } from './scenarios.ts';
+
+/** A result whose `subject` names a service by its label. */
+export interface KeyedResult extends CheckResult {
+  readonly stepKey: string;
+  readonly definition: Step;
+  /** Whether it follows the step's first recovery. */
+  readonly isHealed: boolean;
+}
+
+export interface VersionRun extends TestOutcome {
+  readonly lab: Lab;
+  readonly snapshot: Snapshot | undefined;
+  readonly results: readonly KeyedResult[];
+}
+
+export async function runVersion(
+  engine: Engine,
+  run: TestRun & { readonly report: string },
+  emit: EventSink,
+  signal: AbortSignal,
+): Promise<VersionRun> {
+  const { lab } = run;
+  const results: KeyedResult[] = [];
+  let context: Omit<KeyedResult, keyof CheckResult> | undefined;
+  const collect: EventSink = (event) => {
+    emit(event);
+    if (event.type === 'retry') results.length = 0;
+    if (event.type === 'step') {
+      const definition = lab.scenario[(event.progress?.number ?? 0) - 1];
+      context = definition && { definition, stepKey: getStepKey(lab, definition), isHealed: false };
+    }
+    if (event.type === 'fault' && event.healed && context) context = { ...context, isHealed: true };
+    if (event.type === 'check' && context)
+      results.push({ ...event.result, ...context, subject: withServiceLabels(lab, event.result.subject) });
+  };
+  const outcome = await testLab(engine, run, collect, signal);
+  signal.throwIfAborted();
+  const hasSnapshot = outcome.files.includes(SNAPSHOT_FILE);
+  const snapshot = hasSnapshot ? JSON.parse(readFileSync(join(run.report, SNAPSHOT_FILE), 'utf8')) : undefined;
+  return { ...outcome, lab, results, snapshot };
+}
+
+/** Lists the keys of the fault steps that did not run, because an earlier check had failed. */
+export function listBlockedSteps({ results }: VersionRun): readonly string[] {
+  return results.flatMap(({ id, verdict, stepKey }) => (id === 'fault.ready' && verdict === 'blocked' ? stepKey : []));
+}

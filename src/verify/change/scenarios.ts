@@ -1,0 +1,165 @@
+// Chooses the steps with which two versions are compared.
+
+import { listNodePrograms } from '../../cluster/faults/enumerate.ts';
+import { listRolloutOrder } from '../../cluster/versions.ts';
+import { createFaultStep } from '../../config/derive/scenario.ts';
+import { getRequestLabel, mapVersions, type Versions } from '../../core/model/change.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { getNode, getRoutingDomains, isDirector, listServices } from '../../core/model/lookup.ts';
+import { type BlackBoxService, getRealServers, type Service } from '../../core/model/service.ts';
+import type { FaultStep, Step } from '../../core/model/step.ts';
+import { substituteNames } from '../../core/text/output-diff.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
+import { getServiceApp } from '../../nodes/apps/index.ts';
+import { getStepHandler } from '../steps/plan.ts';
+import type { ChangedLine } from './lines.ts';
+
+/** A lab with more services runs only the steps that a change can affect. */
+const MAX_SERVICES_IN_FULL = 8;
+
+/** Returns the step that kills the master, if another can take over. */
+export function createFailoverStep(lab: Lab): FaultStep | undefined {
+  const isRedundant = [...lab.vrrp, ...getRoutingDomains(lab)].some(({ members }) => members[1]);
+  return isRedundant ? createFaultStep(lab, `kill:${listRolloutOrder(lab).at(-1)}`)[0] : undefined;
+}
+
+/** Replaces the names of a lab's services by their labels. */
+export function withServiceLabels(lab: Lab, text: string): string {
+  return substituteNames(text, Object.fromEntries(listServices(lab).map((s) => [s.name, getRequestLabel(s)])));
+}
+
+/** Identifies a step in both versions. Directors count by rank, so that each version's master is compared with the other's. */
+export function getStepKey(lab: Lab, step: Step): string {
+  if (step.kind === 'vrrp') return `vrrp ${lab.vrrp.findIndex(({ name }) => name === step.instance)}`;
+  if (step.kind !== 'fault') return withServiceLabels(lab, getStepHandler(step).title(lab, step));
+  const ranks = Object.fromEntries(listRolloutOrder(lab).map((name, i) => [name, `director-${i}`]));
+  return step.faults.map(({ text, node }) => text.replace(`:${node}`, `:${ranks[node] ?? node}`)).join(' ');
+}
+
+function listServerNodes(service: Service): readonly string[] {
+  return (service as BlackBoxService).backends ?? getRealServers(service).map(({ node }) => node);
+}
+
+/**
+ * A scenario is derived from the safeguards that the files have, so one that has lost a health check would no longer test
+ * it. Each version therefore gets the failures of the other, and a failover.
+ */
+function withStepsOfBoth(lab: Lab, other: Lab): Lab {
+  const hasSameOrder = listRolloutOrder(lab).join() === listRolloutOrder(other).join();
+  const borrowed = (lab.hasDerivedScenario ? other.scenario : []).flatMap((step) => {
+    if (step.kind !== 'fault' || step.faults[1] || step.outage) return [];
+    const [{ kind, node, text }] = step.faults;
+    const hasTarget = isDirector(other, node)
+      ? hasSameOrder
+      : listServices(lab).flatMap(listServerNodes).includes(node);
+    const during = step.during.filter((e) => e.kind === 'master' && lab.vrrp.some(({ name }) => name === e.instance));
+    return hasTarget && !['reload', 'drain', 'unhealthy'].includes(kind) ? createFaultStep(lab, text, { during }) : [];
+  });
+  const failover = lab.startsUnconfigured ? undefined : createFailoverStep(lab);
+  const keys = lab.scenario.map((step) => getStepKey(lab, step));
+  const added = uniqueBy([...borrowed, ...(failover ? [failover] : [])], (step) => getStepKey(lab, step)).filter(
+    (step) => !keys.includes(getStepKey(lab, step)),
+  );
+  // After a command, a fault cannot rely on the declared weights and priorities.
+  const end = lab.scenario.findIndex((step) => step.isUnprobed || (!lab.hasDerivedScenario && step.kind === 'check'));
+  return { ...lab, scenario: lab.scenario.toSpliced(end < 0 ? lab.scenario.length : end, 0, ...added) };
+}
+
+/** Returns a lab that tests only these services. A director's table and a router's announcements keep the others. */
+export function selectServices(lab: Lab, names: readonly string[]): Lab {
+  if (listServices(lab).every(({ name }) => names.includes(name))) return lab;
+  const select = (all: readonly string[] = names) => all.filter((name) => names.includes(name));
+  const scenario = lab.scenario.flatMap((step): Step | [] => {
+    if (step.kind !== 'fault') return 'service' in step && !names.includes(step.service) ? [] : step;
+    const services = select(step.services);
+    return services[0]
+      ? { ...step, services, ...(step.stickyServices && { stickyServices: select(step.stickyServices) }) }
+      : [];
+  });
+  const others = lab.blackBoxServices?.filter(({ name }) => names.includes(name));
+  if (!others?.[0] || getRoutingDomains(lab)[0] || !lab.hasDerivedScenario) return { ...lab, scenario };
+  const kept = [...names, ...lab.services.map(({ name }) => name)];
+  const vrrp = lab.vrrp.map((v) => ({ ...v, services: v.services.filter((name) => kept.includes(name)) }));
+  return { ...lab, scenario, vrrp, blackBoxServices: others };
+}
+
+/** Keeps the steps of the affected services, and the failures of these servers. */
+function narrowScenario(lab: Lab, affected: readonly Service[], servers: readonly string[]): Lab {
+  const names = affected.map(({ name }) => name);
+  const hasCommands = lab.scenario.some(
+    (s) => s.kind === 'check' && 'service' in s.expect && names.includes(s.expect.service),
+  );
+  const isFailure = (step: Step, nodes = servers) =>
+    step.kind === 'fault' &&
+    step.faults.slice(-1).some(({ kind, node }) => ['stop', 'kill'].includes(kind) && nodes.includes(node));
+  // The scenario of a large lab stops only a sample of its servers.
+  const unsampled = servers
+    .filter((node) => !lab.scenario.some((step) => isFailure(step, [node])))
+    .filter((node) => affected.map(listServerNodes).some((nodes) => nodes[1] && nodes.includes(node)))
+    .flatMap((node) => createFaultStep(lab, `stop:${node}/${listNodePrograms(lab, getNode(lab, node))[0]}`));
+  const scenario = [
+    ...lab.scenario.filter(({ kind }) => kind === 'contract'),
+    ...lab.scenario.filter(
+      (s) => isFailure(s) || (s.kind === 'fault' && s.stickyServices?.some((n) => names.includes(n))),
+    ),
+    ...unsampled,
+    ...lab.scenario.filter(({ kind }) => kind === 'check' && hasCommands),
+  ];
+  return selectServices({ ...lab, scenario }, names);
+}
+
+/** Lists a lab's services, and every other request that the rules of its proxies name. */
+export function listRequests(lab: Lab): readonly Service[] {
+  const services = listServices(lab).filter((s) => !getServiceApp(s).oneWay && !('needsDetection' in s));
+  const named = (lab.proxyObservations ?? []).flatMap(({ listeners }) =>
+    listeners.flatMap(({ port, responses = [], routes }) =>
+      [...routes, ...responses].flatMap(({ vip, request, usesTls, sendsProxyHeader }): Service | [] => {
+        const { protocol = 'tcp', requestPauseMs } = services.find((s) => s.vip === vip && s.port === port) ?? {};
+        if (protocol !== 'tcp' || !listServices(lab).some((service) => service.vip === vip)) return [];
+        return {
+          ...{ name: '', vip, port, protocol, hasCustomServers: true, ...(requestPauseMs && { requestPauseMs }) },
+          app: usesTls ? 'https' : 'http',
+          request: { ...request, sendsProxyHeader },
+        };
+      }),
+    ),
+  );
+  return [...services, ...named];
+}
+
+/**
+ * Returns the labs that compare two versions. Each takes a snapshot.
+ * @param lines If given, a large lab leaves out what these cannot affect. Without any, no lab needs faults.
+ */
+export function planComparison(labs: Versions<Lab>, lines: readonly ChangedLine[] | undefined) {
+  const both = [labs.old, labs.new];
+  const isLarge = both.every((lab) => lab.hasDerivedScenario && listServices(lab).length > MAX_SERVICES_IN_FULL);
+  const labels =
+    isLarge && lines?.[0] && lines.every(({ services }) => services)
+      ? lines.flatMap((l) => l.services ?? [])
+      : undefined;
+  const listAffected = (lab: Lab) => listServices(lab).filter((s) => labels?.includes(getRequestLabel(s)) ?? true);
+  // A line that names no server applies to all servers of its section alike.
+  const servers = (lines ?? []).flatMap(({ servers: own, services = [] }) => {
+    const lists = both
+      .flatMap(listServices)
+      .filter((s) => services.includes(getRequestLabel(s)))
+      .map(listServerNodes);
+    return [...own, ...lists.flatMap((nodes) => (own.some((node) => nodes.includes(node)) ? [] : nodes.slice(0, 1)))];
+  });
+  const requests = uniqueBy(both.flatMap(listRequests), getRequestLabel);
+  const vips = both.flatMap(({ vrrp }) => vrrp.flatMap(({ addresses }) => addresses.map(({ address }) => address)));
+  return mapVersions((version, other): Lab => {
+    const full = withStepsOfBoth(labs[version], labs[other]);
+    const affected = listAffected(full);
+    let lab = labels ? narrowScenario(full, affected, [...new Set(servers)]) : full;
+    if (lines?.length === 0 && lab.hasDerivedScenario)
+      lab = { ...lab, scenario: lab.scenario.filter(({ kind }) => kind === 'contract') };
+    const index = lab.startsUnconfigured ? lab.scenario.length : 0;
+    return {
+      ...lab,
+      scenario: lab.scenario.toSpliced(index, 0, { kind: 'change', stage: 'snapshot' }),
+      change: { requests, vips, affected: affected.map(({ name }) => name) },
+    };
+  });
+}
