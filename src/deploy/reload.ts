@@ -1,6 +1,6 @@
 // Reloads and restarts a program of a running node. Faults, `lab up` and the test of a rollout all do it this way.
 
-import { scriptCommand, shellCommand } from '../core/util/shell.ts';
+import { scriptCommand, shellCommand, userShellCommand } from '../core/util/shell.ts';
 import { PROXY_PROGRAMS, ROUTING_PROGRAMS } from '../programs/index.ts';
 import { KEEPALIVED, KEEPALIVED_PID_FILE } from '../programs/keepalived/conf.ts';
 import { CONFIG_LOAD_TIMEOUT_MS, parseConfigLoads } from '../programs/keepalived/log.ts';
@@ -92,9 +92,17 @@ export async function restartProgram(executor: LabExecutor, target: NodeProgramN
   await executor.run(node, ['svc', 'stop', program]);
   const log = await readLog(executor, target);
   await executor.tryRun(node, ['svc', 'start', program]);
-  const hasWorkerOrExited = async () => (await listPids(executor, target)).length !== 1;
-  if (PROXY_PROGRAMS.some(({ name }) => name === program))
-    await waitFor(executor, hasWorkerOrExited, { timeoutMs: WORKER_TIMEOUT_MS, intervalMs: 50 });
+  const proxy = PROXY_PROGRAMS.find(({ name }) => name === program);
+  if (proxy) {
+    const countProcesses = async () => (await listPids(executor, target)).length;
+    await waitFor(executor, async () => (await countProcesses()) !== 1, {
+      timeoutMs: WORKER_TIMEOUT_MS,
+      intervalMs: 50,
+    });
+    const needsWorker = async () =>
+      (await executor.tryRun(node, userShellCommand(proxy.singleProcessTest ?? 'false'))).code !== 0;
+    if ((await countProcesses()) < 2 && (await needsWorker())) return `${program} did not start a worker`;
+  }
   return waitForLoad(executor, target, log);
 }
 

@@ -82,6 +82,8 @@ export interface ProxyProgram extends ProgramBase {
   read(files: readonly LocalFile[], folder: ConfigFolder, environment: readonly string[]): ProxyConfig;
   /** Matches the lines of its output that say why it does not start. */
   readonly errorPattern: RegExp;
+  /** A shell command that succeeds if the configuration lets the main process serve requests without a worker. */
+  readonly singleProcessTest?: string;
   /** Matches such a line if the statement is one that an older version or another distribution has. */
   readonly otherBuildPattern: RegExp;
   /** A shell command that succeeds once it serves. */

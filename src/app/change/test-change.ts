@@ -15,7 +15,7 @@ import { uniqueBy } from '../../core/util/lists.ts';
 import { prepareOutputPath } from '../../core/util/safe-files.ts';
 import { ensureLabImages } from '../../deploy/lifecycle.ts';
 import { waitForAll } from '../../deploy/wait.ts';
-import { compareBehaviour } from '../../report/change/behaviour.ts';
+import { compareBehaviour, formatLocations } from '../../report/change/behaviour.ts';
 import { compareChecks, compareOutages, listRolloutStages } from '../../report/change/checks.ts';
 import type { ChangeEntry, Section } from '../../report/change/entries.ts';
 import { describeEnvironmentChanges } from '../../report/compare.ts';
@@ -172,7 +172,8 @@ class ChangeTest {
       stages = listRolloutStages(rollout);
     } else stages = [note('rollout', 'no node changes')];
     const entries = [...listSoftwareChanges(runs), ...listCauses(runs, compare()), ...compare(), ...stages];
-    return { entries: [...entries, ...(hasFailed() ? [] : listGaps(labs, runs, lines))], report };
+    const gaps = hasFailed() ? [] : [...listUnexplainedLines(lines, entries), ...listGaps(labs, runs, lines)];
+    return { entries: [...entries, ...gaps], report };
   }
 
   #runLab(lab: Lab, name: string, previous?: Lab): Promise<VersionRun> {
@@ -280,6 +281,16 @@ function listCauses(runs: Versions<VersionRun>, entries: readonly ChangeEntry[])
     .map(([summary, ...details]) => note('checks', `Diagnosis: ${summary}`, details));
 }
 
+/** A line without a visible effect may be harmless, or may need traffic or a peer that the lab does not have. */
+function listUnexplainedLines(lines: readonly ChangedLine[], entries: readonly ChangeEntry[]): readonly ChangeEntry[] {
+  const explained = entries.flatMap((entry) => entry.lines ?? []);
+  const rest = formatLocations(lines.filter(({ before, after }) => /\w/.test(after ?? before ?? ''))).filter(
+    (line) => !explained.includes(line),
+  );
+  const details = ['no difference points there, but other requests, more load or your peers may show one'];
+  return rest[0] ? [note('skipped', `the effect of ${formatFirstItems(rest, 4)}`, details)] : [];
+}
+
 /** Lists what a pass depends on, and what it does not cover. */
 function listGaps(
   labs: Versions<Lab>,
@@ -299,7 +310,11 @@ function listGaps(
       note('assumed', `your machines have ${formatFirstItems(supplies, 8)}`, [
         'only the new version needs that, and the lab has supplied it',
       ]),
-    lines.some(({ after = '' }) => /chk\b|-check |_(GET|CHECK)|^(path|status_code|digest|regex) /.test(after)) &&
+    lines.some(({ after = '' }) =>
+      /chk\b|-check |\bcheck(-|.* (port|addr) )|connect_(port|ip)|_(GET|CHECK)|^(path|status_code|digest|regex) /.test(
+        after,
+      ),
+    ) &&
       Boolean(labs.new.sourceMap) &&
       note(
         'assumed',

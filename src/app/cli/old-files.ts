@@ -124,11 +124,16 @@ export class OldFiles {
       path: toDisplayPath(path),
       text: used.includes(path) ? readComparableText(path) : '',
     });
-    return [...new Set([...current, ...former])].map((file) => ({
-      name: toDisplayPath(file),
-      old: read(old.includes(file) ? file : this.locate(file), old),
-      new: read(file, current),
-    }));
+    const added = current.filter((file) => !former.includes(file) && !old.includes(file));
+    const deleted = former.filter((file) => !existsSync(file));
+    const renamed = added.length === 1 && deleted.length === 1 ? deleted[0] : undefined;
+    return [...new Set([...current, ...former])]
+      .filter((file) => file !== renamed)
+      .map((file) => ({
+        name: toDisplayPath(file),
+        old: read(old.includes(file) ? file : this.locate((file === added[0] && renamed) || file), old),
+        new: read(file, current),
+      }));
   }
 
   /** Writes the paths of a checkout as git does: `HEAD:haproxy.cfg`. */

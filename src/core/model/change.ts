@@ -16,6 +16,14 @@ export function mapVersions<T>(getValue: (version: Version, other: Version) => T
 /** What running programs report about themselves. For example, `virtual service tcp 10.0.0.100:80` has the value `wrr`. */
 export type Settings = Readonly<Record<string, string>>;
 
+/** What applications rely on, although no rule of a proxy names it. The keys are values of `--accept`. */
+export const HTTP_FEATURES = {
+  post: 'a POST request of 1 kB',
+  query: 'the query string',
+  upgrade: 'the Upgrade header',
+};
+export type HttpFeature = keyof typeof HTTP_FEATURES;
+
 /** What a client gets for a request. */
 export interface ObservedResponse {
   /** The HTTP status, 200 for a response in another protocol, or 0 for none. */
@@ -28,6 +36,8 @@ export interface ObservedResponse {
   /** The headers of the response, and the lines of the request as its server received it. Values that may vary are left out. */
   readonly headers?: readonly string[];
   readonly forwarded?: readonly string[];
+  /** The variations of the request that reach its server too. */
+  readonly features?: readonly HttpFeature[];
   /** For each of many client addresses, the servers that responded to its requests. */
   readonly serversByClient?: Readonly<Record<string, readonly string[]>>;
 }

@@ -10,6 +10,7 @@ export const nginx: ProxyProgram = {
   builds: NGINX_BUILDS,
   isMainFile,
   read: readNginxConfig,
+  singleProcessTest: String.raw`nginx -T 2> /dev/null | grep -Eq '^[^#]*master_process\s+"?off'`,
   errorPattern: /\[emerg\]/,
   // Removed directives, then those of Tengine, NGINX Plus, OpenResty and modules that Debian does not package.
   otherBuildPattern:

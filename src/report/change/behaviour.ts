@@ -2,6 +2,7 @@
 
 import {
   getRequestLabel,
+  HTTP_FEATURES,
   isServed,
   type ObservedResponse,
   type Snapshot,
@@ -56,6 +57,7 @@ function compareResponses(labs: Versions<Lab>, { old, new: current }: Versions<S
             ? rest.join(' ')
             : `${subject} ${was} ${now}`,
         request: subject,
+        aspect: after?.backend?.[0] ? undefined : ('routing' as const),
       },
     };
     const route = rest
@@ -73,25 +75,39 @@ function compareResponses(labs: Versions<Lab>, { old, new: current }: Versions<S
     // A request that only the new version names had no route of its own.
     const isNew = !oldLabels.includes(subject) && newLabels.includes(subject);
     if (!before || !after || !isServed(after) || (before.status < 400 && after.status >= 400)) return [removal];
-    if (!isOtherResponse(before, after)) return compareDetails(subject, before, after);
+    const losses = listLostFeatures(subject, before, after);
+    if (!isOtherResponse(before, after)) return [...losses, ...compareDetails(subject, before, after)];
     // Without its rule, a request still gets a response: from the servers of another route, or from the proxy's own files.
     const isMisrouted =
       before.backend?.[0] && !after.redirect && after.backend?.every((one) => oldServers.includes(one));
-    return [isMisrouted && !isNew ? removal : { ...base, kind: 'changed' }];
+    return [...losses, isMisrouted && !isNew ? removal : { ...base, kind: 'changed' }];
   });
 }
 
 function compareDetails(subject: string, before: ObservedResponse, after: ObservedResponse): readonly Finding[] {
-  const findings = (['headers', 'shares'] as const).flatMap((aspect) =>
+  return (['headers', 'shares'] as const).flatMap((aspect) =>
     compareResponseDetails(before, after)[aspect].map((text): Finding => {
       const clues = { text: text.match(/".*?"/g)?.join(' ') ?? '', request: subject, aspect };
       return { subject, kind: 'changed', text, clues };
     }),
   );
-  if (!hasLostAffinity(before, after)) return findings;
-  const clues = { text: '', request: subject, aspect: 'affinity' } as const;
-  const text = 'a client address no longer stays on one server';
-  return [{ subject, kind: 'failed', text, names: ['affinity'], clues }, ...findings];
+}
+
+function listLostFeatures(subject: string, before: ObservedResponse, after: ObservedResponse): readonly Finding[] {
+  const lost = (before.features ?? []).filter((feature) => after.features?.includes(feature) === false);
+  const losses = [
+    ...lost.map((name) => [name, `${HTTP_FEATURES[name]} no longer reaches the server`] as const),
+    ...(hasLostAffinity(before, after)
+      ? [['affinity', 'a client address no longer stays on one server'] as const]
+      : []),
+  ];
+  return losses.map(([aspect, text]) => ({
+    subject,
+    kind: 'failed',
+    text,
+    names: [aspect],
+    clues: { text: '', request: subject, aspect },
+  }));
 }
 
 function compareVips(labs: Versions<Lab>, { old, new: current }: Versions<Snapshot>): readonly Finding[] {

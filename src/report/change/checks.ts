@@ -140,7 +140,14 @@ export function compareChecks(runs: Versions<VersionRun>, lines: readonly Change
         `now:      ${actual}`,
         ...(others[0] ? [`also:     ${formatFirstItems([...new Set(others.map((one) => one.after.id))], 3)}`] : []),
       ];
-      const behind = kind === 'failed' ? findLinesBehind(lines, { text: `${text} ${actual}`, request: subject }) : [];
+      const behind =
+        kind === 'failed'
+          ? findLinesBehind(lines, {
+              text: `${text} ${actual}`,
+              request: subject,
+              aspect: id === 'service.responds' ? 'routing' : undefined,
+            })
+          : [];
       return {
         section: 'checks',
         kind,
@@ -242,7 +249,11 @@ export function compareOutages(runs: Versions<VersionRun>, lines: readonly Chang
 
 /** Lists the stages of a rollout, each with its cost. */
 export function listRolloutStages({ results, report }: VersionRun): readonly ChangeEntry[] {
-  const stages = [...groupBy(results, ({ stepKey }) => stepKey).values()].map((own): ChangeEntry => {
+  const all = [...groupBy(results, ({ stepKey }) => stepKey).values()];
+  const end =
+    all.findIndex((own) => own.some(({ id, metrics }) => id === 'rollout.traffic' && metrics?.['unrecovered'])) + 1 ||
+    all.length;
+  const stages = all.slice(0, end).map((own): ChangeEntry => {
     const [{ step, definition }] = own;
     const problems = own.filter(({ verdict }) => !['passed', 'measured'].includes(verdict));
     const isComparison = 'stage' in definition && definition.stage === 'compare';
@@ -263,6 +274,8 @@ export function listRolloutStages({ results, report }: VersionRun): readonly Cha
       names: isRollback ? ['rollback', name] : [name],
     };
   });
+  if (all[end])
+    stages.push({ section: 'rollout', kind: 'inconclusive', text: 'the later stages began with a service down' });
   const error =
     report.error &&
     ({ section: 'rollout', kind: 'inconclusive', text: 'it ended early', details: report.error.split('\n') } as const);

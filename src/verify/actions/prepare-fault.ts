@@ -44,7 +44,8 @@ export function createHandOverAction(step: FaultStep): Action {
 /** Waits until the backups know the held connections and the master's timers, and confirms that the fault will hit it. */
 export function createSyncAction({ lab, step, fault, failovers }: Phase): Action {
   const run = async (testbed: Testbed) => {
-    if (step.flow === 'survives') await waitForConnectionSync(testbed, failovers);
+    // The test of a change compares whether connections survive, even if no step requires it.
+    if (step.flow === 'survives' || lab.change) await waitForConnectionSync(testbed, failovers);
     for (const vrrp of listMemberInstances(lab, fault)) await waitForBackups(testbed, vrrp);
     for (const { vrrp, from } of failovers) {
       const masters = getCurrentMasters(testbed.recording, vrrp);

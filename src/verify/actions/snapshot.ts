@@ -4,6 +4,7 @@ import {
   formatHeader,
   formatServicePort,
   getRequestLabel,
+  type HttpFeature,
   isServed,
   type ObservedResponse,
   type Settings,
@@ -53,6 +54,9 @@ const CLIENT_COUNT = 30;
 const REQUESTS_PER_CURL = 40;
 const MARKER = 'X-Lab-Request';
 
+/** The words of configuration files for those that ipvsadm prints. */
+const FORWARDING_NAMES: Readonly<Record<string, string>> = { Route: 'DR', Masq: 'NAT', Tunnel: 'TUN' };
+
 type Setting = readonly [subject: string, value: string];
 
 /**
@@ -71,6 +75,9 @@ export async function takeSnapshot(testbed: Testbed, lab: Lab, balanced: readonl
         responses[getRequestLabel(service)] = {
           ...response,
           ...(hasShares && (await measureShares(testbed, service))),
+          ...(hasShares &&
+            response.backend?.[0] &&
+            !service.requestPauseMs && { features: await listFeatures(testbed, lab, service) }),
         };
       }
   const settings = await Promise.all(
@@ -112,11 +119,16 @@ async function runCurl(testbed: Testbed, lab: Lab, requests: readonly [Service, 
   const transfers = requests.map((service, i) => [
     ...getTransferOptions(
       service,
-      { count: 1, timeoutMs: getRequestTimeoutMs(service, REQUEST_TIMEOUT_MS) },
+      {
+        count: 1,
+        timeoutMs: getRequestTimeoutMs(service, REQUEST_TIMEOUT_MS),
+        postBytes: service.request?.data?.length ?? 0,
+      },
       JSON.stringify,
     ),
     ...(pauseMs ? [`--rate ${Math.floor(60_000 / pauseMs)}/m`] : []),
     `--header "${MARKER}: ${i}"`,
+    ...(service.request?.data ? [`--data-raw ${JSON.stringify(service.request.data)}`] : []),
     '--output /dev/null',
     '--write-out "\\n>%{http_code} %{url} %{redirect_url} %header{set-cookie}\\n%{header_json}"',
   ]);
@@ -156,6 +168,27 @@ async function runCurl(testbed: Testbed, lab: Lab, requests: readonly [Service, 
     };
     return [service, response];
   });
+}
+
+async function listFeatures(testbed: Testbed, lab: Lab, service: Service): Promise<readonly HttpFeature[]> {
+  const { path = '/', headers } = service.request ?? {};
+  const vary = (request: Service['request']): Service => ({ ...service, request: { ...service.request, ...request } });
+  const responses = await runCurl(testbed, lab, [
+    vary({ method: 'POST', data: 'a'.repeat(1000) }),
+    vary({ path: `${path}${path.includes('?') ? '&' : '?'}lvslab=1` }),
+    vary({ headers: { ...headers, Upgrade: 'websocket', Connection: 'Upgrade' } }),
+  ]);
+  const [post, query, upgrade] = responses.map(([, response]) => response);
+  // With TLS to the servers, or from a cache, the capture does not show the forwarded request.
+  const arrives = (response: typeof post, pattern: RegExp) =>
+    response?.forwarded?.some((line) => pattern.test(line)) ?? response?.backend?.[0];
+  return (
+    [
+      post?.backend?.[0] && 'post',
+      arrives(query, /lvslab=1/) && 'query',
+      arrives(upgrade, /^upgrade\b/) && 'upgrade',
+    ] as const
+  ).flatMap((feature) => feature || []);
 }
 
 /** Lists a server with those that could have responded in its place. */
@@ -249,7 +282,7 @@ async function readDirectorSettings(testbed: Testbed, lab: Lab, node: LabNode): 
       settings.push([
         `real server ${formatEndpoint(address, port)} of ${key}`,
         join(
-          forward,
+          FORWARDING_NAMES[forward] ?? forward,
           tunnel !== 'n/a' && tunnel,
           `weight ${weight}`,
           upper && `limit ${upper}`,

@@ -115,6 +115,11 @@ export function scoreLine({ before, after, section }: ChangedLine, text: string)
 /** Parts of the keywords that decide each aspect, in all programs. */
 const KEYWORDS = {
   shares: /server|weight|balance|algo|sched|hash|least|random|stick|persist|ipvsadm|reals|cache/,
+  routing:
+    /^(acl|bind|listen|location|server_name|virtual_server)\b|_backend|_pass|deny|allow|reject|return|redirect|^[\da-f]+[.:]/,
+  post: /meth|limit_except|body/i,
+  query: /_pass|rewrite|query|uri/,
+  upgrade: /upgrade|http_version/i,
   affinity: /balance|algo|sched|hash|stick|persist|ipvsadm/,
   headers: /header|forward|rewrite|path|uri|proxy_(pass|http)|cookie|close|keep-?alive|^mode/i,
   timers: /inter|_int\b|advert|delay|fall|rise|fail|retr|time|check|track|preempt|sync/i,

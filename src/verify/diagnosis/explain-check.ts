@@ -30,6 +30,7 @@ import {
   explainShutdownTimer,
   explainStuckFlow,
   explainUncheckedDelay,
+  measureFailbackMs,
 } from './maintenance.ts';
 import { explainMissingMark, explainMissingVip } from './trace-request.ts';
 
@@ -135,6 +136,9 @@ function explainScript({ directors, failure: { subject, actual } }: Incident): r
   return directors.map((node) => ({ cause: 'script', node, text: `${subject} does not work: ${actual}` }));
 }
 
+const EARLY_FAILBACK_FIX =
+  'Set `state BACKUP` and a `preempt_delay` above `rise` times `inter`, or track whether the backend has servers.';
+
 /** Explains a failed request to a VIP by a backend of HAProxy that has lost all its servers (messages of HAProxy 3.0). */
 function explainHaproxyBackend(incident: Incident): readonly Suspect[] {
   const { lab, step, target, service } = incident;
@@ -149,6 +153,11 @@ function explainHaproxyBackend(incident: Incident): readonly Suspect[] {
     if (backend === undefined) return [];
     const failures = log.match(/Server \S+ is DOWN.*?(?=, check duration)/g);
     const evidence = failures?.findLast((line) => line.startsWith(`Server ${backend}/`));
+    const delayMs = measureFailbackMs(incident, node);
+    if (delayMs !== undefined) {
+      const text = `keepalived became master ${formatMs(delayMs)} after its return, before HAProxy's health checks had restored a server of ${backend}`;
+      return [{ cause: 'empty-table', node, text, evidence, fix: EARLY_FAILBACK_FIX }];
+    }
     return [{ cause: 'backend', node, text: `HAProxy's backend ${backend} has no available server`, evidence }];
   });
 }

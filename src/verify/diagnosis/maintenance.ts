@@ -103,3 +103,14 @@ export function explainEmptyTable({ step, recording, failure }: Incident): reado
   const text = `keepalived preempts up to ${formatMs(emptyTableMs)} before its health checks have put a real server back, so its table is empty`;
   return [{ cause: 'empty-table', node: healed.node, text }];
 }
+
+/** Returns how long after the end of its fault a director became master again, if it did. */
+export function measureFailbackMs({ lab, step, recording, faultChangeUs }: Incident, node: string): number | undefined {
+  const change = recording.entries('fault').at(-1);
+  const hasReturned =
+    step && change?.healed && listStepFaults(step).some((f) => f.text === change.spec && f.node === node);
+  const takeover = (hasReturned ? lab.vrrp : [])
+    .flatMap((vrrp) => readMasterTransitions(recording, vrrp, faultChangeUs))
+    .find(({ isUp, director }) => isUp && director === node);
+  return takeover && (takeover.timeUs - faultChangeUs) / 1000;
+}

@@ -26,6 +26,7 @@ const SAVED_STATE = editFiles(
 );
 const NO_CHECKS: Edit = [/ +TCP_CHECK \{[^}]*\}\n/g, ''];
 const UNCHECKED = editFiles(LVS, NO_CHECKS);
+const SYNCED = editFiles(UNCHECKED, [/^/, 'global_defs {\n    lvs_sync_daemon eth0 VI id 1\n}\n']);
 const NO_ROUTE: readonly Edit[] = [
   [/ +use_backend.*\n/, ''],
   [/backend api[\s\S]*/, ''],
@@ -81,8 +82,14 @@ const CHANGES: Readonly<Record<string, Change>> = {
     code: 1,
     output: [/lb1 and lb2 both have 10.0.0.100/],
   },
+  'a lost sync daemon fails': {
+    files: SYNCED,
+    edits: [[/ +lvs_sync_daemon.*\n/, '']],
+    code: 1,
+    output: [/FAIL lb1 is killed: .*open connections now break/],
+  },
   'another sync ID loses connections between the versions': {
-    files: editFiles(UNCHECKED, [/^/, 'global_defs {\n    lvs_sync_daemon eth0 VI id 1\n}\n']),
+    files: SYNCED,
     edits: [['VI id 1', 'VI id 2']],
     code: 1,
     output: [/FAIL kill lb1 while it has the old version\n.*connections broken/],
@@ -135,6 +142,15 @@ const CHANGES: Readonly<Record<string, Change>> = {
       /"GET \/ HTTP\/1.0" instead of "GET \/shop\/ .*\n +see \S*nginx.conf:12\n/,
       /clients move to another server\n +see \S*nginx.conf:7\n/,
     ],
+  },
+  'lost bodies, query strings and upgrades fail': {
+    files: editFiles(NGINX, ['proxy_pass', 'proxy_set_header Upgrade $http_upgrade;\n$&']),
+    edits: [
+      ['http://web;', 'http://web$uri;'],
+      [/proxy_set_header Upgrade.*/, 'client_max_body_size 1;'],
+    ],
+    code: 1,
+    output: [/FAIL .* POST request/, /FAIL .* query string/, /FAIL .* Upgrade header/],
   },
   'nginx refuses to narrow a listener': {
     files: NGINX,
