@@ -48,16 +48,14 @@ function compareResponses(labs: Versions<Lab>, { old, new: current }: Versions<S
     // The loss of the VIP is reported instead.
     if (old.owners[vip]?.[0] && !current.owners[vip]?.[0] && !after?.status) return [];
     const [was, now] = [before, after].map(describeObservedResponse);
+    const hasOtherRule = rest[0] && newLabels.includes(subject) !== oldLabels.includes(subject);
     const base = {
       subject,
       text: `${was} → ${now}`,
       clues: {
-        text:
-          rest[0] && newLabels.includes(subject) !== oldLabels.includes(subject)
-            ? rest.join(' ')
-            : `${subject} ${was} ${now}`,
+        text: hasOtherRule ? rest.join(' ') : `${subject} ${was} ${now}`,
         request: subject,
-        aspect: after?.backend?.[0] ? undefined : ('routing' as const),
+        aspect: after?.backend?.[0] && !hasOtherRule ? undefined : ('routing' as const),
       },
     };
     const route = rest
