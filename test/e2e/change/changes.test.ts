@@ -125,6 +125,16 @@ const CHANGES: Readonly<Record<string, Change>> = {
     code: 0,
     output: [/accepted 10.0.0.11:80 \/api/, /no longer has "x-forwarded-for"\n +see .*haproxy.cfg:6 /],
   },
+  'the diagnosis finds the wrong line among harmless ones': {
+    files: PROXY,
+    edits: [
+      ['maxconn 1000', 'maxconn 2000'],
+      ['option forwardfor', ''],
+      ['    use_backend', '    tcp-request connection reject\n$&'],
+    ],
+    code: 1,
+    output: [/Diagnosis: On lb1, \S*haproxy.cfg:14 has `tcp-request connection reject`[^`]*\n +node/, /confirmed: /],
+  },
   'a saved server state keeps the old port': {
     files: SAVED_STATE,
     edits: [[/:8080/g, ':8081']],

@@ -1,4 +1,4 @@
-import { existsSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, rmSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { explainDifferentMachines } from '../../../cluster/versions.ts';
 import { findLabFile, recordImport } from '../../../config/read.ts';
@@ -186,6 +186,7 @@ async function compareVersions(
 }
 
 function writeChange(folder: string, change: ChangeReport, reports: readonly Report[]): void {
+  mkdirSync(folder, { recursive: true });
   writeSummaryFile(folder, CHANGE_FILE, toPrintableJson(change, 2));
   writeSummaryFile(folder, 'junit.xml', formatJunit(reports));
 }
