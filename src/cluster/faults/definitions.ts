@@ -8,6 +8,7 @@ import {
   getServiceVrrpInstances,
   getVrrpMemberNames,
 } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
 import { isBgp, isStatic, type RoutingDomain } from '../../core/model/routing-protocols.ts';
 import type { Service, VirtualService } from '../../core/model/service.ts';
 import { type Fault, KERNEL_PROGRAM } from '../../core/model/step.ts';
@@ -24,6 +25,7 @@ import type { DataPlane } from '../../programs/drivers/driver.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import { getRoutingDaemon, runsFrr } from '../../programs/frr/domain.ts';
 import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
+import { hasKernelRequirements } from '../provision/kernel-requirements.ts';
 import {
   type AdvertEffect,
   describeFaultTarget,
@@ -315,7 +317,7 @@ export const faultDefinitions = {
     getRoutingEffect: getLinkRoutingEffect,
     getServerEffect: () => 'silent',
     isHarmlessOnBackup: true,
-    maySkipGarpOnRecovery: (f, lab) => !getNode(lab, f.node).carrier,
+    maySkipGarpOnRecovery: (f, lab) => !noticesCut(lab, getNode(lab, f.node)),
     staysMaster: (f, lab) => !getNode(lab, f.node).carrier,
   }),
   mute: define({
@@ -537,4 +539,10 @@ export function reloadsProxy({ kind, program }: Fault): boolean {
 /** UDP_CHECK treats silence as success (udp_check_thread in keepalived's check/check_udp.c). */
 export function noticesSilence({ health }: VirtualService): boolean {
   return health !== undefined && health.probe.kind !== 'udp';
+}
+
+/** Only a guest kernel or a data plane can hide the loss of a link's carrier. */
+function noticesCut(lab: Lab, node: LabNode): boolean {
+  const sharesKernel = ['auto', 'host'].includes(node.replacedKernel ?? node.kernel);
+  return node.carrier || (sharesKernel && node.driver !== 'dpvs' && !hasKernelRequirements(lab, node));
 }
