@@ -36,8 +36,8 @@ export interface ObservedResponse {
   /** The headers of the response, and the lines of the request as its server received it. Values that may vary are left out. */
   readonly headers?: readonly string[];
   readonly forwarded?: readonly string[];
-  /** The variations of the request that reach its server too. */
-  readonly features?: readonly HttpFeature[];
+  /** Whether each variation of the request reaches a server. Undefined if that cannot be seen. */
+  readonly features?: Readonly<Record<HttpFeature, boolean | undefined>>;
   /** For each of many client addresses, the servers that responded to its requests. */
   readonly serversByClient?: Readonly<Record<string, readonly string[]>>;
 }

@@ -3,6 +3,7 @@
 import {
   getRequestLabel,
   HTTP_FEATURES,
+  type HttpFeature,
   isServed,
   type ObservedResponse,
   type Snapshot,
@@ -92,7 +93,9 @@ function compareDetails(subject: string, before: ObservedResponse, after: Observ
 }
 
 function listLostFeatures(subject: string, before: ObservedResponse, after: ObservedResponse): readonly Finding[] {
-  const lost = (before.features ?? []).filter((feature) => after.features?.includes(feature) === false);
+  const lost = (Object.keys(HTTP_FEATURES) as HttpFeature[]).filter(
+    (name) => before.features?.[name] && after.features?.[name] === false,
+  );
   const losses = [
     ...lost.map((name) => [name, `${HTTP_FEATURES[name]} no longer reaches the server`] as const),
     ...(hasLostAffinity(before, after)

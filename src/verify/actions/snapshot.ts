@@ -4,7 +4,6 @@ import {
   formatHeader,
   formatServicePort,
   getRequestLabel,
-  type HttpFeature,
   isServed,
   type ObservedResponse,
   type Settings,
@@ -77,7 +76,7 @@ export async function takeSnapshot(testbed: Testbed, lab: Lab, balanced: readonl
           ...(hasShares && (await measureShares(testbed, service))),
           ...(hasShares &&
             response.backend?.[0] &&
-            !service.requestPauseMs && { features: await listFeatures(testbed, lab, service) }),
+            !service.requestPauseMs && { features: await probeFeatures(testbed, lab, service) }),
         };
       }
   const settings = await Promise.all(
@@ -170,7 +169,7 @@ async function runCurl(testbed: Testbed, lab: Lab, requests: readonly [Service, 
   });
 }
 
-async function listFeatures(testbed: Testbed, lab: Lab, service: Service): Promise<readonly HttpFeature[]> {
+async function probeFeatures(testbed: Testbed, lab: Lab, service: Service) {
   const { path = '/', headers } = service.request ?? {};
   const vary = (request: Service['request']): Service => ({ ...service, request: { ...service.request, ...request } });
   const responses = await runCurl(testbed, lab, [
@@ -181,14 +180,12 @@ async function listFeatures(testbed: Testbed, lab: Lab, service: Service): Promi
   const [post, query, upgrade] = responses.map(([, response]) => response);
   // With TLS to the servers, or from a cache, the capture does not show the forwarded request.
   const arrives = (response: typeof post, pattern: RegExp) =>
-    response?.forwarded?.some((line) => pattern.test(line)) ?? response?.backend?.[0];
-  return (
-    [
-      post?.backend?.[0] && 'post',
-      arrives(query, /lvslab=1/) && 'query',
-      arrives(upgrade, /^upgrade\b/) && 'upgrade',
-    ] as const
-  ).flatMap((feature) => feature || []);
+    response?.forwarded?.some((line) => pattern.test(line)) ?? (response?.backend?.[0] ? undefined : false);
+  return {
+    post: Boolean(post?.backend?.[0]),
+    query: arrives(query, /lvslab=1/),
+    upgrade: arrives(upgrade, /^upgrade\b/),
+  };
 }
 
 /** Lists a server with those that could have responded in its place. */

@@ -126,14 +126,14 @@ const CHANGES: Readonly<Record<string, Change>> = {
     output: [/accepted 10.0.0.11:80 \/api/, /no longer has "x-forwarded-for"\n +see .*haproxy.cfg:6 /],
   },
   'the diagnosis finds the wrong line among harmless ones': {
-    files: PROXY,
+    files: editFiles(PROXY, ...NO_ROUTE),
     edits: [
       ['maxconn 1000', 'maxconn 2000'],
       ['option forwardfor', ''],
-      ['    use_backend', '    tcp-request connection reject\n$&'],
+      [/ +default_backend.*\n/, ''],
     ],
     code: 1,
-    output: [/Diagnosis: On lb1, \S*haproxy.cfg:14 has `tcp-request connection reject`[^`]*\n +node/, /confirmed: /],
+    output: [/Diagnosis: On lb1, \S*haproxy.cfg lacks `default_backend web`[^`]*\n +node/, /confirmed: /],
   },
   'a saved server state keeps the old port': {
     files: SAVED_STATE,

@@ -54,6 +54,12 @@ describe('snapshots', () => {
     expect(listKinds(compare(snapshot(served), snapshot(response)))).toEqual(kinds);
   });
 
+  it('fails only for a part of a request that was seen to arrive, and is seen not to', () => {
+    const old = snapshot({ ...served, features: { post: true, query: true, upgrade: undefined } });
+    const current = snapshot({ ...served, features: { post: false, query: undefined, upgrade: false } });
+    expect(compare(old, current)).toMatchObject([{ kind: 'failed', names: ['post'] }]);
+  });
+
   it('reports a lost VIP once', () => {
     expect(compare(snapshot(served), snapshot({ status: 0 }, { owners: {} }))).toMatchObject([
       { kind: 'failed', names: ['192.0.2.1'] },
