@@ -543,6 +543,7 @@ export function noticesSilence({ health }: VirtualService): boolean {
 
 /** Only a guest kernel or a data plane can hide the loss of a link's carrier. */
 function noticesCut(lab: Lab, node: LabNode): boolean {
+  const hasDataPlane = node.driver && getDriver(node).dataPlane;
   const sharesKernel = ['auto', 'host'].includes(node.replacedKernel ?? node.kernel);
-  return node.carrier || (sharesKernel && node.driver !== 'dpvs' && !hasKernelRequirements(lab, node));
+  return node.carrier || (sharesKernel && !hasDataPlane && !hasKernelRequirements(lab, node));
 }
