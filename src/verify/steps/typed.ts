@@ -29,7 +29,7 @@ function requirePassed(checks: readonly Pick<Check, 'id' | 'subject'>[] = []): r
 
 /**
  * A director that is cut off takes the VIPs too. Requests can succeed for long before the cluster resolves that, with an
- * outage. `wait` returns silently on timeout; `vip.arp` reports that.
+ * outage. `wait` returns for how many milliseconds it saw too many owners, also on timeout; `vip.arp` reports that.
  */
 function createOwnerActions(lab: Lab, { timeoutMs }: TypedStep, fault: Fault) {
   const vips = listServices(lab).map(({ vip }) => vip);
@@ -37,14 +37,20 @@ function createOwnerActions(lab: Lab, { timeoutMs }: TypedStep, fault: Fault) {
     name: `count the owners of the VIPs before ${fault.text}`,
     run: async (testbed) => Object.values(await readVipOwners(testbed, vips)).flat().length,
   };
-  const wait: Action = {
+  const wait: Action<number> = {
     name: `wait for the owners of the VIPs after ${fault.text}`,
     async run(testbed) {
+      const startUs = await testbed.sync();
+      let sharedUntilUs = startUs;
       const isResolved = async () => {
         await testbed.advance();
-        return (await count.run(testbed)) <= testbed.recording.result(count).value || undefined;
+        const nowUs = await testbed.sync();
+        if ((await count.run(testbed)) <= testbed.recording.result(count).value) return true;
+        sharedUntilUs = nowUs;
+        return undefined;
       };
       await testbed.clock.pollUntil(isResolved, { timeoutMs, intervalMs: 2000, signal: testbed.signal });
+      return (sharedUntilUs - startUs) / 1000;
     },
   };
   return { count, wait };
@@ -68,7 +74,7 @@ function planFault(lab: Lab, step: TypedStep, fault: Fault, stages: FaultStages)
   const stability = planStabilityChecks(lab, STABILITY_MS.afterFault);
   const effect = buildEffectCheck({ fault });
   const failover = planRecoveryChecks(lab, step, inject, MIN_UPTIME_MS.afterFault);
-  const failback = planRecoveryChecks(lab, step, heal, MIN_UPTIME_MS.afterStart);
+  const failback = planRecoveryChecks(lab, step, heal, MIN_UPTIME_MS.afterStart, owners.wait);
   return [
     { requires, actions: [owners.count, inject], checks: [effect] },
     ...withPrerequisites(requirePassed([effect]), [

@@ -53,8 +53,20 @@ export function createRecoveryWaitAction(
   return { name, run };
 }
 
-/** Checks that each service recovers from a change, and measures its outage. */
-export function planRecoveryChecks(lab: Lab, step: TypedStep, change: Action<TimeRange>, stableMs: number): Stage {
+/** VRRP resolves a second owner with its next advertisement, by default within a second (RFC 5798, 6.4.3). */
+const MIN_REPORTED_SHARING_MS = 1000;
+
+/**
+ * Checks that each service recovers from a change, and measures its outage.
+ * @param sharing Returns for how many milliseconds after the change a VIP had too many owners.
+ */
+export function planRecoveryChecks(
+  lab: Lab,
+  step: TypedStep,
+  change: Action<TimeRange>,
+  stableMs: number,
+  sharing?: Action<number>,
+): Stage {
   const wait = createRecoveryWaitAction(`wait after ${change.name}`, step, stableMs);
   const checks = listProbeSeries(lab).map((series, i): Check => {
     const evaluate = (recording: Recording): Evaluation => {
@@ -63,7 +75,11 @@ export function planRecoveryChecks(lab: Lab, step: TypedStep, change: Action<Tim
       const outage = measureOutage(readSeries(recording, series, { startUs, endUs: Infinity }).requests, startUs);
       if (!hasRecovered && !outage.lost[0]) return TOO_FEW_REQUESTS;
       const outageMs = (outage.endUs - outage.startUs) / 1000;
-      const value = hasRecovered ? `outage ${formatMs(outageMs)}` : `requests still fail (${outage.lost.at(-1)?.why})`;
+      const sharedMs = sharing ? recording.result(sharing).value : 0;
+      const shared = sharedMs > MIN_REPORTED_SHARING_MS ? `, several nodes had a VIP for ${formatMs(sharedMs)}` : '';
+      const value = hasRecovered
+        ? `outage ${formatMs(outageMs)}${shared}`
+        : `requests still fail (${outage.lost.at(-1)?.why})`;
       return {
         verdict: passIf(hasRecovered && outage.endUs <= endUs + 1000 * step.timeoutMs),
         actual: `${value}; ${outage.lost.length} of ${outage.attempts.length} lost`,
