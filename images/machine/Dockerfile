@@ -27,7 +27,8 @@ RUN lib=/usr/local/lib/lab && cd $lib && chmod 755 ./*.sh ./*.py && mkdir -p /la
     done \
  && ln -s "$lib/release-address.sh" /etc/network/if-pre-up.d/release-address \
  && mkdir /etc/rc.d && ln -s ../init.d ../rc.local /etc/rc.d && touch /etc/init.d/functions \
- && ln -s yum /usr/local/bin/dnf && ln -sf "$lib/policy-rc.sh" /usr/sbin/policy-rc.d \
+ && ln -s yum /usr/local/bin/dnf && ln -s yum /usr/local/bin/repoquery \
+ && ln -sf "$lib/policy-rc.sh" /usr/sbin/policy-rc.d \
  && printf '#net.ipv4.ip_forward=1\n#net.ipv6.conf.all.forwarding=1\n' > /etc/sysctl.conf \
  && ln -s ../sysctl.conf /etc/sysctl.d/99-sysctl.conf \
  && ln -s /lab/sysctl.conf /etc/sysctl.d/51-lab.conf && ln -s /lab/sysctl-links.conf /etc/sysctl.d/52-lab-links.conf \

@@ -1,9 +1,10 @@
 #!/bin/bash
-# Installed as yum and dnf. Runs apt with Debian's names for Red Hat's packages. As on Red Hat, a new service is stopped
-# and disabled, and ipvsadm and the web servers have their usual paths.
+# Installed as yum, dnf and repoquery. Runs apt with Debian's names for Red Hat's packages. As on Red Hat, a new service
+# is stopped and disabled, and ipvsadm and the web servers have their usual paths.
 set -eu
 export DEBIAN_FRONTEND=noninteractive
 action='' options=() packages=()
+[ "${0##*/}" != repoquery ] || action=repoquery
 while [ $# -gt 0 ]; do
   word=$1
   shift
@@ -81,7 +82,7 @@ case $action in
   update | upgrade) apt-get update && apt-get upgrade "${options[@]}" ;;
   makecache | check-update) apt-get update ;;
   clean) apt-get clean ;;
-  info) apt-cache show "${packages[@]}" ;;
+  info | repoquery) apt-cache show "${packages[@]}" ;;
   list | search) apt "$action" "${packages[@]}" ;;
   config-manager | repolist) echo "This node installs all packages from Debian's repository." ;;
   *) echo "This node runs Debian, and has no equivalent of \"${0##*/} $action\"; use apt." >&2 && exit 1 ;;
