@@ -1,5 +1,7 @@
 /** Types a keepalived pair with one direct and one tunnelled real server into blank nodes. */
+
 import { expect, it } from 'vitest';
+import { Lab } from '../../../src/app/library/index.ts';
 import { runLab, runLabOk } from '../../support/cli.ts';
 import { FAST_BLANK, setUpTutorial } from '../../support/tutorial.ts';
 
@@ -54,6 +56,8 @@ it('reproduces the saved cluster, which survives every fault', async () => {
     code: 2,
     stderr: expect.stringContaining('unsaved work on lb1'),
   });
+  const lab = await Lab.running(LAB);
+  await expect(lab.down().finally(() => lab[Symbol.asyncDispose]())).rejects.toThrow('unsaved work on lb1');
   await saveAndRestart();
   await expectVerdict(
     0,
