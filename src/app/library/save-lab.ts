@@ -56,6 +56,8 @@ export async function saveLab(executor: LabExecutor, folder: string, note: (text
   }
   const others = nodes.flatMap((node) => (node.isBlank ? [] : node.name));
   if (others[0]) note(`${formatList(others)}: not blank, so nothing that you have typed there is saved`);
+  const flags = [...(origin.overrides.kernel ? ['--kernel'] : []), ...(origin.buildFlags ?? [])];
+  if (flags[0]) note(`${formatList(flags)}: not saved, so pass the same to \`lab up\` again`);
   copyReferencedFiles(document, dirname(origin.file), folder);
   const yaml = document
     .toString({ lineWidth: 0 })

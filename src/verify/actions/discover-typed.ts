@@ -242,6 +242,7 @@ function planFaults(lab: Lab, machines: readonly Machine[], services: readonly S
     ...[...new Set(hints.statisticsPorts)].map(
       (port) => `port ${port}, on which HAProxy has statistics and no backend`,
     ),
+    ...(balancers[2] ? ['the loss of two directors at once, so a second backup may never get traffic'] : []),
     ...(spared[0] ? [`the failure of ${formatList(spared)}: ${reason}`] : []),
     ...(faults[0]
       ? [
