@@ -421,7 +421,7 @@ export const faultDefinitions = {
     targetKind: 'server or routing director',
     appliesToBackends: true,
     summary:
-      'give a server of LVS or HAProxy no new connections on any director, keeping open ones; or give a director the maximum OSPF metric',
+      'give a server of LVS or HAProxy no new connections on any director, keeping open ones; or make the routes to a director the least preferred',
     describe: ({ node }) => [`${node} is drained`, `${node} is returned to service`],
     getRoutingEffect: () => 'notified',
     getServerEffect: () => 'draining',
@@ -445,7 +445,7 @@ export const faultDefinitions = {
   }),
   withdraw: define({
     targetKind: 'routing director',
-    summary: "withdraw the director's VIPs from OSPF while it keeps running",
+    summary: "withdraw the director's VIPs from OSPF or BGP while it keeps running",
     describe: ({ node }) => [`${node} withdraws its VIPs`, `${node} announces its VIPs again`],
     getRoutingEffect: () => 'notified',
   }),

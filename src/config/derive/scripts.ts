@@ -217,7 +217,10 @@ export function findStandInDoubts({ services }: Lab, { cluster, plans }: DeriveC
     );
     const path = paths.find((one) => standIns.includes(getStandInPath(one) ?? ''));
     const affected = path ? services.filter((s) => s.vip === vip.text && (s.port === port || port === 0)) : [];
-    return affected.map(({ name }) => ({ service: name, text: `lvslab's stand-in for ${path}; give that script too` }));
+    return affected.map(({ name }) => ({
+      service: name,
+      text: `lvslab's replacement for ${path}; give that script too`,
+    }));
   });
 }
 

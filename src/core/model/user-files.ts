@@ -92,7 +92,7 @@ export interface CaveatList {
 export function listCaveats({ assumed = [], replaced = [], untested = [] }: Caveats): readonly CaveatList[] {
   return [
     { heading: 'Assumed', texts: assumed },
-    { heading: 'Simulated by a stand-in', texts: replaced },
+    { heading: 'Simulated by lvslab', texts: replaced },
     { heading: 'Not tested', texts: untested },
   ].filter(({ texts }) => texts.length > 0);
 }

@@ -383,7 +383,7 @@ async function verifyServers(
     const failing = listOwn(states, backend).find(({ health }) => health === 'down' || health === 'pending');
     const obstacle =
       failing &&
-      `the lab's stand-in for ${failing.name} does not pass its health check (${failing.detail || 'no result'})`;
+      `the lab's replacement for ${failing.name} does not pass its health check (${failing.detail || 'no result'})`;
     return { ...backend, ...(obstacle && { obstacle }) };
   });
 }
@@ -456,7 +456,7 @@ async function explainRejection(
     return {
       kind: 'environment',
       message,
-      hint: `the lab's stand-in for ${formatList(standIns)} may be the cause; put your own next to the configuration`,
+      hint: `the lab's replacement for ${formatList(standIns)} may be the cause; put your own next to the configuration`,
     };
   return {
     kind: 'failed',

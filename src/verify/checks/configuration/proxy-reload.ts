@@ -62,7 +62,7 @@ export function planProxyReload(phase: Phase, path: string): Record<'before' | '
     }
     const untested = [
       `listeners and routes that only ${path} has`,
-      `whether your servers pass the health checks of ${path}: a stand-in answers whatever it asks for`,
+      `whether your servers pass the health checks of ${path}: the lab's servers answer whatever it asks for`,
     ];
     return { verdict: 'passed', actual: 'applied', untested };
   };

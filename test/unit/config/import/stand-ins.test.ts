@@ -35,6 +35,6 @@ describe('the stand-in of a health check', () => {
     const health = applyDoubts(fail('health.removed', 'a'), lab, []);
     const later = ['a', 'b'].map((step) => applyDoubts(fail('failover.outage', step), lab, [health]).verdict);
     expect([health.verdict, ...later]).toEqual(['inconclusive', 'inconclusive', 'failed']);
-    expect(health.actual).toContain('stand-in for /opt/check');
+    expect(health.actual).toContain('replacement for /opt/check');
   });
 });
