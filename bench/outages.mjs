@@ -1,4 +1,4 @@
-// Generates the tables in docs/explanation/measured-outages.md: outage durations per lab and fault, and the percentage of open connections
+// Prints two tables: outage durations per lab and fault, and the percentage of open connections
 // that a route change breaks.
 //
 // Usage: node bench/outages.mjs [RUNS] [JOBS]
