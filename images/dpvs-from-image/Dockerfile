@@ -18,6 +18,6 @@ RUN sh /install.sh /given "$PROGRAMS" "$LIBRARIES"
 FROM ${BASE}
 ARG ID
 LABEL lvslab.dpvs=${ID}
-COPY --from=installed /opt/dpvs /opt/dpvs
+COPY --from=installed /usr/local/dpvs /usr/local/dpvs
 COPY --from=installed /etc/ld.so.conf.d/zz-dpvs.conf /etc/ld.so.conf.d/
-RUN ldconfig && if [ -n "$(ls /opt/dpvs/bin)" ]; then ln -sf /opt/dpvs/bin/* /usr/local/sbin/; fi
+RUN ldconfig && if [ -n "$(ls /usr/local/dpvs/bin)" ]; then ln -sf /usr/local/dpvs/bin/* /usr/local/sbin/; fi

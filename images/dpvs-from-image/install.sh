@@ -1,10 +1,10 @@
 #!/bin/sh
 # Usage: install.sh ROOT PROGRAMS LIBRARIES
-# Copies a DPVS build to /opt/dpvs from the image file system at ROOT. PROGRAMS and LIBRARIES are colon-separated
+# Copies a DPVS build to /usr/local/dpvs from the image file system at ROOT. PROGRAMS and LIBRARIES are colon-separated
 # search paths within it. Only missing libraries are copied. try-dpvs.sh reports missing programs later.
 set -eu
 root=$1 programs=$2 libraries=$3
-bin=/opt/dpvs/bin lib=/opt/dpvs/lib
+bin=/usr/local/dpvs/bin lib=/usr/local/dpvs/lib
 mkdir -p "$bin" "$lib"
 echo "$lib" > /etc/ld.so.conf.d/zz-dpvs.conf
 

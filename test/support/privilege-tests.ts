@@ -44,7 +44,7 @@ const PRIVILEGE_CASES: readonly PrivilegeCase[] = [
     'nat-masquerade',
     'lb',
     ['CHOWN', 'DAC_OVERRIDE', 'FOWNER', ...NETWORK_CAPS, 'SETGID', 'SETPCAP', 'SETUID'],
-    640,
+    768,
   ],
   ['a director with DPVS', 'dpvs-lips', 'lb', SCRIPT_CAPS, 1412],
   ['a client attached to an external container', SUITE, 'client', ROOT_CAPS, 512],

@@ -4,7 +4,7 @@
 # device must exist too. If PORTS is `virtio`, uses the NIC unbound from the guest kernel. On failure, the last line of
 # output gives the reason.
 set -eu
-bin=/opt/dpvs/bin
+bin=/usr/local/dpvs/bin
 kni=${1:-off} iface=eth0 max_polls=200 timeout_seconds=1
 # The guest CPU may be emulated, which is slow.
 [ "${2:-}" != virtio ] || iface='' max_polls=1200 timeout_seconds=10

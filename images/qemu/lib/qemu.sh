@@ -6,6 +6,8 @@
 # - Offloads are disabled so that the links carry complete frames.
 # - no_timer_check: on an overloaded host, the kernel's timer check runs late and panics.
 # - clocksource=hpet: needs no calibration.
+# - tb-size: QEMU discards all translated code when this cache is full, which stalls the guest and then slows it for
+#   seconds. Booting and starting DPVS take 100 MB of it.
 # - rdrand: provides entropy immediately.
 # - maxcpus=2: on a uniprocessor machine, QEMU translates the x86 `lock` prefix without a memory barrier. The NIC and
 #   the kernel could then miss notifications, leaving a packet queued until the next one arrives. The kernel still uses
@@ -20,7 +22,7 @@ shift 2
 lib=${0%/*}
 
 # A blank node (images/machine) can reboot, notices a cut link, and runs far more programs.
-root_cache=auto on_reboot=shutdown code_cache_mb=128 has_carrier=$huge
+root_cache=auto on_reboot=shutdown code_cache_mb=256 has_carrier=$huge
 [ ! -d /lab/machine ] || root_cache=always on_reboot=reset code_cache_mb=384 has_carrier=yes
 
 # virtiofsd can only use capabilities that the container has, so exclude the missing ones. Bit numbers are from

@@ -60,7 +60,7 @@ export const qemuKernel: Kernel = {
     devices: ['/dev/net/tun'],
     tmpfs: { '/dev/shm': 'exec,size=1g' },
     writableNetSysctls: true,
-    memoryMb: 640,
+    memoryMb: 768,
   },
   estimatedMemoryMb: 250,
   minBootTimeoutMs: BOOT_TIMEOUT_MS,

@@ -40,7 +40,7 @@ it.runIf(checkDpvsBuild() === undefined && build.kind === 'folder')(
       renameSync(join(broken, program), join(broken, `${program}.real`));
       writeFileSync(
         join(broken, program),
-        `#!/bin/bash\n${code}\nexec -a ${program} /opt/dpvs/bin/${program}.real "$@"\n`,
+        `#!/bin/bash\n${code}\nexec -a ${program} /usr/local/dpvs/bin/${program}.real "$@"\n`,
       );
     }
     const failing = DEFECTS.flatMap(([, , ids]) => ids).sort();

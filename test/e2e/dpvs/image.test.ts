@@ -96,8 +96,8 @@ describe.skipIf(skipReason !== undefined)(`a DPVS build in an image (${skipReaso
   it('runs a lab using a library that only the image provides', async () => {
     const args = ['--driver', 'dpvs', '--dpvs', FULL_IMAGE, '--name', NAME];
     await runLabOk(['up', 'fnat-two-arm', ...args]);
-    const libraries = await runLabOk(['exec', NAME, 'lb', '--', 'ldd', '/opt/dpvs/bin/dpvs']);
-    expect(libraries.stdout).toContain('/opt/dpvs/lib/libjanssoq.so.4');
+    const libraries = await runLabOk(['exec', NAME, 'lb', '--', 'ldd', '/usr/local/dpvs/bin/dpvs']);
+    expect(libraries.stdout).toContain('/usr/local/dpvs/lib/libjanssoq.so.4');
     await runLabOk(['test', NAME, '--retries', '2']);
     await runLabOk(['down', NAME]);
   });
