@@ -3,6 +3,12 @@
 # is stopped and disabled, and ipvsadm and the web servers have their usual paths.
 set -eu
 export DEBIAN_FRONTEND=noninteractive
+
+reject() {
+  echo "This node runs Debian, and has no equivalent of \"$1\"; use apt." >&2
+  exit 1
+}
+
 action='' options=() packages=()
 [ "${0##*/}" != repoquery ] || action=repoquery
 while [ $# -gt 0 ]; do
@@ -11,7 +17,8 @@ while [ $# -gt 0 ]; do
   case $word in
     --enablerepo | --disablerepo) shift && continue ;;
     -y | --assumeyes) options+=(-y) && continue ;;
-    -*) continue ;;
+    --requires | --deplist | -i | --info | -q | --quiet) continue ;;
+    -*) if [ "$action" = repoquery ]; then reject "repoquery $word"; else continue; fi ;;
   esac
   [ -n "$action" ] || { action=$word && continue; }
   name=${word%.x86_64} name=${name%.noarch} name=${name%.aarch64}
@@ -85,5 +92,5 @@ case $action in
   info | repoquery) apt-cache show "${packages[@]}" ;;
   list | search) apt "$action" "${packages[@]}" ;;
   config-manager | repolist) echo "This node installs all packages from Debian's repository." ;;
-  *) echo "This node runs Debian, and has no equivalent of \"${0##*/} $action\"; use apt." >&2 && exit 1 ;;
+  *) reject "${0##*/} $action" ;;
 esac

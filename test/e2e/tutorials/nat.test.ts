@@ -21,6 +21,7 @@ it('has the usual tools, and every file of its packages', async () => {
     'sudo true; vim --version; wget --version; python3 -V; perldoc -l Pod::Usage; ip link add d0 type dummy',
   );
   expect(await type('rs', 'repoquery --requires httpd')).toMatch(/^Depends: apache2-bin/m);
+  expect(await type('rs', '! repoquery --whatrequires httpd 2>&1')).toContain('no equivalent');
   const missing = await type(
     'rs',
     `cd /var/lib/dpkg/info; perl -lne 'print unless lstat or m{^/usr/share/(doc|man|info|locale|lintian)/}' *.list`,
