@@ -13,7 +13,8 @@ export const FAST_BLANK = { manual: true, kernel: 'uml', carrier: true } as cons
 export function setUpTutorial(lab: string, segments: object, nodes: object) {
   vi.setConfig({ testTimeout: TIMEOUT_MS, hookTimeout: TIMEOUT_MS });
   const folder = setUpLabSuite(lab, (name) => name === lab);
-  const up = (changes: object = {}) => runLab(['up', writeLab(folder, { lab, segments, nodes, ...changes } as never)]);
+  const up = (changes: object = {}) =>
+    runLab(['up', writeLab(folder, { lab, segments, nodes, ...changes } as never), '--driver', 'ipvs']);
   beforeAll(async () => void assertCliSuccess(['up'], await up()));
   afterAll(async () => void (await runLabOk(['down', lab, '--force'])));
   return {
@@ -23,7 +24,7 @@ export function setUpTutorial(lab: string, segments: object, nodes: object) {
       (await runLabOk(['exec', lab, node, '--', 'bash', '-ec', commands])).stdout,
     async saveAndRestart() {
       const { stdout, stderr } = await runLabOk(['save', lab, '--dir', join(folder, 'saved')]);
-      expect(stdout + stderr).toMatch(/client.*: not blank/);
+      expect(stdout + stderr).toMatch(/client.*: not blank.*--driver: not saved/s);
       await runLabOk(['down', lab]);
       await runLabOk(['up', join(folder, 'saved')]);
     },

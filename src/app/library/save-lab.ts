@@ -56,7 +56,10 @@ export async function saveLab(executor: LabExecutor, folder: string, note: (text
   }
   const others = nodes.flatMap((node) => (node.isBlank ? [] : node.name));
   if (others[0]) note(`${formatList(others)}: not blank, so nothing that you have typed there is saved`);
-  const flags = [...(origin.overrides.kernel ? ['--kernel'] : []), ...(origin.buildFlags ?? [])];
+  const { kernel, driver, dpvsPorts } = origin.overrides;
+  const flags = [kernel && '--kernel', driver && '--driver', dpvsPorts && '--dpvs-ports', origin.buildFlags].flatMap(
+    (flag) => flag ?? [],
+  );
   if (flags[0]) note(`${formatList(flags)}: not saved, so pass the same to \`lab up\` again`);
   copyReferencedFiles(document, dirname(origin.file), folder);
   const yaml = document
