@@ -29,31 +29,33 @@ function requirePassed(checks: readonly Pick<Check, 'id' | 'subject'>[] = []): r
 
 /**
  * A director that is cut off takes the VIPs too. Requests can succeed for long before the cluster resolves that, with an
- * outage. `wait` returns for how many milliseconds it saw too many owners, also on timeout; `vip.arp` reports that.
+ * outage. `wait` returns for how many milliseconds it saw too many owners of each VIP, also on timeout, which `vip.arp` reports.
  */
 function createOwnerActions(lab: Lab, { timeoutMs }: TypedStep, fault: Fault) {
   const vips = listServices(lab).map(({ vip }) => vip);
-  const count: Action<number> = {
-    name: `count the owners of the VIPs before ${fault.text}`,
-    run: async (testbed) => Object.values(await readVipOwners(testbed, vips)).flat().length,
+  const read: Action<Readonly<Record<string, readonly string[]>>> = {
+    name: `read the owners of the VIPs before ${fault.text}`,
+    run: (testbed) => readVipOwners(testbed, vips),
   };
-  const wait: Action<number> = {
+  const wait: Action<Readonly<Record<string, number>>> = {
     name: `wait for the owners of the VIPs after ${fault.text}`,
     async run(testbed) {
       const startUs = await testbed.sync();
-      let sharedUntilUs = startUs;
+      const before = testbed.recording.result(read).value;
+      const sharedMs: Record<string, number> = {};
       const isResolved = async () => {
         await testbed.advance();
         const nowUs = await testbed.sync();
-        if ((await count.run(testbed)) <= testbed.recording.result(count).value) return true;
-        sharedUntilUs = nowUs;
-        return undefined;
+        const owners = Object.entries(await read.run(testbed));
+        const shared = owners.filter(([vip, nodes]) => nodes.length > (before[vip]?.length ?? 0));
+        for (const [vip] of shared) sharedMs[vip] = (nowUs - startUs) / 1000;
+        return shared.length === 0 || undefined;
       };
       await testbed.clock.pollUntil(isResolved, { timeoutMs, intervalMs: 2000, signal: testbed.signal });
-      return (sharedUntilUs - startUs) / 1000;
+      return sharedMs;
     },
   };
-  return { count, wait };
+  return { read, wait };
 }
 
 interface FaultStages {
@@ -76,7 +78,7 @@ function planFault(lab: Lab, step: TypedStep, fault: Fault, stages: FaultStages)
   const failover = planRecoveryChecks(lab, step, inject, MIN_UPTIME_MS.afterFault);
   const failback = planRecoveryChecks(lab, step, heal, MIN_UPTIME_MS.afterStart, owners.wait);
   return [
-    { requires, actions: [owners.count, inject], checks: [effect] },
+    { requires, actions: [owners.read, inject], checks: [effect] },
     ...withPrerequisites(requirePassed([effect]), [
       failover,
       ...withPrerequisites(requirePassed(failover.checks), [stability, ...during]),
@@ -127,7 +129,7 @@ function planTypedStep(lab: Lab, step: TypedStep): readonly Stage[] {
 /** The steps that `lab test` derives from what runs on blank nodes. */
 export const typedStepHandler: StepHandler<TypedStep> = {
   title(lab, { fault, nestedFaults }) {
-    const suffix = nestedFaults?.[0] ? ', and then each server fails' : '';
+    const suffix = nestedFaults?.[0] ? ', and then a second node fails' : '';
     if (fault) return `the cluster recovers when ${faultDefinitions[fault.kind].describe(fault)[0]}${suffix}`;
     return `the cluster serves ${
       formatFirstItems(

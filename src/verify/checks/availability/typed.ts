@@ -58,14 +58,14 @@ const MIN_REPORTED_SHARING_MS = 1000;
 
 /**
  * Checks that each service recovers from a change, and measures its outage.
- * @param sharing Returns for how many milliseconds after the change a VIP had too many owners.
+ * @param sharing Returns for how many milliseconds after the change each VIP had too many owners.
  */
 export function planRecoveryChecks(
   lab: Lab,
   step: TypedStep,
   change: Action<TimeRange>,
   stableMs: number,
-  sharing?: Action<number>,
+  sharing?: Action<Readonly<Record<string, number>>>,
 ): Stage {
   const wait = createRecoveryWaitAction(`wait after ${change.name}`, step, stableMs);
   const checks = listProbeSeries(lab).map((series, i): Check => {
@@ -75,13 +75,16 @@ export function planRecoveryChecks(
       const outage = measureOutage(readSeries(recording, series, { startUs, endUs: Infinity }).requests, startUs);
       if (!hasRecovered && !outage.lost[0]) return TOO_FEW_REQUESTS;
       const outageMs = (outage.endUs - outage.startUs) / 1000;
-      const sharedMs = sharing ? recording.result(sharing).value : 0;
-      const shared = sharedMs > MIN_REPORTED_SHARING_MS ? `, several nodes had a VIP for ${formatMs(sharedMs)}` : '';
+      const isInTime = hasRecovered && outage.endUs <= endUs + 1000 * step.timeoutMs;
+      // Unreadable owners must not turn a failure into an inconclusive result.
+      const sharedMs = isInTime && sharing ? (recording.result(sharing).value[series.service.vip] ?? 0) : 0;
+      const shared =
+        sharedMs > MIN_REPORTED_SHARING_MS ? `, several nodes had the VIP for at least ${formatMs(sharedMs)}` : '';
       const value = hasRecovered
         ? `outage ${formatMs(outageMs)}${shared}`
         : `requests still fail (${outage.lost.at(-1)?.why})`;
       return {
-        verdict: passIf(hasRecovered && outage.endUs <= endUs + 1000 * step.timeoutMs),
+        verdict: passIf(isInTime),
         actual: `${value}; ${outage.lost.length} of ${outage.attempts.length} lost`,
         value,
         metrics: { ...outage.metrics, ...(hasRecovered && { outageMs }) },
