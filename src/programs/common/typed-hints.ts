@@ -14,6 +14,8 @@ export interface TypedHints {
   readonly servers: readonly ConfiguredEndpoint[];
   /** The ports on which HAProxy only reports on itself. */
   readonly statisticsPorts: readonly number[];
+  /** The backends of HAProxy that have servers, and that no rule can select. */
+  readonly unusedBackends: readonly string[];
   /** Set if a working server may get no plain request: it is a spare, has other paths, or speaks TLS. */
   readonly mayHaveIdleServers: boolean;
 }
@@ -28,17 +30,22 @@ export function readTypedHints(lines: readonly string[]): TypedHints {
       ([, address = '', port]) => ({ address, ...(Number(port) > 0 && { port: Number(port) }) }),
     );
   const vipBlocks = text.match(/(?<=\bvirtual_ipaddress\s*\{)[^}]*/g) ?? [];
-  const statisticsPorts = text
-    .split(/^(?=[ \t]*(?:listen|frontend|backend|defaults)\b)/m)
+  const sections = text.split(/^(?=[ \t]*(?:listen|frontend|backend|defaults)\b)/m);
+  const statisticsPorts = sections
     .filter((section) => /^\s*stats\s|prometheus-exporter/m.test(section))
     .filter((section) => !/^\s*(server|default_backend|use_backend)\s+[^\s{]/m.test(section))
     .flatMap((section) => [...section.matchAll(/^\s*bind\s+\S*:(\d+)/gm)].map(([, port]) => Number(port)));
+  const targets = [...text.matchAll(/^\s*(?:default|use)_backend\s+(\S+)/gm)].map(([, name = '']) => name);
+  const unusedBackends = sections
+    .flatMap((section) => /^\s*backend\s+(\S+).*^\s*server\s/ms.exec(section)?.[1] ?? [])
+    .filter((name) => !targets.some((target) => target === name || target.includes('%[')));
   return {
     vips: findEndpoints('', vipBlocks.join('\n')).map(({ address }) => address),
     virtualServers: findEndpoints(String.raw`virtual_server\s+|virtual\s*=\s*`),
     servers: findEndpoints(String.raw`real_server\s+|real\s*=\s*|server[ \t]+(?:\S+[ \t]+)?`),
     managesTable: /^\s*virtual(_server\s|6?\s*=)/m.test(text),
     statisticsPorts,
+    unusedBackends,
     mayHaveIdleServers: IDLE_SERVER_KEYWORD.test(text),
   };
 }

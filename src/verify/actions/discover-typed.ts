@@ -226,10 +226,15 @@ function planFaults(lab: Lab, machines: readonly Machine[], services: readonly S
   );
   const faults = [...new Set([...poolFaults, ...directorFaults, ...linkFaults, ...proxyFaults])];
   const parse = (text: string) => parseFaultOrThrow(lab, text);
+  // VRRP needs no quorum, so either of two backups must be able to serve alone.
+  const hasTwoBackups =
+    balancers.length === 3 &&
+    balancers.every((one) => services.every(({ vip }) => readHints([one]).vips.includes(vip)));
+  const backupFaults = hasTwoBackups ? directorFaults.slice(1) : [];
   // A backup's health checks show only while it has the traffic.
   const steps = faults.map((text) => ({
     fault: parse(text),
-    ...(text === directorFaults[0] && { nestedFaults: poolFaults.map(parse) }),
+    ...(text === directorFaults[0] && { nestedFaults: [...poolFaults, ...backupFaults].map(parse) }),
   }));
   const spared = servers.flatMap(({ name }) => (faults.some((fault) => fault.split(/[:/]/)[1] === name) ? [] : name));
   const reason = isStatic ? 'lvslab found no health check for the table' : 'no other server can replace it';
@@ -242,7 +247,9 @@ function planFaults(lab: Lab, machines: readonly Machine[], services: readonly S
     ...[...new Set(hints.statisticsPorts)].map(
       (port) => `port ${port}, on which HAProxy has statistics and no backend`,
     ),
-    ...(balancers[2] ? ['the loss of two directors at once, so a second backup may never get traffic'] : []),
+    ...(balancers[2] && !hasTwoBackups
+      ? ['the loss of two directors at once, so a second backup may never get traffic']
+      : []),
     ...(spared[0] ? [`the failure of ${formatList(spared)}: ${reason}`] : []),
     ...(faults[0]
       ? [
@@ -251,6 +258,14 @@ function planFaults(lab: Lab, machines: readonly Machine[], services: readonly S
       : []),
   ];
   return { steps, untested };
+}
+
+/** A frontend with `stats uri` that lacks its `default_backend` looks like a port for statistics. The unused backend gives it away. */
+function findForgottenBackend(machine: Machine): readonly FileFinding[] {
+  const { statisticsPorts, unusedBackends } = readHints([machine]);
+  if (!statisticsPorts[0] || !unusedBackends[0]) return [];
+  const actual = `backend ${unusedBackends[0]} is unused, and port ${formatList(statisticsPorts.map(String))} has no backend; add \`default_backend\`, or delete the backend`;
+  return [{ id: 'files.tested', subject: `${machine.node.name}/haproxy`, verdict: 'inconclusive', actual }];
 }
 
 /** Returns the lab with the services of its blank nodes, and a scenario for them. */
@@ -263,6 +278,7 @@ export function withTypedServices(lab: Lab, machines: readonly Machine[]): Lab {
       ? []
       : { id: 'files.tested', subject, verdict: 'inconclusive', actual };
   });
+  findings.push(...machines.flatMap(findForgottenBackend));
   for (const { node, state } of machines)
     for (const { name } of parseUnits(state).filter(
       (unit) => unit.state === 'failed' && BALANCER_UNIT.test(unit.name),

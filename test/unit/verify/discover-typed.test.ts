@@ -8,11 +8,10 @@ import { type Machine, withTypedServices } from '../../../src/verify/actions/dis
 import { grepTypedLab } from '../../../src/verify/scenario/select-steps.ts';
 
 const VIP = '10.0.0.100';
+const TEMPLATE = renderBlankTemplate({ name: 'typed', arm: 'two', ha: 'vrrp' });
 
-function discover(states: Readonly<Record<string, Sections>>, table: Machine['table'] = []) {
-  const lab = readLab('lab.yaml', {
-    bytes: Buffer.from(renderBlankTemplate({ name: 'typed', arm: 'two', ha: 'vrrp' })),
-  });
+function discover(states: Readonly<Record<string, Sections>>, table: Machine['table'] = [], yaml = TEMPLATE) {
+  const lab = readLab('lab.yaml', { bytes: Buffer.from(yaml) });
   if (!lab.ok) throw new Error(JSON.stringify(lab.error));
   const machines = lab.value.nodes.flatMap((node) =>
     node.isBlank ? { node, state: { links: ['[]'], ...states[node.name] }, table: node.driver ? table : [] } : [],
@@ -117,4 +116,27 @@ it('selects steps by a pattern, and keeps the one that waits for the cluster', (
   const lab = discover({ lb1: listen({ haproxy: '*:80' }) });
   expect(grepTypedLab(lab, /haproxy on lb1/).scenario).toEqual([lab.scenario[0], lab.scenario.at(-1)]);
   expect(() => grepTypedLab(lab, /no such step/)).toThrow('matches no step');
+});
+
+it.each([
+  ['default_backend web', 1],
+  ['use_backend api if { path_beg /api }', 0],
+  ['use_backend %[req.hdr(host)]', 0],
+])('with a statistics port and "%s", suspects %i forgotten backends', (rule, count) => {
+  const configuration = [
+    ...['frontend web', 'bind :80', rule, 'frontend api', 'bind :8080', 'stats uri /stats'],
+    ...['backend rates', 'stick-table type ip size 1k', 'backend api', 'server a 192.168.100.2:80'],
+  ];
+  expect(discover({ lb1: { ...listen({ haproxy: '*:80' }), configuration } }).findings).toHaveLength(count);
+});
+
+it.each([
+  [['virtual_ipaddress {', VIP, '}'], true],
+  [[], false],
+])('cuts two of three directors only if they need no quorum: %j', (configuration, usesVrrp) => {
+  const lb = { ...listen({ haproxy: '*:80' }), configuration };
+  const yaml = TEMPLATE.replace('nodes:\n', '$&  lb3: { kind: director, wan: 10.0.0.13, manual: true }\n');
+  const { scenario, caveats } = discover({ lb1: { ...lb, ...hold(VIP) }, lb2: lb, lb3: lb }, [], yaml);
+  expect(scenario.some((step) => listStepFaults(step).length === 3)).toBe(usesVrrp);
+  expect(caveats?.untested?.join().includes('two directors at once')).toBe(!usesVrrp);
 });
