@@ -17,7 +17,7 @@ while [ $# -gt 0 ]; do
   case $word in
     --enablerepo | --disablerepo) shift && continue ;;
     -y | --assumeyes) options+=(-y) && continue ;;
-    --requires | --deplist | -i | --info | -q | --quiet) continue ;;
+    --requires | --deplist | -i | --info | -q | --quiet | --enablerepo=* | --disablerepo=*) continue ;;
     -*) if [ "$action" = repoquery ]; then reject "repoquery $word"; else continue; fi ;;
   esac
   [ -n "$action" ] || { action=$word && continue; }

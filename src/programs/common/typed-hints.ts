@@ -30,15 +30,15 @@ export function readTypedHints(lines: readonly string[]): TypedHints {
       ([, address = '', port]) => ({ address, ...(Number(port) > 0 && { port: Number(port) }) }),
     );
   const vipBlocks = text.match(/(?<=\bvirtual_ipaddress\s*\{)[^}]*/g) ?? [];
-  const sections = text.split(/^(?=[ \t]*(?:listen|frontend|backend|defaults)\b)/m);
+  const sections = text.split(/^(?=[ \t]*(?:listen|frontend|backend|defaults|peers|ring|http(?=\s))\b)/m);
   const statisticsPorts = sections
     .filter((section) => /^\s*stats\s|prometheus-exporter/m.test(section))
     .filter((section) => !/^\s*(server|default_backend|use_backend)\s+[^\s{]/m.test(section))
     .flatMap((section) => [...section.matchAll(/^\s*bind\s+\S*:(\d+)/gm)].map(([, port]) => Number(port)));
-  const targets = [...text.matchAll(/^\s*(?:default|use)_backend\s+(\S+)/gm)].map(([, name = '']) => name);
+  const selected = [...text.matchAll(/^\s*(?:default|use)_backend\s+(\S+)/gm)].map(([, name = '']) => name);
   const unusedBackends = sections
-    .flatMap((section) => /^\s*backend\s+(\S+).*^\s*server\s/ms.exec(section)?.[1] ?? [])
-    .filter((name) => !targets.some((target) => target === name || target.includes('%[')));
+    .flatMap((section) => /^\s*backend\s+(\S+).*^\s*server\s+[^\s{]/ms.exec(section)?.[1] ?? [])
+    .filter((name) => !selected.some((target) => target === name || target.includes('%[')));
   return {
     vips: findEndpoints('', vipBlocks.join('\n')).map(({ address }) => address),
     virtualServers: findEndpoints(String.raw`virtual_server\s+|virtual\s*=\s*`),

@@ -227,10 +227,10 @@ function planFaults(lab: Lab, machines: readonly Machine[], services: readonly S
   const faults = [...new Set([...poolFaults, ...directorFaults, ...linkFaults, ...proxyFaults])];
   const parse = (text: string) => parseFaultOrThrow(lab, text);
   // VRRP needs no quorum, so either of two backups must be able to serve alone.
-  const hasTwoBackups =
+  const hasTwoVrrpBackups =
     balancers.length === 3 &&
     balancers.every((one) => services.every(({ vip }) => readHints([one]).vips.includes(vip)));
-  const backupFaults = hasTwoBackups ? directorFaults.slice(1) : [];
+  const backupFaults = hasTwoVrrpBackups ? directorFaults.slice(1) : [];
   // A backup's health checks show only while it has the traffic.
   const steps = faults.map((text) => ({
     fault: parse(text),
@@ -247,7 +247,7 @@ function planFaults(lab: Lab, machines: readonly Machine[], services: readonly S
     ...[...new Set(hints.statisticsPorts)].map(
       (port) => `port ${port}, on which HAProxy has statistics and no backend`,
     ),
-    ...(balancers[2] && !hasTwoBackups
+    ...(balancers[2] && !hasTwoVrrpBackups
       ? ['the loss of two directors at once, so a second backup may never get traffic']
       : []),
     ...(spared[0] ? [`the failure of ${formatList(spared)}: ${reason}`] : []),
@@ -261,10 +261,11 @@ function planFaults(lab: Lab, machines: readonly Machine[], services: readonly S
 }
 
 /** A frontend with `stats uri` that lacks its `default_backend` looks like a port for statistics. The unused backend gives it away. */
-function findForgottenBackend(machine: Machine): readonly FileFinding[] {
+function findForgottenBackend(lab: Lab, machine: Machine): readonly FileFinding[] {
   const { statisticsPorts, unusedBackends } = readHints([machine]);
-  if (!statisticsPorts[0] || !unusedBackends[0]) return [];
-  const actual = `backend ${unusedBackends[0]} is unused, and port ${formatList(statisticsPorts.map(String))} has no backend; add \`default_backend\`, or delete the backend`;
+  const port = statisticsPorts.find((one) => !lab.untestedServices?.some((service) => service.endsWith(`:${one}`)));
+  if (!port || !unusedBackends[0]) return [];
+  const actual = `port ${port} has no backend, and backend ${unusedBackends[0]} is unused; add \`default_backend\`, or if the port is only for statistics, \`untested: ["tcp ADDRESS:${port}"]\` in the lab file`;
   return [{ id: 'files.tested', subject: `${machine.node.name}/haproxy`, verdict: 'inconclusive', actual }];
 }
 
@@ -278,7 +279,7 @@ export function withTypedServices(lab: Lab, machines: readonly Machine[]): Lab {
       ? []
       : { id: 'files.tested', subject, verdict: 'inconclusive', actual };
   });
-  findings.push(...machines.flatMap(findForgottenBackend));
+  findings.push(...machines.flatMap((machine) => findForgottenBackend(lab, machine)));
   for (const { node, state } of machines)
     for (const { name } of parseUnits(state).filter(
       (unit) => unit.state === 'failed' && BALANCER_UNIT.test(unit.name),

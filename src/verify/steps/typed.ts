@@ -47,7 +47,7 @@ function createOwnerActions(lab: Lab, { timeoutMs }: TypedStep, fault: Fault) {
         await testbed.advance();
         const nowUs = await testbed.sync();
         const owners = Object.entries(await read.run(testbed));
-        const shared = owners.filter(([vip, nodes]) => nodes.length > (before[vip]?.length ?? 0));
+        const shared = owners.filter(([vip, nodes]) => nodes.length > (before[vip]?.length || 1));
         for (const [vip] of shared) sharedMs[vip] = (nowUs - startUs) / 1000;
         return shared.length === 0 || undefined;
       };
@@ -129,7 +129,7 @@ function planTypedStep(lab: Lab, step: TypedStep): readonly Stage[] {
 /** The steps that `lab test` derives from what runs on blank nodes. */
 export const typedStepHandler: StepHandler<TypedStep> = {
   title(lab, { fault, nestedFaults }) {
-    const suffix = nestedFaults?.[0] ? ', and then a second node fails' : '';
+    const suffix = nestedFaults?.[0] ? ', and then other nodes fail in turn' : '';
     if (fault) return `the cluster recovers when ${faultDefinitions[fault.kind].describe(fault)[0]}${suffix}`;
     return `the cluster serves ${
       formatFirstItems(

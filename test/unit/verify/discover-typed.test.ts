@@ -125,9 +125,12 @@ it.each([
 ])('with a statistics port and "%s", suspects %i forgotten backends', (rule, count) => {
   const configuration = [
     ...['frontend web', 'bind :80', rule, 'frontend api', 'bind :8080', 'stats uri /stats'],
-    ...['backend rates', 'stick-table type ip size 1k', 'backend api', 'server a 192.168.100.2:80'],
+    ...['backend rates', 'stick-table type ip size 1k', 'peers all', 'server lb2 10.0.0.12:1024'],
+    ...['backend api', 'server a 192.168.100.2:80'],
   ];
-  expect(discover({ lb1: { ...listen({ haproxy: '*:80' }), configuration } }).findings).toHaveLength(count);
+  const lb1 = { ...listen({ haproxy: '*:80' }), configuration };
+  expect(discover({ lb1 }).findings).toHaveLength(count);
+  expect(discover({ lb1 }, [], `${TEMPLATE}untested: ["tcp ${VIP}:8080"]`).findings).toEqual([]);
 });
 
 it.each([
