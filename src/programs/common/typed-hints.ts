@@ -14,14 +14,21 @@ export interface TypedHints {
   readonly servers: readonly ConfiguredEndpoint[];
   /** The ports on which HAProxy only reports on itself. */
   readonly statisticsPorts: readonly number[];
-  /** The backends of HAProxy that have servers, and that no rule can select. */
-  readonly unusedBackends: readonly string[];
+  /** Those of them that may lack their `default_backend` by mistake. */
+  readonly ambiguousPorts: readonly number[];
   /** Set if a working server may get no plain request: it is a spare, has other paths, or speaks TLS. */
   readonly mayHaveIdleServers: boolean;
 }
 
 const IDLE_SERVER_KEYWORD =
   /^\s*(server\s.*\b(backup|ssl|down|disabled)\b|balance\s+(ur[il]|hdr|first|hash)|hash\s+\$(?!\w*remote_addr)|use_backend|use-server|sorry_server|fallback|location\s+(?!\s|\/\s*\{)|proxy_pass\s+https)/m;
+
+/** A section is meant for statistics if its name says so, or if they take every path. */
+const STATISTICS_SECTION = /^\s*((listen|frontend)\s+\S*(stat(?!ic)|monitor|metric|prometheus)|stats\s+uri\s+\/\s*$)/im;
+
+function listBoundPorts(section: string): readonly number[] {
+  return [...section.matchAll(/^\s*bind\s+\S*:(\d+)/gm)].map(([, port]) => Number(port));
+}
 
 export function readTypedHints(lines: readonly string[]): TypedHints {
   const text = lines.join('\n').replaceAll(/[#!].*/g, '');
@@ -30,22 +37,17 @@ export function readTypedHints(lines: readonly string[]): TypedHints {
       ([, address = '', port]) => ({ address, ...(Number(port) > 0 && { port: Number(port) }) }),
     );
   const vipBlocks = text.match(/(?<=\bvirtual_ipaddress\s*\{)[^}]*/g) ?? [];
-  const sections = text.split(/^(?=[ \t]*(?:listen|frontend|backend|defaults|peers|ring|http(?=\s))\b)/m);
-  const statisticsPorts = sections
+  const withoutBackend = text
+    .split(/^(?=[ \t]*(?:listen|frontend|backend|defaults)\b)/m)
     .filter((section) => /^\s*stats\s|prometheus-exporter/m.test(section))
-    .filter((section) => !/^\s*(server|default_backend|use_backend)\s+[^\s{]/m.test(section))
-    .flatMap((section) => [...section.matchAll(/^\s*bind\s+\S*:(\d+)/gm)].map(([, port]) => Number(port)));
-  const selected = [...text.matchAll(/^\s*(?:default|use)_backend\s+(\S+)/gm)].map(([, name = '']) => name);
-  const unusedBackends = sections
-    .flatMap((section) => /^\s*backend\s+(\S+).*^\s*server\s+[^\s{]/ms.exec(section)?.[1] ?? [])
-    .filter((name) => !selected.some((target) => target === name || target.includes('%[')));
+    .filter((section) => !/^\s*(server(-template)?|default_backend|use_backend)\s+[^\s{]/m.test(section));
   return {
     vips: findEndpoints('', vipBlocks.join('\n')).map(({ address }) => address),
     virtualServers: findEndpoints(String.raw`virtual_server\s+|virtual\s*=\s*`),
     servers: findEndpoints(String.raw`real_server\s+|real\s*=\s*|server[ \t]+(?:\S+[ \t]+)?`),
     managesTable: /^\s*virtual(_server\s|6?\s*=)/m.test(text),
-    statisticsPorts,
-    unusedBackends,
+    statisticsPorts: withoutBackend.flatMap(listBoundPorts),
+    ambiguousPorts: withoutBackend.filter((section) => !STATISTICS_SECTION.test(section)).flatMap(listBoundPorts),
     mayHaveIdleServers: IDLE_SERVER_KEYWORD.test(text),
   };
 }

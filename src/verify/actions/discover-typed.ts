@@ -1,6 +1,7 @@
 // Finds the services that the user has typed into blank nodes, from the kernel's table, addresses and sockets. That works
 // for any program. The kinds of the nodes say what is intended: every real server serves, and every director can take over.
 
+import { isDeepStrictEqual } from 'node:util';
 import { listNodePrograms, parseFaultOrThrow } from '../../cluster/faults/enumerate.ts';
 import { describeCustomApp } from '../../core/model/derived-services.ts';
 import { PROTOCOLS, SCHEDULERS } from '../../core/model/keywords.ts';
@@ -227,9 +228,7 @@ function planFaults(lab: Lab, machines: readonly Machine[], services: readonly S
   const faults = [...new Set([...poolFaults, ...directorFaults, ...linkFaults, ...proxyFaults])];
   const parse = (text: string) => parseFaultOrThrow(lab, text);
   // VRRP needs no quorum, so either of two backups must be able to serve alone.
-  const hasTwoVrrpBackups =
-    balancers.length === 3 &&
-    balancers.every((one) => services.every(({ vip }) => readHints([one]).vips.includes(vip)));
+  const hasTwoVrrpBackups = balancers.length === 3 && services.every(({ vip }) => hints.vips.includes(vip));
   const backupFaults = hasTwoVrrpBackups ? directorFaults.slice(1) : [];
   // A backup's health checks show only while it has the traffic.
   const steps = faults.map((text) => ({
@@ -250,6 +249,7 @@ function planFaults(lab: Lab, machines: readonly Machine[], services: readonly S
     ...(balancers[2] && !hasTwoVrrpBackups
       ? ['the loss of two directors at once, so a second backup may never get traffic']
       : []),
+    ...(hasTwoVrrpBackups && poolFaults[0] ? ['the health checks of the second backup'] : []),
     ...(spared[0] ? [`the failure of ${formatList(spared)}: ${reason}`] : []),
     ...(faults[0]
       ? [
@@ -260,13 +260,16 @@ function planFaults(lab: Lab, machines: readonly Machine[], services: readonly S
   return { steps, untested };
 }
 
-/** A frontend with `stats uri` that lacks its `default_backend` looks like a port for statistics. The unused backend gives it away. */
-function findForgottenBackend(lab: Lab, machine: Machine): readonly FileFinding[] {
-  const { statisticsPorts, unusedBackends } = readHints([machine]);
-  const port = statisticsPorts.find((one) => !lab.untestedServices?.some((service) => service.endsWith(`:${one}`)));
-  if (!port || !unusedBackends[0]) return [];
-  const actual = `port ${port} has no backend, and backend ${unusedBackends[0]} is unused; add \`default_backend\`, or if the port is only for statistics, \`untested: ["tcp ADDRESS:${port}"]\` in the lab file`;
-  return [{ id: 'files.tested', subject: `${machine.node.name}/haproxy`, verdict: 'inconclusive', actual }];
+/** Reports the ports that have statistics and no backend, unless that is known to be intended. */
+function findMissingBackends(lab: Lab, machines: readonly Machine[]): readonly FileFinding[] {
+  return [...new Set(machines.flatMap((machine) => readHints([machine]).ambiguousPorts))]
+    .filter((port) => !lab.untestedServices?.some((service) => service.endsWith(`:${port}`)))
+    .map((port) => ({
+      id: 'files.tested',
+      subject: `port ${port}`,
+      verdict: 'inconclusive',
+      actual: `HAProxy has statistics there, but no \`default_backend\`; if that is intended, add \`untested: ["tcp VIP:${port}"]\` to the lab file`,
+    }));
 }
 
 /** Returns the lab with the services of its blank nodes, and a scenario for them. */
@@ -279,7 +282,7 @@ export function withTypedServices(lab: Lab, machines: readonly Machine[]): Lab {
       ? []
       : { id: 'files.tested', subject, verdict: 'inconclusive', actual };
   });
-  findings.push(...machines.flatMap((machine) => findForgottenBackend(lab, machine)));
+  findings.push(...findMissingBackends(lab, machines));
   for (const { node, state } of machines)
     for (const { name } of parseUnits(state).filter(
       (unit) => unit.state === 'failed' && BALANCER_UNIT.test(unit.name),
@@ -347,8 +350,12 @@ export async function discoverTypedServices(executor: LabExecutor, lab = executo
   });
   let machines: readonly Machine[] = [];
   const hasStarted = async () => {
+    const previous = listBalancers(machines).map(listAddedAddresses);
     machines = await Promise.all(nodes.map(read));
-    return !mayBeStarting(lab, machines) || undefined;
+    const current = listBalancers(machines).map(listAddedAddresses);
+    // The faults are planned for the active director, and a backup has the VIP for a moment after a restart.
+    const hasSettled = current.length < 2 || isDeepStrictEqual(previous, current);
+    return (hasSettled && !mayBeStarting(lab, machines)) || undefined;
   };
   await executor.clock.pollUntil(hasStarted, {
     timeoutMs: RECOVERY_TIMEOUT_MS,

@@ -117,7 +117,11 @@ function planTypedStep(lab: Lab, step: TypedStep): readonly Stage[] {
       ...planSteadyState(lab, services, { ...healthy, faults: [fault], description: ` while ${injected}` }),
     ],
     nested: nestedFaults.flatMap((nested) =>
-      planFault(lab, step, nested, { requires: works, after: [planServerUseCheck(lab, step, fault)] }),
+      planFault(lab, step, nested, {
+        requires: works,
+        during: [planServerUseCheck(lab, step, fault, nested)],
+        after: [planServerUseCheck(lab, step, fault)],
+      }),
     ),
     after: [
       serverUse,

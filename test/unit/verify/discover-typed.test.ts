@@ -119,15 +119,13 @@ it('selects steps by a pattern, and keeps the one that waits for the cluster', (
 });
 
 it.each([
-  ['default_backend web', 1],
-  ['use_backend api if { path_beg /api }', 0],
-  ['use_backend %[req.hdr(host)]', 0],
-])('with a statistics port and "%s", suspects %i forgotten backends', (rule, count) => {
-  const configuration = [
-    ...['frontend web', 'bind :80', rule, 'frontend api', 'bind :8080', 'stats uri /stats'],
-    ...['backend rates', 'stick-table type ip size 1k', 'peers all', 'server lb2 10.0.0.12:1024'],
-    ...['backend api', 'server a 192.168.100.2:80'],
-  ];
+  ['frontend api', 'stats uri /stats', 1],
+  ['frontend static', 'stats enable', 1],
+  ['listen admin_stats', 'stats uri /stats', 0],
+  ['listen admin', 'stats uri /', 0],
+  ['listen api', 'stats enable\nserver-template a 2 192.168.100.2:80', 0],
+])('in "%s" with %j, suspects %i missing backends', (header, lines, count) => {
+  const configuration = [header, 'bind :8080', lines];
   const lb1 = { ...listen({ haproxy: '*:80' }), configuration };
   expect(discover({ lb1 }).findings).toHaveLength(count);
   expect(discover({ lb1 }, [], `${TEMPLATE}untested: ["tcp ${VIP}:8080"]`).findings).toEqual([]);
@@ -139,7 +137,7 @@ it.each([
 ])('cuts two of three directors only if they need no quorum: %j', (configuration, usesVrrp) => {
   const lb = { ...listen({ haproxy: '*:80' }), configuration };
   const yaml = TEMPLATE.replace('nodes:\n', '$&  lb3: { kind: director, wan: 10.0.0.13, manual: true }\n');
-  const { scenario, caveats } = discover({ lb1: { ...lb, ...hold(VIP) }, lb2: lb, lb3: lb }, [], yaml);
+  const { scenario, caveats } = discover({ lb1: { ...lb, ...hold(VIP) }, lb2: lb, lb3: {} }, [], yaml);
   expect(scenario.some((step) => listStepFaults(step).length === 3)).toBe(usesVrrp);
   expect(caveats?.untested?.join().includes('two directors at once')).toBe(!usesVrrp);
 });

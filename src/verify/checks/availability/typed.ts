@@ -157,8 +157,10 @@ function listRefusingPorts(recording: Recording, servers: readonly LabNode[]): r
 }
 
 /** Checks that requests reach every real server of the lab. One that a health check has removed is in no table. */
-export function planServerUseCheck(lab: Lab, step: TypedStep, fault?: Fault): Stage {
-  const servers = lab.nodes.filter(({ kind, name }) => kind === 'realserver' && name !== fault?.node);
+export function planServerUseCheck(lab: Lab, step: TypedStep, ...faults: readonly Fault[]): Stage {
+  const servers = lab.nodes.filter(
+    ({ kind, name }) => kind === 'realserver' && !faults.some(({ node }) => node === name),
+  );
   if (!servers[0] && !step.servers[0]) return {};
   const send: Action = {
     name: 'send requests from many addresses',
