@@ -10,6 +10,7 @@ import { getDriver } from '../../programs/drivers/index.ts';
 import { getDomainVips } from '../../programs/frr/domain.ts';
 import { maxKeepalivedTimerDelayMs } from '../../programs/keepalived/log.ts';
 import { forEachLine } from '../../runtime/engine/line-reader.ts';
+import { LogCursor } from '../../runtime/engine/log-lines.ts';
 import { raceWithAbort, readContainerLog } from '../../runtime/engine/streams.ts';
 import { HEARTBEAT_TICK_MS, type RecordingEntry } from '../recording/entries.ts';
 import type { Recorder } from './recorder.ts';
@@ -161,28 +162,28 @@ const STARVED_CPU_PRESSURE_PERCENT = 20;
 /** Records a node's log from its creation on, across restarts. */
 export function createLogCollector(recorder: Recorder, node: string) {
   let bytes = 0;
-  let latestStamp = '';
+  const cursor = new LogCursor();
   const follow = async (ended: AbortSignal, onExit: () => void) => {
-    // The engine always sends the log from its start, so lines up to `knownStamp` are skipped.
-    const createReader = (knownStamp: string) => (line: string) => {
-      const [, stamp = '', text = ''] = /^(\d{4}-\S+) (.*?)\r?$/s.exec(line) ?? [];
-      const timeUs = 1000 * Date.parse(stamp) + Number(/\.\d{3}(\d{3})/.exec(stamp)?.[1] ?? 0);
-      if (ended.aborted || stamp <= knownStamp || Number.isNaN(timeUs)) return;
-      if (stamp > latestStamp) latestStamp = stamp;
-      recorder.record({ kind: 'log', timeUs, node, text });
-      recordStarvation(recorder, node, text, timeUs).catch(() => undefined); // the node has exited
-      bytes += line.length;
-      if (bytes <= MAX_LOG_BYTES) return;
-      onExit();
-      recorder.recordCollector('log', node, 'overflowed');
-    };
+    const createReader =
+      (parse = cursor.createParser()) =>
+      (line: string) => {
+        const parsed = !ended.aborted && parse(line, 1000 * Date.now());
+        if (!parsed) return;
+        const { timeUs, text } = parsed;
+        recorder.record({ kind: 'log', timeUs, node, text });
+        recordStarvation(recorder, node, text, timeUs).catch(() => undefined); // the node has exited
+        bytes += line.length;
+        if (bytes <= MAX_LOG_BYTES) return;
+        onExit();
+        recorder.recordCollector('log', node, 'overflowed');
+      };
     const id = recorder.getContainerId(node);
     // A followed log does not show where the existing lines end.
     const existing = await readContainerLog(recorder.engine, id, { timestamps: true });
     const stream = await recorder.engine.logs(id, { follow: true, timestamps: true, signal: ended });
     recorder.recordCollector('log', node, 'started');
-    existing.split('\n').forEach(createReader(latestStamp));
-    forEachLine(stream.once('close', onExit), createReader(latestStamp));
+    existing.split('\n').forEach(createReader());
+    forEachLine(stream.once('close', onExit), createReader());
   };
   return {
     async start(): Promise<void> {
