@@ -14,7 +14,7 @@ export interface TypedHints {
   readonly servers: readonly ConfiguredEndpoint[];
   /** The ports on which HAProxy only reports on itself. */
   readonly statisticsPorts: readonly number[];
-  /** Those of them that may lack their `default_backend` by mistake. */
+  /** The statistics ports that may be meant to have a `default_backend`. */
   readonly ambiguousPorts: readonly number[];
   /** Set if a working server may get no plain request: it is a spare, has other paths, or speaks TLS. */
   readonly mayHaveIdleServers: boolean;
@@ -24,7 +24,8 @@ const IDLE_SERVER_KEYWORD =
   /^\s*(server\s.*\b(backup|ssl|down|disabled)\b|balance\s+(ur[il]|hdr|first|hash)|hash\s+\$(?!\w*remote_addr)|use_backend|use-server|sorry_server|fallback|location\s+(?!\s|\/\s*\{)|proxy_pass\s+https)/m;
 
 /** A section is meant for statistics if its name says so, or if they take every path. */
-const STATISTICS_SECTION = /^\s*((listen|frontend)\s+\S*(stat(?!ic)|monitor|metric|prometheus)|stats\s+uri\s+\/\s*$)/im;
+const STATISTICS_SECTION =
+  /^\s*((listen|frontend)\s+\S*(stats|statistic|status|monitor|metric|prometheus)|stats\s+uri\s+\/\s*$)/im;
 
 function listBoundPorts(section: string): readonly number[] {
   return [...section.matchAll(/^\s*bind\s+\S*:(\d+)/gm)].map(([, port]) => Number(port));

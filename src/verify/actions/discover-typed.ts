@@ -263,7 +263,9 @@ function planFaults(lab: Lab, machines: readonly Machine[], services: readonly S
 /** Reports the ports that have statistics and no backend, unless that is known to be intended. */
 function findMissingBackends(lab: Lab, machines: readonly Machine[]): readonly FileFinding[] {
   return [...new Set(machines.flatMap((machine) => readHints([machine]).ambiguousPorts))]
-    .filter((port) => !lab.untestedServices?.some((service) => service.endsWith(`:${port}`)))
+    .filter(
+      (port) => !lab.untestedServices?.some((service) => service.startsWith('tcp ') && service.endsWith(`:${port}`)),
+    )
     .map((port) => ({
       id: 'files.tested',
       subject: `port ${port}`,

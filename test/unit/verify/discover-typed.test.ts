@@ -120,6 +120,7 @@ it('selects steps by a pattern, and keeps the one that waits for the cluster', (
 
 it.each([
   ['frontend api', 'stats uri /stats', 1],
+  ['frontend statements', 'stats enable', 1],
   ['frontend static', 'stats enable', 1],
   ['listen admin_stats', 'stats uri /stats', 0],
   ['listen admin', 'stats uri /', 0],
@@ -128,6 +129,7 @@ it.each([
   const configuration = [header, 'bind :8080', lines];
   const lb1 = { ...listen({ haproxy: '*:80' }), configuration };
   expect(discover({ lb1 }).findings).toHaveLength(count);
+  expect(discover({ lb1 }, [], `${TEMPLATE}untested: ["udp ${VIP}:8080"]`).findings).toHaveLength(count);
   expect(discover({ lb1 }, [], `${TEMPLATE}untested: ["tcp ${VIP}:8080"]`).findings).toEqual([]);
 });
 
