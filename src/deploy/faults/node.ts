@@ -61,31 +61,28 @@ export async function freezeContainer(executor: LabExecutor, node: string): Prom
 }
 
 /**
- * Simulates a power failure by terminating the node's init process. The timestamp is read inside the node just before,
- * because the engine's kill call was observed to take effect 250 ms late.
+ * Powers a node off, and returns the time at which it began to fall silent. Its ports leave their bridges first, which it cannot
+ * notice. A kernel that outlives the node's programs would otherwise close their connections, and so tell the peers.
  */
 export async function killNode(executor: LabExecutor, node: string): Promise<TimestampUs> {
-  const timeUs = await terminateInit(executor, node);
-  // A socket that is still closing keeps the node's network namespace alive, which would answer ARP and forward packets.
+  const ports = getFabricPorts(getNode(executor.lab, node));
+  const timeUs = await executor.runTimedInFabric(
+    shellCommand('for port; do echo "link set $port nomaster"; done | ip -batch -', ...ports),
+  );
+  await terminateInit(executor, node);
   await deleteLinks(executor, node);
   return timeUs;
 }
 
-async function terminateInit(executor: LabExecutor, node: string): Promise<TimestampUs> {
+async function terminateInit(executor: LabExecutor, node: string): Promise<void> {
   const container = executor.getContainerId(node);
-  if (!(await executor.engine.isRunning(container))) throw new ObservationError(`${node} is not running`);
-  const beforeUs = await executor.nowUs();
-  // A user's container shares the node's network, and keeps running.
-  if (getNode(executor.lab, node).container) await deleteLinks(executor, node);
-  const command = executor.wrapCommand(shellCommand('kill -s TERM 1'), ['--outside', '--time']);
-  const { stdout } = await executor.engine.exec(container, command, { signal: executor.signal });
+  const command = executor.wrapCommand(shellCommand('kill -s TERM 1'), ['--outside']);
+  await executor.engine.exec(container, command, { signal: executor.signal });
   const hasExited = async () => !(await executor.engine.isRunning(container));
   const waitForExit = () => waitFor(executor, hasExited, { timeoutMs: EXIT_TIMEOUT_MS, intervalMs: 20 });
-  if (await waitForExit()) return Number(stdout.trim()) || beforeUs;
-  const timeUs = await executor.nowUs();
+  if (await waitForExit()) return;
   await executor.engine.kill(container);
   if (!(await waitForExit())) throw new ObservationError(`${node} is still running after being killed`);
-  return timeUs;
 }
 
 /** Deletes the links of a node that still exist. */
