@@ -25,9 +25,9 @@ export async function withSession<T>(
   options: FormatOptions & { quiet?: boolean | undefined; stream?: OutputChannel },
   work: (session: CommandSession) => Promise<T>,
 ): Promise<T> {
-  const engine = createDockerEngine();
-  const display = options.quiet ? silentDisplay : openDisplay(options.stream ?? 'stderr', options);
   const controller = new AbortController();
+  const engine = createDockerEngine(controller.signal);
+  const display = options.quiet ? silentDisplay : openDisplay(options.stream ?? 'stderr', options);
   setMaxListeners(0, controller.signal); // every concurrent operation adds a listener
   const interrupt = () => controller.abort(INTERRUPTED);
   const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;

@@ -237,9 +237,9 @@ function loadLabModel(argument: string, options: UpOptions): LabModel {
 }
 
 async function createContext({ signal, startTimeoutMs, onEvent }: HandleOptions): Promise<LabContext> {
-  const engine = createDockerEngine();
   // Follows the caller's signal, but always aborts with a Failure.
   const controller = new AbortController();
+  const engine = createDockerEngine(controller.signal);
   setMaxListeners(0, controller.signal); // every concurrent operation adds a listener
   const abort = () => controller.abort(INTERRUPTED);
   if (signal?.aborted) abort();

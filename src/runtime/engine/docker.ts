@@ -144,15 +144,18 @@ const DEFAULT_CPU_SHARES = 1024;
 /** The fields of a container event that lvslab uses. */
 const EVENT_SCHEMA = z.object({ Action: z.string(), Actor: z.object({ ID: z.string() }) });
 
-/** Creates a client for the engine that the `docker` CLI would use (see `resolveEngineEndpoint`). Connects lazily. */
-export function createDockerEngine(): Engine {
+/**
+ * Creates a client for the engine that the `docker` CLI would use (see `resolveEngineEndpoint`). Connects lazily.
+ * @param interrupt Ends the builds and transfers of images. Other calls still work, so that a command can clean up.
+ */
+export function createDockerEngine(interrupt: AbortSignal = new AbortController().signal): Engine {
   const api = new DockerApi();
   const execs = new ExecRunner(api);
   let traits: EngineTraits | undefined;
   const engine: Engine = {
     address: api.address,
     clock: realClock,
-    store: new ImageStore(api),
+    store: new ImageStore(api, interrupt),
     swarm: new Swarm(api),
     info: () => readInfo(api),
 

@@ -1,8 +1,10 @@
 import type { Readable } from 'node:stream';
 import { stripVTControlCharacters } from 'node:util';
+import type Docker from 'dockerode';
 import type { DockerApi } from './docker-api.ts';
 import { getRegistryCredentials } from './endpoint.ts';
 import { createDiskFullFailure, DISK_FULL_PATTERN, hasHttpStatus } from './engine-error.ts';
+import { raceWithAbort } from './streams.ts';
 
 /** Options for building an image. */
 interface ImageSpec {
@@ -38,10 +40,13 @@ interface Progress {
 
 /** Manages the engine's images. */
 export class ImageStore {
+  /** Ends the builds and transfers that are under way, which then throw its reason. */
+  readonly signal: AbortSignal;
   readonly #api: DockerApi;
 
-  constructor(api: DockerApi) {
+  constructor(api: DockerApi, signal: AbortSignal) {
     this.#api = api;
+    this.signal = signal;
   }
 
   /** Lists images that match a reference (`lvslab/*`), or dangling images that have a label. */
@@ -98,17 +103,24 @@ export class ImageStore {
 
   /** Pulls an image by its name, or by its digest (`name@sha256:...`), which the engine then verifies. */
   async pull(reference: string, onBytes?: TransferProgressCallback): Promise<void> {
-    const stream = await this.#api.call((docker) => docker.pull(reference, getRegistryCredentials(reference)));
-    await this.#followProgress(stream, createProgressTracker('Downloading', onBytes));
+    const options = { ...getRegistryCredentials(reference), abortSignal: this.signal };
+    await this.#followProgress(
+      (docker) => docker.pull(reference, options),
+      createProgressTracker('Downloading', onBytes),
+    );
   }
 
   /** Pushes an image and returns its registry digest. */
   async push(reference: string, onBytes?: TransferProgressCallback): Promise<string> {
-    const options = { tag: parseImageTag(reference).tag, ...getRegistryCredentials(reference) };
-    const stream = await this.#api.call((docker) => docker.getImage(reference).push(options));
+    const options = {
+      tag: parseImageTag(reference).tag,
+      ...getRegistryCredentials(reference),
+      abortSignal: this.signal,
+    };
+    const push = (docker: Docker) => docker.getImage(reference).push(options);
     const trackProgress = createProgressTracker('Pushing', onBytes);
     let digest: string | undefined;
-    await this.#followProgress(stream, (event) => {
+    await this.#followProgress(push, (event) => {
       trackProgress(event);
       digest = event.aux?.Digest ?? digest;
     });
@@ -125,13 +137,13 @@ export class ImageStore {
 
   /** Loads images and their tags from a tar stream (`docker load`). */
   async load(tar: Readable): Promise<void> {
-    await this.#followProgress(await this.#api.call((docker) => docker.loadImage(tar)));
+    await this.#followProgress((docker) => docker.loadImage(tar, { abortSignal: this.signal }));
   }
 
   /** Creates an image from a root file system's tar. */
   async importImage(tar: Readable, tag: string): Promise<void> {
-    const options = { fromSrc: '-', ...parseImageTag(tag) };
-    await this.#followProgress(await this.#api.call((docker) => docker.importImage(tar, options)));
+    const options = { fromSrc: '-', ...parseImageTag(tag), abortSignal: this.signal };
+    await this.#followProgress((docker) => docker.importImage(tar, options));
   }
 
   /** Builds an image from a tar of its folder; throws with the step that failed. */
@@ -144,19 +156,26 @@ export class ImageStore {
       networkmode: 'host',
       rm: true,
       forcerm: true,
+      // The engine cancels a build when its connection closes.
+      abortSignal: this.signal,
       buildargs: { ...Object.fromEntries(proxies.map((name) => [name, process.env[name] ?? ''])), ...image.arguments },
     };
-    const stream = await this.#api.call((docker) => docker.buildImage(context, options));
-    await this.#followProgress(stream, ({ stream: text }) => {
+    const build = (docker: Docker) => docker.buildImage(context, options);
+    await this.#followProgress(build, ({ stream: text }) => {
       // The engine colours the stderr of build steps.
       const lines = stripVTControlCharacters(text ?? '').split('\n');
       for (const line of lines) if (line.trim() !== '') onLine(line);
     });
   }
 
-  /** Consumes a progress stream and throws any error it reports. */
-  #followProgress(stream: NodeJS.ReadableStream, onEvent?: (event: Progress) => void): Promise<void> {
-    return new Promise((resolve, reject) => {
+  /** Makes a request that responds with a progress stream, consumes that, and throws any error it reports. */
+  async #followProgress(
+    request: (docker: Docker) => Promise<NodeJS.ReadableStream>,
+    onEvent?: (event: Progress) => void,
+  ): Promise<void> {
+    this.signal.throwIfAborted();
+    const stream = await raceWithAbort(this.#api.call(request), this.signal);
+    const finished = new Promise<void>((resolve, reject) => {
       const fail = (error: Error) =>
         reject(DISK_FULL_PATTERN.test(error.message) ? createDiskFullFailure(error.message.trim()) : error);
       const onFinished = (error: Error | null) => (error ? fail(error) : resolve());
@@ -165,6 +184,7 @@ export class ImageStore {
         if (event.error) fail(new Error(event.error));
       });
     });
+    await raceWithAbort(finished, this.signal);
   }
 }
 

@@ -1,5 +1,6 @@
 import { spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
+import { addAbortListener } from 'node:events';
 import { createReadStream, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -33,7 +34,7 @@ const MAX_PROGRESS_CHARS = 60;
 export async function buildImage(engine: Engine, image: Image, log: LineLogger, logDetail: LineLogger): Promise<void> {
   const tag = getImageTag(image);
   const base = image.parent ? getImageTag(image.parent) : BASE_TAG;
-  log(`building image ${tag}`);
+  log(`building image ${tag}${image.description ? `: ${image.description}` : ''}`);
   const labels = {
     [LABEL.digest]: tag,
     [LABEL.parent]: base,
@@ -69,6 +70,7 @@ export async function buildImage(engine: Engine, image: Image, log: LineLogger, 
     if (image.labels)
       await applyLabels(engine, tag, { ...labels, ...(await readLabelFiles(engine, tag, image.labels)) });
   } catch (error) {
+    engine.store.signal.throwIfAborted();
     if (diskFullMessage !== undefined) throw createDiskFullFailure(diskFullMessage);
     if (error instanceof Failure && ['disk-full', 'engine-access-denied'].includes(error.reason)) throw error;
     // The engine only reports which command failed. The cause is in that command's last line of output.
@@ -146,13 +148,14 @@ export async function buildBaseImage(engine: Engine, log: LineLogger, logDetail:
     await engine.store.tag(BASE_REFERENCE, BASE_TAG);
     return;
   } catch (error) {
+    engine.store.signal.throwIfAborted();
     if (error instanceof Failure && !(error instanceof EngineError)) throw error;
     log('no registry is reachable; building the base image from the Debian mirror with mmdebstrap');
   }
   const folder = mkdtempSync(join(tmpdir(), 'lvslab-base-'));
   try {
     const tar = join(folder, 'base.tar');
-    await runMmdebstrap(tar, (await engine.info()).arch, logDetail);
+    await runMmdebstrap(tar, (await engine.info()).arch, logDetail, engine.store.signal);
     await engine.store.importImage(createReadStream(tar), BASE_TAG);
   } finally {
     rmSync(folder, { recursive: true, force: true });
@@ -163,10 +166,12 @@ export async function buildBaseImage(engine: Engine, log: LineLogger, logDetail:
  * Writes a minimal Debian root file system to a tar file. Go and Debian use the same names for the common
  * architectures. A foreign architecture runs under qemu-user-static.
  */
-async function runMmdebstrap(tar: string, arch: string, logDetail: LineLogger): Promise<void> {
+async function runMmdebstrap(tar: string, arch: string, logDetail: LineLogger, signal: AbortSignal): Promise<void> {
   // With `--dpkgopt=path-exclude`, mmdebstrap would pipe each package through a filter, which takes a third of its time.
   const args = ['--variant=minbase', `--architectures=${arch}`, `--customize-hook=${REMOVE_DOCUMENTATION_SCRIPT}`];
-  const child = spawn('mmdebstrap', [...args, 'trixie', tar], { stdio: ['ignore', 'ignore', 'pipe'] });
+  const child = spawn('mmdebstrap', [...args, 'trixie', tar], { stdio: ['ignore', 'ignore', 'pipe'], detached: true });
+  // mmdebstrap removes its mounts and files once its children have ended, so they get the signal too.
+  const interrupt = addAbortListener(signal, () => child.pid && process.kill(-child.pid, 'SIGTERM'));
   let lastLine = '';
   forEachLine(child.stderr, (line) => {
     if (line.trim() === '') return;
@@ -177,6 +182,8 @@ async function runMmdebstrap(tar: string, arch: string, logDetail: LineLogger): 
     child.once('error', () => resolve(undefined));
     child.once('close', (status) => resolve(status ?? 1));
   });
+  interrupt[Symbol.dispose]();
+  signal.throwIfAborted();
   if (code === undefined) {
     throw environmentError(
       'no-base-image',
