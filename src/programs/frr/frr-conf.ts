@@ -102,8 +102,10 @@ export function buildFrrConfig(lab: Lab, node: LabNode, source: AnnouncementSour
   const buildProgram = (name: string): NodeProgram => {
     const options = ['-u', 'root', '-g', 'frr', '--log', 'stdout'];
     const command = ['env', 'LD_PRELOAD=/usr/local/lib/frrcaps.so', `/usr/lib/frr/${name}`, ...options];
+    // A daemon that misses zebra's API connects a second later, and then has no BFD for the sessions that are already up.
+    const api = name === 'zebra' ? ['/run/frr/zserv.api'] : [];
     // The vtysh socket.
-    const ready = [`/run/frr/${name}.vty`];
+    const ready = [`/run/frr/${name}.vty`, ...api];
     if (name === 'mgmtd') return { command, ready, after: [] };
     // zebra gets its configuration from mgmtd, the others get their interfaces and routes from zebra.
     const after = name === 'zebra' ? mgmtd : ['zebra'];
@@ -112,7 +114,7 @@ export function buildFrrConfig(lab: Lab, node: LabNode, source: AnnouncementSour
     const targets = name === 'staticd' ? [name, ...mgmtd] : [name];
     return {
       command: ['sh', START_SCRIPT_PATH, name, targets.join(' '), ...command],
-      ready: [getLoadedMarker(name)],
+      ready: [getLoadedMarker(name), ...api],
       ...(name === 'zebra' && node.packages?.includes(FRR_RELOAD_PACKAGE) && { configPaths: [FRR_CONF] }),
       after: [...mgmtd, ...daemons.slice(0, daemons.indexOf(name))],
     };

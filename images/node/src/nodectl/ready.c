@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 
 #include "../common/numbers.h"
@@ -62,10 +63,31 @@ int is_condition(const char *text) {
   return *text == '/' || find_transport(text, &port) != NULL;
 }
 
-/* An empty file does not count: keepalived creates the PID files of all its processes before it starts any. */
+/* Returns whether a stream socket is bound to this file, and neither listens nor is connected (net/unix/af_unix.c). */
+static int is_only_bound(const struct stat *file) {
+  enum { ACCEPTS_CONNECTIONS = 1 << 16, UNCONNECTED = 1 };
+  FILE *f = fopen("/proc/net/unix", "re");
+  char line[512], path[256];
+  unsigned flags, type, state;
+  struct stat bound;
+  int found = 0;
+  while (f && !found && fgets(line, sizeof line, f))
+    found = sscanf(line, "%*s %*x %*x %x %x %x %*u %255s", &flags, &type, &state, path) == 4 && type == SOCK_STREAM &&
+            state == UNCONNECTED && !(flags & ACCEPTS_CONNECTIONS) && stat(path, &bound) == 0 &&
+            bound.st_dev == file->st_dev && bound.st_ino == file->st_ino;
+  if (f) fclose(f);
+  return found;
+}
+
+/*
+ * An empty file does not count: keepalived creates the PID files of all its processes before it starts any. Nor does a socket
+ * that refuses connections: zebra listens only once it has read its configuration.
+ */
 static int is_written(const char *path) {
   struct stat file_stat;
-  return stat(path, &file_stat) == 0 && (!S_ISREG(file_stat.st_mode) || file_stat.st_size > 0);
+  if (stat(path, &file_stat) != 0) return 0;
+  if (S_ISSOCK(file_stat.st_mode)) return !is_only_bound(&file_stat);
+  return !S_ISREG(file_stat.st_mode) || file_stat.st_size > 0;
 }
 
 int is_condition_met(const char *condition) {
