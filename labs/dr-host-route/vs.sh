@@ -8,8 +8,8 @@ REALS="10.1.1.244 10.1.1.245"
 case ${1-} in
     start)
         ip address replace "$VIP/32" dev lo label lo:1
-        # packets for the VIP must not be filtered; a kernel without iptables has no rules to flush
-        iptables --flush || echo "no iptables in this kernel, and so no rules"
+        # packets for the VIP must not be filtered
+        iptables --flush
         ipvsadm --add-service --tcp-service "$SERVICE" --scheduler rr
         for real in $REALS; do
             ipvsadm --add-server --tcp-service "$SERVICE" --real-server "$real" --gatewaying --weight 1

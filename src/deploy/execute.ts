@@ -345,7 +345,7 @@ export class PlanRunner {
   }
 
   #parseProblem(node: LabNode, reason: string): StartProblem {
-    const kernelImage = this.#getKernel(node).image?.(NODE_IMAGE, this.#lab.builds) ?? NODE_IMAGE;
+    const kernelImage = this.#getKernel(node).getLayer?.([], this.#lab.builds) ?? NODE_IMAGE;
     return parseStartProblem(node, reason, isCustomImage(kernelImage));
   }
 

@@ -1,8 +1,9 @@
 import { environmentError, Failure, usageError } from '../core/errors/failure.ts';
 import type { EventSink } from '../core/events.ts';
 import type { Lab } from '../core/model/lab.ts';
+import { getNode } from '../core/model/lookup.ts';
 import { pluralize } from '../core/text/format.ts';
-import { findUnknownPackage } from '../nodes/images/images.ts';
+import { findUnknownPackage, type Image } from '../nodes/images/images.ts';
 import type { Engine } from '../runtime/engine/engine.ts';
 import { EngineError } from '../runtime/engine/engine-error.ts';
 import { getFabricId } from '../runtime/engine/labels.ts';
@@ -10,7 +11,8 @@ import { getFabricPorts } from '../runtime/fabric/wiring.ts';
 import { ensureImages } from '../runtime/images/ensure-images.ts';
 import { forEachContainer } from './concurrency.ts';
 import { ConcurrentCreationError, PlanRunner } from './execute.ts';
-import { chooseKernels, getLabImages } from './kernels/choose-kernels.ts';
+import { chooseKernels, getLabImages, getNodeImage } from './kernels/choose-kernels.ts';
+import { createImageProvider } from './kernels/kernel-images.ts';
 import { acquireLabLock, type LockedLabState } from './lab-lock.ts';
 import type { KernelsByNode, LabDeployment, RunningLab } from './lab-state.ts';
 import { requireSavedWork } from './machines/unsaved.ts';
@@ -39,7 +41,12 @@ export interface LabUpResult {
 export async function prepareLab(engine: Engine, lab: Lab, emit: EventSink): Promise<KernelsByNode> {
   requireProxiesStart(lab);
   await ensureLabImages(engine, lab, emit);
-  return chooseKernels(engine, lab, (image) => ensureImages(engine, [image], (text) => emit({ type: 'note', text })));
+  const provideImage = createImageProvider(engine, (text) => emit({ type: 'note', text }));
+  const kernels = await chooseKernels(engine, lab, provideImage);
+  // Kernels are probed on a driver's image, which may differ from a node's final image.
+  const images = [...kernels].map(([name, kernel]) => getNodeImage(lab, getNode(lab, name), kernel));
+  await ensureNodeImages(engine, lab, images, emit);
+  return kernels;
 }
 
 /** Builds the missing images of a lab, other than those of kernels. */
@@ -51,8 +58,13 @@ export async function ensureLabImages(engine: Engine, lab: Lab, emit: EventSink)
         `${formatPosition(lab, `nodes.${name}.image`)}: the container engine has no image "${container.image}"`,
         `build it, or run \`docker pull ${container.image}\``,
       );
+  await ensureNodeImages(engine, lab, getLabImages(lab), emit);
+}
+
+/** Builds missing images, and reports an unknown package at its place in the lab file. */
+async function ensureNodeImages(engine: Engine, lab: Lab, images: readonly Image[], emit: EventSink): Promise<void> {
   try {
-    await ensureImages(engine, getLabImages(lab), (text) => emit({ type: 'note', text }));
+    await ensureImages(engine, images, (text) => emit({ type: 'note', text }));
   } catch (error) {
     const name = error instanceof Failure ? findUnknownPackage(error.message) : undefined;
     const node = lab.nodes.find(({ packages }) => name !== undefined && packages?.includes(name));

@@ -1,42 +1,61 @@
-import { getKernelRequirements, hasKernelRequirements } from '../cluster/provision/kernel-requirements.ts';
+import { getKernelRequirements, listKernelFeatures } from '../cluster/provision/kernel-requirements.ts';
 import type { EventSink } from '../core/events.ts';
 import { LABEL } from '../core/model/docker-labels.ts';
-import type { OptionalKernelFeature } from '../core/model/keywords.ts';
 import type { Lab } from '../core/model/lab.ts';
 import type { LabNode } from '../core/model/node.ts';
 import { KERNEL_PROGRAM, listStepFaults, type Step } from '../core/model/step.ts';
-import { readFileText } from '../nodes/base/node-config.ts';
 import { getImageTag, NODE_IMAGE } from '../nodes/images/images.ts';
-import { CUSTOMIZABLE_KERNEL, HOST_KERNEL } from '../nodes/kernels/index.ts';
+import {
+  CUSTOMIZABLE_KERNEL,
+  HOST_KERNEL,
+  MISSING_FEATURES,
+  MODULE_FEATURES,
+  UML_MODULES_IMAGE,
+} from '../nodes/kernels/index.ts';
 import { getDriver, requiredHugePagesMb } from '../programs/drivers/index.ts';
-import { hasGeneratedConf, KEEPALIVED } from '../programs/keepalived/conf.ts';
 import type { Engine } from '../runtime/engine/engine.ts';
 import { GuestFailure } from '../runtime/virtual/guest.ts';
 import { type GuestOptions, startVirtualEngine, type VirtualEngine } from '../runtime/virtual/virtual-engine.ts';
 import { getLabImages, UnsupportedLabError } from './kernels/choose-kernels.ts';
+import { createImageProvider } from './kernels/kernel-images.ts';
+import {
+  describeFeatureRequest,
+  type FeatureRequest,
+  isOptionalFeature,
+  withFeature,
+} from './kernels/missing-features.ts';
 import { ensureLabImages } from './lifecycle.ts';
 
-/** The kernel features that the guest lacks. */
-const MISSING_FEATURES: readonly OptionalKernelFeature[] = ['netfilter', 'processes', 'twos'];
-/** By the names that images/node/src/virtual/features.c reports. Every other feature is a module. */
-const NEEDS_BY_FEATURE: Readonly<Record<string, OptionalKernelFeature>> = {
-  netfilter: 'netfilter',
-  'process events': 'processes',
-};
-/** IPPROTO_MPTCP for IPv4 or IPv6. HAProxy 3.1 and newer try it at every start, and need it only for an `mptcp@` address. */
-const MPTCP_FEATURE = /^the module net-pf-(2|10)-proto-262$/;
 /** The guest's memory is allocated on demand. */
 const GUEST_MEMORY_MB = { base: 512, perNode: 128 };
 
 /** A program has asked for something that the guest's kernel lacks. */
 export class MissingFeatureFailure extends GuestFailure {
-  /** The lab in which the program's node has a suitable kernel in real time. */
-  readonly realTimeLab: Lab;
+  /** The lab in which the program's node has a suitable kernel. */
+  readonly suitableLab: Lab;
+  /** Whether that lab gets a guest with the feature, so that it does not need real time. */
+  readonly staysVirtual: boolean;
 
-  constructor(message: string, realTimeLab: Lab) {
+  constructor(lab: Lab, request: FeatureRequest) {
+    const suitableLab = withFeature(lab, request);
+    // A sysctl may belong to the whole kernel, and then no node that shares one has it.
+    const staysVirtual =
+      !needsUmlModules(lab) && needsUmlModules(suitableLab) && request.feature !== 'a sysctl of netfilter';
+    const lack = staysVirtual ? 'has only with extra modules' : 'lacks';
+    const message = `${describeFeatureRequest(request)}, which the kernel of virtual time ${lack}`;
     super('needs-real-time', message, 'use `--clock auto`, which repeats the lab in real time on a suitable kernel');
-    this.realTimeLab = realTimeLab;
+    this.suitableLab = suitableLab;
+    this.staysVirtual = staysVirtual;
   }
+}
+
+/** Returns whether the guest of a lab needs the modules of images/uml-modules. */
+function needsUmlModules(lab: Lab): boolean {
+  const features = lab.nodes.flatMap((node) => listKernelFeatures(lab, node));
+  const newLab = lab.change?.labs?.new;
+  return (
+    features.some((feature) => MODULE_FEATURES.includes(feature)) || (newLab !== undefined && needsUmlModules(newLab))
+  );
 }
 
 /** Returns why a lab cannot be tested in virtual time, as far as its files show that. Undefined if it can. */
@@ -93,57 +112,28 @@ export async function startLabGuest(
       'use `--clock real`, or `--clock auto` to choose for each lab',
     );
   await ensureLabImages(engine, lab, emit);
+  const kernelImage = needsUmlModules(lab) ? UML_MODULES_IMAGE : NODE_IMAGE;
+  const buildProblem = await createImageProvider(engine, (text) => emit({ type: 'note', text }))(kernelImage);
+  if (buildProblem !== undefined)
+    throw new GuestFailure('needs-real-time', 'the kernel of virtual time lacks the modules for iptables and nftables');
   const base = getImageTag(NODE_IMAGE);
   const others = [...new Set(getLabImages(lab).map(getImageTag))].filter((tag) => tag !== base);
-  const memoryMb = GUEST_MEMORY_MB.base + GUEST_MEMORY_MB.perNode * lab.nodes.length;
-  const images = [base, ...others] as const;
-  const virtual = await startVirtualEngine(engine, { ...options, name: lab.name, images, memoryMb });
+  const virtual = await startVirtualEngine(engine, {
+    ...options,
+    name: lab.name,
+    images: [base, ...others],
+    kernelImage: getImageTag(kernelImage),
+    memoryMb: GUEST_MEMORY_MB.base + GUEST_MEMORY_MB.perNode * lab.nodes.length,
+  });
   virtual.guest.onMissingFeature = ({ container, program, feature }) => {
     const labels = virtual.findLabels(container);
     const node = lab.nodes.find(({ name }) => name === labels?.[LABEL.node]);
     // The fabric filters only bridges.
     if (labels && !node) return;
-    if (isOptionalFeature(lab, feature)) return;
-    // keepalived moves IGMP reports off a virtual MAC with netfilter, and works without. Its keywords show other needs.
-    const mayFilterIgmp = node && program === KEEPALIVED && hasVirtualMac(lab, node);
-    if (mayFilterIgmp && keepsGeneratedConf(lab, node)) return;
-    const message = `${program || 'a program'}${node ? ` on ${node.name}` : ''} asked for ${feature}, which the kernel of virtual time lacks`;
-    virtual.guest.end(new MissingFeatureFailure(message, mayFilterIgmp ? lab : withFeature(lab, node, feature)));
+    const request = { node, program, feature };
+    if (!isOptionalFeature(lab, request)) virtual.guest.end(new MissingFeatureFailure(lab, request));
   };
   return virtual;
-}
-
-/** Returns whether the programs of a lab only probe for a feature that the guest lacks, and work without it. */
-export function isOptionalFeature({ nodes }: Lab, feature: string): boolean {
-  const mentionsMptcp = ({ setup, files, programs = [] }: LabNode) =>
-    [...[setup, ...Object.values(files)].map(readFileText), ...programs.map(({ command }) => command)].some((text) =>
-      /mptcp|multipath/i.test(text),
-    );
-  return MPTCP_FEATURE.test(feature) && !nodes.some(mentionsMptcp);
-}
-
-function hasVirtualMac(lab: Lab, node: LabNode): boolean {
-  return lab.vrrp.some(({ vmac, members }) => members.some((m) => m.node === node.name && (vmac ?? m.ipvlan)));
-}
-
-function keepsGeneratedConf(lab: Lab, node: LabNode): boolean {
-  return hasGeneratedConf(node) && !lab.scenario.flatMap(listStepFaults).some(({ configFile }) => configFile);
-}
-
-/**
- * Returns the lab in which a node has a feature in real time. A node's own User-Mode Linux is the same build as the guest, so
- * it would lack that too. All directors get it if the node is one of them or unknown: a backup runs the same scripts later.
- */
-export function withFeature(lab: Lab, node: LabNode | undefined, feature: string): Lab {
-  const need = NEEDS_BY_FEATURE[feature];
-  const supply = (other: LabNode): LabNode => {
-    if (node && node.kind !== 'director' ? other !== node : other.kind !== 'director') return other;
-    if (need) return { ...other, needs: [...other.needs, need] };
-    return other.kernel === 'auto' && hasKernelRequirements(lab, other)
-      ? { ...other, kernel: CUSTOMIZABLE_KERNEL }
-      : other;
-  };
-  return { ...lab, nodes: lab.nodes.map(supply) };
 }
 
 /** Returns why an engine cannot run a guest with virtual time. Undefined if it can. */

@@ -15,7 +15,11 @@ for link; do
   set -- "$@" "vec$n:transport=${link%,*},ifname=${link#*,},mtu=$mtu"
   n=$((n + 1))
 done
-export TMPDIR=/dev/shm HOME=/dev/shm
-# umlstub.so fixes sporadic fork failures in the guest, and umlwake.so sporadic packet delays. See src/preload/.
-exec env LD_PRELOAD="/usr/local/lib/umlstub.so /usr/local/lib/umlwake.so" linux.uml seccomp=auto "mem=${megabytes}M" rootfstype=hostfs root=/dev/root rw "init=$init" con=null con0=fd:0,fd:1 ssl=null quiet \
+# A blank node's files are on a disk. See images/machine.
+[ ! -e /lab/machine/disk ] || set -- "$@" ubda=/lab/machine/disk
+# The guest's memory is a file in this folder, which must allow execution.
+export TMPDIR="${UML_MEMORY_FOLDER-/dev/shm}" HOME=/dev/shm
+# umlstub.so fixes sporadic fork failures in the guest, umlwake.so sporadic packet delays, and umlreboot.so the
+# network after a reboot. See src/preload/.
+exec env LD_PRELOAD="/usr/local/lib/umlstub.so /usr/local/lib/umlwake.so /usr/local/lib/umlreboot.so" linux.uml seccomp=auto "mem=${megabytes}M" rootfstype=hostfs root=/dev/root rw "init=$init" con=null con0=fd:0,fd:1 ssl=null quiet \
   initcall_blacklist=raid6_init nf_conntrack.hashsize=8192 "$@" < /dev/null

@@ -40,9 +40,10 @@ compile "$@" -o "$out/bin/capture" capture/capture.c common/buf.c common/die.c -
 # LD_PRELOAD libraries for third-party programs. User-Mode Linux is only available on x86-64.
 libraries=frrcaps
 if [ "$(uname -m)" = x86_64 ]; then
-  libraries="$libraries umlstub umlwake"
-  program guest-engine "$@" virtual/guest-engine.c virtual/capture.c virtual/features.c common/buf.c common/die.c
-  program guest-modprobe "$@" virtual/guest-modprobe.c common/buf.c common/die.c
+  libraries="$libraries umlstub umlwake umlreboot"
+  program guest-engine "$@" virtual/guest-engine.c virtual/capture.c features/features.c common/buf.c common/die.c
+  program guest-modprobe "$@" features/guest-modprobe.c common/buf.c common/die.c
+  program guest-watch "$@" features/guest-watch.c features/features.c common/die.c
   compile "$@" -shared -fPIC -Wl,-Bsymbolic-functions -o "$out/lib/umlclock.so" virtual/umlclock.c virtual/affinity.c common/buf.c common/die.c
 fi
 for library in $libraries; do

@@ -1,6 +1,6 @@
 import { OPTIONAL_KERNEL_FEATURES, type OptionalKernelFeature } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import type { LabNode } from '../../core/model/node.ts';
+import type { LabNode, UserFile } from '../../core/model/node.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { findCustomStatement } from '../../programs/keepalived/conf.ts';
@@ -12,8 +12,7 @@ export interface KernelRequirement {
   readonly reason: string;
 }
 
-/** Matches a netfilter command that must succeed. Commands guarded by `||`, `&&` or `if` are optional. */
-const NETFILTER_COMMAND = /^\s*(?:sudo\s+)?(?:\/\S*\/)?(ip6?tables(?:-[a-z-]+)?|nft)\s(?!.*(?:\|\||&&))/;
+const NETFILTER_COMMAND = /^[ \t]*(?:sudo[ \t]+)?(?:\/\S*\/)?(ip6?tables(?:-[a-z-]+)?|nft)\s/m;
 
 /**
  * keepalived.conf(5) keywords that have no effect without a kernel feature: netfilter to drop or mark packets,
@@ -25,6 +24,7 @@ const KEEPALIVED_KEYWORDS: Readonly<Partial<Record<OptionalKernelFeature, RegExp
   namespaces: /^[ \t]*(net_namespace)\b/m,
 };
 
+const ARPTABLES_COMMAND = /^\s*(?:sudo\s+)?(?:\/\S*\/)?arptables\b/;
 const DUMMY_COMMAND = /^[^#]*\btype\s+dummy\b/;
 
 /** Returns whether a node needs modules or features that not every kernel has. */
@@ -47,6 +47,7 @@ export function getKernelRequirements(lab: Lab, node: LabNode): readonly KernelR
   const twosService = lab.services.find((s) => s.scheduler === 'twos');
   if (twosService && node.kind === 'director') add('twos', `service ${twosService.name} uses it`);
   if (node.hasFirewall) add('netfilter', 'it loads firewall rules');
+  if (node.isBlank) add('netfilter', 'it is a blank node');
   for (const need of node.needs) add(need, 'the lab file requires it');
   for (const need of OPTIONAL_KERNEL_FEATURES) {
     const keyword = KEEPALIVED_KEYWORDS[need] && findCustomStatement(node, KEEPALIVED_KEYWORDS[need]);
@@ -54,11 +55,19 @@ export function getKernelRequirements(lab: Lab, node: LabNode): readonly KernelR
   }
   const commands = getSetupCommands(node);
   if (commands.some((line) => DUMMY_COMMAND.test(line))) add('dummy', `${node.setup?.path} creates a dummy device`);
-  // A node that needs nothing else runs on the host kernel, and its script has to cope with that kernel's features.
-  const [netfilterCommand] = commands.flatMap((line) => NETFILTER_COMMAND.exec(line)?.[1] ?? []);
-  if (netfilterCommand && (requirements.length > 0 || needsModules(lab, node)))
-    add('netfilter', `${node.setup?.path} calls ${netfilterCommand}`);
+  // A node that needs nothing else runs on the host kernel, and its scripts have to cope with that kernel's features.
+  if (requirements.length > 0 || needsModules(lab, node))
+    for (const script of listScripts(node)) {
+      const command = NETFILTER_COMMAND.exec(readFileText(script))?.[1];
+      if (command) add('netfilter', `${script.path} calls ${command}`);
+    }
+  if (commands.some((line) => ARPTABLES_COMMAND.test(line))) add('arptables', `${node.setup?.path} calls it`);
   return uniqueBy(requirements, ({ need }) => need);
+}
+
+/** Returns the kernel features that a node needs. */
+export function listKernelFeatures(lab: Lab, node: LabNode): readonly OptionalKernelFeature[] {
+  return getKernelRequirements(lab, node).map(({ need }) => need);
 }
 
 /** Errors from ip, tc and nft about a missing kernel feature. */
@@ -75,4 +84,9 @@ export function getMissingFeatureHint(log: string, { isGuest }: { readonly isGue
 /** Returns the lines of a node's setup script, with continuation lines joined. */
 function getSetupCommands({ setup }: LabNode): readonly string[] {
   return readFileText(setup).replaceAll('\\\n', ' ').split('\n');
+}
+
+/** Returns a node's setup script and those of its files that can be executed. */
+function listScripts({ setup, files }: LabNode): readonly UserFile[] {
+  return [...(setup ? [setup] : []), ...Object.values(files).filter(({ mode }) => mode & 0o111)];
 }

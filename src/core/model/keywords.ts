@@ -25,7 +25,16 @@ export const BUNDLED_BUILD = 'image';
 /**
  * Optional kernel features that a node can require, such as netfilter (iptables, nftables and their modules) and SCTP.
  */
-export const OPTIONAL_KERNEL_FEATURES = ['netfilter', 'sctp', 'processes', 'dummy', 'twos', 'namespaces'] as const;
+export const OPTIONAL_KERNEL_FEATURES = [
+  'netfilter',
+  'sctp',
+  'processes',
+  'dummy',
+  'twos',
+  'namespaces',
+  'arptables',
+  'socket-kill',
+] as const;
 export type OptionalKernelFeature = (typeof OPTIONAL_KERNEL_FEATURES)[number];
 
 /** The load balancers that a director can run; the first is the default. */
@@ -198,6 +207,7 @@ export const LINT_RULE_IDS = [
   'high-fwmark',
   'ecmp-socket-hash',
   'ecmp-icmp',
+  'ecmp-sloppy-tcp',
   'vip-not-redistributed',
   'bgp-bandwidth',
   'bgp-bfd-idle',

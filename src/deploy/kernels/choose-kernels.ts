@@ -1,6 +1,10 @@
 import { withPackages, withServerImages } from '../../cluster/provision/build-node-config.ts';
 import { needsModules } from '../../cluster/provision/files.ts';
-import { getKernelRequirements, hasKernelRequirements } from '../../cluster/provision/kernel-requirements.ts';
+import {
+  getKernelRequirements,
+  hasKernelRequirements,
+  listKernelFeatures,
+} from '../../cluster/provision/kernel-requirements.ts';
 import { withRoutingDaemon } from '../../cluster/provision/routing.ts';
 import { Failure } from '../../core/errors/failure.ts';
 import { KERNELS, type KernelChoice, type KernelName } from '../../core/model/keywords.ts';
@@ -16,7 +20,7 @@ import {
   isCustomImage,
   NODE_IMAGE,
 } from '../../nodes/images/images.ts';
-import { CUSTOMIZABLE_KERNEL, HOST_KERNEL, kernels, PASSTHROUGH_KERNEL } from '../../nodes/kernels/index.ts';
+import { HOST_KERNEL, kernels, PASSTHROUGH_KERNEL } from '../../nodes/kernels/index.ts';
 import type { KernelAvailability, KernelProbeTarget } from '../../nodes/kernels/kernel.ts';
 import { buildKernelProbeTarget } from '../../nodes/kernels/kernel.ts';
 import type { Build } from '../../programs/builds.ts';
@@ -36,6 +40,7 @@ import type { ProgramBuilds } from '../../programs/program.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { hasHttpStatus } from '../../runtime/engine/engine-error.ts';
 import type { KernelsByNode } from '../lab-state.ts';
+import type { ImageProvider } from './kernel-images.ts';
 
 const PROBE_RESULTS = new DiskCache<KernelAvailability>('kernels');
 
@@ -48,10 +53,14 @@ function simplifyDeviceError(message: string, devices: readonly string[]): strin
 }
 
 /** Returns the target's image with the kernel's layer added, if it has one. */
-export function getImageWithKernel(name: KernelName, target: Pick<KernelProbeTarget, 'image'>, builds?: CustomBuilds) {
+export function getImageWithKernel(
+  name: KernelName,
+  target: Pick<KernelProbeTarget, 'image' | 'features'>,
+  builds?: CustomBuilds,
+) {
   const image = target.image();
-  const { image: addKernelLayer } = kernels[name];
-  return addKernelLayer ? insertBelowCustomFiles(image, (parent) => addKernelLayer(parent, builds)) : image;
+  const layer = kernels[name].getLayer?.(target.features ?? [], builds);
+  return layer ? insertBelowCustomFiles(image, (parent) => ({ ...layer, parent })) : image;
 }
 
 /**
@@ -100,9 +109,6 @@ export class UnsupportedLabError extends Failure {
   }
 }
 
-/** Builds an image if the engine does not have it. */
-export type ImageProvider = (image: Image) => Promise<void>;
-
 /** The kernel selected for a node, with an explanation. */
 export interface KernelSelection {
   readonly kernel: KernelName;
@@ -113,7 +119,7 @@ export interface KernelSelection {
 interface ProbeContext {
   readonly engine: Engine;
   readonly lab: Lab;
-  readonly ensureImage: ImageProvider;
+  readonly provideImage: ImageProvider;
 }
 
 /**
@@ -131,7 +137,8 @@ export function getRequestedKernel(lab: Lab, node: LabNode): KernelChoice {
  */
 export function getLabImages(lab: Lab): readonly Image[] {
   const images = getLabDrivers(lab).map(getDriverImage);
-  const nodeImages = lab.nodes.map((node) => getNodeImage(lab, node, HOST_KERNEL));
+  // A blank node's image is built on that of its kernel.
+  const nodeImages = lab.nodes.flatMap((node) => (node.isBlank ? [] : getNodeImage(lab, node, HOST_KERNEL)));
   return [
     NODE_IMAGE,
     ...images,
@@ -198,28 +205,21 @@ function getDriverImage(driver: Driver): Image {
  * @throws UnsupportedLabError if a build cannot be used.
  */
 export function getNodeImage(lab: Lab, node: LabNode, kernel: KernelName): Image {
+  const target = { image: () => getRequiredDriver(node).image(), features: listKernelFeatures(lab, node) };
+  const base = getImageWithKernel(kernel, target, lab.builds);
   return PROGRAM_BUILDS.reduce(
     (parent, builds) => withBuild(parent, builds, resolveBuild(builds, lab, node), node),
-    node.isBlank ? getBlankNodeImage(lab, node) : getConfiguredNodeImage(lab, node, kernel),
+    node.isBlank
+      ? withMachine(base, lab, node)
+      : withRoutingDaemon(withPackages(withServerImages(base, lab, node), node), node),
   );
 }
 
-function getConfiguredNodeImage(lab: Lab, node: LabNode, kernel: KernelName): Image {
-  const image = getImageWithKernel(kernel, getRequiredDriver(node), lab.builds);
-  return withRoutingDaemon(withPackages(withServerImages(image, lab, node), node), node);
-}
-
 /** Installs the package of each replaced program first, because installing it later would overwrite the build. */
-function getBlankNodeImage(lab: Lab, node: LabNode): Image {
+function withMachine(image: Image, lab: Lab, node: LabNode): Image {
   const replaced = PROGRAM_BUILDS.flatMap((builds) => (resolveBuild(builds, lab, node) ? builds.name : []));
   const packages = [...new Set([...(node.packages ?? []), ...replaced])];
-  return withPackages(getMachineImage(lab.builds), packages[0] ? { ...node, packages } : node);
-}
-
-/** Returns the image of a blank node, which has both guest kernels. */
-function getMachineImage(builds?: CustomBuilds): Image {
-  const image = getImageWithKernel(CUSTOMIZABLE_KERNEL, drivers[DEFAULT_DRIVER], builds);
-  return insertBelowCustomFiles(image, addMachine);
+  return withPackages(insertBelowCustomFiles(image, addMachine), packages[0] ? { ...node, packages } : node);
 }
 
 /** Returns the tags of a lab's images that contain user-supplied files, for all kernels. */
@@ -262,8 +262,11 @@ function getProbeTarget(lab: Lab, node: LabNode): KernelProbeTarget | undefined 
   const driver = getRequiredDriver(node);
   if (node.driver && !driver.supportsGuestKernels) return undefined;
   if (!hasKernelRequirements(lab, node)) return undefined;
-  const needs = getKernelRequirements(lab, node).map((n) => n.need);
-  return buildKernelProbeTarget(needsModules(lab, node) ? driver : undefined, needs, () => NODE_IMAGE);
+  return buildKernelProbeTarget(
+    needsModules(lab, node) ? driver : undefined,
+    listKernelFeatures(lab, node),
+    () => NODE_IMAGE,
+  );
 }
 
 /**
@@ -271,8 +274,8 @@ function getProbeTarget(lab: Lab, node: LabNode): KernelProbeTarget | undefined 
  * they are probed.
  * @throws UnsupportedLabError if no kernel can run a director or a requested kernel does not work.
  */
-export async function explainKernels(engine: Engine, lab: Lab, ensureImage: ImageProvider) {
-  const context = { engine, lab, ensureImage };
+export async function explainKernels(engine: Engine, lab: Lab, provideImage: ImageProvider) {
+  const context = { engine, lab, provideImage };
   const chosen = new Map<string, KernelSelection>();
   const bestByTarget = new Map<string, KernelSelection>();
   const select = async (node: LabNode): Promise<KernelSelection> => {
@@ -280,8 +283,9 @@ export async function explainKernels(engine: Engine, lab: Lab, ensureImage: Imag
     const target = getProbeTarget(lab, node);
     if (requested !== 'auto' || !target)
       return verifyFixedKernel(context, node, requested === 'auto' ? HOST_KERNEL : requested, target);
-    const best = bestByTarget.get(target.name) ?? (await findUsableKernel(context, node, target));
-    bestByTarget.set(target.name, best);
+    const key = [target.name, node.isBlank].join();
+    const best = bestByTarget.get(key) ?? (await findUsableKernel(context, node, target));
+    bestByTarget.set(key, best);
     const needs = getKernelRequirements(lab, node).map(({ need, reason }) => `it needs ${need}, because ${reason}`);
     return { kernel: best.kernel, reason: [...needs, best.reason].join('; ') };
   };
@@ -347,33 +351,27 @@ async function probeExtraFeature(context: ProbeContext, node: LabNode, kernel: K
 export async function chooseKernels(
   engine: Engine,
   lab: Lab,
-  ensureImage: ImageProvider = async () => undefined,
+  provideImage: ImageProvider = async () => undefined,
 ): Promise<KernelsByNode> {
-  const chosen = await explainKernels(engine, lab, ensureImage);
-  // Kernels are probed on a driver image, which may differ from the node's final image.
-  const images = [...chosen].map(([name, { kernel }]) => getNodeImage(lab, getNode(lab, name), kernel));
-  for (const image of new Map(images.map((i) => [getImageTag(i), i])).values()) await ensureImage(image);
+  const chosen = await explainKernels(engine, lab, provideImage);
   return new Map([...chosen].map(([node, { kernel }]) => [node, kernel]));
 }
 
 /** Builds a kernel's image and probes it. A failed build makes the kernel unusable. */
-async function buildAndProbe({ engine, lab, ensureImage }: ProbeContext, name: KernelName, target: KernelProbeTarget) {
+async function buildAndProbe({ engine, lab, provideImage }: ProbeContext, name: KernelName, target: KernelProbeTarget) {
   const { builds } = lab;
-  const missing = kernels[name].validateCustomBuild?.(builds);
-  if (missing !== undefined) return { usable: false, version: '', reason: missing };
-  try {
-    await ensureImage(getImageWithKernel(name, target, builds));
-  } catch (error) {
-    if (!(error instanceof Failure) || error.reason !== 'image-not-built') throw error;
-    return { usable: false, version: '', reason: error.message };
-  }
-  return probeKernel(engine, name, target, { builds });
+  const missingFeature = target.features?.find((feature) => kernels[name].missingFeatures?.includes(feature));
+  const reason = missingFeature
+    ? `it lacks the feature ${missingFeature}`
+    : (kernels[name].validateCustomBuild?.(builds) ?? (await provideImage(getImageWithKernel(name, target, builds))));
+  return reason === undefined ? probeKernel(engine, name, target, { builds }) : { usable: false, version: '', reason };
 }
 
 /** Returns the first kernel that passes the probe for a node. */
 async function findUsableKernel(context: ProbeContext, node: LabNode, target: KernelProbeTarget) {
   const rejections: string[] = [];
-  for (const name of Object.keys(kernels) as KernelName[]) {
+  for (const { name, isGuest } of Object.values(kernels)) {
+    if (node.isBlank && !isGuest) continue;
     const { usable, reason } = await buildAndProbe(context, name, target);
     if (usable) return { kernel: name, reason: [...rejections, `${name}: ${reason}`].join('; ') };
     rejections.push(`${name}: ${reason}`);

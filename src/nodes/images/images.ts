@@ -10,6 +10,8 @@ export const BASE_TAG = 'lvslab/base:trixie';
 /** An lvslab image, built from its folder in images/. */
 export interface Image {
   readonly name: string;
+  /** What it is for, if its build may surprise the user. */
+  readonly description?: string;
   /** Defaults to the base image. */
   readonly parent?: Image;
   /** An image that the build copies files from. The Dockerfile gets its tag as SOURCE. */
@@ -160,7 +162,7 @@ export function addPackages(parent: Image, packages: readonly string[]): Image {
   return { ...NODE_IMAGE, name: 'packages', parent, arguments: { PACKAGES: packages.join(' ') } };
 }
 
-/** Returns the image of a blank node, on top of one with a stock kernel (images/machine). */
+/** Returns the image of a blank node, on top of one with a guest kernel that has netfilter (images/machine). */
 export function addMachine(parent: Image): Image {
   return { name: 'machine', parent };
 }

@@ -11,12 +11,18 @@ import type { InterfaceSetup, Kernel } from './kernel.ts';
 /** Device names used internally by a guest and its container. */
 const GUEST_DEVICES = /^(plug\d+|vec\d+|tap\d+|wire\d+|mgmt0)$/;
 
+/** Returns whether a node must notice a cut link: it has the key `carrier`, or stacks devices on its interfaces. */
+export function noticesCarrier(node: LabNode): boolean {
+  const stacksDevices = node.devices.some(({ kind }) => kind === 'bond' || kind === 'vlan' || kind === 'bridge');
+  return node.carrier || stacksDevices;
+}
+
 /**
- * Returns whether a node stacks devices on its interfaces or monitors their carrier. The guest NIC driver reports
- * neither speed nor carrier, which LACP needs, so such nodes use veth pairs as interfaces.
+ * A guest's NIC reports neither speed nor carrier, which LACP needs, so such nodes use veth pairs as interfaces. A blank node
+ * must look like a machine, and its kernel can set the carrier of the NIC itself.
  */
-export function needsVethInterfaces(node: LabNode): boolean {
-  return node.carrier || node.devices.some((d) => d.kind === 'bond' || d.kind === 'vlan' || d.kind === 'bridge');
+function needsVethInterfaces(node: LabNode): boolean {
+  return noticesCarrier(node) && !node.isBlank;
 }
 
 /** Returns the name of an interface's veth peer. Setting the peer down removes the interface's carrier. */
@@ -90,13 +96,10 @@ export function defineGuest(options: GuestOptions) {
         return [chooseTransport(node), i.name, i.mtu ?? DEFAULT_MTU, ...passthrough].join(' ');
       });
       const memory = node.isBlank ? BLANK_NODE_MEMORY_MB : formatMemory(hugePagesMb);
-      return { '/lab/kernel': `${name} ${memory}\n`, '/lab/guest': renderLines(nics) };
+      const carrier = noticesCarrier(node) || hugePagesMb !== undefined ? ' carrier' : '';
+      return { '/lab/kernel': `${name} ${memory}${carrier}\n`, '/lab/guest': renderLines(nics) };
     },
     buildInterfaces: buildGuestInterfaces,
-    getCarrierDevice(node, iface) {
-      const index = node.interfaces.findIndex((i) => i.name === iface.name);
-      return needsVethInterfaces(node) ? getVethPeerName(index + 1) : undefined;
-    },
     buildProbeCommand({ modules, scripts, hugePagesMb }) {
       const args = [name, formatMemory(hugePagesMb), String(probeTimeoutSeconds), scripts.join(' ')];
       return scriptCommand('try-guest', ...args, ...modules.map(buildModprobeCommand));

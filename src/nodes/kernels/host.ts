@@ -15,7 +15,5 @@ export const hostKernel: Kernel = {
   buildModuleCommands: (modules) => modules.flatMap((m) => m.autoloadCommands ?? []),
   files: () => ({}),
   buildInterfaces: (node) => ({ ip: [], tc: [], offload: node.interfaces.map((i) => i.name) }),
-  // A veth whose other end is down has no carrier.
-  getCarrierDevice: () => undefined,
   buildProbeCommand: (capabilityProbe) => scriptCommand('try-host', ...capabilityProbe.scripts),
 };

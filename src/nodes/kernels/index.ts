@@ -4,6 +4,8 @@ import type { Kernel } from './kernel.ts';
 import { qemuKernel } from './qemu.ts';
 import { umlKernel } from './uml.ts';
 
+export { MISSING_FEATURES, MODULE_FEATURES, UML_MODULES_IMAGE } from './uml.ts';
+
 /** Every kernel, in `auto`'s order of preference. */
 export const kernels: Readonly<Record<KernelName, Kernel>> = { uml: umlKernel, host: hostKernel, qemu: qemuKernel };
 

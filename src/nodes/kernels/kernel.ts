@@ -1,6 +1,6 @@
 import type { KernelName, OptionalKernelFeature } from '../../core/model/keywords.ts';
 import type { CustomBuilds } from '../../core/model/lab.ts';
-import type { ContainerRequirements, Interface, LabNode } from '../../core/model/node.ts';
+import type { ContainerRequirements, LabNode } from '../../core/model/node.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import type { KernelModule } from '../base/node-config.ts';
 import type { Image } from '../images/images.ts';
@@ -40,6 +40,7 @@ export interface KernelProbeTarget {
   /** A unique name, used as a cache key. */
   readonly name: string;
   readonly capabilityProbe: CapabilityProbe;
+  readonly features?: readonly OptionalKernelFeature[];
   /** What its containers need beyond the kernel's needs. */
   readonly needs: Pick<ContainerRequirements, 'memoryMb' | 'devices'>;
   /** The image to run the probe in. */
@@ -67,8 +68,10 @@ export interface Kernel {
   readonly name: KernelName;
   /** True for a guest kernel that boots with the node, false for the shared host kernel. */
   readonly isGuest: boolean;
-  /** Adds the kernel to a node's image. Absent if no extra layer is needed. */
-  image?(parent: Image, builds?: CustomBuilds): Image;
+  /** Returns the layer that gives a node's image this kernel with these features, or undefined if none is needed. */
+  getLayer?(features: readonly OptionalKernelFeature[], builds?: CustomBuilds): Omit<Image, 'parent'> | undefined;
+  /** The features that it is known to lack, so that no image has to be built to find that out. */
+  readonly missingFeatures?: readonly OptionalKernelFeature[];
   /** Returns an error message if a user-supplied kernel is unusable. */
   validateCustomBuild?(builds?: CustomBuilds): string | undefined;
   /** What the container needs, whatever runs in it. */
@@ -100,10 +103,6 @@ export interface Kernel {
   files(node: LabNode, hugePagesMb?: number): Readonly<Record<string, string>>;
   /** Returns the commands that create a node's interfaces. */
   buildInterfaces(node: LabNode): InterfaceSetup;
-  /**
-   * Returns the device to set down to remove an interface's carrier, if cutting the link in the fabric is not enough.
-   */
-  getCarrierDevice(node: LabNode, iface: Interface): string | undefined;
   /** Set if this kernel can serve as a netem hop. */
   readonly hop?: NetemHop;
   /**
@@ -121,6 +120,8 @@ const FEATURE_PROBES: Record<OptionalKernelFeature, { description: string; scrip
   dummy: { description: 'dummy devices', script: scriptCommand('try-dummy') },
   twos: { description: 'the twos scheduler', script: scriptCommand('try-twos') },
   namespaces: { description: 'network namespaces', script: scriptCommand('try-namespaces') },
+  arptables: { description: 'arptables', script: scriptCommand('try-arptables') },
+  'socket-kill': { description: 'socket destruction (ss -K)', script: scriptCommand('try-socket-kill') },
 };
 
 /** Combines an optional driver and a node's required features into one probe target. */
@@ -135,6 +136,7 @@ export function buildKernelProbeTarget(
   const probe = driver?.capabilityProbe;
   return {
     name: [driver?.name, ...features].filter(Boolean).join('+'),
+    features,
     capabilityProbe: {
       modules: probe?.modules ?? [],
       scripts: [...(probe?.scripts ?? []), ...features.flatMap((need) => FEATURE_PROBES[need].script)],

@@ -52,7 +52,7 @@ export const qemuKernel: Kernel = {
     probeTimeoutSeconds: 120,
   }),
   isEmulated: true,
-  image: (parent, builds) => ({ name: 'qemu', parent, ...getCustomKernelOptions(builds) }),
+  getLayer: (_features, builds) => ({ name: 'qemu', ...getCustomKernelOptions(builds) }),
   validateCustomBuild: validateCustomKernel,
   needs: {
     // virtiofsd drops its groups and capabilities, and acts for the guest's users

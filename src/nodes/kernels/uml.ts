@@ -1,7 +1,22 @@
+import type { OptionalKernelFeature } from '../../core/model/keywords.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
-import { defineGuest, needsVethInterfaces } from './guest.ts';
+import { type Image, NODE_IMAGE } from '../images/images.ts';
+import { defineGuest, noticesCarrier } from './guest.ts';
 import type { Kernel, NetemHop } from './kernel.ts';
+
+/** What Debian's build has only with the modules of images/uml-modules. */
+export const MODULE_FEATURES: readonly OptionalKernelFeature[] = ['netfilter', 'twos'];
+/** What it cannot have, because that would change the kernel itself. */
+export const MISSING_FEATURES: readonly OptionalKernelFeature[] = ['processes', 'arptables', 'socket-kill'];
+
+const MODULES_LAYER = {
+  ...NODE_IMAGE,
+  name: 'uml-modules',
+  description: 'iptables and nftables for User-Mode Linux, which takes a minute or two',
+};
+/** The node image with those modules. */
+export const UML_MODULES_IMAGE: Image = { ...MODULES_LAYER, parent: NODE_IMAGE };
 
 const GUEST_MEMORY_MB = 192;
 /** A netem hop is a guest that is inserted into a link to delay or shape its traffic. It only forwards frames. */
@@ -24,11 +39,11 @@ const hop: NetemHop = {
 
 /**
  * Chooses how guest NICs attach to their links. A packet socket is fastest, but it receives its own frames, which would
- * loop through a bridge, and the host kernel strips VLAN tags before it sees them. Nodes that stack devices therefore
- * use a bridged tap, configured to pass LACP too.
+ * loop through a bridge, and the host kernel strips VLAN tags before it sees them. It passes no carrier either. Nodes that
+ * stack devices or notice a cut link therefore use a bridged tap, configured to pass LACP too.
  */
 function chooseTransport(node: LabNode): 'raw' | 'tap' {
-  return needsVethInterfaces(node) ? 'tap' : 'raw';
+  return node.isBlank || noticesCarrier(node) ? 'tap' : 'raw';
 }
 
 /** User-Mode Linux: a guest kernel that runs as a process in the node's container. x86-64 only. */
@@ -40,9 +55,11 @@ export const umlKernel: Kernel = {
     chooseTransport,
     probeTimeoutSeconds: 10,
   }),
+  getLayer: (features) => (features.some((feature) => MODULE_FEATURES.includes(feature)) ? MODULES_LAYER : undefined),
+  missingFeatures: MISSING_FEATURES,
   needs: CONTAINER_REQUIREMENTS,
   estimatedMemoryMb: 100,
   processName: 'linux.uml',
-  programs: ['/usr/bin/linux.uml', '/usr/local/bin/guest-init'],
+  programs: ['/usr/bin/linux.uml', '/usr/local/bin/guest-init', '/usr/local/bin/guest-watch'],
   hop,
 };

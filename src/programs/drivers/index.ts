@@ -49,7 +49,8 @@ function listServerImages(base: Image): readonly Image[] {
 }
 
 function listKernelImages(): readonly Image[] {
-  return Object.values(kernels).flatMap((kernel) => kernel.image?.(NODE_IMAGE) ?? []);
+  const layers = Object.values(kernels).flatMap((kernel) => kernel.getLayer?.(['netfilter']) ?? []);
+  return layers.map((layer) => ({ ...layer, parent: NODE_IMAGE }));
 }
 
 /** Returns the images that contain no user-supplied builds and can be distributed as they are. */

@@ -77,7 +77,7 @@ export interface Job extends ExecStream {
   readonly id: number;
 }
 
-/** A program has asked for something that the guest's kernel lacks. See images/node/src/virtual/features.h. */
+/** A program has asked for something that the guest's kernel lacks. See images/node/src/features/features.h. */
 export interface MissingFeature {
   /** The job of the program's container, or 0. */
   readonly container: number;

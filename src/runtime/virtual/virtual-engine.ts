@@ -20,8 +20,10 @@ import { Guest, GuestFailure, type Job } from './guest.ts';
 export interface GuestOptions {
   /** The name of the lab, for the container's name and label. */
   readonly name: string;
-  /** The tags of the images that containers may use. The first has the guest kernel. */
+  /** The tags of the images that containers may use. */
   readonly images: readonly [string, ...string[]];
+  /** The image that has the guest kernel: the first one, or one that adds modules to it and takes its place. */
+  readonly kernelImage: string;
   readonly memoryMb: number;
   /** Determines everything that is random in the guest. */
   readonly seed: number;
@@ -57,7 +59,7 @@ const MISSING_NETFILTER_SYSCTL =
  * @throws GuestFailure if the engine cannot start it.
  */
 export async function startVirtualEngine(host: Engine, options: GuestOptions): Promise<VirtualEngine> {
-  const { name, images, memoryMb, seed, timeoutMs } = options;
+  const { name, images, kernelImage, memoryMb, seed, timeoutMs } = options;
   const prefix = `${getContainerName(name, 'guest')}.${randomBytes(4).toString('hex')}`;
   const start = async (image: string, index: number, pidNamespace?: string) => {
     const id = await host.create({
@@ -84,12 +86,12 @@ export async function startVirtualEngine(host: Engine, options: GuestOptions): P
   const ids: string[] = [];
   const removeAll = async () => void (await Promise.all(ids.map((id) => host.remove(id))));
   try {
-    const id = await start(images[0], 0);
+    const id = await start(kernelImage, 0);
     const starts = images.slice(1).map((image, i) => start(image, i + 1, id));
     await Promise.allSettled(starts).then(() => Promise.all(starts));
     const args = [memoryMb, seed, Math.max(seed, MIN_DATE_SECONDS), images.length - 1].map(String);
     const guest = new Guest(await host.execStream(id, scriptCommand('virtual', 'run', ...args)), timeoutMs);
-    return new VirtualEngine(host, guest, images, removeAll);
+    return new VirtualEngine(host, guest, options, removeAll);
   } catch (error) {
     await removeAll().catch(() => undefined); // the first error is the one to report
     throw new GuestFailure('guest-not-started', `the guest with virtual time did not start: ${getErrorMessage(error)}`);
@@ -105,18 +107,20 @@ export class VirtualEngine implements Engine {
   readonly guest: Guest;
   readonly #host: Engine;
   readonly #images: readonly string[];
+  readonly #kernelImage: string;
   readonly #removeGuest: () => Promise<void>;
   readonly #containers = new Map<string, GuestContainer>();
   readonly #imageDetails = new Map<string, Promise<ImageDetails | undefined>>();
   #createdCount = 0;
   #info: ReturnType<Engine['info']> | undefined;
 
-  constructor(host: Engine, guest: Guest, images: readonly string[], removeGuest: () => Promise<void>) {
+  constructor(host: Engine, guest: Guest, options: GuestOptions, removeGuest: () => Promise<void>) {
     ({ address: this.address, store: this.store, swarm: this.swarm } = host);
     this.clock = guest.clock;
     this.guest = guest;
     this.#host = host;
-    this.#images = images;
+    this.#images = options.images;
+    this.#kernelImage = options.kernelImage;
     this.#removeGuest = removeGuest;
   }
 
@@ -137,7 +141,7 @@ export class VirtualEngine implements Engine {
 
   info() {
     this.#info ??= this.guest
-      .hold(Promise.all([this.#host.info(), this.#host.inspectImage(this.#images[0] ?? '')]))
+      .hold(Promise.all([this.#host.info(), this.#host.inspectImage(this.#kernelImage)]))
       .then(([info, image]) => ({ ...info, id: `${info.id} virtual`, kernel: image?.labels[LABEL.uml] ?? '' }));
     return this.#info;
   }
@@ -200,7 +204,7 @@ export class VirtualEngine implements Engine {
       if (container.log.push(line) > MAX_LOG_LINES) container.log.splice(0, MAX_LOG_LINES / 2);
       container.events.emit('line', line);
       if (MISSING_NETFILTER_SYSCTL.test(text))
-        this.guest.onMissingFeature({ container: job.id, program: '', feature: 'netfilter' });
+        this.guest.onMissingFeature({ container: job.id, program: '', feature: 'a sysctl of netfilter' });
     });
     void job.exit.then(() => Object.assign(container, { state: 'exited', isPaused: false }).events.emit('exit'));
   }

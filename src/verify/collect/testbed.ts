@@ -1,7 +1,10 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { EventSink } from '../../core/events.ts';
 import { getNode } from '../../core/model/lookup.ts';
+import { requireKernelFeatures } from '../../deploy/kernels/missing-features.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
+import { getRunningKernels } from '../../deploy/reconcile.ts';
+import { kernels } from '../../nodes/kernels/index.ts';
 import type { BalancerAdmin } from '../../programs/drivers/driver.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
@@ -77,6 +80,15 @@ export class Testbed extends Recorder {
   /** @throws ObservationError if the packet capture has failed. The recording's time then stands still, so no wait would end. */
   requireCapture(): void {
     if (this.captureError) throw new ObservationError(this.captureError);
+  }
+
+  /** @throws Failure if a node has asked its own kernel for something that it lacks. */
+  requireKernelFeatures(): void {
+    for (const [name, kernel] of getRunningKernels(this.running)) {
+      if (!kernels[kernel].missingFeatures) continue;
+      const log = this.recording.entries('log').flatMap(({ node, text }) => (node === name ? text : []));
+      requireKernelFeatures(this.lab, getNode(this.lab, name), log);
+    }
   }
 
   /**

@@ -110,6 +110,7 @@ async function runStage(
     await testbed.advance();
   }
 
+  testbed.requireKernelFeatures();
   // Nothing is awaited between the last evaluation and the checkpoint, so a replay sees the same entries.
   const checkpoint: RecordingEntry<'checkpoint'> = {
     kind: 'checkpoint',

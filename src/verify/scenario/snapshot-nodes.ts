@@ -3,7 +3,7 @@ import { lintLab } from '../../config/lint/lint.ts';
 import { ignoreObservationError } from '../../core/errors/observation-error.ts';
 import { getDirectors } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import { shellCommand } from '../../core/util/shell.ts';
+import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import type { Action } from '../actions/action.ts';
 import type { Testbed } from '../collect/testbed.ts';
@@ -28,8 +28,7 @@ const COMMANDS: NodeSnapshot['output'] & Record<'keepalived' | 'frr', string> = 
   rpFilterDrops: 'nstat -asz TcpExtIPReversePathFilter',
   listeners: 'ss -Hlntu',
   programs: 'svc status',
-  // In virtual time no node has rules, and asking for them would end the test.
-  nftables: '[ -n "$LAB_VIRTUAL_TIME" ] || rules=$(nft -a list ruleset); echo "$rules"',
+  nftables: `${scriptCommand('has-netfilter')[0]} && rules=$(nft -a list ruleset); echo "$rules"`,
   iptables: '[ -z "$rules" ] && [ ! -e /proc/net/ip_tables_names ] || { iptables-save -c; ip6tables-save -c; }',
   filters: `for dev in $(tc qdisc | grep -E 'clsact|ingress' | cut -d' ' -f5); do for hook in ingress egress; do
     tc -s filter show dev "$dev" $hook | sed "s/^filter/& dev $dev $hook/"; done; done`,

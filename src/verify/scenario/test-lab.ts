@@ -133,7 +133,10 @@ interface PlannedRun extends TestRun, Pick<Report, 'realTimeReason'> {
   readonly virtualFailure?: Failure | undefined;
 }
 
-/** With the clock `auto`, starts again in real time if the guest may be the reason for a failure. */
+/**
+ * Starts again if the guest lacks modules that it can get. With the clock `auto`, also does so in real time if the guest may be the
+ * reason for a failure.
+ */
 async function testOnClock(host: Engine, run: PlannedRun, emit: EventSink, signal: AbortSignal): Promise<TestOutcome> {
   const { alreadyRunning, skipReason, cellFailure, bootTimeoutMs, previousReports, earlierAttempts, realTimeReason } =
     run;
@@ -221,17 +224,22 @@ async function testOnClock(host: Engine, run: PlannedRun, emit: EventSink, signa
   if (virtual?.guest.ended.aborted) failure = virtual.guest.ended.reason;
   // A node that does not start may depend on the kernel, for example on a sysctl. Only real time can blame the lab.
   const mayNeedRealTime = virtual?.guest.ended.aborted || failure instanceof GuestFailure || isStartFailure(failure);
-  if (run.clock === 'auto' && mayNeedRealTime && !signal.aborted) {
+  const missing = failure instanceof MissingFeatureFailure ? failure : undefined;
+  const staysVirtual = missing?.staysVirtual === true;
+  if ((staysVirtual || (run.clock === 'auto' && mayNeedRealTime)) && !signal.aborted) {
     fabricWatch.abort();
     releaseLock?.();
     evidence.close();
     await attempt(() => virtual?.shutDown());
     const [reason = ''] = redactor.redact(getErrorMessage(failure)).split('\n');
-    emit({ type: 'retry', lab: lab.name, reason, inRealTime: true });
-    const realTimeLab = failure instanceof MissingFeatureFailure ? failure.realTimeLab : run.lab;
+    emit({ type: 'retry', lab: lab.name, reason, ...(!staysVirtual && { inRealTime: true }) });
     const failed = results.find(({ verdict }) => verdict === 'failed');
     const virtualFailure = failed && createClockMismatch(redactResult(failed, redactor), seed);
-    const retry = { ...run, lab: realTimeLab, clock: 'real', realTimeReason: reason, virtualFailure } as const;
+    // With the same seed, what failed before the request fails again.
+    const clock = staysVirtual
+      ? { defaultSeed: seed }
+      : ({ clock: 'real', realTimeReason: reason, virtualFailure } as const);
+    const retry = { ...run, ...clock, lab: missing?.suitableLab ?? run.lab };
     return testOnClock(host, retry, emit, signal);
   }
   if (countResults(results).failed === 0) failure ??= run.virtualFailure;

@@ -2,7 +2,7 @@ import { chmodSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { Report } from '../../../src/verify/results/history.ts';
-import { type LabFile, runLab, spawnLab, writeLab } from '../../support/cli.ts';
+import { copyBundledLab, type LabFile, runLab, spawnLab, writeLab } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 
 const PREFIX = 'auto-';
@@ -27,8 +27,8 @@ async function testLab(path: string, ...flags: readonly string[]) {
   return { code, stderr, report: JSON.parse(stdout || '{}') as Report };
 }
 
-describe('a program that asks for something that the guest kernel lacks', () => {
-  it('makes the default clock repeat the lab in real time, where its rule breaks the failover', async () => {
+describe('a firewall rule in virtual time', () => {
+  it('of a notify script breaks the failover', async () => {
     const renderConf = (priority: number, notify = '') =>
       `global_defs {\n  script_user root\n}\nvrrp_instance VI {\n  interface eth0\n  virtual_router_id 7\n  version 3\n  advert_int 0.5\n  priority ${priority}\n  virtual_ipaddress {\n    ${VIP}/24\n  }\n  ${notify}\n}\n`;
     const director = { kind: 'director', nginx: './nginx.conf' };
@@ -49,27 +49,57 @@ describe('a program that asks for something that the guest kernel lacks', () => 
     });
     chmodSync(join(dirname(path), 'master.sh'), 0o755);
     const { code, stderr, report } = await testLab(path);
-    expect(report.realTimeReason, stderr).toMatch(/^iptables on lb2 asked for netfilter/);
-    expect(report.virtualTime).toBeUndefined();
+    expect(report.virtualTime, stderr).toBeDefined();
     expect(report.diagnoses[0]?.summary).toContain('-j DROP');
     expect(code).toBe(1);
   });
 
-  it('gives a director with IPVS a kernel that has it', async () => {
+  it.each([
+    `iptables -A INPUT -d ${VIP} -j DROP`,
+    `nft 'table ip t { chain c { type filter hook input priority 0; ip daddr ${VIP} drop; }; }'`,
+    `ipvsadm -E -t ${VIP}:80 -s twos && ipvsadm -C`,
+  ])('starts the lab again with the modules, although the failure of `%s` is ignored', async (command) => {
     const path = writeDirector('ipvs', [
-      { run: { on: 'lb', command: `iptables -A INPUT -d ${VIP} -j DROP || true` } },
+      { run: { on: 'lb', command: `${command} || true` } },
       { check: { responds: 'web' } },
     ]);
-    const { code, stderr, report } = await testLab(path, '--bail');
-    expect(report.realTimeReason, stderr).toMatch(/^iptables on lb asked for netfilter/);
-    expect(report.results.filter(({ verdict }) => verdict === 'failed')).not.toEqual([]);
+    const { code, stdout, stderr } = await runLab(['test', path, '--clock', 'virtual', '--report', `${path}-report`]);
+    expect(stdout, stderr).toMatch(/has only with extra modules.*FAIL expect\.responds.*of virtual time/s);
     expect(code).toBe(1);
+  });
+});
+
+describe('a program that asks for something that User-Mode Linux lacks', () => {
+  const killSockets = 'ss -K -t state established sport = :80 > /dev/null 2>&1';
+
+  it('makes the default clock repeat the lab in real time, where it breaks the connections', async () => {
+    const programs = { reap: { command: `while sleep 1; do ${killSockets}; done` } };
+    const { code, stderr, report } = await testLab(writeDirector('reaper', [{ idle: { for: '3s' } }], { programs }));
+    expect(report.realTimeReason, stderr).toMatch(/^ss on rs1 asked for socket destruction/);
+    expect(report.results).toContainEqual(expect.objectContaining({ id: 'service.idle', verdict: 'failed' }));
+    expect(code).toBe(1);
+  });
+
+  it('ends a test in real time too, on a node with a kernel of its own', async () => {
+    const programs = { reap: { command: `while sleep 1; do ${killSockets}; done` } };
+    const path = writeDirector('own-kernel', [{ idle: { for: '3s' } }], { programs, kernel: 'uml' });
+    expect(await testLab(path, '--clock', 'real')).toMatchObject({
+      code: 3,
+      stderr: expect.stringMatching(/ss on rs1 asked for socket destruction.*kernel: qemu/s),
+    });
+  });
+
+  it('is not keepalived 2.1.5, unless its file tracks a process', async () => {
+    const path = copyBundledLab('dr-keepalived', folder, PREFIX);
+    const { code, stderr, report } = await testLab(path, '--keepalived', '2.1.5');
+    expect(report.virtualTime, stderr).toBeDefined();
+    expect(code).toBe(0);
   }, 600_000);
 
   it('does not let real time pass a lab that had already failed', async () => {
     const path = writeDirector('disagree', [
       { run: { on: 'client', command: '! grep -q "User Mode Linux" /proc/cpuinfo' } },
-      { run: { on: 'client', command: 'iptables -L || true' } },
+      { run: { on: 'client', command: 'arptables -A INPUT -j ACCEPT || true' } },
     ]);
     expect(await testLab(path)).toMatchObject({
       code: 3,
@@ -78,9 +108,8 @@ describe('a program that asks for something that the guest kernel lacks', () => 
   });
 
   it.each([
-    ['nft list ruleset', 'nft on lb asked for netfilter'],
-    ['iptables-legacy -L', 'iptables-legacy on lb asked for netfilter'],
-    ['ipvsadm -A -t 10.7.0.101:80 -s twos', 'a program asked for the module ip_vs_twos'],
+    ['arptables -A INPUT -j DROP', 'on lb asked for'],
+    ['iptables-legacy -L', 'iptables-legacy on lb asked for legacy iptables'],
   ])('ends a test with --clock virtual, although the failure of `%s` is ignored', async (command, message) => {
     const path = writeDirector('refused', [{ run: { on: 'lb', command: `${command} || true` } }]);
     expect(await testLab(path, '--clock', 'virtual')).toMatchObject({
@@ -94,7 +123,7 @@ describe('a program that asks for something that the guest kernel lacks', () => 
     const path = writeDirector('sysctl', [{ contract: 'web' }], { setup: './setup.sh' }, { 'setup.sh': setup });
     expect(await testLab(path, '--clock', 'virtual')).toMatchObject({
       code: 3,
-      stderr: expect.stringContaining('a program on rs1 asked for netfilter'),
+      stderr: expect.stringContaining('a program on rs1 asked for a sysctl of netfilter'),
     });
   });
 });

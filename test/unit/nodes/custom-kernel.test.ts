@@ -12,14 +12,14 @@ afterEach(() => {
   delete process.env['LAB_QEMU'];
 });
 const { qemu } = kernels;
-const DEFAULT_IMAGE = { name: 'qemu', parent: NODE_IMAGE };
+const DEFAULT_IMAGE = { name: 'qemu' };
 
 describe('the QEMU guest kernel', () => {
   it('uses the requested Debian kernel version', () => {
-    expect(qemu.image?.(NODE_IMAGE)).toEqual(DEFAULT_IMAGE);
+    expect(qemu.getLayer?.([])).toEqual(DEFAULT_IMAGE);
     process.env['LAB_QEMU'] = '6.1';
     expect(qemu.validateCustomBuild?.()).toBeUndefined();
-    expect(qemu.image?.(NODE_IMAGE)).toEqual({ ...DEFAULT_IMAGE, arguments: { KERNEL: '6.1' } });
+    expect(qemu.getLayer?.([])).toEqual({ ...DEFAULT_IMAGE, arguments: { KERNEL: '6.1' } });
   });
 
   it('tags a custom kernel by content, ignoring dangling symlinks', () => {
@@ -27,7 +27,7 @@ describe('the QEMU guest kernel', () => {
     writeFileSync(join(folder, 'bzImage'), 'kernel');
     process.env['LAB_QEMU'] = folder;
     expect(qemu.validateCustomBuild?.()).toBeUndefined();
-    const tag = () => getImageTag(qemu.image?.(NODE_IMAGE) ?? NODE_IMAGE);
+    const tag = () => getImageTag(qemu.getLayer?.([]) ?? NODE_IMAGE);
     const before = tag();
     symlinkSync('/nowhere', join(folder, 'lib/modules/7.0-mine/build'));
     expect(tag()).toBe(before);
@@ -52,6 +52,6 @@ describe('the QEMU guest kernel', () => {
     expect(qemu.validateCustomBuild?.()).toMatch(
       /^LAB_QEMU or --qemu specifies \S+, which is missing bzImage or lib\/modules; specify /,
     );
-    expect(qemu.image?.(NODE_IMAGE)).toEqual(DEFAULT_IMAGE);
+    expect(qemu.getLayer?.([])).toEqual(DEFAULT_IMAGE);
   });
 });

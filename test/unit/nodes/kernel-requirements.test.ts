@@ -49,20 +49,17 @@ describe('a setup script', () => {
     ['/usr/sbin/iptables-restore < rules', 'iptables-restore'],
     ['nft -f rules.nft', 'nft'],
     ['iptables -A INPUT \\\n  -j DROP', 'iptables'],
+    ['iptables --flush || echo "no iptables"', 'iptables'],
+    ['iptables -t nat -A PREROUTING -j DNAT --to 1.2.3.4 && exit 0', 'iptables'],
   ])('requires netfilter for %j', (text, command) =>
     expect(getKernelRequirements(lab, withScript(text))).toEqual([
       { need: 'netfilter', reason: `./x.sh calls ${command}` },
     ]),
   );
-  it.each([
-    'ip link set eth0 up',
-    '# iptables -F',
-    'echo iptables -F',
-    'iptables --flush || echo "no iptables"',
-    'iptables -t nat -A PREROUTING -j DNAT --to 1.2.3.4 && exit 0',
-    'if iptables -L; then echo; fi',
-    'nftables',
-  ])('does not require netfilter for %j', (text) => expect(getKernelRequirements(lab, withScript(text))).toEqual([]));
+  it.each(['ip link set eth0 up', '# iptables -F', 'echo iptables -F', 'if iptables -L; then echo; fi', 'nftables'])(
+    'does not require netfilter for %j',
+    (text) => expect(getKernelRequirements(lab, withScript(text))).toEqual([]),
+  );
   it('determines whether the node needs kernel features', () => {
     expect(hasKernelRequirements(lab, withScript('iptables -F'))).toBe(true);
     expect(hasKernelRequirements(lab, withScript('ip link', 'client'))).toBe(false);

@@ -121,12 +121,16 @@ describe('shell scripts', () => {
     ].flatMap((folder) => readdirSync(folder).map((f) => `${folder}/${f}`));
     const calledInImage = [
       'images/node/src/nodectl/nodectl.h',
+      'images/node/src/features/features.c',
+      'images/node/src/features/guest-watch.c',
       'images/node/Dockerfile',
       'images/machine/Dockerfile',
       'images/machine/etc/apt/apt.conf.d/90lab',
       ...scripts,
     ].flatMap((f) =>
-      [...readFileSync(f, 'utf8').matchAll(/(?:\$lib|\/lib\/lab)\/([\w-]+)\.sh/g)].map(([, name]) => name ?? ''),
+      [...readFileSync(f, 'utf8').matchAll(/(?:\$lib|\/lib\/lab|\$\{0%\/\*\})\/([\w-]+)\.sh/g)].map(
+        ([, name]) => name ?? '',
+      ),
     );
     const existing = scripts.filter((f) => f.endsWith('.sh')).map((f) => basename(f, '.sh'));
     expect([...new Set([...called, ...booted, ...calledInImage])].sort()).toEqual(existing.sort());

@@ -43,6 +43,7 @@ async function run(stages: Stage[], { captureError = '', steps = 1, bail = false
     probes: { isPaused: false, setPaused: (isPaused: boolean) => pauses.push(isPaused) },
     emit: vi.fn(),
     beginStep: vi.fn(),
+    requireKernelFeatures: vi.fn(),
     changes: { undoAll: vi.fn() },
     beginStage: () => 1000 * nowMs,
     sync: () => 1000 * nowMs,

@@ -25,8 +25,8 @@
 
 #include "../common/buf.h"
 #include "../common/die.h"
+#include "../features/features.h"
 #include "capture.h"
-#include "features.h"
 #include "link.h"
 
 /* Followed by `length` bytes. Words among them end with NUL. */
@@ -138,6 +138,8 @@ static void enter_container(char **words) {
   snprintf(text, sizeof text, "/run/%s/volume", volume);
   mkdir("fabric", 0755);
   REQUIRE(mount(text, "fabric", NULL, MS_BIND, NULL));
+  /* A node's modprobe must load the same builds as the kernel's. */
+  REQUIRE(mount("/usr/lib/modules", "usr/lib/modules", NULL, MS_BIND, NULL));
   REQUIRE(mount("/dev", "dev", NULL, MS_BIND | MS_REC, NULL));
   REQUIRE(mount("shm", "dev/shm", "tmpfs", 0, NULL));
   REQUIRE(mount("proc", "proc", "proc", 0, NULL));
@@ -236,9 +238,9 @@ static void stop_capture(void) {
   end_turn_at(now_us + RESPONSE_DELAY_US);
 }
 
-static void report_missing_features(void) {
-  for (struct missing_feature feature; read_missing_feature(&feature); end_turn_at(now_us + RESPONSE_DELAY_US))
-    add_event(MISSING, feature.container, 0, feature.text, strlen(feature.text));
+static void report_missing_feature(const struct missing_feature *feature) {
+  add_event(MISSING, feature->container, 0, feature->text, strlen(feature->text));
+  end_turn_at(now_us + RESPONSE_DELAY_US);
 }
 
 static void write_input(struct job *job) {
@@ -324,7 +326,7 @@ static void run_until_deadline(void) {
     for (int i = 0; i < count; i++) {
       struct job *job = find_job((uint32_t)(ready[i].data.u64 >> 8));
       int index = ready[i].data.u64 & 255;
-      if (ready[i].data.u64 == FEATURES_EVENT) report_missing_features();
+      if (ready[i].data.u64 == FEATURES_EVENT) handle_feature_request(report_missing_feature);
       if (!job) continue;
       if (index == STDIN) write_input(job);
       else if (index == PROCESS) finish_job(job);
@@ -375,6 +377,6 @@ int main(void) {
   epoll_fd = REQUIRE(epoll_create1(EPOLL_CLOEXEC));
   timer_fd = REQUIRE(timerfd_create(CLOCK_REALTIME, TFD_CLOEXEC));
   REQUIRE(epoll_ctl(epoll_fd, EPOLL_CTL_ADD, timer_fd, &(struct epoll_event){EPOLLIN, {.u64 = TIMER_EVENT}}));
-  REQUIRE(epoll_ctl(epoll_fd, EPOLL_CTL_ADD, watch_features(), &(struct epoll_event){EPOLLIN, {.u64 = FEATURES_EVENT}}));
+  REQUIRE(epoll_ctl(epoll_fd, EPOLL_CTL_ADD, watch_features(GUEST_MODPROBE), &(struct epoll_event){EPOLLIN, {.u64 = FEATURES_EVENT}}));
   for (;; exchange_frames()) run_until_deadline();
 }

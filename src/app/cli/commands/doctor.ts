@@ -13,6 +13,7 @@ import {
   getLabImages,
   probeKernel,
 } from '../../../deploy/kernels/choose-kernels.ts';
+import { createImageProvider } from '../../../deploy/kernels/kernel-images.ts';
 import { bringUp, takeDown } from '../../../deploy/lifecycle.ts';
 import { getBuildVariable } from '../../../nodes/images/custom-build.ts';
 import { getImageTag, NODE_IMAGE } from '../../../nodes/images/images.ts';
@@ -50,7 +51,7 @@ async function runLabDoctor(argument: string, options: LabOptions & { json?: boo
     await ensureImages(engine, getLabImages(lab), note);
     const failure = await probeNodeStart(engine, signal);
     if (failure) throw failure;
-    const chosen = await explainKernels(engine, lab, (image) => ensureImages(engine, [image], note));
+    const chosen = await explainKernels(engine, lab, createImageProvider(engine, note));
     return [...chosen].map(([node, { kernel, reason }]) => ({ node, kernel, reason }));
   });
   if (options.json) printJson(rows);

@@ -47,7 +47,10 @@ export const imagesListCommand = defineCommand({
 /** `lab images build`: pulls or builds missing images: the commonly used ones, or all with `--all`. */
 export const imagesBuildCommand = defineCommand({
   flags: {
-    all: flag('--all', 'Include rarely used images: MariaDB, a stock kernel, blank nodes and the DPVS dependencies'),
+    all: flag(
+      '--all',
+      'Include rarely used images: MariaDB, firewall modules, a stock kernel, blank nodes and the DPVS dependencies',
+    ),
     verbose: flag('--verbose', 'Show the full build output'),
     registry: registryFlag(),
   },
@@ -194,7 +197,7 @@ function requireRegistry(command: string, option: string | undefined): string {
 
 /** Returns a line listing the images still missing after `lab images build`, if any. */
 export function describeDeferredImages(states: readonly ImageState[]): readonly string[] {
-  const names = states.filter((image) => !image.present).map((image) => image.name);
+  const names = [...new Set(states.flatMap(({ present, name }) => (present ? [] : name)))];
   return names.length === 0
     ? []
     : [`built on first use: ${names.join(', ')}; run \`lab images build --all\` to build them now for offline use`];

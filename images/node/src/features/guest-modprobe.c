@@ -1,9 +1,9 @@
 /*
- * Usage: guest-modprobe [-q] [--] NAME...
+ * Usage: guest-modprobe [--report] [-q] [--] NAME...
  *
  * Loads modules for the guest kernel with virtual time, and reports those that it lacks (features.h). A boot needs a dozen,
  * and kmod's libraries would take ten times as long to start as a module takes to load. It reads modules.alias and modules.dep
- * (modules.dep(5)), and parameters from the kernel's command line.
+ * (modules.dep(5)), and parameters from the kernel's command line. With --report, it only reports.
  */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -86,19 +86,21 @@ static int matches_any(const char *const *patterns, const char *text) {
 
 /*
  * The kernel also asks for names that no kernel has: any interface or generic netlink family that a program looks for, a
- * protocol with its socket type before the protocol alone, and the port of a bridge as if it were a type of link.
+ * protocol with its socket type before the protocol alone, the port of a bridge as if it were a type of link, and an
+ * expression of nftables for one family before the one for all.
  */
 static int is_feature(const char *request) {
-  return matches_any((const char *[]){"net-*", "rtnl-link-*", "ip_vs_*", "tcp[-_]*", "fs-*", NULL}, request) &&
-         !matches_any((const char *[]){"*-family-*", "*-type-*", "*_slave", NULL}, request);
+  static const char *const features[] = {"net-*", "rtnl-link-*", "ip_vs_*", "tcp[-_]*", "fs-*", "nft-*", "ipt_*", "ip6t_*", "nfct-helper-*", NULL};
+  static const char *const guesses[] = {"*-family-*", "*-type-*", "*_slave", "nft-expr-[0-9]*", NULL};
+  return matches_any(features, request) && !matches_any(guesses, request);
 }
 
 int main(int argc, char **argv) {
   struct utsname kernel;
-  int status = 0;
+  int status = 0, only_reports = argc > 1 && strcmp(argv[1], "--report") == 0;
   if (uname(&kernel) < 0 || chdir("/lib/modules") < 0 || chdir(kernel.release) < 0) die("cannot find the modules: %s", strerror(errno));
   for (int i = 1; i < argc; i++) {
-    if (argv[i][0] == '-' || load_module(argv[i])) continue;
+    if (argv[i][0] == '-' || (!only_reports && load_module(argv[i]))) continue;
     if (is_feature(argv[i])) dprintf(open(MISSING_MODULES_FIFO, O_WRONLY), "%s\n", argv[i]);
     status = 1;
   }
