@@ -11,7 +11,7 @@ RUN cd /usr/local/bin && rm apt apt-get yum dnf apk journalctl tcpdump svc guest
  && apt-get purge -yq --autoremove frr 'nginx*' mariadb-client-core dropbear-bin dnsmasq-base && rm -rf /etc/frr \
  && apt-get install -yq --no-install-recommends --reinstall init-system-helpers keepalived ipvsadm \
     systemd systemd-sysv dbus linux-sysctl-defaults ifupdown sudo vim wget python3 perl-doc ca-certificates \
-    socat cron lsof ufw firewalld selinux-utils \
+    socat cron lsof e2fsprogs ufw firewalld selinux-utils \
  && cd /tmp && apt-get download -q nginx nginx-common && for deb in *.deb; do dpkg-deb -x "$deb" /; done \
  && ln -s /etc/nginx/sites-available/default /etc/nginx/sites-enabled/ \
  && cp /usr/share/nginx/html/index.html /var/www/html/index.nginx-debian.html \
@@ -33,7 +33,7 @@ RUN lib=/usr/local/lib/lab && cd $lib && chmod 755 ./*.sh ./*.py && mkdir -p /la
  && ln -s ../sysctl.conf /etc/sysctl.d/99-sysctl.conf \
  && ln -s /lab/sysctl.conf /etc/sysctl.d/51-lab.conf && ln -s /lab/sysctl-links.conf /etc/sysctl.d/52-lab-links.conf \
  && systemctl enable lab-shutdown.service && systemctl disable firewalld && rm /etc/systemd/system/timers.target.wants/* && systemctl set-default multi-user.target \
- && systemctl mask getty.target ldconfig.service systemd-tmpfiles-clean.timer modprobe@.service systemd-journal-catalog-update.service \
+ && systemctl mask getty.target ldconfig.service e2scrub_reap.service systemd-tmpfiles-clean.timer modprobe@.service systemd-journal-catalog-update.service \
     dev-hugepages.mount sys-kernel-debug.mount sys-kernel-tracing.mount sys-fs-fuse-connections.mount systemd-binfmt.service \
     dev-mqueue.mount kmod-static-nodes.service ifupdown-pre.service systemd-journal-flush.service systemd-random-seed.service \
     systemd-remount-fs.service systemd-tmpfiles-setup-dev.service systemd-tmpfiles-setup-dev-early.service \

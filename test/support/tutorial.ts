@@ -6,9 +6,6 @@ import { setUpLabSuite } from './docker.ts';
 /** A node may have to build its image, and to install packages on an emulated CPU. */
 const TIMEOUT_MS = 900_000;
 
-/** A blank node that needs no netfilter, on the faster kernel. */
-export const FAST_BLANK = { manual: true, kernel: 'uml', carrier: true } as const;
-
 /** Starts a lab for the tests of a file, which type into it one after the other. */
 export function setUpTutorial(lab: string, segments: object, nodes: object) {
   vi.setConfig({ testTimeout: TIMEOUT_MS, hookTimeout: TIMEOUT_MS });

@@ -11,6 +11,9 @@ import stat
 from pathlib import Path
 
 STATE = Path('/lab/machine')
+# The layers of the overlay, on a kernel that has one. See mount-disk.sh.
+UPPER, IMAGE = f'{STATE}/layers/upper', f'{STATE}/image'
+HAS_OVERLAY = os.path.isdir(UPPER)
 # Temporary files, accounts, and what the installation of the same packages creates again.
 IGNORED = re.compile(r"""
     /(dev|fabric|lab|proc|run|sys|tmp)
@@ -36,12 +39,26 @@ created_ns, saved_ns = ((STATE / name).stat().st_mtime_ns for name in ('created'
 installed_ns = (STATE / 'known-files').stat().st_mtime_ns
 
 
+def is_copy(path, info):
+    """An overlay also copies a file that is only opened for writing, and the folders above a file."""
+    if not HAS_OVERLAY or not os.path.lexists(IMAGE + path):
+        return False
+    original = os.lstat(IMAGE + path)
+    fields = ['st_mode', 'st_uid', 'st_gid'] + ([] if stat.S_ISDIR(info.st_mode) else ['st_size', 'st_mtime_ns'])
+    return all(getattr(info, field) == getattr(original, field) for field in fields)
+
+
 def walk(folder):
-    for entry in sorted(os.scandir(folder), key=lambda entry: entry.name):
-        if not IGNORED.fullmatch(entry.path):
-            yield entry.path, entry.stat(follow_symlinks=False)
-            if entry.is_dir(follow_symlinks=False):
-                yield from walk(entry.path)
+    for name in sorted(os.listdir(UPPER + folder if HAS_OVERLAY else folder)):
+        path = os.path.join(folder, name)
+        # The upper layer has a marker in place of a deleted file.
+        if IGNORED.fullmatch(path) or not os.path.lexists(path):
+            continue
+        info = os.lstat(path)
+        if not is_copy(path, info):
+            yield path, info
+        if stat.S_ISDIR(info.st_mode):
+            yield from walk(path)
 
 
 def describe(path, info):

@@ -17,16 +17,25 @@ start_systemd() {
 # The guest has one CPU, which a real-time process such as corosync could keep for 950 ms at a time. This gives the others
 # their 50 ms in every 100 (kernel/sched/deadline.c, since Linux 6.12).
 period=/sys/kernel/debug/sched/fair_server/cpu0/period
-if mount -t debugfs debugfs /sys/kernel/debug 2> /dev/null && [ -e $period ]; then echo 100000000 > $period || true; fi
+if grep -qw debugfs /proc/filesystems && mount -t debugfs debugfs /sys/kernel/debug 2> /dev/null && [ -e $period ]; then echo 100000000 > $period || true; fi
+
+# User-Mode Linux knows nothing of a carrier until it is set. A link may also have been cut before a reboot.
+if [ -e $state/disk ]; then
+  for number in $(seq "$(wc -l < /lab/guest)"); do
+    "${0%/*}/set-carrier.sh" "$number" off
+    "${0%/*}/set-carrier.sh" "$number" "$(cat "/lab/carrier-$number" 2> /dev/null || echo on)"
+  done
+fi
 
 mkdir -p /run/lab/units
 # The oldest child of lvslab's init is its agent, which has the management link.
 ln -s "/proc/$(pgrep -oP "$(pgrep -xP 1 guest-init)")/ns/net" /run/lab/management
+# What the user has typed is the difference from this. Some defaults depend on the memory, which varies from boot to boot.
+/usr/lib/systemd/systemd-sysctl || true
+"${0%/*}/read-machine.sh" network > $state/initial-network
 if [ -e $state/saved ]; then
   start_systemd
 else
-  /usr/lib/systemd/systemd-sysctl || true
-  "${0%/*}/read-machine.sh" network > $state/initial-network
   touch /run/lab/restoring
   trap 'echo "line $LINENO of the restore script failed: $BASH_COMMAND"' ERR
   # shellcheck source=/dev/null

@@ -1,4 +1,5 @@
 #!/bin/sh
+# Usage: prepare-machine.sh KERNEL
 # Runs in the container of a blank node, before its kernel boots.
 set -eu
 socat TCP-LISTEN:3142,bind=169.254.77.1,fork,reuseaddr UNIX-CONNECT:/fabric/mirror.sock &
@@ -8,4 +9,9 @@ rm -f /.dockerenv
 od -An -N16 -tx1 /dev/urandom | tr -d ' ' > /etc/machine-id
 find /etc /var/www /usr/share/nginx > /lab/machine/known-files
 cp /etc/passwd /etc/group /lab/machine
+if [ "$1" = uml ]; then
+  # A sparse file, for mount-disk.sh. It already reads as zeros.
+  mke2fs -q -t ext4 -J size=32 -E assume_storage_prezeroed=1,nodiscard /lab/machine/disk 16G > /dev/null
+  mkdir /lab/machine/layers /lab/machine/image
+fi
 touch /lab/machine/created

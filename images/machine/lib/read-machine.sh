@@ -1,7 +1,7 @@
 #!/bin/bash
 # Usage: read-machine.sh network|programs|files|list_packages
 # Prints a part of a blank node's state, in sections that begin with a line `@@ NAME`. See src/deploy/machines/state.ts.
-# It loads no kernel module. `files` also works outside the guest, where it is much faster.
+# It loads no kernel module. `files` is started outside the guest, where it is much faster than under QEMU.
 set -eu
 state=/lab/machine
 
@@ -31,9 +31,10 @@ network() {
     section ipvs-timeouts ipvsadm -L --timeout
     section ipvs-daemons ipvsadm -L --daemon
   fi
-  [ ! -d /sys/module/ip_set ] || section ipset ipset save
+  if [ -d /sys/module/ip_set ] && command -v ipset > /dev/null; then section ipset ipset save; fi
   [ -d /sys/module/nf_tables ] || return 0
-  for tool in iptables ip6tables arptables; do section $tool $tool-save; done
+  for tool in iptables ip6tables; do section $tool $tool-save; done
+  if nft list tables arp | grep -q .; then section arptables arptables-save; fi
   section nft nft --stateless list ruleset
 }
 
@@ -42,7 +43,7 @@ list_daemons() {
   # One whose shell is still open counts if it listens.
   pids=$(ps -e -o pid=,ppid=,unit=,comm= | awk -v sockets="$(ss -Hlntup | xargs)" '
     { name[$1] = $4 }
-    $3 != "init.scope" || $4 ~ /^(guest-init|timeout)$/ { next }
+    $3 != "init.scope" || $4 ~ /^(guest-init|guest-watch|timeout)$/ { next }
     $2 == 1 || name[$2] == "bash" && index(sockets, "pid=" $1 ",") { print $1 }')
   for pid in $pids; do
     printf '%s\t%s\n' "$(readlink "/proc/$pid/cwd")" "$(tr '\0\n' '\t\r' < "/proc/$pid/cmdline")"
@@ -78,6 +79,8 @@ list_packages() {
 }
 
 files() {
+  # Only the guest can read its disk.
+  if [ -e $state/disk ] && [ ! -d $state/layers/upper ]; then exec nodectl exec -- "$0" files < /dev/null; fi
   section files "${0%/*}/list-changes.py"
   section packages comm -13 <(sort $state/packages) <(list_packages | sort)
   for file in passwd group; do section $file comm -13 <(sort $state/$file) <(sort /etc/$file); done

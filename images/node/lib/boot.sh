@@ -1,6 +1,6 @@
 #!/bin/sh
-# Boots the node's guest kernel. /lab/kernel holds the name of the launcher script in this folder and the guest's
-# memory limit in MB (allocated on demand). /lab/guest has one line per interface:
+# Boots the node's guest kernel. /lab/kernel holds the name of the launcher script in this folder, the guest's memory
+# limit in MB (allocated on demand), and `carrier` if the guest must notice a cut link. /lab/guest has one line per interface:
 #   raw|tap DEVICE MTU [MAC QUEUES]
 # `raw` attaches the guest through a packet socket, `tap` through a bridged tap device. MAC and QUEUES are set for NICs
 # that a userspace program drives.
@@ -8,7 +8,7 @@ set -eu
 lib=${0%/*}
 # Tells a failure of this script from one of the guest, which replaces it and reports in the same file.
 trap 'echo "failed: the preparation of its guest kernel failed" > /lab/state.new && mv /lab/state.new /lab/state' EXIT
-read -r kernel megabytes < /lab/kernel
+read -r kernel megabytes carrier < /lab/kernel
 
 # The container's network stack must neither respond nor send on these interfaces. Offloads are disabled because the
 # guest reads and writes raw frames.
@@ -43,6 +43,14 @@ while read -r transport device mtu mac queues; do
   set -- "$@" "tap,$tap,$mtu${mac:+,$mac,$queues}"
 done < /lab/guest
 
-# See images/machine.
-[ ! -d /lab/machine ] || "$lib/prepare-machine.sh"
-exec "$lib/$kernel.sh" "$megabytes" /usr/local/bin/guest-init "$@"
+rm -f /lab/carrier-*
+[ -z "$carrier" ] || "$lib/carriers.sh" < /dev/null > /dev/null 2>&1 &
+
+init=/usr/local/bin/guest-init
+[ "$kernel" != uml ] || init=/usr/local/bin/guest-watch
+if [ -d /lab/machine ]; then
+  # See images/machine.
+  "$lib/prepare-machine.sh" "$kernel"
+  [ ! -e /lab/machine/disk ] || init=$lib/mount-disk.sh
+fi
+exec "$lib/$kernel.sh" "$megabytes" "$init" "$@"

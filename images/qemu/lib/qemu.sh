@@ -65,7 +65,7 @@ done
 if [ -n "$has_carrier" ]; then
   monitor=/dev/shm/monitor
   mkfifo "$monitor.in" "$monitor.out"
-  "$lib/carriers.sh" "$monitor" < /dev/null > /dev/null 2>&1 &
+  cat "$monitor.out" < /dev/null > /dev/null 2>&1 &
   set -- "$@" -chardev "pipe,id=monitor,path=$monitor" -mon monitor
 fi
 for tag in root usr; do

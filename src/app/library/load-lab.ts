@@ -102,5 +102,12 @@ export function loadLab(
     node.kernel === 'auto' &&
     requiredHugePagesMb(node) === undefined &&
     (kernel === HOST_KERNEL || hasKernelRequirements(lab, node));
+  const blank = lab.nodes.find((node) => node.isBlank && takesKernel(node));
+  if (blank && kernel === HOST_KERNEL)
+    throw usageError(
+      'blank-node-kernel',
+      `--kernel ${kernel} does not apply to the blank node ${blank.name}, which boots systemd on a kernel of its own`,
+      'use `--kernel uml` or `--kernel qemu`',
+    );
   return { ...lab, nodes: lab.nodes.map((node) => (takesKernel(node) ? { ...node, kernel } : node)) };
 }

@@ -73,7 +73,7 @@ export async function saveLab(executor: LabExecutor, folder: string, note: (text
 /** Copies the regular files at these paths, and nothing else that the node may send. */
 async function downloadFiles(executor: LabExecutor, node: string, paths: readonly string[], folder: string) {
   const command = ['tar', '--create', '--absolute-names', '--hard-dereference', '--null', '--files-from=-'];
-  const tar = await executor.engine.execStream(executor.getContainerId(node), command);
+  const tar = await executor.engine.execStream(executor.getContainerId(node), executor.wrapCommand(command, []));
   tar.stdin.end(paths.map((path) => `${path}\0`).join(''));
   const errors = text(tar.stderr);
   for await (const entry of tar.stdout.pipe(extract())) {

@@ -101,8 +101,7 @@ export function resolveNode(resolver: Resolver, name: string): LabNode {
   const node = {
     name,
     kind: raw.kind,
-    // Only the stock kernel has netfilter.
-    kernel: isBlank && kernel === 'auto' ? CUSTOMIZABLE_KERNEL : kernel,
+    kernel,
     needs: [...new Set([...((driver && lab.needs) ?? []), ...(raw.needs ?? [])])],
     ...(driver && { driver }),
     ...(raw.workers && { workers: raw.workers }),
@@ -112,7 +111,7 @@ export function resolveNode(resolver: Resolver, name: string): LabNode {
     interfaces,
     devices,
     // DPVS owns a virtio NIC, and its KNI device stays up. Its driver rejects `carrier: true`.
-    carrier: raw.carrier ?? (ports !== 'virtio' && needsCarrier(lab, name)),
+    carrier: raw.carrier ?? (isBlank || (ports !== 'virtio' && needsCarrier(lab, name))),
     lips: [],
     routes: [],
     sysctls: resolveSysctls(scope.at('sysctls'), name, raw, [...interfaces, ...devices]),

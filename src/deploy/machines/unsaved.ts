@@ -22,7 +22,7 @@ async function readFile(executor: LabExecutor, node: string, path: string): Prom
 }
 
 /**
- * Reads the whole state of a blank node, and its network at the first boot.
+ * Reads the whole state of a blank node, and its network when it booted.
  * @throws ObservationError if the node is not running.
  */
 export async function readTypedState(executor: LabExecutor, node: string) {

@@ -3,7 +3,7 @@
 import { expect, it } from 'vitest';
 import { Lab } from '../../../src/app/library/index.ts';
 import { runLab, runLabOk } from '../../support/cli.ts';
-import { FAST_BLANK, setUpTutorial } from '../../support/tutorial.ts';
+import { setUpTutorial } from '../../support/tutorial.ts';
 
 const LAB = 'typed-dr';
 const VIP = '10.45.0.100';
@@ -34,10 +34,10 @@ const { type, saveAndRestart, expectVerdict } = setUpTutorial(
   { lan: '10.45.0.0/24' },
   {
     client: { kind: 'client', lan: '10.45.0.9' },
-    lb1: { kind: 'director', lan: '10.45.0.11', ...FAST_BLANK },
-    lb2: { kind: 'director', lan: '10.45.0.12', ...FAST_BLANK },
-    rs1: { kind: 'realserver', lan: '10.45.0.21', ...FAST_BLANK },
-    rs2: { kind: 'realserver', lan: '10.45.0.22', ...FAST_BLANK },
+    lb1: { kind: 'director', lan: '10.45.0.11', manual: true },
+    lb2: { kind: 'director', lan: '10.45.0.12', manual: true },
+    rs1: { kind: 'realserver', lan: '10.45.0.21', manual: true },
+    rs2: { kind: 'realserver', lan: '10.45.0.22', manual: true },
   },
 );
 

@@ -3,7 +3,7 @@
 import { expect, it } from 'vitest';
 import { runLabOk } from '../../support/cli.ts';
 import { docker } from '../../support/docker.ts';
-import { FAST_BLANK, setUpTutorial } from '../../support/tutorial.ts';
+import { setUpTutorial } from '../../support/tutorial.ts';
 
 const LAB = 'typed-haproxy';
 const { up, type, saveAndRestart, expectVerdict } = setUpTutorial(
@@ -11,7 +11,7 @@ const { up, type, saveAndRestart, expectVerdict } = setUpTutorial(
   { lan: '10.47.0.0/24' },
   {
     client: { kind: 'client', lan: '10.47.0.9' },
-    lb: { kind: 'director', lan: '10.47.0.11', builds: { haproxy: '2.6' }, ...FAST_BLANK },
+    lb: { kind: 'director', lan: '10.47.0.11', builds: { haproxy: '2.6' }, manual: true },
     rs1: { kind: 'realserver', lan: '10.47.0.21', serve: ['80/tcp'] },
     rs2: { kind: 'realserver', lan: '10.47.0.22', serve: ['80/tcp'] },
   },

@@ -1,13 +1,13 @@
-/** Types a NAT director with a firewall into a blank node with the default kernel, and Red Hat's commands into its server. */
+/** Types a NAT director with a firewall into a blank node on QEMU, and Red Hat's commands into its server. */
 import { expect, it } from 'vitest';
-import { FAST_BLANK, setUpTutorial } from '../../support/tutorial.ts';
+import { setUpTutorial } from '../../support/tutorial.ts';
 
 const LAB = 'typed-nat';
 const VIP = '10.46.0.100';
 const NODES = {
   client: { kind: 'client', wan: '10.46.0.9' },
-  lb: { kind: 'director', wan: '10.46.0.1', lan: '10.46.1.1', manual: true },
-  rs: { kind: 'realserver', lan: '10.46.1.21', ...FAST_BLANK },
+  lb: { kind: 'director', wan: '10.46.0.1', lan: '10.46.1.1', manual: true, kernel: 'qemu' },
+  rs: { kind: 'realserver', lan: '10.46.1.21', manual: true },
 };
 const { up, type, saveAndRestart, expectVerdict } = setUpTutorial(
   LAB,
@@ -28,6 +28,8 @@ it('has the usual tools, and every file of its packages', async () => {
   );
   expect(missing).toBe('');
 });
+
+it('has arptables on QEMU', () => type('lb', 'arptables -A INPUT -d 10.46.0.200 -j DROP; arptables -F'));
 
 it('reaches no host but the mirror', async () => {
   const command =

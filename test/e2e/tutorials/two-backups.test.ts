@@ -1,6 +1,6 @@
 /** Types keepalived into three web servers that share a VIP. */
 import { it } from 'vitest';
-import { FAST_BLANK, setUpTutorial } from '../../support/tutorial.ts';
+import { setUpTutorial } from '../../support/tutorial.ts';
 
 const DIRECTORS = ['lb1', 'lb2', 'lb3'];
 const { type, expectVerdict } = setUpTutorial(
@@ -9,7 +9,7 @@ const { type, expectVerdict } = setUpTutorial(
   {
     client: { kind: 'client', lan: '10.48.0.9' },
     ...Object.fromEntries(
-      DIRECTORS.map((name, i) => [name, { kind: 'director', lan: `10.48.0.${11 + i}`, ...FAST_BLANK }]),
+      DIRECTORS.map((name, i) => [name, { kind: 'director', lan: `10.48.0.${11 + i}`, manual: true }]),
     ),
   },
 );

@@ -40,7 +40,7 @@ describe('a DPVS director with virtio ports', () => {
   const files = generateFiles(lab, 'lb');
 
   it('runs a guest kernel with huge pages and passes the NICs to DPVS with their MAC addresses', () => {
-    expect(files['/lab/kernel']).toBe('qemu 1088,704\n');
+    expect(files['/lab/kernel']).toBe('qemu 1088,704 carrier\n');
     const [wan, lan] = getNode(lab, 'lb').interfaces.map((iface) => iface.mac);
     expect(files['/lab/guest']).toBe(`tap dpdk0.kni 1500 ${wan} 1\ntap dpdk1.kni 1500 ${lan} 1\n`);
   });
@@ -70,7 +70,7 @@ describe('a DPVS director with virtio ports', () => {
 describe('workers and bonds on virtio ports', () => {
   it('adds a queue per NIC and more huge pages for each worker', () => {
     const files = generateFiles(loadVirtioLab('dpvs-workers'), 'lb');
-    expect(files['/lab/kernel']).toBe('qemu 1328,944\n');
+    expect(files['/lab/kernel']).toBe('qemu 1328,944 carrier\n');
     expect(files['/lab/guest']).toMatch(/^tap \S+ 1500 \S+ 4\ntap \S+ 1500 \S+ 4\n$/);
   });
   it("puts the bond's MAC address on its first member, where DPDK reads it", () => {
