@@ -89,3 +89,6 @@ export function getMaglevWeights(weights: readonly number[]): readonly number[] 
 export function getEffectiveLimit(limit: number, workers: number): number | undefined {
   return limit - (limit % workers) || undefined;
 }
+
+/** Schedulers with which every director picks the same real server for a connection. */
+export const DETERMINISTIC_SCHEDULERS: readonly string[] = ['sh', 'mh'];

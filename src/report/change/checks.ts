@@ -217,9 +217,7 @@ export function compareOutages(runs: Versions<VersionRun>, lines: readonly Chang
     const [oldMs, newMs] = [before, after].map(getOutageMs);
     return before && after && oldMs !== undefined && newMs !== undefined ? { before, after, oldMs, newMs } : [];
   });
-  // With two masters, the connections may never have passed through the director that fails.
-  const hadOneMaster = Object.values(runs.old.snapshot?.owners ?? {}).every((owners) => !owners[1]);
-  // With ECMP, chance decides how many of them did.
+  // With ECMP, chance decides how many connections move to another director.
   const mayUseEcmp = getRoutingDomains(runs.old.lab).length > 0;
   const format = (ms: number) => (Number.isFinite(ms) ? formatMs(ms) : 'no recovery');
   return [...groupBy(pairs, ({ after }) => `${after.stepKey} ${after.isHealed}`).values()].flatMap(
@@ -230,8 +228,8 @@ export function compareOutages(runs: Versions<VersionRun>, lines: readonly Chang
       const broken = same.find(({ before, after }) => {
         const { flows = 0, flowsBroken = 0 } = after.metrics ?? {};
         return (
-          hadOneMaster &&
           after.id === 'failover.outage' &&
+          Number(before.metrics?.['flowsSurvived']) > 0 &&
           before.metrics?.['flowsBroken'] === 0 &&
           flowsBroken > 0 &&
           (!mayUseEcmp || flowsBroken === flows)

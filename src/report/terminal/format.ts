@@ -396,8 +396,11 @@ function describeMeasurements(results: readonly CheckResult[]): string {
   const outages = results
     .filter(({ metrics }) => metrics?.['outageMs'] !== undefined)
     .sort((a, b) => getOutageMs(b) - getOutageMs(a));
-  const describeOutage = ({ value, metrics }: CheckResult) =>
-    metrics?.['budgetMs'] === undefined ? value : `${value} (limit ${formatMs(metrics['budgetMs'])})`;
+  const describeOutage = ({ value = '', metrics }: CheckResult) => {
+    const [outage, ...sideEffects] = value.split(', ');
+    const limit = metrics?.['budgetMs'] === undefined ? '' : ` (limit ${formatMs(metrics['budgetMs'])})`;
+    return [`${outage}${limit}`, ...sideEffects].join(', ');
+  };
   const fault = outages.find(({ id }) => !RECOVERY_OUTAGE_IDS.includes(id));
   const recovery = outages.find((result) => RECOVERY_OUTAGE_IDS.includes(result.id) && getOutageMs(result) > 0);
   const others = results.filter(

@@ -11,6 +11,8 @@ import { canHoldIdleConnections, getServiceApp } from '../../nodes/apps/index.ts
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { parseProxyDurationMs } from '../../programs/common/proxy-config.ts';
 import { PROXY_PROGRAMS } from '../../programs/index.ts';
+import { getActiveDirectors } from '../analysis/directors.ts';
+import { createFaultPathTest } from '../analysis/fault-path.ts';
 import { getRequestTimeoutMs } from '../analysis/requests.ts';
 import { listExpectedServers } from '../analysis/responses.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
@@ -96,7 +98,15 @@ function listServingNodes(recording: Recording, series: ProbeSeries, { fault }: 
   return [...new Set([fault.node, ...nodes])].filter((node) => nodes.includes(node) && !faulty.includes(node));
 }
 
-/** The servers of a series to which no connection could be held. */
+/** Returns the target of a fault if connections can go through it, although it is none of their servers. */
+function findForwardingTarget(recording: Recording, { service }: ProbeSeries, { fault, heals, lab }: Phase) {
+  if (heals || recording.faultsAt().some(({ node }) => node === fault.node)) return undefined;
+  const { kind } = getNode(lab, fault.node);
+  const isActive = () => getActiveDirectors(recording, service).some(({ name }) => name === fault.node);
+  return kind === 'switch' || (kind === 'director' && isActive()) ? fault.node : undefined;
+}
+
+/** The servers of a series, and the target of the fault, that no held connection could be made to reach. */
 interface UnheldServers {
   readonly service: string;
   readonly client: string;
@@ -104,8 +114,8 @@ interface UnheldServers {
 }
 
 /**
- * Holds a connection or a UDP flow to every server of these series. If responses do not name their server, it opens one for
- * each real server, and leaves the rest to the scheduler.
+ * Holds a connection or a UDP flow to every server of these series, and one through the target of the fault. If responses do not
+ * name their server, it opens one for each real server, and leaves the others to the scheduler.
  */
 export function createHoldAction(phase: Phase, all: readonly ProbeSeries[] = []): Action<readonly UnheldServers[]> {
   return { name: `hold connections (${phase.key})`, run: (testbed) => holdToEveryServer(testbed, phase, all) };
@@ -126,52 +136,79 @@ async function holdToEveryServer(
   });
   await holdConnectionsOpen(testbed, wanted);
   const unheld: UnheldServers[] = [];
-  for (const { servers, ...series } of wanted) {
-    const { service, client } = series;
-    const listMissed = (names: readonly string[] = servers.slice(0, MAX_HELD_SERVERS)) => {
-      const reached = listResponders([...groupByConnection(testbed.recording, series, startUs).values()].flat());
-      return reached[0] ? names.filter((name) => !reached.includes(name)) : [];
-    };
-    const trySources = async (sources: string[]) => {
-      for (let round = 0; sources.length > 0 && listMissed()[0]; round++) {
-        // A flow begins with the probe's next request, so rounds of one size would keep in step with a rotation.
-        const count = service.protocol === 'udp' ? 1 + (round % 3) : 1;
-        if (!(await addConnections(testbed, series, sources.splice(0, count), listMissed(), startUs))) return;
-      }
-    };
-    const recent = listRecentResponders(testbed.recording, series);
-    if (recent[1] ?? listMissed(recent)[0]) await trySources(Array(SOURCE_ADDRESS_COUNT).fill(''));
-    const isJudged = (phase.step.flow ?? phase.step.failback?.flow) !== undefined || service.protocol === 'udp';
-    if (isJudged && listMissed()[0] && client === getPrimaryClient(testbed.lab, service).name)
-      await trySources([...(await addClientAddresses(testbed, series))]);
-    if (listMissed(servers)[0]) unheld.push({ service: service.name, client, servers: listMissed(servers) });
+  for (const { servers, service, client } of wanted) {
+    const missed = await holdToMissedNodes(testbed, phase, { service, client }, servers, startUs);
+    if (missed.length > 0) unheld.push({ service: service.name, client, servers: missed });
   }
   return unheld;
 }
 
-/** Opens a connection from each source, and keeps the first to each of these servers. Returns whether all have opened. */
-async function addConnections(
+/** Opens more connections until a series reaches these servers and the target of the fault. Returns the nodes that it still misses. */
+async function holdToMissedNodes(
   testbed: Testbed,
+  phase: Phase,
   series: ProbeSeries,
-  sources: readonly string[],
   servers: readonly string[],
   startUs: number,
-): Promise<boolean> {
-  const { probes } = testbed;
+): Promise<readonly string[]> {
+  const { fault, step } = phase;
+  const { service, client } = series;
+  const listConnections = () => groupByConnection(testbed.recording, series, startUs);
+  if (listConnections().size === 0) return [];
+  const forwarder = findForwardingTarget(testbed.recording, series, phase);
+  const isTarget = (name: string) => name === fault.node;
+  const namesServers = listResponders([...listConnections().values()].flat()).length > 0;
+  const nodes = [...new Set([forwarder ?? [], servers.filter((name) => namesServers || isTarget(name))].flat())];
+  /** Returns the nodes that each connection reaches, by its port. */
+  const readReached = async () => {
+    // The probe reports a connection before the capture has its frames.
+    const connections = listConnections();
+    await testbed.sync();
+    const isOnPath = nodes.some(isTarget) ? createFaultPathTest(testbed.recording, series, fault) : undefined;
+    const listNodes = (samples: readonly ProbeSample[]) => [
+      ...listResponders(samples),
+      ...(isOnPath?.(samples) ? [fault.node] : []),
+    ];
+    return new Map([...connections].map(([port, samples]) => [port, listNodes(samples)]));
+  };
+  const reached = await readReached();
+  const listMissed = (names: readonly string[]) => names.filter((name) => ![...reached.values()].flat().includes(name));
+  const sought = nodes.slice(0, MAX_HELD_SERVERS + (forwarder ? 1 : 0));
+  const trySources = async (sources: string[]) => {
+    for (let round = 0; sources.length > 0 && listMissed(sought).length > 0; round++) {
+      // A flow begins with the probe's next request, so rounds of one size would keep in step with a rotation.
+      const count = service.protocol === 'udp' ? 1 + (round % 3) : 1;
+      const areOpen = await addConnections(testbed, series, sources.splice(0, count), startUs);
+      for (const [port, names] of await readReached()) {
+        if (reached.has(port)) continue;
+        if (listMissed(sought).some((name) => names.includes(name))) reached.set(port, names);
+        else testbed.probes.drop(series, port);
+      }
+      await testbed.probes.sync();
+      if (!areOpen) return;
+    }
+  };
+  const recent = listRecentResponders(testbed.recording, series);
+  const missesTarget = () => listMissed(nodes).some(isTarget);
+  const mayVaryByPort = recent.length > 1 || listMissed(recent).length > 0 || missesTarget();
+  if (mayVaryByPort) await trySources(Array(SOURCE_ADDRESS_COUNT).fill(''));
+  const isJudged = (step.flow ?? step.failback?.flow) !== undefined || service.protocol === 'udp';
+  // A router may hash only the addresses.
+  const needsAddresses = isJudged ? listMissed(sought).length > 0 : forwarder !== undefined && missesTarget();
+  if (needsAddresses && client === getPrimaryClient(testbed.lab, service).name)
+    await trySources([...(await addClientAddresses(testbed, series))]);
+  return listMissed(nodes);
+}
+
+/** Opens a connection from each source. Returns whether all have opened. */
+async function addConnections(testbed: Testbed, series: ProbeSeries, sources: readonly string[], startUs: number) {
   const known = groupByConnection(testbed.recording, series, startUs);
-  const listAdded = () =>
-    [...groupByConnection(testbed.recording, series, startUs)].filter(([port]) => !known.has(port));
+  const countAdded = (recording: Recording) =>
+    [...groupByConnection(recording, series, startUs).keys()].filter((port) => !known.has(port)).length;
   await testbed.sleep(sources.length * (series.service.requestPauseMs ?? 0));
-  for (const source of sources) probes.add(series, source);
-  const areOpen = await testbed.waitUntil(
-    () => listAdded().length >= sources.length,
-    getRequestTimeoutMs(series.service, WATCH_MS),
-  );
-  const missed = new Set(servers);
-  for (const [port, samples] of listAdded())
-    if (!listResponders(samples).some((name) => missed.delete(name))) probes.drop(series, port);
-  await probes.sync();
-  return areOpen;
+  for (const source of sources) testbed.probes.add(series, source);
+  const timeoutMs = getRequestTimeoutMs(series.service, WATCH_MS);
+  return testbed.waitUntil((recording) => countAdded(recording) >= sources.length, timeoutMs);
 }
 
 /** The checks of a state add and remove this many extra addresses at most. */

@@ -4,7 +4,7 @@ import { getAnyService, getNode, getRealServerName } from '../../core/model/look
 import { isVirtualService, type Service } from '../../core/model/service.ts';
 import { getActiveDirectors } from '../analysis/directors.ts';
 import { getRequestTimeoutMs } from '../analysis/requests.ts';
-import { hasRecovered, measureHeldConnections, measureOutage, measureStream, readSeries } from '../analysis/samples.ts';
+import { hasRecovered, measureOutage, measureStream, readSeries } from '../analysis/samples.ts';
 import { getServerWeights } from '../analysis/tables.ts';
 import { findAdverts } from '../analysis/vrrp-sender.ts';
 import type { Probes } from '../collect/probes.ts';
@@ -66,10 +66,10 @@ export function observeOutage(recording: Recording, phase: Phase, damage: Damage
     startUs,
     changeMs: phase.heals ? 0 : (changedUs - startUs) / 1000,
     settledUs: recording.result(createSettleAction(phase)).endUs,
+    samples,
     requests,
     outage: measureOutage(requests, startUs, rerouted),
     stream: measureStream(samples, startUs),
-    held: measureHeldConnections(samples, change.startUs),
     deadServers: readDeadServers(recording, phase, damage.service),
   };
 }

@@ -75,11 +75,15 @@ export function isHeld({ kind }: ProbeSample): boolean {
   return kind === 'held' || kind === 'idle';
 }
 
+function getConnectionKey({ n, port }: ProbeSample): string {
+  return `${n} ${port}`;
+}
+
 /** Returns the last sample of each held connection, or the one with which it broke. */
 export function listHeldConnections(samples: readonly ProbeSample[]): readonly ProbeSample[] {
   const outcomes = new Map<string, ProbeSample>();
   for (const sample of samples.filter(isHeld)) {
-    const key = `${sample.n} ${sample.port}`;
+    const key = getConnectionKey(sample);
     if (outcomes.get(key)?.ok !== false) outcomes.set(key, sample);
   }
   return [...outcomes.values()].filter(({ why }) => why !== 'finished');
@@ -153,22 +157,37 @@ export function measureLatency(requests: readonly ProbeSample[], { startUs, endU
   return { latencyBeforeMs: before.median, latencyMs: after.median, latencyP95Ms: after.p95, latencyMaxMs: after.max };
 }
 
-/** Counts the held connections that were open at `changeUs`, and those that broke. Undefined if there was none. */
-export function measureHeldConnections(samples: readonly ProbeSample[], changeUs: number) {
+/** The part that a fault acts on, and which connections went through it. */
+interface FaultTarget {
+  readonly name: string;
+  readonly isOnPath: (connection: readonly ProbeSample[]) => boolean;
+}
+
+/**
+ * Counts the held connections that were open at `changeUs`. Undefined if there was none. `flows` and `flowsBroken` count all
+ * of them, and `flowsSurvived` only those that went through the target and still work.
+ */
+export function measureHeldConnections(samples: readonly ProbeSample[], changeUs: number, target?: FaultTarget) {
   const open = listHeldConnections(samples).filter((s) => s.ok || s.end >= changeUs);
   if (open.length === 0) return undefined;
+  const connections = groupBy(samples.filter(isHeld), getConnectionKey);
+  const affected = open.filter((s) => target?.isOnPath(connections.get(getConnectionKey(s)) ?? []) ?? true);
+  const others = open.filter((s) => !affected.includes(s));
+  const countWorking = (list: readonly ProbeSample[]) => list.filter(({ ok }) => ok).length;
+  const descriptions = (['held', 'idle'] as const).flatMap((kind) => {
+    const list = affected.filter((s) => s.kind === kind);
+    const name = kind === 'held' ? 'open' : kind;
+    return list.length > 0 ? `${countWorking(list)} of ${list.length} ${name} connections survived` : [];
+  });
+  if (affected.length === 0 || countWorking(others) < others.length)
+    descriptions.push(`${countWorking(others)} of ${others.length} connections that avoid ${target?.name} stayed open`);
   const breaks = open.filter((s) => !s.ok).sort((a, b) => a.end - b.end);
-  const describe = (kind: 'held' | 'idle') => {
-    const count = open.filter((s) => s.kind === kind).length;
-    const broken = breaks.filter((s) => s.kind === kind).length;
-    return count > 0 ? `${count - broken} of ${count} ${kind === 'held' ? 'open' : kind} connections survived` : [];
-  };
   const firstBreak = breaks[0]
     ? ` (first break: ${breaks[0].why} after ${formatMs((breaks[0].end - changeUs) / 1000)})`
     : '';
   return {
-    description: `${(['held', 'idle'] as const).flatMap(describe).join(', ')}${firstBreak}`,
-    metrics: { flows: open.length, flowsBroken: breaks.length },
+    description: `${descriptions.join(', ')}${firstBreak}`,
+    metrics: { flows: open.length, flowsBroken: breaks.length, flowsSurvived: countWorking(affected) },
   };
 }
 

@@ -54,8 +54,9 @@ function findSurvivor(label: string, runs: readonly VersionRun[]): RolloutServic
     return results.filter((r) => r.stepKey === key && !r.isHealed && r.subject.split(', ')[0] === label);
   });
   if (outages.some(({ id, verdict }) => verdict === 'failed' || id === 'fault.unreachable')) return 'nothing';
-  const flows = outages.flatMap(({ id, metrics }) => (id === 'failover.outage' ? (metrics?.['flowsBroken'] ?? 1) : []));
-  return flows.length > 0 && flows.every((count) => count === 0) ? 'connections' : 'service';
+  const failovers = outages.filter(({ id }) => id === 'failover.outage');
+  const keepConnections = failovers.every(({ metrics = {} }) => metrics['flowsSurvived'] && !metrics['flowsBroken']);
+  return failovers.length > 0 && keepConnections ? 'connections' : 'service';
 }
 
 /** @param httpPorts The ports on which a proxy reads HTTP. */

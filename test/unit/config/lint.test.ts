@@ -355,6 +355,7 @@ const narrowEcmpLab = (mtu: number, { director = '', router = '' } = {}) =>
     .replace('l2: 10.2.0.1', `$&, lan: 172.16.0.9, routes: { default: 10.0.0.2 }${router}`)
     .replace('services:', '  cpe: { kind: switch, far: 10.8.0.1, net: 10.0.0.2, routes: { default: 10.0.0.1 } }\n$&')
     .replaceAll('kind: director', `$&${director}`);
+const hashingEcmpLab = (director = '') => narrowEcmpLab(1500, { director }).replace('mode: dr', '$&, scheduler: mh');
 /** A lab whose services and instances come from its director's file, which the given key names. */
 const derivedLab = (key: string) => `lab: x
 segments: { lan: 10.0.0.0/24 }
@@ -1245,6 +1246,13 @@ const CASES: Readonly<
       () => lintYaml(narrowEcmpLab(1400, { router: ', sysctls: { net.ipv4.fib_multipath_hash_policy: 0 }' })),
       () => lintYaml(narrowEcmpLab(1400, { director: ', driver: dpvs' })),
       () => lintYaml(narrowEcmpLab(1400).replace('as: 64512', '$&, standby: [lb2]')),
+    ],
+  },
+  'ecmp-sloppy-tcp': {
+    invalid: [[() => lintYaml(hashingEcmpLab()), 'lab.yaml:11 web']],
+    valid: [
+      () => lintYaml(narrowEcmpLab(1500)),
+      () => lintYaml(hashingEcmpLab(', sysctls: { net.ipv4.vs.sloppy_tcp: 1 }')),
     ],
   },
   'vip-not-redistributed': {

@@ -102,7 +102,9 @@ describe('checks', () => {
   });
 
   it('fails if connections no longer survive, although no check requires it', () => {
-    const breaking = (flowsBroken: number) => run('passed', { outageMs: 3000, flows: 2, flowsBroken });
+    const breaking = (flowsBroken: number, flowsSurvived = 2 - flowsBroken) =>
+      run('passed', { outageMs: 3000, flows: 2, flowsBroken, flowsSurvived });
+    expect(listKinds(compareOutages({ old: breaking(0, 0), new: breaking(2) }, []))).toEqual(['note']);
     expect(listKinds(compareOutages({ old: breaking(0), new: breaking(2) }, []))).toEqual(['failed']);
     expect(listKinds(compareOutages({ old: breaking(0), new: breaking(1) }, []))).toEqual(['failed']);
     expect(listKinds(compareOutages({ old: breaking(2), new: breaking(2) }, []))).toEqual(['note']);

@@ -1,12 +1,13 @@
 import { describe, expect, it } from 'vitest';
 import type { CheckResult } from '../../../src/core/events.ts';
 import { requireDefined } from '../../../src/core/model/lookup.ts';
+import { createHoldAction } from '../../../src/verify/actions/held-connections.ts';
 import { explainByStall } from '../../../src/verify/analysis/stalls.ts';
 import type { Damage } from '../../../src/verify/prediction/damage.ts';
 import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
 import { summarizeOutages } from '../../../src/verify/results/statistics.ts';
 import type { PhaseOptions } from '../../support/phases.ts';
-import { runPhase } from '../../support/phases.ts';
+import { getPhases, runPhase } from '../../support/phases.ts';
 import {
   buildSamples,
   editRequest,
@@ -18,11 +19,12 @@ import {
   sampleEntry,
   weightsEntry,
 } from '../../support/probe-samples.ts';
-import { arpPacket, stallEntry, tcpPacket, vrrpPacket } from '../../support/recording.ts';
+import { actionEntry, arpPacket, stallEntry, tcpPacket, vrrpPacket } from '../../support/recording.ts';
 import { getHopMacs } from '../../support/scheduling.ts';
 
 const budget = { ms: 1000, description: 'timers' };
 const HEALTH = 'health: { tcp: 1s, interval: 1s, retry: 1, retry_delay: 1s }';
+const TO_VIP = { src: '10.0.0.9', dst: '10.0.0.100', dstPort: 80 };
 const INTACT = lose(0, 0);
 
 /** Runs a change at 1 s whose timers expire at 2 s. */
@@ -162,6 +164,10 @@ describe('open connections', () => {
       ms > 500 && ms < silentUntilMs ? [] : heldEntry(n, ms),
     );
   const [reset, silent] = [[heldEntry(0, 1500, 'reset')], [heldEntry(0, 500)]];
+  /** Builds a request to the VIP that the client sends to a director. */
+  const requestVia = (director: string, srcPort = 10_000) =>
+    tcpPacket(400, { ...getHopMacs(faultLab('kill:lb', { vrrp: '' }), 'client', director), ...TO_VIP, srcPort });
+  const packets = [requestVia('lb')];
 
   it.each([
     ['survives', alive(0), 'passed', '1 of 1 open connections survived'],
@@ -176,8 +182,36 @@ describe('open connections', () => {
     ['survives', [], 'inconclusive', 'no connection to web could be held open'],
     ['breaks', [heldEntry(0, 500, 'reset')], 'inconclusive', 'no connection to web could be held open'],
   ] as const)('are judged by "flow: %s" (%#)', async (flow, entries, verdict, text) =>
-    expect(await run({ flow }, [], { entries })).toMatchObject({ verdict, actual: expect.stringContaining(text) }),
+    expect(await run({ flow }, [], { entries, packets })).toMatchObject({
+      verdict,
+      actual: expect.stringContaining(text),
+    }),
   );
+
+  it.each([
+    ['lb', 'lb', '2 of 2 open connections survived', 2],
+    ['lb', 'lb2', 'connections lost, 1 of 1 open connections survived', 1],
+    ['lb2', 'lb2', '2 of 2 connections that avoid lb stayed open', 0],
+  ])('through %s and %s survive a fault of lb only if they went through it', async (first, second, text, count) => {
+    const entries = [1, 2].flatMap((port) =>
+      buildSamples(15_000, () => ({ kind: 'held', n: port, port })).map((sample) => sampleEntry(sample)),
+    );
+    const options = { settledMs: 2000, entries, packets: [requestVia(first, 1), requestVia(second, 2)] };
+    expect((await runPhase(faultLab('kill:lb', { vrrp: '' }), options)).outage).toMatchObject({
+      actual: expect.stringContaining(text),
+      metrics: { flows: 2, flowsBroken: 0, flowsSurvived: count },
+    });
+  });
+
+  it('prove nothing about "flow: survives" if none could be held through the target', async () => {
+    const lab = faultLab('kill:lb, flow: survives', { vrrp: '' });
+    const unheld = [{ service: 'web', client: 'client', servers: ['lb'] }];
+    const entries = [actionEntry(createHoldAction(getPhases(lab)[0]), unheld), ...alive(0)];
+    expect((await runPhase(lab, { settledMs: 2000, entries })).outage).toMatchObject({
+      verdict: 'inconclusive',
+      actual: expect.stringContaining('but none went through lb'),
+    });
+  });
 
   it.each([
     ['flows: 1', 2900],
@@ -204,7 +238,7 @@ describe('open connections', () => {
 
   it('count if they were open at the change', async () => {
     const entries = [...alive(0), heldEntry(1, 1200, 'reset'), heldEntry(2, 500), heldEntry(3, 500, 'reset')];
-    expect((await run({}, [], { entries })).actual).toContain(
+    expect((await run({}, [], { entries, packets })).actual).toContain(
       '1 of 3 open connections survived (first break: reset after 200 ms)',
     );
   });

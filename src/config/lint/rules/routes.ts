@@ -21,9 +21,12 @@ import {
 import type { LabNode } from '../../../core/model/node.ts';
 import { findDirectorsOnPath, findReturnPathDirectors, getClientSourceAddress } from '../../../core/model/routing.ts';
 import { listNextHops } from '../../../core/model/routing-protocols.ts';
+import { DETERMINISTIC_SCHEDULERS } from '../../../core/model/scheduling.ts';
 import { getForwardingPath, mayMasquerade, modes, requiresDirectorAsGateway } from '../../../core/modes/index.ts';
 import { getHostPrefix } from '../../../core/net/cidr.ts';
+import { formatList } from '../../../core/text/format.ts';
 import { uniqueBy } from '../../../core/util/lists.ts';
+import { readFileText } from '../../../nodes/base/node-config.ts';
 import { flattenTree, listChildren } from '../../../programs/common/statements.ts';
 import { readOwnFrrConf } from '../../../programs/frr/domain.ts';
 import { announcesVip } from '../../../programs/frr/read-frr-conf.ts';
@@ -187,6 +190,21 @@ export const routeRules = {
       if (mtu !== undefined) yield { message };
     },
   },
+  'ecmp-sloppy-tcp': {
+    title: 'a hashing scheduler behind ECMP without `sloppy_tcp`',
+    reason:
+      'With `mh` or `sh`, every director picks the same real server for a connection. But IPVS schedules only a SYN unless `sloppy_tcp` is set (ipvs-sysctl.rst), so a connection that the router moves to another director still breaks.',
+    fix: 'Set `net.ipv4.vs.sloppy_tcp: 1` on every director.',
+    isKernelOnly: true,
+    *checkService(service, { lab }) {
+      const domain = findRoutingDomain(lab, service.name);
+      const isHashed = DETERMINISTIC_SCHEDULERS.includes(service.scheduler);
+      if (!domain || domain.members.length < 2 || service.protocol !== 'tcp' || !isHashed) return;
+      const strict = domain.members.filter((name) => !mayEnableSloppyTcp(getNode(lab, name)));
+      const message = `${service.scheduler} keeps the open connections of ${service.name} only with net.ipv4.vs.sloppy_tcp, which is off on ${formatList(strict)}: those of a director that fails will break`;
+      if (strict.length > 0) yield { message };
+    },
+  },
   'vip-not-redistributed': {
     title: 'a VIP that `redistribute connected` skips',
     reason:
@@ -242,6 +260,12 @@ export const routeRules = {
 function hasOnlyDeclaredRoutes(lab: Lab, name: string): boolean {
   const { manual, setup, keepalived, routing, container } = getNode(lab, name);
   return !manual && !setup && !keepalived && !routing && !container && !isRouter(lab, name);
+}
+
+/** Returns whether a director has the sysctl, or something of the user's that could set it. */
+function mayEnableSloppyTcp(node: LabNode): boolean {
+  const texts = [node.setup, node.keepalived, ...Object.values(node.files)].map(readFileText);
+  return node.isBlank || isIpvsSysctlEnabled(node, 'sloppy_tcp') || texts.some((text) => text.includes('sloppy_tcp'));
 }
 
 function isRouter(lab: Lab, name: string): boolean {

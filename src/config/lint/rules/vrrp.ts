@@ -16,6 +16,7 @@ import {
   isPointToPoint,
 } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
+import { DETERMINISTIC_SCHEDULERS } from '../../../core/model/scheduling.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
 import { isSelected } from '../../../core/model/step.ts';
 import { masterDownIntervalMs, VRRP_OWNER_PRIORITY } from '../../../core/model/vrrp.ts';
@@ -32,9 +33,6 @@ import { isVipUnmanaged } from '../../../programs/keepalived/config-model.ts';
 import { getStepPath } from '../../source.ts';
 import { compareAdverts } from '../elections.ts';
 import { type ElectionCandidate, forwardsInKernel, type LintRules, locateKey, locateValue } from '../rule.ts';
-
-/** Schedulers with which every director picks the same real server for a connection. */
-const DETERMINISTIC_SCHEDULERS = ['sh', 'mh'];
 
 export const vrrpRules = {
   'equal-priorities': {

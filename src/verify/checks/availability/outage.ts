@@ -1,4 +1,5 @@
 import { faultDefinitions, noticesSilence } from '../../../cluster/faults/definitions.ts';
+import { isOfStandby } from '../../../cluster/faults/failovers.ts';
 import { ObservationError } from '../../../core/errors/observation-error.ts';
 import type { Budget } from '../../../core/model/budget.ts';
 import { findFloatingAddress } from '../../../core/model/cloud.ts';
@@ -34,10 +35,12 @@ import {
 import { readChange } from '../../actions/settle.ts';
 import { schedulesBySource } from '../../analysis/client-addresses.ts';
 import { findAddressClaims, getActiveDirectors } from '../../analysis/directors.ts';
+import { createFaultPathTest } from '../../analysis/fault-path.ts';
 import { formatTally } from '../../analysis/requests.ts';
 import {
   describeSeries,
   hasRecovered,
+  isHeld,
   measureHeldConnections,
   measureLatency,
   type ProbeSeries,
@@ -97,6 +100,15 @@ interface ObservedDamage extends OutageObservation {
   readonly recording: Recording;
   readonly phase: Phase;
   readonly damage: Damage;
+  readonly held: ReturnType<typeof measureHeldConnections>;
+}
+
+/** Counts the held connections. Those that matter went through the fault's target before it failed, or after it returned. */
+function measureSurvival(recording: Recording, phase: Phase, series: ProbeSeries, samples: readonly ProbeSample[]) {
+  if (!samples.some(isHeld)) return undefined;
+  const { startUs } = readChange(recording, phase);
+  const isOnPath = createFaultPathTest(recording, series, phase.fault, phase.heals ? { startUs } : { endUs: startUs });
+  return measureHeldConnections(samples, startUs, { name: phase.fault.node, isOnPath });
 }
 
 /** Checks that a series suffers no more than the permitted damage between a phase's change and `end`. */
@@ -105,8 +117,10 @@ export function buildOutageCheck(phase: Phase, damage: Damage, end: ActionRef<Ou
   const evaluate = (recording: Recording): Evaluation => {
     const { timeUs: endUs, waitEndUs, silent } = recording.result(end).value;
     if (silent.includes(client)) throw new ObservationError(`the probe on ${client} ended or hung`);
-    const seen = { ...observeOutage(recording, phase, damage, endUs, waitEndUs), recording, phase, damage };
-    const { outage, held, stream } = seen;
+    const observed = observeOutage(recording, phase, damage, endUs, waitEndUs);
+    const held = measureSurvival(recording, phase, damage, observed.samples);
+    const seen = { ...observed, held, recording, phase, damage };
+    const { outage, stream } = seen;
     if (outage.attempts.length === 0) throw new ObservationError(`the probe on ${client} sent no request`);
     const outcome = evaluateEarlyFailback(seen, evaluateDelays(seen, evaluateOutage(seen)));
     const untested = listUntested(seen);
@@ -126,7 +140,8 @@ export function buildOutageCheck(phase: Phase, damage: Damage, end: ActionRef<Ou
     };
     const latency = extras.find(({ metrics }) => 'latencyMs' in metrics);
     const isGraceful = ['reload', 'drain', 'unhealthy'].includes(phase.fault.kind);
-    const breaks = (isGraceful || damage.flow === 'survives') && held?.metrics.flowsBroken ? held : undefined;
+    const mayExpectSurvival = isGraceful || damage.flow === 'survives' || phase.withdrawals.length > 0;
+    const breaks = mayExpectSurvival && held?.metrics.flowsBroken ? held : undefined;
     const values = [outcome.value, latency?.description, breaks?.description].filter(Boolean);
     if (values[0]) result.value = values.join(', ');
     // A pause can hide losses, but does not disprove those that were seen.
@@ -137,22 +152,25 @@ export function buildOutageCheck(phase: Phase, damage: Damage, end: ActionRef<Ou
   return { ...getOutageCheckKey(phase, damage), expected: describeDamage(phase, damage), evaluate };
 }
 
-/** Returns the servers of a series to which no connection was held, and the timer of old workers that has not expired. */
+/** Returns the nodes of a series through which no connection was held, and the timer of old workers that has not expired. */
 function findUnexercised({ recording, phase, damage: { service, client } }: ObservedDamage) {
   const [holding] = recording.results(createHoldAction(phase));
   const timer = recording.results(createShutdownWaitAction(phase))[0]?.value;
   return {
-    servers: holding?.value.find((one) => one.service === service.name && one.client === client)?.servers ?? [],
+    nodes: holding?.value.find((one) => one.service === service.name && one.client === client)?.servers ?? [],
     timer: timer?.hasExpired ? undefined : timer,
   };
 }
 
 function listUntested(seen: ObservedDamage): readonly string[] {
   const { recording, phase, damage, outage } = seen;
-  const { servers, timer } = findUnexercised(seen);
+  const { nodes, timer } = findUnexercised(seen);
+  const forwarder = nodes.find((name) => ['director', 'switch'].includes(getNode(phase.lab, name).kind));
+  const missesServers = nodes.some((name) => name !== forwarder);
   const isUntimed = recording.results(createWorstMomentAction(phase))[0]?.value === false;
   return [
-    servers[0] &&
+    forwarder && `open connections to ${damage.service.name} through ${forwarder}: those of ${damage.client} avoid it`,
+    missesServers &&
       `open connections to every server of ${damage.service.name}: those of ${damage.client} reach only some`,
     timer && `open connections until \`${timer.statement}\` (${timer.location}) closes them after a reload`,
     isUntimed &&
@@ -286,19 +304,30 @@ function evaluateFlows(seen: ObservedDamage, result: Evaluation): Evaluation {
       ? { verdict: 'inconclusive', actual: `${result.actual}, but no connection to ${service.name} could be held open` }
       : result;
   if (!flow) return result;
-  const { servers, timer } = findUnexercised(seen);
-  const { fault, step } = seen.phase;
-  const gap = servers.includes(fault.node)
-    ? `none was open to ${fault.node}`
-    : timer && `\`${timer.statement}\` has not expired`;
-  if (gap && step.flow && held.metrics.flowsBroken === 0)
-    return { verdict: 'inconclusive', actual: `${result.actual}, but ${gap}` };
+  const gap = held.metrics.flowsBroken === 0 ? explainUntestedSurvival(seen) : undefined;
+  if (gap) return { verdict: 'inconclusive', actual: `${result.actual}, but ${gap}` };
   if ((held.metrics.flowsBroken === 0) === (flow === 'survives'))
     return result.verdict === 'inconclusive' ? result : { ...result, verdict: 'passed' };
   // A stall breaks a connection only if it is long enough for a peer to declare the node dead.
   const delayMs = minFailureDetectionMs(recording.lab, service);
   const timing = { ...getProbedPeriod(seen), delayMs, needsSingleStall: true };
   return { ...result, verdict: 'failed', timing: flow === 'survives' ? timing : undefined };
+}
+
+/** Returns why connections that all still work do not answer what the step asks about them. */
+function explainUntestedSurvival(seen: ObservedDamage): string | undefined {
+  const { fault, step, heals, failovers, withdrawals } = seen.phase;
+  if (!(step.flow ?? (heals && step.failback?.flow))) return undefined;
+  const { nodes, timer } = findUnexercised(seen);
+  if (nodes.includes(fault.node)) return `none went through ${fault.node}`;
+  if (timer) return `\`${timer.statement}\` has not expired`;
+  const { service } = seen.damage;
+  const takesTrafficBack =
+    failovers.some(
+      ({ vrrp, failsBack }) => failsBack && getServiceVrrpInstances(seen.phase.lab, service).includes(vrrp),
+    ) || withdrawals.some((w) => w.domain.services.includes(service.name) && !isOfStandby(w));
+  const isMissed = heals && takesTrafficBack && seen.held?.metrics.flowsSurvived === 0;
+  return isMissed ? `none moved to ${fault.node}; set \`flows\` to hold more` : undefined;
 }
 
 function evaluateOutage(seen: ObservedDamage): Evaluation {
