@@ -43,7 +43,7 @@ scenario:
   - fault: { inject: 'drop-payload:rs1', outage: partial, during: [ { weight: 100, real: rs1, for: 5s } ] }
   - fault: { inject: 'drop-payload:rs2', outage: partial, during: [ { weight: 100, real: rs2, for: 5s } ] }
   - fault: { inject: 'slow:rs1=400ms' }
-  - fault: { inject: "pause:rs1", outage: partial }
+  - fault: { inject: "pause:rs1" }
   - fault: { inject: 'drop-ingress:lb1@lan', outage: until-healed }
   - fault: { inject: 'drop-egress:lb1' }
   - fault: { inject: 'cpu-limit:lb1=3%' }

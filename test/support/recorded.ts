@@ -38,7 +38,7 @@ export function toExample({ id, verdict }: Pick<CheckResult, 'id' | 'verdict'>):
 
 /** A fault that proves nothing says nothing about the cluster, so its checks are inconclusive instead of failing. */
 export function getWorstVerdict(id: string): Verdict {
-  return ['fault.ready', 'fault.effect'].includes(id) ? 'inconclusive' : 'failed';
+  return ['fault.ready', 'fault.effect', 'fault.silence'].includes(id) ? 'inconclusive' : 'failed';
 }
 
 /** One step of a run. `stepUs` is its start. */

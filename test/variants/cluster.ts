@@ -28,6 +28,10 @@ const EXPECTED: Record<string, readonly [code: number, result: RegExp, diagnosis
   'dns-other-address': [1, /^failed failover.outage web: .*NOERROR with other records/m],
   'dns-own-zone-only': [0, /^passed service.integrity names/m],
   'dns-server-lacks-zone': [1, /^failed service.responds dns: .*NXDOMAIN/m],
+  'ecmp-without-sloppy-tcp': [
+    1,
+    /ecmp-sloppy-tcp.*^failed fault.outage web: [^\n]* 0 of 1 open connections survived/ms,
+  ],
   'failback-after-health-check': [0, /^passed return.outage web/m],
   'failback-before-proxy': [
     1,
@@ -37,6 +41,7 @@ const EXPECTED: Record<string, readonly [code: number, result: RegExp, diagnosis
   'failback-breaks-flows': [1, /^failed return.outage web: .* 0 of 2 idle connections survived/m, /takes the VIP back/],
   'failback-empty-table': [1, /^failed return.outage web: lb1 is master after 3/m, /its table is empty/],
   'failback-ignores-limit': [1, /^failed return.outage web: outage \d+\.\d+ s/m],
+  'fault-not-silent': [3, /^inconclusive fault.silence kill:rs1: kill:rs1 was not silent/m],
   'fault-without-effect': [3, /^inconclusive fault.effect stop:lb1\/proxy: .* still listens on tcp:80/m],
   'fault-without-service': [3, /^inconclusive fault.ready .*no service of 10.30.0.100/m],
   'hash-hides-server': [0, /(^passed fault.outage web: [^\n]*first break.*){2}/ms],
@@ -101,7 +106,9 @@ const LIVE: Readonly<Record<string, readonly string[]>> = {
   'backup-in-fault': ['vrrp.standby'],
   'backup-wrong-certificate': ['service.certificate'],
   'close-not-forwarded': ['traffic.closes'],
+  'ecmp-without-sloppy-tcp': [],
   'failback-before-proxy': [],
+  'fault-not-silent': ['fault.silence'],
   'fault-without-effect': ['fault.effect'],
   'fault-without-service': ['fault.ready'],
   'hash-hides-server': [],

@@ -13,8 +13,7 @@ headers=63
 # Dedicated priorities, because a guest interface may have other filters.
 prio_ip=71 prio_ipv6=72
 
-# The kernel of virtual time cannot filter IP packets with nftables, and a request would end its test.
-nft() { [ -z "${LAB_VIRTUAL_TIME-}" ] && command nft "$@"; }
+nft() { "${0%/*}/has-netfilter.sh" && command nft "$@"; }
 
 add_nft_filter() {
   action=$1

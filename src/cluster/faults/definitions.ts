@@ -1,4 +1,4 @@
-import { type Budget, findLongestBudget, withReason } from '../../core/model/budget.ts';
+import { addBudgets, type Budget, createBudget, findLongestBudget, withReason } from '../../core/model/budget.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findVrrpInstanceByAddress,
@@ -129,6 +129,9 @@ function getReelectionBudget(fault: Fault, service: Service, lab: Lab): Budget |
   return getNewElectionBudget(instances, getSkewBudget);
 }
 
+/** How long the links stay down. Without that, a program could see them up again before it has reacted to their loss. */
+export const NETWORK_RESTART_MS = 100;
+
 /**
  * Returns how long a service may be down after a director's links were restarted. A master cannot resign over a link that
  * is down, and returns as a backup, so every member waits for its master down interval.
@@ -137,7 +140,8 @@ function getNetworkRestartBudget({ node }: Fault, service: Service, lab: Lab): B
   const instances = getServiceVrrpInstances(lab, service).filter((vrrp) => getVrrpMemberNames(vrrp).includes(node));
   const led = instances.filter((vrrp) => getPreferredMasters(vrrp).some((m) => m.node === node));
   const lossless = instances[0] && { ms: 0, description: 'a backup carries no traffic' };
-  return getNewElectionBudget(led, getMasterDownBudget) ?? lossless;
+  const election = getNewElectionBudget(led, getMasterDownBudget);
+  return election ? addBudgets(createBudget('links down', NETWORK_RESTART_MS), election) : lossless;
 }
 
 /** Returns the longest time that any member of these instances waits before it takes over. */
@@ -146,11 +150,17 @@ function getNewElectionBudget(instances: readonly VrrpInstance[], getWait: typeo
   return longest && withReason('new election', longest);
 }
 
+/** Returns all of a node's segments if the fault targets the whole node. */
+function silenceEntireNode(fault: Fault, node: LabNode): readonly string[] {
+  return targetsEntireNode(fault) ? node.interfaces.map(({ segment }) => segment) : [];
+}
+
 /** The predictions for a fault that causes no failover, and whose effect no configured timer bounds. */
 const DEFAULTS = {
   getAdvertEffect: () => 'continue',
   getRoutingEffect: () => 'unchanged',
   getServerEffect: () => 'unbounded',
+  getSilentSegments: () => [],
   isHarmlessOnBackup: false,
   maySkipGarpOnRecovery: () => false,
   staysMaster: () => true,
@@ -216,7 +226,8 @@ const validateTcpServer: NonNullable<FaultDefinition['validate']> = ({ kind, nod
 /** What `kill` and `stop` have in common: the node or the program exits, and is restarted. */
 const EXIT = {
   targetKind: 'node or program',
-  getServerEffect: (f) => (f.program === undefined ? 'silent' : 'refusing'),
+  getServerEffect: (f) => (targetsEntireNode(f) ? 'silent' : 'refusing'),
+  getSilentSegments: silenceEntireNode,
   isHarmlessOnBackup: true,
   staysMaster: () => false,
   getNodeEffect: (f) => (targetsEntireNode(f) ? 'exited' : 'running'),
@@ -246,7 +257,8 @@ export const faultDefinitions = {
     // keepalived blocks on a hung data plane, so it goes silent instead of resigning.
     getAdvertEffect: (f, _, lab) => getProgramAdvertEffect(lab, f, { direct: 'stop', dataPlane: 'stop' }),
     getRoutingEffect: (f, domain, lab) => getProgramRoutingEffect(lab, f, domain, 'silent-bfd-up'),
-    getServerEffect: () => 'unresponsive',
+    getServerEffect: (f) => (targetsEntireNode(f) ? 'silent' : 'unresponsive'),
+    getSilentSegments: silenceEntireNode,
     isHarmlessOnBackup: true,
     // Client traffic can fill a hung kernel's receive queue, so that it never sees an advert from the other master.
     maySkipGarpOnRecovery: (f) => f.program === KERNEL_PROGRAM,
@@ -288,11 +300,12 @@ export const faultDefinitions = {
   }),
   pause: define({
     targetKind: 'node',
-    summary: 'freeze all processes of the node, including its guest kernel',
+    summary: 'freeze the node and its kernel, as when a virtual machine is paused',
     describe: ({ node }) => [`${node} is paused`, `${node} is resumed`],
     getAdvertEffect: () => 'stop',
     getRoutingEffect: () => 'silent',
-    getServerEffect: () => 'unresponsive',
+    getServerEffect: () => 'silent',
+    getSilentSegments: silenceEntireNode,
     isHarmlessOnBackup: true,
     // Client traffic can fill a frozen node's receive queue, so the other master's adverts may be dropped.
     maySkipGarpOnRecovery: () => true,
@@ -316,6 +329,7 @@ export const faultDefinitions = {
     dropsPeerCarrier: true,
     getRoutingEffect: getLinkRoutingEffect,
     getServerEffect: () => 'silent',
+    getSilentSegments: ({ segments }) => segments,
     isHarmlessOnBackup: true,
     maySkipGarpOnRecovery: (f, lab) => !noticesCut(lab, getNode(lab, f.node)),
     staysMaster: (f, lab) => !noticesCut(lab, getNode(lab, f.node)),
@@ -327,6 +341,7 @@ export const faultDefinitions = {
     getAdvertEffect: getBlockedLinkAdvertEffect,
     getRoutingEffect: getLinkRoutingEffect,
     getServerEffect: () => 'silent',
+    getSilentSegments: ({ segments }) => segments,
     isHarmlessOnBackup: true,
     maySkipGarpOnRecovery: () => true,
   }),
@@ -531,6 +546,11 @@ declare module '../../core/model/step.ts' {
 }
 
 export const FAULT_KINDS = Object.keys(faultDefinitions) as readonly (keyof typeof faultDefinitions)[];
+
+/** Returns the segments on which no frame may leave the node of a fault. */
+export function listSilentSegments(lab: Pick<Lab, 'nodes'>, fault: Fault): readonly string[] {
+  return faultDefinitions[fault.kind].getSilentSegments(fault, getNode(lab, fault.node));
+}
 
 export function reloadsProxy({ kind, program }: Fault): boolean {
   return kind === 'reload' && program !== KEEPALIVED;

@@ -192,13 +192,13 @@ export function predictWithdrawals(lab: Lab, fault: Fault): readonly Withdrawal[
       return quorum.length === 0 ? [] : { domain, from: fault.node, notified: true, detectedByBfd: true, quorum };
     }
     const dataPlane = getTargetedDataPlane(lab, fault);
-    const exits = ['kill', 'stop'].includes(fault.kind) && !dataPlane;
+    const closesSession = ['kill', 'stop'].includes(fault.kind) && routing === 'notified' && !dataPlane;
     // bgpd keeps the routes after a closed connection or an expired hold time (RFC 8538 §4), but not if BFD ends the session.
     const timesOut = routing === 'silent-bfd-up' || (routing === 'silent' && !domain.bfd);
-    const restartTimeMs = isBgp(domain) && (exits || timesOut) ? domain.restartTimeMs : undefined;
+    const restartTimeMs = isBgp(domain) && (closesSession || timesOut) ? domain.restartTimeMs : undefined;
     return {
       ...(dataPlane ? { dataPlane } : {}),
-      ...(restartTimeMs && { restartTimeMs, keepsForwarding: exits && !targetsEntireNode(fault) }),
+      ...(restartTimeMs && { restartTimeMs, keepsForwarding: closesSession && !targetsEntireNode(fault) }),
       domain,
       from: fault.node,
       notified: routing === 'notified',

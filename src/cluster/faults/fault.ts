@@ -1,5 +1,6 @@
 import type { Budget } from '../../core/model/budget.ts';
 import type { Lab } from '../../core/model/lab.ts';
+import type { LabNode } from '../../core/model/node.ts';
 import type { BgpDomain, OspfDomain, RoutingDomain } from '../../core/model/routing-protocols.ts';
 import type { Service } from '../../core/model/service.ts';
 import { type Fault, KERNEL_PROGRAM } from '../../core/model/step.ts';
@@ -74,6 +75,8 @@ export interface FaultDefinition {
   readonly netem?: (amount: string) => string;
   /** Returns its effect on the adverts that its node sends. */
   readonly getAdvertEffect: (fault: Fault, vrrp: VrrpInstance, lab: Lab) => AdvertEffect;
+  /** Returns the segments on which the fault stops every frame from its node. */
+  readonly getSilentSegments: (fault: Fault, node: LabNode) => readonly string[];
   /** Whether the peer on a point-to-point link also loses carrier. */
   readonly dropsPeerCarrier?: true;
   /** Returns its effect on an OSPF domain in which its node announces VIPs. */

@@ -7,11 +7,18 @@ import { createUndoFailure, type JournalEntry, readJournal, UNDO_TIMEOUT_MS } fr
 import { type LabExecutor, ObservationError } from '../executor.ts';
 import { faultInjectors } from './injectors.ts';
 
+/** When a fault took effect, on the engine's wall clock. */
+export interface Injection {
+  readonly startUs: TimestampUs;
+  /** Set if its node was silenced first: the time at which that was complete, and nothing else had been done. */
+  readonly silencedUs?: TimestampUs;
+}
+
 /**
  * Injects a fault and records it in the journal until it is healed.
  * @throws ObservationError if it has no effect.
  */
-export async function injectFault(executor: LabExecutor, fault: Fault): Promise<TimestampUs> {
+export async function injectFault(executor: LabExecutor, fault: Fault): Promise<Injection> {
   // This comes first, because undoing a failed injection would, for example, start a program that was not running.
   const activeFaults = await listActiveFaults(executor);
   const obstacle =
@@ -44,10 +51,13 @@ async function describeExitedTarget(executor: LabExecutor, { kind, node, other }
   return undefined;
 }
 
-function applyFault(executor: LabExecutor, fault: Fault): Promise<TimestampUs> {
-  return executor.changes.apply([toUndoableChange(fault, UNDO_TIMEOUT_MS)], (changeExecutor, others) =>
-    faultInjectors[fault.kind].inject(changeExecutor, fault, parseJournalFaults(executor, others)),
-  );
+function applyFault(executor: LabExecutor, fault: Fault): Promise<Injection> {
+  const injector = faultInjectors[fault.kind];
+  return executor.changes.apply([toUndoableChange(fault, UNDO_TIMEOUT_MS)], async (changeExecutor, others) => {
+    const silenceStartUs = await injector.silence?.(changeExecutor, fault);
+    const injectedUs = await injector.inject(changeExecutor, fault, parseJournalFaults(executor, others));
+    return silenceStartUs === undefined ? { startUs: injectedUs } : { startUs: silenceStartUs, silencedUs: injectedUs };
+  });
 }
 
 /** Heals a fault, even one injected by another process or before an abort. */
@@ -93,8 +103,8 @@ export function parseJournalFaults(executor: LabExecutor, changes: readonly Jour
  */
 export async function injectPersistentFault(executor: LabExecutor, fault: Fault): Promise<number> {
   const { signal } = executor;
-  const timeUs = await injectFault(executor, fault);
-  if (!signal.aborted) return timeUs;
+  const { startUs } = await injectFault(executor, fault);
+  if (!signal.aborted) return startUs;
   const remaining = await executor.changes.undoAll();
   throw remaining.length > 0 ? createUndoFailure(executor.running.name, remaining, signal.reason) : signal.reason;
 }

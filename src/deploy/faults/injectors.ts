@@ -1,4 +1,4 @@
-import { findReelectingInstances } from '../../cluster/faults/definitions.ts';
+import { findReelectingInstances, NETWORK_RESTART_MS } from '../../cluster/faults/definitions.ts';
 import {
   getAnnouncingDomains,
   getDeletedVip,
@@ -35,21 +35,23 @@ import {
   keepsCarrier,
   removeBridgeRules,
   removeServerFilter,
-  replacesGuestKernel,
   setLinkState,
+  sharesKernel,
 } from './links.ts';
 import {
   buildPreferenceCommands,
   buildVipCommands,
   configureFrr,
   createAdmin,
+  disconnectNode,
   findDrainObstacle,
   findRoutingObstacle,
   findServerMemberships,
   freezeContainer,
-  killNode,
   limitCpu,
   listServerPrograms,
+  powerOff,
+  requireCpuLimit,
   stopNode,
   updateServerWeight,
 } from './node.ts';
@@ -68,6 +70,8 @@ import { buildHealthCheckDropRules, changeProxyServers } from './servers.ts';
 interface FaultInjector {
   /** Returns why the fault would have no effect on the lab as it is now. Changes nothing. */
   findObstacle?(executor: LabExecutor, fault: Fault, activeFaults: readonly Fault[]): Promise<string | undefined>;
+  /** Cuts off what a node could say while `inject` takes effect. Returns undefined if that is not necessary. */
+  silence?(executor: LabExecutor, fault: Fault): Promise<TimestampUs | undefined>;
   /**
    * Injects the fault alongside the other active faults.
    * @throws ObservationError if it has no effect.
@@ -109,7 +113,8 @@ type BuildCommand = (amount: string) => readonly string[];
 export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
   kill: {
     findObstacle: findProgramObstacle,
-    inject: (executor, f) => (targetsEntireNode(f) ? killNode(executor, f.node) : signalProgram(executor, f, 'kill')),
+    silence: async (executor, f) => (targetsEntireNode(f) ? disconnectNode(executor, f.node) : undefined),
+    inject: (executor, f) => (targetsEntireNode(f) ? powerOff(executor, f.node) : signalProgram(executor, f, 'kill')),
     heal: restartFaultTarget,
   },
   stop: {
@@ -172,21 +177,18 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
       ),
   ),
   pause: {
-    async inject(executor, fault) {
-      const { node } = fault;
-      const pausedAtUs = await freezeContainer(executor, node);
-      // A guest kernel freezes with its node, and reads the adverts that it missed when it resumes. A shared one keeps
-      // receiving them too, but must not forward or reply to ARP.
-      if (replacesGuestKernel(executor, node)) {
-        const segments = executor.lab.segments.map(({ name }) => name);
-        await addBridgeRules(executor, fault, [], buildDropRules(executor.lab, { node, segments }, 'iifname'));
-      }
-      return pausedAtUs;
+    // A guest kernel freezes with its node, and reads the adverts that it missed when it resumes. A shared one keeps
+    // receiving them too, but must not forward or reply.
+    async silence(executor, fault) {
+      if (!sharesKernel(executor, fault.node)) return undefined;
+      const segments = executor.lab.segments.map(({ name }) => name);
+      return addBridgeRules(executor, fault, [], buildDropRules(executor.lab, { ...fault, segments }, 'iifname'));
     },
+    inject: (executor, { node }) => freezeContainer(executor, node),
     async heal(executor, fault) {
       const { node } = fault;
       const timeUs = await executor.nowUs();
-      if (replacesGuestKernel(executor, node)) await removeBridgeRules(executor, fault);
+      if (sharesKernel(executor, node)) await removeBridgeRules(executor, fault);
       await executor.engine.unpause(executor.getContainerId(node)).catch((error: Error) => {
         if (!/not (paused|running)/.test(error.message)) throw error;
       });
@@ -196,7 +198,9 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
   'cpu-limit': {
     async inject(executor, { node, amount = '' }) {
       const timeUs = await executor.nowUs();
-      await limitCpu(executor, node, Number.parseFloat(amount) / 100);
+      const share = Number.parseFloat(amount) / 100;
+      await limitCpu(executor, node, share);
+      await requireCpuLimit(executor, node, share);
       return timeUs;
     },
     async heal(executor, { node }) {
@@ -217,16 +221,21 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
     heal: (executor, f) =>
       keepsCarrier(executor, f.node) ? removeBridgeRules(executor, f) : setLinkState(executor, f, 'up'),
   },
-  'drop-egress': createDropInjector((lab, fault) => buildDropRules(lab, fault, 'iifname')),
+  'drop-egress': {
+    inject: (executor, f) => addBridgeRules(executor, f, [], buildDropRules(executor.lab, f, 'iifname')),
+    heal: removeBridgeRules,
+  },
   'drop-ingress': createDropInjector((lab, fault) => buildDropRules(lab, fault, 'oifname')),
   flap: {
     inject(executor, fault) {
-      const ports = getFaultPorts(executor.lab, fault);
-      return executor.runTimedInFabric(scriptCommand('flap', 'on', getMarkerPath(fault), toSeconds(fault), ...ports));
+      const mode = keepsCarrier(executor, fault.node) ? 'forwarding' : 'carrier';
+      const args = [getMarkerPath(fault), mode, toSeconds(fault), ...getFaultPorts(executor.lab, fault)];
+      return executor.runTimedInFabric(scriptCommand('flap', 'on', ...args));
     },
     async heal(executor, fault) {
-      const ports = getFaultPorts(executor.lab, fault);
-      await executor.runInFabric(scriptCommand('flap', 'off', getMarkerPath(fault), ...ports));
+      const mode = keepsCarrier(executor, fault.node) ? 'forwarding' : 'carrier';
+      const args = [getMarkerPath(fault), mode, ...getFaultPorts(executor.lab, fault)];
+      await executor.runInFabric(scriptCommand('flap', 'off', ...args));
       return executor.nowUs();
     },
   },
@@ -299,8 +308,9 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
   'restart-network': {
     inject(executor, { node }) {
       const links = getLinks(getNode(executor.lab, node)).map(({ name }) => name);
+      const restart = scriptCommand('restart-network', String(NETWORK_RESTART_MS / 1000), ...links);
       // In its own session, the script brings the links up again even if this process is killed.
-      return executor.runTimed(node, ['setsid', '--fork', '--wait', ...scriptCommand('restart-network', ...links)]);
+      return executor.runTimed(node, ['setsid', '--fork', '--wait', ...restart]);
     },
     heal: (executor) => executor.nowUs(),
   },

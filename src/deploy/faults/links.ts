@@ -9,13 +9,14 @@ import { getNode, getRealServerPorts, getSegmentMtu } from '../../core/model/loo
 import type { Interface, LabNode } from '../../core/model/node.ts';
 import type { Fault, FaultKind } from '../../core/model/step.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
-import { needsVethInterfaces } from '../../nodes/kernels/guest.ts';
+import { noticesCarrier } from '../../nodes/kernels/guest.ts';
 import { HOST_KERNEL, kernels } from '../../nodes/kernels/index.ts';
 import { getFabricPorts } from '../../runtime/fabric/wiring.ts';
 import { findHopKernel } from '../containers.ts';
 import { type LabExecutor, ObservationError } from '../executor.ts';
 import { mayNeedGuestKernel } from '../kernels/choose-kernels.ts';
 import { getRunningKernels } from '../reconcile.ts';
+import { waitFor } from '../wait.ts';
 import { findServerMemberships } from './node.ts';
 
 /** The links of a node on some segments. */
@@ -23,9 +24,12 @@ type FaultLinks = Pick<Fault, 'node' | 'segments'>;
 
 const SET_PORTS_SCRIPT = 'state=$1; shift; for port; do ip link set $port $state; done';
 
+/** A guest kernel learns of its carrier through images/node/lib/carriers.sh, which is slow on an emulated CPU. */
+const CARRIER_TIMEOUT_MS = 10_000;
+
 /**
- * Cuts or restores a node's links on the given segments. Where a guest kernel supports it, also changes the carrier at
- * both ends, so that bonds and VRRP detect the change.
+ * Cuts or restores a node's links on the given segments, and waits until the interfaces that follow their carrier have done so.
+ * @throws ObservationError if a port or an interface does not change.
  */
 export async function setLinkState(
   executor: LabExecutor,
@@ -34,37 +38,38 @@ export async function setLinkState(
 ): Promise<TimestampUs> {
   const endpoints = executor.lab.nodes.flatMap((n) =>
     n.interfaces.flatMap((iface, i) =>
-      segments.includes(iface.segment) ? [{ name: n.name, iface, port: getFabricPortName(n.name, i) }] : [],
+      segments.includes(iface.segment) ? [{ node: n, iface, port: getFabricPortName(n.name, i) }] : [],
     ),
   );
   // On a point-to-point link the peer loses carrier too. On a shared segment, only this port goes down.
   const isPointToPoint = (segment: string) => endpoints.filter((e) => e.iface.segment === segment).length === 2;
-  const affected = endpoints.filter(({ name, iface }) => name === node || isPointToPoint(iface.segment));
-  const ports = affected
-    .filter(({ name }) => name === node || (replacesGuestKernel(executor, name) && !keepsCarrier(executor, name)))
-    .map((e) => e.port);
+  const affected = endpoints.filter(
+    (e) => e.node.name === node || (isPointToPoint(e.iface.segment) && followsCarrier(executor.lab, e.node)),
+  );
+  const ports = affected.map(({ port }) => port);
   const startedAtUs = await executor.runTimedInFabric(shellCommand(SET_PORTS_SCRIPT, state, ...ports));
-  const carrierTimesUs = await Promise.all(affected.map((e) => setGuestCarrier(executor, e.name, e.iface, state)));
   const output = await executor.runInFabric(['cat', ...ports.map((port) => `/sys/class/net/${port}/flags`)]);
   const hasState = (flags: string) => ((Number(flags) & 1) === 1 ? 'up' : 'down') === state;
   if (!output.trim().split('\n').every(hasState))
     throw new ObservationError(`failed to set the links of ${node} ${state}`);
-  if (state === 'down') return startedAtUs;
-  // A link is not restored until the guest has carrier, even if the fabric port is up.
-  return Math.min(...affected.flatMap(({ name }, i) => (name === node ? (carrierTimesUs[i] ?? startedAtUs) : [])));
+  const guests = affected.filter((e) => followsCarrier(executor.lab, e.node) && !sharesKernel(executor, e.node.name));
+  await Promise.all(guests.map((e) => waitForCarrier(executor, e.node.name, e.iface, state)));
+  return startedAtUs;
 }
 
-/** Sets the carrier of an interface and returns the time, or undefined if the node's kernel does not control it. */
-async function setGuestCarrier(
-  executor: LabExecutor,
-  name: string,
-  iface: Interface,
-  state: 'up' | 'down',
-): Promise<TimestampUs | undefined> {
-  const node = getNode(executor.lab, name);
-  if (!getNetworkStack(executor.lab, node).interfaces) return undefined;
-  const device = kernels[getRunningKernels(executor.running).get(name) ?? HOST_KERNEL].getCarrierDevice(node, iface);
-  return device === undefined ? undefined : executor.runTimed(name, ['ip', 'link', 'set', device, state]);
+/** Returns whether a node's interfaces lose their carrier with their link, on every kernel. */
+function followsCarrier(lab: Lab, node: LabNode): boolean {
+  return noticesCarrier(node) && getNetworkStack(lab, node).interfaces;
+}
+
+async function waitForCarrier(executor: LabExecutor, node: string, iface: Interface, state: 'up' | 'down') {
+  const hasChanged = async () => {
+    const { code, stdout } = await executor.tryRun(node, ['cat', `/sys/class/net/${iface.name}/carrier`]);
+    // An interface that the user has renamed or taken down has no carrier to read.
+    return code !== 0 || stdout.trim() === (state === 'up' ? '1' : '0');
+  };
+  if (!(await waitFor(executor, hasChanged, { timeoutMs: CARRIER_TIMEOUT_MS, intervalMs: 10 })))
+    throw new ObservationError(`${iface.name} on ${node} did not notice that its link is ${state}`);
 }
 
 /** Returns the fabric's ports of a fault's links. */
@@ -114,14 +119,18 @@ export function buildDropRules(lab: Lab, links: FaultLinks, match: 'iifname' | '
   return getFaultPorts(lab, links).map((port) => `${match} "${port}" counter drop`);
 }
 
-/** Returns whether a node shares the host's kernel only because that has what it needs. It must behave as in a guest. */
-export function replacesGuestKernel({ lab, running }: LabExecutor, node: string): boolean {
-  return getRunningKernels(running).get(node) === HOST_KERNEL && mayNeedGuestKernel(lab, getNode(lab, node));
+/** Returns whether a node runs without a guest kernel of its own, as all do in virtual time. */
+export function sharesKernel({ running }: LabExecutor, node: string): boolean {
+  return (getRunningKernels(running).get(node) ?? HOST_KERNEL) === HOST_KERNEL;
 }
 
-/** Returns whether a node must not notice that its port is down, which its veth interface would. */
-export function keepsCarrier(executor: LabExecutor, node: string): boolean {
-  return replacesGuestKernel(executor, node) && !needsVethInterfaces(getNode(executor.lab, node));
+/**
+ * Returns whether a node must not notice that its port is down, which its veth interface would. It shares a kernel only
+ * because that has what it needs, and must behave as in a guest.
+ */
+export function keepsCarrier(executor: LabExecutor, name: string): boolean {
+  const node = getNode(executor.lab, name);
+  return sharesKernel(executor, name) && mayNeedGuestKernel(executor.lab, node) && !noticesCarrier(node);
 }
 
 /** What to do with TCP segments sent to a real server's ports: reset them all, or drop those with a payload. */

@@ -4,7 +4,7 @@ import { getDirectors, getNode, getRealServerName } from '../../core/model/looku
 import type { VipAnnouncement } from '../../core/model/routing-protocols.ts';
 import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import type { Fault } from '../../core/model/step.ts';
-import { shellCommand } from '../../core/util/shell.ts';
+import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
 import { getServiceProgram } from '../../nodes/apps/index.ts';
 import type { BalancerAdmin } from '../../programs/drivers/driver.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
@@ -40,6 +40,19 @@ export async function limitCpu(executor: LabExecutor, node: string, share: numbe
   return runEngineFault(node, executor.engine.limitCpu(executor.getContainerId(node), share));
 }
 
+/** Prints the quota and the period of the container's cgroup, in version 2 or 1. */
+const READ_CPU_QUOTA_SCRIPT = `cd /sys/fs/cgroup
+  cat ".$(sed -n 's/^0:://p' /proc/self/cgroup)/cpu.max" 2> /dev/null || cat cpu/cpu.cfs_quota_us cpu/cpu.cfs_period_us`;
+
+/** @throws ObservationError unless the node's cgroup has this limit. An engine may accept one that it cannot apply. */
+export async function requireCpuLimit(executor: LabExecutor, node: string, share: number): Promise<void> {
+  const command = shellCommand(READ_CPU_QUOTA_SCRIPT);
+  const { stdout } = await executor.runTimedWithOutput(node, command, { outsideGuest: true });
+  const [quotaUs = 0, periodUs = 0] = stdout.split(/\s+/).map(Number);
+  const isLimited = quotaUs > 0 && quotaUs <= Math.ceil(share * periodUs);
+  if (!isLimited) throw new ObservationError(`the container engine did not limit the CPU time of ${node}`);
+}
+
 /** Pauses a node's container, and returns the time just before. */
 export async function freezeContainer(executor: LabExecutor, node: string): Promise<TimestampUs> {
   let timeUs = 0;
@@ -61,17 +74,29 @@ export async function freezeContainer(executor: LabExecutor, node: string): Prom
 }
 
 /**
- * Powers a node off, and returns the time at which it began to fall silent. Its ports leave their bridges first, which it cannot
- * notice. A kernel that outlives the node's programs would otherwise close their connections, and so tell the peers.
+ * Takes a node's ports out of their bridges, which it cannot notice. Before a power failure, that keeps a kernel which outlives
+ * the node's programs from closing their connections.
  */
-export async function killNode(executor: LabExecutor, node: string): Promise<TimestampUs> {
+export function disconnectNode(executor: LabExecutor, node: string): Promise<TimestampUs> {
   const ports = getFabricPorts(getNode(executor.lab, node));
-  const timeUs = await executor.runTimedInFabric(
-    shellCommand('for port; do echo "link set $port nomaster"; done | ip -batch -', ...ports),
-  );
+  const script = 'for port; do echo "link set $port nomaster"; done | ip -batch -';
+  return executor.runTimedInFabric(shellCommand(script, ...ports));
+}
+
+/** Ends a node's container and removes its links. Returns the time just before. */
+export async function powerOff(executor: LabExecutor, node: string): Promise<TimestampUs> {
+  const timeUs = await executor.nowUs();
+  if (getNode(executor.lab, node).isBlank) await flushFiles(executor, node);
   await terminateInit(executor, node);
+  // A socket that is still closing keeps the node's network namespace alive, and its links with it.
   await deleteLinks(executor, node);
   return timeUs;
+}
+
+/** Keeps what has just been typed into a node. It is disconnected by now, and its kernel may be hung. */
+async function flushFiles(executor: LabExecutor, node: string): Promise<void> {
+  const command = shellCommand('timeout -s KILL 5 nodectl exec -- sync < /dev/null || true');
+  await executor.runTimedWithOutput(node, command, { outsideGuest: true });
 }
 
 async function terminateInit(executor: LabExecutor, node: string): Promise<void> {
@@ -93,14 +118,12 @@ async function deleteLinks(executor: LabExecutor, name: string): Promise<void> {
   );
 }
 
-/** Stops a node's programs gracefully, in order, and then kills the node. */
+/** Stops a node's programs gracefully, in order, and then powers it off. */
 export async function stopNode(executor: LabExecutor, node: string): Promise<TimestampUs> {
-  const programs = (await executor.run(node, ['svc', 'status'])).split('\n').flatMap((l) => l.split(' ')[0] || []);
-  const timestampsUs: TimestampUs[] = [];
-  for (const program of programs)
-    timestampsUs.push((await executor.tryRunTimed(node, ['svc', 'stop', program])).startedAtUs);
-  timestampsUs.push(await killNode(executor, node));
-  return Math.min(...timestampsUs);
+  const timeUs = await executor.runTimed(node, scriptCommand('stop-programs'));
+  await disconnectNode(executor, node);
+  await powerOff(executor, node);
+  return timeUs;
 }
 
 /** Restarts and reconnects the nodes that have exited, except `kept`. Returns the time at which they are ready. */

@@ -78,22 +78,46 @@ export async function signalProgram(
   action: 'kill' | 'stop' | 'hang',
 ): Promise<TimestampUs> {
   const pids = await listProcesses(executor, fault);
+  const listeners = action === 'hang' ? await listListeners(executor, fault) : [];
   // The supervisor signals only the main process, so that this can end its children in order.
   const stoppedAtUs =
     action === 'stop' ? await executor.runTimed(fault.node, ['svc', 'stop', fault.program ?? '']) : undefined;
-  const readStates = shellCommand('ps -o state= -p "$1" || true', pids.join());
-  const haveReacted = async () =>
-    !(action === 'hang' ? /[^TZ\s]/ : /[^Z\s]/).test((await runBesideProgram(executor, fault, readStates)).stdout);
   const signalledAtUs = await sendSignals(executor, fault, SIGNALS[action], pids);
+  const findProblem = async () => {
+    const states = await listLiveStates(executor, fault, pids);
+    if (states.some((state) => action !== 'hang' || state !== 'T'))
+      return `${describeFaultTarget(fault)} did not react to its signal`;
+    if (action !== 'hang') return describeOtherListeners(executor, fault, []);
+    if (states.length === 0) return `${describeFaultTarget(fault)} has exited`;
+    const remaining = await listListeners(executor, fault);
+    const closed = listeners.find((listener) => !remaining.includes(listener));
+    return closed && `${fault.node} no longer listens on ${closed}, but a hung program keeps its sockets open`;
+  };
   let problem: string | undefined;
   const hasTakenEffect = async () => {
-    if (!(await haveReacted())) problem = `${describeFaultTarget(fault)} did not react to its signal`;
-    else problem = action === 'hang' ? undefined : await describeOtherListeners(executor, fault, []);
+    problem = await findProblem();
     return problem === undefined;
   };
   if (!(await waitFor(executor, hasTakenEffect, { timeoutMs: SIGNAL_TIMEOUT_MS, intervalMs: 20 })))
     throw new ObservationError(`${fault.text} had no effect: ${problem}`);
   return stoppedAtUs ?? signalledAtUs;
+}
+
+/** Returns the state codes (ps(1)) of those processes that have not exited. */
+async function listLiveStates(
+  executor: LabExecutor,
+  fault: Fault,
+  pids: readonly string[],
+): Promise<readonly string[]> {
+  const { stdout } = await runBesideProgram(executor, fault, shellCommand('ps -o state= -p "$1" || true', pids.join()));
+  return stdout.match(/[^Z\s]/g) ?? [];
+}
+
+/** Returns the addresses and ports on which the node of a fault listens for TCP. A hung kernel could not tell. */
+async function listListeners(executor: LabExecutor, { node, program }: Fault): Promise<readonly string[]> {
+  if (program === KERNEL_PROGRAM) return [];
+  const lines = (await executor.run(node, ['ss', '-Hltn'])).split('\n');
+  return lines.flatMap((line) => line.split(/\s+/)[3] ?? []);
 }
 
 /** Describes the `ready` ports of a user's program on which a process other than these listens. */

@@ -4,10 +4,10 @@ import { getDirectors, getNode, getVrrpMemberNames } from '../../core/model/look
 import type { Fault } from '../../core/model/step.ts';
 import { JITTER_MS, type VrrpInstance } from '../../core/model/vrrp.ts';
 import type { VrrpPacket } from '../../core/net/packet.ts';
-import { healFault, injectFault } from '../../deploy/faults/active.ts';
+import { healFault, type Injection, injectFault } from '../../deploy/faults/active.ts';
 import { copyKeepalived, installKeepalived, readRunningKeepalived } from '../../deploy/upgrade.ts';
 import { findKeepalivedReadyUs, findScriptRecoveryUs, findTimerStartUs } from '../analysis/keepalived-startup.ts';
-import { findAdverts, isMuting } from '../analysis/vrrp-sender.ts';
+import { findAdverts } from '../analysis/vrrp-sender.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { getPreemptionBudget, getRejoinBudget } from '../prediction/budget.ts';
 import type { Phase } from '../prediction/phases.ts';
@@ -15,10 +15,11 @@ import type { Recording, TimeRange } from '../recording/recording.ts';
 import type { Action } from './action.ts';
 
 /** Injects a fault. The result is the interval within which it took effect. */
-export function createInjectAction(fault: Fault): Action<TimeRange> {
+export function createInjectAction(fault: Fault): Action<TimeRange & Injection> {
   const run = async (testbed: Testbed) => {
     if (faultDefinitions[fault.kind].getNodeEffect(fault) !== 'running') testbed.unwatchNode(fault.node);
-    return recordChange(testbed, fault, await injectFault(testbed, fault), false);
+    const injection = await injectFault(testbed, fault);
+    return { ...injection, ...(await recordChange(testbed, fault, injection.startUs, false)) };
   };
   return { name: `inject ${fault.text}`, run };
 }
@@ -63,8 +64,7 @@ export function findElectionStart(recording: Recording, fault: Fault, instances:
 
 /** Returns the first advert of a healed director. A restarted node may send it before it is reported ready. */
 export function findFailbackAdvert(recording: Recording, fault: Fault, vrrp: VrrpInstance): VrrpPacket | undefined {
-  const heal = recording.result(createHealAction(fault));
-  const startUs = isMuting(fault) ? heal.value.endUs : heal.startUs;
+  const { startUs } = recording.result(createHealAction(fault));
   return findAdverts(recording, vrrp, [getNode(recording.lab, fault.node)], startUs).find((p) => p.priority > 0);
 }
 

@@ -61,7 +61,6 @@ export function findMasterPeriods(recording: Recording, vrrp: VrrpInstance, sinc
         .map((packet) => ({ packet, durationUs: packet.priority > 0 ? lifetimeUs : 0 })),
       ...blocked.filter((b) => b.node === node).map(({ packet }) => ({ packet, durationUs: blockedLifetimeUs })),
     ]
-      .filter(({ packet }) => !isMuted(recording, node, packet))
       .sort((a, b) => a.packet.timeUs - b.packet.timeUs)
       .flatMap(({ packet, durationUs }, i, sent) => {
         const endUs = Math.min(packet.timeUs + durationUs, sent[i + 1]?.packet.timeUs ?? Number.POSITIVE_INFINITY);
@@ -105,9 +104,7 @@ export function getActiveDirector(recording: Recording, { vip }: Pick<Service, '
   if (vrrp) return getMaster(recording, vrrp);
   const directors = getDirectors(recording.lab);
   const claims = directors.length > 1 ? findAddressClaims(recording.packets({}, 'control'), [vip]) : [];
-  const owners = claims.flatMap((p) =>
-    directors.filter((d) => getNodeMacs(d).includes(p.srcMac) && !isMuted(recording, d.name, p)),
-  );
+  const owners = claims.flatMap((p) => directors.filter((d) => getNodeMacs(d).includes(p.srcMac)));
   const owner = owners.at(-1) ?? directors[0];
   if (!owner) throw new ObservationError('the lab has no director');
   return owner;
@@ -156,13 +153,6 @@ export function getHealthCheckingDirectors(recording: Recording, service: Virtua
   if (!vrrp) return getDirectors(recording.lab);
   const masters = getCurrentMasters(recording, vrrp);
   return getDirectors(recording.lab).filter((d) => masters.includes(d.name));
-}
-
-/** Returns whether a fault dropped a frame that a node sent. The capture has it all the same. */
-export function isMuted(recording: Recording, node: string, { segment, timeUs }: Packet): boolean {
-  return recording
-    .faultsAt(timeUs)
-    .some((f) => f.kind === 'drop-egress' && f.node === node && f.segments.includes(segment));
 }
 
 /** Returns the frames with which nodes claimed one of these addresses: ARP packets and neighbour advertisements. */

@@ -8,7 +8,6 @@ import {
   getVirtualMacs,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { Fault } from '../../core/model/step.ts';
 import { getAdvertSegments, type VrrpInstance } from '../../core/model/vrrp.ts';
 import { macToLinkLocal } from '../../core/net/cidr.ts';
 import type { Packet, VrrpPacket } from '../../core/net/packet.ts';
@@ -92,11 +91,6 @@ export function readAdverts(recording: Recording, vrrp: VrrpInstance, startUs: n
 /** Returns the adverts that any of these directors sent for an instance, including resignations. */
 export function findAdverts(recording: Recording, vrrp: VrrpInstance, nodes: readonly LabNode[], startUs = 0) {
   return readAdverts(recording, vrrp, startUs).filter((p) => nodes.some((node) => isAdvertSentBy(node, p)));
-}
-
-/** The bridge drops frames after capturing them, so this fault leaves adverts in the capture that nobody received. */
-export function isMuting({ kind }: Fault): boolean {
-  return kind === 'drop-egress';
 }
 
 /** A period in which a director sent adverts, in microseconds. */

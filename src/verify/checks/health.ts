@@ -1,4 +1,5 @@
 import { faultDefinitions } from '../../cluster/faults/definitions.ts';
+import { targetsEntireNode } from '../../cluster/faults/fault.ts';
 import { findServerProgram } from '../../cluster/faults/server-effects.ts';
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import { addBudgets, createBudget } from '../../core/model/budget.ts';
@@ -381,7 +382,8 @@ export function buildHealthTimingCheck(
   const recovery = isRefusing
     ? getServerRecoveryBudget(health)
     : addBudgets(NEIGHBOUR_RETRY, createBudget('health check', maxRecoveryAfterPartitionMs(health)));
-  const limits = heals ? { minMs: 0, maxMs: recovery.ms } : { minMs: minRemovalMs(health), maxMs: removal.ms };
+  const minMs = minRemovalMs(health) + minSilentAttemptMs(phase, service, health);
+  const limits = heals ? { minMs: 0, maxMs: recovery.ms } : { minMs, maxMs: removal.ms };
   const affected = [phase, ...active].flatMap((p) => listFaultNodes(p.fault));
   // Without quorum, keepalived removes even the servers that it would keep with weight 0.
   const downWeights = health.inhibit ? [0, ...(service.quorum ? ['none'] : [])] : ['none'];
@@ -437,4 +439,16 @@ function minRemovalMs({ probe, retry, retryDelayMs, timeoutMs }: HealthCheck): n
   if (probe.kind === 'custom') return 0;
   // MISC_CHECK counts delay_before_retry from the start of the script, which may have been running before the stop.
   return Math.max(0, retry * retryDelayMs - (probe.kind === 'misc' ? timeoutMs : 0));
+}
+
+/** Linux gives up on a neighbour after three solicitations, a second apart, and then fails the connection (arp(7)). */
+const NEIGHBOUR_FAILURE_MS = 3000;
+
+/** Returns how long the first health check of a server takes to fail, if the server has gone silent without a sign. */
+function minSilentAttemptMs({ fault, active }: Phase, service: VirtualService, health: HealthCheck): number {
+  const isSilent =
+    fault.kind === 'hang' || fault.kind === 'pause' || (fault.kind === 'kill' && targetsEntireNode(fault));
+  // A script has timeouts of its own, and another fault may have delayed the attempt that is under way.
+  if (!isSilent || ['misc', 'custom'].includes(health.probe.kind) || active.length > 1) return 0;
+  return Math.max(0, Math.min(health.timeoutMs, NEIGHBOUR_FAILURE_MS) - (service.latencyMs ?? 0));
 }

@@ -10,7 +10,7 @@ import { formatBuild } from '../../nodes/images/custom-build.ts';
 import type { Action } from '../actions/action.ts';
 import { createServerBaselineAction } from '../actions/baseline.ts';
 import { createSweepAction, createWorstMomentAction, findDetectionTimer } from '../actions/fault-timing.ts';
-import { createChangeAction, createInjectAction } from '../actions/faults.ts';
+import { createChangeAction } from '../actions/faults.ts';
 import { createHoldAction, createShutdownWaitAction } from '../actions/held-connections.ts';
 import type { OutageEnd } from '../actions/outage.ts';
 import { createOutageEndAction } from '../actions/outage.ts';
@@ -43,6 +43,7 @@ import type { Check, Evaluation, Prerequisite, Stage } from '../checks/check.ts'
 import { withPrerequisites, withProbesPaused } from '../checks/check.ts';
 import { planReloadChecks, planUpgrade } from '../checks/configuration/configuration.ts';
 import { buildTableChecks } from '../checks/configuration/table.ts';
+import { buildEffectCheck, buildSilenceChecks } from '../checks/fault-effect.ts';
 import { buildHealthTimingCheck, getHealthPrerequisites } from '../checks/health.ts';
 import {
   buildTrackerChecks,
@@ -203,7 +204,7 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
       ...planChange(plan),
       ...sessions,
     ],
-    checks: [...(heals ? [] : [buildEffectCheck(phase)]), ...withPrerequisites([effect], buildTransitionChecks(phase))],
+    checks: [...(heals ? [] : [buildEffectCheck(fault)]), ...withPrerequisites([effect], buildTransitionChecks(phase))],
   };
   const probedOnly = listProbedOnlyServices(lab, phase);
   const requested = listServices(lab).filter(({ name }) => !probedOnly.includes(name));
@@ -247,6 +248,12 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
         held: damages.filter((d) => d.isSelected && !d.lasting),
       },
     ),
+    {
+      checks: buildSilenceChecks(
+        lab,
+        phase.active.map((p) => p.fault),
+      ),
+    },
   ];
   return [
     ...reload.before,
@@ -254,16 +261,6 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
     change,
     ...withPrerequisites([effect], consequences),
   ];
-}
-
-/** Checks that a fault was injected. Each injector confirms its own effect, and fails without one. */
-export function buildEffectCheck({ fault }: Pick<Phase, 'fault'>): Check {
-  const [expected] = faultDefinitions[fault.kind].describe(fault);
-  const evaluate = (recording: Recording): Evaluation => {
-    recording.result(createInjectAction(fault)); // throws if it failed
-    return { verdict: 'passed', actual: expected };
-  };
-  return { id: 'fault.effect', subject: fault.text, expected, evaluate };
 }
 
 function explainIfFailed(result: Evaluation, explainedBy: readonly Prerequisite[]): Evaluation {

@@ -13,8 +13,8 @@ import {
   planStabilityChecks,
 } from '../checks/availability/typed.ts';
 import { type Check, type Prerequisite, type Stage, withPrerequisites } from '../checks/check.ts';
+import { buildEffectCheck, buildSilenceChecks } from '../checks/fault-effect.ts';
 import { createHealthyState } from '../prediction/state.ts';
-import { buildEffectCheck } from './fault.ts';
 import { planSteadyState } from './steady-state.ts';
 import type { StepHandler } from './step-handler.ts';
 
@@ -74,7 +74,7 @@ function planFault(lab: Lab, step: TypedStep, fault: Fault, stages: FaultStages)
   const [inject, heal] = [createInjectAction(fault), createHealAction(fault)];
   const owners = createOwnerActions(lab, step, fault);
   const stability = planStabilityChecks(lab, STABILITY_MS.afterFault);
-  const effect = buildEffectCheck({ fault });
+  const effect = buildEffectCheck(fault);
   const failover = planRecoveryChecks(lab, step, inject, MIN_UPTIME_MS.afterFault);
   const failback = planRecoveryChecks(lab, step, heal, MIN_UPTIME_MS.afterStart, owners.wait);
   return [
@@ -83,6 +83,7 @@ function planFault(lab: Lab, step: TypedStep, fault: Fault, stages: FaultStages)
       failover,
       ...withPrerequisites(requirePassed(failover.checks), [stability, ...during]),
       ...nested,
+      { checks: buildSilenceChecks(lab, [fault]) },
       { actions: [heal, owners.wait] },
       failback,
       ...withPrerequisites(requirePassed(failback.checks), [stability, ...after]),

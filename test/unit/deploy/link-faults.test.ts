@@ -9,33 +9,35 @@ if (!parsed.ok) throw new Error('labs/dr-keepalived is invalid');
 const lab = parsed.value;
 const links = { node: 'c2', segments: ['lan'] };
 
-/** Fakes an executor whose fabric commands start at 1 s and whose guest-side plugs change state at the given times. */
-function fakeExecutor(
-  kernel: 'uml' | 'host',
-  flags: string,
-  plugTimesSeconds: Readonly<Record<string, number>>,
-): LabExecutor {
+/** Fakes an executor whose fabric commands start at 1 s, and leave ports with these flags and guests with this carrier. */
+function fakeExecutor(kernel: 'uml' | 'host', flags: string, carrier: string): LabExecutor {
   const nodes = new Map(lab.nodes.map((n) => [n.name, { running: true, labels: { [LABEL.kernel]: kernel } }]));
   return {
     lab,
     running: { nodes },
+    clock: { pollUntil: (poll: () => Promise<unknown>) => poll() },
     runTimedInFabric: async () => 1e6,
-    runTimed: async (_node: string, command: readonly string[]) => (plugTimesSeconds[command[3] ?? ''] ?? 0) * 1e6,
-    run: async () => '',
     runInFabric: async () => `${flags}\n${flags}\n`,
-    nowUs: async () => 9e6,
+    tryRun: async () => ({ code: 0, stdout: `${carrier}\n` }),
   } as unknown as LabExecutor;
 }
 
-describe('link state timing', () => {
-  it('a guest link is restored when its first plug connects, not when the fabric port comes up', async () => {
-    const executor = fakeExecutor('uml', '0x1003', { plug1: 4, plug2: 3 });
-    expect(await setLinkState(executor, links, 'up')).toBe(3e6);
-  });
-  it('a link without a plug is restored when the fabric port comes up', async () => {
-    expect(await setLinkState(fakeExecutor('host', '0x1003', {}), links, 'up')).toBe(1e6);
-  });
-  it('a link is cut when the fabric port goes down', async () => {
-    expect(await setLinkState(fakeExecutor('uml', '0x1002', {}), links, 'down')).toBe(1e6);
-  });
+const [UP, DOWN] = ['0x1003', '0x1002'];
+
+describe('a link', () => {
+  it.each([
+    ['uml', 'down', DOWN, '0'],
+    ['uml', 'up', UP, '1'],
+    ['host', 'up', UP, '0'],
+  ] as const)('on %s goes %s when its port in the fabric does', async (kernel, state, flags, carrier) =>
+    expect(await setLinkState(fakeExecutor(kernel, flags, carrier), links, state)).toBe(1e6),
+  );
+  it('is not cut if its port stays up', () =>
+    expect(setLinkState(fakeExecutor('uml', UP, '0'), links, 'down')).rejects.toThrow(
+      'failed to set the links of c2 down',
+    ));
+  it('is not cut if the guest keeps its carrier', () =>
+    expect(setLinkState(fakeExecutor('uml', DOWN, '1'), links, 'down')).rejects.toThrow(
+      'on c2 did not notice that its link is down',
+    ));
 });

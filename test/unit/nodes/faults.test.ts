@@ -218,8 +218,9 @@ describe('outage budget', () => {
     ['stop:rs1/nginx', 3000 + 2 * 1000],
     ['reset:rs1', 3000 + 2 * 1000],
     ['kill:rs1', 3000 + 2 * 1000 + 3 * 3000],
+    ['pause:rs1', 3000 + 2 * 1000 + 3 * 3000],
   ])('%s: %d ms', (text, expectedMs) => expect(budget(text)?.ms).toBe(expectedMs));
-  it.each(['loss:lb1', 'cpu-limit:lb1', 'drop-payload:rs1', 'pause:rs1', 'slow:rs1'])('is unbounded for %s', (text) =>
+  it.each(['loss:lb1', 'cpu-limit:lb1', 'drop-payload:rs1', 'slow:rs1'])('is unbounded for %s', (text) =>
     expect(budget(text)).toBeUndefined(),
   );
   const dpvsLab = { ...lab, nodes: lab.nodes.map((n) => (n.driver ? { ...n, driver: 'dpvs' as const } : n)) };

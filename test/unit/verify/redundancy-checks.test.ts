@@ -110,11 +110,11 @@ describe('routing', () => {
     };
     expectVerdicts({
       passed: {
-        kill: run('kill:lb1'),
-        'kill without BFD': run('kill:lb1', { domain: plain }),
         notified: run('pause:lb1', { notified: true }),
       },
       failed: {
+        kill: run('kill:lb1'),
+        'kill without BFD': run('kill:lb1', { domain: plain }),
         pause: run('pause:lb1'),
         'drop-egress': run('drop-egress:lb1'),
         'pause without BFD': run('pause:lb1', { domain: plain }),

@@ -227,10 +227,10 @@ describe('failover.master', () => {
     const recording = record(pair, [adverts('lb1', 500), steady('lb2', ms), other]);
     expect(summarize(buildTransitionChecks(pair)[0], recording)).toMatch(verdict);
   });
-  it.each([3700, 4700])('ignores the adverts of a muted master, with a takeover at %i ms', (ms) =>
-    expect(
-      evaluate([steady('lb1', 200), steady('lb1', 4200), steady('lb2', ms)], createCase('drop-egress:lb1')),
-    ).toMatch(/^passed/),
+  it.each(['kill:lb1', 'pause:lb1'])('is inconclusive if the master resigns, although %s is silent', (fault) =>
+    expect(evaluate([resignation('lb1', 1100), steady('lb2', 1600)], createCase(fault))).toBe(
+      `inconclusive: could not be checked: ${fault} was not silent: lb1 resigned with an advert of priority 0`,
+    ),
   );
   it('waits for the slowest instance of a sync group', () => {
     const { failovers } = createSyncCase('kill:lb1');

@@ -23,7 +23,7 @@ import type { Packet } from '../../../core/net/packet.ts';
 import { formatList } from '../../../core/text/format.ts';
 import { readOwnersAction } from '../../actions/floating-addresses.ts';
 import { ARP_REPLY_TIMEOUT_MS, createArpRequestAction, createNeighbourQueryAction } from '../../actions/neighbours.ts';
-import { findAddressClaims, getActiveDirector, getEgressSegment, isMuted } from '../../analysis/directors.ts';
+import { findAddressClaims, getActiveDirector, getEgressSegment } from '../../analysis/directors.ts';
 import { citeFrames, getRealServerNodes } from '../../analysis/traffic.ts';
 import { listFaultNodes } from '../../prediction/phases.ts';
 import type { State } from '../../prediction/state.ts';
@@ -138,9 +138,7 @@ export function planVipOwnerCheck(
   const query = createNeighbourQueryAction([{ querier, address: vip }]);
   const evaluate = (recording: Recording): Evaluation => {
     const director = getActiveDirector(recording, { vip });
-    const packets = recording
-      .packets(recording.result(query))
-      .filter((p) => !isMuted(recording, describeMacOwner(lab, p.srcMac), p));
+    const packets = recording.packets(recording.result(query));
     const allowedMacs = getAllowedVipMacs(lab, vip, director, getEgressSegment(querier, vip));
     const replies = findNeighbourReplies(packets, querier, vip);
     // A blank director may have devices with MAC addresses of their own.

@@ -1,8 +1,11 @@
+import { faultDefinitions, listSilentSegments } from '../../../cluster/faults/definitions.ts';
 import { isOfStandby, type Withdrawal } from '../../../cluster/faults/failovers.ts';
+import { targetsEntireNode } from '../../../cluster/faults/fault.ts';
 import type { Budget } from '../../../core/model/budget.ts';
 import { isUnmodifiedNode } from '../../../core/model/customization.ts';
 import type { Lab } from '../../../core/model/lab.ts';
-import { getNode, isDirector } from '../../../core/model/lookup.ts';
+import { getNode, isDirector, isPointToPoint } from '../../../core/model/lookup.ts';
+import type { Interface } from '../../../core/model/node.ts';
 import {
   type Bfd,
   isBgp,
@@ -17,6 +20,7 @@ import { isVirtualService } from '../../../core/model/service.ts';
 import type { Fault } from '../../../core/model/step.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { formatList } from '../../../core/text/format.ts';
+import { noticesCarrier } from '../../../nodes/kernels/guest.ts';
 import { getDomainVips } from '../../../programs/frr/domain.ts';
 import type { Action } from '../../actions/action.ts';
 import { createHealAction, createInjectAction } from '../../actions/faults.ts';
@@ -116,7 +120,7 @@ function buildConvergenceCheck(
 export function buildWithdrawalCheck(lab: Lab, fault: Fault, withdrawal: Withdrawal): Check {
   const { domain, from } = withdrawal;
   const inject = createInjectAction(fault);
-  const budget = { ...getWithdrawalBudget(withdrawal), minMs: minWithdrawalMs(fault, withdrawal) };
+  const budget = { ...getWithdrawalBudget(withdrawal), minMs: minWithdrawalMs(lab, fault, withdrawal) };
   const check = buildConvergenceCheck(lab, withdrawal, listNextHops(domain, from), inject, budget);
   const evaluate = (recording: Recording): Evaluation =>
     getVipRoutes(recording, domain, recording.result(inject).startUs).some((route) => route.directors.includes(from))
@@ -125,16 +129,27 @@ export function buildWithdrawalCheck(lab: Lab, fault: Fault, withdrawal: Withdra
   return { ...check, id: 'failover.nexthops', evaluate };
 }
 
+/** Returns whether nothing but a timer can tell the routers of a fault. */
+function isSilentToRouters(lab: Lab, fault: Fault, { domain, notified, dataPlane }: Withdrawal): boolean {
+  if (notified || dataPlane) return false;
+  // If only the daemon is killed, bfdd ends its session.
+  if (!targetsEntireNode(fault)) return fault.kind === 'hang' || (fault.kind === 'kill' && !domain.bfd);
+  const silentSegments = listSilentSegments(lab, fault);
+  const uplinks = getNode(lab, fault.node).interfaces.filter(({ segment }) => domain.segments.includes(segment));
+  const dropsCarrier = ({ segment }: Interface) =>
+    faultDefinitions[fault.kind].dropsPeerCarrier &&
+    domain.routers.some(
+      (name) => noticesCarrier(getNode(lab, name)) && isPointToPoint(lab, segment, [fault.node, name]),
+    );
+  return uplinks.every((uplink) => silentSegments.includes(uplink.segment) && !dropsCarrier(uplink));
+}
+
 /** Returns how long the routers must keep a director that falls silent just before its next hello is due. */
-function minWithdrawalMs(
-  { kind }: Fault,
-  { domain, notified, dataPlane, restartTimeMs = 0, keepsForwarding }: Withdrawal,
-): number {
+function minWithdrawalMs(lab: Lab, fault: Fault, withdrawal: Withdrawal): number {
+  const { domain, restartTimeMs = 0, keepsForwarding } = withdrawal;
   const { bfd } = domain;
   if (keepsForwarding) return restartTimeMs;
-  // Other faults can reach the routers sooner, as a lost carrier or a closed BGP or BFD session.
-  const isSilent = ['pause', 'hang', 'drop-egress'].includes(kind) || (kind === 'kill' && !bfd && !isBgp(domain));
-  if (!isSilent || notified || dataPlane) return 0;
+  if (!isSilentToRouters(lab, fault, withdrawal)) return 0;
   if (isStatic(domain)) return bfd ? (bfd.multiplier - 1) * bfd.intervalMs : 0;
   const timeoutMs = isBgp(domain)
     ? domain.holdTimeMs - domain.keepaliveMs

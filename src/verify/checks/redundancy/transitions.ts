@@ -34,7 +34,7 @@ import {
 import { findKeepalivedLaunchUs } from '../../analysis/keepalived-startup.ts';
 import { citeFrames } from '../../analysis/traffic.ts';
 import { readMasterTransitions } from '../../analysis/transitions.ts';
-import { findAddressAnnouncements, findAdverts, isMuting } from '../../analysis/vrrp-sender.ts';
+import { findAddressAnnouncements, findAdverts } from '../../analysis/vrrp-sender.ts';
 import {
   getBackupWaitBudget,
   getPreemptionBudget,
@@ -145,19 +145,21 @@ function buildTakeoverChecks(phase: Phase, failover: VrrpFailover): readonly Che
   const successors = getPossibleSuccessors(failover);
   const budget = getBackupWaitBudget(failover);
   const detectionMs = (dataPlane?.detection ?? linkUpDetection)?.ms ?? (fault.kind === 'cut' ? CARRIER_DELAY_MS : 0);
+  // A master that notices a failed link or data plane can still resign over another link.
+  const mayResign = failover.resigned || dataPlane !== undefined || fault.segments.length > 0;
   const evaluate = (recording: Recording): Evaluation => {
     const injection = recording.result(createInjectAction(fault)).value;
     const period = findMasterPeriods(recording, vrrp, injection.startUs).find(
       ({ node, startUs }) => startUs >= injection.startUs && successors.some(({ name }) => name === node),
     );
     const first = period?.packet;
-    const findLastAdvert = (instance: VrrpInstance, mutedUs: number) =>
-      findAdverts(recording, instance, [from]).findLast(
-        (p) => (!first || p.timeUs < first.timeUs) && !(isMuting(fault) && p.timeUs > mutedUs),
-      );
-    const last = findLastAdvert(vrrp, injection.startUs);
+    const findLastAdvert = (instance: VrrpInstance) =>
+      findAdverts(recording, instance, [from]).findLast((p) => !first || p.timeUs < first.timeUs);
+    const last = findLastAdvert(vrrp);
     if (!last) throw new ObservationError(`${from.name} sent no adverts before the fault`);
-    const silentUs = Math.max(...syncGroup.map((instance) => findLastAdvert(instance, injection.endUs)?.timeUs ?? 0));
+    if (last.priority === 0 && !mayResign)
+      throw new ObservationError(`${fault.text} was not silent: ${from.name} resigned with an advert of priority 0`);
+    const silentUs = Math.max(...syncGroup.map((instance) => findLastAdvert(instance)?.timeUs ?? 0));
     const backupWaitMs = last.priority === 0 ? skewTimeMs : masterDownIntervalMs;
     return evaluateTakeover(recording, vrrp, successors, first, {
       // A master that ignores the fault must not postpone the deadline.
