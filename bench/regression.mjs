@@ -12,6 +12,8 @@
 //   catalogue  with `--clock auto`: the labs that both trees have and that need no DPVS, or those in --labs
 //   imported   an LVS pair with `delay_loop 6`
 //   services   the contracts of a lab with 300 services
+//   firewall   nat-masquerade, which needs iptables, without a flag
+//   blank      `lab up` of one blank node, then `apt install haproxy`
 //   images     building the node image; it removes all of lvslab's images first
 import { spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -23,6 +25,8 @@ import { $ } from 'zx';
 
 const SERVICE_COUNT = 300;
 const LISTENER_COUNT = 20;
+/** The lab that a workload may leave running. */
+const KEPT_LAB = 'bench-kept';
 /** USER_HZ, the unit of /proc/stat (proc(5)). */
 const TICKS_PER_SECOND = 100;
 
@@ -69,6 +73,13 @@ scenario:
 ${names.map((name) => `  - contract: ${name}`).join('\n')}
 `,
   );
+  return file;
+}
+
+function writeBlankLab(folder) {
+  const file = join(folder, 'blank.yaml');
+  const nodes = '{ lb: { kind: director, lan: 10.0.0.1, manual: true } }';
+  writeFileSync(file, `lab: ${KEPT_LAB}\nsegments: { lan: 10.0.0.0/24 }\nnodes: ${nodes}\n`);
   return file;
 }
 
@@ -148,12 +159,8 @@ function measureFolderMb(folder) {
   return sizes.reduce((sum, size) => sum + size, 0) / 1e6;
 }
 
-/** Runs `lab` in a tree. Its report is kept if it fails. */
-async function measure({ tree, clock }, buildArgs) {
-  const report = mkdtempSync(join(tmpdir(), 'lvslab-regression-report-'));
-  const args = [...(await buildArgs(tree)), ...(clock ? ['--clock', clock] : [])];
-  const env = { ...process.env, XDG_STATE_HOME: report };
-  const before = readMachineCounters();
+/** Runs `lab` in a tree, and returns whether it succeeded, and its peak memory. */
+async function runLab(tree, args, env) {
   // With exec, the child is `lab` itself and not a shell around it.
   const lab = $({ cwd: tree, env, nothrow: true, quiet: true })`exec ${process.execPath} bin/lab ${args}`;
   let peakMb = 0;
@@ -162,19 +169,31 @@ async function measure({ tree, clock }, buildArgs) {
     const status = lab.child.exitCode === null ? readFileSync(`/proc/${lab.pid}/status`, 'utf8') : '';
     peakMb = Math.max(peakMb, Number(/^VmHWM:\s+(\d+)/m.exec(status)?.[1] ?? 0) / 1024);
   }, 250);
-  const { exitCode: code, stdall: output } = await lab;
+  const { ok, exitCode, stdall } = await lab;
   clearInterval(timer);
+  if (!ok) print(`lab exited with code ${exitCode} in ${tree}:\n${stdall}`);
+  return { ok, peakMb };
+}
+
+/** Runs the commands of a workload in a tree. Its report is kept if one fails. */
+async function measure({ tree, clock }, buildCommands) {
+  const report = mkdtempSync(join(tmpdir(), 'lvslab-regression-report-'));
+  const commands = await buildCommands(tree);
+  const env = { ...process.env, XDG_STATE_HOME: report };
+  const runs = [];
+  const before = readMachineCounters();
+  for (const args of commands) runs.push(await runLab(tree, clock ? [...args, '--clock', clock] : args, env));
   const after = readMachineCounters();
-  if (code !== 0) print(`lab exited with code ${code} in ${tree}:\n${output}`);
+  if (commands.some(([command]) => command === 'up')) await runLab(tree, ['down', KEPT_LAB, '--force'], env);
   const figures = {
     'wall time (s)': after.timeSeconds - before.timeSeconds,
     'CPU time (s)': after.cpuSeconds - before.cpuSeconds,
     'stolen by the hypervisor (s)': after.stolenSeconds - before.stolenSeconds,
     'processes and threads': after.forks - before.forks,
-    'peak memory of lab (MB)': peakMb,
+    'peak memory of lab (MB)': Math.max(...runs.map(({ peakMb }) => peakMb)),
     'report (MB)': measureFolderMb(report),
   };
-  if (code === 0) rmSync(report, { recursive: true });
+  if (runs.every(({ ok }) => ok)) rmSync(report, { recursive: true });
   return figures;
 }
 
@@ -196,7 +215,7 @@ async function removeImages() {
 function defineWorkloads(trees, folder) {
   const test =
     (...args) =>
-    () => ['test', ...args];
+    () => [['test', ...args]];
   const virtual = (lab) => test(lab, '--name', `bench-${lab}`, '--clock', 'virtual');
   const createFolder = () => mkdtempSync(join(folder, 'files-'));
   return {
@@ -204,13 +223,18 @@ function defineWorkloads(trees, folder) {
     virtual: virtual('fnat-keepalived'),
     ospf: virtual('fnat-ospf'),
     proxy: virtual('haproxy-keepalived'),
-    pair: () => ['test', ...writeProxyPair(createFolder())],
+    pair: () => [['test', ...writeProxyPair(createFolder())]],
     catalogue: test(...(options.labs?.split(',') ?? listCommonLabs(trees)), '--clock', 'auto'),
-    imported: () => ['test', ...writeKeepalivedPair(createFolder())],
+    imported: () => [['test', ...writeKeepalivedPair(createFolder())]],
     services: test(writeServicesLab(folder)),
+    firewall: test('nat-masquerade', '--name', 'bench-firewall'),
+    blank: () => [
+      ['up', writeBlankLab(folder)],
+      ['exec', KEPT_LAB, 'lb', '--', 'apt', 'install', '-y', 'haproxy'],
+    ],
     images: async () => {
       await removeImages();
-      return ['images', 'build'];
+      return [['images', 'build']];
     },
   };
 }
@@ -231,11 +255,13 @@ async function prepareSides(folder) {
 }
 
 /** Builds the images of a workload and probes the kernels, which must not count as part of a test. */
-async function warmUp(tree, name) {
+async function warmUp(tree, name, folder) {
   const labs = {
     proxy: ['haproxy-keepalived'],
     pair: ['haproxy-keepalived'],
-    catalogue: ['nat-mysql', 'haproxy-keepalived'],
+    catalogue: ['nat-mysql', 'haproxy-keepalived', 'nat-masquerade'],
+    firewall: ['nat-masquerade'],
+    blank: [writeBlankLab(folder)],
   };
   for (const lab of labs[name] ?? ['dr-one-arm'])
     for (const command of [
@@ -259,7 +285,7 @@ async function compare(folder) {
   const workloads = defineWorkloads(trees, folder);
   for (const name of options.only.split(',')) {
     if (!workloads[name]) throw new Error(`--only: expected ${Object.keys(workloads).join(', ')}, not "${name}"`);
-    for (const tree of name === 'images' ? [] : trees) await warmUp(tree, name);
+    for (const tree of name === 'images' ? [] : trees) await warmUp(tree, name, folder);
     const results = sides.map(() => []);
     for (let round = 0; round < Number(options.rounds); round++)
       for (const [i, side] of sides.entries())
