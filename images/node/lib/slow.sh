@@ -8,7 +8,12 @@ flag_file=/run/fault-slow
 
 # Usage: list_pids PROGRAM...
 list_pids() {
-  read -d '' -ra pids < <("${0%/*}/program-pids.sh" "$@") || true
+  "${0%/*}/program-pids.sh" "$@" > "$flag_file.new" || true
+  mv "$flag_file.new" "$flag_file.pids"
+}
+
+read_pids() {
+  read -d '' -ra pids < "$flag_file.pids" || true
 }
 
 command=$1
@@ -16,6 +21,10 @@ shift
 case $command in
   on)
     touch "$flag_file"
+    # The first pause begins here, so that an error fails the injection.
+    list_pids "${@:2}"
+    read_pids
+    kill -s STOP "${pids[@]}"
     (setsid "$0" loop "$@" > /dev/null 2>&1 &)
     ;;
   loop)
@@ -24,13 +33,17 @@ case $command in
     exec 9>> "$flag_file.runs"
     flock -n 9 || exit 0
     echo $$ > "$flag_file.runs"
+    # On an emulated CPU, the programs would have time to respond while another process starts. The loop therefore starts none.
+    while sleep 1; do list_pids "$@"; done &
+    exec 8<> <(:)
     while [ -e "$flag_file" ]; do
-      list_pids "$@"
+      read_pids
       kill -s STOP "${pids[@]}" || true
-      sleep "$pause_seconds"
+      read -rt "$pause_seconds" -u 8 || true
       kill -s CONT "${pids[@]}" || true
-      sleep 0.01
+      read -rt 0.01 -u 8 || true
     done
+    kill $!
     ;;
   off)
     rm -f "$flag_file"
@@ -38,6 +51,7 @@ case $command in
     flock -n "$flag_file.runs" true || kill -s TERM -- "-$(cat "$flag_file.runs")" || true
     flock -w 10 "$flag_file.runs" rm -f "$flag_file.runs"
     list_pids "$@"
+    read_pids
     kill -s CONT "${pids[@]}" || true
     ;;
 esac
