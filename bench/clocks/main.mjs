@@ -4,7 +4,7 @@
 // Usage: node bench/clocks/main.mjs [--clusters NAME,...] [--faults PATTERN] [--kernels NAME,...] [--all] [--jobs N]
 // Each fault and cluster run in virtual time and on one kernel, chosen so that every fault and every cluster meet every kernel.
 // --all runs them on every kernel. The reports of the differences are kept.
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -13,7 +13,7 @@ import { stringify } from 'yaml';
 import { $ } from 'zx';
 import { buildLabFile, CLUSTERS, listFaults } from './clusters.mjs';
 import { findDifferences, findKnownDifference, MAX_LATENCY_DIFFERENCE_MS } from './compare.mjs';
-import { observeFault } from './observe.mjs';
+import { findUnprovenFault, observeFault } from './observe.mjs';
 
 const { values: options } = parseArgs({
   options: {
@@ -64,8 +64,9 @@ async function measure({ cluster, fault }, platform) {
   const message = stderr.match(/^lab: .*/m)?.[0] ?? stderr.trim().split('\n').at(-1);
   if (exitCode === EXIT_USAGE || /needs real time|does not run a guest kernel/.test(stderr))
     return { platform, report, skipped: message };
-  const observed = readdirSync(report).length > 0 ? observeFault(report) : undefined;
-  return { platform, report, ...(observed ?? { error: message }) };
+  const observed = existsSync(join(report, 'results.json')) ? observeFault(report) : undefined;
+  const error = observed ? findUnprovenFault(report) : message;
+  return { platform, report, ...observed, ...(error && { error }) };
 }
 
 function formatResult({ platform, skipped, error, outageMs, lostShare, latencyMs, failures, breaks }) {
@@ -88,7 +89,8 @@ async function compare(row) {
   const figure = figures[fault];
   const differences = findDifferences(fault, measured, figure, intervalMs);
   const explanation = findKnownDifference(cluster, fault, differences);
-  let verdict = measured.length > 0 ? 'same' : 'skipped';
+  const isCompared = measured.length + (figure ? 1 : 0) > 1;
+  let verdict = isCompared ? 'same' : 'skipped';
   if (differences.length > 0) verdict = explanation ? 'known' : 'different';
   if (verdict !== 'different') for (const { report } of results) rmSync(report, { recursive: true });
   if (verdict === 'skipped') return verdict;
@@ -121,7 +123,7 @@ const work = async () => {
 };
 await Promise.all(Array.from({ length: Number(options.jobs) }, work));
 print(
-  `${counts.same} agree, ${counts.known} differ as documented, ${counts.different} differ, ${counts.skipped} do not apply`,
+  `${counts.same} agree, ${counts.known} differ as documented, ${counts.different} differ, ${counts.skipped} cannot be compared`,
 );
 if (counts.different > 0) print(`reports: ${folder}`);
 else rmSync(folder, { recursive: true });

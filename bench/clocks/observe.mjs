@@ -37,8 +37,9 @@ export function observeFault(report) {
     .flatMap(({ kind, sample }) => (kind === 'sample' ? sample : []))
     .filter(({ at, end }) => end >= injection.timeUs && at < window.timeUs);
   const requests = samples.filter(({ kind }) => kind === 'new').sort((a, b) => a.at - b.at);
-  const lost = requests.filter(({ ok }) => !ok);
-  const isLasting = lost.length >= MIN_FAILURES && requests.at(-1).at - lost.at(-1).at < LASTING_US;
+  const failed = requests.filter(({ ok }) => !ok);
+  const lost = failed.filter(({ why }) => failed.filter((other) => other.why === why).length >= MIN_FAILURES);
+  const isLasting = lost.length > 0 && requests.at(-1).at - lost.at(-1).at < LASTING_US;
   const lossMs = lost.length > 0 ? (lost.at(-1).at - Math.max(lost[0].at, injection.timeUs)) / 1000 : 0;
   const latenciesUs = requests.flatMap(({ ok, at, end }) => (ok ? end - at : [])).sort((a, b) => a - b);
   const listReasons = (list) => [...new Set(list.map(({ why }) => why))].sort();
@@ -47,7 +48,14 @@ export function observeFault(report) {
     lostShare: lost.length / requests.length,
     latencyMs:
       latenciesUs.length >= MIN_RESPONSES ? latenciesUs[Math.floor(0.75 * latenciesUs.length)] / 1000 : undefined,
-    failures: listReasons(lost).filter((why) => lost.filter((s) => s.why === why).length >= MIN_FAILURES),
+    failures: listReasons(lost),
     breaks: listReasons(samples.filter(({ kind, ok, why }) => kind === 'held' && !ok && why !== 'finished')),
   };
+}
+
+/** Returns why lvslab could not prove the fault of a report, or undefined. */
+export function findUnprovenFault(report) {
+  const { results } = JSON.parse(readFileSync(join(report, 'results.json'), 'utf8'));
+  const proofs = results.filter(({ id }) => id === 'fault.effect' || id === 'fault.silence');
+  return proofs.find(({ verdict }) => verdict === 'inconclusive')?.actual;
 }

@@ -35,6 +35,7 @@ case $command in
     echo $$ > "$flag_file.runs"
     # On an emulated CPU, the programs would have time to respond while another process starts. The loop therefore starts none.
     while sleep 1; do list_pids "$@"; done &
+    lister=$!
     exec 8<> <(:)
     while [ -e "$flag_file" ]; do
       read_pids
@@ -43,7 +44,7 @@ case $command in
       kill -s CONT "${pids[@]}" || true
       read -rt 0.01 -u 8 || true
     done
-    kill $!
+    kill $lister
     ;;
   off)
     rm -f "$flag_file"

@@ -151,7 +151,7 @@ function getNewElectionBudget(instances: readonly VrrpInstance[], getWait: typeo
 }
 
 /** Returns all of a node's segments if the fault targets the whole node. */
-function silenceEntireNode(fault: Fault, node: LabNode): readonly string[] {
+function listSegmentsOfEntireNode(fault: Fault, node: LabNode): readonly string[] {
   return targetsEntireNode(fault) ? node.interfaces.map(({ segment }) => segment) : [];
 }
 
@@ -227,7 +227,7 @@ const validateTcpServer: NonNullable<FaultDefinition['validate']> = ({ kind, nod
 const EXIT = {
   targetKind: 'node or program',
   getServerEffect: (f) => (targetsEntireNode(f) ? 'silent' : 'refusing'),
-  getSilentSegments: silenceEntireNode,
+  getSilentSegments: listSegmentsOfEntireNode,
   isHarmlessOnBackup: true,
   staysMaster: () => false,
   getNodeEffect: (f) => (targetsEntireNode(f) ? 'exited' : 'running'),
@@ -258,7 +258,7 @@ export const faultDefinitions = {
     getAdvertEffect: (f, _, lab) => getProgramAdvertEffect(lab, f, { direct: 'stop', dataPlane: 'stop' }),
     getRoutingEffect: (f, domain, lab) => getProgramRoutingEffect(lab, f, domain, 'silent-bfd-up'),
     getServerEffect: (f) => (targetsEntireNode(f) ? 'silent' : 'unresponsive'),
-    getSilentSegments: silenceEntireNode,
+    getSilentSegments: listSegmentsOfEntireNode,
     isHarmlessOnBackup: true,
     // Client traffic can fill a hung kernel's receive queue, so that it never sees an advert from the other master.
     maySkipGarpOnRecovery: (f) => f.program === KERNEL_PROGRAM,
@@ -305,7 +305,7 @@ export const faultDefinitions = {
     getAdvertEffect: () => 'stop',
     getRoutingEffect: () => 'silent',
     getServerEffect: () => 'silent',
-    getSilentSegments: silenceEntireNode,
+    getSilentSegments: listSegmentsOfEntireNode,
     isHarmlessOnBackup: true,
     // Client traffic can fill a frozen node's receive queue, so the other master's adverts may be dropped.
     maySkipGarpOnRecovery: () => true,

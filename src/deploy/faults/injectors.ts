@@ -32,7 +32,7 @@ import {
   buildDropRules,
   getFaultPorts,
   getFaultTableName,
-  keepsCarrier,
+  mustKeepPortsUp,
   removeBridgeRules,
   removeServerFilter,
   setLinkState,
@@ -213,13 +213,18 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
     },
   },
   cut: {
-    inject(executor, f) {
-      if (!keepsCarrier(executor, f.node)) return setLinkState(executor, f, 'down');
+    async inject(executor, f) {
       const { lab } = executor;
-      return addBridgeRules(executor, f, buildDropRules(lab, f, 'oifname'), buildDropRules(lab, f, 'iifname'));
+      const blockedUs = mustKeepPortsUp(executor, f.node)
+        ? await addBridgeRules(executor, f, buildDropRules(lab, f, 'oifname'), buildDropRules(lab, f, 'iifname'))
+        : undefined;
+      const downUs = await setLinkState(executor, f, 'down');
+      return blockedUs ?? downUs;
     },
-    heal: (executor, f) =>
-      keepsCarrier(executor, f.node) ? removeBridgeRules(executor, f) : setLinkState(executor, f, 'up'),
+    async heal(executor, f) {
+      const upUs = await setLinkState(executor, f, 'up');
+      return mustKeepPortsUp(executor, f.node) ? removeBridgeRules(executor, f) : upUs;
+    },
   },
   'drop-egress': {
     inject: (executor, f) => addBridgeRules(executor, f, [], buildDropRules(executor.lab, f, 'iifname')),
@@ -228,12 +233,12 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
   'drop-ingress': createDropInjector((lab, fault) => buildDropRules(lab, fault, 'oifname')),
   flap: {
     inject(executor, fault) {
-      const mode = keepsCarrier(executor, fault.node) ? 'forwarding' : 'carrier';
+      const mode = mustKeepPortsUp(executor, fault.node) ? 'forwarding' : 'carrier';
       const args = [getMarkerPath(fault), mode, toSeconds(fault), ...getFaultPorts(executor.lab, fault)];
       return executor.runTimedInFabric(scriptCommand('flap', 'on', ...args));
     },
     async heal(executor, fault) {
-      const mode = keepsCarrier(executor, fault.node) ? 'forwarding' : 'carrier';
+      const mode = mustKeepPortsUp(executor, fault.node) ? 'forwarding' : 'carrier';
       const args = [getMarkerPath(fault), mode, ...getFaultPorts(executor.lab, fault)];
       await executor.runInFabric(scriptCommand('flap', 'off', ...args));
       return executor.nowUs();

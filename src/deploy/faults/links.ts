@@ -28,7 +28,7 @@ const SET_PORTS_SCRIPT = 'state=$1; shift; for port; do ip link set $port $state
 const CARRIER_TIMEOUT_MS = 10_000;
 
 /**
- * Cuts or restores a node's links on the given segments, and waits until the interfaces that follow their carrier have done so.
+ * Sets the ports of a node's links down or up, unless they must stay up, and waits until the interfaces have noticed that.
  * @throws ObservationError if a port or an interface does not change.
  */
 export async function setLinkState(
@@ -43,22 +43,27 @@ export async function setLinkState(
   );
   // On a point-to-point link the peer loses carrier too. On a shared segment, only this port goes down.
   const isPointToPoint = (segment: string) => endpoints.filter((e) => e.iface.segment === segment).length === 2;
-  const affected = endpoints.filter(
-    (e) => e.node.name === node || (isPointToPoint(e.iface.segment) && followsCarrier(executor.lab, e.node)),
+  const affected = endpoints.filter((e) =>
+    e.node.name === node
+      ? !mustKeepPortsUp(executor, node)
+      : isPointToPoint(e.iface.segment) && kernelNoticesCarrier(executor.lab, e.node),
   );
   const ports = affected.map(({ port }) => port);
+  if (ports.length === 0) return executor.nowUs();
   const startedAtUs = await executor.runTimedInFabric(shellCommand(SET_PORTS_SCRIPT, state, ...ports));
   const output = await executor.runInFabric(['cat', ...ports.map((port) => `/sys/class/net/${port}/flags`)]);
   const hasState = (flags: string) => ((Number(flags) & 1) === 1 ? 'up' : 'down') === state;
   if (!output.trim().split('\n').every(hasState))
     throw new ObservationError(`failed to set the links of ${node} ${state}`);
-  const guests = affected.filter((e) => followsCarrier(executor.lab, e.node) && !sharesKernel(executor, e.node.name));
+  const guests = affected.filter(
+    (e) => kernelNoticesCarrier(executor.lab, e.node) && !sharesKernel(executor, e.node.name),
+  );
   await Promise.all(guests.map((e) => waitForCarrier(executor, e.node.name, e.iface, state)));
   return startedAtUs;
 }
 
-/** Returns whether a node's interfaces lose their carrier with their link, on every kernel. */
-function followsCarrier(lab: Lab, node: LabNode): boolean {
+/** Like `noticesCarrier`, but not if a userspace data plane drives the interfaces. */
+function kernelNoticesCarrier(lab: Lab, node: LabNode): boolean {
   return noticesCarrier(node) && getNetworkStack(lab, node).interfaces;
 }
 
@@ -128,7 +133,7 @@ export function sharesKernel({ running }: LabExecutor, node: string): boolean {
  * Returns whether a node must not notice that its port is down, which its veth interface would. It shares a kernel only
  * because that has what it needs, and must behave as in a guest.
  */
-export function keepsCarrier(executor: LabExecutor, name: string): boolean {
+export function mustKeepPortsUp(executor: LabExecutor, name: string): boolean {
   const node = getNode(executor.lab, name);
   return sharesKernel(executor, name) && mayNeedGuestKernel(executor.lab, node) && !noticesCarrier(node);
 }

@@ -79,8 +79,20 @@ export async function freezeContainer(executor: LabExecutor, node: string): Prom
  */
 export function disconnectNode(executor: LabExecutor, node: string): Promise<TimestampUs> {
   const ports = getFabricPorts(getNode(executor.lab, node));
-  const script = 'for port; do echo "link set $port nomaster"; done | ip -batch -';
+  // The alias of a port keeps the name of its bridge.
+  const script = `for port; do
+    cd -P "/sys/class/net/$port/master" 2> /dev/null && echo "link set $port nomaster alias \${PWD##*/}"
+  done | ip -batch -`;
   return executor.runTimedInFabric(shellCommand(script, ...ports));
+}
+
+/** Undoes `disconnectNode` for a node whose links still exist, because it could not be powered off. */
+export async function reconnectNode(executor: LabExecutor, node: string): Promise<void> {
+  const script = `for port; do
+    read -r bridge 2> /dev/null < "/sys/class/net/$port/ifalias" || continue
+    ip link set "$port" master "$bridge" alias ''
+  done`;
+  await executor.runInFabric(shellCommand(script, ...getFabricPorts(getNode(executor.lab, node))));
 }
 
 /** Ends a node's container and removes its links. Returns the time just before. */

@@ -13,7 +13,7 @@ import { type LabExecutor, ObservationError } from '../executor.ts';
 import { getRunningKernels } from '../reconcile.ts';
 import { requestReload } from '../reload.ts';
 import { waitFor } from '../wait.ts';
-import { restartExitedNodes } from './node.ts';
+import { reconnectNode, restartExitedNodes } from './node.ts';
 
 const SIGNAL_TIMEOUT_MS = 5000;
 
@@ -167,7 +167,10 @@ export async function restartFaultTarget(
   const killed = others
     .filter((o) => o.node !== fault.node && faultDefinitions[o.kind].getNodeEffect(o) === 'exited')
     .map((o) => o.node);
-  if (targetsEntireNode(fault)) return restartExitedNodes(executor, killed, bootTimeoutMs);
+  if (targetsEntireNode(fault)) {
+    await reconnectNode(executor, fault.node);
+    return restartExitedNodes(executor, killed, bootTimeoutMs);
+  }
   const start = scriptCommand('restart-program', fault.program ?? '');
   const { startedAtUs, code, stderr } = await executor.tryRunTimed(fault.node, start);
   if (code !== 0 && !stderr.includes(EARLY_EXIT_MESSAGE))

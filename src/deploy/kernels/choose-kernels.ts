@@ -219,7 +219,7 @@ export function getNodeImage(lab: Lab, node: LabNode, kernel: KernelName): Image
 function withMachine(image: Image, lab: Lab, node: LabNode): Image {
   const replaced = PROGRAM_BUILDS.flatMap((builds) => (resolveBuild(builds, lab, node) ? builds.name : []));
   const packages = [...new Set([...(node.packages ?? []), ...replaced])];
-  return withPackages(insertBelowCustomFiles(image, addMachine), packages[0] ? { ...node, packages } : node);
+  return withPackages(insertBelowCustomFiles(image, addMachine), packages.length > 0 ? { ...node, packages } : node);
 }
 
 /** Returns the tags of a lab's images that contain user-supplied files, for all kernels. */

@@ -81,7 +81,7 @@ export function withFeature(lab: Lab, { node, feature }: FeatureRequest): Lab {
   return { ...lab, nodes: lab.nodes.map(supply) };
 }
 
-/** The first line of images/node/lib/init.sh, and the line of images/node/src/features/guest-watch.c. */
+/** A line that images/node/lib/init.sh logs before any program starts, and the line of images/node/src/features/guest-watch.c. */
 const BOOT_LINE = 'init: modules';
 const REQUEST_LINE = /^missing kernel feature: (.+) \((.*)\)\s*$/;
 
@@ -94,6 +94,7 @@ export function requireKernelFeatures(lab: Lab, node: LabNode, log: readonly str
     const [, feature, program = ''] = REQUEST_LINE.exec(line) ?? [];
     if (feature === undefined) continue;
     const request = { node, program, feature };
+    // Virtual time would start again with netfilter for a user's keepalived.conf. Here, its keywords have chosen the kernel.
     if (isOptionalFeature(lab, request) || mayFilterIgmp(lab, request)) continue;
     const need = NEEDS_BY_FEATURE[feature];
     const setting = need && node.kernel === 'auto' ? `needs: [${need}]` : `kernel: ${CUSTOMIZABLE_KERNEL}`;

@@ -106,18 +106,20 @@ function findForwardingTarget(recording: Recording, { service }: ProbeSeries, { 
   return kind === 'switch' || (kind === 'director' && isActive()) ? fault.node : undefined;
 }
 
-/** The servers of a series, and the target of the fault, that no held connection could be made to reach. */
-interface UnheldServers {
+/** Where the held connections of a series go. */
+interface HeldPaths {
   readonly service: string;
   readonly client: string;
-  readonly servers: readonly string[];
+  /** The servers, and the target of the fault, that none could be made to reach. */
+  readonly missed: readonly string[];
+  readonly reachesTarget: boolean;
 }
 
 /**
  * Holds a connection or a UDP flow to every server of these series, and one through the target of the fault. If responses do not
  * name their server, it opens one for each real server, and leaves the others to the scheduler.
  */
-export function createHoldAction(phase: Phase, all: readonly ProbeSeries[] = []): Action<readonly UnheldServers[]> {
+export function createHoldAction(phase: Phase, all: readonly ProbeSeries[] = []): Action<readonly HeldPaths[]> {
   return { name: `hold connections (${phase.key})`, run: (testbed) => holdToEveryServer(testbed, phase, all) };
 }
 
@@ -125,7 +127,7 @@ async function holdToEveryServer(
   testbed: Testbed,
   phase: Phase,
   all: readonly ProbeSeries[],
-): Promise<readonly UnheldServers[]> {
+): Promise<readonly HeldPaths[]> {
   const startUs = await testbed.sync();
   const wanted = all.map(({ service, client }) => {
     const servers = listServingNodes(testbed.recording, { service, client }, phase);
@@ -135,26 +137,26 @@ async function holdToEveryServer(
     return { service, client, servers, ...counts };
   });
   await holdConnectionsOpen(testbed, wanted);
-  const unheld: UnheldServers[] = [];
+  const paths: HeldPaths[] = [];
   for (const { servers, service, client } of wanted) {
-    const missed = await holdToMissedNodes(testbed, phase, { service, client }, servers, startUs);
-    if (missed.length > 0) unheld.push({ service: service.name, client, servers: missed });
+    const reach = await holdToMissedNodes(testbed, phase, { service, client }, servers, startUs);
+    paths.push({ service: service.name, client, ...reach });
   }
-  return unheld;
+  return paths;
 }
 
-/** Opens more connections until a series reaches these servers and the target of the fault. Returns the nodes that it still misses. */
+/** Opens more connections until a series reaches these servers and the target of the fault. */
 async function holdToMissedNodes(
   testbed: Testbed,
   phase: Phase,
   series: ProbeSeries,
   servers: readonly string[],
   startUs: number,
-): Promise<readonly string[]> {
+): Promise<Pick<HeldPaths, 'missed' | 'reachesTarget'>> {
   const { fault, step } = phase;
   const { service, client } = series;
   const listConnections = () => groupByConnection(testbed.recording, series, startUs);
-  if (listConnections().size === 0) return [];
+  if (listConnections().size === 0) return { missed: [], reachesTarget: false };
   const forwarder = findForwardingTarget(testbed.recording, series, phase);
   const isTarget = (name: string) => name === fault.node;
   const namesServers = listResponders([...listConnections().values()].flat()).length > 0;
@@ -197,7 +199,7 @@ async function holdToMissedNodes(
   const needsAddresses = isJudged ? listMissed(sought).length > 0 : forwarder !== undefined && missesTarget();
   if (needsAddresses && client === getPrimaryClient(testbed.lab, service).name)
     await trySources([...(await addClientAddresses(testbed, series))]);
-  return listMissed(nodes);
+  return { missed: listMissed(nodes), reachesTarget: nodes.some(isTarget) && !missesTarget() };
 }
 
 /** Opens a connection from each source. Returns whether all have opened. */

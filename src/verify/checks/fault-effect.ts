@@ -10,6 +10,7 @@ import type { Packet } from '../../core/net/packet.ts';
 import { formatList, pluralize } from '../../core/text/format.ts';
 import { sum } from '../../core/util/lists.ts';
 import { createInjectAction } from '../actions/faults.ts';
+import { MAX_TRANSIT_US } from '../analysis/hops.ts';
 import { citeFrames } from '../analysis/traffic.ts';
 import { isAdvertSentBy } from '../analysis/vrrp-sender.ts';
 import type { Recording } from '../recording/recording.ts';
@@ -50,9 +51,9 @@ function findBrokenSilence(recording: Recording, fault: Fault): Evaluation | und
   // The frames that another fault delays are still on the link.
   const delays = recording.faultsAt().filter((other) => other.node === fault.node && other.kind === 'delay');
   const inFlightMs = sum(delays.map((delay) => faultDefinitions.delay.getAddedLatencyMs?.(delay) ?? 0));
-  const frames = recording
-    .packets({ startUs: silencedUs + 1000 * inFlightMs + 1 })
-    .filter((p) => segments.includes(p.segment) && isFromNode(p));
+  const sinceUs = silencedUs + 1000 * inFlightMs;
+  const sent = recording.packets({ startUs: sinceUs - MAX_TRANSIT_US }).filter(isFromNode);
+  const frames = omitFlooded(sent, segments).filter(({ timeUs }) => timeUs > sinceUs);
   const [first] = frames;
   if (!first) return undefined;
   const offset = formatMs((first.timeUs - startUs) / 1000);
@@ -62,4 +63,15 @@ function findBrokenSilence(recording: Recording, fault: Fault): Evaluation | und
     actual: `${fault.text} was not silent: ${first.segment} has ${pluralize(frames.length, 'frame')} with the address of ${node.name}, the first ${offset} after the fault`,
     ...citeFrames(frames),
   };
+}
+
+/** Returns the frames on silent segments, without the copies that a switch has made of frames on the node's other links. */
+function omitFlooded(frames: readonly Packet[], silentSegments: readonly string[]): readonly Packet[] {
+  const lastSentUs = new Map<string, number>();
+  return frames.filter(({ segment, kind, srcMac, dstMac, timeUs }) => {
+    const key = `${kind} ${srcMac} ${dstMac}`;
+    if (silentSegments.includes(segment)) return timeUs - (lastSentUs.get(key) ?? -Infinity) > MAX_TRANSIT_US;
+    lastSentUs.set(key, timeUs);
+    return false;
+  });
 }

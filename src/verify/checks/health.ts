@@ -1,5 +1,4 @@
 import { faultDefinitions } from '../../cluster/faults/definitions.ts';
-import { targetsEntireNode } from '../../cluster/faults/fault.ts';
 import { findServerProgram } from '../../cluster/faults/server-effects.ts';
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import { addBudgets, createBudget } from '../../core/model/budget.ts';
@@ -15,6 +14,7 @@ import {
   getNode,
   getNodeMacs,
   getRealServerName,
+  isPointToPoint,
   requireDefined,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
@@ -445,9 +445,13 @@ function minRemovalMs({ probe, retry, retryDelayMs, timeoutMs }: HealthCheck): n
 const NEIGHBOUR_FAILURE_MS = 3000;
 
 /** Returns how long the first health check of a server takes to fail, if the server has gone silent without a sign. */
-function minSilentAttemptMs({ fault, active }: Phase, service: VirtualService, health: HealthCheck): number {
-  const isSilent =
-    fault.kind === 'hang' || fault.kind === 'pause' || (fault.kind === 'kill' && targetsEntireNode(fault));
+function minSilentAttemptMs({ lab, fault, active }: Phase, service: VirtualService, health: HealthCheck): number {
+  const { getServerEffect, dropsPeerCarrier } = faultDefinitions[fault.kind];
+  const names = lab.nodes.map(({ name }) => name);
+  // A neighbour that loses its carrier fails at once, and so does a connection while the programs shut down.
+  const givesSign =
+    fault.kind === 'stop' || (dropsPeerCarrier && fault.segments.some((s) => isPointToPoint(lab, s, names)));
+  const isSilent = fault.kind === 'hang' || (getServerEffect(fault) === 'silent' && !givesSign);
   // A script has timeouts of its own, and another fault may have delayed the attempt that is under way.
   if (!isSilent || ['misc', 'custom'].includes(health.probe.kind) || active.length > 1) return 0;
   return Math.max(0, Math.min(health.timeoutMs, NEIGHBOUR_FAILURE_MS) - (service.latencyMs ?? 0));

@@ -1,6 +1,7 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { EventSink } from '../../core/events.ts';
 import { getNode } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
 import { requireKernelFeatures } from '../../deploy/kernels/missing-features.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
 import { getRunningKernels } from '../../deploy/reconcile.ts';
@@ -8,6 +9,7 @@ import { kernels } from '../../nodes/kernels/index.ts';
 import type { BalancerAdmin } from '../../programs/drivers/driver.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
+import { readContainerLog } from '../../runtime/engine/streams.ts';
 import { getTableIntervalMs } from '../prediction/probe-series.ts';
 import { WATCH_MS } from '../prediction/transitions.ts';
 import type { Recording } from '../recording/recording.ts';
@@ -82,13 +84,25 @@ export class Testbed extends Recorder {
     if (this.captureError) throw new ObservationError(this.captureError);
   }
 
-  /** @throws Failure if a node has asked its own kernel for something that it lacks. */
+  /** @throws Failure if the recording shows that a node has asked its own kernel for something that it lacks. */
   requireKernelFeatures(): void {
-    for (const [name, kernel] of getRunningKernels(this.running)) {
-      if (!kernels[kernel].missingFeatures) continue;
-      const log = this.recording.entries('log').flatMap(({ node, text }) => (node === name ? text : []));
-      requireKernelFeatures(this.lab, getNode(this.lab, name), log);
+    for (const node of this.#listLimitedNodes()) {
+      const log = this.recording.entries('log').flatMap((line) => (line.node === node.name ? line.text : []));
+      requireKernelFeatures(this.lab, node, log);
     }
+  }
+
+  /** Like `requireKernelFeatures`, but reads the whole logs. The recording may lack the latest lines, or all after an overflow. */
+  async confirmKernelFeatures(): Promise<void> {
+    for (const node of this.#listLimitedNodes()) {
+      const log = await readContainerLog(this.engine, this.getContainerId(node.name));
+      requireKernelFeatures(this.lab, node, log.split('\n'));
+    }
+  }
+
+  #listLimitedNodes(): readonly LabNode[] {
+    const limited = [...getRunningKernels(this.running)].filter(([, kernel]) => kernels[kernel].missingFeatures);
+    return limited.map(([name]) => getNode(this.lab, name));
   }
 
   /**

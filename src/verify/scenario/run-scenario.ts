@@ -57,6 +57,7 @@ export async function runScenario(
     if (diagnosis) emit({ type: 'diagnosis', lab: lab.name, diagnosis });
     if (bail && results.some((r) => r.verdict === 'failed' || r.doubt)) break;
   }
+  await testbed.confirmKernelFeatures();
   // Only now, when every verdict is final, may the lab be changed.
   if (!search.action || options.skipsExperiments) return;
   await runAction(testbed, search.action);

@@ -18,6 +18,7 @@ function fakeExecutor(kernel: 'uml' | 'host', flags: string, carrier: string): L
     clock: { pollUntil: (poll: () => Promise<unknown>) => poll() },
     runTimedInFabric: async () => 1e6,
     runInFabric: async () => `${flags}\n${flags}\n`,
+    nowUs: async () => 9e6,
     tryRun: async () => ({ code: 0, stdout: `${carrier}\n` }),
   } as unknown as LabExecutor;
 }

@@ -54,7 +54,13 @@ describe('a silent fault', () => {
   it('leaves the other links of its node alone', () =>
     expect(listVerdicts('cut:lb@wan', [frameFrom('lb', 1600)])).toEqual(['passed', 'passed']));
 
+  it('is not broken by a frame that a switch floods from another link', () => {
+    const frame = frameFrom('lb', 1600);
+    expect(listVerdicts('cut:lb@wan', [frame, { ...frame, segment: 'wan' }])).toEqual(['passed', 'passed']);
+  });
+
   it.each([
+    ['drop-egress:rs1', 'not before 3.00 s'],
     ['kill:rs1', 'not before 3.00 s'],
     ['pause:rs1', 'not before 3.00 s'],
     ['stop:rs1/nginx', 'not before 1.00 s'],

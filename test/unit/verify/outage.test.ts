@@ -203,13 +203,15 @@ describe('open connections', () => {
     });
   });
 
-  it('prove nothing about "flow: survives" if none could be held through the target', async () => {
+  it.each([
+    [{ missed: ['lb'], reachesTarget: false }, 'but none went through lb'],
+    [{ missed: [], reachesTarget: true }, 'but none was still open through lb'],
+  ])('prove nothing about "flow: survives" if they avoid the target: %j', async (paths, text) => {
     const lab = faultLab('kill:lb, flow: survives', { vrrp: '' });
-    const unheld = [{ service: 'web', client: 'client', servers: ['lb'] }];
-    const entries = [actionEntry(createHoldAction(getPhases(lab)[0]), unheld), ...alive(0)];
-    expect((await runPhase(lab, { settledMs: 2000, entries })).outage).toMatchObject({
+    const holding = actionEntry(createHoldAction(getPhases(lab)[0]), [{ service: 'web', client: 'client', ...paths }]);
+    expect((await runPhase(lab, { settledMs: 2000, entries: [holding, ...alive(0)] })).outage).toMatchObject({
       verdict: 'inconclusive',
-      actual: expect.stringContaining('but none went through lb'),
+      actual: expect.stringContaining(text),
     });
   });
 

@@ -44,6 +44,7 @@ async function run(stages: Stage[], { captureError = '', steps = 1, bail = false
     emit: vi.fn(),
     beginStep: vi.fn(),
     requireKernelFeatures: vi.fn(),
+    confirmKernelFeatures: vi.fn(),
     changes: { undoAll: vi.fn() },
     beginStage: () => 1000 * nowMs,
     sync: () => 1000 * nowMs,

@@ -44,7 +44,8 @@ static void report(const struct missing_feature *missing) {
     dprintf(fd, "lvslab: this node's kernel lacks %s; to get one that has it, set `kernel: qemu` in the lab file\n", feature);
   /* Someone at a terminal has seen that, and the command is no part of the cluster. */
   struct stat file, console;
-  int is_typed = isatty(fd) && fstat(fd, &file) == 0 && fstat(STDERR_FILENO, &console) == 0 && file.st_rdev != console.st_rdev;
+  int is_typed = is_command && isatty(fd) && fstat(fd, &file) == 0 &&
+                 fstat(STDERR_FILENO, &console) == 0 && file.st_rdev != console.st_rdev;
   close(fd);
   /* systemd hangs up the console when it starts. */
   int log = is_typed ? -1 : open("/dev/console", O_WRONLY | O_NOCTTY | O_CLOEXEC);

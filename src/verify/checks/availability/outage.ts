@@ -103,6 +103,10 @@ interface ObservedDamage extends OutageObservation {
   readonly held: ReturnType<typeof measureHeldConnections>;
 }
 
+function isGraceful({ kind }: Phase['fault']): boolean {
+  return ['reload', 'drain', 'unhealthy'].includes(kind);
+}
+
 /** Counts the held connections. Those that matter went through the fault's target before it failed, or after it returned. */
 function measureSurvival(recording: Recording, phase: Phase, series: ProbeSeries, samples: readonly ProbeSample[]) {
   if (!samples.some(isHeld)) return undefined;
@@ -139,8 +143,7 @@ export function buildOutageCheck(phase: Phase, damage: Damage, end: ActionRef<Ou
       ],
     };
     const latency = extras.find(({ metrics }) => 'latencyMs' in metrics);
-    const isGraceful = ['reload', 'drain', 'unhealthy'].includes(phase.fault.kind);
-    const mayExpectSurvival = isGraceful || damage.flow === 'survives' || phase.withdrawals.length > 0;
+    const mayExpectSurvival = isGraceful(phase.fault) || damage.flow === 'survives' || phase.withdrawals.length > 0;
     const breaks = mayExpectSurvival && held?.metrics.flowsBroken ? held : undefined;
     const values = [outcome.value, latency?.description, breaks?.description].filter(Boolean);
     if (values[0]) result.value = values.join(', ');
@@ -156,8 +159,10 @@ export function buildOutageCheck(phase: Phase, damage: Damage, end: ActionRef<Ou
 function findUnexercised({ recording, phase, damage: { service, client } }: ObservedDamage) {
   const [holding] = recording.results(createHoldAction(phase));
   const timer = recording.results(createShutdownWaitAction(phase))[0]?.value;
+  const paths = holding?.value.find((one) => one.service === service.name && one.client === client);
   return {
-    nodes: holding?.value.find((one) => one.service === service.name && one.client === client)?.servers ?? [],
+    nodes: paths?.missed ?? [],
+    reachedTarget: paths?.reachesTarget === true,
     timer: timer?.hasExpired ? undefined : timer,
   };
 }
@@ -318,15 +323,19 @@ function evaluateFlows(seen: ObservedDamage, result: Evaluation): Evaluation {
 function explainUntestedSurvival(seen: ObservedDamage): string | undefined {
   const { fault, step, heals, failovers, withdrawals } = seen.phase;
   if (!(step.flow ?? (heals && step.failback?.flow))) return undefined;
-  const { nodes, timer } = findUnexercised(seen);
+  const { nodes, reachedTarget, timer } = findUnexercised(seen);
   if (nodes.includes(fault.node)) return `none went through ${fault.node}`;
+  const hasNoSurvivor = seen.held?.metrics.flowsSurvived === 0;
+  // After a graceful fault, a server may finish a connection in order.
+  if (reachedTarget && hasNoSurvivor && !heals && !isGraceful(fault))
+    return `none was still open through ${fault.node}`;
   if (timer) return `\`${timer.statement}\` has not expired`;
   const { service } = seen.damage;
   const takesTrafficBack =
     failovers.some(
       ({ vrrp, failsBack }) => failsBack && getServiceVrrpInstances(seen.phase.lab, service).includes(vrrp),
     ) || withdrawals.some((w) => w.domain.services.includes(service.name) && !isOfStandby(w));
-  const isMissed = heals && takesTrafficBack && seen.held?.metrics.flowsSurvived === 0;
+  const isMissed = heals && takesTrafficBack && hasNoSurvivor;
   return isMissed ? `none moved to ${fault.node}; set \`flows\` to hold more` : undefined;
 }
 
