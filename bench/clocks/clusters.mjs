@@ -48,6 +48,8 @@ const MASTER_DOWN = expiry(3000 + SKEW_MS, 1000, 'RFC 3768 §6.1, Master_Down_In
 const SKEW = expiry(SKEW_MS, 0, 'RFC 3768 §6.4.2, Skew_Time');
 const HOLD_TIME = expiry(3000, 1000, 'RFC 4271 §6.5, hold time');
 const DETECTION_TIME = expiry(900, 300, 'RFC 5880 §6.8.4, detection time');
+/** The director notices first, and then sends too rarely for the router (RFC 5880 §6.8.3). */
+const BOTH_DETECTION_TIMES = expiry(1800, 600, 'RFC 5880 §6.8.4, detection time at each end');
 const DEAD_INTERVAL = expiry(4000, 1000, 'RFC 2328 §10.2, RouterDeadInterval');
 const at = (source) => ({ minMs: 0, maxMs: 0, source });
 
@@ -57,7 +59,7 @@ function whenSilent(figure) {
   return Object.fromEntries(faults.map((fault) => [fault, figure]));
 }
 
-function defineBgp(bfd, silence, intervalMs) {
+function defineBgp(bfd, silence, oneWay, intervalMs) {
   const closed = at('RFC 4271 §8.2.2, the connection closes');
   return {
     lab: createLab({ vip: ROUTED_VIP, bgp: { wan: { ...BGP, ...(bfd && { bfd }) } } }),
@@ -65,7 +67,7 @@ function defineBgp(bfd, silence, intervalMs) {
     intervalMs,
     figures: {
       ...whenSilent(silence),
-      'drop-ingress:lb1': silence,
+      'drop-ingress:lb1': oneWay,
       'stop:lb1/bgpd': closed,
       'kill:lb1/bgpd': closed,
       'withdraw:lb1': at('RFC 4271 §3.1, withdrawn routes'),
@@ -84,8 +86,8 @@ export const CLUSTERS = {
     intervalMs: 1000,
     figures: { ...whenSilent(MASTER_DOWN), 'stop:lb1': SKEW, 'stop:lb1/keepalived': SKEW },
   },
-  bgp: defineBgp(undefined, HOLD_TIME, 1000),
-  'bgp-bfd': defineBgp({ interval: '300ms', multiplier: 3 }, DETECTION_TIME, 300),
+  bgp: defineBgp(undefined, HOLD_TIME, HOLD_TIME, 1000),
+  'bgp-bfd': defineBgp({ interval: '300ms', multiplier: 3 }, DETECTION_TIME, BOTH_DETECTION_TIMES, 300),
   ospf: {
     lab: createLab({
       vip: ROUTED_VIP,
@@ -93,7 +95,11 @@ export const CLUSTERS = {
     }),
     programs: ['keepalived', 'ospfd'],
     intervalMs: 1000,
-    figures: { ...whenSilent(DEAD_INTERVAL), 'withdraw:lb1': at('RFC 2328 §12.4, a new LSA') },
+    figures: {
+      ...whenSilent(DEAD_INTERVAL),
+      'drop-ingress:lb1': expiry(5000, 2000, 'RFC 2328 §10.3, 1-WayReceived with the next hello'),
+      'withdraw:lb1': at('RFC 2328 §12.4, a new LSA'),
+    },
   },
   proxy: {
     lab: createLab({

@@ -12,7 +12,7 @@ import { parseArgs } from 'node:util';
 import { stringify } from 'yaml';
 import { $ } from 'zx';
 import { buildLabFile, CLUSTERS, listFaults } from './clusters.mjs';
-import { findDifferences, findKnownDifference, MAX_LATENCY_DIFFERENCE_MS } from './compare.mjs';
+import { DELAYING_FAULT, findDifferences, findKnownDifference } from './compare.mjs';
 import { findUnprovenFault, observeFault } from './observe.mjs';
 
 const { values: options } = parseArgs({
@@ -64,15 +64,18 @@ async function measure({ cluster, fault }, platform) {
   const message = stderr.match(/^lab: .*/m)?.[0] ?? stderr.trim().split('\n').at(-1);
   if (exitCode === EXIT_USAGE || /needs real time|does not run a guest kernel/.test(stderr))
     return { platform, report, skipped: message };
-  const observed = existsSync(join(report, 'results.json')) ? observeFault(report) : undefined;
-  const error = observed ? findUnprovenFault(report) : message;
-  return { platform, report, ...observed, ...(error && { error }) };
+  if (!existsSync(join(report, 'results.json'))) return { platform, report, error: message };
+  const observed = observeFault(report);
+  const unproven = findUnprovenFault(report);
+  // lvslab could not inject the fault there, and has said so.
+  if (unproven && !observed) return { platform, report, skipped: unproven };
+  return { platform, report, ...observed, ...((unproven || !observed) && { error: unproven ?? message }) };
 }
 
-function formatResult({ platform, skipped, error, outageMs, lostShare, latencyMs, failures, breaks }) {
+function formatResult(fault, { platform, skipped, error, outageMs, lostShare, latencyMs, failures, breaks }) {
   if (skipped ?? error) return `${platform}: ${skipped ? 'cannot run' : error}`;
   const outage = Number.isFinite(outageMs) ? `${Math.round(outageMs)} ms` : `${Math.round(100 * lostShare)} % lost`;
-  const latency = latencyMs > MAX_LATENCY_DIFFERENCE_MS ? [`latency ${Math.round(latencyMs)} ms`] : [];
+  const latency = DELAYING_FAULT.test(fault) ? [`latency ${Math.round(latencyMs)} ms`] : [];
   const details = [...latency, ...failures, ...breaks.map((why) => `open: ${why}`)];
   return `${platform}: ${outage}${details.length > 0 ? ` (${details.join(', ')})` : ''}`;
 }
@@ -80,15 +83,16 @@ function formatResult({ platform, skipped, error, outageMs, lostShare, latencyMs
 /** Runs one fault on one cluster, and prints a line. Returns `same`, `known`, `different` or `skipped`. */
 async function compare(row) {
   const { cluster, fault, kernels, otherKernels } = row;
-  const results = [await measure(row, 'virtual')];
-  // Without virtual time, the kernels are compared with each other.
-  for (const kernel of results[0].skipped ? [...kernels, ...otherKernels] : kernels)
-    results.push(await measure(row, kernel));
-  const measured = results.filter(({ skipped }) => !skipped);
+  const results = [];
+  const listMeasured = () => results.filter(({ skipped }) => !skipped);
+  for (const platform of ['virtual', ...kernels]) results.push(await measure(row, platform));
+  // Other kernels stand in for those that cannot run the fault.
+  for (const kernel of otherKernels) if (listMeasured().length < 2) results.push(await measure(row, kernel));
+  const measured = listMeasured();
   const { figures, intervalMs } = CLUSTERS[cluster];
   const figure = figures[fault];
   const differences = findDifferences(fault, measured, figure, intervalMs);
-  const explanation = findKnownDifference(cluster, fault, differences);
+  const explanation = findKnownDifference(cluster, fault, measured, differences);
   const isCompared = measured.length + (figure ? 1 : 0) > 1;
   let verdict = isCompared ? 'same' : 'skipped';
   if (differences.length > 0) verdict = explanation ? 'known' : 'different';
@@ -99,7 +103,14 @@ async function compare(row) {
     : [];
   const notes =
     differences.length > 0 ? [`differs in ${differences.join(', ')}${explanation ? `: ${explanation}` : ''}`] : [];
-  print([`${verdict.padEnd(9)} ${cluster} ${fault}`, ...results.map(formatResult), ...expected, ...notes].join(' | '));
+  print(
+    [
+      `${verdict.padEnd(9)} ${cluster} ${fault}`,
+      ...results.map((result) => formatResult(fault, result)),
+      ...expected,
+      ...notes,
+    ].join(' | '),
+  );
   return verdict;
 }
 

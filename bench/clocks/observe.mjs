@@ -24,7 +24,7 @@ function readEntries(report) {
  * Returns what happened from the injection of a report's fault to its recovery, or undefined if it was not injected:
  * - `outageMs`: from the first lost request to the last, or Infinity if the losses go on.
  * - `lostShare`: the share of the requests that were lost, from 0 to 1.
- * - `latencyMs`: the upper quartile of the successful requests, which shows a fault that delays only one of two paths.
+ * - `latencyMs`: the 90th percentile of the successful requests, which shows a fault that delays only one of two paths.
  * - `failures`: how new connections failed, such as `timeout`, `reset` or `refused`.
  * - `breaks`: how open connections ended.
  */
@@ -47,7 +47,7 @@ export function observeFault(report) {
     outageMs: isLasting ? Infinity : Math.max(0, lossMs),
     lostShare: lost.length / requests.length,
     latencyMs:
-      latenciesUs.length >= MIN_RESPONSES ? latenciesUs[Math.floor(0.75 * latenciesUs.length)] / 1000 : undefined,
+      latenciesUs.length >= MIN_RESPONSES ? latenciesUs[Math.floor(0.9 * latenciesUs.length)] / 1000 : undefined,
     failures: listReasons(lost),
     breaks: listReasons(samples.filter(({ kind, ok, why }) => kind === 'held' && !ok && why !== 'finished')),
   };

@@ -143,6 +143,8 @@ export interface Withdrawal {
   readonly notified: boolean;
   /** Whether BFD detects the failure or is notified of it. False if the routing daemon is merely suspended. */
   readonly detectedByBfd: boolean;
+  /** Set if the director still sends, so that it notices the fault first and must tell its neighbours. */
+  readonly isOneWay?: boolean;
   /** Set if the fault targets the director's data plane, whose failure the director must detect itself. */
   readonly dataPlane?: DataPlane;
   /** The services whose VIPs the director removes because they lose quorum, if any. */
@@ -198,6 +200,7 @@ export function predictWithdrawals(lab: Lab, fault: Fault): readonly Withdrawal[
     const restartTimeMs = isBgp(domain) && (closesSession || timesOut) ? domain.restartTimeMs : undefined;
     return {
       ...(dataPlane ? { dataPlane } : {}),
+      ...(fault.kind === 'drop-ingress' && { isOneWay: true }),
       ...(restartTimeMs && { restartTimeMs, keepsForwarding: closesSession && !targetsEntireNode(fault) }),
       domain,
       from: fault.node,

@@ -186,6 +186,16 @@ function getBfdBudget({ bfd }: RoutingDomain): Budget | undefined {
   return { ms: bfd.multiplier * bfd.intervalMs, description: `BFD ${bfd.multiplier} × ${formatMs(bfd.intervalMs)}` };
 }
 
+/** A BFD session that is down sends at most one packet a second (RFC 5880 §6.8.3). */
+const BFD_DOWN_INTERVAL_MS = 1000;
+
+/** Returns how long a director takes to tell a neighbour that it no longer hears it. BGP closes its connection at once. */
+function getNextMessageBudget(domain: RoutingDomain): Budget | undefined {
+  const bfd = getBfdBudget(domain);
+  if (bfd) return createBudget('next BFD packet or its timeout', Math.min(bfd.ms, BFD_DOWN_INTERVAL_MS));
+  return isOspf(domain) ? createBudget('next hello', domain.helloIntervalMs) : undefined;
+}
+
 /** ospfd updates external routes this long after an SPF run, whatever its throttle (FRR, OSPF_ASE_CALC_INTERVAL). */
 const EXTERNAL_ROUTE_CALCULATION = createBudget('external route calculation', 1000);
 
@@ -195,6 +205,7 @@ export function getWithdrawalBudget(withdrawal: Withdrawal): Budget {
   return addBudgets(
     dataPlane?.detection ?? getSlowestBudget(quorum, getQuorumLossBudget),
     !notified && ((detectedByBfd && getBfdBudget(domain)) || getNeighbourTimeoutBudget(domain)),
+    withdrawal.isOneWay && getNextMessageBudget(domain),
     restartTimeMs ? createBudget('restart time', restartTimeMs) : undefined,
     getPropagationBudget(domain),
     !notified && redistributes && isOspf(domain) && domain.family === 4 && EXTERNAL_ROUTE_CALCULATION,

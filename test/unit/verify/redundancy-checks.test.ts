@@ -366,6 +366,19 @@ describe('budgets', () => {
     expect(withdrawalMs('dpvs') - withdrawalMs('ipvs')).toBe(extraMs);
   });
 
+  it.each([
+    ['fnat-ospf-bfd', 'next BFD packet or its timeout'],
+    ['fnat-ospf', 'next hello'],
+  ])('of a director in %s that only stops receiving include the %s', (name, term) => {
+    const routed = getCatalogueLab(name);
+    const describeBudget = (fault: string) =>
+      predictWithdrawals(routed, getFault(routed, fault)).map(
+        (withdrawal) => getWithdrawalBudget(withdrawal).description,
+      );
+    expect(describeBudget('drop-ingress:lb1')).toEqual([expect.stringContaining(term)]);
+    expect(describeBudget('drop-egress:lb1')).toEqual([expect.not.stringContaining(term)]);
+  });
+
   it('of a UDP flow grow only if it stays on a removed server', () => {
     const udp: VirtualService = { ...web, protocol: 'udp', health };
     const expire = (variant: Lab, name: string) =>
