@@ -4,6 +4,7 @@ import { ObservationError } from '../core/errors/observation-error.ts';
 import type { Lab } from '../core/model/lab.ts';
 import { getHostName } from '../core/model/lookup.ts';
 import { minBootTimeoutMs } from '../core/model/node.ts';
+import { raceWithAbort } from '../core/util/abort.ts';
 import type { Clock } from '../core/util/clock.ts';
 import {
   CommandLimitError,
@@ -13,7 +14,6 @@ import {
   READ_ONLY_LANE,
 } from '../runtime/engine/engine.ts';
 import { EngineError } from '../runtime/engine/engine-error.ts';
-import { raceWithAbort } from '../runtime/engine/streams.ts';
 import {
   ABORT_GRACE_MS,
   appendToJournal,

@@ -2,10 +2,10 @@ import { hostname } from 'node:os';
 import { createInterface } from 'node:readline';
 import { environmentError } from '../core/errors/failure.ts';
 import type { EventSink } from '../core/events.ts';
+import { raceWithAbort } from '../core/util/abort.ts';
 import { scriptCommand } from '../core/util/shell.ts';
 import type { Engine, ExecStream } from '../runtime/engine/engine.ts';
 import { EngineError } from '../runtime/engine/engine-error.ts';
-import { raceWithAbort } from '../runtime/engine/streams.ts';
 import type { LabDeployment, RunningLab, UnfinishedNodes } from './lab-state.ts';
 import { inspectDeployment } from './observe.ts';
 

@@ -8,6 +8,7 @@ import { getImageTag, NODE_IMAGE } from '../nodes/images/images.ts';
 import {
   CUSTOMIZABLE_KERNEL,
   HOST_KERNEL,
+  kernels,
   MISSING_FEATURES,
   MODULE_FEATURES,
   UML_MODULES_IMAGE,
@@ -69,7 +70,9 @@ function explainNode(lab: Lab, node: LabNode): string | undefined {
   if ((node.driver && !getDriver(node).supportsGuestKernels) || requiredHugePagesMb(node))
     return `${node.name} runs ${node.driver}, which never sleeps`;
   if (node.kernel === CUSTOMIZABLE_KERNEL) return `${node.name} has a kernel of its own (${node.kernel})`;
-  const missing = getKernelRequirements(lab, node).find(({ need }) => MISSING_FEATURES.includes(need));
+  // The guest is the host of every node.
+  const missingFeatures = [...MISSING_FEATURES, ...(kernels[HOST_KERNEL].missingFeatures ?? [])];
+  const missing = getKernelRequirements(lab, node).find(({ need }) => missingFeatures.includes(need));
   return missing && `${node.name} needs the kernel feature ${missing.need}, because ${missing.reason}`;
 }
 

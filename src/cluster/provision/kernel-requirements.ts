@@ -27,6 +27,20 @@ const KEEPALIVED_KEYWORDS: Readonly<Partial<Record<OptionalKernelFeature, RegExp
 const ARPTABLES_COMMAND = /^\s*(?:sudo\s+)?(?:\/\S*\/)?arptables\b/;
 const DUMMY_COMMAND = /^[^#]*\btype\s+dummy\b/;
 
+/**
+ * The network sysctls that only the first network namespace can set (Linux 6.12). Elsewhere they are missing or read-only,
+ * and a script may ignore that error.
+ */
+const GLOBAL_SYSCTLS = [
+  'core.(?!somaxconn|txrehash|xfrm_)\\w+',
+  'ipv[46].neigh.default.\\w+',
+  'ipv4.(?:tcp_mem|udp_mem|tcp_max_orphans|inet_peer_\\w+|route.(?:error|gc|redirect)_\\w+)',
+  '(?:netfilter.)?nf_conntrack_(?:max|buckets|expect_max)',
+];
+/** As sysctl(8) or /proc/sys names one of them. */
+const GLOBAL_SYSCTL = new RegExp(`\\bnet.(?:${GLOBAL_SYSCTLS.join('|')})\\b`.replaceAll('.', '[./]'));
+const COMMENT_LINES = /^[ \t]*[#;].*/gm;
+
 /** Returns whether a node needs modules or features that not every kernel has. */
 export function hasKernelRequirements(lab: Lab, node: LabNode): boolean {
   return needsModules(lab, node) || getKernelRequirements(lab, node).length > 0;
@@ -55,6 +69,8 @@ export function getKernelRequirements(lab: Lab, node: LabNode): readonly KernelR
   }
   const commands = getSetupCommands(node);
   if (commands.some((line) => DUMMY_COMMAND.test(line))) add('dummy', `${node.setup?.path} creates a dummy device`);
+  const globalSysctl = findGlobalSysctl(node);
+  if (globalSysctl) add('global-sysctls', `it sets ${globalSysctl}`);
   // A node that needs nothing else runs on the host kernel, and its scripts have to cope with that kernel's features.
   if (requirements.length > 0 || needsModules(lab, node))
     for (const script of listScripts(node)) {
@@ -63,6 +79,11 @@ export function getKernelRequirements(lab: Lab, node: LabNode): readonly KernelR
     }
   if (commands.some((line) => ARPTABLES_COMMAND.test(line))) add('arptables', `${node.setup?.path} calls it`);
   return uniqueBy(requirements, ({ need }) => need);
+}
+
+function findGlobalSysctl({ sysctls, setup, files }: LabNode): string | undefined {
+  const texts = [setup, ...Object.values(files)].map((file) => readFileText(file).replace(COMMENT_LINES, ''));
+  return GLOBAL_SYSCTL.exec([...Object.keys(sysctls), ...texts].join('\n'))?.[0];
 }
 
 /** Returns the kernel features that a node needs. */

@@ -276,6 +276,12 @@ function validateOptions(scope: Resolver, raw: RawOptions, faults: Fault[], sele
       'flow',
       'established connections are not checked when the outage lasts until the fault is healed; remove flow',
     );
+  const hasOnlyUdp = selected.length > 0 && selected.every(({ protocol }) => protocol === 'udp');
+  if (hasOnlyUdp && [raw.flow, raw.failback?.flow].includes('breaks'))
+    scope.rejectKey(
+      raw.flow === 'breaks' ? 'flow' : 'failback',
+      'UDP has no connections that could break; remove `flow: breaks`, or select a TCP service',
+    );
   const names = selected.map((s) => s.name);
   if (typeof raw.outage === 'object' && !scope.isIncomplete('services'))
     for (const name of Object.keys(raw.outage).filter((key) => !names.includes(key)))

@@ -169,7 +169,7 @@ export const nodeSchema = mappingSchema('a node: { kind: ..., SEGMENT: ADDRESS }
   kind: enumSchema('Role of the node', NODE_KINDS),
   kernel: enumSchema('Kernel that provides the network stack (default: the lab setting)', KERNEL_CHOICES).optional(),
   needs: kernelRequirementsSchema(
-    "Kernel features required in addition to the lab's: `netfilter` (iptables, nftables and their modules), `sctp`, `processes` (process events, for keepalived's `track_process`), `dummy` (dummy devices), `twos` (the scheduler), `namespaces` (entering network namespaces, for keepalived's `net_namespace`), `arptables`, `socket-kill` (`ss -K`). `kernel: auto` picks a kernel that has them",
+    "Kernel features required in addition to the lab's: `netfilter` (iptables, nftables and their modules), `sctp`, `processes` (process events, for keepalived's `track_process`), `dummy` (dummy devices), `twos` (the scheduler), `namespaces` (entering network namespaces, for keepalived's `net_namespace`), `arptables`, `socket-kill` (`ss -K`), `global-sysctls` (those of the whole kernel, such as `nf_conntrack_max`). `kernel: auto` picks a kernel that has them",
   ).optional(),
   driver: enumSchema('Load balancer that the director runs (default: the lab setting)', DRIVERS).optional(),
   ...dpvsNodeKeys,

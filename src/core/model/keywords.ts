@@ -34,6 +34,7 @@ export const OPTIONAL_KERNEL_FEATURES = [
   'namespaces',
   'arptables',
   'socket-kill',
+  'global-sysctls',
 ] as const;
 export type OptionalKernelFeature = (typeof OPTIONAL_KERNEL_FEATURES)[number];
 

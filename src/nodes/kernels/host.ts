@@ -5,6 +5,7 @@ import type { Kernel } from './kernel.ts';
 export const hostKernel: Kernel = {
   name: 'host',
   isGuest: false,
+  missingFeatures: ['global-sysctls'],
   supportsPassthrough: false,
   needs: { capabilities: ['NET_ADMIN', 'NET_RAW'], devices: [], tmpfs: {}, writableNetSysctls: true, memoryMb: 512 },
   estimatedMemoryMb: 20,

@@ -122,6 +122,8 @@ const FEATURE_PROBES: Record<OptionalKernelFeature, { description: string; scrip
   namespaces: { description: 'network namespaces', script: scriptCommand('try-namespaces') },
   arptables: { description: 'arptables', script: scriptCommand('try-arptables') },
   'socket-kill': { description: 'socket destruction (ss -K)', script: scriptCommand('try-socket-kill') },
+  // Every guest kernel has them.
+  'global-sysctls': { description: 'global sysctls', script: [] },
 };
 
 /** Combines an optional driver and a node's required features into one probe target. */

@@ -1,10 +1,10 @@
 import type { Readable } from 'node:stream';
 import { stripVTControlCharacters } from 'node:util';
 import type Docker from 'dockerode';
+import { raceWithAbort } from '../../core/util/abort.ts';
 import type { DockerApi } from './docker-api.ts';
 import { getRegistryCredentials } from './endpoint.ts';
 import { createDiskFullFailure, DISK_FULL_PATTERN, hasHttpStatus } from './engine-error.ts';
-import { raceWithAbort } from './streams.ts';
 
 /** Options for building an image. */
 interface ImageSpec {

@@ -1,4 +1,5 @@
 import type { Readable } from 'node:stream';
+import { raceWithAbort } from '../../core/util/abort.ts';
 import type { Clock } from '../../core/util/clock.ts';
 import {
   CommandLimitError,
@@ -8,26 +9,6 @@ import {
   type ExecStream,
 } from './engine.ts';
 import { forEachLine } from './line-reader.ts';
-
-/**
- * Awaits `work`, but throws as soon as the signal aborts. The engine may never respond for a container that is being
- * removed.
- */
-export async function raceWithAbort<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
-  if (!signal) return work;
-  work.catch(() => undefined);
-  signal.throwIfAborted();
-  let abort = () => {};
-  const aborted = new Promise<never>((_, reject) => {
-    abort = () => reject(signal.reason as Error);
-    signal.addEventListener('abort', abort, { once: true });
-  });
-  try {
-    return await Promise.race([work, aborted]);
-  } finally {
-    signal.removeEventListener('abort', abort);
-  }
-}
 
 /** Limits on buffered output. Nodes run user programs, which may print indefinitely. */
 const MAX_OUTPUT_BYTES = 32 * 1024 * 1024;

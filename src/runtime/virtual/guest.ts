@@ -2,9 +2,9 @@ import { PassThrough, Writable } from 'node:stream';
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import { Failure } from '../../core/errors/failure.ts';
 import type { GuestCounts } from '../../core/events.ts';
+import { raceWithAbort } from '../../core/util/abort.ts';
 import { Clock, realClock } from '../../core/util/clock.ts';
 import type { ExecStream } from '../engine/engine.ts';
-import { raceWithAbort } from '../engine/streams.ts';
 
 interface Timer {
   readonly dueMs: number;

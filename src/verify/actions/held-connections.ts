@@ -1,5 +1,6 @@
 // The connections and UDP flows that stay open during a step.
 
+import { mayEnableSloppyTcp } from '../../cluster/provision/sloppy-tcp.ts';
 import { findExtraClientAddresses, SOURCE_ADDRESS_COUNT } from '../../core/model/client-addresses.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, getNode, getPrimaryClient, parseRealServerKey } from '../../core/model/lookup.ts';
@@ -113,6 +114,8 @@ interface HeldPaths {
   /** The servers, and the target of the fault, that none could be made to reach. */
   readonly missed: readonly string[];
   readonly reachesTarget: boolean;
+  /** Set if only other addresses of the client reach the target, so that the probe's new requests avoid it. */
+  readonly isHiddenFromProbe?: true;
 }
 
 /**
@@ -145,6 +148,16 @@ async function holdToEveryServer(
   return paths;
 }
 
+/** A director that schedules a moved connection again can pick its server by chance, but not for this many of one server. */
+const MIN_RESCHEDULED_CONNECTIONS = 6;
+
+/** Returns whether open connections must survive a fault that may make another director schedule them again. */
+function maySurviveByChance({ lab, step, fault }: Phase, { service }: ProbeSeries): boolean {
+  if (step.flow !== 'survives' || !isVirtualService(service) || service.protocol !== 'tcp') return false;
+  const directors = getDirectors(lab);
+  return directors.some(({ name }) => name === fault.node) && directors.some(mayEnableSloppyTcp);
+}
+
 /** Opens more connections until a series reaches these servers and the target of the fault. */
 async function holdToMissedNodes(
   testbed: Testbed,
@@ -152,7 +165,7 @@ async function holdToMissedNodes(
   series: ProbeSeries,
   servers: readonly string[],
   startUs: number,
-): Promise<Pick<HeldPaths, 'missed' | 'reachesTarget'>> {
+): Promise<Omit<HeldPaths, 'service' | 'client'>> {
   const { fault, step } = phase;
   const { service, client } = series;
   const listConnections = () => groupByConnection(testbed.recording, series, startUs);
@@ -176,14 +189,23 @@ async function holdToMissedNodes(
   const reached = await readReached();
   const listMissed = (names: readonly string[]) => names.filter((name) => ![...reached.values()].flat().includes(name));
   const sought = nodes.slice(0, MAX_HELD_SERVERS + (forwarder ? 1 : 0));
+  const follows = (names: readonly string[], path: readonly string[]) => path.every((name) => names.includes(name));
+  /** Lists the paths, each as the nodes on it, that need another connection. */
+  const listWantedPaths = () => {
+    const paths = listMissed(sought).map((name) => [name]);
+    const targetPath = [...reached.values()].find((names) => names.some(isTarget));
+    if (!targetPath || !maySurviveByChance(phase, series)) return paths;
+    const count = [...reached.values()].filter((names) => follows(names, targetPath)).length;
+    return count < MIN_RESCHEDULED_CONNECTIONS ? [...paths, targetPath] : paths;
+  };
   const trySources = async (sources: string[]) => {
-    for (let round = 0; sources.length > 0 && listMissed(sought).length > 0; round++) {
+    for (let round = 0; sources.length > 0 && listWantedPaths().length > 0; round++) {
       // A flow begins with the probe's next request, so rounds of one size would keep in step with a rotation.
       const count = service.protocol === 'udp' ? 1 + (round % 3) : 1;
       const areOpen = await addConnections(testbed, series, sources.splice(0, count), startUs);
       for (const [port, names] of await readReached()) {
         if (reached.has(port)) continue;
-        if (listMissed(sought).some((name) => names.includes(name))) reached.set(port, names);
+        if (listWantedPaths().some((path) => follows(names, path))) reached.set(port, names);
         else testbed.probes.drop(series, port);
       }
       await testbed.probes.sync();
@@ -193,13 +215,18 @@ async function holdToMissedNodes(
   const recent = listRecentResponders(testbed.recording, series);
   const missesTarget = () => listMissed(nodes).some(isTarget);
   const mayVaryByPort = recent.length > 1 || listMissed(recent).length > 0 || missesTarget();
-  if (mayVaryByPort) await trySources(Array(SOURCE_ADDRESS_COUNT).fill(''));
+  if (mayVaryByPort || maySurviveByChance(phase, series)) await trySources(Array(SOURCE_ADDRESS_COUNT).fill(''));
   const isJudged = (step.flow ?? step.failback?.flow) !== undefined || service.protocol === 'udp';
-  // A router may hash only the addresses.
-  const needsAddresses = isJudged ? listMissed(sought).length > 0 : forwarder !== undefined && missesTarget();
+  const probeMissesTarget = missesTarget();
+  // The table of a virtual service shows how long a dead real server gets requests, whoever sends them.
+  const needsTarget = forwarder !== undefined || (step.outage !== undefined && !isVirtualService(service));
+  // A router or a proxy may hash only the addresses.
+  const needsAddresses = isJudged ? listMissed(sought).length > 0 : needsTarget && probeMissesTarget;
   if (needsAddresses && client === getPrimaryClient(testbed.lab, service).name)
     await trySources([...(await addClientAddresses(testbed, series))]);
-  return { missed: listMissed(nodes), reachesTarget: nodes.some(isTarget) && !missesTarget() };
+  const reachesTarget = nodes.some(isTarget) && !missesTarget();
+  const isHiddenFromProbe = needsTarget && probeMissesTarget && reachesTarget;
+  return { missed: listMissed(nodes), reachesTarget, ...(isHiddenFromProbe && { isHiddenFromProbe }) };
 }
 
 /** Opens a connection from each source. Returns whether all have opened. */

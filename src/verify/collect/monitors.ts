@@ -3,6 +3,7 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import { getDirectors, getRoutingDomains } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import { raceWithAbort } from '../../core/util/abort.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import { getRunningKernels } from '../../deploy/reconcile.ts';
 import { kernels } from '../../nodes/kernels/index.ts';
@@ -11,7 +12,7 @@ import { getDomainVips } from '../../programs/frr/domain.ts';
 import { maxKeepalivedTimerDelayMs } from '../../programs/keepalived/log.ts';
 import { forEachLine } from '../../runtime/engine/line-reader.ts';
 import { LogCursor } from '../../runtime/engine/log-lines.ts';
-import { raceWithAbort, readContainerLog } from '../../runtime/engine/streams.ts';
+import { readContainerLog } from '../../runtime/engine/streams.ts';
 import { HEARTBEAT_TICK_MS, type RecordingEntry } from '../recording/entries.ts';
 import type { Recorder } from './recorder.ts';
 

@@ -118,6 +118,15 @@ describe('a program that asks for something that User-Mode Linux lacks', () => {
     });
   });
 
+  it('includes a sysctl of the whole kernel, although its error is hidden', async () => {
+    const setup = 'sysctl -w net.ipv4.neigh.default.gc_thresh3=777 2> /dev/null\nexit 0\n';
+    const scenario = [{ run: { on: 'rs1', command: 'grep -qx 777 /proc/sys/net/ipv4/neigh/default/gc_thresh3' } }];
+    const path = writeDirector('global', scenario, { setup: './setup.sh' }, { 'setup.sh': setup });
+    const { code, stderr, report } = await testLab(path);
+    expect(code, stderr).toBe(0);
+    expect(report.virtualTime).toBeUndefined();
+  });
+
   it('includes a sysctl of netfilter that a setup script misses', async () => {
     const setup = 'sysctl -w net.bridge.bridge-nf-call-iptables=1 && iptables -P INPUT DROP\nexit 0\n';
     const path = writeDirector('sysctl', [{ contract: 'web' }], { setup: './setup.sh' }, { 'setup.sh': setup });

@@ -565,6 +565,12 @@ ${extraYaml}`;
       /established connections are not checked .*; remove flow/,
     ],
     [
+      'rejects the expectation that UDP flows break',
+      `  dns: { vip: 192.168.100.253, port: 53, protocol: udp, mode: dr, reals: { rs1: 1 } }
+scenario: [{ fault: { inject: kill:rs1, service: dns, flow: breaks } }]`,
+      /UDP has no connections that could break; remove `flow: breaks`/,
+    ],
+    [
       'rejects a dead interval below two hello intervals',
       `${vrrp('')}ospf: { o: { on: [link], hello: 3s, dead: 4s, addresses: [web] } }`,
       /must be at least two hello intervals/,

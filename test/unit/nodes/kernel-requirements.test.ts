@@ -60,6 +60,19 @@ describe('a setup script', () => {
     'does not require netfilter for %j',
     (text) => expect(getKernelRequirements(lab, withScript(text))).toEqual([]),
   );
+  it.each([
+    ['sysctl -w net.netfilter.nf_conntrack_max=2 || true', 'net.netfilter.nf_conntrack_max'],
+    ['echo 8 > /proc/sys/net/ipv4/neigh/default/gc_thresh3', 'net/ipv4/neigh/default/gc_thresh3'],
+    ['sysctl net.core.somaxconn=8 net.core.rmem_max=4096', 'net.core.rmem_max'],
+  ])('requires a kernel of its own for %j', (text, key) =>
+    expect(getKernelRequirements(lab, withScript(text, 'realserver'))).toEqual([
+      { need: 'global-sysctls', reason: `it sets ${key}` },
+    ]),
+  );
+  it.each(['sysctl net.ipv4.neigh.eth0.gc_stale_time=5', '# sysctl net.core.rmem_max=4096'])(
+    'can share a kernel for %j',
+    (text) => expect(getKernelRequirements(lab, withScript(text))).toEqual([]),
+  );
   it('determines whether the node needs kernel features', () => {
     expect(hasKernelRequirements(lab, withScript('iptables -F'))).toBe(true);
     expect(hasKernelRequirements(lab, withScript('ip link', 'client'))).toBe(false);

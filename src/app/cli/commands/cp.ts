@@ -4,11 +4,11 @@ import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { commandError } from '../../../core/errors/failure.ts';
+import { raceWithAbort } from '../../../core/util/abort.ts';
 import { createNoAccessFailure, openRestricted, PRIVATE_MODES } from '../../../core/util/safe-files.ts';
 import { shellCommand } from '../../../core/util/shell.ts';
 import { requireNodeContainer, requireRunningLab } from '../../../deploy/observe.ts';
 import type { ExecStream } from '../../../runtime/engine/engine.ts';
-import { raceWithAbort } from '../../../runtime/engine/streams.ts';
 import { commonArguments, defineCommand, positional } from '../define-command.ts';
 import { withSession } from '../session.ts';
 

@@ -1,5 +1,6 @@
 import { buildWalkthroughsByMode } from '../../../cluster/paths/packet-path.ts';
 import { buildNodeConfig } from '../../../cluster/provision/build-node-config.ts';
+import { mayEnableSloppyTcp } from '../../../cluster/provision/sloppy-tcp.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import {
   findNodeByAddress,
@@ -26,7 +27,6 @@ import { getForwardingPath, mayMasquerade, modes, requiresDirectorAsGateway } fr
 import { getHostPrefix } from '../../../core/net/cidr.ts';
 import { formatList } from '../../../core/text/format.ts';
 import { uniqueBy } from '../../../core/util/lists.ts';
-import { readFileText } from '../../../nodes/base/node-config.ts';
 import { flattenTree, listChildren } from '../../../programs/common/statements.ts';
 import { readOwnFrrConf } from '../../../programs/frr/domain.ts';
 import { announcesVip } from '../../../programs/frr/read-frr-conf.ts';
@@ -260,12 +260,6 @@ export const routeRules = {
 function hasOnlyDeclaredRoutes(lab: Lab, name: string): boolean {
   const { manual, setup, keepalived, routing, container } = getNode(lab, name);
   return !manual && !setup && !keepalived && !routing && !container && !isRouter(lab, name);
-}
-
-/** Returns whether a director has the sysctl, or something of the user's that could set it. */
-function mayEnableSloppyTcp(node: LabNode): boolean {
-  const texts = [node.setup, node.keepalived, ...Object.values(node.files)].map(readFileText);
-  return node.isBlank || isIpvsSysctlEnabled(node, 'sloppy_tcp') || texts.some((text) => text.includes('sloppy_tcp'));
 }
 
 function isRouter(lab: Lab, name: string): boolean {

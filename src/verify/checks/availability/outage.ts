@@ -150,7 +150,7 @@ export function buildOutageCheck(phase: Phase, damage: Damage, end: ActionRef<Ou
     // A pause can hide losses, but does not disprove those that were seen.
     if (result.verdict === 'failed') return result;
     const maxPauseMs = Math.min(PROBE_TIMEOUT_MS, budget?.exact ? budget.ms + PROBE_INTERVAL_MS : Infinity);
-    return findProbePause(client, outage.attempts, maxPauseMs) ?? evaluateFlows(seen, result);
+    return findProbePause(client, outage.attempts, maxPauseMs) ?? evaluateFlows(seen, evaluateReach(seen, result));
   };
   return { ...getOutageCheckKey(phase, damage), expected: describeDamage(phase, damage), evaluate };
 }
@@ -163,6 +163,7 @@ function findUnexercised({ recording, phase, damage: { service, client } }: Obse
   return {
     nodes: paths?.missed ?? [],
     reachedTarget: paths?.reachesTarget === true,
+    isHiddenFromProbe: paths?.isHiddenFromProbe === true,
     timer: timer?.hasExpired ? undefined : timer,
   };
 }
@@ -298,6 +299,15 @@ function measureSideEffects({ recording, phase, requests, startUs }: ObservedDam
     effects.push({ description, metrics: { splitBrainMs } });
   }
   return effects;
+}
+
+/** Makes the limit of a step inconclusive if the probe's requests avoided the fault, which those of other clients do not. */
+function evaluateReach(seen: ObservedDamage, result: Evaluation): Evaluation {
+  const { phase, damage, outage } = seen;
+  const isUntested = phase.step.outage !== undefined && !phase.heals && outage.lost.length === 0;
+  if (!isUntested || !findUnexercised(seen).isHiddenFromProbe) return result;
+  const reason = `the address of ${damage.client} is not hashed to ${phase.fault.node}, as others are; give it another one`;
+  return { verdict: 'inconclusive', actual: `${result.actual}, but ${reason}` };
 }
 
 function evaluateFlows(seen: ObservedDamage, result: Evaluation): Evaluation {
