@@ -222,8 +222,10 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
       return blockedUs ?? downUs;
     },
     async heal(executor, f) {
+      // A peer resolves its neighbour as soon as it has carrier, so the link must pass frames by then.
+      const unblockedUs = mustKeepPortsUp(executor, f.node) ? await removeBridgeRules(executor, f) : undefined;
       const upUs = await setLinkState(executor, f, 'up');
-      return mustKeepPortsUp(executor, f.node) ? removeBridgeRules(executor, f) : upUs;
+      return unblockedUs ?? upUs;
     },
   },
   'drop-egress': {
