@@ -400,6 +400,7 @@ const LIVE = [
   'twos',
   'strict',
   'mixed-checks',
+  'many-backends',
   'many-services',
   'state-file',
   'overwritten-mark',
