@@ -22,8 +22,8 @@ const VIRTUAL_MAC_PREFIX = '00:00:5e:00:0';
 /** Matches a route or rule of the kernel or of a daemon. */
 const FOREIGN_PROTOCOL = / proto (?!static|boot)/;
 
-/** The kernel and systemd set these. */
-const AUTOMATIC_SYSCTLS = ['net/ipv4/tcp_fastopen_key', 'net/unix/max_dgram_qlen'];
+/** The kernel and systemd set these. A logger of netfilter registers itself, and cannot be chosen before its module is loaded. */
+const AUTOMATIC_SYSCTL = /^net\/(ipv4\/tcp_fastopen_key|unix\/max_dgram_qlen|netfilter\/nf_log\/\d+)$/;
 
 function formatHereDocument(command: string, lines: readonly string[] = []): readonly string[] {
   return lines[0] ? [[`${command} << 'END'`, ...lines, 'END'].join('\n')] : [];
@@ -90,7 +90,7 @@ function listSysctlCommands(initial: Sections, state: Sections): readonly string
       expected !== undefined &&
       (value !== expected || mayBeOverwritten) &&
       !isInherited &&
-      !AUTOMATIC_SYSCTLS.includes(key)
+      !AUTOMATIC_SYSCTL.test(key)
     )
       commands.push(`${key} = ${value}`);
   }
@@ -175,13 +175,16 @@ function listFileCommands(state: Sections): readonly string[] {
   return parseFileChanges(state).changed.flatMap((change) => {
     const [path, owner, target] = [change.path, change.owner, change.target ?? ''].map(quoteArgument);
     const mode = change.mode.toString(8);
-    // Packages have created most of them, and a test is far cheaper than a process.
-    if (change.type === 'link')
-      return `[ ${path} -ef ${quoteArgument(posix.resolve(change.path, '..', change.target ?? ''))} ] || ln -sfn ${target} ${path}`;
+    const ownerCommands = owner === 'root:root' ? [] : [`chown -h ${owner} ${path}`];
+    if (change.type === 'link') {
+      const destination = quoteArgument(posix.resolve(change.path, '..', change.target ?? ''));
+      // Packages have created most of them, and a test is far cheaper than a process.
+      return [`[ ${path} -ef ${destination} ] || ln -sfn ${target} ${path}`, ...ownerCommands];
+    }
     const isPlain = change.type !== 'permissions' && mode === (change.type === 'file' ? '644' : '755');
     return [
       ...(change.type === 'folder' ? [`[ -d ${path} ] || mkdir -p ${path}`] : []),
-      ...(owner === 'root:root' ? [] : [`chown ${owner} ${path}`]),
+      ...ownerCommands,
       ...(isPlain ? [] : [`chmod ${mode} ${path}`]),
     ];
   });

@@ -5,7 +5,7 @@ import { setUpTutorial } from '../../support/tutorial.ts';
 
 const LAB = 'typed-machine';
 const SERVER = '10.49.0.21';
-const { type } = setUpTutorial(
+const { type, saveAndRestart } = setUpTutorial(
   LAB,
   { lan: '10.49.0.0/24' },
   { client: { kind: 'client', lan: '10.49.0.9' }, rs: { kind: 'realserver', lan: SERVER, manual: true } },
@@ -44,6 +44,15 @@ it('filters with ufw, also after a reboot', async () => {
   expect(await isServed()).toBe(false);
   await type('rs', 'ufw allow 80/tcp');
   expect(await isServed()).toBe(true);
+});
+
+it('keeps the rules of ufw and the owner of a link in a saved lab', async () => {
+  await type('rs', 'sudo -u alice ln -s file ~alice/link');
+  await saveAndRestart();
+  expect(await type('rs', 'stat -c %U ~alice/link')).toBe('alice\n');
+  expect(await isServed()).toBe(true);
+  await type('rs', 'ufw delete allow 80/tcp');
+  expect(await isServed()).toBe(false);
   await type('rs', 'ufw disable');
 });
 

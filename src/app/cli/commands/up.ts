@@ -24,7 +24,7 @@ export const upCommand = defineCommand({
     recreate: flag('--recreate', 'Remove and recreate the lab, even if it is running'),
     force: commonFlags.force(),
     wait: flag('--no-wait', 'Return when the nodes are ready, without waiting for services to respond'),
-    dryRun: flag('--dry-run', 'Print the plan without changing anything'),
+    dryRun: flag('--dry-run', 'Print the plan without changing the lab'),
     timeout: commonFlags.timeout(),
   },
   examples: [
