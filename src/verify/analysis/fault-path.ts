@@ -10,6 +10,9 @@ import type { ProbeSeries } from './samples.ts';
 /** Returns whether the connection or the UDP flow that has these samples went through the target of a fault. */
 export type FaultPathTest = (connection: readonly ProbeSample[]) => boolean;
 
+/** The frames of a request and its response lie within this time. */
+const MAX_EXCHANGE_US = 100_000;
+
 /** Creates the test for a series' connections, from their responses and from their frames in a period. */
 export function createFaultPathTest(
   recording: Recording,
@@ -22,13 +25,21 @@ export function createFaultPathTest(
   const isAtTarget = ({ from, to, frame }: Hop) =>
     [from, to].includes(fault.node) && (!isBondMember || fault.segments.includes(frame.segment));
   const hops = listHopsByClientPort(recording, series, period);
-  const allPorts = new Set(hops.map(({ port }) => port));
-  const targetPorts = new Set(hops.flatMap(({ port, hop }) => (isAtTarget(hop) ? port : [])));
+  const findTargetPorts = (some: typeof hops) =>
+    new Set(some.flatMap(({ port, hop }) => (isAtTarget(hop) ? port : [])));
+  const targetPorts = findTargetPorts(hops);
+  const { startUs = 0, endUs = Infinity } = period;
   return (connection) => {
     if (connection.some(({ server }) => server && parseRealServerKey(server).node === fault.node)) return true;
     const port = connection[0]?.port;
-    // A program other than the probe does not report its port.
-    return port === undefined ? allPorts.size > 0 && targetPorts.size === allPorts.size : targetPorts.has(port);
+    if (port !== undefined) return targetPorts.has(port);
+    // A program other than the probe does not report its port. It is one of those that were in use at its latest response.
+    const responseUs = connection.findLast(({ end }) => end >= startUs && end <= endUs)?.end ?? endUs;
+    const earlier = hops.filter(({ hop }) => hop.frame.timeUs <= responseUs);
+    const lastUs = earlier.reduce((maxUs, { hop }) => Math.max(maxUs, hop.frame.timeUs), 0);
+    const recent = earlier.filter(({ hop }) => hop.frame.timeUs >= lastUs - MAX_EXCHANGE_US);
+    const recentPorts = new Set(recent.map((hop) => hop.port));
+    return recentPorts.size > 0 && findTargetPorts(recent).size === recentPorts.size;
   };
 }
 

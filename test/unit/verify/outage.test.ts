@@ -165,8 +165,8 @@ describe('open connections', () => {
     );
   const [reset, silent] = [[heldEntry(0, 1500, 'reset')], [heldEntry(0, 500)]];
   /** Builds a request to the VIP that the client sends to a director. */
-  const requestVia = (director: string, srcPort = 10_000) =>
-    tcpPacket(400, { ...getHopMacs(faultLab('kill:lb', { vrrp: '' }), 'client', director), ...TO_VIP, srcPort });
+  const requestVia = (director: string, srcPort = 10_000, atMs = 400) =>
+    tcpPacket(atMs, { ...getHopMacs(faultLab('kill:lb', { vrrp: '' }), 'client', director), ...TO_VIP, srcPort });
   const packets = [requestVia('lb')];
 
   it.each([
@@ -201,6 +201,19 @@ describe('open connections', () => {
       actual: expect.stringContaining(text),
       metrics: { flows: 2, flowsBroken: 0, flowsSurvived: count },
     });
+  });
+
+  it.each([
+    ['lb2', 'lb', 1],
+    ['lb', 'lb2', 0],
+  ])('without a known port take the latest path, after %s through %s', async (earlier, latest, count) => {
+    const options = {
+      settledMs: 2000,
+      entries: alive(0),
+      packets: [requestVia(earlier, 1, 100), requestVia(latest, 2)],
+    };
+    const { outage } = await runPhase(faultLab('kill:lb', { vrrp: '' }), options);
+    expect(outage).toMatchObject({ metrics: { flowsSurvived: count } });
   });
 
   it.each([
