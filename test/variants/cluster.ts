@@ -97,9 +97,9 @@ const EXPECTED: Record<string, readonly [code: number, result: RegExp, diagnosis
   'udp-large-datagrams': [1, /^failed service.integrity radius/m, /MTU 1400/],
   'udp-on-vip': [1, /^failed service.responds 10.52.0.100:1194\/udp/m, /replies from 10.52.0.11 instead of VIP/],
   'udp-one-flow': [1, /(^failed fault.outage [^\n]* in 4 flows.*){2}/ms, /expire_nodest_conn/],
-  'unhealthy-backend-closed': [1, /^passed fault.outage .*^failed fault.impact [^\n]*1 of 2 open/ms, /still serves/],
-  'unhealthy-server-inhibited': [0, /^passed fault.outage web: .*2 of 2 open connections survived/m],
-  'unhealthy-server-removed': [1, /^failed fault.outage web: .*1 of 2 open/m, /still serves/],
+  'unhealthy-backend-closed': [1, /^passed fault.outage .*^failed fault.impact [^\n]*0 of 1 open/ms, /still serves/],
+  'unhealthy-server-inhibited': [0, /^passed fault.outage web: .*1 of 1 open connections survived/m],
+  'unhealthy-server-removed': [1, /^failed fault.outage web: .*0 of 1 open/m, /still serves/],
   'vip-without-vrrp': [1, /^failed fault.outage 10.52.0.100:80/m, /without a gratuitous ARP/],
 };
 
