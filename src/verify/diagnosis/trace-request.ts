@@ -41,6 +41,7 @@ import {
   explainTable,
 } from './director.ts';
 import type { Incident } from './incident.ts';
+import { explainEarlyElection } from './maintenance.ts';
 
 /** Follows the latest request that got no response, and explains its last hop. */
 export function traceFailedRequest(incident: Incident): Symptom | undefined {
@@ -231,12 +232,16 @@ export function explainMissingMark({ snapshots }: Incident, node: string, mark: 
   return [{ cause: 'mark', node, text: `no firewall rule or tc filter sets mark ${mark}` }];
 }
 
-function explainStaleNeighbour({ lab, instances, recording }: Incident, { frame, from, to }: Hop): readonly Suspect[] {
+function explainStaleNeighbour(incident: Incident, { frame, from, to }: Hop): readonly Suspect[] {
+  const { lab, instances, recording } = incident;
   const vrrp = instances.find(({ addresses }) => addresses.some(({ address }) => address === frame.dst));
   const [master] = vrrp
     ? findAdvertSenders(lab, vrrp, recording.packets({ endUs: frame.timeUs - MAX_TRANSIT_US }, 'control'))
     : [];
   if (!master || master.node.name === to) return [];
+  // A director that is master for a moment announces the VIP too.
+  const elections = explainEarlyElection(incident).filter(({ node }) => node === to);
+  if (elections.length > 0) return elections;
   const text = `the next hop for ${frame.dst} is still ${to}, although ${master.node.name} is master`;
   return [{ cause: 'stale-neighbour', node: from, text }];
 }
