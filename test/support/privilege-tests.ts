@@ -7,6 +7,9 @@ import { docker, dockerExec, setUpLabSuite } from './docker.ts';
 /** The lab in which a test suite's own containers stand in for nodes. */
 export const SUITE = 'dr-one-arm';
 
+/** The lab that is started with a stock kernel. */
+const QEMU_LAB = 'nat-masquerade';
+
 const NETWORK_CAPS = ['NET_ADMIN', 'NET_RAW'];
 /** Root can write to every file in its node. */
 const ROOT_CAPS = [...NETWORK_CAPS, 'DAC_OVERRIDE'];
@@ -41,7 +44,7 @@ const PRIVILEGE_CASES: readonly PrivilegeCase[] = [
   ],
   [
     'a director with a script and a stock kernel under QEMU',
-    'nat-masquerade',
+    QEMU_LAB,
     'lb',
     ['CHOWN', 'DAC_OVERRIDE', 'FOWNER', ...NETWORK_CAPS, 'SETGID', 'SETPCAP', 'SETUID'],
     768,
@@ -99,7 +102,8 @@ function defineLabTests(lab: string): void {
       await external.start();
     }
     const containers = lab === SUITE && { containers: Object.fromEntries(externalContainers) };
-    running = await Lab.up(lab, { name: `privileges-${lab}`, startTimeoutMs: 300_000, ...containers });
+    const kernel = lab === QEMU_LAB ? 'qemu' : 'auto';
+    running = await Lab.up(lab, { name: `privileges-${lab}`, startTimeoutMs: 300_000, kernel, ...containers });
   }, 600_000);
 
   afterAll(async () => {
