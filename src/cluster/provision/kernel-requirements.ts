@@ -81,9 +81,12 @@ export function getKernelRequirements(lab: Lab, node: LabNode): readonly KernelR
   return uniqueBy(requirements, ({ need }) => need);
 }
 
-function findGlobalSysctl({ sysctls, setup, files }: LabNode): string | undefined {
-  const texts = [setup, ...Object.values(files)].map((file) => readFileText(file).replace(COMMENT_LINES, ''));
-  return GLOBAL_SYSCTL.exec([...Object.keys(sysctls), ...texts].join('\n'))?.[0];
+function findGlobalSysctl({ sysctls, setup, keepalived, files, programs = [] }: LabNode): string | undefined {
+  const texts = [setup, keepalived, ...Object.values(files)].map((file) =>
+    readFileText(file).replace(COMMENT_LINES, ''),
+  );
+  const commands = programs.map(({ command }) => command);
+  return GLOBAL_SYSCTL.exec([...Object.keys(sysctls), ...texts, ...commands].join('\n'))?.[0];
 }
 
 /** Returns the kernel features that a node needs. */

@@ -307,7 +307,7 @@ async function verifyFixedKernel(context: ProbeContext, node: LabNode, kernel: K
   const isIdle = target === undefined && getRequiredDriver(node).supportsGuestKernels;
   const needsProbe = (node.kind === 'director' && !isIdle) || (node.container !== undefined && target !== undefined);
   // A driver that takes over the NICs is probed with them in probeExtraFeature.
-  if (!usesPassthrough && (kernels[kernel].isGuest || needsProbe)) {
+  if (!usesPassthrough && (kernels[kernel].isGuest || needsProbe || findMissingFeature(kernel, target))) {
     const { usable, reason } = await buildAndProbe(context, kernel, target ?? getRequiredDriver(node));
     if (!usable)
       throw new UnsupportedLabError(
@@ -357,10 +357,14 @@ export async function chooseKernels(
   return new Map([...chosen].map(([node, { kernel }]) => [node, kernel]));
 }
 
+function findMissingFeature(name: KernelName, target?: KernelProbeTarget) {
+  return target?.features?.find((feature) => kernels[name].missingFeatures?.includes(feature));
+}
+
 /** Builds a kernel's image and probes it. A failed build makes the kernel unusable. */
 async function buildAndProbe({ engine, lab, provideImage }: ProbeContext, name: KernelName, target: KernelProbeTarget) {
   const { builds } = lab;
-  const missingFeature = target.features?.find((feature) => kernels[name].missingFeatures?.includes(feature));
+  const missingFeature = findMissingFeature(name, target);
   const reason = missingFeature
     ? `it lacks the feature ${missingFeature}`
     : (kernels[name].validateCustomBuild?.(builds) ?? (await provideImage(getImageWithKernel(name, target, builds))));

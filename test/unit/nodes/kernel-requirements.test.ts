@@ -73,6 +73,18 @@ describe('a setup script', () => {
     'can share a kernel for %j',
     (text) => expect(getKernelRequirements(lab, withScript(text))).toEqual([]),
   );
+  it('is not the only place that can set a global sysctl', () => {
+    const { setup, ...node } = withScript('notify_master "/sbin/sysctl -w net.netfilter.nf_conntrack_max=2"');
+    expect(getKernelRequirements(lab, { ...node, keepalived: setup } as LabNode)).toMatchObject([
+      { need: 'global-sysctls' },
+    ]);
+  });
+  it('cannot set a global sysctl on the host kernel', async () => {
+    const node: LabNode = { ...withScript('sysctl net.core.rmem_max=4096', 'realserver'), kernel: 'host' };
+    await expect(chooseKernels({} as Engine, { ...lab, nodes: [node] })).rejects.toThrow(
+      'it lacks the feature global-sysctls',
+    );
+  });
   it('determines whether the node needs kernel features', () => {
     expect(hasKernelRequirements(lab, withScript('iptables -F'))).toBe(true);
     expect(hasKernelRequirements(lab, withScript('ip link', 'client'))).toBe(false);

@@ -217,6 +217,24 @@ describe('open connections', () => {
   });
 
   it.each([
+    ['lb', 'passed'],
+    ['lb2', 'inconclusive'],
+  ])('from other addresses alone reach the target: a request lost at %s is %s', async (director, verdict) => {
+    const lab = faultLab('kill:lb, outage: 1s', { vrrp: '' });
+    const paths = {
+      service: 'web',
+      client: 'client',
+      missed: [],
+      reachesTarget: true,
+      isHiddenFromProbe: true,
+    } as const;
+    const entries = [actionEntry(createHoldAction(getPhases(lab)[0]), [paths])];
+    const packets = [requestVia(director, 10_000 + 1100 / 25, 1100)];
+    const { outage } = await runPhase(lab, { settledMs: 2000, edits: [lose(1100, 1125)], entries, packets });
+    expect(outage).toMatchObject({ verdict });
+  });
+
+  it.each([
     [{ missed: ['lb'], reachesTarget: false }, 'but none went through lb'],
     [{ missed: [], reachesTarget: true }, 'but none was still open through lb'],
   ])('prove nothing about "flow: survives" if they avoid the target: %j', async (paths, text) => {

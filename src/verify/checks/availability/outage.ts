@@ -303,9 +303,12 @@ function measureSideEffects({ recording, phase, requests, startUs }: ObservedDam
 
 /** Makes the limit of a step inconclusive if the probe's requests avoided the fault, which those of other clients do not. */
 function evaluateReach(seen: ObservedDamage, result: Evaluation): Evaluation {
-  const { phase, damage, outage } = seen;
-  const isUntested = phase.step.outage !== undefined && !phase.heals && outage.lost.length === 0;
-  if (!isUntested || !findUnexercised(seen).isHiddenFromProbe) return result;
+  const { recording, phase, damage, outage, startUs } = seen;
+  const hasLimit = phase.step.outage !== undefined && !phase.heals;
+  if (!hasLimit || !findUnexercised(seen).isHiddenFromProbe) return result;
+  // A request that was lost elsewhere, such as during a route change, does not show how long the target loses them.
+  const isOnPath = createFaultPathTest(recording, damage, phase.fault, { startUs });
+  if (outage.lost.some((request) => isOnPath([request]))) return result;
   const reason = `the address of ${damage.client} is not hashed to ${phase.fault.node}, as others are; give it another one`;
   return { verdict: 'inconclusive', actual: `${result.actual}, but ${reason}` };
 }
