@@ -11,7 +11,7 @@ import { HOST_KERNEL, kernels } from '../nodes/kernels/index.ts';
 import { getDriver } from '../programs/drivers/index.ts';
 import { type ContainerSpec, type Engine, UNPRIVILEGED } from '../runtime/engine/engine.ts';
 import { getContainerName, HELPER_KIND } from '../runtime/engine/labels.ts';
-import type { LabExecutor } from './executor.ts';
+import type { LabExecutor } from './lab-executor.ts';
 
 /** Enough for packet captures and the small guest kernels of netem hops. */
 const FABRIC_MEMORY_MB = 1024;

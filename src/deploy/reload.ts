@@ -5,7 +5,7 @@ import { PROXY_PROGRAMS, ROUTING_PROGRAMS } from '../programs/index.ts';
 import { KEEPALIVED, KEEPALIVED_PID_FILE } from '../programs/keepalived/conf.ts';
 import { CONFIG_LOAD_TIMEOUT_MS, parseConfigLoads } from '../programs/keepalived/log.ts';
 import { readContainerLog } from '../runtime/engine/streams.ts';
-import type { LabExecutor } from './executor.ts';
+import type { LabExecutor } from './lab-executor.ts';
 import { waitFor } from './wait.ts';
 
 /** nginx tries to bind its ports for 2.5 s. It then keeps its old workers, or exits if it has none. */

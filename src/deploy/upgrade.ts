@@ -5,8 +5,8 @@ import { formatBuild } from '../nodes/images/custom-build.ts';
 import { ensureImages } from '../runtime/images/ensure-images.ts';
 import { createCommandChange } from './changes.ts';
 import { startHelper } from './containers.ts';
-import { type LabExecutor, ObservationError } from './executor.ts';
 import { getKeepalivedImage } from './kernels/choose-kernels.ts';
+import { type LabExecutor, ObservationError } from './lab-executor.ts';
 
 /** How long a custom build may take to print its version. */
 const VERSION_TIMEOUT_MS = 30_000;

@@ -11,7 +11,7 @@ import { formatList, pluralize } from '../../core/text/format.ts';
 import { copyRestricted, ensureFolder, PRIVATE_MODES } from '../../core/util/safe-files.ts';
 import { isFile } from '../../core/util/safe-read.ts';
 import { describeJournalEntry, readJournal } from '../../deploy/changes.ts';
-import type { LabExecutor } from '../../deploy/executor.ts';
+import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import { listUnsupportedState, renderRestoreScript } from '../../deploy/machines/restore-script.ts';
 import { parseFileChanges } from '../../deploy/machines/state.ts';
 import { markSaved, readTypedState } from '../../deploy/machines/unsaved.ts';

@@ -15,8 +15,8 @@ import { runsCustomCommand } from '../../core/model/step.ts';
 import { describeJournalEntry, type JournalEntry, readJournal } from '../../deploy/changes.ts';
 import { applyEdit } from '../../deploy/edit/apply-edit.ts';
 import { describeNodeEdit, type EditPlan, listNodes, type NodeUpdate, planEdit } from '../../deploy/edit/plan-edit.ts';
-import { LabExecutor } from '../../deploy/executor.ts';
 import { healFault, listActiveFaults, reinjectFaults } from '../../deploy/faults/active.ts';
+import { LabExecutor } from '../../deploy/lab-executor.ts';
 import { acquireLabLock, acquireTestLock, type LockedLabState } from '../../deploy/lab-lock.ts';
 import { isLabRunning, type LabDeployment, type RunningLab } from '../../deploy/lab-state.ts';
 import {

@@ -4,7 +4,7 @@ import { parseFault } from '../../cluster/faults/parse.ts';
 import type { Fault } from '../../core/model/step.ts';
 import { formatList } from '../../core/text/format.ts';
 import { createUndoFailure, type JournalEntry, readJournal, UNDO_TIMEOUT_MS } from '../changes.ts';
-import { type LabExecutor, ObservationError } from '../executor.ts';
+import { type LabExecutor, ObservationError } from '../lab-executor.ts';
 import { faultInjectors } from './injectors.ts';
 
 /** When a fault took effect, on the engine's wall clock. */

@@ -2,7 +2,7 @@ import { faultDefinitions } from '../../cluster/faults/definitions.ts';
 import type { EventSink } from '../../core/events.ts';
 import type { Fault } from '../../core/model/step.ts';
 import { createUndoFailure, describeJournalEntry, type JournalEntry, readJournal } from '../changes.ts';
-import { type LabExecutor, ObservationError } from '../executor.ts';
+import { type LabExecutor, ObservationError } from '../lab-executor.ts';
 import { healFault, parseJournalFaults, reinjectFaults } from './active.ts';
 import { describeExitAfterRestart } from './program.ts';
 

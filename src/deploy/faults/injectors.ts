@@ -23,7 +23,7 @@ import { parseDuration } from '../../core/net/duration.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
 import { includesAddress } from '../../nodes/base/devices.ts';
 import type { BalancerAdmin } from '../../programs/drivers/driver.ts';
-import { type LabExecutor, ObservationError } from '../executor.ts';
+import { type LabExecutor, ObservationError } from '../lab-executor.ts';
 import { waitFor } from '../wait.ts';
 import {
   addBridgeRules,

@@ -13,9 +13,9 @@ import { getRoutingDaemon } from '../../programs/frr/domain.ts';
 import { getVipAnnouncements } from '../../programs/frr/frr-conf.ts';
 import { hasHttpStatus } from '../../runtime/engine/engine-error.ts';
 import { getFabricPorts } from '../../runtime/fabric/wiring.ts';
-import { PlanRunner } from '../execute.ts';
-import { type LabExecutor, ObservationError } from '../executor.ts';
+import { type LabExecutor, ObservationError } from '../lab-executor.ts';
 import { acquireLabLock } from '../lab-lock.ts';
+import { PlanRunner } from '../plan-runner.ts';
 import { getRunningKernels, getStartedNodes, reconcile } from '../reconcile.ts';
 import { waitFor } from '../wait.ts';
 

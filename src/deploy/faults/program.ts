@@ -9,7 +9,7 @@ import { STAND_IN_PATH, withEnvironment } from '../../nodes/base/node-config.ts'
 import { HOST_KERNEL, kernels } from '../../nodes/kernels/index.ts';
 import { getProxyProgram } from '../../programs/index.ts';
 import { KEEPALIVED, KEEPALIVED_CONF } from '../../programs/keepalived/conf.ts';
-import { type LabExecutor, ObservationError } from '../executor.ts';
+import { type LabExecutor, ObservationError } from '../lab-executor.ts';
 import { getRunningKernels } from '../reconcile.ts';
 import { requestReload } from '../reload.ts';
 import { waitFor } from '../wait.ts';

@@ -9,7 +9,7 @@ import type { UserProxy } from '../../core/model/proxy.ts';
 import type { Fault } from '../../core/model/step.ts';
 import { userShellCommand } from '../../core/util/shell.ts';
 import { getProxyProgram } from '../../programs/index.ts';
-import type { LabExecutor } from '../executor.ts';
+import type { LabExecutor } from '../lab-executor.ts';
 import { findServerMemberships } from './node.ts';
 
 /** The states in which a proxy's server can get each fault, and the one that it then has. */

@@ -5,7 +5,7 @@ import * as z from 'zod';
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
-import type { LabExecutor } from '../executor.ts';
+import type { LabExecutor } from '../lab-executor.ts';
 
 /** The lines that each command has printed, by the name of its section. */
 export type Sections = Readonly<Record<string, readonly string[]>>;

@@ -6,7 +6,7 @@ import { formatList } from '../../core/text/format.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { getMirrorName } from '../containers.ts';
-import { LabExecutor } from '../executor.ts';
+import { LabExecutor } from '../lab-executor.ts';
 import { isLabRunning, type LabDeployment } from '../lab-state.ts';
 import { listStateCommands, listUnsupportedState } from './restore-script.ts';
 import { parseFileChanges, parseSections, parseUnits, readMachine, type Sections } from './state.ts';

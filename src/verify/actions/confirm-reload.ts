@@ -6,7 +6,7 @@ import { getNode } from '../../core/model/lookup.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import { createReloadFailure } from '../../deploy/edit/apply-edit.ts';
 import type { NodeUpdate } from '../../deploy/edit/plan-edit.ts';
-import type { LabExecutor } from '../../deploy/executor.ts';
+import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import { type NodeProgramName, reloadProgram, restartProgram } from '../../deploy/reload.ts';
 import { waitFor } from '../../deploy/wait.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';

@@ -5,7 +5,7 @@ import type { VirtualService } from '../../core/model/service.ts';
 import { mayMasquerade } from '../../core/modes/index.ts';
 import type { Packet } from '../../core/net/packet.ts';
 import { formatList } from '../../core/text/format.ts';
-import type { LabExecutor } from '../../deploy/executor.ts';
+import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import { startPacketCapture } from '../../runtime/fabric/capture.ts';
 import { traceService } from '../analysis/traffic.ts';
 import { maxStartupMs } from '../prediction/budget.ts';

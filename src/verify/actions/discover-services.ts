@@ -12,7 +12,7 @@ import { getAddressFamily, getNodeAddresses, getPrimaryClient, listServices } fr
 import type { LabNode } from '../../core/model/node.ts';
 import { type BlackBoxService, isVirtualService, type Service } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
-import type { LabExecutor } from '../../deploy/executor.ts';
+import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { ROUTING_PROGRAMS } from '../../programs/index.ts';
 import { parseRequests } from '../analysis/requests.ts';

@@ -7,7 +7,7 @@ import { formatEndpoint } from '../../core/net/cidr.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { groupBy } from '../../core/util/lists.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
-import { LabExecutor } from '../../deploy/executor.ts';
+import { LabExecutor } from '../../deploy/lab-executor.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
 import { getServiceApp, speaksHttp } from '../../nodes/apps/index.ts';
 import { findStartupEndIndex } from '../../programs/keepalived/log.ts';

@@ -15,7 +15,7 @@ import { formatEndpoint } from '../../core/net/cidr.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { quoteArgument, scriptCommand } from '../../core/util/shell.ts';
 import { createCommandChange } from '../../deploy/changes.ts';
-import type { LabExecutor } from '../../deploy/executor.ts';
+import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import {
   getServiceApp,
   getServiceRequest,

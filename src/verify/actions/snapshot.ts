@@ -30,7 +30,7 @@ import { formatMs } from '../../core/net/duration.ts';
 import { maskCredentials } from '../../core/text/secrets.ts';
 import { groupBy, uniqueBy } from '../../core/util/lists.ts';
 import { shellCommand, userShellCommand } from '../../core/util/shell.ts';
-import type { LabExecutor } from '../../deploy/executor.ts';
+import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import type { NodeProgramName } from '../../deploy/reload.ts';
 import { getServiceApp, speaksHttp } from '../../nodes/apps/index.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';

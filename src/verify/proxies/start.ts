@@ -8,7 +8,7 @@ import { getNode } from '../../core/model/lookup.ts';
 import type { MissingFileKind, ProxyObservation, UnobservedProxy } from '../../core/model/proxy.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { shellCommand } from '../../core/util/shell.ts';
-import type { LabExecutor } from '../../deploy/executor.ts';
+import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import { readFileText, renderLines } from '../../nodes/base/node-config.ts';
 import type { ProxyProgram } from '../../programs/program.ts';
 

@@ -10,7 +10,7 @@ import type { Supply, UserScript } from '../../core/model/user-files.ts';
 import { describeSpecialAddress, isLoopback, parseAddress } from '../../core/net/cidr.ts';
 import { findMatchingText } from '../../core/text/patterns.ts';
 import { shellCommand } from '../../core/util/shell.ts';
-import type { LabExecutor } from '../../deploy/executor.ts';
+import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import { withEnvironment } from '../../nodes/base/node-config.ts';
 import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 

@@ -11,7 +11,7 @@ import { parseDuration } from '../../../src/core/net/duration.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
 import { parsePacket } from '../../../src/core/net/parse-packet.ts';
 import { PcapReader } from '../../../src/core/net/pcap.ts';
-import { ObservationError } from '../../../src/deploy/executor.ts';
+import { ObservationError } from '../../../src/deploy/lab-executor.ts';
 import {
   mergeTableDetails,
   parseCounterColumns,

@@ -7,7 +7,7 @@ import {
   readJournal,
   serializeJournalEntry,
 } from '../../../src/deploy/changes.ts';
-import { LabExecutor, type LabExecutorOptions } from '../../../src/deploy/executor.ts';
+import { LabExecutor, type LabExecutorOptions } from '../../../src/deploy/lab-executor.ts';
 import type { RunningLab } from '../../../src/deploy/lab-state.ts';
 import type { Engine, ExecOptions } from '../../../src/runtime/engine/engine.ts';
 

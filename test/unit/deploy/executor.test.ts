@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { LabExecutor } from '../../../src/deploy/executor.ts';
+import { LabExecutor } from '../../../src/deploy/lab-executor.ts';
 import type { RunningLab } from '../../../src/deploy/lab-state.ts';
 import type { Engine } from '../../../src/runtime/engine/engine.ts';
 

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
 import { LABEL } from '../../../src/core/model/docker-labels.ts';
-import type { LabExecutor } from '../../../src/deploy/executor.ts';
 import { setLinkState } from '../../../src/deploy/faults/links.ts';
+import type { LabExecutor } from '../../../src/deploy/lab-executor.ts';
 
 const parsed = readLab('labs/dr-keepalived/lab.yaml');
 if (!parsed.ok) throw new Error('labs/dr-keepalived is invalid');

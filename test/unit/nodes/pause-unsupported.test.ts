@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import type { Fault } from '../../../src/core/model/step.ts';
 import { realClock } from '../../../src/core/util/clock.ts';
-import { type LabExecutor, ObservationError } from '../../../src/deploy/executor.ts';
 import { faultInjectors } from '../../../src/deploy/faults/injectors.ts';
+import { type LabExecutor, ObservationError } from '../../../src/deploy/lab-executor.ts';
 import { toEngineError } from '../../../src/runtime/engine/engine-error.ts';
 
 /** Creates an executor whose engine fails to pause or throttle containers, with the given HTTP status and message. */

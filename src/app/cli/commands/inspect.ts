@@ -9,7 +9,7 @@ import { formatColumns } from '../../../core/text/format.ts';
 import { realClock } from '../../../core/util/clock.ts';
 import { uniqueBy } from '../../../core/util/lists.ts';
 import { describeJournalEntry, readJournal } from '../../../deploy/changes.ts';
-import { LabExecutor, ObservationError } from '../../../deploy/executor.ts';
+import { LabExecutor, ObservationError } from '../../../deploy/lab-executor.ts';
 import { peekLabLock } from '../../../deploy/lab-lock.ts';
 import { isLabRunning, type LabDeployment, type RunningLab } from '../../../deploy/lab-state.ts';
 import {

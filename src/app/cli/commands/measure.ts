@@ -4,7 +4,7 @@ import { requireDefined } from '../../../core/model/lookup.ts';
 import type { Step } from '../../../core/model/step.ts';
 import { formatLatencyMs, formatMs } from '../../../core/net/duration.ts';
 import { formatColumns, pluralize } from '../../../core/text/format.ts';
-import { LabExecutor } from '../../../deploy/executor.ts';
+import { LabExecutor } from '../../../deploy/lab-executor.ts';
 import { requireRunningLab } from '../../../deploy/observe.ts';
 import { getReportsExitCode } from '../../../report/read.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';

@@ -4,7 +4,7 @@ import { text } from 'node:stream/consumers';
 import { setTimeout as delay } from 'node:timers/promises';
 import { commandError, environmentError } from '../../../core/errors/failure.ts';
 import { scriptCommand } from '../../../core/util/shell.ts';
-import { LabExecutor } from '../../../deploy/executor.ts';
+import { LabExecutor } from '../../../deploy/lab-executor.ts';
 import { requireNodeContainer, requireRunningLab } from '../../../deploy/observe.ts';
 import { print } from '../../../report/terminal/print.ts';
 import { startSignalableExec } from '../../../runtime/engine/exec-runner.ts';

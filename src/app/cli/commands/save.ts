@@ -1,7 +1,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { commandError } from '../../../core/errors/failure.ts';
-import { LabExecutor } from '../../../deploy/executor.ts';
+import { LabExecutor } from '../../../deploy/lab-executor.ts';
 import { requireRunningLab } from '../../../deploy/observe.ts';
 import { print } from '../../../report/terminal/print.ts';
 import { saveLab } from '../../library/save-lab.ts';

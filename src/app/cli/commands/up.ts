@@ -2,7 +2,7 @@ import { EXIT_CODES } from '../../../core/errors/failure.ts';
 import type { EventSink } from '../../../core/events.ts';
 import { describeJournalEntry, readJournal } from '../../../deploy/changes.ts';
 import { describeNodeEdit } from '../../../deploy/edit/plan-edit.ts';
-import { LabExecutor } from '../../../deploy/executor.ts';
+import { LabExecutor } from '../../../deploy/lab-executor.ts';
 import { createTakenDownFailure, isBeingTakenDown, planUp, takeDown } from '../../../deploy/lifecycle.ts';
 import { formatPlan } from '../../../deploy/reconcile.ts';
 import { print } from '../../../report/terminal/print.ts';
