@@ -83,7 +83,7 @@ const rules = [
     from: { path: '^src/(core|nodes|programs|cluster|config)/' },
     to: { path: '^(node:)?(child_process|http|https)$' },
   },
-  { name: 'src-is-self-contained', from: { path: '^src/' }, to: { path: '^(bench|manual|scripts|test|web)/' } },
+  { name: 'src-is-self-contained', from: { path: '^src/' }, to: { path: '^(bench|scripts|site-generator|test|web)/' } },
 ];
 
 module.exports = {

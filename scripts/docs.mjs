@@ -13,5 +13,5 @@ const recordModules = {
   },
 };
 
-await build('manual', { rollupOptions: { plugins: [recordModules] } });
+await build('site-generator', { rollupOptions: { plugins: [recordModules] } });
 writeFileSync('site/licenses.txt', collectLicenses({ outputs: { site: { inputs } } }));

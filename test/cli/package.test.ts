@@ -14,7 +14,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { replaceLinks } from '../../manual/markdown.ts';
+import { replaceLinks } from '../../site-generator/markdown.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-package-'));
 const installed = join(folder, 'node_modules', 'lvslab');

@@ -20,7 +20,7 @@ const folder = setUpLabSuite('container', (name) => name === LAB);
 const workDir = join(folder, 'work');
 /** A copy of the project without dependencies or build output, like a fresh clone. */
 const cloneDir = join(folder, 'clone');
-const NOT_CLONED = ['.git', 'dist', 'manual', 'node_modules', 'site'];
+const NOT_CLONED = ['.git', 'dist', 'node_modules', 'site', 'site-generator'];
 const host = process.env['DOCKER_HOST'] ?? 'unix:///var/run/docker.sock';
 
 /** Finds Docker Compose, either as a plugin or as a standalone command. */

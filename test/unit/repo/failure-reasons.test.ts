@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { listFailureReasons } from '../../../manual/reference.ts';
+import { listFailureReasons } from '../../../site-generator/reference.ts';
 
 it('compares the reason of a failure only with reasons that exist', () => {
   const compared = readdirSync('src', { recursive: true, encoding: 'utf8' })

@@ -1,8 +1,8 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { collectManual, getTitle } from '../../../manual/collect.ts';
-import { findDeadLinks } from '../../../manual/markdown.ts';
-import { listSections } from '../../../manual/sidebar.ts';
+import { collectManual, getTitle } from '../../../site-generator/collect.ts';
+import { findDeadLinks } from '../../../site-generator/markdown.ts';
+import { listSections } from '../../../site-generator/sidebar.ts';
 import { listLabNames } from '../../../src/config/discovery.ts';
 
 describe('the manual', () => {

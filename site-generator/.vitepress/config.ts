@@ -5,7 +5,7 @@ import { defineConfig, type MarkdownOptions } from 'vitepress';
 import { collectManual, getTitle } from '../collect.ts';
 import { listSections } from '../sidebar.ts';
 
-const SOURCE_DIR = 'manual/.vitepress/pages';
+const SOURCE_DIR = 'site-generator/.vitepress/pages';
 
 const { pages, assets, topics } = collectManual();
 rmSync(SOURCE_DIR, { recursive: true, force: true });
