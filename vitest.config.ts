@@ -7,7 +7,7 @@ const EXCLUSIVE = [
   'test/e2e/clock/explore.test.ts',
   'test/e2e/dpvs/{labs,checklist}.test.ts',
   'test/e2e/negative/variants.test.ts',
-  'test/e2e/{registry,swarm}/*.test.ts',
+  'test/e2e/registry/*.test.ts',
 ];
 
 /** Labs in real time mostly wait, so three keep two cores busy. With more, their nodes stall. */

@@ -14,7 +14,7 @@ jobs:
           node-version: 20
       # The Kubernetes tests install their cluster from conda-forge.
       - uses: mamba-org/setup-micromamba@v2
-      # The Swarm and Kubernetes tests create network namespaces, which needs root.
+      # The Kubernetes tests create network namespaces, which needs root.
       - run: sudo env "PATH=$PATH" CI=true npm run test:full
   package:
     runs-on: ubuntu-24.04

@@ -11,7 +11,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import type { FleetJob } from '../../src/app/fleet/job.ts';
+import { readShardManifest } from '../../src/report/shards.ts';
 import { runLab, runLabOk } from '../support/warm-lab.ts';
 
 const folder = realpathSync(mkdtempSync(join(tmpdir(), 'lvslab-all-')));
@@ -37,8 +37,10 @@ const hiding = createProject('hiding', ['vrrp']);
 
 /** Returns the labs that `lab test` selects, without testing them. */
 async function listSelected(cwd: string, flag: string, extraEnv = {}): Promise<readonly string[]> {
-  const { stdout } = await runLabOk(['test', flag, '--on', 'array'], { cwd, env: { ...env, ...extraEnv } });
-  return (JSON.parse(stdout) as FleetJob).tasks.map((task) => task.argument).sort();
+  // The last of so many shards is empty.
+  const report = mkdtempSync(join(folder, 'report-'));
+  await runLabOk(['test', flag, '--shard', '999/999', '--report', report], { cwd, env: { ...env, ...extraEnv } });
+  return readShardManifest(report)?.all ?? [];
 }
 
 describe('lab test --all', () => {
@@ -62,14 +64,6 @@ describe('lab test --all', () => {
   it('selects the bundled labs for a cluster if the project has none', async () => {
     const { stderr } = await runLab(['test', '--all', '--on', 'kubernetes', '--dry-run'], { cwd: empty, env });
     expect(stderr).toMatch(/testing the bundled labs\n.*registry/s);
-  });
-
-  it.each(['swarm', 'kubernetes'])("does not replace a project's lab with a bundled one on %s", async (target) => {
-    const { code, stderr } = await runLab(['test', '--all', '--on', target], { cwd: hiding, env });
-    expect([code, stderr]).toEqual([
-      2,
-      expect.stringContaining(`${join(hiding, 'labs/vrrp/lab.yaml')} is a local file`),
-    ]);
   });
 });
 

@@ -33,7 +33,7 @@ const SUMMARIES = {
     load: 'Send HTTP load through a VIP, alone or during a fault, and report its rate, errors and latency',
     checklist: "Run DPVS's release checklist against a build",
     bisect: 'Find the commit of a program that broke a check',
-    task: 'Run one task of a `lab test --on` job (called by a scheduler)',
+    task: 'Run one task of `lab test --on kubernetes` (called by its pods)',
   },
   'Read results': {
     report: 'Open, merge or replay test reports',

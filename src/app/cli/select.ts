@@ -44,7 +44,7 @@ export function listAllLabs({ bundled, on }: TestSelection): readonly string[] {
     const folder = resolve('labs');
     const names = listLabsInFolder(folder);
     if (names.length > 0) return names;
-    if (!runsInLabImage(on) && !process.env['LAB_IMAGE'])
+    if (on === undefined && !process.env['LAB_IMAGE'])
       throw commandError(
         `--all found no labs in ${folder}`,
         'create labs/NAME/lab.yaml with `lab init`, name a lab elsewhere as in `lab test ./mine`, or test the bundled labs with `lab test --bundled`',
@@ -54,11 +54,6 @@ export function listAllLabs({ bundled, on }: TestSelection): readonly string[] {
   return listLabsInFolder(BUNDLED_LABS_FOLDER).map((name) =>
     isBundledLabName(name) ? name : join(BUNDLED_LABS_FOLDER, name),
   );
-}
-
-/** Returns whether the tasks of an `--on` target run in the `lab` image, which has only the bundled labs. */
-export function runsInLabImage(on: string | undefined): boolean {
-  return on === 'swarm' || on === 'kubernetes';
 }
 
 /** Returns the labs selected by `--last-failed`, or undefined without it. */

@@ -1,107 +1,20 @@
 import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
-import { basename, join, relative } from 'node:path';
-import { environmentError, Failure } from '../../core/errors/failure.ts';
+import { basename, join } from 'node:path';
 import { encodePcap, PcapReader } from '../../core/net/pcap.ts';
-import { realClock } from '../../core/util/clock.ts';
 import { copyRestricted } from '../../core/util/safe-files.ts';
 import { toExcerptName } from '../../report/page/frames.ts';
-import { CAPTURES_MOUNT_PATH } from '../../runtime/engine/swarm.ts';
 import type { Report } from '../../verify/results/history.ts';
 import { MAX_ATTACHMENT_BYTES, packFile } from './protocol.ts';
-import { buildStoreEnvironment, type EnvironmentVariables, S3Store } from './s3-store.ts';
 
-/**
- * Where tasks save full packet captures: a volume on each machine, or an object store described by environment
- * variables.
- */
-export interface CaptureStorageOptions {
-  readonly volume?: string | undefined;
-  readonly store?: Readonly<Record<string, string>>;
-}
-
-/**
- * Interprets `target` as an object store URL or a volume name.
- * @throws Failure if the store is misconfigured.
- */
-export function resolveCaptureStorage(target: string | undefined, job: string): CaptureStorageOptions {
-  const store = target === undefined ? undefined : buildStoreEnvironment(target, job);
-  return store ? { store } : { volume: target };
-}
-
-/** Returns the variables that make a job's tasks save their captures in a volume, if there is one. */
-export function buildVolumeEnvironment(volume: string | undefined, job: string): Readonly<Record<string, string>> {
-  return volume === undefined ? {} : { LAB_CAPTURES: `${CAPTURES_MOUNT_PATH}/${job}`, LAB_VOLUME: volume };
-}
-
-/** Time allowed for saving all of a lab's captures. */
-const SAVE_TIMEOUT_MS = 300_000;
-
-/** A destination for full packet captures. */
-export interface CaptureDestination {
-  /** Describes where a lab's captures are saved. */
-  readonly describe: (lab: string) => string;
-  /**
-   * Saves one file.
-   * @throws Failure if it cannot be saved.
-   */
-  readonly save: (folder: string, name: string, lab: string, signal: AbortSignal) => Promise<void>;
-}
-
-/**
- * Returns the S3-compatible store or local folder specified by LAB_CAPTURES, if set. LAB_STORE may point to a JSON file
- * that supplies the variables instead.
- * @throws Failure if the store is misconfigured.
- */
-export function getCaptureDestination(taskEnv: EnvironmentVariables, machine: string): CaptureDestination | undefined {
-  const file = taskEnv['LAB_STORE'];
-  const env = file ? (JSON.parse(readFileSync(file, 'utf8')) as EnvironmentVariables) : taskEnv;
-  const target = env['LAB_CAPTURES'];
-  if (!target) return undefined;
-  const store = S3Store.fromUri(target, env);
-  if (store)
-    return {
-      describe: (lab) => store.getUri(lab),
-      save: (folder, name, lab, signal) => store.put(join(folder, name), [lab, name], signal),
-    };
-  const volume = env['LAB_VOLUME'];
-  return {
-    describe: (lab) =>
-      volume
-        ? `${relative(CAPTURES_MOUNT_PATH, join(target, lab))} in volume ${volume} on ${machine}`
-        : `${join(target, lab)} on ${machine}`,
-    save: async (folder, name, lab) => {
-      try {
-        mkdirSync(join(target, lab), { recursive: true });
-        copyRestricted(join(folder, name), join(target, lab, name));
-      } catch (error) {
-        const { message } = error as Error;
-        throw environmentError('captures-folder', `cannot use the capture folder: ${message}`, 'check LAB_CAPTURES');
-      }
-    },
-  };
-}
-
-/**
- * Saves the captures found in a report folder, and returns a message for the user, or undefined if there are none. A failure
- * is reported but does not affect the verdict.
- */
-export async function saveFullCaptures(
-  folder: string,
-  lab: string,
-  destination: CaptureDestination,
-  signal: AbortSignal,
-  timeoutMs = SAVE_TIMEOUT_MS,
-): Promise<{ readonly text: string; readonly failed: boolean } | undefined> {
-  const names = readdirSync(folder).filter((name) => name.endsWith('.pcap'));
-  if (names.length === 0) return undefined;
-  const deadline = AbortSignal.any([signal, realClock.createTimeoutSignal(timeoutMs)]);
+/** Copies the captures of a report folder, and returns a message for the user. A failure does not affect the verdict. */
+export function saveFullCaptures(folder: string, lab: string, target: string) {
   try {
-    for (const name of names) await destination.save(folder, name, lab, deadline);
-    return { text: `full captures of ${lab}: ${destination.describe(lab)}`, failed: false };
+    mkdirSync(join(target, lab), { recursive: true });
+    for (const name of readdirSync(folder).filter((file) => file.endsWith('.pcap')))
+      copyRestricted(join(folder, name), join(target, lab, name));
+    return { text: `full captures of ${lab}: ${join(target, lab)}`, failed: false };
   } catch (error) {
-    if (!(error instanceof Failure)) throw error;
-    const hint = error.hint === undefined ? '' : `; ${error.hint}`;
-    return { text: `could not save the full captures of ${lab}: ${error.message}${hint}`, failed: true };
+    return { text: `could not save the full captures of ${lab}: ${(error as Error).message}`, failed: true };
   }
 }
 

@@ -1,13 +1,11 @@
-import { createReadStream, mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { createInterface } from 'node:readline';
 import type { Event } from '../../core/events.ts';
 import { toPrintableJson } from '../../core/text/escape.ts';
-import { createPlaceholderReport, type MergedReports } from '../../report/merge.ts';
-import { createNoReportFailure, REPORT_LAB_NAME, type StoredReport } from '../../report/read.ts';
+import { REPORT_LAB_NAME, type StoredReport } from '../../report/read.ts';
 import type { Report } from '../../verify/results/history.ts';
 import { formatJunit } from '../../verify/results/report.ts';
-import { parseEnvelope, type TaskAttemptId, type TaskMessage, TaskMessageReader, unpackFile } from './protocol.ts';
+import { type TaskAttemptId, type TaskMessage, TaskMessageReader, unpackFile } from './protocol.ts';
 
 /** Everything received so far from one attempt at a task. */
 interface Attempt {
@@ -131,37 +129,4 @@ export class TaskResultCollector {
     this.#onCompleted(completed);
     return completed;
   }
-}
-
-/**
- * Reads a job's saved task output and writes the reports under `folder`. Files may be in any order and contain several
- * tasks. Tasks without a verdict are returned in `missing`.
- * @throws Failure if a file is unreadable or has no output from the job.
- */
-export async function readTaskOutputs(files: readonly string[], folder: string): Promise<MergedReports> {
-  const collector = new TaskResultCollector(folder);
-  for (const file of files) {
-    let hasJobOutput = false;
-    try {
-      const lines = createInterface({ input: createReadStream(file), crlfDelay: Number.POSITIVE_INFINITY });
-      for await (const line of lines) {
-        collector.addLine(line);
-        hasJobOutput ||= collector.job !== undefined && parseEnvelope(line)?.job === collector.job;
-      }
-    } catch (error) {
-      throw createNoReportFailure(file, (error as Error).message);
-    }
-    if (!hasJobOutput) {
-      const jobDescription = collector.job === undefined ? 'any job' : `job ${collector.job}`;
-      throw createNoReportFailure(file, `it contains no task output from ${jobDescription}`);
-    }
-  }
-  for (const task of collector.names.keys()) collector.skip(task);
-  const missing = collector.tasks
-    .filter((task) => !collector.completed.has(task))
-    .map((task) => {
-      const reason = collector.errors.get(task) ?? 'no output file contains a verdict for this task';
-      return createPlaceholderReport(collector.names[task] ?? `task-${task}`, reason);
-    });
-  return { stored: [...collector.completed.values()], missing, notes: collector.notes };
 }

@@ -1,6 +1,5 @@
-import { readFileSync } from 'node:fs';
 import * as z from 'zod';
-import { commandError, Failure } from '../../core/errors/failure.ts';
+import { commandError, type Failure } from '../../core/errors/failure.ts';
 import {
   BUNDLED_BUILD,
   CLOCK_CHOICES,
@@ -116,47 +115,14 @@ export function parseJob(text: string): FleetJob {
 }
 
 /**
- * Reads the value of LAB_JOB, which is a job or the path to a file that contains one.
- * @throws Failure if there is no valid job.
- */
-export function readJob(value = ''): FleetJob {
-  if (value === '') throw createInvalidJobFailure('it is not set');
-  if (/^(gz:|\s*\{)/.test(value)) return parseJob(value);
-  try {
-    return parseJob(readFileSync(value, 'utf8'));
-  } catch (error) {
-    throw error instanceof Failure ? error : createInvalidJobFailure((error as Error).message);
-  }
-}
-
-/** Variables in which schedulers pass a zero-based task index, in order of precedence. */
-const TASK_INDEX_VARIABLES = ['LAB_TASK', 'JOB_COMPLETION_INDEX', 'SLURM_ARRAY_TASK_ID', 'NOMAD_ALLOC_INDEX'] as const;
-
-/**
- * Returns the tasks assigned to this process by the scheduler's environment variables: a single task, or every nth task
- * with GitLab's `parallel`. LAB_TASKS, if set, lists the candidates. For slot 0, Swarm sets LAB_SLOT to a node name.
+ * Returns the task of this pod. LAB_TASKS, if set, lists the tasks of its Indexed Job.
  * @throws Failure if the index is missing or out of range.
  */
-export function getAssignedTasks(env: Readonly<Record<string, string | undefined>>, count: number): readonly number[] {
+export function getAssignedTask(env: Readonly<Record<string, string | undefined>>, count: number): number {
   const listed = env['LAB_TASKS'] ? env['LAB_TASKS'].split(',').map(Number) : [...Array(count).keys()];
-  const name = env['LAB_SLOT'] === undefined ? TASK_INDEX_VARIABLES.find((n) => env[n]) : 'LAB_SLOT';
-  if (name !== undefined) {
-    const value = env[name] ?? '';
-    const task = listed[name === 'LAB_SLOT' && !/^\d+$/.test(value) ? 0 : Number(value)];
-    if (task !== undefined && Number.isInteger(task) && task >= 0 && task < count) return [task];
-    throw commandError(
-      `${name}=${value} is not a valid task index`,
-      `this job's task indexes range from 0 to ${count - 1}`,
-    );
-  }
-  const index = Number(env['CI_NODE_INDEX']);
-  const total = Number(env['CI_NODE_TOTAL']);
-  if (!(index >= 1 && total >= index))
-    throw commandError(
-      'the task index is not set',
-      `the scheduler must set ${TASK_INDEX_VARIABLES.join(', ')} (from 0), or CI_NODE_INDEX and CI_NODE_TOTAL (from 1)`,
-    );
-  return listed.filter((_, i) => i % total === index - 1);
+  const task = listed[Number(env['JOB_COMPLETION_INDEX'])];
+  if (task === undefined) throw commandError(`JOB_COMPLETION_INDEX must be from 0 to ${listed.length - 1}`);
+  return task;
 }
 
 const MAX_LAB_NAME_LENGTH = 41;
@@ -172,23 +138,7 @@ export function parseJobIdFromLabName(lab: string): string | undefined {
   return /-job-([a-z0-9]{5})[a-z0-9]{2}$/.exec(lab)?.[1];
 }
 
-/** Time allowed for a machine's preflight check, including pulling all images. */
-export const PREFLIGHT_TIMEOUT_MS = 600_000;
-
-/**
- * Returns whether a running lab was left behind by a finished job. `ageMs` is the age of its newest container.
- * `activeJobs` misses any job started since the preflight began, so labs younger than the preflight timeout are never
- * orphans.
- */
-export function isOrphanedJobLab(lab: string, ageMs: number, activeJobs: readonly string[]): boolean {
-  const jobId = parseJobIdFromLabName(lab);
-  return jobId !== undefined && !activeJobs.includes(jobId) && ageMs > PREFLIGHT_TIMEOUT_MS;
-}
-
 /** Creates the error for a LAB_JOB that cannot be used. */
 function createInvalidJobFailure(reason: string): Failure {
-  return commandError(
-    `LAB_JOB is not a valid job: ${reason}`,
-    'set it to the output of `lab test --all --on array`, or to the path of a file with that output',
-  );
+  return commandError(`LAB_JOB is not a valid job: ${reason}`, '`lab test --on kubernetes` sets it');
 }

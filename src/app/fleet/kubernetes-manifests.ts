@@ -1,8 +1,6 @@
 import type { IJob, IJobSpec } from 'kubernetes-models/batch/v1';
-import type { IContainer, IEnvVar, IPod, IPodSpec, ISecret } from 'kubernetes-models/v1';
-import { CAPTURES_MOUNT_PATH } from '../../runtime/engine/swarm.ts';
+import type { IContainer, IEnvVar, IPod, IPodSpec } from 'kubernetes-models/v1';
 import type { PushedImage } from '../../runtime/images/registry.ts';
-import { buildVolumeEnvironment, type CaptureStorageOptions } from './captures.ts';
 import { type FleetJob, packJob, parseJob } from './job.ts';
 import type { TaskReassignment, TaskResources } from './run.ts';
 
@@ -16,8 +14,8 @@ export interface KubernetesJobOptions {
   readonly resources: TaskResources;
   /** Maximum number of concurrent tasks. */
   readonly concurrency: number;
-  /** Where full captures are saved. `volume` names a PersistentVolumeClaim, and `store` is passed in a Secret. */
-  readonly captures?: CaptureStorageOptions;
+  /** The PersistentVolumeClaim in which full captures are saved. */
+  readonly captures?: string | undefined;
 }
 
 /** The metadata that lvslab sets on every Kubernetes object it creates. */
@@ -47,6 +45,7 @@ export const KUBERNETES_JOB_LABEL = 'lvslab/job';
 export const TASK_CONTAINER = 'task';
 /** The Docker sidecar image. */
 const ENGINE_IMAGE = 'docker:28-dind';
+const CAPTURES_MOUNT_PATH = '/captures';
 /** Retries per index. */
 const RETRIES = 2;
 /** Time for a terminating task to tear down its lab. */
@@ -91,23 +90,6 @@ export function buildReassignedJob(
   return buildJobManifest(`${metadata.name}-${sequence}`, id, tasks.length, spec.parallelism, pod);
 }
 
-/** Returns the name of the Secret that holds a job's object store settings. */
-export function getStoreSecretName(job: string): string {
-  return `lvslab-${job}`;
-}
-
-/** Builds the object store Secret. It is owned by the Indexed Job with this `uid` and deleted with it. */
-export function buildStoreSecret({ metadata }: IndexedJob, uid: string, store: Record<string, string>): ISecret {
-  const { name, labels } = metadata;
-  const ownerReferences = [{ apiVersion: 'batch/v1', kind: 'Job', name, uid }];
-  return {
-    apiVersion: 'v1',
-    kind: 'Secret',
-    metadata: { name: getStoreSecretName(labels[KUBERNETES_JOB_LABEL] ?? ''), labels, ownerReferences },
-    stringData: store,
-  };
-}
-
 /** Maps an Indexed Job's indexes to task numbers. `count` is the total number of tasks. */
 export function getIndexedJobTasks(job: IndexedJob, count: number): readonly number[] {
   const listed = getTaskVariable(job, TASKS_ENV_VAR);
@@ -131,8 +113,7 @@ export function usesHostEngine({ spec }: IndexedJob): boolean {
 /** Builds a pod that cleans up after a job's killed tasks on one machine. */
 export function buildCleanupPod({ metadata, spec }: IndexedJob, machine: string, sequence: number): IndexedPod {
   const { spec: pod } = spec.template;
-  // The Secret was deleted with the job, and a pod that refers to it would never start.
-  const task = { ...pod.containers[0], args: ['task', 'cleanup'], resources: {}, envFrom: [] };
+  const task = { ...pod.containers[0], args: ['task', 'cleanup'], resources: {} };
   return {
     apiVersion: 'v1',
     kind: 'Pod',
@@ -170,13 +151,12 @@ function buildJobManifest(name: string, id: string, count: number, concurrency: 
 
 function buildPodSpec(
   job: FleetJob,
-  { image: { image, arch }, engine, resources, captures = {} }: KubernetesJobOptions,
+  { image: { image, arch }, engine, resources, captures: volume }: KubernetesJobOptions,
 ): PodSpec {
   const requests = { cpu: `${Math.round(resources.cpus * 1000)}m`, memory: `${resources.memoryMb}Mi` };
   // Resources are requested for the sidecar, which runs the lab. With the host engine, the task requests them on the
   // lab's behalf.
   const usesSidecar = engine === 'sidecar';
-  const { volume, store } = captures;
   const task = {
     name: TASK_CONTAINER,
     image,
@@ -185,9 +165,8 @@ function buildPodSpec(
       { name: JOB_ENV_VAR, value: packJob(job) },
       { name: 'LAB_MACHINE', valueFrom: { fieldRef: { fieldPath: 'spec.nodeName' } } },
       { name: 'DOCKER_HOST', value: 'unix:///engine/docker.sock' },
-      ...Object.entries(buildVolumeEnvironment(volume, job.id)).map(([name, value]) => ({ name, value })),
+      ...(volume === undefined ? [] : [{ name: 'LAB_CAPTURES', value: `${CAPTURES_MOUNT_PATH}/${job.id}` }]),
     ],
-    ...(store ? { envFrom: [{ secretRef: { name: getStoreSecretName(job.id) } }] } : {}),
     resources: { requests: usesSidecar ? { cpu: '100m', memory: '256Mi' } : requests },
     volumeMounts: [
       { name: 'engine', mountPath: '/engine' },

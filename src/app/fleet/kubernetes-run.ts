@@ -7,7 +7,6 @@ import {
   buildCleanupPod,
   buildReassignedJob,
   buildSamplePod,
-  buildStoreSecret,
   getFleetJob,
   getIndexedJobTasks,
   type IndexedJob,
@@ -95,22 +94,16 @@ export class KubernetesRun extends FleetRun {
   }
 
   /**
-   * Submits the job. `store` holds the object store settings for captures.
+   * Submits the job.
    * @throws Failure if the cluster rejects the job or its pods. Nothing is left behind.
    */
-  async start(store?: Readonly<Record<string, string>>): Promise<void> {
+  async start(): Promise<void> {
     try {
       // Dry-run a pod first, because the cluster reports a Job's rejected pods only as events.
       await this.#cluster.create('pods', buildSamplePod(this.#initialJob), { dryRun: true }).catch((error: unknown) => {
         if (!(error instanceof KubernetesApiError && /cannot create resource "pods"/.test(error.message))) throw error;
       });
-      const uid = await this.#cluster.create('jobs', this.#initialJob);
-      // The pods need the Secret in order to start.
-      if (store)
-        await this.#cluster.create('secrets', buildStoreSecret(this.#initialJob, uid, store)).catch(async (error) => {
-          await this.#cluster.remove('jobs', this.#initialJob.metadata.name);
-          throw error;
-        });
+      await this.#cluster.create('jobs', this.#initialJob);
     } catch (error) {
       if (error instanceof KubernetesApiError && error.status > 0)
         throw environmentError(

@@ -27,13 +27,6 @@ const messageSchema = z.discriminatedUnion('type', [
   }),
   /** The final message of a task that could not run. */
   z.object({ type: z.literal('error'), reason: z.string() }),
-  /** The result of a machine's preflight check. */
-  z.object({
-    type: z.literal('machine'),
-    machine: z.string(),
-    version: z.string(),
-    missingImages: z.array(z.string()),
-  }),
 ]);
 
 /** A message that a task writes to stdout for the collector. */
@@ -109,7 +102,7 @@ export class TaskMessageReader {
 }
 
 /** Returns undefined for a line that does not belong to the protocol. */
-export function parseEnvelope(text: string): Envelope | undefined {
+function parseEnvelope(text: string): Envelope | undefined {
   if (!text.includes('"lvslab":1')) return undefined;
   const line = parseJsonWithSchema(envelopeSchema, text.slice(text.indexOf('{')));
   return line && line.part < line.partCount ? line : undefined;

@@ -13,7 +13,6 @@ import { ExecRunner } from './exec-runner.ts';
 import { ImageStore } from './image-store.ts';
 import { forEachLine } from './line-reader.ts';
 import { splitLogFrames } from './streams.ts';
-import { Swarm } from './swarm.ts';
 
 /** All of /proc/sys except /proc/sys/net, which belongs to the container's own network. */
 const NON_NET_SYSCTL_PATHS = ['abi', 'debug', 'dev', 'fs', 'kernel', 'user', 'vm'].map((d) => `/proc/sys/${d}`);
@@ -156,7 +155,6 @@ export function createDockerEngine(interrupt: AbortSignal = new AbortController(
     address: api.address,
     clock: realClock,
     store: new ImageStore(api, interrupt),
-    swarm: new Swarm(api),
     info: () => readInfo(api),
 
     async list(label) {

@@ -3,7 +3,6 @@ import { Failure } from '../../core/errors/failure.ts';
 import type { ContainerRequirements, ImageInspector } from '../../core/model/node.ts';
 import type { Clock } from '../../core/util/clock.ts';
 import type { ImageStore } from './image-store.ts';
-import type { Swarm } from './swarm.ts';
 
 export interface ContainerSpec {
   readonly name: string;
@@ -131,7 +130,6 @@ export interface Engine extends ImageInspector {
   /** The time in its containers. */
   readonly clock: Clock;
   readonly store: ImageStore;
-  readonly swarm: Swarm;
   info(): Promise<EngineInfo>;
   /** Returns all containers with the label, running or not. */
   list(label: string): Promise<readonly Container[]>;

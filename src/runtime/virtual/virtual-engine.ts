@@ -14,7 +14,6 @@ import type { ImageStore } from '../engine/image-store.ts';
 import { getContainerName } from '../engine/labels.ts';
 import { forEachLine } from '../engine/line-reader.ts';
 import { readContainerLog, runToCompletion } from '../engine/streams.ts';
-import type { Swarm } from '../engine/swarm.ts';
 import { isFullCaptureCommand } from '../fabric/capture.ts';
 import { Guest, GuestFailure, type Job } from './guest.ts';
 
@@ -104,7 +103,6 @@ export class VirtualEngine implements Engine {
   readonly address: string;
   readonly clock: Clock;
   readonly store: ImageStore;
-  readonly swarm: Swarm;
   readonly guest: Guest;
   readonly #host: Engine;
   readonly #images: readonly string[];
@@ -116,7 +114,7 @@ export class VirtualEngine implements Engine {
   #info: ReturnType<Engine['info']> | undefined;
 
   constructor(host: Engine, guest: Guest, options: GuestOptions, removeGuest: () => Promise<void>) {
-    ({ address: this.address, store: this.store, swarm: this.swarm } = host);
+    ({ address: this.address, store: this.store } = host);
     this.clock = guest.clock;
     this.guest = guest;
     this.#host = host;

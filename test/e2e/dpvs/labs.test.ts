@@ -117,12 +117,11 @@ describe('a DPVS lab without a DPVS build', () => {
   it.runIf(drivers.dpvs.isBuildAbsent?.()).each([
     [[], 0],
     [['--strict'], 3],
-  ])('makes the tasks of all labs with the options %j merge with exit code %d', async (options, expectedCode) => {
+  ])('makes the shards of all labs with the options %j merge with exit code %d', async (options, expectedCode) => {
     const selection = ['--all', '--grep', '^(dpvs-toa|arp-problem) ', ...options];
-    const job = (await runLab(['test', ...selection, '--on', 'array'])).stdout;
-    const outputs = ['0', '1'].map((task) => join(folder, `task-${task}.txt`));
-    for (const [task, output] of outputs.entries())
-      writeFileSync(output, (await runLab(['task'], { env: { LAB_JOB: job, LAB_TASK: String(task) } })).stdout);
+    const outputs = [1, 2].map((index) => join(folder, `shard-${index}-${expectedCode}`));
+    for (const [i, output] of outputs.entries())
+      await runLab(['test', ...selection, '--shard', `${i + 1}/2`, '--report', output]);
     const { code, stdout } = await runLab([
       'report',
       'merge',

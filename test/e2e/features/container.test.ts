@@ -81,8 +81,8 @@ describe.skipIf(composeCommand === undefined || !host.startsWith('unix://') || p
     });
 
     it('selects the bundled labs with --all if the working folder has none', async () => {
-      const { stdout } = await runContainerizedLab('test', '--all', '--on', 'array');
-      expect(JSON.parse(stdout).tasks).toHaveLength(readdirSync('labs').length);
+      const { stdout } = await runContainerizedLab('test', '--all', '--shard', '999/999');
+      expect(stdout).toContain(`(${readdirSync('labs').length} in total)`);
     });
 
     it('runs without root privileges and passes the exit code through', async () => {

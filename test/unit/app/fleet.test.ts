@@ -1,15 +1,14 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Job as IndexedJob } from 'kubernetes-models/batch/v1';
-import { Pod, Secret } from 'kubernetes-models/v1';
-import { afterAll, describe, expect, it, vi } from 'vitest';
-import { filterCaptureByTime, getCaptureDestination, resolveCaptureStorage } from '../../../src/app/fleet/captures.ts';
-import { readTaskOutputs, TaskResultCollector } from '../../../src/app/fleet/collector.ts';
+import { Pod } from 'kubernetes-models/v1';
+import { afterAll, describe, expect, it } from 'vitest';
+import { filterCaptureByTime } from '../../../src/app/fleet/captures.ts';
+import { TaskResultCollector } from '../../../src/app/fleet/collector.ts';
 import {
   buildTaskLabName,
   type FleetJob,
-  getAssignedTasks,
   packJob,
   parseJob,
   parseJobIdFromLabName,
@@ -20,7 +19,6 @@ import {
   buildIndexedJob,
   buildReassignedJob,
   buildSamplePod,
-  buildStoreSecret,
   getIndexedJobTasks,
 } from '../../../src/app/fleet/kubernetes-manifests.ts';
 import {
@@ -29,11 +27,9 @@ import {
   type TaskMessage,
   TaskMessageReader,
 } from '../../../src/app/fleet/protocol.ts';
-import { countTaskSlots, SwarmRun } from '../../../src/app/fleet/swarm-run.ts';
 import { countResults } from '../../../src/core/events.ts';
 import { PcapReader } from '../../../src/core/net/pcap.ts';
 import { createPlaceholderReport } from '../../../src/report/merge.ts';
-import { type JobSpec, SECRET_MOUNT_PATH, type Swarm, type SwarmSecret } from '../../../src/runtime/engine/swarm.ts';
 import type { Report } from '../../../src/verify/results/history.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-fleet-'));
@@ -116,30 +112,6 @@ describe('fleet job', () => {
   });
 });
 
-describe('task selection', () => {
-  it.each([
-    [{ LAB_TASK: '2' }, [2]],
-    [{ JOB_COMPLETION_INDEX: '0' }, [0]],
-    [{ SLURM_ARRAY_TASK_ID: '1' }, [1]],
-    [{ NOMAD_ALLOC_INDEX: '1' }, [1]],
-    [{ CI_NODE_INDEX: '1', CI_NODE_TOTAL: '2' }, [0, 2]],
-    [{ CI_NODE_INDEX: '3', CI_NODE_TOTAL: '3' }, [2]],
-    [{ LAB_SLOT: 'engine1', LAB_TASKS: '2,1' }, [2]],
-    [{ LAB_SLOT: '1', LAB_TASKS: '2,1' }, [1]],
-  ])('reads the task from the scheduler environment: %j', (env, expected) => {
-    expect(getAssignedTasks(env, 3)).toEqual(expected);
-  });
-
-  it.each([
-    [{}, /the task index is not set/],
-    [{ LAB_TASK: '3' }, /LAB_TASK=3 is not a valid task index/],
-    [{ LAB_TASK: 'x' }, /LAB_TASK=x is not a valid task index/],
-    [{ LAB_SLOT: '2', LAB_TASKS: '0' }, /LAB_SLOT=2 is not a valid task index/],
-  ])('rejects a missing or invalid task: %j', (env, reason) => {
-    expect(() => getAssignedTasks(env, 3)).toThrow(reason);
-  });
-});
-
 describe('task output', () => {
   it('splits messages into lines short enough for log drivers and reassembles them despite reordering and duplicates', () => {
     const largeMessage: TaskMessage = { type: 'error', reason: 'ä"\n'.repeat(20_000) };
@@ -176,18 +148,6 @@ describe('task output', () => {
       expect(new TaskMessageReader().read(line)).toBeUndefined();
     },
   );
-
-  it('reports a missing verdict if the start and end of the output are lost', async () => {
-    const lines: string[] = [];
-    createTaskMessageWriter({ job: 'a', task: 2, attemptId: 'x' }, (line) => lines.push(line))({
-      type: 'file',
-      name: 'a',
-      gz: '',
-    });
-    writeFileSync(join(folder, 'output'), lines.join('\n'));
-    const { missing } = await readTaskOutputs([join(folder, 'output')], folder);
-    expect(missing).toMatchObject([{ lab: 'task-2', error: 'no output file contains a verdict for this task' }]);
-  });
 
   it('keeps the first verdict if a task runs twice', () => {
     const collector = new TaskResultCollector(join(folder, 'twice'), JOB.id);
@@ -263,228 +223,6 @@ describe('capture transfer', () => {
   });
 });
 
-describe('Swarm machine inspection', () => {
-  /** Creates a fake two-machine swarm whose tasks print the given messages. */
-  const swarmWithOutput = (...messages: [string, TaskMessage][]) =>
-    ({
-      listNodes: async () => ['a', 'b'].map((name) => ({ id: name, name, ready: true, down: false })),
-      listJobs: async () => [],
-      create: async () => 'service',
-      listTasks: async () => [],
-      remove: async () => undefined,
-      followLogs: async (_: string, onLine: (line: string) => void) => {
-        for (const [from, message] of messages)
-          createTaskMessageWriter({ job: JOB.id, task: 0, attemptId: from }, onLine)(message);
-      },
-    }) as unknown as Swarm;
-  const machineMessage = (name: string, missingImages: string[] = []): TaskMessage => ({
-    type: 'machine',
-    machine: name,
-    version: '',
-    missingImages,
-  });
-
-  it('reports why each unusable machine cannot run tasks', async () => {
-    const run = new SwarmRun(
-      swarmWithOutput(
-        ['a', { type: 'error', reason: 'the disk is full' }],
-        ['b', machineMessage('b', ['lvslab/node:1'])],
-      ),
-      JOB,
-      () => undefined,
-    );
-    await expect(run.preflight(new AbortController().signal)).rejects.toThrow(
-      /nothing was started\na: the disk is full\nb is missing lvslab\/node:1/,
-    );
-  });
-  it('returns the usable machines', async () => {
-    const run = new SwarmRun(
-      swarmWithOutput(['a', machineMessage('a')], ['b', machineMessage('b')]),
-      JOB,
-      () => undefined,
-    );
-    expect((await run.preflight(new AbortController().signal)).map((n) => n.name)).toEqual(['a', 'b']);
-  });
-});
-
-describe('captures of Swarm tasks', () => {
-  const resources = { cpus: 1, memoryMb: 1 };
-
-  /** Creates a fake swarm that records services and secrets, or optionally rejects every service. */
-  function createRecordingSwarm({ refuses = false } = {}) {
-    const services: JobSpec[] = [];
-    const secrets = new Map<string, string>();
-    const swarm = {
-      listNodes: async () => [],
-      create: async (spec: JobSpec) => {
-        if (refuses) throw new Error('no service');
-        return `${services.push(spec)}`;
-      },
-      createSecret: async (name: string, text: string) => {
-        secrets.set(name, text);
-        return { id: name, name };
-      },
-      removeSecret: async ({ id }: SwarmSecret) => void secrets.delete(id),
-      listJobs: async () => services.map(({ labels, env, secret }, i) => ({ id: `${i}`, labels, env, secret })),
-      listTasks: async () => [],
-      remove: async () => undefined,
-      followLogs: async () => undefined,
-    } as unknown as Swarm;
-    return { swarm, services, secrets };
-  }
-
-  /** Submits a task, then attaches as another process would and submits it again. */
-  async function submitTwice(swarm: Swarm, captures: ReturnType<typeof resolveCaptureStorage>): Promise<SwarmRun> {
-    await new SwarmRun(swarm, JOB, () => undefined, captures).start(1, resources);
-    const attached = await SwarmRun.attach(swarm, JOB.id, () => undefined);
-    if (!attached) throw new Error('no job');
-    await attached.start(1, resources);
-    return attached;
-  }
-
-  const s3Captures = () => {
-    vi.stubEnv('AWS_ACCESS_KEY_ID', 'somebody').stubEnv('AWS_SECRET_ACCESS_KEY', 'a-secret');
-    const captures = resolveCaptureStorage('s3://captures/nightly', JOB.id);
-    vi.unstubAllEnvs();
-    return captures;
-  };
-
-  it('shares the store credentials only with lab tasks and removes them when the job ends', async () => {
-    const { swarm, services, secrets } = createRecordingSwarm();
-    const run = await submitTwice(swarm, s3Captures());
-    await run.preflight(AbortSignal.abort()).catch(() => undefined);
-    const secret = { id: 'lvslab-abc23', name: 'lvslab-abc23' };
-    expect(services.map((s) => [s.command[1], s.secret, s.env['LAB_STORE']])).toEqual([
-      ['run', secret, SECRET_MOUNT_PATH],
-      ['run', secret, SECRET_MOUNT_PATH],
-      ['preflight', undefined, undefined],
-    ]);
-    expect(JSON.stringify(services)).not.toMatch(/somebody|a-secret/);
-    const file = join(folder, 'secret');
-    writeFileSync(file, secrets.get(secret.name) ?? '');
-    expect(getCaptureDestination({ LAB_STORE: file }, 'm')?.describe('one')).toBe('s3://captures/nightly/abc23/one');
-    await run.end({ aborted: false });
-    expect([...secrets]).toEqual([]);
-  });
-
-  it('removes the credentials if the swarm rejects the job', async () => {
-    const { swarm, secrets } = createRecordingSwarm({ refuses: true });
-    await expect(new SwarmRun(swarm, JOB, () => undefined, s3Captures()).start(1, resources)).rejects.toThrow(
-      'no service',
-    );
-    expect([...secrets]).toEqual([]);
-  });
-
-  it('saves to a job folder in a volume on each machine', async () => {
-    const { swarm, services } = createRecordingSwarm();
-    await submitTwice(swarm, resolveCaptureStorage('kept', JOB.id));
-    const withVolume = { volume: 'kept', env: { LAB_CAPTURES: '/captures/abc23', LAB_VOLUME: 'kept' } };
-    expect(services).toMatchObject([withVolume, withVolume]);
-  });
-});
-
-describe('a lab that a machine cannot run', () => {
-  /**
-   * Creates a fake swarm of machines a and b. Each task goes to the first eligible one; `simulateTask` supplies the
-   * result.
-   */
-  const createSchedulingSwarm = (simulateTask: (machine: string, task: number) => TaskMessage) => {
-    const services: { machine: string; tasks: readonly number[]; env: JobSpec['env']; labels: JobSpec['labels'] }[] =
-      [];
-    return {
-      listJobs: async () => services.map(({ env, labels }, i) => ({ id: `${i}`, env, labels, secret: undefined })),
-      listNodes: async () => ['a', 'b'].map((name) => ({ id: name, name, ready: true, down: false })),
-      create: async ({ excludedNodeIds, env, labels }: JobSpec) => {
-        const machine = ['a', 'b'].find((name) => !excludedNodeIds.includes(name)) ?? '';
-        return String(
-          services.push({ machine, tasks: (env['LAB_TASKS'] ?? '').split(',').map(Number), env, labels }) - 1,
-        );
-      },
-      listTasks: async () =>
-        services.flatMap(({ machine, tasks }, service) =>
-          tasks.map((_, slot) => ({
-            id: `${service}.${slot}`,
-            service: String(service),
-            slot,
-            node: machine,
-            isFinished: true,
-            reason: '',
-          })),
-        ),
-      followLogs: async (id: string, onLine: (line: string) => void) => {
-        const { machine, tasks } = services[Number(id)] ?? { machine: '', tasks: [] };
-        for (const task of tasks)
-          for (const line of encodeAttempt(task, `${id}.${task}`, [beginMessage(machine), simulateTask(machine, task)]))
-            onLine(line);
-      },
-    } as unknown as Swarm;
-  };
-
-  it('moves to another machine, or is skipped with every reason if none can run it', async () => {
-    const notices: string[] = [];
-    const swarm = createSchedulingSwarm((machine, task) => {
-      const refuses = task === 1 || (task === 0 && machine === 'a');
-      const error = `${machine} has no ip_vs`;
-      return refuses
-        ? { type: 'end', report: { ...passingReport(NAMES[task] ?? ''), error }, unsupported: true }
-        : { type: 'end', report: passingReport(NAMES[task] ?? '') };
-    });
-    // A transient engine error must not abort the job.
-    const nodes = vi.spyOn(swarm, 'listNodes').mockRejectedValueOnce(new Error('the engine restarts'));
-    const run = new SwarmRun(swarm, JOB, (text) => notices.push(text));
-    await run.start(3, { cpus: 1, memoryMb: 1 });
-    const collector = new TaskResultCollector(join(folder, 'cannot'), JOB.id);
-    const given = await run.follow(collector, new AbortController().signal);
-    expect(nodes.mock.calls.length).toBeGreaterThan(1);
-    expect([...given]).toEqual([]);
-    const settled = [0, 1, 2].map((task) => collector.completed.get(task));
-    expect(settled.map((s) => s?.machine)).toEqual(['b', 'b', 'a']);
-    expect(settled.map((s) => s?.report.error)).toEqual([undefined, 'a: a has no ip_vs\nb: b has no ip_vs', undefined]);
-    expect(notices).toEqual([0, 1].map((task) => `moving ${NAMES[task]} to another machine: a: a has no ip_vs`));
-  });
-
-  it('is not resubmitted by a caller that attaches to the job', async () => {
-    const swarm = createSchedulingSwarm((machine, task) => {
-      const refuses = machine === 'a';
-      return { type: 'end', report: passingReport(NAMES[task] ?? ''), ...(refuses ? { unsupported: true } : {}) };
-    });
-    const createCollector = (name: string) => new TaskResultCollector(join(folder, name), JOB.id);
-    const { signal } = new AbortController();
-    const run = new SwarmRun(swarm, JOB, () => undefined);
-    await run.start(3, { cpus: 1, memoryMb: 1 });
-    await run.follow(createCollector('given'), signal);
-    const create = vi.spyOn(swarm, 'create');
-    let pollCount = 0;
-    const { listTasks, followLogs } = swarm;
-    swarm.listTasks = async (ids) => {
-      pollCount++;
-      return (await listTasks(ids)).map((t) => (t.service === '0' ? t : { ...t, isFinished: pollCount > 3 }));
-    };
-    swarm.followLogs = async (id, ...rest) => (id === '0' || pollCount > 3 ? followLogs(id, ...rest) : undefined);
-    const attached = await SwarmRun.attach(swarm, JOB.id, () => undefined);
-    const collector = createCollector('taken up');
-    await attached?.follow(collector, signal);
-    expect([[...collector.completed.values()].map((s) => s.machine), create.mock.calls]).toEqual([['b', 'b', 'b'], []]);
-  });
-});
-
-describe('machine capacity', () => {
-  it('is limited by CPU or memory on each machine, whichever is scarcer', () => {
-    const resources = { cpus: 0.5, memoryMb: 1000 };
-    expect(
-      countTaskSlots(
-        [
-          { cpus: 2, memoryMb: 8000 },
-          { cpus: 8, memoryMb: 3000 },
-        ],
-        resources,
-      ),
-    ).toBe(4 + 3);
-    expect(countTaskSlots([{ cpus: 0.4, memoryMb: 8000 }], resources)).toBe(0);
-    expect(countTaskSlots([{ cpus: 1.8, memoryMb: 8000 }], { cpus: 0.6, memoryMb: 1 })).toBe(3);
-  });
-});
-
 describe('Kubernetes manifests', () => {
   const image = { arch: 'amd64', image: `registry.example.org/lvslab/lab@sha256:${'0'.repeat(64)}` };
   const options = { image, resources: { cpus: 0.6, memoryMb: 900 }, concurrency: 2 };
@@ -521,27 +259,13 @@ describe('Kubernetes manifests', () => {
     expect(moved.metadata.name).toBe('lvslab-abc23-2');
   });
 
-  it('omits the capture Secret from the cleanup pod, because it is deleted with the job', () => {
-    const first = buildIndexedJob(JOB, {
-      ...options,
-      engine: 'socket',
-      captures: { store: { LAB_CAPTURES: 's3://captures' } },
-    });
-    expect(first.spec.template.spec.containers[0]['envFrom']).toHaveLength(1);
-    expect(buildCleanupPod(first, 'a', 0).spec.containers[0]['envFrom']).toEqual([]);
-  });
-
   it.each(['sidecar', 'socket'] as const)('conforms to the API schemas: %s', (engine) => {
     type JobManifest = ConstructorParameters<typeof IndexedJob>[0];
     const first = buildIndexedJob(JOB, { ...options, engine });
     for (const manifest of [first, buildReassignedJob(first, { tasks: [1], excludedMachines: ['a'] }, 2)])
       new IndexedJob(manifest as unknown as JobManifest).validate();
-    const captures = { store: { LAB_CAPTURES: 's3://captures' } };
-    const podsWithCaptures = [captures, { volume: 'kept' }].map((destination) =>
-      buildSamplePod(buildIndexedJob(JOB, { ...options, engine, captures: destination })),
-    );
-    new Secret(buildStoreSecret(first, 'an-id', captures.store) as ConstructorParameters<typeof Secret>[0]).validate();
-    for (const manifest of [buildSamplePod(first), buildCleanupPod(first, 'a', 0), ...podsWithCaptures])
+    const podWithCaptures = buildSamplePod(buildIndexedJob(JOB, { ...options, engine, captures: 'kept' }));
+    for (const manifest of [buildSamplePod(first), buildCleanupPod(first, 'a', 0), podWithCaptures])
       new Pod(manifest as unknown as ConstructorParameters<typeof Pod>[0]).validate();
     const invalidJob = { ...first, spec: { ...first.spec, completions: 'three' } } as unknown as JobManifest;
     expect(() => new IndexedJob(invalidJob).validate()).toThrow(/completions/);

@@ -3,7 +3,6 @@ import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { commandError, EXIT_CODES } from '../../../core/errors/failure.ts';
 import type { EventSink } from '../../../core/events.ts';
-import { withTemporaryFolder } from '../../../core/util/folders.ts';
 import { getReportsSpanMs, type MergedReports, mergeReportFolders, writeMergedFolder } from '../../../report/merge.ts';
 import { PAGE_FILE, writeHtml } from '../../../report/page/write.ts';
 import { createNoReportFailure, getReportsExitCode } from '../../../report/read.ts';
@@ -15,22 +14,14 @@ import { formatBatchSummary, formatRunSummary } from '../../../report/terminal/f
 import { isTerminal, print, printJson } from '../../../report/terminal/print.ts';
 import { printVerdict } from '../../../report/terminal/verdict.ts';
 import { describeRunError, type Report } from '../../../verify/results/history.ts';
-import { readTaskOutputs } from '../../fleet/collector.ts';
 import { openBrowser } from '../browser.ts';
 import { appendSummary } from '../ci.ts';
 import { commonFlags, defineCommand, flag, positional } from '../define-command.ts';
 
-/**
- * `lab report merge`: merges report folders or task outputs into one report. Returns the same exit code as a single run
- * of all the labs.
- */
+/** `lab report merge`: merges report folders into one. Returns the same exit code as a single run of all the labs. */
 export const reportMergeCommand = defineCommand({
   arguments: {
-    folders: positional(
-      '<folders...>',
-      'Report folders, their parent folders, or files with `lab task` output',
-      'folder',
-    ),
+    folders: positional('<folders...>', 'Report folders, or their parent folders', 'folder'),
   },
   flags: {
     out: flag('--out <dir>', 'Output folder (must be empty or not exist)', 'folder').required(),
@@ -40,24 +31,12 @@ export const reportMergeCommand = defineCommand({
   notes: [
     'If a lab appears in several folders, its most recent test is used, with all its runs. It is marked flaky if one',
     'passed and another failed. Every lab of every shard must be present.',
-    'In `lab task` output, a task that ran twice counts once, with its first verdict. Every task must be present.',
     'Exit codes: 0, 1 or 3 as for a single `lab test` run of all the labs; 3 also if a shard or lab is missing;',
     '2 if the shards do not belong together.',
   ],
-  examples: [
-    'lab report merge ./shard-1 ./shard-2 --out ./report',
-    'lab report merge ./artifacts --out ./report',
-    'lab report merge slurm-*.out --out ./report',
-  ],
-  async run({ folders: paths }, { out, ...options }) {
-    const files = paths.filter((path) => statSync(path, { throwIfNoEntry: false })?.isFile());
-    if (files.length === 0) return writeMergedReport(mergeReportFolders(paths), out, options);
-    const [nonFile] = paths.filter((path) => !files.includes(path));
-    if (nonFile !== undefined)
-      throw createNoReportFailure(nonFile, 'not a file; task output files cannot be mixed with report folders');
-    return withTemporaryFolder('outputs', async (folder) =>
-      writeMergedReport(await readTaskOutputs(files, folder), out, options),
-    );
+  examples: ['lab report merge ./shard-1 ./shard-2 --out ./report', 'lab report merge ./artifacts --out ./report'],
+  async run({ folders }, { out, ...options }) {
+    return writeMergedReport(mergeReportFolders(folders), out, options);
   },
 });
 

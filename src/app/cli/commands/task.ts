@@ -9,29 +9,21 @@ import { withTemporaryFolder } from '../../../core/util/folders.ts';
 import { getPrerequisiteImages, UnsupportedLabError } from '../../../deploy/kernels/choose-kernels.ts';
 import { takeDown } from '../../../deploy/lifecycle.ts';
 import { listDeployments } from '../../../deploy/observe.ts';
-import { getImageTag } from '../../../nodes/images/images.ts';
 import { describeAbsentDriver } from '../../../programs/drivers/index.ts';
-import { mapBuilds } from '../../../programs/index.ts';
 import { print } from '../../../report/terminal/print.ts';
 import { ensureImages } from '../../../runtime/images/ensure-images.ts';
 import { testUntilConclusive } from '../../../verify/scenario/repeat.ts';
-import {
-  type CaptureDestination,
-  collectReportAttachments,
-  getCaptureDestination,
-  saveFullCaptures,
-} from '../../fleet/captures.ts';
+import { collectReportAttachments, saveFullCaptures } from '../../fleet/captures.ts';
 import {
   buildTaskLabName,
   type FleetJob,
   type FleetTask,
-  getAssignedTasks,
-  isOrphanedJobLab,
+  getAssignedTask,
+  parseJob,
   parseJobIdFromLabName,
-  readJob,
 } from '../../fleet/job.ts';
 import { createTaskMessageWriter, type TaskMessage } from '../../fleet/protocol.ts';
-import { applyBuildOverrides, loadLab } from '../../library/load-lab.ts';
+import { applyBuildOverrides } from '../../library/load-lab.ts';
 import { defineCommand, positional } from '../define-command.ts';
 import { type CommandSession, withSession } from '../session.ts';
 import { resolveLabToTest } from './test-options.ts';
@@ -39,37 +31,29 @@ import { resolveLabToTest } from './test-options.ts';
 /** `lab task`: runs one task of a job and prints its messages as JSON lines. */
 export const taskCommand = defineCommand({
   arguments: {
-    action: positional(
-      '[action]',
-      'run (default): test a lab; preflight: check this machine for missing images; cleanup: remove leftover labs of the job',
-    ),
+    action: positional('[action]', 'run (default): test a lab; cleanup: remove leftover labs of the job'),
   },
   notes: [
-    'LAB_JOB is the job printed by `lab test --on array`, or the path to a file containing it. The zero-based task index is read from',
-    "LAB_TASK, JOB_COMPLETION_INDEX (Kubernetes), SLURM_ARRAY_TASK_ID or NOMAD_ALLOC_INDEX. With GitLab's `parallel`,",
-    'CI_NODE_INDEX and CI_NODE_TOTAL are used. LAB_CAPTURES sets where full captures are saved: a folder,',
-    'or an S3-compatible store: s3://BUCKET/PREFIX, with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_ENDPOINT_URL.',
-    'The output is one JSON line per event. Use `lab report merge` to combine the output of all tasks into a report.',
+    'The pods of `lab test --on kubernetes` run this command. The output is one JSON line per event.',
     'Exit codes: 0 the task reached a verdict (even a failing one); 2 or 3 no verdict; 130 interrupted.',
   ],
-  examples: ['lab task', 'lab task preflight', 'lab task cleanup'],
+  examples: ['lab task', 'lab task cleanup'],
   async run({ action = 'run' }) {
     if (!ACTIONS.includes(action))
       throw commandError(
         `unknown action "${action}"${didYouMean(action, ACTIONS)}`,
         `valid actions: ${ACTIONS.join(', ')}`,
       );
-    const job = readJob(process.env['LAB_JOB']);
+    const job = parseJob(process.env['LAB_JOB'] ?? '');
     return withTemporaryFolder('task', async (folder) => {
       useRegistry(job, folder);
-      if (action !== 'run') return prepareOrCleanUp(job, action === 'preflight');
-      const captures = getCaptureDestination(process.env, getMachineName());
-      for (const index of getAssignedTasks(process.env, job.tasks.length)) await runTask(job, index, folder, captures);
+      if (action === 'cleanup') return cleanUp(job);
+      await runTask(job, getAssignedTask(process.env, job.tasks.length), folder, process.env['LAB_CAPTURES']);
     });
   },
 });
 
-const ACTIONS: readonly string[] = ['run', 'preflight', 'cleanup'];
+const ACTIONS: readonly string[] = ['run', 'cleanup'];
 
 type SendMessage = (message: TaskMessage) => void;
 
@@ -99,7 +83,7 @@ async function withTaskSession(send: SendMessage, work: (session: CommandSession
  * Tests a task's lab and stores its full packet captures in `captures`. The lab runs under a unique instance name, but
  * events and results have its original name.
  */
-async function runTask(job: FleetJob, index: number, folder: string, captures: CaptureDestination | undefined) {
+async function runTask(job: FleetJob, index: number, folder: string, captures: string | undefined) {
   const task = job.tasks[index] as FleetTask;
   const { argument, name, cell, ...overrides } = task;
   const { timeoutMs, retries = 0, bail = false, grep, skipAbsentDrivers, clock, seed } = job.options;
@@ -129,7 +113,7 @@ async function runTask(job: FleetJob, index: number, folder: string, captures: C
     const { attachments, omitted } = collectReportAttachments(reportFolder, report);
     for (const attachment of attachments) send({ type: 'file', ...attachment });
     if (omitted.length > 0) note(`too large for the task's output: ${omitted.join(', ')}`);
-    const upload = captures && (await saveFullCaptures(reportFolder, name, captures, signal));
+    const upload = captures === undefined ? undefined : saveFullCaptures(reportFolder, name, captures);
     if (upload) note(upload.text);
     send({
       type: 'end',
@@ -140,28 +124,10 @@ async function runTask(job: FleetJob, index: number, folder: string, captures: C
   });
 }
 
-/**
- * Before a job, removes orphaned labs and checks the images on this machine. After a job, removes its remaining labs.
- */
-async function prepareOrCleanUp(job: FleetJob, isPreparing: boolean): Promise<void> {
-  const send = createTaskMessageWriter({ job: job.id, task: 0, attemptId: getMachineName() }, print);
-  await withTaskSession(send, async ({ engine, emit, note }) => {
-    const activeJobs = (process.env['LAB_ALIVE'] ?? '').split(',');
-    for (const { name, containers } of await listDeployments(engine)) {
-      const ageMs = Date.now() - 1000 * Math.max(...containers.map((c) => c.createdAtSeconds));
-      if (isPreparing ? isOrphanedJobLab(name, ageMs, activeJobs) : parseJobIdFromLabName(name) === job.id)
-        await takeDown(engine, name, emit);
-    }
-    const missingImages: string[] = [];
-    if (isPreparing) {
-      // Other versions of programs are installed by the task that needs them.
-      const images = job.tasks.flatMap(({ argument, name: _, cell: __, ...options }) =>
-        getPrerequisiteImages(loadLab(argument, { ...options, ...mapBuilds(() => '') })),
-      );
-      if (job.registry !== undefined) await ensureImages(engine, images, note);
-      for (const tag of new Set(images.map(getImageTag))) if (!(await engine.hasImage(tag))) missingImages.push(tag);
-    }
-    const { version } = await engine.info();
-    send({ type: 'machine', machine: getMachineName(), version, missingImages });
+/** Removes the labs that a job has left on this machine. */
+async function cleanUp(job: FleetJob): Promise<void> {
+  await withSession({ quiet: true }, async ({ engine, emit }) => {
+    for (const { name } of await listDeployments(engine))
+      if (parseJobIdFromLabName(name) === job.id) await takeDown(engine, name, emit);
   });
 }

@@ -104,20 +104,16 @@ export const testFlags = {
       'Balance shards using a report folder or durations.json (default: labs/durations.json, if present)',
       'file',
     ),
-    on: flag(
-      '--on <where>',
-      'Distribute labs across machines: on Docker Swarm, on the current `kubectl` cluster, or by printing an array job for another scheduler',
-    ).choices(['swarm', 'kubernetes', 'array']),
+    on: flag('--on <where>', 'Distribute the labs across the machines of the current `kubectl` cluster').choices([
+      'kubernetes',
+    ]),
     engine: flag(
       '--engine <engine>',
       "With --on kubernetes: use a privileged engine in each pod (sidecar, the default) or the node's engine (socket)",
     ).choices(['sidecar', 'socket']),
     dryRun: flag('--dry-run', 'With --on kubernetes: print the Indexed Job without applying it'),
-    attach: flag('--attach <job>', 'Attach to an existing job (add --on kubernetes for a Kubernetes job)'),
-    captures: flag(
-      '--captures <where>',
-      'With --on swarm or kubernetes: save full captures to a volume (Swarm), a volume claim (Kubernetes) or s3://BUCKET/PREFIX',
-    ),
+    attach: flag('--attach <job>', 'Follow an existing job on the current `kubectl` cluster'),
+    captures: flag('--captures <claim>', 'With --on kubernetes: save full captures to this PersistentVolumeClaim'),
   }),
 };
 

@@ -1,6 +1,6 @@
 import { stringify } from 'yaml';
 import { findLabFile, isBundledLabName, isLabPath } from '../../../config/read.ts';
-import { commandError, EXIT_CODES, environmentError, INTERRUPTED } from '../../../core/errors/failure.ts';
+import { commandError, EXIT_CODES, INTERRUPTED } from '../../../core/errors/failure.ts';
 import { BUNDLED_BUILD, PROGRAM_VERSION_PATTERN } from '../../../core/model/keywords.ts';
 import { pluralize } from '../../../core/text/format.ts';
 import { withTemporaryFolder } from '../../../core/util/folders.ts';
@@ -12,21 +12,18 @@ import { getReportsExitCode } from '../../../report/read.ts';
 import { formatBatchSummary } from '../../../report/terminal/format.ts';
 import { print, printError, printJson } from '../../../report/terminal/print.ts';
 import { printVerdict } from '../../../report/terminal/verdict.ts';
-import { ensureImages } from '../../../runtime/images/ensure-images.ts';
 import { readPushedDigests, resolveRegistry } from '../../../runtime/images/registry.ts';
-import { resolveCaptureStorage } from '../../fleet/captures.ts';
 import { KubernetesClient, toClusterFailure } from '../../fleet/cluster.ts';
 import { TaskResultCollector } from '../../fleet/collector.ts';
 import { type FleetJob, type FleetTask, findTaskImage, generateJobId, sortTasksLongestFirst } from '../../fleet/job.ts';
-import { buildIndexedJob, getStoreSecretName, type KubernetesJobOptions } from '../../fleet/kubernetes-manifests.ts';
+import { buildIndexedJob } from '../../fleet/kubernetes-manifests.ts';
 import { KubernetesRun } from '../../fleet/kubernetes-run.ts';
 import type { FleetRun } from '../../fleet/run.ts';
-import { countTaskSlots, SwarmRun } from '../../fleet/swarm-run.ts';
 import { loadLab } from '../../library/load-lab.ts';
 import { createPublisher } from '../ci.ts';
 import { expandMatrix } from '../matrix.ts';
 import { withReportFolder } from '../report-folder.ts';
-import { loadLabDurations, runsInLabImage, type TestTarget } from '../select.ts';
+import { loadLabDurations, type TestTarget } from '../select.ts';
 import { type CommandSession, withSession } from '../session.ts';
 import { createBriefEmitter } from './test-batch.ts';
 import { skipsAbsentDrivers, type TestCommandOptions, toFlagName } from './test-options.ts';
@@ -37,46 +34,10 @@ const CPUS_PER_TASK = 0.6;
 /** `lab test --on`: distributes labs across several machines. Returns the same exit code as a local run. */
 export async function testRemotely(labs: readonly TestTarget[], options: TestCommandOptions): Promise<number> {
   const job = buildJob(labs, options);
-  if (options.on === 'array') {
-    printJson(job);
-    printError(
-      `${pluralize(job.tasks.length, 'task')}, numbered 0 to ${job.tasks.length - 1}: run \`lab task\` for each, with LAB_JOB set to this file and LAB_TASK to the task number;\nthen create the report from their output with \`lab report merge OUTPUT... --out DIR\``,
-    );
-    return EXIT_CODES.ok;
-  }
   assertEmptyFolder(options.report);
-  const captures = resolveCaptureStorage(options.captures, job.id);
   // All tasks of a job get the same reservation, sized for the largest lab.
   const memoryNeedsMb = job.tasks.map(({ name: _, ...task }) => estimateLabMemoryMb(loadLab(task.argument, task)));
   const resources = { cpus: CPUS_PER_TASK, memoryMb: Math.max(...memoryNeedsMb) };
-  if (options.on === 'kubernetes') return testOnKubernetes(job, { resources, captures }, options);
-  return followJob(options, async ({ engine, signal, note }) => {
-    const { swarm } = engine;
-    await swarm.assertManager();
-    await ensureImages(engine, [CLI_IMAGE], note);
-    const run = new SwarmRun(swarm, job, note, captures);
-    const nodes = await run.preflight(signal);
-    const parallelism = Math.min(options.jobs || Number.POSITIVE_INFINITY, countTaskSlots(nodes, resources));
-    if (parallelism === 0)
-      throw environmentError(
-        'insufficient-resources',
-        `no ready swarm node has the ${resources.cpus} CPUs and ${resources.memoryMb} MB that a task requires`,
-        'check the nodes with `docker node ls`',
-      );
-    await run.start(parallelism, resources);
-    note(
-      `job ${job.id}: ${pluralize(job.tasks.length, 'task')} on ${pluralize(nodes.length, 'machine')}, ${parallelism} in parallel; reattach with \`lab test --attach ${job.id}\``,
-    );
-    return run;
-  });
-}
-
-/** Runs a job on the current `kubectl` cluster and follows it. With `--dry-run`, only prints the Indexed Job. */
-async function testOnKubernetes(
-  job: FleetJob,
-  { resources, captures }: Pick<Required<KubernetesJobOptions>, 'resources' | 'captures'>,
-  options: TestCommandOptions,
-): Promise<number> {
   const { registry } = job;
   if (registry === undefined)
     throw commandError(
@@ -90,21 +51,18 @@ async function testOnKubernetes(
       'run `lab images build --all`, then `lab images push`',
     );
   const parallelism = options.jobs || job.tasks.length;
-  const { engine = 'sidecar' } = options;
+  const { engine = 'sidecar', captures } = options;
   const manifest = buildIndexedJob(job, { image, engine, resources, concurrency: parallelism, captures });
-  const attachHint = `attach with \`lab test --on kubernetes --attach ${job.id}\``;
+  const attachHint = `attach with \`lab test --attach ${job.id}\``;
   const count = pluralize(job.tasks.length, 'task');
   if (options.dryRun) {
     print(stringify(manifest, { aliasDuplicateObjects: false, lineWidth: 0 }));
-    const secret = captures.store
-      ? `; it reads ${Object.keys(captures.store).join(', ')} from Secret ${getStoreSecretName(job.id)}`
-      : '';
-    printError(`job ${job.id} (${count}): start it with \`kubectl create -f FILE\`, then ${attachHint}${secret}`);
+    printError(`job ${job.id} (${count}): start it with \`kubectl create -f FILE\`, then ${attachHint}`);
     return EXIT_CODES.ok;
   }
   return followKubernetesJob(options, async (cluster, { note }) => {
     const run = new KubernetesRun(cluster, job, manifest, note);
-    await run.start(captures.store);
+    await run.start();
     note(`job ${job.id}: ${count}, ${parallelism} in parallel; ${attachHint}`);
     return run;
   });
@@ -128,12 +86,7 @@ async function followKubernetesJob(
 /** `lab test --attach`: follows an existing job until it finishes. */
 export async function attachToJob(id: string, options: TestCommandOptions): Promise<number> {
   assertEmptyFolder(options.report);
-  if (options.on === 'kubernetes')
-    return followKubernetesJob(options, (cluster, { note }) => KubernetesRun.attach(cluster, id, note));
-  return followJob(options, async ({ engine: { swarm }, note }) => {
-    await swarm.assertManager();
-    return SwarmRun.attach(swarm, id, note);
-  });
+  return followKubernetesJob(options, (cluster, { note }) => KubernetesRun.attach(cluster, id, note));
 }
 
 /**
@@ -152,7 +105,7 @@ async function followJob(
       const run = await start(session);
       if (!run)
         throw commandError(
-          `the ${options.on ?? 'swarm'} has no job ${options.attach}`,
+          `the cluster has no job ${options.attach}`,
           'a job is removed once its results have been reported or it is cancelled',
         );
       const merged = await collectResults(run, folder, session);
@@ -250,10 +203,10 @@ function assertCanRunRemotely(labs: readonly TestTarget[], options: TestCommandO
     );
   for (const { argument } of labs) {
     // A task would not find a project's lab, or would test the bundled lab of the same name.
-    if (isLabPath(argument) || (runsInLabImage(options.on) && !isBundledLabName(argument)))
+    if (isLabPath(argument) || !isBundledLabName(argument))
       throw commandError(
         `${isLabPath(argument) ? argument : findLabFile(argument)} is a local file, which other machines cannot access`,
-        'with --on array, specify labs in labs/ by name; Swarm and Kubernetes tasks have only the bundled labs (--bundled)',
+        'tasks have only the bundled labs (--bundled)',
       );
   }
 }

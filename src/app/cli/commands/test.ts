@@ -78,8 +78,8 @@ async function runTest(args: readonly string[], options: TestCommandOptions): Pr
   } else if (options.accept) throw commandError('--accept has no effect without --since');
   const all = options.all || options.bundled;
   if (options.attach !== undefined) {
-    if (args.length > 0 || all || options.on === 'array')
-      throw commandError('--attach follows an existing job and cannot be combined with lab names or --on array');
+    if (args.length > 0 || all)
+      throw commandError('--attach follows an existing job and cannot be combined with lab names');
     return (await import('./test-remote.ts')).attachToJob(options.attach, options);
   }
   if (all && args.length > 0) throw commandError('--all and --bundled cannot be combined with lab names');
@@ -149,18 +149,13 @@ async function runTest(args: readonly string[], options: TestCommandOptions): Pr
   );
 }
 
-const ATTACHED_MODES = ['--on swarm', '--on kubernetes', '--attach'] as const;
-
 /** The modes in which each `lab test` flag is valid. The empty string is a local run. */
 const MODES_BY_FLAG = {
   engine: ['--on kubernetes'],
   dryRun: ['--on kubernetes'],
-  captures: ['--on swarm', '--on kubernetes'],
-  strict: ['', '--on swarm', '--on kubernetes', '--on array'],
-  jobs: ['', '--on swarm', '--on kubernetes'],
-  report: ['', ...ATTACHED_MODES],
-  json: ['', ...ATTACHED_MODES],
-  summary: ['', ...ATTACHED_MODES],
+  captures: ['--on kubernetes'],
+  strict: ['', '--on kubernetes'],
+  jobs: ['', '--on kubernetes'],
 } as const;
 
 /** @throws Failure if a flag would have no effect in this mode. */
