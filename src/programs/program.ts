@@ -7,7 +7,9 @@ import type { NodeConfig } from '../nodes/base/node-config.ts';
 import type { Image } from '../nodes/images/images.ts';
 import type { ConfigFolder, LocalFile } from './common/config-folder.ts';
 import type { ProxyConfig } from './common/proxy-config.ts';
-import type { IncludeReader, RoutingHints } from './common/routing-hints.ts';
+import type { RoutingHints } from './common/routing-hints.ts';
+import type { Block } from './common/statements.ts';
+import type { Syntax } from './common/syntax.ts';
 
 /** The programs that a lab can replace: the keys of `builds`, and the names of their flags and matrix axes. */
 export type BuildName = 'keepalived' | 'haproxy' | 'nginx' | 'frr';
@@ -55,8 +57,8 @@ interface ProgramBase {
   readonly builds?: ProgramBuilds;
 }
 
-/** A program that runs VRRP or fills a director's table. */
-export interface DirectorProgram extends ProgramBase {
+/** A program that runs VRRP or fills a director's table. It has no syntax if its files are lists of commands. */
+export interface DirectorProgram extends ProgramBase, Partial<Omit<Syntax, 'name'>> {
   readonly role: 'director';
   /** Present if some of its files are scripts that must run in a container before they can be read. */
   readonly trace?: {
@@ -73,7 +75,7 @@ export interface DataPlaneProgram extends ProgramBase {
 }
 
 /** A program that accepts connections and opens its own to the backends. */
-export interface ProxyProgram extends ProgramBase {
+export interface ProxyProgram extends ProgramBase, Syntax {
   readonly role: 'proxy';
   readonly builds: ProgramBuilds;
   /** Returns whether a file is the first of a process, rather than a further one. */
@@ -110,10 +112,8 @@ export interface ProxyProgram extends ProgramBase {
 }
 
 /** A routing daemon. A node's key of its name has the main file. */
-export interface RoutingProgram extends ProgramBase {
+export interface RoutingProgram extends ProgramBase, Syntax {
   readonly role: 'router';
-  /** Where a node has the main file. */
-  readonly path: string;
   /** Present if the node image lacks it. */
   addToImage?(parent: Image, hints: RoutingHints): Image;
   /** The process that speaks every protocol. FRR, which also runs the lab's own routers, has one for each. */
@@ -122,13 +122,13 @@ export interface RoutingProgram extends ProgramBase {
   readonly reload: { readonly process: string; readonly command: readonly string[] };
   /** Prints its sessions. */
   readonly inspectCommand: readonly string[];
-  /** Reads a main file. It skips what it does not know, and never fails. */
-  read(text: string, include: IncludeReader): RoutingHints;
+  /** Skips the statements that it does not know, and never fails. */
+  read(tree: Block): RoutingHints;
   /**
    * Says what keeps a router's file from using `pathCount` equal BGP paths from `systemCount` autonomous systems. The
    * result completes a sentence that starts with the file's name.
    */
-  findMultipathLimit(text: string, pathCount: number, systemCount: number): string | undefined;
+  findMultipathLimit(tree: Block, pathCount: number, systemCount: number): string | undefined;
   /** Returns the files of a node that runs it, the commands that validate them, and the programs to start. */
   configure(lab: Lab, node: LabNode, file: UserFile, hints: RoutingHints): Partial<NodeConfig>;
 }

@@ -3,7 +3,8 @@ import type { Lab } from '../../core/model/lab.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
-import { findCustomStatement } from '../../programs/keepalived/conf.ts';
+import { matchAll } from '../../programs/common/statements.ts';
+import { listOwnStatements } from '../../programs/keepalived/syntax.ts';
 import { needsModules } from './files.ts';
 
 /** A kernel feature that a node needs in addition to its modules, and the reason. */
@@ -19,9 +20,9 @@ const NETFILTER_COMMAND = /^[ \t]*(?:sudo[ \t]+)?(?:\/\S*\/)?(ip6?tables(?:-[a-z
  * process events to track processes, or the right to enter a network namespace.
  */
 const KEEPALIVED_KEYWORDS: Readonly<Partial<Record<OptionalKernelFeature, RegExp>>> = {
-  netfilter: /^[ \t]*(vrrp_strict|no_accept|nftables_ipvs|strict_mode[ \t]+(?:on|yes|true))\b/m,
-  processes: /^[ \t]*(vrrp_track_process)\b/m,
-  namespaces: /^[ \t]*(net_namespace)\b/m,
+  netfilter: /^(vrrp_strict|no_accept|nftables_ipvs|strict_mode (?:on|yes|true))\b/,
+  processes: /^(vrrp_track_process)\b/,
+  namespaces: /^(net_namespace)\b/,
 };
 
 const ARPTABLES_COMMAND = /^\s*(?:sudo\s+)?(?:\/\S*\/)?arptables\b/;
@@ -64,8 +65,9 @@ export function getKernelRequirements(lab: Lab, node: LabNode): readonly KernelR
   if (node.isBlank) add('netfilter', 'it is a blank node');
   for (const need of node.needs) add(need, 'the lab file requires it');
   for (const need of OPTIONAL_KERNEL_FEATURES) {
-    const keyword = KEEPALIVED_KEYWORDS[need] && findCustomStatement(node, KEEPALIVED_KEYWORDS[need]);
-    if (keyword) add(need, `${node.keepalived?.path} uses ${keyword}`);
+    const pattern = KEEPALIVED_KEYWORDS[need];
+    const [keyword] = pattern ? matchAll(listOwnStatements(node), pattern) : [];
+    if (keyword) add(need, `${node.keepalived?.path ?? 'its keepalived.conf'} uses ${keyword}`);
   }
   const commands = getSetupCommands(node);
   if (commands.some((line) => DUMMY_COMMAND.test(line))) add('dummy', `${node.setup?.path} creates a dummy device`);

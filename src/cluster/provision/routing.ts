@@ -1,6 +1,5 @@
 // A node's part in routing: its daemon, the addresses that it announces, and the ECMP hash of a router.
 
-import { posix } from 'node:path';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findSubnetLink,
@@ -19,11 +18,10 @@ import {
   buildHostAddressCommand,
   mergeNodeConfigs,
   type NodeConfig,
-  readFileText,
 } from '../../nodes/base/node-config.ts';
 import { type Image, insertBelowCustomFiles } from '../../nodes/images/images.ts';
-import { compileGlob } from '../../programs/common/files.ts';
 import type { RoutingHints } from '../../programs/common/routing-hints.ts';
+import { parseNodeFiles } from '../../programs/common/syntax.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import { getDomainVips, runsFrr } from '../../programs/frr/domain.ts';
 import { buildFrrConfig } from '../../programs/frr/frr-conf.ts';
@@ -33,15 +31,9 @@ const hintsByNode = new WeakMap<LabNode, RoutingHints>();
 
 /** Reads a node's own routing file, with those of its `files` that this includes. */
 export function readRoutingHints(node: LabNode): RoutingHints | undefined {
-  const { routing, files } = node;
-  if (!routing) return undefined;
-  const include = (pattern: string) =>
-    Object.keys(files)
-      .filter((path) => posix.dirname(path) === posix.dirname(pattern))
-      .filter((path) => compileGlob(posix.basename(pattern))?.test(posix.basename(path)))
-      .sort()
-      .map((path) => readFileText(files[path]));
-  const hints = hintsByNode.get(node) ?? getRoutingProgram(routing.program).read(readFileText(routing.file), include);
+  if (!node.routing) return undefined;
+  const program = getRoutingProgram(node.routing.program);
+  const hints = hintsByNode.get(node) ?? program.read(parseNodeFiles(program, node));
   hintsByNode.set(node, hints);
   return hints;
 }

@@ -8,7 +8,9 @@ import type { FileFinding, Supply } from '../../core/model/user-files.ts';
 import { substituteNames } from '../../core/text/output-diff.ts';
 import { groupBy } from '../../core/util/lists.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
-import type { Block, ConfigStatement } from '../../programs/common/statements.ts';
+import { compareTrees, type TreeDifference } from '../../programs/common/compare.ts';
+import type { ConfigLocation } from '../../programs/common/notes.ts';
+import { type Block, formatStatement } from '../../programs/common/statements.ts';
 
 /** A block of one director. */
 export interface NodeBlock {
@@ -26,56 +28,56 @@ export function createAnonymizer(nodes: readonly LabNode[]): (text: string) => s
   return (text) => substituteNames(text, names);
 }
 
-/** Reads a file without nesting: each line that is no comment is a statement. Packet counters are left out. */
-export function parseLines(file: string, text: string): Block {
-  return text.split('\n').flatMap((line, i) => {
-    const tokens = line.replace(/^\s*!.*|(^|\s)#.*|\[\d+:\d+\]|packets \d+ bytes \d+/g, '').match(/\S+/g);
-    return tokens ? { tokens, location: { file, line: i + 1 } } : [];
-  });
+/** A statement, with a text that is the same on every director that has it. */
+interface AnonymousStatement {
+  readonly text: string;
+  readonly location: ConfigLocation;
+  readonly block: readonly AnonymousStatement[];
 }
 
-/** Pairs the statements that have the same key. Each kind of key gets those that the earlier ones have left. */
-function pairStatements(ours: Block, theirs: Block, ...keys: ((statement: ConfigStatement) => unknown)[]) {
-  const pairs = new Map<ConfigStatement, ConfigStatement>();
-  const unpaired = new Set(theirs);
-  for (const getKey of keys) {
-    const candidates = groupBy(unpaired, getKey);
-    for (const statement of ours.filter((one) => !pairs.has(one))) {
-      const partner = candidates.get(getKey(statement))?.shift();
-      if (partner && unpaired.delete(partner)) pairs.set(statement, partner);
-    }
-  }
-  return { pairs, unpaired };
+function anonymizeTree(tree: Block, anonymize: (text: string) => string): readonly AnonymousStatement[] {
+  return tree
+    .filter((statement) => !IDENTITY.test(formatStatement(statement)))
+    .map((statement) => ({
+      text: anonymize(formatStatement(statement)),
+      location: statement.location,
+      block: anonymizeTree(statement.block ?? [], anonymize),
+    }));
 }
 
 /** Lists the statements that are missing, different or in another order. A different one is listed for `other` only. */
-export function compareBlocks(
+export function compareDirectors(
   first: NodeBlock,
   other: NodeBlock,
   anonymize: (text: string) => string,
 ): readonly SourceDifference[] {
-  const select = (block: Block = []) => block.filter(({ tokens }) => !IDENTITY.test(tokens.join(' ')));
-  const getHead = ({ tokens }: ConfigStatement) => anonymize(tokens.join(' '));
-  const getWhole = (statement: ConfigStatement): string =>
-    `${getHead(statement)}{${select(statement.block).map(getWhole).join('\n')}}`;
-  const describe = ({ node }: NodeBlock, { location }: ConfigStatement, text: string) => ({ node, ...location, text });
-  const compare = (ours: Block, theirs: Block): readonly SourceDifference[] => {
-    const { pairs, unpaired } = pairStatements(ours, theirs, getWhole, getHead, ({ tokens }) => tokens[0]);
-    const order = theirs.filter((statement) => !unpaired.has(statement));
-    const moved = ours.flatMap((one) => pairs.get(one) ?? []).find((partner, i) => partner !== order[i]);
-    return [
-      ...ours.flatMap((statement) => {
-        const partner = pairs.get(statement);
-        if (!partner) return describe(first, statement, `is missing on ${other.node}`);
-        const inner = compare(select(statement.block), select(partner.block));
-        const text = `differs from line ${statement.location.line} on ${first.node}`;
-        return getHead(partner) === getHead(statement) ? inner : [describe(other, partner, text), ...inner];
-      }),
-      ...[...unpaired].map((statement) => describe(other, statement, `is missing on ${first.node}`)),
-      ...(moved ? [describe(other, moved, `comes earlier on ${first.node}`)] : []),
-    ];
+  const locate = (node: string, { location }: AnonymousStatement, text: string) => ({ node, ...location, text });
+
+  function* describe(differences: readonly TreeDifference<AnonymousStatement>[]): Iterable<SourceDifference> {
+    const gaps = differences.filter(({ isReplacement }) => !isReplacement);
+    const unpaired = new Set(gaps.flatMap(({ removed }) => removed));
+    const indexes = new Map(differences.flatMap(({ removed }, i) => removed.map((ours) => [ours, i])));
+    const unpairedByText = groupBy(unpaired, ({ text }) => text);
+    for (const [i, { removed, added, isReplacement }] of differences.entries())
+      for (const theirs of added) {
+        const moved = isReplacement ? undefined : unpairedByText.get(theirs.text)?.shift();
+        if (moved) {
+          unpaired.delete(moved);
+          const direction = (indexes.get(moved) ?? 0) < i ? 'earlier' : 'later';
+          yield locate(other.node, theirs, `comes ${direction} on ${first.node}`);
+          yield* compare(moved.block, theirs.block);
+        } else if (isReplacement)
+          yield locate(other.node, theirs, `differs from line ${removed[0]?.location.line} on ${first.node}`);
+        else yield locate(other.node, theirs, `is missing on ${first.node}`);
+      }
+    for (const ours of unpaired) yield locate(first.node, ours, `is missing on ${other.node}`);
+  }
+  // A statement counts as moved only within its block.
+  const compare = (ours: readonly AnonymousStatement[], theirs: readonly AnonymousStatement[]) => {
+    const byBlock = groupBy(compareTrees(ours, theirs), ({ parent }) => parent);
+    return [...byBlock.values()].flatMap((differences) => [...describe(differences)]);
   };
-  return compare(select(first.block), select(other.block));
+  return compare(anonymizeTree(first.block, anonymize), anonymizeTree(other.block, anonymize));
 }
 
 /** Finds the local ports that a script needs and only some directors' proxies have. A stand-in there would hide a typo. */

@@ -10,13 +10,14 @@ import { maskCredentials, Redactor } from '../../core/text/secrets.ts';
 import { groupBy, uniqueBy } from '../../core/util/lists.ts';
 import { readFileText, STAND_IN_PATH } from '../../nodes/base/node-config.ts';
 import { tryReadConfigText } from '../../programs/common/files.ts';
+import { parseLines } from '../../programs/common/lines.ts';
 import { type ConfigLocation, toDisplayPath } from '../../programs/common/notes.ts';
 import { type Block, flattenTree } from '../../programs/common/statements.ts';
 import { listTrackerMessages } from '../../programs/keepalived/log.ts';
 import { getTrackerKey } from '../../programs/keepalived/read-vrrp.ts';
 import type { ImportedDirector } from '../import/cluster.ts';
 import type { DeriveContext, DerivedProxy } from './context.ts';
-import { compareBlocks, createAnonymizer, parseLines } from './differences.ts';
+import { compareDirectors, createAnonymizer } from './differences.ts';
 import { explainUnfollowedRule } from './responses.ts';
 
 type Item = Omit<SourceItem, 'node'>;
@@ -66,8 +67,7 @@ function listVrrpItems({ name: node, config }: ImportedDirector): readonly Item[
 
 /** Lists the lines of a routing daemon that announce a VIP. */
 function listAnnouncementItems({ routing }: ImportedDirector, lab: Lab): readonly Item[] {
-  const lines = routing ? parseLines(routing.file.path, routing.file.bytes.toString()) : [];
-  return lines.flatMap(({ tokens: [keyword, prefix = ''], location }) => {
+  return flattenTree(routing?.tree ?? []).flatMap(({ tokens: [keyword, prefix = ''], location }) => {
     const services = listServices(lab).flatMap(({ vip, name }) => (prefix.startsWith(`${vip}/`) ? name : []));
     const isAnnouncement = services[0] && (keyword === 'network' || keyword === 'route');
     return isAnnouncement ? createItem('route', location, { kind: 'response', services }) : [];
@@ -127,14 +127,10 @@ function readText(file: string, { notes }: DeriveContext): string {
 
 /** Lists the statements of all programs of a director. */
 function listStatements({ name, conf, config, routing, dpvsConf }: ImportedDirector, context: DeriveContext): Block {
-  const flatFiles = [
-    !conf && config.file,
-    dpvsConf,
-    ...(routing ? [routing.file, ...routing.included.values()].map(({ path }) => path) : []),
-    ...(context.firewalls.get(name) ?? []).map(({ file }) => file),
-  ];
+  const flatFiles = [!conf && config.file, dpvsConf, ...(context.firewalls.get(name) ?? []).map(({ file }) => file)];
   return [
     ...(conf ? config.tree : []),
+    ...(routing?.tree ?? []),
     ...context.proxies.flatMap((proxy) => (proxy.node === name ? proxy.config.tree : [])),
     ...[...new Set(flatFiles)].flatMap((file) => (file ? parseLines(file, readText(file, context)) : [])),
   ];
@@ -192,7 +188,7 @@ export function buildSourceMap(lab: Lab, context: DeriveContext): SourceMap {
   const [first, ...others] = blocks.filter(({ block }) => block[0]);
   const differences = first
     ? others.flatMap((other) => [
-        ...compareBlocks(first, other, createAnonymizer(lab.nodes)).map(withDisplayPath),
+        ...compareDirectors(first, other, createAnonymizer(lab.nodes)).map(withDisplayPath),
         ...compareOtherFiles(lab, first.node, other.node, paths.map(toDisplayPath)),
       ])
     : [];

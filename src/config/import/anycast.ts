@@ -34,15 +34,16 @@ export function readRoutingFiles(program: RoutingProgram, path: string, access: 
   const main = folder.read(path);
   if (!main.ok) return void notes.addFileError(path, main.error);
   const included = new Map<string, LocalFile>();
-  const include = (pattern: string) => {
+  const find = (pattern: string) => {
+    if (pattern === program.path) return new Map([[pattern, main.value]]);
     // A wildcard in the folder of the main file would match that too.
     const found = [...folder.findAll(posix.normalize(pattern))].filter(([, file]) => file.path !== main.value.path);
     for (const [target, file] of found) included.set(target, file);
-    return found.map(([, file]) => file.bytes.toString());
+    return new Map(found);
   };
-  const hints = program.read(main.value.bytes.toString(), include);
+  const tree = program.parse({ find });
   for (const file of [main.value, ...included.values()]) notes.inputs.set(file.path, file.bytes.toString());
-  return { program, file: main.value, included, hints };
+  return { program, file: main.value, included, tree, hints: program.read(tree) };
 }
 
 type Request = InputAccess & { readonly files: readonly string[] };
@@ -233,7 +234,12 @@ export function findRoutingObstacle(directors: readonly DirectorSource[]) {
     const obstacle =
       hints.obstacle ??
       (unmatched && { ...unmatched, text: `the lab's router cannot match ${unmatched.text}` }) ??
-      (hasVrrp ? { line: 1, text: 'a lab does not follow the routes of addresses that VRRP moves' } : undefined);
-    return obstacle ? { program, location: { file: file.path, line: obstacle.line }, text: obstacle.text } : [];
+      (hasVrrp
+        ? {
+            location: { file: file.path, line: 1 },
+            text: 'a lab does not follow the routes of addresses that VRRP moves',
+          }
+        : undefined);
+    return obstacle ? { program, location: obstacle.location, text: obstacle.text } : [];
   })[0];
 }

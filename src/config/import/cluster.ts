@@ -21,7 +21,7 @@ import type { InputAccess } from '../../programs/common/files.ts';
 import { ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
 import type { ProxyConfig } from '../../programs/common/proxy-config.ts';
 import type { RoutingHints } from '../../programs/common/routing-hints.ts';
-import { findLastStatement, getScriptPath, stripDeviceAlias } from '../../programs/common/statements.ts';
+import { type Block, findLastStatement, getScriptPath, stripDeviceAlias } from '../../programs/common/statements.ts';
 import {
   type DirectorConfig,
   includesAddress,
@@ -277,6 +277,7 @@ export interface DirectorSource {
         readonly program: RoutingProgram;
         readonly file: LocalFile;
         readonly included: ReadonlyMap<string, LocalFile>;
+        readonly tree: Block;
         readonly hints: RoutingHints;
       }
     | undefined;

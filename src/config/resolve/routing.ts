@@ -268,7 +268,8 @@ export function resolveRoutingFile(resolver: Resolver, node: LabNode, raw: RawNo
 /** Reports what a daemon would accept without any effect in this lab. */
 function validateRoutingFile(resolver: Resolver, { node, hints, path }: Speaker): void {
   const scope = atRoutingFile(resolver, node.name);
-  if (hints.obstacle) scope.reject(`${path}:${hints.obstacle.line}: ${hints.obstacle.text}`);
+  const { obstacle } = hints;
+  if (obstacle) scope.reject(`${obstacle.location.file}:${obstacle.location.line}: ${obstacle.text}`);
   // A setup script may create interfaces, and an import has only those that lead to the routers.
   if (node.setup || resolver.raw.from_files) return;
   const links = ['lo', ...getLinks(node).map((link) => link.name)];
@@ -462,8 +463,8 @@ function addStandbys<D extends BgpDomain | OspfDomain>(scope: Resolver, stated: 
   const nodes = listDomainNodes(scope, domain);
   for (const { node, hints, path } of listSpeakers(nodes)) {
     const peer = nodes.find(({ routing, kind }) => !routing && kind !== node.kind);
-    for (const { text, line } of hints.unmatched.filter((remark) => peer && remark.protocol === protocol)) {
-      const message = `${path}:${line}: the generated configuration of "${peer?.name}" cannot match ${text}; give that node a routing file too`;
+    for (const { text, location } of hints.unmatched.filter((remark) => peer && remark.protocol === protocol)) {
+      const message = `${path}:${location.line}: the generated configuration of "${peer?.name}" cannot match ${text}; give that node a routing file too`;
       atRoutingFile(scope, node.name).reject(message);
     }
   }

@@ -13,8 +13,8 @@ import { type NodeFile, readFileText } from '../../nodes/base/node-config.ts';
 import { getImageTag } from '../../nodes/images/images.ts';
 import { HOST_KERNEL, kernels } from '../../nodes/kernels/index.ts';
 import { ROUTING_PROGRAMS } from '../../programs/index.ts';
-import { hasStartupScript, KEEPALIVED } from '../../programs/keepalived/conf.ts';
-import { collectHooks } from '../../programs/keepalived/hooks.ts';
+import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
+import { explainInexactReload } from '../../programs/keepalived/hooks.ts';
 import { restoreSourcePaths } from '../../programs/keepalived/source-paths.ts';
 import { getNodeRequirements } from '../containers.ts';
 import { getNodeImage } from '../kernels/choose-kernels.ts';
@@ -255,22 +255,14 @@ function explainInexactUpdate(before: RenderedNode, after: RenderedNode, update:
       if (node.setup) return 'its setup script must run after its network setup, which has changed';
       if (!diffNetworkFile(readFileText(oldFile), readFileText(file))) return 'a part of its network setup is gone';
     } else if (!findReader(path, after, before) && !isUnder(path, PASSIVE_PATHS)) return `${path} has changed`;
-    else if (findSyncDaemon(oldFile) !== findSyncDaemon(file)) return 'a reload does not change the sync daemon';
   }
-  if (update.programs.some(({ name }) => name === KEEPALIVED)) {
-    if ([before.node, node].some(hasStartupScript)) return 'a reload does not run its startup_script';
-    if (!isDeepStrictEqual(collectHooks(before.files), collectHooks(after.files)))
-      return 'its notify or quorum scripts have changed, and a reload does not undo their effects';
-  }
+  const reloadsKeepalived = update.programs.some(({ name }) => name === KEEPALIVED);
+  const inexactReload = reloadsKeepalived && explainInexactReload(before, after);
+  if (inexactReload) return inexactReload;
   // The files are validated before the network changes.
   return node.kind !== 'director' && update.network['ip.batch'] && paths.some((path) => path in node.files)
     ? 'its files may need its new addresses'
     : undefined;
-}
-
-/** keepalived 2.3.3 leaves the kernel's sync daemons running if a reload removes them. */
-function findSyncDaemon(file: NodeFile | undefined): string | undefined {
-  return /^[^#!\n]*\blvs_sync_daemon\b.*/m.exec(readFileText(file))?.[0].trim();
 }
 
 function isSubset(items: readonly string[], all: readonly string[]): boolean {

@@ -2,7 +2,7 @@
 
 import { isInNetwork, parseSubnet, toNetworkCidr } from '../../core/net/cidr.ts';
 import { type AnnouncedPrefix, toRouteCost } from '../common/routing-hints.ts';
-import type { Statement } from './parser.ts';
+import type { Block, ConfigStatement } from '../common/statements.ts';
 
 /** The part of a filter up to an `accept` or a `reject`. */
 export interface FilterTerm {
@@ -13,18 +13,19 @@ export interface FilterTerm {
 }
 
 /** Splits an `export` statement into terms, with the filters and functions that it uses. `export none` has none. */
-export function readExportTerms(statement: Statement | undefined, all: readonly Statement[]): readonly FilterTerm[] {
-  if (!statement || statement.words[1] === 'none') return [];
+export function readExportTerms(statement: ConfigStatement | undefined, all: Block): readonly FilterTerm[] {
+  if (!statement || statement.tokens[1] === 'none') return [];
   const unused = new Map(
-    all.flatMap((s) => (['filter', 'function'].includes(s.words[0] ?? '') ? [[s.words[1], s.block]] : [])),
+    all.flatMap((s) => (['filter', 'function'].includes(s.tokens[0] ?? '') ? [[s.tokens[1], s.block]] : [])),
   );
   const expandWord = (word: string) => {
     const body = unused.get(word);
     unused.delete(word);
     return body ? body.map(expand).join(' ') : word;
   };
-  const expand = ({ words, block }: Statement): string => [...words.map(expandWord), ...block.map(expand)].join(' ');
-  const code = `${expand(statement)}${statement.words[1] === 'filter' ? '' : ' accept'}`;
+  const expand = ({ tokens, block = [] }: ConfigStatement): string =>
+    [...tokens.map(expandWord), ...block.map(expand)].join(' ');
+  const code = `${expand(statement)}${statement.tokens[1] === 'filter' ? '' : ' accept'}`;
   const parts = code.split(/\b(accept|reject)\b/);
   return parts.flatMap((text, i) => {
     if (i % 2 === 1 || !parts[i + 1]) return [];

@@ -3,24 +3,27 @@
 import { getAddressFamily } from '../../core/model/lookup.ts';
 import { isInNetwork, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import { compileGlob } from '../common/files.ts';
-import type {
-  BfdTimers,
-  BgpNeighbour,
-  IncludeReader,
-  LineRemark,
-  OspfSettings,
-  RoutingHints,
-} from '../common/routing-hints.ts';
+import type { BfdTimers, BgpNeighbour, LineRemark, OspfSettings, RoutingHints } from '../common/routing-hints.ts';
+import {
+  type Block,
+  type ConfigStatement,
+  findStatements,
+  flattenTree,
+  listChildren,
+  matchLast,
+  matchNumber,
+  selectMatches,
+} from '../common/statements.ts';
 import { getExportCost, listPrefixes, readExportTerms } from './filters.ts';
-import { isEnabled, matchLast, parseBirdConf, readNumber, type Statement, select, unquote } from './parser.ts';
+import { isEnabled, resolveInclude, unquote } from './parser.ts';
 
 /** A `protocol`, whose block begins with the statements of its templates. */
-interface Protocol extends Statement {
+interface Protocol extends ConfigStatement {
   readonly kind: string;
+  readonly block: Block;
 }
 
-export function readBirdHints(text: string, include: IncludeReader): RoutingHints {
-  const { statements, missing } = parseBirdConf(text, include);
+export function readBirdHints(statements: Block): RoutingHints {
   const all = listProtocols(statements);
   const version = detectVersion(statements, all);
   const enabled = all.filter(({ block }) => !isEnabled(block, 'disabled'));
@@ -28,27 +31,24 @@ export function readBirdHints(text: string, include: IncludeReader): RoutingHint
   const bfd = getBlocks('bfd');
   const sessions = enabled.flatMap((p) => (p.kind === 'bgp' ? { ...p, neighbour: readNeighbour(p, bfd) } : []));
   const ospf = enabled.flatMap((protocol) => (protocol.kind === 'ospf' ? listOspfInterfaces(protocol, bfd) : []));
-  const readTerms = ({ block }: Statement, family: 4 | 6) => {
-    const options = version === '1' ? block : select(block, `ipv${family}`).flatMap((channel) => channel.block);
-    return readExportTerms(select(options, 'export').at(-1), statements);
+  const readTerms = ({ block }: Protocol, family: 4 | 6) => {
+    const options = version === '1' ? block : listChildren(block, `ipv${family}`);
+    return readExportTerms(findStatements(options, 'export').at(-1), statements);
   };
   const speakers = enabled.filter(({ kind }) => kind === 'bgp' || kind === 'ospf');
   const terms = speakers.flatMap((protocol) => [...readTerms(protocol, 4), ...readTerms(protocol, 6)]);
   const accepted = terms.flatMap(({ accepts, prefixes }) => (accepts ? prefixes : []));
-  const routes = select(getBlocks('static'), 'route');
-  const stubnets = select(
-    select(getBlocks('ospf'), 'area').flatMap(({ block }) => block),
-    'stubnet',
-  );
+  const routes = findStatements(getBlocks('static'), 'route');
+  const stubnets = findStatements(listChildren(getBlocks('ospf'), 'area'), 'stubnet');
   const own = [...routes, ...stubnets]
-    .flatMap(({ words }) => listPrefixes(words[1] ?? ''))
+    .flatMap(({ tokens }) => listPrefixes(tokens[1] ?? ''))
     .filter(({ network }) => !accepted[0] || accepted.some((p) => isInNetwork(network.replace(/\/.*/, ''), p.network)));
   const readsAddresses = enabled.some(({ kind }) => kind === 'direct') || ospf.some(({ isStub }) => isStub);
   const isRoute = !readsAddresses && !own[0] && isEnabled(getBlocks('kernel'), 'learn');
   const devices = [
     ...terms.flatMap((term) => (term.accepts && /\bifname [=~] "([^"]+)"/.exec(term.text)?.[1]) || []),
-    ...routes.flatMap(({ words }) => (words[2] === 'via' && words[3]?.startsWith('"') ? unquote(words[3]) : [])),
-    ...select(getBlocks('direct'), 'interface').flatMap(listPatterns),
+    ...routes.flatMap(({ tokens }) => (tokens[2] === 'via' && tokens[3]?.startsWith('"') ? unquote(tokens[3]) : [])),
+    ...findStatements(getBlocks('direct'), 'interface').flatMap(listPatterns),
     ...ospf.flatMap(({ isStub, patterns }) => (isStub ? patterns : [])),
   ];
   const [routerId] = matchLast(statements, /^router id ([\d.]+)$/);
@@ -57,8 +57,10 @@ export function readBirdHints(text: string, include: IncludeReader): RoutingHint
   return {
     obstacle:
       findObstacle(all.flatMap(({ block }) => block)) ??
-      missing ??
-      (switched ? { line: switched.line, text: 'this protocol is disabled, and no given file enables it' } : undefined),
+      findMissingInclude(statements) ??
+      (switched
+        ? { location: switched.location, text: 'this protocol is disabled, and no given file enables it' }
+        : undefined),
     version,
     unmatched: [],
     routerId,
@@ -66,7 +68,8 @@ export function readBirdHints(text: string, include: IncludeReader): RoutingHint
     prefixes: own[0] ? own : accepted,
     source: { device: toDevice(devices.find((name) => LOOPBACK.test(name)) ?? devices[0]) ?? 'lo', isRoute },
     neighbours: sessions.map(({ neighbour }) => neighbour),
-    startDelayMs: 1000 * Math.max(0, ...sessions.map(({ block }) => readNumber(block, /^connect delay time (\d+)/, 5))),
+    startDelayMs:
+      1000 * Math.max(0, ...sessions.map(({ block }) => matchNumber(block, /^connect delay time (\d+)/, 5))),
     ospfLinks: ospf.flatMap(({ isStub, family, patterns: [pattern = '*'] }) => {
       if (isStub) return [];
       return parseSubnet(pattern) ? { family, network: pattern } : { family, device: toDevice(pattern) };
@@ -79,7 +82,9 @@ export function readBirdHints(text: string, include: IncludeReader): RoutingHint
       return match?.isStub ? undefined : match?.settings;
     },
     findBfdPeer: (address) =>
-      select(bfd, 'neighbor').some(({ words }) => words[1] === address) ? readBfdTimers(bfd, 'interface') : undefined,
+      findStatements(bfd, 'neighbor').some(({ tokens }) => tokens[1] === address)
+        ? readBfdTimers(bfd, 'interface')
+        : undefined,
     getRouteCost(protocol, vip, address) {
       const family = getAddressFamily(vip);
       const session = sessions.find(({ neighbour }) => neighbour.address === address) ?? sessions[0];
@@ -90,45 +95,53 @@ export function readBirdHints(text: string, include: IncludeReader): RoutingHint
   };
 }
 
-function listProtocols(statements: readonly Statement[]): readonly Protocol[] {
-  const blocks = new Map<string | undefined, readonly Statement[]>();
+function listProtocols(statements: Block): readonly Protocol[] {
+  const blocks = new Map<string | undefined, Block>();
   return statements.flatMap((statement) => {
-    const { words } = statement;
-    if (words[0] !== 'protocol' && words[0] !== 'template') return [];
-    const from = words.indexOf('from');
-    const block = [...((from > 0 && blocks.get(words[from + 1])) || []), ...statement.block];
-    blocks.set(words[from > 0 ? from - 1 : words.length - 1], block);
-    return words[0] === 'protocol' ? { ...statement, kind: words[1] ?? '', block } : [];
+    const { tokens } = statement;
+    if (tokens[0] !== 'protocol' && tokens[0] !== 'template') return [];
+    const from = tokens.indexOf('from');
+    const block = [...((from > 0 && blocks.get(tokens[from + 1])) || []), ...(statement.block ?? [])];
+    blocks.set(tokens[from > 0 ? from - 1 : tokens.length - 1], block);
+    return tokens[0] === 'protocol' ? { ...statement, kind: tokens[1] ?? '', block } : [];
   });
 }
 
-function find(statements: readonly Statement[], pattern: RegExp): Statement | undefined {
-  return statements.find(({ words }) => pattern.test(words.join(' ')));
+function find(statements: Block, pattern: RegExp): ConfigStatement | undefined {
+  return selectMatches(statements, pattern)[0];
 }
 
 /** Since BIRD 2, filters are in channels, and BGP and static routes need one. BIRD 3 has added threads. */
-function detectVersion(statements: readonly Statement[], protocols: readonly Protocol[]): string | undefined {
+function detectVersion(statements: Block, protocols: readonly Protocol[]): string | undefined {
   const options = protocols.flatMap(({ block }) => block);
   const needsChannel = find(options, /^(im|ex)port /) ?? protocols.find(({ kind }) => /^(bgp|static)$/.test(kind));
   if (needsChannel && !find(options, /^ipv[46]\b/)) return '1';
   return find(statements, /^threads?\b/) && '3';
 }
 
-function findObstacle(options: readonly Statement[]): LineRemark | undefined {
+function findMissingInclude(tree: Block): LineRemark | undefined {
+  for (const { tokens, location } of findStatements(flattenTree(tree), 'include')) {
+    const path = resolveInclude(tokens[1] ?? '');
+    if (!path.includes('*')) return { location, text: `it includes ${path}, which is not next to it` };
+  }
+  return undefined;
+}
+
+function findObstacle(options: Block): LineRemark | undefined {
   const obstacles = [
     [find(options, /^neighbor (range )?fe80:/i), 'labs have no sessions between link-local addresses'],
     [find(options, /^(neighbor|local) .*\bport (?!179\b)/), "the lab's router speaks BGP only on port 179"],
     [find(options, /^vrf "/), 'labs have no VRFs'],
   ] as const;
-  return obstacles.flatMap(([statement, text]) => (statement ? { line: statement.line, text } : []))[0];
+  return obstacles.flatMap(([statement, text]) => (statement ? { location: statement.location, text } : []))[0];
 }
 
 /** Names of interfaces that only hold addresses. */
 const LOOPBACK = /^(lo|dummy|anycast|vip)/;
 
 /** Lists the names, wildcards and networks that an `interface` statement includes. */
-function listPatterns({ words }: Statement): readonly string[] {
-  return words.slice(1).flatMap((word, i) => (/^[,-]|^"-/.test(word) || words[i] === '-' ? [] : unquote(word)));
+function listPatterns({ tokens }: ConfigStatement): readonly string[] {
+  return tokens.slice(1).flatMap((word, i) => (/^[,-]|^"-/.test(word) || tokens[i] === '-' ? [] : unquote(word)));
 }
 
 /** Returns a name that matches a pattern. Undefined if any will do. */
@@ -137,12 +150,8 @@ function toDevice(pattern = '*'): string | undefined {
   return /^[A-Za-z][\w.-]{0,14}$/.test(name) ? name : undefined;
 }
 
-function readBfdTimers(
-  bfd: readonly Statement[],
-  kind: 'interface' | 'multihop',
-  own: readonly Statement[] = [],
-): BfdTimers {
-  const options = [...(select(bfd, kind)[0]?.block ?? []), ...own];
+function readBfdTimers(bfd: Block, kind: 'interface' | 'multihop', own: Block = []): BfdTimers {
+  const options = [...(findStatements(bfd, kind)[0]?.block ?? []), ...own];
   const readMs = (direction: string, defaultMs: number) => {
     const [value, unit] = matchLast(options, new RegExp(`^(?:min ${direction} )?interval (\\d+) ?(s|ms|us)$`));
     return value === undefined ? defaultMs : Number(value) * ({ s: 1000, us: 0.001 }[unit ?? ''] ?? 1);
@@ -150,21 +159,21 @@ function readBfdTimers(
   return {
     transmitMs: readMs('tx', 100),
     receiveMs: readMs('rx', 10),
-    multiplier: readNumber(options, /^multiplier (\d+)/, 5),
+    multiplier: matchNumber(options, /^multiplier (\d+)/, 5),
   };
 }
 
-function readNeighbour({ block }: Protocol, bfd: readonly Statement[]): BgpNeighbour {
+function readNeighbour({ block }: Protocol, bfd: Block): BgpNeighbour {
   const [address = ''] = matchLast(block, /^neighbor (?:range )?(\S*[.:]\S*)/);
-  const localAs = readNumber(block, /^local .*\bas (\d+)/, 0) || undefined;
+  const localAs = matchNumber(block, /^local .*\bas (\d+)/, 0) || undefined;
   const [as, isInternal] = matchLast(block, /^neighbor .*\b(?:as (\d+)|(internal))/);
   const remoteAs = isInternal ? localAs : Number(as) || undefined;
-  const isMultihop = select(block, 'multihop').length > 0;
-  const holdSeconds = readNumber(block, /^hold time (\d+)/, 240);
+  const isMultihop = findStatements(block, 'multihop').length > 0;
+  const holdSeconds = matchNumber(block, /^hold time (\d+)/, 240);
   const [localAddress = ''] = matchLast(block, /^(?:local|source address) (\S*[.:]\S*)/);
   // An internal session is multihop by default, and FRR answers that kind of BFD only for an external neighbour.
   const hasBfd = isEnabled(block, 'bfd') && (remoteAs !== localAs || isEnabled(block, 'direct'));
-  const ownTimers = select(block, 'bfd').flatMap((statement) => statement.block);
+  const ownTimers = listChildren(block, 'bfd');
   return {
     address: parseAddress(address)?.text ?? address,
     as: remoteAs,
@@ -173,13 +182,13 @@ function readNeighbour({ block }: Protocol, bfd: readonly Statement[]): BgpNeigh
     device: matchLast(block, /^interface "(.+)"/)[0],
     isMultihop,
     password: matchLast(block, /^password "(.*)"/)[0],
-    ttlSecurityHops: isEnabled(block, 'ttl security') ? readNumber(block, /^multihop (\d+)/, 1) : undefined,
-    keepaliveMs: 1000 * readNumber(block, /^keepalive time (\d+)/, Math.floor(holdSeconds / 3)),
+    ttlSecurityHops: isEnabled(block, 'ttl security') ? matchNumber(block, /^multihop (\d+)/, 1) : undefined,
+    keepaliveMs: 1000 * matchNumber(block, /^keepalive time (\d+)/, Math.floor(holdSeconds / 3)),
     holdTimeMs: 1000 * holdSeconds,
-    connectRetryMs: 1000 * readNumber(block, /^connect retry time (\d+)/, 120),
+    connectRetryMs: 1000 * matchNumber(block, /^connect retry time (\d+)/, 120),
     advertisementIntervalMs: 0,
     restartTimeMs: isEnabled(block, 'graceful restart')
-      ? 1000 * readNumber(block, /^graceful restart time (\d+)/, 120)
+      ? 1000 * matchNumber(block, /^graceful restart time (\d+)/, 120)
       : undefined,
     isRestartHelper: matchLast(block, /^graceful restart (no|off)$/).length === 0,
     bfd: hasBfd ? readBfdTimers(bfd, isMultihop ? 'multihop' : 'interface', ownTimers) : undefined,
@@ -189,35 +198,35 @@ function readNeighbour({ block }: Protocol, bfd: readonly Statement[]): BgpNeigh
 /** MinLSInterval (RFC 2328 appendix B), which BIRD has no option for. */
 const OSPF_THROTTLE_MS = 5000;
 
-function listOspfInterfaces(protocol: Protocol, bfd: readonly Statement[]) {
-  const family: 4 | 6 = protocol.words.includes('v3') ? 6 : 4;
-  return select(protocol.block, 'area').flatMap((area) =>
-    select(area.block, 'interface').map((statement) => {
-      const { block } = statement;
+function listOspfInterfaces(protocol: Protocol, bfd: Block) {
+  const family: 4 | 6 = protocol.tokens.includes('v3') ? 6 : 4;
+  return findStatements(protocol.block, 'area').flatMap((area) =>
+    findStatements(area.block ?? [], 'interface').map((statement) => {
+      const { block = [] } = statement;
       const patterns = listPatterns(statement);
-      const helloSeconds = readNumber(block, /^hello (\d+)/, 10);
+      const helloSeconds = matchNumber(block, /^hello (\d+)/, 10);
       const [method] = matchLast(block, /^authentication (simple|cryptographic)/);
-      const [key] = select(block, 'password');
+      const [key] = findStatements(block, 'password');
       const settings: OspfSettings = {
-        area: area.words[1] ?? '0',
-        areaType: (['stub', 'nssa'] as const).find((type) => isEnabled(area.block, type)),
+        area: area.tokens[1] ?? '0',
+        areaType: (['stub', 'nssa'] as const).find((type) => isEnabled(area.block ?? [], type)),
         helloIntervalMs: 1000 * helloSeconds,
         deadIntervalMs:
-          1000 * readNumber(block, /^dead (\d+)/, helloSeconds * readNumber(block, /^dead count (\d+)/, 4)),
-        retransmitIntervalMs: 1000 * readNumber(block, /^retransmit (\d+)/, 5),
+          1000 * matchNumber(block, /^dead (\d+)/, helloSeconds * matchNumber(block, /^dead count (\d+)/, 4)),
+        retransmitIntervalMs: 1000 * matchNumber(block, /^retransmit (\d+)/, 5),
         throttleMs: OSPF_THROTTLE_MS,
         isPointToPoint: matchLast(block, /^type (ptp|pointopoint)$/).length > 0,
         authentication:
           method && key
             ? {
-                password: unquote(key.words[1] ?? ''),
-                keyId: method === 'simple' ? undefined : readNumber(key.block, /^id (\d+)/, 1),
+                password: unquote(key.tokens[1] ?? ''),
+                keyId: method === 'simple' ? undefined : matchNumber(key.block ?? [], /^id (\d+)/, 1),
               }
             : undefined,
         bfd: isEnabled(block, 'bfd') ? readBfdTimers(bfd, 'interface') : undefined,
       };
       const isStub = isEnabled(block, 'stub') || patterns.every((pattern) => LOOPBACK.test(pattern));
-      return { protocol, family, patterns, settings, isStub, cost: readNumber(block, /^cost (\d+)/, 10) };
+      return { protocol, family, patterns, settings, isStub, cost: matchNumber(block, /^cost (\d+)/, 10) };
     }),
   );
 }

@@ -1,10 +1,11 @@
 import { posix } from 'node:path';
 import { shellCommand } from '../../core/util/shell.ts';
-import { readFileText } from '../../nodes/base/node-config.ts';
 import { addDebianVersion, addPackages } from '../../nodes/images/images.ts';
+import { flattenTree, hasMatch, matchAll } from '../common/statements.ts';
+import { parseNodeFiles } from '../common/syntax.ts';
 import type { RoutingProgram } from '../program.ts';
 import { readBirdHints } from './hints.ts';
-import { BIRD_CONF } from './parser.ts';
+import { BIRD_CONF, parseBirdConf } from './parser.ts';
 
 /** The socket on which birdc expects BIRD. */
 const CONTROL_SOCKET = '/run/bird/bird.ctl';
@@ -25,22 +26,23 @@ export const bird: RoutingProgram = {
   recognizes: (text) =>
     /^\s*(router id [^\n;]+;|(protocol|template) (bgp|ospf|device|kernel|direct|static)\b[\w\s'-]*\{)/m.test(text),
   path: BIRD_CONF,
+  parse: parseBirdConf,
   addToImage: (parent, { version = '2' }) =>
     version === '1' ? addDebianVersion(parent, BIRD_1) : addPackages(parent, [`bird${version}`]),
   process: 'bird',
   reload: { process: 'bird', command: shellCommand('birdc configure | tee /dev/stderr | grep -q ^Reconfig') },
   inspectCommand: ['birdc', 'show', 'protocols'],
   read: readBirdHints,
-  findMultipathLimit: (text) =>
-    /^[^#\n]*\bmerge\s+paths\b(?!\s+(off|no)\b)/m.test(text)
+  findMultipathLimit: (tree) =>
+    hasMatch(flattenTree(tree), /^merge paths\b(?! (off|no)\b)/)
       ? undefined
       : 'lacks "merge paths on" in its kernel protocol',
-  configure(_lab, _node, file, { version, neighbours }) {
+  configure(_lab, node, file, { version, neighbours }) {
     // BIRD 1 has one program for each address family.
     const daemon = version === '1' && neighbours.some(({ address }) => address.includes(':')) ? 'bird6' : 'bird';
     // BIRD opens its log files as it parses the configuration.
-    const logs = [...readFileText(file).matchAll(/^\s*(?:log|mrtdump)\s+"(\/(?!dev\/)[\w./-]+)"/gm)];
-    const folders = logs.map(([, path = '']) => [posix.join(posix.dirname(path), '.keep'), '']);
+    const logs = matchAll(parseNodeFiles(bird, node), /^(?:log|mrtdump) "(\/(?!dev\/)[\w./-]+)"/);
+    const folders = logs.map((path) => [posix.join(posix.dirname(path), '.keep'), '']);
     const command = shellCommand(
       'mkdir -p "$(dirname "$2")"; exec "$1" -f -s "$2" -c "$3"',
       daemon,

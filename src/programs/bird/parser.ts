@@ -2,81 +2,64 @@
 
 import { posix } from 'node:path';
 import { IMPORT_LIMITS } from '../common/files.ts';
-import type { IncludeReader, LineRemark } from '../common/routing-hints.ts';
+import { type Block, type ConfigStatement, matchLast } from '../common/statements.ts';
+import type { ProgramFiles, SourceFile } from '../common/syntax.ts';
 
 export const BIRD_CONF = '/etc/bird/bird.conf';
-
-export interface Statement {
-  /** Strings keep their quotes, and a set in brackets is one word. */
-  readonly words: readonly string[];
-  readonly block: readonly Statement[];
-  /** In the main file. That of an included statement is the line of the `include`. */
-  readonly line: number;
-}
 
 const COMMENT_OR_STRING = /#.*|\/\*[\s\S]*?(?:\*\/|$)|"[^"\n]*"/g;
 const TOKEN = /"[^"\n]*"|\[[^[\]]*\]|[\w.:/'-]+\+?|![=~]|\S|\n/g;
 
-/** Returns the statements with constants replaced by their values, and the first `include` of a file that is missing. */
-export function parseBirdConf(conf: string, include: IncludeReader) {
-  let missing: LineRemark | undefined;
-  let fileCount = 0;
+/**
+ * Replaces constants with their values. Strings keep their quotes, and a set in brackets is one token. An `include` stays
+ * only if it finds no file.
+ */
+export function parseBirdConf(files: ProgramFiles): Block {
+  let includeCount = 0;
   const constants = new Map<string, readonly string[]>();
-  const parse = (text: string, includeLine?: number): Statement[] => {
-    const stack: Statement[][] = [[]];
-    let [words, line]: [string[], number] = [[], 1];
-    const endStatement = (block: readonly Statement[] = []) => {
-      const [keyword, name = '', , ...value] = words;
-      const at = includeLine ?? line;
+  const parseFile = ({ path, bytes }: SourceFile): Block => {
+    const stack: ConfigStatement[][] = [[]];
+    let tokens: string[] = [];
+    let line = 1;
+    const endStatement = (block: Block = []) => {
+      const [keyword, name = '', , ...value] = tokens;
       if (keyword === 'define') constants.set(name, value);
-      if (keyword === 'include' && fileCount++ < IMPORT_LIMITS.files) {
-        const path = posix.resolve(posix.dirname(BIRD_CONF), unquote(name));
-        const texts = include(path);
-        if (texts.length === 0 && !path.includes('*'))
-          missing ??= { line: at, text: `it includes ${path}, which is not next to it` };
-        stack.at(-1)?.push(...texts.flatMap((included) => parse(included, at)));
-      } else if (keyword !== undefined) stack.at(-1)?.push({ words, block, line: at });
-      words = [];
+      const isInclude = keyword === 'include' && includeCount++ < IMPORT_LIMITS.files;
+      const included = isInclude ? [...files.find(resolveInclude(name)).values()] : [];
+      if (included.length > 0) stack.at(-1)?.push(...included.flatMap(parseFile));
+      else if (keyword !== undefined) stack.at(-1)?.push({ tokens, block, location: { file: path, line } });
+      tokens = [];
     };
-    const code = text.replaceAll(COMMENT_OR_STRING, (part) => (part[0] === '"' ? part : part.replaceAll(/./g, ' ')));
-    for (const [token] of code.matchAll(TOKEN)) {
+    const blankComment = (part: string) => (part.startsWith('"') ? part : part.replaceAll(/./g, ' '));
+    for (const [token] of bytes.toString().replaceAll(COMMENT_OR_STRING, blankComment).matchAll(TOKEN)) {
       line += token.split('\n').length - 1;
       if (token === '{' && stack.length < IMPORT_LIMITS.depth) {
-        const block: Statement[] = [];
-        words = words[0] ? words : ['do'];
+        const block: ConfigStatement[] = [];
+        if (tokens.length === 0) tokens.push('do');
         endStatement(block);
         stack.push(block);
       } else if (token === ';' || token === '}') {
         endStatement();
-        if (token === '}' && stack[1]) stack.pop();
-      } else if (token !== '\n' && words.length < IMPORT_LIMITS.range) words.push(...(constants.get(token) ?? [token]));
+        if (token === '}' && stack.length > 1) stack.pop();
+      } else if (token !== '\n' && tokens.length < IMPORT_LIMITS.range)
+        tokens.push(...(constants.get(token) ?? [token]));
     }
     return stack[0] ?? [];
   };
-  const statements = parse(conf);
-  return { statements, missing };
+  return [...files.find(BIRD_CONF).values()].flatMap(parseFile);
 }
 
-export function unquote(word: string): string {
-  return word.replace(/^"(.*)"$/, '$1');
+/** Returns the absolute path or pattern that the argument of an `include` names. */
+export function resolveInclude(token: string): string {
+  return posix.resolve(posix.dirname(BIRD_CONF), unquote(token));
 }
 
-/** Returns the groups of the last statement that matches, which overrides earlier ones. Empty if none does. */
-export function matchLast(statements: readonly Statement[], pattern: RegExp): readonly (string | undefined)[] {
-  const text = statements.map(({ words }) => words.join(' ')).findLast((line) => pattern.test(line));
-  return text === undefined ? [] : (pattern.exec(text)?.slice(1) ?? []);
-}
-
-export function readNumber(statements: readonly Statement[], pattern: RegExp, defaultValue: number): number {
-  return Number(matchLast(statements, pattern)[0] ?? defaultValue);
+export function unquote(token: string): string {
+  return token.replace(/^"(.*)"$/, '$1');
 }
 
 /** Returns whether an option is on. Its name alone turns it on. */
-export function isEnabled(statements: readonly Statement[], option: string): boolean {
+export function isEnabled(statements: Block, option: string): boolean {
   const [value] = matchLast(statements, new RegExp(`^${option}( \\w+|)$`));
   return value !== undefined && !/^ (no|off|0|aware)$/.test(value);
-}
-
-export function select(statements: readonly Statement[], keyword: string): readonly Statement[] {
-  return statements.filter(({ words }) => words[0] === keyword);
 }

@@ -3,11 +3,9 @@
 
 import type { Link } from '../../core/model/lookup.ts';
 import type { OspfAuthentication, OspfDomain } from '../../core/model/routing-protocols.ts';
+import type { ConfigLocation } from './notes.ts';
 
 export type RoutingProtocol = 'bgp' | 'ospf';
-
-/** Returns the texts of the files that an absolute path on the node names. Its last part may have wildcards. */
-export type IncludeReader = (pattern: string) => readonly string[];
 
 /** The timers of one end of a BFD session. */
 export interface BfdTimers {
@@ -62,9 +60,9 @@ export interface AnnouncedPrefix {
   readonly isRange: boolean;
 }
 
-/** A remark on a line of the main file. Lines start at 1. */
+/** A remark on a statement. */
 export interface LineRemark {
-  readonly line: number;
+  readonly location: ConfigLocation;
   readonly text: string;
 }
 

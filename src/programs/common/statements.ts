@@ -26,6 +26,36 @@ export function listChildren(block: Block, ...keywords: string[]): Block {
   return findStatements(block, ...keywords).flatMap((statement) => statement.block ?? []);
 }
 
+/** Returns the words of a statement, without its block. */
+export function formatStatement({ tokens }: ConfigStatement): string {
+  return tokens.join(' ');
+}
+
+/** Finds the statements whose words, separated by single spaces, match a pattern. */
+export function selectMatches(block: Block, pattern: RegExp): Block {
+  return block.filter((statement) => pattern.test(formatStatement(statement)));
+}
+
+export function hasMatch(block: Block, pattern: RegExp): boolean {
+  return selectMatches(block, pattern).length > 0;
+}
+
+/** Returns the first group of each statement that matches. */
+export function matchAll(block: Block, pattern: RegExp): readonly string[] {
+  return block.map((statement) => pattern.exec(formatStatement(statement))?.[1]).filter((group) => group !== undefined);
+}
+
+/** Returns the groups of the last statement that matches, which overrides earlier ones. Empty if none does. */
+export function matchLast(block: Block, pattern: RegExp): readonly (string | undefined)[] {
+  const text = block.map(formatStatement).findLast((line) => pattern.test(line));
+  return text === undefined ? [] : (pattern.exec(text)?.slice(1) ?? []);
+}
+
+/** Returns the number in the first group of the last statement that matches. */
+export function matchNumber(block: Block, pattern: RegExp, defaultValue: number): number {
+  return Number(matchLast(block, pattern)[0] ?? defaultValue);
+}
+
 /** Returns the word that follows an option, as in `dev eth0`. */
 export function readOption(tokens: readonly string[], name: string): string | undefined {
   return tokens.includes(name) ? tokens[tokens.indexOf(name) + 1] : undefined;

@@ -9,14 +9,15 @@ import {
   type RoutingDaemon,
   type RoutingDomain,
 } from '../../core/model/routing-protocols.ts';
-import { readFileText } from '../../nodes/base/node-config.ts';
+import { parseNodeFiles } from '../common/syntax.ts';
 import type { FrrConfig } from './read-frr-conf.ts';
 import { readFrrConf } from './read-frr-conf.ts';
+import { FRR_SYNTAX } from './syntax.ts';
 
-export const FRR = 'frr';
+export const FRR = FRR_SYNTAX.name;
 
 /** The path of FRR's integrated configuration. */
-export const FRR_CONF = '/etc/frr/frr.conf';
+export const FRR_CONF = FRR_SYNTAX.path;
 
 /** The OSPF default of five seconds, capped at the hello interval. */
 export function ospfRetransmitIntervalMs(domain: OspfDomain): number {
@@ -41,9 +42,10 @@ export function runsFrr(lab: Lab, node: LabNode): boolean {
 const ownConfs = new WeakMap<UserFile, FrrConfig>();
 
 /** Reads the user's frr.conf, if a node has one. */
-export function readOwnFrrConf({ routing }: LabNode): FrrConfig | undefined {
+export function readOwnFrrConf(node: LabNode): FrrConfig | undefined {
+  const { routing } = node;
   if (routing?.program !== FRR) return undefined;
-  const config = ownConfs.get(routing.file) ?? readFrrConf(readFileText(routing.file));
+  const config = ownConfs.get(routing.file) ?? readFrrConf(parseNodeFiles(FRR_SYNTAX, node));
   ownConfs.set(routing.file, config);
   return config;
 }

@@ -1,10 +1,10 @@
 import { getAddressFamily } from '../../core/model/lookup.ts';
 import { getHostPrefix, isInNetwork, parseSubnet, toNetworkCidr } from '../../core/net/cidr.ts';
 import type { AnnouncedPrefix, OspfLink, RoutingHints } from '../common/routing-hints.ts';
+import { type Block, findStatements, flattenTree, formatStatement, matchAll, matchLast } from '../common/statements.ts';
 import {
   type FrrConfig,
   getRouteCost,
-  matchLast,
   readBfd,
   readBgpStartDelayMs,
   readFrrConf,
@@ -28,14 +28,16 @@ const UNMATCHED =
 /** Names of interfaces that only hold addresses. */
 const LOOPBACK = /^(lo|dummy|anycast|vip)/;
 
-export function readFrrHints(text: string): RoutingHints {
-  const config = readFrrConf(text);
+export function readFrrHints(tree: Block): RoutingHints {
+  const config = readFrrConf(tree);
   const { statements, neighbours, announcements } = config;
   const addresses = config.interfaces.flatMap((i) => i.addresses.map((address) => ({ device: i.name, address })));
-  const obstacles = statements.flatMap(({ text, lineNumber }) =>
-    OBSTACLES.flatMap(([pattern, reason]) =>
-      pattern.test(text) ? { line: lineNumber, text: `"${text}" ${reason}` } : [],
-    ),
+  const texts = statements.map((statement) => ({ text: formatStatement(statement), location: statement.location }));
+  const obstacles = texts.flatMap(({ text, location }) =>
+    OBSTACLES.filter(([pattern]) => pattern.test(text)).map(([, reason]) => ({
+      location,
+      text: `"${text}" ${reason}`,
+    })),
   );
   const findOspfSettings: RoutingHints['findOspfSettings'] = ({ name, addresses }, family) => {
     const { isPassive, ...settings } = readOspfInterface(statements, name, family);
@@ -43,16 +45,16 @@ export function readFrrHints(text: string): RoutingHints {
     const area = settings.area ?? networks.find((n) => addresses.some((a) => isInNetwork(a.address, n.prefix)))?.area;
     if (area === undefined || isPassive) return undefined;
     const areaType = (['stub', 'nssa'] as const).find((type) =>
-      statements.some(({ text }) => text.startsWith(`area ${area} ${type}`)),
+      texts.some(({ text }) => text.startsWith(`area ${area} ${type}`)),
     );
     return { ...settings, area, areaType, throttleMs: readOspfThrottleMs(statements, family) };
   };
   const lines = announcements.map(({ line }) => line);
   return {
     obstacle: obstacles[0],
-    unmatched: statements.flatMap(({ text, lineNumber }) => {
+    unmatched: texts.flatMap(({ text, location }) => {
       const keyword = UNMATCHED.exec(text)?.slice(1).find(Boolean);
-      return keyword ? { protocol: 'ospf' as const, line: lineNumber, text: keyword } : [];
+      return keyword ? { protocol: 'ospf' as const, location, text: keyword } : [];
     }),
     routerId: readRouterId(statements),
     addresses,
@@ -113,13 +115,14 @@ function listPrefixes({ statements, announcements, neighbours, interfaces }: Frr
     ...announcements.map((a) => a.routeMap),
     ...neighbours.flatMap((n) => Object.values(n.routeMapOut)),
   ];
+  const entries = findStatements(statements, 'route-map').filter(
+    ({ tokens: [, name, action] }) => action === 'permit' && routeMaps.includes(name),
+  );
   const lists = [
     ...neighbours.flatMap(({ prefixListOut }) => prefixListOut),
-    ...statements
-      .filter(({ block }) => routeMaps.some((name) => block.startsWith(`route-map ${name} permit `)))
-      .flatMap(({ text }) => /^match ip(?:v6)? address prefix-list (\S+)/.exec(text)?.[1] ?? []),
+    ...matchAll(flattenTree(entries), /^match ip(?:v6)? address prefix-list (\S+)/),
   ];
-  const permitted = statements.flatMap(({ text }) => {
+  const permitted = statements.map(formatStatement).flatMap((text) => {
     const [, list = '', network = '', lengths = ''] =
       /^ip(?:v6)? prefix-list (\S+)(?: seq \d+)? permit (\S+)(.*)/.exec(text) ?? [];
     const isRange = lengths !== '' && !/ le (?!32\b|128\b)/.test(lengths);
@@ -127,9 +130,7 @@ function listPrefixes({ statements, announcements, neighbours, interfaces }: Frr
   });
   const own = [
     ...interfaces.flatMap(({ name, addresses }) => (LOOPBACK.test(name) ? addresses : [])),
-    ...statements.flatMap(
-      ({ text }) => /^ip(?:v6)? route (\S+) (?:blackhole|null0|reject|lo)\b/i.exec(text)?.[1] ?? [],
-    ),
+    ...matchAll(statements, /^ip(?:v6)? route (\S+) (?:blackhole|null0|reject|lo)\b/i),
   ];
   const toPrefix = (text: string) => {
     const subnet = parseSubnet(text);

@@ -6,53 +6,18 @@ import type { RoutingDaemon, VipAnnouncement } from '../../core/model/routing-pr
 import { isInNetwork, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import type { BfdTimers } from '../common/routing-hints.ts';
 import { toRouteCost } from '../common/routing-hints.ts';
-
-/** A line of a frr.conf. */
-interface Statement {
-  /** Starts at 1. */
-  readonly lineNumber: number;
-  /** Without indentation, and with one space between words. */
-  readonly text: string;
-  /** The enclosing block, such as `router bgp 64512`, and the one within it, such as an address family. Empty if none. */
-  readonly block: string;
-  readonly subBlock: string;
-}
-
-const BLOCK = /^((router|interface|route-map|vrf|line|key chain) |(bfd|rpki|segment-routing)$)/;
-const SUB_BLOCK = /^(address-family|profile|peer) /;
-
-/** Splits a frr.conf into statements. As in vtysh, keywords open and close blocks; indentation and `!` do not. */
-function parseStatements(conf: string): readonly Statement[] {
-  let block = '';
-  let subBlock = '';
-  return conf.split('\n').flatMap((line, i) => {
-    const text = line.trim().replaceAll(/\s+/g, ' ');
-    if (/^([!#]|$)/.test(text)) return [];
-    // Within a BFD peer, `profile` refers to one.
-    const isReference = subBlock.startsWith('peer ') && text.startsWith('profile ');
-    if (SUB_BLOCK.test(text) && !isReference) subBlock = text;
-    else if (BLOCK.test(text) || /^(exit|end$)/.test(text)) {
-      if (BLOCK.test(text)) block = text.replace(/ vrf default$/, '');
-      else if (subBlock === '' || text === 'end') block = '';
-      subBlock = '';
-    }
-    return { lineNumber: i + 1, text, block, subBlock };
-  });
-}
-
-/** Returns the groups of the last statement that matches, which overrides earlier ones. Empty if none does. */
-export function matchLast(statements: readonly Statement[], pattern: RegExp): readonly (string | undefined)[] {
-  return pattern.exec(statements.findLast(({ text }) => pattern.test(text))?.text ?? '')?.slice(1) ?? [];
-}
-
-/** Returns the number in the first group of the last statement that matches. */
-function readNumber(statements: readonly Statement[], pattern: RegExp, defaultValue: number): number {
-  return Number(matchLast(statements, pattern)[0] ?? defaultValue);
-}
-
-function hasStatement(statements: readonly Statement[], pattern: RegExp): boolean {
-  return statements.some(({ text }) => pattern.test(text));
-}
+import {
+  type Block,
+  type ConfigStatement,
+  findStatements,
+  flattenTree,
+  formatStatement,
+  hasMatch,
+  matchAll,
+  matchLast,
+  matchNumber,
+  selectMatches,
+} from '../common/statements.ts';
 
 /** The settings of the default VRF. */
 export type FrrConfig = ReturnType<typeof readFrrConf>;
@@ -84,22 +49,23 @@ const DAEMON_STATEMENTS: Readonly<Record<RoutingDaemon | 'bfdd', RegExp>> = {
   bgpd: /^router bgp\b/,
 };
 
-/** Reads the text of a frr.conf. It skips the statements that it does not know, and never fails. */
-export function readFrrConf(conf: string) {
-  const all = parseStatements(conf);
-  const bgp = all.filter(({ block }) => /^router bgp \d+$/.test(block));
-  const localAs = bgp[0] && readNumber(bgp, /^router bgp (\d+)/, 0);
-  const names = [...new Set(all.flatMap(({ block }) => /^interface (\S+)$/.exec(block)?.[1] ?? []))];
+/** Reads the statements of a frr.conf. It skips those that it does not know, and never fails. */
+export function readFrrConf(tree: Block) {
+  const all = flattenTree(tree);
+  const localAs = matchNumber(tree, /^router bgp (\d+)$/, 0) || undefined;
+  const bgp = selectBlock(all, `router bgp ${localAs}`);
+  const names = [...new Set(matchAll(tree, /^interface (\S+)$/))];
   const hasOspfSettings = (name: string, family: 4 | 6) =>
-    selectBlock(all, `interface ${name}`).some(({ text }) => text.includes(`${OSPF[family].keyword} `));
+    hasMatch(selectBlock(all, `interface ${name}`), new RegExp(`${OSPF[family].keyword} `));
+  const inVrfs = new Set(flattenTree(findStatements(tree, 'vrf')));
   return {
     /** The daemons that it needs besides mgmtd, zebra and staticd, in starting order. */
-    daemons: Object.entries(DAEMON_STATEMENTS).flatMap(([name, pattern]) => (hasStatement(all, pattern) ? name : [])),
+    daemons: Object.entries(DAEMON_STATEMENTS).flatMap(([name, pattern]) => (hasMatch(all, pattern) ? name : [])),
     localAs,
     neighbours: readNeighbours(all, bgp, localAs),
     /** The `network` statements of OSPFv2. */
-    ospfNetworks: selectBlock(all, OSPF[4].router).flatMap(({ text }) => {
-      const [, prefix, area] = /^network (\S+) area (\S+)/.exec(text) ?? [];
+    ospfNetworks: selectBlock(all, OSPF[4].router).flatMap((statement) => {
+      const [prefix, area] = matchLast([statement], /^network (\S+) area (\S+)/);
       return prefix && area ? { prefix, area } : [];
     }),
     interfaces: names.map((name) => ({ name, addresses: listAddresses(all, `interface ${name}`) })),
@@ -107,59 +73,74 @@ export function readFrrConf(conf: string) {
     ospfInterfaces: FAMILIES.flatMap((family) =>
       names.filter((name) => hasOspfSettings(name, family)).map((name) => readOspfInterface(all, name, family)),
     ),
-    staticRoutes: all.flatMap((statement) => readStaticRoute(all, statement) ?? []),
+    staticRoutes: all.filter((one) => !inVrfs.has(one)).flatMap((statement) => readStaticRoute(all, statement) ?? []),
     announcements: [
-      ...bgp.flatMap((statement) => readBgpAnnouncement(statement) ?? []),
+      ...FAMILIES.flatMap((family) => readBgpAnnouncements(bgp, `router bgp ${localAs}`, family)),
       ...FAMILIES.flatMap((family) => readOspfAnnouncements(all, family)),
     ],
     statements: all,
   };
 }
 
-function selectBlock(all: readonly Statement[], block: string): readonly Statement[] {
-  return all.filter((statement) => statement.block === block);
+/** Lists the statements in the blocks with this head, at every depth. */
+function selectBlock(all: Block, head: string): Block {
+  const blocks = all.filter((statement) => statement.block && formatStatement(statement) === head);
+  return blocks.flatMap(({ block = [] }) => flattenTree(block));
 }
 
-function listAddresses(all: readonly Statement[], block: string): readonly string[] {
-  return selectBlock(all, block).flatMap(({ text }) => /^ip(?:v6)? address (\S+)/.exec(text)?.[1] ?? []);
+/** Selects the statements of BGP for an address family. Those outside any family's block are for IPv4. */
+function selectBgpFamily(bgp: Block, family: 4 | 6): Block {
+  const ipv6 = new Set(flattenTree(selectMatches(bgp, /^address-family ipv6/)));
+  return bgp.filter((statement) => ipv6.has(statement) === (family === 6));
+}
+
+/** Returns the statements about a neighbour or a peer group, without `neighbor NAME`. */
+function selectNeighbour(bgp: Block, name: string | undefined): Block {
+  return findStatements(bgp, 'neighbor')
+    .filter(({ tokens }) => tokens[1] === name)
+    .map((statement) => ({ ...statement, tokens: statement.tokens.slice(2) }));
+}
+
+function listAddresses(all: Block, head: string): readonly string[] {
+  return matchAll(selectBlock(all, head), /^ip(?:v6)? address (\S+)/);
 }
 
 /**
  * Returns the timers of a BFD session. `client` has the statements with which a protocol can ask for one, and a `peer`
  * block for the address creates one too.
  */
-export function readBfd(all: readonly Statement[], client: readonly Statement[], address = ''): BfdTimers | undefined {
+export function readBfd(all: Block, client: Block, address = ''): BfdTimers | undefined {
   const bfd = selectBlock(all, 'bfd');
-  const peer = bfd.filter(({ subBlock }) => `${subBlock} `.startsWith(`peer ${address} `));
-  if (!peer[0] && !hasStatement(client, /(^| )bfd( |$)/)) return undefined;
+  const peer = flattenTree(findStatements(bfd, 'peer').filter(({ tokens }) => tokens[1] === address));
+  if (peer.length === 0 && !hasMatch(client, /(^| )bfd( |$)/)) return undefined;
   const [profile] = matchLast([...client, ...peer], /\bprofile (\S+)/);
-  const settings = [...bfd.filter(({ subBlock }) => subBlock === `profile ${profile}`), ...peer];
+  const settings = [...selectBlock(bfd, `profile ${profile}`), ...peer];
   return {
-    transmitMs: readNumber(settings, /^transmit-interval (\d+)/, 300),
-    receiveMs: readNumber(settings, /^receive-interval (\d+)/, 300),
-    multiplier: readNumber(settings, /^detect-multiplier (\d+)/, 3),
+    transmitMs: matchNumber(settings, /^transmit-interval (\d+)/, 300),
+    receiveMs: matchNumber(settings, /^receive-interval (\d+)/, 300),
+    multiplier: matchNumber(settings, /^detect-multiplier (\d+)/, 3),
   };
 }
 
 /** Reads each neighbour, with the settings of its peer group. */
-function readNeighbours(all: readonly Statement[], bgp: readonly Statement[], localAs?: number) {
-  const isDatacenter = hasStatement(all, /^frr defaults datacenter/);
-  const select = (name = '') =>
-    bgp.flatMap((s) => (s.text.startsWith(`neighbor ${name} `) ? { ...s, text: s.text.slice(name.length + 10) } : []));
-  const names = new Set(bgp.flatMap(({ text }) => /^(?:neighbor|bgp listen range) (\S+)/.exec(text)?.[1] ?? []));
+function readNeighbours(all: Block, bgp: Block, localAs?: number) {
+  const isDatacenter = hasMatch(all, /^frr defaults datacenter/);
+  const names = new Set(matchAll(bgp, /^(?:neighbor|bgp listen range) (\S+)/));
   return [...names].flatMap((name) => {
-    if (hasStatement(select(name), /^(peer-group$|shutdown\b)/)) return [];
-    const range = bgp.filter(({ text }) => text.startsWith(`bgp listen range ${name} `));
-    const [group] = matchLast([...range, ...select(name)], /\bpeer-group (\S+)/);
-    const own = [...select(group), ...select(name)];
+    const direct = selectNeighbour(bgp, name);
+    if (hasMatch(direct, /^(peer-group$|shutdown\b)/)) return [];
+    const range = selectMatches(bgp, /^bgp listen range /).filter(({ tokens }) => tokens[3] === name);
+    const [group] = matchLast([...range, ...direct], /\bpeer-group (\S+)/);
+    const selectOwn = (block: Block) => [...selectNeighbour(block, group), ...selectNeighbour(block, name)];
+    const own = selectOwn(bgp);
     const inherited = [...bgp, ...own];
     const [as] = matchLast(own, /\bremote-as (\S+)/);
     const timers = matchLast(inherited, /^timers (?:bgp )?(\d+) (\d+)/);
     const [keepalive = isDatacenter ? 3 : 60, hold = isDatacenter ? 9 : 180] = timers;
     const [restartMode] = matchLast(inherited, /^(?:bgp )?(graceful-restart(?:-\w+)?)$/);
-    const restartTimeMs = 1000 * readNumber(bgp, /^bgp graceful-restart restart-time (\d+)/, 120);
-    const selectFamily = (family: 4 | 6) => own.filter((s) => getBgpFamily(s) === family);
-    const readRouteMap = (family: 4 | 6) => matchLast(selectFamily(family), /^route-map (\S+) out/)[0];
+    const restartTimeMs = 1000 * matchNumber(bgp, /^bgp graceful-restart restart-time (\d+)/, 120);
+    const readRouteMap = (family: 4 | 6) =>
+      matchLast(selectOwn(selectBgpFamily(bgp, family)), /^route-map (\S+) out/)[0];
     const address = parseAddress(name)?.text ?? name;
     const [source = ''] = matchLast(own, /^update-source (\S+)/);
     const isSameFamily = (other: string) => getAddressFamily(other) === getAddressFamily(address);
@@ -171,67 +152,63 @@ function readNeighbours(all: readonly Statement[], bgp: readonly Statement[], lo
     return {
       address,
       as: as === 'internal' ? localAs : Number(as) || undefined,
-      localAs: readNumber(own, /^local-as (\d+)/, 0) || localAs,
+      localAs: matchNumber(own, /^local-as (\d+)/, 0) || localAs,
       localAddress,
       device: (!localAddress && source !== 'lo' && source) || undefined,
-      isMultihop: hasStatement(own, /^ebgp-multihop\b/),
+      isMultihop: hasMatch(own, /^ebgp-multihop\b/),
       password: matchLast(own, /^password (\S+)/)[0],
-      ttlSecurityHops: readNumber(own, /^ttl-security hops (\d+)/, 0) || undefined,
+      ttlSecurityHops: matchNumber(own, /^ttl-security hops (\d+)/, 0) || undefined,
       keepaliveMs: 1000 * Number(keepalive),
       holdTimeMs: 1000 * Number(hold),
-      connectRetryMs: 1000 * readNumber(own, /^timers connect (\d+)/, isDatacenter ? 10 : 120),
-      advertisementIntervalMs: 1000 * readNumber(own, /^advertisement-interval (\d+)/, 0),
+      connectRetryMs: 1000 * matchNumber(own, /^timers connect (\d+)/, isDatacenter ? 10 : 120),
+      advertisementIntervalMs: 1000 * matchNumber(own, /^advertisement-interval (\d+)/, 0),
       restartTimeMs: restartMode === 'graceful-restart' ? restartTimeMs : undefined,
       isRestartHelper: restartMode !== 'graceful-restart-disable',
       bfd: readBfd(all, own, address),
-      prefixListOut: own.flatMap(({ text }) => /^prefix-list (\S+) out/.exec(text)?.[1] ?? []),
+      prefixListOut: matchAll(own, /^prefix-list (\S+) out/),
       routeMapOut: { 4: readRouteMap(4), 6: readRouteMap(6) },
     };
   });
 }
 
-export function readRouterId(all: readonly Statement[]): string | undefined {
+export function readRouterId(all: Block): string | undefined {
   return matchLast(all, /^(?:(?:bgp|ospf6?|ip) )?router-id (\S+)/)[0];
 }
 
-function getBgpFamily({ subBlock }: Statement): 4 | 6 {
-  return subBlock.startsWith('address-family ipv6') ? 6 : 4;
-}
-
 /** Returns how long bgpd keeps its sessions down after loading route maps (bgp_config_end in bgpd/bgp_vty.c). */
-export function readBgpStartDelayMs(all: readonly Statement[]): number {
-  return hasStatement(all, /^route-map /) ? 1000 * readNumber(all, /^bgp route-map delay-timer (\d+)/, 5) : 0;
+export function readBgpStartDelayMs(all: Block): number {
+  return hasMatch(all, /^route-map /) ? 1000 * matchNumber(all, /^bgp route-map delay-timer (\d+)/, 5) : 0;
 }
 
 /** Returns the OSPF settings of an interface, which need not be in the file. */
-export function readOspfInterface(all: readonly Statement[], name: string, family: 4 | 6) {
+export function readOspfInterface(all: Block, name: string, family: 4 | 6) {
   const { keyword, router } = OSPF[family];
-  const own = selectBlock(all, `interface ${name}`).filter(({ text }) => text.startsWith(`${keyword} `));
-  const has = (block: string, line: string) => selectBlock(all, block).some(({ text }) => text === line);
-  const helloSeconds = readNumber(own, / hello-interval (\d+)/, 10);
+  const own = selectMatches(selectBlock(all, `interface ${name}`), new RegExp(`^${keyword} `));
+  const has = (head: string, line: string) => selectBlock(all, head).map(formatStatement).includes(line);
+  const helloSeconds = matchNumber(own, / hello-interval (\d+)/, 10);
   return {
     name,
     family,
     /** Undefined if only a `network` statement can enable OSPF on it. */
     area: matchLast(own, / area (\S+)/)[0],
     isPassive:
-      hasStatement(own, / passive$/) ||
+      hasMatch(own, / passive$/) ||
       has(router, `passive-interface ${name}`) ||
       (has(router, 'passive-interface default') &&
         !has(router, `no passive-interface ${name}`) &&
         !has(`interface ${name}`, `no ${keyword} passive`)),
     authentication: readOspfAuthentication(all, own),
-    isPointToPoint: hasStatement(own, / network point-to-point/),
+    isPointToPoint: hasMatch(own, / network point-to-point/),
     helloIntervalMs: 1000 * helloSeconds,
     // ospfd, unlike ospf6d, derives a missing dead interval from the hello interval (ip_ospf_hello_interval).
-    deadIntervalMs: 1000 * readNumber(own, / dead-interval (\d+)/, family === 4 ? 4 * helloSeconds : 40),
-    retransmitIntervalMs: 1000 * readNumber(own, / retransmit-interval (\d+)/, 5),
+    deadIntervalMs: 1000 * matchNumber(own, / dead-interval (\d+)/, family === 4 ? 4 * helloSeconds : 40),
+    retransmitIntervalMs: 1000 * matchNumber(own, / retransmit-interval (\d+)/, 5),
     bfd: readBfd(all, own),
   };
 }
 
 /** `own` has the statements of an interface. Its key counts only if the interface or an area asks for one. */
-function readOspfAuthentication(all: readonly Statement[], own: readonly Statement[]) {
+function readOspfAuthentication(all: Block, own: Block) {
   const areas = selectBlock(all, OSPF[4].router);
   const [kind] = matchLast([...areas, ...own], /^(?:area \S+|ip ospf) authentication( \S+|$)/);
   const [keyId, key] = matchLast(own, / message-digest-key (\d+) md5 (\S+)/);
@@ -241,18 +218,17 @@ function readOspfAuthentication(all: readonly Statement[], own: readonly Stateme
 }
 
 /** Returns the longest time for which OSPF delays an LSA or an SPF run. */
-export function readOspfThrottleMs(all: readonly Statement[], family: 4 | 6): number {
+export function readOspfThrottleMs(all: Block, family: 4 | 6): number {
   const own = selectBlock(all, OSPF[family].router);
   const [delayMs = 0, maxHoldMs = 5000] = matchLast(own, /^timers throttle spf (\d+) \d+ (\d+)/);
-  const lsaMs = family === 4 ? readNumber(own, /^timers throttle lsa all (\d+)/, 5000) : 0;
+  const lsaMs = family === 4 ? matchNumber(own, /^timers throttle lsa all (\d+)/, 5000) : 0;
   return Math.max(Number(delayMs), Number(maxHoldMs), lsaMs);
 }
 
-function readStaticRoute(all: readonly Statement[], statement: Statement) {
-  const [, prefix = '', via = '', options = ''] = /^ip(?:v6)? route (\S+) (\S+)(.*)/.exec(statement.text) ?? [];
+function readStaticRoute(all: Block, statement: ConfigStatement) {
+  const [prefix = '', via = '', options = ''] = matchLast([statement], /^ip(?:v6)? route (\S+) (\S+)(.*)/);
   const gateway = parseAddress(via)?.text;
-  if (!gateway || !parseSubnet(prefix) || statement.block.startsWith('vrf ') || / (vrf|table) /.test(options))
-    return undefined;
+  if (!gateway || !parseSubnet(prefix) || / (vrf|table) /.test(options)) return undefined;
   const distance = Number(/(?<!tag|label|color|profile) (\d+)( |$)/.exec(options)?.[1] ?? 1);
   return { prefix, gateway, distance, bfd: / bfd\b/.test(options) ? readBfd(all, [statement], gateway) : undefined };
 }
@@ -266,24 +242,24 @@ function readOptions(line: string, defaultMetric: number) {
   };
 }
 
-function readBgpAnnouncement(statement: Statement): FrrAnnouncement | undefined {
-  const { text: line, block } = statement;
-  const family = getBgpFamily(statement);
-  const prefix = REDISTRIBUTE.test(line) ? OSPF[family].everything : /^network (\S+)/.exec(line)?.[1];
-  if (prefix === undefined) return undefined;
-  return {
-    daemon: 'bgpd',
-    prefix,
-    parentBlocks: [block, `address-family ipv${family} unicast`],
-    line,
-    ...readOptions(line, 0),
-    drainCommands: [block, 'bgp graceful-shutdown'],
-    restoreCommands: [block, 'no bgp graceful-shutdown'],
-  };
+/** @param router The head of the block that `bgp` is from. */
+function readBgpAnnouncements(bgp: Block, router: string, family: 4 | 6): readonly FrrAnnouncement[] {
+  const lines = selectBgpFamily(bgp, family).map(formatStatement);
+  return lines
+    .filter((line) => REDISTRIBUTE.test(line) || line.startsWith('network '))
+    .map((line) => ({
+      daemon: 'bgpd',
+      prefix: /^network (\S+)/.exec(line)?.[1] ?? OSPF[family].everything,
+      parentBlocks: [router, `address-family ipv${family} unicast`],
+      line,
+      ...readOptions(line, 0),
+      drainCommands: [router, 'bgp graceful-shutdown'],
+      restoreCommands: [router, 'no bgp graceful-shutdown'],
+    }));
 }
 
 /** Redistributed routes have the metric 20, unless they say otherwise (DEFAULT_DEFAULT_METRIC in ospfd). */
-function readOspfAnnouncements(all: readonly Statement[], family: 4 | 6) {
+function readOspfAnnouncements(all: Block, family: 4 | 6) {
   const { daemon, router, keyword, everything } = OSPF[family];
   const [cost] = matchLast(selectBlock(all, 'interface lo'), new RegExp(`^${keyword} cost (\\d+)`));
   const listPrefixes = (line: string, block: string) => {
@@ -291,7 +267,10 @@ function readOspfAnnouncements(all: readonly Statement[], family: 4 | 6) {
     if (!line.startsWith(`${keyword} area `) || !/^interface \S+$/.test(block)) return [];
     return block === 'interface lo' ? [everything] : listAddresses(all, block);
   };
-  return all.flatMap(({ text: line, block }): FrrAnnouncement[] => {
+  const lines = all.flatMap((parent) =>
+    (parent.block ?? []).map((child) => ({ block: formatStatement(parent), line: formatStatement(child) })),
+  );
+  return lines.flatMap(({ block, line }): FrrAnnouncement[] => {
     const common = { daemon, parentBlocks: [block], line };
     if (block === router && REDISTRIBUTE.test(line)) {
       const drainCommands = [block, line.replace(/ metric \d+/, '').replace(REDISTRIBUTE, '$& metric 16777214')];
@@ -319,27 +298,27 @@ export function getRouteCost(config: FrrConfig, daemon: RoutingDaemon, vip: stri
     findRouteMapEntry(config.statements, name, vip),
   );
   const prepends = matchLast(actions, /^set as-path prepend (.+)/)[0]?.split(' ').length ?? 0;
-  const localPreference = readNumber(actions, /^set local-preference (\d+)/, 100);
-  const metric = readNumber(actions, /^set metric (\d+)/, announcement.metric);
+  const localPreference = matchNumber(actions, /^set local-preference (\d+)/, 100);
+  const metric = matchNumber(actions, /^set metric (\d+)/, announcement.metric);
   return toRouteCost({ localPreference, prepends, metric });
 }
 
 /** Returns the first permitting entry whose prefix list has the VIP. Other conditions are assumed to hold. */
-function findRouteMapEntry(all: readonly Statement[], name: string | undefined, vip: string): readonly Statement[] {
-  const entries = all
-    .filter(({ text }) => text.startsWith(`route-map ${name} permit `))
-    .sort((a, b) => Number(a.text.split(' ')[3]) - Number(b.text.split(' ')[3]))
-    .map(({ text }) => selectBlock(all, text));
-  const matches = (entry: readonly Statement[]) => {
+function findRouteMapEntry(all: Block, name: string | undefined, vip: string): Block {
+  const entries = findStatements(all, 'route-map')
+    .filter(({ tokens }) => tokens[1] === name && tokens[2] === 'permit')
+    .sort((a, b) => Number(a.tokens[3]) - Number(b.tokens[3]))
+    .map((entry) => selectBlock(all, formatStatement(entry)));
+  const matches = (entry: Block) => {
     const [list] = matchLast(entry, /^match ip(?:v6)? address prefix-list (\S+)/);
     return list === undefined || permitsHostRoute(all, list, vip);
   };
   return entries.find(matches) ?? [];
 }
 
-function permitsHostRoute(all: readonly Statement[], list: string, vip: string): boolean {
+function permitsHostRoute(all: Block, list: string, vip: string): boolean {
   const hostBits = getAddressFamily(vip) === 4 ? '32' : '128';
-  const rules = all.flatMap(({ text }) => {
+  const rules = all.map(formatStatement).flatMap((text) => {
     const [, name, seq = 0, action, prefix = '', lengths] =
       /^ip(?:v6)? prefix-list (\S+)(?: seq (\d+))? (permit|deny) (\S+)(.*)/.exec(text) ?? [];
     const maxLength = / le (\d+)/.exec(lengths ?? '')?.[1] ?? (lengths ? hostBits : prefix.split('/')[1]);

@@ -1,7 +1,7 @@
 import { posix } from 'node:path';
 import type { ProxyProgram } from '../program.ts';
 import { HAPROXY_BUILDS } from './builds.ts';
-import { LAB_SETTINGS, readHaproxyConfig, STATS_SOCKET } from './read.ts';
+import { HAPROXY_SYNTAX, LAB_SETTINGS, readHaproxyConfig, STATS_SOCKET } from './read.ts';
 import { parseHaproxySettings, parseHaproxyState } from './state.ts';
 
 /** Sends a command to the Runtime API (management guide, §9.3). */
@@ -10,7 +10,7 @@ function formatQuery(command: string): string {
 }
 
 export const haproxy: ProxyProgram = {
-  name: 'haproxy',
+  ...HAPROXY_SYNTAX,
   title: 'HAProxy',
   role: 'proxy',
   fileName: 'haproxy.cfg',

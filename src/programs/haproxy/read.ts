@@ -13,12 +13,14 @@ import {
   TLS_PORTS,
 } from '../common/proxy-config.ts';
 import { findStatements } from '../common/statements.ts';
+import type { Syntax } from '../common/syntax.ts';
 import { readHealthCheck } from './checks.ts';
 import { type ListReader, listAllowedClients, listMentionedRequests, readRules } from './routes.ts';
 import {
   findLines,
   getValue,
   isHttpMode,
+  listSections,
   listServers,
   parseEndpoint,
   parseSections,
@@ -28,6 +30,16 @@ import {
 import { readAffinity, readRateLimitStatus, readRateLimits } from './stick-tables.ts';
 
 const FOLDER = '/etc/haproxy';
+
+/** HAProxy has no includes. Of a folder, it reads the files that end in `.cfg`, and the lab puts further ones in conf.d. */
+export const HAPROXY_SYNTAX: Syntax = {
+  name: 'haproxy',
+  path: `${FOLDER}/haproxy.cfg`,
+  parse({ find, environment }) {
+    const files = new Map([...find(HAPROXY_SYNTAX.path), ...find(`${FOLDER}/*.cfg`), ...find(`${FOLDER}/conf.d/*`)]);
+    return parseSections([...files.values()], environment);
+  },
+};
 
 export const STATS_SOCKET = '/run/lab-haproxy.sock';
 
@@ -175,7 +187,8 @@ export function readHaproxyConfig(
   folder: ConfigFolder,
   environment: readonly string[],
 ): ProxyConfig {
-  const sections = parseSections(given, environment);
+  const tree = parseSections(given, environment);
+  const sections = listSections(tree);
   const select = (...kinds: string[]) => sections.filter(({ kind }) => kinds.includes(kind));
   const getGlobal = (keyword: string) => findLines(select('global'), new RegExp(`^${keyword} `)).at(-1)?.[1];
   const readList: ListReader = (path) => readLines(folder.find(path));
@@ -209,7 +222,7 @@ export function readHaproxyConfig(
   const listOwners = (keyword: string) => owners.flatMap((words) => getValue(words, keyword) ?? []);
   return {
     sources: given.map(({ path }) => path),
-    tree: sections.map(({ head, own: block }) => ({ ...head, block })),
+    tree,
     command: `haproxy -W -db ${getGlobal('pidfile') ? '' : '-p /run/haproxy.pid '}${args}`,
     check: `haproxy -c ${args}`,
     packages: ['haproxy'],

@@ -1,8 +1,8 @@
 // Section numbers refer to HAProxy's configuration manual for 3.0.
 
-import type { LocalFile } from '../common/config-folder.ts';
 import { splitEndpoint } from '../common/proxy-config.ts';
-import type { Block, ConfigStatement } from '../common/statements.ts';
+import { type Block, type ConfigStatement, selectMatches } from '../common/statements.ts';
+import type { SourceFile } from '../common/syntax.ts';
 
 const SECTION =
   /^(global|defaults|frontend|backend|listen|resolvers|userlist|peers|mailers|cache|program|ring|http-errors|fcgi-app|log-forward|crt-store)$/;
@@ -14,7 +14,7 @@ export interface Section {
   readonly head: ConfigStatement;
   /** The statements of its `defaults`. */
   readonly inherited: Block;
-  readonly own: ConfigStatement[];
+  readonly own: Block;
 }
 
 /** Splits a line into words, without quotes, escapes and its comment (§2.2). */
@@ -38,23 +38,36 @@ function expandVariables(text: string, environment: readonly string[]): string {
   );
 }
 
-/** @param given `NAME=VALUE` pairs. */
-export function parseSections(files: readonly Pick<LocalFile, 'path' | 'bytes'>[], given: readonly string[] = []) {
-  const sections: Section[] = [];
+/**
+ * Returns a statement for each section, whose block has its lines.
+ * @param given `NAME=VALUE` pairs.
+ */
+export function parseSections(files: readonly SourceFile[], given: readonly string[] = []): Block {
+  const tree: (ConfigStatement & { block: ConfigStatement[] })[] = [];
   const environment = [...given];
   for (const { path, bytes } of files)
     for (const [i, text] of bytes.toString().split('\n').entries()) {
-      const words = tokenizeLine(expandVariables(text, environment));
-      const [kind = '', name = ''] = words;
-      if (kind === 'setenv') environment.push(`${name}=${words[2]}`);
-      if (kind === 'presetenv') environment.unshift(`${name}=${words[2]}`);
-      const parent = getValue(words, 'from');
-      const defaults = sections.findLast((s) => s.kind === 'defaults' && (parent ?? s.name) === s.name);
-      const inherited = defaults && (/end$|listen/.test(kind) || parent !== undefined) ? listStatements(defaults) : [];
-      const statement = { tokens: words, location: { file: path, line: i + 1 } };
-      if (SECTION.test(kind)) sections.push({ kind, name, head: statement, inherited, own: [] });
-      else if (kind !== '') sections.at(-1)?.own.push(statement);
+      const tokens = tokenizeLine(expandVariables(text, environment));
+      const [keyword = '', name = '', value] = tokens;
+      if (keyword === 'setenv') environment.push(`${name}=${value}`);
+      if (keyword === 'presetenv') environment.unshift(`${name}=${value}`);
+      const statement = { tokens, location: { file: path, line: i + 1 } };
+      if (SECTION.test(keyword)) tree.push({ ...statement, block: [] });
+      else if (keyword !== '') tree.at(-1)?.block.push(statement);
     }
+  return tree;
+}
+
+/** Gives each section the statements that it inherits from `defaults`. */
+export function listSections(tree: Block): readonly Section[] {
+  const sections: Section[] = [];
+  for (const head of tree) {
+    const [kind = '', name = ''] = head.tokens;
+    const parent = getValue(head.tokens, 'from');
+    const defaults = sections.findLast((s) => s.kind === 'defaults' && (parent ?? s.name) === s.name);
+    const inherited = defaults && (/end$|listen/.test(kind) || parent !== undefined) ? listStatements(defaults) : [];
+    sections.push({ kind, name, head, inherited, own: head.block ?? [] });
+  }
   return sections;
 }
 
@@ -76,10 +89,7 @@ export function findLines(sections: Section | readonly Section[], pattern: RegEx
 
 /** Returns the statements that match a pattern, including those of `defaults`. */
 export function matchStatements(sections: Section | readonly Section[], pattern: RegExp): Block {
-  return [sections]
-    .flat()
-    .flatMap(listStatements)
-    .filter(({ tokens }) => pattern.test(tokens.join(' ')));
+  return selectMatches([sections].flat().flatMap(listStatements), pattern);
 }
 
 export function isHttpMode(section: Section): boolean {

@@ -11,7 +11,7 @@ import type { VirtualService } from '../../core/model/service.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { modes } from '../../core/modes/index.ts';
 import { GUE_PORT } from '../../core/net/packet.ts';
-import { KERNEL_MODULES, type NodeConfig, readFileText } from '../../nodes/base/node-config.ts';
+import { KERNEL_MODULES, type NodeConfig } from '../../nodes/base/node-config.ts';
 import { DECAPSULATION_DEVICES, findDoubleBalancedInstances } from '../../nodes/base/realserver.ts';
 import { type ForwardingMethod, formatTunnelColumn, getForwardingMethod, getHashFlags } from '../drivers/methods.ts';
 import { getTableEntryKey, toTableTimeouts } from '../drivers/table-entry.ts';
@@ -23,6 +23,7 @@ import {
   type KeepalivedDialect,
   type KeepalivedScript,
 } from '../keepalived/conf.ts';
+import { usesKeyword } from '../keepalived/syntax.ts';
 
 /** How each tool spells an IPVS forwarding method, including its encapsulation. `options` are those of ipvsadm(8). */
 type IpvsMethod = Pick<ForwardingMethod, 'keepalived' | 'column'> & { readonly options: readonly string[] };
@@ -119,11 +120,6 @@ export const IPVS_DIALECT: KeepalivedDialect = {
   method: (service) => getIpvsMethod(service).keepalived,
 };
 
-/** Matches the keepalived.conf statement that enables a virtual MAC device. */
-const USES_VMAC = /(^|[{}])[ \t]*use_vmac\b/m;
-
-const USES_IPVLAN = /(^|[{}])[ \t]*use_ipvlan\b/m;
-
 /** Destinations of IGMP and MLD membership reports (RFC 3376 §4.2.14, RFC 3810 §5.2.14). */
 const MEMBERSHIP_REPORTS = [
   { protocol: 'ip', prio: 21, to: '224.0.0.22' },
@@ -147,7 +143,7 @@ function buildReportDropFilters(vrrp: VrrpInstance, device: string): readonly st
  * rejects the request ("Unable to set parameters for vrrp.1" with keepalived 2.3.3).
  */
 export function configureVmac(lab: Lab, node: LabNode): Partial<NodeConfig> {
-  const isCustom = USES_VMAC.test(readFileText(node.keepalived));
+  const isCustom = usesKeyword(node, 'use_vmac');
   const instances = getNodeVrrpInstances(lab, node).filter((v) => isCustom || v.vmac !== undefined);
   if (instances.length === 0) return {};
   const getParent = (vrrp: VrrpInstance) => getVrrpMember(vrrp, node.name).device;
@@ -168,7 +164,7 @@ export function configureVmac(lab: Lab, node: LabNode): Partial<NodeConfig> {
 /** Prepares a director for IPvlan devices. The parent interface must not also answer ARP for their addresses. */
 export function configureIpvlan(lab: Lab, node: LabNode): Partial<NodeConfig> {
   const allMembers = getNodeVrrpInstances(lab, node).map((v) => getVrrpMember(v, node.name));
-  const isCustom = USES_IPVLAN.test(readFileText(node.keepalived));
+  const isCustom = usesKeyword(node, 'use_ipvlan');
   const members = allMembers.filter((m) => isCustom || m.ipvlan !== undefined);
   if (members.length === 0) return {};
   return {

@@ -18,7 +18,7 @@ import type { HealthCheck, HealthCheckPage, RealServer, VirtualService } from '.
 import { SNAT_WEIGHT, type SnatRule } from '../../core/model/snat.ts';
 import type { VrrpInstance, VrrpMember, VrrpTrack } from '../../core/model/vrrp.ts';
 import { formatNetmask, getHostPrefix } from '../../core/net/cidr.ts';
-import { type NodeConfig, type NodeProgram, readFileText, withEnvironment } from '../../nodes/base/node-config.ts';
+import { type NodeConfig, type NodeProgram, withEnvironment } from '../../nodes/base/node-config.ts';
 import { deduplicateByTableEntry, getListedPort } from '../drivers/table-entry.ts';
 
 /** The program that runs VRRP on a director, regardless of driver. */
@@ -427,19 +427,4 @@ export function getKeepalivedPidFiles(lab: Lab, node: LabNode, dialect: Keepaliv
     ...(getNodeVrrpInstances(lab, node).length > 0 ? ['/run/vrrp.pid'] : []),
     ...(services.length + snat.length > 0 ? ['/run/checkers.pid'] : []),
   ];
-}
-
-/**
- * Searches a node's own keepalived.conf, and the other files in /etc/keepalived, for a statement.
- * @returns The pattern's first group, or undefined if there is no match.
- */
-export function findCustomStatement({ keepalived, files }: LabNode, pattern: RegExp): string | undefined {
-  if (!keepalived) return undefined;
-  const included = Object.entries(files).flatMap(([path, file]) => (path.startsWith('/etc/keepalived/') ? file : []));
-  return [keepalived, ...included].flatMap((file) => pattern.exec(readFileText(file))?.[1] ?? [])[0];
-}
-
-/** A reload neither runs nor validates this script (reload_config in keepalived's core/main.c). */
-export function hasStartupScript(node: LabNode): boolean {
-  return findCustomStatement(node, /^[ \t]*(startup_script)\b/m) !== undefined;
 }

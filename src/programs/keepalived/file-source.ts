@@ -3,7 +3,6 @@ import { fail, ok, type Result } from '../../core/errors/result.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { InputAccess } from '../common/files.ts';
 import {
-  compileGlob,
   expandGlob,
   findInputs,
   listPlaces,
@@ -12,6 +11,7 @@ import {
   WILDCARD,
 } from '../common/files.ts';
 import { toDisplayPath } from '../common/notes.ts';
+import { selectFiles } from '../common/syntax.ts';
 import { KEEPALIVED_CONF } from './conf.ts';
 
 /** keepalived's configuration folder on the original machine. It maps to the folder of the imported file. */
@@ -65,14 +65,11 @@ export function createNodeFileSource(
 ): ConfigFileSource {
   const nodeFiles: typeof files = { ...files, ...(keepalived && { [KEEPALIVED_CONF]: keepalived }) };
   return {
-    find: (path) => {
-      const pattern = compileGlob(basename(path));
-      const matches = (other: string) => dirname(other) === dirname(path) && pattern?.test(basename(other));
-      return Object.entries(nodeFiles).flatMap(([originalPath, file]) => {
-        const localPath = isAbsolute(file.path) ? file.path : join(folder, file.path);
-        return originalPath === path || matches(originalPath) ? { originalPath, localPath } : [];
-      });
-    },
+    find: (pattern) =>
+      selectFiles(nodeFiles, pattern).map(([originalPath, { path }]) => ({
+        originalPath,
+        localPath: isAbsolute(path) ? path : join(folder, path),
+      })),
     read: ({ originalPath }) => {
       const file = Object.hasOwn(nodeFiles, originalPath) ? nodeFiles[originalPath] : undefined;
       if (file?.external) return fail('is too large for a configuration file');

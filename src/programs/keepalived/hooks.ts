@@ -1,61 +1,63 @@
 import { posix } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
+import type { LabNode } from '../../core/model/node.ts';
 import { type NodeFile, readFileText } from '../../nodes/base/node-config.ts';
-import { KEEPALIVED_CONF, KEEPALIVED_FOLDERS } from './conf.ts';
+import { type Block, findStatements, flattenTree, formatStatement } from '../common/statements.ts';
+import { toProgramFiles } from '../common/syntax.ts';
+import { KEEPALIVED_FOLDERS } from './conf.ts';
+import { KEEPALIVED_SYNTAX } from './syntax.ts';
 
-/** The statements that run a command, or write to a FIFO, on a change of state (keepalived.conf(5)). */
-const HOOK = /^(@\S+ |\$\w+=\s*)?(notify(_\w+)?|quorum_(up|down)|(startup|shutdown)_script|\w+_notify_fifo(_script)?) /;
-/** A comment, a brace, the end of a line, or a word that may have quotes and `${PARAMETER}`s in it. */
-const TOKEN = /[#!].*|[{}\n]|(?:"[^"\n]*"|\$\{[^}\n]*\}|[^\s{}#!])+/g;
+/** The keywords that run a command, or write to a FIFO, on a change of state (keepalived.conf(5)). */
+const HOOK = /^(notify(_\w+)?|quorum_(up|down)|(startup|shutdown)_script|\w+_notify_fifo(_script)?)$/;
 
-/** A statement without its comments and spacing, and the heads of the blocks that enclose it. */
-interface Statement {
-  readonly text: string;
-  readonly blocks: readonly string[];
+/** A director, and all files that it has by their paths. */
+interface InstalledNode {
+  readonly node: Pick<LabNode, 'name' | 'configId' | 'environment'>;
+  readonly files: Readonly<Record<string, NodeFile>>;
 }
 
-function listStatements(conf: string): readonly Statement[] {
-  const statements: Statement[] = [];
-  const blocks: string[] = [];
-  let words: string[] = [];
-  for (const token of `${conf}\n`.match(TOKEN) ?? []) {
-    if (!/^[{}\n#!]/.test(token)) words.push(token);
-    else if (words.length > 0) {
-      statements.push({ text: words.join(' '), blocks: [...blocks] });
-      words = [];
-    }
-    if (token === '{') blocks.push(statements.at(-1)?.text ?? '');
-    if (token === '}') blocks.pop();
-  }
-  return statements;
+/** Lists the hooks, each with the heads of the blocks that enclose it. */
+function listHooks(block: Block, parents: readonly string[] = []): readonly { text: string; parents: unknown }[] {
+  return block.flatMap((statement) => {
+    const text = formatStatement(statement);
+    const isHook = HOOK.test(statement.tokens[0] ?? '');
+    return isHook ? [{ text, parents }] : listHooks(statement.block ?? [], [...parents, text]);
+  });
 }
 
-/**
- * Returns everything that determines what keepalived's hooks do: their statements, and the parameters and files that
- * these mention, directly or not. If in doubt, it includes too much.
- * @param files All files of a director, by path.
- */
-export function collectHooks(files: Readonly<Record<string, NodeFile>>): readonly unknown[] {
-  const paths = Object.keys(files).sort();
-  const statements = paths.flatMap((path) => listStatements(readFileText(files[path])).map((s) => ({ ...s, path })));
-  const hooks = statements.filter(({ text }) => HOOK.test(text));
-  const includes = hooks.some(({ path }) => path !== KEEPALIVED_CONF)
-    ? statements.filter(({ text }) => /^(@\S+ )?include[a-z]? /.test(text))
-    : [];
-  const dependencies = [
-    ...statements.flatMap(({ text }) => {
-      const name = /^(?:@\S+ )?\$(\w+) ?=/.exec(text)?.[1];
-      return name === undefined ? [] : { name, text };
-    }),
-    // The generated files in /lab list addresses and programs, and no hook runs them.
-    ...paths
-      .filter((path) => !path.startsWith('/lab/') || KEEPALIVED_FOLDERS.some((folder) => path.startsWith(folder)))
-      .map((path) => ({ name: posix.basename(path), text: readFileText(files[path]), file: files[path] })),
-  ];
-  const reached = new Set<{ readonly text: string }>(hooks);
+/** Returns the hooks, and the files whose names they mention, directly or not. If in doubt, it includes too much. */
+function collectHooks(tree: Block, { files }: InstalledNode): readonly unknown[] {
+  // The generated files in /lab list addresses and programs, and no hook runs them.
+  const candidates = Object.keys(files)
+    .sort()
+    .filter((path) => !path.startsWith('/lab/') || KEEPALIVED_FOLDERS.some((folder) => path.startsWith(folder)))
+    .map((path) => ({ name: posix.basename(path), text: readFileText(files[path]), file: files[path] }));
+  const reached = new Set<{ readonly text: string }>(listHooks(tree));
   // Iterating over a set also visits what is added meanwhile.
   for (const { text } of reached) {
     const words = new Set(text.split(/[^\w.-]+/));
-    for (const dependency of dependencies) if (words.has(dependency.name)) reached.add(dependency);
+    for (const candidate of candidates) if (words.has(candidate.name)) reached.add(candidate);
   }
-  return [...includes, ...reached];
+  return [...reached];
+}
+
+function describeEffects(director: InstalledNode) {
+  const tree = KEEPALIVED_SYNTAX.parse(toProgramFiles(director.node, director.files));
+  const list = (...keywords: string[]) => findStatements(flattenTree(tree), ...keywords).map(formatStatement);
+  return {
+    syncDaemons: list('lvs_sync_daemon'),
+    startupScripts: list('startup_script'),
+    hooks: collectHooks(tree, director),
+  };
+}
+
+/** Says why a reload may leave a director in another state than a fresh start with the new files, if it may. */
+export function explainInexactReload(before: InstalledNode, after: InstalledNode): string | undefined {
+  const [old, current] = [describeEffects(before), describeEffects(after)];
+  // keepalived 2.3.3 leaves the kernel's sync daemons running if a reload removes them.
+  if (!isDeepStrictEqual(old.syncDaemons, current.syncDaemons)) return 'a reload does not change the sync daemon';
+  if (old.startupScripts.length + current.startupScripts.length > 0) return 'a reload does not run its startup_script';
+  if (!isDeepStrictEqual(old.hooks, current.hooks))
+    return 'its notify or quorum scripts have changed, and a reload does not undo their effects';
+  return undefined;
 }

@@ -1,5 +1,6 @@
 import type { DirectorProgram } from '../program.ts';
 import { KEEPALIVED_BUILDS } from './builds.ts';
+import { KEEPALIVED_SYNTAX } from './syntax.ts';
 
 /** The other programs end an `include` with a semicolon. */
 const INCLUDE = /^\s*(@\S+\s+)?include[rmwba]?\s+[^;]+$/;
@@ -12,7 +13,7 @@ function includesOthers(text: string): boolean {
 }
 
 export const keepalived: DirectorProgram = {
-  name: 'keepalived',
+  ...KEEPALIVED_SYNTAX,
   role: 'director',
   fileName: 'keepalived.conf',
   recognizes: (text) => /^[^#!\n]*\b(vrrp_instance|virtual_server|global_defs)\b/m.test(text) || includesOthers(text),

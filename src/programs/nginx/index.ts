@@ -1,9 +1,9 @@
 import type { ProxyProgram } from '../program.ts';
 import { NGINX_BUILDS } from './builds.ts';
-import { isMainFile, readNginxConfig } from './read.ts';
+import { isMainFile, NGINX_SYNTAX, readNginxConfig } from './read.ts';
 
 export const nginx: ProxyProgram = {
-  name: 'nginx',
+  ...NGINX_SYNTAX,
   role: 'proxy',
   fileName: 'nginx.conf',
   recognizes: (text) => /^[ \t]*(http|events|stream|server|upstream[ \t]+\S+)\s*\{/m.test(text),

@@ -18,7 +18,8 @@ import {
   isKeywordEnabled,
   readStringArg,
 } from '../common/statements.ts';
-import { parseDirectives } from './directives.ts';
+import type { Syntax } from '../common/syntax.ts';
+import { parseDirectives, parseWithIncludes } from './directives.ts';
 import { listMentionedRequests, listServerRequests, type NginxRule, readBackend, readRules } from './routes.ts';
 
 const FOLDER = posix.dirname(NGINX_CONF);
@@ -31,6 +32,20 @@ http {
     include ${FOLDER}/conf.d/*.conf;
 }
 `;
+
+/** What the main file of Debian's package includes, for a machine whose files lack it. */
+const PACKAGED_MAIN = 'http { include conf.d/*.conf; include sites-enabled/*; }';
+
+export const NGINX_SYNTAX: Syntax = {
+  name: 'nginx',
+  path: NGINX_CONF,
+  parse({ find }) {
+    const main = find(NGINX_CONF).get(NGINX_CONF);
+    if (main) return parseWithIncludes(main, find);
+    const tree = parseWithIncludes({ path: NGINX_CONF, bytes: Buffer.from(PACKAGED_MAIN) }, find);
+    return tree.filter(({ block = [] }) => block.length > 0);
+  },
+};
 
 const LUA_DIRECTIVE = /^lua_|_by_lua/;
 
@@ -137,8 +152,7 @@ function parseFiles(given: readonly LocalFile[], folder: ConfigFolder) {
   const parse = (loose: readonly LocalFile[]) => {
     const files = new Map<string, LocalFile | string>([[NGINX_CONF, own ?? main.bytes.toString()]]);
     const isUsed = ({ path }: LocalFile) => [...files.values()].some((f) => typeof f !== 'string' && f.path === path);
-    const include = (pattern: string): Block => {
-      const path = posix.resolve(FOLDER, pattern);
+    const find = (path: string) => {
       const fitting =
         /\*(\.conf)?$/.test(path) && !/modules/.test(path)
           ? loose.filter(
@@ -154,26 +168,15 @@ function parseFiles(given: readonly LocalFile[], folder: ConfigFolder) {
         own || !path.includes('*')
           ? [...folder.findAll(path)].filter(([, file]) => !path.includes('*') || !isNearMiss(file, path))
           : [];
-      return [...found, ...placed].flatMap(([to, file]) => {
-        const isNew = !files.has(to) && file.path !== own?.path;
-        if (isNew) files.set(to, file);
-        // A snippet may be included many times, but not by itself.
-        if (!isNew && (open.has(to) || ++repeats > MAX_REPEATED_INCLUDES || !files.has(to))) return [];
-        open.add(to);
-        const block = parseDirectives(file, include);
-        open.delete(to);
-        return block;
-      });
+      const included = [...found, ...placed].filter(([, file]) => file.path !== own?.path);
+      for (const [target, file] of included) if (!files.has(target)) files.set(target, file);
+      return new Map(uniqueBy(included, ([target]) => target));
     };
-    const open = new Set([NGINX_CONF]);
-    let repeats = 0;
-    return { root: parseDirectives(main, include), files, unused: () => given.filter((file) => !isUsed(file)) };
+    return { root: parseWithIncludes(main, find), files, unused: () => given.filter((file) => !isUsed(file)) };
   };
   const first = parse([]);
   return first.unused()[0] ? parse(first.unused()) : first;
 }
-
-const MAX_REPEATED_INCLUDES = 2000;
 
 /** Finds the user's copies of the files that directives name. A certificate is useless without its key. */
 function findNamedFiles(block: Block, folder: ConfigFolder): readonly (readonly [string, LocalFile])[] {

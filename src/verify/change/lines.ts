@@ -1,9 +1,10 @@
 // The lines in which two versions differ, and the services that each can affect.
 
-import { diffArrays } from 'diff';
 import { getRequestLabel, type Version, type Versions } from '../../core/model/change.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { listServices } from '../../core/model/lookup.ts';
+import { compareTrees } from '../../programs/common/compare.ts';
+import type { Line } from '../../programs/common/lines.ts';
 
 /** A file in both versions. `name` is its path in messages, and `path` the one in that version's source map. */
 export interface FilePair extends Versions<{ readonly path: string; readonly text: string }> {
@@ -24,11 +25,6 @@ export interface ChangedLine {
   readonly services?: readonly string[] | undefined;
   /** The nodes that it names as servers. */
   readonly servers: readonly string[];
-}
-
-interface Line {
-  readonly number: number;
-  readonly text: string;
 }
 
 function isConfiguration(lab: Lab, path: string): boolean {
@@ -67,7 +63,6 @@ function findScope(lab: Lab, file: string, { number }: Line) {
 export function listChangedLines(files: readonly FilePair[], labs: Versions<Lab>): readonly ChangedLine[] {
   return files.flatMap((file) => {
     const [oldLines, newLines] = [listLines(file.old, labs.old), listLines(file.new, labs.new)];
-    const parts = diffArrays([...oldLines], [...newLines], { comparator: (a, b) => a.text === b.text });
     const describe = (before: Line | undefined, after: Line | undefined): ChangedLine => {
       const scopes = [
         after && findScope(labs.new, file.new.path, after),
@@ -84,18 +79,9 @@ export function listChangedLines(files: readonly FilePair[], labs: Versions<Lab>
         servers: scopes.flatMap(({ servers }) => servers),
       };
     };
-    const getKeyword = ({ text }: Line) => /\S+/.exec(text)?.[0];
-    return parts.flatMap(({ added, removed, value }, i) => {
-      if (!added && (!removed || parts[i + 1]?.added)) return [];
-      const previous = removed ? parts[i] : parts[i - 1];
-      const unpaired = new Set(previous?.removed ? previous.value : []);
-      const lines = (added ? value : []).map((line) => {
-        const isReplacement = value.length === 1 && unpaired.size === 1;
-        const partner = [...unpaired].find((old) => isReplacement || getKeyword(old) === getKeyword(line));
-        if (partner) unpaired.delete(partner);
-        return describe(partner, line);
-      });
-      return [...[...unpaired].map((line) => describe(line, undefined)), ...lines];
+    return compareTrees(oldLines, newLines).flatMap(({ removed, added }) => {
+      if (removed.length === 1 && added.length === 1) return describe(removed[0], added[0]);
+      return [...removed.map((line) => describe(line, undefined)), ...added.map((line) => describe(undefined, line))];
     });
   });
 }

@@ -4,7 +4,7 @@ import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import type { Fault } from '../../core/model/step.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { formatMs } from '../../core/net/duration.ts';
-import { readFileText } from '../../nodes/base/node-config.ts';
+import { findStatements, formatStatement } from '../../programs/common/statements.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import { findRealServerRow, findTableEntry } from '../../programs/drivers/table-entry.ts';
 import {
@@ -16,6 +16,7 @@ import {
   findTroubledScript,
   findUnexecutableScripts,
 } from '../../programs/keepalived/log.ts';
+import { listOwnStatements } from '../../programs/keepalived/syntax.ts';
 import { findLoggedState } from '../analysis/directors.ts';
 import { findAdvertSenders } from '../analysis/vrrp-sender.ts';
 import type { Cause, Suspect } from './causes.ts';
@@ -178,8 +179,7 @@ function findPrecedingCommand({ lab, step }: Incident, node: string): Pick<Fault
 
 /** keepalived logs the same warning for notify scripts, so this looks for a `script` statement with the file's name. */
 function findDisabledTrackScripts(incident: Incident, node: string): readonly Suspect[] {
-  const config = readFileText(getNode(incident.lab, node).keepalived);
-  const statements = config.match(/(?<![\w#!])script[ \t].*/g) ?? [];
+  const statements = findStatements(listOwnStatements(getNode(incident.lab, node)), 'script').map(formatStatement);
   return findUnexecutableScripts(incident.readLog(node))
     .filter((path) => statements.some((statement) => statement.includes(path.slice(path.lastIndexOf('/')))))
     .map((path) => ({ cause: 'script-mode', node, text: `the tracked script ${path} is not executable` }));

@@ -5,7 +5,7 @@ import type { HostAddress } from '../../core/model/node.ts';
 import { listNextHops } from '../../core/model/routing-protocols.ts';
 import type { Affinity } from '../../core/model/service.ts';
 import { formatMs } from '../../core/net/duration.ts';
-import { readFileText } from '../../nodes/base/node-config.ts';
+import { parseNodeFiles } from '../../programs/common/syntax.ts';
 import { getDriver, getEffectiveTimeouts } from '../../programs/drivers/index.ts';
 import { findRealServerRow, findTableEntry } from '../../programs/drivers/table-entry.ts';
 import { getRoutingProgram } from '../../programs/index.ts';
@@ -321,13 +321,11 @@ function explainSinglePath({ lab, recording, failure }: Incident): readonly Susp
   const neighbours = nextHops.flatMap((name) => readRoutingHints(getNode(lab, name))?.neighbours ?? []);
   const systemCount = new Set(neighbours.map(({ localAs }) => localAs)).size;
   return getVipRoutes(recording, domain).flatMap(({ router, directors }): Suspect | [] => {
-    const { routing } = getNode(lab, router);
+    const node = getNode(lab, router);
+    const { routing } = node;
     if (!routing || !directors[0] || directors.length >= nextHops.length) return [];
-    const limit = getRoutingProgram(routing.program).findMultipathLimit(
-      readFileText(routing.file),
-      nextHops.length,
-      systemCount,
-    );
+    const program = getRoutingProgram(routing.program);
+    const limit = program.findMultipathLimit(parseNodeFiles(program, node), nextHops.length, systemCount);
     return limit ? { cause: 'multipath', node: router, text: `${routing.file.path} ${limit}` } : [];
   });
 }

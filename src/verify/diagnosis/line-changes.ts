@@ -7,19 +7,12 @@ import type { LabNode, UserFile } from '../../core/model/node.ts';
 import { substituteNames } from '../../core/text/output-diff.ts';
 import { groupBy, uniqueBy } from '../../core/util/lists.ts';
 import { readFileText, STAND_IN_PATH } from '../../nodes/base/node-config.ts';
+import { compareTrees, getKeyword } from '../../programs/common/compare.ts';
+import { type Line, listLines } from '../../programs/common/lines.ts';
 import { toDisplayPath } from '../../programs/common/notes.ts';
 import { detectProgram, getRoutingProgram } from '../../programs/index.ts';
 import { KEEPALIVED_CONF } from '../../programs/keepalived/conf.ts';
 import { isDerivedConfig } from '../../programs/keepalived/line-markers.ts';
-
-/** A line without its comment and extra spaces. */
-export interface Line {
-  /** Starts at 1. */
-  readonly number: number;
-  readonly text: string;
-  /** The line under which it is indented. */
-  readonly parent?: Line | undefined;
-}
 
 /** One of the user's files, as a node has it. */
 export interface NodeText {
@@ -53,19 +46,6 @@ export function getFileName(path: string): string {
   return path.slice(path.lastIndexOf('/') + 1);
 }
 
-function parseLines(text: string): readonly Line[] {
-  const open: { line: Line; indent: number }[] = [];
-  return text.split('\n').flatMap((raw, i) => {
-    const words = raw.replace(/^\s*!.*|(^|\s)#.*|\[\d+:\d+\]|packets \d+ bytes \d+/g, '').match(/\S+/g);
-    if (!words) return [];
-    const indent = raw.search(/\S/);
-    while ((open.at(-1)?.indent ?? -1) >= indent) open.pop();
-    const line = { number: i + 1, text: words.join(' '), parent: open.at(-1)?.line };
-    open.push({ line, indent });
-    return line;
-  });
-}
-
 /** Lists a node's configuration files and scripts. Other files may be secret, and are never quoted. */
 export function listNodeTexts({ sourceMap }: Lab, node: LabNode): readonly NodeText[] {
   // The user may have edited them in the node, where an experiment would overwrite that.
@@ -94,7 +74,7 @@ export function listNodeTexts({ sourceMap }: Lab, node: LabNode): readonly NodeT
   return uniqueBy(files, ({ name }) => name).map((file) => ({
     ...file,
     node: node.name,
-    lines: parseLines(file.text),
+    lines: listLines(file.text),
   }));
 }
 
@@ -107,44 +87,12 @@ export function listAncestors({ parent }: Line): readonly Line[] {
   return parent ? [parent, ...listAncestors(parent)] : [];
 }
 
-function getKeyword({ text }: Line): string {
-  return /^[\d[]/.test(text) ? '' : text.replace(/[ =].*/, '');
-}
-
-type Hunk = Pick<LineChange, 'at' | 'removed' | 'added'>;
-
-/** Aligns two lists of lines (Needleman and Wunsch, 1970). Lines with the same keyword may replace each other. */
-function diffLines(ours: readonly Line[], theirs: readonly Line[], isSame = (a: Line, b: Line) => a.text === b.text) {
-  const get = (lines: readonly Line[], i: number) => lines[i] ?? FILE_START;
-  let [start, ourEnd, theirEnd] = [0, ours.length, theirs.length];
-  const isOpen = () => start < ourEnd && start < theirEnd;
-  while (isOpen() && isSame(get(ours, start), get(theirs, start))) start++;
-  while (isOpen() && isSame(get(ours, ourEnd - 1), get(theirs, theirEnd - 1)))
-    [ourEnd, theirEnd] = [ourEnd - 1, theirEnd - 1];
-  const [a, b] = [ours.slice(start, ourEnd), theirs.slice(start, theirEnd)];
-  if (a.length * b.length > MAX_COMPARISONS) return [];
-  const [ourKeywords, theirKeywords] = [a.map(getKeyword), b.map(getKeyword)];
-  const scores = new Int32Array((a.length + 1) * (b.length + 1));
-  const score = (i: number, j: number) => scores[i * (b.length + 1) + j] ?? 0;
-  const pair = (i: number, j: number) => {
-    if (i === a.length || j === b.length) return -1;
-    if (isSame(get(a, i), get(b, j))) return 3 + score(i + 1, j + 1);
-    return ourKeywords[i] === theirKeywords[j] ? 1 + score(i + 1, j + 1) : -1;
-  };
-  for (let i = a.length - 1; i >= 0; i--)
-    for (let j = b.length - 1; j >= 0; j--)
-      scores[i * (b.length + 1) + j] = Math.max(pair(i, j), score(i + 1, j), score(i, j + 1));
-  const hunks: Hunk[] = [];
-  for (let i = 0, j = 0; i < a.length || j < b.length; i++, j++) {
-    const [removed, added]: [Line[], Line[]] = [[], []];
-    while ((i < a.length || j < b.length) && pair(i, j) !== score(i, j))
-      if (i < a.length && score(i + 1, j) === score(i, j)) removed.push(get(a, i++));
-      else added.push(get(b, j++));
-    if (removed[0] ?? added[0]) hunks.push({ at: removed[0] ?? get(ours, start + i - 1), removed, added });
-    const [our, their] = [a[i], b[j]];
-    if (our && their && !isSame(our, their)) hunks.push({ at: our, removed: [our], added: [their] });
-  }
-  return hunks;
+function diffLines(ours: readonly Line[], theirs: readonly Line[], isSame?: (our: Line, their: Line) => boolean) {
+  return compareTrees(ours, theirs, isSame).map(({ removed, added, previous = FILE_START }) => ({
+    at: removed[0] ?? previous,
+    removed,
+    added,
+  }));
 }
 
 /** Returns the names and addresses that two nodes swap in their files: their own, and those of their separate routers. */

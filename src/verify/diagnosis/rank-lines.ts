@@ -5,10 +5,10 @@ import { getNodeAddresses, listServices, listUnpooledNodes } from '../../core/mo
 import { subtractLines } from '../../core/text/output-diff.ts';
 import { maskCredentials } from '../../core/text/secrets.ts';
 import { groupBy, sum, uniqueBy } from '../../core/util/lists.ts';
+import type { Line } from '../../programs/common/lines.ts';
 import type { Suspect } from './causes.ts';
 import {
   getFileName,
-  type Line,
   type LineChange,
   listAncestors,
   listLineChanges,

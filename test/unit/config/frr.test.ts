@@ -10,7 +10,9 @@ import { getNode, getRoutingDomains } from '../../../src/core/model/lookup.ts';
 import { listNextHops } from '../../../src/core/model/routing-protocols.ts';
 import { buildPreferenceCommands, buildVipCommands } from '../../../src/deploy/faults/node.ts';
 import { readFileText } from '../../../src/nodes/base/node-config.ts';
+import { frr } from '../../../src/programs/frr/index.ts';
 import { readFrrConf } from '../../../src/programs/frr/read-frr-conf.ts';
+import { parseText } from '../../support/syntax.ts';
 
 const VIP = '198.51.100.7';
 const BASE = readFileSync('labs/dr-static/lab.yaml', 'utf8').replace(/^scenario:[\s\S]*/m, '');
@@ -64,7 +66,10 @@ it('validates generated files only if a setup script may have changed them', () 
 
 describe('readFrrConf', () => {
   it('reads what a topology needs', () => {
-    const config = readFrrConf(`frr defaults datacenter\r
+    const config = readFrrConf(
+      parseText(
+        frr,
+        `frr defaults datacenter\r
 interface lo
  ip address ${VIP}/32
 interface ens3
@@ -92,7 +97,9 @@ bfd
  profile fast
   transmit-interval 50
 ip route 10.1.0.0/16 10.0.0.1 tag 7 200
-`);
+`,
+      ),
+    );
     expect(config).toMatchObject({
       daemons: ['bfdd', 'ospfd', 'bgpd'],
       localAs: 65001,

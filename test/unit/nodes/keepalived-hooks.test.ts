@@ -1,6 +1,5 @@
-import { isDeepStrictEqual } from 'node:util';
 import { expect, it } from 'vitest';
-import { collectHooks } from '../../../src/programs/keepalived/hooks.ts';
+import { explainInexactReload } from '../../../src/programs/keepalived/hooks.ts';
 
 const FILES = {
   'keepalived.conf': `$DEVICE=eth0
@@ -33,7 +32,8 @@ function hasChanged(from: string | RegExp, to: string): boolean {
     Object.fromEntries(Object.entries(FILES).map(([name, text]) => [`/etc/keepalived/${name}`, change(text)]));
   const [before, after] = [install((text) => text), install((text) => text.replace(from, to))];
   expect(after).not.toEqual(before);
-  return !isDeepStrictEqual(collectHooks(before), collectHooks(after));
+  const node = { name: 'lb1' };
+  return explainInexactReload({ node, files: before }, { node, files: after }) !== undefined;
 }
 
 it.each([
@@ -54,6 +54,7 @@ it.each([
   ['a comment', 'takes over', 'wins'],
   ['spacing', 'quorum_up ', '\tquorum_up   '],
   ['another parameter', '$WEIGHT=1', '$WEIGHT=2'],
+  ['a hook of another director', '#notify_fault', '@lb2 notify_fault'],
   ['a real server', '10.0.0.2', '10.0.0.3'],
   ['a tracked script', 'pidof nginx', 'pidof haproxy'],
 ])('ignores %s', (_, from, to) => expect(hasChanged(from, to)).toBe(false));

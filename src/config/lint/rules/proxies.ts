@@ -4,18 +4,25 @@ import type { LabNode } from '../../../core/model/node.ts';
 import { isLoopback, parseAddress } from '../../../core/net/cidr.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { parseProxyDurationMs } from '../../../programs/common/proxy-config.ts';
-import { findLastStatement, findStatements, flattenTree, readStringArg } from '../../../programs/common/statements.ts';
+import {
+  type Block,
+  findLastStatement,
+  findStatements,
+  flattenTree,
+  readStringArg,
+} from '../../../programs/common/statements.ts';
+import { parseNodeFiles } from '../../../programs/common/syntax.ts';
 import {
   findLines,
   getValue,
   isHttpMode,
+  listSections,
   listServers,
   matchStatements,
   parseEndpoint,
-  parseSections,
   type Section,
 } from '../../../programs/haproxy/sections.ts';
-import { parseDirectives } from '../../../programs/nginx/directives.ts';
+import { getProxyProgram } from '../../../programs/index.ts';
 import type { LintRules } from '../rule.ts';
 
 export const proxyRules = {
@@ -164,7 +171,7 @@ export const proxyRules = {
       'With `random two`, nginx 1.26.3 and 1.30.6 draw two servers by weight, and take the second if both are idle. With only two servers, that is usually the lighter one.',
     fix: 'Use `least_conn`, or `random` without `two`.',
     *checkNode(node) {
-      const directives = listDirectorFiles(node, '/etc/nginx/').flatMap((file) => parseDirectives(file, () => []));
+      const directives = parseDirectorFiles(node, 'nginx');
       for (const { tokens, block = [], location: at } of findStatements(flattenTree(directives), 'upstream')) {
         const weights = findStatements(block, 'server')
           .filter(({ tokens }) => !tokens.includes('down'))
@@ -181,7 +188,7 @@ export const proxyRules = {
       'Without `proxy_responses`, nginx 1.26.3 keeps the session of each client port until `proxy_timeout`, by default for ten minutes. Each takes two of its `worker_connections`, and a server whose port is closed is not marked as failed until its session ends.',
     fix: 'Set `proxy_responses 1` for a protocol with one reply, such as DNS, or a short `proxy_timeout`. One unanswered query then marks its server as failed, so raise `max_fails` too.',
     *checkNode(node) {
-      const directives = listDirectorFiles(node, '/etc/nginx/').flatMap((file) => parseDirectives(file, () => []));
+      const directives = parseDirectorFiles(node, 'nginx');
       const shared = findStatements(directives, 'stream').flatMap(({ block = [] }) => block);
       for (const { block = [] } of findStatements(flattenTree(directives), 'server')) {
         const listen = findStatements(block, 'listen').find(({ tokens }) => tokens.includes('udp'));
@@ -195,7 +202,7 @@ export const proxyRules = {
 
 /** Returns the sections of a director's HAProxy, or only those of one kind. */
 function readSections(node: LabNode, kind?: string): readonly Section[] {
-  const sections = parseSections(listDirectorFiles(node, '/etc/haproxy/'), node.environment);
+  const sections = listSections(parseDirectorFiles(node, 'haproxy'));
   return sections.filter((section) => section.kind === (kind ?? section.kind));
 }
 
@@ -216,9 +223,7 @@ function isLoopbackEndpoint(text: string): boolean {
   return address ? isLoopback(address) : host === 'localhost';
 }
 
-/** Lists a director's files in one of its folders, such as those of a proxy. Empty for other nodes. */
-function listDirectorFiles({ kind, files }: LabNode, folder: string) {
-  return Object.entries(kind === 'director' ? files : {}).flatMap(([target, { path, base64 }]) =>
-    target.startsWith(folder) ? { path, bytes: Buffer.from(base64, 'base64') } : [],
-  );
+/** Returns the statements of a proxy on a director. Empty for other nodes. */
+function parseDirectorFiles(node: LabNode, program: string): Block {
+  return node.kind === 'director' ? parseNodeFiles(getProxyProgram(program), node) : [];
 }

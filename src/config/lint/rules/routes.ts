@@ -27,7 +27,13 @@ import { getForwardingPath, mayMasquerade, modes, requiresDirectorAsGateway } fr
 import { getHostPrefix } from '../../../core/net/cidr.ts';
 import { formatList } from '../../../core/text/format.ts';
 import { uniqueBy } from '../../../core/util/lists.ts';
-import { flattenTree, listChildren } from '../../../programs/common/statements.ts';
+import {
+  flattenTree,
+  formatStatement,
+  listChildren,
+  matchLast,
+  matchNumber,
+} from '../../../programs/common/statements.ts';
 import { readOwnFrrConf } from '../../../programs/frr/domain.ts';
 import { announcesVip } from '../../../programs/frr/read-frr-conf.ts';
 import {
@@ -228,9 +234,9 @@ export const routeRules = {
     fix: 'Divide the bandwidths of all directors by the same number, since only their ratio matters.',
     *checkNode(node) {
       const message = 'this bandwidth wraps around in FRR 10.3, so the route gets too small a share of the clients';
-      for (const { text, lineNumber } of readOwnFrrConf(node)?.statements ?? [])
-        if (Number(/^set extcommunity bandwidth (\d+)/.exec(text)?.[1]) > MAX_LINK_BANDWIDTH_MBPS)
-          yield { at: { file: node.routing?.file.path ?? '', line: lineNumber }, message };
+      for (const statement of readOwnFrrConf(node)?.statements ?? [])
+        if (matchNumber([statement], /^set extcommunity bandwidth (\d+)/, 0) > MAX_LINK_BANDWIDTH_MBPS)
+          yield { at: statement.location, message };
     },
   },
   'bgp-bfd-idle': {
@@ -239,15 +245,14 @@ export const routeRules = {
       'FRR 10.3 keeps a neighbour with `bfd` in the Idle state while BFD is down, even if it has never been up. A router with `bgp listen range` starts BFD only for an established neighbour, so each waits for the other. FRR 8.4.4 and 10.7.1 are not affected.',
     fix: 'List the directors as neighbours on the router, or upgrade FRR.',
     *checkNode(node, { lab }) {
-      for (const { text, lineNumber } of readOwnFrrConf(node)?.statements ?? []) {
-        const address = /^neighbor (\S+) bfd\b/.exec(text)?.[1];
+      for (const statement of readOwnFrrConf(node)?.statements ?? []) {
+        const [address] = matchLast([statement], /^neighbor (\S+) bfd\b/);
         const router = address ? findNodeByAddress(lab, address) : undefined;
         const has = (start: string) =>
-          router && readOwnFrrConf(router)?.statements.some((s) => s.text.startsWith(start));
+          router && readOwnFrrConf(router)?.statements.some((s) => formatStatement(s).startsWith(start));
         const isListed = getNodeAddresses(node).some((own) => has(`neighbor ${own} `) || has(`peer ${own}`));
         const message = `in FRR 10.3 this session stays Idle: it waits for BFD, which ${router?.name} starts only once it is established`;
-        if (has('bgp listen range ') && !isListed)
-          yield { at: { file: node.routing?.file.path ?? '', line: lineNumber }, message };
+        if (has('bgp listen range ') && !isListed) yield { at: statement.location, message };
       }
     },
   },

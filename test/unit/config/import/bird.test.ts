@@ -4,8 +4,9 @@ import { withRoutingDaemon } from '../../../../src/cluster/provision/routing.ts'
 import { getNode, getNodeAddresses, listServices } from '../../../../src/core/model/lookup.ts';
 import { listNextHops } from '../../../../src/core/model/routing-protocols.ts';
 import { NODE_IMAGE } from '../../../../src/nodes/images/images.ts';
-import { readBirdHints } from '../../../../src/programs/bird/hints.ts';
+import { bird } from '../../../../src/programs/bird/index.ts';
 import { importFixture } from '../../../support/import-fixtures.ts';
+import { parseText } from '../../../support/syntax.ts';
 
 const render = (exported = 'where net = 192.0.2.53/32', more = '', n = 1) => `router id 10.8.0.1${n}; # a comment; {
 protocol device {}
@@ -40,7 +41,7 @@ it.each([
   ['filter { if net !~ [ 10.3.0.0/24{32,32} ] then reject; accept; }', '', '10.3.0.0/24'],
   ['where is_vip()', 'function is_vip() { return net ~ [ 192.0.2.7/32 ]; }', '192.0.2.7/32'],
 ])('finds what `export %s` announces', (exported, more, network) =>
-  expect(readBirdHints(render(exported, more), () => []).prefixes).toMatchObject([{ network }]),
+  expect(bird.read(parseText(bird, render(exported, more))).prefixes).toMatchObject([{ network }]),
 );
 
 it.each([
