@@ -8,9 +8,10 @@ import { buildNodeConfig } from '../provision/build-node-config.ts';
 import { FAULT_KINDS, faultDefinitions } from './definitions.ts';
 import { parseFault } from './parse.ts';
 
-/** Returns the programs that the lab starts on a node. */
+/** Returns the programs that the lab starts on a node, or that were found on a blank one. */
 export function listNodePrograms(lab: Lab, node: LabNode): readonly string[] {
-  return node.isBlank ? [] : Object.keys(buildNodeConfig(lab, node).programs);
+  if (node.isBlank) return (node.programs ?? []).map(({ name }) => name);
+  return Object.keys(buildNodeConfig(lab, node).programs);
 }
 
 /**
@@ -39,6 +40,12 @@ export function parseFaultOrThrow(lab: Lab, text: string): Fault {
   throw usageError('invalid-fault', `${problem}`, '`lab fault` lists every kind of fault');
 }
 
+/** Returns the fault that a text names, if the lab can have it. */
+export function findFault(lab: Lab, text: string): Fault | undefined {
+  const parsed = parseFault(text, lab);
+  return parsed.ok && validateFaultProgram(lab, parsed.value) === undefined ? parsed.value : undefined;
+}
+
 /** Lists every valid fault of one kind by generating candidates and filtering them through the parser. */
 export function listFaultsOfKind(lab: Lab, kind: FaultKind): readonly string[] {
   const { amount } = faultDefinitions[kind];
@@ -52,6 +59,11 @@ export function listFaultsOfKind(lab: Lab, kind: FaultKind): readonly string[] {
 /** Returns every fault that a lab can have. */
 export function listAllFaults(lab: Lab): readonly string[] {
   return FAULT_KINDS.flatMap((kind) => listFaultsOfKind(lab, kind));
+}
+
+/** Returns the fault that takes a whole node away without warning. A reboot would discard what was typed into a blank one. */
+export function formatNodeLoss({ name, isBlank }: LabNode): string {
+  return `${isBlank ? 'cut' : 'kill'}:${name}`;
 }
 
 /** Lists the possible fault targets on a node. */

@@ -1,8 +1,7 @@
 import { LOCAL_BACKEND } from '../../cluster/backend-stand-ins.ts';
 import { reloadsProxy } from '../../cluster/faults/definitions.ts';
-import { listNodePrograms, validateFaultProgram } from '../../cluster/faults/enumerate.ts';
+import { findFault, listNodePrograms } from '../../cluster/faults/enumerate.ts';
 import { createStopFault } from '../../cluster/faults/fault.ts';
-import { parseFault } from '../../cluster/faults/parse.ts';
 import { findServerProgram, losesQuorum, maxServerRemovalMs } from '../../cluster/faults/server-effects.ts';
 import { describeSupply, NOTIFICATION_LOG, withSupplies } from '../../cluster/stand-ins.ts';
 import { getAddressMoveBudget } from '../../core/model/cloud.ts';
@@ -103,12 +102,17 @@ function listSteps(context: ScenarioContext): readonly Step[] {
   ];
 }
 
-/** Returns no step if the lab cannot have the fault. */
-export function createFaultStep(lab: Lab, text: string, options: Partial<FaultStep> = {}): readonly FaultStep[] {
-  const fault = parseFault(text, lab);
-  if (!fault.ok || validateFaultProgram(lab, fault.value)) return [];
+/** Creates a step with one fault, or with several that are active together. Returns none if the lab cannot have one of them. */
+export function createFaultStep(
+  lab: Lab,
+  specs: string | readonly string[],
+  options: Partial<FaultStep> = {},
+): readonly FaultStep[] {
+  const texts = [specs].flat();
+  const [first, ...others] = texts.map((text) => findFault(lab, text)).filter((fault) => fault !== undefined);
+  if (!first || others.length < texts.length - 1) return [];
   const defaults = { flows: 1, expectsSameServer: false, during: [], healed: [], repeat: 1 };
-  return [{ kind: 'fault', faults: [fault.value], ...defaults, ...options }];
+  return [{ kind: 'fault', faults: [first, ...others], ...defaults, ...options }];
 }
 
 function expectCommand(node: string, command: string, title: string, timeoutMs = 0): Expectation {

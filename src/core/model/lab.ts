@@ -45,6 +45,8 @@ export interface Lab {
    * Additional virtual services that the directors have but the lab does not test, in the notation of the IPVS table.
    */
   readonly untestedServices?: readonly string[];
+  /** The servers that must get requests, although no virtual service has them. Only packets can show that. */
+  readonly requiredServers?: readonly RequiredServer[];
   readonly scenario: readonly Step[];
   /** Set if the scenario was derived from the directors' files, so that observed dependencies extend it. */
   readonly hasDerivedScenario?: true;
@@ -75,6 +77,14 @@ export interface Lab {
   readonly labels?: Readonly<Record<string, string>>;
   /** Suppressed lint rules, each with the reason. */
   readonly lintSuppressions?: Readonly<Partial<Record<LintRuleId, string>>>;
+}
+
+export interface RequiredServer {
+  readonly node: string;
+  /** Without it, any port will do. */
+  readonly port?: number;
+  /** Set if it may work without a request being seen: it is a spare, a hash avoids it, or it speaks TLS. */
+  readonly mayBeIdle?: boolean;
 }
 
 /** What a run of `lab test --since` needs to know about both versions. */

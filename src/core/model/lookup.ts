@@ -434,7 +434,7 @@ export function listUnpooledNodes({ nodes }: Pick<Lab, 'nodes'>): readonly LabNo
   return unpooled;
 }
 
-/** Returns whether a lab's services were found on its blank nodes. */
-export function isTypedLab({ scenario }: Lab): boolean {
-  return scenario[0]?.kind === 'typed';
+/** Returns whether a VRRP instance or a routing domain of the lab decides which directors get a service's traffic. */
+export function isVipManaged(lab: Lab, { name, vip }: Pick<Service, 'name' | 'vip'>): boolean {
+  return (findVrrpInstanceByAddress(lab, vip) ?? findRoutingDomain(lab, name)) !== undefined;
 }

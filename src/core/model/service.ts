@@ -133,6 +133,17 @@ export interface Service {
   readonly responseBytes?: number;
   /** The time that a client leaves between its requests, in order to stay below a rate limit. */
   readonly requestPauseMs?: number;
+  readonly unknownTimers?: UnknownTimers;
+}
+
+/** Set if a program whose files lvslab cannot read, such as Pacemaker, moves a service's VIP or chooses its servers. */
+export interface UnknownTimers {
+  /** How long the service may take to come up, or to recover from a change that no known timer bounds. */
+  readonly recoveryMs: number;
+  /** The nodes that can have the VIP, the active one first. */
+  readonly balancers: readonly string[];
+  /** Whether such a program may take a failed server out of service. */
+  readonly checksServers: boolean;
 }
 
 /** A service without a forwarding mode: a proxy, NAT rules or a daemon on the directors serves its VIP. */

@@ -77,7 +77,6 @@ export type Step = StepBase &
     | { readonly kind: 'vrrp'; readonly instance: string }
     | FaultStep
     | ChangeStep
-    | TypedStep
     | { readonly kind: 'check'; readonly expect: Expectation }
     | ({ readonly kind: 'load'; readonly load: Load; readonly durationMs: number } & ServiceSelection)
     | ({ readonly kind: 'idle'; readonly durationMs: number; readonly flow: FlowOutcome } & ServiceSelection)
@@ -90,20 +89,6 @@ export type Step = StepBase &
         readonly replies: number;
       }
   );
-
-/** Checks services that were typed into blank nodes, whose timers lvslab does not know: as they are, or under a fault. */
-export interface TypedStep {
-  readonly kind: 'typed';
-  readonly fault?: Fault;
-  /** Each of these is injected and healed in turn while `fault` is active. */
-  readonly nestedFaults?: readonly Fault[];
-  /** How long the services may take to come up or to recover. */
-  readonly timeoutMs: number;
-  /** The servers that the balancers' files name. Without a port, any will do. */
-  readonly servers: readonly { readonly address: string; readonly port?: number }[];
-  /** Set if the configuration has spare servers, routes or TLS to its servers, so that no request may be seen to reach one. */
-  readonly mayHaveIdleServers: boolean;
-}
 
 /** The services that a step's options apply to: those with these names, those of a VIP, or else all. */
 export interface ServiceSelection {
@@ -157,7 +142,6 @@ export interface FaultStep extends ServiceSelection, DamageLimits {
 
 /** Returns all faults that a step injects. */
 export function listStepFaults(step: Step): readonly Fault[] {
-  if (step.kind === 'typed') return step.fault ? [step.fault, ...(step.nestedFaults ?? [])] : [];
   return step.kind === 'fault' ? [...step.faults, ...(step.interruption ? [step.interruption.fault] : [])] : [];
 }
 

@@ -2,7 +2,8 @@
 // for any program. The kinds of the nodes say what is intended: every real server serves, and every director can take over.
 
 import { isDeepStrictEqual } from 'node:util';
-import { listNodePrograms, parseFaultOrThrow } from '../../cluster/faults/enumerate.ts';
+import { createFaultStep } from '../../config/derive/scenario.ts';
+import { listUnpredictedFaults } from '../../config/derive/unknown-timers.ts';
 import { describeCustomApp } from '../../core/model/derived-services.ts';
 import { PROTOCOLS, SCHEDULERS } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
@@ -17,11 +18,9 @@ import {
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { isVirtualService, type RealServer, type Service, type VirtualService } from '../../core/model/service.ts';
-import type { TypedStep } from '../../core/model/step.ts';
 import type { FileFinding } from '../../core/model/user-files.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
-import { formatList } from '../../core/text/format.ts';
-import { uniqueBy } from '../../core/util/lists.ts';
+import { groupBy, uniqueBy } from '../../core/util/lists.ts';
 import { createAdmin } from '../../deploy/faults/node.ts';
 import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import { parseLinks, parseUnits, readMachine, type Sections } from '../../deploy/machines/state.ts';
@@ -178,86 +177,14 @@ function listTypedServices(lab: Lab, balancers: readonly Machine[]): readonly Se
   );
 }
 
-/** Lists the cuts of single links that carry traffic. A segment that only the directors are on is for their heartbeat. */
-function listLinkFaults(lab: Lab, directors: readonly LabNode[]): readonly string[] {
-  const listSegments = (node: LabNode) => node.interfaces.map(({ segment }) => segment);
-  const segments = new Set(lab.nodes.filter((node) => !directors.includes(node)).flatMap(listSegments));
-  return [...segments].flatMap((segment) =>
-    directors
-      .filter((node) => node.interfaces[1] && listSegments(node).includes(segment))
-      .map(({ name }) => `cut:${name}@${segment}`),
-  );
-}
-
-/** Lists the faults that the cluster must survive, and what is left out. None of them reboots a node, which would lose typed state. */
-function planFaults(lab: Lab, machines: readonly Machine[], services: readonly Service[]) {
-  const hasVip = (machine: Machine) => services.some(({ vip }) => holds(machine, vip));
-  // The active one comes first, so that its successor is active at its own turn if the VIP does not return.
-  const balancers = listBalancers(machines).toSorted((a, b) => Number(hasVip(b)) - Number(hasVip(a)));
-  const servers = lab.nodes.filter((n) => n.kind === 'realserver' && !balancers.some(({ node }) => node === n));
-  const hints = readHints(balancers);
-  const backendPorts = [...hints.servers, ...listTableRows(balancers)].map(({ port }) => port);
-  const listPrograms = (node: LabNode, ports: readonly (number | undefined)[]) => {
-    const machine = machines.find((one) => one.node === node);
-    if (!machine) return listNodePrograms(lab, node).map((unit) => ({ unit, port: node.serve[0]?.port }));
-    return prefer(listListeners(machine), ({ port }) => ports.includes(port));
-  };
-  const toFault = ({ name }: LabNode, unit?: string) => (unit ? `stop:${name}/${unit}` : `cut:${name}`);
-  // A server is redundant if another has its program or its port.
-  const programs = servers.flatMap((node) => listPrograms(node, backendPorts).map((program) => ({ ...program, node })));
-  const serverFaults = programs
-    .filter((a) => programs.some((b) => a.node !== b.node && (a.unit === b.unit || a.port === b.port)))
-    .map(({ node, unit }) => toFault(node, unit));
-  const isStatic =
-    !hints.managesTable &&
-    services.every(({ vip, port }) =>
-      balancers.some(({ table }) => table.some((entry) => entry.address === vip && entry.port === port)),
-    );
-  const redundant = balancers[1] ? balancers : [];
-  const proxyFaults = redundant.flatMap((machine) =>
-    listListeners(machine).flatMap(({ unit, port }) =>
-      services.some((s) => s.port === port) ? toFault(machine.node, unit) : [],
-    ),
-  );
-  const poolFaults = isStatic ? [] : [...new Set(serverFaults)];
-  const directorFaults = redundant.map(({ node }) => toFault(node));
-  const linkFaults = listLinkFaults(
-    lab,
-    redundant.map(({ node }) => node),
-  );
-  const faults = [...new Set([...poolFaults, ...directorFaults, ...linkFaults, ...proxyFaults])];
-  const parse = (text: string) => parseFaultOrThrow(lab, text);
-  // VRRP needs no quorum, so either of two backups must be able to serve alone.
-  const hasTwoVrrpBackups = balancers.length === 3 && services.every(({ vip }) => hints.vips.includes(vip));
-  const backupFaults = hasTwoVrrpBackups ? directorFaults.slice(1) : [];
-  // A backup's health checks show only while it has the traffic.
-  const steps = faults.map((text) => ({
-    fault: parse(text),
-    ...(text === directorFaults[0] && { nestedFaults: [...poolFaults, ...backupFaults].map(parse) }),
-  }));
-  const spared = servers.flatMap(({ name }) => (faults.some((fault) => fault.split(/[:/]/)[1] === name) ? [] : name));
-  const reason = isStatic ? 'lvslab found no health check for the table' : 'no other server can replace it';
-  const disabled = machines.flatMap(({ node, state }) =>
-    parseUnits(state).flatMap((u) => (u.subState === 'running' && !u.isEnabled ? `${u.name} on ${node.name}` : [])),
-  );
-  const untested = [
-    `reboots, which lose what is not in a file${disabled[0] ? `; not enabled: ${formatList(disabled)}` : ''}`,
-    ...(servers[0] ? [] : ['the servers behind the directors, if any: no other node has `kind: realserver`']),
-    ...[...new Set(hints.statisticsPorts)].map(
-      (port) => `port ${port}, on which HAProxy has statistics and no backend`,
-    ),
-    ...(balancers[2] && !hasTwoVrrpBackups
-      ? ['the loss of two directors at once, so a second backup may never get traffic']
-      : []),
-    ...(hasTwoVrrpBackups && poolFaults[0] ? ['the health checks of the second backup'] : []),
-    ...(spared[0] ? [`the failure of ${formatList(spared)}: ${reason}`] : []),
-    ...(faults[0]
-      ? [
-          'open connections, and whether the outages fit your timers: run `lab test` on the configuration files for that',
-        ]
-      : []),
-  ];
-  return { steps, untested };
+/** Returns a blank node with the programs that listen on it. */
+function withPrograms(node: LabNode, machines: readonly Machine[]): LabNode {
+  const machine = machines.find((one) => one.node === node);
+  if (!machine) return node;
+  const programs = [...groupBy(listListeners(machine), ({ unit }) => unit ?? '')]
+    .filter(([name]) => name !== '')
+    .map(([name, own]) => ({ name, command: '', ready: own.map(({ protocol, port }) => `${protocol}:${port}`) }));
+  return { ...node, programs };
 }
 
 /** Reports the ports that have statistics and no backend, unless that is known to be intended. */
@@ -299,24 +226,36 @@ export function withTypedServices(lab: Lab, machines: readonly Machine[]): Lab {
       });
     }
   if (!services[0] && !findings[0]) return lab;
-  const { servers, mayHaveIdleServers } = readHints(listBalancers(machines));
+  const balancers = listBalancers(machines);
+  const { servers, mayHaveIdleServers: mayBeIdle, managesTable } = readHints(balancers);
   const usesBgp = machines.some(({ state }) => state['listeners']?.some((line) => line.includes(':179 ')));
-  const step: TypedStep = {
-    kind: 'typed',
-    timeoutMs: usesBgp ? BGP_RECOVERY_TIMEOUT_MS : RECOVERY_TIMEOUT_MS,
-    servers: servers.filter(({ address }) => !address.startsWith('127.')),
-    mayHaveIdleServers: mayHaveIdleServers || entries.length > 0,
-  };
-  const { steps, untested } = planFaults(lab, machines, services);
+  const timed = services.map((service) => {
+    const active = balancers.toSorted((a, b) => Number(holds(b, service.vip)) - Number(holds(a, service.vip)));
+    const unknownTimers = {
+      recoveryMs: usesBgp ? BGP_RECOVERY_TIMEOUT_MS : RECOVERY_TIMEOUT_MS,
+      balancers: active.map(({ node }) => node.name),
+      checksServers: managesTable || !isVirtualService(service),
+    };
+    return { ...service, unknownTimers, ...(isVirtualService(service) && { suspends: 'table' }) };
+  });
+  const requiredServers = lab.nodes
+    .filter((node) => node.kind === 'realserver' && !balancers.some((machine) => machine.node === node))
+    .map((node) => {
+      const port = servers.find(({ address }) => hasAddress(node, address))?.port;
+      return { node: node.name, mayBeIdle, ...(port && { port }) };
+    });
   const { startsUnconfigured: _, ...rest } = lab;
-  return {
+  const found: Lab = {
     ...rest,
-    services: services.filter(isVirtualService),
-    blackBoxServices: services.filter((service) => !isVirtualService(service)),
+    nodes: lab.nodes.map((node) => withPrograms(node, machines)),
+    services: (timed as Service[]).filter(isVirtualService),
+    blackBoxServices: timed.filter((service) => !isVirtualService(service)),
+    requiredServers,
     findings,
-    caveats: { ...lab.caveats, untested: [...(lab.caveats?.untested ?? []), ...untested] },
-    scenario: [step, ...(services[0] ? steps : []).map((faultStep) => ({ ...step, ...faultStep }))],
   };
+  const contracts = services.map(({ name }) => ({ kind: 'contract', service: name }) as const);
+  const faults = listUnpredictedFaults(found).flatMap((texts) => createFaultStep(found, texts));
+  return { ...found, scenario: [...contracts, ...faults] };
 }
 
 /** Returns whether a daemon may still be about to add a VIP, a service or a real server. */

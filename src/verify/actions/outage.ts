@@ -115,8 +115,9 @@ export function mustRecover({ lasting, budget }: Damage): boolean {
 }
 
 /** Returns whether a UDP flow must resume. */
-function awaitsStream({ budget, streamBudget, flow }: Damage): boolean {
+function awaitsStream({ service, budget, streamBudget, flow }: Damage): boolean {
   if (flow === 'survives') return true;
+  if (service.unknownTimers) return false;
   return streamBudget ? streamBudget.ms <= MAX_STREAM_WAIT_MS : budget !== undefined;
 }
 

@@ -29,6 +29,7 @@ import { waitForAddressMoves } from './floating-addresses.ts';
 import { waitForBonds } from './node-state.ts';
 import { waitForProxyServers } from './proxies.ts';
 import { waitForRoutingSessions } from './routing.ts';
+import { MIN_UPTIME_MS, waitForUnknownTimers } from './unknown-timers.ts';
 
 /** The state of keepalived's checker process on a director. */
 export interface DirectorCheckers {
@@ -238,4 +239,5 @@ export async function waitForLab(testbed: Testbed): Promise<void> {
   const startupMs = lab.services.some((s) => s.hasCustomServers) ? CUSTOM_STARTUP_MS : LISTEN_TIMEOUT_MS;
   await testbed.waitUntil(hasResponded, startupMs + PROBE_INTERVAL_MS * series.length);
   await testbed.probes.setRates({ series });
+  await waitForUnknownTimers(testbed, MIN_UPTIME_MS.afterStart);
 }

@@ -21,7 +21,7 @@ import {
   maxHealthSettleMs,
   SCHEDULING_MARGIN_MS,
 } from '../prediction/budget.ts';
-import { BOND_RECOVERY, NEIGHBOUR_RETRY } from '../prediction/damage.ts';
+import { BOND_RECOVERY, NEIGHBOUR_RETRY, predictDamage } from '../prediction/damage.ts';
 import { listFaultNodes, listTrackedInstances, type Phase, reconnectsDirector } from '../prediction/phases.ts';
 import {
   getObservationMs,
@@ -36,6 +36,7 @@ import { waitForAddressMoves } from './floating-addresses.ts';
 import { waitForBonds } from './node-state.ts';
 import { waitForFailingServers, waitForServerState } from './proxies.ts';
 import { getCheckerReadPauseMs, maxFirstResultMs, readServiceCheckers, waitForRoutes } from './readiness.ts';
+import { MIN_UPTIME_MS, waitForUnknownTimers } from './unknown-timers.ts';
 
 /** Ends the current window of the probes, and begins the next. */
 export async function closeWindow(testbed: Testbed, isUnwatched = false): Promise<void> {
@@ -102,6 +103,8 @@ export function createSettleAction(phase: Phase): Action<readonly string[]> {
     await testbed.waitUntil(isSettled, timeoutMs);
     await waitForAddressMoves(testbed);
     await waitForServerState(testbed, phase);
+    const recovering = predictDamage(phase).filter(({ lasting }) => !lasting);
+    await waitForUnknownTimers(testbed, heals ? MIN_UPTIME_MS.afterStart : MIN_UPTIME_MS.afterFault, recovering);
     // The first health checks of a new master, or the last ones of an isolated one, can still change where traffic goes.
     const checked = lab.services.filter((s) => reconnectsDirector(phase) || (s.suspends && phase.failovers[0]));
     if (checked[0]) {

@@ -149,8 +149,9 @@ export function getEgressSegment(node: LabNode, address: string): string {
  * backups suspend the service or its health checks.
  */
 export function getHealthCheckingDirectors(recording: Recording, service: VirtualService): readonly LabNode[] {
-  const vrrp = service.suspends && findVrrpInstanceByAddress(recording.lab, service.vip);
-  if (!vrrp) return getDirectors(recording.lab);
+  if (!service.suspends) return getDirectors(recording.lab);
+  const vrrp = findVrrpInstanceByAddress(recording.lab, service.vip);
+  if (!vrrp) return getActiveDirectors(recording, service);
   const masters = getCurrentMasters(recording, vrrp);
   return getDirectors(recording.lab).filter((d) => masters.includes(d.name));
 }

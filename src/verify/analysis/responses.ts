@@ -46,7 +46,9 @@ export function findBaseline(recording: Recording, { name }: Service): Recording
 /** Summarizes the successful requests to a healthy service. */
 export function computeBaseline(lab: Lab, service: Service, requests: readonly RequestResult[]) {
   const count = <T>(values: readonly T[], value: T) => values.filter((other) => other === value).length;
-  const statuses = requests.map((r) => r.status);
+  // If some servers have the page, those without it are at fault, however many they are.
+  const successes = requests.filter((r) => r.status < 400);
+  const statuses = (successes.length > 0 ? successes : requests).map((r) => r.status);
   const status = statuses.reduce((a, b) => (count(statuses, b) > count(statuses, a) ? b : a));
   const allDigests = requests.flatMap(({ digest, server }) => (isBuiltInServer(lab, server) ? [] : (digest ?? [])));
   const digests = [...new Set(allDigests)];

@@ -35,6 +35,7 @@ import {
   getRoutingDomains,
   getServiceVrrpInstances,
   getVrrpMember,
+  listServices,
 } from '../../core/model/lookup.ts';
 import { isBgp, isOspf, isStatic, type RoutingDomain } from '../../core/model/routing-protocols.ts';
 import { dropsClientsWhenDrained } from '../../core/model/scheduling.ts';
@@ -445,4 +446,18 @@ export function getUdpFlowBudget(lab: Lab, service: Service, fault: Fault, budge
 export function getHealthRecoveryBudget(service: Service): Budget | undefined {
   const { health } = isVirtualService(service) ? service : {};
   return health && createBudget('real server recovery', maxRecoveryAfterPartitionMs(health));
+}
+
+/** How long a proxy may take to use a server again. nginx leaves a failed one out for 10 s (fail_timeout). */
+const PROXY_RECOVERY_MS = 15_000;
+
+/** Returns how long a server that no virtual service has may take to get requests again after it has recovered. */
+export function maxServerReturnMs(lab: Lab): number {
+  const unknownMs = listServices(lab).map(({ unknownTimers }) => unknownTimers?.recoveryMs ?? 0);
+  return Math.max(PROXY_RECOVERY_MS + (lab.proxyTimers?.recoveryMs ?? 0), ...unknownMs);
+}
+
+/** Returns the limit of an outage that no known timer bounds, if the service has one. */
+export function getUnknownTimersBudget({ unknownTimers }: Service): Budget | undefined {
+  return unknownTimers && { ms: unknownTimers.recoveryMs, description: 'lvslab cannot read the timers' };
 }

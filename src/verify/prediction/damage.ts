@@ -19,14 +19,13 @@ import type { FlowOutcome } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findBonds,
-  findRoutingDomain,
-  findVrrpInstanceByAddress,
   getAnyService,
   getDirectors,
   getNode,
   getServiceVrrpInstances,
   getVrrpMemberNames,
   isDirector,
+  isVipManaged,
 } from '../../core/model/lookup.ts';
 import { type BlackBoxService, getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
 import { type AllowedOutage, type Fault, type FaultStep, getServiceOutage, isSelected } from '../../core/model/step.ts';
@@ -43,6 +42,7 @@ import {
   getTakeoverBudget,
   getTrackerBudget,
   getUdpFlowBudget,
+  getUnknownTimersBudget,
   getWithdrawalBudget,
 } from './budget.ts';
 import {
@@ -195,7 +195,7 @@ function predictBudget(phase: Phase, series: ProbeSeries, continues: boolean): B
   const isRelated = continues || isOnPath(lab, fault, { ...series, service });
   let budget: Budget | undefined = createZeroBudget('the fault is not on its path');
   if (isRelated) budget = heals ? getRecoveryBudget(phase, service, continues) : getOutageBudget(phase, service);
-  if (!interrupted) return budget;
+  if (!interrupted) return budget ?? getUnknownTimersBudget(service);
   // The two outages can follow each other, with a time between them that neither bounds.
   const recovery = predictBudget(interrupted, series, continues);
   return budget?.ms === 0 && recovery?.ms === 0 && !interrupted.failovers[0] ? budget : undefined;
@@ -252,6 +252,7 @@ function getRecoveryBudget(phase: Phase, service: Service, continues: boolean): 
   const { lab, fault, failovers, step, active } = phase;
   const { losslessReason, maySkipGarpOnRecovery, healsByRestart } = faultDefinitions[fault.kind];
   if (losslessReason && !continues) return createZeroBudget(losslessReason);
+  if (service.unknownTimers) return undefined;
   const instances = getServiceVrrpInstances(lab, service);
   const isBounded = !continues && getOutageBudget(phase, service) !== undefined;
   if (!isBounded && dependsOnUserPrograms(lab, service) && (continues || !instances[0])) return undefined;
@@ -286,8 +287,7 @@ function getRecoveryBudget(phase: Phase, service: Service, continues: boolean): 
 
 /** Returns whether programs with unknown timers decide where a service's requests go: a proxy, or whatever moves its VIP. */
 export function dependsOnUserPrograms(lab: Lab, service: Service): boolean {
-  const isManaged = findVrrpInstanceByAddress(lab, service.vip) ?? findRoutingDomain(lab, service.name);
-  return !isVirtualService(service) || (!isManaged && getDirectors(lab).length > 1);
+  return !isVirtualService(service) || (!isVipManaged(lab, service) && getDirectors(lab).length > 1);
 }
 
 function createZeroBudget(description: string): Budget {

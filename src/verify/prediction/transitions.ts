@@ -14,6 +14,7 @@ import {
   getPreferredMasters,
   getRoutingDomains,
   getVrrpMemberNames,
+  listServices,
   parseRealServerKey,
 } from '../../core/model/lookup.ts';
 import { listNextHops, listStandbys, type RoutingDomain } from '../../core/model/routing-protocols.ts';
@@ -86,7 +87,9 @@ export function listLastingTransitions(phase: Phase): readonly TransitionPattern
 export function listPermittedTransitions(phase: Phase): readonly TransitionPattern[] {
   const { lab, fault, heals, withdrawals, interrupted, step } = phase;
   const masters = listMasterTransitions(phase);
-  const affected = lab.services.filter((s) => (s.suspends && masters[0]) || losesQuorum(s, fault.node));
+  const affected = lab.services.filter(
+    (s) => s.unknownTimers || (s.suspends && masters.length > 0) || losesQuorum(s, fault.node),
+  );
   const domains = withdrawals.map((w) => w.domain);
   const unpredicted = [...step.during, ...step.healed].filter((e) => !isPredicted(phase, e));
   const permitNextHop = (director: string, isUp: boolean) =>
@@ -219,6 +222,9 @@ function canFailHealthCheck(lab: Lab, { kind, node, amount = '' }: Fault, { time
  */
 const PROXY_CYCLE_MS = { healthy: 6000, withFailedServer: 12_000 };
 
+/** For a program whose files lvslab cannot read. Pacemaker's agents and ldirectord are usually set up to check this often. */
+const UNKNOWN_CYCLE_MS = 10_000;
+
 /**
  * Returns how long a state must last until every health check and tracker has run once in it. A health check that has
  * then begun to fail extends the wait by its retries.
@@ -238,6 +244,7 @@ export function getTimerCycleMs(
           lab.proxyTimers?.removalMs ??
           PROXY_CYCLE_MS[hasFailedServer ? 'withFailedServer' : 'healthy'])
       : 0,
+    listServices(lab).some(({ unknownTimers }) => unknownTimers) ? UNKNOWN_CYCLE_MS : 0,
     ...[...declared, ...checks].map(({ intervalMs, timeoutMs, pages }) => Math.max(1, pages) * intervalMs + timeoutMs),
     ...lab.vrrp.map(({ trackerDelayMs = 0 }) => trackerDelayMs),
   );

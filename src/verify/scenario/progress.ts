@@ -9,13 +9,11 @@ import { getTimerCycleMs, WATCH_MS } from '../prediction/transitions.ts';
 /** The real time that it takes to check one service, and that a second of waiting takes in virtual time. */
 const SERVICE_MS = 300;
 const VIRTUAL_SECOND_MS = 100;
-const TYPED_STEP_MS = 45_000;
 /** Until a run has lasted this long, its own pace counts for less than these figures. */
 const WARMUP_MS = 10_000;
 
 function estimateStepMs(lab: Lab, step: Step, isVirtual: boolean): number {
   const toRealMs = (waitMs: number) => (isVirtual ? (waitMs / 1000) * VIRTUAL_SECOND_MS : waitMs);
-  if (step.kind === 'typed') return TYPED_STEP_MS * (1 + (step.nestedFaults?.length ?? 0));
   if (step.kind !== 'fault') return SERVICE_MS + toRealMs(step.kind === 'idle' ? step.durationMs : 0);
   const phaseMs = toRealMs(WATCH_MS + getTimerCycleMs(lab)) + SERVICE_MS * Math.sqrt(listServices(lab).length);
   return step.repeat * listPhases(lab, step).length * phaseMs;

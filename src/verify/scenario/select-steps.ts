@@ -8,7 +8,7 @@ import { declareStepChecks, getStepHandler } from '../steps/plan.ts';
 /**
  * Returns the lab with only the steps that match a pattern, or undefined if none do. The pattern is tested against `LAB
  * STEP` and, for each check, `LAB STEP ID SUBJECT`. `name` is the lab's name in reports. A lab whose steps come from its
- * blank nodes is returned as it is, for `grepTypedLab`.
+ * blank nodes is returned as it is, until those have been read.
  */
 export function grepLab(lab: Lab, pattern: RegExp, name = lab.name): Lab | undefined {
   if (needsTypedDiscovery(lab)) return lab;
@@ -18,16 +18,6 @@ export function grepLab(lab: Lab, pattern: RegExp, name = lab.name): Lab | undef
     return [title, ...checks].some((text) => pattern.test(text));
   });
   return scenario.length > 0 ? { ...lab, scenario } : undefined;
-}
-
-/**
- * Like `grepLab`, but keeps the first step, which waits for the cluster.
- * @throws Failure if no step matches.
- */
-export function grepTypedLab(lab: Lab, pattern: RegExp): Lab {
-  const matching = grepLab(lab, pattern)?.scenario;
-  if (!matching) throw createNoMatchFailure(pattern.source, 1);
-  return { ...lab, scenario: lab.scenario.filter((step, i) => i === 0 || matching.includes(step)) };
 }
 
 /** Creates the error for a `--grep` that selects nothing. */

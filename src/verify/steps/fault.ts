@@ -1,8 +1,8 @@
 import { faultDefinitions, reloadsProxy } from '../../cluster/faults/definitions.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getNode, listServices, requireDefined } from '../../core/model/lookup.ts';
+import { getNode, isVipManaged, listServices, requireDefined } from '../../core/model/lookup.ts';
 import { listStickyServices } from '../../core/model/scheduling.ts';
-import { isVirtualService } from '../../core/model/service.ts';
+import { isVirtualService, type Service } from '../../core/model/service.ts';
 import type { Fault, FaultStep, StepOf } from '../../core/model/step.ts';
 import { isSelected } from '../../core/model/step.ts';
 import { formatList } from '../../core/text/format.ts';
@@ -409,9 +409,17 @@ function getPhaseRules(
     ...(state.hasSplitBrain
       ? [`clients that resolve a VIP again${state.description}: two directors hold it (split_brain)`]
       : []),
+    ...(mayFailBackLater(phase) ? [`a later failback to ${phase.fault.node}: lvslab cannot read the timers`] : []),
     ...(phase.heals && !phase.active[0] ? listUntested(lab, phase.step) : []),
   ];
   return { series: damages, getExcuse, explainedBy, findUnexpected, description: state.description, untested };
+}
+
+/** Returns whether a node has returned to a cluster that no known protocol controls. */
+function mayFailBackLater({ lab, fault, heals }: Phase): boolean {
+  const isUnpredicted = (service: Service) =>
+    service.unknownTimers?.balancers.includes(fault.node) && !isVipManaged(lab, service);
+  return heals && listServices(lab).some(isUnpredicted);
 }
 
 function describeFaultStep(lab: Lab, step: FaultStep): string {

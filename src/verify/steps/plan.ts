@@ -9,7 +9,6 @@ import { contractStepHandler, snatStepHandler, vrrpStepHandler } from './contrac
 import { faultStepHandler } from './fault.ts';
 import type { StepHandler } from './step-handler.ts';
 import { arpStepHandler, idleStepHandler, loadStepHandler, persistenceStepHandler } from './traffic.ts';
-import { typedStepHandler } from './typed.ts';
 import { withClusterChecks } from './watch.ts';
 
 /** A stage whose checks have keys. A key identifies a check within its step in the recording. */
@@ -71,7 +70,6 @@ const STEP_HANDLERS: { readonly [K in Step['kind']]: StepHandler<StepOf<K>> } = 
   vrrp: vrrpStepHandler,
   fault: faultStepHandler,
   change: changeStepHandler,
-  typed: typedStepHandler,
   check: {
     title: (lab, { expect }) => describeExpectation(lab, expect),
     plan: (lab, { expect }) => [planExpectation(lab, expect, 'check')],

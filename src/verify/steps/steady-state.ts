@@ -2,13 +2,7 @@ import { faultDefinitions } from '../../cluster/faults/definitions.ts';
 import { findSplitBrainInstances } from '../../cluster/faults/failovers.ts';
 import { listExpectedClients } from '../../core/model/client-addresses.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import {
-  findRoutingDomain,
-  getPrimaryClient,
-  getServiceVrrpInstances,
-  isTypedLab,
-  listServices,
-} from '../../core/model/lookup.ts';
+import { findRoutingDomain, getPrimaryClient, getServiceVrrpInstances, listServices } from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
 import { type BlackBoxService, getRealServers, isVirtualService } from '../../core/model/service.ts';
 import type { Fault } from '../../core/model/step.ts';
@@ -26,6 +20,7 @@ import {
   planClientsCheck,
   planProxiedServersCheck,
 } from '../checks/availability/reachability.ts';
+import { planServerUseCheck } from '../checks/availability/server-use.ts';
 import type { Check, GetTraffic, Prerequisite, Stage } from '../checks/check.ts';
 import { withPrerequisites, withProbesPaused } from '../checks/check.ts';
 import { buildModeChecks } from '../checks/forwarding/mode.ts';
@@ -90,6 +85,8 @@ export function planSteadyState(
         withProbesPaused(planServiceChecks(lab, slowed, getClients(service), state, extend)),
       );
     }),
+    // It sends requests to all services, so it follows the last.
+    services.some(({ name }) => name === listServices(lab).at(-1)?.name) ? planServerUseCheck(lab, state) : {},
     { checks: [...instances.map((vrrp) => buildStandbyCheck(vrrp, state)), ...groups] },
   ];
 }
@@ -160,14 +157,10 @@ function planServiceChecks(
     ...(domain ? [planEcmpCheck(lab, domain, service)] : []),
   ];
   const large = isSampled ? {} : { ...planLargeTransferCheck(lab, service, clients, state), requires: [works] };
-  // Responses of blank servers do not name them, so `cluster.servers` reads the packets instead.
   if (!isVirtualService(service))
     return [
       first,
-      ...withPrerequisites(
-        [works],
-        [...otherClients, isTypedLab(lab) ? {} : planProxiedServersCheck(service, send, state)],
-      ),
+      ...withPrerequisites([works], [...otherClients, planProxiedServersCheck(service, send, state)]),
       large,
     ];
   const sendToMissed: typeof send = {

@@ -301,8 +301,6 @@ function planCommandWait(lab: Lab, index: number): readonly Stage[] {
 
 /** Surrounds a step's own stages with those that watch the whole lab. */
 export function withClusterChecks(lab: Lab, step: Step, ownStages: readonly Stage[]): readonly Stage[] {
-  // The invariants need predictions, and those need timers.
-  if (step.kind === 'typed') return ownStages;
   const index = Math.max(0, lab.scenario.indexOf(step));
   const next = lab.scenario[index + 1];
   const startsEmpty = isContract(step) || (lab.startsUnconfigured && step.kind === 'check');

@@ -1,6 +1,6 @@
 import { losesQuorum } from '../../../cluster/faults/server-effects.ts';
 import { SOURCE_ADDRESS_COUNT } from '../../../core/model/client-addresses.ts';
-import { getDirectors, getNode, getRealServerName, isTypedLab } from '../../../core/model/lookup.ts';
+import { getDirectors, getNode, getRealServerName } from '../../../core/model/lookup.ts';
 import { getSchedulableServers } from '../../../core/model/scheduling.ts';
 import {
   type BlackBoxService,
@@ -33,6 +33,7 @@ import {
   REQUESTS_PER_BATCH,
   wasServerReached,
 } from '../../analysis/traffic.ts';
+import { maxServerReturnMs } from '../../prediction/budget.ts';
 import { listFaultNodes } from '../../prediction/phases.ts';
 import type { State } from '../../prediction/state.ts';
 import { PROBE_TIMEOUT_MS } from '../../recording/entries.ts';
@@ -43,8 +44,6 @@ type Batches = readonly RequestBatch[];
 
 /** Enough for a round-robin scheduler to reach every real server of a small service. */
 const MAX_REQUESTS_PER_CLIENT = 8;
-/** How long a proxy may take to use a server again. nginx leaves a failed one out for 10 s (fail_timeout). */
-const PROXY_RECOVERY_MS = 15_000;
 const BATCHES_PER_RECOVERY = 12;
 
 /** Passes if every request got the expected response. */
@@ -93,11 +92,11 @@ export function buildResponseCheck(
         actual: `${service.name} accepts requests, but replies in none of the protocols that lvslab tried; if it works, declare the service with request.data, or with app: connect`,
         final: true,
       };
-    if (result.verdict === 'passed' && isTypedLab(recording.lab) && findBaseline(recording, service)?.status === 400)
+    if (result.verdict === 'passed' && findUnstatedStatus(recording, service) === 400)
       return {
         verdict: 'inconclusive',
         actual:
-          'every request gets status 400, as when only one side uses TLS or the PROXY protocol; if that is intended, declare the service',
+          'every request gets status 400, as when only one side uses TLS or the PROXY protocol; if that is intended, declare the service with that response.status',
         final: true,
       };
     const untested = listUntestedContent(recording, service);
@@ -108,16 +107,20 @@ export function buildResponseCheck(
   return { id: 'service.responds', subject: service.name, expected, evaluate };
 }
 
+/** Returns the HTTP status that a service had at the start, unless the lab file states which one it must have. */
+function findUnstatedStatus(recording: Recording, service: Service): number | undefined {
+  if (!speaksHttp(service) || service.response?.status !== undefined) return undefined;
+  return findBaseline(recording, service)?.status;
+}
+
 /** Lists what a service's responses may get wrong without failing a check. */
 function listUntestedContent(recording: Recording, service: Service): readonly string[] {
   const { name, app, request, response } = service;
   const baseline = findBaseline(recording, service);
   const isCompared = baseline && !response?.contains;
+  const status = findUnstatedStatus(recording, service) ?? 0;
   return [
-    baseline &&
-      baseline.status > 400 &&
-      isTypedLab(recording.lab) &&
-      `a page of ${name}: / has status ${baseline.status}`,
+    status > 400 && `a page of ${name}: ${request?.path ?? '/'} has status ${status}`,
     isCompared && !baseline.digests && `the content of ${name}, which varies; set response.contains`,
     isCompared &&
       (baseline.digests?.length ?? 0) > 1 &&
@@ -249,11 +252,12 @@ export function planProxiedServersCheck(
       return { verdict: 'inconclusive', actual, final: true };
     }
     const actual = 'the responses do not name a server';
+    if (lab.requiredServers) return { verdict: 'measured', actual };
     const untested = [`which servers respond for ${service.name}: ${actual} (X-Lab-Server)`];
     return { verdict: 'measured', actual, untested };
   };
   const expected = `connections reach ${service.servers ? formatList(service.servers) : 'every server that responded at the start'}`;
-  const waitMs = PROXY_RECOVERY_MS + recoveryMs;
+  const waitMs = maxServerReturnMs(lab);
   return { actions: [send], checks: [{ id: 'service.servers', subject: service.name, expected, waitMs, evaluate }] };
 }
 

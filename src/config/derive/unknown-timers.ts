@@ -1,0 +1,74 @@
+// The default steps for services that programs without a reader control. The kinds of the nodes say what is intended: every real
+// server serves, and every director can take over.
+
+import { formatNodeLoss, listNodePrograms } from '../../cluster/faults/enumerate.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { getNode, isVipManaged, listServices } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import { getRealServers, type Service } from '../../core/model/service.ts';
+
+/** A program that listens on a server. */
+interface ServerProgram {
+  readonly node: LabNode;
+  readonly name: string;
+  readonly ports: readonly number[];
+}
+
+/** Lists the programs of a server that listen on the ports to which requests go, or else all that listen. */
+function listServerPrograms(lab: Lab, node: LabNode, usedPorts: readonly (number | undefined)[]): ServerProgram[] {
+  const listPorts = (name: string) => {
+    const ready = node.programs?.find((program) => program.name === name)?.ready;
+    return ready?.map((condition) => Number(condition.split(':')[1])) ?? node.serve.map(({ port }) => port);
+  };
+  const listening = listNodePrograms(lab, node)
+    .map((name) => ({ node, name, ports: listPorts(name) }))
+    .filter(({ ports }) => ports.length > 0);
+  const used = listening.filter(({ ports }) => ports.some((port) => usedPorts.includes(port)));
+  return used.length > 0 ? used : listening;
+}
+
+/** Stops each program of a server for which another server has a replacement: the same program, or one on the same port. */
+function listServerFaults(lab: Lab, services: readonly Service[]): readonly string[] {
+  if (!services.some(({ unknownTimers }) => unknownTimers?.checksServers)) return [];
+  const servers = [...services.flatMap(getRealServers), ...(lab.requiredServers ?? [])];
+  const usedPorts = servers.map(({ port }) => port);
+  const nodes = lab.nodes.filter(
+    ({ name, kind }) => kind === 'realserver' && servers.some(({ node }) => node === name),
+  );
+  const programs = nodes.flatMap((node) => listServerPrograms(lab, node, usedPorts));
+  const canReplace = (a: ServerProgram, b: ServerProgram) =>
+    a.node !== b.node && (a.name === b.name || a.ports.some((port) => b.ports.includes(port)));
+  return programs
+    .filter((program) => programs.some((other) => canReplace(other, program)))
+    .map(({ node, name }) => `stop:${node.name}/${name}`);
+}
+
+/** Cuts each single link that carries traffic. A segment that only the balancers are on is for their heartbeat. */
+function listLinkFaults(lab: Lab, balancers: readonly LabNode[]): readonly string[] {
+  const listSegments = (node: LabNode) => node.interfaces.map(({ segment }) => segment);
+  const segments = new Set(lab.nodes.filter((node) => !balancers.includes(node)).flatMap(listSegments));
+  return [...segments].flatMap((segment) =>
+    balancers
+      .filter((node) => node.interfaces.length > 1 && listSegments(node).includes(segment))
+      .map(({ name }) => `cut:${name}@${segment}`),
+  );
+}
+
+function listBalancers(lab: Lab, services: readonly Service[]): readonly LabNode[] {
+  const names = new Set(services.flatMap(({ unknownTimers }) => unknownTimers?.balancers ?? []));
+  return names.size > 1 ? [...names].map((name) => getNode(lab, name)) : [];
+}
+
+/** Lists the faults of each step. Those of one step are active together. */
+export function listUnpredictedFaults(lab: Lab): readonly (readonly string[])[] {
+  const services = listServices(lab).filter(({ unknownTimers }) => unknownTimers);
+  const serverFaults = listServerFaults(lab, services);
+  const [active] = listBalancers(lab, services);
+  // A backup's health checks show only while it has the traffic.
+  const behindBackup = active ? serverFaults.map((fault) => [formatNodeLoss(active), fault]) : [];
+  const unmanaged = services.filter((service) => !isVipManaged(lab, service));
+  // The active one comes first, so that its successor is active at its own turn if the VIP does not return.
+  const balancers = listBalancers(lab, unmanaged);
+  const singles = [...serverFaults, ...balancers.map(formatNodeLoss), ...listLinkFaults(lab, balancers)];
+  return [...singles.map((fault) => [fault]), ...behindBackup];
+}
