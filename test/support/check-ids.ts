@@ -1,16 +1,7 @@
-import { readdirSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { listLabNames } from '../../src/config/discovery.ts';
-import type { CheckResult } from '../../src/core/events.ts';
 import { declareStepChecks } from '../../src/verify/steps/plan.ts';
 import { getCatalogueLab } from './loaded-once.ts';
-import { RECORDINGS_FOLDER, RESULTS_FILE } from './recorded.ts';
-
-export function readRecordedResults(): readonly CheckResult[] {
-  return readdirSync(RECORDINGS_FOLDER)
-    .flatMap((name) => readFileSync(join(RECORDINGS_FOLDER, name, RESULTS_FILE), 'utf8').match(/.+/g) ?? [])
-    .map((line) => JSON.parse(line) as CheckResult);
-}
+import { readRecordedResults } from './recorded.ts';
 
 /** Lists the IDs of the checks in the catalogue and in test/recorded. */
 export function listCheckIds(): readonly string[] {

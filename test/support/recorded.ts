@@ -1,23 +1,28 @@
 /** Turns the reports of real runs into the small recordings that test/unit/verify/replay.test.ts evaluates. */
 
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import { gzipSync } from 'node:zlib';
 import type { CheckResult, Verdict } from '../../src/core/events.ts';
 import type { Packet } from '../../src/core/net/packet.ts';
 import { PacketStore } from '../../src/core/net/packet-store.ts';
-import { encodePcap, PcapReader } from '../../src/core/net/pcap.ts';
+import type { Frame } from '../../src/core/net/pcap.ts';
 import { readReports } from '../../src/report/read.ts';
 import { findRunFolders } from '../../src/report/replay.ts';
-import { RECORDING_FILE, type RecordingEntry } from '../../src/verify/recording/entries.ts';
+import type { RecordingEntry } from '../../src/verify/recording/entries.ts';
 import { packetHistoryUs } from '../../src/verify/recording/recording.ts';
-import { loadSavedRun, readReportData, type SavedRun } from '../../src/verify/recording/saved-run.ts';
-import { SAVED_LAB_FILE } from '../../src/verify/results/evidence.ts';
+import { loadSavedRun, readReportFrames, type SavedRun } from '../../src/verify/recording/saved-run.ts';
+import { getPcapFileName } from '../../src/verify/results/evidence.ts';
 import { replayRun } from '../../src/verify/scenario/replay.ts';
-
-export const RECORDINGS_FOLDER = 'test/recorded';
-export const RESULTS_FILE = 'results.snap';
+import {
+  ARCHIVE_EXTENSION,
+  type Archive,
+  listArchives,
+  RECORDINGS_FOLDER,
+  readArchive,
+  toSavedRun,
+  writeArchive,
+} from './archive.ts';
 
 /** Smaller amounts of unneeded data stay, since ignoring them is part of what a check must do. */
 const MIN_REMOVED_PACKETS = 200;
@@ -26,6 +31,17 @@ const MIN_REMOVED_ENTRY_BYTES = 20_000;
 const MAX_TRIED_GROUPS = 12;
 /** What a recording costs apart from its packets, in packets. */
 const BASE_COST = 500;
+
+/** Returns the path of the file with the results of an archive in test/recorded. */
+export function getResultsPath(archivePath: string): string {
+  return `${archivePath.slice(0, -ARCHIVE_EXTENSION.length)}.snap`;
+}
+
+export function readRecordedResults(): readonly CheckResult[] {
+  return listArchives([RECORDINGS_FOLDER])
+    .flatMap((path) => readFileSync(getResultsPath(path), 'utf8').match(/.+/g) ?? [])
+    .map((line) => JSON.parse(line) as CheckResult);
+}
 
 export function formatResults(results: readonly CheckResult[]): string {
   return results.map((result) => `${JSON.stringify(result)}\n`).join('');
@@ -49,8 +65,9 @@ interface Candidate {
   readonly cost: number;
 }
 
-/** Adds few and small recordings that provide every example in the reports, except for those in `covered`. */
-export function addRecordings(paths: readonly string[], covered: Set<string>, log: (line: string) => void): void {
+/** Adds few and small recordings that provide every example in the reports, unless it has one. */
+export function addRecordings(paths: readonly string[], log: (line: string) => void): void {
+  const covered = new Set(readRecordedResults().map(toExample));
   const candidates = paths
     .flatMap((path) => findRunFolders(path))
     .flatMap((folder) => {
@@ -67,7 +84,11 @@ export function addRecordings(paths: readonly string[], covered: Set<string>, lo
     const wanted = best ? findNew(best) : [];
     if (!best || wanted.length === 0) return;
     const name = `${wanted.find((e) => e.endsWith(' failed')) ?? wanted[0]}`.replace(' ', '-');
-    const results = writeRecording(join(RECORDINGS_FOLDER, name), best.folder, trimRun(best, wanted));
+    const results = writeRecording(
+      join(RECORDINGS_FOLDER, name + ARCHIVE_EXTENSION),
+      best.folder,
+      trimRun(best, wanted),
+    );
     for (const result of results) covered.add(toExample(result));
     log(`${name} from ${basename(best.folder)}: ${wanted.filter((example) => covered.has(example)).join(', ')}`);
   }
@@ -169,39 +190,25 @@ function getPacketGroup(packet: Packet): string {
   return `${packet.segment} ${packet.kind} ${packet.kind === 'tcp' && [packet.syn, packet.payload.length > 0]}`;
 }
 
-/** Writes a trimmed run and its results, which it returns as a replay of the files gives them. */
-function writeRecording(folder: string, source: string, run: SavedRun): readonly CheckResult[] {
-  writeRun(folder, source, run, (text) =>
+/** Writes a trimmed run and its results, which it returns as a replay of the archive gives them. */
+function writeRecording(path: string, source: string, run: SavedRun): readonly CheckResult[] {
+  writeArchive(path, toArchive(run, source), (text) =>
     text.replaceAll(`${process.cwd()}/`, '').replaceAll(new RegExp(`${tmpdir()}(/lvslab-[\\w-]+)+/`, 'g'), ''),
   );
-  const results = replayRun(loadSavedRun(folder));
-  writeFileSync(join(folder, RESULTS_FILE), formatResults(results));
+  const results = replayRun(toSavedRun(readArchive(path)));
+  writeFileSync(getResultsPath(path), formatResults(results));
   return results;
 }
 
-/** Replaces a folder with the compressed files of a trimmed run. The frames come from the report in `source`. */
-export function writeRun(
-  folder: string,
-  source: string,
-  { lab, entries, capture }: SavedRun,
-  removePaths: (text: string) => string,
-): void {
-  rmSync(folder, { recursive: true, force: true });
-  mkdirSync(folder, { recursive: true });
-  const write = (name: string, content: string | Buffer) =>
-    writeFileSync(join(folder, `${name}.gz`), gzipSync(content, { level: 9 }));
-  const frames: Record<string, number> = {};
+/** The frames of the trimmed run come from the report in `source`. */
+export function toArchive({ lab, entries, capture }: SavedRun, source: string): Archive {
+  const frames: Record<string, readonly Frame[]> = {};
   for (const { name } of lab.segments) {
-    const numbers = new Set(capture.packetsSince(0).flatMap((p) => (p.segment === name ? [p.frameNumber] : [])));
-    const all = new PcapReader().push(readReportData(source, `${name}.pcap`) ?? Buffer.of());
-    write(`${name}.pcap`, encodePcap(all.filter((_, i) => numbers.has(i + 1))));
-    frames[name] = numbers.size;
+    const packets = capture.packetsSince(0).filter(({ segment }) => segment === name);
+    const numbers = new Set(packets.map(({ frameNumber }) => frameNumber));
+    frames[name] = [...readReportFrames(source, getPcapFileName(name))].filter((_, index) => numbers.has(index + 1));
   }
-  const kept = entries.filter(({ kind }) => kind !== 'end');
-  const end: RecordingEntry = { kind: 'end', timeUs: entries.at(-1)?.timeUs ?? 0, entries: kept.length, frames };
-  const toLine = (value: unknown) => removePaths(`${JSON.stringify(value)}\n`);
-  write(SAVED_LAB_FILE, toLine(lab));
-  write(RECORDING_FILE, [...kept, end].map(toLine).join(''));
+  return { lab, entries: entries.filter(({ kind }) => kind !== 'end'), frames };
 }
 
 function groupBy<T>(items: readonly T[], getKey: (item: T) => unknown): T[][] {

@@ -1,27 +1,31 @@
 /** Runs variants live, records them and replays them. See "Variants" in CONTRIBUTING.md. */
 import { createHash } from 'node:crypto';
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { gzipSync } from 'node:zlib';
 import { expect } from 'vitest';
 import { type CheckResult, countResults, type Diagnosis, type Event } from '../../src/core/events.ts';
 import type { Caveats } from '../../src/core/model/user-files.ts';
-import { sum } from '../../src/core/util/lists.ts';
 import { getReportsExitCode, readReports } from '../../src/report/read.ts';
 import { EventFormatter, sanitizeEvent } from '../../src/report/terminal/format.ts';
 import { createStyle } from '../../src/report/terminal/print.ts';
 import { formatCaveats, formatDiagnoses } from '../../src/report/terminal/verdict.ts';
 import { diagnoseRun } from '../../src/verify/diagnosis/diagnose-run.ts';
-import { loadSavedRun, readReportData, type SavedRun } from '../../src/verify/recording/saved-run.ts';
+import { loadSavedRun, type SavedRun } from '../../src/verify/recording/saved-run.ts';
 import type { Report } from '../../src/verify/results/history.ts';
 import { replayRun } from '../../src/verify/scenario/replay.ts';
+import {
+  ARCHIVE_EXTENSION,
+  readArchive,
+  readArchiveHeader,
+  toSavedRun,
+  VARIANT_RECORDINGS_FOLDER,
+  writeArchive,
+} from './archive.ts';
 import { CLOCK_FLAGS, formatOutput, keepReport, runLab, runLabOk } from './cli.ts';
-import { getWorstVerdict, removeUnneededPackets, toExample, writeRun } from './recorded.ts';
+import { getWorstVerdict, removeUnneededPackets, toArchive, toExample } from './recorded.ts';
 
-export const VARIANT_RECORDINGS_FOLDER = 'test/variants/recorded';
-const MANIFEST_FILE = 'variant.json';
-const MAX_RECORDING_BYTES = 1.5e6;
+const MAX_RECORDING_BYTES = 500e3;
 
 /** A lab, usually broken in one way, and what its test must report. */
 export interface Variant {
@@ -65,11 +69,6 @@ export interface PreparedVariant extends NamedVariant {
   readonly isRecorded: boolean;
 }
 
-interface Manifest {
-  readonly digest: string;
-  readonly caveats: Caveats | undefined;
-}
-
 /** Writes the files of each variant to a subfolder of `parent`. */
 export async function prepareVariants(variants: readonly NamedVariant[], parent: string): Promise<PreparedVariant[]> {
   const prepared: PreparedVariant[] = [];
@@ -80,7 +79,7 @@ export async function prepareVariants(variants: readonly NamedVariant[], parent:
     // An imported lab file names the schema by its path in this checkout.
     const input = JSON.stringify([args, variant.changes, readFiles(folder)]);
     const digest = hash(input.replaceAll(folder, '').replaceAll(process.cwd(), ''));
-    prepared.push({ ...variant, folder, args, digest, isRecorded: readManifest(variant)?.digest === digest });
+    prepared.push({ ...variant, folder, args, digest, isRecorded: readRecordedDigest(variant) === digest });
   }
   return prepared;
 }
@@ -101,13 +100,14 @@ function readFiles(folder: string): readonly (readonly [name: string, isExecutab
     });
 }
 
-function getRecordingFolder({ name }: NamedVariant): string {
-  return join(VARIANT_RECORDINGS_FOLDER, name);
+/** Returns the path of the archive of a variant, such as `imported/weight-fails`. */
+export function getRecordingPath(name: string): string {
+  return join(VARIANT_RECORDINGS_FOLDER, name + ARCHIVE_EXTENSION);
 }
 
-function readManifest(variant: NamedVariant): Manifest | undefined {
-  const data = readReportData(getRecordingFolder(variant), MANIFEST_FILE);
-  return data && (JSON.parse(data.toString()) as Manifest);
+function readRecordedDigest({ name }: NamedVariant): string | undefined {
+  const path = getRecordingPath(name);
+  return existsSync(path) ? readArchiveHeader(path).variant?.digest : undefined;
 }
 
 function verifyOutcome(variant: Variant, outcome: Outcome): void {
@@ -150,7 +150,8 @@ export async function testLive(variant: PreparedVariant, prefix: string): Promis
 
 /** Evaluates the variant's recording, and verifies the outcome. */
 export function testRecorded(variant: NamedVariant): void {
-  verifyOutcome(variant, replay(loadSavedRun(getRecordingFolder(variant)), readManifest(variant)?.caveats));
+  const archive = readArchive(getRecordingPath(variant.name));
+  verifyOutcome(variant, replay(toSavedRun(archive), archive.variant?.caveats));
 }
 
 function replay(run: SavedRun, caveats: Caveats | undefined): Outcome {
@@ -177,16 +178,16 @@ function replay(run: SavedRun, caveats: Caveats | undefined): Outcome {
  * @throws Error if the recording is large, or does not pass the variant's assertions. The variant then has no recording.
  */
 export function recordVariant(variant: PreparedVariant, report: string): void {
-  const folder = getRecordingFolder(variant);
-  const manifest: Manifest = { digest: variant.digest, caveats: readReports(report)[0]?.caveats };
+  const path = getRecordingPath(variant.name);
+  const caveats = readReports(report)[0]?.caveats;
   const summarize = (run: SavedRun) => {
-    const outcome = replay(run, manifest.caveats);
+    const outcome = replay(run, caveats);
     verifyOutcome(variant, outcome);
     const failures = outcome.results.flatMap(({ verdict, actual }) => (verdict === 'passed' ? [] : actual));
     return JSON.stringify([listVerdicts(outcome), failures, outcome.diagnoses]);
   };
   const removePaths = (text: string) =>
-    [variant.folder, tmpdir(), process.cwd()].reduce((rest, path) => rest.replaceAll(path, '.'), text);
+    [variant.folder, tmpdir(), process.cwd()].reduce((rest, folder) => rest.replaceAll(folder, '.'), text);
   try {
     const run = loadSavedRun(report);
     const expected = summarize(run);
@@ -197,14 +198,12 @@ export function recordVariant(variant: PreparedVariant, report: string): void {
         return false;
       }
     };
-    writeRun(folder, report, removeUnneededPackets(run, isEquivalent), removePaths);
-    const sizes = readdirSync(folder).map((file) => statSync(join(folder, file)).size);
-    expect(sum(sizes), 'size of the recording').toBeLessThan(MAX_RECORDING_BYTES);
-    // Written last, so that an interrupted recording does not count.
-    writeFileSync(join(folder, `${MANIFEST_FILE}.gz`), gzipSync(removePaths(JSON.stringify(manifest))));
+    const archive = toArchive(removeUnneededPackets(run, isEquivalent), report);
+    writeArchive(path, { ...archive, variant: { digest: variant.digest, caveats } }, removePaths);
+    expect(statSync(path).size, 'size of the recording').toBeLessThan(MAX_RECORDING_BYTES);
     testRecorded(variant);
   } catch (cause) {
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(path, { force: true });
     throw new Error('the variant passes live, but cannot be recorded; give it `live: true`', { cause });
   }
 }

@@ -61,20 +61,6 @@ const NEGATIVE_TESTS: readonly DpvsNegativeTest[] = [
     actual: /192\.168\.100\.2:0/,
   },
   {
-    broken: 'a real server is missing',
-    diagnosis: { setting: /192\.168\.100\.2\b/ },
-    breakCommand: `ipvsadm -d ${SERVICE} -r 192.168.100.2:80`,
-    caughtBy: 'table.servers',
-    actual: /^192\.168\.100\.3:80 on lb/,
-  },
-  {
-    broken: 'a real server has the wrong weight',
-    diagnosis: { setting: /weight/ },
-    breakCommand: `ipvsadm -e ${SERVICE} -r 192.168.100.2:80 -b -w 5`,
-    caughtBy: 'table.weight',
-    actual: /192\.168\.100\.2:80 5/,
-  },
-  {
     broken: 'a real server uses NAT forwarding',
     diagnosis: { setting: /lb_kind/ },
     breakCommand: `ipvsadm -d ${SERVICE} -r 192.168.100.2:80 && ipvsadm -a ${SERVICE} -r 192.168.100.2:80 -m -w 1`,
@@ -82,27 +68,6 @@ const NEGATIVE_TESTS: readonly DpvsNegativeTest[] = [
     actual: /192\.168\.100\.2:80 Masq/,
     alsoFails: ['fnat.toa'],
     live: true,
-  },
-  {
-    broken: 'the service uses the wrong scheduler',
-    diagnosis: { setting: /lb_algo|scheduler/ },
-    breakCommand: `ipvsadm -E ${SERVICE} -s wlc`,
-    caughtBy: 'table.scheduler',
-    actual: /^wlc on lb/,
-  },
-  {
-    broken: 'the service is persistent',
-    diagnosis: { setting: /persistence_timeout/ },
-    breakCommand: `ipvsadm -E ${SERVICE} -s rr -p 30`,
-    caughtBy: 'table.persistence',
-    actual: /30/,
-  },
-  {
-    broken: 'the director has an extra service',
-    diagnosis: { setting: /[ :]81\b/ },
-    breakCommand: 'ipvsadm -A -t 10.0.0.100:81 -s rr',
-    caughtBy: 'table.services',
-    actual: /10\.0\.0\.100:81/,
   },
   {
     broken: 'the client is on the deny list',

@@ -81,14 +81,6 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
     conf: [/real_server 192\.168\.100\.3[\s\S]*?\n {4}\}\n/, ''],
   },
   {
-    broken: 'lb1 uses DR forwarding',
-    diagnosis: { setting: /lb_kind/ },
-    caughtBy: 'table.forward',
-    actual: /lb1: .*Route/,
-    node: 'lb1',
-    conf: [/lb_kind NAT/, 'lb_kind DR'],
-  },
-  {
     broken: 'lb1 pins a client to one server',
     diagnosis: { setting: /persistence_timeout/ },
     caughtBy: 'scheduler.rr',

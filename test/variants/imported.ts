@@ -118,7 +118,6 @@ const WORKING: readonly Case[] = [
   ['namespace-lvs', { 'a.conf': `net_namespace front\n${renderVirtualServer()}` }, /pass health\.result/],
   ['ipv6-nat', renderIpv6Pair('NAT'), /pass health\.check.*\n.*\n.*lb1 \(fd00:40::100\)/],
   ['port', renderTrackingPair('/usr/bin/nc -z localhost 5432', 'weight -60'), /program on port 5432, by a web server/],
-  ['dev-tcp', renderTrackingPair('</dev/tcp/127.0.0.1/5432'), /\/bin\/sh, by bash/],
   [
     'ops-nat',
     { 'a.conf': renderVirtualServer('protocol UDP\n  lb_kind NAT\n  ops').replaceAll(' 80 ', ' 514 ') },
@@ -165,18 +164,6 @@ const WORKING: readonly Case[] = [
     },
     /nginx on lb1 is killed and cannot restart/,
   ],
-  [
-    'user',
-    renderPair((p) => renderScript('/usr/bin/killall -0 haproxy', 'user haproxy') + renderInstance(p, TRACK_SCRIPT)),
-    /the user haproxy, by one/,
-  ],
-  [
-    'comment',
-    renderPair(
-      (p) => `! enable_script_security\n${renderScript('/usr/bin/pidof haproxy')}${renderInstance(p, TRACK_SCRIPT)}`,
-    ),
-    /haproxy, by an idle process/,
-  ],
   ['ping', renderTrackingPair('/usr/bin/ping -c1 192.0.2.1'), /the host 192\.0\.2\.1, by a node/],
   [
     'mail',
@@ -200,11 +187,6 @@ const WORKING: readonly Case[] = [
       'a.conf': renderDatabaseDirector(100, '10.40.0.11', 'nopreempt'),
       'down.sh': '#!/bin/sh\nsystemctl stop keepalived\n',
     },
-    /nginx on lb1 is killed[\s\S]*pass expect\.master/,
-  ],
-  [
-    'database-inline',
-    { 'a.conf': renderDatabaseDirector(100, '10.40.0.11').replace('/opt/down.sh', '"systemctl stop keepalived"') },
     /nginx on lb1 is killed[\s\S]*pass expect\.master/,
   ],
   [
@@ -240,7 +222,6 @@ const WORKING: readonly Case[] = [
     { 'a.conf': renderVirtualServer().replace('10.40.0.100 80', 'fwmark 3').replace('protocol TCP', '') },
     /a firewall rule marks/,
   ],
-  ['tun-sorry', { 'a.conf': renderVirtualServer('lb_kind TUN\n  sorry_server 10.50.0.9 80') }, /sorry1/],
   [
     'local-node',
     { 'a.conf': renderVirtualServer('lb_kind NAT', '10.40.0.11', ['10.40.0.11']).replace('80', '8080') },

@@ -1,12 +1,14 @@
-import { cpSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { diagnoseRun } from '../../src/verify/diagnosis/diagnose-run.ts';
 import { loadSavedRun } from '../../src/verify/recording/saved-run.ts';
 import { replayCoverage, replayRun } from '../../src/verify/scenario/replay.ts';
+import { extractArchive } from '../support/archive.ts';
+import { getRecordingPath } from '../support/variant.ts';
 
 /** Turns a recorded variant, such as `imported/weight-fails`, into a report folder. */
 export function writeVariantReport(variant: string, folder: string): void {
-  cpSync(join('test/variants/recorded', variant), folder, { recursive: true });
+  extractArchive(getRecordingPath(variant), folder);
   const run = loadSavedRun(folder);
   const results = replayRun(run);
   const report = {
@@ -19,6 +21,5 @@ export function writeVariantReport(variant: string, folder: string): void {
     diagnoses: diagnoseRun(run, results),
     coverage: replayCoverage(run, results),
   };
-  writeFileSync(join(folder, 'lab.json'), JSON.stringify(run.lab));
   writeFileSync(join(folder, 'results.json'), JSON.stringify(report));
 }

@@ -2,13 +2,14 @@ import { describe, expect, it } from 'vitest';
 import type { CheckResult } from '../../../src/core/events.ts';
 import type { CoverageCriterion, CoverageItem } from '../../../src/core/model/coverage.ts';
 import { formatCoverage } from '../../../src/report/terminal/verdict.ts';
-import { loadSavedRun } from '../../../src/verify/recording/saved-run.ts';
 import { formatLcov } from '../../../src/verify/results/lcov.ts';
 import { replayCoverage, replayRun } from '../../../src/verify/scenario/replay.ts';
+import { getArchivedRun } from '../../support/loaded-once.ts';
+import { getRecordingPath } from '../../support/variant.ts';
 
 /** Replays a variant. Returns a function that lists the directors on which it has met a criterion. */
 function replay(variant: string, change = (result: CheckResult) => result) {
-  const run = loadSavedRun(`test/variants/recorded/${variant}`);
+  const run = getArchivedRun(getRecordingPath(variant));
   const results = replayRun(run).map(change);
   return (criterion: CoverageCriterion) => {
     const items = ['lb1', 'lb2'].map((node) => ({ node, file: 'a', line: 1, kind: 'check', criterion }) as const);

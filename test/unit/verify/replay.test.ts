@@ -1,29 +1,39 @@
-import { readdirSync, readFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { loadSavedRun } from '../../../src/verify/recording/saved-run.ts';
 import { replayRun } from '../../../src/verify/scenario/replay.ts';
-import { listCheckIds, readRecordedResults } from '../../support/check-ids.ts';
-import { getSavedRun } from '../../support/loaded-once.ts';
-import { formatResults, getWorstVerdict, RECORDINGS_FOLDER, RESULTS_FILE, toExample } from '../../support/recorded.ts';
+import { ARCHIVE_EXTENSION, extractArchive, listArchives, RECORDINGS_FOLDER } from '../../support/archive.ts';
+import { listCheckIds } from '../../support/check-ids.ts';
+import { getArchivedRun } from '../../support/loaded-once.ts';
+import {
+  formatResults,
+  getResultsPath,
+  getWorstVerdict,
+  readRecordedResults,
+  toExample,
+} from '../../support/recorded.ts';
 
-const folders = readdirSync(RECORDINGS_FOLDER).map((name) => join(RECORDINGS_FOLDER, name));
+const paths = listArchives([RECORDINGS_FOLDER]);
 
 describe('recordings of real runs', () => {
-  it.each(folders)('%s gives the stored results', (folder) =>
-    expect(formatResults(replayRun(getSavedRun(folder)))).toMatchFileSnapshot(resolve(folder, RESULTS_FILE)),
+  it.each(paths)('%s gives the stored results', (path) =>
+    expect(formatResults(replayRun(getArchivedRun(path)))).toMatchFileSnapshot(resolve(getResultsPath(path))),
   );
 
   it.each(['fault.sticky-passed', 'scheduler.mh-failed', 'failover.master-failed', 'dr.return-passed'])(
     '%s gives the same results if its packets are read step by step',
     (name) => {
-      const folder = join(RECORDINGS_FOLDER, name);
-      expect(replayRun(loadSavedRun(folder, 0))).toEqual(replayRun(getSavedRun(folder)));
+      const path = join(RECORDINGS_FOLDER, name + ARCHIVE_EXTENSION);
+      const folder = mkdtempSync(join(tmpdir(), 'lvslab-steps-'));
+      extractArchive(path, folder);
+      expect(replayRun(loadSavedRun(folder, 0))).toEqual(replayRun(getArchivedRun(path)));
     },
   );
 
   it('cite frames by number', () =>
-    expect(folders.filter((f) => readFileSync(join(f, RESULTS_FILE), 'utf8').includes('frame.number in {}'))).toEqual(
+    expect(paths.filter((path) => readFileSync(getResultsPath(path), 'utf8').includes('frame.number in {}'))).toEqual(
       [],
     ));
 

@@ -1,0 +1,196 @@
+/**
+ * Stores a recorded run as one small file. To adapt recordings to a change of the model, pass each of `listArchives()` through
+ * `readArchive` and `writeArchive`.
+ *
+ * The file is compressed with Brotli. It has three lines of JSON (the header, the body and the body's integers), and then the
+ * bytes of the frames. Times, counters and sequence numbers are stored as differences, which halves its size.
+ */
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { brotliCompressSync, brotliDecompressSync, constants } from 'node:zlib';
+import type { Lab } from '../../src/core/model/lab.ts';
+import type { Caveats } from '../../src/core/model/user-files.ts';
+import { PacketStore } from '../../src/core/net/packet-store.ts';
+import { parsePacket } from '../../src/core/net/parse-packet.ts';
+import { encodePcap, type Frame } from '../../src/core/net/pcap.ts';
+import { RECORDING_FILE, type RecordingEntry } from '../../src/verify/recording/entries.ts';
+import type { SavedRun } from '../../src/verify/recording/saved-run.ts';
+import { getPcapFileName, SAVED_LAB_FILE } from '../../src/verify/results/evidence.ts';
+
+export const RECORDINGS_FOLDER = 'test/recorded';
+export const VARIANT_RECORDINGS_FOLDER = 'test/variants/recorded';
+export const ARCHIVE_EXTENSION = '.br';
+
+/** The two highest qualities take ten times as long, and save less than a tenth. */
+const BROTLI_PARAMS = { [constants.BROTLI_PARAM_QUALITY]: 9, [constants.BROTLI_PARAM_LGWIN]: 24 };
+
+interface Header {
+  readonly lab: Lab;
+  /** Only in the recording of a variant: the digest of its input, and the caveats of its report. */
+  readonly variant?: { readonly digest: string; readonly caveats: Caveats | undefined } | undefined;
+}
+
+export interface Archive extends Header {
+  /** Without the entry `end`. */
+  readonly entries: readonly RecordingEntry[];
+  /** By segment. The checksums of IPv4 and TCP, which no check reads, are not stored. */
+  readonly frames: Readonly<Record<string, readonly Frame[]>>;
+}
+
+interface Body {
+  readonly entries: readonly RecordingEntry[];
+  readonly frames: Record<string, (Omit<Frame, 'bytes'> & { readonly length: number })[]>;
+}
+
+/** Lists the paths of the archives in some folders, by default of all. */
+export function listArchives(folders = [RECORDINGS_FOLDER, VARIANT_RECORDINGS_FOLDER]): readonly string[] {
+  return folders
+    .flatMap((folder) => readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((name) => join(folder, name)))
+    .filter((path) => path.endsWith(ARCHIVE_EXTENSION));
+}
+
+/** @param editText Applied to the JSON text, for example to remove paths. It must change only strings. */
+export function writeArchive(path: string, archive: Archive, editText = (text: string) => text): void {
+  const { lab, variant, entries, frames } = archive;
+  const body: Body = { entries, frames: {} };
+  const copies: Buffer[] = [];
+  for (const [segment, list] of Object.entries(frames)) {
+    body.frames[segment] = list.map(({ bytes, ...frame }) => ({ ...frame, length: bytes.length }));
+    for (const { bytes } of list) copies.push(Buffer.from(bytes));
+  }
+  convertTcpHeaders(copies, 'to differences');
+  const text = editText([JSON.stringify({ lab, variant }), ...stringifyInColumns(body), ''].join('\n'));
+  mkdirSync(dirname(path), { recursive: true });
+  writeFileSync(path, brotliCompressSync(Buffer.concat([Buffer.from(text), ...copies]), { params: BROTLI_PARAMS }));
+}
+
+export function readArchive(path: string): Archive {
+  const reader = openArchive(path);
+  const header = JSON.parse(reader.readLine()) as Header;
+  const body = parseColumns(reader.readLine(), reader.readLine()) as Body;
+  const frames: Record<string, Frame[]> = {};
+  for (const [segment, list] of Object.entries(body.frames))
+    frames[segment] = list.map(({ length, ...frame }) => ({ ...frame, bytes: reader.readBytes(length) }));
+  const allBytes = Object.values(frames).flatMap((list) => list.map(({ bytes }) => bytes));
+  convertTcpHeaders(allBytes, 'from differences');
+  return { ...header, entries: body.entries, frames };
+}
+
+/** Much faster than `readArchive`. */
+export function readArchiveHeader(path: string): Header {
+  return JSON.parse(openArchive(path).readLine()) as Header;
+}
+
+export function toSavedRun({ lab, entries, frames }: Archive): SavedRun {
+  const capture = new PacketStore();
+  for (const [segment, list] of Object.entries(frames)) {
+    const packets = list.map((frame, index) => parsePacket(frame, segment, index + 1));
+    for (const packet of packets.sort((a, b) => a.timeUs - b.timeUs)) capture.add(packet);
+  }
+  const counts = Object.fromEntries(Object.entries(frames).map(([segment, list]) => [segment, list.length]));
+  const timeUs = entries.at(-1)?.timeUs ?? 0;
+  return { lab, entries: [...entries, { kind: 'end', timeUs, entries: entries.length, frames: counts }], capture };
+}
+
+/** Writes the lab, the recording and the captures of an archive as the files of a report folder. */
+export function extractArchive(path: string, folder: string): void {
+  const archive = readArchive(path);
+  const lines = toSavedRun(archive).entries.map((entry) => `${JSON.stringify(entry)}\n`);
+  mkdirSync(folder, { recursive: true });
+  writeFileSync(join(folder, SAVED_LAB_FILE), JSON.stringify(archive.lab));
+  writeFileSync(join(folder, RECORDING_FILE), lines.join(''));
+  for (const [segment, list] of Object.entries(archive.frames))
+    writeFileSync(join(folder, getPcapFileName(segment)), encodePcap(list));
+}
+
+function openArchive(path: string) {
+  const data = brotliDecompressSync(readFileSync(path));
+  let offset = 0;
+  const readBytes = (length: number) => {
+    offset += length;
+    return data.subarray(offset - length, offset);
+  };
+  const readLine = () => readBytes(data.indexOf('\n', offset) + 1 - offset).toString();
+  return { readBytes, readLine };
+}
+
+/** Replaces each integer with 0. The second text lists them by key, each as the difference from the one before. */
+function stringifyInColumns(value: unknown): [skeleton: string, columns: string] {
+  const columns = new Map<string, number[]>();
+  const previous = new Map<string, number>();
+  const skeleton = JSON.stringify(value, (key, item) => {
+    if (!Number.isSafeInteger(item)) return item;
+    if (!columns.has(key)) columns.set(key, []);
+    columns.get(key)?.push(item - (previous.get(key) ?? 0));
+    previous.set(key, item);
+    return 0;
+  });
+  return [skeleton, JSON.stringify([...columns])];
+}
+
+function parseColumns(skeleton: string, columnsText: string): unknown {
+  const columns = new Map((JSON.parse(columnsText) as [string, number[]][]).map(([key, list]) => [key, list.values()]));
+  const previous = new Map<string, number>();
+  return JSON.parse(skeleton, (key, item) => {
+    if (item !== 0) return item;
+    previous.set(key, (previous.get(key) ?? 0) + (columns.get(key)?.next().value ?? Number.NaN));
+    return previous.get(key);
+  });
+}
+
+/** Offsets in an untagged Ethernet frame with an IPv4 header without options, and a TCP header that starts with timestamps. */
+const OFFSETS = {
+  etherType: 12,
+  ipVersion: 14,
+  ipId: 18,
+  protocol: 23,
+  ipChecksum: 24,
+  addresses: 26,
+  sourcePort: 34,
+  destinationPort: 36,
+  sequence: 38,
+  acknowledgment: 42,
+  tcpChecksum: 50,
+  options: 54,
+  timestamp: 58,
+  timestampEcho: 62,
+  end: 66,
+};
+/** NOP, NOP, and the kind and length of the timestamps option (RFC 7323, appendix A). */
+const TIMESTAMPS_OPTION = 0x0101080a;
+
+function isPlainTcp(frame: Buffer): boolean {
+  if (frame.length < OFFSETS.options || frame.readUInt16BE(OFFSETS.etherType) !== 0x0800) return false;
+  return frame[OFFSETS.ipVersion] === 0x45 && frame[OFFSETS.protocol] === 6;
+}
+
+/** Converts the fields that change from packet to packet in place, so that all connections look alike. */
+function convertTcpHeaders(frames: readonly Buffer[], direction: 'to differences' | 'from differences'): void {
+  const previous = new Map<string, number>();
+  /** Returns the field's true value. */
+  const convert = (frame: Buffer, offset: number, length: 2 | 4, key: string) => {
+    const modulus = 256 ** length;
+    const stored = frame.readUIntBE(offset, length);
+    const base = previous.get(key) ?? 0;
+    const converted = (direction === 'to differences' ? stored - base + modulus : stored + base) % modulus;
+    frame.writeUIntBE(converted, offset, length);
+    const value = direction === 'to differences' ? stored : converted;
+    previous.set(key, value);
+    return value;
+  };
+  for (const frame of frames.filter(isPlainTcp)) {
+    frame.writeUInt16BE(0, OFFSETS.ipChecksum);
+    frame.writeUInt16BE(0, OFFSETS.tcpChecksum);
+    const addresses = frame.toString('hex', OFFSETS.addresses, OFFSETS.sourcePort);
+    const source = convert(frame, OFFSETS.sourcePort, 2, `source ${addresses}`);
+    const destination = convert(frame, OFFSETS.destinationPort, 2, `destination ${addresses}`);
+    const flow = `${source} ${destination}`;
+    const reverseFlow = `${destination} ${source}`;
+    convert(frame, OFFSETS.ipId, 2, `id ${flow}`);
+    convert(frame, OFFSETS.sequence, 4, `sequence ${flow}`);
+    convert(frame, OFFSETS.acknowledgment, 4, `sequence ${reverseFlow}`);
+    if (frame.length < OFFSETS.end || frame.readUInt32BE(OFFSETS.options) !== TIMESTAMPS_OPTION) continue;
+    convert(frame, OFFSETS.timestamp, 4, `timestamp ${flow}`);
+    convert(frame, OFFSETS.timestampEcho, 4, `timestamp ${reverseFlow}`);
+  }
+}
