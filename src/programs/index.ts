@@ -1,5 +1,8 @@
 import { getByName } from '../core/model/lookup.ts';
+import type { LabNode, UserFile } from '../core/model/node.ts';
 import { bird } from './bird/index.ts';
+import type { Block } from './common/statements.ts';
+import { findMainFile, parseNodeFiles } from './common/syntax.ts';
 import { dpvs } from './dpvs/index.ts';
 import { frr } from './frr/index.ts';
 import { haproxy } from './haproxy/index.ts';
@@ -10,11 +13,30 @@ import { nginx } from './nginx/index.ts';
 import type { BuildName, Program, ProgramBuilds, ProxyProgram, RoutingProgram } from './program.ts';
 
 /** Every program whose files lvslab reads. */
-const PROGRAMS: readonly Program[] = [dpvs, keepalived, haproxy, nginx, ipvs, netfilter, frr, bird];
+export const PROGRAMS: readonly Program[] = [dpvs, keepalived, haproxy, nginx, ipvs, netfilter, frr, bird];
 
 /** Returns the program that a configuration is for, or undefined if none recognizes it. */
 export function detectProgram(text: string): Program | undefined {
   return PROGRAMS.find((program) => program.recognizes(text));
+}
+
+export function getProgram(name: string): Program {
+  return getByName(PROGRAMS, 'program', name);
+}
+
+/** Returns the statements of the user's files for a program on a node. Empty if it has no syntax, or the node no such file. */
+export function parseProgramFiles(name: string, node: LabNode): Block {
+  const { path, parse } = getProgram(name);
+  return path && parse ? parseNodeFiles({ name, path, parse }, node) : [];
+}
+
+/** Returns the user's files for a node, including the main files of its programs, by their paths in the node. */
+export function listOwnFiles(node: LabNode): Readonly<Record<string, UserFile>> {
+  const mainFiles = PROGRAMS.flatMap(({ name, path }) => {
+    const file = findMainFile(node, name);
+    return file && path ? [[path, file] as const] : [];
+  });
+  return { ...Object.fromEntries(mainFiles), ...node.files };
 }
 
 export const PROXY_PROGRAMS: readonly ProxyProgram[] = PROGRAMS.filter((program) => program.role === 'proxy');

@@ -6,6 +6,8 @@ import type { ServerState } from '../core/model/proxy.ts';
 import type { NodeConfig } from '../nodes/base/node-config.ts';
 import type { Image } from '../nodes/images/images.ts';
 import type { ConfigFolder, LocalFile } from './common/config-folder.ts';
+import type { GeneratedFiles } from './common/generated-files.ts';
+import type { ConfigLog, LogEvent } from './common/log.ts';
 import type { ProxyConfig } from './common/proxy-config.ts';
 import type { RoutingHints } from './common/routing-hints.ts';
 import type { Block } from './common/statements.ts';
@@ -45,7 +47,8 @@ export interface ProgramBuilds {
   };
 }
 
-interface ProgramBase {
+/** A program has no syntax if its files are read line by line, as lists of commands or rules are. */
+interface ProgramBase extends Partial<Syntax> {
   /** Its name in messages, and the key under which a node in a lab file names its files. */
   readonly name: string;
   /** How its makers write its name, if that differs. */
@@ -55,10 +58,18 @@ interface ProgramBase {
   /** Returns whether a text is one of its files. The first program in the registry that does so reads it. */
   recognizes(text: string): boolean;
   readonly builds?: ProgramBuilds;
+  /** Present if it reports what it has loaded, such as its backends or its rules. `command` is a shell command. */
+  readonly settings?: { readonly command: string; parse(output: string): Settings };
+  /** Present if its log says more than why it does not start. `line` is one of a node's log, from any program. */
+  parseLogLine?(line: string): LogEvent | undefined;
+  /** Present if it skips what it does not understand in its files, and only warns about that in its log. */
+  readonly configLog?: ConfigLog;
+  /** Present if lvslab can generate its files from a lab file. */
+  readonly generatedFiles?: GeneratedFiles;
 }
 
-/** A program that runs VRRP or fills a director's table. It has no syntax if its files are lists of commands. */
-export interface DirectorProgram extends ProgramBase, Partial<Omit<Syntax, 'name'>> {
+/** A program that runs VRRP or fills a director's table. */
+export interface DirectorProgram extends ProgramBase {
   readonly role: 'director';
   /** Present if some of its files are scripts that must run in a container before they can be read. */
   readonly trace?: {
@@ -75,7 +86,7 @@ export interface DataPlaneProgram extends ProgramBase {
 }
 
 /** A program that accepts connections and opens its own to the backends. */
-export interface ProxyProgram extends ProgramBase, Syntax {
+export interface ProxyProgram extends Omit<ProgramBase, keyof Syntax>, Syntax {
   readonly role: 'proxy';
   readonly builds: ProgramBuilds;
   /** Returns whether a file is the first of a process, rather than a further one. */
@@ -92,8 +103,6 @@ export interface ProxyProgram extends ProgramBase, Syntax {
   readonly readyCommand: string;
   /** The statement that limits how long old workers serve after a reload. The group is its duration, by default in `unitMs`. */
   readonly shutdownTimeout: { readonly pattern: RegExp; readonly unitMs: number };
-  /** Present if it reports its backends and servers. `command` is a shell command. */
-  readonly settings?: { readonly command: string; parse(output: string): Settings };
   /** Returns the shell command that must precede a reload, if its configuration reads a saved state. */
   formatSaveCommand?(config: string): string | undefined;
   /** Present if it checks its servers, and reports on them. */
@@ -112,7 +121,7 @@ export interface ProxyProgram extends ProgramBase, Syntax {
 }
 
 /** A routing daemon. A node's key of its name has the main file. */
-export interface RoutingProgram extends ProgramBase, Syntax {
+export interface RoutingProgram extends Omit<ProgramBase, keyof Syntax>, Syntax {
   readonly role: 'router';
   /** Present if the node image lacks it. */
   addToImage?(parent: Image, hints: RoutingHints): Image;

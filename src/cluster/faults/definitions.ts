@@ -9,7 +9,7 @@ import {
   getVrrpMemberNames,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import { isBgp, isStatic, type RoutingDomain } from '../../core/model/routing-protocols.ts';
+import { getRoutingDaemon, isBgp, isStatic, type RoutingDomain } from '../../core/model/routing-protocols.ts';
 import type { Service, VirtualService } from '../../core/model/service.ts';
 import { type Fault, KERNEL_PROGRAM } from '../../core/model/step.ts';
 import {
@@ -23,7 +23,7 @@ import { parseAddress } from '../../core/net/cidr.ts';
 import { parseDuration } from '../../core/net/duration.ts';
 import type { DataPlane } from '../../programs/drivers/driver.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
-import { getRoutingDaemon, runsFrr } from '../../programs/frr/domain.ts';
+import { runsFrr } from '../../programs/frr/domain.ts';
 import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 import { hasKernelRequirements } from '../provision/kernel-requirements.ts';
 import {

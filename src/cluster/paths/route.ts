@@ -5,6 +5,7 @@ import {
   findRoute,
   findSubnetLink,
   getAddressFamily,
+  getDomainVips,
   getLinkSegment,
   getLinks,
   getNode,
@@ -16,7 +17,6 @@ import {
 import type { LabNode } from '../../core/model/node.ts';
 import { findAddressOwners } from '../../core/model/routing.ts';
 import { isBgp, isStatic, listNextHops } from '../../core/model/routing-protocols.ts';
-import { getDomainVips } from '../../programs/frr/domain.ts';
 
 const MAX_HOPS = 16;
 

@@ -4,13 +4,14 @@ import type { Lab } from '../../core/model/lab.ts';
 import {
   findSubnetLink,
   getAnyService,
+  getDomainVips,
   getLinks,
   getNode,
   getNodeAddresses,
   getRoutingDomains,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import { isStatic } from '../../core/model/routing-protocols.ts';
+import { isStatic, type VipAnnouncement } from '../../core/model/routing-protocols.ts';
 import { isVirtualService } from '../../core/model/service.ts';
 import { isInNetwork } from '../../core/net/cidr.ts';
 import {
@@ -23,8 +24,8 @@ import { type Image, insertBelowCustomFiles } from '../../nodes/images/images.ts
 import type { RoutingHints } from '../../programs/common/routing-hints.ts';
 import { parseNodeFiles } from '../../programs/common/syntax.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
-import { getDomainVips, runsFrr } from '../../programs/frr/domain.ts';
-import { buildFrrConfig } from '../../programs/frr/frr-conf.ts';
+import { runsFrr } from '../../programs/frr/domain.ts';
+import { buildFrrConfig, getVipAnnouncements } from '../../programs/frr/frr-conf.ts';
 import { getRoutingProgram } from '../../programs/index.ts';
 
 const hintsByNode = new WeakMap<LabNode, RoutingHints>();
@@ -45,11 +46,20 @@ export function withRoutingDaemon(image: Image, node: LabNode): Image {
   return hints && addToImage ? insertBelowCustomFiles(image, (parent) => addToImage(parent, hints)) : image;
 }
 
+function getAnnouncementSource(node: LabNode) {
+  return node.driver ? getDriver(node).announces : 'addresses';
+}
+
+/** Lists the statements with which a director announces its VIPs. They depend on where its driver puts those. */
+export function listAnnouncements(lab: Lab, node: LabNode): readonly VipAnnouncement[] {
+  return getVipAnnouncements(lab, node, getAnnouncementSource(node));
+}
+
 export function buildRoutingConfig(lab: Lab, node: LabNode): NodeConfig {
   const { routing, name } = node;
   const hints = readRoutingHints(node);
   const isRouter = getRoutingDomains(lab).some(({ routers }) => routers.includes(name));
-  const source = node.driver ? getDriver(node).announces : 'addresses';
+  const source = getAnnouncementSource(node);
   const generated = !routing && runsFrr(lab, node) ? buildFrrConfig(lab, node, source) : {};
   const sessions = (lab.bgp ?? []).flatMap((domain) => domain.sessions ?? []);
   // Whatever carries the directors' loopback addresses in a real network is not part of a lab.

@@ -1,5 +1,6 @@
 import { VRRP_OWNER_PRIORITY } from '../../core/model/vrrp.ts';
 import { type Address, formatAddress, isLoopback, parseAddress } from '../../core/net/cidr.ts';
+import { renderDerivedConfig } from '../../programs/common/line-markers.ts';
 import { type ConfigStatement, flattenTree } from '../../programs/common/statements.ts';
 import {
   type DirectorConfig,
@@ -9,7 +10,6 @@ import {
   listVips,
   type VrrpInstanceConfig,
 } from '../../programs/keepalived/config-model.ts';
-import { renderDerivedConfig } from '../../programs/keepalived/line-markers.ts';
 import { readGroupEntry } from '../../programs/keepalived/read-dpvs.ts';
 import { getTrackedWeight } from '../../programs/keepalived/read-vrrp.ts';
 import { findLocalServers } from './cluster.ts';

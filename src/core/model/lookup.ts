@@ -277,6 +277,11 @@ export function getRoutingDomains({ ospf, bgp = [], staticDomains = [] }: Routin
   return [...ospf, ...bgp, ...staticDomains];
 }
 
+/** Returns the unique VIPs that a domain announces. */
+export function getDomainVips(lab: Lab, domain: RoutingDomain): readonly string[] {
+  return [...new Set(domain.services.map((s) => getAnyService(lab, s).vip))];
+}
+
 /** Returns the domain whose routes lead to a service's VIP, if any. */
 export function findRoutingDomain(lab: RoutingSections, service: string): RoutingDomain | undefined {
   return getRoutingDomains(lab).find((o) => o.services.includes(service));

@@ -118,6 +118,25 @@ export function listStandbys(domain: RoutingDomain): readonly string[] {
 export const ROUTING_DAEMONS = ['ospfd', 'ospf6d', 'bgpd'] as const;
 export type RoutingDaemon = (typeof ROUTING_DAEMONS)[number];
 
+/** Returns the daemon that speaks a domain's protocol. */
+export function getRoutingDaemon(domain: BgpDomain | OspfDomain): RoutingDaemon {
+  if (isBgp(domain)) return 'bgpd';
+  return domain.family === 6 ? 'ospf6d' : 'ospfd';
+}
+
+/** The OSPF default of five seconds, capped at the hello interval. */
+export function ospfRetransmitIntervalMs(domain: OspfDomain): number {
+  return domain.retransmitIntervalMs ?? Math.min(5000, domain.helloIntervalMs);
+}
+
+/** Returns whether a domain's `throttleMs` leaves OSPF its MinLSInterval of five seconds (RFC 2328 appendix B). */
+export function keepsDefaultOspfTimers(throttleMs: number): boolean {
+  return throttleMs >= 5000;
+}
+
+/** The ConnectRetryTimer of a BGP session, unless the domain has a `connectRetryMs`. */
+export const BGP_CONNECT_RETRY_SECONDS = 1;
+
 /** An FRR configuration line that announces VIPs, with its enclosing blocks, outermost first. */
 export interface VipAnnouncement {
   readonly parentBlocks: readonly string[];

@@ -263,3 +263,6 @@ export interface IpvsTimeouts {
 
 /** The highest weight that IPVS, ipvsadm and keepalived accept (IPVS_WEIGHT_MAX in keepalived 2.2.7 and newer). */
 export const MAX_WEIGHT = 2 ** 31 - 1;
+
+/** What a health check accepts from a page without a `status` (keepalived.conf(5)). */
+export const DEFAULT_STATUS_CODES = '200-299';

@@ -47,3 +47,12 @@ export function quoteArgument(text: string): string {
     ? text
     : `$'${text.replaceAll(/['\\]/g, '\\$&').replaceAll('\n', '\\n').replaceAll('\r', '\\r')}'`;
 }
+
+/** Returns the command with which a script's interpreter checks its syntax, without the path. Undefined if the lab lacks that interpreter. */
+export function getSyntaxCommand(path: string, script: string): readonly string[] | undefined {
+  const [, name = path.endsWith('.sh') ? 'sh' : ''] = /^#! ?\S*\/(?:env +)?([\w.]+)/.exec(script) ?? [];
+  if (/^(ba|da)?sh$/.test(name)) return SHELL_SYNTAX_COMMAND;
+  return name === 'python3'
+    ? [name, '-c', 'import ast, sys; ast.parse(open(sys.argv[1], "rb").read(), sys.argv[1])']
+    : undefined;
+}

@@ -1,7 +1,8 @@
 import { getAnnouncingDomains, type TimestampUs } from '../../cluster/faults/fault.ts';
+import { listAnnouncements } from '../../cluster/provision/routing.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, getNode, getRealServerName } from '../../core/model/lookup.ts';
-import type { VipAnnouncement } from '../../core/model/routing-protocols.ts';
+import { getRoutingDaemon } from '../../core/model/routing-protocols.ts';
 import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import type { Fault } from '../../core/model/step.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
@@ -9,8 +10,6 @@ import { getServiceProgram } from '../../nodes/apps/index.ts';
 import type { BalancerAdmin } from '../../programs/drivers/driver.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import { findRealServerRow, findTableEntry } from '../../programs/drivers/table-entry.ts';
-import { getRoutingDaemon } from '../../programs/frr/domain.ts';
-import { getVipAnnouncements } from '../../programs/frr/frr-conf.ts';
 import { hasHttpStatus } from '../../runtime/engine/engine-error.ts';
 import { getFabricPorts } from '../../runtime/fabric/wiring.ts';
 import { type LabExecutor, ObservationError } from '../lab-executor.ts';
@@ -171,19 +170,19 @@ export async function findRoutingObstacle(executor: LabExecutor, { node }: Fault
     : `no routing daemon is running on ${node}`;
 }
 
-function getNodeAnnouncements(lab: Lab, name: string): readonly VipAnnouncement[] {
-  const node = getNode(lab, name);
-  return getVipAnnouncements(lab, node, getDriver(node).announces);
-}
-
 /** Builds the FRR commands that announce a director's VIPs, or withdraw them if `prefix` is `no `. */
 export function buildVipCommands(lab: Lab, node: string, prefix: string): string[] {
-  return getNodeAnnouncements(lab, node).flatMap(({ parentBlocks, line }) => [...parentBlocks, `${prefix}${line}`]);
+  return listAnnouncements(lab, getNode(lab, node)).flatMap(({ parentBlocks, line }) => [
+    ...parentBlocks,
+    `${prefix}${line}`,
+  ]);
 }
 
 /** Builds the FRR commands that make a director's routes the least preferred, or restore their usual preference. */
 export function buildPreferenceCommands(lab: Lab, node: string, level: 'last' | 'normal'): string[] {
-  return getNodeAnnouncements(lab, node).flatMap((a) => (level === 'last' ? a.drainCommands : a.restoreCommands));
+  return listAnnouncements(lab, getNode(lab, node)).flatMap((a) =>
+    level === 'last' ? a.drainCommands : a.restoreCommands,
+  );
 }
 
 /** Returns each service in which a node is a real server, with its entry there. */

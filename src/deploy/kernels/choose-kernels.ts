@@ -9,7 +9,7 @@ import { withRoutingDaemon } from '../../cluster/provision/routing.ts';
 import { Failure } from '../../core/errors/failure.ts';
 import { KERNELS, type KernelChoice, type KernelName } from '../../core/model/keywords.ts';
 import type { CustomBuilds, Lab } from '../../core/model/lab.ts';
-import { getNode } from '../../core/model/lookup.ts';
+import { getByName, getNode } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { DiskCache } from '../../core/util/disk-cache.ts';
 import {
@@ -35,7 +35,7 @@ import {
   requiredHugePagesMb,
 } from '../../programs/drivers/index.ts';
 import { PROGRAM_BUILDS } from '../../programs/index.ts';
-import { KEEPALIVED_BUILDS } from '../../programs/keepalived/builds.ts';
+import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 import type { ProgramBuilds } from '../../programs/program.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { hasHttpStatus } from '../../runtime/engine/engine-error.ts';
@@ -175,7 +175,8 @@ function getUpgradeImages(lab: Lab): readonly Image[] {
  * @throws UnsupportedLabError if the build cannot be used.
  */
 export function getKeepalivedImage(node: LabNode, build: string): Image {
-  return withBuild(NODE_IMAGE, KEEPALIVED_BUILDS, toBuild(KEEPALIVED_BUILDS, build), node);
+  const builds = getByName(PROGRAM_BUILDS, 'build', KEEPALIVED);
+  return withBuild(NODE_IMAGE, builds, toBuild(builds, build), node);
 }
 
 /**

@@ -9,7 +9,8 @@ import type { LabNode } from '../../core/model/node.ts';
 import { listStepFaults } from '../../core/model/step.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { CUSTOMIZABLE_KERNEL } from '../../nodes/kernels/index.ts';
-import { hasGeneratedConf, KEEPALIVED } from '../../programs/keepalived/conf.ts';
+import { getProgram, listOwnFiles } from '../../programs/index.ts';
+import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 
 /** A request for a missing feature. */
 export interface FeatureRequest {
@@ -51,9 +52,10 @@ export function isOptionalFeature(lab: Lab, request: FeatureRequest): boolean {
     );
   if (MPTCP_FEATURE.test(feature)) return !lab.nodes.some(mentionsMptcp);
   if (node?.isBlank) return SYSTEM_FEATURE.test(feature);
-  const keepsGeneratedConf =
-    node && hasGeneratedConf(node) && !lab.scenario.flatMap(listStepFaults).some(({ configFile }) => configFile);
-  return keepsGeneratedConf === true && mayFilterIgmp(lab, request);
+  if (!node || !mayFilterIgmp(lab, request)) return false;
+  // A setup script or a fault can replace the generated file.
+  const hasOwnConf = (getProgram(KEEPALIVED).path ?? '') in listOwnFiles(node);
+  return !hasOwnConf && !node.setup && !lab.scenario.flatMap(listStepFaults).some(({ configFile }) => configFile);
 }
 
 /** keepalived moves IGMP reports off a virtual MAC with netfilter, and works without. Its keywords show its other needs. */

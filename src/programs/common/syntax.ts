@@ -60,7 +60,7 @@ export function toProgramFiles(
 }
 
 /** Returns the main file of a program, if the node has a key for it. Any other is among its `files`. */
-function findMainFile({ keepalived, routing }: LabNode, program: string): UserFile | undefined {
+export function findMainFile({ keepalived, routing }: LabNode, program: string): UserFile | undefined {
   if (program === 'keepalived') return keepalived;
   return program === routing?.program ? routing.file : undefined;
 }

@@ -6,8 +6,8 @@ import type { Interface, LabNode, UserFile } from '../../core/model/node.ts';
 import { findReturnPathDirectors } from '../../core/model/routing.ts';
 import { modes } from '../../core/modes/index.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
+import type { ConfigReport } from '../common/log.ts';
 import { toDisplayPath } from '../common/notes.ts';
-import type { ConfigWarnings } from '../drivers/driver.ts';
 import { toTableTimeouts } from '../drivers/table-entry.ts';
 import { type ConfigBlock, renderConfigBlocks } from '../keepalived/conf.ts';
 import { getActiveDpvsPorts, getBonds, getDpvsPort, getKniDevice, isVirtio, kernelHasAddresses } from './scope.ts';
@@ -114,14 +114,15 @@ export function describeOverrides(conf: UserFile): readonly string[] {
 }
 
 /** DPVS skips an unknown keyword and replaces an invalid value with its default. It only logs that, as a warning. */
-export function findConfigWarnings(conf: UserFile, log: readonly string[]): ConfigWarnings {
-  const warnings = log.flatMap((line) => CONFIG_WARNING.exec(line)?.[1] ?? []);
+export function readConfigLog({ dpvsConf: conf }: LabNode, log: readonly string[]): ConfigReport {
+  if (!conf) return { warnings: [] };
+  const messages = new Set(log.flatMap((line) => CONFIG_WARNING.exec(line)?.[1] ?? []));
   const level = findSetting(conf, 'global_defs log_level') ?? '';
   const hidingSettings = [
     ...(LEVELS_ABOVE_WARNING.test(level) ? [`log_level ${level}`] : []),
     ...(findSetting(conf, 'global_defs log_file') === undefined ? [] : ['log_file']),
   ];
-  return { warnings: [...new Set(warnings)], hidingSettings };
+  return { warnings: [...messages].map((message) => ({ message })), hidingSettings };
 }
 
 /** The path of DPVS's configuration. */

@@ -1,6 +1,12 @@
 import { formatKniName } from '../../core/model/dpvs.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getAddressFamily, getInitialMac, getNodeVrrpInstances, getRoutingDomains } from '../../core/model/lookup.ts';
+import {
+  getAddressFamily,
+  getDomainVips,
+  getInitialMac,
+  getNodeVrrpInstances,
+  getRoutingDomains,
+} from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { modes } from '../../core/modes/index.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
@@ -20,14 +26,12 @@ import {
   parseIpvsadmTable,
   parseTableListings,
 } from '../drivers/ipvsadm.ts';
-import { getDomainVips } from '../frr/domain.ts';
 import { buildKeepalivedSetup } from '../keepalived/conf.ts';
 import { dpvsBuild } from './build.ts';
 import {
   closesSynproxyWindow,
   DPVS_CONF,
   describeOverrides,
-  findConfigWarnings,
   getUoaMode,
   getWorkerCount,
   hasKni,
@@ -256,8 +260,6 @@ export const dpvs: Driver = {
     };
     return mergeNodeConfigs([dataPlane, configureKeepalived(lab, node)]);
   },
-
-  findConfigWarnings,
 
   capabilityProbe: {
     modules: [],

@@ -1,4 +1,5 @@
 import type { DataPlaneProgram } from '../program.ts';
+import { readConfigLog } from './conf.ts';
 
 /** The top-level blocks that keepalived.conf does not have too (conf/dpvs.conf.items of DPVS 1.10.2). */
 const OWN_BLOCK = /^[ \t]*((netif|worker|timer|neigh|ipset|ipv4|ipv6|ctrl|ipvs)_defs|sa_pool)\s*(\{|$)/m;
@@ -13,4 +14,6 @@ export const dpvs: DataPlaneProgram = {
   role: 'data plane',
   fileName: 'dpvs.conf',
   recognizes: (text) => (OWN_BLOCK.test(text) || OWN_GLOBAL_SETTING.test(text)) && !KEEPALIVED_BLOCK.test(text),
+  // A director is up only after DPVS has read its configuration.
+  configLog: { timeoutMs: 0, read: readConfigLog },
 };

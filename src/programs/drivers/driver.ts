@@ -1,7 +1,7 @@
 import type { DriverName, Mode, PortBackend, Protocol, Scheduler } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getLinks, type Link } from '../../core/model/lookup.ts';
-import type { ContainerRequirements, ImageInspector, LabNode, UserFile } from '../../core/model/node.ts';
+import type { ContainerRequirements, ImageInspector, LabNode } from '../../core/model/node.ts';
 import type { DpvsServiceOptions, RealServer, VirtualService } from '../../core/model/service.ts';
 import type { SnatRule } from '../../core/model/snat.ts';
 import type { NodeConfig } from '../../nodes/base/node-config.ts';
@@ -82,12 +82,6 @@ interface TableMonitor {
    * @throws ObservationError if the output is malformed.
    */
   parse(text: string): ServiceTable;
-}
-
-export interface ConfigWarnings {
-  readonly warnings: readonly string[];
-  /** The settings of the file that keep warnings out of the log. */
-  readonly hidingSettings: readonly string[];
 }
 
 /** The addresses and subnets on a service's lists. */
@@ -283,8 +277,6 @@ export interface Driver {
   closesSynproxyWindow?(node: LabNode): boolean;
   /** Describes each setting in the user's files that the driver overrides, starting with its file and line. */
   listOverrides?(node: LabNode): readonly string[];
-  /** Finds the warnings about the user's configuration file in the lines of a director's log. */
-  findConfigWarnings?(conf: UserFile, log: readonly string[]): ConfigWarnings;
   /** Returns how a correctly configured service appears in the table. */
   getExpectedEntry(service: VirtualService): ExpectedTableEntry;
   /** Returns the table entries for an SNAT rule. Empty if SNAT is implemented outside the table. */

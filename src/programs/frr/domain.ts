@@ -1,14 +1,7 @@
 import type { Lab } from '../../core/model/lab.ts';
-import { getAnyService, getRoutingDomains } from '../../core/model/lookup.ts';
+import { getRoutingDomains } from '../../core/model/lookup.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
-import {
-  type BgpDomain,
-  isBgp,
-  isStatic,
-  type OspfDomain,
-  type RoutingDaemon,
-  type RoutingDomain,
-} from '../../core/model/routing-protocols.ts';
+import { isStatic, type RoutingDomain } from '../../core/model/routing-protocols.ts';
 import { parseNodeFiles } from '../common/syntax.ts';
 import type { FrrConfig } from './read-frr-conf.ts';
 import { readFrrConf } from './read-frr-conf.ts';
@@ -18,11 +11,6 @@ export const FRR = FRR_SYNTAX.name;
 
 /** The path of FRR's integrated configuration. */
 export const FRR_CONF = FRR_SYNTAX.path;
-
-/** The OSPF default of five seconds, capped at the hello interval. */
-export function ospfRetransmitIntervalMs(domain: OspfDomain): number {
-  return domain.retransmitIntervalMs ?? Math.min(5000, domain.helloIntervalMs);
-}
 
 /** Returns the domains for which a node runs FRR. */
 export function getNodeDomains(lab: Lab, { name, programs = [] }: LabNode): readonly RoutingDomain[] {
@@ -50,19 +38,8 @@ export function readOwnFrrConf(node: LabNode): FrrConfig | undefined {
   return config;
 }
 
-/** Returns the daemon that speaks a domain's protocol. */
-export function getRoutingDaemon(domain: BgpDomain | OspfDomain): RoutingDaemon {
-  if (isBgp(domain)) return 'bgpd';
-  return domain.family === 6 ? 'ospf6d' : 'ospfd';
-}
-
 /**
  * How the routing daemon learns a director's VIPs: from interface `addresses`, or by redistributing blackhole kernel
  * `routes` (RFC 2328 §16.4) when another program serves the VIPs.
  */
 export type AnnouncementSource = 'addresses' | 'routes';
-
-/** Returns the unique VIPs that a domain announces. */
-export function getDomainVips(lab: Lab, domain: RoutingDomain): readonly string[] {
-  return [...new Set(domain.services.map((s) => getAnyService(lab, s).vip))];
-}

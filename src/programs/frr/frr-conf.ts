@@ -1,20 +1,13 @@
 import { posix } from 'node:path';
 import type { Lab } from '../../core/model/lab.ts';
-import { getLinks } from '../../core/model/lookup.ts';
+import { getDomainVips, getLinks } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import { isBgp, isStatic, type VipAnnouncement } from '../../core/model/routing-protocols.ts';
+import { getRoutingDaemon, isBgp, isStatic, type VipAnnouncement } from '../../core/model/routing-protocols.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import type { NodeConfig, NodeProgram } from '../../nodes/base/node-config.ts';
 import { getNodeVersion } from '../builds.ts';
 import { FRR_BUILDS, getCustomFrrChecks, hasMgmtd } from './builds.ts';
-import {
-  type AnnouncementSource,
-  FRR_CONF,
-  getDomainVips,
-  getNodeDomains,
-  getRoutingDaemon,
-  readOwnFrrConf,
-} from './domain.ts';
+import { type AnnouncementSource, FRR_CONF, getNodeDomains, readOwnFrrConf } from './domain.ts';
 import {
   getBgpAnnouncements,
   getOspfAnnouncements,

@@ -3,6 +3,7 @@ import type { RoutingProgram } from '../program.ts';
 import { FRR_BUILDS } from './builds.ts';
 import { FRR_CONF } from './domain.ts';
 import { buildFrrConfig } from './frr-conf.ts';
+import { FRR_GENERATED_FILES } from './generated-files.ts';
 import { readFrrHints } from './hints.ts';
 import { FRR_SYNTAX } from './syntax.ts';
 
@@ -26,4 +27,5 @@ export const frr: RoutingProgram = {
   },
   configure: (lab, node) => buildFrrConfig(lab, node, 'addresses'),
   builds: FRR_BUILDS,
+  generatedFiles: FRR_GENERATED_FILES,
 };

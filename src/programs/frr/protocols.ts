@@ -1,30 +1,32 @@
 // The statements of FRR for BGP, OSPF and BFD.
 
 import type { Lab } from '../../core/model/lab.ts';
-import { findSubnetLink, getAddressFamily, getDirectors, getNode, getRoutingDomains } from '../../core/model/lookup.ts';
+import {
+  findSubnetLink,
+  getAddressFamily,
+  getDirectors,
+  getDomainVips,
+  getNode,
+  getRoutingDomains,
+} from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import {
   type Bfd,
+  BGP_CONNECT_RETRY_SECONDS,
   type BgpDomain,
   isBgp,
   isOspf,
+  keepsDefaultOspfTimers,
   type OspfDomain,
+  ospfRetransmitIntervalMs,
   type RoutingDomain,
   type VipAnnouncement,
 } from '../../core/model/routing-protocols.ts';
 import { getHostPrefix, getHostRange, isInNetwork, parseDestination, toNetworkCidr } from '../../core/net/cidr.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { renderLines } from '../../nodes/base/node-config.ts';
-import {
-  type AnnouncementSource,
-  getDomainVips,
-  getNodeDomains,
-  ospfRetransmitIntervalMs,
-  readOwnFrrConf,
-} from './domain.ts';
+import { type AnnouncementSource, getNodeDomains, readOwnFrrConf } from './domain.ts';
 
-/** The value of `timers connect`. FRR defaults to 10 s. */
-export const BGP_CONNECT_RETRY_SECONDS = 1;
 /** The maximum that Debian's FRR supports. */
 const MAX_ECMP_PATHS = 64;
 
@@ -308,10 +310,6 @@ function renderOspfAuthentication({ authentication }: OspfDomain): readonly stri
   return keyId === undefined
     ? [' ip ospf authentication', ` ip ospf authentication-key ${password}`]
     : [' ip ospf authentication message-digest', ` ip ospf message-digest-key ${keyId} md5 ${password}`];
-}
-
-export function keepsDefaultOspfTimers(throttleMs: number): boolean {
-  return throttleMs >= 5000;
 }
 
 /**

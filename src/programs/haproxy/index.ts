@@ -1,4 +1,5 @@
 import { posix } from 'node:path';
+import { type LogPattern, matchLogPatterns } from '../common/log.ts';
 import type { ProxyProgram } from '../program.ts';
 import { HAPROXY_BUILDS } from './builds.ts';
 import { HAPROXY_SYNTAX, LAB_SETTINGS, readHaproxyConfig, STATS_SOCKET } from './read.ts';
@@ -8,6 +9,14 @@ import { parseHaproxySettings, parseHaproxyState } from './state.ts';
 function formatQuery(command: string): string {
   return `echo '${command}' | nc -U -w 2 ${STATS_SOCKET}`;
 }
+
+/** From HAProxy 3.0. */
+const EVENTS: readonly LogPattern[] = [
+  [/New worker.*/, 'started'],
+  [/Server (\S+) is DOWN.*?(?=, check duration|$)/, 'failed', 'server'],
+  [/Server (\S+)\/\S+ is UP.*/, 'recovered', 'backend'],
+  [/'(\S+)' has no server available!/, 'failed', 'backend'],
+];
 
 export const haproxy: ProxyProgram = {
   ...HAPROXY_SYNTAX,
@@ -20,6 +29,7 @@ export const haproxy: ProxyProgram = {
   builds: HAPROXY_BUILDS,
   isMainFile: (text) => /^\s*global\s*(#.*)?$/m.test(text),
   read: readHaproxyConfig,
+  parseLogLine: (line) => matchLogPatterns(EVENTS, line.trimEnd()),
   errorPattern: /^\[ALERT\](?!.*(Fatal errors found|Error\(s\) found|Failed to load worker|Exiting))/,
   otherBuildPattern: /not supported any ?more|no longer supported|(was|been) removed|deprecated/i,
   shutdownTimeout: { pattern: /\bhard-stop-after\s+"?(\w+)"?/, unitMs: 1 },

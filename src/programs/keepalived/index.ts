@@ -1,6 +1,9 @@
 import type { DirectorProgram } from '../program.ts';
 import { KEEPALIVED_BUILDS } from './builds.ts';
+import { KEEPALIVED_GENERATED_FILES } from './generated-files.ts';
+import { parseKeepalivedLogLine } from './log.ts';
 import { KEEPALIVED_SYNTAX } from './syntax.ts';
+import { KEEPALIVED_CONFIG_LOG } from './warnings.ts';
 
 /** The other programs end an `include` with a semicolon. */
 const INCLUDE = /^\s*(@\S+\s+)?include[rmwba]?\s+[^;]+$/;
@@ -18,4 +21,7 @@ export const keepalived: DirectorProgram = {
   fileName: 'keepalived.conf',
   recognizes: (text) => /^[^#!\n]*\b(vrrp_instance|virtual_server|global_defs)\b/m.test(text) || includesOthers(text),
   builds: KEEPALIVED_BUILDS,
+  parseLogLine: parseKeepalivedLogLine,
+  configLog: KEEPALIVED_CONFIG_LOG,
+  generatedFiles: KEEPALIVED_GENERATED_FILES,
 };

@@ -1,3 +1,5 @@
+import { type LogEvent, type LogPattern, matchLogPatterns } from '../common/log.ts';
+
 /** What keepalived logged while it loaded its configuration. */
 export interface ConfigLoad {
   readonly kind: 'startup' | 'reload';
@@ -22,14 +24,8 @@ function readMessage(line: string): string {
   return LOG_LINE.exec(line.trimEnd())?.[1] ?? '';
 }
 
-/** Returns keepalived's messages since it last started. */
-function readCurrentMessages(log: string): readonly string[] {
-  const messages = log.split('\n').map(readMessage);
-  return messages.slice(messages.findLastIndex((message) => STARTUP_BEGIN.test(message)) + 1);
-}
-
 /** The first message of a startup, and of a reload (reload_config in core/main.c). */
-const STARTUP_BEGIN = /^Starting Keepalived v/;
+const STARTUP_BEGIN = /^Starting Keepalived v.*/;
 const RELOAD_BEGIN = /^Reloading \.\.\./;
 /** The last message of either. */
 const LOAD_COMPLETE = /^(Startup|Reload) complete$/;
@@ -122,74 +118,41 @@ function parseConfigLoad(messages: readonly string[], lineIndex: number): Config
   };
 }
 
-/** Returns the warnings of the latest startup or reload that disable or ignore a tracked item. */
-export function findTrackerWarnings(log: string): readonly string[] {
-  const { warnings = [] } = parseConfigLoads(log.split('\n')).at(-1) ?? {};
-  return warnings.filter((warning) => /\btrack(ed)?[ _](script|file|process|interface)\b/.test(warning));
-}
-
-/** Logged for a script of any kind that lacks execute permission (lib/notify.c). */
-const NOT_EXECUTABLE = /script '([^']+)' is not executable/;
-
-/** Returns the path of the script that a warning reports as not executable, if it does. */
-export function parseUnexecutableScript(warning: string): string | undefined {
-  return NOT_EXECUTABLE.exec(warning)?.[1];
-}
-
-/** Returns the paths of the scripts that the latest startup or reload disabled because they are not executable. */
-export function findUnexecutableScripts(log: string): readonly string[] {
-  const { warnings = [] } = parseConfigLoads(log.split('\n')).at(-1) ?? {};
-  return warnings.flatMap((warning) => parseUnexecutableScript(warning) ?? []);
-}
-
-/** Shows that VRRP is running. keepalived 2.0 logs only the state transition. */
-const VRRP_RUNNING = /^Startup complete$| Entering \w+ STATE/;
-/** Logged by the node when keepalived exits. */
-const EXITED = /^keepalived: ended /;
-
 /**
- * Returns the index of the line where keepalived's latest startup ended, with either VRRP running or an exit. Returns
- * undefined if it is still starting, and -1 if it never started.
+ * Reasons for rejecting an advert (vrrp_check_packet in vrrp/vrrp.c, keepalived 2.0 to 2.3). Two warnings are excluded
+ * because the advert is still accepted: a different VRRPv3 interval ("mismatch ours") and, since 2.3.3, different
+ * addresses ("in advert from").
  */
-export function findStartupEndIndex(lines: readonly string[]): number | undefined {
-  const messages = lines.map(readMessage);
-  const beginIndex = messages.findLastIndex((message) => STARTUP_BEGIN.test(message));
-  if (beginIndex < 0) return -1;
-  const endIndex = lines.findIndex(
-    (line, i) => i > beginIndex && (VRRP_RUNNING.test(messages[i] ?? '') || EXITED.test(line)),
-  );
-  return endIndex < 0 ? undefined : endIndex;
-}
+const ADVERT_REJECTED =
+  /^\(.+\) (received an (invalid passwd|unexpected ip number)|received a \d+ auth|wrong (VRRP )?version|invalid version|advertisement interval mismatch (with .+ )?mine|ip address associated with VRID .* not present in MASTER|(Expected|discarding) (un|mult)icast packet|unicast source address .* not a unicast peer|invalid (ttl|TTL)|Invalid (auth type|VRRPv\d checksum)|No AH header|Received AH header).*/;
 
-/** Returns the latest message about each subject that has failed and not recovered. Each pattern captures the subject. */
-function findOpenFailures(log: string, failure: RegExp, recovery: RegExp): readonly string[] {
-  const latestMessages = new Map<string, string>();
-  for (const message of readCurrentMessages(log)) {
-    const [, failed] = failure.exec(message) ?? [];
-    const [, recovered] = recovery.exec(message) ?? [];
-    if (failed !== undefined) latestMessages.set(failed, message);
-    if (recovered !== undefined) latestMessages.delete(recovered);
-  }
-  return [...latestMessages.values()];
-}
+/** From keepalived 2.3. */
+const EVENTS: readonly LogPattern[] = [
+  [STARTUP_BEGIN, 'started'],
+  // The reason is a tracked item, or the instance's interface or address (vrrp/vrrp_track.c).
+  [/^\((.+?)\):? entering FAULT state (?:\(.+\)|due to .+)$/, 'failed', 'instance'],
+  [/^\((.+?)\) Entering (?:BACKUP|MASTER) STATE.*/, 'recovered', 'instance'],
+  // keepalived 2.0 logs only the state transition.
+  [/^Startup complete$| Entering \w+ STATE/, 'ready'],
+  // vrrp_script_child_thread and vrrp_script_thread in vrrp/vrrp_scheduler.c.
+  [/^Script `(.+)` now returning 0$/, 'recovered', 'script'],
+  [/^Script `(.+)` now returning \d+$/, 'failed', 'script'],
+  [/^Track script (.+) is .*, expect idle - skipping run$/, 'hung', 'script'],
+  [/^VRRP_Script\((.+)\) timed_out$/, 'hung', 'script'],
+  // perform_svr_state in check/ipwrapper.c.
+  [/^(?:Removing|Disabling) service \[(.+?)\].*/, 'failed', 'server'],
+  [ADVERT_REJECTED, 'rejected'],
+];
 
-/** Logged when a track script's exit code changes (vrrp_script_child_thread in vrrp/vrrp_scheduler.c). */
-const SCRIPT_FAILED = /^Script `(.+)` now returning (?!0$)\d+$/;
-const SCRIPT_SUCCEEDED = /^Script `(.+)` now returning 0$/;
+/** Logged only for a delay of over one second (thread_fetch_next_queue in lib/scheduler.c). */
+const TIMER_DELAY = /\bA thread timer expired ([\d.]+) seconds ago/;
 
-/** Returns the latest log message for each track script that is currently failing. */
-export function findFailingTrackScripts(log: string): readonly string[] {
-  return findOpenFailures(log, SCRIPT_FAILED, SCRIPT_SUCCEEDED);
-}
-
-/** Logged when a run is due while the previous one hangs (vrrp_script_thread in vrrp/vrrp_scheduler.c). */
-const SCRIPT_SKIPPED = /^Track script (.+) is .*, expect idle - skipping run$/;
-const SCRIPT_TIMED_OUT = /^VRRP_Script\((.+)\) timed_out$/;
-
-/** Returns the track script that a log line reports as failing or hanging. */
-export function findTroubledScript(line: string): string | undefined {
-  const message = readMessage(line);
-  return (SCRIPT_FAILED.exec(message) ?? SCRIPT_SKIPPED.exec(message) ?? SCRIPT_TIMED_OUT.exec(message))?.[1];
+export function parseKeepalivedLogLine(line: string): LogEvent | undefined {
+  // The node logs this.
+  if (line.startsWith('keepalived: ended ')) return { kind: 'exited', message: line };
+  const [message, seconds] = TIMER_DELAY.exec(line) ?? [];
+  if (message) return { kind: 'overloaded', message, delayMs: 1000 * Number(seconds) };
+  return matchLogPatterns(EVENTS, readMessage(line));
 }
 
 /** Lists the messages, or their beginnings, with which keepalived 2.3 reports that a tracked item has failed. */
@@ -200,47 +163,4 @@ export function listTrackerMessages(kind: 'script' | 'process' | 'interface' | '
     interface: [`Netlink reports ${name} down`],
     bfd: [`Tracked BFD instance ${name} is DOWN`],
   }[kind];
-}
-
-/** Logged with the reason for FAULT: a tracked item, or the instance's interface or address (vrrp/vrrp_track.c). */
-const ENTERING_FAULT = /^\((.+?)\):? entering FAULT state (\(.+\)|due to .+)$/;
-/** Logged when an instance recovers. */
-const LEAVING_FAULT = /^\((.+?)\) Entering (BACKUP|MASTER) STATE/;
-
-/** Returns the latest log message for each instance that is currently in FAULT state. */
-export function findFaultStateMessages(log: string): readonly string[] {
-  return findOpenFailures(log, ENTERING_FAULT, LEAVING_FAULT);
-}
-
-/**
- * Reasons for rejecting an advert (vrrp_check_packet in vrrp/vrrp.c, keepalived 2.0 to 2.3). Two warnings are excluded
- * because the advert is still accepted: a different VRRPv3 interval ("mismatch ours") and, since 2.3.3, different
- * addresses ("in advert from").
- */
-const ADVERT_REJECTED =
-  /^\(.+\) (received an (invalid passwd|unexpected ip number)|received a \d+ auth|wrong (VRRP )?version|invalid version|advertisement interval mismatch (with .+ )?mine|ip address associated with VRID .* not present in MASTER|(Expected|discarding) (un|mult)icast packet|unicast source address .* not a unicast peer|invalid (ttl|TTL)|Invalid (auth type|VRRPv\d checksum)|No AH header|Received AH header)/;
-
-/** Returns the latest message about a rejected advert since keepalived started. */
-export function findAdvertRejection(log: string): string | undefined {
-  return readCurrentMessages(log).findLast((message) => ADVERT_REJECTED.test(message));
-}
-
-/**
- * Returns the latest message about a failed health check taking one of these real servers out of service
- * (perform_svr_state in check/ipwrapper.c, keepalived 2.3).
- */
-export function findServerRemovalMessage(lines: readonly string[], realServers: readonly string[]): string | undefined {
-  const messages = lines.map(readMessage);
-  return messages.findLast((w) =>
-    realServers.some((r) => /^(Removing|Disabling) $/.test(w.split(`service [${r}]`)[0] ?? '')),
-  );
-}
-
-/**
- * Returns the longest timer delay that keepalived logged. It only logs delays over one second (thread_fetch_next_queue
- * in lib/scheduler.c, keepalived 2.3).
- */
-export function maxKeepalivedTimerDelayMs(lines: readonly string[]): number {
-  const delaysSeconds = lines.flatMap((line) => /\bA thread timer expired ([\d.]+) seconds ago/.exec(line)?.[1] ?? []);
-  return Math.max(0, ...delaysSeconds.map((s) => 1000 * Number(s)));
 }

@@ -2,10 +2,10 @@ import { dirname, isAbsolute, join } from 'node:path';
 import { requireDefined } from '../../core/model/lookup.ts';
 import type { InputAccess } from '../common/files.ts';
 import { describeImportLimit, IMPORT_LIMITS, WILDCARD } from '../common/files.ts';
+import { listLineOrigins } from '../common/line-markers.ts';
 import { type ConfigLocation, type ImportNotes, toDisplayPath } from '../common/notes.ts';
 import { KEEPALIVED_CONF } from './conf.ts';
 import { type ConfigFilePath, type ConfigFileSource, createDiskFileSource } from './file-source.ts';
-import { listLineOrigins } from './line-markers.ts';
 import { type ConfigLine, stripConfigComment, trimAsciiWhitespace } from './parser.ts';
 
 /** A line `$NAME=VALUE`. */

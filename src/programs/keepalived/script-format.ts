@@ -1,4 +1,3 @@
-import { SHELL_SYNTAX_COMMAND } from '../../core/util/shell.ts';
 /**
  * Returns why execve(2) rejects a file, or undefined if it may run. keepalived 2.3.3 counts such a file as successful and
  * logs nothing (system_call_script in lib/notify.c).
@@ -27,13 +26,4 @@ export function needsBashAsSh(command: string, script = ''): boolean {
 export function splitCommand(command: string): readonly string[] {
   if (SOCKET_REDIRECTION.test(command)) return ['sh', '-c', command];
   return (command.match(/'[^']*'|"[^"]*"|\S+/g) ?? []).map((word) => word.replace(/^(["'])(.*)\1$/, '$2'));
-}
-
-/** Returns the command with which a script's interpreter checks its syntax, without the path. Undefined if the lab lacks that interpreter. */
-export function getSyntaxCommand(path: string, script: string): readonly string[] | undefined {
-  const [, name = path.endsWith('.sh') ? 'sh' : ''] = /^#! ?\S*\/(?:env +)?([\w.]+)/.exec(script) ?? [];
-  if (/^(ba|da)?sh$/.test(name)) return SHELL_SYNTAX_COMMAND;
-  return name === 'python3'
-    ? [name, '-c', 'import ast, sys; ast.parse(open(sys.argv[1], "rb").read(), sys.argv[1])']
-    : undefined;
 }

@@ -1,8 +1,8 @@
 import type { LabNode } from '../../core/model/node.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
+import { isDerivedConfig, listLineOrigins } from '../common/line-markers.ts';
 import { getRoutingProgram } from '../index.ts';
 import { KEEPALIVED_CONF } from './conf.ts';
-import { isDerivedConfig, listLineOrigins } from './line-markers.ts';
 
 /** Replaces the in-node paths of user files in a message with the paths written in the lab file. */
 export function restoreSourcePaths(node: LabNode, message: string): string {
@@ -24,29 +24,4 @@ function restoreLines({ keepalived }: LabNode, message: string): string {
     const origin = origins[Number(line) - 1];
     return origin ? `(${origin.file}: Line ${origin.line})` : position;
   });
-}
-
-/** Statements that keepalived 2.3.3 rejects, but whose loss puts neither a service nor a failover at risk. */
-const INEFFECTIVE_STATEMENTS = [
-  // The default is no delay.
-  /^(vrrp_)?(garp|gna)_interval\s+0(\.0*)?$/,
-  // Whatever only concerns mail, SNMP or the director's name in them, and a line of a list of recipients.
-  /^(notification_e?mail\w*|smtp_\w+|snmp_\w+|enable_(snmp\w*|traps)|router_id|lvs_id)(\s|$)|^[\w.+-]+@[\w.-]+$/,
-  // IPVS never got this netmask.
-  /^nat_mask\s/,
-  // Only HTTP_GET and SSL_GET have ever known this name of `retry`. Other checks retry once, which the lab measures.
-  /^nb_(get|sock)_retry\s+\d+$/,
-  // An unknown state counts as BACKUP, and the priorities decide the election in any case.
-  /^state\s+\w+$/,
-  // The lowest quorum is the default.
-  /^quorum\s+0$/,
-];
-
-/** Returns whether a warning of keepalived is about a line of a director's files that it ignores without effect. */
-export function concernsIneffectiveStatement(node: LabNode, warning: string): boolean {
-  if (/Warning - empty \w+ block$/.test(warning)) return true;
-  const [, path = KEEPALIVED_CONF, line] = /^\((?:(.+): )?Line (\d+)\) /.exec(warning) ?? [];
-  const lines = readFileText(path === KEEPALIVED_CONF ? node.keepalived : node.files[path]).split('\n');
-  const text = lines[Number(line) - 1];
-  return INEFFECTIVE_STATEMENTS.some((pattern) => pattern.test(text?.replace(/[#!].*/, '').trim() ?? ''));
 }

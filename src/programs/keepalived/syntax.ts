@@ -35,8 +35,3 @@ export function listOwnStatements(node: LabNode): Block {
 export function usesKeyword(node: LabNode, keyword: string): boolean {
   return listOwnStatements(node).some(({ tokens }) => tokens[0] === keyword);
 }
-
-/** A reload neither runs nor validates this script (reload_config in keepalived's core/main.c). */
-export function hasStartupScript(node: LabNode): boolean {
-  return usesKeyword(node, 'startup_script');
-}

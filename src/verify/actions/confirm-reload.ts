@@ -17,7 +17,7 @@ import { type ConfiguredTable, parseConfiguredTable } from '../../programs/keepa
 import { compareSettings, type Difference, describeUnapplied } from '../analysis/snapshots.ts';
 import { findUnapplied } from '../analysis/tables.ts';
 import { readCheckerStates } from './readiness.ts';
-import { readProxySettings } from './snapshot.ts';
+import { readProgramSettings } from './snapshot.ts';
 
 /** How long a program gets to bring its settings in line with its configuration. */
 const APPLY_TIMEOUT_MS = 3000;
@@ -97,7 +97,7 @@ async function waitForProxy(executor: LabExecutor, lab: Lab, target: NodeProgram
   const fresh = lab.proxyObservations?.find(({ node, program }) => node === target.node && program === target.program);
   let differences: readonly Difference[] = [];
   const isApplied = async () => {
-    differences = compareSettings(fresh?.settings, await readProxySettings(executor, target));
+    differences = compareSettings(fresh?.settings, await readProgramSettings(executor, target));
     return !differences[0];
   };
   if (fresh) await waitFor(executor, isApplied, { timeoutMs: APPLY_TIMEOUT_MS, intervalMs: 100 });

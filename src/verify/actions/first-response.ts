@@ -10,9 +10,10 @@ import { scriptCommand } from '../../core/util/shell.ts';
 import { LabExecutor } from '../../deploy/lab-executor.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
 import { getServiceApp, speaksHttp } from '../../nodes/apps/index.ts';
-import { findStartupEndIndex } from '../../programs/keepalived/log.ts';
+import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { readContainerLog } from '../../runtime/engine/streams.ts';
+import { findStartupEndIndex } from '../analysis/logs.ts';
 import { getExpectedStatus, getRequestTimeoutMs, parseRequests } from '../analysis/requests.ts';
 import { formatStatus } from '../analysis/responses.ts';
 import { maxStartupMs } from '../prediction/budget.ts';
@@ -50,7 +51,7 @@ export async function waitForFirstResponses(
   const members = hasElection ? lab.vrrp.flatMap((vrrp) => vrrp.members.map((m) => m.node)) : [];
   for (const { id } of [...new Set(members)].flatMap((name) => running.nodes.get(name) ?? [])) {
     const findStartupEnd = async () =>
-      findStartupEndIndex((await readContainerLog(engine, id, { timestamps: false })).split(/\r?\n/));
+      findStartupEndIndex(KEEPALIVED, (await readContainerLog(engine, id, { timestamps: false })).split(/\r?\n/));
     await engine.clock.pollUntil(findStartupEnd, { timeoutMs: KEEPALIVED_START_TIMEOUT_MS, intervalMs: 100, signal });
   }
   const electedMs = engine.clock.nowMs() + (hasElection ? maxStartupPreemptionMs(lab) : 0);

@@ -1,11 +1,17 @@
 import * as z from 'zod';
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { findNodeByAddress, getAddressFamily } from '../../core/model/lookup.ts';
-import { isBgp, isOspf, listNextHops, listStandbys, type RoutingDomain } from '../../core/model/routing-protocols.ts';
+import { findNodeByAddress, getAddressFamily, getDomainVips } from '../../core/model/lookup.ts';
+import {
+  getRoutingDaemon,
+  isBgp,
+  isOspf,
+  keepsDefaultOspfTimers,
+  listNextHops,
+  listStandbys,
+  type RoutingDomain,
+} from '../../core/model/routing-protocols.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
-import { getDomainVips, getRoutingDaemon } from '../../programs/frr/domain.ts';
-import { keepsDefaultOspfTimers } from '../../programs/frr/protocols.ts';
 import { hasNextHops } from '../analysis/directors.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { SCHEDULING_MARGIN_MS } from '../prediction/budget.ts';

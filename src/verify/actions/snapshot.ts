@@ -35,8 +35,7 @@ import type { NodeProgramName } from '../../deploy/reload.ts';
 import { getServiceApp, speaksHttp } from '../../nodes/apps/index.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { formatTableEntryKey } from '../../programs/drivers/table-entry.ts';
-import { getProxyProgram } from '../../programs/index.ts';
-import { readRulesets } from '../../programs/netfilter/read.ts';
+import { getProgram } from '../../programs/index.ts';
 import { getRequestTimeoutMs, limitRequestCount, parseRequests, type RequestOptions } from '../analysis/requests.ts';
 import { isRedirectLoop } from '../analysis/responses.ts';
 import { ADVERTS } from '../analysis/snapshots.ts';
@@ -228,9 +227,12 @@ export async function readVipOwners(
   return Object.fromEntries(vips.map((vip) => [vip, listOwners(vip)]));
 }
 
-/** Returns what a proxy reports about its backends and servers, if it reports at all. */
-export async function readProxySettings(executor: LabExecutor, { node, program }: NodeProgramName): Promise<Settings> {
-  const { settings } = getProxyProgram(program);
+/** Returns what a program reports about the settings that it has loaded, if it reports at all. */
+export async function readProgramSettings(
+  executor: LabExecutor,
+  { node, program }: NodeProgramName,
+): Promise<Settings> {
+  const { settings } = getProgram(program);
   return settings?.parse((await executor.tryRun(node, userShellCommand(settings.command))).stdout) ?? {};
 }
 
@@ -241,19 +243,15 @@ async function readSettings(testbed: Testbed, lab: Lab, node: LabNode): Promise<
     const sockets = (await read(['ss', '-Hlntup'])).split('\n').filter((line) => line.includes(`"${proxy.program}"`));
     for (const { protocol, address, port } of parseListeners(sockets.join('\n'), ''))
       if (protocol === 'tcp') settings.push([`listener ${formatEndpoint(address, port)}`, '']);
-    settings.push(...Object.entries(await readProxySettings(testbed, proxy)));
+    settings.push(...Object.entries(await readProgramSettings(testbed, proxy)));
   }
   if (node.kind === 'director' || getRoutingDomains(lab).some(({ routers }) => routers.includes(node.name))) {
     const routes = (await read(shellCommand('ip -o route; ip -o -6 route'))).split('\n');
     for (const route of routes.filter((line) => line.includes(' via ')))
       settings.push([`route to ${route.split(' ')[0]}`, (route.match(/via (inet6 )?\S+/g) ?? []).sort().join(', ')]);
   }
-  if (getNode(testbed.lab, node.name).hasFirewall) {
-    const dump = await read(shellCommand('set +e; iptables-save; ip6tables-save; nft --stateless list ruleset'));
-    const rules = readRulesets(dump).flatMap(({ text }) => text.replaceAll(/ \[\d+:\d+\]/g, '').split('\n'));
-    for (const rule of rules.filter((line) => /^-A |^:\w+ DROP|^\t\t(?!type .*policy accept)/.test(line)))
-      settings.push([`firewall rule "${rule.trim()}"`, '']);
-  }
+  if (getNode(testbed.lab, node.name).hasFirewall)
+    settings.push(...Object.entries(await readProgramSettings(testbed, { node: node.name, program: 'firewall' })));
   const subjects = [...groupBy(settings, ([subject]) => subject)];
   return Object.fromEntries(subjects.map(([key, own]) => [key, [...new Set(own.map(([, v]) => v))].sort().join('; ')]));
 }

@@ -4,6 +4,7 @@ import {
   findRoutingDomain,
   findVrrpInstanceByAddress,
   getDirectors,
+  getDomainVips,
   getEgressLinkOrFirst,
   getLinkSegment,
   getNode,
@@ -18,7 +19,6 @@ import type { RoutingDomain } from '../../core/model/routing-protocols.ts';
 import type { Service, VirtualService } from '../../core/model/service.ts';
 import { getAdvertSegments, JITTER_MS, type VrrpInstance } from '../../core/model/vrrp.ts';
 import type { Packet } from '../../core/net/packet.ts';
-import { getDomainVips } from '../../programs/frr/domain.ts';
 import type { Recording, TimeRange } from '../recording/recording.ts';
 import { findKeepalivedLaunchUs } from './keepalived-startup.ts';
 import { type AdvertSender, findAdvertSenders, isAdvertSentBy, readAdverts } from './vrrp-sender.ts';

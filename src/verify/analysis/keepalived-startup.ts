@@ -1,7 +1,8 @@
 import { masterDownIntervalMs, type VrrpInstance } from '../../core/model/vrrp.ts';
-import { findStartupEndIndex } from '../../programs/keepalived/log.ts';
+import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
 import type { Recording } from '../recording/recording.ts';
+import { findStartupEndIndex } from './logs.ts';
 
 /**
  * keepalived 2.3.3 can log "Startup complete" while a tracked script with a weight is still on its first run. This is a
@@ -12,7 +13,10 @@ const FIRST_SCRIPT_RESULT_MS = 1000;
 /** Returns when keepalived last finished starting: Infinity while it is starting, and 0 if it never ran. */
 export function findKeepalivedReadyUs(recording: Recording, node: string): number {
   const log = recording.logs(node);
-  const index = findStartupEndIndex(log.map((line) => line.text));
+  const index = findStartupEndIndex(
+    KEEPALIVED,
+    log.map((line) => line.text),
+  );
   return index === undefined ? Number.POSITIVE_INFINITY : (log[index]?.timeUs ?? 0);
 }
 

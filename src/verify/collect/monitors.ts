@@ -1,18 +1,18 @@
 // The collectors that watch a node: its table or routes, its log, and its stalls.
 
 import { ObservationError } from '../../core/errors/observation-error.ts';
-import { getDirectors, getRoutingDomains } from '../../core/model/lookup.ts';
+import { getDirectors, getDomainVips, getRoutingDomains } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { raceWithAbort } from '../../core/util/abort.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import { getRunningKernels } from '../../deploy/reconcile.ts';
 import { kernels } from '../../nodes/kernels/index.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
-import { getDomainVips } from '../../programs/frr/domain.ts';
-import { maxKeepalivedTimerDelayMs } from '../../programs/keepalived/log.ts';
+import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 import { forEachLine } from '../../runtime/engine/line-reader.ts';
 import { LogCursor } from '../../runtime/engine/log-lines.ts';
 import { readContainerLog } from '../../runtime/engine/streams.ts';
+import { parseLogLine } from '../analysis/logs.ts';
 import { HEARTBEAT_TICK_MS, type RecordingEntry } from '../recording/entries.ts';
 import type { Recorder } from './recorder.ts';
 
@@ -195,7 +195,7 @@ export function createLogCollector(recorder: Recorder, node: string) {
 
 /** Records a stall if keepalived was starved. An emulated guest can delay it by seconds while its heartbeat is on time. */
 async function recordStarvation(recorder: Recorder, node: string, line: string, timeUs: number): Promise<void> {
-  const delayMs = maxKeepalivedTimerDelayMs([line]);
+  const { delayMs = 0 } = parseLogLine(KEEPALIVED, line) ?? {};
   if (delayMs === 0 || !isEmulated(recorder, node)) return;
   if (!recorder.recording.isCollecting('heartbeat', node, timeUs - 1000 * delayMs)) return;
   const pressure = await recorder.run(node, ['cat', '/proc/pressure/cpu']);

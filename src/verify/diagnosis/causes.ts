@@ -1,4 +1,5 @@
 import type { LintRuleId } from '../../core/model/keywords.ts';
+import type { SettingDifference } from '../../programs/common/generated-files.ts';
 
 /** The kinds of cause that a diagnosis can name, each with its usual fix. */
 export const USUAL_FIXES = {
@@ -113,16 +114,9 @@ interface Correction {
 }
 
 /** A setting that can cause a failure. It is reported only if a symptom points to its node and its kind of cause. */
-export interface Suspect {
+export interface Suspect extends Omit<SettingDifference, 'cause'> {
   readonly cause: Cause;
   readonly node: string;
-  /** Completes "On NODE, ...". */
-  readonly text: string;
-  /** The address, service or VRRP instance that it affects, if not all of them. */
-  readonly scope?: string | undefined;
-  readonly evidence?: string | undefined;
-  /** For a difference in keepalived.conf: the keyword, and the file's value unless it is a secret. */
-  readonly setting?: { readonly keyword: string; readonly value?: string | number | boolean | undefined };
   /** For the cause `lint`: the rule that warns. */
   readonly rule?: LintRuleId;
   /** Replaces the usual fix. */

@@ -4,7 +4,6 @@ import type { LintRuleId } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { formatList } from '../../core/text/format.ts';
 import { groupBy } from '../../core/util/lists.ts';
-import { parseUnexecutableScript } from '../../programs/keepalived/log.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
 import { EntryLog, Recording } from '../recording/recording.ts';
 import type { SavedRun } from '../recording/saved-run.ts';
@@ -13,6 +12,7 @@ import { explainCloudLimits } from './cloud.ts';
 import { describeEvents, REQUEST_CHECKS } from './clues.ts';
 import { describeFailedCheck, explainFailedCheck } from './explain-check.ts';
 import { Incident, SEARCH_ACTION_NAME, SNAPSHOT_ACTION_NAME } from './incident.ts';
+import { getFileName } from './line-changes.ts';
 import type { OfflineSnapshot } from './node-settings.ts';
 import { describeLineChange, rankLineChanges } from './rank-lines.ts';
 import { traceFailedRequest } from './trace-request.ts';
@@ -95,7 +95,9 @@ function diagnoseWarnings(incident: Incident): Diagnosis {
   if (warned?.cause === 'lint') return warned;
   const [first] = incident.failure.about?.messages ?? [];
   const summary = `On ${formatList(nodes)}, loading the configuration gave the warning "${first ?? actual}".`;
-  const cause = parseUnexecutableScript(first ?? actual) === undefined ? 'configuration' : 'script-mode';
+  const scripts = nodes.flatMap((node) => incident.readWarnings(node)).map((warning) => warning.unexecutableScript);
+  const namesScript = scripts.some((path) => path && first?.includes(`${getFileName(path)}'`));
+  const cause = namesScript ? 'script-mode' : 'configuration';
   return { cause, nodes, summary, evidence: [actual], fix: USUAL_FIXES[cause] };
 }
 

@@ -1,26 +1,19 @@
 import { pinsClientsToDeadServers } from '../../cluster/faults/server-effects.ts';
 import { findEgressLink, getForwardingMode, getNode, hasAddress } from '../../core/model/lookup.ts';
 import type { RealServer, VirtualService } from '../../core/model/service.ts';
+import { DEFAULT_STATUS_CODES } from '../../core/model/service.ts';
 import type { Fault } from '../../core/model/step.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { formatMs } from '../../core/net/duration.ts';
-import { findStatements, formatStatement } from '../../programs/common/statements.ts';
+import { findStatements, flattenTree, formatStatement } from '../../programs/common/statements.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import { findRealServerRow, findTableEntry } from '../../programs/drivers/table-entry.ts';
-import {
-  findAdvertRejection,
-  findFailingTrackScripts,
-  findFaultStateMessages,
-  findServerRemovalMessage,
-  findTrackerWarnings,
-  findTroubledScript,
-  findUnexecutableScripts,
-} from '../../programs/keepalived/log.ts';
-import { listOwnStatements } from '../../programs/keepalived/syntax.ts';
+import { parseProgramFiles } from '../../programs/index.ts';
+import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 import { findLoggedState } from '../analysis/directors.ts';
+import { findOpenFailures, isFailureOf, listCurrentEvents, listEvents, parseLogLine } from '../analysis/logs.ts';
 import { findAdvertSenders } from '../analysis/vrrp-sender.ts';
 import type { Cause, Suspect } from './causes.ts';
-import { DEFAULT_STATUS_CODES } from './config-differences.ts';
 import type { Incident } from './incident.ts';
 
 /** Explains why a service or its real servers are not in a director's table. Returns nothing if they all are. */
@@ -40,8 +33,9 @@ export function explainTable(incident: Incident, directors = incident.directors)
         (server) => !incident.isFaulty(server.node) && server.weight > 0 && !findRealServerRow(entry, server)?.weight,
       )
       .flatMap((server) => {
-        const log = incident.readLog(node).split('\n');
-        const removal = findServerRemovalMessage(log, [server.address]);
+        const log = incident.readLog(node);
+        const removals = listEvents(KEEPALIVED, log).filter(isFailureOf('server'));
+        const removal = removals.findLast(({ name }) => name === server.address)?.message;
         const endpoint = formatEndpoint(server.address, server.port);
         const reason = log.findLast(
           (line) => line.includes(`[${server.address}]`) && /fail|error|timed out/.test(line),
@@ -138,16 +132,19 @@ export function explainSlowRemoval(incident: Incident, directors: readonly strin
   ];
 }
 
-/** Returns a suspect for each message that one of the functions finds in a director's log. */
-function quoteLog(
-  incident: Incident,
-  node: string,
-  ...finders: readonly ((log: string) => string | readonly string[] | undefined)[]
-): readonly Suspect[] {
-  const log = incident.readLog(node);
-  return finders
-    .flatMap((find) => find(log) ?? [])
-    .map((message) => ({ cause: 'vrrp-log', node, text: `keepalived reports "${message}"` }));
+function quoteLog(node: string, entries: readonly { readonly message: string }[]): readonly Suspect[] {
+  return entries.map(({ message }) => ({ cause: 'vrrp-log', node, text: `keepalived reports "${message}"` }));
+}
+
+/** Quotes what keeps a director from taking part in an election. */
+function quoteObstacles(incident: Incident, node: string): readonly Suspect[] {
+  const events = listCurrentEvents(KEEPALIVED, incident.readLog(node));
+  const lastRejection = events.filter(({ kind }) => kind === 'rejected').slice(-1);
+  return quoteLog(node, [
+    ...lastRejection,
+    ...findOpenFailures(events, 'instance'),
+    ...findOpenFailures(events, 'script'),
+  ]);
 }
 
 /** Explains why VRRP has no master, two masters or the wrong one. */
@@ -157,9 +154,7 @@ export function explainElection(incident: Incident): readonly Suspect[] {
   // Directors that differ from the lab file in the same way still agree with each other.
   const isShared = ({ text }: Suspect) =>
     members.every((n) => advertSettings.some((s) => s.node === n && s.text === text));
-  const logged = members
-    .filter((node) => !incident.isFaulty(node))
-    .flatMap((node) => quoteLog(incident, node, findAdvertRejection, findFaultStateMessages, findFailingTrackScripts));
+  const logged = members.filter((node) => !incident.isFaulty(node)).flatMap((node) => quoteObstacles(incident, node));
   return [
     ...incident.findSuspects(members, 'program', 'link'),
     ...advertSettings.filter((suspect) => !isShared(suspect)),
@@ -179,8 +174,12 @@ function findPrecedingCommand({ lab, step }: Incident, node: string): Pick<Fault
 
 /** keepalived logs the same warning for notify scripts, so this looks for a `script` statement with the file's name. */
 function findDisabledTrackScripts(incident: Incident, node: string): readonly Suspect[] {
-  const statements = findStatements(listOwnStatements(getNode(incident.lab, node)), 'script').map(formatStatement);
-  return findUnexecutableScripts(incident.readLog(node))
+  const tree = parseProgramFiles(KEEPALIVED, getNode(incident.lab, node));
+  const statements = findStatements(flattenTree(tree), 'script').map(formatStatement);
+  return incident
+    .readWarnings(node)
+    .map(({ unexecutableScript }) => unexecutableScript)
+    .filter((path) => path !== undefined)
     .filter((path) => statements.some((statement) => statement.includes(path.slice(path.lastIndexOf('/')))))
     .map((path) => ({ cause: 'script-mode', node, text: `the tracked script ${path} is not executable` }));
 }
@@ -215,10 +214,14 @@ export function explainMissingResignation(incident: Incident): readonly Suspect[
         findLoggedState(recording, other, node) === 'FAULT',
     );
     const apart = `no vrrp_sync_group or track_interface makes ${vrrp.name} fail over with ${moved?.name}`;
+    const trackerWarnings = incident.readWarnings(node).filter(({ concernsTracker }) => concernsTracker);
+    const backupEvents = incident.isFaulty(backup.node)
+      ? []
+      : listCurrentEvents(KEEPALIVED, incident.readLog(backup.node));
     return [
       ...findDisabledTrackScripts(incident, node),
-      ...quoteLog(incident, node, findTrackerWarnings),
-      ...(incident.isFaulty(backup.node) ? [] : quoteLog(incident, backup.node, findFailingTrackScripts)),
+      ...quoteLog(node, trackerWarnings),
+      ...quoteLog(backup.node, findOpenFailures(backupEvents, 'script')),
       ...incident.findSuspects([node], 'vrrp-tracking'),
       ...(moved ? [{ cause: 'vrrp-sync', node, text: apart, evidence } as const] : []),
       {
@@ -231,9 +234,16 @@ export function explainMissingResignation(incident: Incident): readonly Suspect[
   });
 }
 
+/** Returns the tracked script that a line of a log reports as failing or hanging. */
+function findTroubledScript(line: string): string | undefined {
+  const event = parseLogLine(KEEPALIVED, line);
+  return event?.subject === 'script' && event.kind !== 'recovered' ? event.name : undefined;
+}
+
 /** Explains a late failover by a tracked script that kept succeeding for longer than its timers would have needed. */
 export function explainLateScript({ recording, fault, faultChangeUs, instances }: Incident): readonly Suspect[] {
-  const first = fault && recording.logs(fault.node, faultChangeUs).find(({ text }) => findTroubledScript(text));
+  const first =
+    fault && recording.logs(fault.node, faultChangeUs).find(({ text }) => findTroubledScript(text) !== undefined);
   const delayMs = first ? (first.timeUs - faultChangeUs) / 1000 : 0;
   if (!first || instances.every(({ trackerDelayMs = Infinity }) => delayMs <= trackerDelayMs)) return [];
   const text = `the tracked script ${findTroubledScript(first.text)} noticed ${fault.text} only after ${formatMs(delayMs)}`;

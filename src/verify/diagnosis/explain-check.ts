@@ -8,9 +8,10 @@ import { formatMs } from '../../core/net/duration.ts';
 import { parseNodeFiles } from '../../programs/common/syntax.ts';
 import { getDriver, getEffectiveTimeouts } from '../../programs/drivers/index.ts';
 import { findRealServerRow, findTableEntry } from '../../programs/drivers/table-entry.ts';
-import { getRoutingProgram } from '../../programs/index.ts';
+import { getProgramTitle, getRoutingProgram } from '../../programs/index.ts';
 import { getVipRoutes } from '../analysis/directors.ts';
 import { toHops } from '../analysis/hops.ts';
+import { findOpenFailures, isFailureOf, listCurrentEvents, listEvents } from '../analysis/logs.ts';
 import { getDestinationEndpoint, getSourceEndpoint, isServiceRequest, isTooBig } from '../analysis/traffic.ts';
 import type { Cause, Suspect, Symptom } from './causes.ts';
 import {
@@ -97,7 +98,7 @@ const explainSharedVip: Explainer = (incident) => {
 const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
   [/\.(outage|impact)$/, explainStuckFlow, explainShutdownTimer, explainForgottenHealth, explainUncheckedDelay],
   [/\.(outage|impact)$/, explainEndedConnections, explainEmptyTable],
-  [/^service\.|\.(outage|impact)$/, explainWrongResponder, explainHaproxyBackend, explainExhaustedNginx],
+  [/^service\.|\.(outage|impact)$/, explainWrongResponder, explainHaproxyBackend, explainExhaustedProxy],
   [/^fault\.recovery/, explainMissingRecovery],
   [/^script\./, explainScript],
   [/^(service\.idle|run)$/, explainIdleTimeout],
@@ -173,7 +174,7 @@ function explainScript({ directors, failure: { subject, actual } }: Incident): r
 const EARLY_FAILBACK_FIX =
   'Set `state BACKUP` and a `preempt_delay` above `rise` times `inter`, or track whether the backend has servers.';
 
-/** Explains a failed request to a VIP by a backend of HAProxy that has lost all its servers (messages of HAProxy 3.0). */
+/** Explains a failed request to a VIP by a backend of HAProxy that has lost all its servers. */
 function explainHaproxyBackend(incident: Incident): readonly Suspect[] {
   const { lab, step, target, service } = incident;
   const words = step?.kind === 'check' && step.expect.kind === 'run' ? step.expect.run.command.split(/[^\w.:]+/) : [];
@@ -181,12 +182,11 @@ function explainHaproxyBackend(incident: Incident): readonly Suspect[] {
   const isRequested = ({ address }: HostAddress) => words.some((w) => w === address || w.startsWith(`${address}:`));
   const members = lab.vrrp.flatMap((vrrp) => (vrrp.addresses.some(isRequested) ? vrrp.members : []));
   return members.flatMap(({ node }): Suspect[] => {
-    const log = incident.readLog(node).split('New worker').at(-1) ?? '';
-    // The backend has recovered if one of its servers came up later.
-    const [, backend] = /'(\S+)' has no server available!(?!.*Server \1\/\S+ is UP)/s.exec(log) ?? [];
+    const events = listCurrentEvents('haproxy', incident.readLog(node));
+    const backend = findOpenFailures(events, 'backend')[0]?.name;
     if (backend === undefined) return [];
-    const failures = log.match(/Server \S+ is DOWN.*?(?=, check duration)/g);
-    const evidence = failures?.findLast((line) => line.startsWith(`Server ${backend}/`));
+    const failures = events.filter(isFailureOf('server'));
+    const evidence = failures.findLast(({ name }) => name?.startsWith(`${backend}/`))?.message;
     const delayMs = measureFailbackMs(incident, node);
     if (delayMs !== undefined) {
       const text = `keepalived became master ${formatMs(delayMs)} after its return, before HAProxy's health checks had restored a server of ${backend}`;
@@ -208,10 +208,11 @@ function explainMovedProxyClients({ lab, failure, directors }: Incident): readon
   return directors.map((node) => ({ cause: 'proxy-affinity', node, text: AFFINITY_PROBLEMS[affinity.kind] }));
 }
 
-function explainExhaustedNginx(incident: Incident): readonly Suspect[] {
-  return (incident.lab.proxies ?? []).flatMap(({ node }): Suspect | [] => {
-    const [evidence] = /\d+ worker_connections are not enough/.exec(incident.readLog(node)) ?? [];
-    return evidence ? { cause: 'proxy-connections', node, text: 'nginx has run out of connections', evidence } : [];
+function explainExhaustedProxy(incident: Incident): readonly Suspect[] {
+  return (incident.lab.proxies ?? []).flatMap(({ node, program }): Suspect | [] => {
+    const evidence = listEvents(program, incident.readLog(node)).find(({ kind }) => kind === 'overloaded')?.message;
+    const text = `${getProgramTitle(program)} has run out of connections`;
+    return evidence ? { cause: 'proxy-connections', node, text, evidence } : [];
   });
 }
 

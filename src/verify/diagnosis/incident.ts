@@ -6,6 +6,7 @@ import {
   getAddressFamily,
   getAnyService,
   getDirectors,
+  getDomainVips,
   getNode,
   getRoutingDomains,
   getServiceVrrpInstances,
@@ -16,9 +17,11 @@ import { type Fault, isSelected, type Step } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import type { Packet } from '../../core/net/packet.ts';
+import type { ConfigWarning } from '../../programs/common/log.ts';
 import type { ServiceTable } from '../../programs/drivers/table-entry.ts';
-import { getDomainVips } from '../../programs/frr/domain.ts';
 import { getRoutingProgram } from '../../programs/index.ts';
+import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
+import { getConfigLog } from '../analysis/logs.ts';
 import { getOutageBudget } from '../prediction/damage.ts';
 import { listPhases } from '../prediction/phases.ts';
 import type { Recording } from '../recording/recording.ts';
@@ -201,8 +204,12 @@ export class Incident {
     return this.recording.entries('table').findLast((entry) => entry.node === node)?.table;
   }
 
-  readLog(node: string): string {
-    const lines = this.recording.logs(node).map(({ text }) => text);
-    return lines.join('\n');
+  readLog(node: string): readonly string[] {
+    return this.recording.logs(node).map(({ text }) => text);
+  }
+
+  /** Returns keepalived's warnings about the files of a director. */
+  readWarnings(node: string): readonly ConfigWarning[] {
+    return getConfigLog(KEEPALIVED).read(getNode(this.lab, node), this.readLog(node)).warnings;
   }
 }

@@ -8,11 +8,10 @@ import { substituteNames } from '../../core/text/output-diff.ts';
 import { groupBy, uniqueBy } from '../../core/util/lists.ts';
 import { readFileText, STAND_IN_PATH } from '../../nodes/base/node-config.ts';
 import { compareTrees, getKeyword } from '../../programs/common/compare.ts';
+import { isDerivedConfig } from '../../programs/common/line-markers.ts';
 import { type Line, listLines } from '../../programs/common/lines.ts';
 import { toDisplayPath } from '../../programs/common/notes.ts';
-import { detectProgram, getRoutingProgram } from '../../programs/index.ts';
-import { KEEPALIVED_CONF } from '../../programs/keepalived/conf.ts';
-import { isDerivedConfig } from '../../programs/keepalived/line-markers.ts';
+import { detectProgram, listOwnFiles } from '../../programs/index.ts';
 
 /** One of the user's files, as a node has it. */
 export interface NodeText {
@@ -50,16 +49,14 @@ export function getFileName(path: string): string {
 export function listNodeTexts({ sourceMap }: Lab, node: LabNode): readonly NodeText[] {
   // The user may have edited them in the node, where an experiment would overwrite that.
   if (node.isBlank) return [];
-  const { keepalived, routing, setup, dpvsConf } = node;
+  const { keepalived, setup, dpvsConf } = node;
   const toName = (path: string) => (path.startsWith('/') ? toDisplayPath(path) : path.replace(/^\.\//, ''));
   const findSource = (name: string) => sourceMap?.files.find(({ path }) => path === name)?.lines.join('\n');
   const isQuotable = ([path, file]: readonly [string, UserFile]) =>
     findSource(toName(file.path)) ??
     (/\.(conf|cfg|sh)$/.test(path) || readFileText(file).startsWith('#!') || detectProgram(readFileText(file)));
   const files = Object.entries({
-    [KEEPALIVED_CONF]: keepalived,
-    ...(routing && { [getRoutingProgram(routing.program).path]: routing.file }),
-    ...Object.fromEntries(Object.entries(node.files).filter(isQuotable)),
+    ...Object.fromEntries(Object.entries(listOwnFiles(node)).filter(isQuotable)),
     setup,
     dpvsConf,
   }).flatMap(([path, file]) => {

@@ -10,6 +10,7 @@ import { formatMs } from '../../core/net/duration.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import { getProgramTitle, getProxyProgram } from '../../programs/index.ts';
 import { createShutdownWaitAction } from '../actions/held-connections.ts';
+import { isFailureOf, listEvents } from '../analysis/logs.ts';
 import { isHeld } from '../analysis/samples.ts';
 import { findServerWeight } from '../analysis/tables.ts';
 import { readMasterTransitions } from '../analysis/transitions.ts';
@@ -59,9 +60,10 @@ export function explainForgottenHealth({ lab, step, recording, failure, faultCha
   const reload = step && listStepFaults(step).find((fault) => reloadsProxy(fault) && fault.text === change?.spec);
   const down = recording.faultsAt().find(({ node }) => !isDirector(lab, node));
   if (!reload || !down || !failure.metrics?.['lost']) return [];
-  const [evidence] = recording
-    .logs(reload.node, faultChangeUs)
-    .flatMap(({ text }) => /Server \S+ is DOWN, reason: [^,]*/.exec(text) ?? []);
+  const lines = recording.logs(reload.node, faultChangeUs).map(({ text }) => text);
+  const removal = listEvents(reload.program ?? '', lines).find(isFailureOf('server'));
+  // The details after the reason differ from run to run.
+  const evidence = removal?.message.split(',', 2).join(',');
   const text = `the new worker starts with ${down.node} up, because it has no saved state (load-server-state-from-file)`;
   return evidence ? [{ cause: 'forgotten-health', node: reload.node, text, evidence }] : [];
 }
@@ -73,7 +75,8 @@ export function explainUncheckedDelay(incident: Incident): readonly Suspect[] {
   if (!fault || delayMs <= budgetMs || isDirector(lab, fault.node) || isNodeResponsive(fault)) return [];
   return (lab.proxies ?? []).flatMap(({ node, program }): Suspect | [] => {
     const text = `${getProgramTitle(program)} has not marked ${fault.node} as down, so requests keep waiting for it`;
-    const isUnnoticed = getProxyProgram(program).state && !incident.readLog(node).includes(' is DOWN');
+    const hasFailure = listEvents(program, incident.readLog(node)).some(isFailureOf('server'));
+    const isUnnoticed = getProxyProgram(program).state && !hasFailure;
     return isUnnoticed ? { cause: 'no-health-check', node, text } : [];
   });
 }

@@ -37,7 +37,14 @@ import {
   getVrrpMember,
   listServices,
 } from '../../core/model/lookup.ts';
-import { isBgp, isOspf, isStatic, type RoutingDomain } from '../../core/model/routing-protocols.ts';
+import {
+  BGP_CONNECT_RETRY_SECONDS,
+  isBgp,
+  isOspf,
+  isStatic,
+  ospfRetransmitIntervalMs,
+  type RoutingDomain,
+} from '../../core/model/routing-protocols.ts';
 import { dropsClientsWhenDrained } from '../../core/model/scheduling.ts';
 import { type HealthCheck, isVirtualService, type Service, type VirtualService } from '../../core/model/service.ts';
 import type { Fault } from '../../core/model/step.ts';
@@ -45,8 +52,6 @@ import { getMasterDownBudget, getSkewBudget, masterDownIntervalMs, type VrrpInst
 import { formatMs } from '../../core/net/duration.ts';
 import { findSeparateHealthProgram, getServiceApp } from '../../nodes/apps/index.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
-import { ospfRetransmitIntervalMs } from '../../programs/frr/domain.ts';
-import { BGP_CONNECT_RETRY_SECONDS } from '../../programs/frr/protocols.ts';
 
 /** Returns how many pages a health check (including a custom one) requests. Each page takes one interval. */
 export function countCheckedPages({ probe }: HealthCheck): number {

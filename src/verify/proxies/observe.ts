@@ -50,7 +50,7 @@ import { getNodeVersion } from '../../programs/builds.ts';
 import { getProgramTitle, getProxyProgram } from '../../programs/index.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { parseListeners } from '../actions/discover-services.ts';
-import { readProxySettings } from '../actions/snapshot.ts';
+import { readProgramSettings } from '../actions/snapshot.ts';
 import { findRoutes } from './routes.ts';
 import { listConnections, type Rehearsal, restartProxy, startProxy, traceCommand } from './start.ts';
 
@@ -257,7 +257,7 @@ async function inspect(rehearsal: Rehearsal, otherSockets: readonly Listener[]):
     program: rehearsal.program.name,
     listeners: await findRoutes(rehearsal, listeners, backends, (vip) => sources.get(vip) ?? []),
     backends,
-    settings: await readProxySettings(rehearsal.executor, { node, program: rehearsal.program.name }),
+    settings: await readProgramSettings(rehearsal.executor, { node, program: rehearsal.program.name }),
     files,
     names,
   });

@@ -5,6 +5,7 @@ import { getDirectors } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
+import { PROGRAMS } from '../../programs/index.ts';
 import type { Action } from '../actions/action.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { compareConfigFiles } from '../diagnosis/config-differences.ts';
@@ -17,7 +18,7 @@ import {
 } from '../diagnosis/node-settings.ts';
 import type { Recording } from '../recording/recording.ts';
 
-const COMMANDS: NodeSnapshot['output'] & Record<'keepalived' | 'frr', string> = {
+const COMMANDS: NodeSnapshot['output'] = {
   links: 'ip -d -o link',
   addresses: 'ip -o addr',
   routes: 'ip -o -4 route show table all; ip -o -6 route show table all | sed s,default,::/0,',
@@ -35,9 +36,12 @@ const COMMANDS: NodeSnapshot['output'] & Record<'keepalived' | 'frr', string> = 
   qdiscs: 'tc qdisc | grep netem',
   rules: 'ip rule',
   denyList: 'command -v dpip > /dev/null && timeout 2 ipvsadm -B',
-  keepalived: 'cat /etc/keepalived/keepalived.conf',
-  frr: "grep -H '' /etc/frr/*.conf",
 };
+
+/** The commands that print each program's files, by its name. */
+const FILE_COMMANDS = Object.fromEntries(
+  PROGRAMS.flatMap(({ name, generatedFiles }) => (generatedFiles ? [[name, generatedFiles.command]] : [])),
+);
 
 /** Reads the settings of every node, for the diagnosis of a failure. */
 export const snapshotNodesAction: Action<readonly (NodeSnapshot | OfflineSnapshot)[]> = {
@@ -47,7 +51,7 @@ export const snapshotNodesAction: Action<readonly (NodeSnapshot | OfflineSnapsho
     const snapshots = testbed.lab.nodes.map(async (node): Promise<OfflineSnapshot | undefined> => {
       if (!downNodes.includes(node.name)) return snapshotNode(testbed, node).catch(ignoreObservationError);
       const keepalived = readFileText(node.keepalived);
-      return { node: node.name, differences: compareConfigFiles(testbed.lab, node, { keepalived, frr: '' }) };
+      return { node: node.name, differences: compareConfigFiles(testbed.lab, node, { keepalived }) };
     });
     const warnings = lintLab({ lab: testbed.lab }).map(({ id, message, fix, file, location }) => {
       const evidence = location && `See ${file}:${location.line}`;
@@ -77,11 +81,14 @@ export async function snapshotNode(testbed: Testbed, node: LabNode): Promise<Nod
   const command = shellCommand(
     'for part; do eval "$part" || true; printf "\\f"; done',
     ...Object.values({ ...COMMANDS, sysctls }),
+    ...Object.values(FILE_COMMANDS),
   );
   // In a guest kernel, these processes would otherwise delay keepalived's adverts.
   const parts = (await testbed.run(node.name, ['nice', ...command])).split('\f');
-  const outputs = Object.fromEntries(Object.keys(COMMANDS).map((name, i) => [name, parts[i] ?? '']));
-  const { keepalived, frr, ...output } = outputs as typeof COMMANDS;
+  const takeOutputs = (commands: object) =>
+    Object.fromEntries(Object.keys(commands).map((name) => [name, parts.shift() ?? '']));
+  const output = takeOutputs(COMMANDS) as typeof COMMANDS;
+  const files = takeOutputs(FILE_COMMANDS);
   const admin = node.driver && testbed.getAdmin(node.name);
   const networkDifferences = (await admin?.findDifferences(testbed.lab).catch(ignoreObservationError)) ?? [];
   return {
@@ -89,7 +96,7 @@ export async function snapshotNode(testbed: Testbed, node: LabNode): Promise<Nod
     output,
     // Configuration files may contain secrets, so only their differences are recorded.
     differences: [
-      ...compareConfigFiles(testbed.lab, node, { keepalived, frr }),
+      ...compareConfigFiles(testbed.lab, node, files),
       ...networkDifferences.map((text) => ({ cause: 'dpvs-network' as const, node: node.name, text })),
     ],
   };

@@ -26,7 +26,7 @@ import { parseAddress } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
 import { DiskCache } from '../../core/util/disk-cache.ts';
 import { groupBy, uniqueBy } from '../../core/util/lists.ts';
-import { shellCommand } from '../../core/util/shell.ts';
+import { getSyntaxCommand, shellCommand } from '../../core/util/shell.ts';
 import { faultInjectors } from '../../deploy/faults/injectors.ts';
 import { getLabImages } from '../../deploy/kernels/choose-kernels.ts';
 import { LabExecutor } from '../../deploy/lab-executor.ts';
@@ -34,7 +34,6 @@ import { bringUp, type DeployOptions, takeDown } from '../../deploy/lifecycle.ts
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { getImageTag } from '../../nodes/images/images.ts';
 import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
-import { getSyntaxCommand } from '../../programs/keepalived/script-format.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import type { ScriptRun } from './trace.ts';
 import {

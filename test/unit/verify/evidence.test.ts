@@ -1,16 +1,13 @@
 /** Tests the evidence for a contract: keepalived log messages and captured health checks. */
+
 import { describe, expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
 import { getService, requireDefined } from '../../../src/core/model/lookup.ts';
 import type { HealthCheck, HealthProbe } from '../../../src/core/model/service.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
 import type { ServiceTable } from '../../../src/programs/drivers/table-entry.ts';
-import {
-  findAdvertRejection,
-  findFaultStateMessages,
-  findServerRemovalMessage,
-  parseConfigLoads,
-} from '../../../src/programs/keepalived/log.ts';
+import { parseConfigLoads } from '../../../src/programs/keepalived/log.ts';
+import { findOpenFailures, isFailureOf, listCurrentEvents, listEvents } from '../../../src/verify/analysis/logs.ts';
 import { buildTableChecks } from '../../../src/verify/checks/configuration/table.ts';
 import {
   buildHealthTrafficChecks,
@@ -145,12 +142,16 @@ describe('keepalived startup log', () => {
 });
 
 describe('disruptions in logs', () => {
+  const readEvents = (log: string) => listCurrentEvents('keepalived', log.split('\n'));
+  const findAdvertRejection = (log: string) => readEvents(log).findLast(({ kind }) => kind === 'rejected')?.message;
+  const findFaultStateMessages = (log: string) => findOpenFailures(readEvents(log), 'instance').map((e) => e.message);
   const removed = 'Removing service [10.20.0.2]:udp:514 from VS [10.21.0.100]:udp:514';
   const lines = keepalivedLog(removed, 'Adding service [10.20.0.2]:udp:514 to VS [10.21.0.100]:udp:514').split('\r\n');
 
   it('finds the real server that a health check removed', () => {
-    expect(findServerRemovalMessage(lines, ['10.20.0.2'])).toBe(removed);
-    expect(findServerRemovalMessage(lines, ['10.20.0.3', '10.21.0.100'])).toBeUndefined();
+    expect(listEvents('keepalived', lines).filter(isFailureOf('server'))).toMatchObject([
+      { name: '10.20.0.2', message: removed },
+    ]);
   });
   it("finds why a director rejects its peer's adverts", () => {
     const refused = '(VI) received an invalid passwd from 10.20.0.12!';

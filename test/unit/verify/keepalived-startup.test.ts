@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { requireDefined } from '../../../src/core/model/lookup.ts';
-import { findStartupEndIndex } from '../../../src/programs/keepalived/log.ts';
 import { findKeepalivedReadyUs, isStartupElectionOver } from '../../../src/verify/analysis/keepalived-startup.ts';
+import { findStartupEndIndex } from '../../../src/verify/analysis/logs.ts';
 import { fnatLab } from '../../support/lab-fixtures.ts';
 import { buildRecording, logEntry } from '../../support/recording.ts';
 import { vrrpLab } from '../../support/state-fixtures.ts';
@@ -24,7 +24,7 @@ describe('keepalived startup', () => {
       undefined,
     ],
     ['is absent from a log without keepalived', ['nginx: ready'], -1],
-  ])('%s', (_label, lines, expectedIndex) => expect(findStartupEndIndex(lines)).toBe(expectedIndex));
+  ])('%s', (_label, lines, expectedIndex) => expect(findStartupEndIndex('keepalived', lines)).toBe(expectedIndex));
 });
 
 it.each([

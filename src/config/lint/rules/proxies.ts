@@ -11,7 +11,6 @@ import {
   flattenTree,
   readStringArg,
 } from '../../../programs/common/statements.ts';
-import { parseNodeFiles } from '../../../programs/common/syntax.ts';
 import {
   findLines,
   getValue,
@@ -22,7 +21,7 @@ import {
   parseEndpoint,
   type Section,
 } from '../../../programs/haproxy/sections.ts';
-import { getProxyProgram } from '../../../programs/index.ts';
+import { parseProgramFiles } from '../../../programs/index.ts';
 import type { LintRules } from '../rule.ts';
 
 export const proxyRules = {
@@ -225,5 +224,5 @@ function isLoopbackEndpoint(text: string): boolean {
 
 /** Returns the statements of a proxy on a director. Empty for other nodes. */
 function parseDirectorFiles(node: LabNode, program: string): Block {
-  return node.kind === 'director' ? parseNodeFiles(getProxyProgram(program), node) : [];
+  return node.kind === 'director' ? parseProgramFiles(program, node) : [];
 }

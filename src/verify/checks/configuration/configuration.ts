@@ -6,17 +6,14 @@ import type { Fault } from '../../../core/model/step.ts';
 import type { FileFinding } from '../../../core/model/user-files.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { formatBuild } from '../../../nodes/images/custom-build.ts';
-import { getDriver } from '../../../programs/drivers/index.ts';
 import { formatTableEntryKey } from '../../../programs/drivers/table-entry.ts';
 import { KEEPALIVED } from '../../../programs/keepalived/conf.ts';
-import { CONFIG_LOAD_TIMEOUT_MS, parseConfigLoads } from '../../../programs/keepalived/log.ts';
-import { concernsIneffectiveStatement, restoreSourcePaths } from '../../../programs/keepalived/source-paths.ts';
-import { hasStartupScript } from '../../../programs/keepalived/syntax.ts';
-import { explainUnknownKeyword } from '../../../programs/keepalived/versions.ts';
+import { restoreSourcePaths } from '../../../programs/keepalived/source-paths.ts';
 import type { Action } from '../../actions/action.ts';
 import { createChangeAction, createUpgradeActions } from '../../actions/faults.ts';
 import { createReadConfigurationAction } from '../../actions/node-state.ts';
 import { type DirectorCheckers, readCheckerStates } from '../../actions/readiness.ts';
+import { getConfigLog } from '../../analysis/logs.ts';
 import {
   describeNewHealthFailures,
   findByKey,
@@ -39,13 +36,12 @@ export function buildConfigurationChecks(lab: Lab, subject: string): readonly Ch
 function buildDataPlaneChecks(lab: Lab): readonly Check[] {
   return getDirectors(lab).flatMap((node) => {
     const { dpvsConf } = node;
-    const { findConfigWarnings } = getDriver(node);
-    if (!dpvsConf || !findConfigWarnings) return [];
+    if (!dpvsConf) return [];
     const evaluate = (recording: Recording): Evaluation => {
       recording.requireCollector('log', node.name);
       const log = recording.logs(node.name).map(({ text }) => text);
-      const { warnings, hidingSettings } = findConfigWarnings(dpvsConf, log);
-      if (warnings.length > 0) return { verdict: 'failed', actual: warnings.join('; ') };
+      const { warnings, hidingSettings = [] } = getConfigLog('dpvs_conf').read(node, log);
+      if (warnings.length > 0) return { verdict: 'failed', actual: warnings.map(({ message }) => message).join('; ') };
       if (hidingSettings.length === 0) return { verdict: 'passed', actual: 'no warnings' };
       const actual = `warnings cannot be seen with ${hidingSettings.join(' and ')}`;
       return { verdict: 'measured', value: 'not checked', actual };
@@ -66,30 +62,30 @@ export function buildKeepalivedChecks(
 ): readonly Check[] {
   const nodes = directors.filter((d) => d.keepalived !== undefined);
   if (nodes.length === 0) return [];
+  const configLog = getConfigLog(KEEPALIVED);
   const evaluate = (recording: Recording): Evaluation => {
     const startups = nodes.map((node) => {
       recording.requireCollector('log', node.name);
       const lines = recording.logs(node.name).filter(({ text }) => text.startsWith('keepalived: '));
-      const loads = parseConfigLoads(lines.map(({ text }) => text));
-      const latest = loads.at(-1);
-      // A reload repeats every warning except those about a startup script.
-      const startup = hasStartupScript(node) ? loads.findLast(({ kind }) => kind === 'startup') : undefined;
-      const warnings = [...new Set([startup, latest].flatMap((load) => load?.warnings ?? []))].map((warning) => ({
-        text: `${node.name}: ${restoreSourcePaths(node, warning)}`,
-        message: restoreSourcePaths(node, warning),
+      const { warnings: logged, pending } = configLog.read(
+        node,
+        lines.map(({ text }) => text),
+      );
+      const warnings = logged.map((warning) => ({
+        ...warning,
+        message: restoreSourcePaths(node, warning.message),
         node: node.name,
-        isHarmless: concernsIneffectiveStatement(node, warning),
       }));
       // The absence of warnings proves something only while keepalived runs.
       const last = lines.at(-1);
       const endUs = last?.text.startsWith('keepalived: ended ') ? last.timeUs : recording.nowUs;
-      const ageUs = endUs - ((latest && lines[latest.lineIndex])?.timeUs ?? endUs);
-      return { node, warnings, isOver: latest?.complete || ageUs >= 1000 * CONFIG_LOAD_TIMEOUT_MS };
+      const ageUs = endUs - (lines[pending?.startIndex ?? -1]?.timeUs ?? endUs);
+      return { node, warnings, isOver: !pending || ageUs >= 1000 * configLog.timeoutMs };
     });
     const starting = startups.find((s) => !s.isOver);
     const all = startups.flatMap((s) => s.warnings).sort((a, b) => Number(a.isHarmless) - Number(b.isHarmless));
-    const actual = all.map(({ text }) => text).join('; ');
-    const hint = explainUnknownKeyword(actual);
+    const actual = all.map(({ node, message }) => `${node}: ${message}`).join('; ');
+    const hint = all.find((warning) => warning.hint)?.hint;
     if (all.some(({ isHarmless }) => isStrict || !isHarmless))
       return {
         verdict: 'failed',
@@ -104,7 +100,7 @@ export function buildKeepalivedChecks(
     return { verdict: 'measured', value, actual };
   };
   const expected = `keepalived loads ${nodes.map((n) => `${n.keepalived?.path} on ${n.name}`).join(' and ')} without warnings`;
-  return [{ id: 'configuration.clean', subject, expected, waitMs: 2 * CONFIG_LOAD_TIMEOUT_MS, evaluate }];
+  return [{ id: 'configuration.clean', subject, expected, waitMs: 2 * configLog.timeoutMs, evaluate }];
 }
 
 const FINDING_EXPECTATIONS: Readonly<Record<FileFinding['id'], string>> = {

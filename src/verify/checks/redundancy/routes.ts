@@ -4,7 +4,7 @@ import { targetsEntireNode } from '../../../cluster/faults/fault.ts';
 import type { Budget } from '../../../core/model/budget.ts';
 import { isUnmodifiedNode } from '../../../core/model/customization.ts';
 import type { Lab } from '../../../core/model/lab.ts';
-import { getNode, isDirector, isPointToPoint } from '../../../core/model/lookup.ts';
+import { getDomainVips, getNode, isDirector, isPointToPoint } from '../../../core/model/lookup.ts';
 import type { Interface } from '../../../core/model/node.ts';
 import {
   type Bfd,
@@ -21,7 +21,6 @@ import type { Fault } from '../../../core/model/step.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { formatList } from '../../../core/text/format.ts';
 import { noticesCarrier } from '../../../nodes/kernels/guest.ts';
-import { getDomainVips } from '../../../programs/frr/domain.ts';
 import type { Action } from '../../actions/action.ts';
 import { createHealAction, createInjectAction } from '../../actions/faults.ts';
 import { sendFromClients } from '../../actions/requests.ts';

@@ -2,8 +2,8 @@
 // messages about it point at the user's own lines.
 
 import { escapeToSingleLine } from '../../core/text/escape.ts';
-import type { ConfigLocation } from '../common/notes.ts';
-import type { ConfigStatement } from '../common/statements.ts';
+import type { ConfigLocation } from './notes.ts';
+import type { ConfigStatement } from './statements.ts';
 
 const HEADER = '# Derived by lvslab from the files of another director.';
 /** Gives the number of the next line, and its file unless that is the main one. */

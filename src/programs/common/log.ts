@@ -1,0 +1,60 @@
+// What programs report in a node's log, in terms that do not depend on their wording.
+
+import type { LabNode } from '../../core/model/node.ts';
+
+export interface LogEvent {
+  /**
+   * - `started`, `ready`, `exited`: the program has begun to read its files, has begun to work, or is gone.
+   * - `failed`, `recovered`: the subject has gone out of service, or is back.
+   * - `hung`: the subject has not given a result in time.
+   * - `rejected`: the program has ignored a peer's packet.
+   * - `overloaded`: it has hit a limit, or was not scheduled for `delayMs`.
+   */
+  readonly kind: 'started' | 'ready' | 'exited' | 'failed' | 'recovered' | 'hung' | 'rejected' | 'overloaded';
+  readonly subject?: 'instance' | 'script' | 'server' | 'backend';
+  /** The subject as the program names it: a server by its address, or as `BACKEND/NAME`. */
+  readonly name?: string | undefined;
+  /** The words to quote. */
+  readonly message: string;
+  readonly delayMs?: number;
+}
+
+/** A message that reports an event. The pattern matches the words to quote, and its first group is the subject's name. */
+export type LogPattern = readonly [pattern: RegExp, kind: LogEvent['kind'], subject?: LogEvent['subject']];
+
+/** Returns the event of the first pattern that matches. */
+export function matchLogPatterns(patterns: readonly LogPattern[], text: string): LogEvent | undefined {
+  for (const [pattern, kind, subject] of patterns) {
+    const [message, name] = pattern.exec(text) ?? [];
+    if (message !== undefined) return { kind, message, ...(subject && { subject, name }) };
+  }
+  return undefined;
+}
+
+export interface ConfigWarning {
+  /** Verbatim, with the paths that the node has. */
+  readonly message: string;
+  /** Set if the statement is ignored without any effect. */
+  readonly isHarmless?: boolean;
+  /** Says which version accepts the statement. */
+  readonly hint?: string | undefined;
+  /** Set if it disables or ignores something that an instance tracks. */
+  readonly concernsTracker?: boolean;
+  /** The path of the script that it disables for lack of execute permission. */
+  readonly unexecutableScript?: string | undefined;
+}
+
+/** What a program has logged about the files that it runs with. */
+export interface ConfigReport {
+  readonly warnings: readonly ConfigWarning[];
+  /** The settings of the files that keep warnings out of the log. */
+  readonly hidingSettings?: readonly string[];
+  /** Set while more warnings may follow: until `timeoutMs` after the line with this index, if there is one yet. */
+  readonly pending?: { readonly startIndex: number | undefined } | undefined;
+}
+
+export interface ConfigLog {
+  /** How long it may take to log its warnings, if it does not log that it is done. */
+  readonly timeoutMs: number;
+  read(node: LabNode, lines: readonly string[]): ConfigReport;
+}

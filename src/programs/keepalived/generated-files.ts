@@ -1,0 +1,256 @@
+import type { Lab } from '../../core/model/lab.ts';
+import {
+  findNodeByAddress,
+  findSubnetLink,
+  getAddressFamily,
+  getLinks,
+  getNode,
+  getNodeVrrpInstances,
+  getVrrpMemberNames,
+} from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import { DEFAULT_STATUS_CODES } from '../../core/model/service.ts';
+import { formatEndpoint, parseAddress } from '../../core/net/cidr.ts';
+import { readFileText } from '../../nodes/base/node-config.ts';
+import type { FileComparison, GeneratedFiles, SettingDifference, SettingTopic } from '../common/generated-files.ts';
+import { findLastStatement, findStatements, flattenTree, readStringArg } from '../common/statements.ts';
+import { KEEPALIVED_CONF } from './conf.ts';
+import type { CheckerConfig, DirectorConfig, VirtualServerConfig, VrrpInstanceConfig } from './config-model.ts';
+import { readNodeConfig } from './custom-configs.ts';
+import { KEEPALIVED_CONF_DIR } from './file-source.ts';
+import { getTrackerKey } from './read-vrrp.ts';
+
+type SettingValue = string | number | boolean | undefined;
+
+/** A block of keepalived.conf with its effective settings, grouped by the kind of failure that they can cause. */
+interface SettingsBlock {
+  readonly title: string;
+  readonly scope?: string | undefined;
+  /** The cause to report if the whole block is missing. */
+  readonly cause: SettingTopic;
+  readonly settings: Partial<Record<SettingTopic, Record<string, SettingValue>>>;
+  readonly children?: readonly SettingsBlock[];
+}
+
+export const KEEPALIVED_GENERATED_FILES: GeneratedFiles = {
+  command: `cat ${KEEPALIVED_CONF}`,
+  compare(text, comparison) {
+    const { lab, node, generate } = comparison;
+    const expected = generate(node)[KEEPALIVED_CONF];
+    if (typeof expected !== 'string') return [];
+    const [own, reference] = [readConfig(lab, node, text), readConfig(lab, node, expected)];
+    return [
+      ...compareBlocks(toBlocks(lab, own), toBlocks(lab, reference)),
+      ...compareSyncDaemons(comparison, own, reference),
+    ];
+  },
+};
+
+function compareBlocks(actual: readonly SettingsBlock[], expected: readonly SettingsBlock[]): SettingDifference[] {
+  const extra = actual.filter(({ title }) => !expected.some((block) => block.title === title));
+  return expected.flatMap(({ title, scope, cause, settings, children = [] }): SettingDifference[] => {
+    const block = actual.find((b) => b.title === title);
+    const instead = extra.find((b) => b.cause === cause);
+    const absence = `keepalived.conf has ${instead ? `${instead.title} but ` : ''}no ${title}`;
+    if (!block) return [{ cause, scope, text: absence, setting: { keyword: title.replace(/ .*/, '') } }];
+    const evidence = `The setting belongs to ${title} in keepalived.conf`;
+    const differences = (Object.keys(settings) as SettingTopic[]).flatMap((cause) =>
+      Object.entries(settings[cause] ?? {}).flatMap(([keyword, value]) => {
+        const own = block.settings[cause]?.[keyword];
+        const text = describeDifference(keyword, own, value);
+        // Differences are recorded, and a password must not be.
+        const setting = { keyword, value: keyword === 'auth_pass' ? undefined : own };
+        return text ? [{ cause, text, evidence, setting }] : [];
+      }),
+    );
+    return [...differences, ...compareBlocks(block.children ?? [], children)].map((s) => ({ ...s, scope }));
+  });
+}
+
+function describeDifference(keyword: string, actual: SettingValue, expected: SettingValue): string | undefined {
+  const isSet = (value: SettingValue) => value === 0 || Boolean(value);
+  if (actual === expected || (!isSet(actual) && !isSet(expected))) return undefined;
+  if (keyword === 'auth_pass') return "keepalived.conf does not use the lab file's auth_pass";
+  if (keyword === 'no_accept') return 'keepalived drops packets to the VIP because of vrrp_strict or no_accept';
+  const format = (value: SettingValue) => (value === true ? keyword : `${keyword} ${value}`);
+  if (!isSet(actual)) return `keepalived.conf is missing ${format(expected)}`;
+  return `keepalived.conf has ${format(actual)}, but the lab file ${isSet(expected) ? `expects ${expected}` : 'does not'}`;
+}
+
+/**
+ * Finds the options of a director's sync daemon that a peer has differently. The lab file does not declare them, and any
+ * value works if all directors have it. A director that has the generated value is not blamed.
+ */
+function compareSyncDaemons(
+  { lab, node, generate }: FileComparison,
+  own: DirectorConfig,
+  reference: DirectorConfig,
+): SettingDifference[] {
+  const [options, generated] = [own, reference].map(readSyncDaemonOptions);
+  if (!options) return [];
+  return [...new Set(getNodeVrrpInstances(lab, node).flatMap(getVrrpMemberNames))]
+    .flatMap((name) => (name === node.name ? [] : getNode(lab, name)))
+    .flatMap((peer) => {
+      const file = peer.keepalived ?? generate(peer)[KEEPALIVED_CONF];
+      return Object.entries(readSyncDaemonOptions(readConfig(lab, peer, readFileText(file))) ?? {})
+        .filter(([option, value]) => options[option] !== value && options[option] !== generated?.[option])
+        .map(([option, value]): SettingDifference => {
+          const text = `keepalived.conf has lvs_sync_daemon ${option} ${options[option]}, but ${peer.name} has ${value}`;
+          return { cause: 'connection-sync', text };
+        });
+    });
+}
+
+/** Returns the options on which sync daemons must agree, with the defaults of keepalived.conf(5) and ipvsadm(8). */
+function readSyncDaemonOptions({ tree, instances }: DirectorConfig): Readonly<Record<string, string>> | undefined {
+  const [, , ...args] = findLastStatement(flattenTree(tree), 'lvs_sync_daemon')?.tokens ?? [];
+  const instance = instances.find(({ syncDaemon }) => syncDaemon);
+  if (!instance) return undefined;
+  const read = (option: string) => (args.includes(option) ? args[args.indexOf(option) + 1] : undefined);
+  const defaultId = args.includes(instance.name) ? String(instance.id) : '0';
+  return { id: read('id') ?? defaultId, port: read('port') ?? '8848', group: read('group') ?? '224.0.0.81' };
+}
+
+function readConfig(lab: Lab, node: LabNode, text: string): DirectorConfig {
+  const keepalived = { path: 'keepalived.conf', base64: Buffer.from(text).toString('base64'), mode: 0o644 };
+  const marks = lab.services.flatMap(({ entry, port, protocol, ...service }) => {
+    const vip = parseAddress(service.vip);
+    return entry?.kind === 'mark' && vip ? [{ mark: entry.mark, vip, port, protocol }] : [];
+  });
+  return readNodeConfig({ ...node, keepalived }, KEEPALIVED_CONF_DIR, marks).config;
+}
+
+function toBlocks(lab: Lab, config: DirectorConfig): readonly SettingsBlock[] {
+  const notifies = config.programs.some(({ statement }) => statement.tokens[0]?.startsWith('notify'));
+  return [
+    ...config.services.map((service) => toServiceBlock(lab, service)),
+    ...config.instances.map((instance) => toInstanceBlock(lab, config, instance)),
+    ...(notifies ? [{ title: 'notify script', cause: 'hook', settings: {} } as const] : []),
+  ];
+}
+
+function toServiceBlock(lab: Lab, service: VirtualServerConfig): SettingsBlock {
+  const { vip, port, protocol, scheduler, persistence, quorum } = service;
+  const declared = lab.services.find(
+    (s) => s.vip === vip.text && s.protocol === protocol && (s.entry?.kind === 'ports' ? 0 : s.port) === port,
+  );
+  return {
+    title: `virtual_server ${formatEndpoint(vip.text, port)} (${protocol})`,
+    scope: declared?.name,
+    cause: 'service',
+    settings: {
+      scheduling: {
+        lb_algo: scheduler,
+        persistence_timeout: persistence && persistence.timeoutMs / 1000,
+        persistence_granularity: persistence?.mask && `/${persistence.mask}`,
+        [`${scheduler}-port`]: service.hashesPort,
+        [`${scheduler}-fallback`]: service.fallsBack,
+        ops: service.ops,
+      },
+      'health-check': { quorum: quorum?.weight ?? 1 },
+      'failure-handling': { sorry_server: service.sorry?.address.text },
+      hook: { quorum_up: quorum?.up !== undefined, quorum_down: quorum?.down !== undefined },
+    },
+    children: service.realServers.map(
+      ({ address, mode, tunnel, weight, statement: { block = [] }, checkers, ...server }) => ({
+        title: `real_server ${formatEndpoint(address.text, server.port)}`,
+        cause: 'service',
+        settings: {
+          'forwarding-method': {
+            lb_kind: `${mode.toUpperCase()}${typeof tunnel === 'object' ? ` type ${tunnel.kind}${tunnel.checksum ? ' csum' : ''}` : ''}`,
+          },
+          scheduling: {
+            weight,
+            uthreshold: readStringArg(block, 'uthreshold'),
+            lthreshold: readStringArg(block, 'lthreshold'),
+          },
+          'no-health-check': { 'a health check': checkers.length > 0 },
+          'failure-handling': { inhibit_on_failure: server.inhibit },
+        },
+        children: (declared?.health?.probe.kind === 'custom' ? [] : checkers).map((checker) => ({
+          title: checker.statement.tokens.join(' '),
+          cause: 'health-check',
+          settings: {
+            'health-check-port': { connect_port: checker.port ?? server.declaredPort },
+            'health-check': {
+              connect_ip: readStringArg(checker.statement.block ?? [], 'connect_ip') ?? address.text,
+              name: checker.kind === 'dns' && `${checker.target} (${checker.type})`,
+              url: checker.contentRequirements.join(', '),
+              path: checker.pages.map((page) => page.path).join(', '),
+              virtualhost: checker.pages.flatMap((page) => page.host ?? []).join(', '),
+            },
+            'health-status': { status_code: listStatusCodes(checker).join(' ') },
+            'failure-handling': {
+              delay_loop: (checker.intervalMs ?? service.intervalMs) / 1000,
+              retry: checker.retry,
+              delay_before_retry: checker.retryDelayMs / 1000,
+              connect_timeout: checker.timeoutMs / 1000,
+            },
+          },
+        })),
+      }),
+    ),
+  };
+}
+
+/** Returns the codes and ranges that any URL of a health check accepts. */
+function listStatusCodes({ statement }: CheckerConfig): readonly string[] {
+  const codes = findStatements(statement.block ?? [], 'url').flatMap(({ block = [] }) => {
+    const listed = findStatements(block, 'status_code').flatMap(({ tokens }) => tokens.slice(1));
+    return listed.length > 0 ? listed : DEFAULT_STATUS_CODES;
+  });
+  return [...new Set(codes)];
+}
+
+/** Returns the address by which a generated file names a peer. One on the link of unicast_src_ip is just as good. */
+function toGeneratedPeer(lab: Lab, name: string, { source }: VrrpInstanceConfig, peer: string): string {
+  const node = findNodeByAddress(lab, peer);
+  if (!node || !source || findSubnetLink(node, source.text) !== findSubnetLink(node, peer)) return peer;
+  const member = lab.vrrp.find((vrrp) => vrrp.name === name)?.members.find((m) => m.node === node.name);
+  const { addresses = [] } = getLinks(node).find((link) => link.name === member?.device) ?? {};
+  return addresses.find(({ address }) => getAddressFamily(address) === source.family)?.address ?? peer;
+}
+
+function toInstanceBlock(lab: Lab, config: DirectorConfig, instance: VrrpInstanceConfig): SettingsBlock {
+  const addresses = instance.vips.map((vip) => vip.address.text).sort();
+  const { name } = lab.vrrp.find((v) => v.addresses.some((a) => addresses.includes(a.address))) ?? instance;
+  const scripts = instance.tracked.flatMap(
+    (item) => (item.kind === 'script' && config.trackers.get(getTrackerKey(item))) || [],
+  );
+  return {
+    title: `vrrp_instance ${name}`,
+    scope: name,
+    cause: 'vrrp-address',
+    settings: {
+      'vrrp-advert': {
+        virtual_router_id: instance.id,
+        interface: instance.device,
+        version: instance.version ?? (addresses.every((a) => a.includes(':')) ? 3 : 2),
+        advert_int: instance.advertIntervalMs / 1000,
+        auth_pass: instance.password,
+        vrrp_mcast_group4: instance.group,
+        unicast_peer: instance.peers
+          .map((peer) => toGeneratedPeer(lab, name, instance, peer.address.text))
+          .sort()
+          .join(', '),
+      },
+      'vrrp-priority': {
+        priority: instance.priority,
+        nopreempt: !instance.preempt,
+        preempt_delay: instance.preemptDelayMs / 1000,
+        vrrp_startup_delay: instance.startupDelayMs / 1000,
+      },
+      'vrrp-address': { virtual_ipaddress: [...new Set(addresses)].join(', ') },
+      'vrrp-tracking': {
+        vrrp_sync_group: instance.sync !== undefined,
+        track_interface: instance.tracked.flatMap((item) => (item.kind === 'interface' ? item.name : [])).join(', '),
+        track_script: scripts.length > 0,
+        vrrp_script: scripts
+          .map((s) => `{ interval ${s.intervalMs / 1000}, rise ${s.rise}, fall ${s.fall}, weight ${s.weight} }`)
+          .join(', '),
+      },
+      'connection-sync': { lvs_sync_daemon: config.instances.some((i) => i.syncDaemon) },
+      'vip-dropped': { no_accept: instance.noAcceptLocation !== undefined },
+    },
+  };
+}
