@@ -1,5 +1,5 @@
 // npm run audit: checks the packages that users get for known vulnerabilities. Run `npm run build` first.
-// `npm audit --omit=dev` would miss the bundled packages, which are devDependencies, and `npm audit` includes the test tools.
+// `npm audit --omit=dev` would miss the libraries inside the two browser pages, which are devDependencies.
 import { readFileSync } from 'node:fs';
 import { $, echo } from 'zx';
 
@@ -23,5 +23,5 @@ const findings = Object.values(vulnerabilities)
   // A string names a vulnerable dependency, which has its own entry and may not be bundled.
   .flatMap(({ via }) => via.filter((advisory) => typeof advisory !== 'string'));
 for (const { name, range, severity, title, url } of findings) echo(`${name} ${range} (${severity}): ${title} ${url}`);
-echo(`packages: ${bundled.length} bundled, ${installed.length} installed; advisories: ${findings.length}`);
+echo(`packages: ${installed.length} installed, ${bundled.length} in the browser pages; advisories: ${findings.length}`);
 process.exitCode = findings.length > 0 ? 1 : 0;

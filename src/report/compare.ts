@@ -1,6 +1,6 @@
-import erfc from '@stdlib/math-base-special-erfc';
 import type { CheckResult, Verdict } from '../core/events.ts';
 import { escapeToSingleLine } from '../core/text/escape.ts';
+import { getTwoSidedNormalTail } from '../core/util/distributions.ts';
 import { groupBy, sum } from '../core/util/lists.ts';
 import { getCheckKey, type Report } from '../verify/results/history.ts';
 import { computeDistribution } from '../verify/results/statistics.ts';
@@ -49,7 +49,7 @@ function approximatePValue(ranks: readonly number[], n: number, distance: number
   const ties = sum([...groupBy(ranks, (rank) => rank).values()].map(({ length }) => length ** 3 - length));
   const variance = ((n * (size - n)) / 12) * (size + 1 - ties / (size * (size - 1)));
   if (variance === 0) return 1;
-  return Math.min(1, erfc(Math.max(0, distance / 2 - 0.5) / Math.sqrt(2 * variance)));
+  return getTwoSidedNormalTail(Math.max(0, distance / 2 - 0.5) / Math.sqrt(variance));
 }
 
 /** A metric to compare. */

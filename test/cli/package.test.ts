@@ -15,6 +15,7 @@ import { dirname, join, resolve } from 'node:path';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { replaceLinks } from '../../site-generator/markdown.ts';
+import { linkDependencies } from '../support/dependencies.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-package-'));
 const installed = join(folder, 'node_modules', 'lvslab');
@@ -49,6 +50,7 @@ beforeAll(() => {
   const [tarball = ''] = readdirSync(folder).filter((f) => f.endsWith('.tgz'));
   mkdirSync(installed, { recursive: true });
   execFileSync('tar', ['-xzf', join(folder, tarball), '-C', installed, '--strip-components=1']);
+  linkDependencies(folder);
 }, 300_000);
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
@@ -90,7 +92,7 @@ describe('the package', () => {
     expect(linked.filter((path) => !existsSync(join(installed, path)))).toEqual([]);
   });
 
-  it('bundles libraries with their licenses and depends only on what it imports', async () => {
+  it('depends on exactly the packages that it loads', async () => {
     const dist = join(installed, 'dist');
     const entryPoints = ['main.js', 'library.js', 'testcontainers.js'];
     const { metafile } = await build({
@@ -108,22 +110,22 @@ describe('the package', () => {
     });
     const imported = Object.values(metafile.inputs)
       .flatMap(({ imports }) => imports)
-      .filter(({ external, kind, path }) => external && kind !== 'require-call' && !isBuiltin(path));
+      .filter(({ external, path }) => external && !isBuiltin(path))
+      .map(({ path }) => path);
+    const code = Object.keys(metafile.inputs).map((file) => readFileSync(join(dist, file), 'utf8'));
+    const required = code.join('').match(/(?<=requirePackage\(")[^"]+/g) ?? [];
     const { dependencies } = JSON.parse(readFileSync(join(installed, 'package.json'), 'utf8')) as {
       dependencies: object;
     };
-    expect([...new Set(imported.map(({ path }) => path))]).toEqual(Object.keys(dependencies));
-    expect(readFileSync(join(dist, 'licenses.txt'), 'utf8')).toMatch(/\bdockerode \S+\n\n *Apache License/);
-    expect(readFileSync(join(dist, 'report.html'), 'utf8')).toMatch(/^preact .*\n\nThe MIT License/m);
+    expect([...new Set([...imported, ...required])].sort()).toEqual(Object.keys(dependencies));
   });
 
-  it('lists the packages bundled into the program and the pages, for the audit', () => {
-    const bundled = JSON.parse(readFileSync(join(installed, 'dist', 'bundled-packages.json'), 'utf8')) as {
-      name: string;
-    }[];
-    const names = bundled.map(({ name }) => name);
-    expect(names).toEqual(expect.arrayContaining(['dockerode', 'docker-modem', 'preact', '@xterm/xterm']));
-    expect(names).not.toContain('vitest');
+  it('has the licences of the libraries in its pages, and lists them for the audit', () => {
+    const read = (file: string) => readFileSync(join(installed, 'dist', file), 'utf8');
+    expect(read('report.html')).toMatch(/^preact .*\n\nThe MIT License/m);
+    const names = (JSON.parse(read('bundled-packages.json')) as { name: string }[]).map(({ name }) => name);
+    expect(names).toEqual(expect.arrayContaining(['preact', '@xterm/xterm']));
+    expect(names).not.toContain('dockerode');
   });
 
   it('prints its version', () => {
@@ -131,7 +133,7 @@ describe('the package', () => {
     expect(run(process.execPath, [join(installed, 'bin', 'lab'), '--version'])).toBe(`${version}\n`);
   });
 
-  it('runs with no other packages installed', () =>
+  it('runs with only its dependencies installed', () =>
     expect(run(process.execPath, [join(installed, 'bin', 'lab'), 'validate', 'dr-one-arm'])).toContain(
       'valid (4 nodes, 1 service)',
     ));

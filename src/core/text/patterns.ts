@@ -1,5 +1,6 @@
 import { runInNewContext } from 'node:vm';
 import { fail, ok, type Result } from '../errors/result.ts';
+import { requirePackage } from '../util/packages.ts';
 
 /** Guards against catastrophic backtracking. */
 const MATCH_TIMEOUT_MS = 2000;
@@ -20,23 +21,39 @@ export function matchWithTimeout(expression: string, text: string): Result<boole
   }
 }
 
-/** Returns a text that a regular expression matches, if one follows from its first alternative. */
+const MAX_TEXT_LENGTH = 200;
+/** The lowest character that a class such as `[^/]` may yield. Digits and letters come first, because any name or path can have them. */
+const LOWEST_CHARACTERS = ['0', ' '];
+
+/**
+ * Returns a printable text without `$` that a regular expression matches, if one follows from the first of all alternatives and the
+ * fewest repetitions.
+ */
 export function findMatchingText(pattern: string): string | undefined {
-  const classes: Readonly<Record<string, string>> = { d: '0', s: ' ', w: 'a', S: 'a', b: '' };
   const flagless = pattern.replace(/^\(\?i\)/, '');
-  const text = flagless
-    .replace(/\((?:\?:)?([^()|]*)[^()]*\)(\?)?/g, (_, first: string, optional) => (optional ? '' : first))
-    .replace(/(?<!\\)\|.*/, '')
-    .replace(/(\\.|\[[^\]]+\]|[^\\])([*?+]|\{(\d+)[\d,]*\})?/g, (_, atom: string, quantifier = '', count = '1') => {
-      if (['*', '?'].includes(quantifier) || ['^', '$'].includes(atom)) return '';
-      const [first = '', second = ''] = atom;
-      return ((first === '\\' ? classes[second] : undefined) ?? (second || first)).repeat(Math.min(Number(count), 100));
-    });
-  try {
+  // A single dot is usually meant literally, as in `index.html`.
+  const withLiteralDots = flagless.replaceAll(/(?<!\\)\.(?![*+?{])/g, '\\.');
+  const isSuitable = (text: string) => {
+    if (text.length > MAX_TEXT_LENGTH || /[$\p{Cc}]/u.test(text)) return false;
     const matches = matchWithTimeout(flagless, text);
-    return matches.ok && matches.value && !text.includes('$') ? text : undefined;
+    return matches.ok && matches.value;
+  };
+  const RandExp: typeof import('randexp') = requirePackage('randexp');
+  const generateFrom = (lowest: string) => {
+    const generator = new RandExp(withLiteralDots);
+    generator.defaultRange.subtract(0, lowest.charCodeAt(0) - 1);
+    let repetitions = 0;
+    generator.randInt = (min) => {
+      repetitions += min;
+      if (repetitions > MAX_TEXT_LENGTH) throw new RangeError('too many repetitions');
+      return min;
+    };
+    return generator.gen();
+  };
+  try {
+    return LOWEST_CHARACTERS.map(generateFrom).find(isSuitable);
   } catch {
-    // JavaScript rejects some patterns that grep and PCRE accept.
+    // JavaScript also rejects some patterns that grep and PCRE accept.
     return undefined;
   }
 }

@@ -1,4 +1,5 @@
-import { DOMImplementation, type Element, XMLSerializer } from '@xmldom/xmldom';
+import type { Element } from '@xmldom/xmldom';
+import { requirePackage } from '../util/packages.ts';
 
 /** An XML element. Attribute values and text may contain any characters. */
 export interface XmlElement {
@@ -20,6 +21,7 @@ export function createXmlElement(
  * characters, lone surrogates, U+FFFE, U+FFFF) become U+FFFD, the replacement character.
  */
 export function serializeXml(root: XmlElement): string {
+  const { DOMImplementation, XMLSerializer }: typeof import('@xmldom/xmldom') = requirePackage('@xmldom/xmldom');
   const document = new DOMImplementation().createDocument(null, '');
   /** `indent` is a newline followed by the element's indentation. */
   const toDom = ({ name, attributes, content }: XmlElement, indent: string): Element => {

@@ -3,6 +3,7 @@ import { type Dirent, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { LABEL } from '../../core/model/docker-labels.ts';
 import { PACKAGE_ROOT } from '../../core/util/folders.ts';
+import { locateDependencies } from '../../core/util/packages.ts';
 
 /** The base image. Pulled if a registry is reachable, otherwise built from the Debian mirror. */
 export const BASE_TAG = 'lvslab/base:trixie';
@@ -25,6 +26,11 @@ export interface Image {
   readonly arguments?: Readonly<Record<string, string>>;
   /** Project files and folders to add to the build context under `project/`. */
   readonly projectFiles?: readonly string[];
+  /**
+   * Set to add the installed dependencies under `project/node_modules/`. Their versions do not affect the tag, which must be
+   * that of the published image.
+   */
+  readonly hasDependencies?: true;
   /** Set if the image contains user-supplied programs from a source other than `customFiles`. */
   readonly isCustom?: true;
   /** Labels known only after the build. Maps each label to the file in the image that holds its value. */
@@ -47,6 +53,7 @@ export const NODE_IMAGE: Image = {
 export const CLI_IMAGE: Image = {
   name: 'lab',
   projectFiles: ['bin', 'checklist', 'dist', 'images', 'labs', 'package.json', 'lab.schema.json', 'LICENSE'],
+  hasDependencies: true,
 };
 
 /**
@@ -68,7 +75,19 @@ export function isCustomImage(image: Image): boolean {
 export function listBuildFiles(image: Image): readonly { readonly name: string; readonly path: string }[] {
   const folder = getImageFolder(image);
   const imageFiles = listSourceFiles(folder).map((name) => ({ name, path: join(folder, name) }));
-  return [...imageFiles, ...listCustomFiles(image), ...listProjectFiles(image)];
+  const dependencyFiles = image.hasDependencies ? listDependencyFiles() : [];
+  return [...imageFiles, ...listCustomFiles(image), ...listProjectFiles(image), ...dependencyFiles];
+}
+
+/** Source maps, TypeScript and native code, which are most of the size. images/lab/build.sh has the same list. */
+const UNUSED_PACKAGE_FILE = /\.(map|[cm]?ts|bare|node)$/;
+
+function listDependencyFiles(): readonly { readonly name: string; readonly path: string }[] {
+  return [...locateDependencies(PACKAGE_ROOT)].flatMap(([target, folder]) =>
+    listFiles(folder, '', (entry) => entry.isFile())
+      .filter((file) => !file.startsWith('node_modules/') && !UNUSED_PACKAGE_FILE.test(file))
+      .map((file) => ({ name: `project/${target}/${file}`, path: join(folder, file) })),
+  );
 }
 
 /** Lists the project files in an image's build context. */

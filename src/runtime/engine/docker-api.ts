@@ -1,11 +1,13 @@
 import { setMaxListeners } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import Docker, { type DockerOptions } from 'dockerode';
+import type Docker from 'dockerode';
+import type { DockerOptions } from 'dockerode';
 import { environmentError } from '../../core/errors/failure.ts';
 import { LABEL } from '../../core/model/docker-labels.ts';
 import { createConnectionFailure, type EngineEndpoint, resolveEngineEndpoint, SshTunnel } from './endpoint.ts';
 import { type ContainerOwner, toEngineError } from './engine-error.ts';
+import { loadDockerode } from './load-dockerode.ts';
 
 /** Error codes of a failed connection: the system's (ECONNREFUSED) and those of Node's HTTP parser. */
 const CONNECTION_ERROR_CODE = /^(E[A-Z]+|HPE_\w+)$/;
@@ -27,9 +29,10 @@ export class DockerApi {
   constructor() {
     const endpoint = resolveEngineEndpoint(process.env);
     this.address = endpoint.address ?? 'unix:///var/run/docker.sock';
+    const DockerClient = loadDockerode();
     try {
       this.#tunnel = this.address.startsWith('ssh://') ? new SshTunnel(this.address) : undefined;
-      this.#docker = new Docker(buildClientOptions(endpoint, this.#tunnel));
+      this.#docker = new DockerClient(buildClientOptions(endpoint, this.#tunnel));
     } catch (error) {
       throw environmentError(
         'invalid-docker-host',

@@ -4,6 +4,7 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { getImageTag, NODE_IMAGE } from '../../../src/nodes/images/images.ts';
+import { linkDependencies } from '../../support/dependencies.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 
 /** Name of the lab that the installed package starts. */
@@ -38,6 +39,7 @@ async function testExample(name: string): Promise<string> {
 let tarball = '';
 beforeAll(() => {
   execFileSync('npm', ['pack', '--ignore-scripts', '--silent', '--pack-destination', folder]);
+  linkDependencies(folder);
   tarball = join(folder, readdirSync(folder).find((file) => file.endsWith('.tgz')) ?? '');
   execFileSync('tar', ['-xzf', tarball, '-C', folder]);
 });

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { chromium } from 'playwright-core';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { linkDependencies } from '../../support/dependencies.ts';
 
 const CHROMIUM = '/usr/bin/chromium';
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-manual-'));
@@ -16,6 +17,7 @@ beforeAll(() => {
   execFileSync(process.execPath, ['scripts/docs.mjs'], { env: { ...process.env, NODE_ENV: 'production' } });
   execFileSync('npm', ['pack', '--ignore-scripts', '--silent', '--pack-destination', folder]);
   execFileSync('tar', ['-xzf', ...readdirSync(folder)], { cwd: folder });
+  linkDependencies(folder);
 }, 600_000);
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 

@@ -16,12 +16,14 @@ import { createDockerEngine } from '../../../src/runtime/engine/docker.ts';
 import { pruneImages } from '../../../src/runtime/images/ensure-images.ts';
 import { removeStages } from '../../../src/runtime/images/image-build.ts';
 import * as cli from '../../support/cli.ts';
+import { linkDependencies } from '../../support/dependencies.ts';
 import { docker, setUpLabSuite } from '../../support/docker.ts';
 import { registrySkipReason, startRegistry } from '../../support/registry.ts';
 
 const folder = setUpLabSuite('registry', (name) => name.startsWith('registry-test'));
 const copy = join(folder, 'package');
 for (const path of CLI_IMAGE.projectFiles ?? []) cpSync(path, join(copy, path), { recursive: true });
+linkDependencies(copy);
 writeFileSync(join(copy, 'images/node/registry-test'), '');
 const program = join(copy, 'bin/lab');
 const runLab: typeof cli.runLab = (args, options) => cli.runLab(args, { ...options, program });

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { HASH_ENTRIES, minSourceHashShares } from '../../../src/core/model/scheduling.ts';
+import { getBinomialTail } from '../../../src/core/util/distributions.ts';
 import {
-  binomialTail,
   binomialUpperBound,
   FALSE_FAILURE_PROBABILITY,
   minSamplesToReachAll,
@@ -19,18 +19,24 @@ describe('probability', () => {
     expect(minSamplesToReachAll([3, 2, 1])).toBe(Math.ceil(Math.log(FALSE_FAILURE_PROBABILITY) / Math.log(5 / 6)));
     expect(minSamplesToReachAll([1, 0])).toBe(1);
   });
-  it('computes the binomial tail', () => {
-    expect(binomialTail(10, 0.5, 9)).toBeCloseTo(0.5 ** 10, 12);
-    expect(binomialTail(4, 0.25, 0)).toBeCloseTo(1 - 0.75 ** 4, 12);
-    expect(binomialTail(4, 0.25, 4)).toBe(0);
-  });
+  // Computed with exact fractions.
+  it.each([
+    [400, 0.9, 385],
+    [2000, 0.5, 1106],
+    [100, 0.01, 8],
+    [10, 0.5, 10],
+    [10, 0, 0],
+    [10, 1, 10],
+  ])('bounds %d trials with the probability %d at %d', (n, share, bound) =>
+    expect(binomialUpperBound(n, share)).toBe(bound),
+  );
   it('bounds the number of clients that a consistent hash may move', () => {
     for (const servers of [2, 3, 4]) {
       const others = Math.round(MH_CLIENTS * (1 - 1 / servers));
       const max = binomialUpperBound(others, MH_REMAP_PROBABILITY);
-      expect(binomialTail(others, MH_REMAP_PROBABILITY, max)).toBeLessThanOrEqual(FALSE_FAILURE_PROBABILITY);
+      expect(getBinomialTail(others, MH_REMAP_PROBABILITY, max)).toBeLessThanOrEqual(FALSE_FAILURE_PROBABILITY);
       // A full rehash moves at least half of the clients.
-      expect(1 - binomialTail(others, 0.5, max)).toBeLessThan(1e-3);
+      expect(1 - getBinomialTail(others, 0.5, max)).toBeLessThan(1e-3);
     }
   });
   it('uses enough clients to reach every server of a hashing scheduler', () => {

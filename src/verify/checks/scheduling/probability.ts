@@ -1,3 +1,5 @@
+import { getBinomialTail } from '../../../core/util/distributions.ts';
+
 /**
  * The accepted probability that a check fails in a healthy lab. Checks that depend on randomness (hashing, ECMP) open
  * enough connections to stay below it.
@@ -17,20 +19,9 @@ export function minSamplesToReachAll(weights: readonly number[]): number {
   return n;
 }
 
-/** Returns P(X > max) for X ~ Binomial(n, probability). */
-export function binomialTail(n: number, probability: number, max: number): number {
-  let term = (1 - probability) ** n;
-  let cumulative = 0;
-  for (let k = 0; k <= Math.min(max, n); k++) {
-    cumulative += term;
-    term *= ((n - k) / (k + 1)) * (probability / (1 - probability));
-  }
-  return Math.max(0, 1 - cumulative);
-}
-
 /** Returns the smallest k for which P(X > k) <= `FALSE_FAILURE_PROBABILITY`, where X ~ Binomial(n, share). */
 export function binomialUpperBound(n: number, share: number): number {
   let max = 0;
-  while (max < n && binomialTail(n, share, max) > FALSE_FAILURE_PROBABILITY) max++;
+  while (getBinomialTail(n, share, max) > FALSE_FAILURE_PROBABILITY) max++;
   return max;
 }

@@ -13,6 +13,7 @@ import {
 } from '../../../core/model/scheduling.ts';
 import type { RealServer, VirtualService } from '../../../core/model/service.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
+import { getBinomialTail } from '../../../core/util/distributions.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
 import { maxConnectionLingerMs } from '../../../programs/drivers/index.ts';
 import { createSchedulerAction, type SchedulerLoad } from '../../actions/scheduling.ts';
@@ -25,7 +26,7 @@ import {
 } from '../../analysis/requests.ts';
 import { getRequestEndpoint, getSourceEndpoint, REQUESTS_PER_BATCH, type Traffic } from '../../analysis/traffic.ts';
 import { type Check, defineTrafficCheck, type GetTraffic, passIf, planCheck, type Stage } from '../check.ts';
-import { binomialTail, binomialUpperBound, FALSE_FAILURE_PROBABILITY, minSamplesToReachAll } from './probability.ts';
+import { binomialUpperBound, FALSE_FAILURE_PROBABILITY, minSamplesToReachAll } from './probability.ts';
 
 /** Number of connections allowed out of order, since another client's connection can advance the scheduler. */
 const TOLERANCE = 1;
@@ -406,7 +407,7 @@ function defineLimitTest(service: VirtualService, lab: Lab): SchedulerTest | und
   const roundLength = shares ? getRoundLength(service) : candidates.length;
   const perWorker = capacity ? capacity + EXTRA_CONNECTIONS : Math.ceil(rounds) * roundLength;
   const mayStarveWorker = (total: number) =>
-    workers > 1 && workers * (1 - binomialTail(total, 1 / workers, perWorker - 1)) > FALSE_FAILURE_PROBABILITY;
+    workers > 1 && workers * (1 - getBinomialTail(total, 1 / workers, perWorker - 1)) > FALSE_FAILURE_PROBABILITY;
   let count = perWorker * workers;
   while (count <= MAX_HELD_CONNECTIONS && mayStarveWorker(count)) count++;
   const rounding = workers > 1 ? `; each of ${workers} workers has an equal share of a limit, rounded down` : '';
