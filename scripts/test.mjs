@@ -1,10 +1,12 @@
-// Sets up the machine, runs one test tier and prints `N passed, N failed, N skipped`.
+// Sets up the machine, runs one test tier and prints `N passed, N failed, N skipped`. Before that line, the full
+// tier prints where its time went.
 //
 //   npm test [-- VITEST_OPTION...]                      the fast tier
 //   npm run test:full [-- AREA... VITEST_OPTION...]     everything, or the given areas
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { formatDurations } from './durations.mjs';
 import { logStep, runOrExit, setup } from './setup.mjs';
 
 /** The vitest file filters of each area. Every folder of test/e2e is an area. */
@@ -36,15 +38,26 @@ async function runStaticCheck(script) {
   return ok ? { passed: 1 } : { failed: 1 };
 }
 
+function readJsonIfPresent(file) {
+  return existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : undefined;
+}
+
+/** Returns the counts, and the span of each test file. */
 async function runVitest(args) {
   logStep('tests');
   const folder = mkdtempSync(join(tmpdir(), 'lvslab-vitest-'));
-  const file = join(folder, 'results.json');
-  const reporters = ['--reporter=verbose', '--reporter=json', `--outputFile.json=${file}`];
-  const { ok } = await run`node_modules/.bin/vitest run ${reporters} ${args}`;
-  const results = existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : undefined;
+  const resultsFile = join(folder, 'results.json');
+  const durationsFile = join(folder, 'durations.json');
+  const reporters = ['--reporter=verbose', '--reporter=json', '--reporter=./scripts/durations.mjs'];
+  const outputFiles = [`--outputFile.json=${resultsFile}`, `--outputFile.durations=${durationsFile}`];
+  const { ok } = await run`node_modules/.bin/vitest run ${reporters} ${outputFiles} ${args}`;
+  const results = readJsonIfPresent(resultsFile);
+  const spans = readJsonIfPresent(durationsFile) ?? [];
   rmSync(folder, { recursive: true, force: true });
-  if (!results) return { failed: 1 };
+  return { count: results ? countResults(results, ok) : { failed: 1 }, spans };
+}
+
+function countResults(results, ok) {
   const failedHooks = results.testResults.filter(
     (suite) => suite.status === 'failed' && suite.assertionResults.every((test) => test.status !== 'failed'),
   );
@@ -57,6 +70,7 @@ async function runVitest(args) {
 }
 
 const { areas, vitestOptions } = parseArguments(process.argv.slice(2));
+const setupStartMs = Date.now();
 await setup();
 // Imported late because they need the npm packages that setup() installs.
 const { $ } = await import('zx');
@@ -65,13 +79,20 @@ const run = $({ stdio: 'inherit', nothrow: true });
 await installOptionalTools(logStep, [...TEST_TOOLS, ...(areas.includes('import') ? ['ansible-core'] : [])]);
 if (areas.includes('podman')) await installOptionalTools(logStep, ['podman', 'uidmap']);
 
+const isFullTier = areas.some((area) => !['fast', 'replay'].includes(area));
 // Otherwise the first test that needs one of these images would spend its time limit building it.
-if (areas.some((area) => !['fast', 'replay'].includes(area)))
-  runOrExit(process.execPath, ['bin/lab', 'images', 'build', '--all']);
+if (isFullTier) runOrExit(process.execPath, ['bin/lab', 'images', 'build', '--all']);
 
 const staticChecks = areas.includes('fast') ? ['types', 'lint', 'lint:imports', 'lint:unused'] : [];
+const staticStartMs = Date.now();
 const counts = await Promise.all(staticChecks.map(runStaticCheck));
-counts.push(await runVitest([...areas.flatMap((area) => AREAS.get(area)), ...vitestOptions]));
+const stages = [
+  { area: 'setup and images', startMs: setupStartMs, endMs: staticStartMs },
+  { area: 'types and lint', startMs: staticStartMs, endMs: Date.now() },
+];
+const tests = await runVitest([...areas.flatMap((area) => AREAS.get(area)), ...vitestOptions]);
+counts.push(tests.count);
+if (isFullTier) process.stdout.write(formatDurations([...stages, ...tests.spans]));
 const sum = (outcome) => counts.reduce((total, count) => total + (count[outcome] ?? 0), 0);
 process.stdout.write(`${sum('passed')} passed, ${sum('failed')} failed, ${sum('skipped')} skipped\n`);
 process.exitCode = sum('failed') > 0 ? 1 : 0;
