@@ -1,12 +1,11 @@
 import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
+import { LongFilesFirst } from './test/support/sequencer.ts';
 
-/** End-to-end tests that need the engine to themselves: they fill the machine with labs, or compare all its images. */
+/** End-to-end tests that need the engine to themselves: they test labs in parallel, or compare all its images. */
 const EXCLUSIVE = [
   'test/e2e/catalogue/{labs,matrix}.test.ts',
   'test/e2e/clock/explore.test.ts',
-  'test/e2e/dpvs/{labs,checklist}.test.ts',
-  'test/e2e/negative/variants.test.ts',
   'test/e2e/registry/*.test.ts',
 ];
 
@@ -22,6 +21,7 @@ export default defineConfig({
     // A hook may test a whole lab on a busy machine.
     hookTimeout: 300_000,
     globalSetup: ['test/support/temp-dir.ts'],
+    sequence: { sequencer: LongFilesFirst },
     coverage: { include: ['src/**/*.ts'], reporter: ['text-summary', 'html', 'lcovonly'] },
     projects: [
       {
@@ -51,8 +51,8 @@ export default defineConfig({
           include: ['test/e2e/**/*.test.ts'],
           exclude: EXCLUSIVE,
           globalSetup: ['test/support/host-state.ts'],
-          // Each file runs one lab at a time.
-          maxWorkers: MAX_LABS,
+          // Each file runs one lab at a time. Recording needs a quieter machine, because a stall stays in the recording.
+          maxWorkers: process.env['LAB_RECORD_VARIANTS'] ? 2 : MAX_LABS,
           maxConcurrency: 1,
           sequence: { groupOrder: 2 },
         },
@@ -64,8 +64,6 @@ export default defineConfig({
           include: EXCLUSIVE,
           globalSetup: ['test/support/host-state.ts'],
           fileParallelism: false,
-          // A stall that gets into a recording stays there.
-          maxConcurrency: process.env['LAB_RECORD_VARIANTS'] ? 2 : MAX_LABS,
           // The catalogue covers the most features, so a regression shows early in a full run.
           sequence: { groupOrder: 1 },
         },

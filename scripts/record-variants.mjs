@@ -6,6 +6,6 @@ import { runOrExit, setup } from './setup.mjs';
 const patterns = process.argv.slice(2);
 await setup();
 const options = ['--reporter=verbose', '--passWithNoTests', ...(patterns[0] ? ['-t', patterns.join('|')] : [])];
-runOrExit('node_modules/.bin/vitest', ['run', 'test/e2e/negative/variants.test.ts', ...options], {
+runOrExit('node_modules/.bin/vitest', ['run', 'test/e2e/negative/variants-', ...options], {
   env: { ...process.env, LAB_RECORD_VARIANTS: patterns[0] ? 'all' : 'missing' },
 });

@@ -13,7 +13,7 @@ const variants = await prepareVariants(
 );
 const paths = listArchives([VARIANT_RECORDINGS_FOLDER]);
 
-// The others run in test/e2e/negative/variants.test.ts.
+// The others run in test/e2e/negative.
 for (const variant of variants.filter(({ isRecorded }) => isRecorded)) it(variant.name, () => testRecorded(variant));
 
 it('has a variant for every recording', () =>

@@ -1,4 +1,4 @@
-import { relative } from 'node:path';
+import { basename, dirname, relative } from 'node:path';
 import { readLab } from '../../src/config/read.ts';
 import { pluralize } from '../../src/core/text/format.ts';
 import { type ChecklistItem, listChecklistLabFiles } from '../../src/report/checklist.ts';
@@ -98,4 +98,10 @@ ${items
 `,
   )
   .join('')}`;
+}
+
+/** Lists the names of the bundled labs that the checklist uses. */
+export function listCoveringLabs(): readonly string[] {
+  const bundled = listChecklistLabFiles().filter((file) => basename(file) === 'lab.yaml');
+  return bundled.map((file) => basename(dirname(file)));
 }

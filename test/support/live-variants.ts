@@ -16,7 +16,7 @@ export async function defineLiveVariants(prefix: string, variants: readonly Name
   for (const variant of await prepareVariants(variants, folder)) {
     if (RECORDING_MODE && variant.live) continue;
     if (variant.isRecorded && !variant.live && RECORDING_MODE !== 'all') continue;
-    it.skipIf(variant.needsDpvs && !hasDpvs).concurrent(variant.name, { timeout: TIMEOUT_MS }, async () => {
+    it.skipIf(variant.needsDpvs && !hasDpvs)(variant.name, { timeout: TIMEOUT_MS }, async () => {
       const report = await testLive(variant, `${prefix}-`);
       if (RECORDING_MODE) recordVariant(variant, report);
     });

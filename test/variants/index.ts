@@ -33,7 +33,7 @@ function nameVariants(groups: Readonly<Record<string, readonly Variant[]>>): rea
 /** The variants of `npm test`, which are all live. */
 export const SMOKE_VARIANTS = nameVariants({ sample: SAMPLE_VARIANTS });
 
-/** The variants that the full tier adds. Groups with long labs come first, so that none runs alone at the end. */
+/** The variants that the full tier adds. */
 export const FULL_VARIANTS = nameVariants({
   'own-files': OWN_FILE_VARIANTS,
   proxies: PROXY_VARIANTS,
@@ -54,3 +54,11 @@ export const FULL_VARIANTS = nameVariants({
   'fnat-keepalived': FNAT_VARIANTS,
   forwarding: FORWARDING_VARIANTS,
 });
+
+/** The number of files test/e2e/negative/variants-N.test.ts, which can run at once. */
+export const SHARD_COUNT = 3;
+
+/** Returns the variants of one of those files. Shards are numbered from 1. */
+export function selectShard(shard: number): readonly NamedVariant[] {
+  return FULL_VARIANTS.filter((_, i) => i % SHARD_COUNT === shard - 1);
+}

@@ -8,7 +8,7 @@ import { setUpLabSuite } from '../../support/docker.ts';
 import { getCatalogueLab, listDpvsOnlyLabs } from '../../support/loaded-once.ts';
 
 const PREFIX = 'catalogue-';
-// The others are in ../dpvs/labs.test.ts.
+// The others are in ../dpvs.
 const labs = readdirSync('labs').filter((name) => !listDpvsOnlyLabs().includes(name));
 const project = setUpLabSuite('labs', (lab) => lab.startsWith(PREFIX));
 const folder = join(project, 'report');

@@ -1,12 +1,19 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { basename, dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { loadLab } from '../../../src/app/library/load-lab.ts';
 import { drivers } from '../../../src/programs/drivers/index.ts';
-import { evaluateChecklist, listChecklistLabFiles, readChecklistItems } from '../../../src/report/checklist.ts';
 import { expectDeclaredChecks } from '../../support/catalogue.ts';
-import { copyBundledLab, listProblems, runLab, type TestedLab, testLabFiles } from '../../support/cli.ts';
+import { listCoveringLabs } from '../../support/checklist.ts';
+import {
+  copyBundledLab,
+  listProblems,
+  ONE_AT_A_TIME,
+  runLab,
+  type TestedLab,
+  testLabFiles,
+} from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 import { listDpvsOnlyLabs } from '../../support/loaded-once.ts';
 
@@ -14,20 +21,14 @@ import { listDpvsOnlyLabs } from '../../support/loaded-once.ts';
 const skipReason = drivers.dpvs.checkBuild();
 
 const PREFIX = 'with-dpvs-';
-const folder = setUpLabSuite('dpvs', (name) => name.startsWith(PREFIX) || name.startsWith('checklist-'));
+const folder = setUpLabSuite('dpvs', (name) => name.startsWith(PREFIX));
 
 /** Labs for kernel LVS with features that neither the checklist nor ../catalogue/matrix.test.ts tests with DPVS. */
 const SAMPLE = ['dr-bgp', 'health-checks', 'hybrid', 'kernel-selftest', 'nat-ports', 'persistence'];
 
-/** The checklist's own labs, and the bundled ones that it uses. */
-const checklistFiles = listChecklistLabFiles().filter((file) => basename(file) !== 'lab.yaml');
-const checklistLabs = listChecklistLabFiles().flatMap((file) =>
-  checklistFiles.includes(file) ? [] : basename(dirname(file)),
-);
-const labs = [...new Set([...listDpvsOnlyLabs(), ...checklistLabs, ...SAMPLE])];
-
-/** The items that DPVS 1.10.2 fails. See docs/guides/dpvs.md. */
-const KNOWN_FAILURES = ['fragments-4', 'traceroute-6'];
+// The others are in checklist.test.ts.
+const coveringLabs = listCoveringLabs();
+const labs = [...listDpvsOnlyLabs(), ...SAMPLE].filter((name) => !coveringLabs.includes(name));
 
 /** DPVS 1.10.2 forwards only the first fragment of an IPv6 datagram. See docs/reference/known-behaviour.md. */
 const EXPECTED_FAILURES: Readonly<Record<string, readonly unknown[]>> = {
@@ -51,13 +52,13 @@ function renderQuorumLab(): string {
 describe.skipIf(skipReason !== undefined)(`labs with DPVS (${skipReason ?? 'build available'})`, () => {
   const load = (argument: string) => loadLab(argument, { driver: 'dpvs' });
   let reports: readonly TestedLab[] = [];
-  const findReport = (name: string) => reports.find(({ lab }) => lab === name || lab === PREFIX + name);
+  const findReport = (name: string) => reports.find(({ lab }) => lab === PREFIX + name);
 
   beforeAll(async () => {
     const copies = labs.map((name) => copyBundledLab(name, folder, PREFIX));
     const quorum = writeLabAs('quorum', renderQuorumLab());
     const bond = writeLabAs('bond-vlan', readFileSync('test/fixtures/dpvs/bond-vlan-vrrp.yaml', 'utf8'));
-    reports = await testLabFiles([...checklistFiles, ...copies, quorum, bond, '--driver', 'dpvs'], folder);
+    reports = await testLabFiles([...copies, quorum, bond, '--driver', 'dpvs', ...ONE_AT_A_TIME], folder);
   }, 2_400_000);
 
   it.each(labs)('%s has the expected result', (name) => {
@@ -69,19 +70,6 @@ describe.skipIf(skipReason !== undefined)(`labs with DPVS (${skipReason ?? 'buil
     expect(listProblems(findReport('quorum'))).toEqual([]));
 
   it('run keepalived on a bond and a VLAN', () => expect(listProblems(findReport('bond-vlan'))).toEqual([]));
-
-  it('pass at least 115 items of the release checklist', () => {
-    const runs = listChecklistLabFiles()
-      .map(load)
-      .map((lab) => ({ lab, report: findReport(lab.name) ?? 'no report' }));
-    expect(runs.filter(({ report }) => typeof report === 'string').map(({ lab }) => lab.name)).toEqual([]);
-    const items = evaluateChecklist(readChecklistItems(), runs);
-    const unexpected = items.filter(
-      ({ id, verdict }) => ['failed', 'inconclusive'].includes(verdict) && !KNOWN_FAILURES.includes(id),
-    );
-    expect(unexpected).toEqual([]);
-    expect(items.filter(({ verdict }) => verdict === 'passed').length).toBeGreaterThanOrEqual(115);
-  });
 });
 
 describe('a DPVS lab without a DPVS build', () => {

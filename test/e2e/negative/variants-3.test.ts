@@ -1,0 +1,4 @@
+import { defineLiveVariants } from '../../support/live-variants.ts';
+import { selectShard } from '../../variants/index.ts';
+
+await defineLiveVariants('variant3', selectShard(3));
