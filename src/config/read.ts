@@ -13,6 +13,7 @@ import { formatFileSize, isFile, locateCustomBuild, readFileSafely, tryStat } fr
 import { readConfigFile, resolveConfigFolder } from '../programs/common/files.ts';
 import { derivesFromFiles } from './declarations.ts';
 import { deriveLab } from './derive/derive.ts';
+import { readReloadFiles } from './derive/reloads.ts';
 import { BUNDLED_LABS_FOLDER, getImportFolder, getLabFolders, listLabNames } from './discovery.ts';
 import { isBalancerConfig } from './import/formats.ts';
 import { resolveLab } from './resolve/lab.ts';
@@ -135,6 +136,10 @@ export function readLabFile(file: string, options: ReadOptions = {}): Result<Lab
   const overrides: LabOverrides = {
     ...options,
     findBuild: (path, kind) => locateCustomBuild(resolvePath(folder, path), kind, rootDir),
+    readReloadFiles(program, names, node) {
+      const paths = names.map((name) => resolvePath(folder, name));
+      return readReloadFiles(program, paths, node, { allowOutside: !rootDir });
+    },
   };
   const locate = (name: string) => locateConfig(resolvePath(folder, name), file, rootDir);
   const locateInput = (name: string, configs: readonly string[]) =>

@@ -17,12 +17,19 @@ export interface CommandRunner {
 const OWNER = { byTest: z.literal(true).optional() };
 const ENTRY_SCHEMA = z.union([
   z.strictObject({ fault: z.string(), ...OWNER }),
-  z.strictObject({ what: z.string(), node: z.string(), command: z.array(z.string()).min(1), ...OWNER }),
+  z.strictObject({
+    what: z.string(),
+    node: z.string(),
+    command: z.array(z.string()).min(1),
+    programs: z.array(z.string()).optional(),
+    ...OWNER,
+  }),
 ]);
 
 /**
  * A temporary change to a running lab, with enough information to undo it: either a fault specification, or a
  * description and an undo command for a node. The command must be safe to run even if the change is not in effect.
+ * Its `programs` must then read their files again.
  */
 export type JournalEntry = z.infer<typeof ENTRY_SCHEMA>;
 

@@ -1,6 +1,7 @@
 import { getByName } from '../core/model/lookup.ts';
 import type { LabNode, UserFile } from '../core/model/node.ts';
 import { bird } from './bird/index.ts';
+import { type Reloader, replaceWorkers } from './common/reloader.ts';
 import type { Block } from './common/statements.ts';
 import { findMainFile, parseNodeFiles } from './common/syntax.ts';
 import { dpvs } from './dpvs/index.ts';
@@ -19,7 +20,6 @@ export const PROGRAMS: readonly Program[] = [dpvs, keepalived, haproxy, nginx, i
 export function detectProgram(text: string): Program | undefined {
   return PROGRAMS.find((program) => program.recognizes(text));
 }
-
 export function getProgram(name: string): Program {
   return getByName(PROGRAMS, 'program', name);
 }
@@ -37,6 +37,16 @@ export function listOwnFiles(node: LabNode): Readonly<Record<string, UserFile>> 
     return file && path ? [[path, file] as const] : [];
   });
   return { ...Object.fromEntries(mainFiles), ...node.files };
+}
+
+/** Returns the program that a node runs under this name. Undefined for one that lvslab does not know. */
+export function findProgramByProcess(process: string): Program | undefined {
+  return PROGRAMS.find(({ name, reloader }) => (reloader?.process ?? name) === process);
+}
+
+/** Returns how to reload a node's program. One that lvslab does not know must replace its workers on SIGHUP. */
+export function getReloader(process: string): Reloader {
+  return findProgramByProcess(process)?.reloader ?? { reload: replaceWorkers };
 }
 
 export const PROXY_PROGRAMS: readonly ProxyProgram[] = PROGRAMS.filter((program) => program.role === 'proxy');

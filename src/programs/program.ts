@@ -6,13 +6,14 @@ import type { ServerState } from '../core/model/proxy.ts';
 import type { NodeConfig } from '../nodes/base/node-config.ts';
 import type { Image } from '../nodes/images/images.ts';
 import type { ConfigFolder, LocalFile } from './common/config-folder.ts';
+import type { InputAccess } from './common/files.ts';
 import type { GeneratedFiles } from './common/generated-files.ts';
 import type { ConfigLog, LogEvent } from './common/log.ts';
 import type { ProxyConfig } from './common/proxy-config.ts';
+import type { Reloader } from './common/reloader.ts';
 import type { RoutingHints } from './common/routing-hints.ts';
 import type { Block } from './common/statements.ts';
 import type { Syntax } from './common/syntax.ts';
-
 /** The programs that a lab can replace: the keys of `builds`, and the names of their flags and matrix axes. */
 export type BuildName = 'keepalived' | 'haproxy' | 'nginx' | 'frr';
 
@@ -66,11 +67,15 @@ interface ProgramBase extends Partial<Syntax> {
   readonly configLog?: ConfigLog;
   /** Present if lvslab can generate its files from a lab file. */
   readonly generatedFiles?: GeneratedFiles;
+  /** Present if it can read new files without a restart. */
+  readonly reloader?: Reloader;
 }
 
 /** A program that runs VRRP or fills a director's table. */
 export interface DirectorProgram extends ProgramBase {
   readonly role: 'director';
+  /** Finds the files that the one at `path` includes on a node, by their path there. */
+  findIncludes?(path: string, node: LabNode, access: InputAccess): ReadonlyMap<string, LocalFile>;
   /** Present if some of its files are scripts that must run in a container before they can be read. */
   readonly trace?: {
     isNeeded(text: string): boolean;
@@ -95,8 +100,6 @@ export interface ProxyProgram extends Omit<ProgramBase, keyof Syntax>, Syntax {
   read(files: readonly LocalFile[], folder: ConfigFolder, environment: readonly string[]): ProxyConfig;
   /** Matches the lines of its output that say why it does not start. */
   readonly errorPattern: RegExp;
-  /** A shell command that succeeds if the configuration lets the main process serve requests without a worker. */
-  readonly singleProcessTest?: string;
   /** Matches such a line if the statement is one that an older version or another distribution has. */
   readonly otherBuildPattern: RegExp;
   /** A shell command that succeeds once it serves. */
@@ -127,8 +130,6 @@ export interface RoutingProgram extends Omit<ProgramBase, keyof Syntax>, Syntax 
   addToImage?(parent: Image, hints: RoutingHints): Image;
   /** The process that speaks every protocol. FRR, which also runs the lab's own routers, has one for each. */
   readonly process?: string;
-  /** The command that applies changed files, and the process that stands for all of the daemon's in a reload. */
-  readonly reload: { readonly process: string; readonly command: readonly string[] };
   /** Prints its sessions. */
   readonly inspectCommand: readonly string[];
   /** Skips the statements that it does not know, and never fails. */

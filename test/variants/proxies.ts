@@ -145,7 +145,7 @@ const CASES: readonly Case[] = [
     files: renderReload(SAVED_STATE, 'bind :80', 'bind 10.40.0.99:80'),
     steps: '.',
     code: 1,
-    output: /started no new worker: .*cannot bind/,
+    output: /started no new worker, and logged .*cannot bind/,
   },
   {
     title: 'a reload with a server outside the lab has no verdict',
@@ -185,7 +185,7 @@ scenario:
     output: /from rs4, which is not one of its servers/,
   },
   {
-    title: 'a reload has no verdict if a file beside the new one has changed',
+    title: 'a reload also installs a changed file beside the new one',
     files: {
       ...DENY_LIST,
       'lab.yaml': DENY_LIST['lab.yaml']?.replace('./changed', './next/haproxy.cfg') ?? '',
@@ -194,8 +194,8 @@ scenario:
       'next/deny.lst': '10.40.0.0/24\n',
     },
     steps: '.',
-    code: 3,
-    output: /does not install .*next\/deny.lst/,
+    code: 1,
+    output: /^failed fault.outage port80.*status 403/m,
   },
   {
     title: 'a reload that moves a listener fails',

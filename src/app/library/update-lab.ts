@@ -2,7 +2,6 @@ import { existsSync } from 'node:fs';
 import { basename, dirname, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { faultDefinitions } from '../../cluster/faults/definitions.ts';
-import { getFaultFiles } from '../../cluster/provision/files.ts';
 import { withContainers } from '../../config/containers.ts';
 import { withScriptObservation } from '../../config/derive/scenario.ts';
 import { listLabNames } from '../../config/discovery.ts';
@@ -10,11 +9,11 @@ import { findLabFile, withProxyObservations } from '../../config/read.ts';
 import { usageError } from '../../core/errors/failure.ts';
 import type { EventSink } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getNode } from '../../core/model/lookup.ts';
+import { isDirector } from '../../core/model/lookup.ts';
 import { runsCustomCommand } from '../../core/model/step.ts';
 import { describeJournalEntry, type JournalEntry, readJournal } from '../../deploy/changes.ts';
 import { applyEdit } from '../../deploy/edit/apply-edit.ts';
-import { describeNodeEdit, type EditPlan, listNodes, type NodeUpdate, planEdit } from '../../deploy/edit/plan-edit.ts';
+import { describeNodeEdit, type EditPlan, listNodes, planEdit } from '../../deploy/edit/plan-edit.ts';
 import { healFault, listActiveFaults, reinjectFaults } from '../../deploy/faults/active.ts';
 import { LabExecutor } from '../../deploy/lab-executor.ts';
 import { acquireLabLock, acquireTestLock, type LockedLabState } from '../../deploy/lab-lock.ts';
@@ -30,7 +29,6 @@ import { requireSavedWork } from '../../deploy/machines/unsaved.ts';
 import { formatUpCommand, inspectDeployment, requireRunningLab } from '../../deploy/observe.ts';
 import { diffLabs } from '../../deploy/reconcile.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
-import { reloadUpdatedNodes } from '../../verify/actions/confirm-reload.ts';
 import { observeLab } from '../../verify/scenario/observe-lab.ts';
 import { type LabOptions, loadLab } from './load-lab.ts';
 
@@ -55,7 +53,7 @@ export function reloadRunningLab(running: Lab, emit: EventSink, options: ReloadO
   const allowOutside = options.allowOutside || (origin?.file === resolve(file) && origin.allowOutside);
   const lab = withAttachments(loadLab(argument, { ...origin?.overrides, name, allowOutside }), running);
 
-  const changed = [...diffLabs(running, { ...lab, scenario: running.scenario }), ...diffFaultFiles(running, lab)];
+  const changed = diffLabs(running, { ...lab, scenario: running.scenario });
   if (changed.length > 0)
     throw usageError(
       'stale-lab',
@@ -97,15 +95,6 @@ function findOriginalArgument({ lab, from, origin }: Lab): string | undefined {
   if (from === undefined && listLabNames().includes(folderName)) return folderName;
   const path = origin?.file ?? from;
   return path !== undefined && existsSync(path) ? (from ?? path) : undefined;
-}
-
-/** The files that faults use belong to the scenario, but are copied into a node when it is created. */
-function diffFaultFiles(running: Lab, desired: Lab): readonly string[] {
-  return desired.nodes.flatMap((node) =>
-    getFaultFiles(desired, node)
-      .filter((file) => !getFaultFiles(running, node).some((copy) => copy.base64 === file.base64))
-      .map((file) => `node ${node.name} does not have the current ${file.path}`),
-  );
 }
 
 type UpdateOptions = DeployOptions & { readonly signal: AbortSignal };
@@ -221,14 +210,9 @@ async function updateLab(
 
   const executor = new LabExecutor(engine, running, signal);
   const started = listNodes(plan, 'add', 'recreate');
-  let hasElection =
-    !isDeepStrictEqual(running.lab.vrrp, lab.vrrp) || started.some((name) => getNode(lab, name).kind === 'director');
-  const reload = async (updates: readonly NodeUpdate[]) => {
-    const { restarted, stale } = await reloadUpdatedNodes(executor, lab, updates, emit);
-    if (restarted.some((name) => getNode(lab, name).kind === 'director')) hasElection = true;
-    return stale;
-  };
-  await applyEdit(executor, lock, plan, { ...options, unfinished, reload });
+  const restarted = await applyEdit(executor, lock, plan, { ...options, unfinished });
+  const hasElection =
+    !isDeepStrictEqual(running.lab.vrrp, lab.vrrp) || [...started, ...restarted].some((name) => isDirector(lab, name));
 
   noteMissingCapabilities(running.lab, lab, emit, started);
   const detail = plan.changes.join(', ') || 'the software has changed';

@@ -1,8 +1,6 @@
-import { createHash } from 'node:crypto';
 import type { Lab } from '../../core/model/lab.ts';
 import { getAddressFamily, getLinks, getNodeAddresses, type Link, listUnpooledNodes } from '../../core/model/lookup.ts';
-import type { LabNode, Route, UserFile } from '../../core/model/node.ts';
-import { listStepFaults } from '../../core/model/step.ts';
+import type { LabNode, Route } from '../../core/model/node.ts';
 import { buildDevicesConfig, buildMtuCommands } from '../../nodes/base/devices.ts';
 import {
   buildAddressCommand,
@@ -22,9 +20,6 @@ const STAGING_FOLDER = '/lab/files';
 const SETUP_SCRIPT_PATH = '/lab/setup.sh';
 /** The file with the script's name from the lab file, for messages. */
 const SETUP_NAME_PATH = '/lab/setup.name';
-
-/** Holds the files that faults of the scenario install. */
-export const FAULT_FILES_FOLDER = '/lab/reload-configs/';
 
 /** Returns the sysctls of a node by name: those that its kind needs, overridden by the lab file's. */
 export function getNodeSysctls(lab: Lab, node: LabNode): Readonly<Record<string, string>> {
@@ -85,7 +80,6 @@ export function buildNodeFiles(lab: Lab, node: LabNode, kernel: Kernel): Readonl
     ...(preparation[0] && { '/lab/prepare.sh': renderLines(preparation) }),
     ...(node.environment && { '/lab/environment': renderLines(node.environment) }),
     ...(node.setup && { [setupPath]: node.setup, [SETUP_NAME_PATH]: node.setup.path }),
-    ...Object.fromEntries(getFaultFiles(lab, node).map((file) => [getFaultFilePath(file), file])),
     ...Object.fromEntries(Object.entries(node.files).map(([path, file]) => [`${STAGING_FOLDER}${path}`, file])),
   };
 }
@@ -109,16 +103,6 @@ function applyDefaultsToLinks(sysctls: NodeConfig['sysctls'], links: readonly Li
 export function buildInstalledFiles(lab: Lab, node: LabNode, kernel: Kernel): Readonly<Record<string, NodeFile>> {
   const files = Object.entries(buildNodeFiles(lab, node, kernel));
   return { ...Object.fromEntries(files.filter(([path]) => !path.startsWith(`${STAGING_FOLDER}/`))), ...node.files };
-}
-
-/** Returns the files that the scenario's faults need on a node. */
-export function getFaultFiles(lab: Lab, node: LabNode): readonly UserFile[] {
-  return lab.scenario.flatMap(listStepFaults).flatMap((fault) => (fault.node === node.name && fault.configFile) || []);
-}
-
-/** Returns the in-node path of a file supplied with a fault. */
-export function getFaultFilePath({ base64 }: UserFile): string {
-  return `${FAULT_FILES_FOLDER}${createHash('sha256').update(base64).digest('hex').slice(0, 16)}`;
 }
 
 /** Returns whether a node needs kernel modules, and thus a kernel that has them. */

@@ -24,7 +24,7 @@ import { findFirewallDoubts, findUnloadableRules } from './firewall.ts';
 import { withMailServers } from './mail.ts';
 import { listBfdDependencies, withBfdPeers } from './nodes.ts';
 import { findRateLimitDoubts, findVersionFallbacks, reviewBackends } from './proxies.ts';
-import { findReloadDoubts, findUninstalledFiles, withReloadedServers } from './reloads.ts';
+import { findReloadDoubts } from './reloads.ts';
 import { reviewResponses } from './responses.ts';
 import { findVipDoubts, reviewRouting } from './routing.ts';
 import { withDependencySteps, withDerivedScenario } from './scenario.ts';
@@ -77,7 +77,6 @@ export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], con
     ...collect('findings'),
     ...findLoneInstances(context),
     ...findUnloadableRules(context),
-    ...findUninstalledFiles(resolved, context),
     ...reviewRouting(resolved, context),
     ...untestable,
   ];
@@ -126,7 +125,7 @@ export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], con
   );
   const standIns = new Map([...plans].map(([name, plan]) => [name, plan.standIns]));
   const tested = context.file.scenario
-    ? withReloadedServers(lab, context)
+    ? lab
     : withDependencySteps(withStickySteps(withDerivedScenario({ ...context, lab, backends, standIns }), context), [
         ...collect('dependencies'),
         ...local.dependencies,

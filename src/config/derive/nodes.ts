@@ -11,14 +11,13 @@ import type { LabNode } from '../../core/model/node.ts';
 import { type Dependency, RULES_SCRIPT } from '../../core/model/user-files.ts';
 import { modes } from '../../core/modes/index.ts';
 import { type Address, isLoopback } from '../../core/net/cidr.ts';
-import { tryStat } from '../../core/util/safe-read.ts';
 import { RESPONDER, SMTP_GREETING } from '../../nodes/apps/responder.ts';
 import { createFile } from '../../nodes/base/node-config.ts';
 import { toUserFile } from '../../programs/common/config-folder.ts';
 import { type ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
 import { findLastStatement, listChildren, TUNNEL_DEVICE } from '../../programs/common/statements.ts';
 import { type DirectorConfig, listVips, type VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
-import type { LoadedConfigFile } from '../../programs/keepalived/preprocessor.ts';
+import { type LoadedConfigFile, toLocalFile } from '../../programs/keepalived/preprocessor.ts';
 import type { ImportedDirector } from '../import/cluster.ts';
 import { toServedProtocol } from '../resolve/app.ts';
 import type { RawNode } from '../schema/lab.ts';
@@ -94,12 +93,7 @@ export function withBalancerFiles(node: LabNode, director: ImportedDirector, con
     const isScript = file && /^#! ?\S*(\/|env +)(ba)?sh\b/.test(file.bytes.toString());
     return isScript ? extendNode(node, { files: { [RULES_SCRIPT]: toUserFile(file) } }) : node;
   }
-  // keepalived rejects a configuration file that is executable.
-  const toFile = ({ localPath, bytes }: LoadedConfigFile) => ({
-    path: resolve(localPath),
-    base64: bytes.toString('base64'),
-    mode: (tryStat(localPath)?.mode ?? 0o600) & 0o644,
-  });
+  const toFile = (file: LoadedConfigFile) => ({ ...toUserFile(toLocalFile(file)), path: resolve(file.localPath) });
   const extension = {
     files: Object.fromEntries(included.map((file) => [posix.normalize(file.originalPath), toFile(file)])),
     preparation: listPreparation(config, context.notes),

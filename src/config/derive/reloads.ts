@@ -1,13 +1,15 @@
-// The files with which the scenario reloads a proxy.
+// The files with which the scenario reloads a program.
 
-import type { Lab } from '../../core/model/lab.ts';
-import { getNode } from '../../core/model/lookup.ts';
-import { isSocket } from '../../core/model/proxy.ts';
-import { findServerNode, getServerAddress } from '../../core/model/proxy-servers.ts';
-import type { Fault } from '../../core/model/step.ts';
-import type { Doubt, FileFinding } from '../../core/model/user-files.ts';
-import { toUserFile } from '../../programs/common/config-folder.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import { findServerNode } from '../../core/model/proxy-servers.ts';
+import type { Doubt } from '../../core/model/user-files.ts';
+import type { LocalFile } from '../../programs/common/config-folder.ts';
+import type { InputAccess } from '../../programs/common/files.ts';
+import { ImportNotes } from '../../programs/common/notes.ts';
+import { findProgramByProcess } from '../../programs/index.ts';
 import type { DeclaredLab } from '../declarations.ts';
+import { readProxy } from '../import/cluster.ts';
+import type { ReloadFiles } from '../resolve/resolver.ts';
 import type { DeriveContext } from './context.ts';
 
 /** Lists the `with` of each step that reloads a program of a node. */
@@ -17,25 +19,22 @@ export function listReloadFiles({ scenario = [] }: DeclaredLab, node: string, pr
   );
 }
 
-/** Returns a lab in which each such reload knows the servers of its file. */
-export function withReloadedServers(lab: Lab, { reloads }: DeriveContext): Lab {
-  const complete = (fault: Fault): Fault => {
-    const reload = reloads.find(({ node, file }) => node === fault.node && file === fault.configFile?.path);
-    const servers = reload?.proxy.backends.flatMap(({ name: backend, servers: own }) =>
-      own.flatMap((server) =>
-        !isSocket(server)
-          ? { backend, name: server.name ?? '', address: getServerAddress(lab, server), port: server.port }
-          : [],
-      ),
-    );
-    return servers ? { ...fault, servers } : fault;
-  };
-  const scenario = lab.scenario.map((step) =>
-    step.kind === 'fault'
-      ? { ...step, faults: [complete(step.faults[0]), ...step.faults.slice(1).map(complete)] as const }
-      : step,
-  );
-  return { ...lab, scenario };
+/** Reads the files of such a reload. The program itself reports what is wrong with them. */
+export function readReloadFiles(
+  name: string,
+  paths: readonly string[],
+  node: LabNode,
+  access: InputAccess,
+): ReloadFiles | undefined {
+  const program = findProgramByProcess(name);
+  const [main = ''] = paths;
+  if (program?.role === 'director') return { includes: program.findIncludes?.(main, node, access) ?? new Map() };
+  if (program?.role !== 'proxy') return undefined;
+  const proxy = readProxy(program, paths, { ...access, environment: node.environment ?? [] }, new ImportNotes());
+  const includes = new Map<string, LocalFile>();
+  for (const [target, file] of proxy?.files ?? [])
+    if (typeof file !== 'string' && !paths.includes(file.path)) includes.set(target, file);
+  return proxy && { includes, backends: proxy.backends };
 }
 
 /** Finds the servers of those files that the lab lacks, because they are on none of its segments. */
@@ -44,18 +43,5 @@ export function findReloadDoubts(context: DeriveContext): readonly Doubt[] {
     proxy.backends
       .flatMap(({ servers }) => servers.filter((server) => !findServerNode(context, server, node)))
       .map(({ host }) => ({ text: `the lab, which has no node for ${host} of ${file}; add one` })),
-  );
-}
-
-/** Finds the includes, lists and certificates of those files that differ from the node's. A reload replaces only one file. */
-export function findUninstalledFiles(lab: Lab, { reloads }: DeriveContext): readonly FileFinding[] {
-  return reloads.flatMap(({ node, file: main, proxy: { files, sources } }) =>
-    [...files].flatMap(([target, file]): FileFinding | [] => {
-      if (typeof file === 'string' || file.path === sources[0]) return [];
-      const { path, base64 } = toUserFile(file);
-      if (getNode(lab, node).files[target]?.base64 === base64) return [];
-      const actual = `the reload with ${main} does not install ${path}; put it at ${target} with \`files\`, or test the new files on their own`;
-      return { id: 'files.tested', subject: path, verdict: 'inconclusive', actual };
-    }),
   );
 }

@@ -8,7 +8,7 @@ import {
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, listServices, requireDefined } from '../../core/model/lookup.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
-import type { ProxyObservation } from '../../core/model/proxy.ts';
+import type { Backend, ProxyObservation } from '../../core/model/proxy.ts';
 import type { Service } from '../../core/model/service.ts';
 import {
   type Address,
@@ -24,6 +24,7 @@ import {
 import { didYouMean } from '../../core/text/suggest.ts';
 import type { FileContent } from '../../core/util/safe-read.ts';
 import { describeBuildValues } from '../../programs/builds.ts';
+import type { LocalFile } from '../../programs/common/config-folder.ts';
 import type { ProgramBuilds } from '../../programs/program.ts';
 import type { LabErrors } from '../load.ts';
 import type { RawLab } from '../schema/lab.ts';
@@ -57,6 +58,15 @@ export interface LabOverrides {
   readonly servers?: readonly string[] | undefined;
   /** Locates custom builds. By default their paths are used as written. */
   readonly findBuild?: BuildLocator | undefined;
+  /** Reads the files with which a fault reloads a program. They are named as in the lab file, the main one first. */
+  readonly readReloadFiles?: (program: string, names: readonly string[], node: LabNode) => ReloadFiles | undefined;
+}
+
+export interface ReloadFiles {
+  /** The other files that they refer to, by their path in the node. */
+  readonly includes: ReadonlyMap<string, LocalFile>;
+  /** Present for a proxy. */
+  readonly backends?: readonly Backend[];
 }
 
 /** A message, and the part of the resolver's value that it is about, if it is not about all of it. */

@@ -1,4 +1,5 @@
 import { isUtf8 } from 'node:buffer';
+import { dirname, normalize } from 'node:path';
 import { parseFault } from '../../cluster/faults/parse.ts';
 import { isNodeResponsive } from '../../cluster/faults/server-effects.ts';
 import { countExtraClientAddresses } from '../../core/model/client-addresses.ts';
@@ -11,6 +12,9 @@ import {
   getVrrpMemberNames,
   listServices,
 } from '../../core/model/lookup.ts';
+import type { UserFile } from '../../core/model/node.ts';
+import { isSocket } from '../../core/model/proxy.ts';
+import { getServerAddress } from '../../core/model/proxy-servers.ts';
 import { listStickyServices } from '../../core/model/scheduling.ts';
 import { isVirtualService, type Service, type VirtualService } from '../../core/model/service.ts';
 import {
@@ -34,6 +38,7 @@ import { isParentLine, normalizeOutputLines, substituteNames, subtractLines } fr
 import { didYouMean } from '../../core/text/suggest.ts';
 import { canHoldIdleConnections } from '../../nodes/apps/index.ts';
 import { findLoadProblem } from '../../nodes/apps/load.ts';
+import { toUserFile } from '../../programs/common/config-folder.ts';
 import { getDriversOrDefault } from '../../programs/drivers/index.ts';
 import { KEEPALIVED_BUILDS } from '../../programs/keepalived/builds.ts';
 import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
@@ -235,7 +240,9 @@ function resolveFaultStep(scope: Resolver, raw: RawStep<'fault'>): FaultStep | u
   validateOptions(scope, options, faults, selected);
   if (options.sticky) validateStickiness(scope.at('sticky'), selected);
   const configFile = scope.at('with').readUserFile(options.with);
-  const [first, ...others] = faults.map((f) => (configFile && f.kind === 'reload' ? { ...f, configFile } : f));
+  const [first, ...others] = faults.map((f) =>
+    configFile && f.kind === 'reload' ? withConfigFile(scope, f, configFile) : f,
+  );
   if (!first) return undefined;
   const resolveExpectations = (key: 'during' | 'healed') =>
     (options[key] ?? []).flatMap((e, i) => resolveExpectation(scope.at(key, i), e) ?? []);
@@ -255,6 +262,33 @@ function resolveFaultStep(scope: Resolver, raw: RawStep<'fault'>): FaultStep | u
     repeat: options.repeat ?? 1,
     ...(options.load && { load: resolveLoad(scope.at('load'), selected[0], options.load) }),
   };
+}
+
+/** Returns a reload that installs a file, and those of its includes that are new to the node. */
+function withConfigFile(scope: Resolver, fault: Fault, configFile: UserFile): Fault {
+  const { program = '' } = fault;
+  const node = getNode(scope.lab, fault.node);
+  const [replaced = '.', ...kept] = [scope.raw.nodes[node.name]?.[program] ?? []].flat();
+  const { includes = [], backends } = scope.options.readReloadFiles?.(program, [configFile.path, ...kept], node) ?? {};
+  // In the same folder, an include can differ from the node's only because the lab file's `files` say so.
+  const isSameFolder = dirname(normalize(replaced)) === dirname(normalize(configFile.path));
+  const includedFiles: Record<string, UserFile> = {};
+  for (const [path, local] of includes) {
+    const file = toUserFile(local);
+    const installed = node.files[path];
+    if (!installed || (!isSameFolder && installed.base64 !== file.base64)) includedFiles[path] = file;
+  }
+  const servers = backends?.flatMap((backend) =>
+    backend.servers
+      .filter((server) => !isSocket(server))
+      .map((server) => ({
+        backend: backend.name,
+        name: server.name ?? '',
+        address: getServerAddress(scope.lab, server),
+        port: server.port,
+      })),
+  );
+  return { ...fault, configFile, includedFiles, ...(servers && { servers }) };
 }
 
 function validateOptions(scope: Resolver, raw: RawOptions, faults: Fault[], selected: readonly Service[]): void {

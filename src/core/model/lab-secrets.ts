@@ -2,13 +2,13 @@ import { Redactor } from '../text/secrets.ts';
 import type { Lab } from './lab.ts';
 import { listServices } from './lookup.ts';
 import type { UserFile } from './node.ts';
-import { listStepFaults } from './step.ts';
+import { listFaultFiles } from './step.ts';
 
 /** Returns the user's files that a lab contains. */
 export function listUserFiles(lab: Lab): readonly UserFile[] {
   return [
     ...lab.nodes.flatMap((node) => [node.setup, node.keepalived, node.routing?.file, ...Object.values(node.files)]),
-    ...lab.scenario.flatMap(listStepFaults).map(({ configFile }) => configFile),
+    ...listFaultFiles(lab.scenario),
   ].filter((file) => file !== undefined);
 }
 

@@ -28,7 +28,9 @@ export interface Fault {
   readonly amount?: string;
   /** A replacement configuration file, provided by the scenario step. */
   readonly configFile?: UserFile;
-  /** The servers in that file, if it is a proxy's. */
+  /** The files that it includes, by their path in the node, if the node does not have them already. */
+  readonly includedFiles?: Readonly<Record<string, UserFile>>;
+  /** The servers in those files, if they are a proxy's. */
   readonly servers?: readonly Pick<ServerState, 'backend' | 'name' | 'address' | 'port'>[];
 }
 
@@ -143,6 +145,14 @@ export interface FaultStep extends ServiceSelection, DamageLimits {
 /** Returns all faults that a step injects. */
 export function listStepFaults(step: Step): readonly Fault[] {
   return step.kind === 'fault' ? [...step.faults, ...(step.interruption ? [step.interruption.fault] : [])] : [];
+}
+
+/** Returns the files that the faults of these steps install. */
+export function listFaultFiles(steps: readonly Step[]): readonly UserFile[] {
+  return steps
+    .flatMap(listStepFaults)
+    .flatMap(({ configFile, includedFiles = {} }) => [configFile, ...Object.values(includedFiles)])
+    .filter((file) => file !== undefined);
 }
 
 /** An outage that lasts until the fault is healed (for all requests, or `partial` for some), or a maximum in milliseconds. */

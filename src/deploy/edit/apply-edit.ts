@@ -1,36 +1,36 @@
 import { sortBackupsFirst } from '../../cluster/versions.ts';
-import { type Failure, usageError } from '../../core/errors/failure.ts';
+import { usageError } from '../../core/errors/failure.ts';
 import { hasCloudSegment } from '../../core/model/cloud.ts';
 import { LABEL } from '../../core/model/docker-labels.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
-import { getNode } from '../../core/model/lookup.ts';
-import { scriptCommand, userShellCommand } from '../../core/util/shell.ts';
-import type { NodeFile } from '../../nodes/base/node-config.ts';
+import { getNode, isDirector } from '../../core/model/lookup.ts';
 import { NODE_IMAGE } from '../../nodes/images/images.ts';
-import { restoreSourcePaths } from '../../programs/keepalived/source-paths.ts';
 import { packLab } from '../../runtime/engine/labels.ts';
-import { readContainerLog } from '../../runtime/engine/streams.ts';
 import { configureCloud } from '../../runtime/fabric/cloud.ts';
-import { buildBridgeCommands, packFiles } from '../../runtime/fabric/wiring.ts';
+import { buildBridgeCommands } from '../../runtime/fabric/wiring.ts';
 import { startHelper } from '../containers.ts';
-import { type LabExecutor, ObservationError } from '../lab-executor.ts';
+import type { LabExecutor } from '../lab-executor.ts';
 import type { LabLock } from '../lab-lock.ts';
 import type { LabDeployment } from '../lab-state.ts';
 import { prepareLab } from '../lifecycle.ts';
 import { inspectDeployment, requireRunningLab } from '../observe.ts';
 import { type ExecuteOptions, PlanRunner } from '../plan-runner.ts';
 import { getRunningKernels, planRepair } from '../reconcile.ts';
+import type { Reload } from '../reload.ts';
 import { waitForAll } from '../wait.ts';
-import { type EditPlan, listNodes, NETWORK_FILES, type NodeUpdate } from './plan-edit.ts';
-
-const LOG_LINE_COUNT = 15;
+import {
+  confirmReloads,
+  createRejection,
+  createReloadFailure,
+  type Escalation,
+  waitUntilReady,
+} from './confirm-reloads.ts';
+import { type EditPlan, listNodes, type NodeUpdate } from './plan-edit.ts';
+import { commitUpdate, revertUpdate, stageUpdate } from './update-node.ts';
 
 interface ApplyOptions extends ExecuteOptions {
   /** The nodes that the lock recorded as unfinished before this edit. */
   readonly unfinished: readonly string[];
-  /** Reloads the programs of these nodes, and returns the nodes to recreate. If it throws, the edit is rolled back. */
-  readonly reload: (updates: readonly NodeUpdate[]) => Promise<readonly string[]>;
 }
 
 /** An edit that is being applied. */
@@ -42,11 +42,14 @@ interface Edit {
   readonly updates: readonly NodeUpdate[];
   /** The nodes that can only be restored by recreating them. */
   readonly modified: string[];
+  /** The nodes on which a program was restarted. */
+  readonly restarted: string[];
 }
 
 /**
  * Applies an edit to a locked lab. If this process dies, the lock records the affected nodes, and the next `lab up`
  * recreates them.
+ * @returns The nodes on which a program had to be restarted.
  * @throws Failure if a program rejects its new configuration or a node does not start or reload. The lab is then as
  * it was before, unless the error says otherwise.
  */
@@ -55,7 +58,11 @@ export async function applyEdit(executor: LabExecutor, lock: LabLock, plan: Edit
   const updates = plan.nodes.filter((node) => node.action === 'update');
   await lock.begin(plan.nodes.map(({ node }) => node));
 
-  const rejections = await Promise.all(updates.map((update) => stageUpdate(executor, plan.lab, update)));
+  const stage = async (update: NodeUpdate) => {
+    const output = await stageUpdate(executor, update);
+    return output === undefined ? undefined : createRejection(plan.lab, update.node, output);
+  };
+  const rejections = await Promise.all(updates.map(stage));
   const rejection = rejections.find((failure) => failure !== undefined);
   if (rejection) {
     await revertUpdates(executor, updates);
@@ -63,7 +70,7 @@ export async function applyEdit(executor: LabExecutor, lock: LabLock, plan: Edit
     throw rejection;
   }
 
-  const edit: Edit = { executor, plan, options, updates, modified: [] };
+  const edit: Edit = { executor, plan, options, updates, modified: [], restarted: [] };
   try {
     await changeBridges(executor, listExtraSegments(plan.lab, oldLab).flatMap(buildBridgeCommands));
     await updateCloud(executor, oldLab, plan.lab);
@@ -90,39 +97,11 @@ export async function applyEdit(executor: LabExecutor, lock: LabLock, plan: Edit
   await removeNodes(executor, listNodes(plan, 'remove'));
   await deleteBridges(executor, listExtraSegments(oldLab, plan.lab));
   await lock.commit();
-}
-
-/** Installs a node's new files. Returns the failure if a program rejects them. */
-async function stageUpdate(executor: LabExecutor, lab: Lab, update: NodeUpdate): Promise<Failure | undefined> {
-  const toText = (lines: readonly string[] = []) => lines.map((line) => `${line}\n`).join('');
-  const files: Record<string, NodeFile> = {
-    '/paths': toText(Object.keys(update.files)),
-    '/checks': toText(update.checks.map((command) => command.join(' '))),
-  };
-  for (const batch of Object.values(NETWORK_FILES)) files[`/${batch}`] = toText(update.network[batch]);
-  for (const [path, file] of Object.entries(update.files)) if (file !== undefined) files[`/new${path}`] = file;
-  const { code, stdout } = await executor.tryRun(update.node, scriptCommand('edit', 'stage'), await packFiles(files));
-  return code === 0 ? undefined : createRejection(lab, update.node, stdout);
-}
-
-function createRejection(lab: Lab, node: string, reason: string): Failure {
-  const output = collectLabSecrets(lab).redact(restoreSourcePaths(getNode(lab, node), reason.trim()));
-  return usageError(
-    'edit-rejected',
-    `${node} rejected its new configuration:\n${output.replaceAll(/^/gm, '    ')}`,
-    `"${lab.name}" runs as before; fix the file and try again`,
-  );
-}
-
-/** Returns the error for a node that did not reload. It quotes the node's log, which the rollback deletes. */
-export async function createReloadFailure(executor: LabExecutor, lab: Lab, node: string, reason: string) {
-  const log = await readContainerLog(executor.engine, executor.getContainerId(node));
-  const lines = log.trimEnd().split(/\r?\n/).slice(-LOG_LINE_COUNT);
-  return createRejection(lab, node, [reason, 'its log ends with:', ...lines].join('\n'));
+  return edit.restarted;
 }
 
 async function revertUpdates(executor: LabExecutor, updates: readonly NodeUpdate[]): Promise<void> {
-  await Promise.all(updates.map(({ node }) => executor.run(node, scriptCommand('edit', 'revert'))));
+  await Promise.all(updates.map((update) => revertUpdate(executor, update)));
 }
 
 /** Directors that exist are recreated one at a time, so that one which fails to start does not take the others with it. */
@@ -154,26 +133,35 @@ async function rollBack(edit: Edit): Promise<void> {
 
 /** The order keeps directors from sending connections to a real server that is not ready for them. */
 async function commitUpdates(edit: Edit): Promise<void> {
-  const { executor, updates, modified, options } = edit;
-  const { lab } = edit.plan;
-  const commit = async ({ node }: NodeUpdate) => {
-    modified.push(node);
-    const { code, stdout } = await executor.tryRun(node, scriptCommand('edit', 'commit'));
-    if (code !== 0) throw await createReloadFailure(executor, lab, node, stdout.trim());
-  };
-  const isDirector = ({ node }: NodeUpdate) => getNode(lab, node).kind === 'director';
-  const stale: string[] = [];
-  for (const group of [updates.filter((update) => !isDirector(update)), updates.filter(isDirector)]) {
-    await waitForAll(group.map(commit));
-    stale.push(...(await options.reload(group)));
-  }
-  await waitForAll(updates.map((update) => removeOldFiles(executor, update)));
+  const { executor, updates, plan } = edit;
+  const directors = updates.filter(({ node }) => isDirector(plan.lab, node));
+  const others = updates.filter((update) => !directors.includes(update));
+  const escalations = [await commitTogether(edit, others), await commitTogether(edit, directors)];
+  edit.restarted.push(...escalations.flatMap(({ restarted }) => restarted));
   // keepalived deletes an address that is no longer its own, even if it has just become a static one.
-  for (const { node, network } of updates.filter(isDirector)) {
+  for (const { node, network } of directors) {
     const addresses = network['ip.batch']?.filter((line) => line.startsWith('addr replace ')) ?? [];
     if (addresses.length > 0) await executor.run(node, ['ip', '-batch', '-'], Buffer.from(`${addresses.join('\n')}\n`));
   }
-  for (const node of stale) await replaceNodes(edit, [node]);
+  for (const node of escalations.flatMap(({ stale }) => stale)) await replaceNodes(edit, [node]);
+}
+
+async function commitTogether(edit: Edit, updates: readonly NodeUpdate[]): Promise<Escalation> {
+  const { executor, modified, options } = edit;
+  const { lab } = edit.plan;
+  const reloadsByNode = new Map<string, readonly Reload[]>();
+  const commit = async (update: NodeUpdate) => {
+    modified.push(update.node);
+    const { rejection, reloads } = await commitUpdate(executor, update);
+    if (rejection !== undefined) throw await createReloadFailure(executor, lab, update.node, rejection);
+    reloadsByNode.set(update.node, reloads);
+  };
+  await waitForAll(updates.map(commit));
+  const names = updates.map(({ node }) => node);
+  const reloads = sortBackupsFirst(lab, names).flatMap((node) => reloadsByNode.get(node) ?? []);
+  const escalation = await confirmReloads(executor, lab, reloads, options.emit);
+  for (const update of updates) await waitUntilReady(executor, lab, update);
+  return escalation;
 }
 
 /** Labels cannot be changed, so a new container takes over the definition. */
@@ -223,23 +211,6 @@ async function replaceNodes(
   const stages = planRepair({ ...lab, nodes: newNodes }, kernels, remaining);
   const runner = new PlanRunner(executor.engine, lab, kernels, remaining, options);
   await runner.run(stages.map((stage) => stage.filter(({ op }) => op !== 'remove')));
-}
-
-/** Deletes the scripts that a node no longer has. They must stay until keepalived has reloaded. */
-export async function removeOldFiles(executor: LabExecutor, { node, files }: NodeUpdate): Promise<void> {
-  const paths = Object.keys(files).filter((path) => files[path] === undefined);
-  if (paths[0]) await executor.run(node, ['rm', '-f', '--', ...paths]);
-}
-
-/**
- * Gives one node its new files, network and firewall, without reloading a program. The lab's stored definition stays.
- * @throws ObservationError if the node rejects them.
- */
-export async function installUpdate(executor: LabExecutor, lab: Lab, update: NodeUpdate): Promise<void> {
-  const rejection = await stageUpdate(executor, lab, update);
-  if (rejection) throw new ObservationError(rejection.message);
-  await executor.run(update.node, scriptCommand('edit', 'commit'));
-  for (const command of update.firewall ?? []) await executor.run(update.node, userShellCommand(command));
 }
 
 /**

@@ -1,7 +1,7 @@
 import { posix } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { buildNodeConfig } from '../../cluster/provision/build-node-config.ts';
-import { buildInstalledFiles, FAULT_FILES_FOLDER } from '../../cluster/provision/files.ts';
+import { buildInstalledFiles } from '../../cluster/provision/files.ts';
 import { LABEL } from '../../core/model/docker-labels.ts';
 import type { KernelName } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
@@ -12,7 +12,7 @@ import { formatList } from '../../core/text/format.ts';
 import { type NodeFile, readFileText } from '../../nodes/base/node-config.ts';
 import { getImageTag } from '../../nodes/images/images.ts';
 import { HOST_KERNEL, kernels } from '../../nodes/kernels/index.ts';
-import { ROUTING_PROGRAMS } from '../../programs/index.ts';
+import { findProgramByProcess } from '../../programs/index.ts';
 import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 import { explainInexactReload } from '../../programs/keepalived/hooks.ts';
 import { restoreSourcePaths } from '../../programs/keepalived/source-paths.ts';
@@ -91,7 +91,7 @@ export interface EditPlan {
 }
 
 /** These files are only read on demand. The list of programs is compared separately. */
-const PASSIVE_PATHS = [FAULT_FILES_FOLDER, '/lab/checks', '/lab/services'];
+const PASSIVE_PATHS = ['/lab/checks', '/lab/services'];
 
 /**
  * Compares what each node was started with against what it would be started with now. Returns undefined if neither the
@@ -157,6 +157,24 @@ export function planRolloutEdit(from: Lab, to: Lab, name: string, kernel = HOST_
     getSoftware(from) === getSoftware(to) ? planNodeUpdate(render(from), render(to)) : 'its software has changed';
   if (typeof result !== 'string') return Object.keys(result.files)[0] ? result : undefined;
   return { action: 'recreate', node: name, cause: restoreSourcePaths(getNode(to, name), result) };
+}
+
+/** Returns the update that only replaces files, and then validates and reloads these programs. */
+export function planFileUpdate(
+  lab: Lab,
+  node: string,
+  files: NodeUpdate['files'],
+  programs: readonly string[],
+): NodeUpdate {
+  const { checks } = buildNodeConfig(lab, getNode(lab, node));
+  return {
+    action: 'update',
+    node,
+    files,
+    checks: checks.filter(({ program }) => programs.includes(program)).map(({ command }) => command),
+    network: {},
+    programs: programs.map((name) => ({ name, ready: [] })),
+  };
 }
 
 function findReader(path: string, ...nodes: readonly RenderedNode[]): string | undefined {
@@ -285,9 +303,7 @@ export function describeNodeEdit(edit: NodeEdit): string {
   const parts = [
     ...(Object.keys(edit.network).length > 0 ? ['update the network'] : []),
     ...(edit.firewall ? ['load the firewall rules'] : []),
-    ...edit.programs.map(
-      ({ name }) => `reload ${ROUTING_PROGRAMS.find(({ reload }) => reload.process === name)?.name ?? name}`,
-    ),
+    ...edit.programs.map(({ name }) => `reload ${findProgramByProcess(name)?.name ?? name}`),
   ];
   return `${edit.node}: ${formatList(parts) || 'copy files'}`;
 }

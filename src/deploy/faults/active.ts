@@ -6,9 +6,10 @@ import { formatList } from '../../core/text/format.ts';
 import { createUndoFailure, type JournalEntry, readJournal, UNDO_TIMEOUT_MS } from '../changes.ts';
 import { type LabExecutor, ObservationError } from '../lab-executor.ts';
 import { faultInjectors } from './injectors.ts';
+import type { ReloadInjection } from './reload.ts';
 
 /** When a fault took effect, on the engine's wall clock. */
-export interface Injection {
+export interface Injection extends Partial<ReloadInjection> {
   readonly startUs: TimestampUs;
   /** Set if its node was silenced first: the time at which that was complete, and nothing else had been done. */
   readonly silencedUs?: TimestampUs;
@@ -55,8 +56,9 @@ function applyFault(executor: LabExecutor, fault: Fault): Promise<Injection> {
   const injector = faultInjectors[fault.kind];
   return executor.changes.apply([toUndoableChange(fault, UNDO_TIMEOUT_MS)], async (changeExecutor, others) => {
     const silenceStartUs = await injector.silence?.(changeExecutor, fault);
-    const injectedUs = await injector.inject(changeExecutor, fault, parseJournalFaults(executor, others));
-    return silenceStartUs === undefined ? { startUs: injectedUs } : { startUs: silenceStartUs, silencedUs: injectedUs };
+    const injected = await injector.inject(changeExecutor, fault, parseJournalFaults(executor, others));
+    if (typeof injected !== 'number') return injected;
+    return silenceStartUs === undefined ? { startUs: injected } : { startUs: silenceStartUs, silencedUs: injected };
   });
 }
 

@@ -2,6 +2,7 @@ import { faultDefinitions } from '../../cluster/faults/definitions.ts';
 import type { EventSink } from '../../core/events.ts';
 import type { Fault } from '../../core/model/step.ts';
 import { createUndoFailure, describeJournalEntry, type JournalEntry, readJournal } from '../changes.ts';
+import { refreshPrograms } from '../edit/try-files.ts';
 import { type LabExecutor, ObservationError } from '../lab-executor.ts';
 import { healFault, parseJournalFaults, reinjectFaults } from './active.ts';
 import { describeExitAfterRestart } from './program.ts';
@@ -86,7 +87,11 @@ async function undoEntries(
 ): Promise<void> {
   const undo = async (change: JournalEntry): Promise<void> => {
     if (!('fault' in change)) {
-      const runUndo = (undoExecutor: LabExecutor) => undoExecutor.runTimed(change.node, change.command);
+      const runUndo = async (undoExecutor: LabExecutor) => {
+        const startUs = await undoExecutor.runTimed(change.node, change.command);
+        await refreshPrograms(undoExecutor, change.node, change.programs ?? []);
+        return startUs;
+      };
       const [timeUs = 0] = await executor.changes.undo([{ change, undo: runUndo }]);
       report({ text: `undone: ${change.what}`, timeUs });
       return;

@@ -55,15 +55,8 @@ import {
   stopNode,
   updateServerWeight,
 } from './node.ts';
-import {
-  findProgramObstacle,
-  healReload,
-  injectReload,
-  restartFaultTarget,
-  resumeProgram,
-  reviveKeepalived,
-  signalProgram,
-} from './program.ts';
+import { findProgramObstacle, restartFaultTarget, resumeProgram, reviveKeepalived, signalProgram } from './program.ts';
+import { findReloadObstacle, healReload, injectReload, type ReloadInjection } from './reload.ts';
 import { buildHealthCheckDropRules, changeProxyServers } from './servers.ts';
 
 /** Injects and heals one kind of fault in a running lab. */
@@ -76,7 +69,7 @@ interface FaultInjector {
    * Injects the fault alongside the other active faults.
    * @throws ObservationError if it has no effect.
    */
-  inject(executor: LabExecutor, fault: Fault, otherFaults: readonly Fault[]): Promise<TimestampUs>;
+  inject(executor: LabExecutor, fault: Fault, otherFaults: readonly Fault[]): Promise<TimestampUs | ReloadInjection>;
   /** Heals the fault, leaving the other active faults in place. Safe to call if it is not active. */
   heal(executor: LabExecutor, fault: Fault, otherFaults: readonly Fault[], bootTimeoutMs: number): Promise<TimestampUs>;
 }
@@ -311,7 +304,7 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
     inject: (executor, { node }) => configureFrr(executor, node, buildVipCommands(executor.lab, node, 'no ')),
     heal: (executor, { node }) => configureFrr(executor, node, buildVipCommands(executor.lab, node, '')),
   },
-  reload: { inject: injectReload, heal: healReload },
+  reload: { findObstacle: findReloadObstacle, inject: injectReload, heal: healReload },
   'restart-network': {
     inject(executor, { node }) {
       const links = getLinks(getNode(executor.lab, node)).map(({ name }) => name);

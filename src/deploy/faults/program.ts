@@ -1,17 +1,12 @@
 import { faultDefinitions } from '../../cluster/faults/definitions.ts';
 import { describeFaultTarget, type TimestampUs, targetsEntireNode } from '../../cluster/faults/fault.ts';
-import { getFaultFilePath } from '../../cluster/provision/files.ts';
-import { ignoreObservationError } from '../../core/errors/observation-error.ts';
 import { getNode } from '../../core/model/lookup.ts';
 import { type Fault, KERNEL_PROGRAM } from '../../core/model/step.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
-import { STAND_IN_PATH, withEnvironment } from '../../nodes/base/node-config.ts';
 import { HOST_KERNEL, kernels } from '../../nodes/kernels/index.ts';
-import { getProxyProgram } from '../../programs/index.ts';
-import { KEEPALIVED, KEEPALIVED_CONF } from '../../programs/keepalived/conf.ts';
+import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 import { type LabExecutor, ObservationError } from '../lab-executor.ts';
 import { getRunningKernels } from '../reconcile.ts';
-import { requestReload } from '../reload.ts';
 import { waitFor } from '../wait.ts';
 import { reconnectNode, restartExitedNodes } from './node.ts';
 
@@ -32,7 +27,7 @@ function runBesideProgram(executor: LabExecutor, { node, program }: Fault, comma
 }
 
 /** Returns the IDs of the processes of a fault's program. */
-export async function listProcesses(executor: LabExecutor, fault: Fault): Promise<readonly string[]> {
+async function listProcesses(executor: LabExecutor, fault: Fault): Promise<readonly string[]> {
   const kernel = kernels[getRunningKernels(executor.running).get(fault.node) ?? HOST_KERNEL];
   const name = fault.program === KERNEL_PROGRAM ? kernel.processName : fault.program;
   if (name === undefined) return [];
@@ -185,53 +180,6 @@ export async function describeExitAfterRestart(executor: LabExecutor, fault: Fau
   return / ended/.test(stdout)
     ? `${describeFaultTarget(fault)} exited again; see \`lab logs ${executor.running.name} ${fault.node}\``
     : undefined;
-}
-
-/** Returns the path of the first of the user's files that a program reads, and the command that validates them. */
-function getProgramConfig({ lab }: LabExecutor, fault: Fault) {
-  const node = getNode(lab, fault.node);
-  const { configPaths = [], check = 'true' } = node.programs?.find(({ name }) => name === fault.program) ?? {};
-  const path =
-    fault.program === KEEPALIVED
-      ? KEEPALIVED_CONF
-      : (configPaths.find((one) => node.files[one]?.path !== STAND_IN_PATH) ?? '');
-  // Next to the original, a wildcard could include the copy.
-  return { path, backup: `/lab/${fault.program}.before-reload`, check: withEnvironment(node, check.split(' ')) };
-}
-
-/** Asks a proxy to validate its files, among which is that of a fault. Returns its errors. */
-export async function findProxyErrors(executor: LabExecutor, fault: Fault): Promise<readonly string[]> {
-  const { path, check } = getProgramConfig(executor, fault);
-  const { code, stderr } = await executor.tryRun(fault.node, check);
-  if (code === 0) return [];
-  const lines = stderr.replaceAll(path, fault.configFile?.path ?? path).split('\n');
-  const errors = lines.filter((line) => getProxyProgram(fault.program ?? '').errorPattern.test(line));
-  return errors[0] ? errors : [`exit code ${code}`];
-}
-
-/**
- * Reloads a program, with the fault's file if it has one. Like HAProxy's systemd unit, it sends a proxy no signal if that
- * file is invalid.
- * @throws ObservationError if the program does not react. A check reports a proxy that refuses another file.
- */
-export async function injectReload(executor: LabExecutor, fault: Fault): Promise<TimestampUs> {
-  const { node, program = '', configFile } = fault;
-  const { path, backup } = getProgramConfig(executor, fault);
-  const script = '[ -e "$2" ] || cp -p "$1" "$2"; cp -p "$3" "$1"';
-  if (configFile) await executor.run(node, shellCommand(script, path, backup, getFaultFilePath(configFile)));
-  const mayRefuse = configFile && program !== KEEPALIVED;
-  if (mayRefuse && (await findProxyErrors(executor, fault))[0]) return executor.nowUs();
-  const { startedAtUs, refusal } = await requestReload(executor, { node, program });
-  if (refusal && !mayRefuse) throw new ObservationError(`cannot reload ${describeFaultTarget(fault)}: ${refusal}`);
-  return startedAtUs;
-}
-
-/** Reloads a program with its original file. If it has exited, it reads that at its next start. */
-export async function healReload(executor: LabExecutor, fault: Fault): Promise<TimestampUs> {
-  const { node, program = '' } = fault;
-  const { path, backup } = getProgramConfig(executor, fault);
-  const timeUs = await executor.runTimed(node, shellCommand('[ ! -e "$2" ] || mv "$2" "$1"', path, backup));
-  return (await requestReload(executor, { node, program }).catch(ignoreObservationError))?.startedAtUs ?? timeUs;
 }
 
 /**

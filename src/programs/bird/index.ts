@@ -1,6 +1,7 @@
 import { posix } from 'node:path';
 import { shellCommand } from '../../core/util/shell.ts';
 import { addDebianVersion, addPackages } from '../../nodes/images/images.ts';
+import { createCommandReloader } from '../common/reloader.ts';
 import { flattenTree, hasMatch, matchAll } from '../common/statements.ts';
 import { parseNodeFiles } from '../common/syntax.ts';
 import type { RoutingProgram } from '../program.ts';
@@ -30,7 +31,7 @@ export const bird: RoutingProgram = {
   addToImage: (parent, { version = '2' }) =>
     version === '1' ? addDebianVersion(parent, BIRD_1) : addPackages(parent, [`bird${version}`]),
   process: 'bird',
-  reload: { process: 'bird', command: shellCommand('birdc configure | tee /dev/stderr | grep -q ^Reconfig') },
+  reloader: createCommandReloader('bird', shellCommand('birdc configure | tee /dev/stderr | grep -q ^Reconfig')),
   inspectCommand: ['birdc', 'show', 'protocols'],
   read: readBirdHints,
   findMultipathLimit: (tree) =>

@@ -1,3 +1,4 @@
+import { createCommandReloader } from '../common/reloader.ts';
 import { flattenTree, formatStatement, hasMatch, selectMatches } from '../common/statements.ts';
 import type { RoutingProgram } from '../program.ts';
 import { FRR_BUILDS } from './builds.ts';
@@ -13,7 +14,7 @@ export const frr: RoutingProgram = {
   role: 'router',
   fileName: 'frr.conf',
   recognizes: (text) => /^(frr (version|defaults)|router (bgp|ospf6?))\b/m.test(text),
-  reload: { process: 'zebra', command: ['/usr/lib/frr/frr-reload.py', '--reload', '--stdout', FRR_CONF] },
+  reloader: createCommandReloader('zebra', ['/usr/lib/frr/frr-reload.py', '--reload', '--stdout', FRR_CONF]),
   inspectCommand: ['vtysh', '-c', 'show bgp summary', '-c', 'show ip ospf neighbor'],
   read: readFrrHints,
   findMultipathLimit(tree, pathCount, systemCount) {

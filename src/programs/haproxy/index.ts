@@ -2,13 +2,9 @@ import { posix } from 'node:path';
 import { type LogPattern, matchLogPatterns } from '../common/log.ts';
 import type { ProxyProgram } from '../program.ts';
 import { HAPROXY_BUILDS } from './builds.ts';
-import { HAPROXY_SYNTAX, LAB_SETTINGS, readHaproxyConfig, STATS_SOCKET } from './read.ts';
-import { parseHaproxySettings, parseHaproxyState } from './state.ts';
-
-/** Sends a command to the Runtime API (management guide, §9.3). */
-function formatQuery(command: string): string {
-  return `echo '${command}' | nc -U -w 2 ${STATS_SOCKET}`;
-}
+import { HAPROXY_SYNTAX, LAB_SETTINGS, readHaproxyConfig } from './read.ts';
+import { haproxyReloader } from './reloader.ts';
+import { formatQuery, parseHaproxySettings, parseHaproxyState, SETTINGS_COMMAND, STATS_SOCKET } from './state.ts';
 
 /** From HAProxy 3.0. */
 const EVENTS: readonly LogPattern[] = [
@@ -30,11 +26,12 @@ export const haproxy: ProxyProgram = {
   isMainFile: (text) => /^\s*global\s*(#.*)?$/m.test(text),
   read: readHaproxyConfig,
   parseLogLine: (line) => matchLogPatterns(EVENTS, line.trimEnd()),
+  reloader: haproxyReloader,
   errorPattern: /^\[ALERT\](?!.*(Fatal errors found|Error\(s\) found|Failed to load worker|Exiting))/,
   otherBuildPattern: /not supported any ?more|no longer supported|(was|been) removed|deprecated/i,
   shutdownTimeout: { pattern: /\bhard-stop-after\s+"?(\w+)"?/, unitMs: 1 },
   readyCommand: `${formatQuery('show version')} | grep -q .`,
-  settings: { command: formatQuery('show stat -1 6 -1'), parse: parseHaproxySettings },
+  settings: { command: SETTINGS_COMMAND, parse: parseHaproxySettings },
   formatSaveCommand(config) {
     const read = (keyword: string) => new RegExp(`^\\s*${keyword}\\s+([\\w./-]+)`, 'm').exec(config)?.[1];
     const file = read('server-state-file');

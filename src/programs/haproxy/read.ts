@@ -27,6 +27,7 @@ import {
   type Section,
   tokenizeLine,
 } from './sections.ts';
+import { STATS_SOCKET } from './state.ts';
 import { readAffinity, readRateLimitStatus, readRateLimits } from './stick-tables.ts';
 
 const FOLDER = '/etc/haproxy';
@@ -40,8 +41,6 @@ export const HAPROXY_SYNTAX: Syntax = {
     return parseSections([...files.values()], environment);
   },
 };
-
-export const STATS_SOCKET = '/run/lab-haproxy.sock';
 
 /** Without `no strict-limits`, HAProxy exits if the engine allows fewer open files than `maxconn` asks for. */
 export const LAB_SETTINGS = {

@@ -2,6 +2,16 @@ import type { Settings } from '../../core/model/change.ts';
 import type { ServerState } from '../../core/model/proxy.ts';
 import { splitEndpoint } from '../common/proxy-config.ts';
 
+export const STATS_SOCKET = '/run/lab-haproxy.sock';
+
+/** Returns the shell command that sends a command to the Runtime API (management guide, §9.3). */
+export function formatQuery(command: string): string {
+  return `echo '${command}' | nc -U -w 2 ${STATS_SOCKET}`;
+}
+
+/** Prints the backends and their servers. */
+export const SETTINGS_COMMAND = formatQuery('show stat -1 6 -1');
+
 function splitCsvLine(line: string): readonly string[] {
   return [...line.matchAll(/("(?:[^"]|"")*"|[^,]*),/g)].map(([, field = '']) => field.replace(/^"(.*)"$/, '$1'));
 }

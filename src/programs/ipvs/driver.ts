@@ -16,7 +16,7 @@ import {
 import type { LabNode } from '../../core/model/node.ts';
 import type { VirtualService } from '../../core/model/service.ts';
 import { getDirectorSnatRules } from '../../core/model/snat.ts';
-import { listStepFaults } from '../../core/model/step.ts';
+import { listFaultFiles } from '../../core/model/step.ts';
 import { RULES_SCRIPT } from '../../core/model/user-files.ts';
 import { describeMatchingModes, modes } from '../../core/modes/index.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
@@ -111,7 +111,7 @@ function configureForwarding(lab: Lab, service: VirtualService, node: LabNode): 
  */
 function usesIpvs(lab: Lab, node: LabNode): boolean {
   if (lab.services.length > 0 || lab.vrrp.some(({ syncDaemon }) => syncDaemon)) return true;
-  const reloaded = lab.scenario.flatMap(listStepFaults).flatMap(({ configFile }) => configFile ?? []);
+  const reloaded = listFaultFiles(lab.scenario);
   return [node.keepalived, node.setup, ...Object.values(node.files), ...reloaded].some((file) =>
     /\b(?:virtual_server|lvs_|ipvsadm)/.test(readFileText(file)),
   );

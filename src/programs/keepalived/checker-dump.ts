@@ -18,6 +18,9 @@ export interface CheckerStatus extends HealthTimers {
   readonly pages: number;
 }
 
+/** Prints the uptime of the checker process in seconds, and then its checkers. It prints nothing if there is none. */
+export const DUMP_CHECKERS_COMMAND = ['dump-checkers'];
+
 const CHECKER_HEADING = /^ (\S.*) -> \[(.+)\]:(?:\w+:)?(\d+)\n/;
 
 const fieldPatterns = new Map<string, RegExp>();

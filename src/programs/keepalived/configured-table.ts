@@ -7,13 +7,11 @@ import { findLastStatement, readStringArg } from '../common/statements.ts';
 import { drivers } from '../drivers/index.ts';
 import { formatTunnelColumn, getForwardingMethod } from '../drivers/methods.ts';
 import type { TableEntryKey } from '../drivers/table-entry.ts';
+import type { ConfiguredSettings } from '../drivers/table-settings.ts';
 import type { RealServerConfig, VirtualServerConfig } from './config-model.ts';
 import { readNodeConfig } from './custom-configs.ts';
 import { KEEPALIVED_CONF_DIR } from './file-source.ts';
 import { type FirewallMark, markAnyAddress } from './read-endpoints.ts';
-
-/** Values by keepalived.conf keyword. A value is undefined if the configuration does not determine it. */
-export type ConfiguredSettings = Readonly<Record<string, string | number | boolean | undefined>>;
 
 export interface ConfiguredServer {
   readonly address: string;

@@ -42,8 +42,10 @@ export function readCustomConfigs(lab: Pick<Lab, 'nodes' | 'scenario'>, folder: 
   };
   const directors = new Map<string, DirectorConfig>();
   for (const node of lab.nodes) if (node.keepalived) directors.set(node.name, read(node, node.keepalived));
-  for (const { node, program, configFile } of lab.scenario.flatMap(listStepFaults))
-    if (configFile && program === KEEPALIVED) read(getNode(lab, node), configFile);
+  for (const { node: name, program, configFile, includedFiles } of lab.scenario.flatMap(listStepFaults)) {
+    const node = getNode(lab, name);
+    if (configFile && program === KEEPALIVED) read({ ...node, files: { ...node.files, ...includedFiles } }, configFile);
+  }
   return { directors, files, rejectedKeywords: notes.rejectedKeywords };
 }
 

@@ -1,7 +1,11 @@
+import { posix } from 'node:path';
+import { ImportNotes } from '../common/notes.ts';
 import type { DirectorProgram } from '../program.ts';
 import { KEEPALIVED_BUILDS } from './builds.ts';
 import { KEEPALIVED_GENERATED_FILES } from './generated-files.ts';
 import { parseKeepalivedLogLine } from './log.ts';
+import { preprocessConfig, toLocalFile } from './preprocessor.ts';
+import { keepalivedReloader } from './reloader.ts';
 import { KEEPALIVED_SYNTAX } from './syntax.ts';
 import { KEEPALIVED_CONFIG_LOG } from './warnings.ts';
 
@@ -24,4 +28,9 @@ export const keepalived: DirectorProgram = {
   parseLogLine: parseKeepalivedLogLine,
   configLog: KEEPALIVED_CONFIG_LOG,
   generatedFiles: KEEPALIVED_GENERATED_FILES,
+  reloader: keepalivedReloader,
+  findIncludes(path, { name, configId = name, environment }, access) {
+    const { files } = preprocessConfig(path, { ...access, host: configId, environment }, new ImportNotes());
+    return new Map(files.slice(1).map((file) => [posix.normalize(file.originalPath), toLocalFile(file)]));
+  },
 };

@@ -1,5 +1,7 @@
-import { dirname, isAbsolute, join } from 'node:path';
+import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { requireDefined } from '../../core/model/lookup.ts';
+import { tryStat } from '../../core/util/safe-read.ts';
+import type { LocalFile } from '../common/config-folder.ts';
 import type { InputAccess } from '../common/files.ts';
 import { describeImportLimit, IMPORT_LIMITS, WILDCARD } from '../common/files.ts';
 import { listLineOrigins } from '../common/line-markers.ts';
@@ -80,6 +82,11 @@ function expandSequence([name = '', ...args]: readonly string[], base: 10 | 16):
 /** A configuration file and its contents. */
 export interface LoadedConfigFile extends ConfigFilePath {
   readonly bytes: Buffer;
+}
+
+/** keepalived rejects a configuration file that is executable. */
+export function toLocalFile({ localPath, bytes }: LoadedConfigFile): LocalFile {
+  return { path: resolve(localPath), bytes, mode: (tryStat(localPath)?.mode ?? 0o600) & 0o644 };
 }
 
 /** A configuration's expanded lines and the files they came from. */

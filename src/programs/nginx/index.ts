@@ -1,4 +1,5 @@
 import { matchLogPatterns } from '../common/log.ts';
+import { createWorkerReloader } from '../common/reloader.ts';
 import type { ProxyProgram } from '../program.ts';
 import { NGINX_BUILDS } from './builds.ts';
 import { isMainFile, NGINX_SYNTAX, readNginxConfig } from './read.ts';
@@ -12,7 +13,7 @@ export const nginx: ProxyProgram = {
   isMainFile,
   read: readNginxConfig,
   parseLogLine: (line) => matchLogPatterns([[/\d+ worker_connections are not enough/, 'overloaded']], line),
-  singleProcessTest: String.raw`nginx -T 2> /dev/null | grep -Eq '^[^#]*master_process\s+"?off'`,
+  reloader: createWorkerReloader(String.raw`nginx -T 2> /dev/null | grep -Eq '^[^#]*master_process\s+"?off'`),
   errorPattern: /\[emerg\]/,
   // Removed directives, then those of Tengine, NGINX Plus, OpenResty and modules that Debian does not package.
   otherBuildPattern:

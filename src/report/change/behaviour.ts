@@ -11,6 +11,7 @@ import {
 } from '../../core/model/change.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getPreferredMasters, listServices } from '../../core/model/lookup.ts';
+import { subtractValue } from '../../core/model/settings.ts';
 import { formatList } from '../../core/text/format.ts';
 import { groupBy } from '../../core/util/lists.ts';
 import { formatFirstItems } from '../../verify/analysis/requests.ts';
@@ -20,7 +21,6 @@ import {
   describeObservedResponse,
   hasLostAffinity,
   isOtherResponse,
-  subtractValue,
 } from '../../verify/analysis/snapshots.ts';
 import { type ChangedLine, type Clues, findLinesBehind } from '../../verify/change/lines.ts';
 import { listRequests } from '../../verify/change/scenarios.ts';

@@ -19,7 +19,7 @@ export function createInjectAction(fault: Fault): Action<TimeRange & Injection> 
   const run = async (testbed: Testbed) => {
     if (faultDefinitions[fault.kind].getNodeEffect(fault) !== 'running') testbed.unwatchNode(fault.node);
     const injection = await injectFault(testbed, fault);
-    return { ...injection, ...(await recordChange(testbed, fault, injection.startUs, false)) };
+    return { ...(await recordChange(testbed, fault, injection.startUs, false)), ...injection };
   };
   return { name: `inject ${fault.text}`, run };
 }

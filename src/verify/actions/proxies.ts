@@ -9,12 +9,13 @@ import type { ServerState, UserProxy } from '../../core/model/proxy.ts';
 import { findServerNode } from '../../core/model/proxy-servers.ts';
 import type { Fault } from '../../core/model/step.ts';
 import { userShellCommand } from '../../core/util/shell.ts';
-import { findProxyErrors, listProcesses } from '../../deploy/faults/program.ts';
+import { findUnappliedFaultFiles } from '../../deploy/faults/reload.ts';
 import { getProxyProgram } from '../../programs/index.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { SCHEDULING_MARGIN_MS } from '../prediction/budget.ts';
 import type { Phase } from '../prediction/phases.ts';
 import { WATCH_MS } from '../prediction/transitions.ts';
+import type { Action } from './action.ts';
 
 const POLL_INTERVAL_MS = 500;
 
@@ -106,16 +107,10 @@ export function waitForServerState(testbed: Testbed, { lab, fault, heals, active
   return waitForStates(testbed, reporting, isPending, isBack ? removalMs + recoveryMs : timeoutMs);
 }
 
-/** Returns the actions that read a proxy before and after a fault reloads it with another file. */
-export function createProxyReloadActions(fault: Fault) {
-  const { node, program = '' } = fault;
-  const { state } = getProxyProgram(program);
-  const listOld = { name: `list processes on ${node}`, run: (testbed: Testbed) => listProcesses(testbed, fault) };
-  const run = async (testbed: Testbed) => ({
-    errors: await findProxyErrors(testbed, fault),
-    pids: await listProcesses(testbed, fault),
-    states: state?.parse(await testbed.run(node, userShellCommand(state.command))) ?? [],
-  });
-  const read = { name: `read ${program} on ${node}`, run };
-  return { listOld, read };
+/** Returns the action that compares a proxy with the files with which a fault has reloaded it. */
+export function createCompareProxyAction(fault: Fault): Action<readonly string[]> {
+  return {
+    name: `compare ${fault.program} on ${fault.node}`,
+    run: (testbed) => findUnappliedFaultFiles(testbed, fault),
+  };
 }

@@ -16,7 +16,12 @@ import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import { getListenCondition, type ServerDefinition } from '../../nodes/apps/app.ts';
 import { getServiceApp, serversByProtocol } from '../../nodes/apps/index.ts';
 import { findTableEntry, getTableEntryKey } from '../../programs/drivers/table-entry.ts';
-import { type CheckerStatus, parseCheckerDump, selectEntryCheckers } from '../../programs/keepalived/checker-dump.ts';
+import {
+  type CheckerStatus,
+  DUMP_CHECKERS_COMMAND,
+  parseCheckerDump,
+  selectEntryCheckers,
+} from '../../programs/keepalived/checker-dump.ts';
 import { getEligibleMasters, getHealthCheckingDirectors, isSoleMaster } from '../analysis/directors.ts';
 import { findKeepalivedReadyUs, isStartupElectionOver } from '../analysis/keepalived-startup.ts';
 import { readSeries } from '../analysis/samples.ts';
@@ -59,7 +64,7 @@ export function getCheckerReadPauseMs(testbed: Testbed): number {
 
 /** Asks keepalived for its checkers. Unlike the log, this shows every kind, however long ago it last changed state. */
 export async function readCheckerStates(executor: LabExecutor, director: string): Promise<DirectorCheckers> {
-  const [uptime, ...dump] = (await executor.run(director, ['dump-checkers'])).trim().split('\n');
+  const [uptime, ...dump] = (await executor.run(director, DUMP_CHECKERS_COMMAND)).trim().split('\n');
   if (!uptime) return { director };
   const state = { director, uptimeMs: 1000 * Number(uptime) };
   return dump.length > 0 ? { ...state, checkers: parseCheckerDump(dump.join('\n')) } : state;

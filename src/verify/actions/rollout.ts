@@ -10,11 +10,13 @@ import { getNode, getRoutingDomains, listServices, requireDefined } from '../../
 import { type BlackBoxService, getRealServers } from '../../core/model/service.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { userShellCommand } from '../../core/util/shell.ts';
-import { installUpdate, recreateNode, removeOldFiles } from '../../deploy/edit/apply-edit.ts';
-import { planRolloutEdit } from '../../deploy/edit/plan-edit.ts';
+import { recreateNode } from '../../deploy/edit/apply-edit.ts';
+import { createRejection } from '../../deploy/edit/confirm-reloads.ts';
+import { type NodeUpdate, planRolloutEdit } from '../../deploy/edit/plan-edit.ts';
+import { applyUpdate } from '../../deploy/edit/update-node.ts';
 import { stopNode } from '../../deploy/faults/node.ts';
 import { getRunningKernels } from '../../deploy/reconcile.ts';
-import { reloadProgram, restartProgram } from '../../deploy/reload.ts';
+import { restartPrograms } from '../../deploy/reload.ts';
 import { withSharedKernel } from '../../deploy/virtual-lab.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
@@ -169,7 +171,7 @@ function planNode(testbed: Testbed, version: Version, node: string) {
 
 /** @throws ObservationError if the program does not run afterwards. */
 async function restart(testbed: Testbed, target: { node: string; program: string }): Promise<void> {
-  const error = await restartProgram(testbed, target);
+  const error = await restartPrograms(testbed, target.node, [target.program]);
   if (error) throw new ObservationError(`${target.program} on ${target.node} failed to restart: ${error}`);
 }
 
@@ -181,6 +183,15 @@ async function reboot(testbed: Testbed, version: Version, node: string): Promise
     throw error instanceof Failure && !testbed.signal.aborted ? new ObservationError(error.message) : error;
   });
   await waitForRejoin(testbed, node);
+}
+
+/** Does what the unit file of a proxy must do before a reload, if its configuration reads a saved state. */
+async function saveProxyStates(testbed: Testbed, lab: Lab, { node, programs }: NodeUpdate): Promise<void> {
+  const config = Object.values(getNode(lab, node).files).map(readFileText).join('\n');
+  for (const proxy of PROXY_PROGRAMS) {
+    const command = programs.some(({ name }) => name === proxy.name) && proxy.formatSaveCommand?.(config);
+    if (command) await testbed.tryRun(node, userShellCommand(command));
+  }
 }
 
 /** Installs a version on a node. A program that refuses the reload is restarted, and the result says why. */
@@ -195,20 +206,16 @@ export function createInstallAction(version: Version, node: string): Action<read
     let shutdownMs = 0;
     if (edit?.action !== 'update') await reboot(testbed, version, node);
     else {
-      await installUpdate(testbed, labs[version], edit);
-      for (const { name: program } of edit.programs) {
-        const target = { node, program };
-        const texts = Object.values(getNode(labs[version], node).files).map(readFileText);
-        const save = PROXY_PROGRAMS.find(({ name }) => name === program)?.formatSaveCommand?.(texts.join('\n'));
-        if (save) await testbed.tryRun(node, userShellCommand(save));
-        const refusal = await reloadProgram(testbed, target);
-        const { timeoutMs = 0 } = findShutdownTimer(labs[healed ? 'new' : 'old'], target) ?? {};
+      await saveProxyStates(testbed, labs[version], edit);
+      const { rejection, reloads } = await applyUpdate(testbed, edit);
+      if (rejection !== undefined) throw new ObservationError(createRejection(labs[version], node, rejection).message);
+      for (const { program, problem } of reloads) {
+        const { timeoutMs = 0 } = findShutdownTimer(labs[healed ? 'new' : 'old'], { node, program }) ?? {};
         if (timeoutMs <= MAX_SHUTDOWN_WAIT_MS) shutdownMs = Math.max(shutdownMs, timeoutMs + WATCH_MS);
-        if (!refusal) continue;
-        refusals.push(`${program} on ${node} needs a restart: after the reload, ${refusal}`);
-        await restart(testbed, target);
+        if (!problem) continue;
+        refusals.push(`${program} on ${node} needs a restart: after the reload, ${problem}`);
+        await restart(testbed, { node, program });
       }
-      await removeOldFiles(testbed, edit);
     }
     const mayElect =
       edit?.action !== 'update' ||

@@ -1,6 +1,7 @@
 // Compares how two labs behave: two versions, or a reloaded lab and a fresh start.
 
-import { isServed, type ObservedResponse, type Settings, type Snapshot } from '../../core/model/change.ts';
+import { isServed, type ObservedResponse, type Snapshot } from '../../core/model/change.ts';
+import { compareSettings, type Difference } from '../../core/model/settings.ts';
 import { formatList } from '../../core/text/format.ts';
 import { compareStrings, groupBy } from '../../core/util/lists.ts';
 import { formatFirstItems } from './requests.ts';
@@ -8,21 +9,8 @@ import { formatFirstItems } from './requests.ts';
 /** Begins the subject of the settings that only a master shows. */
 export const ADVERTS = 'VRRP adverts';
 
-/** A side is undefined if it does not have the subject. */
-export interface Difference {
-  readonly subject: string;
-  readonly before: string | undefined;
-  readonly after: string | undefined;
-}
-
 export interface SettingDifference extends Difference {
   readonly nodes: readonly string[];
-}
-
-export function compareSettings(before: Settings = {}, after: Settings = {}): readonly Difference[] {
-  return Object.keys({ ...before, ...after }).flatMap((subject) =>
-    before[subject] === after[subject] ? [] : { subject, before: before[subject], after: after[subject] },
-  );
 }
 
 /** Compares the settings of all nodes. One that has only moved to another director along with the VIPs is no difference. */
@@ -43,23 +31,6 @@ export function compareNodeSettings(before: Snapshot, after: Snapshot): readonly
   return [...groupBy(all, ({ difference }) => JSON.stringify(difference)).values()]
     .map((same) => ({ ...same[0].difference, nodes: same.map(({ node }) => node) }))
     .filter(({ subject }) => !hasMoved(subject));
-}
-
-/** Describes how a reloaded program (`after`) differs from a fresh start (`before`). */
-export function describeUnapplied({ subject, before, after }: Difference): string {
-  if (before === undefined) return `${subject} is still there`;
-  if (after === undefined) return `${subject} is missing`;
-  const [expected, actual] = [subtractValue(before, after), subtractValue(after, before)];
-  if (!actual) return `${subject} lacks ${expected}`;
-  return `${subject} ${expected ? `has ${actual} instead of ${expected}` : `still has ${actual}`}`;
-}
-
-/** Returns the parts of a setting's value that another value lacks. */
-export function subtractValue(value: string, other: string): string {
-  return value
-    .split(', ')
-    .filter((part) => !other.split(', ').includes(part))
-    .join(', ');
 }
 
 export function describeObservedResponse(response: ObservedResponse | undefined): string {

@@ -6,17 +6,9 @@ import {
   formatTableEntryKey,
   getRowsWithEffectivePorts,
   type ServiceTable,
-  type TableEntryKey,
-  type TableRealServer,
   type TableService,
 } from '../../programs/drivers/table-entry.ts';
-import { type CheckerStatus, selectEntryCheckers } from '../../programs/keepalived/checker-dump.ts';
-import type {
-  ConfiguredServer,
-  ConfiguredService,
-  ConfiguredSettings,
-  ConfiguredTable,
-} from '../../programs/keepalived/configured-table.ts';
+import { getServerSettings, getServiceSettings } from '../../programs/drivers/table-settings.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
 import type { Recording } from '../recording/recording.ts';
 import { getHealthCheckingDirectors } from './directors.ts';
@@ -104,28 +96,6 @@ export function listServersInService(
   return service.realServers.filter((server) => tables.every((table) => getWeight(server, table) > 0));
 }
 
-export function findByKey<T extends TableEntryKey>({ services }: { readonly services: readonly T[] }, key: string) {
-  return services.find((service) => formatTableEntryKey(service) === key);
-}
-
-/** Returns the settings of a table entry by their keywords in keepalived.conf. */
-export function getServiceSettings(entry: TableService): ConfiguredSettings {
-  const { scheduler, persistence = 0, mask, flags, address, family } = entry;
-  return {
-    lb_algo: scheduler,
-    persistence_timeout: persistence,
-    persistence_granularity: mask ?? (family === 6 || address.includes(':') ? 128 : 32),
-    ...Object.fromEntries(
-      ['ops', `${scheduler}-port`, `${scheduler}-fallback`].map((flag) => [flag, flags.join().includes(flag)]),
-    ),
-    flags: flags.join(),
-  };
-}
-
-function getServerSettings({ weight, forward, upper, lower }: TableRealServer): ConfiguredSettings {
-  return { weight, lb_kind: forward, uthreshold: upper, lthreshold: lower };
-}
-
 /**
  * Returns how each service changed. keepalived applies a configuration row by row, so a service flaps only while one of
  * its rows is in neither its first nor its last state.
@@ -152,71 +122,4 @@ export function findServiceChanges(history: readonly RecordingEntry<'table'>[]) 
     if (!first) return { key, flappedMs, outcome: 'new' };
     return { key, flappedMs, outcome: last ? 'changed' : 'gone' };
   });
-}
-
-/** Describes how a table differs from the configuration. Entries that neither configuration has are not keepalived's. */
-export function findUnapplied(
-  table: ServiceTable,
-  config: ConfiguredTable,
-  oldConfig: ConfiguredTable,
-  checkers: readonly CheckerStatus[],
-  untestedKeys: readonly string[],
-): readonly string[] {
-  const keys = new Set([...config.services, ...oldConfig.services].map(formatTableEntryKey));
-  for (const key of untestedKeys) keys.delete(key);
-  const differences = [...keys].flatMap((key) => {
-    const [service, entry] = [findByKey(config, key), findByKey(table, key)];
-    if (!service) return entry ? `${key} is still in the table` : [];
-    if (!entry) return `${key} is missing`;
-    const isIn = (row: TableRealServer, configured?: ConfiguredService) =>
-      configured?.realServers.some((server) => isRowOf(server, row));
-    const leftovers = entry.realServers.filter((row) => isIn(row, findByKey(oldConfig, key)) && !isIn(row, service));
-    const own = selectEntryCheckers(checkers, service, service.realServers);
-    return [
-      ...compareSettings(key, service.settings, getServiceSettings(entry)),
-      ...service.realServers.flatMap((server) => compareServer(service, server, entry, own)),
-      ...leftovers.map((row) => `${row.address} in ${key} is still in the table`),
-    ];
-  });
-  const timeouts = { ...table.timeouts, tcpfin: table.timeouts?.fin };
-  return [...differences, ...compareSettings('lvs_timeouts', config.settings, timeouts)];
-}
-
-/** Describes the real servers that were in service before a reload, and fail their health check after it. */
-export function describeNewHealthFailures(
-  before: TableService,
-  config: ConfiguredTable,
-  checkers: readonly CheckerStatus[],
-): readonly string[] {
-  const key = formatTableEntryKey(before);
-  const service = findByKey(config, key);
-  return (service ? selectEntryCheckers(checkers, service, service.realServers) : [])
-    .filter((c) => c.state === 'down' && before.realServers.some((r) => r.address === c.realServer && r.weight > 0))
-    .map((c) => `${c.realServer} in ${key} fails its ${c.method} since the reload`);
-}
-
-function isRowOf(server: ConfiguredServer, row: Pick<TableRealServer, 'address' | 'port'>): boolean {
-  return row.address === server.address && [0, row.port].includes(server.port);
-}
-
-function compareServer(
-  service: ConfiguredService,
-  server: ConfiguredServer,
-  entry: TableService,
-  checkers: readonly CheckerStatus[],
-): readonly string[] {
-  const name = `${server.address} in ${formatTableEntryKey(service)}`;
-  const row = entry.realServers.find((r) => isRowOf(server, r));
-  const states = checkers.filter((c) => isRowOf(server, { address: c.realServer, port: c.port })).map((c) => c.state);
-  if (row?.weight && states.includes('down')) return [`${name} is in service although its health check fails`];
-  const isHealthy = states.length > 0 ? states.every((state) => state === 'passing') : !server.hasCheckers;
-  const mayBeOut = !isHealthy || (service.needsQuorum && checkers.some((c) => c.state !== 'passing'));
-  if (mayBeOut && !row?.weight) return [];
-  return row ? compareSettings(name, server.settings, getServerSettings(row)) : [`${name} is missing`];
-}
-
-function compareSettings(name: string, expected: ConfiguredSettings, actual: ConfiguredSettings): readonly string[] {
-  return Object.entries(expected)
-    .filter(([keyword, value]) => value !== undefined && actual[keyword] !== undefined && actual[keyword] !== value)
-    .map(([keyword, value]) => `${name} has ${keyword} ${actual[keyword]} instead of ${value}`);
 }

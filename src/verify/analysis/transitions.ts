@@ -7,9 +7,10 @@ import type { VirtualService } from '../../core/model/service.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import type { ServiceTable } from '../../programs/drivers/table-entry.ts';
+import { getServiceSettings } from '../../programs/drivers/table-settings.ts';
 import type { Recording } from '../recording/recording.ts';
 import { advertLifetimeMs, findMasterPeriods, getVipRoutes, type MasterPeriod, maxSilenceUs } from './directors.ts';
-import { findResolvedEntry, findTableAt, getServiceSettings } from './tables.ts';
+import { findResolvedEntry, findTableAt } from './tables.ts';
 
 /** A change in one of the timelines. */
 export interface Transition {

@@ -151,7 +151,7 @@ export function redactLab(lab: Lab): Lab {
     const text = readFileText(file).split('\n').map(maskCredentials).join('\n');
     return { ...file, base64: Buffer.from(text).toString('base64') };
   };
-  const redactFault = (fault: Fault): Fault =>
+  const redactFault = ({ includedFiles: _, ...fault }: Fault): Fault =>
     fault.configFile ? { ...fault, configFile: withoutContent(fault.configFile) } : fault;
   const { builds: _, from: __, origin: ___, proxyObservations: ____, change, ...rest } = lab;
   const stripped: Lab = {

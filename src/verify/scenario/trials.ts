@@ -12,9 +12,13 @@ import { formatList } from '../../core/text/format.ts';
 import { groupBy } from '../../core/util/lists.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import { createCommandChange } from '../../deploy/changes.ts';
+import { planFileTrial } from '../../deploy/edit/try-files.ts';
+import { listActiveFaults } from '../../deploy/faults/active.ts';
+import type { LabExecutor } from '../../deploy/lab-executor.ts';
+import { waitForAll } from '../../deploy/wait.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
+import type { NodeProgram } from '../../nodes/base/node-config.ts';
 import { detectProgram } from '../../programs/index.ts';
-import { KEEPALIVED, KEEPALIVED_PID_FILE } from '../../programs/keepalived/conf.ts';
 import { getLargeRequestBytes, getPaddingOptions } from '../actions/large-transfer.ts';
 import { createCacheFlushAction } from '../actions/neighbours.ts';
 import { readServiceCheckers } from '../actions/readiness.ts';
@@ -94,32 +98,45 @@ const RESTORE_ROUTES = 'for file in /run/saved-routes-*; do ip route restore < $
 const RESTORE_STATE = `ip -4 route flush proto ${CORRECTION_PROTOCOL}; ip -6 route flush proto ${CORRECTION_PROTOCOL}
   ${RESTORE_ROUTES}; sysctl -qp /run/saved-sysctls; rm -f /run/saved-*`;
 
-/** Returns the command with which the running programs of a node read these files again. A script needs none. */
-async function formatReload(testbed: Testbed, name: string, files: readonly NodeText[]): Promise<string> {
+/** Lists the running programs of a node that read these files. A script has none, and a hung program stays as it is. */
+async function listReaders(testbed: Testbed, node: string, files: readonly NodeText[]): Promise<readonly string[]> {
   const configs = files.filter(({ text }) => !text.startsWith('#!'));
-  if (!configs[0]) return '';
-  const status = await testbed.run(name, ['svc', 'status']);
-  const readers = Object.entries(buildNodeConfig(testbed.lab, getNode(testbed.lab, name)).programs)
-    .filter(([program, { command, configPaths = [] }]) =>
-      configs.some(({ path, text }) => {
-        const owner = detectProgram(text)?.name ?? path.split('/')[2];
-        return (
-          configPaths.some((one) => path.startsWith(one)) ||
-          program === owner ||
-          command.some((word) => word.startsWith(`/usr/lib/${owner}/`))
-        );
-      }),
-    )
-    .flatMap(([program]) => (`\n${status}`.includes(`\n${program} running`) ? program : []));
-  // A restart of keepalived would move the VIP. It ignores a signal during a reload.
-  const restarted = readers.filter((program) => program !== KEEPALIVED);
-  return [
-    ...restarted.toReversed().map((program) => `svc stop ${program}`),
-    ...restarted.map((program) => `timeout 3 svc start ${program}`),
-    ...(readers.includes(KEEPALIVED)
-      ? [`kill -s HUP "$(cat ${KEEPALIVED_PID_FILE})" || timeout 3 svc start ${KEEPALIVED}; sleep 0.3`]
-      : []),
-  ].join('\n');
+  if (configs.length === 0) return [];
+  const statusLines = (await testbed.run(node, ['svc', 'status'])).split('\n');
+  const hangs = (await listActiveFaults(testbed)).filter((fault) => fault.kind === 'hang' && fault.node === node);
+  const { programs } = buildNodeConfig(testbed.lab, getNode(testbed.lab, node));
+  return Object.entries(programs)
+    .filter(([name, program]) => configs.some((file) => readsFile(name, program, file)))
+    .map(([name]) => name)
+    .filter((name) => statusLines.some((line) => line.startsWith(`${name} running`)))
+    .filter((name) => !hangs.some(({ program }) => program === name));
+}
+
+function readsFile(name: string, { command, configPaths = [] }: NodeProgram, { path, text }: NodeText): boolean {
+  const owner = detectProgram(text)?.name ?? path.split('/')[2];
+  const isOwners = name === owner || command.some((word) => word.startsWith(`/usr/lib/${owner}/`));
+  return isOwners || configPaths.some((prefix) => path.startsWith(prefix));
+}
+
+async function planLineChanges(testbed: Testbed, node: string, lines: readonly RankedChange[]) {
+  const changesByFile = groupBy(lines, ({ file }) => file);
+  const texts = new Map([...changesByFile].map(([file, changes]) => [file.path, applyLineChanges(file, changes)]));
+  const programs = await listReaders(testbed, node, [...changesByFile.keys()]);
+  return planFileTrial({ node, texts, programs });
+}
+
+function planSettingChanges(node: string, corrections: readonly NonNullable<Candidate['correction']>[]) {
+  const toCommand = (lines: readonly string[]) => shellCommand('set +e; eval "$1"; true', lines.join('\n'));
+  const commands = corrections.map(({ apply }) => apply);
+  // Routes need the links and addresses that other corrections restore.
+  const routes = commands.filter((command) => command.startsWith('ip route'));
+  const others = commands.filter((command) => !routes.includes(command));
+  const apply = toCommand([SAVE_STATE, ...others, RESTORE_ROUTES, ...routes]);
+  const undo = toCommand([...corrections.map((correction) => correction.undo).reverse(), RESTORE_STATE]);
+  return {
+    ...createCommandChange(`an experiment on ${node}`, node, undo),
+    apply: (executor: LabExecutor) => executor.tryRun(node, apply),
+  };
 }
 
 /** Runs `work` while the nodes have these corrections. Only the nodes' copies of files change. */
@@ -128,54 +145,21 @@ export async function withCorrections<T>(
   candidates: readonly Candidate[],
   work: () => Promise<T>,
 ): Promise<T> {
-  const plans = await Promise.all(
-    [...groupBy(candidates, ({ node }) => node)].map(async ([node, own]) => {
-      const corrections = own.flatMap(({ correction }) => correction ?? []);
-      const edits = groupBy(
-        own.flatMap(({ line }) => line ?? []),
-        ({ file }) => file,
-      );
-      const files = [...edits.keys()];
-      const reload = await formatReload(testbed, node, files);
-      const toCommand = (...lines: readonly string[]) =>
-        shellCommand(
-          'set +e; script=$1; shift; eval "$script"; true',
-          lines.join('\n'),
-          ...files.map(({ path }) => path),
-        );
-      const commands = corrections.map(({ apply }) => apply);
-      // Routes need the links and addresses that other corrections restore.
-      const routes = commands.filter((command) => command.startsWith('ip route'));
-      const apply = [SAVE_STATE, ...commands.filter((command) => !routes.includes(command)), RESTORE_ROUTES, ...routes];
-      const undo = [...corrections.map((correction) => correction.undo).reverse(), RESTORE_STATE];
-      const change = createCommandChange(
-        `an experiment on ${node}`,
-        node,
-        toCommand(...(commands[0] ? undo : []), RESTORE_FILES, reload),
-      );
-      return { node, edits, change, command: toCommand(...(commands[0] ? apply : []), reload) };
-    }),
-  );
-  return testbed.changes.withChanges(
-    plans.map(({ change }) => change),
-    (executor) =>
-      Promise.all(
-        plans.map(async ({ node, edits, command }) => {
-          for (const [file, changes] of edits)
-            await executor.tryRun(
-              node,
-              shellCommand(REPLACE_FILE, file.path),
-              Buffer.from(applyLineChanges(file, changes)),
-            );
-          await executor.tryRun(node, command);
-        }),
-      ),
-    work,
-  );
+  const settingChanges: ReturnType<typeof planSettingChanges>[] = [];
+  const lineChanges: ReturnType<typeof planFileTrial>[] = [];
+  for (const [node, own] of groupBy(candidates, (candidate) => candidate.node)) {
+    const corrections = own.flatMap(({ correction }) => correction ?? []);
+    const lines = own.flatMap(({ line }) => line ?? []);
+    if (corrections.length > 0) settingChanges.push(planSettingChanges(node, corrections));
+    if (lines.length > 0) lineChanges.push(await planLineChanges(testbed, node, lines));
+  }
+  const apply = async (executor: LabExecutor) => {
+    await waitForAll(settingChanges.map((change) => change.apply(executor)));
+    await waitForAll(lineChanges.map((change) => change.apply(executor)));
+  };
+  // They are undone in reverse order, so that the programs also restart with the original settings.
+  return testbed.changes.withChanges([...lineChanges, ...settingChanges], apply, work);
 }
-
-const REPLACE_FILE = 'install -D -m 600 "$1" "/run/originals$1" && cat > "$1"';
-const RESTORE_FILES = 'for file; do [ ! -e "/run/originals$file" ] || cat "/run/originals$file" > "$file"; done';
 
 /** Lists the ways in which the failed checks can be repeated. */
 export function listTrials(testbed: Testbed, reproduction: Reproduction): readonly Trial[] {

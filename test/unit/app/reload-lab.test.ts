@@ -51,9 +51,6 @@ it('compares the lab with the file that was named', () => {
   expect(() => reloadRunningLab(running, emit, { argument })).toThrow('edited.yaml: service web has changed');
 });
 
-it('rejects a reload fault whose file is not in the node', () =>
-  expect(() => reloadRunningLab({ ...loadLab('reload'), scenario: [] }, vi.fn())).toThrow('does not have the current'));
-
 it('rejects a missing referenced file, and reports a missing lab file', () => {
   const { folder, running, emit } = start();
   rmSync(join(folder, 'motd'));

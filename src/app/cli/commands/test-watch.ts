@@ -2,11 +2,10 @@ import { setMaxListeners } from 'node:events';
 import { readdirSync, statSync } from 'node:fs';
 import { dirname, isAbsolute, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { getFaultFiles } from '../../../cluster/provision/files.ts';
 import { findLabFile } from '../../../config/read.ts';
 import { Failure, INTERRUPTED } from '../../../core/errors/failure.ts';
 import type { Lab } from '../../../core/model/lab.ts';
-import { getExpectations } from '../../../core/model/step.ts';
+import { getExpectations, listFaultFiles } from '../../../core/model/step.ts';
 import { realClock } from '../../../core/util/clock.ts';
 import { takeDown } from '../../../deploy/lifecycle.ts';
 import { requireSavedWork } from '../../../deploy/machines/unsaved.ts';
@@ -95,9 +94,8 @@ function listLabFiles(lab: Lab): readonly string[] {
     n.setup,
     n.dpvsConf,
     ...Object.values(n.files),
-    ...getFaultFiles(lab, n),
   ]);
-  return [...files.flatMap((file) => file?.path ?? []), ...outputs, ...builds];
+  return [...[...files, ...listFaultFiles(lab.scenario)].flatMap((file) => file?.path ?? []), ...outputs, ...builds];
 }
 
 /** A missing file has the time 0. */

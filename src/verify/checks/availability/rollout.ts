@@ -2,6 +2,7 @@ import { getRequestLabel, isServed, type RolloutService, type Version } from '..
 import type { Lab } from '../../../core/model/lab.ts';
 import { parseRealServerKey, requireDefined } from '../../../core/model/lookup.ts';
 import { isVirtualService } from '../../../core/model/service.ts';
+import { describeUnapplied } from '../../../core/model/settings.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { formatList, pluralize } from '../../../core/text/format.ts';
 import { sum } from '../../../core/util/lists.ts';
@@ -15,7 +16,6 @@ import {
 } from '../../actions/rollout.ts';
 import { formatFirstItems } from '../../analysis/requests.ts';
 import { hasRecovered, listHeldConnections, measureOutage, readSeries } from '../../analysis/samples.ts';
-import { describeUnapplied } from '../../analysis/snapshots.ts';
 import type { Recording } from '../../recording/recording.ts';
 import { type Check, type Evaluation, passIf } from '../check.ts';
 import { getLossTiming } from '../verdict.ts';

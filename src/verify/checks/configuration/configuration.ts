@@ -9,23 +9,18 @@ import { formatBuild } from '../../../nodes/images/custom-build.ts';
 import { formatTableEntryKey } from '../../../programs/drivers/table-entry.ts';
 import { KEEPALIVED } from '../../../programs/keepalived/conf.ts';
 import { restoreSourcePaths } from '../../../programs/keepalived/source-paths.ts';
+import { compareTable, describeNewHealthFailures, findByKey } from '../../../programs/keepalived/table-differences.ts';
 import type { Action } from '../../actions/action.ts';
 import { createChangeAction, createUpgradeActions } from '../../actions/faults.ts';
 import { createReadConfigurationAction } from '../../actions/node-state.ts';
 import { type DirectorCheckers, readCheckerStates } from '../../actions/readiness.ts';
 import { getConfigLog } from '../../analysis/logs.ts';
-import {
-  describeNewHealthFailures,
-  findByKey,
-  findServiceChanges,
-  findUnapplied,
-  getTableHistory,
-} from '../../analysis/tables.ts';
+import { findServiceChanges, getTableHistory } from '../../analysis/tables.ts';
 import { maxHealthSettleMs } from '../../prediction/budget.ts';
 import type { Phase } from '../../prediction/phases.ts';
 import type { Recording } from '../../recording/recording.ts';
 import type { Check, Evaluation, Stage } from '../check.ts';
-import { planProxyReload } from './proxy-reload.ts';
+import { describeRefusedReload, planProxyReload } from './proxy-reload.ts';
 
 /** Checks that the user's configuration files were loaded without warnings. */
 export function buildConfigurationChecks(lab: Lab, subject: string): readonly Check[] {
@@ -127,7 +122,8 @@ const SETTLED_MS = 1000;
 /** Checks that a reload applies the configuration and disturbs nothing else. The stages surround the reload. */
 export function planReloadChecks(change: Phase): Record<'before' | 'after', readonly Stage[]> {
   const { lab, fault, heals } = change;
-  if (reloadsProxy(fault) && fault.configFile && !heals) return planProxyReload(change, fault.configFile.path);
+  if (reloadsProxy(fault) && fault.configFile && !heals)
+    return { before: [], after: [planProxyReload(change, fault.configFile.path)] };
   if (fault.kind !== 'reload' || fault.program !== KEEPALIVED) return { before: [], after: [] };
   const phase = heals ? 'heal' : 'fault';
   const { node } = fault;
@@ -140,6 +136,8 @@ export function planReloadChecks(change: Phase): Record<'before' | 'after', read
     run: (testbed) => readCheckerStates(testbed, node),
   };
   const evaluate = (recording: Recording): Evaluation => {
+    const refusal = !heals && describeRefusedReload(recording, fault);
+    if (refusal) return { verdict: 'failed', actual: refusal, final: true };
     const reload = recording.result(createChangeAction({ fault, heals }));
     const [oldConfig, config] = [recording.result(readOld).value, recording.result(readNew).value];
     const history = getTableHistory(recording, node, reload.startUs);
@@ -148,7 +146,7 @@ export function planReloadChecks(change: Phase): Record<'before' | 'after', read
     const isUnchanged = (key: string) =>
       (findByKey(oldConfig, key) ?? oldConfig).digest === (findByKey(config, key) ?? config).digest;
     const flaps = changes.filter((c) => c.flappedMs > 0).map((c) => `${c.key} flapped for ${formatMs(c.flappedMs)}`);
-    const unapplied = findUnapplied(recording.table(node), config, oldConfig, checkers, untestedServices);
+    const unapplied = compareTable(recording.table(node), config, oldConfig, checkers, untestedServices);
     const changedServices = (history[0]?.table.services ?? []).filter((s) => !isUnchanged(formatTableEntryKey(s)));
     const problems = [
       ...flaps,

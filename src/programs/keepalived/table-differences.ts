@@ -1,0 +1,83 @@
+// Compares a director's table with its keepalived.conf.
+
+import {
+  formatTableEntryKey,
+  type ServiceTable,
+  type TableEntryKey,
+  type TableRealServer,
+  type TableService,
+} from '../drivers/table-entry.ts';
+import { type ConfiguredSettings, getServerSettings, getServiceSettings } from '../drivers/table-settings.ts';
+import { type CheckerStatus, selectEntryCheckers } from './checker-dump.ts';
+import type { ConfiguredServer, ConfiguredService, ConfiguredTable } from './configured-table.ts';
+
+export function findByKey<T extends TableEntryKey>({ services }: { readonly services: readonly T[] }, key: string) {
+  return services.find((service) => formatTableEntryKey(service) === key);
+}
+
+/** Describes how a table differs from the configuration. Entries that neither configuration has are not keepalived's. */
+export function compareTable(
+  table: ServiceTable,
+  config: ConfiguredTable,
+  oldConfig: ConfiguredTable,
+  checkers: readonly CheckerStatus[],
+  untestedKeys: readonly string[],
+): readonly string[] {
+  const keys = new Set([...config.services, ...oldConfig.services].map(formatTableEntryKey));
+  for (const key of untestedKeys) keys.delete(key);
+  const differences = [...keys].flatMap((key) => {
+    const [service, entry] = [findByKey(config, key), findByKey(table, key)];
+    if (!service) return entry ? `${key} is still in the table` : [];
+    if (!entry) return `${key} is missing`;
+    const isIn = (row: TableRealServer, configured?: ConfiguredService) =>
+      configured?.realServers.some((server) => isRowOf(server, row));
+    const leftovers = entry.realServers.filter((row) => isIn(row, findByKey(oldConfig, key)) && !isIn(row, service));
+    const own = selectEntryCheckers(checkers, service, service.realServers);
+    return [
+      ...compareSettings(key, service.settings, getServiceSettings(entry)),
+      ...service.realServers.flatMap((server) => compareServer(service, server, entry, own)),
+      ...leftovers.map((row) => `${row.address} in ${key} is still in the table`),
+    ];
+  });
+  const timeouts = { ...table.timeouts, tcpfin: table.timeouts?.fin };
+  return [...differences, ...compareSettings('lvs_timeouts', config.settings, timeouts)];
+}
+
+/** Describes the real servers that were in service before a reload, and fail their health check after it. */
+export function describeNewHealthFailures(
+  before: TableService,
+  config: ConfiguredTable,
+  checkers: readonly CheckerStatus[],
+): readonly string[] {
+  const key = formatTableEntryKey(before);
+  const service = findByKey(config, key);
+  return (service ? selectEntryCheckers(checkers, service, service.realServers) : [])
+    .filter((c) => c.state === 'down' && before.realServers.some((r) => r.address === c.realServer && r.weight > 0))
+    .map((c) => `${c.realServer} in ${key} fails its ${c.method} since the reload`);
+}
+
+function isRowOf(server: ConfiguredServer, row: Pick<TableRealServer, 'address' | 'port'>): boolean {
+  return row.address === server.address && [0, row.port].includes(server.port);
+}
+
+function compareServer(
+  service: ConfiguredService,
+  server: ConfiguredServer,
+  entry: TableService,
+  checkers: readonly CheckerStatus[],
+): readonly string[] {
+  const name = `${server.address} in ${formatTableEntryKey(service)}`;
+  const row = entry.realServers.find((r) => isRowOf(server, r));
+  const states = checkers.filter((c) => isRowOf(server, { address: c.realServer, port: c.port })).map((c) => c.state);
+  if (row?.weight && states.includes('down')) return [`${name} is in service although its health check fails`];
+  const isHealthy = states.length > 0 ? states.every((state) => state === 'passing') : !server.hasCheckers;
+  const mayBeOut = !isHealthy || (service.needsQuorum && checkers.some((c) => c.state !== 'passing'));
+  if (mayBeOut && !row?.weight) return [];
+  return row ? compareSettings(name, server.settings, getServerSettings(row)) : [`${name} is missing`];
+}
+
+function compareSettings(name: string, expected: ConfiguredSettings, actual: ConfiguredSettings): readonly string[] {
+  return Object.entries(expected)
+    .filter(([keyword, value]) => value !== undefined && actual[keyword] !== undefined && actual[keyword] !== value)
+    .map(([keyword, value]) => `${name} has ${keyword} ${actual[keyword]} instead of ${value}`);
+}
