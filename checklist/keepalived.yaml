@@ -34,6 +34,14 @@ nodes:
 vrrp:
   front: { on: lan, id: 51, priorities: { lb: 100 }, addresses: [10.0.0.100] }
 
+# The steps test these with commands, because they change them.
+untested:
+  [
+    address 10.0.0.101, address 10.0.0.102, address 10.0.0.110, snat snat1, udp 10.0.0.100:80, tcp 10.0.0.101:80,
+    tcp 10.0.0.100:80, tcp 10.0.0.100:81, tcp 10.0.0.100:82, tcp 10.0.0.100:83, tcp 10.0.0.100:84,
+    tcp 10.0.0.100:85, tcp 10.0.0.100:86, tcp 10.0.0.100:87, tcp 10.0.0.100:90, tcp 10.0.0.100:91,
+  ]
+
 scenario:
   # Direct routing and SNAT need the director's addresses in DPVS.
   - run: { on: lb, command: dpip route del 10.0.0.0/24 dev dpdk0 && dpip route del 192.168.100.0/24 dev dpdk1 }

@@ -1,9 +1,7 @@
 import { listLabNames } from '../src/config/discovery.ts';
 import { findLabFile, readLab } from '../src/config/read.ts';
-import { resolveLab } from '../src/config/resolve/lab.ts';
-import { parseLabSource } from '../src/config/source.ts';
 import { type LabTemplate, renderTemplate } from '../src/config/template.ts';
-import { fail, type Result } from '../src/core/errors/result.ts';
+import type { Result } from '../src/core/errors/result.ts';
 import type { Lab } from '../src/core/model/lab.ts';
 
 function unwrap<T>(subject: string, result: Result<T, unknown>): T {
@@ -22,11 +20,7 @@ export function createTemplateLab(choices: Partial<LabTemplate>): Lab {
     ha: 'none',
     ...choices,
   };
-  const source = unwrap('the template', parseLabSource('lab.yaml', Buffer.from(renderTemplate(template))));
-  return unwrap(
-    'the template',
-    resolveLab(source, () => fail('does not exist')),
-  );
+  return unwrap('the template', readLab('lab.yaml', { bytes: Buffer.from(renderTemplate(template)) }));
 }
 
 /** The catalogue labs by name. */

@@ -1,10 +1,10 @@
-// A lab file whose entries come from its directors' files. It may declare any part of an entry.
+// What a lab file declares about the services, VRRP instances and SNAT rules of its nodes' files.
 
 import * as z from 'zod';
 import { parseAddress } from '../core/net/cidr.ts';
 import { formatLabDuration } from '../core/net/duration.ts';
-import { PROXY_PROGRAMS } from '../programs/index.ts';
-import { getValueAt, isObject, keepOwnValues, type LabErrors, listKeys, parseValue } from './load.ts';
+import { PROXY_PROGRAMS, ROUTING_PROGRAMS } from '../programs/index.ts';
+import { getValueAt, isObject, keepOwnValues, type LabErrors, listKeys, parseValue, validateSchema } from './load.ts';
 import { type LabFileContent, labFileSchema, type RawEntry } from './schema/lab.ts';
 import type { LabSource, YamlPath } from './source.ts';
 
@@ -23,18 +23,43 @@ export type DeclaredEntries = {
 
 export type DeclaredLab = Omit<LabFileContent, keyof Entries> & DeclaredEntries;
 
-/** Returns whether a lab's services, instances and scenario come from its directors' files. */
-export function derivesFromFiles({ value }: LabSource): boolean {
-  const get = (...path: YamlPath) => getValueAt(value, path);
-  const nodes = listKeys(value, ['nodes']);
-  const directors = nodes.filter((node) => get('nodes', node, 'kind') === 'director');
-  const isDescribed =
-    get('vrrp') ?? get('scenario') ?? listKeys(value, ['services']).some((name) => get('services', name, 'mode'));
-  const keys = [...PROXY_PROGRAMS.map(({ name }) => name), 'ipvsadm', 'backup_of', 'firewall'];
-  const isImplied =
-    nodes.some((node) => keys.some((key) => get('nodes', node, key))) ||
-    (!isDescribed && directors.length > 0 && directors.every((node) => get('nodes', node, 'keepalived')));
-  return (get('from_files') ?? isImplied) === true;
+export type DeclaredService = Declared<RawEntry<'services'>>;
+export type DeclaredInstance = Declared<RawEntry<'vrrp'>>;
+
+/** Returns whether a node of a lab file names a file that configures a program. The file need not be valid. */
+export function namesProgramFiles(file: unknown): boolean {
+  const keys = ['keepalived', 'ipvsadm', 'backup_of', 'firewall', ...PROXY_PROGRAMS.map(({ name }) => name)];
+  const directorKeys = [...keys, ...ROUTING_PROGRAMS.map(({ name }) => name)];
+  return listKeys(file, ['nodes']).some((node) => {
+    const isDirector = getValueAt(file, ['nodes', node, 'kind']) === 'director';
+    return listKeys(file, ['nodes', node]).some((key) => (isDirector ? directorKeys : keys).includes(key));
+  });
+}
+
+/** Returns whether a declaration describes a virtual service without the help of any file. */
+export function isWholeService({ vip, port, mode, reals }: DeclaredService): boolean {
+  return [vip, port, mode, reals].every((value) => value !== undefined);
+}
+
+/** Returns whether a declaration describes a VRRP instance without the help of any file. */
+export function isWholeInstance({ on, id, priorities, addresses }: DeclaredInstance): boolean {
+  return [on, id, priorities, addresses].every((value) => value !== undefined);
+}
+
+/** Returns whether a lab file describes a virtual service or a VRRP instance by itself, and so what those need. */
+export function hasWholeDeclarations({ services = {}, vrrp = {} }: DeclaredLab): boolean {
+  return Object.values(services).some(isWholeService) || Object.values(vrrp).some(isWholeInstance);
+}
+
+/** Lists the VIPs of the declared services. */
+export function listDeclaredVips({ services = {} }: DeclaredLab): readonly string[] {
+  return Object.values(services).flatMap(({ vip = '' }) => parseAddress(vip)?.text ?? []);
+}
+
+/** Lists the addresses of a declared instance, without prefix lengths. A service stands for its VIP. */
+export function listDeclaredAddresses({ addresses = [] }: DeclaredInstance, file: DeclaredLab): readonly string[] {
+  const texts = addresses.map((item) => file.services?.[item]?.vip ?? item.replace(/\/.*/, ''));
+  return texts.map((text) => parseAddress(text)?.text ?? text);
 }
 
 /** Returns the schema of a `Declared` value. */
@@ -47,11 +72,15 @@ function toDeclared(schema: z.core.$ZodType): z.core.$ZodType {
   return schema.clone({ ...schema.def, shape: Object.fromEntries(shape), checks: [] });
 }
 
-/** Validates the source of `errors`. Returns undefined if it has any. */
+/**
+ * Validates the source of `errors`. A declaration may leave out any key if there are files that can complete it.
+ * @returns The file without its invalid parts, or undefined if too little is left to check further.
+ */
 export function validateDeclarations(errors: LabErrors): DeclaredLab | undefined {
+  if (!namesProgramFiles(errors.source.value)) return validateSchema(errors, labFileSchema);
   const { shape } = toDeclared(labFileSchema.pick(SECTIONS)) as z.ZodObject;
-  const { data } = parseValue(errors, labFileSchema.extend(shape) as z.ZodType<unknown>);
-  return errors.count > 0 ? undefined : (data as DeclaredLab);
+  const file = validateSchema(errors, labFileSchema.extend(shape) as z.ZodType<unknown>);
+  return errors.count > 0 ? undefined : (file as DeclaredLab);
 }
 
 /** Reports the completed entries that lack a key, or have a value outside the limits that apply to every lab. */

@@ -136,14 +136,14 @@ export function parseValue<T>(errors: LabErrors, schema: z.ZodType<T>, value = e
  * Validates the source of `errors` against the schema.
  * @returns The file without its invalid entries, or undefined if too little is left to check further.
  */
-export function validateSchema(errors: LabErrors): RawLab | undefined {
+export function validateSchema<T>(errors: LabErrors, schema: z.ZodType<T>): T | undefined {
   const { source, dropped } = errors;
-  const { issues, ...parsed } = parseValue(errors, labFileSchema);
+  const { issues, ...parsed } = parseValue(errors, schema);
   const isValid = parsed.data && dropped.size === 0;
-  const { data } = isValid ? parsed : labFileSchema.safeParse(removeInvalidEntries(source.value, issues, dropped));
+  const { data } = isValid ? parsed : schema.safeParse(removeInvalidEntries(source.value, issues, dropped));
   // Addresses cannot be validated unless all segments are known. The resolver relies on this.
   const hasAllSegments = ![...dropped].some((entry) => entry.startsWith('segments.'));
-  return data && hasAllSegments ? toRawLab(data) : undefined;
+  return hasAllSegments ? data : undefined;
 }
 
 /** Separates the services that have a mode and real servers from the others. */

@@ -11,12 +11,10 @@ import { didYouMean } from '../core/text/suggest.ts';
 import { ensureFolder } from '../core/util/safe-files.ts';
 import { formatFileSize, isFile, locateCustomBuild, readFileSafely, tryStat } from '../core/util/safe-read.ts';
 import { readConfigFile, resolveConfigFolder } from '../programs/common/files.ts';
-import { derivesFromFiles } from './declarations.ts';
-import { deriveLab } from './derive/derive.ts';
+import { loadLab } from './derive/derive.ts';
 import { readReloadFiles } from './derive/reloads.ts';
 import { BUNDLED_LABS_FOLDER, getImportFolder, getLabFolders, listLabNames } from './discovery.ts';
 import { isBalancerConfig } from './import/formats.ts';
-import { resolveLab } from './resolve/lab.ts';
 import type { LabOverrides, ReferencedFileReader } from './resolve/resolver.ts';
 import { LAB_FILE_LIMITS, type LabSource, parseLabSource } from './source.ts';
 
@@ -144,12 +142,12 @@ export function readLabFile(file: string, options: ReadOptions = {}): Result<Lab
   const locate = (name: string) => locateConfig(resolvePath(folder, name), file, rootDir);
   const locateInput = (name: string, configs: readonly string[]) =>
     locateInputFile(resolvePath(folder, name), file, [rootDir, ...configs.map(resolveConfigFolder)]);
-  if (derivesFromFiles(source.value)) {
-    const derived = deriveLab(source.value, overrides, { locate, locateInput, createReader, allowOutside: !rootDir });
-    return derived.ok ? ok({ ...derived.value, source: source.value, folder }) : derived;
-  }
-  const lab = resolveLab(source.value, createReader(), overrides);
-  return lab.ok ? ok({ lab: lab.value, remarks: [], source: source.value, folder }) : lab;
+  const loaded = loadLab(
+    source.value,
+    { folder, locate, locateInput, createReader, allowOutside: !rootDir },
+    overrides,
+  );
+  return loaded.ok ? ok({ ...loaded.value, source: source.value, folder }) : loaded;
 }
 
 /**

@@ -1,10 +1,10 @@
 import { readLab } from '../../src/config/read.ts';
-import { resolveLab } from '../../src/config/resolve/lab.ts';
 import type { ReferencedFileReader } from '../../src/config/resolve/resolver.ts';
 import { parseLabSource } from '../../src/config/source.ts';
 import { formatDiagnostic } from '../../src/core/errors/diagnostic.ts';
 import { fail } from '../../src/core/errors/result.ts';
 import type { Lab } from '../../src/core/model/lab.ts';
+import { resolveLab } from './resolve-lab.ts';
 
 /** A file reader for an empty lab folder. */
 export const NO_FILES: ReferencedFileReader = () => fail('is not there');

@@ -677,7 +677,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     caughtBy: 'table.services',
     actual: /lb has tcp 192\.168\.100\.254:8080, which is not in the lab file/,
     node: 'lb',
-    conf: [/(virtual_server 192\.168\.100\.254) 80 ([\s\S]*)/, '$1 80 $2\n$1 8080 $2'],
+    setup: 'ipvsadm -A -t 192.168.100.254:8080 -s rr',
     live: true,
   },
   {
@@ -920,6 +920,7 @@ const SCHEDULER_VARIANTS: readonly Variant[] = [
     fails: ['table.scheduler', ...Object.keys(REPLACEMENTS).map((name) => `scheduler.${name}`)],
     write(folder) {
       const { file, conf } = readSchedulersLab();
+      file.scenario = Object.keys(file['services'] as object).map((contract) => ({ contract }));
       const replaced = conf.replace(/lb_algo (\w+)/g, (_, name: string) => `lb_algo ${REPLACEMENTS[name]}`);
       return [writeLab(folder, file, { 'keepalived.conf': replaced })];
     },

@@ -83,7 +83,7 @@ const CASES: readonly NetworkCase[] = [
     title: 'adverts stay on the interface of the instance',
     source: 'test/fixtures/verdicts/adverts-on-other-link',
     step: 'fault: drop-egress:lb1@lan',
-    edits: [...editBoth(/state BACKUP/, 'interface eth0'), ['lab.yaml', /^nodes:/m, 'from_files: true\n$&']],
+    edits: editBoth(/state BACKUP/, 'interface eth0'),
     output: /^passed failover.master VI/m,
     exitCode: 0,
   },
@@ -94,7 +94,6 @@ const CASES: readonly NetworkCase[] = [
     edits: [
       ['lab.yaml', /keepalived: .\/lb2.conf/, '$&, needs: [netfilter], setup: ./firewall.sh'],
       ['firewall.sh', /^/, 'iptables -A INPUT -i eth1 -p 112 -j DROP\n'],
-      ['lab.yaml', /^nodes:/m, 'from_files: true\n$&'],
     ],
     output: /^failed vrrp.master VI: lb\d .* and lb\d /m,
     diagnosis: /-j DROP/,

@@ -30,7 +30,7 @@ import { findVipDoubts, reviewRouting } from './routing.ts';
 import { withDependencySteps, withDerivedScenario } from './scenario.ts';
 import { findStandInDoubts, getStandInPath } from './scripts.ts';
 import { buildSourceMap } from './source-map.ts';
-import { findLinkDoubts, findLoneInstances } from './vrrp.ts';
+import { findLinkDoubts, findLoneInstances, noteUndeclaredAddresses } from './vrrp.ts';
 
 /** Per kind. More would bury the verdict. */
 const MAX_CAVEATS = 30;
@@ -53,6 +53,7 @@ export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], con
   const collect = <K extends 'scripts' | 'supplies' | 'dependencies' | 'findings'>(key: K) =>
     [...plans.values()].flatMap((plan): readonly ScriptPlan[K][number][] => plan[key]);
   const local = planLocalServers(context);
+  noteUndeclaredAddresses(resolved, context);
   const untestable = findUntestable(entries, context).filter(({ subject }) => !local.subjects.includes(subject));
   const idle = context.proxies.find(({ listeners }) => !listeners.some(({ routes }) => routes[0]))?.config;
   if (idle) {

@@ -1,4 +1,4 @@
-// Completes a lab file from its directors' files. The result passes through the same resolver as a lab that is written by hand.
+// Loads a lab: the lab file gives the topology and the assertions, and the nodes' files give the rest.
 
 import { extendNode } from '../../cluster/stand-ins.ts';
 import type { Diagnostic } from '../../core/errors/diagnostic.ts';
@@ -14,45 +14,65 @@ import { tryReadConfigText } from '../../programs/common/files.ts';
 import { formatConfigLocation, formatImportWarning, ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
 import { flattenTree, hasNoBreakSpace } from '../../programs/common/statements.ts';
 import { includesAddress, type VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
-import { type DeclaredLab, validateDeclarations } from '../declarations.ts';
+import { type DeclaredLab, listDeclaredVips, namesProgramFiles, validateDeclarations } from '../declarations.ts';
 import { type Cluster, findUnusedName, listBackendHosts, listServers } from '../import/cluster.ts';
 import { LabErrors, toRawLab } from '../load.ts';
-import { resolveTopology } from '../resolve/lab.ts';
+import { resolveModel, resolveTopology } from '../resolve/lab.ts';
 import type { LabOverrides, ReferencedFileReader, Resolver } from '../resolve/resolver.ts';
 import { listRoutingKeys } from '../resolve/routing.ts';
-import type { RawNode } from '../schema/lab.ts';
+import type { LabFileContent, RawNode } from '../schema/lab.ts';
 import type { LabSource } from '../source.ts';
 import { planBackends } from './backends.ts';
 import { completeLab } from './complete.ts';
 import type { DeriveContext, DerivedEntry } from './context.ts';
-import { type FileAccess, readDirectors } from './directors.ts';
-import { mergeDeclarations, resolveWithoutRejected } from './entries.ts';
+import { type FileAccess, readDirectors, withProgramKeys } from './directors.ts';
+import { findWholeService, mergeDeclarations, resolveWithoutRejected } from './entries.ts';
 import { withFirewall } from './firewall.ts';
 import { withBalancerFiles, withResponder, withServerPorts } from './nodes.ts';
 import { deriveProxyServices, listProxies, toUserProxy, withProxy } from './proxies.ts';
 import { deriveAnycastProbes, withAssumedMasquerading, withRoutingFiles } from './routing.ts';
 import { planScripts, withNamedInputs } from './scripts.ts';
-import { deriveProbeServices, deriveSnatRules, deriveVirtualServices } from './services.ts';
+import { deriveProbeServices, deriveSnatRules, deriveVirtualServices, getServiceSubject } from './services.ts';
 import { addStageRoutes } from './stages.ts';
 import { deriveInstances } from './vrrp.ts';
 
+/** A lab, and the remarks on how keepalived reads its files. */
+type LoadResult = Result<{ lab: Lab; remarks: readonly string[] }, readonly Diagnostic[]>;
+
+/** Validates a parsed lab file and builds the model. On failure, returns all errors together. */
+export function loadLab(source: LabSource, access: FileAccess, overrides: LabOverrides = {}): LoadResult {
+  const errors = new LabErrors(source);
+  // The values that a duplicate key overrides may have errors too.
+  const shadowed = source.shadowed && loadLab(source.shadowed.source, access, overrides);
+  for (const diagnostic of shadowed?.ok === false ? shadowed.error : [])
+    if (source.shadowed?.has(diagnostic)) errors.add(() => diagnostic);
+  const file = validateDeclarations(errors);
+  return file ? deriveLab(withProgramKeys(file), errors, access, overrides) : fail(errors.list());
+}
+
 /** Resolves only the segments and nodes. Their errors are reported later, with all others. */
-function previewTopology(source: LabSource, file: DeclaredLab, overrides: LabOverrides): Resolver {
+function previewTopology(source: LabSource, file: DeclaredLab, access: FileAccess, overrides: LabOverrides): Resolver {
   const raw = toRawLab({ ...file, services: {}, snat: {}, vrrp: {} });
-  return resolveTopology(raw, new LabErrors(source), () => ok({ bytes: Buffer.alloc(0), mode: 0 }), overrides);
+  const readFile = access.createReader();
+  // A large file is no configuration.
+  return resolveTopology(raw, new LabErrors(source), (name) => readFile(name, false), overrides);
 }
 
 /** Returns a node for each server that the files name and the lab file does not, if it is on a segment of the lab. */
 function deriveMissingServers(
   cluster: Cluster,
   reloads: DeriveContext['reloads'],
+  file: DeclaredLab,
   resolver: Resolver,
   { servers = [] }: LabOverrides,
 ): Record<string, RawNode> {
   const { raw, nodes } = resolver;
+  const tested = cluster.services.filter((service) => !file.untested?.includes(getServiceSubject(service)));
   const addresses = [
     ...servers.flatMap((server) => parseAddress(server) ?? []),
-    ...cluster.services.flatMap(listServers).map(({ address }) => address),
+    ...omitDeclaredServers(tested, file)
+      .flatMap(listServers)
+      .map(({ address }) => address),
     ...listBackendHosts(cluster, reloads).flatMap((host) => parseAddress(host) ?? []),
   ];
   const added: Record<string, RawNode> = {};
@@ -65,6 +85,14 @@ function deriveMissingServers(
     added[name] = Object.assign({ [segment]: address.text }, node);
   }
   return added;
+}
+
+/** Leaves out the servers that the lab file declares. A stand-in could repair one that is broken on purpose. */
+function omitDeclaredServers(services: readonly VirtualServerConfig[], file: DeclaredLab) {
+  return services.map((service) => {
+    const declared = findWholeService(file, service);
+    return declared ? { ...service, realServers: [], sorry: declared.sorry ? undefined : service.sorry } : service;
+  });
 }
 
 /** Returns a reader that has the directors' own files too. Another would refuse those outside the lab's folder. */
@@ -90,32 +118,38 @@ function deriveEntries(context: DeriveContext): readonly DerivedEntry[] {
   const servesTraffic =
     context.proxies[0] ||
     [...services, ...snat].some(({ obstacle }) => !obstacle) ||
-    getDirectors(context).some(({ programs }) => programs);
+    listDeclaredVips(context.file).length > 0 ||
+    getDirectors(context).some(({ programs, serve, isBlank }) => programs || serve.length > 0 || isBlank);
   const probes = servesTraffic ? [] : [...deriveProbeServices(context), ...deriveAnycastProbes(context)];
   const all = addStageRoutes([...services, ...deriveProxyServices(context), ...probes], context);
   return [...all, ...snat, ...deriveInstances(context)];
 }
 
 /**
- * Resolves a lab whose services, VRRP instances and default scenario come from its directors' files.
- * @returns The lab, and the remarks on how keepalived reads those files.
+ * Builds the model of a validated lab file from the files that its nodes name.
+ * @param errors Those of the lab file so far.
  */
 export function deriveLab(
-  source: LabSource,
-  overrides: LabOverrides,
+  original: DeclaredLab,
+  errors: LabErrors,
   access: FileAccess,
-): Result<{ lab: Lab; remarks: readonly string[] }, readonly Diagnostic[]> {
-  const schemaErrors = new LabErrors(source);
-  const original = validateDeclarations(schemaErrors);
-  if (!original) return fail(schemaErrors.list());
-  const declared = previewTopology(source, original, overrides);
+  overrides: LabOverrides,
+): LoadResult {
+  const { source } = errors;
+  if (!namesProgramFiles(original)) {
+    const lab = resolveModel(
+      resolveTopology(toRawLab(original as LabFileContent), errors, access.createReader(), overrides),
+    );
+    return lab.ok ? ok({ lab: lab.value, remarks: [] }) : lab;
+  }
+  const declared = previewTopology(source, original, access, overrides);
   const notes = new ImportNotes();
   const given = { source, file: original, nodes: declared.nodes };
-  const { cluster, inputs, firewalls, reloads, errors } = readDirectors(given, access, notes);
-  if (!cluster) return fail([...errors, ...notes.listErrors()]);
-  const added = deriveMissingServers(cluster, reloads, declared, overrides);
+  const { cluster, inputs, firewalls, reloads, errors: fileErrors } = readDirectors(given, access, notes);
+  if (!cluster) return fail([...fileErrors, ...notes.listErrors()]);
+  const added = deriveMissingServers(cluster, reloads, original, declared, overrides);
   const file = { ...original, nodes: { ...original.nodes, ...added } };
-  const { nodes } = Object.keys(added)[0] ? previewTopology(source, file, overrides) : declared;
+  const { nodes } = Object.keys(added)[0] ? previewTopology(source, file, access, overrides) : declared;
   const topology = { cluster, source, file, nodes };
   const context: DeriveContext = {
     ...topology,
@@ -136,7 +170,7 @@ export function deriveLab(
   // The driver, and the nodes' LIPs, ports and pages, depend on the entries that remain.
   const { result: resolved, entries } = resolveWithoutRejected(candidates, context, (raw, errors, services) => {
     const completeNode = (node: LabNode) =>
-      withFirewall(supplyNode(node, services, probePorts, buildBackend, context), context);
+      withFirewall(withStandIns(node, omitDeclaredServers(services, file), probePorts, buildBackend, context), context);
     return resolveTopology(raw, errors, createReader(context, access), overrides, completeNode);
   });
   if (!resolved.ok) return resolved;
@@ -171,7 +205,7 @@ export function deriveLab(
 }
 
 /** Adds what the directors' files need on a node. `services` are those that the lab tests. */
-function supplyNode(
+function withStandIns(
   node: LabNode,
   services: readonly VirtualServerConfig[],
   probePorts: number[],
@@ -182,7 +216,7 @@ function supplyNode(
     context.proxies
       .filter((proxy) => proxy.node === node.name)
       .reduce((own, proxy) => withProxy(own, proxy, context), base);
-  const base = withResponder(node, probePorts, context);
+  const base = withResponder(node, services, probePorts, context);
   const server = withServerPorts(node.kind === 'director' ? base : withProxies(base), services, context);
   const backend = extendNode(server, buildBackend(server));
   const director = context.cluster.directors.find(({ name }) => name === node.name);
@@ -192,7 +226,7 @@ function supplyNode(
   const plan = planScripts(director, node, own);
   context.plans.set(node.name, plan);
   const serve = probePorts.map((port) => ({ port, protocol: 'tcp' }) as const);
-  const routed = withAssumedMasquerading(withRoutingFiles(backend, director, context), context);
+  const routed = withAssumedMasquerading(withRoutingFiles(backend, director, context), services, context);
   const balancer = withBalancerFiles(extendNode(routed, { ...plan.extension, serve }), director, own);
   return withNamedInputs(withProxies(balancer), director, context);
 }

@@ -9,23 +9,33 @@ import { ImportNotes } from '../../programs/common/notes.ts';
 import { CUSTOM_BUILD_DRIVER } from '../../programs/drivers/index.ts';
 import { detectProgram, PROXY_PROGRAMS } from '../../programs/index.ts';
 import { readIpvsadmRules } from '../../programs/ipvs/read-rules.ts';
-import { preprocessConfig } from '../../programs/keepalived/preprocessor.ts';
+import { KEEPALIVED_CONF } from '../../programs/keepalived/conf.ts';
+import {
+  combineFileSources,
+  createDiskFileSource,
+  createNodeFileSource,
+} from '../../programs/keepalived/file-source.ts';
+import { preprocessConfigFrom } from '../../programs/keepalived/preprocessor.ts';
 import { createEmptyConfig, readDirectorConfig } from '../../programs/keepalived/read-director.ts';
 import { readRulesets } from '../../programs/netfilter/read.ts';
+import type { DeclaredLab } from '../declarations.ts';
 import { readRoutingFiles } from '../import/anycast.ts';
-import { buildCluster, type DirectorSource, readPeer, readProxy } from '../import/cluster.ts';
+import { buildCluster, type DirectorSource, isEmptyDirector, readPeer, readProxy } from '../import/cluster.ts';
 import { derivePeerConfigs } from '../import/derive-peers.ts';
 import type { MachineFacts } from '../import/facts.ts';
 import { listKeys } from '../load.ts';
 import { listLinkSubnets } from '../resolve/links.ts';
 import { type ReferencedFileReader, requireAddress } from '../resolve/resolver.ts';
-import { listRoutingKeys } from '../resolve/routing.ts';
+import { listRoutingKeys, withRoutingKey } from '../resolve/routing.ts';
 import type { YamlPath } from '../source.ts';
 import { type DeriveContext, isGuessedLink } from './context.ts';
+import { withDeclaredNames } from './entries.ts';
 import { listReloadFiles } from './reloads.ts';
 
 /** How a lab may read the configuration files that it names. */
 export interface FileAccess {
+  /** The base folder of relative paths. */
+  readonly folder: string;
   /** Returns the absolute path of a file, or why the lab may not read it. */
   readonly locate: (name: string) => Result<string, string>;
   /** The same for a file of any kind, which may also be next to one of these configuration files. */
@@ -33,6 +43,20 @@ export interface FileAccess {
   /** Creates a reader for the other files, which counts their total size. */
   readonly createReader: () => ReferencedFileReader;
   readonly allowOutside: boolean;
+}
+
+/** A director runs a file that `files` puts in its program's place. Returns a lab file that names each by the program's key. */
+export function withProgramKeys(file: DeclaredLab): DeclaredLab {
+  const nodes = Object.entries(file.nodes).map(([name, node]) => {
+    if (node.kind !== 'director' || node.manual || !node.files) return [name, node];
+    const { [KEEPALIVED_CONF]: keepalived, ...otherFiles } = node.files;
+    const isNamed = node.keepalived ?? node.ipvsadm ?? node.backup_of;
+    return [
+      name,
+      withRoutingKey(keepalived && !isNamed ? Object.assign({}, node, { keepalived, files: otherFiles }) : node),
+    ];
+  });
+  return { ...file, nodes: Object.fromEntries(nodes) };
 }
 
 function toMachineFacts(name: string, links: readonly Link[]): MachineFacts {
@@ -98,11 +122,18 @@ export function readDirectors(
       .slice(kind === 'director' ? 1 : 0)
       .map((proxy) => ({ proxy, hosts: [name] })),
   );
-  const readOwn = ({ name, configId, environment = [] }: LabNode): DirectorSource => {
+  const readOwn = ({ name, files, configId, environment = [] }: LabNode): DirectorSource => {
     const locate = (key: string) => locateKey(name, key);
     const [[keepalived], [rules]] = [locate('keepalived'), locate('ipvsadm')];
     const options = { allowOutside, inputs: selectInputs(inputs, 'keepalived'), host: configId ?? name, environment };
-    const conf = keepalived ? preprocessConfig(keepalived, options, notes) : undefined;
+    const preprocess = (path: string) => {
+      const includes = combineFileSources(
+        createNodeFileSource({ files }, access.folder),
+        createDiskFileSource(path, options),
+      );
+      return preprocessConfigFrom(includes, path, options, notes);
+    };
+    const conf = keepalived ? preprocess(keepalived) : undefined;
     const config =
       (conf && readDirectorConfig(conf, { host: name, marks }, notes)) ??
       (rules ? readIpvsadmRules(rules, tryReadConfigText(rules, access) ?? '', marks, notes) : createEmptyConfig(''));
@@ -160,5 +191,7 @@ export function readDirectors(
   const firewalls = new Map(nodes.map(({ name }) => [name, readFirewall(name)]));
   const hasErrors = errors.length + notes.diagnostics.count > 0;
   const cluster = hasErrors ? undefined : buildCluster(sources, facts, notes, stages);
-  return { errors, inputs, firewalls, reloads, cluster };
+  for (const { config } of sources.filter(isEmptyDirector))
+    notes.omit({ file: config.file, line: 1 }, 'this file has no supported virtual_server or vrrp_instance');
+  return { errors, inputs, firewalls, reloads, cluster: cluster && withDeclaredNames(cluster, file) };
 }

@@ -18,7 +18,8 @@ import { type ImportNotes, toDisplayPath } from '../../programs/common/notes.ts'
 import { findLastStatement, listChildren, TUNNEL_DEVICE } from '../../programs/common/statements.ts';
 import { type DirectorConfig, listVips, type VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
 import { type LoadedConfigFile, toLocalFile } from '../../programs/keepalived/preprocessor.ts';
-import type { ImportedDirector } from '../import/cluster.ts';
+import { hasWholeDeclarations, isWholeInstance } from '../declarations.ts';
+import { type ImportedDirector, listServers } from '../import/cluster.ts';
 import { toServedProtocol } from '../resolve/app.ts';
 import type { RawNode } from '../schema/lab.ts';
 import type { DeriveContext } from './context.ts';
@@ -26,13 +27,22 @@ import { formatAccountCommand } from './proxies.ts';
 import { inferServiceApp, listExpectedPages, listHealthCheckPorts, listUsedLips } from './services.ts';
 
 /**
- * Returns a node whose web and mail servers are the responder. nginx stays where it is the user's, and on a director
- * without other servers, whose scripts usually track it.
+ * Returns a node whose web and mail servers are the responder. nginx stays where it is the user's, where only the lab file
+ * asks for a server, and on a director without other servers, whose scripts usually track it.
  */
-export function withResponder(node: LabNode, probePorts: readonly number[], { file }: DeriveContext): LabNode {
+export function withResponder(
+  node: LabNode,
+  services: readonly VirtualServerConfig[],
+  probePorts: readonly number[],
+  context: DeriveContext,
+): LabNode {
+  const { file, proxies } = context;
+  const isStandIn =
+    proxies.length > 0 || services.flatMap(listServers).some(({ address }) => hasAddress(node, address.text));
   // The user's own steps know the built-in web server under that name.
   const isNamed = /\bnginx\b/.test(JSON.stringify(file.scenario ?? ''));
   const keepsNginx =
+    (hasWholeDeclarations(file) && !isStandIn) ||
     Object.keys(node.files).some((path) => path.startsWith('/etc/nginx/')) ||
     (node.kind === 'director' && (isNamed || probePorts.length + node.serve.length > 0));
   return keepsNginx ? node : { ...node, responder: isNamed ? 'nginx' : RESPONDER };
@@ -98,13 +108,20 @@ export function withBalancerFiles(node: LabNode, director: ImportedDirector, con
     files: Object.fromEntries(included.map((file) => [posix.normalize(file.originalPath), toFile(file)])),
     preparation: listPreparation(config, context.notes),
   };
+  const hasOwnInstance = context.cluster.sharedInstances.some(
+    ({ name, members }) =>
+      members.some((m) => m.director === node.name) && !isWholeInstance(context.file.vrrp?.[name] ?? {}),
+  );
   // keepalived watches the interface of every instance, where the director can notice a cut link at all.
-  const { carrier = config.instances.length > 0 && node.ports !== 'virtio' } = context.file.nodes[node.name] ?? {};
+  const {
+    carrier = node.carrier || (hasOwnInstance && node.ports !== 'virtio'),
+    config_test: isStrict = hasWholeDeclarations(context.file),
+  } = context.file.nodes[node.name] ?? {};
   return {
     ...extendNode(node, extension),
     carrier,
     keepalived: node.keepalived ?? toFile(main),
-    allowsConfigErrors: true,
+    ...(!isStrict && { allowsConfigErrors: true }),
   };
 }
 
@@ -141,7 +158,7 @@ function listPreparation({ users, tree, programs, instances }: DirectorConfig, n
   return commands;
 }
 
-/** Returns a lab in which each neighbour of a `bfd_instance` runs keepalived as the other end. Directors have their own. */
+/** Returns a lab in which each neighbour of a `bfd_instance` runs keepalived as the other end. Directors have their own, and so do nodes with a setup script. */
 export function withBfdPeers(lab: Lab, { cluster, notes }: DeriveContext): Lab {
   const sessions = cluster.directors.flatMap(({ name, config }) =>
     config.bfdSessions.map((session) => ({ ...session, director: name })),
@@ -151,7 +168,7 @@ export function withBfdPeers(lab: Lab, { cluster, notes }: DeriveContext): Lab {
     sessions.map(({ peer }) => ({ kind: 'host', address: peer.text })),
   );
   return extendNodes(withHosts, (node) => {
-    const own = sessions.filter(({ peer }) => node.kind !== 'director' && hasAddress(node, peer.text));
+    const own = sessions.filter(({ peer }) => node.kind !== 'director' && !node.setup && hasAddress(node, peer.text));
     const blocks = own.map(({ peer, source, isMultihop, director }, i) => {
       const link = findEgressLink(getNode(withHosts, director), peer.text);
       const neighbour =
@@ -201,9 +218,15 @@ export function deriveDirectorKeys(
     const port = config.ports.get(device);
     return port === undefined || port === parseKniName(device) ? [] : [[segment, port] as const];
   });
-  const lips = listUsedLips(director, services, context);
+  const usedLips = listUsedLips(director, services, context);
+  const lips = hasWholeDeclarations(context.file)
+    ? [...new Set([...node.lips.map(({ address }) => address), ...usedLips])]
+    : usedLips;
   const addsUoa =
-    usesDpvs && services.some((s) => s.protocol === 'udp' && modes[s.mode].needsLips) && !declared.dpvs_conf;
+    usesDpvs &&
+    !hasWholeDeclarations(context.file) &&
+    services.some((s) => s.protocol === 'udp' && modes[s.mode].needsLips) &&
+    !declared.dpvs_conf;
   if (addsUoa && !declared.uoa)
     context.notes.assume(
       undefined,

@@ -20,26 +20,29 @@ import { formatMs } from '../../core/net/duration.ts';
 import { formatList } from '../../core/text/format.ts';
 import { toUserFile } from '../../programs/common/config-folder.ts';
 import { formatConfigLocation, toDisplayPath } from '../../programs/common/notes.ts';
+import type { VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
+import { listDeclaredAddresses, listDeclaredVips } from '../declarations.ts';
 import { DEFAULT_VIP, findRoutingObstacle, listRoutedVips } from '../import/anycast.ts';
 import { type ImportedDirector, listServers } from '../import/cluster.ts';
+import { listPeeringSegments } from '../resolve/routing.ts';
+import { hasGuesses } from '../source.ts';
 import type { DeriveContext, DerivedEntry } from './context.ts';
 
 type TopologyContext = Pick<DeriveContext, 'cluster' | 'nodes' | 'file'>;
 
-/** Returns whether the lab file leaves everything but the topology to the files, as that of an import does. */
-function isImported({ file }: TopologyContext): boolean {
-  return file.from_files === true;
-}
-
 /** Lists the VIPs of the directors' files to which a routing protocol or a switch's route leads in this lab. */
 export function listAnycastVips({ cluster, nodes, file }: TopologyContext): readonly Address[] {
-  const { vrrp, bgp, ospf } = file;
+  const { vrrp = {}, bgp, ospf } = file;
   const isAnnounced = !!(bgp ?? ospf) || cluster.directors.some(({ routing }) => routing);
   const hasRoute = ({ text }: Address) =>
     nodes.some((node) => node.kind === 'switch' && findRoute(node, text)?.gateways);
-  return (vrrp ? [] : listRoutedVips(cluster.directors, isAnnounced)).filter(
-    (vip) => !findNodeByAddress({ nodes }, vip.text) && (isAnnounced || hasRoute(vip)),
-  );
+  const floating = Object.values(vrrp).flatMap((instance) => listDeclaredAddresses(instance, file));
+  const declared = [...floating, ...listDeclaredVips(file)];
+  const isNeedlessGuess = ({ text }: Address) =>
+    text === DEFAULT_VIP && declared.length > 0 && !declared.includes(text);
+  return listRoutedVips(cluster.directors, isAnnounced)
+    .filter((vip) => !floating.includes(vip.text) && !isNeedlessGuess(vip))
+    .filter((vip) => !findNodeByAddress({ nodes }, vip.text) && (isAnnounced || hasRoute(vip)));
 }
 
 /** Finds whether the user's routing files must announce an address that the lab has made up. */
@@ -71,22 +74,37 @@ export function deriveAnycastProbes(context: DeriveContext): readonly DerivedEnt
   }));
 }
 
+/** Finds why the lab runs without the directors' routing daemons: they have an obstacle, and no router to talk to. */
+function findUnusableRouting({ cluster, nodes }: DeriveContext) {
+  const hasRouter = ([4, 6] as const).some((family) =>
+    (['bgp', 'ospf'] as const).some((protocol) => listPeeringSegments(nodes, protocol, family).length > 0),
+  );
+  const hasStaticRoutes = nodes.some(
+    ({ kind, routes }) => kind === 'switch' && routes.some(({ gateways }) => gateways),
+  );
+  return hasRouter && !hasStaticRoutes ? undefined : findRoutingObstacle(cluster.directors);
+}
+
 /** Returns a director with the files that its routing file includes, or without a daemon that the lab cannot run. */
 export function withRoutingFiles(node: LabNode, { routing }: ImportedDirector, context: DeriveContext): LabNode {
   if (!routing) return node;
   const files = Object.fromEntries([...routing.included].map(([path, file]) => [path, toUserFile(file)]));
-  if (!isImported(context) || !findRoutingObstacle(context.cluster.directors)) return extendNode(node, { files });
+  if (!findUnusableRouting(context)) return extendNode(node, { files });
   const { routing: _, ...rest } = node;
   return extendNode(rest, { files });
 }
 
 /** Behind ECMP, a NAT reply finds the director of its connection only if that has replaced the client's address. */
-export function withAssumedMasquerading(node: LabNode, context: DeriveContext): LabNode {
+export function withAssumedMasquerading(
+  node: LabNode,
+  services: readonly VirtualServerConfig[],
+  context: DeriveContext,
+): LabNode {
   const { cluster, notes } = context;
-  const servers = cluster.services
+  const servers = services
     .flatMap(listServers)
     .filter(({ mode }) => requiresDirectorAsGateway(modes[mode].forwardingPath));
-  if (!servers[0] || !cluster.directors[1] || !isImported(context) || !listAnycastVips(context)[0]) return node;
+  if (!servers[0] || !cluster.directors[1] || !hasGuesses(context.source) || !listAnycastVips(context)[0]) return node;
   notes.assume(undefined, 'the directors masquerade their clients, without which NAT cannot work behind ECMP');
   const rules = servers.map(
     ({ address }) => `add rule inet lab source ip${address.family === 6 ? 6 : ''} daddr ${address.text} masquerade`,
@@ -124,7 +142,6 @@ export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFi
   const { cluster, notes, accepted } = context;
   const domains = getRoutingDomains(lab);
   const [first] = cluster.directors.flatMap(({ routing }) => routing ?? []);
-  if (!isImported(context)) return [];
   if (domains.some((domain) => isStatic(domain) && !domain.bfd && domain.members[1]))
     notes.warn(undefined, 'the loss of a director: no routing daemon tells the router');
   if (!first) return [];
@@ -133,7 +150,7 @@ export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFi
       ? []
       : { id: 'files.tested', subject, verdict: 'inconclusive', actual: notes.redact(actual) };
   const { name: program, title = program } = first.program;
-  const obstacle = findRoutingObstacle(cluster.directors);
+  const obstacle = findUnusableRouting(context);
   if (obstacle) {
     const actual = `${formatConfigLocation(obstacle.location)}: ${obstacle.text}; the lab runs without ${title}`;
     return [createFinding(obstacle.program.name, actual)].flat();
@@ -173,9 +190,21 @@ export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFi
       parseAddress(address) && !findNodeByAddress(lab, address) ? `${address} of ${name}` : [],
     ),
   );
+  // Without a declared service, the lab serves each announced address itself.
+  const known = [...listServices(lab), ...cluster.services.map(({ vip }) => ({ vip: vip.text }))].map(({ vip }) => vip);
+  const unserved =
+    listDeclaredVips(context.file).length > 0
+      ? listAnycastVips(context).filter(({ text }) => !known.includes(text))
+      : [];
   if (lacking[0] && announced[0]) notes.warn(undefined, `the session with the neighbour ${formatList(lacking)}`);
   return [
     ...compareHoldTimes(context),
+    ...unserved.flatMap(({ text }) =>
+      createFinding(
+        `route ${text}`,
+        `the directors announce it, but the lab has no service there; declare one, or add \`untested: ["route ${text}"]\``,
+      ),
+    ),
     ...unannounced.flatMap((vip) =>
       createFinding(
         `route ${vip}`,

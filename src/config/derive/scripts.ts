@@ -31,6 +31,7 @@ import {
   SOCKET_REDIRECTION,
   splitCommand,
 } from '../../programs/keepalived/script-format.ts';
+import { hasWholeDeclarations } from '../declarations.ts';
 import type { Cluster, ImportedDirector, ProxyFiles } from '../import/cluster.ts';
 import { isBalancerConfig } from '../import/formats.ts';
 import type { DeriveContext, ScriptPlan } from './context.ts';
@@ -229,7 +230,8 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
   const { config, proxy } = director;
   const { notes, accepted, cluster } = context;
   const folder = context.openFolder(config.file);
-  const listed = listCalls(director, cluster);
+  // The lab writes the scripts in this folder from the commands of the lab file.
+  const listed = listCalls(director, cluster).filter(({ path }) => !path.startsWith('/lab/scripts/'));
   // An interpreter or a wrapper such as sudo has the script as an argument.
   const paths = listed.flatMap(({ path, command }) => [path, ...listNamedPaths(command)]);
   const own = collectFiles(paths, folder);
@@ -246,7 +248,9 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
     const lacksPermission = executed && (executed.mode & 0o111) === 0;
     return { ...call, file, wrapped, name, isAccepted, isMissing, defect, lacksPermission };
   });
-  const missing = calls.filter(({ isMissing, path }) => isMissing && getStandInPath(path));
+  const isReplaceable = ({ path, isAccepted }: (typeof calls)[number]) =>
+    getStandInPath(path) !== undefined && (isAccepted || !hasWholeDeclarations(context.file));
+  const missing = calls.filter((call) => call.isMissing && isReplaceable(call));
   const standIns = missing.map(({ path, statement, role, isAccepted }) => {
     const reason = !isAccepted && folder.explainUnreadable(path);
     if (reason) notes.addError(statement.location, reason);

@@ -34,15 +34,20 @@ import type { RawEntry, RawHealth, RawService } from '../schema/lab.ts';
 import { type DeriveContext, type DerivedEntry, findDeviceSegment } from './context.ts';
 import { listRealServerHops } from './stages.ts';
 
+/** Returns the name of a virtual server in `untested`. */
+export function getServiceSubject({ vip, port, protocol, mark }: VirtualServerConfig): string {
+  return formatTableEntryKey(
+    mark === undefined
+      ? { protocol, address: vip.text, port }
+      : { protocol: 'fwm', address: String(mark), port: 0, family: vip.family },
+  );
+}
+
 export function deriveVirtualServices(context: DeriveContext): readonly DerivedEntry<'services'>[] {
   const { cluster } = context;
   const services = cluster.services.map((service): DerivedEntry<'services'> => {
-    const { name, vip, port, protocol, mark, location } = service;
-    const subject = formatTableEntryKey(
-      mark === undefined
-        ? { protocol, address: vip.text, port }
-        : { protocol: 'fwm', address: String(mark), port: 0, family: vip.family },
-    );
+    const { name, vip, port, protocol, location } = service;
+    const subject = getServiceSubject(service);
     const blocker = findServiceObstacle(service, cluster);
     const obstacle = blocker?.text ?? listExpectedPages(service, context).find(({ problem }) => problem)?.problem;
     // `validateEntries` rejects a protocol, scheduler or record type that a lab does not have.

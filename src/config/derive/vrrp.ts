@@ -57,12 +57,20 @@ export function findLoneInstances(context: DeriveContext): readonly FileFinding[
   });
 }
 
+/** Notes the addresses of the directors' instances that a declared list of addresses leaves out. */
+export function noteUndeclaredAddresses({ vrrp }: Lab, { cluster, notes }: DeriveContext): void {
+  const tested = vrrp.flatMap(({ addresses }) => addresses.map(({ address }) => address));
+  for (const { name, instance } of cluster.sharedInstances.filter((shared) => vrrp.some((v) => v.name === shared.name)))
+    for (const { address, location } of instance.vips.filter((vip) => !tested.includes(vip.address.text)))
+      notes.omit(location, `vrrp.${name}.addresses of the lab file lacks it`, `address ${address.text}`);
+}
+
 function buildInstance(shared: SharedVrrpInstance, context: DeriveContext): RawEntry<'vrrp'> {
   const { instance, members } = shared;
   const { vips, vmac } = instance;
   const device = getInstanceDevice(instance);
   const on = findDeviceSegment(context, members[0]?.director, device);
-  if (on === undefined)
+  if (on === undefined && context.file.vrrp?.[shared.name]?.on === undefined)
     context.notes.addError(
       instance.location,
       `${members[0]?.director} has no interface ${device} of its own in the lab; check that every director has each address on the same interface, and that \`interface_names\` has it`,
@@ -79,7 +87,7 @@ function buildInstance(shared: SharedVrrpInstance, context: DeriveContext): RawE
   const tracks = instance.tracked.flatMap((item) => buildTrack(item, shared, context) ?? []);
   const addresses = vips.map(({ address, prefix }) => [address.text, prefix] as const);
   return {
-    on: on ?? '',
+    on: on ?? context.file.vrrp?.[shared.name]?.on ?? '',
     id: instance.id,
     version: isVersion3 ? 3 : undefined,
     advert: instance.advertIntervalMs,

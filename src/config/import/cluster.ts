@@ -49,8 +49,6 @@ export function buildCluster(
   stages: readonly ProxyStage[],
 ) {
   const given = sources.filter(({ derived }) => !derived);
-  for (const { config, proxy, routing } of given)
-    if (!proxy && !routing && config.file !== '') reportEmpty(config, notes);
   for (const { config } of given) reportMissingLips(config, notes);
   reportSharedSources(given, notes);
   reportSharedLips(given, notes);
@@ -111,9 +109,14 @@ export function describeVirtualServer(service: Pick<VirtualServerConfig, 'vip' |
   return `service ${service.protocol} ${formatEndpoint(service.vip.text, service.port)}`;
 }
 
-/** Reports a configuration with nothing to import, and why. A lab without its director could pass. */
-function reportEmpty({ file, services, instances, snat }: DirectorConfig, notes: ImportNotes): void {
-  if (services.length + instances.length + snat.length > 0) return;
+/** Returns whether a director has files, but they configure nothing to test. A lab without that director could pass. */
+export function isEmptyDirector({ config, proxy, routing, derived }: DirectorSource): boolean {
+  const { file, services, instances, snat } = config;
+  return !derived && !proxy && !routing && file !== '' && services.length + instances.length + snat.length === 0;
+}
+
+/** Reports a configuration with nothing to import, and why. */
+export function reportEmpty({ file }: DirectorConfig, notes: ImportNotes): void {
   for (const { location, text } of notes.getWarnings()) if (location?.file === file) notes.addError(location, text);
   notes.addError({ file, line: 1 }, 'nothing to import: this file has no supported virtual_server or vrrp_instance');
 }

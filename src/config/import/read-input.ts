@@ -45,9 +45,11 @@ import {
   describeVirtualServer,
   findUnusedName,
   type ImportedDirector,
+  isEmptyDirector,
   listServers,
   readPeer,
   readProxy,
+  reportEmpty,
 } from './cluster.ts';
 import { derivePeerConfigs } from './derive-peers.ts';
 import { type MachineFacts, parseFirewallMarks, readMachineFacts } from './facts.ts';
@@ -214,6 +216,7 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Clu
   const [first, second] = given;
   const texts = first && !second ? derivePeerConfigs(first.config, machines) : [];
   const peers = first ? texts.map((text) => readPeer(first, text, { host: undefined, marks })) : [];
+  for (const { config } of given.filter(isEmptyDirector)) reportEmpty(config, notes);
   const cluster = buildCluster([...addFirewalls(given, firewalls, request), ...peers], machines, notes, stages);
   reportBrokenDirectRouting(cluster, notes);
   return notes.diagnostics.count > 0 ? undefined : cluster;

@@ -112,7 +112,7 @@ function renderImportedLab(cluster: Cluster, request: ImportRequest, notes: Impo
   const source = request.files.map((file) => basename(file)).join(', ');
   const nodes = renderNodes(context);
   const inputs = request.files.filter((file) => !referred.has(resolve(file))).map(refer);
-  const header = { lab: request.lab, source, from_files: true, inputs: inputs[0] && inputs };
+  const header = { lab: request.lab, source, inputs: inputs[0] && inputs };
   const sections = [
     Object.entries(header).flatMap(([key, value]) => renderEntry(key, value)),
     renderSection('segments', segments),

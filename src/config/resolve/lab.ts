@@ -4,15 +4,12 @@ import { withDerivedServices } from '../../core/model/derived-services.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { VirtualService } from '../../core/model/service.ts';
 import { formatSubnet } from '../../core/net/cidr.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import { formatTableEntryKey, getTableEntryKey, parseTableEntryKey } from '../../programs/drivers/table-entry.ts';
-import { matchesLabService, readCustomConfigs } from '../../programs/keepalived/custom-configs.ts';
 import { markCustomServers } from '../containers.ts';
-import { LabErrors, validateSchema } from '../load.ts';
+import type { LabErrors } from '../load.ts';
 import type { RawLab } from '../schema/lab.ts';
-import type { LabSource } from '../source.ts';
 import { resolveBlackBoxService, validateNodePorts } from './app.ts';
 import { crossCheck, validateModel } from './cross-check.ts';
 import { resolveSegments } from './links.ts';
@@ -23,24 +20,6 @@ import { applySharedHealthPort, resolveService } from './service.ts';
 import { resolveSnat } from './snat.ts';
 import { resolveSteps } from './step.ts';
 import { addCustomSettings, addSyncGroupContenders, resolveVrrp } from './vrrp.ts';
-
-/**
- * Validates a parsed lab file and builds the model. On failure, returns all syntax, schema and semantic errors
- * together.
- */
-export function resolveLab(
-  source: LabSource,
-  readFile: ReferencedFileReader,
-  overrides: LabOverrides = {},
-): Result<Lab, readonly Diagnostic[]> {
-  const errors = new LabErrors(source);
-  // The values that a duplicate key overrides may have errors too.
-  const shadowed = source.shadowed && resolveLab(source.shadowed.source, readFile, overrides);
-  for (const diagnostic of shadowed?.ok === false ? shadowed.error : [])
-    if (source.shadowed?.has(diagnostic)) errors.add(() => diagnostic);
-  const raw = validateSchema(errors);
-  return raw ? resolveModel(resolveTopology(raw, errors, readFile, overrides)) : fail(errors.list());
-}
 
 /** Builds the model around the nodes of a resolver. */
 export function resolveModel(resolver: Resolver): Result<Lab, readonly Diagnostic[]> {
@@ -84,7 +63,7 @@ export function resolveModel(resolver: Resolver): Result<Lab, readonly Diagnosti
     ...(timeouts && { timeouts: { tcpMs: timeouts.tcp, finMs: timeouts.fin, udpMs: timeouts.udp } }),
   });
   validateModel(resolver, lab);
-  return errors.count > 0 ? fail(errors.list()) : ok({ ...lab, services: inheritDpvsOptions(resolver, lab) });
+  return errors.count > 0 ? fail(errors.list()) : ok(lab);
 }
 
 /** Returns a resolver that has resolved the segments and the nodes. `completeNode` adds what `raw` cannot say. */
@@ -146,25 +125,5 @@ function resolveUntested(scope: Resolver): readonly string[] {
     const tested = scope.lab.services.find((s) => formatTableEntryKey(getTableEntryKey(s)) === label);
     if (tested) item.reject(`${label} is already tested as service "${tested.name}"; remove one of the two`);
     return label;
-  });
-}
-
-/**
- * Completes the services with the options of a custom keepalived.conf that need nothing from clients or real servers.
- * They are then checked as if the lab file had them. A key in the lab file takes precedence.
- */
-function inheritDpvsOptions({ raw }: Resolver, lab: Lab): readonly VirtualService[] {
-  const directors = lab.nodes.filter((n) => n.keepalived && n.driver && getDriver(n).keepalivedFork);
-  const [config] = directors[0] ? readCustomConfigs({ ...lab, scenario: [] }, '').directors.values() : [];
-  return lab.services.map((service) => {
-    const own = raw.services[service.name];
-    const { synproxy, establishedTimeoutMs, expiresQuiescent } =
-      config?.services.find((s) => matchesLabService(s, service))?.dpvs ?? {};
-    return {
-      ...(synproxy && own?.synproxy === undefined ? { synproxy } : {}),
-      ...(expiresQuiescent && own?.expire_quiescent === undefined ? { expiresQuiescent } : {}),
-      ...(establishedTimeoutMs ? { establishedTimeoutMs } : {}),
-      ...service,
-    };
   });
 }

@@ -160,11 +160,6 @@ const DIRECTOR_KEYS = {
 function validateKeys(scope: Resolver, name: string, raw: RawNode, driver: DriverName | undefined): void {
   for (const [key, reason] of Object.entries(DIRECTOR_KEYS))
     if (!driver && raw[key]) scope.rejectKey(key, `${reason}; "${name}" is a ${raw.kind}`);
-  for (const key of ['ipvsadm', 'haproxy', 'nginx', 'backup_of'] as const)
-    if (raw[key] && scope.raw.from_files === false)
-      scope.rejectKey(key, `${key} has no effect with from_files: false; remove one of the two`);
-  if (raw.firewall && scope.raw.from_files === false)
-    scope.rejectKey('firewall', 'firewall has no effect with from_files: false; load the rules in a setup script');
   for (const key of ['config_id', 'config_test'] as const)
     if (raw[key] !== undefined && !raw.keepalived)
       scope.rejectKey(key, `${key} applies to your own keepalived.conf; add keepalived: FILE`);

@@ -31,7 +31,9 @@ import { didYouMean } from '../../core/text/suggest.ts';
 import type { BfdTimers, RoutingHints, RoutingProtocol } from '../../programs/common/routing-hints.ts';
 import { FRR, FRR_CONF, readOwnFrrConf } from '../../programs/frr/domain.ts';
 import { getRoutingProgram, ROUTING_PROGRAMS } from '../../programs/index.ts';
+import { namesProgramFiles } from '../declarations.ts';
 import type { RawEntry, RawNode } from '../schema/lab.ts';
+import { hasGuesses } from '../source.ts';
 import { listEarlierEntries, type Resolver, requireAddress } from './resolver.ts';
 
 /** An OSPF or BGP domain as written in the lab file. */
@@ -193,7 +195,7 @@ export function resolveRouting(resolver: Resolver): void {
     }
 }
 
-/** Returns the domain of a VIP whose host route on a switch leads to several directors, or is monitored by BFD. In an import, one will do. */
+/** Returns the domain of a VIP whose host route on a switch leads to several directors, or is monitored by BFD. One that has files will do. */
 function resolveStaticDomain({ nodes, raw }: Resolver, services: Services, vip: string): StaticDomain | undefined {
   const family = getAddressFamily(vip);
   const directors = getDirectors({ nodes });
@@ -208,7 +210,7 @@ function resolveStaticDomain({ nodes, raw }: Resolver, services: Services, vip: 
       return isHostRoute && director && link ? { ...route, director, segment: getLinkSegment(route.router, link) } : [];
     });
   const monitored = hops.find((hop) => hop.bfd);
-  if (!monitored && new Set(hops.map((hop) => hop.director)).size < (raw.from_files ? 1 : 2)) return undefined;
+  if (!monitored && new Set(hops.map((hop) => hop.director)).size < (namesProgramFiles(raw) ? 1 : 2)) return undefined;
   const [far] = listSpeakers(monitored ? [monitored.director] : []).flatMap(({ hints }) =>
     getNodeAddresses(monitored?.router as LabNode).flatMap((address) => hints.findBfdPeer(address) ?? []),
   );
@@ -243,6 +245,12 @@ export function listRoutingKeys(raw: Readonly<Record<string, unknown>> | undefin
   });
 }
 
+/** Returns a node that names its frr.conf by the key `frr` instead of `files`, unless it has another routing file. */
+export function withRoutingKey(raw: RawNode): RawNode {
+  const { [FRR_CONF]: copied, ...files } = raw.files ?? {};
+  return copied && listRoutingKeys(raw).length === 0 ? Object.assign({}, raw, { [FRR]: copied, files }) : raw;
+}
+
 /** Returns the view of the value that names a node's routing file. */
 function atRoutingFile({ raw, root }: Resolver, node: string): Resolver {
   const key = listRoutingKeys(raw.nodes[node])[0]?.program.name;
@@ -270,8 +278,8 @@ function validateRoutingFile(resolver: Resolver, { node, hints, path }: Speaker)
   const scope = atRoutingFile(resolver, node.name);
   const { obstacle } = hints;
   if (obstacle) scope.reject(`${obstacle.location.file}:${obstacle.location.line}: ${obstacle.text}`);
-  // A setup script may create interfaces, and an import has only those that lead to the routers.
-  if (node.setup || resolver.raw.from_files) return;
+  // A setup script may create interfaces, and a guessed topology has only those that lead to the routers.
+  if (node.setup || hasGuesses(resolver.errors.source)) return;
   const links = ['lo', ...getLinks(node).map((link) => link.name)];
   const unnumbered = hints.neighbours.map(({ address }) => address).filter((text) => !parseDestination(text, 4));
   const used = [...[...hints.addresses, ...hints.ospfLinks].flatMap(({ device }) => device ?? []), ...unnumbered];
@@ -351,7 +359,7 @@ function rankByCost(costs: Readonly<Record<string, number | undefined>>): Pick<R
 }
 
 /** Lists the segments on which the directors' files have a switch as their neighbour. */
-function listPeeringSegments(nodes: readonly LabNode[], protocol: RoutingProtocol, family: 4 | 6): string[] {
+export function listPeeringSegments(nodes: readonly LabNode[], protocol: RoutingProtocol, family: 4 | 6): string[] {
   const switches = nodes.filter((n) => n.kind === 'switch');
   const segments = listSpeakers(getDirectors({ nodes })).flatMap((speaker) =>
     protocol === 'bgp'
@@ -379,8 +387,12 @@ function chooseProtocol(resolver: Resolver, vip: string): RoutingProtocol | unde
       n.kind === 'switch' &&
       listStaticRoutes(n).some(({ prefix }) => !prefix.endsWith('/0') && isInNetwork(vip, prefix)),
   );
-  const isOnLink = resolver.findSubnet(requireAddress(vip)) !== undefined && !resolver.raw.from_files;
-  if (hasRoute && resolver.raw.from_files) return undefined;
+  const isOnLink = resolver.findSubnet(requireAddress(vip)) !== undefined && getDirectors({ nodes }).length === 1;
+  const connectsAll = (protocol: RoutingProtocol) => {
+    const segments = listPeeringSegments(nodes, protocol, getAddressFamily(vip));
+    return getDirectors({ nodes }).every((director) => isOnSegments(director, segments));
+  };
+  if (hasRoute && !protocols.some(connectsAll)) return undefined;
   const announced = announcing.find((protocol) => connected.includes(protocol));
   return announced ?? (hasRoute || isOnLink ? undefined : connected[0]) ?? (hasRoute ? undefined : announcing[0]);
 }
@@ -491,8 +503,8 @@ function addBgpSettings(scope: Resolver, stated: Stated, domain: BgpDomain): Bgp
     });
   if (!sessions[0]) return domain;
   const read = createSettingReader(scope, stated, sessions);
-  // An import runs with the first director's timers, and its test reports another hold time.
-  const followsFirst = scope.raw.from_files && !ownRouters[0] && !(stated['hold'] ?? stated['keepalive']);
+  // Generated routers follow the first director's timers, and the test reports another hold time.
+  const followsFirst = !ownRouters[0] && !(stated['hold'] ?? stated['keepalive']);
   const readTimer = createSettingReader(scope, stated, followsFirst ? sessions.slice(0, 1) : sessions);
   const minOf = (ends: (typeof sessions)[number]['ends'], key: 'holdTimeMs' | 'keepaliveMs') =>
     Math.min(...ends.map((end) => end[key]));

@@ -99,9 +99,6 @@ export const labFileSchema = mappingSchema('a lab: lab, segments, nodes', {
     /^[a-z][a-z0-9-]{0,40}$/,
   ),
   source: z.string(expecting('a string')).describe('Source of the topology').optional(),
-  from_files: booleanSchema(
-    "Derive the services, VRRP instances and default scenario from the directors' files, and supply what those need. Values in this file are then assertions (default: true with `haproxy`, `nginx`, `ipvsadm` or `backup_of`, or if every director has `keepalived` and this file has no `vrrp`, `scenario` or service with a mode)",
-  ).optional(),
   inputs: oneOrMore(
     pathSchema('A file'),
     'a path',
@@ -144,11 +141,11 @@ export const labFileSchema = mappingSchema('a lab: lab, segments, nodes', {
   timeouts: timeoutsSchema.optional(),
   untested: listSchema(
     stringSchema(
-      'a service such as tcp 10.0.0.100:25, "tcp [fd00::100]:25" or fwm 7; or script NAME, backend NAME, instance NAME, include PATH, line FILE:LINE, route VIP, request METHOD URL, hung PROGRAM or firewall',
+      'a service such as tcp 10.0.0.100:25, "tcp [fd00::100]:25" or fwm 7; or script NAME, backend NAME, instance NAME, address VIP, include PATH, line FILE:LINE, route VIP, request METHOD URL, hung PROGRAM or firewall',
       'A service',
       (v) =>
         parseTableEntryKey(v) !== undefined ||
-        /^firewall$|^(script|instance|snat|backend|hung|include|line|route|request) \S/.test(v),
+        /^firewall$|^(script|instance|address|snat|backend|hung|include|line|route|request) \S/.test(v),
     ),
     'a list of virtual services: [tcp 10.0.0.100:25, fwm 7]',
     'service',
@@ -180,7 +177,9 @@ export const labFileSchema = mappingSchema('a lab: lab, segments, nodes', {
     'The services do not work until you or the scenario set them up, so `lab up` and `lab test` do not require responses at the start',
   ).optional(),
   scenario: arraySchema('a list of steps', stepSchema)
-    .describe('Steps of `lab test` (default: a `contract` step for every service, or else for every VRRP instance)')
+    .describe(
+      "Steps of `lab test` (default: a `contract` step for every service, or else for every VRRP instance, and the faults that the nodes' files should survive)",
+    )
     .optional(),
 }).meta({
   title: 'lvslab lab file',

@@ -250,7 +250,7 @@ export const nodeSchema = mappingSchema('a node: { kind: ..., SEGMENT: ADDRESS }
   firewall: oneOrMore(
     pathSchema('A file'),
     'a path',
-    'The output of iptables-save, ip6tables-save, `nft list ruleset` or `ipset save`. The node loads these rules when it starts. Implies `from_files`',
+    'The output of iptables-save, ip6tables-save, `nft list ruleset` or `ipset save`. The node loads these rules when it starts',
   ).optional(),
   haproxy: oneOrMore(
     pathSchema('A file'),
@@ -273,7 +273,7 @@ export const nodeSchema = mappingSchema('a node: { kind: ..., SEGMENT: ADDRESS }
     /^\w[\w.-]*$/,
   ).optional(),
   config_test: booleanSchema(
-    'Refuse to start if keepalived would skip a part of its configuration (default true). Otherwise it runs as in production, and `configuration.clean` fails',
+    'Refuse to start if keepalived would skip a part of its configuration (default: true if this file declares a service with `mode` and `reals`, or a whole VRRP instance). Otherwise it runs as in production, and `configuration.clean` fails',
   ).optional(),
   carrier: booleanSchema(
     'Interfaces lose their carrier when a link is cut (default: only if VRRP tracks an interface or has a sync group). Virtio ports never do',

@@ -78,3 +78,13 @@ export function createNodeFileSource(
     describeMissing: (path) => `the lab does not provide ${path} to the node`,
   };
 }
+
+/** Reads from the first source what that has, and all else from the second. */
+export function combineFileSources(first: ConfigFileSource, second: ConfigFileSource): ConfigFileSource {
+  const select = (path: string) => (first.find(path).length > 0 ? first : second);
+  return {
+    find: (path) => select(path).find(path),
+    read: (file) => select(file.originalPath).read(file),
+    describeMissing: second.describeMissing,
+  };
+}

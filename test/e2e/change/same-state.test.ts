@@ -83,7 +83,7 @@ function writeLabFolder(path: string, files: Files, scenario?: readonly object[]
     client: { kind: 'client', lan: '10.0.0.48' },
     lb1: { kind: 'director', lan: '10.0.0.11', [program]: `./${mainFile}` },
   };
-  const lab = { lab: LAB, from_files: true, segments: { lan: '10.0.0.0/24' }, nodes, scenario };
+  const lab = { lab: LAB, segments: { lan: '10.0.0.0/24' }, nodes, scenario };
   writeVersion(path, { ...files, 'lab.yaml': JSON.stringify(lab) });
   return join(path, 'lab.yaml');
 }

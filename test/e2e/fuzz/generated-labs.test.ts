@@ -4,7 +4,6 @@ import * as fc from 'fast-check';
 import { afterAll, describe, expect, it } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { generateLab } from '../../../bench/generated-labs/lab.mjs';
-import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { labFileSchema } from '../../../src/config/schema/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
@@ -13,6 +12,7 @@ import { listLabContainerNames, setUpLabSuite } from '../../support/docker.ts';
 import { arbitraryKeepalivedConf } from '../../support/keepalived-arbitrary.ts';
 import { arbitraryMutation } from '../../support/lab-arbitrary.ts';
 import { NO_FILES } from '../../support/lab-fixtures.ts';
+import { resolveLab } from '../../support/resolve-lab.ts';
 
 const folder = setUpLabSuite('any-lab', (name) => name === 'anylab');
 afterAll(async () => {

@@ -29,7 +29,7 @@ it('accepts unchanged files, whatever options and containers the lab was started
   const lab = { ...withContainers(running, { client: 'abc' }), labels: { a: 'b' } };
   expect(reloadRunningLab(lab, emit)).toEqual(lab);
   expect(emit).not.toHaveBeenCalled();
-  expect(JSON.stringify(redactLab(lab))).not.toContain(folder);
+  expect(JSON.stringify(redactLab(lab))).not.toContain(join(folder, 'lab.yaml'));
 });
 
 it('returns an edited scenario', () => {

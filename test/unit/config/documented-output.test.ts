@@ -2,11 +2,11 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
-import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import { formatDiagnostic } from '../../../src/core/errors/diagnostic.ts';
 import { fail, ok } from '../../../src/core/errors/result.ts';
 import { DRIVERS, type DriverName } from '../../../src/core/model/keywords.ts';
+import { resolveLab } from '../../support/resolve-lab.ts';
 
 const FILES: Readonly<Record<string, Buffer>> = {
   'table.txt': Buffer.from('TCP  10.0.0.100:80 rr\n  -> 192.168.100.2:80  FullNat 1  0  0\n'),

@@ -1,7 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { buildNodeConfig } from '../../../src/cluster/provision/build-node-config.ts';
-import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import { ok } from '../../../src/core/errors/result.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
@@ -12,6 +11,7 @@ import { buildPreferenceCommands, buildVipCommands } from '../../../src/deploy/f
 import { readFileText } from '../../../src/nodes/base/node-config.ts';
 import { frr } from '../../../src/programs/frr/index.ts';
 import { readFrrConf } from '../../../src/programs/frr/read-frr-conf.ts';
+import { resolveLab } from '../../support/resolve-lab.ts';
 import { parseText } from '../../support/syntax.ts';
 
 const VIP = '198.51.100.7';
@@ -233,7 +233,6 @@ it.each<[Design, RegExp]>([
     /bfd is none for lb1 according to the routing files, but 3 × 300 ms here/,
   ],
   [{ ...bgpPair(), sections: section('graceful_restart: 9s') }, /graceful_restart is none for lb1/],
-  [bgpPair('', 'timers bgp 1 3'), /hold is 3000 ms for lb2 .* but 180000 ms for lb1/],
   [{ ...bgpPair(), lb2: 'hostname lb2' }, /no routing file connects "lb2" to a switch/],
   [bgpPair('router isis x'), /lb1:6: "router isis x" needs a daemon/],
   [bgpPair('neighbor eth0 interface v6only remote-as external'), /link-local addresses/],
@@ -249,3 +248,8 @@ it.each<[Design, RegExp]>([
   [{ route: '[172.20.0.2, 10.9.9.9]' }, /10.9.9.9 is not on any subnet/],
   [{ route: '{ via: [10.20.0.2], bfd: {} }' }, /bfd needs a host route/],
 ])('rejects design %#', (design, message) => expect(() => load(design)).toThrow(message));
+
+it('fails files.match if the directors have different hold times', () =>
+  expect(load(bgpPair('', 'timers bgp 1 3')).findings).toMatchObject([
+    { id: 'files.match', subject: 'BGP hold time', verdict: 'failed' },
+  ]));

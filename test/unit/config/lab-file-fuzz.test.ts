@@ -3,7 +3,6 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { buildNodeFiles } from '../../../src/cluster/provision/files.ts';
-import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { labFileSchema } from '../../../src/config/schema/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import type { Diagnostic } from '../../../src/core/errors/diagnostic.ts';
@@ -15,6 +14,7 @@ import { buildGraph } from '../../../src/report/graph/graph.ts';
 import { renderGraphText } from '../../../src/report/graph/text.ts';
 import { buildLinkBatch } from '../../../src/runtime/fabric/wiring.ts';
 import { arbitraryFromSchema, arbitraryMutation } from '../../support/lab-arbitrary.ts';
+import { resolveLab } from '../../support/resolve-lab.ts';
 
 /** The last entry of a truncated error list. It has no location. */
 const TRUNCATION_NOTICE = /^\d+ more errors? not shown$/;

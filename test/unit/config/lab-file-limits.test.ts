@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { LAB_FILE_LIMITS, parseLabSource } from '../../../src/config/source.ts';
 import { formatDiagnostic } from '../../../src/core/errors/diagnostic.ts';
 import { NO_FILES } from '../../support/lab-fixtures.ts';
+import { resolveLab } from '../../support/resolve-lab.ts';
 
 /** Returns all errors in a lab file. bench/validation.mjs reports how long these inputs take. */
 function validate(text: string): readonly string[] {

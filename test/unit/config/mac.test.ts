@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import { listLabNames } from '../../../src/config/discovery.ts';
 import { readLab } from '../../../src/config/read.ts';
-import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import { formatDiagnostic } from '../../../src/core/errors/diagnostic.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { NO_FILES } from '../../support/lab-fixtures.ts';
+import { resolveLab } from '../../support/resolve-lab.ts';
 
 function labFromObject(file: object): Lab {
   const source = parseLabSource('lab.yaml', Buffer.from(JSON.stringify(file)));

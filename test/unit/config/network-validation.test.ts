@@ -1,10 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import { getDeviceNameConflict } from '../../../src/nodes/kernels/device-names.ts';
 import { kernels } from '../../../src/nodes/kernels/index.ts';
 import { collectLabErrors, NO_FILES } from '../../support/lab-fixtures.ts';
+import { resolveLab } from '../../support/resolve-lab.ts';
 import { editValidLab, errorsAfterEdit, VALID_LAB_YAML } from '../../support/validation-fixtures.ts';
 
 const NODE = '  rs: { kind: realserver, lan: [10.0.0.2, "fd00::2"], bare: none }';

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { buildNodeFiles } from '../../../src/cluster/provision/files.ts';
 import { readLab } from '../../../src/config/read.ts';
-import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { labFileSchema } from '../../../src/config/schema/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import { formatDiagnostic } from '../../../src/core/errors/diagnostic.ts';
@@ -13,6 +12,7 @@ import { kernels } from '../../../src/nodes/kernels/index.ts';
 import { writeTempFiles } from '../../support/import-fixtures.ts';
 import { renderInstance, renderPair } from '../../support/keepalived-configs.ts';
 import { listOptionalKeys } from '../../support/optional-keys.ts';
+import { resolveLab } from '../../support/resolve-lab.ts';
 
 /** YAML fragments to insert into a base lab that has every section. */
 interface LabFragments {
@@ -665,7 +665,6 @@ const MODEL_CASES: Readonly<Record<string, KeyCase>> = {
 
 /** For each key that has its effect when the directors' files are read: the keys of lb2 and of the lab, with it. */
 const DERIVED_CASES: Readonly<Record<string, readonly [director: string, lab?: string]>> = {
-  from_files: ['keepalived: b.conf', 'from_files: false'],
   proxy_process: ['keepalived: b.conf, nginx: nginx.conf', 'proxy_process: l4lb'],
   inputs: ['keepalived: b.conf, haproxy: haproxy.cfg', 'inputs: [lua/a.lua]'],
   'nodes.*.firewall': ['keepalived: b.conf, firewall: rules.v4'],

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
 import { IPVS_DIALECT } from '../../../src/programs/ipvs/dialect.ts';
 import { buildKeepalivedSetup, KEEPALIVED_CONF } from '../../../src/programs/keepalived/conf.ts';
 import { collectLabErrors, NO_FILES } from '../../support/lab-fixtures.ts';
+import { resolveLab } from '../../support/resolve-lab.ts';
 import { editValidLab, errorsAfterEdit, VALID_LAB_YAML } from '../../support/validation-fixtures.ts';
 
 const SERVICE = 'mode: nat, reals: { rs: 1 } }';

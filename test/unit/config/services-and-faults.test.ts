@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import { fail } from '../../../src/core/errors/result.ts';
 import { listServices } from '../../../src/core/model/lookup.ts';
 import { collectLabErrors, labFromYaml } from '../../support/lab-fixtures.ts';
+import { resolveLab } from '../../support/resolve-lab.ts';
 
 const render = ({ proxy = 'port: 81', step = 'contract: web', more = '' }) => `lab: x
 segments: { lan: 10.0.0.0/24 }

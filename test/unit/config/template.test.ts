@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
-import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import {
   type LabTemplate,
@@ -19,6 +18,7 @@ import { buildGraph } from '../../../src/report/graph/graph.ts';
 import { renderGraphSvg } from '../../../src/report/graph/svg.ts';
 import { renderGraphMermaid, renderGraphText } from '../../../src/report/graph/text.ts';
 import { NO_FILES } from '../../support/lab-fixtures.ts';
+import { resolveLab } from '../../support/resolve-lab.ts';
 
 function parseYaml(text: string): Lab {
   const source = parseLabSource('lab.yaml', Buffer.from(text));

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 import { buildMeasurementStep } from '../../../src/app/library/measurement.ts';
-import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getEgressLinkOrFirst, getNode, getService, getServiceClients } from '../../../src/core/model/lookup.ts';
@@ -8,6 +7,7 @@ import { findReturnPathDirectors, getClientSourceAddress } from '../../../src/co
 import { buildGraph } from '../../../src/report/graph/graph.ts';
 import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
 import { NO_FILES } from '../../support/lab-fixtures.ts';
+import { resolveLab } from '../../support/resolve-lab.ts';
 
 function parseYaml(text: string): Lab {
   const source = parseLabSource('lab.yaml', Buffer.from(text));

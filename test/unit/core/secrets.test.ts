@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import { fail } from '../../../src/core/errors/result.ts';
 import { createRedactingSink, encodePcap } from '../../../src/core/net/pcap.ts';
 import { redactFrame } from '../../../src/core/net/redact-frame.ts';
 import { Redactor } from '../../../src/core/text/secrets.ts';
 import { tryImportFixture } from '../../support/import-fixtures.ts';
+import { resolveLab } from '../../support/resolve-lab.ts';
 
 const SECRET = 'Zq7xKw9mLong';
 

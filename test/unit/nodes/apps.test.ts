@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import { buildServersConfig } from '../../../src/cluster/provision/build-node-config.ts';
-import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
 import { serverDefinitions } from '../../../src/nodes/apps/index.ts';
 import { collectLabErrors, NO_FILES } from '../../support/lab-fixtures.ts';
+import { resolveLab } from '../../support/resolve-lab.ts';
 
 /** A lab file with the given services on one real server. */
 const withServices = (services: readonly string[]) => `lab: x

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
-import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import { formatDiagnostic } from '../../../src/core/errors/diagnostic.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
@@ -12,6 +11,7 @@ import { ipvs } from '../../../src/programs/ipvs/driver.ts';
 import { KEEPALIVED_CONF } from '../../../src/programs/keepalived/conf.ts';
 import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
 import { collectLabErrors, NO_FILES } from '../../support/lab-fixtures.ts';
+import { resolveLab } from '../../support/resolve-lab.ts';
 
 /** A lab whose director, lb, has these SNAT rules. */
 function labYaml(rules: string, driver = 'dpvs', extra = ''): string {

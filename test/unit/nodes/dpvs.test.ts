@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
-import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import type { Diagnostic } from '../../../src/core/errors/diagnostic.ts';
 import { formatDiagnostic } from '../../../src/core/errors/diagnostic.ts';
@@ -14,6 +13,7 @@ import { buildDpvsSetupCommands } from '../../../src/programs/dpvs/services.ts';
 import { getDriver } from '../../../src/programs/drivers/index.ts';
 import { KEEPALIVED_CONF } from '../../../src/programs/keepalived/conf.ts';
 import { collectLabErrors, NO_FILES } from '../../support/lab-fixtures.ts';
+import { resolveLab } from '../../support/resolve-lab.ts';
 
 function unwrapLab(result: Result<Lab, readonly Diagnostic[]>): Lab {
   if (!result.ok) throw new Error(result.error.map(formatDiagnostic).join('\n'));

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 import { buildNodeConfig } from '../../../src/cluster/provision/build-node-config.ts';
-import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import {
@@ -25,6 +24,7 @@ import { ipvs } from '../../../src/programs/ipvs/driver.ts';
 import { renderKeepalivedConf } from '../../../src/programs/keepalived/conf.ts';
 import { findMatchedEntry } from '../../../src/verify/checks/configuration/table.ts';
 import { collectLabErrors, NO_FILES } from '../../support/lab-fixtures.ts';
+import { resolveLab } from '../../support/resolve-lab.ts';
 
 const REAL_SERVERS = 'reals: { rs1: 1, rs2: 1 }';
 const labHeader = (lb = '', rs = '') => `lab: x

@@ -1,7 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
-import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
@@ -13,6 +12,7 @@ import { buildDpvsSetupCommands } from '../../../src/programs/dpvs/services.ts';
 import type { Engine } from '../../../src/runtime/engine/engine.ts';
 import { useFakeDpvsBuild } from '../../support/fake-dpvs-build.ts';
 import { collectLabErrors, NO_FILES } from '../../support/lab-fixtures.ts';
+import { resolveLab } from '../../support/resolve-lab.ts';
 
 function loadDpvsLab(name: string): Lab {
   const lab = readLab(`labs/${name}/lab.yaml`, { driver: 'dpvs' });

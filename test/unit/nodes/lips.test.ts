@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest';
-import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import { formatDiagnostic } from '../../../src/core/errors/diagnostic.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
@@ -10,6 +9,7 @@ import { ipvs } from '../../../src/programs/ipvs/driver.ts';
 import { KEEPALIVED_CONF } from '../../../src/programs/keepalived/conf.ts';
 import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
 import { collectLabErrors, NO_FILES } from '../../support/lab-fixtures.ts';
+import { resolveLab } from '../../support/resolve-lab.ts';
 
 const FNAT = 'port: 80, mode: fnat, health: { tcp: 3s, interval: 3s }';
 

@@ -5,12 +5,12 @@ import { basename, dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { buildNodeFiles } from '../../../src/cluster/provision/files.ts';
-import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import { ok } from '../../../src/core/errors/result.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { shellCommand, userShellCommand } from '../../../src/core/util/shell.ts';
 import { kernels } from '../../../src/nodes/kernels/index.ts';
+import { resolveLab } from '../../support/resolve-lab.ts';
 
 /** A lab file with placeholders for every user-controlled string. */
 const LAB_TEMPLATE = `lab: NAME

@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest';
-import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import { formatDiagnostic } from '../../../src/core/errors/diagnostic.ts';
 import { getNode, getNodeMacs, getService } from '../../../src/core/model/lookup.ts';
@@ -16,6 +15,7 @@ import { planStep } from '../../../src/verify/steps/plan.ts';
 import { collectLabErrors, labFromYaml } from '../../support/lab-fixtures.ts';
 import { getPhases } from '../../support/phases.ts';
 import { buildRecording, tableEntry } from '../../support/recording.ts';
+import { resolveLab } from '../../support/resolve-lab.ts';
 
 const labYaml = (serviceKeys = ', suspend: true') => `lab: x
 segments: { lan: 10.0.0.0/24 }

@@ -6,7 +6,6 @@ import {
   predictFailovers,
 } from '../../../src/cluster/faults/failovers.ts';
 import { parseFault } from '../../../src/cluster/faults/parse.ts';
-import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode, requireDefined } from '../../../src/core/model/lookup.ts';
@@ -18,6 +17,7 @@ import { getPreemptionBudget, getServiceRecoveryBudget } from '../../../src/veri
 import { getOutageBudget } from '../../../src/verify/prediction/damage.ts';
 import { collectLabErrors, NO_FILES } from '../../support/lab-fixtures.ts';
 import { getPhases } from '../../support/phases.ts';
+import { resolveLab } from '../../support/resolve-lab.ts';
 
 const labYaml = (priorities: string, extra = '', step = '') => `lab: equal
 segments: { lan: 10.20.0.0/24 }

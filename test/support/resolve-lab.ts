@@ -1,0 +1,34 @@
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { loadLab } from '../../src/config/derive/derive.ts';
+import type { LabOverrides, ReferencedFileReader } from '../../src/config/resolve/resolver.ts';
+import type { LabSource } from '../../src/config/source.ts';
+import type { Diagnostic } from '../../src/core/errors/diagnostic.ts';
+import { ok, type Result } from '../../src/core/errors/result.ts';
+import type { Lab } from '../../src/core/model/lab.ts';
+
+/** Loads a lab whose files come from a function. The programs' files are in a temporary folder while it loads. */
+export function resolveLab(
+  source: LabSource,
+  readFile: ReferencedFileReader,
+  overrides?: LabOverrides,
+): Result<Lab, readonly Diagnostic[]> {
+  let folder: string | undefined;
+  const locate = (name: string) => {
+    const file = readFile(name, false);
+    if (!file.ok) return file;
+    folder ??= mkdtempSync(join(tmpdir(), 'lvslab-files-'));
+    const path = join(folder, name.replaceAll(/[^\w/.-]|\.\./g, '_').replace(/[/.]*$/, '') || 'file');
+    mkdirSync(dirname(path), { recursive: true });
+    writeFileSync(path, file.value.bytes);
+    return ok(path);
+  };
+  try {
+    const access = { folder: '', locate, locateInput: locate, createReader: () => readFile, allowOutside: false };
+    const result = loadLab(source, access, overrides);
+    return result.ok ? ok(result.value.lab) : result;
+  } finally {
+    if (folder !== undefined) rmSync(folder, { recursive: true });
+  }
+}
