@@ -2,10 +2,12 @@ import { setMaxListeners } from 'node:events';
 import { getErrorMessage } from '../core/errors/failure.ts';
 import { ObservationError } from '../core/errors/observation-error.ts';
 import type { Lab } from '../core/model/lab.ts';
-import { getHostName } from '../core/model/lookup.ts';
+import { getHostName, getNode } from '../core/model/lookup.ts';
 import { minBootTimeoutMs } from '../core/model/node.ts';
 import { raceWithAbort } from '../core/util/abort.ts';
 import type { Clock } from '../core/util/clock.ts';
+import type { BalancerAdmin } from '../programs/drivers/driver.ts';
+import { getDriver } from '../programs/drivers/index.ts';
 import {
   CommandLimitError,
   type ContainerExecResult,
@@ -231,6 +233,12 @@ export class LabExecutor {
       return !commands.flat().some((command) => command.includes(CHANGE_MARKER));
     };
     return waitFor(this, areFinished, { timeoutMs, intervalMs: 50 });
+  }
+
+  /** Returns the interface to a director's load balancer. */
+  getAdmin(director: string): BalancerAdmin {
+    const node = getNode(this.lab, director);
+    return getDriver(node).createAdmin((command) => this.run(director, command), node);
   }
 }
 

@@ -15,7 +15,7 @@ import { scriptCommand } from '../core/util/shell.ts';
 import { getImageTag, isCustomImage, NODE_IMAGE } from '../nodes/images/images.ts';
 import { HOST_KERNEL, kernels } from '../nodes/kernels/index.ts';
 import { getDriver } from '../programs/drivers/index.ts';
-import { restoreSourcePaths } from '../programs/keepalived/source-paths.ts';
+import { restoreSourcePaths } from '../programs/source-paths.ts';
 import type { ContainerSpec, Engine } from '../runtime/engine/engine.ts';
 import { DOCTOR_HINT, hasHttpStatus, ignoreHttpStatus } from '../runtime/engine/engine-error.ts';
 import { APPLICATION_KIND, getApplicationName, getContainerName, packLab } from '../runtime/engine/labels.ts';

@@ -1,4 +1,4 @@
-import { getByName } from '../core/model/lookup.ts';
+import { getByName, requireDefined } from '../core/model/lookup.ts';
 import type { LabNode, UserFile } from '../core/model/node.ts';
 import { bird } from './bird/index.ts';
 import { type Reloader, replaceWorkers } from './common/reloader.ts';
@@ -22,6 +22,11 @@ export function detectProgram(text: string): Program | undefined {
 }
 export function getProgram(name: string): Program {
   return getByName(PROGRAMS, 'program', name);
+}
+
+/** Returns where a node has the main file of a program that has a syntax. */
+export function getMainPath(name: string): string {
+  return requireDefined(getProgram(name).path, `main file of ${name}`);
 }
 
 /** Returns the statements of the user's files for a program on a node. Empty if it has no syntax, or the node no such file. */

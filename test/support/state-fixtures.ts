@@ -1,6 +1,6 @@
 /** A lab with one director and two real servers, and states of its table and health checkers. */
+import type { CheckerStatus } from '../../src/programs/drivers/checkers.ts';
 import type { ServiceTable, TableRealServer, TableService } from '../../src/programs/drivers/table-entry.ts';
-import type { CheckerStatus } from '../../src/programs/keepalived/checker-dump.ts';
 import { labFromYaml } from './lab-fixtures.ts';
 
 export const twoServerLab = (step: string, serviceKeys = '') =>

@@ -12,7 +12,6 @@ import { LabExecutor } from '../../deploy/lab-executor.ts';
 import { takeDown } from '../../deploy/lifecycle.ts';
 import { requireSavedWork } from '../../deploy/machines/unsaved.ts';
 import { inspectDeployment, requireNodeContainer, requireRunningLab } from '../../deploy/observe.ts';
-import { getDriver } from '../../programs/drivers/index.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { forEachLine } from '../../runtime/engine/line-reader.ts';
 import { waitForFirstResponses } from '../../verify/actions/first-response.ts';
@@ -74,7 +73,7 @@ export const uiActions: ActionHandlers = {
     if (!service || !realServer) throw new Error(`${node} is not a real server of service ${name}`);
     const running = getDirectors(executor.lab).filter((d) => executor.running.nodes.get(d.name)?.running);
     const updates = running.map((director) => {
-      const admin = getDriver(director).createAdmin((command) => executor.run(director.name, command), director);
+      const admin = executor.getAdmin(director.name);
       const command = admin.setWeight(service, realServer, weight);
       const undo = admin.restoreWeight(service, realServer, realServer.weight);
       const change = createCommandChange(`weight of ${node} in ${name} on ${director.name}`, director.name, undo);

@@ -9,7 +9,6 @@ import { getAdvertSegments } from '../../core/model/vrrp.ts';
 import { describeJournalEntry, FOLLOW_JOURNAL_COMMAND, readJournal } from '../../deploy/changes.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
 import { includesAddress } from '../../nodes/base/devices.ts';
-import { getDriver } from '../../programs/drivers/index.ts';
 import type { InstanceMasters, LabMoment, NodeStatus, Timeline } from '../../report/page/data.ts';
 import { toServiceViews } from '../../report/page/tables.ts';
 import { buildTimeline } from '../../report/page/timeline.ts';
@@ -185,7 +184,7 @@ export class LiveRecorder extends Recorder {
     const vips = this.#unmanagedVips;
     for (const director of vips[0] ? getDirectors(this.running.lab) : [])
       this.#read(director, async () => {
-        const admin = getDriver(director).createAdmin((command) => this.run(director.name, command), director);
+        const admin = this.getAdmin(director.name);
         const addresses = await admin.listAddresses();
         const absentVips = vips.filter((vip) => !includesAddress(addresses, vip));
         this.#absentVips.set(director.name, absentVips);

@@ -11,7 +11,7 @@ import {
 import type { LabNode } from '../../core/model/node.ts';
 import { getRoutingDaemon, isBgp, isStatic, type RoutingDomain } from '../../core/model/routing-protocols.ts';
 import type { Service, VirtualService } from '../../core/model/service.ts';
-import { type Fault, KERNEL_PROGRAM } from '../../core/model/step.ts';
+import { type Fault, KEEPALIVED, KERNEL_PROGRAM } from '../../core/model/step.ts';
 import {
   getAdvertSegments,
   getMasterDownBudget,
@@ -24,7 +24,6 @@ import { parseDuration } from '../../core/net/duration.ts';
 import type { DataPlane } from '../../programs/drivers/driver.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import { runsFrr } from '../../programs/frr/domain.ts';
-import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 import { hasKernelRequirements } from '../provision/kernel-requirements.ts';
 import {
   type AdvertEffect,

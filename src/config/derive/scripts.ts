@@ -11,13 +11,14 @@ import {
 } from '../../cluster/stand-ins.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
+import { KEEPALIVED } from '../../core/model/step.ts';
 import type { Doubt, FileFinding, Supply, UserScript } from '../../core/model/user-files.ts';
 import { groupBy } from '../../core/util/lists.ts';
 import { createFile, readFileText } from '../../nodes/base/node-config.ts';
 import { resolveProgramOverride } from '../../nodes/images/custom-build.ts';
 import { type ConfigFolder, toUserFile } from '../../programs/common/config-folder.ts';
 import { getScriptPath, stripLaunchers } from '../../programs/common/statements.ts';
-import { KEEPALIVED, KEEPALIVED_CONF } from '../../programs/keepalived/conf.ts';
+import { KEEPALIVED_CONF } from '../../programs/keepalived/conf.ts';
 import type {
   RealServerConfig,
   ReferencedProgram,

@@ -26,6 +26,7 @@ import {
   type Fault,
   type FaultStep,
   isSelected,
+  KEEPALIVED,
   type Load,
   type ServiceSelection,
   type Step,
@@ -41,7 +42,6 @@ import { findLoadProblem } from '../../nodes/apps/load.ts';
 import { toUserFile } from '../../programs/common/config-folder.ts';
 import { getDriversOrDefault } from '../../programs/drivers/index.ts';
 import { KEEPALIVED_BUILDS } from '../../programs/keepalived/builds.ts';
-import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 import type { RawLab } from '../schema/lab.ts';
 import type { RawStep } from '../schema/step.ts';
 import type { YamlPath } from '../source.ts';

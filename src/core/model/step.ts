@@ -37,6 +37,9 @@ export interface Fault {
 /** The program name that refers to a node's guest kernel, which runs as a process in its container. */
 export const KERNEL_PROGRAM = 'kernel';
 
+/** The program that runs VRRP and the health checks on a director, with every driver. */
+export const KEEPALIVED = 'keepalived';
+
 /** HTTP requests that wrk sends from a client, on connections that stay open. */
 export interface Load {
   /** The total rate. Each connection waits for its response, so a slow service gets less. */

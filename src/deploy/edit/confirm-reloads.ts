@@ -7,7 +7,7 @@ import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
 import { getNode } from '../../core/model/lookup.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import { getReloader } from '../../programs/index.ts';
-import { restoreSourcePaths } from '../../programs/keepalived/source-paths.ts';
+import { restoreSourcePaths } from '../../programs/source-paths.ts';
 import { readContainerLog } from '../../runtime/engine/streams.ts';
 import type { LabExecutor } from '../lab-executor.ts';
 import { findUnapplied, getNodeVersion, type Reload, restartPrograms } from '../reload.ts';

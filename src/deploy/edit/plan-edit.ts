@@ -12,10 +12,8 @@ import { formatList } from '../../core/text/format.ts';
 import { type NodeFile, readFileText } from '../../nodes/base/node-config.ts';
 import { getImageTag } from '../../nodes/images/images.ts';
 import { HOST_KERNEL, kernels } from '../../nodes/kernels/index.ts';
-import { findProgramByProcess } from '../../programs/index.ts';
-import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
-import { explainInexactReload } from '../../programs/keepalived/hooks.ts';
-import { restoreSourcePaths } from '../../programs/keepalived/source-paths.ts';
+import { findProgramByProcess, getReloader } from '../../programs/index.ts';
+import { restoreSourcePaths } from '../../programs/source-paths.ts';
 import { getNodeRequirements } from '../containers.ts';
 import { getNodeImage } from '../kernels/choose-kernels.ts';
 import type { KernelsByNode, RunningLab } from '../lab-state.ts';
@@ -274,9 +272,10 @@ function explainInexactUpdate(before: RenderedNode, after: RenderedNode, update:
       if (!diffNetworkFile(readFileText(oldFile), readFileText(file))) return 'a part of its network setup is gone';
     } else if (!findReader(path, after, before) && !isUnder(path, PASSIVE_PATHS)) return `${path} has changed`;
   }
-  const reloadsKeepalived = update.programs.some(({ name }) => name === KEEPALIVED);
-  const inexactReload = reloadsKeepalived && explainInexactReload(before, after);
-  if (inexactReload) return inexactReload;
+  for (const { name } of update.programs) {
+    const reason = getReloader(name).explainInexact?.({ old: before, new: after });
+    if (reason) return reason;
+  }
   // The files are validated before the network changes.
   return node.kind !== 'director' && update.network['ip.batch'] && paths.some((path) => path in node.files)
     ? 'its files may need its new addresses'

@@ -42,7 +42,6 @@ import {
   buildPreferenceCommands,
   buildVipCommands,
   configureFrr,
-  createAdmin,
   disconnectNode,
   findDrainObstacle,
   findRoutingObstacle,
@@ -405,13 +404,13 @@ export function buildRandomDrop(percentage: string): string {
 }
 
 function runAdminCommand(executor: LabExecutor, node: string, build: (admin: BalancerAdmin) => readonly string[]) {
-  return executor.runTimed(node, build(createAdmin(executor, node)));
+  return executor.runTimed(node, build(executor.getAdmin(node)));
 }
 
 /** Returns whether a director has a VRRP address. A director that is also a real server always has it on lo. */
 async function hasVrrpAddress(executor: LabExecutor, node: string, vip: string): Promise<boolean> {
   if (!executor.running.nodes.get(node)?.running) return false;
-  const addresses = await createAdmin(executor, node).listAddresses();
+  const addresses = await executor.getAdmin(node).listAddresses();
   const linkAddresses = addresses.filter((a) => a.interface !== 'lo');
   return includesAddress(linkAddresses, vip);
 }

@@ -8,7 +8,6 @@ import type { Fault } from '../../core/model/step.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
 import { getServiceProgram } from '../../nodes/apps/index.ts';
 import type { BalancerAdmin } from '../../programs/drivers/driver.ts';
-import { getDriver } from '../../programs/drivers/index.ts';
 import { findRealServerRow, findTableEntry } from '../../programs/drivers/table-entry.ts';
 import { hasHttpStatus } from '../../runtime/engine/engine-error.ts';
 import { getFabricPorts } from '../../runtime/fabric/wiring.ts';
@@ -192,12 +191,6 @@ export function findServerMemberships(lab: Lab, node: string) {
   );
 }
 
-/** Returns the interface to a director's load balancer. */
-export function createAdmin(executor: LabExecutor, director: string): BalancerAdmin {
-  const node = getNode(executor.lab, director);
-  return getDriver(node).createAdmin((command) => executor.run(director, command), node);
-}
-
 function listRunningDirectors({ lab, running }: LabExecutor): readonly string[] {
   return getDirectors(lab).flatMap(({ name }) => (running.nodes.get(name)?.running ? name : []));
 }
@@ -205,9 +198,7 @@ function listRunningDirectors({ lab, running }: LabExecutor): readonly string[] 
 /** Returns why draining a real server would change nothing. */
 export async function findDrainObstacle(executor: LabExecutor, node: string): Promise<string | undefined> {
   if (!findServerMemberships(executor.lab, node)[0]) return undefined;
-  const tables = await Promise.all(
-    listRunningDirectors(executor).map((name) => createAdmin(executor, name).readTable()),
-  );
+  const tables = await Promise.all(listRunningDirectors(executor).map((name) => executor.getAdmin(name).readTable()));
   const rows = tables.flatMap((table) =>
     findServerMemberships(executor.lab, node).flatMap(({ service, realServer }) => {
       const entry = findTableEntry(table, service)?.entry;
@@ -226,7 +217,7 @@ export async function updateServerWeight(
 ): Promise<TimestampUs> {
   const timestampsUs: TimestampUs[] = [];
   const update = async (director: string) => {
-    const admin = createAdmin(executor, director);
+    const admin = executor.getAdmin(director);
     const table = await admin.readTable();
     for (const membership of findServerMemberships(executor.lab, node)) {
       const service = findTableEntry(table, membership.service)?.service ?? membership.service;

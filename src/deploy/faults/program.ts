@@ -1,10 +1,9 @@
 import { faultDefinitions } from '../../cluster/faults/definitions.ts';
 import { describeFaultTarget, type TimestampUs, targetsEntireNode } from '../../cluster/faults/fault.ts';
 import { getNode } from '../../core/model/lookup.ts';
-import { type Fault, KERNEL_PROGRAM } from '../../core/model/step.ts';
+import { type Fault, KEEPALIVED, KERNEL_PROGRAM } from '../../core/model/step.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
 import { HOST_KERNEL, kernels } from '../../nodes/kernels/index.ts';
-import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 import { type LabExecutor, ObservationError } from '../lab-executor.ts';
 import { getRunningKernels } from '../reconcile.ts';
 import { waitFor } from '../wait.ts';

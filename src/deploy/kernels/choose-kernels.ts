@@ -11,6 +11,7 @@ import { KERNELS, type KernelChoice, type KernelName } from '../../core/model/ke
 import type { CustomBuilds, Lab } from '../../core/model/lab.ts';
 import { getByName, getNode } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import { KEEPALIVED } from '../../core/model/step.ts';
 import { DiskCache } from '../../core/util/disk-cache.ts';
 import {
   addMachine,
@@ -35,7 +36,6 @@ import {
   requiredHugePagesMb,
 } from '../../programs/drivers/index.ts';
 import { PROGRAM_BUILDS } from '../../programs/index.ts';
-import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 import type { ProgramBuilds } from '../../programs/program.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { hasHttpStatus } from '../../runtime/engine/engine-error.ts';

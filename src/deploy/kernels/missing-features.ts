@@ -6,11 +6,10 @@ import { environmentError } from '../../core/errors/failure.ts';
 import type { OptionalKernelFeature } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import { listStepFaults } from '../../core/model/step.ts';
+import { KEEPALIVED, listStepFaults } from '../../core/model/step.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { CUSTOMIZABLE_KERNEL } from '../../nodes/kernels/index.ts';
-import { getProgram, listOwnFiles } from '../../programs/index.ts';
-import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
+import { getMainPath, listOwnFiles } from '../../programs/index.ts';
 
 /** A request for a missing feature. */
 export interface FeatureRequest {
@@ -54,7 +53,7 @@ export function isOptionalFeature(lab: Lab, request: FeatureRequest): boolean {
   if (node?.isBlank) return SYSTEM_FEATURE.test(feature);
   if (!node || !mayFilterIgmp(lab, request)) return false;
   // A setup script or a fault can replace the generated file.
-  const hasOwnConf = (getProgram(KEEPALIVED).path ?? '') in listOwnFiles(node);
+  const hasOwnConf = getMainPath(KEEPALIVED) in listOwnFiles(node);
   return !hasOwnConf && !node.setup && !lab.scenario.flatMap(listStepFaults).some(({ configFile }) => configFile);
 }
 

@@ -44,3 +44,13 @@ export function listLineOrigins(lines: readonly string[], mainFile: string): rea
     return origin;
   });
 }
+
+/** Replaces positions such as `(FILE: Line 12)` in a message with those in the user's files, if the file at `path` is derived. */
+export function restoreLineNumbers(message: string, path: string, text: string): string {
+  if (!isDerivedConfig(text)) return message;
+  const origins = listLineOrigins(text.split('\n'), path);
+  return message.replaceAll(/\((?:[^()\n]+: )?Line (\d+)\)/g, (position, line) => {
+    const origin = origins[Number(line) - 1];
+    return origin ? `(${origin.file}: Line ${origin.line})` : position;
+  });
+}

@@ -26,7 +26,9 @@ import {
   parseIpvsadmTable,
   parseTableListings,
 } from '../drivers/ipvsadm.ts';
+import { readCheckerProcess } from '../keepalived/checker-dump.ts';
 import { buildKeepalivedSetup } from '../keepalived/conf.ts';
+import { parseConfiguredTable } from '../keepalived/configured-table.ts';
 import { dpvsBuild } from './build.ts';
 import {
   closesSynproxyWindow,
@@ -95,6 +97,7 @@ function createAdmin(run: RunInNode, node: LabNode): BalancerAdmin {
   return {
     readTable: async () => parseTableListings(await run(scriptCommand('dpvs-table', MARKER))),
     readServers: async () => parseIpvsadmTable(await run(['ipvsadm', '-ln'])),
+    readCheckers: () => readCheckerProcess(run),
     ...createServerEditor(buildDpvsServerCommand, 'not exist'),
     changeTable: (action) => scriptCommand('dpvs-flush', action),
     changeVip: (action, vip) => scriptCommand('dpvs-vip', action, vip),
@@ -296,5 +299,6 @@ export const dpvs: Driver = {
   getExpectedSnatEntries,
   tableMonitor,
   buildSlowMonitorCommand,
+  parseConfiguredTable: (node, text) => parseConfiguredTable(node, text, { listsHashFlags: false }),
   createAdmin,
 };

@@ -12,6 +12,7 @@ import {
 import type { LabNode, Lip } from '../../core/model/node.ts';
 import type { VirtualService } from '../../core/model/service.ts';
 import { getDirectorSnatRules, SNAT_WEIGHT, type SnatRule } from '../../core/model/snat.ts';
+import { KEEPALIVED } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { modes } from '../../core/modes/index.ts';
 import { formatEndpoint, formatNetmask, getHostPrefix, getHostRange } from '../../core/net/cidr.ts';
@@ -25,7 +26,6 @@ import {
   type ConfigBlock,
   createScript,
   formatKeepalivedAddress,
-  KEEPALIVED,
   KEEPALIVED_PID_FILE,
   type KeepalivedDialect,
   type KeepalivedScript,

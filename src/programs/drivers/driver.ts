@@ -8,6 +8,8 @@ import type { NodeConfig } from '../../nodes/base/node-config.ts';
 import type { Image } from '../../nodes/images/images.ts';
 import type { CapabilityProbe } from '../../nodes/kernels/kernel.ts';
 import type { AnnouncementSource } from '../frr/domain.ts';
+import type { CheckerProcess } from './checkers.ts';
+import type { ConfiguredTable } from './configured-table.ts';
 import type { AssignedAddress, ServiceTable, TableConnection, TableRealServer, TableTimeouts } from './table-entry.ts';
 
 /** Runs a command inside a node and returns its output. */
@@ -97,6 +99,8 @@ export interface BalancerAdmin {
   readTable(): Promise<ServiceTable>;
   /** Returns only services, real servers and weights. Runs a single command, so it is suitable for polling. */
   readServers(): Promise<ServiceTable>;
+  /** Returns the health checks that are running, with their latest results. */
+  readCheckers(): Promise<CheckerProcess>;
   /** Returns the command that sets the weight of a real server in the table. */
   setWeight(service: VirtualService, realServer: RealServer, weight: number): readonly string[];
   /** Returns the command that removes a real server from the table. */
@@ -279,6 +283,8 @@ export interface Driver {
   listOverrides?(node: LabNode): readonly string[];
   /** Returns how a correctly configured service appears in the table. */
   getExpectedEntry(service: VirtualService): ExpectedTableEntry;
+  /** Returns the table that a text asks for as a director's keepalived.conf, whose includes are among the node's files. */
+  parseConfiguredTable(node: LabNode, text: string): ConfiguredTable;
   /** Returns the table entries for an SNAT rule. Empty if SNAT is implemented outside the table. */
   getExpectedSnatEntries(node: LabNode, rule: SnatRule): readonly ExpectedSnatEntry[];
   /** Streams the complete table, without statistics, at the resolution that tests need. */

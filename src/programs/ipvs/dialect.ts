@@ -8,6 +8,7 @@ import {
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { VirtualService } from '../../core/model/service.ts';
+import { KEEPALIVED } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { modes } from '../../core/modes/index.ts';
 import { GUE_PORT } from '../../core/net/packet.ts';
@@ -18,7 +19,6 @@ import { getTableEntryKey, toTableTimeouts } from '../drivers/table-entry.ts';
 import {
   createScript,
   formatKeepalivedAddress,
-  KEEPALIVED,
   KEEPALIVED_PID_FILE,
   type KeepalivedDialect,
   type KeepalivedScript,

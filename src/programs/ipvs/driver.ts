@@ -16,7 +16,7 @@ import {
 import type { LabNode } from '../../core/model/node.ts';
 import type { VirtualService } from '../../core/model/service.ts';
 import { getDirectorSnatRules } from '../../core/model/snat.ts';
-import { listFaultFiles } from '../../core/model/step.ts';
+import { KEEPALIVED, listFaultFiles } from '../../core/model/step.ts';
 import { RULES_SCRIPT } from '../../core/model/user-files.ts';
 import { describeMatchingModes, modes } from '../../core/modes/index.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
@@ -66,7 +66,9 @@ import {
   type TableRealServer,
 } from '../drivers/table-entry.ts';
 import { KEEPALIVED_BUILDS } from '../keepalived/builds.ts';
-import { buildKeepalivedSetup, hasGeneratedConf, KEEPALIVED, KEEPALIVED_CONF } from '../keepalived/conf.ts';
+import { readCheckerProcess } from '../keepalived/checker-dump.ts';
+import { buildKeepalivedSetup, hasGeneratedConf, KEEPALIVED_CONF } from '../keepalived/conf.ts';
+import { parseConfiguredTable } from '../keepalived/configured-table.ts';
 import { explainUnknownKeyword } from '../keepalived/versions.ts';
 import { configureIpvlan, configureVmac, getConfigIdOptions, getIpvsMethod, IPVS_DIALECT } from './dialect.ts';
 import {
@@ -224,6 +226,7 @@ function createAdmin(run: RunInNode, node: LabNode): BalancerAdmin {
     readTable: async () =>
       withTunnels({ ...parseTableListings(await run(scriptCommand('ipvs-table', MARKER))), director }),
     readServers: async () => ({ ...parseIpvsadmTable(await run(['ipvsadm', '-Ln'])), director }),
+    readCheckers: () => readCheckerProcess(run),
     ...createServerEditor(buildServerCommand, 'No such destination'),
     changeTable: (action) => scriptCommand('ipvs-flush', action),
     changeVip: (action, vip) => scriptCommand('vip', action, vip),
@@ -332,5 +335,6 @@ export const ipvs: Driver = {
   getExpectedSnatEntries: () => [],
   // The arguments of `monitor` are how often it polls, and the maximum time between its outputs.
   tableMonitor: { buildCommand: () => ['monitor', '20', '60000', 'ipvs'], parse: parseMonitorOutput },
+  parseConfiguredTable: (node, text) => parseConfiguredTable(node, text, { listsHashFlags: true }),
   createAdmin,
 };

@@ -1,25 +1,13 @@
-import type { HealthTimers } from '../../core/model/service.ts';
-import type { TableEntryKey } from '../drivers/table-entry.ts';
+import type { CheckerProcess, CheckerStatus } from '../drivers/checkers.ts';
+import type { RunInNode } from '../drivers/driver.ts';
 
-/** One health checker of a running keepalived. */
-export interface CheckerStatus extends HealthTimers {
-  /** As keepalived prints it: `[10.0.0.100]:tcp:80`, `FWM 7` or `[GROUP]:0`. */
-  readonly virtualServer: string;
-  /** The real server's address. */
-  readonly realServer: string;
-  readonly port: number;
-  /** The checker's keyword, such as TCP_CHECK. */
-  readonly method: string;
-  /** The endpoint that it connects to, or an empty string. */
-  readonly destination: string;
-  /** `pending`: no result yet. `retrying`: the last attempt failed, but retries remain. */
-  readonly state: 'suspended' | 'pending' | 'passing' | 'retrying' | 'down';
-  readonly warmupMs: number;
-  readonly pages: number;
+/** Asks keepalived for its checkers. Unlike the log, this shows every kind, however long ago it last changed state. */
+export async function readCheckerProcess(run: RunInNode): Promise<CheckerProcess> {
+  const [uptimeSeconds, ...dump] = (await run(['dump-checkers'])).trim().split('\n');
+  if (!uptimeSeconds) return {};
+  const uptimeMs = 1000 * Number(uptimeSeconds);
+  return dump.length > 0 ? { uptimeMs, checkers: parseCheckerDump(dump.join('\n')) } : { uptimeMs };
 }
-
-/** Prints the uptime of the checker process in seconds, and then its checkers. It prints nothing if there is none. */
-export const DUMP_CHECKERS_COMMAND = ['dump-checkers'];
 
 const CHECKER_HEADING = /^ (\S.*) -> \[(.+)\]:(?:\w+:)?(\d+)\n/;
 
@@ -66,24 +54,4 @@ function parseState(read: (label: string) => string): CheckerStatus['state'] {
   if (!isSet('Has run')) return 'pending';
   if (!isSet('Up|Is up')) return 'down';
   return Number(read('Retries iterations|Retries left before fail')) > 0 ? 'retrying' : 'passing';
-}
-
-/**
- * Selects the checkers of a table entry. Those of a virtual_server_group carry only the group's name, so they are
- * matched by real server.
- */
-export function selectEntryCheckers(
-  checkers: readonly CheckerStatus[],
-  { protocol, address, port }: TableEntryKey,
-  realServers: readonly { readonly address: string; readonly port: number }[],
-): CheckerStatus[] {
-  const name = protocol === 'fwm' ? `FWM ${address}` : `[${address}]:${protocol}:${port}`;
-  const direct = checkers.filter((c) => c.virtualServer === name);
-  if (direct.length > 0) return direct;
-  const grouped = checkers.filter((c) => /\]:\d+$/.test(c.virtualServer));
-  return realServers.flatMap((server) => {
-    const onHost = grouped.filter((c) => c.realServer === server.address);
-    const onPort = onHost.filter((c) => c.port === server.port);
-    return onPort.length > 0 ? onPort : onHost;
-  });
 }

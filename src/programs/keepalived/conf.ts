@@ -16,13 +16,12 @@ import {
 import type { HostAddress, LabNode } from '../../core/model/node.ts';
 import type { HealthCheck, HealthCheckPage, RealServer, VirtualService } from '../../core/model/service.ts';
 import { SNAT_WEIGHT, type SnatRule } from '../../core/model/snat.ts';
+import { KEEPALIVED } from '../../core/model/step.ts';
 import type { VrrpInstance, VrrpMember, VrrpTrack } from '../../core/model/vrrp.ts';
 import { formatNetmask, getHostPrefix } from '../../core/net/cidr.ts';
 import { type NodeConfig, type NodeProgram, withEnvironment } from '../../nodes/base/node-config.ts';
 import { deduplicateByTableEntry, getListedPort } from '../drivers/table-entry.ts';
 
-/** The program that runs VRRP on a director, regardless of driver. */
-export const KEEPALIVED = 'keepalived';
 /** The path of keepalived's configuration. */
 export const KEEPALIVED_CONF = '/etc/keepalived/keepalived.conf';
 /** Passed to keepalived as `--pid`, because `instance` and `use_pid_dir` move the default file (keepalived.conf(5)). */

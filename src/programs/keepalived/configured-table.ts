@@ -2,62 +2,41 @@ import { createHash } from 'node:crypto';
 import type { LabNode } from '../../core/model/node.ts';
 import { modes } from '../../core/modes/index.ts';
 import { getHostPrefix } from '../../core/net/cidr.ts';
-import { createFile } from '../../nodes/base/node-config.ts';
+import { ImportNotes } from '../common/notes.ts';
 import { findLastStatement, readStringArg } from '../common/statements.ts';
-import { drivers } from '../drivers/index.ts';
+import { toProgramFiles } from '../common/syntax.ts';
+import type { ConfiguredServer, ConfiguredService, ConfiguredTable } from '../drivers/configured-table.ts';
 import { formatTunnelColumn, getForwardingMethod } from '../drivers/methods.ts';
-import type { TableEntryKey } from '../drivers/table-entry.ts';
-import type { ConfiguredSettings } from '../drivers/table-settings.ts';
 import type { RealServerConfig, VirtualServerConfig } from './config-model.ts';
-import { readNodeConfig } from './custom-configs.ts';
-import { KEEPALIVED_CONF_DIR } from './file-source.ts';
-import { type FirewallMark, markAnyAddress } from './read-endpoints.ts';
+import { markAnyAddress } from './read-endpoints.ts';
+import { readHostSettings } from './read-host.ts';
+import { findReferencedMarks, readVirtualServers } from './read-service.ts';
+import { KEEPALIVED_SYNTAX } from './syntax.ts';
 
-export interface ConfiguredServer {
-  readonly address: string;
-  /** 0 if keepalived or the kernel may list another port than the configuration. */
-  readonly port: number;
-  readonly hasCheckers: boolean;
-  readonly settings: ConfiguredSettings;
-}
-
-export interface ConfiguredService extends TableEntryKey {
-  /** Changes with the service's definition, but not with its position in the file. */
-  readonly digest: string;
-  /** Whether healthy servers can be held back because there are too few of them. */
-  readonly needsQuorum: boolean;
-  readonly settings: ConfiguredSettings;
-  readonly realServers: readonly ConfiguredServer[];
-}
-
-/** The table that a keepalived.conf asks for. Contains no secrets. */
-export interface ConfiguredTable {
-  readonly digest: string;
-  readonly settings: ConfiguredSettings;
-  readonly services: readonly ConfiguredService[];
-}
-
-/** Reads the text of a director's keepalived.conf, following includes into the node's files. */
+/**
+ * Reads the text of a director's keepalived.conf, following includes into the node's files.
+ * @param options.listsHashFlags Whether the table shows the flags of sh and mh. DPVS's ipvsadm does not.
+ */
 export function parseConfiguredTable(
-  node: Pick<LabNode, 'name' | 'files' | 'configId' | 'environment' | 'driver'>,
+  node: Pick<LabNode, 'name' | 'files' | 'configId' | 'environment'>,
   text: string,
+  { listsHashFlags } = { listsHashFlags: true },
 ): ConfiguredTable {
-  const keepalived = { ...createFile(text), path: 'keepalived.conf' };
-  const read = (marks: readonly FirewallMark[]) =>
-    readNodeConfig({ ...node, keepalived }, KEEPALIVED_CONF_DIR, marks).config;
+  const tree = KEEPALIVED_SYNTAX.parse(toProgramFiles(node, { ...node.files, [KEEPALIVED_SYNTAX.path]: text }));
+  const notes = new ImportNotes();
   // The table does not depend on which packets get a mark, so any destination will do.
-  const { services, timeouts } = read(read([]).marks.map((mark) => markAnyAddress(mark, 1)));
-  const isUpstream = !(node.driver && drivers[node.driver].keepalivedFork);
+  const marks = findReferencedMarks(tree).map((mark) => markAnyAddress(mark, 1));
+  const services = readVirtualServers({ tree, marks, notes });
+  const { timeouts } = readHostSettings(tree, [], notes);
   // A timeout of 0 keeps the current value.
   const toSeconds = (ms = 0) => ms / 1000 || undefined;
   return {
     digest: computeDigest([text, services]),
     settings: { tcp: toSeconds(timeouts?.tcpMs), tcpfin: toSeconds(timeouts?.finMs), udp: toSeconds(timeouts?.udpMs) },
-    services: services.map((service) => toConfiguredService(service, isUpstream)),
+    services: services.map((service) => toConfiguredService(service, listsHashFlags)),
   };
 }
 
-/** @param listsHashFlags Whether the table shows the flags of sh and mh. DPVS's ipvsadm does not. */
 function toConfiguredService(service: VirtualServerConfig, listsHashFlags: boolean): ConfiguredService {
   const { mark, vip, port, protocol, scheduler, persistence, realServers, ops, hashesPort, fallsBack } = service;
   const family = (mark === undefined ? vip : (realServers[0]?.address ?? vip)).family;

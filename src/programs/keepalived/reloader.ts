@@ -2,13 +2,12 @@ import type { Versions } from '../../core/model/change.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import type { NodeVersion, Reloader, RunningProgram, Unapplied } from '../common/reloader.ts';
+import { type ConfiguredTable, compareTable } from '../drivers/configured-table.ts';
 import { getDriver } from '../drivers/index.ts';
 import { formatTableEntryKey, getTableEntryKey } from '../drivers/table-entry.ts';
-import { DUMP_CHECKERS_COMMAND, parseCheckerDump } from './checker-dump.ts';
 import { KEEPALIVED_CONF, KEEPALIVED_PID_FILE } from './conf.ts';
-import { type ConfiguredTable, parseConfiguredTable } from './configured-table.ts';
+import { explainInexactReload } from './hooks.ts';
 import { CONFIG_LOAD_TIMEOUT_MS, parseConfigLoads } from './log.ts';
-import { compareTable } from './table-differences.ts';
 
 /** How long keepalived may take to log that it has a signal, and then to begin reading its files. */
 const SIGNAL_TIMEOUT_MS = 10_000;
@@ -37,6 +36,8 @@ export const keepalivedReloader: Reloader = {
 
   findUnapplied,
 
+  explainInexact: (versions) => explainInexactReload(versions.old, versions.new),
+
   // After a reload, keepalived 2.3.3 and 2.4.3 give weight 0 to a server whose `misc_dynamic` script exits with 0.
   listKnownDefects: (version) =>
     readConfiguredTable(version)
@@ -52,11 +53,8 @@ async function findUnapplied(program: RunningProgram, versions: Versions<NodeVer
 
   const { lab, node } = versions.new;
   const run = async (command: readonly string[]) => (await program.run(command)).stdout;
-  const [table, dump] = await Promise.all([
-    getDriver(node).createAdmin(run, node).readTable(),
-    run(DUMP_CHECKERS_COMMAND),
-  ]);
-  const checkers = parseCheckerDump(dump);
+  const admin = getDriver(node).createAdmin(run, node);
+  const [table, { checkers = [] }] = await Promise.all([admin.readTable(), admin.readCheckers()]);
   // A backup has no entries for a service with ha_suspend.
   const suspended = lab.services.filter(({ suspends }) => suspends === 'table').map(getTableEntryKey);
   const ignored = [...(lab.untestedServices ?? []), ...suspended.map(formatTableEntryKey)];
@@ -67,5 +65,5 @@ async function findUnapplied(program: RunningProgram, versions: Versions<NodeVer
 }
 
 function readConfiguredTable({ node, files }: NodeVersion): ConfiguredTable {
-  return parseConfiguredTable(node, readFileText(files[KEEPALIVED_CONF]));
+  return getDriver(node).parseConfiguredTable(node, readFileText(files[KEEPALIVED_CONF]));
 }

@@ -1,9 +1,10 @@
 import { fail, ok } from '../../core/errors/result.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import { KEEPALIVED } from '../../core/model/step.ts';
 import { ImportNotes } from '../common/notes.ts';
 import { type Block, flattenTree } from '../common/statements.ts';
 import { type ProgramFiles, parseNodeFiles, type Syntax } from '../common/syntax.ts';
-import { KEEPALIVED, KEEPALIVED_CONF } from './conf.ts';
+import { KEEPALIVED_CONF } from './conf.ts';
 import type { ConfigFileSource } from './file-source.ts';
 import { parseConfigTree } from './parser.ts';
 import { preprocessConfigFrom } from './preprocessor.ts';

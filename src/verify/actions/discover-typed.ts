@@ -21,7 +21,6 @@ import { isVirtualService, type RealServer, type Service, type VirtualService } 
 import type { FileFinding } from '../../core/model/user-files.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { groupBy, uniqueBy } from '../../core/util/lists.ts';
-import { createAdmin } from '../../deploy/faults/node.ts';
 import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import { parseLinks, parseUnits, readMachine, type Sections } from '../../deploy/machines/state.ts';
 import { readTypedHints, type TypedHints } from '../../programs/common/typed-hints.ts';
@@ -287,7 +286,7 @@ export async function discoverTypedServices(executor: LabExecutor, lab = executo
   const read = async (node: LabNode): Promise<Machine> => ({
     node,
     state: await readMachine(executor, node.name, 'programs'),
-    table: getDirectors(lab).includes(node) ? (await createAdmin(executor, node.name).readServers()).services : [],
+    table: getDirectors(lab).includes(node) ? (await executor.getAdmin(node.name).readServers()).services : [],
   });
   let machines: readonly Machine[] = [];
   const hasStarted = async () => {

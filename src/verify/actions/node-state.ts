@@ -5,11 +5,12 @@ import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { type Bond, findBonds, getNode, requireDefined } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import { KEEPALIVED } from '../../core/model/step.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import type { NodeConfig, NodeFile } from '../../nodes/base/node-config.ts';
+import type { ConfiguredTable } from '../../programs/drivers/configured-table.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
-import { KEEPALIVED_CONF } from '../../programs/keepalived/conf.ts';
-import { type ConfiguredTable, parseConfiguredTable } from '../../programs/keepalived/configured-table.ts';
+import { getMainPath } from '../../programs/index.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import type { Action } from './action.ts';
 
@@ -97,12 +98,13 @@ function hashFile(file: NodeFile): string {
 /** Reads a director's current keepalived.conf, and the files that it may include. An earlier step may have edited them. */
 export function createReadConfigurationAction(name: string, director: string): Action<ConfiguredTable> {
   const run = async (testbed: Testbed) => {
-    const text = await testbed.run(director, ['cat', KEEPALIVED_CONF]);
-    const files = text.includes('include') ? { ...getNode(testbed.lab, director).files } : {};
+    const node = getNode(testbed.lab, director);
+    const text = await testbed.run(director, ['cat', getMainPath(KEEPALIVED)]);
+    const files = text.includes('include') ? { ...node.files } : {};
     for (const [path, file] of Object.entries(files))
       if (!file.external)
         files[path] = { ...file, base64: (await testbed.tryRun(director, ['base64', '-w0', path])).stdout };
-    return parseConfiguredTable({ ...getNode(testbed.lab, director), files }, text);
+    return getDriver(node).parseConfiguredTable({ ...node, files }, text);
   };
   return { name, run };
 }

@@ -15,13 +15,8 @@ import { groupBy } from '../../core/util/lists.ts';
 import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import { getListenCondition, type ServerDefinition } from '../../nodes/apps/app.ts';
 import { getServiceApp, serversByProtocol } from '../../nodes/apps/index.ts';
+import { type CheckerProcess, type CheckerStatus, selectEntryCheckers } from '../../programs/drivers/checkers.ts';
 import { findTableEntry, getTableEntryKey } from '../../programs/drivers/table-entry.ts';
-import {
-  type CheckerStatus,
-  DUMP_CHECKERS_COMMAND,
-  parseCheckerDump,
-  selectEntryCheckers,
-} from '../../programs/keepalived/checker-dump.ts';
 import { getEligibleMasters, getHealthCheckingDirectors, isSoleMaster } from '../analysis/directors.ts';
 import { findKeepalivedReadyUs, isStartupElectionOver } from '../analysis/keepalived-startup.ts';
 import { readSeries } from '../analysis/samples.ts';
@@ -36,13 +31,8 @@ import { waitForProxyServers } from './proxies.ts';
 import { waitForRoutingSessions } from './routing.ts';
 import { MIN_UPTIME_MS, waitForUnknownTimers } from './unknown-timers.ts';
 
-/** The state of keepalived's checker process on a director. */
-export interface DirectorCheckers {
+export interface DirectorCheckers extends CheckerProcess {
   readonly director: string;
-  /** Absent if the process is not running. */
-  readonly uptimeMs?: number;
-  /** Absent if keepalived does not report them, like version 2.0.10. */
-  readonly checkers?: readonly CheckerStatus[];
 }
 
 const PROCESS_START_TIMEOUT_MS = 3000;
@@ -62,12 +52,8 @@ export function getCheckerReadPauseMs(testbed: Testbed): number {
   return count > MANY_CHECKERS ? Math.min(10 * count, MAX_READ_PAUSE_MS) : 0;
 }
 
-/** Asks keepalived for its checkers. Unlike the log, this shows every kind, however long ago it last changed state. */
 export async function readCheckerStates(executor: LabExecutor, director: string): Promise<DirectorCheckers> {
-  const [uptime, ...dump] = (await executor.run(director, DUMP_CHECKERS_COMMAND)).trim().split('\n');
-  if (!uptime) return { director };
-  const state = { director, uptimeMs: 1000 * Number(uptime) };
-  return dump.length > 0 ? { ...state, checkers: parseCheckerDump(dump.join('\n')) } : state;
+  return { director, ...(await executor.getAdmin(director).readCheckers()) };
 }
 
 /** Returns how long after it starts a checker can take to give a result. */

@@ -2,7 +2,7 @@ import { getNode, getNodeAddresses, getRoutingDomains } from '../../core/model/l
 import type { VirtualService } from '../../core/model/service.ts';
 import type { Fault } from '../../core/model/step.ts';
 import { JITTER_MS, soleMasterConfirmationMs, type VrrpInstance } from '../../core/model/vrrp.ts';
-import type { CheckerStatus } from '../../programs/keepalived/checker-dump.ts';
+import type { CheckerStatus } from '../../programs/drivers/checkers.ts';
 import {
   findChangesSince,
   findTrackerEventUs,

@@ -1,5 +1,5 @@
+import { KEEPALIVED } from '../../core/model/step.ts';
 import { masterDownIntervalMs, type VrrpInstance } from '../../core/model/vrrp.ts';
-import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
 import type { Recording } from '../recording/recording.ts';
 import { findStartupEndIndex } from './logs.ts';

@@ -13,8 +13,8 @@ import {
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode, listServices } from '../../core/model/lookup.ts';
 import { isVirtualService, type Service } from '../../core/model/service.ts';
+import { KEEPALIVED } from '../../core/model/step.ts';
 import { describeNodeEdit, planRolloutEdit } from '../../deploy/edit/plan-edit.ts';
-import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 import type { VersionRun } from './runs.ts';
 import { createFailoverStep, getStepKey } from './scenarios.ts';
 

@@ -3,12 +3,12 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import { getDirectors, getDomainVips, getRoutingDomains } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import { KEEPALIVED } from '../../core/model/step.ts';
 import { raceWithAbort } from '../../core/util/abort.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import { getRunningKernels } from '../../deploy/reconcile.ts';
 import { kernels } from '../../nodes/kernels/index.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
-import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 import { forEachLine } from '../../runtime/engine/line-reader.ts';
 import { LogCursor } from '../../runtime/engine/log-lines.ts';
 import { readContainerLog } from '../../runtime/engine/streams.ts';

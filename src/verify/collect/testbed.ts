@@ -6,8 +6,6 @@ import { requireKernelFeatures } from '../../deploy/kernels/missing-features.ts'
 import type { RunningLab } from '../../deploy/lab-state.ts';
 import { getRunningKernels } from '../../deploy/reconcile.ts';
 import { kernels } from '../../nodes/kernels/index.ts';
-import type { BalancerAdmin } from '../../programs/drivers/driver.ts';
-import { getDriver } from '../../programs/drivers/index.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { readContainerLog } from '../../runtime/engine/streams.ts';
 import { getTableIntervalMs } from '../prediction/probe-series.ts';
@@ -165,11 +163,5 @@ export class Testbed extends Recorder {
   /** Waits until every stall and all jitter up to the last `sync` is in the recording. */
   async waitForStallReports(): Promise<void> {
     await Promise.all(this.#heartbeats.map((heartbeat) => heartbeat.waitUntilReported(this.recording.nowUs)));
-  }
-
-  /** Returns the admin interface of a director's load balancer. */
-  getAdmin(director: string): BalancerAdmin {
-    const node = getNode(this.lab, director);
-    return getDriver(node).createAdmin((command) => this.run(director, command), node);
   }
 }

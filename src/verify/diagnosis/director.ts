@@ -3,13 +3,13 @@ import { findEgressLink, getForwardingMode, getNode, hasAddress } from '../../co
 import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import { DEFAULT_STATUS_CODES } from '../../core/model/service.ts';
 import type { Fault } from '../../core/model/step.ts';
+import { KEEPALIVED } from '../../core/model/step.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { findStatements, flattenTree, formatStatement } from '../../programs/common/statements.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import { findRealServerRow, findTableEntry } from '../../programs/drivers/table-entry.ts';
 import { parseProgramFiles } from '../../programs/index.ts';
-import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 import { findLoggedState } from '../analysis/directors.ts';
 import { findOpenFailures, isFailureOf, listCurrentEvents, listEvents, parseLogLine } from '../analysis/logs.ts';
 import { findAdvertSenders } from '../analysis/vrrp-sender.ts';

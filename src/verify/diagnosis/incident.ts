@@ -13,14 +13,13 @@ import {
   listServices,
 } from '../../core/model/lookup.ts';
 import { isVirtualService, type Service, type VirtualService } from '../../core/model/service.ts';
-import { type Fault, isSelected, type Step } from '../../core/model/step.ts';
+import { type Fault, isSelected, KEEPALIVED, type Step } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import type { Packet } from '../../core/net/packet.ts';
 import type { ConfigWarning } from '../../programs/common/log.ts';
 import type { ServiceTable } from '../../programs/drivers/table-entry.ts';
 import { getRoutingProgram } from '../../programs/index.ts';
-import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 import { getConfigLog } from '../analysis/logs.ts';
 import { getOutageBudget } from '../prediction/damage.ts';
 import { listPhases } from '../prediction/phases.ts';

@@ -28,8 +28,14 @@ import {
   isVipManaged,
 } from '../../core/model/lookup.ts';
 import { type BlackBoxService, getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
-import { type AllowedOutage, type Fault, type FaultStep, getServiceOutage, isSelected } from '../../core/model/step.ts';
-import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
+import {
+  type AllowedOutage,
+  type Fault,
+  type FaultStep,
+  getServiceOutage,
+  isSelected,
+  KEEPALIVED,
+} from '../../core/model/step.ts';
 import { schedulesBySource } from '../analysis/client-addresses.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
 import {

@@ -4,15 +4,15 @@ import type { KernelName } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import { KEEPALIVED } from '../../core/model/step.ts';
 import { formatList } from '../../core/text/format.ts';
 import { probeKernel } from '../../deploy/kernels/choose-kernels.ts';
 import { LabExecutor } from '../../deploy/lab-executor.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
 import { kernels as kinds } from '../../nodes/kernels/index.ts';
 import { resolveBuild } from '../../programs/builds.ts';
-import { DEFAULT_DRIVER, drivers, getDriver } from '../../programs/drivers/index.ts';
+import { DEFAULT_DRIVER, drivers } from '../../programs/drivers/index.ts';
 import { PROGRAM_BUILDS } from '../../programs/index.ts';
-import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { UPGRADE_CHECK_ID } from '../checks/configuration/configuration.ts';
 import type { Report } from '../results/history.ts';
@@ -81,7 +81,7 @@ async function describeDrivers(engine: Engine, running: RunningLab) {
     // Without virtual services, the director's own programs balance the load.
     const proxies = running.lab.services[0] ? [] : (d.programs ?? []).filter(({ ready }) => ready.some(isPort));
     if (proxies[0] && !running.lab.snat[0]) return formatList(proxies.map(({ name }) => name));
-    const admin = getDriver(d).createAdmin((command) => executor.run(d.name, command), d);
+    const admin = executor.getAdmin(d.name);
     return admin.describe().catch(() => undefined); // it exited or hung, which the check results already show
   };
   return new Map(await Promise.all(getDirectors(running.lab).map(async (d) => [d.name, await describe(d)] as const)));

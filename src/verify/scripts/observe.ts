@@ -21,6 +21,7 @@ import type { Lab } from '../../core/model/lab.ts';
 import { findNodeByAddress, getNode } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { Fault } from '../../core/model/step.ts';
+import { KEEPALIVED } from '../../core/model/step.ts';
 import type { FileFinding, ScriptObservation, Supply, UserScript } from '../../core/model/user-files.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
@@ -33,7 +34,6 @@ import { LabExecutor } from '../../deploy/lab-executor.ts';
 import { bringUp, type DeployOptions, takeDown } from '../../deploy/lifecycle.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { getImageTag } from '../../nodes/images/images.ts';
-import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import type { ScriptRun } from './trace.ts';
 import {

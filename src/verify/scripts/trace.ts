@@ -6,13 +6,13 @@ import { canSupplyProgram, findListeningProgram, SAFE_PATH } from '../../cluster
 import type { Lab } from '../../core/model/lab.ts';
 import { findNodeByAddress, findVrrpInstanceByAddress, getNode, hasAddress } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import { KEEPALIVED } from '../../core/model/step.ts';
 import type { Supply, UserScript } from '../../core/model/user-files.ts';
 import { describeSpecialAddress, isLoopback, parseAddress } from '../../core/net/cidr.ts';
 import { findMatchingText } from '../../core/text/patterns.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import { withEnvironment } from '../../nodes/base/node-config.ts';
-import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 
 /** One run of a script. */
 export interface ScriptRun {

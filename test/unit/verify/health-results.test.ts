@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { requireDefined } from '../../../src/core/model/lookup.ts';
-import { parseCheckerDump, selectEntryCheckers } from '../../../src/programs/keepalived/checker-dump.ts';
+import { selectEntryCheckers } from '../../../src/programs/drivers/checkers.ts';
+import { parseCheckerDump } from '../../../src/programs/keepalived/checker-dump.ts';
 import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';
 import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
 import { declareStepChecks, planStep } from '../../../src/verify/steps/plan.ts';

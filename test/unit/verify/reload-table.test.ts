@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
+import type { CheckerStatus } from '../../../src/programs/drivers/checkers.ts';
 import type { ServiceTable } from '../../../src/programs/drivers/table-entry.ts';
-import type { CheckerStatus } from '../../../src/programs/keepalived/checker-dump.ts';
 import { parseConfiguredTable } from '../../../src/programs/keepalived/configured-table.ts';
 import { planReloadChecks } from '../../../src/verify/checks/configuration/configuration.ts';
 import { getPhases } from '../../support/phases.ts';

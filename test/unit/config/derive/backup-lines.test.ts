@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { lintLab } from '../../../../src/config/lint/lint.ts';
 import { readLabFile } from '../../../../src/config/read.ts';
 import { getNode } from '../../../../src/core/model/lookup.ts';
-import { restoreSourcePaths } from '../../../../src/programs/keepalived/source-paths.ts';
+import { restoreSourcePaths } from '../../../../src/programs/source-paths.ts';
 import { importFixture, readNodeFile } from '../../../support/import-fixtures.ts';
 
 const INSTANCE = `# One file for both directors.

@@ -1,15 +1,38 @@
 // Compares a director's table with its keepalived.conf.
 
+import { type CheckerStatus, selectEntryCheckers } from './checkers.ts';
 import {
   formatTableEntryKey,
   type ServiceTable,
   type TableEntryKey,
   type TableRealServer,
   type TableService,
-} from '../drivers/table-entry.ts';
-import { type ConfiguredSettings, getServerSettings, getServiceSettings } from '../drivers/table-settings.ts';
-import { type CheckerStatus, selectEntryCheckers } from './checker-dump.ts';
-import type { ConfiguredServer, ConfiguredService, ConfiguredTable } from './configured-table.ts';
+} from './table-entry.ts';
+import { type ConfiguredSettings, getServerSettings, getServiceSettings } from './table-settings.ts';
+
+export interface ConfiguredServer {
+  readonly address: string;
+  /** 0 if keepalived or the kernel may list another port than the configuration. */
+  readonly port: number;
+  readonly hasCheckers: boolean;
+  readonly settings: ConfiguredSettings;
+}
+
+export interface ConfiguredService extends TableEntryKey {
+  /** Changes with the service's definition, but not with its position in the file. */
+  readonly digest: string;
+  /** Whether healthy servers can be held back because there are too few of them. */
+  readonly needsQuorum: boolean;
+  readonly settings: ConfiguredSettings;
+  readonly realServers: readonly ConfiguredServer[];
+}
+
+/** The table that a keepalived.conf asks for. Contains no secrets. */
+export interface ConfiguredTable {
+  readonly digest: string;
+  readonly settings: ConfiguredSettings;
+  readonly services: readonly ConfiguredService[];
+}
 
 export function findByKey<T extends TableEntryKey>({ services }: { readonly services: readonly T[] }, key: string) {
   return services.find((service) => formatTableEntryKey(service) === key);
