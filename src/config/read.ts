@@ -5,14 +5,19 @@ import { type Diagnostic, formatDiagnostic } from '../core/errors/diagnostic.ts'
 import { environmentError, usageError } from '../core/errors/failure.ts';
 import { fail, ok, type Result } from '../core/errors/result.ts';
 import type { Lab } from '../core/model/lab.ts';
-import { requireDefined } from '../core/model/lookup.ts';
+import { getNode, requireDefined } from '../core/model/lookup.ts';
+import type { Machine } from '../core/model/machine.ts';
+import type { LabNode } from '../core/model/node.ts';
 import type { ProxyObservation } from '../core/model/proxy.ts';
+import { runsCustomCommand } from '../core/model/step.ts';
+import type { FileFinding } from '../core/model/user-files.ts';
 import { didYouMean } from '../core/text/suggest.ts';
 import { ensureFolder } from '../core/util/safe-files.ts';
 import { formatFileSize, isFile, locateCustomBuild, readFileSafely, tryStat } from '../core/util/safe-read.ts';
 import { readConfigFile, resolveConfigFolder } from '../programs/common/files.ts';
 import { loadLab } from './derive/derive.ts';
 import { readReloadFiles } from './derive/reloads.ts';
+import { withScriptObservation } from './derive/scenario.ts';
 import { BUNDLED_LABS_FOLDER, getImportFolder, getLabFolders, listLabNames } from './discovery.ts';
 import { isBalancerConfig } from './import/formats.ts';
 import type { LabOverrides, ReferencedFileReader } from './resolve/resolver.ts';
@@ -107,6 +112,45 @@ export function withProxyObservations(lab: Lab, proxyObservations: readonly Prox
   });
   const { from, origin, labels } = lab;
   return { ...result.value, nodes, ...(from && { from }), ...(origin && { origin }), ...(labels && { labels }) };
+}
+
+/**
+ * Reads a running lab's file again, with what was found on its blank nodes. Its other nodes, and a scenario that was written or
+ * chosen for it, stay. If the files cannot be read, a finding says so.
+ */
+export function withMachines(lab: Lab, machines: readonly Machine[]): Lab {
+  const { file = '', allowOutside, overrides } = lab.origin ?? {};
+  const { name, proxyObservations, scriptObservation } = lab;
+  const load = (found: readonly Machine[]) =>
+    isFile(file)
+      ? readLab(file, { ...overrides, name, allowOutside, proxyObservations, machines: found })
+      : fail([{ file, message: 'the lab file is no longer there' }]);
+  const result = load(machines);
+  const errors = result.ok ? [] : result.error.map((error) => formatDiagnostic(error).split('\n')[0]);
+  // The table, the addresses and the sockets still show whether the cluster works at all.
+  const fallback = result.ok ? result : load(machines.map((machine) => ({ ...machine, files: pickTable(machine) })));
+  const actual = `${errors.join('; ')}; the limits of these files are not checked`;
+  const findings: FileFinding[] = result.ok
+    ? []
+    : [{ id: 'files.tested', subject: name, verdict: 'inconclusive', actual }];
+  const loaded = fallback.ok ? fallback.value : lab;
+  const observed = scriptObservation && fallback.ok ? withScriptObservation(loaded, scriptObservation) : loaded;
+  const { startsUnconfigured, ...found } = { ...lab, ...observed };
+  const hasOwnScenario = lab.scenario.length > 0 && !lab.hasDerivedScenario;
+  const setsItselfUp = startsUnconfigured && lab.nodes.some((node) => runsCustomCommand(node, lab.scenario));
+  const toRunningNode = (node: LabNode) =>
+    node.isBlank ? { programs: [], ...getNode(observed, node.name), kernel: node.kernel } : node;
+  const { hasDerivedScenario: _, ...withoutDefault } = found;
+  return {
+    ...(hasOwnScenario ? { ...withoutDefault, scenario: lab.scenario } : found),
+    ...(setsItselfUp && { startsUnconfigured }),
+    nodes: lab.nodes.map(toRunningNode),
+    findings: [...findings, ...(observed.findings ?? [])],
+  };
+}
+
+function pickTable({ files: { ipvsadm } }: Machine): Machine['files'] {
+  return ipvsadm === undefined ? {} : { ipvsadm };
 }
 
 /** A lab with the file that it was read from. */

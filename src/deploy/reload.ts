@@ -5,6 +5,7 @@ import type { Versions } from '../core/model/change.ts';
 import type { Lab } from '../core/model/lab.ts';
 import { getNode } from '../core/model/lookup.ts';
 import { scriptCommand } from '../core/util/shell.ts';
+import { toProgramLogLine } from '../nodes/base/journal.ts';
 import type { LoadCause, NodeVersion, RunningProgram, Unapplied } from '../programs/common/reloader.ts';
 import { getReloader, PROXY_PROGRAMS } from '../programs/index.ts';
 import { readContainerLog } from '../runtime/engine/streams.ts';
@@ -40,7 +41,10 @@ export function openProgram(executor: LabExecutor, { node, program: name }: Node
     listPids: async () => (await executor.run(node, scriptCommand('program-pids', name))).match(/\d+/g) ?? [],
     async readLog() {
       const log = await readContainerLog(executor.engine, executor.getContainerId(node));
-      return log.split('\n').filter((line) => line.startsWith(`${name}: `));
+      return log
+        .split('\n')
+        .map(toProgramLogLine)
+        .filter((line) => line.startsWith(`${name}: `));
     },
     waitFor: (condition, timeoutMs) => waitFor(executor, condition, { timeoutMs, intervalMs: POLL_INTERVAL_MS }),
   };

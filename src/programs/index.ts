@@ -81,3 +81,9 @@ export const ROUTING_PROGRAMS: readonly RoutingProgram[] = PROGRAMS.filter((prog
 export function getRoutingProgram(name: string): RoutingProgram {
   return getByName(ROUTING_PROGRAMS, 'routing program', name);
 }
+
+/** Returns where Debian's package of each program that can run on a director has its main file, by the program's name. */
+export function listInstalledFiles(): Readonly<Record<string, string>> {
+  const programs = [keepalived, ...PROXY_PROGRAMS, ...ROUTING_PROGRAMS];
+  return Object.fromEntries(programs.map(({ name, fileName }) => [name, `/etc/${name}/${fileName}`]));
+}

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Usage: read-machine.sh network|programs|files|list_packages
+# Usage: read-machine.sh network|programs|files|list_packages|services [FOLDER...]
 # Prints a part of a blank node's state, in sections that begin with a line `@@ NAME`. See src/deploy/machines/state.ts.
 # It loads no kernel module. `files` is started outside the guest, where it is much faster than under QEMU.
 set -eu
@@ -50,17 +50,31 @@ list_daemons() {
   done
 }
 
-# A proxy that does not run may be left from an earlier attempt. keepalived's files name the VIPs that are missing.
-read_configuration() {
-  grep -hs '' /etc/keepalived/{,*/}*.conf /etc/{,ha.d/}ldirectord.cf || true
-  if pidof -q haproxy; then grep -hs '' /etc/haproxy/*.cfg || true; fi
-  if pidof -q nginx; then nginx -qT 2> /dev/null || grep -Rhs '' /etc/nginx/{nginx.conf,conf.d,sites-enabled} || true; fi
+# Prints the path of each file in these folders, and its content in base64.
+encode_files() {
+  [ $# -gt 0 ] || return 0
+  find -L "$@" -type f -size -1024k 2> /dev/null | while read -r path; do
+    printf '%s\t%s\n' "$path" "$(base64 -w 0 "$path")"
+  done
+}
+
+services() {
+  section links ip -json -details address
+  section units systemctl list-units --type=service --all --plain --no-legend --full
+  section enabled find /etc/systemd/system/*.target.wants /etc/rc3.d -type l -printf '%f\n'
+  section processes ps -e -o pid=,unit:99=,comm=
+  section listeners ss -Hlntup
+  section contents encode_files "$@"
+  [ ! -s /run/frr/zebra.pid ] || section frr vtysh -c 'show running-config'
+  [ ! -d /sys/module/nf_tables ] || section nft nft list tables
+  [ -e /proc/net/ip_vs ] || return 0
+  section ipvs-table ipvsadm -Sn
+  section ipvs-timeouts ipvsadm -L --timeout
 }
 
 programs() {
   section links ip -json -details address
   section status svc status
-  section configuration read_configuration
   section units systemctl list-units --type=service --all --plain --no-legend --full
   section enabled find /etc/systemd/system/*.target.wants /etc/rc3.d -type l -printf '%f\n'
   # A unit that has never run, such as keepalived without its file, was not stopped by anyone.
@@ -88,4 +102,4 @@ files() {
   section shadow cat /etc/shadow
 }
 
-"$1"
+"$@"

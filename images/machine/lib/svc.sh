@@ -2,6 +2,8 @@
 # Installed as svc, through which faults and `lab inspect` reach a node's programs. Here, those are systemd's services.
 set -eu
 shopt -s nullglob
+# A unit that has tried to restart a disabled program has used up its start limit.
+[ "${1-}" != start ] || systemctl reset-failed -- "${2-}" 2> /dev/null || true
 [ "${1-}" = status ] || exec systemctl "$@"
 # A service that has been seen to run stays in the list, so that healing a fault starts it again.
 cd /run/lab/units

@@ -3,6 +3,7 @@ import { ObservationError } from '../../core/errors/observation-error.ts';
 import { listUndeclaredVips } from '../../core/model/derived-services.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getServiceClients, listServices } from '../../core/model/lookup.ts';
+import { hasUnreadNodes } from '../../core/model/machine.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { discoverServices } from '../../verify/actions/discover-services.ts';
@@ -17,6 +18,8 @@ const IDLE_INTERVAL_MS = 1000;
 const FAST_INTERVAL_MS = 200;
 /** A connection with no response after this long is late. */
 const LATE_THRESHOLD_MS = 300;
+/** The least time between two readings of blank nodes that serve nothing yet. A reading slows down what the user types. */
+const BLANK_NODE_READ_INTERVAL_MS = 10_000;
 
 export interface ProbeCallbacks {
   /** Called when a connection is late or lost. */
@@ -37,6 +40,7 @@ export class LiveProbe {
   #intervalMs = IDLE_INTERVAL_MS;
   #isResponding = true;
   #isDiscovering = false;
+  #nextDiscoveryMs = 0;
   #lateTimer: NodeJS.Timeout | undefined;
 
   constructor(recorder: Recorder, callbacks: ProbeCallbacks) {
@@ -99,7 +103,11 @@ export class LiveProbe {
   }
 
   #findTarget({ lab: declared, nodes }: RunningLab): ProbeSeries | string {
-    if (listUndeclaredVips(declared)[0] || listServices(declared)[0]?.hasCustomServers) {
+    const needsDiscovery =
+      hasUnreadNodes(declared) ||
+      listUndeclaredVips(declared).length > 0 ||
+      listServices(declared)[0]?.hasCustomServers;
+    if (needsDiscovery) {
       void this.#discover(declared);
       if (!this.discoveredLab) return 'detecting the services';
     }
@@ -115,10 +123,12 @@ export class LiveProbe {
   /** Observes the services, unless the protocol of the first is known. That takes seconds if a service is down. */
   async #discover(declared: Lab): Promise<void> {
     const [known] = this.discoveredLab ? listServices(this.discoveredLab) : [];
-    if (this.#isDiscovering || (known && !('needsDetection' in known))) return;
+    const isDue = !this.#isDiscovering && performance.now() >= this.#nextDiscoveryMs;
+    if (!isDue || (known && !('needsDetection' in known))) return;
     this.#isDiscovering = true;
-    const lab = await discoverServices(this.#recorder, declared).catch(() => undefined); // the next update tries again
+    const lab = await discoverServices(this.#recorder, declared).catch(() => undefined); // a later update tries again
     this.#isDiscovering = false;
+    this.#nextDiscoveryMs = performance.now() + (hasUnreadNodes(declared) ? BLANK_NODE_READ_INTERVAL_MS : 0);
     if (!lab || isDeepStrictEqual(lab, this.discoveredLab)) return;
     this.discoveredLab = lab;
     this.#callbacks.onDiscovery();

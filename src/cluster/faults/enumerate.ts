@@ -40,10 +40,11 @@ export function parseFaultOrThrow(lab: Lab, text: string): Fault {
   throw usageError('invalid-fault', `${problem}`, '`lab fault` lists every kind of fault');
 }
 
-/** Returns the fault that a text names, if the lab can have it. */
+/** Returns the fault that a text names, if lvslab may choose it for a lab. Every fault that no user has named passes through here. */
 export function findFault(lab: Lab, text: string): Fault | undefined {
   const parsed = parseFault(text, lab);
-  return parsed.ok && validateFaultProgram(lab, parsed.value) === undefined ? parsed.value : undefined;
+  if (!parsed.ok || validateFaultProgram(lab, parsed.value) !== undefined) return undefined;
+  return losesTypedWork(lab, parsed.value) ? undefined : parsed.value;
 }
 
 /** Lists every valid fault of one kind by generating candidates and filtering them through the parser. */
@@ -61,9 +62,26 @@ export function listAllFaults(lab: Lab): readonly string[] {
   return FAULT_KINDS.flatMap((kind) => listFaultsOfKind(lab, kind));
 }
 
-/** Returns the fault that takes a whole node away without warning. A reboot would discard what was typed into a blank one. */
+/** Returns whether a fault reboots a blank node, which discards what has only been typed into it. */
+function losesTypedWork(lab: Lab, fault: Fault): boolean {
+  return getNode(lab, fault.node).isBlank === true && faultDefinitions[fault.kind].getNodeEffect(fault) === 'exited';
+}
+
+/** Returns the fault that takes a whole node away without warning, and loses no typed work. */
 export function formatNodeLoss({ name, isBlank }: LabNode): string {
   return `${isBlank ? 'cut' : 'kill'}:${name}`;
+}
+
+/** Lists every way to lose one node, link or program other than a client's: killed, hung or cut. */
+export function listSingleFaults(lab: Lab): readonly Fault[] {
+  const listTexts = (node: LabNode) => [
+    `kill:${node.name}`,
+    `pause:${node.name}`,
+    ...new Set(node.interfaces.map(({ segment }) => `cut:${node.name}@${segment}`)),
+    ...listNodePrograms(lab, node).flatMap((name) => [`kill:${node.name}/${name}`, `hang:${node.name}/${name}`]),
+  ];
+  const texts = lab.nodes.filter(({ kind }) => kind !== 'client').flatMap(listTexts);
+  return texts.map((text) => findFault(lab, text)).filter((fault) => fault !== undefined);
 }
 
 /** Lists the possible fault targets on a node. */

@@ -12,8 +12,9 @@ import { faultDefinitions, noticesSilence } from './definitions.ts';
 /** Returns the program that serves a service on one of its real servers, if the node's supervisor runs it. */
 export function findServerProgram(lab: Pick<Lab, 'nodes'>, service: VirtualService, node: string): string | undefined {
   const conditions = service.realServers.flatMap((r) => (r.node === node ? `${service.protocol}:${r.port}` : []));
-  const own = getNode(lab, node).programs?.find(({ ready }) => conditions.some((c) => ready.includes(c)));
-  return own?.name ?? getServiceProgram(getNode(lab, node), service);
+  const server = getNode(lab, node);
+  const own = server.programs?.find(({ ready }) => conditions.some((c) => ready.includes(c)));
+  return own || server.isBlank ? own?.name : getServiceProgram(server, service);
 }
 
 /** Returns whether a fault targets a program other than the one that serves the service, or a health check that it lacks. */

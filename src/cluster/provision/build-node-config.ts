@@ -16,6 +16,7 @@ import {
   serversByProtocol,
 } from '../../nodes/apps/index.ts';
 import { buildPooledResponder, buildSeparateResponders, responderServer } from '../../nodes/apps/responder.ts';
+import { JOURNAL_PROGRAM } from '../../nodes/base/journal.ts';
 import {
   FORWARDING_SYSCTLS,
   KERNEL_MODULES,
@@ -187,7 +188,9 @@ function buildBlankConfig({ kind, restore }: LabNode): Partial<NodeConfig> {
       '/lab/setup.name': 'systemd',
       '/lab/restore.sh': readFileText(restore),
     },
-    programs: { journal: { command: ['journalctl', '--follow', '--no-tail', '--no-hostname'], ready: [], after: [] } },
+    programs: {
+      [JOURNAL_PROGRAM]: { command: ['journalctl', '--follow', '--no-tail', '--no-hostname'], ready: [], after: [] },
+    },
     capabilities: ['CHOWN', 'DAC_OVERRIDE', 'FOWNER', 'FSETID'],
   };
 }

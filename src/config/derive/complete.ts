@@ -21,6 +21,7 @@ import {
 } from './backends.ts';
 import type { DeriveContext, DerivedEntry, ScriptPlan } from './context.ts';
 import { findFirewallDoubts, findUnloadableRules } from './firewall.ts';
+import { findAbsentServers, findFailedUnits, listMachineGaps, withMachineFacts } from './machines.ts';
 import { withMailServers } from './mail.ts';
 import { listBfdDependencies, withBfdPeers } from './nodes.ts';
 import { findRateLimitDoubts, findVersionFallbacks, reviewBackends } from './proxies.ts';
@@ -65,6 +66,8 @@ export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], con
   );
   const differences = [
     ...mismatches,
+    ...findFailedUnits(context.machines),
+    ...findAbsentServers(context),
     ...findUnsuppliedServers(context),
     ...findTransportMismatches(context),
     ...findCheckerMismatches(context),
@@ -89,8 +92,12 @@ export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], con
   );
   for (const supply of supplies) notes.replace(undefined, describeSupply(supply));
   const scripts = collect('scripts');
-  const lab: Lab = {
-    ...withMailServers(withBfdPeers(withSupplies(resolved, supplies), context), context),
+  const configured = {
+    ...context,
+    cluster: { ...cluster, directors: cluster.directors.filter(({ name }) => plans.has(name)) },
+  };
+  const described: Lab = {
+    ...withMailServers(withBfdPeers(withSupplies(resolved, supplies), configured), configured),
     vrrp: resolved.vrrp.map((vrrp) =>
       local.delayMs > 0 ? { ...vrrp, trackerDelayMs: Math.max(vrrp.trackerDelayMs ?? 0, local.delayMs) } : vrrp,
     ),
@@ -119,6 +126,7 @@ export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], con
       },
     }),
   };
+  const lab = withMachineFacts(described, context);
   const backends = new Map(
     entries.flatMap(({ name, backends: nodes }) =>
       nodes?.[0] && listServices(lab).some((s) => s.name === name) ? [[name, nodes]] : [],
@@ -132,6 +140,7 @@ export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], con
         ...local.dependencies,
         ...listBfdDependencies(lab, context),
       ]);
+  const gaps = context.machines.length > 0 && !context.file.scenario ? listMachineGaps(tested, context.machines) : [];
   const sourceMap = buildSourceMap(tested, context);
   // The user has never seen a lab file that was imported on the fly.
   const isGenerated = resolve(source.file).startsWith(getImportFolder());
@@ -168,7 +177,7 @@ export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], con
     caveats: {
       assumed: listCaveats('assumed', guesses),
       replaced: listCaveats('replaced'),
-      untested: listCaveats('untested', acceptedTexts),
+      untested: listCaveats('untested', [...acceptedTexts, ...gaps]),
     },
   };
 }

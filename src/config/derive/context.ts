@@ -1,5 +1,6 @@
 import type { NodeExtension } from '../../cluster/stand-ins.ts';
 import { getLinkSegment, getLinks } from '../../core/model/lookup.ts';
+import type { Machine } from '../../core/model/machine.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { ProxyObservation, UnobservedProxy } from '../../core/model/proxy.ts';
 import type { Affinity } from '../../core/model/service.ts';
@@ -85,6 +86,8 @@ export interface DeriveContext {
   readonly source: LabSource;
   /** The nodes as the lab file describes them. */
   readonly nodes: readonly LabNode[];
+  /** Empty unless the lab is running, and has blank nodes. */
+  readonly machines: readonly Machine[];
   /** The subjects that the lab file lists as `untested`. */
   readonly accepted: readonly string[];
   /** Those of the directors come first. */

@@ -28,6 +28,8 @@ import type { DeriveContext, DerivedEntry } from './context.ts';
 import { type FileAccess, readDirectors, withProgramKeys } from './directors.ts';
 import { findWholeService, mergeDeclarations, resolveWithoutRejected } from './entries.ts';
 import { withFirewall } from './firewall.ts';
+import { withMachine } from './machine-files.ts';
+import { declareListeners } from './machines.ts';
 import { withBalancerFiles, withResponder, withServerPorts } from './nodes.ts';
 import { deriveProxyServices, listProxies, toUserProxy, withProxy } from './proxies.ts';
 import { deriveAnycastProbes, withAssumedMasquerading, withRoutingFiles } from './routing.ts';
@@ -136,7 +138,8 @@ export function deriveLab(
   overrides: LabOverrides,
 ): LoadResult {
   const { source } = errors;
-  if (!namesProgramFiles(original)) {
+  const { machines = [] } = overrides;
+  if (!namesProgramFiles(original) && machines.length === 0) {
     const lab = resolveModel(
       resolveTopology(toRawLab(original as LabFileContent), errors, access.createReader(), overrides),
     );
@@ -144,13 +147,24 @@ export function deriveLab(
   }
   const declared = previewTopology(source, original, access, overrides);
   const notes = new ImportNotes();
-  const given = { source, file: original, nodes: declared.nodes };
+  const given = { source, file: original, nodes: declared.nodes, machines };
   const { cluster, inputs, firewalls, reloads, errors: fileErrors } = readDirectors(given, access, notes);
   if (!cluster) return fail([...fileErrors, ...notes.listErrors()]);
-  const added = deriveMissingServers(cluster, reloads, original, declared, overrides);
-  const file = { ...original, nodes: { ...original.nodes, ...added } };
-  const { nodes } = Object.keys(added)[0] ? previewTopology(source, file, access, overrides) : declared;
-  const topology = { cluster, source, file, nodes };
+  const findMachine = ({ name }: LabNode) => machines.find(({ node }) => node === name);
+  // A running lab gets no further nodes.
+  const isTyped = getDirectors(declared).some(findMachine);
+  const added = isTyped ? {} : deriveMissingServers(cluster, reloads, original, declared, overrides);
+  const services = {
+    ...declareListeners({ cluster, nodes: declared.nodes, machines }, original),
+    ...original.services,
+  };
+  const file = { ...original, services, nodes: { ...original.nodes, ...added } };
+  const previewed = Object.keys(added).length > 0 ? previewTopology(source, file, access, overrides) : declared;
+  const nodes = previewed.nodes.map((node) => {
+    const machine = findMachine(node);
+    return machine ? withMachine(node, machine) : node;
+  });
+  const topology = { cluster, source, file, nodes, machines };
   const context: DeriveContext = {
     ...topology,
     proxies: listProxies(topology, overrides.proxyObservations),
@@ -169,14 +183,27 @@ export function deriveLab(
   const buildBackend = planBackends(context);
   // The driver, and the nodes' LIPs, ports and pages, depend on the entries that remain.
   const { result: resolved, entries } = resolveWithoutRejected(candidates, context, (raw, errors, services) => {
-    const completeNode = (node: LabNode) =>
-      withFirewall(withStandIns(node, omitDeclaredServers(services, file), probePorts, buildBackend, context), context);
+    const completeNode = (node: LabNode) => {
+      const machine = findMachine(node);
+      if (machine)
+        return withMachine(
+          node,
+          machine,
+          cluster.directors.find(({ name }) => name === node.name),
+        );
+      // What blank directors use was not known when the other nodes started.
+      if (isTyped && node.kind !== 'director') return node;
+      const tested = omitDeclaredServers(services, file);
+      return withFirewall(withStandIns(node, tested, probePorts, buildBackend, context), context);
+    };
     return resolveTopology(raw, errors, createReader(context, access), overrides, completeNode);
   });
   if (!resolved.ok) return resolved;
   if (notes.diagnostics.count > 0) return fail(notes.listErrors());
   const { proxyObservations } = overrides;
-  const proxies = context.proxies.map((proxy) => toUserProxy(proxy, context, proxyObservations !== undefined));
+  const proxies = context.proxies
+    .filter(({ node }) => !machines.some((machine) => machine.node === node))
+    .map((proxy) => toUserProxy(proxy, context, proxyObservations !== undefined));
   const lab = {
     ...completeLab(resolved.value, entries, context),
     ...(proxies[0] && { proxies }),
@@ -185,7 +212,7 @@ export function deriveLab(
   // Lint rules report the rejected keywords, and those warnings can be suppressed.
   const rejections = new Set(notes.rejectedKeywords.map(({ message }) => message));
   const remarks = notes.getWarnings().filter(({ kind, text }) => kind === 'remark' && !rejections.has(text));
-  if (lab.scenario[0] || file.scenario || (proxies[0] && !proxyObservations))
+  if (lab.scenario[0] || file.scenario || (proxies[0] && !proxyObservations) || machines.length > 0)
     return ok({ lab, remarks: remarks.map(formatImportWarning) });
   const origin = toDisplayPath(cluster.directors[0]?.config.file || source.file);
   const reasons = (lab.findings ?? []).map(({ subject, actual }) => ({

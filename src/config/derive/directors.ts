@@ -30,6 +30,7 @@ import { listRoutingKeys, withRoutingKey } from '../resolve/routing.ts';
 import type { YamlPath } from '../source.ts';
 import { type DeriveContext, isGuessedLink } from './context.ts';
 import { withDeclaredNames } from './entries.ts';
+import { addTableServices, listMachineFiles } from './machine-files.ts';
 import { listReloadFiles } from './reloads.ts';
 
 /** How a lab may read the configuration files that it names. */
@@ -72,12 +73,18 @@ function selectInputs(inputs: readonly string[], program: string): readonly stri
 
 /** Reads the files of every director. Errors in the lab file go to `errors`, and those in the files to `notes`. */
 export function readDirectors(
-  { source, file, nodes }: Pick<DeriveContext, 'source' | 'file' | 'nodes'>,
+  { source, file, nodes, machines }: Pick<DeriveContext, 'source' | 'file' | 'nodes' | 'machines'>,
   access: FileAccess,
   notes: ImportNotes,
 ) {
   const errors: Diagnostic[] = [];
-  const { allowOutside } = access;
+  // The files of a blank director are copies, whose paths mean nothing on this machine.
+  const copies = new Map(
+    machines
+      .filter(({ node }) => getNode({ nodes }, node).kind === 'director')
+      .map((machine) => [machine.node, listMachineFiles(machine)]),
+  );
+  const allowOutside = access.allowOutside && copies.size === 0;
   const configs = Object.values(file.nodes)
     .flatMap((node) => [node.keepalived, node.ipvsadm, node.haproxy, node.nginx, listRoutingKeys(node)[0]?.name].flat())
     .flatMap((name) => (name === undefined ? [] : access.locate(name)))
@@ -88,14 +95,17 @@ export function readDirectors(
       if (!path.ok) errors.push(source.createDiagnostic(key, `the file "${name}" ${path.error}`));
       return path.ok ? path.value : [];
     });
-  const locateKey = (node: string, key: string) => locateFiles(['nodes', node, key], file.nodes[node]?.[key]);
+  const locateKey = (node: string, key: string) => {
+    const copy = copies.get(node)?.[key];
+    return copy === undefined ? locateFiles(['nodes', node, key], file.nodes[node]?.[key]) : [copy];
+  };
   const inputs = locateFiles(['inputs'], file.inputs, (name) => access.locateInput(name, configs));
   const marks = Object.values(file.services ?? {}).flatMap(({ mark, vip, port, protocol = 'tcp' }) =>
     mark && vip ? { mark, vip: requireAddress(vip), port, protocol } : [],
   );
   // The first of a node's keys is the proxy that its trackers watch.
   const readProxies = ({ name, environment = [] }: LabNode) =>
-    listKeys(source.value, ['nodes', name])
+    [...listKeys(source.value, ['nodes', name]), ...Object.keys(copies.get(name) ?? {})]
       .flatMap((key) => PROXY_PROGRAMS.filter((program) => program.name === key))
       .flatMap((program) => {
         const options = { allowOutside, inputs: selectInputs(inputs, program.name), environment };
@@ -134,11 +144,12 @@ export function readDirectors(
       return preprocessConfigFrom(includes, path, options, notes);
     };
     const conf = keepalived ? preprocess(keepalived) : undefined;
+    const table = rules && readIpvsadmRules(rules, tryReadConfigText(rules, access) ?? '', marks, notes);
+    const configured = conf && readDirectorConfig(conf, { host: name, marks }, notes);
     const config =
-      (conf && readDirectorConfig(conf, { host: name, marks }, notes)) ??
-      (rules ? readIpvsadmRules(rules, tryReadConfigText(rules, access) ?? '', marks, notes) : createEmptyConfig(''));
+      configured && table ? addTableServices(configured, table) : configured || table || createEmptyConfig('');
     const proxy = proxies.get(name)?.[0];
-    const [routing] = listRoutingKeys(file.nodes[name]).flatMap(({ program }) =>
+    const [routing] = listRoutingKeys(copies.get(name) ?? file.nodes[name]).flatMap(({ program }) =>
       locate(program.name).map((path) => readRoutingFiles(program, path, { allowOutside, inputs }, notes)),
     );
     const [dpvsConf] = locate('dpvs_conf');
@@ -168,10 +179,10 @@ export function readDirectors(
           }),
         ),
       );
-    const machines = nodes
+    const peerFacts = nodes
       .map((other) => toMachineFacts(other.name, getLinks(other)))
       .sort((a, b) => Number(b.name === originalName) - Number(a.name === originalName));
-    const texts = derivePeerConfigs(original.config, machines, peers.map(pairAddresses));
+    const texts = derivePeerConfigs(original.config, peerFacts, peers.map(pairAddresses));
     return readPeer(original, texts[peers.indexOf(node)] ?? '', { host: node.name, marks });
   });
   // A real server at 127.0.0.1 must not get a guessed address: the other directors know it under its real one.

@@ -56,6 +56,7 @@ import { withNames } from '../import/cluster.ts';
 import type { RawEntry } from '../schema/lab.ts';
 import { hasUserServer } from './backends.ts';
 import type { DeriveContext, DerivedEntry, DerivedProxy, NextHop } from './context.ts';
+import { listMachineVips } from './machines.ts';
 import { describeRequest, describeResponse } from './responses.ts';
 import { listAnycastVips } from './routing.ts';
 import { findStage, isShadowed, listReachedBackends, listRealServerHops } from './stages.ts';
@@ -65,11 +66,13 @@ function listProxyAddresses({
   cluster,
   nodes,
   file,
-}: Pick<DeriveContext, 'cluster' | 'nodes' | 'file'>): readonly Address[] {
+  machines,
+}: Pick<DeriveContext, 'cluster' | 'nodes' | 'file' | 'machines'>): readonly Address[] {
   const routed = listAnycastVips({ cluster, nodes, file }).map(({ text }) => text);
   const floating = [
     ...cluster.vips.map(({ address }) => address.text),
     ...routed,
+    ...(machines.length > 0 ? listMachineVips({ cluster, nodes, machines }) : []),
     ...Object.values(file.vrrp ?? {}).flatMap(({ addresses = [] }) =>
       addresses.map((text) => text.replace(/\/.*/, '')),
     ),
@@ -101,7 +104,7 @@ function toHop(
 
 /** Lists the proxies of a lab, each with its observation if there is one. */
 export function listProxies(
-  context: Pick<DeriveContext, 'cluster' | 'nodes' | 'file'>,
+  context: Pick<DeriveContext, 'cluster' | 'nodes' | 'file' | 'machines'>,
   observations: readonly ProxyObservation[] = [],
 ): readonly DerivedProxy[] {
   const clientVips = listProxyAddresses(context).map(({ text }) => text);

@@ -1,6 +1,6 @@
 import { LOCAL_BACKEND } from '../../cluster/backend-stand-ins.ts';
 import { reloadsProxy } from '../../cluster/faults/definitions.ts';
-import { findFault, listNodePrograms } from '../../cluster/faults/enumerate.ts';
+import { findFault, formatNodeLoss, listNodePrograms } from '../../cluster/faults/enumerate.ts';
 import { createStopFault } from '../../cluster/faults/fault.ts';
 import { findServerProgram, losesQuorum, maxServerRemovalMs } from '../../cluster/faults/server-effects.ts';
 import { describeSupply, NOTIFICATION_LOG, withSupplies } from '../../cluster/stand-ins.ts';
@@ -14,6 +14,7 @@ import {
   getNode,
   getNodeAddresses,
   getPreferredMasters,
+  getServiceVrrpInstances,
   getVrrpMemberNames,
   hasAddress,
   isDirector,
@@ -43,6 +44,7 @@ import { findMailbox } from './mail.ts';
 import { listProxyOutages, listRedundantNextHops } from './routing.ts';
 import { getStandInPath } from './scripts.ts';
 import { checksApplication } from './services.ts';
+import { hasUnknownFailover, listUnpredictedFaults } from './unknown-timers.ts';
 
 /** Stopping a server takes two cycles of its health check, so large clusters get a sample. */
 const MAX_STOPPED_SERVERS = 4;
@@ -94,7 +96,10 @@ function listSteps(context: ScenarioContext): readonly Step[] {
     ...buildUnhealthyServerSteps(context),
     ...buildProxySteps(context),
     ...buildDirectorSteps(context),
-    ...listRedundantNextHops(lab).flatMap((name) => createFaultStep(lab, `kill:${name}`)),
+    ...buildLastBackupSteps(lab),
+    ...listRedundantNextHops(lab).flatMap((name) => createFaultStep(lab, formatNodeLoss(getNode(lab, name)))),
+    ...listUnpredictedFaults(lab).flatMap((faults) => createFaultStep(lab, faults)),
+    ...buildServingProgramSteps(context),
     // Commands come last: after one, faults cannot rely on the declared weights and priorities.
     ...lab.services.flatMap((service) => buildQuorumSteps(service, context)),
     ...buildSnatTakeoverSteps(lab),
@@ -274,7 +279,8 @@ function buildServerSteps(context: ScenarioContext): readonly Step[] {
         (s) => [s.name, getSchedulableServers(s).every((r) => r.node === node) ? 'until-healed' : 'partial'] as const,
       ),
     );
-    return createFaultStep(lab, program ? `stop:${node}/${program}` : `kill:${node}`, unchecked[0] && { outage });
+    const fault = program ? `stop:${node}/${program}` : formatNodeLoss(getNode(lab, node));
+    return createFaultStep(lab, fault, unchecked[0] && { outage });
   });
 }
 
@@ -394,13 +400,13 @@ function buildProxySteps(context: ScenarioContext): readonly Step[] {
     // A proxy without a health check can still retry a refused connection, but not get past a dead host.
     return createFaultStep(
       lab,
-      program && (!isUnchecked || node.kind === 'director') ? `stop:${name}/${program}` : `kill:${name}`,
+      program && (!isUnchecked || node.kind === 'director') ? `stop:${name}/${program}` : formatNodeLoss(node),
       sole[0] && { outage: Object.fromEntries(sole) },
     );
   });
   const masters = groupByPossibleMaster(lab).map(([master]) => master);
   const proxySteps = cluster.directors.flatMap(({ name, proxy, config }, i) => {
-    if (!proxy || !(masters[0] ? masters.includes(name) : i === 0)) return [];
+    if (!proxy || hasUnknownFailover(lab) || !(masters[0] ? masters.includes(name) : i === 0)) return [];
     const target = `${name}/${proxy.program}`;
     const options = masters[0] ? {} : { outage: lab.vrrp[0] ? ('until-healed' as const) : listProxyOutages(lab, name) };
     const missing = [...config.trackers.values()].find((tracker) => runsStandIn(tracker.target, standIns.get(name)));
@@ -478,9 +484,37 @@ function buildDirectorSteps(context: ScenarioContext): readonly Step[] {
       // One failover shows the timers of an instance. The steps above show what each other master tracks.
       if (!lab.vrrp.some((vrrp) => getMaster(vrrp) === master)) return cuts;
       const during = [...instances.flatMap((vrrp) => listNotifications(vrrp, context)), ...requests];
-      return [...cuts, ...createFaultStep(lab, `kill:${master}`, { ...options, during, healed: requests })];
+      const losses = createFaultStep(lab, formatNodeLoss(node), { ...options, during, healed: requests });
+      // The loss of a blank node with a single link is the cut of that link.
+      const isRepeated = node.isBlank && node.interfaces.length === 1;
+      return isRepeated ? losses : [...cuts, ...losses];
     }),
   ];
+}
+
+/** Takes the directors of an instance away in the order of their priorities, so that each further backup must serve alone. */
+function buildLastBackupSteps(lab: Lab): readonly Step[] {
+  const instances = listServices(lab).flatMap((service) => getServiceVrrpInstances(lab, service));
+  const orders = instances.map(getVrrpMemberNames);
+  return uniqueBy(orders, (names) => names.join()).flatMap((names) => {
+    const losses = names.map((name) => formatNodeLoss(getNode(lab, name)));
+    return names.length > 2 ? createFaultStep(lab, losses.slice(0, -1)) : [];
+  });
+}
+
+/** Stops each program without a reader that serves a VIP on a redundant director, such as a web server. */
+function buildServingProgramSteps({ lab, proxies }: ScenarioContext): readonly Step[] {
+  const services = lab.blackBoxServices ?? [];
+  const ports = services.map(({ protocol, port }) => `${protocol}:${port}`);
+  const unpredicted = hasUnknownFailover(lab) ? services.flatMap((s) => s.unknownTimers?.balancers ?? []) : [];
+  const masters = groupByPossibleMaster(lab).map(([master]) => master);
+  return [...new Set([...masters, ...listRedundantNextHops(lab), ...unpredicted])].flatMap((node) => {
+    const hasOwnSteps = (program: string) =>
+      !hasUnknownFailover(lab) && proxies.some((proxy) => proxy.node === node && proxy.program === program);
+    return (getNode(lab, node).programs ?? [])
+      .filter(({ name, ready, isStandIn }) => !isStandIn && !hasOwnSteps(name) && ready.some((c) => ports.includes(c)))
+      .flatMap(({ name }) => createFaultStep(lab, `stop:${node}/${name}`));
+  });
 }
 
 /** Expects real servers to respond for each service whose master keeps its VIP when it loses their segment. */

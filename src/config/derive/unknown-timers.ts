@@ -1,5 +1,4 @@
-// The default steps for services that programs without a reader control. The kinds of the nodes say what is intended: every real
-// server serves, and every director can take over.
+// The default steps for services that programs without a reader control.
 
 import { formatNodeLoss, listNodePrograms } from '../../cluster/faults/enumerate.ts';
 import type { Lab } from '../../core/model/lab.ts';
@@ -29,18 +28,18 @@ function listServerPrograms(lab: Lab, node: LabNode, usedPorts: readonly (number
 
 /** Stops each program of a server for which another server has a replacement: the same program, or one on the same port. */
 function listServerFaults(lab: Lab, services: readonly Service[]): readonly string[] {
-  if (!services.some(({ unknownTimers }) => unknownTimers?.checksServers)) return [];
   const servers = [...services.flatMap(getRealServers), ...(lab.requiredServers ?? [])];
   const usedPorts = servers.map(({ port }) => port);
   const nodes = lab.nodes.filter(
     ({ name, kind }) => kind === 'realserver' && servers.some(({ node }) => node === name),
   );
   const programs = nodes.flatMap((node) => listServerPrograms(lab, node, usedPorts));
+  // A program that was started from a shell could not be started again.
+  const unsupervised = nodes.length > 1 ? nodes.filter((node) => !programs.some((one) => one.node === node)) : [];
   const canReplace = (a: ServerProgram, b: ServerProgram) =>
     a.node !== b.node && (a.name === b.name || a.ports.some((port) => b.ports.includes(port)));
-  return programs
-    .filter((program) => programs.some((other) => canReplace(other, program)))
-    .map(({ node, name }) => `stop:${node.name}/${name}`);
+  const redundant = programs.filter((program) => programs.some((other) => canReplace(other, program)));
+  return [...redundant.map(({ node, name }) => `stop:${node.name}/${name}`), ...unsupervised.map(formatNodeLoss)];
 }
 
 /** Cuts each single link that carries traffic. A segment that only the balancers are on is for their heartbeat. */
@@ -59,16 +58,29 @@ function listBalancers(lab: Lab, services: readonly Service[]): readonly LabNode
   return names.size > 1 ? [...names].map((name) => getNode(lab, name)) : [];
 }
 
+/** Returns whether a program without a reader moves a VIP between several balancers. */
+export function hasUnknownFailover(lab: Lab): boolean {
+  const unmanaged = listServices(lab).filter((service) => !isVipManaged(lab, service));
+  return listBalancers(lab, unmanaged).length > 0;
+}
+
 /** Lists the faults of each step. Those of one step are active together. */
 export function listUnpredictedFaults(lab: Lab): readonly (readonly string[])[] {
   const services = listServices(lab).filter(({ unknownTimers }) => unknownTimers);
-  const serverFaults = listServerFaults(lab, services);
+  const hasUnknownChecks = services.some(({ unknownTimers }) => unknownTimers?.checksServers);
+  const hasBackends = services.some((service) => 'backends' in service);
+  const serverFaults = hasUnknownChecks || hasBackends ? listServerFaults(lab, services) : [];
   const [active] = listBalancers(lab, services);
   // A backup's health checks show only while it has the traffic.
   const behindBackup = active ? serverFaults.map((fault) => [formatNodeLoss(active), fault]) : [];
   const unmanaged = services.filter((service) => !isVipManaged(lab, service));
   // The active one comes first, so that its successor is active at its own turn if the VIP does not return.
   const balancers = listBalancers(lab, unmanaged);
-  const singles = [...serverFaults, ...balancers.map(formatNodeLoss), ...listLinkFaults(lab, balancers)];
+  // The servers of a proxy that has a reader already have their own steps.
+  const singles = [
+    ...(hasUnknownChecks ? serverFaults : []),
+    ...balancers.map(formatNodeLoss),
+    ...listLinkFaults(lab, balancers),
+  ];
   return [...singles.map((fault) => [fault]), ...behindBackup];
 }

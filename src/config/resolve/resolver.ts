@@ -7,6 +7,7 @@ import {
 } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, listServices, requireDefined } from '../../core/model/lookup.ts';
+import type { Machine } from '../../core/model/machine.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
 import type { Backend, ProxyObservation } from '../../core/model/proxy.ts';
 import type { Service } from '../../core/model/service.ts';
@@ -48,6 +49,8 @@ export type BuildLocator = (path: string, kind: 'file' | 'folder' | 'file or fol
 export interface LabOverrides {
   /** What running the lab's proxies has shown. Without it, their services are guessed. */
   readonly proxyObservations?: readonly ProxyObservation[] | undefined;
+  /** What was found on the blank nodes of the running lab. */
+  readonly machines?: readonly Machine[] | undefined;
   /** The name of the running instance. Defaults to the lab name. */
   readonly name?: string | undefined;
   /** The driver for directors that do not specify one. */

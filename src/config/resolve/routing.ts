@@ -278,8 +278,8 @@ function validateRoutingFile(resolver: Resolver, { node, hints, path }: Speaker)
   const scope = atRoutingFile(resolver, node.name);
   const { obstacle } = hints;
   if (obstacle) scope.reject(`${obstacle.location.file}:${obstacle.location.line}: ${obstacle.text}`);
-  // A setup script may create interfaces, and a guessed topology has only those that lead to the routers.
-  if (node.setup || hasGuesses(resolver.errors.source)) return;
+  // A setup script or the user may create interfaces, and a guessed topology has only those that lead to the routers.
+  if (node.setup || node.isBlank || hasGuesses(resolver.errors.source)) return;
   const links = ['lo', ...getLinks(node).map((link) => link.name)];
   const unnumbered = hints.neighbours.map(({ address }) => address).filter((text) => !parseDestination(text, 4));
   const used = [...[...hints.addresses, ...hints.ospfLinks].flatMap(({ device }) => device ?? []), ...unnumbered];

@@ -83,6 +83,8 @@ export interface Backend {
   /** Set if clients stay with the server that took over, after their own is back. */
   readonly isSticky?: boolean;
   readonly affinity?: Affinity | undefined;
+  /** Set if a working server may get no plain request: it is a spare, a hash of the request avoids it, or it speaks TLS. */
+  readonly mayHaveIdleServers?: boolean;
   /** Set if the files send subrequests to it. */
   readonly getsSubrequests?: boolean;
   /** Why the lab's stand-ins cannot serve it. */

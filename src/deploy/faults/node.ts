@@ -143,9 +143,11 @@ export async function restartExitedNodes(executor: LabExecutor, kept: readonly s
   const { running, unfinished, lock } = await acquireLabLock(engine, executor.running.name, options);
   try {
     const kernels = getRunningKernels(running);
+    // What a test has found on a blank node is already there, and must not be installed over it.
+    const nodes = lab.nodes.map((node) => (node.isBlank && running.lab ? getNode(running.lab, node.name) : node));
     const plan = reconcile(lab, kernels, running, { unfinished, kept });
     await lock?.begin(getStartedNodes(plan));
-    await new PlanRunner(engine, lab, kernels, running, options).run(plan);
+    await new PlanRunner(engine, { ...lab, nodes }, kernels, running, options).run(plan);
     await lock?.commit();
   } finally {
     lock?.release();

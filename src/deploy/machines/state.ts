@@ -15,10 +15,19 @@ export function parseSections(output: string): Sections {
   return Object.fromEntries(sections.slice(1).map(([name, ...lines]) => [name, lines]));
 }
 
-/** @throws ObservationError if the node is not running. */
-export async function readMachine(executor: LabExecutor, node: string, part: 'network' | 'programs' | 'files') {
+/**
+ * @param folders For `services`, the folders whose files it returns.
+ * @throws ObservationError if the node is not running.
+ */
+export async function readMachine(
+  executor: LabExecutor,
+  node: string,
+  part: 'network' | 'programs' | 'files' | 'services',
+  folders: readonly string[] = [],
+) {
   const options = { outsideGuest: part === 'files' };
-  return parseSections((await executor.runTimedWithOutput(node, scriptCommand('read-machine', part), options)).stdout);
+  const { stdout } = await executor.runTimedWithOutput(node, scriptCommand('read-machine', part, ...folders), options);
+  return parseSections(stdout);
 }
 
 function parseSection<T>(schema: z.ZodType<T>, sections: Sections, name: string): T {
@@ -79,6 +88,16 @@ const FILES_SCHEMA = z.object({
 
 export function parseFileChanges(sections: Sections) {
   return parseSection(FILES_SCHEMA, sections, 'files');
+}
+
+/** Returns the files that the part `services` has read, by their absolute paths. */
+export function parseContents({ contents = [] }: Sections): ReadonlyMap<string, Buffer> {
+  const files = new Map<string, Buffer>();
+  for (const line of contents) {
+    const [path = '', base64 = ''] = line.split('\t');
+    if (PATH_SCHEMA.safeParse(path).success) files.set(path, Buffer.from(base64, 'base64'));
+  }
+  return files;
 }
 
 /** The services that every node has, or that start on demand. */

@@ -48,6 +48,9 @@ export const LAB_SETTINGS = {
   text: `global\n    no strict-limits\n    stats socket ${STATS_SOCKET} level admin\n`,
 };
 
+const IDLE_SERVER_STATEMENT =
+  /^((default-)?server .*\b(backup|ssl|disabled)\b|balance (ur[il]|hdr|first|hash)|use-server )/;
+
 /** @param clientPorts The ports that a server without one of its own gets its connections on. */
 function readBackend(section: Section, clientPorts: readonly number[]): Backend {
   const { remark: _, ...responses } = readHealthCheck(section.own, section.inherited);
@@ -73,7 +76,9 @@ function readBackend(section: Section, clientPorts: readonly number[]): Backend 
       ...(certificateName && { certificateName }),
     }));
   });
-  return { name: section.name, servers, responses, isSticky: findLines(section, /^stick (on|match) /).length > 0 };
+  const isSticky = findLines(section, /^stick (on|match) /).length > 0;
+  const mayHaveIdleServers = findLines(section, IDLE_SERVER_STATEMENT).length > 0;
+  return { name: section.name, servers, responses, isSticky, mayHaveIdleServers };
 }
 
 /** With `strict-sni`, a client must name a certificate: by a filter of the `crt-list`, or the lab's own (§5.1). */

@@ -16,8 +16,8 @@ export interface ConfigLoad {
 /** Time allowed for the messages of a startup or reload that does not log its end. */
 export const CONFIG_LOAD_TIMEOUT_MS = 2000;
 
-/** A timestamped keepalived line in a node's log. */
-const LOG_LINE = /^keepalived: \w{3} \w{3} [ \d]\d \d\d:\d\d:\d\d \d{4}: (.*)$/;
+/** A keepalived line in a node's log, with keepalived's own timestamp or that of the journal. */
+const LOG_LINE = /^keepalived: (?:\w{3} )?\w{3} [ \d]\d \d\d:\d\d:\d\d(?: \d{4})?: (.*)$/;
 
 /** Returns the message in a line of a node's log, or an empty string if keepalived did not write it. */
 function readMessage(line: string): string {

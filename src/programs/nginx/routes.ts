@@ -29,6 +29,7 @@ function readServer(endpoint: string, defaultPort: number, protocol: BackendServ
 
 /** Matches a hash whose key is the same whenever a client repeats a request. */
 const STABLE_HASH = /^(ip_hash|hash (\$((binary_)?remote_addr|(request_)?uri|host|scheme))+( consistent)?)$/;
+const IDLE_SERVER_STATEMENT = /^(server .* (backup|down)\b|hash \$(?!\w*remote_addr))/;
 
 /** Returns the backend of a `proxy_pass` or the like: an upstream of the `http` or `stream` block, or a single server. */
 export function readBackend(target: string, context: Block, protocol: BackendServer['protocol']): Backend {
@@ -47,7 +48,9 @@ export function readBackend(target: string, context: Block, protocol: BackendSer
     [readServer(endpoint, defaultPort, protocol)].flat().map((server) => ({ ...server, location })),
   );
   const hashes = upstream.some(({ tokens }) => STABLE_HASH.test(tokens.join(' ')));
-  return { name, servers, ...(hashes && { affinity: { kind: 'hash' } }) };
+  const mayHaveIdleServers =
+    scheme.endsWith('s') || upstream.some(({ tokens }) => IDLE_SERVER_STATEMENT.test(tokens.join(' ')));
+  return { name, servers, mayHaveIdleServers, ...(hashes && { affinity: { kind: 'hash' } }) };
 }
 
 /** Returns a text that a `server_name` or the key of a `map` matches. */

@@ -8,24 +8,19 @@ import {
 } from '../../core/model/derived-services.ts';
 import type { App, Protocol } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getAddressFamily, getNodeAddresses, getPrimaryClient, listServices } from '../../core/model/lookup.ts';
+import { getNodeAddresses, getPrimaryClient, listServices } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { type BlackBoxService, isVirtualService, type Service } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
-import { ROUTING_PROGRAMS } from '../../programs/index.ts';
 import { parseRequests } from '../analysis/requests.ts';
+import { FIRST_EPHEMERAL_PORT, parseListeners } from '../analysis/sockets.ts';
 import { maxStartupMs } from '../prediction/budget.ts';
+import { discoverMachines } from './discover-machines.ts';
 import { discoverMasquerading } from './discover-masquerading.ts';
 import { buildRequestCommand } from './requests.ts';
 
-/** The programs on a director whose ports belong to the lab rather than to a service. */
-const INFRASTRUCTURE = new RegExp(
-  `"(${['keepalived|zebra|mgmtd|staticd|ospf6?d|bgpd|bfdd|nodectl|guest-init', ...ROUTING_PROGRAMS.flatMap((p) => p.process ?? [])].join('|')})"`,
-);
-/** Linux gives ports from here on to sockets that only send (ip_local_port_range in ip(7)). */
-export const FIRST_EPHEMERAL_PORT = 32_768;
 /** How long a server may take over its first response. */
 const SLOW_RESPONSE_MS = 10_000;
 /** How much longer than the first one another server may take. */
@@ -51,10 +46,11 @@ const CANDIDATES: Readonly<Record<Protocol, readonly (readonly [App, number])[]>
 };
 
 /**
- * Completes a running lab's services from what can only be observed: the ports on which the directors' programs listen,
- * their application protocols, how long custom servers take to respond, and masquerading. What cannot be observed stays as it is.
+ * Completes a running lab from what can only be observed: what runs on its blank nodes, the ports on which the directors' programs
+ * listen, their application protocols, how long custom servers take to respond, and masquerading. What cannot be observed stays as it is.
  */
-export async function discoverServices(executor: LabExecutor, lab = executor.lab): Promise<Lab> {
+export async function discoverServices(executor: LabExecutor, declared = executor.lab): Promise<Lab> {
+  const lab = await discoverMachines(executor, declared, true);
   const vips = listUndeclaredVips(lab);
   const ports = await Promise.all(vips.map((vip) => listServedPorts(executor, lab, vip)));
   const { services, blackBoxServices, ...rest } = withDerivedServices(lab, (vip) => ports[vips.indexOf(vip)] ?? []);
@@ -99,17 +95,6 @@ async function listServedPorts(executor: LabExecutor, lab: Lab, vip: string): Pr
     !sockets.some((s) => isSamePort(s, port) && (s.servesVip || ownAddresses.includes(s.address)));
   const found = sockets.filter((s) => s.servesVip && (s.protocol === 'tcp' || s.port < FIRST_EPHEMERAL_PORT));
   return [...declared.filter((port) => !isElsewhere(port)), ...found.sort((a, b) => a.port - b.port)];
-}
-
-/** Parses the output of `ss -Hlntup`. `*` is an IPv6 socket that also accepts IPv4. */
-export function parseListeners(output: string, vip: string) {
-  const wildcard = getAddressFamily(vip) === 4 ? '0.0.0.0' : '::';
-  return output.split('\n').flatMap((line) => {
-    const [, protocol, address = '', port] = /^(tcp|udp) +\S+ +\d+ +\d+ +\[?(\S+?)\]?(?:%\S+)?:(\d+) /.exec(line) ?? [];
-    if (!protocol || INFRASTRUCTURE.test(line)) return [];
-    const servesVip = ['*', wildcard, vip].includes(address);
-    return { protocol: protocol as Protocol, port: Number(port), address, servesVip };
-  });
 }
 
 async function observeService<S extends Service>(executor: LabExecutor, lab: Lab, service: S): Promise<S> {

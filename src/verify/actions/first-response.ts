@@ -18,7 +18,6 @@ import { getExpectedStatus, getRequestTimeoutMs, parseRequests } from '../analys
 import { formatStatus } from '../analysis/responses.ts';
 import { maxStartupMs } from '../prediction/budget.ts';
 import { discoverServices } from './discover-services.ts';
-import { discoverTypedServices } from './discover-typed.ts';
 import { KEEPALIVED_START_TIMEOUT_MS } from './readiness.ts';
 import { buildRequestCommand } from './requests.ts';
 
@@ -43,11 +42,11 @@ export async function waitForFirstResponses(
 ): Promise<readonly string[]> {
   const startMs = engine.clock.nowMs();
   const executor = new LabExecutor(engine, running, signal);
-  const isSaved = running.lab.nodes.some(({ restore }) => restore);
-  const lab = await discoverServices(executor, isSaved ? await discoverTypedServices(executor) : running.lab);
+  if (running.lab.startsUnconfigured) return [];
+  const lab = await discoverServices(executor);
   const failed: string[] = [];
   const services = listServices(lab).filter((s) => !getServiceApp(s).oneWay);
-  if (services.length === 0 || lab.startsUnconfigured) return [];
+  if (services.length === 0) return [];
   const members = hasElection ? lab.vrrp.flatMap((vrrp) => vrrp.members.map((m) => m.node)) : [];
   for (const { id } of [...new Set(members)].flatMap((name) => running.nodes.get(name) ?? [])) {
     const findStartupEnd = async () =>

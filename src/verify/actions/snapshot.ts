@@ -39,10 +39,10 @@ import { getProgram } from '../../programs/index.ts';
 import { getRequestTimeoutMs, limitRequestCount, parseRequests, type RequestOptions } from '../analysis/requests.ts';
 import { isRedirectLoop } from '../analysis/responses.ts';
 import { ADVERTS } from '../analysis/snapshots.ts';
+import { parseListeners } from '../analysis/sockets.ts';
 import { REQUEST_TIMEOUT_MS } from '../analysis/traffic.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { explainUnprobedService } from '../prediction/probe-series.ts';
-import { parseListeners } from './discover-services.ts';
 import { readCheckerStates } from './readiness.ts';
 import { buildRequestCommand, getTransferOptions, withExtraClientAddresses } from './requests.ts';
 

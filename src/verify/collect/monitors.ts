@@ -7,6 +7,7 @@ import { KEEPALIVED } from '../../core/model/step.ts';
 import { raceWithAbort } from '../../core/util/abort.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import { getRunningKernels } from '../../deploy/reconcile.ts';
+import { toProgramLogLine } from '../../nodes/base/journal.ts';
 import { kernels } from '../../nodes/kernels/index.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import { forEachLine } from '../../runtime/engine/line-reader.ts';
@@ -170,7 +171,8 @@ export function createLogCollector(recorder: Recorder, node: string) {
       (line: string) => {
         const parsed = !ended.aborted && parse(line, 1000 * Date.now());
         if (!parsed) return;
-        const { timeUs, text } = parsed;
+        const { timeUs } = parsed;
+        const text = toProgramLogLine(parsed.text);
         recorder.record({ kind: 'log', timeUs, node, text });
         recordStarvation(recorder, node, text, timeUs).catch(() => undefined); // the node has exited
         bytes += line.length;

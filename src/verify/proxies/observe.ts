@@ -49,8 +49,8 @@ import { getImageTag } from '../../nodes/images/images.ts';
 import { getNodeVersion } from '../../programs/builds.ts';
 import { getProgramTitle, getProxyProgram } from '../../programs/index.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
-import { parseListeners } from '../actions/discover-services.ts';
 import { readProgramSettings } from '../actions/snapshot.ts';
+import { parseListeners } from '../analysis/sockets.ts';
 import { findRoutes } from './routes.ts';
 import { listConnections, type Rehearsal, restartProxy, startProxy, traceCommand } from './start.ts';
 

@@ -1,8 +1,7 @@
 import { createHash } from 'node:crypto';
 import { stringify } from 'yaml';
-import { listNodePrograms } from '../../cluster/faults/enumerate.ts';
+import { listSingleFaults } from '../../cluster/faults/enumerate.ts';
 import { describeFaultTarget } from '../../cluster/faults/fault.ts';
-import { parseFault } from '../../cluster/faults/parse.ts';
 import type { EventSink } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { Fault, FaultStep } from '../../core/model/step.ts';
@@ -28,22 +27,6 @@ export interface Exploration {
   readonly trials: readonly Trial[];
   /** How many pairs the time did not allow. */
   readonly untriedPairs: number;
-}
-
-/** Returns every way to lose one node, link or program other than a client's: killed, hung or cut. */
-export function listSingleFaults(lab: Lab): readonly Fault[] {
-  return lab.nodes
-    .filter(({ kind }) => kind !== 'client')
-    .flatMap((node) => [
-      `kill:${node.name}`,
-      `pause:${node.name}`,
-      ...new Set(node.interfaces.map(({ segment }) => `cut:${node.name}@${segment}`)),
-      ...listNodePrograms(lab, node).flatMap((name) => [`kill:${node.name}/${name}`, `hang:${node.name}/${name}`]),
-    ])
-    .flatMap((text) => {
-      const parsed = parseFault(text, lab);
-      return parsed.ok ? [parsed.value] : [];
-    });
 }
 
 /**

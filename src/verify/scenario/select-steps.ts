@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { getStepPath, type LabSource, parseLabSource } from '../../config/source.ts';
-import { commandError, type Failure } from '../../core/errors/failure.ts';
+import { commandError, Failure } from '../../core/errors/failure.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { needsTypedDiscovery } from '../actions/discover-typed.ts';
+import { hasUnreadNodes } from '../../core/model/machine.ts';
 import { declareStepChecks, getStepHandler } from '../steps/plan.ts';
 
 /**
@@ -11,13 +11,29 @@ import { declareStepChecks, getStepHandler } from '../steps/plan.ts';
  * blank nodes is returned as it is, until those have been read.
  */
 export function grepLab(lab: Lab, pattern: RegExp, name = lab.name): Lab | undefined {
-  if (needsTypedDiscovery(lab)) return lab;
+  if (hasUnreadNodes(lab)) return lab;
   const scenario = lab.scenario.filter((step) => {
     const title = `${name} ${getStepHandler(step).title(lab, step)}`;
     const checks = declareStepChecks(lab, step).map(({ id, subject }) => `${title} ${id} ${subject}`);
     return [title, ...checks].some((text) => pattern.test(text));
   });
   return scenario.length > 0 ? { ...lab, scenario } : undefined;
+}
+
+/**
+ * Returns a lab whose blank nodes have been read, with the steps that match the pattern.
+ * @throws Failure if none does, or if the nodes have a problem that leaves no step to report it.
+ */
+export function selectDiscoveredSteps(lab: Lab, pattern: RegExp | undefined): Lab {
+  const { findings = [], scenario } = lab;
+  if (scenario.length === 0 && findings.length > 0) {
+    const kind = findings.some(({ verdict }) => verdict === 'failed') ? 'failed' : 'environment';
+    const message = findings.map(({ subject, actual }) => `${subject}: ${actual}`).join('\n');
+    throw new Failure(kind, 'no-testable-service', message, 'no service was found that the lab can test');
+  }
+  const selected = pattern && scenario.length > 0 ? grepLab(lab, pattern) : lab;
+  if (!selected) throw createNoMatchFailure(pattern?.source ?? '', 1);
+  return selected;
 }
 
 /** Creates the error for a `--grep` that selects nothing. */

@@ -9,6 +9,7 @@ import type { Coverage } from '../../core/model/coverage.ts';
 import type { ClockChoice } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
+import { hasUnreadNodes } from '../../core/model/machine.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { createRedactingSink } from '../../core/net/pcap.ts';
 import { mapStrings, toPrintableJson } from '../../core/text/escape.ts';
@@ -31,7 +32,6 @@ import { startPacketCapture } from '../../runtime/fabric/capture.ts';
 import { GuestFailure } from '../../runtime/virtual/guest.ts';
 import type { VirtualEngine } from '../../runtime/virtual/virtual-engine.ts';
 import { discoverServices } from '../actions/discover-services.ts';
-import { discoverTypedServices, needsTypedDiscovery } from '../actions/discover-typed.ts';
 import { forgetFormerMasters } from '../actions/neighbours.ts';
 import { computeCoverage } from '../analysis/coverage.ts';
 import { Testbed } from '../collect/testbed.ts';
@@ -53,7 +53,7 @@ import { formatJunit } from '../results/report.ts';
 import { type ClockOptions, chooseClock, createSeed } from './choose-clock.ts';
 import { describeEnvironment } from './environment.ts';
 import { runScenario, skipScenario } from './run-scenario.ts';
-import { createNoMatchFailure, grepLab } from './select-steps.ts';
+import { selectDiscoveredSteps } from './select-steps.ts';
 
 /** A lab to be tested. */
 export interface TestRun extends ClockOptions {
@@ -208,10 +208,9 @@ async function testOnClock(host: Engine, run: PlannedRun, emit: EventSink, signa
     );
     const tested = running;
     const executor = new LabExecutor(engine, tested, signal);
-    lab = await discoverServices(executor, await discoverTypedServices(executor, lab));
-    const selected = run.grep && needsTypedDiscovery(run.lab) ? grepLab(lab, run.grep) : lab;
-    if (!selected) throw createNoMatchFailure(run.grep?.source ?? '', 1);
-    lab = selected;
+    lab = await discoverServices(executor, lab);
+    collectLabSecrets(lab, redactor);
+    if (hasUnreadNodes(run.lab)) lab = selectDiscoveredSteps(lab, run.grep);
     if (run.strict) lab = { ...lab, isStrict: true };
     evidence.write(SAVED_LAB_FILE, toPrintableJson(redactLab(lab)));
     await setLabCpuWeight(engine, tested, TESTED_LAB_CPU_WEIGHT);

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { parseListeners } from '../../../src/verify/actions/discover-services.ts';
+import { parseListeners } from '../../../src/verify/analysis/sockets.ts';
 
 const [VIP, VIP6] = ['10.0.0.100', 'fd00::100'];
 const line = (protocol: string, local: string, program = 'haproxy') =>

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
-import { parseFaultOrThrow } from '../../../src/cluster/faults/enumerate.ts';
+import { listSingleFaults, parseFaultOrThrow } from '../../../src/cluster/faults/enumerate.ts';
 import { readLab } from '../../../src/config/read.ts';
 import { type CheckResult, countResults } from '../../../src/core/events.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import type { FaultStep } from '../../../src/core/model/step.ts';
 import { listDisconnectedClients } from '../../../src/verify/prediction/probe-series.ts';
 import type { Report } from '../../../src/verify/results/history.ts';
-import { explore, listFaultPairs, listSingleFaults } from '../../../src/verify/scenario/explore.ts';
+import { explore, listFaultPairs } from '../../../src/verify/scenario/explore.ts';
 
 function load(name: string): Lab {
   const lab = readLab(`labs/${name}/lab.yaml`);

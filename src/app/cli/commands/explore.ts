@@ -2,16 +2,20 @@ import { join } from 'node:path';
 import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
 import { CLOCK_CHOICES } from '../../../core/model/keywords.ts';
 import type { Lab } from '../../../core/model/lab.ts';
+import { hasUnreadNodes } from '../../../core/model/machine.ts';
 import type { Step } from '../../../core/model/step.ts';
 import { escapeToSingleLine, toPrintableJson } from '../../../core/text/escape.ts';
 import { formatColumns, pluralize } from '../../../core/text/format.ts';
 import { prepareOutputPath } from '../../../core/util/safe-files.ts';
+import { LabExecutor } from '../../../deploy/lab-executor.ts';
 import { ensureLabImages } from '../../../deploy/lifecycle.ts';
+import { requireRunningLab } from '../../../deploy/observe.ts';
 import { estimateResourceDemand, measureCapacity, runWithinCapacity } from '../../../deploy/pool.ts';
 import { TRIALS_FILE } from '../../../report/read.ts';
 import { writeSummaryFile } from '../../../report/summary.ts';
 import { fitToTerminal } from '../../../report/terminal/format.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
+import { discoverServices } from '../../../verify/actions/discover-services.ts';
 import type { Report } from '../../../verify/results/history.ts';
 import { describeImpact, type Trial } from '../../../verify/results/statistics.ts';
 import { createSeed } from '../../../verify/scenario/choose-clock.ts';
@@ -52,23 +56,27 @@ export const exploreCommand = defineCommand({
     const loaded = loadLab(argument, options);
     const seed = options.seed ?? createSeed();
     return withSession({ quiet: options.json }, async ({ engine, emit, note, signal }) => {
-      const observed = await observeLab(engine, loaded, { emit, signal, bootTimeoutMs: options.timeout });
+      // A copy of a blank node would lack what was typed into it, so the faults take turns in the running lab.
+      const alreadyRunning = hasUnreadNodes(loaded);
+      const observed = alreadyRunning
+        ? await discoverServices(new LabExecutor(engine, await requireRunningLab(engine, loaded.name), signal))
+        : await observeLab(engine, loaded, { emit, signal, bootTimeoutMs: options.timeout });
       const lab = { ...observed, scenario: [] };
       await ensureLabImages(engine, lab, emit);
-      const capacity = await measureCapacity(engine, options.jobs);
+      const capacity = await measureCapacity(engine, alreadyRunning ? 1 : options.jobs);
       const clock = options.clock ?? 'auto';
       const exploration = await withReportFolder(options.report, emit, async (root) => {
         let hasStartedWell = false;
         const runStep = async (step: Step, index: number) => {
-          const copy = { ...lab, name: `${lab.name}-${index}`, scenario: [step] };
+          const folder = `${lab.name}-${index}`;
           const run = {
             ...getRunSettings({ ...options, clock }),
             seed: clock === 'real' ? undefined : seed,
-            lab: copy,
+            lab: { ...lab, name: alreadyRunning ? lab.name : folder, scenario: [step] },
             argument,
-            alreadyRunning: false,
+            alreadyRunning,
             compressEvidence: true,
-            report: prepareOutputPath(join(root, copy.name)),
+            report: prepareOutputPath(join(root, folder)),
           };
           const { report, failure } = await testLab(engine, run, () => undefined, signal);
           // Until one run has started well, a problem before the fault is that of the lab or the machine, and concerns all.
@@ -76,7 +84,7 @@ export const exploreCommand = defineCommand({
           const problem = isReady ? findStartFailure(report) : failure;
           if (problem && !hasStartedWell) throw problem;
           hasStartedWell = true;
-          return { report, folder: copy.name };
+          return { report, folder };
         };
         const result = await explore(lab, {
           runStep,

@@ -1,11 +1,16 @@
 import { commandError, Failure } from '../../../core/errors/failure.ts';
+import { ignoreObservationError } from '../../../core/errors/observation-error.ts';
 import type { Lab } from '../../../core/model/lab.ts';
+import { hasUnreadNodes } from '../../../core/model/machine.ts';
+import { LabExecutor } from '../../../deploy/lab-executor.ts';
+import { isLabRunning } from '../../../deploy/lab-state.ts';
 import { inspectDeployment } from '../../../deploy/observe.ts';
 import { buildGraph } from '../../../report/graph/graph.ts';
 import { renderGraphSvg } from '../../../report/graph/svg.ts';
 import { renderGraphMermaid, renderGraphText } from '../../../report/graph/text.ts';
 import { print } from '../../../report/terminal/print.ts';
 import { createDockerEngine } from '../../../runtime/engine/docker.ts';
+import { discoverMachines } from '../../../verify/actions/discover-machines.ts';
 import { type LabOptions, loadLab } from '../../library/load-lab.ts';
 import { commonArguments, commonFlags, defineCommand, flag } from '../define-command.ts';
 import { getCurrentLab } from '../select.ts';
@@ -29,17 +34,28 @@ export const graphCommand = defineCommand({
   },
 });
 
-/** Loads a lab from its file, falling back to a running lab of that name. */
-export async function findLabDefinition(name: string, options: LabOptions): Promise<Lab> {
+/** Returns the running lab of a name, with what runs on its blank nodes. Undefined if the engine has none, or cannot be reached. */
+async function findRunningLab(name: string): Promise<Lab | undefined> {
+  const engine = createDockerEngine();
   try {
-    return loadLab(name, options);
+    const running = await inspectDeployment(engine, name).catch(() => undefined);
+    if (!running || !isLabRunning(running)) return running?.lab;
+    const executor = new LabExecutor(engine, running, new AbortController().signal);
+    return (await discoverMachines(executor).catch(ignoreObservationError)) ?? running.lab;
+  } finally {
+    engine.close();
+  }
+}
+
+/** Loads a lab from its file. A running lab of that name takes its place if there is no file, or if it has blank nodes. */
+export async function findLabDefinition(name: string, options: LabOptions): Promise<Lab> {
+  let lab: Lab;
+  try {
+    lab = loadLab(name, options);
   } catch (error) {
-    if (!(error instanceof Failure)) throw error;
-    const engine = createDockerEngine();
-    const running = await inspectDeployment(engine, name)
-      .catch(() => undefined)
-      .finally(() => engine.close());
-    if (running?.lab) return running.lab;
+    const running = error instanceof Failure ? await findRunningLab(name) : undefined;
+    if (running) return running;
     throw error;
   }
+  return hasUnreadNodes(lab) ? ((await findRunningLab(lab.name)) ?? lab) : lab;
 }

@@ -1,3 +1,4 @@
+import { ignoreObservationError } from '../../../core/errors/observation-error.ts';
 import { LABEL } from '../../../core/model/docker-labels.ts';
 import { getDirectors, listServices } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
@@ -27,6 +28,7 @@ import { CommandLimitError, type Container, type Engine } from '../../../runtime
 import { EngineError, hasHttpStatus } from '../../../runtime/engine/engine-error.ts';
 import { startPacketCapture } from '../../../runtime/fabric/capture.ts';
 import { verifyWiring } from '../../../runtime/fabric/wiring.ts';
+import { discoverMachines } from '../../../verify/actions/discover-machines.ts';
 import { findAdvertSenders, isAdvertForInstance } from '../../../verify/analysis/vrrp-sender.ts';
 import { commonArguments, commonFlags, defineCommand } from '../define-command.ts';
 import { readLabName } from '../select.ts';
@@ -77,15 +79,19 @@ interface NodeView {
 }
 
 async function inspectLab({ engine, signal }: CommandSession, name: string) {
-  const running = await inspectDeployment(engine, name);
-  if (running.containers.length === 0) await requireRunningLab(engine, name); // throws an error that lists the running labs
-  const { holder, unfinished, accessError } = await peekLabLock(engine, running).then(
+  const deployed = await inspectDeployment(engine, name);
+  if (deployed.containers.length === 0) await requireRunningLab(engine, name); // throws an error that lists the running labs
+  const { holder, unfinished, accessError } = await peekLabLock(engine, deployed).then(
     (lockState) => ({ ...lockState, accessError: undefined }),
     (error: unknown) => {
       if (!hasHttpStatus(error, 403)) throw error;
       return { holder: undefined, unfinished: undefined, accessError: error }; // the engine forbids exec
     },
   );
+  const isReadable = isLabRunning(deployed) && !accessError && holder === undefined;
+  const executor = isReadable ? new LabExecutor(engine, deployed, signal) : undefined;
+  const discovered = executor && (await discoverMachines(executor).catch(ignoreObservationError));
+  const running = discovered ? { ...deployed, lab: discovered } : deployed;
   const usableLab = isLabRunning(running) && !accessError ? running : undefined;
   const vrrpStates = usableLab ? detectVrrpMasters(engine, usableLab, signal) : Promise.resolve([]);
   const [nodes, brokenLinks, changes] = await Promise.all([
@@ -127,8 +133,9 @@ function printLab(view: Omit<Awaited<ReturnType<typeof inspectLab>>, 'accessErro
     if (sessions) print(`\nsessions of ${name}\n${sessions.trim().split('\n').map(escapeToSingleLine).join('\n')}`);
   for (const { name, table, masterOf } of view.nodes) {
     if (!table || table.services.length + view.services.length === 0) continue;
-    const role = masterOf.length > 0 ? `master of ${masterOf.join(', ')}` : 'backup';
-    print(`\n${name} is ${role}\n${formatServiceTable(table)}`.trimEnd());
+    const idleRole = view.vrrp.length > 0 ? 'is backup' : 'has no VIP';
+    const role = masterOf.length > 0 ? `is master of ${masterOf.join(', ')}` : idleRole;
+    print(`\n${name} ${role}\n${formatServiceTable(table)}`.trimEnd());
   }
 }
 

@@ -1,6 +1,7 @@
 import { EXIT_CODES } from '../../../core/errors/failure.ts';
 import type { Lab } from '../../../core/model/lab.ts';
-import { requireDefined } from '../../../core/model/lookup.ts';
+import { listServices, requireDefined } from '../../../core/model/lookup.ts';
+import { hasUnreadNodes } from '../../../core/model/machine.ts';
 import type { Step } from '../../../core/model/step.ts';
 import { formatLatencyMs, formatMs } from '../../../core/net/duration.ts';
 import { formatColumns, pluralize } from '../../../core/text/format.ts';
@@ -50,7 +51,9 @@ export async function runMeasurement(
   return withSession({ quiet: options.json, verbose: options.verbose }, async (session) => {
     const { engine, emit, signal } = session;
     const { lab: declared, alreadyRunning } = await findLab(session, argument, options);
-    const running = alreadyRunning && (await requireRunningLab(engine, declared.name));
+    // Only running blank nodes show their services.
+    const needsRunningLab = hasUnreadNodes(declared) && listServices(declared).length === 0;
+    const running = (alreadyRunning || needsRunningLab) && (await requireRunningLab(engine, declared.name));
     const lab = running ? await discoverServices(new LabExecutor(engine, running, signal), declared) : declared;
     const { scenario, summarize } = plan(lab);
     const run = { lab: { ...lab, scenario }, argument, alreadyRunning, ...getRunSettings(options) };

@@ -9,7 +9,6 @@ import { requireNodeContainer, requireRunningLab } from '../../../deploy/observe
 import { print } from '../../../report/terminal/print.ts';
 import { startSignalableExec } from '../../../runtime/engine/exec-runner.ts';
 import { discoverServices } from '../../../verify/actions/discover-services.ts';
-import { discoverTypedServices } from '../../../verify/actions/discover-typed.ts';
 import { listForwardTargets, parseForwardTarget } from '../../library/forward-target.ts';
 import { commonArguments, defineCommand, positional } from '../define-command.ts';
 import { readLabName } from '../select.ts';
@@ -36,7 +35,7 @@ export const portForwardCommand = defineCommand({
       const { engine, signal } = session;
       const running = await requireRunningLab(engine, name);
       const executor = new LabExecutor(engine, running, signal);
-      const lab = await discoverServices(executor, await discoverTypedServices(executor));
+      const lab = await discoverServices(executor);
       const [first = ''] = listForwardTargets(lab);
       const targets = (specs.length > 0 ? specs : [first]).map((spec) => parseForwardTarget(lab, spec));
       const servers: Server[] = [];

@@ -1,0 +1,33 @@
+import type { Lab } from './lab.ts';
+import type { Listener } from './proxy.ts';
+import type { IpvsTimeouts } from './service.ts';
+
+/** What was found on a running blank node. */
+export interface Machine {
+  readonly node: string;
+  /** The local copy of each program's main file, by the program's name. `ipvsadm` has the rules of the kernel's table. */
+  readonly files: Readonly<Record<string, string>>;
+  /** The addresses that the lab file does not give it. */
+  readonly addresses: readonly { readonly address: string; readonly device: string }[];
+  /** The sockets that other nodes can reach, each with the systemd service that has it. */
+  readonly sockets: readonly (Listener & { readonly unit: string | undefined })[];
+  readonly units: readonly Unit[];
+  /** The names of its processes. */
+  readonly processes: readonly string[];
+  readonly hasFirewall: boolean;
+  /** Absent if the kernel has no IPVS table. */
+  readonly timeouts: IpvsTimeouts | undefined;
+}
+
+/** A systemd service, named without `.service`. */
+interface Unit {
+  readonly name: string;
+  readonly isRunning: boolean;
+  readonly hasFailed: boolean;
+  readonly isEnabled: boolean;
+}
+
+/** Returns whether a lab has blank nodes whose programs, and therefore whose services and steps, are not known yet. */
+export function hasUnreadNodes({ nodes }: Lab): boolean {
+  return nodes.some(({ isBlank, programs }) => isBlank && !programs);
+}

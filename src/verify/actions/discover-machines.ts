@@ -1,0 +1,129 @@
+// Copies the files and the state of blank nodes out of a running lab, and loads the lab again with them.
+
+import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { basename, dirname, join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
+import { mayBeStarting } from '../../config/derive/machines.ts';
+import { withMachines } from '../../config/read.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { hasAddress, listServices } from '../../core/model/lookup.ts';
+import { hasUnreadNodes, type Machine } from '../../core/model/machine.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import { mapStrings } from '../../core/text/escape.ts';
+import type { LabExecutor } from '../../deploy/lab-executor.ts';
+import { parseContents, parseLinks, parseUnits, readMachine, type Sections } from '../../deploy/machines/state.ts';
+import { listInstalledFiles } from '../../programs/index.ts';
+import { FIRST_EPHEMERAL_PORT, parseListeners } from '../analysis/sockets.ts';
+
+/** Covers a Pacemaker cluster that has just started. */
+const STARTUP_TIMEOUT_MS = 90_000;
+const LOCAL_ADDRESS = /^(127\.|::1$|fe80:)/;
+
+function parseProcesses({ processes = [] }: Sections) {
+  return processes.map((line) => {
+    const [pid, unit = '', name = ''] = line.trim().split(/ +/);
+    return { pid, unit: /(.*)\.service$/.exec(unit)?.[1], name };
+  });
+}
+
+function parseSockets(state: Sections): Machine['sockets'] {
+  const processes = parseProcesses(state);
+  return (state['listeners'] ?? []).flatMap((line) => {
+    const pid = /pid=(\d+)/.exec(line)?.[1];
+    const unit = processes.find((process) => process.pid === pid)?.unit;
+    return parseListeners(line, '')
+      .filter(({ protocol, port }) => protocol === 'tcp' || (pid !== undefined && port < FIRST_EPHEMERAL_PORT))
+      .filter(({ address }) => !LOCAL_ADDRESS.test(address))
+      .map(({ protocol, address, port }) => ({ protocol: protocol === 'udp' ? 'udp' : 'tcp', address, port, unit }));
+  });
+}
+
+/** Parses the output of `ipvsadm -L --timeout`. */
+function parseTimeouts(state: Sections): Machine['timeouts'] {
+  const seconds = state['ipvs-timeouts']?.join(' ').match(/\d+/g) ?? [];
+  const [tcpMs, finMs, udpMs] = seconds.map((text) => 1000 * Number(text));
+  return tcpMs && finMs && udpMs ? { tcpMs, finMs, udpMs } : undefined;
+}
+
+/** Writes a node's files into a folder, and returns the path of each program's main file there. */
+function copyFiles(state: Sections, folder: string): Machine['files'] {
+  const contents = new Map<string, Buffer | string>(parseContents(state));
+  const mainFiles = { ...listInstalledFiles(), ipvsadm: '/proc/net/ip_vs' };
+  // FRR runs what was typed into vtysh, whether or not it has been saved.
+  const running = { frr: state['frr']?.join('\n'), ipvsadm: state['ipvs-table']?.join('\n') };
+  const copies: Record<string, string> = {};
+  for (const [program, path] of Object.entries(mainFiles)) {
+    const text = running[program as keyof typeof running];
+    if (text) contents.set(path, `${text}\n`);
+    if (contents.has(path)) copies[program] = join(folder, path);
+  }
+  for (const [path, content] of contents) {
+    mkdirSync(dirname(join(folder, path)), { recursive: true });
+    writeFileSync(join(folder, path), content);
+  }
+  return copies;
+}
+
+/** Describes a blank node from the output of `read-machine services`. Its files go into a subfolder with its name. */
+export function toMachine(node: LabNode, state: Sections, folder: string): Machine {
+  const addresses = parseLinks(state).flatMap(({ ifname, addr_info: info }) =>
+    info.map(({ local }) => ({ address: local, device: ifname })),
+  );
+  return {
+    node: node.name,
+    files: copyFiles(state, join(folder, node.name)),
+    addresses: addresses.filter(({ address }) => !LOCAL_ADDRESS.test(address) && !hasAddress(node, address)),
+    sockets: parseSockets(state),
+    units: parseUnits(state).map(({ name, state: activeState, subState, isEnabled }) => ({
+      name,
+      isRunning: subState === 'running',
+      hasFailed: activeState === 'failed',
+      isEnabled,
+    })),
+    processes: parseProcesses(state).map(({ name }) => name),
+    hasFirewall: (state['nft'] ?? []).length > 0,
+    timeouts: parseTimeouts(state),
+  };
+}
+
+/** Loads a lab again with what its blank nodes have reported. Its messages name their files as `NODE:PATH`. */
+export function withMachineStates(lab: Lab, states: ReadonlyMap<LabNode, Sections>) {
+  const folder = realpathSync(mkdtempSync(join(tmpdir(), 'lvslab-nodes-')));
+  try {
+    const machines = [...states].map(([node, state]) => toMachine(node, state, folder));
+    const copyPath = new RegExp(String.raw`[\w./-]*${basename(folder)}/([\w-]+)/`, 'g');
+    const toNodePath = (text: string) => (text.includes(basename(folder)) ? text.replace(copyPath, '$1:/') : text);
+    return { lab: mapStrings(withMachines(lab, machines), toNodePath), machines };
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
+
+/**
+ * Returns the lab with the services, timers and default scenario of what runs on its blank nodes. Does nothing if it has none, or
+ * has been through this before.
+ * @param waitsForStart Whether to wait for programs that may be about to add a VIP or a service.
+ * @throws ObservationError if a blank node is not running.
+ */
+export async function discoverMachines(executor: LabExecutor, lab = executor.lab, waitsForStart = false): Promise<Lab> {
+  if (!hasUnreadNodes(lab)) return lab;
+  const readState = async (node: LabNode) => {
+    const folders = ['director', 'switch'].includes(node.kind) ? Object.values(listInstalledFiles()).map(dirname) : [];
+    return [node, await readMachine(executor, node.name, 'services', folders)] as const;
+  };
+  const listTimers = (one: Lab) => listServices(one).flatMap(({ unknownTimers }) => unknownTimers ?? []);
+  let found = lab;
+  const hasStarted = async () => {
+    const previous = listTimers(found);
+    const states = await Promise.all(lab.nodes.filter(({ isBlank }) => isBlank).map(readState));
+    const result = withMachineStates(lab, new Map(states));
+    found = result.lab;
+    // The faults are planned for the active director, and a backup can have the VIP for a moment after a restart.
+    const hasSettled = isDeepStrictEqual(previous, listTimers(found));
+    return !waitsForStart || (hasSettled && !mayBeStarting(found, result.machines)) || undefined;
+  };
+  const wait = { timeoutMs: STARTUP_TIMEOUT_MS, intervalMs: 3000, signal: executor.signal };
+  await executor.clock.pollUntil(hasStarted, wait);
+  return found;
+}

@@ -1,0 +1,181 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { loadLab } from '../../../src/app/library/load-lab.ts';
+import { listSingleFaults } from '../../../src/cluster/faults/enumerate.ts';
+import { withMachines } from '../../../src/config/read.ts';
+import { renderBlankTemplate } from '../../../src/config/template.ts';
+import { listServices } from '../../../src/core/model/lookup.ts';
+import { listStepFaults } from '../../../src/core/model/step.ts';
+import { toProgramLogLine } from '../../../src/nodes/base/journal.ts';
+import { parseKeepalivedLogLine } from '../../../src/programs/keepalived/log.ts';
+import { selectDiscoveredSteps } from '../../../src/verify/scenario/select-steps.ts';
+import { loadTypedLab, type MachineState } from '../../support/machines.ts';
+
+const VIP = '10.0.0.100';
+const TEMPLATE = renderBlankTemplate({ name: 'typed', arm: 'two', ha: 'vrrp' });
+const WEB_SERVER = { units: { nginx: '*:80' } };
+const SERVERS = { rs1: WEB_SERVER, rs2: WEB_SERVER };
+const TABLE = [`-A -t ${VIP}:80 -s rr`, ...[2, 3].map((host) => `-a -t ${VIP}:80 -r 192.168.100.${host}:80 -m -w 1`)];
+
+function writeLabFile(yaml = TEMPLATE): string {
+  const file = join(mkdtempSync(join(tmpdir(), 'typed-')), 'lab.yaml');
+  writeFileSync(file, yaml);
+  return file;
+}
+
+function discover(states: Readonly<Record<string, MachineState>>, yaml = TEMPLATE) {
+  const lab = loadTypedLab(writeLabFile(yaml), states);
+  const steps = lab.scenario.map((step) =>
+    listStepFaults(step)
+      .map(({ text }) => text)
+      .join(' + '),
+  );
+  const endpoints = listServices(lab).map(({ vip, port }) => `${vip}:${port}`);
+  return { ...lab, endpoints, faults: steps.filter((text) => text !== '') };
+}
+
+function runKeepalived(priority: number, more = '', state: MachineState = {}): MachineState {
+  const instance = `vrrp_instance VI {\n interface eth0\n virtual_router_id 51\n priority ${priority}\n virtual_ipaddress {\n ${VIP}\n }\n}\n`;
+  return {
+    ...state,
+    units: { keepalived: undefined, ...state.units },
+    files: { '/etc/keepalived/keepalived.conf': instance + more, ...state.files },
+  };
+}
+
+function runHaproxy(...lines: readonly string[]): MachineState {
+  const web = ['listen web', 'bind :80', 'server a 192.168.100.2:80 check', 'server b 192.168.100.3:80 check'];
+  const text = ['defaults', 'mode http', ...web, ...lines, ''].join('\n');
+  return { units: { haproxy: '*:80', ssh: '*:22' }, files: { '/etc/haproxy/haproxy.cfg': text } };
+}
+
+describe('a cluster manager that has no reader', () => {
+  it('gets a limit, and the loss of each director, link and program, beginning with the active director', () => {
+    const lb2 = { ...runHaproxy(), addresses: [VIP, '192.168.100.254%eth1'] };
+    const lab = discover({ lb1: runHaproxy(), lb2, ...SERVERS });
+    expect(lab).toMatchObject({ endpoints: [`${VIP}:80`], findings: [] });
+    expect(lab.blackBoxServices?.[0]?.unknownTimers).toMatchObject({ recoveryMs: 90_000, balancers: ['lb2', 'lb1'] });
+    expect(lab.faults).toEqual([
+      ...['stop:rs1/nginx', 'stop:rs2/nginx', 'cut:lb2', 'cut:lb1'],
+      ...['cut:lb2@wan', 'cut:lb1@wan', 'cut:lb2@lan', 'cut:lb1@lan'],
+      ...['cut:lb2 + stop:rs1/nginx', 'cut:lb2 + stop:rs2/nginx'],
+      ...['stop:lb2/haproxy', 'stop:lb1/haproxy'],
+    ]);
+  });
+
+  it.each([
+    [{ ldirectord: undefined }, true],
+    [{}, false],
+  ])('with a table and the programs %j, has its servers stopped: %s', (units, isStopped) => {
+    const lab = discover({ lb1: { table: TABLE, units, addresses: [VIP] }, ...SERVERS });
+    expect(lab.services).toMatchObject([{ mode: 'nat', suspends: 'table' }]);
+    expect(lab.faults.includes('stop:rs1/nginx')).toBe(isStopped);
+  });
+
+  it('does not stop the only server of its kind, and says so', () => {
+    const lb1 = { units: { envoy: '*:80' }, addresses: [VIP] };
+    const { faults, caveats } = discover({ lb1, rs1: WEB_SERVER, rs2: { units: { mariadb: '*:3306' } } });
+    expect(faults.join()).not.toContain('rs');
+    expect(caveats?.untested?.join()).toContain('the failure of rs1 and rs2');
+  });
+});
+
+describe('a typed keepalived pair', () => {
+  const pair = (state: MachineState, more = '') => ({
+    lb1: runKeepalived(150, more, state),
+    lb2: runKeepalived(100, more, state),
+    ...SERVERS,
+  });
+
+  it('has the table that was typed beside it, which its backup must have too', () => {
+    const { services, vrrp } = discover({ ...pair({}), lb1: runKeepalived(150, '', { table: TABLE }) });
+    expect(vrrp).toMatchObject([{ services: ['tcp80'] }]);
+    expect(services[0]).not.toHaveProperty('suspends');
+  });
+
+  it('gets no stand-in for a script or a mail server', () => {
+    const more =
+      'global_defs {\n smtp_server 192.168.100.25\n notification_email {\n a@example.com\n }\n smtp_alert on\n}\n';
+    const lab = discover(pair({ table: TABLE }, `${more}vrrp_script check {\n script /usr/local/bin/check\n}\n`));
+    expect(lab.nodes.map(({ name }) => name)).toEqual(['client', 'lb1', 'lb2', 'rs1', 'rs2']);
+    expect(lab.caveats?.replaced).toEqual([]);
+  });
+
+  it("has its proxy's timers, and names its files as on the node", () => {
+    const lab = discover(pair(runHaproxy('listen stats', 'bind :8404', 'stats uri /')));
+    expect(lab).toMatchObject({ endpoints: [`${VIP}:80`], findings: [], proxyTimers: { removalMs: 6000 } });
+    expect(lab.faults).toEqual(expect.arrayContaining(['stop:rs1/nginx', 'disable:lb1/haproxy', 'cut:lb1']));
+    expect(lab.caveats?.untested?.join()).toContain('port 8404');
+    expect(lab.nodes[1]?.keepalived?.path).toBe('lb1:/etc/keepalived/keepalived.conf');
+    expect(JSON.stringify(lab)).not.toContain('lvslab-nodes-');
+  });
+
+  it.each([
+    ['balance uri', true],
+    ['balance source', false],
+  ])('with "%s", may send a server no request: %s', (line, mayBeIdle) =>
+    expect(discover(pair(runHaproxy(line))).requiredServers?.[0]).toEqual({ node: 'rs1', port: 80, mayBeIdle }),
+  );
+
+  it('stops the web server of its master, and makes a second backup serve alone', () => {
+    const yaml = TEMPLATE.replace('nodes:\n', '$&  lb3: { kind: director, wan: 10.0.0.13, manual: true }\n');
+    const { faults } = discover({ ...pair(WEB_SERVER), lb3: runKeepalived(50, '', WEB_SERVER) }, yaml);
+    expect(faults).toEqual(expect.arrayContaining(['stop:lb1/nginx', 'cut:lb1 + cut:lb2']));
+  });
+
+  it('keeps its services in a written scenario', () => {
+    const lab = discover(pair({ table: TABLE }), `${TEMPLATE}scenario: [{ fault: "cut:lb1" }]\n`);
+    expect(lab).toMatchObject({ endpoints: [`${VIP}:80`], faults: ['cut:lb1'] });
+    expect(lab).not.toHaveProperty('startsUnconfigured');
+  });
+
+  it('is explored without a reboot', () => {
+    const texts = listSingleFaults(discover(pair({ table: TABLE }))).map(({ text }) => text);
+    expect(texts).toEqual(expect.arrayContaining(['pause:lb1', 'hang:lb1/keepalived', 'kill:rs1/nginx']));
+    expect(texts).not.toContain('kill:lb1');
+  });
+
+  it('fails if keepalived has failed, or a server is no node', () => {
+    const table = [...TABLE, `-a -t ${VIP}:80 -r 192.168.100.77:80 -m -w 1`];
+    const { findings } = discover({ ...pair({ table }), lb2: { failed: ['keepalived'] } });
+    expect(findings?.filter(({ verdict }) => verdict === 'failed').map(({ subject }) => subject)).toEqual([
+      'lb2/keepalived',
+      'server 192.168.100.77',
+    ]);
+  });
+
+  it('is inconclusive, and still tested, if its files cannot be read', () => {
+    const lab = discover(pair({ table: TABLE, addresses: [VIP] }, 'includer /etc/hostname\n'));
+    expect(lab).toMatchObject({
+      endpoints: [`${VIP}:80`],
+      findings: [{ id: 'files.tested', verdict: 'inconclusive' }],
+    });
+  });
+
+  it('selects steps by a pattern', () => {
+    const lab = discover(pair({ table: TABLE }));
+    expect(selectDiscoveredSteps(lab, /keepalived on lb1 is reloaded/).scenario).toHaveLength(1);
+    expect(() => selectDiscoveredSteps(lab, /no such step/)).toThrow('matches no step');
+  });
+});
+
+it('is inconclusive about a firewall mark', () => {
+  const lab = discover({ lb1: { table: ['-A -f 7 -s rr', '-a -f 7 -r 192.168.100.2:0 -g -w 1'] } });
+  expect(() => selectDiscoveredSteps(lab, undefined)).toThrow('-f 7');
+});
+
+it('is inconclusive without the lab file', () => {
+  const file = writeLabFile();
+  const lab = loadLab(file);
+  rmSync(file);
+  expect(withMachines(lab, []).findings).toMatchObject([{ actual: expect.stringContaining('no longer there') }]);
+});
+
+it.each([
+  ['journal: Jan 01 14:00:00 Keepalived[81]: Starting Keepalived v2.3.3 (03/30,2025)', 'started'],
+  ["journal: Jan 01 14:00:00 systemd[1]: keepalived.service: Failed with result 'signal'.", 'exited'],
+])('reads the journal line "%s"', (line, kind) =>
+  expect(parseKeepalivedLogLine(toProgramLogLine(line))).toMatchObject({ kind }),
+);

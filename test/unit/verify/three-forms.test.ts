@@ -1,0 +1,77 @@
+/** A cluster gets the same test as a lab file, as its own files, and typed into blank nodes. */
+import { mkdtempSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { loadLab } from '../../../src/app/library/load-lab.ts';
+import type { Lab } from '../../../src/core/model/lab.ts';
+import { listStepFaults } from '../../../src/core/model/step.ts';
+import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
+import { loadTypedLab } from '../../support/machines.ts';
+import { CLUSTERS, describeCluster } from '../../support/three-forms.ts';
+
+/** These are about the files or the stand-ins that only some forms have. */
+const CHECKS_OF_ONE_FORM = ['configuration.clean', 'table.match'];
+
+function listServices({ services, blackBoxServices = [] }: Lab) {
+  return [...services, ...blackBoxServices].map((service) => ({ ...service, hasCustomServers: undefined }));
+}
+
+function listChecks(lab: Lab) {
+  return lab.scenario
+    .flatMap((step) => declareStepChecks(lab, step))
+    .filter(({ id }) => !CHECKS_OF_ONE_FORM.includes(id));
+}
+
+function listLimits(lab: Lab): readonly string[] {
+  return listChecks(lab)
+    .filter(({ id }) => /\.(outage|master|nexthops|removed|restored)$/.test(id))
+    .map(({ id, expected }) => `${id}: ${expected}`);
+}
+
+describe.each(CLUSTERS)('the $kind over IPv$family', (choice) => {
+  const cluster = describeCluster(choice);
+  const isEcmp = choice.kind === 'ecmp';
+
+  function loadForms(keys: object) {
+    const folder = mkdtempSync(join(tmpdir(), 'forms-'));
+    const server = { units: { nginx: '*:80' }, addresses: [`${cluster.vip}%lo`] };
+    const toDirector = (name: string) => ({
+      units: { keepalived: undefined, ...(isEcmp && { frr: '*:179' }) },
+      addresses: isEcmp ? [`${cluster.vip}%lo`] : [],
+      files: cluster.directorFiles[name] ?? {},
+    });
+    const states = { lb1: toDirector('lb1'), lb2: toDirector('lb2'), rs1: server, rs2: server };
+    return {
+      declared: loadLab(cluster.write(folder, 'declared', keys)),
+      files: loadLab(cluster.write(folder, 'files', keys)),
+      typed: loadTypedLab(cluster.write(folder, 'typed', keys), states),
+    };
+  }
+
+  it('has the same services, checks and limits in a written scenario', () => {
+    const { declared, files, typed } = loadForms({ scenario: [{ fault: 'stop:rs1/nginx' }, { fault: 'cut:lb1' }] });
+    const listIds = (lab: Lab) => listChecks(lab).map(({ id }) => id);
+    expect(listIds(declared)).toEqual(expect.arrayContaining(['service.available', 'cluster.stable', 'fault.outage']));
+    for (const lab of [files, typed]) {
+      expect(lab.findings).toEqual([]);
+      expect(listServices(lab)).toEqual(listServices(declared));
+      expect(listIds(lab)).toEqual(listIds(declared));
+    }
+    expect(listLimits(typed)).toEqual(listLimits(files));
+    expect(listLimits(files)).toEqual(listLimits(declared));
+  });
+
+  it('has the same default scenario when typed, except that no node is rebooted', () => {
+    const { files, typed } = loadForms({});
+    const listFaults = (lab: Lab) => lab.scenario.flatMap(listStepFaults).map(({ text }) => text);
+    const expected = listFaults(files).map((text) =>
+      text
+        .replace('responder', 'nginx')
+        .replace(/^kill:|^cut:(?=\w+@)/, 'cut:')
+        .replace('@lan', ''),
+    );
+    expect(listFaults(typed)).toEqual([...new Set(expected)]);
+    expect(typed.scenario[0]).toEqual({ kind: 'contract', service: 'tcp80' });
+  });
+});
