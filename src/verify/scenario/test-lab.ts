@@ -119,8 +119,13 @@ export async function testLab(
   const lab = alreadyRunning || keep ? requested.lab : withServerPools(requested.lab);
   const clock = await chooseClock(host, lab, requested, alreadyRunning || keep);
   const report = requested.report ?? mkdtempSync(join(tmpdir(), 'lvslab-'));
-  const run = { ...requested, lab, clock, report, earlierAttempts };
-  return testOnClock(host, run, emit, signal);
+  let run: PlannedRun = { ...requested, lab, clock, report, earlierAttempts };
+  for (;;) {
+    const test = new LabTest(host, run, emit, signal);
+    await test.run();
+    if (!test.needsRestart) return test.finish();
+    run = await test.abandon();
+  }
 }
 
 /** A test whose clock and report folder have been chosen. */
@@ -132,202 +137,339 @@ interface PlannedRun extends TestRun, Pick<Report, 'realTimeReason'> {
   readonly virtualFailure?: Failure | undefined;
 }
 
-/**
- * Starts again if the guest lacks modules that it can get. With the clock `auto`, also does so in real time if the guest may be the
- * reason for a failure.
- */
-async function testOnClock(host: Engine, run: PlannedRun, emit: EventSink, signal: AbortSignal): Promise<TestOutcome> {
-  const { alreadyRunning, skipReason, cellFailure, bootTimeoutMs, previousReports, earlierAttempts, realTimeReason } =
-    run;
-  const isVirtual = run.clock !== 'real';
-  const seed = run.seed ?? run.defaultSeed ?? createSeed();
-  let lab = isVirtual ? withSharedKernel(run.lab) : run.lab;
-  let engine = host;
-  let virtual: VirtualEngine | undefined;
-  const redactor = collectLabSecrets(lab);
-  if (run.previous) collectLabSecrets(run.previous, redactor);
-  const evidence = new Evidence(run.report, redactor, getReportModes(lab));
-  let failure: unknown;
-  /** Records the first error instead of throwing, so that the remaining stages still run. */
-  const attempt = async (work: () => unknown) => {
+/** One test of a lab on one clock. Call `run`, and then `abandon` if it needs a restart, or else `finish`. */
+class LabTest {
+  readonly #host: Engine;
+  readonly #run: PlannedRun;
+  readonly #emit: EventSink;
+  readonly #signal: AbortSignal;
+  readonly #seed: number;
+  readonly #evidence: Evidence;
+  readonly #recordingFiles: readonly string[];
+  readonly #startMs = performance.now();
+  readonly #started = new Date().toISOString();
+  readonly #results: CheckResult[] = [];
+  readonly #leftoverChanges: string[] = [];
+  readonly #stepDiagnoses: Diagnosis[] = [];
+  readonly #failedNodes: string[];
+  readonly #fabricWatch = new AbortController();
+  readonly #labRemoved = new AbortController();
+  #lab: Lab;
+  #virtual: VirtualEngine | undefined;
+  #running: RunningLab | undefined;
+  /** Set if this test created the lab. */
+  #createdFabricId: string | undefined;
+  #releaseLock: (() => void) | undefined;
+  #coverage: Coverage | undefined;
+  /** The error that ended the test early. */
+  #failure: unknown;
+
+  constructor(host: Engine, run: PlannedRun, emit: EventSink, signal: AbortSignal) {
+    this.#host = host;
+    this.#run = run;
+    this.#emit = emit;
+    this.#signal = signal;
+    this.#seed = run.seed ?? run.defaultSeed ?? createSeed();
+    this.#lab = run.clock === 'real' ? run.lab : withSharedKernel(run.lab);
+    this.#failedNodes = [this.#lab.proxyRejection?.node ?? []].flat();
+    const redactor = collectLabSecrets(this.#lab);
+    if (run.previous) collectLabSecrets(run.previous, redactor);
+    this.#evidence = new Evidence(run.report, redactor, getReportModes(this.#lab));
+    this.#saveLab();
+    this.#recordingFiles = [RECORDING_FILE, ...this.#lab.segments.map(({ name }) => getPcapFileName(name))];
+    for (const file of [...this.#recordingFiles, EVENTS_FILE]) this.#evidence.reset(file);
+  }
+
+  /** Starts the lab if needed, and runs its scenario. An error is kept for the report. */
+  async run(): Promise<void> {
+    await this.#catchFailure(async () => {
+      const { cellFailure, skipReason, bootTimeoutMs, clock, lab } = this.#run;
+      if (cellFailure) throw cellFailure;
+      if (skipReason !== undefined) return;
+      requireProxiesStart(this.#lab);
+      if (clock !== 'real')
+        this.#virtual = await startLabGuest(this.#host, lab, this.#record, {
+          seed: this.#seed,
+          timeoutMs: bootTimeoutMs,
+        });
+      const { running, hadLeftovers } = await this.#prepareLab(await this.#startAndLockLab());
+      this.#watchForRemoval(running);
+      await this.#completeScenario(running);
+      await this.#runScenario(running, hadLeftovers);
+    });
+    this.#preferGuestFailure();
+  }
+
+  /** True if the guest lacks modules that it can get, or, with the clock `auto`, if the guest may be the reason for a failure. */
+  get needsRestart(): boolean {
+    if (this.#signal.aborted) return false;
+    const failure = this.#failure;
+    if (failure instanceof MissingFeatureFailure && failure.staysVirtual) return true;
+    if (this.#run.clock !== 'auto') return false;
+    // A node that does not start may depend on the kernel, for example on a sysctl. Only real time can blame the lab.
+    return this.#virtual?.guest.ended.aborted || failure instanceof GuestFailure || isStartFailure(failure);
+  }
+
+  /** Ends the test without a report. Returns the run that replaces it. */
+  async abandon(): Promise<PlannedRun> {
+    this.#fabricWatch.abort();
+    this.#releaseLock?.();
+    this.#evidence.close();
+    await this.#catchFailure(() => this.#virtual?.shutDown());
+    const { redactor } = this.#evidence;
+    const missing = this.#failure instanceof MissingFeatureFailure ? this.#failure : undefined;
+    const [reason = ''] = redactor.redact(getErrorMessage(this.#failure)).split('\n');
+    this.#emit({ type: 'retry', lab: this.#lab.name, reason, ...(!missing?.staysVirtual && { inRealTime: true }) });
+    const next = { ...this.#run, lab: missing?.suitableLab ?? this.#run.lab };
+    // With the same seed, what failed before the request fails again.
+    if (missing?.staysVirtual) return { ...next, defaultSeed: this.#seed };
+    const failed = this.#results.find(({ verdict }) => verdict === 'failed');
+    const virtualFailure = failed && createClockMismatch(redactResult(failed, redactor), this.#seed);
+    return { ...next, clock: 'real', realTimeReason: reason, virtualFailure };
+  }
+
+  /** Saves the nodes' logs, removes what the test has started, and writes the report. */
+  async finish(): Promise<TestOutcome> {
+    if (countResults(this.#results).failed === 0) this.#failure ??= this.#run.virtualFailure;
+    this.#skipUnsupportedScenario();
+    const initial = this.#buildReport();
+    const environment = await this.#catchFailure(() => this.#inspectLab(initial));
+    await this.#tearDown();
+    this.#failure ??= this.#evidence.writeError;
+    const diagnoses = await this.#diagnose(initial);
+    if (this.#leftoverChanges.length > 0) {
+      this.#record({ type: 'cleanup-failed', lab: this.#lab.name, changes: this.#leftoverChanges });
+      this.#failure = createUndoFailure(this.#lab.name, this.#leftoverChanges, this.#failure);
+    }
+    const report = this.#completeReport({ ...initial, ...environment, diagnoses });
+    await this.#writeReport(report);
+    const failure = this.#failure ?? this.#evidence.writeError;
+    return { report, files: this.#evidence.fileNames, ...(failure !== undefined && { failure }) };
+  }
+
+  get #engine(): Engine {
+    return this.#virtual ?? this.#host;
+  }
+
+  /** Keeps the first error instead of throwing, so that the remaining stages still run. */
+  async #catchFailure<T>(work: () => T | Promise<T>): Promise<T | undefined> {
     try {
-      await work();
+      return await work();
     } catch (error) {
-      failure ??= error;
+      this.#failure ??= error;
+      return undefined;
     }
+  }
+
+  /** Once the guest has ended, every other error is only a consequence. */
+  #preferGuestFailure(): void {
+    const ended = this.#virtual?.guest.ended;
+    if (ended?.aborted) this.#failure = ended.reason;
+  }
+
+  /** Saves an event without its secrets, and passes it on. */
+  readonly #record: EventSink = (event) => {
+    if (event.type === 'node' && event.state === 'failed') this.#failedNodes.push(event.node);
+    const redacted = redactEvent(event, this.#evidence.redactor);
+    if (redacted.type === 'diagnosis') this.#stepDiagnoses.push(redacted.diagnosis);
+    this.#evidence.appendEvent(redacted);
+    this.#emit(redacted);
   };
-  const stepDiagnoses: Diagnosis[] = [];
-  const failedNodes = [lab.proxyRejection?.node ?? []].flat();
-  const record: EventSink = (event) => {
-    if (event.type === 'node' && event.state === 'failed') failedNodes.push(event.node);
-    const redacted = redactEvent(event, redactor);
-    if (redacted.type === 'diagnosis') stepDiagnoses.push(redacted.diagnosis);
-    evidence.appendEvent(redacted);
-    emit(redacted);
-  };
-  evidence.write(SAVED_LAB_FILE, toPrintableJson(redactLab(lab)));
-  const recordingFiles = [RECORDING_FILE, ...lab.segments.map((s) => getPcapFileName(s.name))];
-  for (const file of [...recordingFiles, EVENTS_FILE]) evidence.reset(file);
-  const startMs = performance.now();
-  const started = new Date().toISOString();
-  const results: CheckResult[] = [];
-  const leftoverChanges: string[] = [];
-  let running: RunningLab | undefined;
-  let coverage: Coverage | undefined;
-  /** Set if this call created the lab. */
-  let createdFabricId: string | undefined;
-  let releaseLock: (() => void) | undefined;
-  const fabricWatch = new AbortController();
-  const labRemoved = new AbortController();
-  await attempt(async () => {
-    if (cellFailure) throw cellFailure;
-    if (skipReason !== undefined) return;
-    requireProxiesStart(lab);
-    if (isVirtual) engine = virtual = await startLabGuest(host, run.lab, record, { seed, timeoutMs: bootTimeoutMs });
-    while (!releaseLock || !running) {
-      if (alreadyRunning && !running) running = await requireRunningLab(engine, lab.name);
+
+  #saveLab(): void {
+    this.#evidence.write(SAVED_LAB_FILE, toPrintableJson(redactLab(this.#lab)));
+  }
+
+  /** Starts the lab again if it is removed while another test holds the lock. */
+  async #startAndLockLab(): Promise<RunningLab> {
+    const { alreadyRunning, bootTimeoutMs } = this.#run;
+    const options = { emit: this.#record, signal: this.#signal, recreate: false, bootTimeoutMs };
+    for (;;) {
+      if (alreadyRunning && !this.#running) this.#running = await requireRunningLab(this.#engine, this.#lab.name);
       else {
-        const up = await bringUp(engine, lab, { emit: record, signal, recreate: false, bootTimeoutMs });
-        running = up.running;
-        if (up.outcome === 'created') createdFabricId = running.fabric.id;
+        const { running, outcome } = await bringUp(this.#engine, this.#lab, options);
+        this.#running = running;
+        if (outcome === 'created') this.#createdFabricId = running.fabric.id;
       }
-      releaseLock = await acquireTestLock(engine, running, record, signal);
+      this.#releaseLock = await acquireTestLock(this.#engine, this.#running, this.#record, this.#signal);
+      if (this.#releaseLock) return this.#running;
     }
-    const existed = createdFabricId === undefined;
-    if (existed && (await inspectDeployment(engine, lab.name)).revision?.id !== running.revision?.id) {
-      const message = `"${lab.name}" was edited while this test waited for it`;
+  }
+
+  /**
+   * Undoes what an earlier process has left in a lab that existed before this test.
+   * @throws Failure if the lab was edited while the test waited for its lock.
+   */
+  async #prepareLab(locked: RunningLab): Promise<{ running: RunningLab; hadLeftovers: boolean }> {
+    const { name } = this.#lab;
+    const existed = this.#createdFabricId === undefined;
+    if (existed && (await inspectDeployment(this.#engine, name)).revision?.id !== locked.revision?.id) {
+      const message = `"${name}" was edited while this test waited for it`;
       throw usageError('edited-before-test', message, 'nothing was tested; test again');
     }
-    if (alreadyRunning) collectLabSecrets(running.lab, redactor);
-    const hadLeftovers =
-      existed && (await undoLeftoverChanges(new LabExecutor(engine, running, signal), bootTimeoutMs, record));
-    if (existed) running = await requireRunningLab(engine, lab.name);
-    engine.waitForExit(running.fabric.id, fabricWatch.signal).then(
-      () => labRemoved.abort(createTakenDownFailure(lab.name, 'tested')),
+    if (this.#run.alreadyRunning) collectLabSecrets(locked.lab, this.#evidence.redactor);
+    if (!existed) return { running: locked, hadLeftovers: false };
+    const executor = new LabExecutor(this.#engine, locked, this.#signal);
+    const hadLeftovers = await undoLeftoverChanges(executor, this.#run.bootTimeoutMs, this.#record);
+    this.#running = await requireRunningLab(this.#engine, name);
+    return { running: this.#running, hadLeftovers };
+  }
+
+  #watchForRemoval({ fabric }: RunningLab): void {
+    this.#engine.waitForExit(fabric.id, this.#fabricWatch.signal).then(
+      () => this.#labRemoved.abort(createTakenDownFailure(this.#lab.name, 'tested')),
       () => undefined,
     );
-    const tested = running;
-    const executor = new LabExecutor(engine, tested, signal);
-    lab = await discoverServices(executor, lab);
-    collectLabSecrets(lab, redactor);
-    if (hasUnreadNodes(run.lab)) lab = selectDiscoveredSteps(lab, run.grep);
-    if (run.strict) lab = { ...lab, isStrict: true };
-    evidence.write(SAVED_LAB_FILE, toPrintableJson(redactLab(lab)));
-    await setLabCpuWeight(engine, tested, TESTED_LAB_CPU_WEIGHT);
-    const keepsRunning = existed || run.keep;
-    const session = { ...run, lab, evidence, emit: record, results, leftoverChanges, keepsRunning, hadLeftovers };
-    coverage = await withCombinedSignal(
-      [signal, labRemoved.signal, ...(virtual ? [virtual.guest.ended] : [])],
-      (signal) => runTest(engine, tested, { ...session, signal, labRemoved: labRemoved.signal }),
-    ).finally(() => keepsRunning && setLabCpuWeight(engine, tested, 1));
-  });
-  if (virtual?.guest.ended.aborted) failure = virtual.guest.ended.reason;
-  // A node that does not start may depend on the kernel, for example on a sysctl. Only real time can blame the lab.
-  const mayNeedRealTime = virtual?.guest.ended.aborted || failure instanceof GuestFailure || isStartFailure(failure);
-  const missing = failure instanceof MissingFeatureFailure ? failure : undefined;
-  const staysVirtual = missing?.staysVirtual === true;
-  if ((staysVirtual || (run.clock === 'auto' && mayNeedRealTime)) && !signal.aborted) {
-    fabricWatch.abort();
-    releaseLock?.();
-    evidence.close();
-    await attempt(() => virtual?.shutDown());
-    const [reason = ''] = redactor.redact(getErrorMessage(failure)).split('\n');
-    emit({ type: 'retry', lab: lab.name, reason, ...(!staysVirtual && { inRealTime: true }) });
-    const failed = results.find(({ verdict }) => verdict === 'failed');
-    const virtualFailure = failed && createClockMismatch(redactResult(failed, redactor), seed);
-    // With the same seed, what failed before the request fails again.
-    const clock = staysVirtual
-      ? { defaultSeed: seed }
-      : ({ clock: 'real', realTimeReason: reason, virtualFailure } as const);
-    const retry = { ...run, ...clock, lab: missing?.suitableLab ?? run.lab };
-    return testOnClock(host, retry, emit, signal);
   }
-  if (countResults(results).failed === 0) failure ??= run.virtualFailure;
-  if (failure instanceof UnsupportedLabError || (failure !== undefined && failure === cellFailure))
-    results.push(...skipScenario(lab, record, (failure as Failure).message));
-  else if (skipReason !== undefined) results.push(...skipScenario(lab, record, skipReason));
-  const interrupted = signal.aborted;
-  const untested = [...new Set([...(lab.caveats?.untested ?? []), ...results.flatMap((r) => r.untested ?? [])])];
-  const caveats = untested[0] ? { ...lab.caveats, untested } : lab.caveats;
-  let report: Report = {
-    lab: lab.name,
-    file: run.argument,
-    source: redactor.redact(lab.source),
-    started,
-    ms: 0,
-    interrupted,
-    ...(virtual && { virtualTime: { seed, ms: virtual.clock.nowMs(), counts: virtual.guest.counts } }),
-    ...(realTimeReason !== undefined && { realTimeReason }),
-    ...(skipReason === undefined ? {} : { skipReason }),
-    engine: { version: '', apiVersion: '', kernel: '', address: engine.address },
-    nodes: [],
-    software: [],
-    counts: countResults(results),
-    results: results.map((result) => redactResult(result, redactor)),
-    // An interrupted run keeps these, because reading its packets again can take long.
-    diagnoses: uniqueBy(stepDiagnoses, ({ summary }) => summary),
-    ...(caveats ? { caveats: mapStrings(caveats, redactor.redact) } : {}),
-    ...(coverage && { coverage: mapStrings(coverage, redactor.redact) }),
-    retryReasons: earlierAttempts.map(describeStalledChecks),
-    ...(earlierAttempts.length > 0 ? { attempts: earlierAttempts } : {}),
-    cleanupFailures: leftoverChanges,
-  };
-  await attempt(async () => {
+
+  /** Adds the services and steps that only the running lab can show. */
+  async #completeScenario(running: RunningLab): Promise<void> {
+    const { grep, strict } = this.#run;
+    const executor = new LabExecutor(this.#engine, running, this.#signal);
+    this.#lab = await discoverServices(executor, this.#lab);
+    collectLabSecrets(this.#lab, this.#evidence.redactor);
+    if (hasUnreadNodes(this.#run.lab)) this.#lab = selectDiscoveredSteps(this.#lab, grep);
+    if (strict) this.#lab = { ...this.#lab, isStrict: true };
+    this.#saveLab();
+  }
+
+  async #runScenario(running: RunningLab, hadLeftovers: boolean): Promise<void> {
+    const keepsRunning = this.#createdFabricId === undefined || this.#run.keep;
+    const session = {
+      ...this.#run,
+      lab: this.#lab,
+      evidence: this.#evidence,
+      emit: this.#record,
+      results: this.#results,
+      leftoverChanges: this.#leftoverChanges,
+      labRemoved: this.#labRemoved.signal,
+      keepsRunning,
+      hadLeftovers,
+    };
+    const signals = [this.#signal, this.#labRemoved.signal];
+    if (this.#virtual) signals.push(this.#virtual.guest.ended);
+    await setLabCpuWeight(this.#engine, running, TESTED_LAB_CPU_WEIGHT);
+    try {
+      this.#coverage = await withCombinedSignal(signals, (signal) =>
+        runTest(this.#engine, running, { ...session, signal }),
+      );
+    } finally {
+      if (keepsRunning) await setLabCpuWeight(this.#engine, running, 1);
+    }
+  }
+
+  #skipUnsupportedScenario(): void {
+    const { cellFailure, skipReason } = this.#run;
+    const unsupported = this.#failure instanceof UnsupportedLabError ? this.#failure : cellFailure;
+    const reason = unsupported?.message ?? skipReason;
+    if (reason !== undefined) this.#results.push(...skipScenario(this.#lab, this.#record, reason));
+  }
+
+  /** Returns what is known when the scenario has ended. */
+  #buildReport(): Report {
+    const { argument, realTimeReason, skipReason, earlierAttempts } = this.#run;
+    const { redactor } = this.#evidence;
+    const lab = this.#lab;
+    const virtual = this.#virtual;
+    const untested = new Set([...(lab.caveats?.untested ?? []), ...this.#results.flatMap((r) => r.untested ?? [])]);
+    const caveats = untested.size > 0 ? { ...lab.caveats, untested: [...untested] } : lab.caveats;
+    return {
+      lab: lab.name,
+      file: argument,
+      source: redactor.redact(lab.source),
+      started: this.#started,
+      ms: 0,
+      interrupted: this.#signal.aborted,
+      ...(virtual && { virtualTime: { seed: this.#seed, ms: virtual.clock.nowMs(), counts: virtual.guest.counts } }),
+      ...(realTimeReason !== undefined && { realTimeReason }),
+      ...(skipReason !== undefined && { skipReason }),
+      engine: { version: '', apiVersion: '', kernel: '', address: this.#engine.address },
+      nodes: [],
+      software: [],
+      counts: countResults(this.#results),
+      results: this.#results.map((result) => redactResult(result, redactor)),
+      // An interrupted run keeps these, because reading its packets again can take long.
+      diagnoses: uniqueBy(this.#stepDiagnoses, ({ summary }) => summary),
+      ...(caveats && { caveats: mapStrings(caveats, redactor.redact) }),
+      ...(this.#coverage && { coverage: mapStrings(this.#coverage, redactor.redact) }),
+      retryReasons: earlierAttempts.map(describeStalledChecks),
+      ...(earlierAttempts.length > 0 && { attempts: earlierAttempts }),
+      cleanupFailures: this.#leftoverChanges,
+    };
+  }
+
+  /** Saves the logs of the nodes, and describes them, their software and the engine. */
+  async #inspectLab(report: Report) {
+    const engine = this.#engine;
+    const labRemoved = this.#labRemoved.signal;
     // A rollout may have replaced containers.
-    if (running && lab.change?.rollout) running = await requireRunningLab(engine, lab.name);
-    const observed = running ?? (await inspectDeployment(engine, lab.name));
-    await attempt(() => saveLogs(engine, evidence, observed.nodes));
-    const wait = { timeoutMs: TEARDOWN_TIMEOUT_MS, intervalMs: 20 };
+    if (this.#running && this.#lab.change?.rollout) this.#running = await requireRunningLab(engine, this.#lab.name);
+    const observed = this.#running ?? (await inspectDeployment(engine, this.#lab.name));
+    await this.#catchFailure(() => saveLogs(engine, this.#evidence, observed.nodes));
     // If the lab is being taken down, its nodes disappear before the fabric and cause misleading engine errors.
-    if (running && failure instanceof EngineError)
-      await engine.clock.pollUntil(() => labRemoved.signal.aborted || undefined, wait);
-    const alive = labRemoved.signal.aborted ? undefined : running;
-    report = { ...report, ...(await describeEnvironment(engine, lab, getRunningKernels(observed), alive, report)) };
-  });
-  fabricWatch.abort();
-  if (labRemoved.signal.aborted) failure = labRemoved.signal.reason;
-  if (virtual?.guest.ended.aborted) failure = virtual.guest.ended.reason;
-  if (virtual && failure !== undefined) evidence.write('guest.log', virtual.guest.console);
-  await attempt(async () => {
-    if (virtual) await virtual.shutDown();
-    else if (createdFabricId !== undefined && !run.keep)
-      await retryWhileEngineDown(() => takeDown(engine, lab.name, record, createdFabricId));
-  });
-  releaseLock?.(); // after teardown, so that the next test does not get a lab that is being removed
-  failure ??= evidence.writeError;
-  if (report.counts.failed > 0 && !interrupted)
-    await attempt(() => {
-      // Only the saved files have the packets of all steps.
-      const diagnoses = diagnoseRun(loadSavedRun(evidence.folder), report.results);
-      report = { ...report, diagnoses: diagnoses.map((diagnosis) => redactDiagnosis(diagnosis, redactor)) };
+    if (this.#running && this.#failure instanceof EngineError)
+      await engine.clock.pollUntil(() => labRemoved.aborted || undefined, {
+        timeoutMs: TEARDOWN_TIMEOUT_MS,
+        intervalMs: 20,
+      });
+    const alive = labRemoved.aborted ? undefined : this.#running;
+    return describeEnvironment(engine, this.#lab, getRunningKernels(observed), alive, report);
+  }
+
+  async #tearDown(): Promise<void> {
+    this.#fabricWatch.abort();
+    if (this.#labRemoved.signal.aborted) this.#failure = this.#labRemoved.signal.reason;
+    this.#preferGuestFailure();
+    if (this.#virtual && this.#failure !== undefined) this.#evidence.write('guest.log', this.#virtual.guest.console);
+    await this.#catchFailure(async () => {
+      if (this.#virtual) await this.#virtual.shutDown();
+      else if (this.#createdFabricId !== undefined && !this.#run.keep)
+        await retryWhileEngineDown(() => takeDown(this.#host, this.#lab.name, this.#record, this.#createdFabricId));
     });
-  if (!running && failure instanceof Failure && failure.kind === 'failed') {
-    const diagnosis = diagnoseStartFailure(lab, failedNodes, failure.message, run.previous);
-    if (diagnosis) report = { ...report, diagnoses: [redactDiagnosis(diagnosis, redactor)] };
+    this.#releaseLock?.(); // after teardown, so that the next test does not get a lab that is being removed
   }
-  if (leftoverChanges.length > 0) {
-    record({ type: 'cleanup-failed', lab: lab.name, changes: leftoverChanges });
-    failure = createUndoFailure(lab.name, leftoverChanges, failure);
+
+  async #diagnose({ counts, interrupted, results, diagnoses }: Report): Promise<readonly Diagnosis[]> {
+    const redact = (diagnosis: Diagnosis) => redactDiagnosis(diagnosis, this.#evidence.redactor);
+    const failure = this.#failure;
+    if (!this.#running && failure instanceof Failure && failure.kind === 'failed') {
+      const diagnosis = diagnoseStartFailure(this.#lab, this.#failedNodes, failure.message, this.#run.previous);
+      return diagnosis ? [redact(diagnosis)] : diagnoses;
+    }
+    if (counts.failed === 0 || interrupted) return diagnoses;
+    // Only the saved files have the packets of all steps.
+    const complete = await this.#catchFailure(() =>
+      diagnoseRun(loadSavedRun(this.#evidence.folder), results).map(redact),
+    );
+    return complete ?? diagnoses;
   }
-  report = { ...report, ms: performance.now() - startMs };
-  if (failure && !interrupted) {
-    const error = redactor.redact(getErrorMessage(failure));
-    report = { ...report, error, errorKind: failure instanceof Failure ? failure.kind : 'environment' };
+
+  /** Adds the duration, the error, and the test's place in a matrix or a series. */
+  #completeReport(partial: Report): Report {
+    const { cell, previousReports } = this.#run;
+    const failure = this.#failure;
+    let report = { ...partial, ms: performance.now() - this.#startMs };
+    if (failure && !report.interrupted) {
+      const error = this.#evidence.redactor.redact(getErrorMessage(failure));
+      report = { ...report, error, errorKind: failure instanceof Failure ? failure.kind : 'environment' };
+    }
+    if (cell !== undefined) report = { ...report, cell };
+    if (!previousReports) return report;
+    return { ...report, run: previousReports.length + 1, history: buildRunHistory([...previousReports, report]) };
   }
-  if (run.cell !== undefined) report = { ...report, cell: run.cell };
-  if (previousReports)
-    report = { ...report, run: previousReports.length + 1, history: buildRunHistory([...previousReports, report]) };
-  const { counts, ms, virtualTime } = report;
-  record({ type: 'summary', lab: lab.name, counts, ms, interrupted, ...(virtualTime && { virtualTime }) });
-  evidence.write('results.json', toPrintableJson(report, 2));
-  evidence.write('junit.xml', formatJunit([report]));
-  if (report.coverage) evidence.write(LCOV_FILE, formatLcov(report.coverage));
-  record({ type: 'note', text: `report: ${evidence.folder}` });
-  evidence.close();
-  const hadProblem = !['passed', 'skipped'].includes(getRunVerdict(report)) || report.attempts || evidence.writeError;
-  if (run.compressEvidence && !hadProblem) await evidence.compress(recordingFiles);
-  failure ??= evidence.writeError;
-  return { report, files: evidence.fileNames, ...(failure === undefined ? {} : { failure }) };
+
+  async #writeReport(report: Report): Promise<void> {
+    const evidence = this.#evidence;
+    const { lab, counts, ms, interrupted, virtualTime } = report;
+    this.#record({ type: 'summary', lab, counts, ms, interrupted, ...(virtualTime && { virtualTime }) });
+    evidence.write('results.json', toPrintableJson(report, 2));
+    evidence.write('junit.xml', formatJunit([report]));
+    if (report.coverage) evidence.write(LCOV_FILE, formatLcov(report.coverage));
+    this.#record({ type: 'note', text: `report: ${evidence.folder}` });
+    evidence.close();
+    const hadProblem = !['passed', 'skipped'].includes(getRunVerdict(report)) || report.attempts || evidence.writeError;
+    if (this.#run.compressEvidence && !hadProblem) await evidence.compress(this.#recordingFiles);
+  }
 }
 
 function createClockMismatch({ id, subject, actual }: CheckResult, seed: number): Failure {

@@ -76,12 +76,50 @@ async function runTest(args: readonly string[], options: TestCommandOptions): Pr
     const exitCode = await (await import('./test-since.ts')).testSince(args, options.since, options);
     if (exitCode !== undefined) return exitCode;
   } else if (options.accept) throw commandError('--accept has no effect without --since');
-  const all = options.all || options.bundled;
   if (options.attach !== undefined) {
-    if (args.length > 0 || all)
+    if (args.length > 0 || selectsAll(options))
       throw commandError('--attach follows an existing job and cannot be combined with lab names');
     return (await import('./test-remote.ts')).attachToJob(options.attach, options);
   }
+  const { targets, sharding, isSingleLab } = await selectLabs(args, options);
+  const isWatchable =
+    targets.length === 1 && !selectsAll(options) && !sharding && !options.on && !options.matrix && !options.json;
+  if (options.watch && !isWatchable)
+    throw commandError(
+      '--watch tests a single lab on this engine',
+      'name one lab, without --on, --matrix, --shard, --json or --driver both',
+    );
+  if (options.on && targets.length > 0) return (await import('./test-remote.ts')).testRemotely(targets, options);
+  if (sharding && options.report !== undefined) writeShardManifest(options.report, sharding);
+  const [firstTarget] = targets;
+  if (!firstTarget) return reportNothingToTest(options, sharding);
+  applyBuildOverrides(options);
+  const test: LocalTest = {
+    options,
+    targets,
+    singleLab: isSingleLab ? firstTarget : undefined,
+    isSingleRun: isSingleLab && !isRepeated(getRepeatPolicy(options)),
+    publish: createPublisher(options),
+  };
+  const display = {
+    quiet: options.json,
+    stream: 'stdout',
+    verbose: options.verbose,
+    omitsSummary: test.isSingleRun,
+  } as const;
+  const testOnce = (session: CommandSession) => testLocally(session, test);
+  return withSession(display, (session) =>
+    options.watch ? watchLab(session, firstTarget, options, testOnce) : testOnce(session),
+  );
+}
+
+function selectsAll({ all, bundled }: TestCommandOptions): boolean {
+  return Boolean(all || bundled);
+}
+
+/** Returns the labs to test. `isSingleLab` is false if the flags can select several, even if they select only one. */
+async function selectLabs(args: readonly string[], options: TestCommandOptions) {
+  const all = selectsAll(options);
   if (all && args.length > 0) throw commandError('--all and --bundled cannot be combined with lab names');
   const failed = findPreviousFailures(options);
   await traceRuleScripts(args, options.allowOutside);
@@ -95,58 +133,65 @@ async function runTest(args: readonly string[], options: TestCommandOptions): Pr
     driver === 'both' ? expandDrivers(argument, rest) : [{ ...rest, argument, ...(driver && { driver }) }],
   );
   const { targets, sharding } = selectTestTargets(requested, options, failed);
-  if (options.watch && (targets.length !== 1 || all || sharding || options.on || options.matrix || options.json))
-    throw commandError(
-      '--watch tests a single lab on this engine',
-      'name one lab, without --on, --matrix, --shard, --json or --driver both',
-    );
-  if (options.on && targets.length > 0) return (await import('./test-remote.ts')).testRemotely(targets, options);
-  if (sharding && options.report !== undefined) writeShardManifest(options.report, sharding);
-  const [firstTarget] = targets;
-  if (!firstTarget) return reportNothingToTest(options, sharding);
-  applyBuildOverrides(options);
-  const publish = createPublisher(options);
-  const { matrix, json, verbose } = options;
-  const isSingleLab = labArguments.length === 1 && !all && driver !== 'both' && !sharding && !matrix;
-  const isSingleRun = isSingleLab && !isRepeated(getRepeatPolicy(options));
-  const testSelected = (batch: TestBatch) => {
-    if (isSingleLab) return batch.testSingle(firstTarget);
-    return matrix ? batch.testMatrix(targets, matrix) : batch.testInParallel(targets);
-  };
-  const formatSummary = (reports: readonly Report[], elapsedMs: number) => {
-    if (isSingleRun && reports[0]) return formatRunSummary(reports[0]);
-    return isSingleLab ? formatRunHistory(reports) : formatBatchSummary(reports, elapsedMs);
-  };
-  const testTargets = async (session: CommandSession) => {
-    const startMs = performance.now();
-    const { results, reports } = await withReportFolder(options.report, session.emit, async (folder) => {
-      const batch = new TestBatch(session, options, folder);
-      const results = await testSelected(batch);
-      const reports = results.map((t) => t.report);
-      if (!isSingleRun) writeSummaryFile(folder, 'junit.xml', formatJunit(reports));
-      if (json) printJson(isSingleRun ? reports[0] : reports);
-      else if (batch.untested.length > 0) print(`not tested: ${batch.untested.join(', ')}`);
-      return { results, reports };
-    });
-    const folderFull = results.map(({ failure }) => failure).find(isReportFolderFull);
-    const pageFolder = reports.length > 0 && !folderFull ? options.report : undefined;
-    const publishExitCode = publish(session, reports, { pageFolder, isMatrix: matrix !== undefined });
-    const testExitCode = getTestExitCode(results) || publishExitCode;
-    const failure = [
-      isSingleRun ? results[0]?.failure : undefined,
-      session.signal.aborted ? INTERRUPTED : undefined,
-      ...[folderFull, ...reports.map(findUntestedFailure)].filter((error) => error?.exitCode === testExitCode),
-    ].find((error) => error !== undefined);
-    if (!json) {
-      const summary = formatSummary(reports, performance.now() - startMs);
-      printVerdict(reports, summary, failure instanceof Failure ? failure.exitCode : testExitCode, options);
-    }
-    if (failure) throw failure;
-    return testExitCode;
-  };
-  return withSession({ quiet: json, stream: 'stdout', verbose, omitsSummary: isSingleRun }, (session) =>
-    options.watch ? watchLab(session, firstTarget, options, testTargets) : testTargets(session),
-  );
+  const isSingleLab = labArguments.length === 1 && !all && driver !== 'both' && !sharding && !options.matrix;
+  return { targets, sharding, isSingleLab };
+}
+
+/** A test on this machine's engine. */
+interface LocalTest {
+  readonly options: TestCommandOptions;
+  readonly targets: readonly TestTarget[];
+  /** Set if the command names one lab, whose steps are then shown. */
+  readonly singleLab: TestTarget | undefined;
+  /** Whether that lab is tested only once. */
+  readonly isSingleRun: boolean;
+  readonly publish: ReturnType<typeof createPublisher>;
+}
+
+/**
+ * Tests the labs, prints the verdict and returns the exit code.
+ * @throws The error that explains the exit code, if there is one.
+ */
+async function testLocally(session: CommandSession, test: LocalTest): Promise<number> {
+  const { options, isSingleRun } = test;
+  const startMs = performance.now();
+  const outcomes = await withReportFolder(options.report, session.emit, (folder) => runBatch(session, test, folder));
+  const reports = outcomes.map(({ report }) => report);
+  const folderFull = outcomes.map(({ failure }) => failure).find(isReportFolderFull);
+  const pageFolder = reports.length > 0 && !folderFull ? options.report : undefined;
+  const publishExitCode = test.publish(session, reports, { pageFolder, isMatrix: options.matrix !== undefined });
+  const exitCode = getTestExitCode(outcomes) || publishExitCode;
+
+  const runFailure = isSingleRun ? outcomes[0]?.failure : undefined;
+  const interruption = session.signal.aborted ? INTERRUPTED : undefined;
+  const explanation = [folderFull, ...reports.map(findUntestedFailure)].find((error) => error?.exitCode === exitCode);
+  const failure = runFailure ?? interruption ?? explanation;
+  if (!options.json) {
+    const summary = formatSummary(test, reports, performance.now() - startMs);
+    printVerdict(reports, summary, failure instanceof Failure ? failure.exitCode : exitCode, options);
+  }
+  if (failure) throw failure;
+  return exitCode;
+}
+
+async function runBatch(session: CommandSession, test: LocalTest, folder: string): Promise<readonly TestOutcome[]> {
+  const { options, targets, singleLab, isSingleRun } = test;
+  const batch = new TestBatch(session, options, folder);
+  let outcomes: readonly TestOutcome[];
+  if (singleLab) outcomes = await batch.testSingle(singleLab);
+  else if (options.matrix) outcomes = await batch.testMatrix(targets, options.matrix);
+  else outcomes = await batch.testInParallel(targets);
+  const reports = outcomes.map(({ report }) => report);
+  if (!isSingleRun) writeSummaryFile(folder, 'junit.xml', formatJunit(reports));
+  if (options.json) printJson(isSingleRun ? reports[0] : reports);
+  else if (batch.untested.length > 0) print(`not tested: ${batch.untested.join(', ')}`);
+  return outcomes;
+}
+
+function formatSummary({ singleLab, isSingleRun }: LocalTest, reports: readonly Report[], elapsedMs: number) {
+  const [report] = reports;
+  if (isSingleRun && report) return formatRunSummary(report);
+  return singleLab ? formatRunHistory(reports) : formatBatchSummary(reports, elapsedMs);
 }
 
 /** The modes in which each `lab test` flag is valid. The empty string is a local run. */
