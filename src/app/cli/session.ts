@@ -27,7 +27,7 @@ export async function withSession<T>(
 ): Promise<T> {
   const controller = new AbortController();
   const engine = createDockerEngine(controller.signal);
-  const display = options.quiet ? silentDisplay : openDisplay(options.stream ?? 'stderr', options);
+  const display = options.quiet ? silentDisplay : await openDisplay(options.stream ?? 'stderr', options);
   setMaxListeners(0, controller.signal); // every concurrent operation adds a listener
   const interrupt = () => controller.abort(INTERRUPTED);
   const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;

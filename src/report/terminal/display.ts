@@ -1,5 +1,5 @@
-import { createLogUpdate } from 'log-update';
-import type { EventSink } from '../../core/events.ts';
+import type { createLogUpdate } from 'log-update';
+import type { Event, EventSink } from '../../core/events.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { padToWidth } from '../../core/text/format.ts';
 import { EventFormatter, type FormatOptions, fitToTerminal, sanitizeEvent } from './format.ts';
@@ -12,7 +12,7 @@ export interface Display {
 }
 
 /** Opens a live display on a terminal, or plain lines if there is no terminal or CI is set. */
-export function openDisplay(channel: OutputChannel, options: FormatOptions = {}): Display {
+export function openDisplay(channel: OutputChannel, options: FormatOptions = {}): Promise<Display> {
   return createDisplay(process[channel], options);
 }
 
@@ -20,11 +20,15 @@ export function openDisplay(channel: OutputChannel, options: FormatOptions = {})
  * Creates a display on a stream. Control characters in events are escaped; only the display itself emits colours and
  * cursor movement.
  */
-export function createDisplay(stream: NodeJS.WriteStream, options: FormatOptions = {}): Display {
+export async function createDisplay(stream: NodeJS.WriteStream, options: FormatOptions = {}): Promise<Display> {
   const style = createStyle(stream);
   const formatter = new EventFormatter(style, options);
-  if (stream.isTTY && !process.env['CI']) return createLiveDisplay(stream, style, formatter);
-  return { ...silentDisplay, emit: (event) => writeLines(stream, formatter.format(sanitizeEvent(event))) };
+  if (!stream.isTTY || process.env['CI'])
+    return { ...silentDisplay, emit: (event) => writeLines(stream, formatter.format(sanitizeEvent(event))) };
+  const logUpdate = await import('log-update');
+  // Hiding the cursor would install signal handlers, and the CLI handles signals itself.
+  const liveArea = logUpdate.createLogUpdate(stream, { showCursor: true });
+  return createLiveDisplay(stream, liveArea, style, formatter);
 }
 
 function writeLines(stream: NodeJS.WriteStream, lines: readonly string[]): void {
@@ -50,9 +54,12 @@ interface Activity {
  * Prints permanent lines above a status block that is redrawn in place. The block lists nodes, the current step, its running
  * checks and its wait, with elapsed times and timeouts.
  */
-function createLiveDisplay(stream: NodeJS.WriteStream, style: Style, formatter: EventFormatter): Display {
-  // Hiding the cursor would install signal handlers, and the CLI handles signals itself.
-  const liveArea = createLogUpdate(stream, { showCursor: true });
+function createLiveDisplay(
+  stream: NodeJS.WriteStream,
+  liveArea: ReturnType<typeof createLogUpdate>,
+  style: Style,
+  formatter: EventFormatter,
+): Display {
   const nodes = new Map<string, Activity>();
   let checks: readonly Activity[] = [];
   let waiting: Activity | undefined;
@@ -85,17 +92,15 @@ function createLiveDisplay(stream: NodeJS.WriteStream, style: Style, formatter: 
     if (lines.length > 0) liveArea(lines.join('\n'));
   };
 
-  const emit: EventSink = (raw) => {
-    const event = sanitizeEvent(raw);
-    const nowMs = performance.now();
-    liveArea.clear();
+  const updateNodes = (event: Event, nowMs: number) => {
     if (event.type === 'retry') nodes.clear();
     if (event.type === 'plan') for (const node of event.nodes) nodes.set(node, { text: 'planned', startedAtMs: nowMs });
-    if (event.type === 'node') {
-      const text = event.detail === undefined ? event.state : `${event.state}: ${event.detail}`;
-      const end = ['ready', 'failed'].includes(event.state) && { finishedAtMs: nowMs };
-      nodes.set(event.node, { startedAtMs: nowMs, ...nodes.get(event.node), text, ...end });
-    }
+    if (event.type !== 'node') return;
+    const text = event.detail === undefined ? event.state : `${event.state}: ${event.detail}`;
+    const end = ['ready', 'failed'].includes(event.state) && { finishedAtMs: nowMs };
+    nodes.set(event.node, { startedAtMs: nowMs, ...nodes.get(event.node), text, ...end });
+  };
+  const updateStep = (event: Event, nowMs: number) => {
     if (event.type === 'wait') waiting = { text: event.text, startedAtMs: nowMs };
     if (['check', 'summary', 'retry'].includes(event.type)) waiting = undefined;
     if (event.type === 'progress') progress = event.done < event.total ? event : undefined;
@@ -106,6 +111,13 @@ function createLiveDisplay(stream: NodeJS.WriteStream, style: Style, formatter: 
       const finished = checks.find(({ text }) => text === `${event.result.id} ${event.result.subject}`);
       checks = checks.filter((check) => check !== finished);
     }
+  };
+
+  const emit: EventSink = (raw) => {
+    const event = sanitizeEvent(raw);
+    liveArea.clear();
+    updateNodes(event, performance.now());
+    updateStep(event, performance.now());
     if (event.type === 'lab') {
       writeLines(stream, [...nodes].map(formatNode));
       nodes.clear();

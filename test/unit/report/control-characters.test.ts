@@ -109,10 +109,10 @@ describe('output sanitization', () => {
     expect(JSON.parse(toPrintableJson(value, 2))).toEqual(value);
   });
 
-  it.each([true, false])('sanitizes every event type (terminal: %s)', (isTTY) => {
+  it.each([true, false])('sanitizes every event type (terminal: %s)', async (isTTY) => {
     vi.stubEnv('CI', '');
     const { stream, text } = fakeStream(isTTY);
-    const display = createDisplay(stream);
+    const display = await createDisplay(stream);
     for (const event of EVENTS) display.emit(makeHostile(event));
     display.close();
     vi.unstubAllEnvs();

@@ -40,7 +40,7 @@ const DETAIL_LINES = ['       expected  much', '       actual    little'];
 
 async function renderEvents(options: FormatOptions, isTTY = true) {
   const { stream, visibleLines } = createFakeTerminal(isTTY);
-  const display = createDisplay(stream, options);
+  const display = await createDisplay(stream, options);
   for (const event of EVENTS) display.emit(event);
   vi.advanceTimersByTime(1500);
   const running = await visibleLines();
@@ -73,7 +73,7 @@ it.each([
 
 it.each([true, false])('prints the reason for skipped checks once (TTY: %s)', async (isTTY) => {
   const { stream, visibleLines } = createFakeTerminal(isTTY);
-  const display = createDisplay(stream);
+  const display = await createDisplay(stream);
   for (const id of ['dr.source', 'traffic.errors'])
     display.emit({ type: 'check', lab: 'x', result: makeResult(id, 'skipped') });
   display.close();
@@ -82,7 +82,7 @@ it.each([true, false])('prints the reason for skipped checks once (TTY: %s)', as
 
 it.each([true, false])('shows the reproduce command and one line for blocked checks (TTY: %s)', async (isTTY) => {
   const { stream, visibleLines } = createFakeTerminal(isTTY);
-  const display = createDisplay(stream);
+  const display = await createDisplay(stream);
   const results = [
     { ...makeResult('failover.outage', 'passed'), value: 'outage 3.21 s', reproduce: 'curl a' },
     { ...makeResult('traffic.errors', 'failed'), reproduce: 'curl b' },
@@ -111,7 +111,7 @@ describe.each([true, false])('a step (TTY: %s)', (isTTY) => {
   });
   async function renderStep(results: readonly CheckResult[], end: Event = END) {
     const { stream, visibleLines } = createFakeTerminal(isTTY);
-    const display = createDisplay(stream, { omitsSummary: true });
+    const display = await createDisplay(stream, { omitsSummary: true });
     display.emit({ type: 'step', lab: 'x', title: 'web works' });
     display.emit({ type: 'fault', lab: 'x', text: 'lb1 is killed', timeUs: 1 });
     for (const result of results) display.emit({ type: 'check', lab: 'x', result });
@@ -167,7 +167,7 @@ it.each([
 
 it.each([true, false])('numbers the steps, estimates a long run and names a cause at once (TTY: %s)', async (isTTY) => {
   const { stream, visibleLines } = createFakeTerminal(isTTY);
-  const display = createDisplay(stream);
+  const display = await createDisplay(stream);
   const emitStep = (number: number, verdict: Verdict, remainingMs: number) => {
     const progress = { number, total: 3, remainingMs };
     display.emit({ type: 'step', lab: 'x', title: 'web works', progress });

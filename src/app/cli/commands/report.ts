@@ -79,7 +79,7 @@ export const reportReplayCommand = defineCommand({
   async run({ folder }, { json, verbose }) {
     const replayed = replayReports(folder);
     const reports = replayed.map(({ report }) => report);
-    const display = openDisplay(json ? 'stderr' : 'stdout', { verbose, omitsSummary: reports.length === 1 });
+    const display = await openDisplay(json ? 'stderr' : 'stdout', { verbose, omitsSummary: reports.length === 1 });
     for (const { report, differences } of replayed) {
       if (!json) emitReport(report, display.emit);
       for (const difference of differences)
