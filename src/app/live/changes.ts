@@ -8,31 +8,49 @@ type Change = Pick<LogEntry, 'kind' | 'text'>;
 /** Describes the differences between two states of a lab, for the event log. */
 export function describeStateChanges(before: LiveState | undefined, after: LiveState): readonly Change[] {
   if (!before && after.status === 'gone') return [{ kind: 'lab', text: 'the lab is not running' }];
-  const changes: Change[] = [];
-  const add = (kind: Change['kind'], text: string) => changes.push({ kind, text });
   const isNewStatus = before?.status !== after.status;
   const isNewProblem = before?.problem !== after.problem;
-  if (isNewStatus || isNewProblem) add('lab', describeLabStatus(after));
-  if ((isNewStatus || isNewProblem) && after.status !== 'running') return changes;
+  const labChanges: Change[] = isNewStatus || isNewProblem ? [{ kind: 'lab', text: describeLabStatus(after) }] : [];
+  if (labChanges.length > 0 && after.status !== 'running') return labChanges;
   // When a lab appears or reappears, report only its masters and the faults injected or healed in the meantime.
   const previous = isNewStatus ? undefined : before;
+  const faultChanges = listFaultChanges(before?.activeChanges ?? [], after.activeChanges).map(({ kind, text }) => ({
+    kind,
+    text: `${text} is ${kind === 'fault' ? 'active' : 'healed'}`,
+  }));
+  return [
+    ...labChanges,
+    ...listNodeChanges(previous, after),
+    ...listMasterChanges(previous, after),
+    ...faultChanges,
+    ...listTableChanges(previous, after),
+  ];
+}
+
+function* listNodeChanges(before: LiveState | undefined, after: LiveState): Iterable<Change> {
   for (const { name, state } of after.nodes) {
-    const old = previous?.nodes.find((n) => n.name === name);
-    if (old && old.state !== state) add('node', `${name} ${state === 'exited' ? 'has' : 'is'} ${state}`);
+    const old = before?.nodes.find((node) => node.name === name);
+    if (old && old.state !== state)
+      yield { kind: 'node', text: `${name} ${state === 'exited' ? 'has' : 'is'} ${state}` };
   }
+}
+
+function* listMasterChanges(before: LiveState | undefined, after: LiveState): Iterable<Change> {
   for (const { instance, nodes } of after.masters) {
     // A lab that has just appeared had no masters. A new instance in a known lab is not reported.
-    const oldNodes = previous ? previous.masters.find((m) => m.instance === instance)?.nodes : [];
-    if (oldNodes && oldNodes.join() !== nodes.join()) add('master', describeInstanceMasters(instance, nodes));
+    const oldNodes = before ? before.masters.find((m) => m.instance === instance)?.nodes : [];
+    if (oldNodes && oldNodes.join() !== nodes.join())
+      yield { kind: 'master', text: describeInstanceMasters(instance, nodes) };
   }
-  for (const { kind, text } of listFaultChanges(before?.activeChanges ?? [], after.activeChanges))
-    add(kind, `${text} is ${kind === 'fault' ? 'active' : 'healed'}`);
+}
+
+function* listTableChanges(before: LiveState | undefined, after: LiveState): Iterable<Change> {
   for (const { node, services } of after.tables)
     for (const service of services) {
-      const old = previous?.tables.find((t) => t.node === node)?.services.find((s) => s.entry === service.entry);
-      for (const text of old ? describeRealServerChanges(node, old, service) : []) add('table', text);
+      const old = before?.tables.find((t) => t.node === node)?.services.find((s) => s.entry === service.entry);
+      if (!old) continue;
+      for (const text of describeRealServerChanges(node, old, service)) yield { kind: 'table', text };
     }
-  return changes;
 }
 
 function describeInstanceMasters(instance: string, nodes: readonly string[]): string {

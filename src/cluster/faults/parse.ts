@@ -1,5 +1,6 @@
 import { fail, ok, type Result } from '../../core/errors/result.ts';
 import type { Lab } from '../../core/model/lab.ts';
+import type { LabNode } from '../../core/model/node.ts';
 import type { Fault, FaultKind } from '../../core/model/step.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
 import { PROXY_PROGRAMS } from '../../programs/index.ts';
@@ -30,6 +31,8 @@ function formatAmountSyntax(amount: FaultDefinition['amount']): string {
   return `[=${amount.defaultValue}]`;
 }
 
+type FaultedLab = Pick<Lab, 'nodes' | 'services' | 'ospf' | 'bgp'>;
+
 const FAULT_PATTERN =
   /^([a-z-]+):([a-z0-9-]+)(?:\+([a-z0-9-]+))?(?:\/([\w.-]+))?(?:@([a-z0-9-]+(?:\+[a-z0-9-]+)*))?(?:=(\S+))?$/;
 
@@ -37,8 +40,8 @@ const FAULT_PATTERN =
  * Parses a fault such as `kill:lb1` or `loss:lb1@lan=10%` and validates it against the lab. Returns an error message on
  * failure.
  */
-export function parseFault(text: string, lab: Pick<Lab, 'nodes' | 'services' | 'ospf' | 'bgp'>): Result<Fault, string> {
-  const { nodes, services } = lab;
+export function parseFault(text: string, lab: FaultedLab): Result<Fault, string> {
+  const { nodes } = lab;
   const [, kind = '', name = '', other, program, segment, amount] = FAULT_PATTERN.exec(text) ?? [];
   if (kind === '') return fail(`invalid fault "${text}"; expected a form such as ${formatFaultSyntax('kill')}`);
   const faultKind = FAULT_KINDS.find((k) => k === kind);
@@ -48,7 +51,6 @@ export function parseFault(text: string, lab: Pick<Lab, 'nodes' | 'services' | '
   }
   const definition = faultDefinitions[faultKind];
   const { targetKind } = definition;
-  const usageHint = `use ${formatFaultSyntax(faultKind)}`;
   const node = nodes.find((n) => n.name === name);
   const names = nodes.map((n) => n.name);
   const missing = [name, other ?? name].find((n) => !names.includes(n));
@@ -56,27 +58,16 @@ export function parseFault(text: string, lab: Pick<Lab, 'nodes' | 'services' | '
   // Every alternative of the syntax is a node, followed by at most one separator and name.
   const separators = [other && '+', program && '/', segment && '@'].filter(Boolean).join('');
   const forms = TARGET_SYNTAX[targetKind].split(' or ').map((form) => form.replace(/[A-Z]/g, ''));
-  if (!forms.includes(separators) || other === name) return fail(`invalid ${faultKind} fault "${text}"; ${usageHint}`);
+  if (!forms.includes(separators) || other === name)
+    return fail(`invalid ${faultKind} fault "${text}"; use ${formatFaultSyntax(faultKind)}`);
   const nodeSegments = [...new Set(node.interfaces.map((i) => i.segment))];
   const targetSegments = segment?.split('+') ?? nodeSegments;
-  const unattached = targetSegments.find((s) => !nodeSegments.includes(s));
-  if (unattached !== undefined)
-    return fail(`"${name}" has no interface on segment "${unattached}"${didYouMean(unattached, nodeSegments)}`);
-  if (targetKind === 'director' && node.kind !== 'director') return fail(`"${name}" is not a director`);
-  const announces = getAnnouncingDomains(lab, name).length > 0;
-  if (targetKind === 'routing director' && !announces)
-    return fail(`"${name}" does not announce any VIP over OSPF or BGP with FRR`);
-  const hasProxy = PROXY_PROGRAMS.some(
-    (proxy) => proxy.state && nodes.some((n) => n.programs?.some((p) => p.name === proxy.name)),
-  );
-  const mayBeBackend = definition.appliesToBackends && hasProxy && ['host', 'realserver'].includes(node.kind);
-  const serves = mayBeBackend || services.some((s) => s.realServers.some((r) => r.node === name));
-  const mustServe = targetKind === 'server' || (targetKind === 'server or routing director' && !announces);
-  if (mustServe && !serves) return fail(`"${name}" is not a real server of any service`);
-  if (amount !== undefined && !definition.amount) return fail(`${faultKind} does not take a value; ${usageHint}`);
   const effectiveAmount = amount ?? definition.amount?.defaultValue;
-  if (definition.amount && (effectiveAmount === undefined || !definition.amount.isValid(effectiveAmount)))
-    return fail(`${faultKind} needs ${definition.amount.expects} after "="; ${usageHint}`);
+  const mismatch =
+    describeUnattachedSegment(name, targetSegments, nodeSegments) ??
+    describeWrongRole(definition, node, lab) ??
+    describeWrongAmount(faultKind, effectiveAmount);
+  if (mismatch !== undefined) return fail(mismatch);
   const fault: Fault = {
     text,
     kind: faultKind,
@@ -92,4 +83,40 @@ export function parseFault(text: string, lab: Pick<Lab, 'nodes' | 'services' | '
     );
   const problem = definition.validate?.(fault, lab);
   return problem === undefined ? ok(fault) : fail(problem);
+}
+
+function describeUnattachedSegment(
+  node: string,
+  segments: readonly string[],
+  attached: readonly string[],
+): string | undefined {
+  const unattached = segments.find((segment) => !attached.includes(segment));
+  return unattached && `"${node}" has no interface on segment "${unattached}"${didYouMean(unattached, attached)}`;
+}
+
+function describeWrongRole(
+  { targetKind, appliesToBackends }: FaultDefinition,
+  { name, kind }: LabNode,
+  lab: FaultedLab,
+): string | undefined {
+  if (targetKind === 'director' && kind !== 'director') return `"${name}" is not a director`;
+  const announces = getAnnouncingDomains(lab, name).length > 0;
+  if (targetKind === 'routing director' && !announces)
+    return `"${name}" does not announce any VIP over OSPF or BGP with FRR`;
+  const hasProxy = PROXY_PROGRAMS.some(
+    (proxy) => proxy.state && lab.nodes.some((n) => n.programs?.some((p) => p.name === proxy.name)),
+  );
+  const mayBeBackend = appliesToBackends && hasProxy && ['host', 'realserver'].includes(kind);
+  const serves = mayBeBackend || lab.services.some((s) => s.realServers.some((r) => r.node === name));
+  const mustServe = targetKind === 'server' || (targetKind === 'server or routing director' && !announces);
+  return mustServe && !serves ? `"${name}" is not a real server of any service` : undefined;
+}
+
+function describeWrongAmount(kind: FaultKind, value: string | undefined): string | undefined {
+  const { amount } = faultDefinitions[kind];
+  const usageHint = `use ${formatFaultSyntax(kind)}`;
+  if (!amount) return value === undefined ? undefined : `${kind} does not take a value; ${usageHint}`;
+  return value !== undefined && amount.isValid(value)
+    ? undefined
+    : `${kind} needs ${amount.expects} after "="; ${usageHint}`;
 }

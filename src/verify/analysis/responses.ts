@@ -78,14 +78,7 @@ export function describeUnexpectedResponse(
   if (status === undefined) return undefined;
   // During a rollout, the servers and the pages of either version are right.
   const { statuses } = recording.lab.change?.rollout?.services.find(({ name }) => name === service.name) ?? {};
-  if (statuses) {
-    const isSorry =
-      isVirtualService(service) &&
-      service.sorry?.node === server &&
-      !service.realServers.some((r) => r.node === server);
-    if (isSorry) return 'a response from the sorry server';
-    return statuses.includes(status) ? undefined : formatStatus(service, status);
-  }
+  if (statuses) return describeRolloutResponse(service, status, server, statuses);
   const baseline = service.hasCustomServers && findBaseline(recording, service);
   if (baseline && status !== (service.response?.status ?? baseline.status))
     return `${formatStatus(service, status)} instead of ${service.app === 'dns' ? formatStatus(service, baseline.status) : baseline.status}`;
@@ -93,13 +86,23 @@ export function describeUnexpectedResponse(
     return `status ${status} from ${server}, which is not one of its servers`;
   const mustBeNamed = getServiceApp(service).identifiesServer || 'servers' in service;
   if (server === '' && mustBeNamed && !getServiceApp(service).oneWay) return `status ${status} from an unknown server`;
+  if (!baseline || digest === undefined || service.response?.contains) return undefined;
   // A spare server has no page in the baseline.
-  const isComparable =
-    baseline && (server === '' || (baseline.servers.includes(server) && !isBuiltInServer(recording.lab, server)));
-  const digests = isComparable && !service.response?.contains ? baseline.digests : undefined;
-  return digest === undefined || (digests?.includes(digest) ?? true)
-    ? undefined
-    : `${formatStatus(service, status)} with other ${service.app === 'dns' ? 'records' : 'content'} than at the start`;
+  const isComparable = server === '' || (baseline.servers.includes(server) && !isBuiltInServer(recording.lab, server));
+  if (!isComparable || !baseline.digests || baseline.digests.includes(digest)) return undefined;
+  return `${formatStatus(service, status)} with other ${service.app === 'dns' ? 'records' : 'content'} than at the start`;
+}
+
+function describeRolloutResponse(
+  service: Service,
+  status: number,
+  server: string,
+  statuses: readonly number[],
+): string | undefined {
+  const isSorry =
+    isVirtualService(service) && service.sorry?.node === server && !service.realServers.some((r) => r.node === server);
+  if (isSorry) return 'a response from the sorry server';
+  return statuses.includes(status) ? undefined : formatStatus(service, status);
 }
 
 function isExpectedServer(recording: Recording, service: Service, name: string, timeUs: number): boolean {

@@ -50,6 +50,9 @@ export function listNodeSuspects(lab: Lab, snapshot: NodeSnapshot): readonly Sus
   const stack = getNetworkStack(lab, node);
   const inspectKernel = () => [
     ...inspectLinks(node, stack, reference, snapshot),
+    ...(stack.devices ? inspectDevices(node, snapshot) : []),
+    ...inspectVrfs(snapshot),
+    ...inspectQdiscs(snapshot),
     ...inspectSysctls(lab, node, reference, snapshot),
     ...inspectRoutes(node, reference, snapshot),
   ];
@@ -86,13 +89,18 @@ function* inspectPrograms({ output }: NodeSnapshot): Settings {
     ];
 }
 
+/** Returns the line of `ip link` for an interface, or an empty text. */
+function findLinkLine({ output }: NodeSnapshot, name: string): string {
+  return output.links.split('\n').find((line) => line.split(/: |@/)[1] === name) ?? '';
+}
+
 function* inspectLinks(
   node: LabNode,
   stack: KernelNetworkScope,
   reference: NodeConfig,
-  { output }: NodeSnapshot,
+  snapshot: NodeSnapshot,
 ): Settings {
-  const findLink = (name: string) => output.links.split('\n').find((line) => line.split(/: |@/)[1] === name) ?? '';
+  const findLink = (name: string) => findLinkLine(snapshot, name);
   const setLink = (name: string, value: string, old: string, ...keywords: readonly string[]) =>
     correct(`${name} set to ${value}`, `ip link set ${name} ${value}`, `ip link set ${name} ${old}`, name, ...keywords);
   const tunnels = reference.ip.flatMap((line) => /^link set (\S+) up/.exec(line)?.[1] ?? []);
@@ -106,13 +114,21 @@ function* inspectLinks(
     if (findLink(name).includes('NOARP') && isKernelForwarding(node))
       yield ['link', `ARP is turned off on ${name}`, setLink(name, 'arp on', 'arp off', 'arp')];
   }
-  for (const device of stack.devices ? node.devices : []) {
-    const id = /vlan protocol \S+ id (\d+)/.exec(findLink(device.name))?.[1];
+}
+
+function* inspectDevices({ devices }: LabNode, snapshot: NodeSnapshot): Settings {
+  for (const device of devices) {
+    const id = /vlan protocol \S+ id (\d+)/.exec(findLinkLine(snapshot, device.name))?.[1];
     if (device.kind === 'vlan' && id && Number(id) !== device.id)
       yield ['link', `${device.name} has VLAN ID ${id} instead of ${device.id}`];
-    for (const name of device.kind === 'bond' || device.kind === 'bridge' ? device.over : [])
-      if (!findLink(name).includes(` master ${device.name} `)) yield ['link', `${name} is not part of ${device.name}`];
+    if (device.kind !== 'bond' && device.kind !== 'bridge') continue;
+    for (const name of device.over)
+      if (!findLinkLine(snapshot, name).includes(` master ${device.name} `))
+        yield ['link', `${name} is not part of ${device.name}`];
   }
+}
+
+function* inspectVrfs({ output }: NodeSnapshot): Settings {
   const members = [...output.links.matchAll(/^\d+: ([^:@]+).* master (\S+) .* vrf_slave /gm)];
   for (const [vrf = '', own] of groupBy(members, ([, , master]) => master)) {
     const names = own.map(([, name = '']) => name);
@@ -126,6 +142,9 @@ function* inspectLinks(
     );
     yield ['vrf', `the VRF ${vrf} has ${formatList(names)}, whose routes are therefore not in the main table`, details];
   }
+}
+
+function* inspectQdiscs({ output }: NodeSnapshot): Settings {
   const netem = /^qdisc netem \S+ dev (\S+) root .*?(limit .*?)( seed .*)?$/gm;
   for (const [, name, options] of output.qdiscs.matchAll(netem)) {
     const [apply, undo] = [`tc qdisc del dev ${name} root`, `tc qdisc add dev ${name} root netem ${options}`];
@@ -152,12 +171,6 @@ function* inspectAddresses(lab: Lab, node: LabNode, reference: NodeConfig, snaps
       return address ? { address, prefix: Number(prefix), device } : [];
     }),
   ];
-  const format = ({ address, prefix, device }: AddressRow) => `${address}/${prefix} dev ${device}`;
-  const add = (row: AddressRow) => `ip addr add ${format(row)}${row.address.includes(':') ? ' nodad' : ''}`;
-  const remove = (row: AddressRow) => `ip addr del ${format(row)}`;
-  const removal = (row: AddressRow, place = '') =>
-    correct(`${row.address} removed${place}`, remove(row), add(row), row.address);
-  const isOnInterface = ({ device }: AddressRow) => node.interfaces.some(({ name }) => name === device);
   const vips = lab.services.map((service) => service.vip);
   const known = new Set([...expected.map((row) => row.address), ...vips, ...lab.nodes.flatMap(listStatic)]);
   const configured = listAddresses(snapshot);
@@ -165,35 +178,70 @@ function* inspectAddresses(lab: Lab, node: LabNode, reference: NodeConfig, snaps
     const scope = vips.includes(address) ? address : undefined;
     const label = `${scope ? 'VIP' : 'address'} ${address}`;
     const rows = configured.filter((row) => row.address === address);
-    const [wanted, [actual]] = [expected.find((row) => row.address === address), rows];
+    const wanted = expected.find((row) => row.address === address);
     if (!wanted) {
       // VRRP moves a VIP between directors, but never puts it on lo.
       const extra = rows.find(({ device }) => device === 'lo' || !(scope && node.driver && usesKernelStack));
-      if (extra) yield ['duplicate-address', `${label} is configured on ${extra.device}`, { scope, ...removal(extra) }];
-    } else if (!actual) {
+      if (extra)
+        yield ['duplicate-address', `${label} is configured on ${extra.device}`, { scope, ...correctByRemoval(extra) }];
+    } else if (rows.length > 0) yield* compareAddress(node, { label, scope, wanted, rows });
+    else if (usesKernelStack) {
       const description = `${address}/${wanted.prefix} added to ${wanted.device}`;
-      const details = correct(description, add(wanted), remove(wanted), 'addr del', address);
-      if (usesKernelStack) yield ['address', `the kernel is missing ${label}`, { scope, ...details }];
-    } else if (rows.every((row) => format(row) !== format(wanted))) {
-      // The address exists throughout, so that the routes which depend on it remain.
-      const [apply, undo] = [`${add(wanted)} && ${remove(actual)}`, `${add(actual)} && ${remove(wanted)}`];
-      const details = { scope, ...correct(format(wanted), apply, undo, address) };
-      if (scope && !node.driver && isOnInterface(actual))
-        yield ['duplicate-address', `${label} is configured on ${actual.device} instead of only on lo`, details];
-      else if (actual.prefix !== wanted.prefix && !(scope && node.driver))
-        yield ['prefix', `${label} has the prefix /${actual.prefix} instead of /${wanted.prefix}`, details];
-    } else if (scope && !node.driver) {
-      const extra = rows.find(isOnInterface);
-      const text = `${label} is configured on ${rows.map(({ device }) => device).join(' and ')} instead of only on lo`;
-      if (extra) yield ['duplicate-address', text, { scope, ...removal(extra, ` from ${extra.device}`) }];
+      const details = correct(description, formatAddAddress(wanted), formatRemoveAddress(wanted), 'addr del', address);
+      yield ['address', `the kernel is missing ${label}`, { scope, ...details }];
     }
   }
   // The subnet of a stray address, such as that of a Docker bridge, attracts packets for others.
   for (const row of node.driver ? [] : configured) {
     const text = `${row.device} has the address ${row.address}/${row.prefix}, which is not in the lab file`;
     if (row.prefix < 32 && !/:|^127\./.test(row.address) && !known.has(row.address))
-      yield ['stray-address', text, removal(row)];
+      yield ['stray-address', text, correctByRemoval(row)];
   }
+}
+
+/** An address that a node should have, and the rows in which it has it. `scope` is set for a VIP. */
+interface ConfiguredAddress {
+  readonly label: string;
+  readonly scope: string | undefined;
+  readonly wanted: AddressRow;
+  readonly rows: readonly AddressRow[];
+}
+
+/** Finds a wrong prefix, and a real server's VIP on another device than lo. */
+function* compareAddress(node: LabNode, { label, scope, wanted, rows }: ConfiguredAddress): Settings {
+  const isOnInterface = ({ device }: AddressRow) => node.interfaces.some(({ name }) => name === device);
+  const belongsOnLoopback = scope && !node.driver;
+  const [actual] = rows;
+  if (actual && rows.every((row) => formatAddress(row) !== formatAddress(wanted))) {
+    // The address exists throughout, so that the routes which depend on it remain.
+    const apply = `${formatAddAddress(wanted)} && ${formatRemoveAddress(actual)}`;
+    const undo = `${formatAddAddress(actual)} && ${formatRemoveAddress(wanted)}`;
+    const details = { scope, ...correct(formatAddress(wanted), apply, undo, wanted.address) };
+    if (belongsOnLoopback && isOnInterface(actual))
+      yield ['duplicate-address', `${label} is configured on ${actual.device} instead of only on lo`, details];
+    else if (actual.prefix !== wanted.prefix && !(scope && node.driver))
+      yield ['prefix', `${label} has the prefix /${actual.prefix} instead of /${wanted.prefix}`, details];
+  } else if (belongsOnLoopback) {
+    const extra = rows.find(isOnInterface);
+    const text = `${label} is configured on ${rows.map(({ device }) => device).join(' and ')} instead of only on lo`;
+    if (extra) yield ['duplicate-address', text, { scope, ...correctByRemoval(extra, ` from ${extra.device}`) }];
+  }
+}
+
+function formatAddress({ address, prefix, device }: AddressRow): string {
+  return `${address}/${prefix} dev ${device}`;
+}
+
+function formatAddAddress(row: AddressRow): string {
+  return `ip addr add ${formatAddress(row)}${row.address.includes(':') ? ' nodad' : ''}`;
+}
+
+function formatRemoveAddress(row: AddressRow): string {
+  return `ip addr del ${formatAddress(row)}`;
+}
+
+function correctByRemoval(row: AddressRow, place = '') {
+  return correct(`${row.address} removed${place}`, formatRemoveAddress(row), formatAddAddress(row), row.address);
 }
 
 function* inspectNeighbours(lab: Lab, { output }: NodeSnapshot): Settings {
@@ -423,51 +471,66 @@ function* inspectIptables(lab: Lab, { output }: NodeSnapshot): Settings {
   }
 }
 
+/** A rule, or without a handle the policy of a chain. `action` is the word by which it drops or changes packets. */
+interface NftablesRule {
+  readonly table: string;
+  readonly chain: string;
+  readonly rule: string;
+  readonly handle: string | undefined;
+  readonly action: string;
+}
+
+/** Lists the rules that may have dropped or changed packets, apart from those of keepalived and iptables-nft. */
+function* listActiveNftablesRules({ iptables, nftables }: NodeSnapshot['output']): Iterable<NftablesRule> {
+  let [table, chain] = ['', ''];
+  for (const line of nftables.split('\n')) {
+    const [, rule = '', handle] = /^\s*(.*?)(?: # handle (\d+))?$/.exec(line) ?? [];
+    table = /^table (\S+ \S+)/.exec(line)?.[1] ?? table;
+    chain = /^chain (\S+)/.exec(rule)?.[1] ?? chain;
+    const isFromIptables = iptables.includes(`*${table.replace(/^ip6? /, '')}\n`) && iptables.includes(`\n:${chain} `);
+    if (isFromIptables || table.endsWith(' keepalived')) continue;
+    const isRuleOrPolicy = (handle ?? /^type .* hook .* policy drop/.test(rule)) && !rule.endsWith('{');
+    const action = /\b(drop|reject|masquerade|[sd]nat|redirect|notrack|flow|queue|synproxy|tproxy|(?<= )set)\b/.exec(
+      rule,
+    )?.[0];
+    // A rule without a counter may never have matched.
+    if (isRuleOrPolicy && action && !rule.includes('packets 0 ')) yield { table, chain, rule, handle, action };
+  }
+}
+
+/** Only firewalld may change its table, and the user never wrote these rules, so there is no correction. */
+function* inspectFirewalldRule(lab: Lab, { chain, rule }: NftablesRule, ruleset: string): Settings {
+  if (chain !== 'filter_INPUT') return;
+  if (rule === 'ct state invalid drop' && lab.services.length > 0 && !/\bnotrack\b/.test(ruleset))
+    yield ['firewalld-invalid', 'firewalld drops packets of IPVS connections as invalid'];
+  const fix = 'Open the ports of the services in the zone, and admit VRRP with `firewall-cmd --add-protocol=112`.';
+  if (rule.startsWith('reject')) yield ['firewall', 'firewalld rejects what its zones do not admit', { fix }];
+}
+
+function* inspectNftablesRule(
+  { table, chain, rule, handle, action }: NftablesRule,
+  usedPorts: readonly number[],
+): Settings {
+  const quote = (text: string) => `'${text.replaceAll("'", '')}'`;
+  const set = (text: string) =>
+    `nft ${quote(handle ? `replace rule ${table} ${chain} handle ${handle} ${text}` : `chain ${table} ${chain} { ${text}; }`)}`;
+  const [apply, undo] = handle ? [set('counter'), set(rule)] : [set('policy accept'), set('policy drop')];
+  const details = correct('that rule disabled', apply, undo, action);
+  const text = `nftables has the rule "${rule}"`;
+  const port = /dport (\d+) /.exec(rule)?.[1];
+  const isFinal = !handle || /^(counter packets \d+ bytes \d+ )?(drop|reject)/.test(rule);
+  if (!/drop|reject/.test(action) || (port && !usedPorts.includes(Number(port))))
+    yield ['rule', text, { ...details, mayBeNeeded: true }];
+  else yield ['firewall', text, { ...details, chain: isFinal ? [`nft ${table}`, chain] : undefined }];
+}
+
 function* inspectNftables(lab: Lab, { output }: NodeSnapshot): Settings {
   const ports = lab.services.flatMap((s) => [s, ...s.realServers]).map((s) => s.port);
   ports.push(...lab.nodes.flatMap((node) => [...node.serve, ...(node.standIns ?? [])].flatMap((s) => s.port ?? [])));
   if (lab.bgp) ports.push(179);
-  let [table, chain] = ['', ''];
-  for (const line of output.nftables.split('\n')) {
-    const [, rule = '', handle] = /^\s*(.*?)(?: # handle (\d+))?$/.exec(line) ?? [];
-    table = /^table (\S+ \S+)/.exec(line)?.[1] ?? table;
-    chain = /^chain (\S+)/.exec(rule)?.[1] ?? chain;
-    // The rules of iptables-nft are reported with iptables.
-    const isNative =
-      !table.endsWith(' keepalived') &&
-      !(output.iptables.includes(`*${table.replace(/^ip6? /, '')}\n`) && output.iptables.includes(`\n:${chain} `));
-    const isRuleOrPolicy = handle ?? /^type .* hook .* policy drop/.test(rule);
-    // A rule without a counter may never have matched.
-    const action = rule.includes('packets 0 ')
-      ? undefined
-      : /\b(drop|reject|masquerade|[sd]nat|redirect|notrack|flow|queue|synproxy|tproxy|(?<= )set)\b/.exec(rule)?.[0];
-    const port = /dport (\d+) /.exec(rule)?.[1];
-    if (!isNative || !isRuleOrPolicy || !action || rule.endsWith('{')) continue;
-    // Only firewalld may change its table, and the user never wrote these rules.
-    if (table === 'inet firewalld') {
-      const fix = 'Open the ports of the services in the zone, and admit VRRP with `firewall-cmd --add-protocol=112`.';
-      if (
-        chain === 'filter_INPUT' &&
-        rule === 'ct state invalid drop' &&
-        lab.services[0] &&
-        !/\bnotrack\b/.test(output.nftables)
-      )
-        yield ['firewalld-invalid', 'firewalld drops packets of IPVS connections as invalid'];
-      if (chain === 'filter_INPUT' && rule.startsWith('reject'))
-        yield ['firewall', 'firewalld rejects what its zones do not admit', { fix }];
-      continue;
-    }
-    const quote = (text: string) => `'${text.replaceAll("'", '')}'`;
-    const set = (text: string) =>
-      `nft ${quote(handle ? `replace rule ${table} ${chain} handle ${handle} ${text}` : `chain ${table} ${chain} { ${text}; }`)}`;
-    const [apply, undo] = handle ? [set('counter'), set(rule)] : [set('policy accept'), set('policy drop')];
-    const details = correct('that rule disabled', apply, undo, action);
-    const text = `nftables has the rule "${rule}"`;
-    const isFinal = !handle || /^(counter packets \d+ bytes \d+ )?(drop|reject)/.test(rule);
-    if (!/drop|reject/.test(action) || (port && !ports.includes(Number(port))))
-      yield ['rule', text, { ...details, mayBeNeeded: true }];
-    else yield ['firewall', text, { ...details, chain: isFinal ? [`nft ${table}`, chain] : undefined }];
-  }
+  for (const rule of listActiveNftablesRules(output))
+    if (rule.table === 'inet firewalld') yield* inspectFirewalldRule(lab, rule, output.nftables);
+    else yield* inspectNftablesRule(rule, ports);
   for (const [, client] of output.denyList.matchAll(/:\d+ +(\S+)/g))
     yield ['firewall', `${client} is on the deny list of DPVS`];
 }

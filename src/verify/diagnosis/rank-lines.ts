@@ -110,90 +110,134 @@ function isCited({ file, removed }: LineChange, citations: readonly (readonly st
 
 /** Lists the changes that may cure a failure, the likeliest first. */
 export function rankLineChanges(lab: Lab, clues: Clues, previous?: Lab): readonly RankedChange[] {
-  const listTokens = (lines: readonly Line[]) => lines.flatMap(({ text }) => tokenize(text));
-  const topics = [
-    ...new Set(clues.topics.flatMap((topic) => TOPICS.filter(([pattern]) => pattern.test(topic)).slice(0, 1))),
-  ];
-  const citations = [...clues.alerts.join('\n').matchAll(/(?:\(Line |([\w.-]+):(?: [Ll]ine )?)(\d+)/g)];
-  // FRR gives a line's number and text, but not its file.
-  const isQuoted = ({ number, text }: Line) =>
-    clues.alerts.some((alert) => alert.includes(`line ${number}:`) && alert.includes(text));
-  const mentioned = new Set([...clues.words, ...clues.alerts].flatMap(tokenize));
+  const changes = listLineChanges(lab, previous);
+  const context = buildRankingContext(lab, clues, changes);
+  const ranked = changes.map((change) => rankChange(change, context)).filter((change) => change !== undefined);
+  return uniqueBy(
+    ranked.sort((a, b) => b.score - a.score),
+    (change) => `${getPlace(change)} ${change.added.map(({ text }) => text)}`,
+  );
+}
+
+type RankingContext = ReturnType<typeof buildRankingContext>;
+
+function buildRankingContext(lab: Lab, clues: Clues, changes: readonly LineChange[]) {
+  const topics = clues.topics.map((id) => TOPICS.find(([pattern]) => pattern.test(id)));
   const addresses = [...listServices(lab).map(({ vip }) => vip), ...listUnpooledNodes(lab).flatMap(getNodeAddresses)];
   const files = uniqueBy(
     lab.nodes.flatMap((node) => listNodeTexts(lab, node)),
     ({ name }) => name,
   );
-  const uses = groupBy([...files.flatMap(({ lines }) => listTokens(lines)), ...new Set(addresses)], (word) => word);
-  const countUses = (words: readonly string[]) => Math.min(...words.map((word) => uses.get(word)?.length ?? 0));
+  const comparisons = changes.filter(({ origin }) => origin !== 'default');
+  return {
+    lab,
+    clues,
+    topics: [...new Set(topics.filter((topic) => topic !== undefined))],
+    citations: [...clues.alerts.join('\n').matchAll(/(?:\(Line |([\w.-]+):(?: [Ll]ine )?)(\d+)/g)],
+    mentioned: new Set([...clues.words, ...clues.alerts].flatMap(tokenize)),
+    usesByWord: groupBy([...files.flatMap(({ lines }) => listTokens(lines)), ...new Set(addresses)], (word) => word),
+    comparisonsByPlace: groupBy(comparisons, getPlace),
+  };
+}
+
+/** Returns undefined if the change has nothing to do with the failure. */
+function rankChange(change: LineChange, context: RankingContext): RankedChange | undefined {
+  const { origin, file, at, removed, added } = change;
+  const { clues, mentioned } = context;
+  // FRR gives a line's number and text, but not its file.
+  const isQuoted = ({ number, text }: Line) =>
+    clues.alerts.some((alert) => alert.includes(`line ${number}:`) && alert.includes(text));
+  const cited = isCited(change, context.citations) || removed.some(isQuoted);
+  if (origin !== 'previous' && !cited && isIdentityChange(change, clues)) return undefined;
+  const { ours, theirs } = diffTokens(change);
+  // Servers differ in these on purpose.
+  if (origin === 'sibling' && [...ours, ...theirs].every((word) => /^(weight|backup|[1-9])$/.test(word)))
+    return undefined;
+  const fit = getTopicFit(change, context);
+  const hasStatus = clues.statuses.some((status) => listTokens(removed).includes(status));
+  const isScript = file.text.startsWith('#!');
+  // The last command of a script gives its exit status.
+  const isResult = isScript && mentioned.has(getFileName(file.path)) && at === file.lines.at(-1);
+  if (!hasOtherCopy(change) && fit === 0 && !cited && !hasStatus && !isResult) return undefined;
+  const score = sum([
+    ORIGIN_SCORES[origin],
+    fit,
+    cited ? 8 : 0,
+    hasStatus ? 3 : 0,
+    isResult ? 5 : 0,
+    // A script's command says more than the statement that runs it.
+    isScript && fit > 1 ? 0.5 : 0,
+    matchesAny(DISABLING, removed) && !matchesAny(DISABLING, added) ? 1.5 : 0,
+    clues.nodes.includes(file.node) ? 3 : 0,
+    ...listTieBreakers(change, context),
+  ]);
+  return { ...change, score, isRelevant: fit > 0 || cited };
+}
+
+/** Returns whether a change only names or ranks its node, or has no words. */
+function isIdentityChange({ removed, added }: LineChange, clues: Clues): boolean {
   const lacksNextHop = clues.topics.some((id) => /^(bgp|ospf)\.nexthops/.test(id));
-  const changes = listLineChanges(lab, previous);
-  const getPlace = ({ file, at }: LineChange) => `${file.node} ${file.name}:${at.number}`;
-  const witnesses = groupBy(
-    changes.filter(({ origin }) => origin !== 'default'),
-    getPlace,
+  const mayHideRoute = lacksNextHop && removed.length > 0;
+  return [...removed, ...added].every(
+    ({ text }) => IDENTITY.test(text) || (!mayHideRoute && ROUTE_RANK.test(text)) || !/\w/.test(text),
   );
-  const ranked = changes.flatMap((change): RankedChange | [] => {
-    const { origin, file, at, removed, added } = change;
-    const lines = [...removed, ...added];
-    const cited = isCited(change, citations) || removed.some(isQuoted);
-    if (
-      origin !== 'previous' &&
-      !cited &&
-      lines.every(
-        ({ text }) =>
-          IDENTITY.test(text) || (!(lacksNextHop && removed[0]) && ROUTE_RANK.test(text)) || !/\w/.test(text),
-      )
-    )
-      return [];
-    const [ours, theirs] = [
-      subtractLines(listTokens(removed), listTokens(added)),
-      subtractLines(listTokens(added), listTokens(removed)),
-    ];
-    // Servers differ in these on purpose.
-    if (origin === 'sibling' && [...ours, ...theirs].every((word) => /^(weight|backup|[1-9])$/.test(word))) return [];
-    const ancestors = listAncestors(removed[0] ?? added[0] ?? at);
-    const matches = (pattern: RegExp, among: readonly Line[]) => among.some(({ text }) => pattern.test(text));
-    const fit = Math.max(
-      0,
-      ...topics.map(
-        ([, deciding, related], i) =>
-          (matches(deciding, lines)
-            ? 3
-            : Number(matches(related, origin === 'default' ? lines : [...lines, ...ancestors]))) *
-          0.7 ** i,
-      ),
-    );
-    const countMentions = (words: readonly string[]) =>
-      Math.min(2, new Set(words.filter((w) => w.length > 1 && mentioned.has(w))).size);
-    const hasStatus = clues.statuses.some((status) => listTokens(removed).includes(status));
-    // The last command of a script gives its exit status.
-    const isResult = file.text.startsWith('#!') && mentioned.has(getFileName(file.path)) && at === file.lines.at(-1);
-    if (!hasOtherCopy(change) && fit === 0 && !cited && !hasStatus && !isResult) return [];
-    const score = sum([
-      ORIGIN_SCORES[origin],
-      fit,
-      cited ? 8 : 0,
-      hasStatus ? 3 : 0,
-      isResult ? 5 : 0,
-      // A script's command says more than the statement that runs it.
-      file.text.startsWith('#!') && fit > 1 ? 0.5 : 0,
-      matches(DISABLING, removed) && !matches(DISABLING, added) ? 1.5 : 0,
-      clues.nodes.includes(file.node) ? 3 : 0,
-      0.5 * countMentions(listTokens(lines)) + 0.3 * countMentions(listTokens(ancestors)),
-      // A mistyped word, unlike a constant such as UDP, is rarer than the intended one. It also stands out from more counterparts.
-      ours[0] && theirs[0] && !/^[A-Z]{2,4}$/.test(ours[0]) ? 0.5 * Math.sign(countUses(theirs) - countUses(ours)) : 0,
-      hasOtherCopy(change) && witnesses.get(getPlace(change))?.[1] ? 0.5 : 0,
-      // Of two sides, the one that lacks something is more often wrong, and so is the backup, which gets no traffic.
-      (origin === 'sibling' ? ours : removed)[0] ? 0 : 0.2,
-      0.1 * (lab.nodes.findIndex(({ name }) => name === file.node) / lab.nodes.length),
-    ]);
-    return { ...change, score, isRelevant: fit > 0 || cited };
+}
+
+/** Returns 3 for a statement that decides the first topic, 1 for a related one, and less for later topics. */
+function getTopicFit(change: LineChange, { topics }: RankingContext): number {
+  const lines = [...change.removed, ...change.added];
+  const surroundings = change.origin === 'default' ? lines : [...lines, ...listChangeAncestors(change)];
+  const fits = topics.map(([, deciding, related], index) => {
+    const fit = matchesAny(deciding, lines) ? 3 : Number(matchesAny(related, surroundings));
+    return fit * 0.7 ** index;
   });
-  return uniqueBy(
-    ranked.sort((a, b) => b.score - a.score),
-    (change) => `${getPlace(change)} ${change.added.map(({ text }) => text)}`,
-  );
+  return Math.max(0, ...fits);
+}
+
+/** Returns small scores that order changes which fit the failure equally well. */
+function listTieBreakers(change: LineChange, context: RankingContext): readonly number[] {
+  const { origin, file, removed, added } = change;
+  const { lab, mentioned, usesByWord, comparisonsByPlace } = context;
+  const { ours, theirs } = diffTokens(change);
+  const countMentions = (lines: readonly Line[]) =>
+    Math.min(2, new Set(listTokens(lines).filter((word) => word.length > 1 && mentioned.has(word))).size);
+  const countUses = (words: readonly string[]) => Math.min(...words.map((word) => usesByWord.get(word)?.length ?? 0));
+  const mayBeMistyped = ours[0] && theirs[0] && !/^[A-Z]{2,4}$/.test(ours[0]);
+  const comparisons = comparisonsByPlace.get(getPlace(change)) ?? [];
+  const lacksSomething = (origin === 'sibling' ? ours : removed).length === 0;
+  return [
+    0.5 * countMentions([...removed, ...added]) + 0.3 * countMentions(listChangeAncestors(change)),
+    // A mistyped word, unlike a constant such as UDP, is rarer than the intended one. It also stands out from more counterparts.
+    mayBeMistyped ? 0.5 * Math.sign(countUses(theirs) - countUses(ours)) : 0,
+    hasOtherCopy(change) && comparisons.length > 1 ? 0.5 : 0,
+    // Of two sides, the one that lacks something is more often wrong, and so is the backup, which gets no traffic.
+    lacksSomething ? 0.2 : 0,
+    0.1 * (lab.nodes.findIndex(({ name }) => name === file.node) / lab.nodes.length),
+  ];
+}
+
+/** Returns the words that only the removed lines have, and those that only the added ones have. */
+function diffTokens({ removed, added }: LineChange) {
+  return {
+    ours: subtractLines(listTokens(removed), listTokens(added)),
+    theirs: subtractLines(listTokens(added), listTokens(removed)),
+  };
+}
+
+function listTokens(lines: readonly Line[]): string[] {
+  return lines.flatMap(({ text }) => tokenize(text));
+}
+
+function listChangeAncestors({ removed, added, at }: LineChange): readonly Line[] {
+  return listAncestors(removed[0] ?? added[0] ?? at);
+}
+
+function matchesAny(pattern: RegExp, lines: readonly Line[]): boolean {
+  return lines.some(({ text }) => pattern.test(text));
+}
+
+function getPlace({ file, at }: LineChange): string {
+  return `${file.node} ${file.name}:${at.number}`;
 }
 
 /** Returns whether trying a change can show anything. Without a server or a whole block, a failure is only hidden. */

@@ -84,6 +84,8 @@ export interface SearchOptions {
 /** Corrections that are made together, such as the same one on several nodes. */
 type Group = readonly Candidate[];
 
+type Cure = Omit<SearchResult, 'step'>;
+
 /** Collects the failures of a run, and searches for their cause once every verdict is final. */
 export class CauseSearch {
   readonly #testbed: Testbed;
@@ -274,7 +276,7 @@ export class CauseSearch {
   async #runExperiments(lines: readonly RankedChange[], known: Suspect | undefined): Promise<SearchResult | undefined> {
     const testbed = this.#testbed;
     for (const experiment of this.#experiments) {
-      const { faults, reactionMs, differences, alternatives, step } = experiment;
+      const { faults, reactionMs, differences, alternatives } = experiment;
       const stopped = faults.flatMap((fault) =>
         faultDefinitions[fault.kind].getNodeEffect(fault) === 'running' ? [] : fault.node,
       );
@@ -287,40 +289,46 @@ export class CauseSearch {
       for (const node of stopped) testbed.unwatchNode(node);
       for (const fault of faults) await injectFault(testbed, fault);
       await testbed.clock.sleep(reactionMs, testbed.signal);
-      const settings = groupByCorrection(await findCurrentDifferences(testbed, experiment));
-      let isReproduced = false;
-      let found: SearchResult | undefined;
-      for (const trial of listTrials(testbed, experiment)) {
-        // A trial that takes its port from the files cannot judge a change of them.
-        const open = settings.filter(
-          (group) =>
-            !group.some((one) => this.#base.some(({ node, text }) => node === one.node && text.startsWith(one.text))),
-        );
-        const untouched = edits.filter(
-          ({ at }) => !trial.ignoresFiles && !this.#base.some(({ line }) => line?.at === at),
-        );
-        const attempts = planAttempts(experiment, trial, open, untouched, known);
-        if (found && (trial.isDelayed || trial.ignoresFiles)) continue;
-        const baseline = attempts[0] && (await this.#runTrial(trial, [], 0));
-        if (!baseline || baseline.success) continue;
-        const cure = await this.#findCure(experiment, trial, baseline, attempts);
-        if (found && cure?.confirmation)
-          return {
-            ...found,
-            suspects: [...found.suspects, ...cure.suspects],
-            confirmation: `${found.confirmation}; then, ${cure.confirmation}`,
-          };
-        found ??= cure && { step, ...cure };
-        this.#base = found?.suspects ?? [];
-        isReproduced = !trial.ignoresFiles;
-        // Once the directors are in order, the requests can show a second error.
-        if (cure ? !cure.confirmation || !(trial.isDelayed || trial.ignoresFiles) : isReproduced) break;
-      }
+      const { found, isReproduced } = await this.#runTrials(experiment, edits, known);
       if (found) return found;
       // There is no time to heal a fault, or to try the same corrections again.
-      if (faults[0] || isReproduced) break;
+      if (faults.length > 0 || isReproduced) break;
     }
     return undefined;
+  }
+
+  /** Looks for a cure with each trial that fails, and then for a second error. The experiment's faults must be active. */
+  async #runTrials(experiment: Experiment, edits: readonly RankedChange[], known: Suspect | undefined) {
+    const settings = groupByCorrection(await findCurrentDifferences(this.#testbed, experiment));
+    const isCorrected = (one: Candidate) =>
+      this.#base.some(({ node, text }) => node === one.node && text.startsWith(one.text));
+    let isReproduced = false;
+    let found: SearchResult | undefined;
+    for (const trial of listTrials(this.#testbed, experiment)) {
+      const testsOnlyDirectors = trial.isDelayed || trial.ignoresFiles;
+      if (found && testsOnlyDirectors) continue;
+      const open = settings.filter((group) => !group.some(isCorrected));
+      // A trial that takes its port from the files cannot judge a change of them.
+      const untouched = edits.filter(
+        ({ at }) => !trial.ignoresFiles && !this.#base.some(({ line }) => line?.at === at),
+      );
+      const attempts = planAttempts(experiment, trial, open, untouched, known);
+      const baseline = attempts[0] && (await this.#runTrial(trial, [], 0));
+      if (!baseline || baseline.success) continue;
+      const cure = await this.#findCure(experiment, trial, baseline, attempts);
+      if (found && cure?.confirmation) {
+        const suspects = [...found.suspects, ...cure.suspects];
+        const confirmation = `${found.confirmation}; then, ${cure.confirmation}`;
+        return { found: { ...found, suspects, confirmation }, isReproduced: true };
+      }
+      found ??= cure && { step: experiment.step, ...cure };
+      this.#base = found?.suspects ?? [];
+      isReproduced = !trial.ignoresFiles;
+      // Once the directors are in order, the requests can show a second error.
+      const mayShowMore = cure ? cure.confirmation && testsOnlyDirectors : !isReproduced;
+      if (!mayShowMore) break;
+    }
+    return { found, isReproduced };
   }
 
   /** Returns undefined if there is no time left, or the trial shows nothing. */
@@ -345,70 +353,64 @@ export class CauseSearch {
     return result;
   }
 
+  /** Finds the first attempt that cures the failure, and reduces it to the corrections that are needed. */
   async #findCure(
-    { service, faultyNodes }: Experiment,
+    experiment: Experiment,
     trial: Trial,
     baseline: TrialResult,
     attempts: readonly Attempt[],
-  ): Promise<Omit<SearchResult, 'step'> | undefined> {
-    const { lab } = this.#testbed;
-    const expected =
-      service &&
-      (isVirtualService(service) ? service.realServers.map(({ node }) => node) : (service as BlackBoxService).servers);
-    const unused = (expected ?? []).filter((node) => !faultyNodes.includes(node) && !baseline.servers.includes(node));
-    // A correction that takes the traffic away from the broken node has not repaired it.
-    const avoidsNode = ({ directors, servers }: TrialResult) =>
-      baseline.directors.some((node) => !directors.includes(node)) ||
-      (baseline.servers[0] && unused[0] && servers.every((node) => baseline.servers.includes(node)));
+  ): Promise<Cure | undefined> {
     const results = new Map<string, TrialResult | undefined>();
+    /** Returns the result if it is a success. */
+    const tryGroups = async (groups: readonly Group[], waits: boolean) => {
+      const candidates = groups.flat();
+      const key = JSON.stringify([waits, candidates.map((one) => `${one.text} ${describeCorrections([one])}`).sort()]);
+      if (!results.has(key)) results.set(key, await this.#runTrial(trial, candidates, this.#getWaitMs(waits)));
+      const result = results.get(key);
+      return result?.success && !avoidsBrokenNode(experiment, baseline, result) ? result : undefined;
+    };
     for (const { groups, waits } of attempts) {
-      const waitMs = waits ? getSettlingMs(lab) : 0;
-      const tryGroups = async (tried: readonly Group[]) => {
-        const key = JSON.stringify([
-          waits,
-          tried
-            .flat()
-            .map((one) => `${one.text} ${describeCorrections([one])}`)
-            .sort(),
-        ]);
-        if (!results.has(key)) results.set(key, await this.#runTrial(trial, tried.flat(), waitMs));
-        const result = results.get(key);
-        return result?.success && !avoidsNode(result) ? result : undefined;
-      };
-      const whole = await tryGroups(groups);
+      const whole = await tryGroups(groups, waits);
       if (!whole) continue;
       // A health check can hide a second error, so a part must reach as many servers as the whole.
       const serverCount = whole.servers.length > MAX_COUNTED_SERVERS ? 0 : whole.servers.length;
-      let suspects: Group = (
-        await minimize(groups, async (part) => ((await tryGroups(part))?.servers.length ?? -1) >= serverCount)
-      ).flat();
+      const isSufficient = async (part: readonly Group[]) =>
+        ((await tryGroups(part, waits))?.servers.length ?? -1) >= serverCount;
+      const suspects: Group = (await minimize(groups, isSufficient)).flat();
       // Undoing restarts the same programs, so this also tells a cure from the effect of a restart.
-      const control = await this.#runTrial(trial, [], waitMs);
+      const control = await this.#runTrial(trial, [], this.#getWaitMs(waits));
       // Without time to finish, the set may still hold innocent settings.
-      if (!control) return groupByCorrection(suspects)[1] ? undefined : { suspects };
+      if (!control) return groupByCorrection(suspects).length > 1 ? undefined : { suspects };
       if (control.success) return undefined;
-      let result = waits ? whole : await this.#runTrial(trial, suspects, 0);
+      const result = waits ? whole : await this.#runTrial(trial, suspects, 0);
       if (!result?.success) return undefined;
-      for (const narrower of listNarrowerCures(lab, service, trial, suspects)) {
-        const kept = await tryGroups([narrower]);
-        if (kept) [suspects, result] = [narrower, kept];
-        if (kept) break;
+      for (const narrower of listNarrowerCures(this.#testbed.lab, experiment.service, trial, suspects)) {
+        const kept = await tryGroups([narrower], waits);
+        if (kept) return this.#describeCure(narrower, kept, baseline);
       }
-      const confirmation = `with ${describeCorrections(suspects)}, ${result.success}`;
-      // Removing a statement also cures an error in whatever it refers to. If the directors' files contradict each other,
-      // the lab's servers follow one of them, which may be the wrong one.
-      const isContradicted =
-        lab.sourceMap &&
-        this.#failures.some(({ clues }) => clues.topics.some((id) => id === 'files.match' || id === 'table.forward'));
-      if (suspects.some(({ line }) => line?.origin === 'default' || (line?.origin === 'peer' && isContradicted)))
-        return { suspects, evidence: [`W${confirmation.slice(1)}`] };
-      // Directors that disagree are reconciled by a change of either, so that cure does not show which is wrong.
-      const peers = baseline.hasRivals
-        ? suspects.flatMap(({ line }) => (line?.origin === 'peer' && line.counterpart?.node) || [])
-        : [];
-      return { suspects, confirmation, ...(peers[0] && { peers }) };
+      return this.#describeCure(suspects, result, baseline);
     }
     return undefined;
+  }
+
+  #getWaitMs(waits: boolean): number {
+    return waits ? getSettlingMs(this.#testbed.lab) : 0;
+  }
+
+  #describeCure(suspects: Group, result: TrialResult, baseline: TrialResult): Cure {
+    const effect = `${describeCorrections(suspects)}, ${result.success}`;
+    // Removing a statement also cures an error in whatever it refers to. If the directors' files contradict each other,
+    // the lab's servers follow one of them, which may be the wrong one.
+    const isContradicted =
+      this.#testbed.lab.sourceMap &&
+      this.#failures.some(({ clues }) => clues.topics.some((id) => id === 'files.match' || id === 'table.forward'));
+    if (suspects.some(({ line }) => line?.origin === 'default' || (line?.origin === 'peer' && isContradicted)))
+      return { suspects, evidence: [`With ${effect}`] };
+    // Directors that disagree are reconciled by a change of either, so that cure does not show which is wrong.
+    const peers = baseline.hasRivals
+      ? suspects.flatMap(({ line }) => (line?.origin === 'peer' && line.counterpart?.node) || [])
+      : [];
+    return { suspects, confirmation: `with ${effect}`, ...(peers.length > 0 && { peers }) };
   }
 }
 
@@ -421,6 +423,17 @@ function hasOtherListeners(lab: Lab, service: Service | undefined): boolean {
     return [listeners.length > 0, routes.some((r) => r.usesTls), routes.some((r) => r.sendsProxyHeader)].join();
   });
   return new Set(protocols).size > 1;
+}
+
+/** A correction that takes the traffic away from the broken node has not repaired it. */
+function avoidsBrokenNode({ service, faultyNodes }: Experiment, baseline: TrialResult, result: TrialResult): boolean {
+  if (baseline.directors.some((node) => !result.directors.includes(node))) return true;
+  if (!service || baseline.servers.length === 0) return false;
+  const expected = isVirtualService(service)
+    ? service.realServers.map(({ node }) => node)
+    : ((service as BlackBoxService).servers ?? []);
+  const hadUnusedServer = expected.some((node) => !faultyNodes.includes(node) && !baseline.servers.includes(node));
+  return hadUnusedServer && result.servers.every((node) => baseline.servers.includes(node));
 }
 
 /** Returns how long a lab's programs take to react to a correction. */

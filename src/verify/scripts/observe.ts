@@ -388,56 +388,72 @@ function judgeScripts(
   lab: Lab,
 ): readonly FileFinding[] {
   const findings = results.map((result): FileFinding => {
-    const { script, run, effects } = result;
-    const { node, role, name, instances } = script;
-    const subject = `script ${name}`;
-    const judge = (verdict: FileFinding['verdict'], text: string): FileFinding => ({
+    const { script, run } = result;
+    const subject = `script ${script.name}`;
+    const [verdict, text] = judgeScript(result, results, succeededAtFirst.has(script), lab);
+    return {
       id: 'script.works',
       subject,
       verdict,
       actual: verdict === 'inconclusive' ? `${text}, or add \`untested: ["${subject}"]\` to the lab file` : text,
-      ...(!run.succeeded && role !== 'notify' && { isFatal: true }),
-    });
-    const listLabels = (some: readonly Effect[]) => formatList(some.map(({ label }) => label));
-    if (result.defect) return judge('failed', `on ${node}, ${result.defect}`);
-    if (role === 'notify')
-      return run.exitCode === 0 && !listMissingPrograms(run, readSource(lab, script, run))[0]
-        ? judge('passed', 'it exits with 0')
-        : judge('inconclusive', explainFailure(result, lab));
-    const difference = run.exitCode ? compareWithPeers(result, results, lab) : undefined;
-    if (difference) return judge('failed', difference);
-    if (!run.succeeded)
-      return succeededAtFirst.has(script)
-        ? judge('failed', `on ${node}, it succeeds while what it looks for is missing, and fails once that exists`)
-        : judge('inconclusive', explainFailure(result, lab));
-    const peers = results.filter(
-      (r) => r.script.node === node && r.script.instances.some((i) => instances.includes(i)),
-    );
-    const isNoticed = (fault: string) =>
-      peers.some((peer) => peer.effects.some((e) => e.fault === fault && e.outcome === 'fails'));
-    const required = effects.filter(({ outcome }) => outcome === 'fails' || outcome === 'redundant');
-    const ignored = selectDependencies(effects).filter((e) => e.outcome === 'ignored' && !isNoticed(e.fault));
-    if (ignored[0])
-      return judge('failed', `on ${node}, it looks for ${listLabels(ignored)}, but still succeeds without`);
-    const itself = listProcessLookups(run).find(
-      (process) =>
-        process.isFound &&
-        script.argv.some((word) => word.includes(process.name)) &&
-        run.commands.some(({ argv }) => argv.includes(process.name) && argv.some((word) => /^-\w*f/.test(word))) &&
-        !isNoticed(`disable:NODE/${process.name}`),
-    );
-    if (itself) return judge('failed', `on ${node}, it finds ${itself.name} in its own command line`);
-    if (required[0] ?? (role === 'check' && run.contacts[0]))
-      return judge('passed', `it succeeds${required[0] ? `, and fails without ${listLabels(required)}` : ''}`);
-    const processes = [...new Set(listProcessLookups(run).map((process) => process.name))];
-    if (processes[0] && effects.every(({ outcome }) => outcome === 'none'))
-      return judge('failed', `on ${node}, it succeeds with and without ${formatList(processes)}`);
-    if (effects.some(({ outcome }) => outcome === 'ignored')) return judge('passed', 'it succeeds');
-    const text = `it succeeds on ${node}, and the lab found nothing that makes it fail; test it with a \`scenario\``;
-    return judge('inconclusive', text);
+      ...(!run.succeeded && script.role !== 'notify' && { isFatal: true }),
+    };
   });
   const rank = ({ verdict, isFatal }: FileFinding) =>
     ['failed', 'inconclusive', 'passed'].indexOf(verdict) - (isFatal ? 3 : 0);
   const sorted = findings.toSorted((a, b) => rank(a) - rank(b));
   return uniqueBy(sorted, ({ subject }) => subject);
+}
+
+type Judgement = readonly [verdict: FileFinding['verdict'], text: string];
+
+function judgeScript(
+  result: ScriptResult,
+  results: readonly ScriptResult[],
+  succeededAtFirst: boolean,
+  lab: Lab,
+): Judgement {
+  const { script, run, defect } = result;
+  if (defect) return ['failed', `on ${script.node}, ${defect}`];
+  if (script.role === 'notify') {
+    const works = run.exitCode === 0 && listMissingPrograms(run, readSource(lab, script, run)).length === 0;
+    return works ? ['passed', 'it exits with 0'] : ['inconclusive', explainFailure(result, lab)];
+  }
+  const difference = run.exitCode ? compareWithPeers(result, results, lab) : undefined;
+  if (difference) return ['failed', difference];
+  if (run.succeeded) return judgeEffects(result, results);
+  return succeededAtFirst
+    ? ['failed', `on ${script.node}, it succeeds while what it looks for is missing, and fails once that exists`]
+    : ['inconclusive', explainFailure(result, lab)];
+}
+
+/** Judges a script that succeeds by whether it fails without what it looks for. */
+function judgeEffects({ script, run, effects }: ScriptResult, results: readonly ScriptResult[]): Judgement {
+  const { node, role, instances } = script;
+  const listLabels = (some: readonly Effect[]) => formatList(some.map(({ label }) => label));
+  const peers = results.filter((r) => r.script.node === node && r.script.instances.some((i) => instances.includes(i)));
+  const isNoticed = (fault: string) =>
+    peers.some((peer) => peer.effects.some((e) => e.fault === fault && e.outcome === 'fails'));
+  const ignored = selectDependencies(effects).filter((e) => e.outcome === 'ignored' && !isNoticed(e.fault));
+  if (ignored.length > 0)
+    return ['failed', `on ${node}, it looks for ${listLabels(ignored)}, but still succeeds without`];
+  const itself = listProcessLookups(run).find(
+    (process) =>
+      process.isFound &&
+      script.argv.some((word) => word.includes(process.name)) &&
+      run.commands.some(({ argv }) => argv.includes(process.name) && argv.some((word) => /^-\w*f/.test(word))) &&
+      !isNoticed(`disable:NODE/${process.name}`),
+  );
+  if (itself) return ['failed', `on ${node}, it finds ${itself.name} in its own command line`];
+  const required = effects.filter(({ outcome }) => outcome === 'fails' || outcome === 'redundant');
+  if (required.length > 0) return ['passed', `it succeeds, and fails without ${listLabels(required)}`];
+  if (role === 'check' && run.contacts.length > 0) return ['passed', 'it succeeds'];
+  const processes = [...new Set(listProcessLookups(run).map((process) => process.name))];
+  if (processes.length > 0 && effects.every(({ outcome }) => outcome === 'none'))
+    return ['failed', `on ${node}, it succeeds with and without ${formatList(processes)}`];
+  if (effects.some(({ outcome }) => outcome === 'ignored')) return ['passed', 'it succeeds'];
+  return [
+    'inconclusive',
+    `it succeeds on ${node}, and the lab found nothing that makes it fail; test it with a \`scenario\``,
+  ];
 }

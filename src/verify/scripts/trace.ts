@@ -67,50 +67,72 @@ function parseStrings(text: string): readonly string[] {
   return [...text.matchAll(/"((?:\\.|[^"\\])*)"/g)].map(([, value = '']) => value.replaceAll(/\\(["\\])/g, '$1'));
 }
 
+/** A line of `strace -f`. For the exit of a process, only `pid` and `exitCode` are set. */
+function parseTraceLine(line: string) {
+  const [, pid = '', call = '', args = '', result = ''] = /^(\d+) +(\w+)\((.*)\) += (.*)$/.exec(line) ?? [];
+  const [, exitedPid = '', exitCode] = /^(\d+) +\+\+\+ exited with (\d+)/.exec(line) ?? [];
+  const [path = '', ...argv] = parseStrings(args);
+  const [, port, address] = /_port=htons\((\d+)\).*?"([\d.:a-f]+)"/.exec(args) ?? [];
+  return { pid: pid || exitedPid, call, args, result, exitCode, path, argv, port, address };
+}
+
+type TraceLine = ReturnType<typeof parseTraceLine>;
+
 /** Parses the lines of `strace -f`, each of which starts with a process ID. */
-export function parseTrace(lines: readonly string[]): Omit<ScriptRun, 'succeeded' | 'exitCode' | 'stderr'> {
+export function parseTrace(texts: readonly string[]): Omit<ScriptRun, 'succeeded' | 'exitCode' | 'stderr'> {
+  const lines = texts.map(parseTraceLine);
+  return {
+    // The first is the shell that runs the script.
+    commands: listCommands(lines).slice(1),
+    ...classifyPaths(lines),
+    contacts: listContacts(lines),
+    listsSockets: texts.some((text) => /NETLINK_SOCK_DIAG|\/net\/tcp6?"/.test(text)),
+  };
+}
+
+function listCommands(lines: readonly TraceLine[]): readonly TracedCommand[] {
   const commands: TracedCommand[] = [];
   const commandsByPid = new Map<string, TracedCommand>();
-  const isTcpByDescriptor = new Map<string, boolean>();
-  const [found, missing, missingFolders] = [new Set<string>(), new Set<string>(), new Set<string>()];
-  const executed = new Set<string>();
-  const contacts: ScriptRun['contacts'][number][] = [];
-  for (const line of lines) {
-    const [, pid = '', call = '', args = '', result = ''] = /^(\d+) +(\w+)\((.*)\) += (.*)$/.exec(line) ?? [];
-    const [, exitedPid = '', exitCode] = /^(\d+) +\+\+\+ exited with (\d+)/.exec(line) ?? [];
-    const command = commandsByPid.get(pid || exitedPid);
-    const [path = '', ...argv] = parseStrings(args);
-    const [, port, address] = /_port=htons\((\d+)\).*?"([\d.:a-f]+)"/.exec(args) ?? [];
+  for (const { pid, call, result, exitCode, path, argv } of lines) {
+    const command = commandsByPid.get(pid);
     if (command && exitCode) command.exitCode = Number(exitCode);
     if (command && /^\/proc(\/?|\/\d+\/(stat|cmdline))$/.test(path) && !path.includes(`/${pid}/`))
       command.listsProcesses = true;
-    if (call === 'execve') executed.add(path);
-    if (call === 'execve' && result === '0') {
-      const started = { argv, exitCode: undefined, listsProcesses: false };
-      commands.push(started);
-      commandsByPid.set(pid, started);
-    }
+    if (call !== 'execve' || result !== '0') continue;
+    const started = { argv, exitCode: undefined, listsProcesses: false };
+    commands.push(started);
+    commandsByPid.set(pid, started);
+  }
+  return commands;
+}
+
+function listContacts(lines: readonly TraceLine[]): ScriptRun['contacts'] {
+  const contacts: ScriptRun['contacts'][number][] = [];
+  const isTcpByDescriptor = new Map<string, boolean>();
+  for (const { pid, call, args, result, address, port } of lines) {
     if (call === 'socket') isTcpByDescriptor.set(`${pid} ${result}`, args.includes('SOCK_STREAM'));
-    else if (address)
-      contacts.push({
-        address: address.replace(/^::ffff:/, ''),
-        port: isTcpByDescriptor.get(`${pid} ${Number.parseInt(args, 10)}`) ? Number(port) : undefined,
-      });
-    else if (!path.startsWith('/') || call === 'sendto') continue;
-    else if (!result.includes('ENOENT')) found.add(path);
+    if (!address) continue;
+    const isTcp = isTcpByDescriptor.get(`${pid} ${Number.parseInt(args, 10)}`);
+    contacts.push({ address: address.replace(/^::ffff:/, ''), port: isTcp ? Number(port) : undefined });
+  }
+  return contacts;
+}
+
+function classifyPaths(lines: readonly TraceLine[]) {
+  const [found, missing, missingFolders] = [new Set<string>(), new Set<string>(), new Set<string>()];
+  for (const { call, args, result, path, address } of lines) {
+    if (address || call === 'sendto' || !path.startsWith('/')) continue;
+    if (!result.includes('ENOENT')) found.add(path);
     else if (args.includes('O_CREAT')) missingFolders.add(posix.dirname(path));
     else if (call !== 'connect') missing.add(path);
   }
+  const executed = new Set(lines.filter(({ call }) => call === 'execve').map(({ path }) => path));
   const missingPaths = [...missing].filter((path) => !found.has(path));
   return {
-    // The first is the shell that runs the script.
-    commands: commands.slice(1),
     foundPaths: [...found],
     missingPaths,
     missingExecutables: missingPaths.filter((path) => executed.has(path)),
     missingFolders: [...missingFolders],
-    contacts,
-    listsSockets: lines.some((line) => /NETLINK_SOCK_DIAG|\/net\/tcp6?"/.test(line)),
   };
 }
 
