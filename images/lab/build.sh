@@ -19,7 +19,7 @@ if [ ! -e node_modules ]; then
     testcontainers typescript vitepress vitest zx
   node scripts/build.mjs
   npm ci --omit=dev --omit=optional
-  find dist node_modules -type f -regextype posix-extended -regex '.*\.(map|[cm]?ts|bare|node)' -delete
-  rm -rf "$work"
+  find dist node_modules -type f -regextype posix-extended \
+    -regex '.*\.(map|[cm]?ts|bare|node|min\.js)|.*/((README|CHANGELOG)\.md|tests?/.*)' -delete
 fi
 rm -rf package-lock.json scripts src tsconfig.json web

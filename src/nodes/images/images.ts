@@ -79,8 +79,8 @@ export function listBuildFiles(image: Image): readonly { readonly name: string; 
   return [...imageFiles, ...listCustomFiles(image), ...listProjectFiles(image), ...dependencyFiles];
 }
 
-/** Source maps, TypeScript and native code, which are most of the size. images/lab/build.sh has the same list. */
-const UNUSED_PACKAGE_FILE = /\.(map|[cm]?ts|bare|node)$/;
+/** Source maps, TypeScript, native code, documentation and tests. images/lab/build.sh has the same list. */
+const UNUSED_PACKAGE_FILE = /\.(map|[cm]?ts|bare|node|min\.js)$|(^|\/)((README|CHANGELOG)\.md$|tests?\/)/;
 
 function listDependencyFiles(): readonly { readonly name: string; readonly path: string }[] {
   return [...locateDependencies(PACKAGE_ROOT)].flatMap(([target, folder]) =>
