@@ -36,6 +36,12 @@ export function getStepKey(lab: Lab, step: Step): string {
   return step.faults.map(({ text, node }) => text.replace(`:${node}`, `:${ranks[node] ?? node}`)).join(' ');
 }
 
+/** Lists the steps of a lab that a narrower version of it leaves out. */
+export function listSkippedSteps(full: Lab, planned: Lab): readonly Step[] {
+  const keys = planned.scenario.map((step) => getStepKey(planned, step));
+  return full.scenario.filter((step) => !keys.includes(getStepKey(full, step)));
+}
+
 function listServerNodes(service: Service): readonly string[] {
   return (service as BlackBoxService).backends ?? getRealServers(service).map(({ node }) => node);
 }

@@ -1,0 +1,110 @@
+// The parts of a change's report that judge nothing: what has changed, and what the test has not covered.
+
+import { listNewSupplies } from '../../cluster/versions.ts';
+import type { Versions } from '../../core/model/change.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { formatList, pluralize } from '../../core/text/format.ts';
+import { maskCredentials } from '../../core/text/secrets.ts';
+import { formatFirstItems } from '../../verify/analysis/requests.ts';
+import type { ChangedLine } from '../../verify/change/lines.ts';
+import { listBlockedSteps, type VersionRun } from '../../verify/change/runs.ts';
+import { listSkippedSteps } from '../../verify/change/scenarios.ts';
+import { listDiagnosisDetails } from '../../verify/results/report.ts';
+import { describeEnvironmentChanges } from '../compare.ts';
+import { formatLocations } from './behaviour.ts';
+import type { ChangeEntry, Section } from './entries.ts';
+
+/** Matches a line that configures a health check of keepalived or HAProxy. */
+const HEALTH_CHECK_LINE =
+  /chk\b|-check |\bcheck(-|.* (port|addr) )|connect_(port|ip)|_(GET|CHECK)|^(path|status_code|digest|regex) /;
+
+export function createNote(section: Section, text: string, details?: readonly string[]): ChangeEntry {
+  return { section, kind: 'note', text, details };
+}
+
+export function describeLine({ file, line, before, after, mayBeSecret }: ChangedLine): ChangeEntry {
+  const show = (text = '') => maskCredentials(text.replaceAll(/[ \t]+/g, ' '));
+  const text = `${file}:${line}${mayBeSecret ? '' : `  ${show(after ?? before)}`}`;
+  if (before === undefined || after === undefined)
+    return { section: 'lines', kind: before ? 'removed' : 'added', text };
+  return { section: 'lines', kind: 'changed', text, details: mayBeSecret ? [] : [`was: ${show(before)}`] };
+}
+
+export function listSoftwareChanges(runs: Versions<VersionRun>): readonly ChangeEntry[] {
+  const changes = describeEnvironmentChanges([runs.old.report], [runs.new.report]);
+  return changes
+    .filter((text) => !text.startsWith('load balancer'))
+    .map((text) => ({ section: 'behaviour', kind: 'changed', text }));
+}
+
+/** Returns the diagnosis of a new failure, if `entries` have one. */
+export function listCauses(runs: Versions<VersionRun>, entries: readonly ChangeEntry[]): readonly ChangeEntry[] {
+  const hasNewFailure = entries.some(({ section, kind }) => section === 'checks' && kind === 'failed');
+  const knownCauses = runs.old.report.diagnoses.map(({ cause }) => cause);
+  const diagnosis = runs.new.report.diagnoses.find(({ cause }) => !knownCauses.includes(cause));
+  if (!hasNewFailure || !diagnosis) return [];
+  const [summary, ...details] = listDiagnosisDetails(diagnosis);
+  return [createNote('checks', `Diagnosis: ${summary}`, details)];
+}
+
+/** Lists what a pass depends on, and what it does not cover. `entries` are the findings so far. */
+export function listGaps(
+  labs: Versions<Lab>,
+  runs: Versions<VersionRun>,
+  lines: readonly ChangedLine[],
+  entries: readonly ChangeEntry[],
+): readonly ChangeEntry[] {
+  const gaps = [
+    describeUnexplainedLines(lines, entries),
+    describeNewSupplies(labs),
+    describeNewHealthChecks(labs.new, lines),
+    describeSkippedSteps(labs.new, runs.new.lab, lines),
+    describeBlockedFaults(runs.new),
+  ];
+  return gaps.filter((gap) => gap !== undefined);
+}
+
+/** A line without a visible effect may be harmless, or may need traffic or a peer that the lab does not have. */
+function describeUnexplainedLines(lines: readonly ChangedLine[], entries: readonly ChangeEntry[]) {
+  const explained = entries.flatMap((entry) => entry.lines ?? []);
+  const statements = lines.filter(({ before, after }) => /\w/.test(after ?? before ?? ''));
+  const unexplained = formatLocations(statements).filter((location) => !explained.includes(location));
+  if (unexplained.length === 0) return undefined;
+  const detail = 'no difference points there, but other requests, more load or your peers may show one';
+  return createNote('skipped', `the effect of ${formatFirstItems(unexplained, 4)}`, [detail]);
+}
+
+function describeNewSupplies(labs: Versions<Lab>): ChangeEntry | undefined {
+  const supplies = listNewSupplies(labs);
+  if (supplies.length === 0) return undefined;
+  const detail = 'only the new version needs that, and the lab has supplied it';
+  return createNote('assumed', `your machines have ${formatFirstItems(supplies, 8)}`, [detail]);
+}
+
+function describeNewHealthChecks(lab: Lab, lines: readonly ChangedLine[]): ChangeEntry | undefined {
+  if (!lab.sourceMap || !lines.some(({ after = '' }) => HEALTH_CHECK_LINE.test(after))) return undefined;
+  const text = "your servers pass the new health checks: the lab's servers give whatever response a check expects";
+  return createNote('assumed', text);
+}
+
+function describeSkippedSteps(full: Lab, tested: Lab, lines: readonly ChangedLine[]): ChangeEntry | undefined {
+  const skipped = listSkippedSteps(full, tested);
+  if (skipped.length === 0) return undefined;
+  const sections = formatList([...new Set(lines.flatMap(({ section }) => section ?? []))]);
+  const reason = sections ? `the change is within ${sections}` : 'no statement has changed';
+
+  const details: string[] = [];
+  const contractCount = skipped.filter(({ kind }) => kind === 'contract').length;
+  if (contractCount > 0)
+    details.push(`${pluralize(contractCount, 'other service')}, apart from their responses, settings and rollout`);
+  const faultSteps = skipped.filter((step) => step.kind === 'fault');
+  details.push(faultSteps.map(({ faults }) => faults.map(({ text }) => text).join(' + ')).join(', '));
+  return createNote('skipped', `${skipped.length} of ${full.scenario.length} steps, because ${reason}`, details);
+}
+
+function describeBlockedFaults(run: VersionRun): ChangeEntry | undefined {
+  const count = listBlockedSteps(run).length;
+  if (count === 0) return undefined;
+  const text = `${pluralize(count, 'fault')}, because no service works without one`;
+  return { section: 'skipped', kind: 'inconclusive', text };
+}
