@@ -5,9 +5,10 @@ import { Failure } from '../../core/errors/failure.ts';
 import type { Snapshot, Versions } from '../../core/model/change.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { compareBehaviour } from '../../report/change/behaviour.ts';
-import { compareChecks, compareOutages, listRolloutStages } from '../../report/change/checks.ts';
+import { compareChecks, compareOutages } from '../../report/change/checks.ts';
 import type { ChangeEntry } from '../../report/change/entries.ts';
 import { createNote, describeLine, listCauses, listGaps, listSoftwareChanges } from '../../report/change/notes.ts';
+import { listRolloutStages } from '../../report/change/rollout.ts';
 import { type ChangedLine, type FilePair, listChangedLines } from '../../verify/change/lines.ts';
 import { buildRolloutLab, planRolloutSteps } from '../../verify/change/rollout.ts';
 import type { VersionRun } from '../../verify/change/runs.ts';
@@ -121,7 +122,7 @@ async function testRollout(
   const rollout = await runLab(buildRolloutLab(labs, runs, snapshots, httpPorts), 'rollout', options);
   const failures = rollout.results.filter(({ verdict }) => verdict === 'failed');
   const hasFailedFailover = failures.some(({ definition }) => 'stage' in definition && definition.stage === 'failover');
-  return { stages: listRolloutStages(rollout), hasFailedFailover };
+  return { stages: listRolloutStages(rollout, runs.old), hasFailedFailover };
 }
 
 /** @throws The failure itself, unless the new files are to blame. */

@@ -65,14 +65,6 @@ export interface RolloutService {
   readonly survives: 'nothing' | 'service' | 'connections';
 }
 
-/** Records a snapshot, or is a stage of a rollout. `version` is the one that is being installed. */
-export type ChangeStep = { readonly kind: 'change' } & (
-  | { readonly stage: 'snapshot' }
-  | { readonly stage: 'install'; readonly version: Version; readonly node: string; readonly method: string }
-  | { readonly stage: 'failover'; readonly node: string }
-  | { readonly stage: 'compare'; readonly version: Version }
-);
-
 /** Returns a text such as `10.0.0.100:80` or `10.0.0.100:53/udp`. */
 export function formatServicePort({ vip, port, protocol }: Service): string {
   return `${formatEndpoint(vip, port)}${protocol === 'tcp' ? '' : `/${protocol}`}`;

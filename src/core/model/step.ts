@@ -1,4 +1,4 @@
-import type { ChangeStep } from './change.ts';
+import type { Version } from './change.ts';
 import type { ExpectationKind, FlowOutcome } from './keywords.ts';
 import type { UserFile } from './node.ts';
 import type { ServerState } from './proxy.ts';
@@ -95,6 +95,14 @@ export type Step = StepBase &
       }
   );
 
+/** Records a snapshot, or is a stage of a rollout. `version` is the one that is being installed. */
+export type ChangeStep = { readonly kind: 'change' } & (
+  | { readonly stage: 'snapshot' }
+  | { readonly stage: 'install'; readonly version: Version; readonly node: string; readonly method: string }
+  | { readonly stage: 'failover'; readonly fault: Fault }
+  | { readonly stage: 'compare'; readonly version: Version }
+);
+
 /** The services that a step's options apply to: those with these names, those of a VIP, or else all. */
 export interface ServiceSelection {
   readonly services?: readonly string[];
@@ -147,6 +155,7 @@ export interface FaultStep extends ServiceSelection, DamageLimits {
 
 /** Returns all faults that a step injects. */
 export function listStepFaults(step: Step): readonly Fault[] {
+  if (step.kind === 'change') return step.stage === 'failover' ? [step.fault] : [];
   return step.kind === 'fault' ? [...step.faults, ...(step.interruption ? [step.interruption.fault] : [])] : [];
 }
 

@@ -29,7 +29,7 @@ function pairChecks(runs: Versions<VersionRun>) {
 }
 
 /** Returns Infinity for a service that stays down, and undefined for another check. */
-function getOutageMs(result: KeyedResult | undefined): number | undefined {
+export function getOutageMs(result: KeyedResult | undefined): number | undefined {
   if (!result || !OUTAGE_CHECK.test(result.id) || result.verdict === 'blocked') return undefined;
   const { outageMs, lost } = result.metrics ?? {};
   return result.id === 'fault.unreachable' || (outageMs === undefined && lost) ? Number.POSITIVE_INFINITY : outageMs;
@@ -246,39 +246,4 @@ export function compareOutages(runs: Versions<VersionRun>, lines: readonly Chang
       return after.isHealed && Math.max(oldMs, newMs) < 1000 ? [] : { section: 'outages', kind: 'note', text };
     },
   );
-}
-
-/** Lists the stages of a rollout, each with its cost. */
-export function listRolloutStages({ results, report }: VersionRun): readonly ChangeEntry[] {
-  const all = [...groupBy(results, ({ stepKey }) => stepKey).values()];
-  const end =
-    all.findIndex((own) => own.some(({ id, metrics }) => id === 'rollout.traffic' && metrics?.['unrecovered'])) + 1 ||
-    all.length;
-  const stages = all.slice(0, end).map((own): ChangeEntry => {
-    const [{ step, definition }] = own;
-    const problems = own.filter(({ verdict }) => !['passed', 'measured'].includes(verdict));
-    const isComparison = 'stage' in definition && definition.stage === 'compare';
-    const cost = own.find(({ id }) => id === 'rollout.traffic' || id === 'rollout.failover')?.actual;
-    const remark = own.find(({ id, verdict }) => id === 'rollout.applied' && verdict === 'measured');
-    if (remark && !problems[0]) return { section: 'rollout', kind: 'changed', text: step, details: [remark.actual] };
-    if (!problems[0]) return { section: 'rollout', kind: 'passed', text: isComparison ? step : `${step} (${cost})` };
-    const failures = problems.filter(({ verdict }) => verdict === 'failed');
-    const needsRestart = failures.some(({ id }) => id === 'rollout.applied');
-    const isRollback = 'version' in definition && definition.version === 'old';
-    const isLasting = failures.some(({ id, metrics }) => id === 'rollout.master' || metrics?.['unrecovered']);
-    const name = needsRestart && !isLasting ? 'restart' : 'rollout';
-    return {
-      section: 'rollout',
-      kind: failures[0] ? 'failed' : 'inconclusive',
-      text: step,
-      details: [...new Set(problems.map(({ actual }) => actual))],
-      names: isRollback ? ['rollback', name] : [name],
-    };
-  });
-  if (all[end])
-    stages.push({ section: 'rollout', kind: 'inconclusive', text: 'the later stages began with a service down' });
-  const error =
-    report.error &&
-    ({ section: 'rollout', kind: 'inconclusive', text: 'it ended early', details: report.error.split('\n') } as const);
-  return error ? [...stages, error] : stages;
 }

@@ -2,7 +2,6 @@
 
 import { listRolloutOrder, withSharedSupplies } from '../../cluster/versions.ts';
 import {
-  type ChangeStep,
   getRequestLabel,
   isServed,
   type RolloutService,
@@ -13,7 +12,7 @@ import {
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode, listServices } from '../../core/model/lookup.ts';
 import { isVirtualService, type Service } from '../../core/model/service.ts';
-import { KEEPALIVED } from '../../core/model/step.ts';
+import { type ChangeStep, KEEPALIVED } from '../../core/model/step.ts';
 import { describeNodeEdit, planRolloutEdit } from '../../deploy/edit/plan-edit.ts';
 import type { VersionRun } from './runs.ts';
 import { createFailoverStep, getStepKey } from './scenarios.ts';
@@ -23,27 +22,33 @@ export function planRolloutSteps(versions: Versions<Lab>): readonly ChangeStep[]
   const labs = withSharedSupplies(versions);
   const directors = listRolloutOrder(labs.old);
   const nodes = [...labs.old.nodes.flatMap(({ name }) => (directors.includes(name) ? [] : name)), ...directors];
-  const install = (version: Version, node: string): ChangeStep | [] => {
-    const edit = planRolloutEdit(labs[version === 'new' ? 'old' : 'new'], labs[version], node);
-    if (!edit) return [];
-    const method = edit.action === 'recreate' ? `${node}: reboot, because ${edit.cause}` : describeNodeEdit(edit);
-    // The lab loads ipvsadm rules through a keepalived.conf of its own.
-    const hasRules = labs.new.hasDerivedScenario && !getNode(labs.new, node).keepalived && !labs.new.vrrp[0];
-    const text = hasRules ? method.replace(`reload ${KEEPALIVED}`, 'edit the table') : method;
-    return { kind: 'change', stage: 'install', version, node, method: text };
-  };
-  const master = nodes.at(-1) ?? '';
-  const [first = [], last = []] = [nodes.slice(0, -1), [master]].map((some) => some.flatMap((n) => install('new', n)));
-  const isMixed = createFailoverStep(labs.old) && first.some((step) => 'node' in step && directors.includes(step.node));
-  const failover: ChangeStep[] = isMixed ? [{ kind: 'change', stage: 'failover', node: master }] : [];
+  const install = (version: Version, some: readonly string[]) =>
+    some.map((node) => planInstallStep(labs, version, node)).filter((step) => step !== undefined);
   const compare = (version: Version): ChangeStep => ({ kind: 'change', stage: 'compare', version });
-  if (!first[0] && !last[0]) return [];
+  const others = install('new', nodes.slice(0, -1));
+  const master = install('new', nodes.slice(-1));
+  if (others.length + master.length === 0) return [];
+
+  const fault = createFailoverStep(labs.old)?.faults[0];
+  const hasNewBackup = others.some(({ node }) => directors.includes(node));
+  const failover: ChangeStep[] = fault && hasNewBackup ? [{ kind: 'change', stage: 'failover', fault }] : [];
   return [
-    ...first,
-    ...(last[0] ? [...failover, ...last, compare('new')] : [compare('new'), ...failover]),
-    ...nodes.toReversed().flatMap((node) => install('old', node)),
+    ...others,
+    ...(master.length > 0 ? [...failover, ...master, compare('new')] : [compare('new'), ...failover]),
+    ...install('old', nodes.toReversed()),
     compare('old'),
   ];
+}
+
+/** Returns undefined if the node is the same in both versions. */
+function planInstallStep(labs: Versions<Lab>, version: Version, node: string) {
+  const edit = planRolloutEdit(labs[version === 'new' ? 'old' : 'new'], labs[version], node);
+  if (!edit) return undefined;
+  const text = edit.action === 'recreate' ? `${node}: reboot, because ${edit.cause}` : describeNodeEdit(edit);
+  // The lab loads ipvsadm rules through a keepalived.conf of its own.
+  const hasRules = labs.new.hasDerivedScenario && !getNode(labs.new, node).keepalived && labs.new.vrrp.length === 0;
+  const method = hasRules ? text.replace(`reload ${KEEPALIVED}`, 'edit the table') : text;
+  return { kind: 'change', stage: 'install', version, node, method } as const;
 }
 
 /** Without a failover to go by, the service must survive. */

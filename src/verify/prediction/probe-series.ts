@@ -27,6 +27,7 @@ const MAX_SHARED_INTERVAL_MS = 2000;
 
 /** Returns why the probes leave a service out, if they do. A step insists on one with a low connection limit by naming it, or by limiting its damage. */
 export function explainUnprobedService(lab: Lab, service: Service, step?: Step): string | undefined {
+  if (lab.change?.rollout?.services.every(({ name }) => name !== service.name)) return 'only one version serves it';
   if (getServiceApp(service).oneWay && service.hasCustomServers)
     return 'custom servers do not report which datagrams they receive';
   const isNamed = step && 'services' in step && step.services?.includes(service.name);

@@ -156,7 +156,7 @@ export function redactLab(lab: Lab): Lab {
   const { builds: _, from: __, origin: ___, proxyObservations: ____, change, ...rest } = lab;
   const stripped: Lab = {
     ...rest,
-    ...(change?.rollout && { change: { rollout: change.rollout } }),
+    ...(change?.rollout && { change: { rollout: change.rollout, affected: change.affected ?? [] } }),
     nodes: lab.nodes.map(({ setup, keepalived, builds: _, ...node }) => ({
       ...node,
       ...(node.routing && { routing: { ...node.routing, file: withoutSecrets(node.routing.file) } }),

@@ -1,27 +1,52 @@
-import { type ChangeStep, SNAPSHOT_FILE } from '../../core/model/change.ts';
+import { listRolloutOrder } from '../../cluster/versions.ts';
+import { SNAPSHOT_FILE, type Version } from '../../core/model/change.ts';
 import type { Lab } from '../../core/model/lab.ts';
+import { parseRealServerKey, requireDefined } from '../../core/model/lookup.ts';
+import { isVirtualService } from '../../core/model/service.ts';
+import type { ChangeStep, Fault } from '../../core/model/step.ts';
 import { toPrintableJson } from '../../core/text/escape.ts';
 import type { Action } from '../actions/action.ts';
+import { createChangeAction } from '../actions/faults.ts';
+import { createHoldAction } from '../actions/held-connections.ts';
+import { createOutageEndAction } from '../actions/outage.ts';
+import { createRestartWaitAction, createSyncAction } from '../actions/prepare-fault.ts';
 import {
   chooseMasterAction,
   createCompareAction,
-  createFailoverActions,
-  createInstallAction,
-  endTrafficAction,
+  install,
   readOwnersAction,
-  startTrafficAction,
+  repair,
+  waitForRecovery,
+  waitForRejoin,
 } from '../actions/rollout.ts';
-import { closeWindow } from '../actions/settle.ts';
+import { closeWindow, createSettleAction, readChange } from '../actions/settle.ts';
 import { takeSnapshot } from '../actions/snapshot.ts';
+import { isHeld, type ProbeSeries, readSeries } from '../analysis/samples.ts';
+import type { WindowRules } from '../checks/availability/invariants.ts';
+import { buildOutageCheck, getDamageStartUs } from '../checks/availability/outage.ts';
 import {
   buildFreshStartCheck,
-  buildLossCheck,
-  buildMixedFailoverCheck,
+  buildNoTrafficCheck,
   buildOwnerCheck,
   buildReloadCheck,
 } from '../checks/availability/rollout.ts';
 import type { Stage } from '../checks/check.ts';
+import type { Testbed } from '../collect/testbed.ts';
+import type { Damage } from '../prediction/damage.ts';
+import type { Phase } from '../prediction/phases.ts';
+import { isSameSeries, listProbeSeries } from '../prediction/probe-series.ts';
+import {
+  getRolloutService,
+  listRolloutPhases,
+  predictMixedFailoverDamage,
+  predictUpdateDamage,
+} from '../prediction/rollout.ts';
+import { WATCH_MS } from '../prediction/transitions.ts';
+import type { ProbeSample } from '../recording/entries.ts';
+import type { Recording, TimeRange } from '../recording/recording.ts';
+import { createProbeStartAction, createSlowDownAction } from './fault.ts';
 import type { StepHandler } from './step-handler.ts';
+import { planWindowEnd, releaseAction } from './watch.ts';
 
 /** `mcast_solicit` times `retrans_time_ms` in arp(7), rounded up. */
 const ARP_TIMEOUT_MS = 3200;
@@ -38,42 +63,132 @@ const snapshotAction: Action = {
   },
 };
 
-function planStage(lab: Lab, step: ChangeStep): readonly Stage[] {
+/** A phase of a rollout. */
+interface RolloutPhase {
+  readonly phase: Phase;
+  readonly damages: readonly Damage[];
+  /** These make the change, and wait for the timers of both versions. */
+  readonly actions: readonly Action[];
+  /** Returns whether a held connection or a UDP flow may fail like this. */
+  readonly mayBreak: (recording: Recording, series: ProbeSeries, sample: ProbeSample) => boolean;
+}
+
+/** Plans the checks that a fault has too. Any transition may happen until the services have recovered, and none afterwards. */
+function planPhase(lab: Lab, { phase, damages, actions, mayBreak }: RolloutPhase): readonly Stage[] {
+  const end = createOutageEndAction(phase, damages);
+  const selected = damages.filter(({ isSelected }) => isSelected);
+  const plan = { phase, damages: selected, end };
+  const rules: WindowRules = {
+    series: damages,
+    getExcuse(recording, series) {
+      const damage = requireDefined(
+        damages.find((one) => isSameSeries(one, series)),
+        'damage',
+      );
+      const startUs = getDamageStartUs(recording, phase, damage);
+      const endUs = recording.result(end).value.timeUs;
+      const isInOutage = (sample: ProbeSample) => sample.end >= startUs && sample.at < endUs;
+      return (sample) => (sample.kind === 'new' ? isInOutage(sample) : mayBreak(recording, series, sample));
+    },
+    findUnexpected(recording, transitions) {
+      const { startUs } = readChange(recording, phase);
+      const endUs = recording.result(end).value.timeUs;
+      return transitions.filter(({ timeUs }) => timeUs < startUs || timeUs > endUs);
+    },
+    description: '',
+    untested: [],
+  };
+  const hasTraffic = listProbeSeries(lab).length > 0;
+  return [
+    {
+      waitingFor: 'the lab to settle',
+      actions: [
+        createProbeStartAction(lab, plan),
+        createHoldAction(phase, selected),
+        ...actions,
+        createSettleAction(phase),
+        end,
+        createSlowDownAction(lab, plan),
+      ],
+      checks: hasTraffic ? damages.map((damage) => buildOutageCheck(phase, damage, end)) : [buildNoTrafficCheck(lab)],
+    },
+    planWindowEnd(lab, rules, { held: selected }),
+  ];
+}
+
+/** Plans a phase that may lose nothing, like a reload. Returns its stages, and the action that makes its change. */
+function planUpdate<T extends TimeRange>(
+  lab: Lab,
+  version: Version,
+  node: string,
+  run: (testbed: Testbed) => Promise<T>,
+) {
+  const fault: Fault = { text: `update:${node}`, kind: 'reload', node, segments: [] };
+  const [phase] = listRolloutPhases(lab, fault);
+  const change: Action<T> = { name: createChangeAction(phase).name, run };
+  const mayBreak: RolloutPhase['mayBreak'] = (recording, series, sample) => {
+    const isOrderly = sample.why === 'closed' || sample.why === 'reset';
+    if (isHeld(sample) && isOrderly && getRolloutService(lab, series.service).mayCloseConnections) return true;
+    // A rollback removes the real servers that the change has added, and with them their connections.
+    return version === 'old' && leadsToAddedServer(recording, series, sample);
+  };
+  const stages = planPhase(lab, { phase, damages: predictUpdateDamage(phase), actions: [change], mayBreak });
+  return { change, stages: [...stages, { actions: [releaseAction] }] };
+}
+
+function leadsToAddedServer(recording: Recording, series: ProbeSeries, { port }: ProbeSample): boolean {
+  const { service } = series;
+  const { samples } = readSeries(recording, series, { startUs: recording.stepStartUs, endUs: Infinity });
+  const server = samples.find((sample) => sample.kind !== 'new' && sample.port === port && sample.server)?.server;
+  if (!server || !isVirtualService(service)) return false;
+  return !service.realServers.some(({ node }) => node === parseRealServerKey(server).node);
+}
+
+/** Kills the master while it has the old version and its backups the new one, and starts it again. */
+function planMixedFailover(lab: Lab, fault: Fault): readonly Stage[] {
+  const [kill, restart] = listRolloutPhases(lab, fault);
+  const waitForTakeover: Action = {
+    name: 'wait for the takeover',
+    run: (testbed) => waitForRecovery(testbed, WATCH_MS),
+  };
+  const waitForReturn: Action = {
+    name: `wait for ${fault.node}`,
+    run: (testbed) => waitForRejoin(testbed, fault.node),
+  };
+  // The check of the outage judges the connections that must survive.
+  const plan = (phase: Phase, actions: readonly Action[]) =>
+    planPhase(lab, { phase, damages: predictMixedFailoverDamage(phase), actions, mayBreak: () => true });
+  return [
+    ...plan(kill, [createSyncAction(kill), createChangeAction(kill), waitForTakeover]),
+    ...plan(restart, [createChangeAction(restart), createRestartWaitAction(restart), waitForReturn]),
+    { actions: [releaseAction, chooseMasterAction] },
+  ];
+}
+
+function planStep(lab: Lab, step: ChangeStep): readonly Stage[] {
   switch (step.stage) {
     case 'snapshot':
       return [{ waitingFor: 'responses and settings', pausesProbes: true, actions: [snapshotAction] }];
     case 'install': {
       const { version, node } = step;
-      const install = createInstallAction(version, node);
+      const { change, stages } = planUpdate(lab, version, node, (testbed) => install(testbed, version, node));
       return [
         { actions: step === lab.scenario[0] ? [chooseMasterAction] : [] },
-        {
-          waitingFor: `the effects on ${node}`,
-          actions: [startTrafficAction, install, endTrafficAction, readOwnersAction],
-          checks: [buildReloadCheck(node, install), buildLossCheck(node, install, version), buildOwnerCheck(lab, node)],
-        },
+        ...stages,
+        { actions: [readOwnersAction], checks: [buildReloadCheck(node, change), buildOwnerCheck(lab, node)] },
       ];
     }
-    case 'failover': {
-      const { kill, waitForTakeover, restore } = createFailoverActions(lab, step.node);
-      // The sync daemon sends new connections within 2 s.
-      const sync: Action = { name: 'wait for the sync daemon', run: (t) => t.sleep(lab.services[0] ? 3000 : 0) };
-      return [
-        {
-          waitingFor: 'the takeover',
-          actions: [startTrafficAction, sync, kill, waitForTakeover, endTrafficAction],
-          checks: [buildMixedFailoverCheck(step.node, kill)],
-        },
-        { waitingFor: `${step.node} to return`, actions: [...restore, chooseMasterAction] },
-      ];
-    }
+    case 'failover':
+      return planMixedFailover(lab, step.fault);
     case 'compare': {
-      const compare = createCompareAction(step.version);
-      const checks = [
-        buildFreshStartCheck(step.version),
-        buildLossCheck(`${step.version} version`, compare, step.version),
+      const { version } = step;
+      const master = requireDefined(listRolloutOrder(lab).at(-1) ?? lab.nodes[0]?.name, 'node');
+      const { change, stages } = planUpdate(lab, version, master, (testbed) => repair(testbed, version));
+      return [
+        { waitingFor: 'responses and settings', actions: [createCompareAction(version)] },
+        ...stages,
+        { checks: [buildFreshStartCheck(version, change)] },
       ];
-      return [{ waitingFor: 'responses and settings', actions: [compare, endTrafficAction], checks }];
     }
   }
 }
@@ -85,11 +200,11 @@ function describeStage(step: ChangeStep): string {
     case 'install':
       return `${step.version === 'new' ? 'update' : 'roll back'} ${step.method}`;
     case 'failover':
-      return `kill ${step.node} while it has the old version`;
+      return `kill ${step.fault.node} while it has the old version`;
     case 'compare':
       return `compare with a fresh start of the ${step.version} version`;
   }
 }
 
 /** The steps that `lab test --since` adds. */
-export const changeStepHandler: StepHandler<ChangeStep> = { title: (_, step) => describeStage(step), plan: planStage };
+export const changeStepHandler: StepHandler<ChangeStep> = { title: (_, step) => describeStage(step), plan: planStep };

@@ -150,7 +150,7 @@ function planReadyCheck(lab: Lab, step: FaultStep, selected: readonly ProbeSerie
   };
 }
 
-interface PhasePlan {
+export interface PhasePlan {
   readonly phase: Phase;
   readonly damages: readonly Damage[];
   readonly end: Action<OutageEnd>;
@@ -333,7 +333,7 @@ function listHoldingSeries(lab: Lab, { phase: { step }, damages }: PhasePlan): r
 }
 
 /** Begins a phase: speeds up the probes of the series that may see damage. */
-function createProbeStartAction(lab: Lab, { phase, damages }: PhasePlan): Action {
+export function createProbeStartAction(lab: Lab, { phase, damages }: Omit<PhasePlan, 'end'>): Action {
   const { step, active, heals } = phase;
   const run = async (testbed: Testbed) => {
     await testbed.beginPhase();
@@ -348,7 +348,7 @@ function createProbeStartAction(lab: Lab, { phase, damages }: PhasePlan): Action
 }
 
 /** Also restarts the probe of a client that a fault had stopped. */
-function createSlowDownAction(lab: Lab, { phase: { step, active } }: PhasePlan): Action {
+export function createSlowDownAction(lab: Lab, { phase: { step, active } }: PhasePlan): Action {
   const rates = { series: listProbeSeries(lab, step), addedLatencyMs: getAddedLatencyMs(active) };
   return { name: 'slow down the probes', run: (testbed) => testbed.probes.setRates(rates) };
 }

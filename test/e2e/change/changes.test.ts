@@ -62,7 +62,7 @@ const CHANGES: Readonly<Record<string, Change>> = {
     files: UNCHECKED,
     edits: [[/ +real_server[^}]*\}\n/, '']],
     code: 1,
-    output: [/FAIL update lb1: reload keepalived\n.*open connections? broken/],
+    output: [/FAIL update lb1: reload keepalived\n.*open connection: /],
   },
   'lost health checks fail, although an old failure blocks the faults at first': {
     files: editFiles(LVS, DEAD_SERVICE),
@@ -92,7 +92,7 @@ const CHANGES: Readonly<Record<string, Change>> = {
     files: SYNCED,
     edits: [['VI id 1', 'VI id 2']],
     code: 1,
-    output: [/FAIL kill lb1 while it has the old version\n.*connections broken/],
+    output: [/FAIL kill lb1 while it has the old version\n.*0 of \d+ open connections survived/],
   },
   'a connection limit needs a restart': {
     files: UNCHECKED,

@@ -1,0 +1,109 @@
+// Sums up each step of a rollout in one entry.
+
+import { formatMs } from '../../core/net/duration.ts';
+import { pluralize } from '../../core/text/format.ts';
+import { groupBy, sum, uniqueBy } from '../../core/util/lists.ts';
+import type { KeyedResult, VersionRun } from '../../verify/change/runs.ts';
+import { createFailoverStep, getStepKey } from '../../verify/change/scenarios.ts';
+import { getOutageMs } from './checks.ts';
+import type { ChangeEntry } from './entries.ts';
+
+/** Many services usually fail for the same reason. */
+const MAX_RESULTS_PER_CHECK = 3;
+
+type StepResults = readonly [KeyedResult, ...KeyedResult[]];
+
+/** Lists the steps of a rollout, each with its cost. `old` is the run of the old version. */
+export function listRolloutStages({ results, report }: VersionRun, old: VersionRun): readonly ChangeEntry[] {
+  const steps = [
+    ...groupBy(
+      results.filter((result) => !isOldFailure(result, old)),
+      ({ stepKey }) => stepKey,
+    ).values(),
+  ];
+  const lastIndex = steps.findIndex((own) => own.some(isUnrecovered));
+  const meaningful = lastIndex < 0 ? steps : steps.slice(0, lastIndex + 1);
+  const entries = meaningful.map(describeStep);
+  if (meaningful.length < steps.length)
+    entries.push({ section: 'rollout', kind: 'inconclusive', text: 'the later stages began with a service down' });
+  if (report.error)
+    entries.push({
+      section: 'rollout',
+      kind: 'inconclusive',
+      text: 'it ended early',
+      details: report.error.split('\n'),
+    });
+  return entries;
+}
+
+function getStage({ definition }: KeyedResult) {
+  return definition.kind === 'change' ? definition.stage : undefined;
+}
+
+/** Returns whether the old version alone also breaks an invariant in that state. The report lists that once. */
+function isOldFailure(result: KeyedResult, { lab, results }: VersionRun): boolean {
+  if (result.verdict !== 'failed') return false;
+  const oldFailures = results.filter(({ id, verdict }) => id === result.id && verdict === 'failed');
+  if (result.id === 'cluster.stable' && oldFailures.some(({ definition }) => definition.kind !== 'fault')) return true;
+  const failover = createFailoverStep(lab);
+  if (!failover || getStage(result) !== 'failover' || !['cluster.stable', 'service.available'].includes(result.id))
+    return false;
+  return oldFailures.some(
+    ({ stepKey, isHealed }) => stepKey === getStepKey(lab, failover) && isHealed === result.isHealed,
+  );
+}
+
+/** A service that does not survive a failover comes back with its master. */
+function isUnrecovered(result: KeyedResult): boolean {
+  return getOutageMs(result) === Infinity && (getStage(result) !== 'failover' || result.isHealed);
+}
+
+function describeStep(results: StepResults): ChangeEntry {
+  const [{ step: text, definition }] = results;
+  const problems = results.filter(({ verdict }) => verdict !== 'passed' && verdict !== 'measured');
+  if (problems.length === 0) return describePassedStep(results);
+
+  const failures = problems.filter(({ verdict }) => verdict === 'failed');
+  const needsRestart = failures.some(({ id }) => id === 'rollout.applied');
+  const isLasting = failures.some((failure) => failure.id === 'rollout.master' || isUnrecovered(failure));
+  const name = needsRestart && !isLasting ? 'restart' : 'rollout';
+  const isRollback = 'version' in definition && definition.version === 'old';
+  return {
+    section: 'rollout',
+    kind: failures.length > 0 ? 'failed' : 'inconclusive',
+    text,
+    details: describeProblems(problems),
+    names: isRollback ? ['rollback', name] : [name],
+  };
+}
+
+/** The rollout's own checks come first, because they name causes. */
+function describeProblems(problems: readonly KeyedResult[]): readonly string[] {
+  const isCause = ({ id }: KeyedResult) => Number(id.startsWith('rollout.'));
+  const distinct = uniqueBy(problems, ({ actual }) => actual).toSorted((a, b) => isCause(b) - isCause(a));
+  return [...groupBy(distinct, ({ id }) => id).values()]
+    .flatMap((same) => same.slice(0, MAX_RESULTS_PER_CHECK))
+    .map((result) => (getOutageMs(result) === undefined ? result.actual : `${result.subject}: ${result.actual}`));
+}
+
+function describePassedStep(results: StepResults): ChangeEntry {
+  const [first] = results;
+  const remark = results.find(({ id, verdict }) => id === 'rollout.applied' && verdict === 'measured');
+  if (remark) return { section: 'rollout', kind: 'changed', text: first.step, details: [remark.actual] };
+  const text = getStage(first) === 'compare' ? first.step : `${first.step} (${describeCost(results)})`;
+  return { section: 'rollout', kind: 'passed', text };
+}
+
+function describeCost(results: StepResults): string {
+  const outages = results.filter((result) => !result.isHealed && getOutageMs(result) !== undefined);
+  if (outages.length === 0)
+    return results.find(({ id }) => id === 'rollout.traffic')?.actual ?? 'no service survives it';
+  const total = (metric: string) => sum(outages.map(({ metrics }) => metrics?.[metric] ?? 0));
+  const outageMs = Math.max(...outages.map((result) => getOutageMs(result) ?? 0));
+  const parts = [
+    total('lost') > 0 && `outage ${formatMs(outageMs)}`,
+    `${total('lost')} of ${pluralize(total('attempts'), 'request')} lost`,
+    total('flowsBroken') > 0 && `${pluralize(total('flowsBroken'), 'open connection')} ended`,
+  ];
+  return parts.filter(Boolean).join(', ');
+}
