@@ -6,7 +6,7 @@ import { toPrintableJson } from '../core/text/escape.ts';
 import { compareStrings, groupBy } from '../core/util/lists.ts';
 import { parseJsonWithSchema } from '../core/util/parse-json.ts';
 import { copyRestricted, ensureFolder, getDerivedModes, listRegularFiles } from '../core/util/safe-files.ts';
-import { buildRunHistory, type Report } from '../verify/results/history.ts';
+import { buildRunHistory, getWorstRunVerdict, type Report } from '../verify/results/history.ts';
 import { formatJunit } from '../verify/results/report.ts';
 import {
   createNoReportFailure,
@@ -22,7 +22,7 @@ import { DURATIONS_FILE, formatDurations, getLabDurationsMs, readShardManifest, 
 export interface MergedReports {
   /** The selected reports, sorted by lab and run. */
   readonly stored: readonly StoredReport[];
-  /** A placeholder for each lab that belongs to a shard but has no report. */
+  /** A placeholder for each lab that belongs to a shard but has no report, or lacks some of its runs. */
   readonly missing: readonly Report[];
   /** Messages about superseded and missing reports. */
   readonly notes: readonly string[];
@@ -61,7 +61,19 @@ export function mergeStoredReports(found: readonly StoredReport[], shards: reado
         : `no report for this lab; missing shards: ${missingList}`;
       return createPlaceholderReport(lab, reason);
     });
-  return { stored, notes, missing };
+  return { stored, notes, missing: [...missing, ...shards.flatMap((shard) => listUnfinishedTests(shard, stored))] };
+}
+
+/** Returns a placeholder for each lab that passed fewer runs than `--repeat` asked for, as when its shard was killed. */
+function listUnfinishedTests({ shard, labs, runs }: ShardManifest, stored: readonly StoredReport[]): readonly Report[] {
+  const placeholders: Report[] = [];
+  for (const lab of labs) {
+    const reports = stored.map(({ report }) => report).filter((report) => report.lab === lab);
+    if (reports.length >= runs || getWorstRunVerdict(reports) !== 'passed') continue;
+    const reason = `shard ${shard.index} of ${shard.of} has only ${reports.length} of the ${runs} runs of this lab`;
+    placeholders.push(createPlaceholderReport(lab, reason));
+  }
+  return placeholders;
 }
 
 /** Groups runs into tests, and tests by lab. Labs are sorted by name and tests by start time. */

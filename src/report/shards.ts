@@ -44,15 +44,16 @@ export function splitIntoShards(
 }
 
 /** Records which shard a report folder belongs to. */
-const SHARD_FILE = 'shard.json';
+export const SHARD_FILE = 'shard.json';
 
 const manifestSchema = z.object({
   shard: z.object({ index: z.int().min(1), of: z.int().min(1) }),
   labs: z.array(z.string()).readonly(),
   all: z.array(z.string()).readonly(),
+  runs: z.int().min(1).default(1),
 });
 
-/** A shard, the names of its labs, and the names of the labs in all shards. */
+/** A shard, the names of its labs and of those in all shards, and how often each lab must run. */
 export type ShardManifest = z.infer<typeof manifestSchema>;
 
 /** Creates the folder if needed. */

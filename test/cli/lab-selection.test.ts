@@ -56,8 +56,16 @@ describe('lab test', () => {
       shard: { index: 3, of: 3 },
       labs: [],
       all: ['dr-one-arm', 'vrrp'],
+      runs: 1,
     });
     expect(readFileSync(join(dir, 'junit.xml'), 'utf8')).toContain('<testsuites tests="0"');
+  });
+
+  it('shards the cells of a matrix, and records how often each must run', async () => {
+    const dir = join(folder, 'cells');
+    await runLabTest(['vrrp', '--matrix', 'qemu=6.1,6.12', '--repeat', '3', '--shard', '2/2', '--report', dir]);
+    const manifest = JSON.parse(readFileSync(join(dir, 'shard.json'), 'utf8'));
+    expect(manifest).toMatchObject({ labs: ['vrrp-2'], all: ['vrrp-1', 'vrrp-2'], runs: 3 });
   });
 
   it('shards by --durations or labs/durations.json after applying --grep', async () => {

@@ -72,6 +72,11 @@ export function expandMatrix(
   });
 }
 
+/** Returns the name of a lab's copy in a cell. */
+export function formatCellName(lab: string, { number }: MatrixCell): string {
+  return `${lab}-${number}`;
+}
+
 function isKernelVersion([name, value]: readonly [AxisName, string]): boolean {
   return name === 'kernel' && STOCK_KERNELS.includes(value);
 }

@@ -11,12 +11,15 @@ import { printError } from '../../report/terminal/print.ts';
 import { groupReportsByLab } from '../../verify/results/history.ts';
 import { createNoMatchFailure, grepLab } from '../../verify/scenario/select-steps.ts';
 import { type LabOptions, loadLab } from '../library/load-lab.ts';
+import { expandMatrix, formatCellName, type MatrixAxis } from './matrix.ts';
 
 /** A lab to test: its command-line argument and overrides. */
 export interface TestTarget extends LabOptions {
   readonly argument: string;
   /** The label of its matrix cell. */
   readonly cell?: string;
+  /** The names of the matrix copies that this shard tests. By default, it tests all. */
+  readonly shardLabs?: readonly string[];
   readonly timeout: number;
   readonly grep?: RegExp | undefined;
 }
@@ -28,6 +31,8 @@ interface TestSelection {
   readonly grep?: RegExp;
   readonly shard?: Shard;
   readonly durations?: string;
+  readonly matrix?: readonly MatrixAxis[];
+  readonly repeat?: number;
   /** A report folder, or true for the last runs from the working directory. */
   readonly lastFailed?: string | true;
   /** The `--on` target. Remote runs use the durations to decide which labs start first. */
@@ -81,11 +86,14 @@ export function selectTestTargets(
   if (grep && matching.length === 0 && candidates.length > 0)
     throw createNoMatchFailure(grep.source, candidates.length);
   if (!shard) return { targets: matching.map(({ target }) => target) };
-  const allNames = matching.map(({ name }) => name).sort();
+  const cells = selection.matrix && expandMatrix(selection.matrix, {});
+  const listCopies = (name: string) => cells?.map((cell) => formatCellName(name, cell)) ?? [name];
+  const allNames = matching.flatMap(({ name }) => listCopies(name)).sort();
   const labs = splitIntoShards(allNames, shard.of, loadLabDurations(selection.durations))[shard.index - 1] ?? [];
+  const own = matching.filter(({ name }) => listCopies(name).some((copy) => labs.includes(copy)));
   return {
-    targets: matching.filter(({ name }) => labs.includes(name)).map(({ target }) => target),
-    sharding: { shard, labs, all: allNames },
+    targets: own.map(({ target }) => ({ ...target, shardLabs: labs })),
+    sharding: { shard, labs, all: allNames, runs: selection.repeat ?? 1 },
   };
 }
 

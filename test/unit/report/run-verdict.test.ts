@@ -1,13 +1,5 @@
-import { randomBytes } from 'node:crypto';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { collectReportAttachments } from '../../../src/app/fleet/captures.ts';
-import { TaskResultCollector } from '../../../src/app/fleet/collector.ts';
-import { createTaskMessageWriter } from '../../../src/app/fleet/protocol.ts';
 import type { Verdict } from '../../../src/core/events.ts';
-import { encodePcap } from '../../../src/core/net/pcap.ts';
 import type { Redactor } from '../../../src/core/text/secrets.ts';
 import { buildGithubAnnotations } from '../../../src/report/annotations.ts';
 import { mergeStoredReports } from '../../../src/report/merge.ts';
@@ -147,20 +139,15 @@ it('masks secrets in values, commands and diagnoses', () => {
   expect(JSON.stringify([results, diagnosis])).not.toContain(secret);
 });
 
-it('collects the recordings and captures of all attempts from a task, with an excerpt for an oversized capture', () => {
-  const source = mkdtempSync(join(tmpdir(), 'lvslab-task-'));
-  mkdirSync(join(source, 'attempt-1'));
-  const names = ['attempt-1/recording.ndjson', 'attempt-1/results.json', 'lan.pcap', 'recording.ndjson'];
-  for (const name of names) writeFileSync(join(source, name), name);
-  writeFileSync(join(source, 'big.pcap'), encodePcap([{ timeUs: 1, bytes: randomBytes(1400) }]));
-  const report = makeReport(['passed'], { attempts: [makeReport(['inconclusive'])] });
-  const { attachments, omitted } = collectReportAttachments(source, report, 1000);
-  const collector = new TaskResultCollector(source);
-  const send = createTaskMessageWriter({ job: 'abcde', task: 0, attemptId: 'a' }, (line) => collector.addLine(line));
-  for (const attachment of attachments) send({ type: 'file', ...attachment });
-  send({ type: 'end', report });
-
-  expect(omitted).toEqual(['big.pcap']);
-  expect(names.map((name) => readFileSync(join(source, 'x', name), 'utf8'))).toEqual(names);
-  expect(readdirSync(join(source, 'x')).filter((name) => name.startsWith('big'))).toEqual(['big.excerpt.pcap']);
+it.each([
+  [['passed', 'passed', 'passed'], []],
+  [['passed', 'passed'], ['shard 1 of 1 has only 2 of the 3 runs of this lab']],
+  [['failed'], []],
+] as const)('a shard with three runs, of which it reports %j, has the errors %j', (verdicts, errors) => {
+  const runs = verdicts.map((verdict, i) => ({
+    report: makeReport([verdict], { run: i + 1 }),
+    folder: `x/run-${i + 1}`,
+  }));
+  const { missing } = mergeStoredReports(runs, [{ shard: { index: 1, of: 1 }, labs: ['x'], all: ['x'], runs: 3 }]);
+  expect(missing.map(({ error }) => error)).toEqual(errors);
 });

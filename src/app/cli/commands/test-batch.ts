@@ -10,7 +10,7 @@ import { ensureImages } from '../../../runtime/images/ensure-images.ts';
 import { hasRunFailed, testRepeatedly } from '../../../verify/scenario/repeat.ts';
 import type { TestOutcome, TestRun } from '../../../verify/scenario/test-lab.ts';
 import { applyBuildOverrides, loadLab } from '../../library/load-lab.ts';
-import { expandMatrix, type MatrixAxis } from '../matrix.ts';
+import { expandMatrix, formatCellName, type MatrixAxis } from '../matrix.ts';
 import type { TestTarget } from '../select.ts';
 import type { CommandSession } from '../session.ts';
 import {
@@ -50,10 +50,15 @@ export class TestBatch {
     const cells = expandMatrix(matrix, this.#options);
     const originalQemu = process.env['LAB_QEMU'];
     const outcomes: TestOutcome[] = [];
-    for (const { number, label, options } of cells) {
-      const copies = targets.map((target) => {
-        return { ...target, ...options, cell: label, name: `${loadLab(target.argument, target).name}-${number}` };
-      });
+    for (const cell of cells) {
+      const { number, label, options } = cell;
+      const copies = targets
+        .map((target) => {
+          const name = formatCellName(loadLab(target.argument, target).name, cell);
+          return { ...target, ...options, cell: label, name };
+        })
+        .filter(({ name, shardLabs }) => shardLabs?.includes(name) ?? true);
+      if (copies.length === 0) continue;
       if (this.#session.signal.aborted || this.#shouldStop()) {
         this.untested.push(...copies.map(({ name }) => name));
         continue;
