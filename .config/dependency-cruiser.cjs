@@ -28,7 +28,7 @@ const SUBFOLDER_ORDER = {
   runtime: ['engine|images', 'fabric'],
   verify: ['recording|results', 'analysis', 'prediction', 'collect', 'actions', 'checks', 'diagnosis', 'steps', 'proxies|scripts', 'scenario', 'change'],
   report: ['graph', 'terminal', 'change', 'page'],
-  app: ['library', 'live', 'fleet', 'change', 'cli'],
+  app: ['library', 'live', 'kubernetes', 'change', 'cli'],
 };
 
 const anyOf = (names) => `(${names.join('|')})`;

@@ -87,7 +87,7 @@ const FAILURE_CREATION =
 /** Lists the reasons of the failures that code outside the CLI creates. */
 export function listFailureReasons(): readonly string[] {
   const reasons = readdirSync('src', { recursive: true, encoding: 'utf8' })
-    .filter((file) => file.endsWith('.ts') && !/^app\/(cli|fleet|live)\//.test(file))
+    .filter((file) => file.endsWith('.ts') && !/^app\/(cli|kubernetes|live)\//.test(file))
     .flatMap((file) => [...readFileSync(`src/${file}`, 'utf8').matchAll(FAILURE_CREATION)])
     .flatMap(([, reason]) => reason ?? []);
   return [...new Set(reasons)].sort();

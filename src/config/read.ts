@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { readFileSync, realpathSync, writeFileSync } from 'node:fs';
+import { realpathSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, relative, resolve as resolvePath } from 'node:path';
 import { type Diagnostic, formatDiagnostic } from '../core/errors/diagnostic.ts';
 import { environmentError, usageError } from '../core/errors/failure.ts';
@@ -224,8 +224,8 @@ function getImportRecord(labFile: string): string {
 }
 
 function listImportedFiles(labFile: string): readonly string[] {
-  const record = getImportRecord(labFile);
-  return isFile(record) ? readFileSync(record, 'utf8').split('\n') : [];
+  const record = readConfigFile(getImportRecord(labFile), undefined);
+  return record.ok ? record.value.bytes.toString().split('\n') : [];
 }
 
 /** Records that the user has given these files to a lab, so that it may read them wherever they are. */

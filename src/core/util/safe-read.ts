@@ -11,7 +11,7 @@ import {
   type Stats,
   statSync,
 } from 'node:fs';
-import { isAbsolute, join, relative, sep } from 'node:path';
+import { isAbsolute, join, relative, resolve, sep } from 'node:path';
 import { fail, ok, type Result } from '../errors/result.ts';
 
 /** The content and permissions of a local file. */
@@ -41,7 +41,34 @@ const CHUNK_BYTES = 64 * 1024;
  * and enforces the limit regardless of the reported size. Fails if the path is swapped between the check and the read.
  */
 export function readFileSafely(path: string, limits: ReadLimits): Result<FileContent, string> {
-  return catchFsError(() => readRegularFile(path, limits));
+  return accessPath(path, () => readRegularFile(path, limits));
+}
+
+/** An attempt to read a file or to locate a build. */
+export interface PathAccess {
+  /** Absolute, but with its symlinks. */
+  readonly path: string;
+  /** Why it failed, in the form of `readFileSafely`. */
+  readonly error: string | undefined;
+}
+
+let recordedAccesses: PathAccess[] | undefined;
+
+/** Runs synchronous work, and returns its result with the paths that it gave to `readFileSafely` and `locateCustomBuild`. */
+export function recordAccesses<T>(work: () => T): { readonly value: T; readonly accesses: readonly PathAccess[] } {
+  const accesses: PathAccess[] = [];
+  recordedAccesses = accesses;
+  try {
+    return { value: work(), accesses };
+  } finally {
+    recordedAccesses = undefined;
+  }
+}
+
+function accessPath<T>(path: string, access: () => Result<T, string>): Result<T, string> {
+  const result = catchFsError(access);
+  recordedAccesses?.push({ path: resolve(path), error: result.ok ? undefined : result.error });
+  return result;
 }
 
 /** Size limit for a custom build, which is copied into an image. */
@@ -56,7 +83,7 @@ export function locateCustomBuild(
   kind: 'file' | 'folder' | 'file or folder',
   rootDir: string | undefined,
 ): Result<string, string> {
-  return catchFsError(() => {
+  return accessPath(path, () => {
     const realPath = realpathSync(path);
     if (isOutside(realPath, rootDir)) return fail(describeOutsidePath(realPath));
     const stats = statSync(realPath);
@@ -79,7 +106,7 @@ export function locateCustomBuild(
 }
 
 /** Recursively yields every entry that is not a folder. */
-function* walkFiles(folder: string): Generator<string> {
+export function* walkFiles(folder: string): Generator<string> {
   for (const entry of readdirSync(folder, { withFileTypes: true })) {
     const path = join(folder, entry.name);
     if (entry.isDirectory()) yield* walkFiles(path);

@@ -7,13 +7,13 @@ import { declareStepChecks, getStepHandler } from '../steps/plan.ts';
 
 /**
  * Returns the lab with only the steps that match a pattern, or undefined if none do. The pattern is tested against `LAB
- * STEP` and, for each check, `LAB STEP ID SUBJECT`. `name` is the lab's name in reports. A lab whose steps come from its
- * blank nodes is returned as it is, until those have been read.
+ * STEP` and, for each check, `LAB STEP ID SUBJECT`. A lab whose steps come from its blank nodes is returned as it is,
+ * until those have been read.
  */
-export function grepLab(lab: Lab, pattern: RegExp, name = lab.name): Lab | undefined {
+export function grepLab(lab: Lab, pattern: RegExp): Lab | undefined {
   if (hasUnreadNodes(lab)) return lab;
   const scenario = lab.scenario.filter((step) => {
-    const title = `${name} ${getStepHandler(step).title(lab, step)}`;
+    const title = `${lab.name} ${getStepHandler(step).title(lab, step)}`;
     const checks = declareStepChecks(lab, step).map(({ id, subject }) => `${title} ${id} ${subject}`);
     return [title, ...checks].some((text) => pattern.test(text));
   });

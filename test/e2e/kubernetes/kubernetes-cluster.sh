@@ -3,8 +3,7 @@
 # Usage: kubernetes-cluster.sh run FOLDER PROGRAMS PLUGINS | join FOLDER PROGRAMS PLUGINS | down FOLDER
 # PROGRAMS is a PATH with etcd and Kubernetes, and PLUGINS is the CNI plugin folder. `run` starts the control plane
 # machine (10.214.0.1) and `join` the second one (10.214.0.2). Each has private PID, mount and network namespaces, so
-# killing it stops everything inside. FOLDER/kubeconfig appears once the cluster is ready. `docker.sock` is the host's
-# engine.
+# killing it stops everything inside. FOLDER/kubeconfig appears once the cluster is ready.
 set -eu
 net=lvskube first=10.214.0.1 cgroups=/lvskube
 tunables="vm.overcommit_memory kernel.panic kernel.panic_on_oops kernel.keys.root_maxkeys kernel.keys.root_maxbytes"
@@ -37,8 +36,6 @@ isolate_machine() {
     [ ! -f "$hierarchy/cgroup.procs" ] || mkdir -p "$hierarchy$cgroups$1"
   done
   mkdir -p "$folder/run" "$folder/log"
-  touch "$folder/run/docker.sock"
-  mount --bind /run/docker.sock "$folder/run/docker.sock"
   mount --rbind "$folder/run" /run
   mount --bind "$folder/log" /var/log
 }
@@ -52,7 +49,7 @@ state = "/run/containerd"
 [grpc]
 address = "/run/containerd.sock"
 [plugins."io.containerd.grpc.v1.cri"]
-sandbox_image = "lvslab-test/pause:1"
+sandbox_image = "lvslab-test/support:1"
 restrict_oom_score_adj = true
 [plugins."io.containerd.grpc.v1.cri".cni]
 bin_dir = "$2"

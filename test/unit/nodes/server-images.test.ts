@@ -43,7 +43,7 @@ describe('an optional application server image', () => {
     expect(new Set(web.nodes.flatMap((n) => imageChain(getNodeImage(web, n, 'host'))))).toEqual(new Set(['node']));
   });
 
-  it('is prepared in advance for multi-lab and fleet runs that need it', () => {
+  it('is prepared in advance for multi-lab runs that need it', () => {
     for (const images of [getLabImages, getPrerequisiteImages]) {
       expect(images(mysql).map((i) => i.name)).toContain('mariadb');
       expect(images(readBundledLab('dr-one-arm')).map((i) => i.name)).not.toContain('mariadb');

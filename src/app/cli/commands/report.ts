@@ -111,7 +111,8 @@ function writeMergedReport(
   return exitCode;
 }
 
-function emitReport(report: Report, emit: EventSink): void {
+/** Emits the events of a finished run. */
+export function emitReport(report: Report, emit: EventSink): void {
   const { lab, results, counts, ms, interrupted } = report;
   for (const [i, result] of results.entries()) {
     if (result.step !== results[i - 1]?.step) emit({ type: 'step', lab, title: result.step });

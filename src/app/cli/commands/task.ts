@@ -1,133 +1,76 @@
-import { randomUUID } from 'node:crypto';
-import { writeFileSync } from 'node:fs';
-import { hostname } from 'node:os';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { commandError, getErrorMessage, INTERRUPTED } from '../../../core/errors/failure.ts';
-import type { Event } from '../../../core/events.ts';
-import { didYouMean } from '../../../core/text/suggest.ts';
-import { withTemporaryFolder } from '../../../core/util/folders.ts';
-import { getPrerequisiteImages, UnsupportedLabError } from '../../../deploy/kernels/choose-kernels.ts';
-import { takeDown } from '../../../deploy/lifecycle.ts';
-import { listDeployments } from '../../../deploy/observe.ts';
-import { describeAbsentDriver } from '../../../programs/drivers/index.ts';
-import { print } from '../../../report/terminal/print.ts';
-import { ensureImages } from '../../../runtime/images/ensure-images.ts';
-import { testUntilConclusive } from '../../../verify/scenario/repeat.ts';
-import { collectReportAttachments, saveFullCaptures } from '../../fleet/captures.ts';
-import {
-  buildTaskLabName,
-  type FleetJob,
-  type FleetTask,
-  getAssignedTask,
-  parseJob,
-  parseJobIdFromLabName,
-} from '../../fleet/job.ts';
-import { createTaskMessageWriter, type TaskMessage } from '../../fleet/protocol.ts';
-import { applyBuildOverrides } from '../../library/load-lab.ts';
-import { defineCommand, positional } from '../define-command.ts';
-import { type CommandSession, withSession } from '../session.ts';
-import { resolveLabToTest } from './test-options.ts';
+import { text } from 'node:stream/consumers';
+import { commandError, EXIT_CODES, environmentError } from '../../../core/errors/failure.ts';
+import { PACKAGE_ROOT, withTemporaryFolder } from '../../../core/util/folders.ts';
+import { ensureFolder } from '../../../core/util/safe-files.ts';
+import { findResultsFiles, getReportsExitCode, readReports } from '../../../report/read.ts';
+import { printRaw } from '../../../report/terminal/print.ts';
+import type { Report } from '../../../verify/results/history.ts';
+import { type JobInput, readJobInput, restoreFiles } from '../../kubernetes/job-input.ts';
+import { formatTaskReport, packTaskReport } from '../../kubernetes/task-report.ts';
+import { defineCommand, flag, positional } from '../define-command.ts';
 
-/** `lab task`: runs one task of a job and prints its messages as JSON lines. */
+/** `lab task`: restores the user's files in a pod, runs one shard of the user's `lab test`, and prints its report. */
 export const taskCommand = defineCommand({
-  arguments: {
-    action: positional('[action]', 'run (default): test a lab; cleanup: remove leftover labs of the job'),
-  },
+  arguments: { file: positional('<file>', "The file in the job's Secret", 'file') },
+  flags: { report: flag('--report <dir>', 'Also keep the complete report in this folder', 'folder') },
   notes: [
-    'The pods of `lab test --on kubernetes` run this command. The output is one JSON line per event.',
-    'Exit codes: 0 the task reached a verdict (even a failing one); 2 or 3 no verdict; 130 interrupted.',
+    'Creates the files of the job at their original paths, so run it only in a container. JOB_COMPLETION_INDEX selects the task.',
+    'Exit codes: 0 the task reached a verdict, even a failing one; 2 or 3 it did not.',
   ],
-  examples: ['lab task', 'lab task cleanup'],
-  async run({ action = 'run' }) {
-    if (!ACTIONS.includes(action))
-      throw commandError(
-        `unknown action "${action}"${didYouMean(action, ACTIONS)}`,
-        `valid actions: ${ACTIONS.join(', ')}`,
-      );
-    const job = parseJob(process.env['LAB_JOB'] ?? '');
-    return withTemporaryFolder('task', async (folder) => {
-      useRegistry(job, folder);
-      if (action === 'cleanup') return cleanUp(job);
-      await runTask(job, getAssignedTask(process.env, job.tasks.length), folder, process.env['LAB_CAPTURES']);
+  examples: ['lab task /run/input/input.json.gz'],
+  async run({ file }, options) {
+    const input = readJobInput(file);
+    const index = Number(process.env['JOB_COMPLETION_INDEX'] || Number.NaN);
+    if (input.labs[index] === undefined)
+      throw commandError(`JOB_COMPLETION_INDEX must be an integer from 0 to ${input.labs.length - 1}`);
+    restoreFiles(input);
+    await withTemporaryFolder('task', async (folder) => {
+      const report = options.report ?? join(folder, 'report');
+      const { exitCode, errorOutput } = await runShard(input, index, report, folder);
+      const reports = existsSync(report) ? findResultsFiles(report).flatMap(readReports) : [];
+      if (!hasVerdict(reports, exitCode)) {
+        const ending = exitCode === null ? 'was killed' : `exited with code ${exitCode}`;
+        throw environmentError('no-verdict', `\`lab test\` ${ending}\n${errorOutput}`.trim());
+      }
+      printRaw(formatTaskReport(packTaskReport(report)));
     });
   },
 });
 
-const ACTIONS: readonly string[] = ['run', 'cleanup'];
+/** Runs `lab test --shard` to its end. `exitCode` is null if it was killed. */
+async function runShard(input: JobInput, index: number, report: string, temporaryFolder: string) {
+  const { labs, args, folder, environment, pushedDigests } = input;
+  // Shards are filled with the longest lab first, so these durations give each the lab with its index.
+  const durations = join(temporaryFolder, 'durations.json');
+  writeFileSync(durations, JSON.stringify(Object.fromEntries(labs.map((lab, i) => [lab, labs.length - i]))));
+  const digestFile = join(temporaryFolder, 'pushed.json');
+  writeFileSync(digestFile, JSON.stringify(pushedDigests));
+  ensureFolder(folder);
 
-type SendMessage = (message: TaskMessage) => void;
-
-/** Configures pulls from the job's registry, pinned to the job's digests. */
-function useRegistry({ registry, pushed }: FleetJob, folder: string): void {
-  if (registry === undefined) return;
-  process.env['LAB_REGISTRY'] = registry;
-  const digestFile = join(folder, 'pushed.json');
-  writeFileSync(digestFile, JSON.stringify(pushed ?? {}));
-  process.env['LAB_PUSHED'] = digestFile;
-}
-
-/** Prefers the scheduler's name for this machine. */
-function getMachineName(): string {
-  return process.env['LAB_MACHINE'] || hostname();
-}
-
-/** Runs `work` without output. Sends its error as a message before rethrowing it, so that the collector does not wait forever. */
-async function withTaskSession(send: SendMessage, work: (session: CommandSession) => Promise<void>): Promise<void> {
-  await withSession({ quiet: true }, work).catch((error: unknown) => {
-    send({ type: 'error', reason: getErrorMessage(error) });
-    throw error;
+  const shardArgs = ['--shard', `${index + 1}/${labs.length}`, '--durations', durations, '--report', report, '--json'];
+  const child = spawn(process.execPath, [join(PACKAGE_ROOT, 'bin', 'lab'), 'test', ...shardArgs, ...args], {
+    cwd: folder,
+    env: { ...process.env, ...environment, LAB_PUSHED: digestFile },
+    stdio: ['ignore', 'ignore', 'pipe'],
   });
+  // The lab ends with the pod's engine, so it need not be taken down.
+  const kill = () => child.kill('SIGKILL');
+  process.once('SIGTERM', kill);
+  const [errorOutput] = await Promise.all([text(child.stderr), once(child, 'close')]);
+  process.off('SIGTERM', kill);
+  return { exitCode: child.exitCode, errorOutput };
 }
 
 /**
- * Tests a task's lab and stores its full packet captures in `captures`. The lab runs under a unique instance name, but
- * events and results have its original name.
+ * Returns whether the reports are all that `lab test` had to say. The cluster starts a task without a verdict again, which
+ * must not hide a failure.
  */
-async function runTask(job: FleetJob, index: number, folder: string, captures: string | undefined) {
-  const task = job.tasks[index] as FleetTask;
-  const { argument, name, cell, ...overrides } = task;
-  const { timeoutMs, retries = 0, bail = false, grep, skipAbsentDrivers, clock, seed } = job.options;
-  const attemptId = randomUUID().replaceAll('-', '');
-  const instanceName = buildTaskLabName(job.id, task, attemptId);
-  const reportFolder = join(folder, name);
-  const send = createTaskMessageWriter({ job: job.id, task: index, attemptId }, print);
-  const emit = (event: Event) => {
-    const renamed = 'lab' in event && event.lab === instanceName ? { ...event, lab: name } : event;
-    send({ type: 'event', at: new Date().toISOString(), event: renamed });
-  };
-  const note = (text: string) => emit({ type: 'note', text });
-  send({ type: 'begin', machine: getMachineName(), names: job.tasks.map((t) => t.name) });
-  await withTaskSession(send, async ({ engine, signal }) => {
-    applyBuildOverrides(overrides);
-    const pattern = grep === undefined ? undefined : new RegExp(grep, 'i');
-    const target = { ...overrides, argument, name: instanceName, timeout: timeoutMs, grep: pattern };
-    const found = await resolveLabToTest({ engine, emit, note, signal }, target, name);
-    const skipReason = skipAbsentDrivers ? describeAbsentDriver(found.lab) : undefined;
-    if (skipReason === undefined) await ensureImages(engine, getPrerequisiteImages(found.lab), note);
-    const settings = { keep: false, bail, grep: pattern, bootTimeoutMs: timeoutMs, clock, seed };
-    const run = { ...found, ...settings, argument, report: reportFolder, skipReason };
-    const outcome = await testUntilConclusive(engine, run, retries, emit, signal);
-    if (signal.aborted) throw INTERRUPTED;
-
-    const report = { ...outcome.report, lab: name, ...(cell !== undefined && { cell }) };
-    const { attachments, omitted } = collectReportAttachments(reportFolder, report);
-    for (const attachment of attachments) send({ type: 'file', ...attachment });
-    if (omitted.length > 0) note(`too large for the task's output: ${omitted.join(', ')}`);
-    const upload = captures === undefined ? undefined : saveFullCaptures(reportFolder, name, captures);
-    if (upload) note(upload.text);
-    send({
-      type: 'end',
-      report,
-      ...(outcome.failure instanceof UnsupportedLabError && { unsupported: true }),
-      ...(upload?.failed && { captureError: upload.text }),
-    });
-  });
-}
-
-/** Removes the labs that a job has left on this machine. */
-async function cleanUp(job: FleetJob): Promise<void> {
-  await withSession({ quiet: true }, async ({ engine, emit }) => {
-    for (const { name } of await listDeployments(engine))
-      if (parseJobIdFromLabName(name) === job.id) await takeDown(engine, name, emit);
-  });
+export function hasVerdict(reports: readonly Report[], exitCode: number | null): boolean {
+  if (reports.length === 0) return false;
+  const expectedCode = getReportsExitCode(reports);
+  return expectedCode === EXIT_CODES.failed || (exitCode === expectedCode && exitCode !== EXIT_CODES.interrupted);
 }

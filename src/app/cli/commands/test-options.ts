@@ -107,13 +107,12 @@ export const testFlags = {
     on: flag('--on <where>', 'Distribute the labs across the machines of the current `kubectl` cluster').choices([
       'kubernetes',
     ]),
-    engine: flag(
-      '--engine <engine>',
-      "With --on kubernetes: use a privileged engine in each pod (sidecar, the default) or the node's engine (socket)",
-    ).choices(['sidecar', 'socket']),
-    dryRun: flag('--dry-run', 'With --on kubernetes: print the Indexed Job without applying it'),
+    dryRun: flag('--dry-run', 'With --on kubernetes: print the Job without applying it'),
     attach: flag('--attach <job>', 'Follow an existing job on the current `kubectl` cluster'),
-    captures: flag('--captures <claim>', 'With --on kubernetes: save full captures to this PersistentVolumeClaim'),
+    captures: flag(
+      '--captures <claim>',
+      'With --on kubernetes: also save the complete reports, with all captures, to this PersistentVolumeClaim',
+    ),
   }),
 };
 
@@ -135,11 +134,11 @@ export function skipsAbsentDrivers({ all, bundled, strict, matrix, driver }: Tes
   return Boolean(all || bundled) && !strict && !matrix && (driver ?? DEFAULT_DRIVER) === DEFAULT_DRIVER;
 }
 
-/** Finds a target's lab and filters its steps by `--grep`, which sees `reportedName` instead of the instance name. */
-export async function resolveLabToTest(session: CommandSession, target: TestTarget, reportedName?: string) {
+/** Finds a target's lab and filters its steps by `--grep`. */
+export async function resolveLabToTest(session: CommandSession, target: TestTarget) {
   const { grep } = target;
   const found = await findLab(session, target.argument, { ...target, printWarnings: true });
-  const lab = grep && !found.lab.proxyRejection ? grepLab(found.lab, grep, reportedName) : found.lab;
+  const lab = grep && !found.lab.proxyRejection ? grepLab(found.lab, grep) : found.lab;
   if (!lab) throw createNoMatchFailure(grep?.source ?? '', 1);
   return { ...found, lab };
 }

@@ -196,7 +196,6 @@ function formatSummary({ singleLab, isSingleRun }: LocalTest, reports: readonly 
 
 /** The modes in which each `lab test` flag is valid. The empty string is a local run. */
 const MODES_BY_FLAG = {
-  engine: ['--on kubernetes'],
   dryRun: ['--on kubernetes'],
   captures: ['--on kubernetes'],
   strict: ['', '--on kubernetes'],

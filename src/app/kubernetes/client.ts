@@ -5,7 +5,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
-import type { INode } from 'kubernetes-models/v1';
 import { environmentError, type Failure } from '../../core/errors/failure.ts';
 import { realClock } from '../../core/util/clock.ts';
 
@@ -93,26 +92,6 @@ export class KubernetesClient {
     return (await this.#requestJson<{ readonly items: readonly T[] }>('GET', `${this.#path(kind)}${query}`)).items;
   }
 
-  /**
-   * Returns the names of the schedulable nodes with these labels. Undefined if the user is not allowed to list nodes.
-   */
-  async listSchedulableNodes(labels: Readonly<Record<string, string>> = {}): Promise<readonly string[] | undefined> {
-    const selector = Object.entries(labels).map((pair) => pair.join('='));
-    const path = `/api/v1/nodes?labelSelector=${encodeURIComponent(selector.join(','))}`;
-    try {
-      const { items } = await this.#requestJson<{ readonly items: readonly Required<INode>[] }>('GET', path);
-      // Control plane nodes are Ready but tainted.
-      const isSchedulable = ({ spec: { unschedulable, taints = [] }, status }: Required<INode>) =>
-        !unschedulable &&
-        taints.every((t) => t.effect === 'PreferNoSchedule') &&
-        status.conditions?.some((c) => c.type === 'Ready' && c.status === 'True');
-      return items.filter(isSchedulable).map((m) => m.metadata.name ?? '');
-    } catch (error) {
-      if (error instanceof KubernetesApiError && error.status === 403) return undefined;
-      throw error;
-    }
-  }
-
   /** Creates an object and returns its UID. */
   async create(kind: ResourceKind, object: object, options: { readonly dryRun?: boolean } = {}): Promise<string> {
     const path = `${this.#path(kind)}${options.dryRun ? '?dryRun=All' : ''}`;
@@ -127,11 +106,9 @@ export class KubernetesClient {
     });
   }
 
-  /** Streams a container's log from the beginning until it ends. */
-  async followLogs(pod: string, container: string, onLine: (line: string) => void, signal: AbortSignal): Promise<void> {
-    const path = `${this.#path('pods')}/${pod}/log?follow=true&container=${container}`;
-    const response = await this.#send('GET', path, undefined, signal);
-    for await (const line of createInterface({ input: response, crlfDelay: Number.POSITIVE_INFINITY })) onLine(line);
+  /** Returns a container's log. It may be cut short if the container's machine fails. */
+  readLog(pod: string, container: string): Promise<string> {
+    return this.#request('GET', `${this.#path('pods')}/${pod}/log?container=${container}`);
   }
 
   close(): void {
@@ -156,32 +133,31 @@ export class KubernetesClient {
     return `${API_PATHS[kind]}/namespaces/${this.#namespace}/${kind}`;
   }
 
-  /**
-   * Sends a request and parses the response.
-   * @throws KubernetesApiError on any failure, including a timeout.
-   */
   async #requestJson<T>(method: string, path: string, body?: object): Promise<T> {
-    try {
-      const response = await this.#send(method, path, body, realClock.createTimeoutSignal(REQUEST_TIMEOUT_MS));
-      return JSON.parse(await text(response)) as T;
-    } catch (error) {
-      throw error instanceof KubernetesApiError ? error : new KubernetesApiError(0, (error as Error).message);
-    }
+    return JSON.parse(await this.#request(method, path, body)) as T;
   }
 
   /**
-   * Sends a request.
-   * @throws KubernetesApiError if the response has an error status.
+   * Sends a request, and returns the body of the response.
+   * @throws KubernetesApiError on any failure, including a timeout.
    */
-  async #send(method: string, path: string, body: object | undefined, signal: AbortSignal): Promise<IncomingMessage> {
+  async #request(method: string, path: string, body?: object): Promise<string> {
     const content = body === undefined ? '' : JSON.stringify(body);
     const headers = { 'content-type': 'application/json', 'content-length': Buffer.byteLength(content) };
-    const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      request({ socketPath: this.#socket, method, path, headers, signal }, resolve).once('error', reject).end(content);
-    });
-    const { statusCode = 0 } = response;
-    if (statusCode < 300) return response;
-    throw new KubernetesApiError(statusCode, parseErrorMessage(await text(response)));
+    const signal = realClock.createTimeoutSignal(REQUEST_TIMEOUT_MS);
+    try {
+      const response = await new Promise<IncomingMessage>((resolve, reject) => {
+        request({ socketPath: this.#socket, method, path, headers, signal }, resolve)
+          .once('error', reject)
+          .end(content);
+      });
+      const { statusCode = 0 } = response;
+      const responseBody = await text(response);
+      if (statusCode >= 300) throw new KubernetesApiError(statusCode, parseErrorMessage(responseBody));
+      return responseBody;
+    } catch (error) {
+      throw error instanceof KubernetesApiError ? error : new KubernetesApiError(0, (error as Error).message);
+    }
   }
 }
 
