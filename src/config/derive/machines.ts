@@ -1,6 +1,8 @@
 // What blank nodes add to a lab besides their files: the addresses, sockets and programs that were found on them. The kinds of the
 // nodes say what is intended: every real server serves, and every director can take over.
 
+import { describeCustomApp } from '../../core/model/derived-services.ts';
+import { PROTOCOLS } from '../../core/model/keywords.ts';
 import type { Lab, RequiredServer } from '../../core/model/lab.ts';
 import {
   findNodeByAddress,
@@ -195,20 +197,44 @@ function hidesActiveDirector(lab: Lab, service: Service, { machines }: Topology)
   return directors.length > 1 && !isVipManaged(lab, service) && directors.some(isOffInterface);
 }
 
-function toBlackBoxService({ name, vip, port, protocol, app }: VirtualService): BlackBoxService {
-  return { name, vip, port, protocol, app, hasCustomServers: true };
+function toBlackBoxService({ name, vip, port, protocol }: Pick<Service, 'name' | 'vip' | 'port' | 'protocol'>) {
+  return { name, vip, port, protocol, ...describeCustomApp(protocol, undefined) } satisfies BlackBoxService;
+}
+
+/** Lists the virtual servers of blank directors that the model cannot describe. Requests still show whether they work. */
+function listUnmodelledServices({ findings = [] }: Lab, topology: Topology) {
+  const services = listBalancers(topology).length > 0 ? topology.cluster.services : [];
+  return services.flatMap(({ name, vip, port, protocol: text, mark }) => {
+    const protocol = PROTOCOLS.find((known) => known === text);
+    const subject = `${protocol} ${formatEndpoint(vip.text, port)}`;
+    const finding = findings.find((one) => one.id === 'files.tested' && one.subject === subject);
+    if (!finding || !protocol || port === 0 || mark !== undefined) return [];
+    return { finding, service: toBlackBoxService({ name, vip: vip.text, port, protocol }) };
+  });
 }
 
 /** Returns a lab whose services say what its files leave unknown, and which servers they must use. */
 export function withMachineFacts(resolved: Lab, context: DeriveContext): Lab {
   if (context.machines.length === 0) return resolved;
   const hidden = resolved.services.filter((service) => hidesActiveDirector(resolved, service, context));
+  const unmodelled = listUnmodelledServices(resolved, context);
   const isGuessed = ({ name }: Service) => listBalancers(context).length > 0 && !context.file.services?.[name];
   const others = (resolved.blackBoxServices ?? []).map((s) => (isGuessed(s) ? omitGuesses(s) : s));
+  const opaque = [...hidden.map(toBlackBoxService), ...unmodelled.map(({ service }) => service)];
+  for (const { vip, port } of opaque)
+    context.notes.warn(
+      undefined,
+      `the table and the packet path of ${formatEndpoint(vip, port)}: only its responses are checked`,
+    );
   const lab: Lab = {
     ...resolved,
     services: resolved.services.filter((service) => !hidden.includes(service)),
-    blackBoxServices: [...others, ...hidden.map(toBlackBoxService)],
+    blackBoxServices: [...others, ...opaque],
+    findings: (resolved.findings ?? []).filter((finding) => !unmodelled.some((one) => one.finding === finding)),
+    untestedServices: [
+      ...(resolved.untestedServices ?? []),
+      ...hidden.map(({ protocol, vip, port }) => `${protocol} ${formatEndpoint(vip, port)}`),
+    ],
   };
   const withTimers = <S extends Service>(service: S): S => {
     const unknownTimers = findUnknownTimers(lab, service, context);

@@ -29,6 +29,7 @@ import {
   formatEndpoint,
   formatSubnet,
   getHostPrefix,
+  isInNetwork,
   isLinkLocal,
   parseAddress,
 } from '../../core/net/cidr.ts';
@@ -99,6 +100,13 @@ export function resolveService(scope: Resolver, name: string, raw: RawService): 
   };
 }
 
+/** Linux sends from the first IPv4 address of a subnet, and never from the others (IFA_F_SECONDARY in rtnetlink(7)). */
+function isSecondaryAddress(node: LabNode, vip: Address): boolean {
+  const addresses = findSubnetLink(node, vip.text)?.addresses ?? [];
+  const primary = addresses.find(({ address, prefix }) => isInNetwork(vip.text, `${address}/${prefix}`));
+  return vip.family === 4 && primary !== undefined && primary.address !== vip.text;
+}
+
 /**
  * Reports a VIP that clients cannot reach, or that is already assigned to a node. A single director may use its own
  * address as the VIP, unless the real servers also have the VIP: they would ignore ARP requests that come from it.
@@ -109,7 +117,7 @@ function validateVip(scope: Resolver, raw: RawService, vip: Address): void {
     .flatMap(({ node, mode = raw.mode }) => (node === director?.name ? [] : mode))
     .find((mode) => modes[mode].forwardingPath.target === 'vip');
   if (!director || second || !hasAddress(director, vip.text)) scope.claimAddress(vip);
-  else if (sharedVipMode)
+  else if (sharedVipMode && !isSecondaryAddress(director, vip))
     scope.reject(
       `${vip.text} is the address of "${director.name}": in ${sharedVipMode} mode the real servers also have the VIP and cannot reply to a director that sends from it; use a dedicated VIP`,
     );

@@ -16,6 +16,7 @@ import type { Service } from '../../core/model/service.ts';
 import { getRealServers, isVirtualService } from '../../core/model/service.ts';
 import type { Step } from '../../core/model/step.ts';
 import { getExpectations, listStepFaults } from '../../core/model/step.ts';
+import { formatEndpoint } from '../../core/net/cidr.ts';
 import type { Action } from '../actions/action.ts';
 import { testHeldConnections } from '../actions/held-connections.ts';
 import { HELD_SILENCE_MS } from '../actions/outage.ts';
@@ -186,7 +187,9 @@ export function listUntested(lab: Lab, step: Step): readonly string[] {
     ...(lab.snat[0] && hasFaults
       ? ['SNAT traffic during a fault: no probe measures its outage or holds its connections']
       : []),
-    ...(lab.untestedServices ?? []).map((entry) => `${entry}: the lab has no service for it`),
+    ...(lab.untestedServices ?? [])
+      .filter((entry) => !services.some((s) => entry === `${s.protocol} ${formatEndpoint(s.vip, s.port)}`))
+      .map((entry) => `${entry}: the lab has no service for it`),
     ...services.flatMap((s) =>
       lab.nodes
         .filter(

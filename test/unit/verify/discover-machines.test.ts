@@ -161,6 +161,23 @@ describe('a typed keepalived pair', () => {
   });
 });
 
+it.each([
+  ['a secondary address', '[10.0.0.11, 10.0.0.100]', 1],
+  ['its first address', '[10.0.0.100, 10.0.0.11]', 0],
+])('tests direct routing to %s of a single director', (_, addresses, modelledCount) => {
+  const yaml = `lab: x
+segments: { lan: 10.0.0.0/24 }
+nodes:
+  client: { kind: client, lan: 10.0.0.9 }
+  lb: { kind: director, lan: ${addresses}, manual: true }
+  rs1: { kind: realserver, lan: 10.0.0.2, manual: true }
+`;
+  const table = [`-A -t ${VIP}:80 -s rr`, `-a -t ${VIP}:80 -r 10.0.0.2:80 -g -w 1`];
+  const lab = discover({ lb: { table }, rs1: WEB_SERVER }, yaml);
+  expect(lab).toMatchObject({ endpoints: [`${VIP}:80`], findings: [] });
+  expect(lab.services).toHaveLength(modelledCount);
+});
+
 it('is inconclusive about a firewall mark', () => {
   const lab = discover({ lb1: { table: ['-A -f 7 -s rr', '-a -f 7 -r 192.168.100.2:0 -g -w 1'] } });
   expect(() => selectDiscoveredSteps(lab, undefined)).toThrow('-f 7');
