@@ -24,7 +24,7 @@ const MAX_TRANSITIONS = 4;
 /** Returns the latest alerts of a node's programs, since the last fault changed. */
 function readAlerts({ recording, faultChangeUs }: Incident, node: string): readonly string[] {
   // What a backup has reported before the first fault shows only when it takes over. Older lines may be from another test.
-  const testStartUs = recording.entries('step')[0]?.timeUs ?? 0;
+  const testStartUs = recording.entries('attach')[0]?.timeUs ?? 0;
   const sinceUs = recording.entries('fault').length > 1 ? faultChangeUs : testStartUs;
   const lines = recording.entries('log').filter((line) => line.node === node && line.timeUs >= sinceUs);
   return [

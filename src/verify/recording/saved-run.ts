@@ -29,6 +29,7 @@ const text = z.string();
 const number = z.number();
 const objects = (shape: z.ZodRawShape) => z.array(z.looseObject(shape));
 const ENTRY_FIELDS: Record<EntryKind, z.ZodRawShape> = {
+  attach: {},
   step: { step: z.int().nonnegative() },
   action: { name: text, startUs: number, error: text.optional() },
   checkpoint: { checks: z.array(text), startUs: number, error: text.optional() },

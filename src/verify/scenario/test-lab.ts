@@ -334,7 +334,8 @@ class LabTest {
   }
 
   async #runScenario(running: RunningLab, hadLeftovers: boolean): Promise<void> {
-    const keepsRunning = this.#createdFabricId === undefined || this.#run.keep;
+    const wasRunning = this.#createdFabricId === undefined;
+    const keepsRunning = wasRunning || this.#run.keep;
     const session = {
       ...this.#run,
       lab: this.#lab,
@@ -343,6 +344,7 @@ class LabTest {
       results: this.#results,
       leftoverChanges: this.#leftoverChanges,
       labRemoved: this.#labRemoved.signal,
+      wasRunning,
       keepsRunning,
       hadLeftovers,
     };
@@ -505,6 +507,7 @@ function describeStalledChecks({ results }: Report): string {
 
 /** A test whose lab is up, with its outputs and abort signals. */
 interface TestSession extends TestRun {
+  readonly wasRunning: boolean;
   readonly keepsRunning: boolean;
   /** Whether changes of an earlier process had to be undone first. */
   readonly hadLeftovers: boolean;
@@ -528,6 +531,7 @@ async function runTest(engine: Engine, running: RunningLab, session: TestSession
   const options = { capture, evidence, emit, bootTimeoutMs, labRemoved, undoTimeoutMs, isTest: true };
   const testbed = new Testbed(engine, { ...running, lab }, signal, options);
   try {
+    if (session.wasRunning) testbed.record({ kind: 'attach', timeUs: await testbed.sync() });
     if (session.hadLeftovers) await forgetFormerMasters(testbed);
     await runScenario(testbed, session.bail, session.results, session);
     return computeCoverage(testbed.recording, session.results);

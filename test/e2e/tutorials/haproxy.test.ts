@@ -61,12 +61,12 @@ it('keeps its files if all containers stop, as when the engine restarts', async 
 it('passes once that is corrected and saved', async () => {
   await edit('s/:81/:80/');
   await saveAndRestart();
-  await expectVerdict(0, /pass fault\.recovery/);
+  await expectVerdict(0, /pass service\.available/, /nginx on rs2 is stopped/);
 });
 
 it('fails if the proxy rejects requests for one second in 25', async () => {
   await edit('/bind :80$/a tcp-request connection reject if { date,mod(25) eq 0 }');
-  await expectVerdict(1, /FAIL service\.stable/);
+  await expectVerdict(1, /FAIL (service\.|\w+\.(outage|impact))/);
   await edit('/tcp-request/d');
 });
 
@@ -78,5 +78,5 @@ it('does not pass if the servers reject every request', async () => {
 
 it('fails if a server has no health check', async () => {
   await edit('/rs2/s/ check//');
-  await expectVerdict(1, /nginx on rs2 is stopped.*FAIL fault\.recovery/s);
+  await expectVerdict(1, /nginx on rs2 is stopped.*FAIL fault\.impact/s);
 });

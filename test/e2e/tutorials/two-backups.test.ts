@@ -28,5 +28,5 @@ it('fails if only the second backup cannot serve', async () => {
       }' > /etc/keepalived/keepalived.conf; systemctl start keepalived nginx`,
     );
   await type('lb3', 'systemctl stop nginx');
-  await expectVerdict(1, /pass fault\.recovery.*lb2.*FAIL fault\.recovery/s);
+  await expectVerdict(1, /pass failover\.outage.*lb2.*FAIL failover\.outage/s);
 });
