@@ -87,6 +87,8 @@ export interface CheckResult {
     readonly service?: string;
     readonly nodes?: readonly string[];
     readonly messages?: readonly string[];
+    /** The HTTP status of each server that responded only with an error, while another server responded correctly. */
+    readonly errorStatuses?: Readonly<Record<string, number>>;
   };
   /** What the check could not cover. The report lists it among its caveats. */
   readonly untested?: readonly string[];

@@ -41,6 +41,8 @@ export const USUAL_FIXES = {
   program: "Start the program. If it exits, the node's log has the reason.",
   listener: 'Start a server on that address and port, or correct the port of the real server.',
   backend: "Correct the addresses, ports or health checks of the proxy's servers, or start them.",
+  'error-response':
+    'Correct the page on that server. A health check that requests the page, such as HTTP_GET, would remove it.',
   'proxy-affinity':
     'Give every director the same servers in the same order, and the same hash or stick rule. A stick table needs `peers` that can reach each other; see `show peers`.',
   'proxy-connections':
@@ -134,6 +136,7 @@ export interface Suspect extends Omit<SettingDifference, 'cause'> {
 const OBSERVATIONS: readonly Cause[] = [
   'announcement',
   'backend',
+  'error-response',
   'health-check',
   'health-script',
   'health-status',

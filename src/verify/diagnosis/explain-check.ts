@@ -1,6 +1,12 @@
 import { predictFailovers } from '../../cluster/faults/failovers.ts';
 import { readRoutingHints } from '../../cluster/provision/routing.ts';
-import { findRoutingDomain, getNode, getNodeMacs, getRoutingDomains } from '../../core/model/lookup.ts';
+import {
+  findRoutingDomain,
+  getNode,
+  getNodeMacs,
+  getRoutingDomains,
+  parseRealServerKey,
+} from '../../core/model/lookup.ts';
 import type { HostAddress } from '../../core/model/node.ts';
 import { listNextHops } from '../../core/model/routing-protocols.ts';
 import type { Affinity } from '../../core/model/service.ts';
@@ -12,6 +18,7 @@ import { getProgramTitle, getRoutingProgram } from '../../programs/index.ts';
 import { getVipRoutes } from '../analysis/directors.ts';
 import { toHops } from '../analysis/hops.ts';
 import { findOpenFailures, isFailureOf, listCurrentEvents, listEvents } from '../analysis/logs.ts';
+import { formatStatus } from '../analysis/responses.ts';
 import { getDestinationEndpoint, getSourceEndpoint, isServiceRequest, isTooBig } from '../analysis/traffic.ts';
 import type { Cause, Suspect, Symptom } from './causes.ts';
 import {
@@ -99,6 +106,7 @@ const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
   [/\.(outage|impact)$/, explainStuckFlow, explainShutdownTimer, explainForgottenHealth, explainUncheckedDelay],
   [/\.(outage|impact)$/, explainEndedConnections, explainEmptyTable],
   [/^service\.|\.(outage|impact)$/, explainWrongResponder, explainHaproxyBackend, explainExhaustedProxy],
+  [/^service\./, explainErrorResponses],
   [/^fault\.recovery/, explainMissingRecovery],
   [/^script\./, explainScript],
   [/^(service\.idle|run)$/, explainIdleTimeout],
@@ -165,6 +173,18 @@ export function explainFailedCheck(incident: Incident): Symptom {
   const symptom = describeFailedCheck(incident);
   const explainers = EXPLAINERS.flatMap(([pattern, ...row]) => (pattern.test(incident.failure.id) ? row : []));
   return { ...symptom, suspects: explainers.flatMap((explain) => explain(incident, symptom.nodes)) };
+}
+
+/** Names the servers that respond with an error while others work, and why they still get requests. */
+function explainErrorResponses({ failure, target, service }: Incident): readonly Suspect[] {
+  const probe = service?.health?.probe.kind;
+  const check = probe && `the ${probe === 'custom' ? 'health' : probe.toUpperCase()} check keeps it in service`;
+  const reason = service ? `, and ${check ?? 'no health check takes it out of service'}` : '';
+  return Object.entries(failure.about?.errorStatuses ?? {}).map(([server, status]) => ({
+    cause: 'error-response',
+    node: parseRealServerKey(server).node,
+    text: `the server responds with ${target ? formatStatus(target, status) : status}${reason}`,
+  }));
 }
 
 function explainScript({ directors, failure: { subject, actual } }: Incident): readonly Suspect[] {

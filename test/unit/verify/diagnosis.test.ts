@@ -128,6 +128,11 @@ it('blames a reply through the backup on a split election, not on the route to t
     }),
   ).toEqual([expect.stringMatching(/^On lb2, keepalived.conf has virtual_router_id 52/)]));
 
+it('names the server that responds with an error, and the check that keeps it in service', () =>
+  expect(summarize({ packets: [], result: { id: 'service.servers', about: { errorStatuses: { rs: 403 } } } })).toEqual([
+    expect.stringContaining('On rs, the server responds with status 403, and the TCP check keeps it in service.'),
+  ]));
+
 describe('a failed request to a proxy', () => {
   const down = [
     'haproxy: [WARNING]  (27) : Server app/web1 is DOWN, reason: Layer4 connection problem, check duration: 0ms.',

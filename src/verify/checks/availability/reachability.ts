@@ -56,7 +56,11 @@ function evaluateResponses(recording: Recording, service: Service, batches: Batc
   );
   const failures = results.flatMap(({ failure }) => failure ?? []);
   const error = results.find((r) => r.error)?.error;
+  const working = getRespondingServers(results);
+  const errorResponses = results.filter((r) => r.status >= 400 && r.server !== '' && !working.includes(r.server));
+  const errorStatuses = Object.fromEntries(errorResponses.map((r) => [r.server, r.status]));
   return {
+    ...(working.length > 0 && errorResponses.length > 0 && { about: { errorStatuses } }),
     verdict: passIf(results.length > 0 && failures.length === 0 && batches.every(isBatchSuccessful)),
     actual: `${describeResponses(results)}${failures[0] ? `, ${formatTally(failures)}` : ''}${error ? `; ${error}` : ''}`,
     value: `${results.length - failures.length} of ${results.length} requests`,
