@@ -3,7 +3,7 @@ import { buildNodeConfig } from '../../cluster/provision/build-node-config.ts';
 import { getNodeSysctls } from '../../cluster/provision/files.ts';
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { type Bond, findBonds, getNode, requireDefined } from '../../core/model/lookup.ts';
+import { type Bond, findBonds, getDirectors, getNode, requireDefined } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { KEEPALIVED } from '../../core/model/step.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
@@ -144,4 +144,16 @@ function findPeerBond(lab: Lab, node: LabNode, bond: Bond): { readonly node: Lab
     for (const d of other.devices)
       if (d.kind === 'bond' && getSegmentKey(other, d) === getSegmentKey(node, bond)) return { node: other, bond: d };
   return { node, bond };
+}
+
+/** Returns the directors that have each VIP, by default the VRRP addresses of either version. */
+export async function readVipOwners(
+  testbed: Testbed,
+  vips = testbed.lab.change?.vips ?? [],
+): Promise<Readonly<Record<string, readonly string[]>>> {
+  const directors = vips[0] ? getDirectors(testbed.lab).map(({ name }) => name) : [];
+  const lists = await Promise.all(directors.map((name) => testbed.getAdmin(name).listAddresses()));
+  const listOwners = (vip: string) =>
+    directors.filter((_, i) => lists[i]?.some((own) => own.interface !== 'lo' && own.address.startsWith(`${vip}/`)));
+  return Object.fromEntries(vips.map((vip) => [vip, listOwners(vip)]));
 }

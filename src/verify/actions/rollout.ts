@@ -27,11 +27,12 @@ import { WATCH_MS } from '../prediction/transitions.ts';
 import type { TimeRange } from '../recording/recording.ts';
 import type { Action } from './action.ts';
 import { findShutdownTimer } from './held-connections.ts';
+import { readVipOwners } from './node-state.ts';
 import { handOver } from './prepare-fault.ts';
 import { waitForProxyServers } from './proxies.ts';
 import { waitForHealthResults, waitForKeepalivedStartup, waitForRoutes, waitForSoleMaster } from './readiness.ts';
 import { closeWindow } from './settle.ts';
-import { readVipOwners, takeSnapshot } from './snapshot.ts';
+import { takeSnapshot } from './snapshot.ts';
 
 /** The longest `hard-stop-after` that a stage waits for. */
 const MAX_SHUTDOWN_WAIT_MS = 120_000;

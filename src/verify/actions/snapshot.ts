@@ -43,6 +43,7 @@ import { parseListeners } from '../analysis/sockets.ts';
 import { REQUEST_TIMEOUT_MS } from '../analysis/traffic.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { explainUnprobedService } from '../prediction/probe-series.ts';
+import { readVipOwners } from './node-state.ts';
 import { readCheckerStates } from './readiness.ts';
 import { buildRequestCommand, getTransferOptions, withExtraClientAddresses } from './requests.ts';
 
@@ -213,18 +214,6 @@ async function measureShares(testbed: Testbed, service: Service): Promise<Pick<O
   const named = requests.filter(({ ok, server }) => ok && server);
   const clients = [...groupBy(named, ({ source }) => source)];
   return { serversByClient: Object.fromEntries(clients.map(([c, own]) => [c, own.map((r) => describe(r.server))])) };
-}
-
-/** Returns the directors that have each VIP, by default the VRRP addresses of either version. */
-export async function readVipOwners(
-  testbed: Testbed,
-  vips = testbed.lab.change?.vips ?? [],
-): Promise<Snapshot['owners']> {
-  const directors = vips[0] ? getDirectors(testbed.lab).map(({ name }) => name) : [];
-  const lists = await Promise.all(directors.map((name) => testbed.getAdmin(name).listAddresses()));
-  const listOwners = (vip: string) =>
-    directors.filter((_, i) => lists[i]?.some((own) => own.interface !== 'lo' && own.address.startsWith(`${vip}/`)));
-  return Object.fromEntries(vips.map((vip) => [vip, listOwners(vip)]));
 }
 
 /** Returns what a program reports about the settings that it has loaded, if it reports at all. */

@@ -11,7 +11,7 @@ import type { Testbed } from '../collect/testbed.ts';
 import { listFaultNodes } from '../prediction/phases.ts';
 import { listProbeSeries } from '../prediction/probe-series.ts';
 import type { Recording } from '../recording/recording.ts';
-import { readVipOwners } from './snapshot.ts';
+import { readVipOwners } from './node-state.ts';
 
 /** How long all requests must succeed before a service counts as up. A node that returns may take a while to claim a VIP. */
 export const MIN_UPTIME_MS = { afterFault: 5000, afterStart: 12_000 };

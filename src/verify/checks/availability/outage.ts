@@ -395,7 +395,7 @@ function hasServerInService(recording: Recording, service: Service): boolean {
   return isVirtualService(service) && listServersInService(recording, service, directors, Infinity).length > 0;
 }
 
-export function tallyFailures(lost: readonly ProbeSample[]): string {
+function tallyFailures(lost: readonly ProbeSample[]): string {
   return formatTally(lost.map((s) => s.why ?? 'error'));
 }
 
