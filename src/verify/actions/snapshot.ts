@@ -12,7 +12,6 @@ import {
 import type { Lab } from '../../core/model/lab.ts';
 import { listUserFiles } from '../../core/model/lab-secrets.ts';
 import {
-  getDirectors,
   getNode,
   getNodeAddresses,
   getPrimaryClient,
