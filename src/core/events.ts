@@ -87,6 +87,8 @@ export interface CheckResult {
     readonly service?: string;
     readonly nodes?: readonly string[];
     readonly messages?: readonly string[];
+    /** The VRRP instances, services and routing domains that changed unexpectedly. */
+    readonly unstable?: readonly string[];
     /** The HTTP status of each server that responded only with an error, while another server responded correctly. */
     readonly errorStatuses?: Readonly<Record<string, number>>;
   };

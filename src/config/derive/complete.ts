@@ -21,7 +21,13 @@ import {
 } from './backends.ts';
 import type { DeriveContext, DerivedEntry, ScriptPlan } from './context.ts';
 import { findFirewallDoubts, findUnloadableRules } from './firewall.ts';
-import { findAbsentServers, findFailedUnits, listMachineGaps, withMachineFacts } from './machines.ts';
+import {
+  findAbsentServers,
+  findFailedUnits,
+  findRemovedServers,
+  listMachineGaps,
+  withMachineFacts,
+} from './machines.ts';
 import { withMailServers } from './mail.ts';
 import { listBfdDependencies, withBfdPeers } from './nodes.ts';
 import { findRateLimitDoubts, findVersionFallbacks, reviewBackends } from './proxies.ts';
@@ -68,6 +74,7 @@ export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], con
     ...mismatches,
     ...findFailedUnits(context.machines),
     ...findAbsentServers(context),
+    ...findRemovedServers(context),
     ...findUnsuppliedServers(context),
     ...findTransportMismatches(context),
     ...findCheckerMismatches(context),

@@ -21,6 +21,7 @@ import type { Machine } from '../../core/model/machine.ts';
 import type { LabNode, UserProgram } from '../../core/model/node.ts';
 import { isSocket, isWildcard, listensOn } from '../../core/model/proxy.ts';
 import { findServerNode } from '../../core/model/proxy-servers.ts';
+import { getSchedulableServers } from '../../core/model/scheduling.ts';
 import type { BlackBoxService, Service, UnknownTimers, VirtualService } from '../../core/model/service.ts';
 import { isVirtualService } from '../../core/model/service.ts';
 import type { FileFinding } from '../../core/model/user-files.ts';
@@ -162,10 +163,10 @@ function findUnknownTimers(lab: Lab, service: Service, topology: Topology): Unkn
   };
 }
 
-/** Lists the real servers that no virtual service has, each with the ports that a proxy's files name. */
+/** Lists the real servers that no virtual service uses, each with the ports that a proxy's files name. */
 function listRequiredServers(lab: Lab, topology: Topology): readonly RequiredServer[] {
   const balancers = listBalancers(topology).map(({ node }) => node);
-  const listed = lab.services.flatMap(({ realServers, sorry }) => [...realServers, ...(sorry ? [sorry] : [])]);
+  const listed = lab.services.flatMap((service) => [...getSchedulableServers(service), service.sorry ?? []].flat());
   const backends = topology.cluster.directors.flatMap(({ proxy }) => proxy?.backends ?? []);
   // The lab may have found no request for a backend, or may leave its service out.
   const hasSeveralBackends = new Set(backends.map(({ name }) => name)).size > 1;
@@ -285,6 +286,23 @@ export function findAbsentServers({ cluster, nodes, machines }: Topology): reado
   });
 }
 
+/** Finds the servers that ldirectord has taken out of a table. The model is read from that table, so no other check misses them. */
+export function findRemovedServers({ cluster, machines }: Topology): readonly FileFinding[] {
+  const managers = machines.filter(({ processes }) => processes.includes(TABLE_MANAGER));
+  return managers.flatMap(({ node, managedServers }) => {
+    const table = cluster.directors.find(({ name }) => name === node)?.config.services ?? [];
+    return managedServers.flatMap(({ vip, port, address }): FileFinding | [] => {
+      const entries = table.filter((service) => service.vip.text === vip && service.port === port);
+      const isUsed = entries.some(({ realServers }) =>
+        realServers.some((r) => r.address.text === address && r.weight > 0),
+      );
+      if (entries.length === 0 || isUsed) return [];
+      const actual = `${TABLE_MANAGER} on ${node} has taken it out of ${formatEndpoint(vip, port)}; its log names the check that fails`;
+      return { id: 'files.match', subject: `server ${address}`, verdict: 'failed', actual };
+    });
+  });
+}
+
 /** Lists what the default scenario cannot show about blank nodes. */
 export function listMachineGaps(lab: Lab, machines: readonly Machine[]): readonly string[] {
   const disabled = machines.flatMap(({ node, units }) =>
@@ -311,8 +329,7 @@ export function mayBeStarting(lab: Lab, machines: readonly Machine[]): boolean {
   const hasProtocol = lab.vrrp.length > 0 || getRoutingDomains(lab).length > 0;
   const lacksVip = balancers.length > 1 && !hasProtocol && balancers.every(({ addresses }) => addresses.length === 0);
   const isFillingTable = balancers.some(({ processes }) => processes.includes(TABLE_MANAGER));
-  const lacksServer =
-    lab.requiredServers !== undefined || lab.services.some((s) => s.realServers.some((r) => r.weight === 0));
+  const lacksServer = lab.requiredServers !== undefined || (lab.findings ?? []).some(({ id }) => id === 'files.match');
   const lacksService = !hasProtocol && listServices(lab).length === 0;
   return hasDaemon && (lacksService || lacksVip || (isFillingTable && lacksServer));
 }

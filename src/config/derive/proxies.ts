@@ -373,6 +373,7 @@ function describeListener(
       vip,
       hasBackends || !hint || listener.protocol === 'udp' ? 'the lab found no request that it serves' : undefined,
     );
+  if (vip !== undefined && hint?.mayLackBackend) return describe(vip, 'it has statistics, but no `default_backend`');
   const parsed = parseAddress(address);
   const isInner = proxy.backends.some(({ servers }) => servers.some((s) => s.isInner && s.port === port));
   const isElsewhere = parsed && !isWildcard(listener) && !isLoopback(parsed) && !isInner;

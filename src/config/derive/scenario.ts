@@ -443,7 +443,7 @@ function buildDirectorSteps(context: ScenarioContext): readonly Step[] {
   if (groups[0] && !listServices(lab)[0] && !requests[0] && !lab.snat[0])
     notes.warn(undefined, 'traffic during a failover: the lab has no address to send requests to');
   return [
-    ...(listServices(lab)[0] ? createFaultStep(lab, `reload:${reloaded}/${KEEPALIVED}`) : []),
+    ...(reloaded && listServices(lab)[0] ? createFaultStep(lab, `reload:${reloaded}/${KEEPALIVED}`) : []),
     ...groups.flatMap(([master, instances]) => {
       const { staticAddresses = [] } = cluster.directors.find(({ name }) => name === master)?.config ?? {};
       const node = getNode(lab, master);

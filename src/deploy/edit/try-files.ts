@@ -1,5 +1,6 @@
 // Gives a node other files for a while, as an experiment.
 
+import { ObservationError } from '../../core/errors/observation-error.ts';
 import { createFile, type NodeFile } from '../../nodes/base/node-config.ts';
 import { findProgramByProcess } from '../../programs/index.ts';
 import type { LabExecutor } from '../lab-executor.ts';
@@ -28,7 +29,8 @@ export function planFileTrial({ node, texts, programs }: FileTrial) {
       const { code, stdout } = await executor.tryRun(node, ['stat', '-Lc', '%a', path]);
       if (code === 0) files[path] = createFile(text, Number.parseInt(stdout, 8));
     }
-    await applyUpdate(executor, planFileUpdate(executor.lab, node, files, []), what);
+    const { rejection } = await applyUpdate(executor, planFileUpdate(executor.lab, node, files, []), what);
+    if (rejection !== undefined) throw new ObservationError(`cannot install ${what}: ${rejection}`);
     await refreshPrograms(executor, node, programs);
   };
   const undo = async (executor: LabExecutor) => {

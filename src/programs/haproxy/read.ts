@@ -93,10 +93,12 @@ function readListeners(section: Section, backends: readonly string[], readList: 
   const isTransparent = !isHttpMode(section);
   const rules = readRules(section, backends, readList);
   // A statistics page in `defaults` is on every port, also on one whose backend is missing.
-  const lines = /stat|monitor|health|admin/i.test(section.name) ? section : { ...section, inherited: [] };
+  const hasStatusName = /stat|monitor|health|admin/i.test(section.name);
+  const lines = hasStatusName ? section : { ...section, inherited: [] };
   const isStatusPage =
     (/health/i.test(section.name) && isTransparent && !rules.some(({ backend }) => backend)) ||
     findLines(lines, /^(stats |monitor-uri |http-request (use-service|return) |mode health)/).length > 0;
+  const hasOtherPaths = !hasStatusName && has(/^stats /) && !has(/^stats uri \/$/);
   return findStatements(section.own, 'bind').flatMap(({ tokens: words, location }) =>
     (words[1] ?? '').split(',').flatMap((endpoint): ListenerHint | [] => {
       const { host, port, lastPort } = parseEndpoint(endpoint);
@@ -112,6 +114,7 @@ function readListeners(section: Section, backends: readonly string[], readList: 
         expectsProxyHeader: words.includes('accept-proxy') || has(/^tcp-request connection expect-proxy layer4$/),
         isTransparent,
         isStatusPage,
+        mayLackBackend: isStatusPage && hasOtherPaths && (section.kind === 'frontend' || [80, 443].includes(port)),
         rules: words.includes('strict-sni') ? withServerNames(rules, words, readList) : rules,
         requests: listMentionedRequests(section, readList),
       };

@@ -44,7 +44,10 @@ function getStage({ definition }: KeyedResult) {
 function isOldFailure(result: KeyedResult, { lab, results }: VersionRun): boolean {
   if (result.verdict !== 'failed') return false;
   const oldFailures = results.filter(({ id, verdict }) => id === result.id && verdict === 'failed');
-  if (result.id === 'cluster.stable' && oldFailures.some(({ definition }) => definition.kind !== 'fault')) return true;
+  const unstable = oldFailures.flatMap(({ definition, about }) =>
+    definition.kind === 'fault' ? [] : (about?.unstable ?? []),
+  );
+  if (result.about?.unstable?.every((subject) => unstable.includes(subject))) return true;
   const failover = createFailoverStep(lab);
   if (!failover || getStage(result) !== 'failover' || !['cluster.stable', 'service.available'].includes(result.id))
     return false;

@@ -13,6 +13,7 @@ import type { LabNode } from '../../core/model/node.ts';
 import { mapStrings } from '../../core/text/escape.ts';
 import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import { parseContents, parseLinks, parseUnits, readMachine, type Sections } from '../../deploy/machines/state.ts';
+import { LDIRECTORD_PATHS, listLdirectordServers } from '../../programs/common/ldirectord.ts';
 import { listInstalledFiles } from '../../programs/index.ts';
 import { FIRST_EPHEMERAL_PORT, parseListeners } from '../analysis/sockets.ts';
 
@@ -70,6 +71,7 @@ function toMachine(node: LabNode, state: Sections, folder: string): Machine {
   const addresses = parseLinks(state).flatMap(({ ifname, addr_info: info }) =>
     info.map(({ local }) => ({ address: local, device: ifname })),
   );
+  const contents = new Map(parseContents(state));
   return {
     node: node.name,
     files: copyFiles(state, join(folder, node.name)),
@@ -82,6 +84,7 @@ function toMachine(node: LabNode, state: Sections, folder: string): Machine {
       isEnabled,
     })),
     processes: parseProcesses(state).map(({ name }) => name),
+    managedServers: LDIRECTORD_PATHS.flatMap((path) => listLdirectordServers(contents.get(path)?.toString() ?? '')),
     hasFirewall: (state['nft'] ?? []).length > 0,
     timeouts: parseTimeouts(state),
   };
@@ -109,8 +112,9 @@ export function withMachineStates(lab: Lab, states: ReadonlyMap<LabNode, Section
 export async function discoverMachines(executor: LabExecutor, lab = executor.lab, waitsForStart = false): Promise<Lab> {
   if (!hasUnreadNodes(lab)) return lab;
   const readState = async (node: LabNode) => {
-    const folders = ['director', 'switch'].includes(node.kind) ? Object.values(listInstalledFiles()).map(dirname) : [];
-    return [node, await readMachine(executor, node.name, 'services', folders)] as const;
+    const programPaths = [...Object.values(listInstalledFiles()).map(dirname), ...LDIRECTORD_PATHS];
+    const paths = ['director', 'switch'].includes(node.kind) ? programPaths : [];
+    return [node, await readMachine(executor, node.name, 'services', paths)] as const;
   };
   const listTimers = (one: Lab) => listServices(one).flatMap(({ unknownTimers }) => unknownTimers ?? []);
   let found = lab;

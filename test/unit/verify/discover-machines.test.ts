@@ -74,6 +74,38 @@ describe('a cluster manager that has no reader', () => {
     expect(lab.faults.includes('stop:rs1/nginx')).toBe(isStopped);
   });
 
+  it('requires requests to reach a server that has weight 0', () => {
+    const table = TABLE.map((rule) => (rule.includes('.3:80') ? rule.replace('-w 1', '-w 0') : rule));
+    expect(discover({ lb1: { table, addresses: [VIP] }, ...SERVERS }).requiredServers).toEqual([{ node: 'rs2' }]);
+  });
+
+  it.each([
+    ['', [{ subject: 'server 192.168.100.3', verdict: 'failed' }]],
+    [' 0', []],
+  ])(
+    'misses a server that ldirectord has removed from one of two services, unless its weight is 0',
+    (weight, findings) => {
+      const text = `virtual=${VIP}:443\n\treal=192.168.100.2:443 masq\n\treal = 192.168.100.3:443 masq${weight}\n`;
+      const table = [...TABLE, ...TABLE.slice(0, 2).map((rule) => rule.replaceAll(':80', ':443'))];
+      const lb1 = {
+        table,
+        units: { ldirectord: undefined },
+        addresses: [VIP],
+        files: { '/etc/ha.d/ldirectord.cf': text },
+      };
+      expect(discover({ lb1, ...SERVERS }).findings).toMatchObject(findings);
+    },
+  );
+
+  it.each([
+    ['frontend api', 'stats enable', ['inconclusive']],
+    ['frontend api', 'stats uri /', []],
+    ['frontend stats', 'stats enable', []],
+  ])('suspects a forgotten backend in `%s` with `%s`: %j', (head, statement, verdicts) => {
+    const lb1 = { ...runHaproxy(head, 'bind :8080', statement), addresses: [VIP] };
+    expect(discover({ lb1, ...SERVERS }).findings?.map(({ verdict }) => verdict)).toEqual(verdicts);
+  });
+
   it('does not stop the only server of its kind, and says so', () => {
     const lb1 = { units: { envoy: '*:80' }, addresses: [VIP] };
     const { faults, caveats } = discover({ lb1, rs1: WEB_SERVER, rs2: { units: { mariadb: '*:3306' } } });

@@ -67,6 +67,7 @@ function printJob({ settings, input, paths }: JobPlan): number {
   printError(
     `start the job with \`kubectl create -f ${secretFile} -f JOB.yaml\`, then run \`lab test --attach ${settings.id}\``,
   );
+  printError(`without --attach, the Secret stays until you run \`kubectl delete -f ${secretFile}\``);
   return EXIT_CODES.ok;
 }
 

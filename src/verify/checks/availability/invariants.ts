@@ -123,6 +123,7 @@ function buildStabilityCheck(
         ? t
         : `${t.text}, ${formatMs(Math.max(0, t.timeUs - recording.stepStartUs) / 1000)} into the step`;
     const [first] = unexpected;
+    const unstable = [...new Set(unexpected.map((t) => (typeof t === 'string' ? t : t.subject)))];
     const untested = [
       ...omitted,
       ...describeSamplingGaps(lab),
@@ -139,7 +140,7 @@ function buildStabilityCheck(
       actual: first
         ? formatFirstItems(unexpected.map(describe), MAX_LISTED)
         : `${pluralize(transitions.length, 'transition')}, none unexpected`,
-      ...(typeof first === 'object' && { about: { service: first.subject, nodes: [first.director] } }),
+      ...(typeof first === 'object' && { about: { service: first.subject, nodes: [first.director], unstable } }),
       timing: typeof first === 'object' ? getTransitionTiming(lab, first) : undefined,
       ...(untested[0] && { untested }),
     };
