@@ -9,19 +9,19 @@ import { type LabFileContent, labFileSchema, type RawEntry } from './schema/lab.
 import type { LabSource, YamlPath } from './source.ts';
 
 const SECTIONS = { services: true, snat: true, vrrp: true } as const;
-const entriesSchema = labFileSchema.pick(SECTIONS).required();
+const sectionsSchema = labFileSchema.pick(SECTIONS).required();
 
 /** The sections that the directors' files fill. */
-export type Entries = z.output<typeof entriesSchema>;
+export type Sections = z.output<typeof sectionsSchema>;
 
 /** A value in whose mappings every key is optional. The items of a list are complete. */
 type Declared<T> = T extends readonly unknown[] ? T : { [Key in keyof T]?: Declared<T[Key]> };
 
-export type DeclaredEntries = {
-  [Section in keyof Entries]?: Record<string, Declared<RawEntry<Section>>> | undefined;
+export type Declarations = {
+  [Section in keyof Sections]?: Record<string, Declared<RawEntry<Section>>> | undefined;
 };
 
-export type DeclaredLab = Omit<LabFileContent, keyof Entries> & DeclaredEntries;
+export type DeclaredLab = Omit<LabFileContent, keyof Sections> & Declarations;
 
 export type DeclaredService = Declared<RawEntry<'services'>>;
 export type DeclaredInstance = Declared<RawEntry<'vrrp'>>;
@@ -83,19 +83,19 @@ export function validateDeclarations(errors: LabErrors): DeclaredLab | undefined
   return errors.count > 0 ? undefined : (file as DeclaredLab);
 }
 
-/** Reports the completed entries that lack a key, or have a value outside the limits that apply to every lab. */
-export function validateEntries(errors: LabErrors, entries: DeclaredEntries): Entries | undefined {
-  return parseValue(errors, z.output(entriesSchema), keepOwnValues(entries)).data;
+/** Reports each service, instance or rule that lacks a key, or has a value outside the limits that apply to every lab. */
+export function validateSections(errors: LabErrors, sections: object): Sections | undefined {
+  return parseValue(errors, z.output(sectionsSchema), keepOwnValues(sections)).data;
 }
 
 /** What a service's files cannot say, or only suggest. The lab file overrides these keys instead of asserting them. */
 const OWN_KEYS: readonly string[] = ['app', 'request', 'response', 'servers', 'inside', 'outside'];
 
 /**
- * Merges the entry at a path of the lab file into a derived one, which comes from `origin`. Where both have a value, the
+ * Merges the declaration at a path of the lab file into a derived one, which comes from `origin`. Where both have a value, the
  * derived one stays and `mismatch` describes a difference.
  */
-export function mergeEntry<T>(source: LabSource, entry: YamlPath, value: T, own: unknown, origin: string) {
+export function mergeDeclaration<T>(source: LabSource, root: YamlPath, value: T, own: unknown, origin: string) {
   const differences: string[] = [];
   const normalize = (scalar: unknown) => parseAddress(String(scalar))?.text ?? scalar;
   const merge = (derived: unknown, declared: unknown, path: YamlPath): unknown => {
@@ -114,5 +114,5 @@ export function mergeEntry<T>(source: LabSource, entry: YamlPath, value: T, own:
     if (normalize(derived) !== normalize(declared)) differences.push(`${path.join('.')} ${text}`);
     return derived;
   };
-  return { value: merge(value, own, entry) as T, mismatch: differences.join('; ') };
+  return { value: merge(value, own, root) as T, mismatch: differences.join('; ') };
 }

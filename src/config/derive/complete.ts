@@ -5,6 +5,7 @@ import { listNodePrograms } from '../../cluster/faults/enumerate.ts';
 import { describeSupply, withSupplies } from '../../cluster/stand-ins.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, listServices } from '../../core/model/lookup.ts';
+import type { Step } from '../../core/model/step.ts';
 import type { Caveats, FileFinding, ProxyTimers } from '../../core/model/user-files.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
@@ -19,7 +20,7 @@ import {
   findTransportMismatches,
   findUnsuppliedServers,
 } from './backends.ts';
-import type { DeriveContext, DerivedEntry, ScriptPlan } from './context.ts';
+import type { Definition, DeriveContext, ScriptPlan } from './context.ts';
 import { findFirewallDoubts, findUnloadableRules } from './firewall.ts';
 import {
   findAbsentServers,
@@ -43,7 +44,7 @@ import { findLinkDoubts, findLoneInstances, noteUndeclaredAddresses } from './vr
 const MAX_CAVEATS = 30;
 
 /** Finds the entries that the lab cannot test and the statements that it cannot read, unless the lab file accepts that. */
-function findUntestable(entries: readonly DerivedEntry[], { notes, accepted }: DeriveContext): FileFinding[] {
+function findUntestable(entries: readonly Definition[], { notes, accepted }: DeriveContext): FileFinding[] {
   const blocked = entries.flatMap(({ subject, obstacle: text, location }) =>
     text === undefined ? [] : { subject, text, location },
   );
@@ -55,7 +56,15 @@ function findUntestable(entries: readonly DerivedEntry[], { notes, accepted }: D
     });
 }
 
-export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], context: DeriveContext): Lab {
+/** With `unconfigured`, only a step can require a response. Without one, the lab would pass whatever its files say. */
+function findUnrequestedServices(lab: Lab, { file }: DeriveContext): readonly FileFinding[] {
+  const requiresResponse = (step: Step) => step.kind !== 'check' || step.expect.kind === 'responds';
+  if (!file.unconfigured || listServices(lab).length === 0 || lab.scenario.some(requiresResponse)) return [];
+  const actual = 'the lab is `unconfigured`, and no step requires a response from a service; add a `contract` step';
+  return [{ id: 'files.tested', subject: 'scenario', verdict: 'inconclusive', actual }];
+}
+
+export function completeLab(resolved: Lab, entries: readonly Definition[], context: DeriveContext): Lab {
   const { cluster, notes, accepted, source, plans } = context;
   const collect = <K extends 'scripts' | 'supplies' | 'dependencies' | 'findings'>(key: K) =>
     [...plans.values()].flatMap((plan): readonly ScriptPlan[K][number][] => plan[key]);
@@ -87,6 +96,7 @@ export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], con
     ...findVersionFallbacks(context),
     ...collect('findings'),
     ...findLoneInstances(context),
+    ...findUnrequestedServices(resolved, context),
     ...findUnloadableRules(context),
     ...reviewRouting(resolved, context),
     ...untestable,

@@ -9,7 +9,7 @@ import type { ConfigFolder } from '../../programs/common/config-folder.ts';
 import type { ConfigLocation, ImportNotes } from '../../programs/common/notes.ts';
 import { stripDeviceAlias } from '../../programs/common/statements.ts';
 import type { Ruleset } from '../../programs/netfilter/read.ts';
-import type { DeclaredLab, Entries } from '../declarations.ts';
+import type { DeclaredLab, Sections } from '../declarations.ts';
 import type { Cluster, ProxyFiles } from '../import/cluster.ts';
 import type { RawEntry } from '../schema/lab.ts';
 import type { LabSource } from '../source.ts';
@@ -25,7 +25,7 @@ export interface NextHop {
 }
 
 /** A service, VRRP instance or SNAT rule of the directors' files. */
-export interface DerivedEntry<Section extends keyof Entries = keyof Entries> {
+export interface Definition<Section extends keyof Sections = keyof Sections> {
   readonly section: Section;
   readonly name: string;
   /** What `untested` calls it. */
@@ -78,7 +78,7 @@ export interface DerivedProxy extends ProxyObservation {
   readonly publicVips: readonly string[];
 }
 
-/** What the entries, stand-ins and steps of a lab are derived from. */
+/** What the definitions, stand-ins and steps of a lab are derived from. */
 export interface DeriveContext {
   readonly cluster: Cluster;
   /** The lab file, with a node for each server that only the directors' files name. */

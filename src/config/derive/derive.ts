@@ -24,9 +24,10 @@ import type { LabFileContent, RawNode } from '../schema/lab.ts';
 import type { LabSource } from '../source.ts';
 import { planBackends } from './backends.ts';
 import { completeLab } from './complete.ts';
-import type { DeriveContext, DerivedEntry } from './context.ts';
+import type { Definition, DeriveContext } from './context.ts';
+import { applyDeclarations, findWholeService } from './declared.ts';
+import { resolveDefinitions } from './definitions.ts';
 import { type FileAccess, readDirectors, withProgramKeys } from './directors.ts';
-import { findWholeService, mergeDeclarations, resolveWithoutRejected } from './entries.ts';
 import { withFirewall } from './firewall.ts';
 import { withMachine } from './machine-files.ts';
 import { declareListeners } from './machines.ts';
@@ -34,9 +35,15 @@ import { withBalancerFiles, withResponder, withServerPorts } from './nodes.ts';
 import { deriveProxyServices, listProxies, toUserProxy, withProxy } from './proxies.ts';
 import { deriveAnycastProbes, withAssumedMasquerading, withRoutingFiles } from './routing.ts';
 import { planScripts, withNamedInputs } from './scripts.ts';
-import { deriveProbeServices, deriveSnatRules, deriveVirtualServices, getServiceSubject } from './services.ts';
+import {
+  deriveProbeServices,
+  deriveSnatRules,
+  deriveVirtualServices,
+  getServiceSubject,
+  withServerHealthChecks,
+} from './services.ts';
 import { addStageRoutes } from './stages.ts';
-import { deriveInstances } from './vrrp.ts';
+import { deriveInstances, withMemberSettings } from './vrrp.ts';
 
 /** A lab, and the remarks on how keepalived reads its files. */
 type LoadResult = Result<{ lab: Lab; remarks: readonly string[] }, readonly Diagnostic[]>;
@@ -115,7 +122,7 @@ function createReader({ cluster, file }: DeriveContext, access: FileAccess): Ref
   };
 }
 
-function deriveEntries(context: DeriveContext): readonly DerivedEntry[] {
+function listDefinitions(context: DeriveContext): readonly Definition[] {
   const [services, snat] = [deriveVirtualServices(context), deriveSnatRules(context)];
   const servesTraffic =
     context.proxies[0] ||
@@ -131,12 +138,7 @@ function deriveEntries(context: DeriveContext): readonly DerivedEntry[] {
  * Builds the model of a validated lab file from the files that its nodes name.
  * @param errors Those of the lab file so far.
  */
-export function deriveLab(
-  original: DeclaredLab,
-  errors: LabErrors,
-  access: FileAccess,
-  overrides: LabOverrides,
-): LoadResult {
+function deriveLab(original: DeclaredLab, errors: LabErrors, access: FileAccess, overrides: LabOverrides): LoadResult {
   const { source } = errors;
   const { machines = [] } = overrides;
   if (!namesProgramFiles(original) && machines.length === 0) {
@@ -177,12 +179,12 @@ export function deriveLab(
     reloads,
     openFolder: (path) => new ConfigFolder(path, { allowOutside: access.allowOutside, inputs }),
   };
-  const candidates = mergeDeclarations(deriveEntries(context), context);
+  const candidates = applyDeclarations(listDefinitions(context), context);
   if (notes.diagnostics.count > 0) return fail(notes.listErrors());
   const probePorts = candidates.flatMap(({ probePort }) => probePort ?? []);
   const buildBackend = planBackends(context);
-  // The driver, and the nodes' LIPs, ports and pages, depend on the entries that remain.
-  const { result: resolved, entries } = resolveWithoutRejected(candidates, context, (raw, errors, services) => {
+  const { result: resolved, definitions } = resolveDefinitions(candidates, context, (raw, labErrors, services) => {
+    const served = omitDeclaredServers(services, file);
     const completeNode = (node: LabNode) => {
       const machine = findMachine(node);
       if (machine)
@@ -193,10 +195,10 @@ export function deriveLab(
         );
       // What blank directors use was not known when the other nodes started.
       if (isTyped && node.kind !== 'director') return node;
-      const tested = omitDeclaredServers(services, file);
-      return withFirewall(withStandIns(node, tested, probePorts, buildBackend, context), context);
+      return withFirewall(withStandIns(node, served, probePorts, buildBackend, context), context);
     };
-    return resolveTopology(raw, errors, createReader(context, access), overrides, completeNode);
+    const resolver = resolveTopology(raw, labErrors, createReader(context, access), overrides, completeNode);
+    return resolveModel(resolver, (instance) => withMemberSettings(instance, context));
   });
   if (!resolved.ok) return resolved;
   if (notes.diagnostics.count > 0) return fail(notes.listErrors());
@@ -205,7 +207,7 @@ export function deriveLab(
     .filter(({ node }) => !machines.some((machine) => machine.node === node))
     .map((proxy) => toUserProxy(proxy, context, proxyObservations !== undefined));
   const lab = {
-    ...completeLab(resolved.value, entries, context),
+    ...completeLab(withServerHealthChecks(resolved.value, context), definitions, context),
     ...(proxies[0] && { proxies }),
     ...(proxyObservations && { proxyObservations }),
   };

@@ -29,7 +29,7 @@ import { type ReferencedFileReader, requireAddress } from '../resolve/resolver.t
 import { listRoutingKeys, withRoutingKey } from '../resolve/routing.ts';
 import type { YamlPath } from '../source.ts';
 import { type DeriveContext, isGuessedLink } from './context.ts';
-import { withDeclaredNames } from './entries.ts';
+import { withDeclaredNames } from './declared.ts';
 import { addTableServices, listMachineFiles } from './machine-files.ts';
 import { listReloadFiles } from './reloads.ts';
 

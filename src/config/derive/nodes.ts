@@ -18,7 +18,7 @@ import { type ImportNotes, toDisplayPath } from '../../programs/common/notes.ts'
 import { findLastStatement, listChildren, TUNNEL_DEVICE } from '../../programs/common/statements.ts';
 import { type DirectorConfig, listVips, type VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
 import { type LoadedConfigFile, toLocalFile } from '../../programs/keepalived/preprocessor.ts';
-import { hasWholeDeclarations, isWholeInstance } from '../declarations.ts';
+import { hasWholeDeclarations } from '../declarations.ts';
 import { type ImportedDirector, listServers } from '../import/cluster.ts';
 import { toServedProtocol } from '../resolve/app.ts';
 import type { RawNode } from '../schema/lab.ts';
@@ -108,15 +108,10 @@ export function withBalancerFiles(node: LabNode, director: ImportedDirector, con
     files: Object.fromEntries(included.map((file) => [posix.normalize(file.originalPath), toFile(file)])),
     preparation: listPreparation(config, context.notes),
   };
-  const hasOwnInstance = context.cluster.sharedInstances.some(
-    ({ name, members }) =>
-      members.some((m) => m.director === node.name) && !isWholeInstance(context.file.vrrp?.[name] ?? {}),
-  );
+  const isDescribed = hasWholeDeclarations(context.file);
   // keepalived watches the interface of every instance, where the director can notice a cut link at all.
-  const {
-    carrier = node.carrier || (hasOwnInstance && node.ports !== 'virtio'),
-    config_test: isStrict = hasWholeDeclarations(context.file),
-  } = context.file.nodes[node.name] ?? {};
+  const watchesLinks = isDescribed ? node.carrier : config.instances.length > 0 && node.ports !== 'virtio';
+  const { carrier = watchesLinks, config_test: isStrict = isDescribed } = context.file.nodes[node.name] ?? {};
   return {
     ...extendNode(node, extension),
     carrier,

@@ -55,7 +55,7 @@ import { listBoundAddresses } from '../import/anycast.ts';
 import { withNames } from '../import/cluster.ts';
 import type { RawEntry } from '../schema/lab.ts';
 import { hasUserServer } from './backends.ts';
-import type { DeriveContext, DerivedEntry, DerivedProxy, NextHop } from './context.ts';
+import type { Definition, DeriveContext, DerivedProxy, NextHop } from './context.ts';
 import { listMachineVips } from './machines.ts';
 import { describeRequest, describeResponse } from './responses.ts';
 import { listAnycastVips } from './routing.ts';
@@ -178,7 +178,7 @@ function isBehindLoopback(backend: string, { hints }: DerivedProxy): boolean {
  * Finds the backends to which no service of the lab leads, and those to which one of the rules leads only in an error.
  * A rule whose request gets another response, such as a redirect, only lacks coverage.
  */
-export function reviewBackends(entries: readonly DerivedEntry[], context: DeriveContext): readonly FileFinding[] {
+export function reviewBackends(entries: readonly Definition[], context: DeriveContext): readonly FileFinding[] {
   return context.proxies.flatMap((proxy) => {
     const reached = listReachedBackends(proxy, entries, context);
     const misses = proxy.listeners.flatMap(({ port, missedRules = [] }) =>
@@ -406,7 +406,7 @@ function listAlternateServers(routes: readonly RouteEntry[]): readonly string[] 
 }
 
 /** Derives a service for each route of each listener, on each address at which clients may reach it. */
-export function deriveProxyServices(context: DeriveContext): readonly DerivedEntry<'services'>[] {
+export function deriveProxyServices(context: DeriveContext): readonly Definition<'services'>[] {
   const entries = context.proxies.flatMap((proxy) =>
     proxy.listeners.flatMap((listener) => describeListener(listener, proxy, context)),
   );

@@ -26,7 +26,7 @@ import { DEFAULT_VIP, findRoutingObstacle, listRoutedVips } from '../import/anyc
 import { type ImportedDirector, listServers } from '../import/cluster.ts';
 import { listPeeringSegments } from '../resolve/routing.ts';
 import { hasGuesses } from '../source.ts';
-import type { DeriveContext, DerivedEntry } from './context.ts';
+import type { Definition, DeriveContext } from './context.ts';
 
 type TopologyContext = Pick<DeriveContext, 'cluster' | 'nodes' | 'file'>;
 
@@ -58,7 +58,7 @@ export function findVipDoubts(context: TopologyContext): readonly Doubt[] {
 const STAND_IN_PORT = 80;
 
 /** Derives a service on each announced address of directors that have nothing else to serve. */
-export function deriveAnycastProbes(context: DeriveContext): readonly DerivedEntry<'services'>[] {
+export function deriveAnycastProbes(context: DeriveContext): readonly Definition<'services'>[] {
   const vips = listAnycastVips(context);
   if (vips[0])
     context.notes.replace(

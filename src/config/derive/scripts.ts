@@ -273,6 +273,8 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
   // Commands that only change the director, such as `ip address add`, show their effect in the scenario.
   const observed = supplied
     .filter(({ defect, lacksPermission }) => !defect && !lacksPermission)
+    // What such a script needs is up to the lab file, if that describes the cluster.
+    .filter(({ role }) => role !== 'notify' || !hasWholeDeclarations(context.file))
     .filter(
       ({ file, wrapped, tracker, server, command }) =>
         file || wrapped || tracker || (server && command.includes(server.address.text)),

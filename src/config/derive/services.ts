@@ -2,7 +2,15 @@
 
 import { createHash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
-import type { App, DnsType, Protocol, Scheduler, ServedProtocol } from '../../core/model/keywords.ts';
+import {
+  type App,
+  DNS_TYPE_CODES,
+  type DnsType,
+  type Protocol,
+  type Scheduler,
+  type ServedProtocol,
+} from '../../core/model/keywords.ts';
+import type { Lab } from '../../core/model/lab.ts';
 import {
   findNodeByAddress,
   findSubnetLink,
@@ -30,8 +38,9 @@ import { type Cluster, describeVirtualServer, type ImportedDirector } from '../i
 import { checksServicePort, findInstanceObstacle, findServiceObstacle } from '../import/obstacles.ts';
 import { getCoveringSubnet, inferSnatRules, isInRange } from '../import/snat.ts';
 import { listLinkSubnets } from '../resolve/links.ts';
+import { resolveHealthCheck } from '../resolve/service.ts';
 import type { RawEntry, RawHealth, RawService } from '../schema/lab.ts';
-import { type DeriveContext, type DerivedEntry, findDeviceSegment } from './context.ts';
+import { type Definition, type DeriveContext, findDeviceSegment } from './context.ts';
 import { listRealServerHops } from './stages.ts';
 
 /** Returns the name of a virtual server in `untested`. */
@@ -43,14 +52,14 @@ export function getServiceSubject({ vip, port, protocol, mark }: VirtualServerCo
   );
 }
 
-export function deriveVirtualServices(context: DeriveContext): readonly DerivedEntry<'services'>[] {
+export function deriveVirtualServices(context: DeriveContext): readonly Definition<'services'>[] {
   const { cluster } = context;
-  const services = cluster.services.map((service): DerivedEntry<'services'> => {
+  const services = cluster.services.map((service): Definition<'services'> => {
     const { name, vip, port, protocol, location } = service;
     const subject = getServiceSubject(service);
     const blocker = findServiceObstacle(service, cluster);
     const obstacle = blocker?.text ?? listExpectedPages(service, context).find(({ problem }) => problem)?.problem;
-    // `validateEntries` rejects a protocol, scheduler or record type that a lab does not have.
+    // `validateSections` rejects a protocol, scheduler or record type that a lab does not have.
     const endpoint = { vip: vip.text, port, protocol: protocol as Protocol };
     return {
       section: 'services',
@@ -239,7 +248,7 @@ export function listExpectedPages(service: VirtualServerConfig, context: DeriveC
 }
 
 /** Derives the SNAT rules. Their inside and outside nodes are the hosts in their ranges. */
-export function deriveSnatRules(context: DeriveContext): readonly DerivedEntry<'snat'>[] {
+export function deriveSnatRules(context: DeriveContext): readonly Definition<'snat'>[] {
   const { cluster, nodes, notes } = context;
   const assigned = nodes.flatMap((node) =>
     getLinks(node)
@@ -284,7 +293,7 @@ function findProbePort({ services }: Cluster): number {
 }
 
 /** Derives a service on each VIP that a client can reach. A director that is its own real server responds on that port instead. */
-export function deriveProbeServices({ cluster, nodes }: DeriveContext): readonly DerivedEntry<'services'>[] {
+export function deriveProbeServices({ cluster, nodes }: DeriveContext): readonly Definition<'services'>[] {
   const isRouter = nodes.some(({ kind, serve }) => kind === 'client' && serve[0]);
   const targets = cluster.sharedInstances
     .filter((shared) => !findInstanceObstacle(shared))
@@ -336,25 +345,53 @@ export function inferServiceApp({ protocol, port, realServers, ops, mode }: Virt
 
 /**
  * Builds a service's `health` value, if it has a check. A lab file supports a single check shared by all real
- * servers. Anything else becomes a custom check with only its timing, and a warning explains why.
+ * servers. Anything else becomes a custom check with the slowest timers, and a warning explains why.
  */
 function buildHealth(service: VirtualServerConfig, notes: ImportNotes): RawHealth | undefined {
   const { realServers } = service;
   const checks = realServers.flatMap((r) => r.checkers);
   if (!checks[0]) return undefined;
   const [health, ...others] = realServers.flatMap((r) => r.checkers.map((check) => buildChecker(check, service, r)));
-  const foreign = checks.find((c) => c.kind === 'smtp' || c.statement.tokens[0] === 'BFD_CHECK');
+  const foreign = checks.find(isForeignCheck);
   const reason = [
     realServers.some((r) => r.checkers.length === 0) && 'some real servers have none',
     realServers.some((r) => r.checkers.length > 1) && 'a real server has several',
-    foreign && `a lab file has no ${foreign.statement.tokens[0]}`,
+    foreign && `the requests of ${foreign.statement.tokens[0]} are not checked`,
     others.some((other) => !isDeepStrictEqual(other, health)) && 'it differs between the real servers',
   ].find(Boolean);
   if (!reason) return health;
-  notes.warn(checks[0].statement.location, `health check: ${reason}; its timing is checked, but not its requests`);
+  notes.warn(checks[0].statement.location, `health check: ${reason}; the limits are those of the slowest check`);
   const timeout = getLongest(checks, 'timeoutMs');
   const pages = Math.max(...checks.map((check) => check.pages.length));
   return { custom: pages > 1 ? { timeout, pages } : timeout, ...buildCommonFields(checks, realServers) };
+}
+
+function isForeignCheck({ kind, statement }: CheckerConfig): boolean {
+  return kind === 'smtp' || statement.tokens[0] === 'BFD_CHECK';
+}
+
+/** Returns a lab in which each real server has its own health checks, where its service has no common one. */
+export function withServerHealthChecks(lab: Lab, context: DeriveContext): Lab {
+  // A generated configuration cannot have them.
+  if (context.cluster.directors.some(({ conf }) => !conf)) return lab;
+  const isKnown = (check: CheckerConfig) =>
+    !isForeignCheck(check) && !check.importBlocker && (check.kind !== 'dns' || check.type in DNS_TYPE_CODES);
+  const services = lab.services.map((service) => {
+    const tablePort = service.entry?.kind === 'ports' ? 0 : service.port;
+    const config = context.cluster.services.find(
+      ({ vip, port, protocol }) => vip.text === service.vip && port === tablePort && protocol === service.protocol,
+    );
+    if (!config || service.health?.probe.kind !== 'custom') return service;
+    const realServers = service.realServers.map((server) => {
+      const own = config.realServers.find(
+        ({ address, port }) => address.text === server.address && (port === server.port || tablePort === 0),
+      );
+      const checks = own?.checkers.filter(isKnown).map((check) => buildChecker(check, config, own)) ?? [];
+      return { ...server, healthChecks: checks.map(resolveHealthCheck) };
+    });
+    return { ...service, realServers };
+  });
+  return { ...lab, services };
 }
 
 function getLongest(checks: readonly CheckerConfig[], key: Extract<keyof CheckerConfig, `${string}Ms`>): number {

@@ -6,9 +6,9 @@ import { type Listener, listensOn, type Route } from '../../core/model/proxy.ts'
 import { modes } from '../../core/modes/index.ts';
 import type { VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
 import type { RawEntry } from '../schema/lab.ts';
-import type { DeriveContext, DerivedEntry, DerivedProxy, NextHop } from './context.ts';
+import type { Definition, DeriveContext, DerivedProxy, NextHop } from './context.ts';
 
-type DerivedService = DerivedEntry<'services'>;
+type DerivedService = Definition<'services'>;
 
 /** Returns the listener of a proxy that takes a port of a node, and its routes for connections to that address. */
 export function findStage({ proxies }: Pick<DeriveContext, 'proxies'>, { node, address, port, protocol }: NextHop) {
@@ -90,7 +90,7 @@ export function isShadowed({ port, protocol }: Listener, vip: string, { cluster 
 /** Lists the backends of a proxy through which a request to a VIP passes. */
 export function listReachedBackends(
   proxy: DerivedProxy,
-  entries: readonly DerivedEntry[],
+  entries: readonly Definition[],
   context: DeriveContext,
 ): readonly string[] {
   const routes = proxy.listeners.flatMap((listener) => listener.routes);

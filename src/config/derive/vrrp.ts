@@ -1,23 +1,24 @@
 import type { Lab } from '../../core/model/lab.ts';
-import { findNodeByAddress, getNode } from '../../core/model/lookup.ts';
+import { findEgressLink, findNodeByAddress, getLinkSegment, getNode } from '../../core/model/lookup.ts';
 import type { Doubt, FileFinding } from '../../core/model/user-files.ts';
-import { VRRP_OWNER_PRIORITY } from '../../core/model/vrrp.ts';
-import { isInNetwork } from '../../core/net/cidr.ts';
+import { VRRP_OWNER_PRIORITY, type VrrpInstance, type VrrpMember } from '../../core/model/vrrp.ts';
+import { isInNetwork, isLinkLocal } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { formatConfigLocation } from '../../programs/common/notes.ts';
-import type { TrackedItemConfig } from '../../programs/keepalived/config-model.ts';
+import type { TrackedItemConfig, TrackerConfig, VrrpInstanceConfig } from '../../programs/keepalived/config-model.ts';
 import { getTrackedWeight, getTrackerKey } from '../../programs/keepalived/read-vrrp.ts';
 import { findHighestPriorityMember, getInstanceDevice, type SharedVrrpInstance } from '../import/cluster.ts';
 import { findInstanceObstacle } from '../import/obstacles.ts';
+import { maxScriptDelayMs } from '../resolve/vrrp.ts';
 import type { RawEntry } from '../schema/lab.ts';
-import { type DeriveContext, type DerivedEntry, findDeviceSegment, isGuessedLink } from './context.ts';
+import { type Definition, type DeriveContext, findDeviceSegment, isGuessedLink } from './context.ts';
 
 /** RFC 3768 §5.2.2. */
 const DEFAULT_MULTICAST_GROUP = '224.0.0.18';
 
 /** Derives the VRRP instances. Those that a lab cannot model have an obstacle. */
-export function deriveInstances(context: DeriveContext): readonly DerivedEntry<'vrrp'>[] {
+export function deriveInstances(context: DeriveContext): readonly Definition<'vrrp'>[] {
   return context.cluster.sharedInstances.map((shared) => {
     const { name, instance } = shared;
     for (const text of describeDerivedBackup(shared, context)) context.notes.assume(instance.location, text);
@@ -136,6 +137,67 @@ function buildTrack(
     fall: script.fall || 1,
     weight,
   };
+}
+
+/** Returns an instance with what each member's file says: its name there, the links of its adverts, and its trackers. */
+export function withMemberSettings(vrrp: VrrpInstance, context: DeriveContext): VrrpInstance {
+  const configured = context.cluster.sharedInstances.find(({ name }) => name === vrrp.name)?.members ?? [];
+  const findConfig = ({ node }: VrrpMember) => configured.find(({ director }) => director === node)?.instance;
+  const members = vrrp.members.map((member) => {
+    const instanceName = findConfig(member)?.name ?? vrrp.name;
+    return instanceName === vrrp.name ? member : { ...member, instanceName };
+  });
+  const segments = vrrp.members.flatMap((member) => listAdvertSegments(vrrp, member, findConfig(member), context));
+  const delaysMs = configured.flatMap((member) => listTrackerDelaysMs(member, vrrp));
+  return {
+    ...vrrp,
+    members,
+    ...(segments.some((segment) => segment !== vrrp.segment) && { advertSegments: [...new Set(segments)] }),
+    ...(delaysMs.length > 0 && { trackerDelayMs: Math.max(...delaysMs) }),
+  };
+}
+
+/** Unicast adverts follow the route to the peer, unless the instance names an interface (findings/keepalived-unicast-ignores-route.sh). */
+function listAdvertSegments(
+  { segment }: VrrpInstance,
+  member: VrrpMember,
+  config: VrrpInstanceConfig | undefined,
+  context: DeriveContext,
+): readonly string[] {
+  if (!config || config.keywordLocations.has('interface')) return [segment];
+  const node = getNode(context, member.node);
+  const peers = config.peers.filter(({ address }) => !isLinkLocal(address));
+  const links = peers.flatMap(({ address }) => findEgressLink(node, address.text) ?? []);
+  if (links.length === 0) return [segment];
+  return links.map((link) => (link.name !== member.device && getLinkSegment(node, link)) || segment);
+}
+
+/**
+ * A BFD session comes up with three packets, and sends one a second until then (RFC 5880 §6.2, §6.8.3). It goes down after
+ * three missed ones, which is the usual multiplier and that of the lab's peers.
+ */
+function maxBfdDelayMs({ minRxMs }: { readonly minRxMs: number }): number {
+  return 3 * Math.max(1000, minRxMs);
+}
+
+/** Lists how long each tracker of a member can take to change state. Its scripts cannot be slower than those of the model. */
+function listTrackerDelaysMs(
+  { instance, config }: SharedVrrpInstance['members'][number],
+  vrrp: VrrpInstance,
+): readonly number[] {
+  const scripts = vrrp.track.filter((item) => 'script' in item);
+  const isAsExpected = ({ intervalMs, fall }: TrackerConfig) =>
+    scripts.length === 0 || scripts.some((script) => script.intervalMs === intervalMs && script.fall === fall);
+  const trackers = instance.tracked.flatMap((item) => config.trackers.get(getTrackerKey(item)) ?? []);
+  const sessions = config.bfdSessions.filter(({ name }) =>
+    instance.trackedBfd.some(({ tokens }) => tokens[0] === name),
+  );
+  return [
+    ...sessions.map(maxBfdDelayMs),
+    ...instance.tracked.filter(({ kind, weight }) => kind === 'interface' && weight).map(() => 0),
+    ...trackers.filter(({ kind }) => kind !== 'script').map(({ delayMs }) => delayMs),
+    ...trackers.filter((tracker) => tracker.kind === 'script' && isAsExpected(tracker)).map(maxScriptDelayMs),
+  ];
 }
 
 /** A derived backup takes over for every weight, so the lab cannot show that the real backup would not. */

@@ -3,7 +3,6 @@
 import type { Lab } from '../../core/model/lab.ts';
 import { getAdvertFamily } from '../../core/model/lookup.ts';
 import type { VrrpInstance, VrrpMember } from '../../core/model/vrrp.ts';
-import { stripDeviceAlias } from '../../programs/common/statements.ts';
 import type { DirectorConfig, TrackedItemConfig, VrrpInstanceConfig } from '../../programs/keepalived/config-model.ts';
 import { getTrackedWeight, getTrackerKey } from '../../programs/keepalived/read-vrrp.ts';
 import { getEffectivePriority } from '../resolve/vrrp.ts';
@@ -21,26 +20,11 @@ export function getVrrpElections(lab: Lab, configs: LintSubject['configs']): rea
   return lab.vrrp.map((vrrp) => {
     const candidates = vrrp.members.map((member) => {
       const config = configs.get(member.node);
-      const instance = config && findInstance(config, vrrp, member);
-      return instance ? readConfigCandidate(member.node, instance, config) : readLabCandidate(vrrp, member);
+      const instance = config?.instances.find(({ name }) => name === (member.instanceName ?? vrrp.name));
+      return config && instance ? readConfigCandidate(member.node, instance, config) : readLabCandidate(vrrp, member);
     });
     return { name: vrrp.name, vrrp, candidates: candidates.sort((a, b) => b.priority - a.priority) };
   });
-}
-
-function findInstance({ instances }: DirectorConfig, vrrp: VrrpInstance, { device }: VrrpMember) {
-  const sameName = instances.filter((i) => i.name === vrrp.name);
-  const onDevice = instances.filter((i) => stripDeviceAlias(i.device ?? '') === device);
-  // An IPv4 and an IPv6 instance may have the same id.
-  const isSameRouter = (i: VrrpInstanceConfig) =>
-    i.id === vrrp.id && (i.vips[0]?.address.family ?? 4) === getAdvertFamily(vrrp);
-  const sharesAddress = (i: VrrpInstanceConfig) => i.vips.some((v) => v.address.text === vrrp.addresses[0]?.address);
-  return (
-    sameName.find(sharesAddress) ??
-    [...sameName, ...onDevice].find(isSameRouter) ??
-    sameName[0] ??
-    instances.find(sharesAddress)
-  );
 }
 
 export function readLabCandidate(vrrp: VrrpInstance, { node, priority }: VrrpMember): ElectionCandidate {

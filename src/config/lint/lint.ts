@@ -4,12 +4,15 @@ import { LINT_RULE_IDS, type LintRuleId } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
 import { getDirectors, getNode, getRealServerName, hasAddress } from '../../core/model/lookup.ts';
+import type { LabNode, UserFile } from '../../core/model/node.ts';
+import { KEEPALIVED, listStepFaults } from '../../core/model/step.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { isFile } from '../../core/util/safe-read.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
-import { createLineDiagnostic, toDisplayPath } from '../../programs/common/notes.ts';
+import { isDerivedConfig } from '../../programs/common/line-markers.ts';
+import { createLineDiagnostic, ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
 import { findLastStatement, flattenTree } from '../../programs/common/statements.ts';
-import { matchesLabService, readCustomConfigs } from '../../programs/keepalived/custom-configs.ts';
+import { matchesLabService, readNodeConfig } from '../../programs/keepalived/custom-configs.ts';
 import { getValueAt } from '../load.ts';
 import type { LabFile } from '../read.ts';
 import type { YamlPath } from '../source.ts';
@@ -65,9 +68,7 @@ export function lintLab({
   source,
   folder = dirname(lab.origin?.file ?? ''),
 }: Pick<LabFile, 'lab'> & Partial<LabFile>): readonly LintWarning[] {
-  const { directors: configs, files, rejectedKeywords } = readCustomConfigs(lab, folder);
-  const virtualServers = [...configs.values()].flatMap(({ services }) => services);
-  const subject = { lab, configs, virtualServers, elections: getVrrpElections(lab, configs), rejectedKeywords };
+  const { subject, files } = buildSubject(lab, folder);
   const redactor = collectLabSecrets(lab);
   const describe = ([own, message]: LocatedMessage): readonly [Diagnostic, readonly string[]] => {
     const isDerived = 'path' in own && getValueAt(source?.value, own.path.slice(0, 2)) === undefined;
@@ -93,6 +94,38 @@ export function lintLab({
     // Members of a virtual_server_group share source lines, so remove duplicates.
     return uniqueBy(warnings, (w) => `${w.file}:${w.location?.line}:${w.location?.column} ${w.message}`);
   });
+}
+
+/**
+ * Parses the keepalived.conf files in the model, which is all that a running lab has, and those that `reload` faults install.
+ * @returns The input of the rules, and the user's files among those that were read.
+ */
+function buildSubject(lab: Lab, folder: string) {
+  const notes = new ImportNotes();
+  const parse = (node: LabNode, keepalived: UserFile) => readNodeConfig({ ...node, keepalived }, folder, [], notes);
+  const parsed = lab.nodes.flatMap((node) =>
+    node.keepalived ? { ...parse(node, node.keepalived), name: node.name } : [],
+  );
+  const reloaded = lab.scenario
+    .flatMap(listStepFaults)
+    .flatMap(({ node, program, configFile }) =>
+      configFile && program === KEEPALIVED ? parse(getNode(lab, node), configFile) : [],
+    );
+  const configs = new Map(parsed.map(({ name, config }) => [name, config]));
+  const virtualServers = parsed.flatMap(({ config }) => config.services);
+  const { rejectedKeywords } = notes;
+  const subject: LintSubject = {
+    lab,
+    configs,
+    virtualServers,
+    elections: getVrrpElections(lab, configs),
+    rejectedKeywords,
+  };
+  // The locations in a derived file refer to its original.
+  const files = [...parsed, ...reloaded]
+    .flatMap(({ conf }) => conf.files)
+    .filter(({ bytes }) => !isDerivedConfig(bytes.toString()));
+  return { subject, files };
 }
 
 type LocatedMessage = readonly [LintLocation, string];

@@ -4,6 +4,7 @@ import { withDerivedServices } from '../../core/model/derived-services.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { formatSubnet } from '../../core/net/cidr.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import { formatTableEntryKey, getTableEntryKey, parseTableEntryKey } from '../../programs/drivers/table-entry.ts';
@@ -19,12 +20,15 @@ import { resolveRouting } from './routing.ts';
 import { applySharedHealthPort, resolveService } from './service.ts';
 import { resolveSnat } from './snat.ts';
 import { resolveSteps } from './step.ts';
-import { addCustomSettings, addSyncGroupContenders, resolveVrrp } from './vrrp.ts';
+import { addSyncGroupEffects, resolveVrrp } from './vrrp.ts';
 
-/** Builds the model around the nodes of a resolver. */
-export function resolveModel(resolver: Resolver): Result<Lab, readonly Diagnostic[]> {
+/** Builds the model around the nodes of a resolver. `completeInstance` adds what a lab file cannot say. */
+export function resolveModel(
+  resolver: Resolver,
+  completeInstance = (instance: VrrpInstance) => instance,
+): Result<Lab, readonly Diagnostic[]> {
   const { raw, errors, options } = resolver;
-  resolveSections(resolver);
+  resolveSections(resolver, completeInstance);
   const { nodes, services, blackBoxServices, snat, vrrp, ospf, bgp, staticDomains } = resolver.lab;
   const untested = resolveUntested(resolver.at('untested'));
   const builds = resolveBuilds(resolver);
@@ -90,13 +94,13 @@ function resolveEntries<Raw, T>(
 }
 
 /** Resolves the services, VRRP instances, SNAT rules and routing domains. Each may refer to those before it. */
-function resolveSections(resolver: Resolver): void {
+function resolveSections(resolver: Resolver, completeInstance: (instance: VrrpInstance) => VrrpInstance): void {
   const { raw, lab } = resolver;
   lab.services = resolveEntries(resolver.at('services'), raw.services, resolveService);
   for (const node of lab.nodes) validateNodePorts(resolver, node, lab.services);
   lab.blackBoxServices = resolveEntries(resolver.at('services'), raw.blackBoxServices, resolveBlackBoxService);
   const instances = resolveEntries(resolver.at('vrrp'), raw.vrrp, resolveVrrp);
-  lab.vrrp = addCustomSettings(addSyncGroupContenders(instances), lab.nodes);
+  lab.vrrp = addSyncGroupEffects(instances.map(completeInstance));
   lab.snat = resolveEntries(resolver.at('snat'), raw.snat, resolveSnat);
   resolveRouting(resolver);
   crossCheck(resolver);

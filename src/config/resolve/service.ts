@@ -367,7 +367,7 @@ function findInlineTimeout(health: RawHealth): { readonly key: string; readonly 
   return key && value ? { key, timeoutMs: typeof value === 'object' ? value.timeout : value } : undefined;
 }
 
-function resolveHealthCheck(raw: RawHealth): HealthCheck {
+export function resolveHealthCheck(raw: RawHealth): HealthCheck {
   return {
     probe: resolveProbe(raw),
     timeoutMs: findInlineTimeout(raw)?.timeoutMs ?? raw.timeout ?? 3000,

@@ -1,7 +1,5 @@
 import {
-  findEgressLink,
   getAddressFamily,
-  getLinkSegment,
   getLinks,
   getNode,
   getPreferredMasters,
@@ -11,7 +9,13 @@ import {
 } from '../../core/model/lookup.ts';
 import type { HostAddress, LabNode } from '../../core/model/node.ts';
 import type { Service } from '../../core/model/service.ts';
-import { VRRP_OWNER_PRIORITY, type VrrpInstance, type VrrpMember, type VrrpTrack } from '../../core/model/vrrp.ts';
+import {
+  getSyncGroup,
+  VRRP_OWNER_PRIORITY,
+  type VrrpInstance,
+  type VrrpMember,
+  type VrrpTrack,
+} from '../../core/model/vrrp.ts';
 import {
   getHostPrefix,
   isInNetwork,
@@ -22,9 +26,6 @@ import {
   subnetContains,
 } from '../../core/net/cidr.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
-import type { TrackerConfig, VrrpInstanceConfig } from '../../programs/keepalived/config-model.ts';
-import { readCustomConfigs } from '../../programs/keepalived/custom-configs.ts';
-import { getTrackerKey } from '../../programs/keepalived/read-vrrp.ts';
 import type { RawEntry } from '../schema/lab.ts';
 import { listEarlierEntries, type Resolver, requireAddress } from './resolver.ts';
 
@@ -201,17 +202,30 @@ function validateAddressOwner(scope: Resolver, raw: RawVrrp, members: readonly V
       scope.rejectKey(['track', i, 'weight'], `${cause}, which weights do not affect; ${hint}, or remove the weight`);
 }
 
-/** Records, for each instance, the other members that are the preferred master elsewhere in its sync group. */
-export function addSyncGroupContenders(instances: readonly VrrpInstance[]): readonly VrrpInstance[] {
+/** Gives each instance the slowest tracker of its sync group, and the members that are the preferred master elsewhere in it. */
+export function addSyncGroupEffects(instances: readonly VrrpInstance[]): readonly VrrpInstance[] {
   return instances.map((instance) => {
-    const group = instances.filter((v) => v.sync !== undefined && v.sync === instance.sync);
+    const group = getSyncGroup(instances, instance);
     const groupMasters = group.flatMap((v) => getPreferredMasters(v).map((m) => m.node));
     const names = getPreferredMasters(instance).map((m) => m.node);
     const contenders = instance.members
       .map((m) => m.node)
       .filter((name) => groupMasters.includes(name) && !names.includes(name));
-    return contenders.length > 0 ? { ...instance, contenders } : instance;
+    const delaysMs = group.flatMap(listTrackerDelaysMs);
+    return {
+      ...instance,
+      ...(contenders.length > 0 && { contenders }),
+      ...(delaysMs.length > 0 && { trackerDelayMs: Math.max(...delaysMs) }),
+    };
   });
+}
+
+function listTrackerDelaysMs({ track, trackerDelayMs }: VrrpInstance): readonly number[] {
+  const delaysMs = trackerDelayMs === undefined ? [] : [trackerDelayMs];
+  for (const item of track)
+    if ('script' in item) delaysMs.push(maxScriptDelayMs(item));
+    else if (item.weight !== 0) delaysMs.push(0);
+  return delaysMs;
 }
 
 function findMemberLink(scope: Resolver, { node, device }: VrrpMember): Link | undefined {
@@ -332,85 +346,14 @@ function resolveTracks(parent: Resolver, { track = [] }: RawVrrp, members: reado
   });
 }
 
-type TrackerTimers = Pick<TrackerConfig, 'intervalMs' | 'rise' | 'fall'> & Partial<Pick<TrackerConfig, 'timeoutMs'>>;
-
-/**
- * A BFD session comes up with three packets, and sends one a second until then (RFC 5880 §6.2, §6.8.3). It goes down after
- * three missed ones, which is the usual multiplier and that of the lab's peers.
- */
-function maxBfdDelayMs({ minRxMs }: { readonly minRxMs: number }): number {
-  return 3 * Math.max(1000, minRxMs);
-}
+type ScriptTimers = Record<'intervalMs' | 'rise' | 'fall', number> & { readonly timeoutMs?: number | undefined };
 
 /**
  * The wait for the next run, then `rise` or `fall` runs that may each time out (vrrp_script in keepalived.conf(5)).
  * keepalived skips a run that is due before or at the timeout (findings/keepalived-timeout-skips-next-run.sh).
  */
-function maxScriptDelayMs({ intervalMs, timeoutMs = intervalMs, rise, fall }: TrackerTimers): number {
+export function maxScriptDelayMs({ intervalMs, timeoutMs = intervalMs, rise, fall }: ScriptTimers): number {
   const periodMs = (Math.floor(timeoutMs / intervalMs) + 1) * intervalMs;
   const runMs = Math.max(intervalMs, timeoutMs);
   return intervalMs + Math.max(rise * runMs, (fall - 1) * periodMs + runMs);
-}
-
-/**
- * Adds what only custom keepalived.conf files say about instances: their names, peers and trackers. If the lab file
- * declares scripts, such a file cannot make them slower.
- */
-export function addCustomSettings(
-  instances: readonly VrrpInstance[],
-  nodes: readonly LabNode[],
-): readonly VrrpInstance[] {
-  const { directors } = readCustomConfigs({ nodes: instances.length > 0 ? nodes : [], scenario: [] }, '');
-  const findCustom = ({ id, addresses }: VrrpInstance, node: string) => {
-    const all = directors.get(node)?.instances ?? [];
-    const hasAddress = ({ vips }: VrrpInstanceConfig) =>
-      vips.some((v) => addresses.some((a) => a.address === v.address.text));
-    return all.find(hasAddress) ?? all.find((instance) => instance.id === id);
-  };
-  const listDelaysMs = (vrrp: VrrpInstance) => {
-    const scripts = vrrp.track.filter((t) => 'script' in t);
-    const isAsDeclared = ({ intervalMs, fall }: TrackerConfig) =>
-      scripts.length === 0 || scripts.some((s) => s.intervalMs === intervalMs && s.fall === fall);
-    const custom = vrrp.members.flatMap(({ node }) =>
-      (findCustom(vrrp, node)?.tracked ?? []).flatMap(
-        (item) => directors.get(node)?.trackers.get(getTrackerKey(item)) ?? [],
-      ),
-    );
-    const configs = vrrp.members.flatMap(({ node }) => findCustom(vrrp, node) ?? []);
-    const trackedBfd = configs.flatMap((config) => config.trackedBfd.map(({ tokens }) => tokens[0]));
-    const sessions = vrrp.members.flatMap(({ node }) => directors.get(node)?.bfdSessions ?? []);
-    return [
-      ...sessions.filter(({ name }) => trackedBfd.includes(name)).map(maxBfdDelayMs),
-      ...configs.flatMap(({ tracked }) => (tracked.some((t) => t.kind === 'interface' && t.weight) ? 0 : [])),
-      ...scripts.map(maxScriptDelayMs),
-      ...vrrp.track.flatMap((t) => ('segment' in t && t.weight !== 0 ? 0 : [])),
-      ...custom.filter((t) => t.kind !== 'script').map((t) => t.delayMs),
-      ...custom.filter((t) => t.kind === 'script' && isAsDeclared(t)).map(maxScriptDelayMs),
-    ];
-  };
-  // Unicast adverts follow the route to the peer, unless the instance names an interface
-  // (findings/keepalived-unicast-ignores-route.sh).
-  const listAdvertSegments = (vrrp: VrrpInstance, node: LabNode) => {
-    const custom = findCustom(vrrp, node.name);
-    if (!custom || custom.keywordLocations.has('interface')) return [vrrp.segment];
-    const peers = custom.peers.filter(({ address }) => !isLinkLocal(address));
-    const links = peers.flatMap(({ address }) => findEgressLink(node, address.text) ?? []);
-    const device = vrrp.members.find((m) => m.node === node.name)?.device;
-    return links[0] ? links.map((l) => (l.name !== device && getLinkSegment(node, l)) || vrrp.segment) : [vrrp.segment];
-  };
-  return instances.map((vrrp) => {
-    const segments = vrrp.members.flatMap(({ node }) => listAdvertSegments(vrrp, getNode({ nodes }, node)));
-    const group = instances.filter((v) => v === vrrp || (v.sync !== undefined && v.sync === vrrp.sync));
-    const delaysMs = group.flatMap(listDelaysMs);
-    const members = vrrp.members.map((member) => {
-      const instanceName = findCustom(vrrp, member.node)?.name ?? vrrp.name;
-      return instanceName === vrrp.name ? member : { ...member, instanceName };
-    });
-    return {
-      ...vrrp,
-      members,
-      ...(segments.some((s) => s !== vrrp.segment) && { advertSegments: [...new Set(segments)] }),
-      ...(delaysMs.length > 0 && { trackerDelayMs: Math.max(...delaysMs) }),
-    };
-  });
 }

@@ -232,6 +232,8 @@ export interface RealServer {
   readonly mode?: Mode;
   /** The port in the IPVS table, if it differs from `port`. 0 leaves the destination port unchanged. */
   readonly tablePort?: number;
+  /** Its own health checks, if the service's probe is `custom`. Lacks those that a capture cannot show. */
+  readonly healthChecks?: readonly HealthCheck[];
 }
 
 /** After a real server reaches `upper` connections, it gets no new ones until it drops below `lower`. */

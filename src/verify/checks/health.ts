@@ -29,6 +29,7 @@ import { formatEndpoint } from '../../core/net/cidr.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import type { Packet, TcpPacket } from '../../core/net/packet.ts';
 import { formatList, pluralize } from '../../core/text/format.ts';
+import { groupBy } from '../../core/util/lists.ts';
 import type { Action } from '../actions/action.ts';
 import { createInjectAction } from '../actions/faults.ts';
 import { createRestartWaitAction } from '../actions/prepare-fault.ts';
@@ -161,6 +162,25 @@ export function parseDnsQuestion(p: Packet): string | undefined {
   return `${labels.join('.').toLowerCase() || '.'} ${type}`;
 }
 
+/** A health check that a capture shows, with the real servers that get it. */
+interface VisibleHealthCheck {
+  readonly health: HealthCheck;
+  readonly signature: HealthCheckSignature;
+  readonly realServers: readonly RealServer[];
+}
+
+function listVisibleHealthChecks(service: VirtualService): readonly VisibleHealthCheck[] {
+  const common = service.health ? [service.health] : [];
+  const uses = service.realServers.flatMap((server) =>
+    (server.healthChecks ?? common).map((health) => ({ server, health })),
+  );
+  return [...groupBy(uses, ({ health }) => JSON.stringify([health.probe, health.port])).values()].flatMap((alike) => {
+    const [{ health }] = alike;
+    const signature = getHealthCheckSignature(health);
+    return signature ? { health, signature, realServers: alike.map(({ server }) => server) } : [];
+  });
+}
+
 /**
  * Checks that each director sends the configured health check to each real server from its own address, and gets a
  * response. The table alone would not show this, since a silent server is removed only after all retries. If backups
@@ -168,15 +188,16 @@ export function parseDnsQuestion(p: Packet): string | undefined {
  */
 export function buildHealthTrafficChecks(lab: Lab, service: VirtualService): readonly Check[] {
   const { health } = service;
-  const signature = health && getHealthCheckSignature(health);
-  if (!health || !signature) return [];
+  const visible = listVisibleHealthChecks(service);
   // A director's health check of itself never appears in the capture.
   const pairs = getDirectors(lab).flatMap((director) =>
-    service.realServers
-      .filter((realServer) => realServer.node !== director.name)
-      .map((realServer) => ({ director, realServer })),
+    visible.flatMap(({ signature, realServers }) =>
+      realServers
+        .filter(({ node }) => node !== director.name)
+        .map((realServer) => ({ director, realServer, signature })),
+    ),
   );
-  if (pairs.length === 0) return [];
+  if (!health || pairs.length === 0) return [];
   const vrrp = service.suspends && findVrrpInstanceByAddress(lab, service.vip);
   const names = getDirectors(lab).map((d) => d.name);
   const checkerNames = vrrp ? `the master of ${vrrp.name} (and no other director)` : formatList(names);
@@ -184,7 +205,7 @@ export function buildHealthTrafficChecks(lab: Lab, service: VirtualService): rea
     const packets = recording.packets();
     const checkers = getHealthCheckingDirectors(recording, service);
     const lastIntervalStartUs = recording.nowUs - health.intervalMs * 1000;
-    const results = pairs.map(({ director, realServer }) => {
+    const results = pairs.map(({ director, realServer, signature }) => {
       const link = getEgressLinkOrFirst(director, realServer.address);
       const addresses = [
         ...link.addresses.map((a) => a.address),
@@ -211,7 +232,7 @@ export function buildHealthTrafficChecks(lab: Lab, service: VirtualService): rea
       return { requests, problem: isSilent && `${realServer.node} did not respond to ${director.name}` };
     });
     const problems = checkers.length > 0 ? results.flatMap((r) => r.problem || []) : ['no director is master'];
-    const observed = describeDirectorRequests(lab, service, health, signature, packets);
+    const observed = visible.flatMap((check) => describeDirectorRequests(lab, service, check, packets));
     return {
       // It takes a whole interval to show that the backups are silent.
       verdict: passIf(problems.length === 0 && (!vrrp || recording.captureStartUs <= lastIntervalStartUs)),
@@ -219,7 +240,9 @@ export function buildHealthTrafficChecks(lab: Lab, service: VirtualService): rea
       evidence: describeFrames(results.flatMap((r) => r.requests)),
     };
   };
-  const expected = `health checks on ${checkerNames} ${signature.describe(service.realServers)} using the director's own address rather than a LIP${signature.responseOptional ? '' : ', and get responses'}`;
+  const actions = visible.map(({ signature, realServers }) => signature.describe(realServers)).join(', and ');
+  const needsResponses = visible.some(({ signature }) => !signature.responseOptional);
+  const expected = `health checks on ${checkerNames} ${actions} using the director's own address rather than a LIP${needsResponses ? ', and get responses' : ''}`;
   const waitMs = maxHealthSettleMs(health) + SCHEDULING_MARGIN_MS;
   return [{ id: 'health.check', subject: service.name, expected, waitMs, evaluate }];
 }
@@ -239,15 +262,14 @@ function isResponseTo(reply: Packet, request: Packet): boolean {
 function describeDirectorRequests(
   lab: Lab,
   service: VirtualService,
-  health: HealthCheck,
-  { matchers, describePacket }: HealthCheckSignature,
+  { health, signature: { matchers, describePacket }, realServers }: VisibleHealthCheck,
   packets: readonly Packet[],
 ): readonly string[] {
   const directorAddresses = new Set([...getDirectorAddresses(lab), ...lab.services.map((s) => s.vip)]);
   const macs = new Set(getDirectors(lab).flatMap((d) => getNodeMacs(d, lab)));
   const describe = (p: Packet, ignoredTargets: readonly string[]) => {
     if (!('dst' in p) || !directorAddresses.has(p.src) || !macs.has(p.srcMac)) return [];
-    const realServer = service.realServers.find((r) => r.address === p.dst);
+    const realServer = realServers.find((r) => r.address === p.dst);
     if (!realServer) return [];
     const from = `${describeMacOwner(lab, p.srcMac)} (${p.src}) to`;
     const isExpected = matchers.some((matches) => matches(p, realServer));

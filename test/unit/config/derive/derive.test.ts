@@ -9,6 +9,7 @@ import type { Lab } from '../../../../src/core/model/lab.ts';
 import { getNode } from '../../../../src/core/model/lookup.ts';
 import { kernels } from '../../../../src/nodes/kernels/index.ts';
 import { buildFindingCheck, buildKeepalivedChecks } from '../../../../src/verify/checks/configuration/configuration.ts';
+import { buildHealthTrafficChecks } from '../../../../src/verify/checks/health.ts';
 import { predictDamage } from '../../../../src/verify/prediction/damage.ts';
 import { importFixture, listImportedSteps, readNodeFile, tryImportFixture } from '../../../support/import-fixtures.ts';
 import {
@@ -97,7 +98,7 @@ describe('a value in the lab file', () => {
     expect(importFixture(FILES, append(declareService('mode: dr'))).lab.services).toMatchObject([{ name: 'web' }]));
 });
 
-describe('an entry that the resolver rejects', () => {
+describe('a service or an instance that the resolver rejects', () => {
   const listReasons = ({ findings = [] }: Lab) => findings.map(({ subject, actual }) => `${subject}: ${actual}`);
   const renderBack = (priority: number) =>
     renderInstance(priority, 'virtual_router_id 41', 'BACK', '10.40.0.101/24') + renderVirtualServer('', '10.40.0.101');
@@ -105,7 +106,7 @@ describe('an entry that the resolver rejects', () => {
   it.each(['advert_int 300', 'version 3\nadvert_int 50'])('takes the services on its VIP with it: %j', (lines) => {
     const { lab } = importFixture(renderPair((p) => renderInstance(p, lines) + SERVICE + renderBack(p)));
     expect(listReasons(lab)).toEqual([
-      expect.stringMatching(/^tcp 10.40.0.100:80: .*no director announces VIP/),
+      expect.stringMatching(/^tcp 10.40.0.100:80: .*belongs to instance "FRONT"/),
       expect.stringMatching(/^instance FRONT: /),
     ]);
     expect(lab.services).toMatchObject([{ vip: '10.40.0.101' }]);
@@ -556,4 +557,18 @@ it('is inconclusive about an instance whose only peer is a machine without files
   expect(lab.findings).toMatchObject([
     { subject: 'instance OTHER', verdict: 'inconclusive', actual: expect.stringContaining('its peer 10.40.0.9') },
   ]);
+});
+
+it('checks the health check of each real server if they differ', () => {
+  const conf = renderVirtualServer('').replace(/TCP_CHECK \{/, 'HTTP_GET {\nurl {\npath /ready\n}');
+  const { lab } = importFixture({ 'k.conf': conf });
+  const [check] = lab.services.flatMap((service) => buildHealthTrafficChecks(lab, service));
+  expect(check).toMatchObject({
+    id: 'health.check',
+    expected: expect.stringContaining('request /ready from 10.40.0.21:80, and connect to 10.40.0.22:80'),
+  });
+  expect(check?.evaluate(buildRecording(lab, {}))).toMatchObject({
+    verdict: 'failed',
+    actual: expect.stringMatching(/expected check to rs1; .* expected check to rs2$/),
+  });
 });

@@ -75,6 +75,13 @@ it('reads a keepalived.conf that `files` gives a director', () => {
   expect(load({ keepalived: FILES.keepalived }, {}, { lb1 }).services).toMatchObject([{ name: 'tcp80' }]);
 });
 
+it('is inconclusive if `unconfigured` leaves no step that needs a response', () => {
+  const run = { run: { on: 'client', command: 'true' } };
+  const test = (...scenario: object[]) =>
+    listFindings(load({ keepalived: FILES.keepalived }, { unconfigured: true, scenario }));
+  expect([test(run), test(run, { contract: 'tcp80' })]).toEqual([['inconclusive scenario'], []]);
+});
+
 describe('a whole declaration', () => {
   it('leaves the other services and instances of the files in the lab', () => {
     const lab = load({ keepalived: FILES.keepalived + renderService(81) }, { services: { web: WEB } });
