@@ -76,12 +76,13 @@ describe('the report of a rollout', () => {
 
   it('fails for a late transition, unless the old version is unstable without any change', () => {
     const lab = buildRollout();
-    const rollout = createRun(lab, [fail(lab, 0, 'cluster.stable')]);
-    const unstable = createRun(lab, [
-      fail(lab, 0, 'cluster.stable', { definition: { kind: 'contract', service: 'web' } }),
+    const flap = (...unstable: string[]) => createRun(lab, [fail(lab, 0, 'cluster.stable', { about: { unstable } })]);
+    const old = createRun(lab, [
+      fail(lab, 0, 'cluster.stable', { definition: { kind: 'contract', service: 'web' }, about: { unstable: ['web'] } }),
     ]);
-    expect(listRolloutStages(rollout, createRun(lab))).toMatchObject([{ kind: 'failed', names: ['rollout'] }]);
-    expect(listRolloutStages(rollout, unstable)).toEqual([]);
+    expect(listRolloutStages(flap('web'), createRun(lab))).toMatchObject([{ kind: 'failed', names: ['rollout'] }]);
+    expect(listRolloutStages(flap('web'), old)).toEqual([]);
+    expect(listRolloutStages(flap('web', 'VI'), old)).toMatchObject([{ kind: 'failed' }]);
   });
 
   it('does not let `--accept restart` cover a service that stays down', () => {
