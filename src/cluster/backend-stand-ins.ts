@@ -1,6 +1,6 @@
 // The stand-ins for the servers behind a proxy.
 
-import type { Page, StandIn } from '../core/model/node.ts';
+import type { Page, StandInPort } from '../core/model/node.ts';
 import type { BackendServer, CheckResponses, ObservedBackend } from '../core/model/proxy.ts';
 import { isSocket } from '../core/model/proxy.ts';
 import { groupBy } from '../core/util/lists.ts';
@@ -62,7 +62,7 @@ export function buildBackendStandIns(
   isTaken: (port: number, address?: string) => boolean,
 ): NodeExtension {
   const standIns = uses.flatMap((use) =>
-    listServerPorts(use).flatMap(({ port, ...speech }): StandIn | [] => {
+    listServerPorts(use).flatMap(({ port, ...speech }): StandInPort | [] => {
       const { server, address } = use;
       if (isSocket(server)) return { ...speech, socket: server.host, program: LOCAL_BACKEND };
       return isTaken(port, address) ? [] : { ...speech, port, ...(address && { address, program: LOCAL_BACKEND }) };

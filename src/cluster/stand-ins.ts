@@ -13,7 +13,7 @@ import {
 } from '../core/model/lookup.ts';
 import type { Interface, LabNode, Page, UserProgram } from '../core/model/node.ts';
 import { findAddressOwners } from '../core/model/routing.ts';
-import type { Supply } from '../core/model/user-files.ts';
+import type { StandIn } from '../core/model/user-files.ts';
 import { getHostPrefix } from '../core/net/cidr.ts';
 import { uniqueBy } from '../core/util/lists.ts';
 import { createFile } from '../nodes/base/node-config.ts';
@@ -83,7 +83,7 @@ const SCRIPTS_BY_PROGRAM: ReadonlyMap<string, string> = new Map([
   ...['mail', 'mailx', 'sendmail'].map((name) => [name, LOGGING_SCRIPT] as const),
 ]);
 
-export function canSupplyProgram(name: string): boolean {
+export function hasProgramStandIn(name: string): boolean {
   return PACKAGES_BY_PROGRAM.has(name) || SCRIPTS_BY_PROGRAM.has(name);
 }
 
@@ -119,22 +119,22 @@ export function extendNodes(lab: Lab, getExtension: (node: LabNode) => NodeExten
 }
 
 /** Returns a lab that has these stand-ins. */
-export function withSupplies(lab: Lab, supplies: readonly Supply[]): Lab {
+export function withStandIns(lab: Lab, standIns: readonly StandIn[]): Lab {
   // A port may be on a new host.
-  const order = (supply: Supply) => supply.kind === 'host';
-  return supplies.toSorted((a, b) => Number(order(b)) - Number(order(a))).reduce(withSupply, lab);
+  const order = (standIn: StandIn) => standIn.kind === 'host';
+  return standIns.toSorted((a, b) => Number(order(b)) - Number(order(a))).reduce(withStandIn, lab);
 }
 
-function withSupply(lab: Lab, supply: Supply): Lab {
+function withStandIn(lab: Lab, standIn: StandIn): Lab {
   const onDirectors = (build: (node: LabNode) => NodeExtension | false) =>
     extendNodes(lab, (node) => node.kind === 'director' && build(node));
-  switch (supply.kind) {
+  switch (standIn.kind) {
     case 'process':
       return onDirectors(
-        (node) => !listNodePrograms(lab, node).includes(supply.name) && { programs: [buildIdleProgram(supply)] },
+        (node) => !listNodePrograms(lab, node).includes(standIn.name) && { programs: [buildIdleProgram(standIn)] },
       );
     case 'port': {
-      const { port, address } = supply;
+      const { port, address } = standIn;
       const isTarget = (node: LabNode) => (address ? hasAddress(node, address) : node.kind === 'director');
       return extendNodes(lab, (node) => {
         if (!isTarget(node) || findListeningProgram(lab, node, port)) return undefined;
@@ -143,47 +143,47 @@ function withSupply(lab: Lab, supply: Supply): Lab {
       });
     }
     case 'host':
-      return withHost(lab, supply.address);
+      return withHost(lab, standIn.address);
     case 'text':
-      return extendNodes(lab, () => ({ pageTexts: [supply.text] }));
+      return extendNodes(lab, () => ({ pageTexts: [standIn.text] }));
     case 'file': {
-      const { path, text, linkTo } = supply;
+      const { path, text, linkTo } = standIn;
       if (!linkTo) return onDirectors(() => ({ files: { [path]: createFile(text) } }));
       // /var/run is a link to /run.
       const link = `[ "$(realpath -m ${path})" = ${linkTo} ] || ln -sf ${linkTo} ${path}`;
       return onDirectors(() => ({ preparation: [`mkdir -p ${posix.dirname(path)}; ${link}`] }));
     }
     case 'certificate': {
-      const copy = `cat ${AUTHORITY.certificate} ${AUTHORITY.key} > ${supply.path}`;
-      return onDirectors(() => ({ preparation: [`mkdir -p ${posix.dirname(supply.path)}; ${copy}`] }));
+      const copy = `cat ${AUTHORITY.certificate} ${AUTHORITY.key} > ${standIn.path}`;
+      return onDirectors(() => ({ preparation: [`mkdir -p ${posix.dirname(standIn.path)}; ${copy}`] }));
     }
     case 'folder':
-      return onDirectors(() => ({ preparation: [`mkdir -p ${supply.path}`] }));
+      return onDirectors(() => ({ preparation: [`mkdir -p ${standIn.path}`] }));
     case 'program':
-      return onDirectors(() => buildProgram(supply.path));
+      return onDirectors(() => buildProgram(standIn.path));
   }
 }
 
 /** Describes a stand-in for the caveats of a verdict. */
-export function describeSupply(supply: Supply): string {
-  switch (supply.kind) {
+export function describeStandIn(standIn: StandIn): string {
+  switch (standIn.kind) {
     case 'process':
-      return `${supply.name}, by an idle process of that name`;
+      return `${standIn.name}, by an idle process of that name`;
     case 'port':
-      return `the program on port ${supply.port}${supply.address ? ` of ${supply.address}` : ''}, by a web server`;
+      return `the program on port ${standIn.port}${standIn.address ? ` of ${standIn.address}` : ''}, by a web server`;
     case 'host':
-      return `the host ${supply.address}, by a node next to the directors`;
+      return `the host ${standIn.address}, by a node next to the directors`;
     case 'text':
-      return `the page with "${supply.text}", by the lab's page with that text`;
+      return `the page with "${standIn.text}", by the lab's page with that text`;
     case 'file':
-      if (supply.linkTo) return `${supply.path}, by a link to ${supply.linkTo}`;
-      return `${supply.path}, by a file with "${supply.text.trim()}"`;
+      if (standIn.linkTo) return `${standIn.path}, by a link to ${standIn.linkTo}`;
+      return `${standIn.path}, by a file with "${standIn.text.trim()}"`;
     case 'certificate':
-      return `${supply.path}, by a test certificate and its key`;
+      return `${standIn.path}, by a test certificate and its key`;
     case 'folder':
-      return `${supply.path}, by an empty folder`;
+      return `${standIn.path}, by an empty folder`;
     case 'program':
-      return `${supply.path}, by ${SCRIPTS_BY_PROGRAM.has(posix.basename(supply.path)) ? 'a script' : "the lab's program of that name"}`;
+      return `${standIn.path}, by ${SCRIPTS_BY_PROGRAM.has(posix.basename(standIn.path)) ? 'a script' : "the lab's program of that name"}`;
   }
 }
 
@@ -214,8 +214,8 @@ function buildProgram(path: string): NodeExtension {
 }
 
 /** A daemon runs as the user of its name, if there is one. A `script_user` of that name may then signal it. */
-export function buildIdleProgram(supply: Omit<Extract<Supply, { kind: 'process' }>, 'kind'>): UserProgram {
-  const { name, title = name, count = 1 } = supply;
+export function buildIdleProgram(standIn: Omit<Extract<StandIn, { kind: 'process' }>, 'kind'>): UserProgram {
+  const { name, title = name, count = 1 } = standIn;
   const path = `${FOLDER}/${name}`;
   const start = `setpriv --reuid=$(id -u ${name} 2> /dev/null || echo 0) bash -c 'exec -a "${title}" ${path} infinity'`;
   const pidFile = `/run/${name}.pid`;

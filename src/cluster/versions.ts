@@ -1,4 +1,4 @@
-// A rollout changes only the user's files. Whatever the lab supplies for either version is there from the start.
+// A rollout changes only the user's files. The stand-ins of either version are there from the start.
 
 import { mapVersions, type Versions } from '../core/model/change.ts';
 import type { Lab } from '../core/model/lab.ts';
@@ -13,7 +13,7 @@ import { STAND_IN_PATH } from '../nodes/base/node-config.ts';
 import { FRR } from '../programs/frr/domain.ts';
 import { FRR_RELOAD_PACKAGE } from '../programs/frr/frr-conf.ts';
 import { getKernelRequirements } from './provision/kernel-requirements.ts';
-import { describeSupply, getPageKey } from './stand-ins.ts';
+import { describeStandIn, getPageKey } from './stand-ins.ts';
 
 /** Returns why one lab cannot run both versions, if it cannot. */
 export function explainDifferentMachines(labs: Versions<Lab>): string | undefined {
@@ -37,7 +37,7 @@ export function explainDifferentMachines(labs: Versions<Lab>): string | undefine
 }
 
 /** Returns both versions with the nodes, servers and stand-ins of both. */
-export function withSharedSupplies(labs: Versions<Lab>): Versions<Lab> {
+export function withSharedStandIns(labs: Versions<Lab>): Versions<Lab> {
   const both = [labs.old, labs.new];
   const getName = ({ name }: { readonly name: string }) => name;
   const nodes = [
@@ -119,9 +119,9 @@ function mergePages([first, second]: readonly [Page, ...Page[]]): Page {
   return { ...first, content: [first.content, second.content].filter(Boolean).join('\n') };
 }
 
-/** Lists what the lab has supplied for the new version only. Nothing shows that the real machines have it. */
-export function listNewSupplies(labs: Versions<Lab>): readonly string[] {
-  const supplies = mapVersions((version) => {
+/** Lists the stand-ins of the new version only. Nothing shows that the real machines have what they stand for. */
+export function listNewStandIns(labs: Versions<Lab>): readonly string[] {
+  const standIns = mapVersions((version) => {
     const { nodes, services, sourceMap, scriptObservation, proxyObservations = [] } = labs[version];
     const getHost = (node: LabNode) => node.hostnames?.[0] ?? getNodeAddresses(node)[0] ?? node.name;
     const servers = [
@@ -137,11 +137,11 @@ export function listNewSupplies(labs: Versions<Lab>): readonly string[] {
       ...nodes.flatMap(({ pages = [] }) => pages.map(({ path, status }) => `the page ${path} with status ${status}`)),
       ...nodes.flatMap(({ files }) => Object.keys(files).filter((path) => files[path]?.path === STAND_IN_PATH)),
       ...proxyObservations.flatMap(({ files, names }) => [...Object.keys(files), ...names]),
-      ...(scriptObservation?.supplies ?? []).map((supply) => describeSupply(supply).replace(/, by .*/, '')),
+      ...(scriptObservation?.standIns ?? []).map((standIn) => describeStandIn(standIn).replace(/, by .*/, '')),
     ];
     return sourceMap ? all : [];
   });
-  return [...new Set(supplies.new)].filter((supply) => !supplies.old.includes(supply));
+  return [...new Set(standIns.new)].filter((standIn) => !standIns.old.includes(standIn));
 }
 
 /** Orders directors so that restarting them one at a time moves a VIP as little as possible. */

@@ -108,7 +108,7 @@ export interface CheckResult {
   /** The check is inconclusive because a node stalled or the machine was too busy. A re-run may reach a verdict. */
   readonly stalled?: true;
   /** The check is inconclusive because its failure may be due to this guess or stand-in. */
-  readonly doubt?: string;
+  readonly confounder?: string;
 }
 
 /** A frame in a report's captures. */

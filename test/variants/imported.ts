@@ -242,7 +242,7 @@ const WORKING: readonly Case[] = [
         renderInstance(100, UNICAST) +
         renderVirtualServer('sorry_server 10.40.0.9 80'),
     },
-    /Assumed in[\s\S]*lb2 is a backup[\s\S]*Simulated by[\s\S]*the mail server mail\.example\.org[\s\S]*Not tested in/,
+    /Assumed in[\s\S]*lb2 is a backup[\s\S]*Replaced by stand-ins[\s\S]*the mail server mail\.example\.org[\s\S]*Not tested in/,
   ],
   ['twos', { 'a.conf': renderVirtualServer('lb_algo twos') }, /pass scheduler\.twos/],
 ];

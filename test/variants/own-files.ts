@@ -80,7 +80,7 @@ const SCRIPT_CASES: readonly Case[] = [
     },
     steps: 'rs1 is killed',
     code: 3,
-    stdout: "due to lvslab's replacement for /opt/gone.sh",
+    stdout: 'due to the stand-in for /opt/gone.sh',
   },
   {
     title: 'a VIP on lo follows the VRRP address to which it is routed',

@@ -339,7 +339,7 @@ scenario:
     files: haproxy(listen('option httpchk\n  http-check expect string-lf %[srv_id]-ok')),
     steps: 'is reloaded',
     code: 3,
-    output: /replacement for s21 does not pass its health check/,
+    output: /stand-in for s21 does not pass its health check/,
   },
   {
     title: 'stand-ins pass the SMTP check',

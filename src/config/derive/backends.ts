@@ -77,18 +77,18 @@ export function planBackends(context: DeriveContext): (node: LabNode) => NodeExt
   };
 }
 
-/** Finds the ports to which only a backup connects. The lab does not supply them, unless the lab file does. */
-export function findUnsuppliedServers(context: DeriveContext): readonly FileFinding[] {
+/** Finds the ports to which only a backup connects. They get no stand-in, unless the lab file has one. */
+export function findMissingServers(context: DeriveContext): readonly FileFinding[] {
   return listAllServers(context).flatMap((use) => {
     const { proxy, first, server, node, originals } = use;
     const known = originals
       .flatMap((original) => [original.server, ...listServerPorts(original)])
       .map(({ port }) => port);
-    const isSupplied = (port: number) =>
+    const isServed = (port: number) =>
       known.includes(port) ||
       hasUserServer(node, { ...server, port }) ||
       node.serve.some((served) => served.port === port);
-    const ports = [server, ...listServerPorts(use)].map(({ port }) => port).filter((port) => !isSupplied(port));
+    const ports = [server, ...listServerPorts(use)].map(({ port }) => port).filter((port) => !isServed(port));
     return ports.map((port): FileFinding => {
       const endpoint = isSocket(server) ? server.host : formatEndpoint(server.host, port);
       const advice = `if that server exists, add \`serve: [${port}/${server.protocol}]\` to ${node.name} in the lab file`;

@@ -2,7 +2,7 @@
 
 import { basename, resolve } from 'node:path';
 import { listNodePrograms } from '../../cluster/faults/enumerate.ts';
-import { describeSupply, withSupplies } from '../../cluster/stand-ins.ts';
+import { describeStandIn, withStandIns } from '../../cluster/stand-ins.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, listServices } from '../../core/model/lookup.ts';
 import type { Step } from '../../core/model/step.ts';
@@ -17,11 +17,11 @@ import { withStickySteps } from './affinity.ts';
 import {
   findBypassedListeners,
   findCheckerMismatches,
+  findMissingServers,
   findTransportMismatches,
-  findUnsuppliedServers,
 } from './backends.ts';
 import type { Definition, DeriveContext, ScriptPlan } from './context.ts';
-import { findFirewallDoubts, findUnloadableRules } from './firewall.ts';
+import { findFirewallConfounders, findUnloadableRules } from './firewall.ts';
 import {
   findAbsentServers,
   findFailedUnits,
@@ -31,14 +31,14 @@ import {
 } from './machines.ts';
 import { withMailServers } from './mail.ts';
 import { listBfdDependencies, withBfdPeers } from './nodes.ts';
-import { findRateLimitDoubts, findVersionFallbacks, reviewBackends } from './proxies.ts';
-import { findReloadDoubts } from './reloads.ts';
+import { findRateLimitConfounders, findVersionFallbacks, reviewBackends } from './proxies.ts';
+import { findReloadConfounders } from './reloads.ts';
 import { reviewResponses } from './responses.ts';
-import { findVipDoubts, reviewRouting } from './routing.ts';
+import { findVipConfounders, reviewRouting } from './routing.ts';
 import { withDependencySteps, withDerivedScenario } from './scenario.ts';
-import { findStandInDoubts, getStandInPath } from './scripts.ts';
+import { findStandInConfounders, getStandInPath } from './scripts.ts';
 import { buildSourceMap } from './source-map.ts';
-import { findLinkDoubts, findLoneInstances, noteUndeclaredAddresses } from './vrrp.ts';
+import { findLinkConfounders, findLoneInstances, noteUndeclaredAddresses } from './vrrp.ts';
 
 /** Per kind. More would bury the verdict. */
 const MAX_CAVEATS = 30;
@@ -66,7 +66,7 @@ function findUnrequestedServices(lab: Lab, { file }: DeriveContext): readonly Fi
 
 export function completeLab(resolved: Lab, entries: readonly Definition[], context: DeriveContext): Lab {
   const { cluster, notes, accepted, source, plans } = context;
-  const collect = <K extends 'scripts' | 'supplies' | 'dependencies' | 'findings'>(key: K) =>
+  const collect = <K extends 'scripts' | 'standIns' | 'dependencies' | 'findings'>(key: K) =>
     [...plans.values()].flatMap((plan): readonly ScriptPlan[K][number][] => plan[key]);
   const local = planLocalServers(context);
   noteUndeclaredAddresses(resolved, context);
@@ -84,7 +84,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     ...findFailedUnits(context.machines),
     ...findAbsentServers(context),
     ...findRemovedServers(context),
-    ...findUnsuppliedServers(context),
+    ...findMissingServers(context),
     ...findTransportMismatches(context),
     ...findCheckerMismatches(context),
     ...reviewBackends(entries, context),
@@ -103,18 +103,18 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
   ];
   const timers = cluster.directors.flatMap(({ proxy }) => proxy?.timers ?? []);
   const getLongestMs = (key: keyof ProxyTimers) => Math.max(...timers.map((t) => t[key] ?? t.removalMs));
-  const supplies = collect('supplies').filter(
+  const standIns = collect('standIns').filter(
     (s) =>
       s.kind !== 'process' || getDirectors(resolved).some((node) => !listNodePrograms(resolved, node).includes(s.name)),
   );
-  for (const supply of supplies) notes.replace(undefined, describeSupply(supply));
+  for (const standIn of standIns) notes.replace(undefined, describeStandIn(standIn));
   const scripts = collect('scripts');
   const configured = {
     ...context,
     cluster: { ...cluster, directors: cluster.directors.filter(({ name }) => plans.has(name)) },
   };
   const described: Lab = {
-    ...withMailServers(withBfdPeers(withSupplies(resolved, supplies), configured), configured),
+    ...withMailServers(withBfdPeers(withStandIns(resolved, standIns), configured), configured),
     vrrp: resolved.vrrp.map((vrrp) =>
       local.delayMs > 0 ? { ...vrrp, trackerDelayMs: Math.max(vrrp.trackerDelayMs ?? 0, local.delayMs) } : vrrp,
     ),
@@ -149,14 +149,13 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
       nodes?.[0] && listServices(lab).some((s) => s.name === name) ? [[name, nodes]] : [],
     ),
   );
-  const standIns = new Map([...plans].map(([name, plan]) => [name, plan.standIns]));
+  const missingScripts = new Map([...plans].map(([name, plan]) => [name, plan.missingScripts]));
   const tested = context.file.scenario
     ? lab
-    : withDependencySteps(withStickySteps(withDerivedScenario({ ...context, lab, backends, standIns }), context), [
-        ...collect('dependencies'),
-        ...local.dependencies,
-        ...listBfdDependencies(lab, context),
-      ]);
+    : withDependencySteps(
+        withStickySteps(withDerivedScenario({ ...context, lab, backends, missingScripts }), context),
+        [...collect('dependencies'), ...local.dependencies, ...listBfdDependencies(lab, context)],
+      );
   const gaps = context.machines.length > 0 && !context.file.scenario ? listMachineGaps(tested, context.machines) : [];
   const sourceMap = buildSourceMap(tested, context);
   // The user has never seen a lab file that was imported on the fly.
@@ -179,18 +178,18 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
       ? `${subject}: the lab file lists it as untested`
       : [],
   );
-  const doubts = [
-    ...findFirewallDoubts(tested, context),
-    ...findLinkDoubts(tested, context),
-    ...findStandInDoubts(tested, context),
-    ...findVipDoubts(context),
-    ...findRateLimitDoubts(context),
-    ...findReloadDoubts(context),
+  const confounders = [
+    ...findFirewallConfounders(tested, context),
+    ...findLinkConfounders(tested, context),
+    ...findStandInConfounders(tested, context),
+    ...findVipConfounders(context),
+    ...findRateLimitConfounders(context),
+    ...findReloadConfounders(context),
   ];
   return {
     ...tested,
     sourceMap,
-    ...(doubts[0] && { doubts }),
+    ...(confounders[0] && { confounders }),
     caveats: {
       assumed: listCaveats('assumed', guesses),
       replaced: listCaveats('replaced'),
@@ -203,7 +202,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
 function planLocalServers({ cluster, notes, plans }: DeriveContext) {
   const servers = cluster.ownServers.map((local) => ({
     ...local,
-    isMissing: plans.get(local.director)?.standIns.includes(getStandInPath(local.program) ?? ''),
+    isMissing: plans.get(local.director)?.missingScripts.includes(getStandInPath(local.program) ?? ''),
   }));
   for (const { server, isMissing, program } of servers) {
     notes.replace(

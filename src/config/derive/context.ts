@@ -4,7 +4,7 @@ import type { Machine } from '../../core/model/machine.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { ProxyObservation, UnobservedProxy } from '../../core/model/proxy.ts';
 import type { Affinity } from '../../core/model/service.ts';
-import type { Dependency, FileFinding, Supply, UserScript } from '../../core/model/user-files.ts';
+import type { Dependency, FileFinding, StandIn, UserScript } from '../../core/model/user-files.ts';
 import type { ConfigFolder } from '../../programs/common/config-folder.ts';
 import type { ConfigLocation, ImportNotes } from '../../programs/common/notes.ts';
 import { stripDeviceAlias } from '../../programs/common/statements.ts';
@@ -60,12 +60,12 @@ export interface ScriptPlan {
   readonly extension: NodeExtension;
   /** The scripts whose dependencies are found by running them. */
   readonly scripts: readonly UserScript[];
-  readonly supplies: readonly Supply[];
+  readonly standIns: readonly StandIn[];
   /** Those that the configuration itself shows. */
   readonly dependencies: readonly Dependency[];
   readonly findings: readonly FileFinding[];
   /** The paths of the stand-ins. */
-  readonly standIns: readonly string[];
+  readonly missingScripts: readonly string[];
 }
 
 /** Firewall rules, and the user's file that has them. */

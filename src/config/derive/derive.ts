@@ -195,7 +195,7 @@ function deriveLab(original: DeclaredLab, errors: LabErrors, access: FileAccess,
         );
       // What blank directors use was not known when the other nodes started.
       if (isTyped && node.kind !== 'director') return node;
-      return withFirewall(withStandIns(node, served, probePorts, buildBackend, context), context);
+      return withFirewall(withServerStandIns(node, served, probePorts, buildBackend, context), context);
     };
     const resolver = resolveTopology(raw, labErrors, createReader(context, access), overrides, completeNode);
     return resolveModel(resolver, (instance) => withMemberSettings(instance, context));
@@ -234,7 +234,7 @@ function deriveLab(original: DeclaredLab, errors: LabErrors, access: FileAccess,
 }
 
 /** Adds what the directors' files need on a node. `services` are those that the lab tests. */
-function withStandIns(
+function withServerStandIns(
   node: LabNode,
   services: readonly VirtualServerConfig[],
   probePorts: number[],

@@ -4,7 +4,7 @@ import type { SourceDifference } from '../../core/model/coverage.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, getNode, getNodeAddresses, isDirector } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { FileFinding, Supply } from '../../core/model/user-files.ts';
+import type { FileFinding, StandIn } from '../../core/model/user-files.ts';
 import { substituteNames } from '../../core/text/output-diff.ts';
 import { groupBy } from '../../core/util/lists.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
@@ -81,17 +81,17 @@ export function compareDirectors(
 }
 
 /** Finds the local ports that a script needs and only some directors' proxies have. A stand-in there would hide a typo. */
-export function findMissingListeners(lab: Lab, supplies: readonly Supply[]): readonly FileFinding[] {
+export function findMissingListeners(lab: Lab, standIns: readonly StandIn[]): readonly FileFinding[] {
   const proxies = (lab.proxyObservations ?? []).filter(({ node }) => isDirector(lab, node));
-  return supplies.flatMap((supply): FileFinding | [] => {
-    if (supply.kind !== 'port' || supply.address) return [];
+  return standIns.flatMap((standIn): FileFinding | [] => {
+    if (standIn.kind !== 'port' || standIn.address) return [];
     const owners = proxies.filter(({ listeners }) =>
-      listeners.some((l) => l.protocol === 'tcp' && l.port === supply.port),
+      listeners.some((l) => l.protocol === 'tcp' && l.port === standIn.port),
     );
     const lacking = proxies.find((proxy) => proxy.program === owners[0]?.program && !owners.includes(proxy));
-    if (!lacking) return findMistypedPort(lab, supply.port) ?? [];
+    if (!lacking) return findMistypedPort(lab, standIn.port) ?? [];
     const actual = `a script connects to it, and ${lacking.program} listens there on ${owners[0]?.node} but not on ${lacking.node}; give both the same listener`;
-    return { id: 'files.match', subject: `port ${supply.port}`, verdict: 'failed', actual, node: lacking.node };
+    return { id: 'files.match', subject: `port ${standIn.port}`, verdict: 'failed', actual, node: lacking.node };
   });
 }
 

@@ -4,7 +4,7 @@ import { extendNode } from '../../cluster/stand-ins.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, getLinks, getNode, getNodeAddresses, listServices } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import { type Doubt, FIREWALL_FOLDER, type FileFinding } from '../../core/model/user-files.ts';
+import { type Confounder, FIREWALL_FOLDER, type FileFinding } from '../../core/model/user-files.ts';
 import { isInNetwork } from '../../core/net/cidr.ts';
 import { createFile } from '../../nodes/base/node-config.ts';
 import { toDisplayPath } from '../../programs/common/notes.ts';
@@ -46,7 +46,7 @@ export function findUnloadableRules({ firewalls, accepted }: DeriveContext): rea
 }
 
 /** Describes a rule that may treat the lab's packets otherwise than the real ones, because it tests something that the lab has guessed. */
-export function findFirewallDoubts(lab: Lab, context: DeriveContext): readonly Doubt[] {
+export function findFirewallConfounders(lab: Lab, context: DeriveContext): readonly Confounder[] {
   const ports = [...listServices(lab), ...lab.services.flatMap((s) => s.realServers)].map(({ port }) => port);
   const isGuessed = ({ name, interfaces }: LabNode) =>
     interfaces.some(({ segment }) => isGuessedLink(context.source, name, segment));

@@ -1,6 +1,6 @@
 // The stand-in for the server to which keepalived sends the mail of `smtp_alert`.
 
-import { extendNodes, NOTIFICATION_LOG, SAFE_NAME, withSupplies } from '../../cluster/stand-ins.ts';
+import { extendNodes, NOTIFICATION_LOG, SAFE_NAME, withStandIns } from '../../cluster/stand-ins.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { findNodeByAddress, getNode, listServices } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
@@ -34,7 +34,7 @@ function withMailServer(lab: Lab, director: ImportedDirector, context: DeriveCon
   const named = extendNodes(lab, ({ name }) => name === director.name && { preparation });
   const isVip =
     includesAddress(context.cluster.vips, address) || listServices(lab).some(({ vip }) => vip === address.text);
-  const extended = isLocal || isVip ? named : withSupplies(named, [{ kind: 'host', address: address.text }]);
+  const extended = isLocal || isVip ? named : withStandIns(named, [{ kind: 'host', address: address.text }]);
   const node = isLocal ? getNode(lab, director.name) : findNodeByAddress(extended, address.text);
   const obstacle = [
     !instances.some((i) => i.sendsMail) && 'no VRRP instance has smtp_alert',

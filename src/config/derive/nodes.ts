@@ -1,7 +1,7 @@
-// A director runs its files unchanged, so the lab supplies what they refer to: users, devices, ports, pages and peers.
+// A director runs its files unchanged, so the lab adds stand-ins for what they refer to: users, devices, ports, pages and peers.
 
 import { posix, resolve } from 'node:path';
-import { extendNode, extendNodes, SAFE_NAME, SAFE_PATH, withSupplies } from '../../cluster/stand-ins.ts';
+import { extendNode, extendNodes, SAFE_NAME, SAFE_PATH, withStandIns } from '../../cluster/stand-ins.ts';
 import { hasOwnServer } from '../../core/model/derived-services.ts';
 import { parseKniName } from '../../core/model/dpvs.ts';
 import type { Protocol } from '../../core/model/keywords.ts';
@@ -158,7 +158,7 @@ export function withBfdPeers(lab: Lab, { cluster, notes }: DeriveContext): Lab {
   const sessions = cluster.directors.flatMap(({ name, config }) =>
     config.bfdSessions.map((session) => ({ ...session, director: name })),
   );
-  const withHosts = withSupplies(
+  const withHosts = withStandIns(
     lab,
     sessions.map(({ peer }) => ({ kind: 'host', address: peer.text })),
   );

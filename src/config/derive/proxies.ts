@@ -1,7 +1,7 @@
-// The services of the user's proxies, and what the lab supplies so that their files run unchanged.
+// The services of the user's proxies, and the stand-ins with which their files run unchanged.
 
 import { posix } from 'node:path';
-import { formatHostCommand, listFileCommands } from '../../cluster/proxy-supplies.ts';
+import { formatHostCommand, listFileCommands } from '../../cluster/proxy-stand-ins.ts';
 import type { NodeExtension } from '../../cluster/stand-ins.ts';
 import { extendNode, SAFE_NAME, SAFE_PATH } from '../../cluster/stand-ins.ts';
 import type { App } from '../../core/model/keywords.ts';
@@ -42,7 +42,7 @@ import {
   listCounterparts,
 } from '../../core/model/proxy-servers.ts';
 import type { Affinity } from '../../core/model/service.ts';
-import type { Doubt, FileFinding } from '../../core/model/user-files.ts';
+import type { Confounder, FileFinding } from '../../core/model/user-files.ts';
 import type { Address } from '../../core/net/cidr.ts';
 import { formatEndpoint, isLoopback, parseAddress } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
@@ -239,7 +239,7 @@ function getRequestPauseMs(hints: readonly ListenerHint[]): number | undefined {
 }
 
 /** A rate limit may be too low for the lab's clients, or have a form that the readers do not know. */
-export function findRateLimitDoubts({ proxies: [first] }: DeriveContext): readonly Doubt[] {
+export function findRateLimitConfounders({ proxies: [first] }: DeriveContext): readonly Confounder[] {
   const status = first?.config.rateLimitStatus;
   const text = "the lab's clients, which cannot slow down enough; raise the rate limit in the files that you test";
   return status ? [{ text, symptom: `status ${status}` }] : [];
@@ -283,11 +283,11 @@ function describeRoute(route: Route, listener: Listener, proxy: DerivedProxy, co
   const hops = servers.flatMap((server) => toHop(context, server, proxy.node, hint?.isTransparent));
   const leadsToStage = (server: BackendServer) =>
     [toHop(context, server, proxy.node)].flat().some((hop) => findStage(context, hop));
-  const supplied = servers.filter(
+  const ownServers = servers.filter(
     (server) => server.node && (hasUserServer(server.node, server) || leadsToStage(server)),
   );
   const missing = servers.find(({ node }) => !node);
-  const failing = own.find((backend) => backend.obstacle && supplied.length < servers.length);
+  const failing = own.find((backend) => backend.obstacle && ownServers.length < servers.length);
   const obstacle = [
     missing && `no node of the lab is ${missing.host}; add one with that address`,
     failing &&
@@ -295,12 +295,12 @@ function describeRoute(route: Route, listener: Listener, proxy: DerivedProxy, co
   ].find(Boolean);
   const preferred = listNodes(servers.filter(({ isUsed }) => isUsed));
   const isLocal = backends.join() === proxy.node;
-  const reachesStandIns = backends.length > 0 && !supplied[0] && protocol === 'tcp';
+  const reachesStandIns = backends.length > 0 && !ownServers[0] && protocol === 'tcp';
   const areAllUsed = preferred.length === backends.length && backends.length <= MAX_REQUIRED_SERVERS;
   const isSticky = own.some((backend) => backend.isSticky);
   const scheme: App = route.usesTls ? 'https' : 'http';
   const fullRequest = { ...request, ...(route.sendsProxyHeader && { proxy_protocol: true }) };
-  const tcpApp = hint?.isTransparent && supplied[0] ? undefined : scheme;
+  const tcpApp = hint?.isTransparent && ownServers[0] ? undefined : scheme;
   return {
     section: 'services' as const,
     subject: `${protocol} ${formatEndpoint(vip, port)}`,
@@ -312,7 +312,7 @@ function describeRoute(route: Route, listener: Listener, proxy: DerivedProxy, co
       protocol,
       app: protocol === 'tcp' ? tcpApp : (hint?.isOneWay && 'syslog') || undefined,
       request: Object.keys(fullRequest)[0] ? fullRequest : undefined,
-      response: supplied[0] || protocol === 'udp' ? undefined : buildPortExpectation(own, request.path ?? '/', proxy),
+      response: ownServers[0] || protocol === 'udp' ? undefined : buildPortExpectation(own, request.path ?? '/', proxy),
       servers:
         hint?.isOneWay || (areAllUsed && reachesStandIns && !backends.includes(proxy.node) && !isSticky)
           ? backends
@@ -322,7 +322,7 @@ function describeRoute(route: Route, listener: Listener, proxy: DerivedProxy, co
     hops,
     preferred,
     isSticky,
-    affinity: backends[1] && !supplied[0] && !hint?.isOneWay ? findAffinity(own, proxy) : undefined,
+    affinity: backends[1] && !ownServers[0] && !hint?.isOneWay ? findAffinity(own, proxy) : undefined,
     requestPauseMs: getRequestPauseMs(findListenerHints(proxy.hints, { ...listener, address: vip })),
     reachesStandIns,
   };

@@ -2,7 +2,7 @@
 
 import type { LabNode } from '../../core/model/node.ts';
 import { findServerNode } from '../../core/model/proxy-servers.ts';
-import type { Doubt } from '../../core/model/user-files.ts';
+import type { Confounder } from '../../core/model/user-files.ts';
 import type { LocalFile } from '../../programs/common/config-folder.ts';
 import type { InputAccess } from '../../programs/common/files.ts';
 import { ImportNotes } from '../../programs/common/notes.ts';
@@ -38,7 +38,7 @@ export function readReloadFiles(
 }
 
 /** Finds the servers of those files that the lab lacks, because they are on none of its segments. */
-export function findReloadDoubts(context: DeriveContext): readonly Doubt[] {
+export function findReloadConfounders(context: DeriveContext): readonly Confounder[] {
   return context.reloads.flatMap(({ node, file, proxy }) =>
     proxy.backends
       .flatMap(({ servers }) => servers.filter((server) => !findServerNode(context, server, node)))

@@ -13,7 +13,7 @@ import {
 import type { LabNode } from '../../core/model/node.ts';
 import { isStatic, listNextHops, listStandbys } from '../../core/model/routing-protocols.ts';
 import type { FaultStep } from '../../core/model/step.ts';
-import type { Doubt, FileFinding } from '../../core/model/user-files.ts';
+import type { Confounder, FileFinding } from '../../core/model/user-files.ts';
 import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
 import { type Address, formatEndpoint, parseAddress } from '../../core/net/cidr.ts';
 import { formatMs } from '../../core/net/duration.ts';
@@ -46,7 +46,7 @@ export function listAnycastVips({ cluster, nodes, file }: TopologyContext): read
 }
 
 /** Finds whether the user's routing files must announce an address that the lab has made up. */
-export function findVipDoubts(context: TopologyContext): readonly Doubt[] {
+export function findVipConfounders(context: TopologyContext): readonly Confounder[] {
   const files = context.cluster.directors.flatMap(({ routing }) => routing ?? []);
   const isGuessed = files[0] && !files.some(({ file }) => file.bytes.includes(DEFAULT_VIP));
   return isGuessed && listAnycastVips(context).some(({ text }) => text === DEFAULT_VIP)

@@ -3,7 +3,7 @@ import { reloadsProxy } from '../../cluster/faults/definitions.ts';
 import { findFault, formatNodeLoss, listNodePrograms } from '../../cluster/faults/enumerate.ts';
 import { createStopFault } from '../../cluster/faults/fault.ts';
 import { findServerProgram, losesQuorum, maxServerRemovalMs } from '../../cluster/faults/server-effects.ts';
-import { describeSupply, NOTIFICATION_LOG, withSupplies } from '../../cluster/stand-ins.ts';
+import { describeStandIn, NOTIFICATION_LOG, withStandIns } from '../../cluster/stand-ins.ts';
 import { getAddressMoveBudget } from '../../core/model/cloud.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
@@ -58,7 +58,7 @@ interface ScenarioContext extends DeriveContext {
   /** The nodes behind each service of a proxy. */
   readonly backends: ReadonlyMap<string, readonly string[]>;
   /** The paths of the stand-ins for missing scripts, by director. */
-  readonly standIns: ReadonlyMap<string, readonly string[]>;
+  readonly missingScripts: ReadonlyMap<string, readonly string[]>;
 }
 
 /** Returns a lab with its default scenario. */
@@ -215,7 +215,7 @@ function listRoutedRequests(lab: Lab): readonly Expectation[] {
 }
 
 /** Lists the real servers that have a health check, with the program whose failure it notices. Otherwise it notices that of the host. */
-function listCheckedServers({ cluster, lab, standIns }: ScenarioContext) {
+function listCheckedServers({ cluster, lab, missingScripts }: ScenarioContext) {
   return cluster.services.flatMap((config) => {
     const { vip, protocol, port, realServers } = config;
     const service = lab.services.find(
@@ -231,7 +231,7 @@ function listCheckedServers({ cluster, lab, standIns }: ScenarioContext) {
       // A check of another port, or the stand-in of a script, fails once the server runs no program at all.
       const needsPort = ({ kind, target }: CheckerConfig) =>
         kind === 'misc'
-          ? protocol === 'tcp' && runsStandIn(target, [...standIns.values()].flat())
+          ? protocol === 'tcp' && runsStandIn(target, [...missingScripts.values()].flat())
           : ['tcp', 'http', 'ssl', 'dns'].includes(kind);
       const all = node.kind !== 'director' && server.checkers.some(needsPort) ? listNodePrograms(lab, node) : [];
       const programs = program ? [program] : all;
@@ -240,8 +240,8 @@ function listCheckedServers({ cluster, lab, standIns }: ScenarioContext) {
   });
 }
 
-function runsStandIn(command: string, standIns: readonly string[] = []): boolean {
-  return standIns.includes(getStandInPath(getScriptPath(command)) ?? '');
+function runsStandIn(command: string, missingScripts: readonly string[] = []): boolean {
+  return missingScripts.includes(getStandInPath(getScriptPath(command)) ?? '');
 }
 
 /** The coverage shows the checks that the sample leaves out. */
@@ -330,7 +330,7 @@ function buildMaintenanceSteps(
 
 /**
  * Returns whether two directors' proxies have the same files, except that each may name its own host and addresses, and
- * its own copy of a certificate that the lab supplies.
+ * its own copy of a stand-in certificate.
  */
 function haveSameProxyFiles({ lab, proxies }: ScenarioContext, a: ImportedDirector, b: ImportedDirector): boolean {
   const [wordsA = [], wordsB = []] = [a, b].map(({ proxy }) =>
@@ -383,7 +383,7 @@ function isUncheckedBackend(name: string, { lab, proxies }: ScenarioContext): bo
 
 /** Stops the backends in turn, and then reloads, kills and suspends the proxy on each master. */
 function buildProxySteps(context: ScenarioContext): readonly Step[] {
-  const { lab, backends, cluster, standIns, accepted, notes } = context;
+  const { lab, backends, cluster, missingScripts, accepted, notes } = context;
   // The sample begins with the servers that lack a health check, and continues with one of each backend.
   const servers = [...backends.values()]
     .flatMap((nodes) => nodes.map((node, index) => ({ node, index, isUnchecked: isUncheckedBackend(node, context) })))
@@ -409,7 +409,9 @@ function buildProxySteps(context: ScenarioContext): readonly Step[] {
     if (!proxy || hasUnknownFailover(lab) || !(masters[0] ? masters.includes(name) : i === 0)) return [];
     const target = `${name}/${proxy.program}`;
     const options = masters[0] ? {} : { outage: lab.vrrp[0] ? ('until-healed' as const) : listProxyOutages(lab, name) };
-    const missing = [...config.trackers.values()].find((tracker) => runsStandIn(tracker.target, standIns.get(name)));
+    const missing = [...config.trackers.values()].find((tracker) =>
+      runsStandIn(tracker.target, missingScripts.get(name)),
+    );
     const isAccepted = accepted.includes(`hung ${proxy.program}`);
     const isRateLimited = !masters[0] && listServices(lab).some(({ requestPauseMs }) => requestPauseMs);
     const obstacle = [
@@ -537,7 +539,10 @@ function expectStrandedServices(
 }
 
 /** Expects the stand-ins of the notify scripts to have run on the backup that takes over, and its mail. */
-function listNotifications(vrrp: VrrpInstance, { lab, cluster, standIns, notes }: ScenarioContext): Expectation[] {
+function listNotifications(
+  vrrp: VrrpInstance,
+  { lab, cluster, missingScripts, notes }: ScenarioContext,
+): Expectation[] {
   const members = cluster.sharedInstances.find(({ name }) => name === vrrp.name)?.members ?? [];
   const [master, backup] = vrrp.members.map(({ node }) => members.find(({ director }) => director === node));
   if (!master || !backup || vrrp.members[1]?.priority === vrrp.members[2]?.priority) return [];
@@ -552,7 +557,7 @@ function listNotifications(vrrp: VrrpInstance, { lab, cluster, standIns, notes }
     expectCommand(node, `grep -F '${text.replaceAll("'", String.raw`'\''`)}' ${NOTIFICATION_LOG}`, title, 3000);
   const paths = programs
     .flatMap(({ path }) => getStandInPath(path) ?? [])
-    .filter((path) => standIns.get(director)?.includes(path));
+    .filter((path) => missingScripts.get(director)?.includes(path));
   const sender = cluster.directors.find(({ name }) => name === director);
   const mailbox = instance.sendsMail && sender && findMailbox(lab, sender);
   return [
@@ -711,14 +716,14 @@ export function withDependencySteps(lab: Lab, dependencies: readonly Dependency[
 
 /** Returns a lab with what its scripts were seen to need, and with the steps that take it away. */
 export function withScriptObservation(lab: Lab, scriptObservation: ScriptObservation): Lab {
-  const { supplies, dependencies, findings } = scriptObservation;
-  const replaced = [...(lab.caveats?.replaced ?? []), ...supplies.map(describeSupply)];
+  const { standIns, dependencies, findings } = scriptObservation;
+  const replaced = [...(lab.caveats?.replaced ?? []), ...standIns.map(describeStandIn)];
   const untested = [...new Set([...(lab.caveats?.untested ?? []), ...(scriptObservation.untested ?? [])])];
   const observed = {
     ...lab,
     scriptObservation,
-    findings: [...(lab.findings ?? []), ...findings, ...findMissingListeners(lab, supplies)],
+    findings: [...(lab.findings ?? []), ...findings, ...findMissingListeners(lab, standIns)],
     caveats: { ...lab.caveats, replaced, untested },
   };
-  return withDependencySteps(withSupplies(observed, supplies), dependencies);
+  return withDependencySteps(withStandIns(observed, standIns), dependencies);
 }

@@ -1,9 +1,9 @@
-// The programs that keepalived runs. A supplied one runs as written, and only a missing one gets a stand-in.
+// The programs that keepalived runs. One that the user has given runs as written, and only a missing one gets a stand-in.
 
 import { basename, dirname, posix } from 'node:path';
 import {
-  canSupplyProgram,
   extendNode,
+  hasProgramStandIn,
   LOGGING_SCRIPT,
   NOTIFICATION_LOG,
   SAFE_NAME,
@@ -12,7 +12,7 @@ import {
 import type { Lab } from '../../core/model/lab.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
 import { KEEPALIVED } from '../../core/model/step.ts';
-import type { Doubt, FileFinding, Supply, UserScript } from '../../core/model/user-files.ts';
+import type { Confounder, FileFinding, StandIn, UserScript } from '../../core/model/user-files.ts';
 import { groupBy } from '../../core/util/lists.ts';
 import { createFile, readFileText } from '../../nodes/base/node-config.ts';
 import { resolveProgramOverride } from '../../nodes/images/custom-build.ts';
@@ -64,11 +64,11 @@ function findRelocatedProgram(path: string): string | undefined {
 
 /** Returns whether a program is in the node image, or is one that the lab can add. */
 function isProgramAvailable(path: string): boolean {
-  return NODE_IMAGE_PROGRAMS.includes(path.replace(BIN_PREFIX, '')) || basename(path) === 'dpip' || needsSupply(path);
+  return NODE_IMAGE_PROGRAMS.includes(path.replace(BIN_PREFIX, '')) || basename(path) === 'dpip' || needsStandIn(path);
 }
 
-function needsSupply(path: string): boolean {
-  return canSupplyProgram(path.replace(BIN_PREFIX, '')) || /^\/etc\/init\.d\/[\w.-]+$/.test(path);
+function needsStandIn(path: string): boolean {
+  return hasProgramStandIn(path.replace(BIN_PREFIX, '')) || /^\/etc\/init\.d\/[\w.-]+$/.test(path);
 }
 
 /** Returns where a stand-in for a program goes, or undefined if that is no path that the lab can create. */
@@ -211,17 +211,17 @@ function renderStandIn(calls: readonly Call[], proxy: ProxyFiles | undefined): s
 }
 
 /** A health check that fails to notice a change says nothing about the user's script if a stand-in runs in its place. */
-export function findStandInDoubts({ services }: Lab, { cluster, plans }: DeriveContext): readonly Doubt[] {
-  const standIns = [...plans.values()].flatMap((plan) => plan.standIns);
+export function findStandInConfounders({ services }: Lab, { cluster, plans }: DeriveContext): readonly Confounder[] {
+  const missingScripts = [...plans.values()].flatMap((plan) => plan.missingScripts);
   return cluster.services.flatMap(({ vip, port, realServers }) => {
     const paths = realServers.flatMap(({ checkers }) =>
       checkers.map(({ kind, target }) => (kind === 'misc' ? getScriptPath(target) : '')),
     );
-    const path = paths.find((one) => standIns.includes(getStandInPath(one) ?? ''));
+    const path = paths.find((one) => missingScripts.includes(getStandInPath(one) ?? ''));
     const affected = path ? services.filter((s) => s.vip === vip.text && (s.port === port || port === 0)) : [];
     return affected.map(({ name }) => ({
       service: name,
-      text: `lvslab's replacement for ${path}; give that script too`,
+      text: `the stand-in for ${path}; give that script too`,
     }));
   });
 }
@@ -252,7 +252,7 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
   const isReplaceable = ({ path, isAccepted }: (typeof calls)[number]) =>
     getStandInPath(path) !== undefined && (isAccepted || !hasWholeDeclarations(context.file));
   const missing = calls.filter((call) => call.isMissing && isReplaceable(call));
-  const standIns = missing.map(({ path, statement, role, isAccepted }) => {
+  const missingScripts = missing.map(({ path, statement, role, isAccepted }) => {
     const reason = !isAccepted && folder.explainUnreadable(path);
     if (reason) notes.addError(statement.location, reason);
     const effect = {
@@ -264,14 +264,14 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
     const uses = missing.filter((call) => call.path === path);
     return [getStandInPath(path) ?? '', createFile(renderStandIn(uses, proxy), 0o755)] as const;
   });
-  const supplied = calls.filter(({ isMissing, isAccepted }) => !isMissing && !isAccepted);
-  for (const { path, statement } of supplied.filter(({ lacksPermission }) => lacksPermission))
+  const given = calls.filter(({ isMissing, isAccepted }) => !isMissing && !isAccepted);
+  for (const { path, statement } of given.filter(({ lacksPermission }) => lacksPermission))
     notes.remark(
       statement.location,
       `${path} is not executable, so keepalived will not run it; if it is executable on your machine, run chmod +x on your copy`,
     );
   // Commands that only change the director, such as `ip address add`, show their effect in the scenario.
-  const observed = supplied
+  const observed = given
     .filter(({ defect, lacksPermission }) => !defect && !lacksPermission)
     // What such a script needs is up to the lab file, if that describes the cluster.
     .filter(({ role }) => role !== 'notify' || !hasWholeDeclarations(context.file))
@@ -279,28 +279,28 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
       ({ file, wrapped, tracker, server, command }) =>
         file || wrapped || tracker || (server && command.includes(server.address.text)),
     );
-  for (const { name, statement } of supplied.filter(({ role }) => role === 'notify'))
+  for (const { name, statement } of given.filter(({ role }) => role === 'notify'))
     notes.warn(
       statement.location,
       `the effect of ${statement.tokens[0]}: ${name} runs, but nothing checks what it does`,
     );
-  const shell = supplied.find(({ command, file }) => needsBashAsSh(command, file && readFileText(file)));
+  const shell = given.find(({ command, file }) => needsBashAsSh(command, file && readFileText(file)));
   if (shell)
     notes.replace(shell.statement.location, "/bin/sh, by bash as on Red Hat; Debian's dash cannot run this script");
   const watched = planWatchedItems(director, context);
   return {
     extension: {
-      files: { ...own, ...Object.fromEntries(standIns), ...watched.files },
+      files: { ...own, ...Object.fromEntries(missingScripts), ...watched.files },
       preparation: [
         ...(shell ? ['ln -sf bash /usr/bin/sh'] : []),
         ...config.programs.flatMap((program) => adaptProgramPath(program, node, context)),
       ],
     },
     scripts: observed.map(({ role, name, argv, instances }) => ({ node: node.name, role, name, argv, instances })),
-    supplies: [
-      ...watched.supplies,
-      ...supplied.flatMap(({ path, file }): Supply | [] =>
-        needsSupply(path) && !file ? { kind: 'program', path } : [],
+    standIns: [
+      ...watched.standIns,
+      ...given.flatMap(({ path, file }): StandIn | [] =>
+        needsStandIn(path) && !file ? { kind: 'program', path } : [],
       ),
     ],
     dependencies: [
@@ -309,15 +309,15 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
         tracker ? { instances, fault: `write:NODE=${getFlagFile(tracker)}`, node: node.name } : [],
       ),
     ],
-    findings: supplied.flatMap(({ name, defect }): FileFinding | [] => {
+    findings: given.flatMap(({ name, defect }): FileFinding | [] => {
       const actual = `keepalived on ${node.name} cannot execute it, and counts that as success: ${defect}`;
       return defect ? { id: 'script.works', subject: `script ${name}`, verdict: 'failed', actual } : [];
     }),
-    standIns: standIns.map(([path]) => path),
+    missingScripts: missingScripts.map(([path]) => path),
   };
 }
 
-/** Supplies the processes and files that keepalived watches itself. */
+/** Lists stand-ins for the processes and files that keepalived watches itself. */
 function planWatchedItems({ name, config, proxy }: ImportedDirector, context: DeriveContext) {
   const { cluster, notes, proxyProcess = proxy?.program } = context;
   const items = [...config.trackers.values()]
@@ -337,7 +337,7 @@ function planWatchedItems({ name, config, proxy }: ImportedDirector, context: De
       ?.weight ?? tracker.weight;
   return {
     files: Object.fromEntries(files.map(({ target }) => [target, createFile('0\n')])),
-    supplies: processes.flatMap(({ target, quorum }): Supply | [] =>
+    standIns: processes.flatMap(({ target, quorum }): StandIn | [] =>
       proxy && target === proxyProcess
         ? []
         : { kind: 'process', name: target, count: Math.min(quorum, MAX_IDLE_PROCESSES) },

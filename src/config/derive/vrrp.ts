@@ -1,6 +1,6 @@
 import type { Lab } from '../../core/model/lab.ts';
 import { findEgressLink, findNodeByAddress, getLinkSegment, getNode } from '../../core/model/lookup.ts';
-import type { Doubt, FileFinding } from '../../core/model/user-files.ts';
+import type { Confounder, FileFinding } from '../../core/model/user-files.ts';
 import { VRRP_OWNER_PRIORITY, type VrrpInstance, type VrrpMember } from '../../core/model/vrrp.ts';
 import { isInNetwork, isLinkLocal } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
@@ -214,7 +214,7 @@ function describeDerivedBackup({ instance, members }: SharedVrrpInstance, { clus
 }
 
 /** Finds the VIPs that clients resolve on another link than the one on which keepalived announces them, because of a guess. */
-export function findLinkDoubts(lab: Lab, context: DeriveContext): readonly Doubt[] {
+export function findLinkConfounders(lab: Lab, context: DeriveContext): readonly Confounder[] {
   return context.cluster.sharedInstances.flatMap(({ instance, members: [member] }) =>
     instance.vips.flatMap(({ address, dev = getInstanceDevice(instance), location }) => {
       const segment = lab.segments.find(({ subnets }) => subnets.some((subnet) => isInNetwork(address.text, subnet)));

@@ -190,7 +190,7 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Clu
     parseFirewallMarks(tryReadConfigText(file, request) ?? '', (line, text) => notes.warn({ file, line }, text));
   const allMarks = [...machines.flatMap((machine) => machine.marks), ...firewalls.flatMap(readMarks)];
   const distinctMarks = uniqueBy(allMarks, (m) => `${m.mark} ${m.protocol} ${m.vip.text} ${m.port}`);
-  // A rule that is missing from the facts may be the user's bug, so the lab must not supply it.
+  // A rule that is missing from the facts may be the user's bug, so it gets no stand-in.
   const marks = request.facts === undefined && !firewalls[0] ? assumeFirewallMarks(own) : distinctMarks;
   const sources = readSources(own, marks, notes);
   reportSplitDirector(sources, notes);

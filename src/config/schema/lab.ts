@@ -168,7 +168,7 @@ export const labFileSchema = mappingSchema('a lab: lab, segments, nodes', {
     .optional(),
   caveats: mappingSchema('lists of sentences: { assumed: [...], replaced: [...], untested: [...] }', {
     assumed: caveatListSchema('What the lab assumes about your system'),
-    replaced: caveatListSchema('The servers, scripts and files that the lab simulates'),
+    replaced: caveatListSchema('The servers, scripts and files that stand-ins replace'),
     untested: caveatListSchema('What the scenario does not cover'),
   })
     .describe('Printed after every verdict, with the comments that start with `guess:`')

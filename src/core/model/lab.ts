@@ -7,7 +7,7 @@ import type { BgpDomain, OspfDomain, StaticDomain } from './routing-protocols.ts
 import type { BlackBoxService, IpvsTimeouts, Service, VirtualService } from './service.ts';
 import type { SnatRule } from './snat.ts';
 import type { Step } from './step.ts';
-import type { Caveats, Doubt, FileFinding, ProxyTimers, ScriptObservation, UserScript } from './user-files.ts';
+import type { Caveats, Confounder, FileFinding, ProxyTimers, ScriptObservation, UserScript } from './user-files.ts';
 import type { VrrpInstance } from './vrrp.ts';
 
 /**
@@ -55,7 +55,7 @@ export interface Lab {
   /** Set once they have run, and the lab has what they need. */
   readonly scriptObservation?: ScriptObservation;
   readonly findings?: readonly FileFinding[];
-  readonly doubts?: readonly Doubt[];
+  readonly confounders?: readonly Confounder[];
   readonly proxies?: readonly UserProxy[];
   /** Set once they have run, and the lab's services are those that they were seen to serve. */
   readonly proxyObservations?: readonly ProxyObservation[];

@@ -47,7 +47,7 @@ export interface LabNode {
   /** Extra ports that a plain server listens on, in addition to the service ports. */
   readonly serve: readonly ServedPort[];
   /** The places at which the responder stands in for a server that the user's files name. */
-  readonly standIns?: readonly StandIn[];
+  readonly standIns?: readonly StandInPort[];
   /** Set if the responder also replaces the node's built-in web and mail servers: the name of that program. */
   readonly responder?: string;
   /** The servers that it stands for, as they would be on nodes of their own. See `withServerPools`. */
@@ -141,7 +141,7 @@ export interface Speech {
 }
 
 /** A TCP port or Unix socket of the responder, which detects TLS, the PROXY protocol and the application by itself. */
-export type StandIn = Speech & {
+export type StandInPort = Speech & {
   /** The file to which it appends the mail that it receives. */
   readonly mailbox?: string;
   /** The name of a separate process, which can fail alone. */

@@ -170,7 +170,7 @@ export type MissingFileKind = 'folder' | 'empty' | 'pem' | 'pem-list' | 'package
 
 /** What running a proxy has shown. */
 export interface ProxyObservation extends Pick<UserProxy, 'node' | 'program'> {
-  /** What it needs and the user has not supplied. */
+  /** What it needs and the user has not given. */
   readonly files: Readonly<Record<string, MissingFileKind>>;
   /** The names that it looks up, other than those of the lab's nodes. */
   readonly names: readonly string[];

@@ -13,7 +13,7 @@ export interface UserScript {
 }
 
 /** Something that the user's files need, and that the lab provides in place of the real thing. */
-export type Supply =
+export type StandIn =
   /** An idle process on each director. `title` is the start of its command line. */
   | { readonly kind: 'process'; readonly name: string; readonly title?: string; readonly count?: number }
   /** A web server on each director, or on the node with `address`. */
@@ -51,7 +51,7 @@ export interface FileFinding {
 }
 
 /** A guess or a stand-in that may cause a failure, which is then inconclusive. */
-export interface Doubt {
+export interface Confounder {
   /** Completes "this may be due to ...". */
   readonly text: string;
   /** Set if it can only affect the health checks of this service. Otherwise it can affect all traffic. */
@@ -62,7 +62,7 @@ export interface Doubt {
 
 /** What running the user's scripts has shown. */
 export interface ScriptObservation {
-  readonly supplies: readonly Supply[];
+  readonly standIns: readonly StandIn[];
   readonly dependencies: readonly Dependency[];
   /** The failures of scripts that no single fault causes. */
   readonly untested?: readonly string[];
@@ -92,7 +92,7 @@ export interface CaveatList {
 export function listCaveats({ assumed = [], replaced = [], untested = [] }: Caveats): readonly CaveatList[] {
   return [
     { heading: 'Assumed', texts: assumed },
-    { heading: 'Simulated by lvslab', texts: replaced },
+    { heading: 'Replaced by stand-ins', texts: replaced },
     { heading: 'Not tested', texts: untested },
   ].filter(({ texts }) => texts.length > 0);
 }

@@ -33,7 +33,7 @@ function getFaultFiles(lab: Lab, fault: Fault): Readonly<Record<string, UserFile
   const { programs = [], files } = getNode(lab, fault.node);
   const configPaths = programs.find(({ name }) => name === program)?.configPaths ?? [];
   const known = findProgramByProcess(program);
-  // The lab may supply the main file of a proxy, as for a site of nginx.
+  // The lab may generate the main file of a proxy, as for a site of nginx.
   const mainPath =
     known?.role === 'director' ? known.path : configPaths.find((path) => files[path]?.path !== STAND_IN_PATH);
   return configFile && mainPath ? { ...includedFiles, [mainPath]: configFile } : {};

@@ -71,7 +71,7 @@ function mayFilterIgmp(lab: Lab, { node, program, feature }: FeatureRequest): bo
  */
 export function withFeature(lab: Lab, { node, feature }: FeatureRequest): Lab {
   const need = NEEDS_BY_FEATURE[feature];
-  const supply = (other: LabNode): LabNode => {
+  const addFeatures = (other: LabNode): LabNode => {
     const isAffected = node && node.kind !== 'director' ? other.name === node.name : other.kind === 'director';
     if (!isAffected) return other;
     if (need) return { ...other, needs: [...other.needs, need] };
@@ -79,7 +79,7 @@ export function withFeature(lab: Lab, { node, feature }: FeatureRequest): Lab {
     const getsGuestKernel = other.kernel === 'auto' && hasKernelRequirements(lab, other);
     return getsGuestKernel ? { ...other, kernel: CUSTOMIZABLE_KERNEL } : other;
   };
-  return { ...lab, nodes: lab.nodes.map(supply) };
+  return { ...lab, nodes: lab.nodes.map(addFeatures) };
 }
 
 /** A line that images/node/lib/init.sh logs before any program starts, and the line of images/node/src/features/guest-watch.c. */

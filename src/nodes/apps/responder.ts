@@ -1,7 +1,7 @@
 // The server that stands in for those that the user's files name. See images/node/src/responder.
 
 import { getNodeAddresses } from '../../core/model/lookup.ts';
-import type { LabNode, Page, StandIn } from '../../core/model/node.ts';
+import type { LabNode, Page, StandInPort } from '../../core/model/node.ts';
 import { groupBy } from '../../core/util/lists.ts';
 import { mergeNodeConfigs, type NodeConfig, renderLines } from '../base/node-config.ts';
 import type { ServerDefinition, ServerPort } from './app.ts';
@@ -20,7 +20,7 @@ export const responderServer: ServerDefinition = {
   portLimits: [],
   buildConfig(node, ports) {
     const shared = (node.standIns ?? []).filter(({ program }) => !program);
-    const replaced = ports.map(({ port, portKind }): StandIn => {
+    const replaced = ports.map(({ port, portKind }): StandInPort => {
       if (portKind !== 'smtp') return { port };
       const isShared = ports.some((other) => other.port === port && other.portKind !== 'smtp');
       return { port, greeting: SMTP_GREETING, greetingDelayMs: isShared ? GREETING_DELAY_MS : 0 };
@@ -39,12 +39,13 @@ export function buildSeparateResponders(node: LabNode, after: readonly string[])
 
 /** Configures the process of a server in a pool. `ports` are those of its virtual services. */
 export function buildPooledResponder(server: LabNode, ports: readonly ServerPort[]): Partial<NodeConfig> {
-  const bind = (standIn: StandIn) => getNodeAddresses(server).map((address) => ({ ...standIn, address }) as StandIn);
+  const bind = (standIn: StandInPort) =>
+    getNodeAddresses(server).map((address) => ({ ...standIn, address }) as StandInPort);
   const standIns = [...(server.standIns ?? []), ...ports.map(({ port }) => ({ port }))];
   return buildProcess(server, server.name, standIns.flatMap(bind), []);
 }
 
-function buildProcess(node: LabNode, name: string, standIns: readonly StandIn[], after: readonly string[]) {
+function buildProcess(node: LabNode, name: string, standIns: readonly StandInPort[], after: readonly string[]) {
   if (!standIns[0]) return {};
   const { pages = [], pageTexts = [] } = node;
   const path = `/lab/responder/${name}`;
@@ -53,7 +54,7 @@ function buildProcess(node: LabNode, name: string, standIns: readonly StandIn[],
     ...pageTexts.map((text) => ['text', '', '', toBytes(text)]),
     ...standIns.flatMap(listStandInRules),
   ];
-  const isCovered = ({ port, address }: StandIn) => address && standIns.some((s) => s.port === port && !s.address);
+  const isCovered = ({ port, address }: StandInPort) => address && standIns.some((s) => s.port === port && !s.address);
   const listeners = standIns
     .filter((standIn) => !isCovered(standIn))
     .map(({ port, address, socket }) => socket ?? `${port}${address ? `@${address}` : ''}`);
@@ -95,7 +96,7 @@ function buildPageRule({ path, status, content, address = '', port, host = '', h
   return [isText ? 'page' : 'file', address, port ?? '', ...texts.map(toBytes)];
 }
 
-function listStandInRules(standIn: StandIn): readonly Rule[] {
+function listStandInRules(standIn: StandInPort): readonly Rule[] {
   const { greeting, greetingDelayMs = GREETING_DELAY_MS, dialogue = [], mailbox, certificateName } = standIn;
   const scope = [standIn.socket ?? standIn.address ?? '', standIn.port ?? ''];
   return [

@@ -25,7 +25,7 @@ function listHooks(block: Block, parents: readonly string[] = []): readonly { te
   });
 }
 
-/** Returns the hooks, and the files whose names they mention, directly or not. If in doubt, it includes too much. */
+/** Returns the hooks, and the files whose names they mention, directly or not. If unsure, it includes too much. */
 function collectHooks(tree: Block, { files }: InstalledNode): readonly unknown[] {
   // The generated files in /lab list addresses and programs, and no hook runs them.
   const candidates = Object.keys(files)

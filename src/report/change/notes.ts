@@ -1,6 +1,6 @@
 // The parts of a change's report that judge nothing: what has changed, and what the test has not covered.
 
-import { listNewSupplies } from '../../cluster/versions.ts';
+import { listNewStandIns } from '../../cluster/versions.ts';
 import type { Versions } from '../../core/model/change.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { formatList, pluralize } from '../../core/text/format.ts';
@@ -56,7 +56,7 @@ export function listGaps(
 ): readonly ChangeEntry[] {
   const gaps = [
     describeUnexplainedLines(lines, entries),
-    describeNewSupplies(labs),
+    describeNewStandIns(labs),
     describeNewHealthChecks(labs.new, lines),
     describeSkippedSteps(labs.new, runs.new.lab, lines),
     describeBlockedFaults(runs.new),
@@ -74,11 +74,11 @@ function describeUnexplainedLines(lines: readonly ChangedLine[], entries: readon
   return createNote('skipped', `the effect of ${formatFirstItems(unexplained, 4)}`, [detail]);
 }
 
-function describeNewSupplies(labs: Versions<Lab>): ChangeEntry | undefined {
-  const supplies = listNewSupplies(labs);
-  if (supplies.length === 0) return undefined;
-  const detail = 'only the new version needs that, and the lab has supplied it';
-  return createNote('assumed', `your machines have ${formatFirstItems(supplies, 8)}`, [detail]);
+function describeNewStandIns(labs: Versions<Lab>): ChangeEntry | undefined {
+  const standIns = listNewStandIns(labs);
+  if (standIns.length === 0) return undefined;
+  const detail = 'only the new version needs that, and the lab has added a stand-in';
+  return createNote('assumed', `your machines have ${formatFirstItems(standIns, 8)}`, [detail]);
 }
 
 function describeNewHealthChecks(lab: Lab, lines: readonly ChangedLine[]): ChangeEntry | undefined {

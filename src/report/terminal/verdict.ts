@@ -21,9 +21,10 @@ export function formatCaveats(lab: string, caveats: Caveats = {}): readonly stri
 
 /** Counts the caveats in one line, which starts with what was not tested. */
 export function summarizeCaveats(lab: string, { untested, assumed, replaced }: Caveats = {}): string | undefined {
-  const counts = Object.entries({ 'NOT TESTED': untested, assumed, simulated: replaced }).flatMap(([label, texts]) =>
-    // A long list is cut, and ends with the number of the others.
-    texts?.[0] ? `${sum(texts.map((text) => Number(/^and (\d+) more$/.exec(text)?.[1] ?? 1)))} ${label}` : [],
+  const counts = Object.entries({ 'NOT TESTED': untested, assumed, 'replaced by stand-ins': replaced }).flatMap(
+    ([label, texts]) =>
+      // A long list is cut, and ends with the number of the others.
+      texts?.[0] ? `${sum(texts.map((text) => Number(/^and (\d+) more$/.exec(text)?.[1] ?? 1)))} ${label}` : [],
   );
   return counts[0] && `Caveats of ${lab}: ${counts.join(', ')} (see --verbose)`;
 }

@@ -1,6 +1,6 @@
 // Builds the lab that starts with the old version, installs the new one node by node, and rolls it back.
 
-import { listRolloutOrder, withSharedSupplies } from '../../cluster/versions.ts';
+import { listRolloutOrder, withSharedStandIns } from '../../cluster/versions.ts';
 import {
   getRequestLabel,
   isServed,
@@ -19,7 +19,7 @@ import { createFailoverStep, getStepKey } from './scenarios.ts';
 
 /** Lists the stages of a rollout. There are none if every node is the same in both versions. */
 export function planRolloutSteps(versions: Versions<Lab>): readonly ChangeStep[] {
-  const labs = withSharedSupplies(versions);
+  const labs = withSharedStandIns(versions);
   const directors = listRolloutOrder(labs.old);
   const nodes = [...labs.old.nodes.flatMap(({ name }) => (directors.includes(name) ? [] : name)), ...directors];
   const install = (version: Version, some: readonly string[]) =>
@@ -71,7 +71,7 @@ export function buildRolloutLab(
   snapshots: Versions<Snapshot>,
   httpPorts: readonly number[],
 ): Lab {
-  const labs = withSharedSupplies(versions);
+  const labs = withSharedStandIns(versions);
   const { requests = [], vips = [], affected = [] } = runs.old.lab.change ?? {};
   const both = [runs.old, runs.new];
   const services = listServices(labs.old).flatMap((service): RolloutService | [] => {

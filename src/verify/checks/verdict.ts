@@ -15,7 +15,7 @@ import {
 import { CaptureGapError, type Recording, type TimeRange } from '../recording/recording.ts';
 import { type Check, type Evaluation, type Prerequisite, passIf } from './check.ts';
 
-type PriorResult = Pick<CheckResult, 'id' | 'subject' | 'verdict' | 'actual' | 'stalled' | 'doubt'>;
+type PriorResult = Pick<CheckResult, 'id' | 'subject' | 'verdict' | 'actual' | 'stalled' | 'confounder'>;
 
 /** An evaluation after prerequisites have been applied. */
 export interface Outcome extends Omit<Evaluation, 'verdict' | 'explainedBy'>, PriorResult {
@@ -29,7 +29,7 @@ export function describeBlocker(required: readonly Prerequisite[], prior: readon
     if (
       latest?.verdict === 'failed' ||
       latest?.stalled ||
-      latest?.doubt ||
+      latest?.confounder ||
       (mustPass && latest?.verdict === 'inconclusive')
     )
       return `blocked by ${id} ${subject}`;
@@ -75,20 +75,20 @@ export function evaluateStage(
 const FILE_CHECKS = /^(files|script|configuration)\./;
 
 /** Makes a failure inconclusive if a guess or a stand-in may have caused it, or has caused an earlier one in its step. */
-export function applyDoubts(
+export function applyConfounders(
   result: CheckResult,
-  { doubts = [] }: Pick<Lab, 'doubts'>,
+  { confounders = [] }: Pick<Lab, 'confounders'>,
   prior: readonly CheckResult[],
 ): CheckResult {
   const { id, subject, step, verdict } = result;
   if (verdict !== 'failed' || FILE_CHECKS.test(id)) return result;
-  const doubt =
-    doubts
+  const confounder =
+    confounders
       .filter(({ symptom = '' }) => result.actual.includes(symptom))
       .find(({ service }) => service === undefined || (service === subject && id.startsWith('health.')))?.text ??
-    prior.find((earlier) => earlier.step === step && earlier.doubt)?.doubt;
-  return doubt
-    ? { ...result, verdict: 'inconclusive', actual: `${result.actual}; this may be due to ${doubt}`, doubt }
+    prior.find((earlier) => earlier.step === step && earlier.confounder)?.confounder;
+  return confounder
+    ? { ...result, verdict: 'inconclusive', actual: `${result.actual}; this may be due to ${confounder}`, confounder }
     : result;
 }
 

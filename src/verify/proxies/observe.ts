@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { isDeepStrictEqual } from 'node:util';
 import { buildBackendStandIns, listServerUses } from '../../cluster/backend-stand-ins.ts';
-import { formatHostCommand } from '../../cluster/proxy-supplies.ts';
+import { formatHostCommand } from '../../cluster/proxy-stand-ins.ts';
 import { createHost, extendNode } from '../../cluster/stand-ins.ts';
 import { withProxyObservations } from '../../config/read.ts';
 import { Failure } from '../../core/errors/failure.ts';
@@ -382,8 +382,7 @@ async function verifyServers(
   return backends.map((backend) => {
     const failing = listOwn(states, backend).find(({ health }) => health === 'down' || health === 'pending');
     const obstacle =
-      failing &&
-      `the lab's replacement for ${failing.name} does not pass its health check (${failing.detail || 'no result'})`;
+      failing && `the stand-in for ${failing.name} does not pass its health check (${failing.detail || 'no result'})`;
     return { ...backend, ...(obstacle && { obstacle }) };
   });
 }
@@ -456,7 +455,7 @@ async function explainRejection(
     return {
       kind: 'environment',
       message,
-      hint: `the lab's replacement for ${formatList(standIns)} may be the cause; put your own next to the configuration`,
+      hint: `the stand-in for ${formatList(standIns)} may be the cause; put your own next to the configuration`,
     };
   return {
     kind: 'failed',

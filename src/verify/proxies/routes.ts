@@ -29,7 +29,7 @@ import { groupBy, sum, uniqueBy } from '../../core/util/lists.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import { renderLines } from '../../nodes/base/node-config.ts';
 import { isRedirectLoop } from '../analysis/responses.ts';
-import { type Rehearsal, readLookups, supplyFiles } from './start.ts';
+import { addStandInFiles, type Rehearsal, readLookups } from './start.ts';
 
 /** A port of a VIP. */
 interface Target {
@@ -218,7 +218,7 @@ class RouteSearch {
       return own.map((rule): Rule => ({ target, ...rule, requests: rule.requests.slice(0, MAX_GUESSES_PER_RULE) }));
     });
     let missed = await this.#followRules(rules);
-    if (await this.#supplyRequestedFiles(missed)) missed = await this.#followRules(missed);
+    if (await this.#addRequestedFiles(missed)) missed = await this.#followRules(missed);
     const unreached = this.#listUnreached();
     await this.#guess();
     const guessed = unreached.filter((name) => !this.#listUnreached().includes(name));
@@ -285,13 +285,13 @@ class RouteSearch {
   }
 
   /** A proxy may pass a request on only if it has that file itself, as for a PHP script. Returns whether there was one. */
-  async #supplyRequestedFiles(missed: readonly RouteHint[]): Promise<boolean> {
+  async #addRequestedFiles(missed: readonly RouteHint[]): Promise<boolean> {
     const paths = missed.flatMap(({ requests }) =>
       requests.flatMap(({ path = '' }) => (/\.\w+$/.test(path) ? path : [])),
     );
     const lookups = paths[0] ? (await readLookups(this.#rehearsal)).files : [];
     const files = lookups.filter((file) => paths.some((path) => file.endsWith(path)));
-    if (files[0]) await supplyFiles(this.#rehearsal, Object.fromEntries(files.map((file) => [file, 'empty'])));
+    if (files[0]) await addStandInFiles(this.#rehearsal, Object.fromEntries(files.map((file) => [file, 'empty'])));
     return files.length > 0;
   }
 

@@ -1,7 +1,7 @@
-// Starts a proxy under strace(1), and supplies what it fails to find until it runs.
+// Starts a proxy under strace(1), and adds stand-ins for what it fails to find until it runs.
 
 import { posix } from 'node:path';
-import { formatHostCommand, listFileCommands } from '../../cluster/proxy-supplies.ts';
+import { formatHostCommand, listFileCommands } from '../../cluster/proxy-stand-ins.ts';
 import { SAFE_NAME, SAFE_PATH } from '../../cluster/stand-ins.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode } from '../../core/model/lookup.ts';
@@ -20,7 +20,7 @@ export interface Rehearsal {
   readonly node: string;
   readonly program: ProxyProgram;
   readonly hints: UnobservedProxy;
-  /** What has been supplied so far. */
+  /** The stand-ins so far. */
   readonly files: Record<string, MissingFileKind>;
   readonly names: string[];
 }
@@ -113,7 +113,7 @@ export async function listConnections({ executor, node }: Rehearsal): Promise<re
 }
 
 /** Puts stand-ins in the node, in place of any earlier ones at these paths. */
-export async function supplyFiles(rehearsal: Rehearsal, files: ProxyObservation['files']): Promise<void> {
+export async function addStandInFiles(rehearsal: Rehearsal, files: ProxyObservation['files']): Promise<void> {
   const replaced = Object.keys(files).filter((path) => rehearsal.files[path]);
   Object.assign(rehearsal.files, files);
   const commands = [...replaced.map((path) => `rm -f ${path}`), ...listFileCommands(files, rehearsal.hints)];
@@ -147,7 +147,7 @@ export function chooseFiles(
   errors: readonly string[],
   quoted: readonly string[],
   lookups: Lookups,
-  supplied: ProxyObservation['files'],
+  added: ProxyObservation['files'],
 ): ProxyObservation['files'] {
   const selectNamed = (paths: readonly string[], texts: readonly string[]) =>
     paths.filter((path) => texts.some((text) => namesPath(text, path)));
@@ -159,24 +159,24 @@ export function chooseFiles(
       .map((path) => path.replace(/\/$/, '/lab.pem'))
       .map((path) => [path, listKinds(path)[0] ?? 'empty'] as const);
   const replaceFiles = (texts: readonly string[]) =>
-    selectNamed(Object.keys(supplied), texts).flatMap((path) => {
-      const [kind = 'folder', kinds] = [supplied[path], listKinds(path)];
+    selectNamed(Object.keys(added), texts).flatMap((path) => {
+      const [kind = 'folder', kinds] = [added[path], listKinds(path)];
       const next = kind !== 'folder' && kinds[kinds.indexOf(kind) + 1];
       return next ? [[path, next] as const] : [];
     });
   // A socket in a missing folder looks like a missing file. What an error names itself is likelier than the rest of its line.
   const additions = [addFolders(quoted), addFiles(errors), addFiles(quoted)].map((list) =>
-    list.filter(([path]) => !supplied[path]),
+    list.filter(([path]) => !added[path]),
   );
   return Object.fromEntries([...additions, replaceFiles(errors), replaceFiles(quoted)].find((list) => list[0]) ?? []);
 }
 
-/** nginx reports only its first error, so each attempt supplies one file. */
+/** nginx reports only its first error, so each attempt adds one stand-in. */
 const MAX_ATTEMPTS = 500;
 
 /**
- * Starts the proxy, and supplies what it needs for that.
- * @returns Its errors, if nothing that the lab can supply helps.
+ * Starts the proxy, with the stand-ins that it needs for that.
+ * @returns Its errors, if no stand-in helps.
  */
 export async function startProxy(rehearsal: Rehearsal): Promise<readonly string[] | undefined> {
   const { executor, node, program, names } = rehearsal;
@@ -193,6 +193,6 @@ export async function startProxy(rehearsal: Rehearsal): Promise<readonly string[
     if (attempt === MAX_ATTEMPTS || !(newNames[0] ?? Object.keys(files)[0])) return errors;
     names.push(...newNames);
     await executor.run(node, ['sh', '-e'], Buffer.from(renderLines(newNames.map((name) => formatHostCommand(name)))));
-    await supplyFiles(rehearsal, files);
+    await addStandInFiles(rehearsal, files);
   }
 }

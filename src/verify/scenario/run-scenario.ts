@@ -2,7 +2,7 @@ import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { CheckResult, EventSink } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { Action } from '../actions/action.ts';
-import { applyDoubts, describeBlocker, evaluateStage, type Outcome, toCheckResult } from '../checks/verdict.ts';
+import { applyConfounders, describeBlocker, evaluateStage, type Outcome, toCheckResult } from '../checks/verdict.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { getEvaluationDelayMs } from '../collect/testbed.ts';
 import type { Symptom } from '../diagnosis/causes.ts';
@@ -44,7 +44,7 @@ export async function runScenario(
       await testbed.beginStep(index);
       for (const stage of stages.filter(({ isFirstRunOnly }) => repetition === 0 || !isFirstRunOnly))
         for (const evaluated of await runStage(testbed, stage, title, results)) {
-          const result = applyDoubts(evaluated, lab, results);
+          const result = applyConfounders(evaluated, lab, results);
           results.push(result);
           emit({ type: 'check', lab: lab.name, result });
           if (result.verdict === 'failed') diagnose(result);
@@ -55,7 +55,7 @@ export async function runScenario(
     emit({ type: 'step-end', lab: lab.name, progress: getProgress(index, index + 1) });
     const diagnosis = toDiagnosis(symptoms);
     if (diagnosis) emit({ type: 'diagnosis', lab: lab.name, diagnosis });
-    if (bail && results.some((r) => r.verdict === 'failed' || r.doubt)) break;
+    if (bail && results.some((r) => r.verdict === 'failed' || r.confounder)) break;
   }
   await testbed.confirmKernelFeatures();
   // Only now, when every verdict is final, may the lab be changed.

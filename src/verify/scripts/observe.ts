@@ -1,4 +1,4 @@
-// Finds what the user's scripts depend on, in a copy of the lab without keepalived: it runs them, supplies what they look for,
+// Finds what the user's scripts depend on, in a copy of the lab without keepalived: it runs them, adds stand-ins for what they look for,
 // runs them again, and then takes each dependency away on its own.
 
 import { readFileSync } from 'node:fs';
@@ -12,7 +12,7 @@ import {
   extendNode,
   findListeningProgram,
   getPortProgram,
-  withSupplies,
+  withStandIns,
 } from '../../cluster/stand-ins.ts';
 import { withScriptObservation } from '../../config/derive/scenario.ts';
 import type { EventSink } from '../../core/events.ts';
@@ -22,7 +22,7 @@ import { findNodeByAddress, getNode } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { Fault } from '../../core/model/step.ts';
 import { KEEPALIVED } from '../../core/model/step.ts';
-import type { FileFinding, ScriptObservation, Supply, UserScript } from '../../core/model/user-files.ts';
+import type { FileFinding, ScriptObservation, StandIn, UserScript } from '../../core/model/user-files.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
 import { DiskCache } from '../../core/util/disk-cache.ts';
@@ -40,7 +40,7 @@ import {
   listMissingPrograms,
   listNetworkLookups,
   listProcessLookups,
-  listWantedSupplies,
+  listWantedStandIns,
   selectOwnPaths,
   traceScript,
 } from './trace.ts';
@@ -68,7 +68,7 @@ interface ScriptResult {
   readonly script: UserScript;
   readonly run: ScriptRun;
   readonly effects: readonly Effect[];
-  /** Why it fails whatever the lab supplies. */
+  /** Why it fails with any stand-in. */
   readonly defect?: string | undefined;
 }
 
@@ -104,28 +104,28 @@ async function runRehearsals(engine: Engine, lab: Lab, options: ObserveOptions):
   options.emit({ type: 'wait', lab: lab.name, text: 'the scripts to show what they need' });
   const testScripts = scripts.filter(({ role }) => role !== 'notify');
   const notifyScripts = scripts.filter(({ role }) => role === 'notify');
-  const supplies: Supply[] = [];
+  const standIns: StandIn[] = [];
   const succeededAtFirst = new Set<UserScript>();
   try {
     for (let round = 1; ; round++) {
-      const supplied = withSupplies(lab, supplies);
-      const { running } = await bringUp(engine, withServerPools(toRehearsal(supplied, name)), {
+      const extended = withStandIns(lab, standIns);
+      const { running } = await bringUp(engine, withServerPools(toRehearsal(extended, name)), {
         ...options,
         emit,
         recreate: true,
       });
       const executor = new LabExecutor(engine, running, signal);
-      const rehearsal: Rehearsal = { executor, lab: supplied, supplies, bootTimeoutMs, wanted: [], needed: new Set() };
+      const rehearsal: Rehearsal = { executor, lab: extended, standIns, bootTimeoutMs, wanted: [], needed: new Set() };
       const needsRestart = () => rehearsal.wanted.length > 0 && round < MAX_ROUNDS;
       const tests = await runScripts(rehearsal, testScripts);
       for (const { script, run } of tests) if (round === 1 && run.succeeded) succeededAtFirst.add(script);
       const results = needsRestart() ? [] : await takeDependenciesAway(rehearsal, tests);
       // Notify scripts come last, because they may stop programs.
       const notified = needsRestart() ? [] : await runScripts(rehearsal, notifyScripts);
-      if (needsRestart()) supplies.push(...rehearsal.wanted);
+      if (needsRestart()) standIns.push(...rehearsal.wanted);
       else
         return {
-          supplies: supplies.filter((supply) => isNeeded(rehearsal, supply, notified)),
+          standIns: standIns.filter((standIn) => isNeeded(rehearsal, standIn, notified)),
           dependencies: results.flatMap(({ script: { role, instances }, effects }) =>
             role === 'tracker' ? selectDependencies(effects).map(({ fault }) => ({ instances, fault })) : [],
           ),
@@ -134,7 +134,7 @@ async function runRehearsals(engine: Engine, lab: Lab, options: ObserveOptions):
               ? `the failover when ${script.name} loses several hosts`
               : [],
           ),
-          findings: judgeScripts([...results, ...notified], succeededAtFirst, supplied),
+          findings: judgeScripts([...results, ...notified], succeededAtFirst, extended),
         };
     }
   } finally {
@@ -165,24 +165,24 @@ function readSource(lab: Lab, { node, argv }: UserScript, { foundPaths }: Script
 /** One start of the copy. */
 interface Rehearsal {
   readonly executor: LabExecutor;
-  /** The original lab with `supplies`. */
+  /** The original lab with `standIns`. */
   readonly lab: Lab;
-  readonly supplies: readonly Supply[];
+  readonly standIns: readonly StandIn[];
   readonly bootTimeoutMs: number;
   /** What the scripts have looked for, and the copy does not have. */
-  readonly wanted: Supply[];
+  readonly wanted: StandIn[];
   /** The faults whose stand-in made a difference, or whose absence was never tried. */
   readonly needed: Set<string>;
 }
 
 async function runScripts(rehearsal: Rehearsal, scripts: readonly UserScript[]): Promise<readonly ScriptResult[]> {
-  const { executor, lab, supplies, wanted } = rehearsal;
-  const isNew = (supply: Supply) => ![...supplies, ...wanted].some((other) => isDeepStrictEqual(other, supply));
+  const { executor, lab, standIns, wanted } = rehearsal;
+  const isNew = (standIn: StandIn) => ![...standIns, ...wanted].some((other) => isDeepStrictEqual(other, standIn));
   const results: ScriptResult[] = [];
   for (const script of scripts) {
     let run = await traceScript(executor, script);
-    for (const supply of listWantedSupplies(run, readSource(lab, script, run), getNode(lab, script.node), lab, isNew))
-      if (isNew(supply)) wanted.push(supply);
+    for (const standIn of listWantedStandIns(run, readSource(lab, script, run), getNode(lab, script.node), lab, isNew))
+      if (isNew(standIn)) wanted.push(standIn);
     if (!run.succeeded && !wanted[0]) run = await waitForProxy(rehearsal, script, run);
     const defect = run.exitCode
       ? ((await findSyntaxError(rehearsal, script, run)) ?? (await findStrayOperator(rehearsal, script)))
@@ -228,9 +228,9 @@ async function waitForProxy({ executor, lab }: Rehearsal, script: UserScript, fa
 }
 
 /** Lists the faults that would each take away one thing that a successful run used. */
-function listFaults({ lab, supplies }: Rehearsal, { script, run }: ScriptResult): readonly Omit<Effect, 'outcome'>[] {
+function listFaults({ lab, standIns }: Rehearsal, { script, run }: ScriptResult): readonly Omit<Effect, 'outcome'>[] {
   const node = getNode(lab, script.node);
-  const isSupplied = (path: string) => supplies.some((s) => s.kind === 'file' && s.path === path && !s.linkTo);
+  const isStandIn = (path: string) => standIns.some((s) => s.kind === 'file' && s.path === path && !s.linkTo);
   const absent = selectOwnPaths(run.missingPaths, readSource(lab, script, run));
   const pidFiles = run.foundPaths.flatMap((path) => /([\w-]+)\.pid$/.exec(path)?.[1] ?? []);
   // A script can depend on a proxy without naming it, as through its control socket.
@@ -255,22 +255,22 @@ function listFaults({ lab, supplies }: Rehearsal, { script, run }: ScriptResult)
   const faults = [
     ...network,
     ...programs.map((name) => ({ fault: `disable:NODE/${name}`, label: name })),
-    ...run.foundPaths.filter(isSupplied).map((path) => ({ fault: `remove-dependency:NODE=${path}`, label: path })),
+    ...run.foundPaths.filter(isStandIn).map((path) => ({ fault: `remove-dependency:NODE=${path}`, label: path })),
     ...absent.map((path) => ({ fault: `write:NODE=${path}`, label: `the absence of ${path}` })),
   ];
   return uniqueBy(faults, ({ fault }) => fault);
 }
 
 /** Returns the fault that takes away a stand-in, if it is a program of the directors. */
-function getStandInFault(supply: Supply): string | undefined {
-  if (supply.kind === 'process') return `disable:NODE/${supply.name}`;
-  return supply.kind === 'port' && !supply.address ? `disable:NODE/${getPortProgram(supply.port)}` : undefined;
+function getStandInFault(standIn: StandIn): string | undefined {
+  if (standIn.kind === 'process') return `disable:NODE/${standIn.name}`;
+  return standIn.kind === 'port' && !standIn.address ? `disable:NODE/${getPortProgram(standIn.port)}` : undefined;
 }
 
 /** A stand-in program that makes no difference stays away until all have been tried, so that it cannot replace the next one. */
 async function takeDependenciesAway(rehearsal: Rehearsal, tests: readonly ScriptResult[]) {
-  const { executor, supplies, needed, bootTimeoutMs } = rehearsal;
-  const standIns = supplies.flatMap((supply) => getStandInFault(supply) ?? []);
+  const { executor, standIns, needed, bootTimeoutMs } = rehearsal;
+  const standInFaults = standIns.flatMap((standIn) => getStandInFault(standIn) ?? []);
   const results: ScriptResult[] = [];
   for (const [node, nodeTests] of groupBy(tests, ({ script }) => script.node)) {
     const own = nodeTests.map((test) => ({
@@ -283,7 +283,7 @@ async function takeDependenciesAway(rehearsal: Rehearsal, tests: readonly Script
     // What only a failing run looked for is an alternative to something else.
     const unused = listNodePrograms(executor.lab, getNode(executor.lab, node))
       .map((program) => `disable:NODE/${program}`)
-      .filter((fault) => haveSucceeded && standIns.includes(fault) && !used.includes(fault));
+      .filter((fault) => haveSucceeded && standInFaults.includes(fault) && !used.includes(fault));
     const heal = (fault: Fault) => faultInjectors[fault.kind].heal(executor, fault, [], bootTimeoutMs);
     const absent: Fault[] = [];
     for (const text of new Set([...unused, ...used])) {
@@ -294,11 +294,11 @@ async function takeDependenciesAway(rehearsal: Rehearsal, tests: readonly Script
           effects.push({ ...candidate, outcome: compareRuns(run, await traceScript(executor, script), candidate) });
       const matters = own.some(({ effects }) => effects.some((e) => e.fault === text && e.outcome !== 'none'));
       if (matters) needed.add(text);
-      if (matters || !standIns.includes(text)) await heal(fault);
+      if (matters || !standInFaults.includes(text)) await heal(fault);
       else absent.push(fault);
     }
     for (const fault of absent) await heal(fault);
-    if (!haveSucceeded) for (const text of standIns) needed.add(text);
+    if (!haveSucceeded) for (const text of standInFaults) needed.add(text);
     for (const result of own) results.push(await withRedundantHosts(rehearsal, result));
   }
   return results;
@@ -317,8 +317,8 @@ async function withRedundantHosts({ executor, bootTimeoutMs }: Rehearsal, result
   return { ...result, effects: effects.map((one) => (hosts.includes(one) ? { ...one, outcome: 'redundant' } : one)) };
 }
 
-function isNeeded({ lab, needed }: Rehearsal, supply: Supply, notified: readonly ScriptResult[]): boolean {
-  const fault = getStandInFault(supply);
+function isNeeded({ lab, needed }: Rehearsal, standIn: StandIn, notified: readonly ScriptResult[]): boolean {
+  const fault = getStandInFault(standIn);
   if (fault === undefined || needed.has(fault)) return true;
   return notified
     .flatMap(({ script, run }) => [
@@ -347,7 +347,7 @@ function selectDependencies(effects: readonly Effect[]): readonly Effect[] {
   return effects.filter(({ outcome, port }) => outcome === 'fails' || (outcome === 'ignored' && (!testsPort || port)));
 }
 
-/** Describes the command that made a run fail, and the key of the lab file that can supply what it lacks. */
+/** Describes the command that made a run fail, and the key of the lab file that can add what it lacks. */
 function explainFailure({ script, run }: ScriptResult, lab: Lab): string {
   const [program] = listMissingPrograms(run, readSource(lab, script, run));
   const failed = run.commands.findLast(({ exitCode }, i) => exitCode && (i > 0 || run.commands.length === 1));
@@ -357,7 +357,7 @@ function explainFailure({ script, run }: ScriptResult, lab: Lab): string {
   let keys = '`programs` or `files` on the directors';
   if (program) keys = '`packages` or `files` on the directors';
   else if (run.contacts[0]) keys = '`pages`, `programs` or `image` on the node that it contacts';
-  return `the lab cannot make it succeed on ${script.node}: ${cause}${run.stderr && ` (${run.stderr})`}; supply what it needs with ${keys}`;
+  return `the lab cannot make it succeed on ${script.node}: ${cause}${run.stderr && ` (${run.stderr})`}; add what it needs with ${keys}`;
 }
 
 /**

@@ -2,12 +2,12 @@
 
 import { posix } from 'node:path';
 import { listNodePrograms } from '../../cluster/faults/enumerate.ts';
-import { canSupplyProgram, findListeningProgram, SAFE_PATH } from '../../cluster/stand-ins.ts';
+import { findListeningProgram, hasProgramStandIn, SAFE_PATH } from '../../cluster/stand-ins.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { findNodeByAddress, findVrrpInstanceByAddress, getNode, hasAddress } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { KEEPALIVED } from '../../core/model/step.ts';
-import type { Supply, UserScript } from '../../core/model/user-files.ts';
+import type { StandIn, UserScript } from '../../core/model/user-files.ts';
 import { describeSpecialAddress, isLoopback, parseAddress } from '../../core/net/cidr.ts';
 import { findMatchingText } from '../../core/text/patterns.ts';
 import { shellCommand } from '../../core/util/shell.ts';
@@ -136,9 +136,9 @@ function classifyPaths(lines: readonly TraceLine[]) {
   };
 }
 
-// Turns what a script did into what the lab can supply. These are only candidates: taking each away shows whether it matters.
+// Turns what a script did into stand-ins. These are only candidates: taking each away shows whether it matters.
 
-type SupplyOf<K extends Supply['kind']> = Extract<Supply, { kind: K }>;
+type StandInOf<K extends StandIn['kind']> = Extract<StandIn, { kind: K }>;
 
 const PROGRAM_FOLDER = /^(\/usr(\/local)?)?\/s?bin\/[^/]+$|^\/etc\/init\.d\//;
 
@@ -158,7 +158,7 @@ function listFilters({ commands }: ScriptRun): readonly TracedCommand[] {
 }
 
 /** Lists the processes that a run may have looked for: the operands of the programs that read or filtered the process table. */
-export function listProcessLookups(run: ScriptRun): readonly (SupplyOf<'process'> & { readonly isFound: boolean })[] {
+export function listProcessLookups(run: ScriptRun): readonly (StandInOf<'process'> & { readonly isFound: boolean })[] {
   const scanners = run.commands.filter(({ listsProcesses }) => listsProcesses);
   const filters = scanners[0] ? listFilters(run) : [];
   return [...scanners, ...filters].flatMap((command) =>
@@ -177,13 +177,13 @@ export function listProcessLookups(run: ScriptRun): readonly (SupplyOf<'process'
 }
 
 /** Lists the ports and hosts that a run used. A port without an address is the director's own. */
-export function listNetworkLookups(run: ScriptRun, node: LabNode, lab: Lab): readonly SupplyOf<'port' | 'host'>[] {
+export function listNetworkLookups(run: ScriptRun, node: LabNode, lab: Lab): readonly StandInOf<'port' | 'host'>[] {
   const words = run.commands.flatMap(({ argv }) => argv);
   const operands = run.listsSockets ? words.slice(1) : [];
   const numbers = operands.flatMap((word) => /^(?:[^/]*:)?(\d{2,5})\W*$/.exec(word)?.[1] ?? []).map(Number);
   const listed = numbers.filter((port) => port < 65_536);
   const contacts = [...run.contacts, ...listed.map((port) => ({ address: '127.0.0.1', port }))];
-  return contacts.flatMap(({ address: text, port }): readonly SupplyOf<'port' | 'host'>[] => {
+  return contacts.flatMap(({ address: text, port }): readonly StandInOf<'port' | 'host'>[] => {
     const address = parseAddress(text);
     if (!address) return [];
     // Only a master has a VIP.
@@ -228,19 +228,19 @@ export function selectOwnPaths(paths: readonly string[], source: string): readon
  * the script has failed and nothing else is missing.
  * @param source The script's command line and text.
  */
-export function listWantedSupplies(
+export function listWantedStandIns(
   run: ScriptRun,
   source: string,
   node: LabNode,
   lab: Lab,
-  isNew: (supply: Supply) => boolean,
-): readonly Supply[] {
+  isNew: (standIn: StandIn) => boolean,
+): readonly StandIn[] {
   const hasPort = (port: number, address: string | undefined) =>
     findListeningProgram(lab, findNodeByAddress(lab, address ?? '') ?? node, port) &&
     (!address || findNodeByAddress(lab, address));
   const initScripts = run.foundPaths.filter((path) => path.startsWith('/etc/init.d/'));
   const programs = [...listMissingPrograms(run, source), ...initScripts].filter(
-    (path) => SAFE_PATH.test(path) || canSupplyProgram(path),
+    (path) => SAFE_PATH.test(path) || hasProgramStandIn(path),
   );
   const folders = run.missingFolders.filter((path) => SAFE_PATH.test(path) && !SYSTEM_FOLDER.test(path));
   const lookups = listNetworkLookups(run, node, lab);
@@ -248,7 +248,7 @@ export function listWantedSupplies(
   const [, ...laterHosts] = new Set(
     lookups.flatMap(({ address }) => (address && !findNodeByAddress(lab, address) ? address : [])),
   );
-  const needed: readonly Supply[] = [
+  const needed: readonly StandIn[] = [
     ...listProcessLookups(run).flatMap(({ isFound, ...process }) =>
       isFound || listNodePrograms(lab, node).includes(process.name) ? [] : process,
     ),
@@ -264,7 +264,7 @@ export function listWantedSupplies(
   );
   const path = selectOwnPaths(run.missingPaths, source).findLast((one) => !run.missingExecutables.includes(one));
   const process = path && /([\w-]+)\.pid$/.exec(path)?.[1];
-  const guesses: Supply[] = run.contacts[0] ? patterns.map((text) => ({ kind: 'text', text })) : [];
+  const guesses: StandIn[] = run.contacts[0] ? patterns.map((text) => ({ kind: 'text', text })) : [];
   if (process && !listNodePrograms(lab, node).includes(process)) guesses.push({ kind: 'process', name: process });
   if (path && process) guesses.push({ kind: 'file', path, text: '', linkTo: `/run/${process}.pid` });
   else if (path && /\.(crt|cer|key|pem)$/.test(path)) guesses.push({ kind: 'certificate', path });

@@ -127,7 +127,7 @@ describe("a user's frr.conf", () => {
     );
   });
 
-  it('supplies the BGP domain, which the generated switch matches', () => {
+  it('defines the BGP domain, which the generated switch matches', () => {
     const lab = load(bgpPair('timers bgp 5 12\nbgp graceful-restart\nneighbor ROUTER advertisement-interval 2'));
     expect(lab.bgp).toMatchObject([
       {
@@ -173,7 +173,7 @@ describe("a user's frr.conf", () => {
     expect(lab.bgp?.[0]).not.toHaveProperty('restartTimeMs');
   });
 
-  it('supplies the OSPF domain, which the generated switch matches', () => {
+  it('defines the OSPF domain, which the generated switch matches', () => {
     const conf = ospf('interface eth0\n ip ospf hello-interval 2\ninterface eth1\n ip ospf passive');
     expect(getFile(load({ lb1: conf, lb2: conf }), 'switch', 'ospfd')).toMatch(
       /hello-interval 2\n.*dead-interval 8\n.*retransmit-interval 5\n.*network broadcast[\s\S]*172.20.0.4\/30 area 7\n$/,

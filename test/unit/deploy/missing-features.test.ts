@@ -17,7 +17,7 @@ it.each([
   ['netfilter', 'rs1', ['rs1 auto netfilter']],
   ['socket destruction', 'rs1', ['rs1 auto socket-kill']],
   ['the module rtnl-link-vxlan', undefined, ['lb1 qemu', 'lb2 qemu']],
-])('supplies %s if %s asks for it', (feature, name, expected) => {
+])('adds %s if %s asks for it', (feature, name, expected) => {
   const changed = withFeature(lab, request(feature, name)).nodes.filter((n) => !lab.nodes.includes(n));
   expect(changed.map((n) => [n.name, n.kernel, ...n.needs].join(' '))).toEqual(expected);
 });

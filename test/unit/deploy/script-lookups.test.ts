@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { getNode } from '../../../src/core/model/lookup.ts';
-import { listWantedSupplies, parseTrace } from '../../../src/verify/scripts/trace.ts';
+import { listWantedStandIns, parseTrace } from '../../../src/verify/scripts/trace.ts';
 import { importFixture } from '../../support/import-fixtures.ts';
 import { renderInstance } from '../../support/keepalived-configs.ts';
 
@@ -55,7 +55,7 @@ describe('what a script wants', () => {
   const { lab } = importFixture({ 'k.conf': renderInstance(100) });
   function listWanted(lines: readonly string[], source = '', succeeded = false) {
     const run = { ...parseTrace([SHELL, ...lines]), succeeded, exitCode: Number(!succeeded), stderr: '' };
-    return listWantedSupplies(run, source, getNode(lab, 'lb1'), lab, () => true);
+    return listWantedStandIns(run, source, getNode(lab, 'lb1'), lab, () => true);
   }
   const PS = runCommand(10, ['ps', '-ef'], 0, READ_PROCESSES);
 
@@ -99,7 +99,7 @@ describe('what a script wants', () => {
       ],
       [{ kind: 'text', text: 'green' }],
     ],
-  ])('is %s', (_, lines, supplies) => expect(listWanted(lines)).toEqual(supplies));
+  ])('is %s', (_, lines, standIns) => expect(listWanted(lines)).toEqual(standIns));
 
   it.each([
     ['/usr/bin/jq', 'jq .status', [{ kind: 'program', path: 'jq' }]],
@@ -115,8 +115,8 @@ describe('what a script wants', () => {
         { kind: 'file', path: '/var/run/envoy.pid', text: '', linkTo: '/run/envoy.pid' },
       ],
     ],
-  ])('follows from the missing %s in `%s`', (path, source, supplies) =>
-    expect(listWanted([lookFor(path)], source)).toEqual(supplies),
+  ])('follows from the missing %s in `%s`', (path, source, standIns) =>
+    expect(listWanted([lookFor(path)], source)).toEqual(standIns),
   );
 
   it('is not an empty file in place of a script that it runs', () => {

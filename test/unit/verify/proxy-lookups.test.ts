@@ -16,8 +16,8 @@ it('reads files, folders and names from a trace', () => {
 });
 
 describe('stand-ins for the files of a proxy', () => {
-  const choose = (error: string, files: readonly string[], supplied = {}, line = '') =>
-    chooseFiles([error], [`${error}\n${line}`], { files, folders: [], names: [] }, supplied);
+  const choose = (error: string, files: readonly string[], added = {}, line = '') =>
+    chooseFiles([error], [`${error}\n${line}`], { files, folders: [], names: [] }, added);
 
   it('are only for what an error names', () =>
     expect(

@@ -78,7 +78,10 @@ describe('the report of a rollout', () => {
     const lab = buildRollout();
     const flap = (...unstable: string[]) => createRun(lab, [fail(lab, 0, 'cluster.stable', { about: { unstable } })]);
     const old = createRun(lab, [
-      fail(lab, 0, 'cluster.stable', { definition: { kind: 'contract', service: 'web' }, about: { unstable: ['web'] } }),
+      fail(lab, 0, 'cluster.stable', {
+        definition: { kind: 'contract', service: 'web' },
+        about: { unstable: ['web'] },
+      }),
     ]);
     expect(listRolloutStages(flap('web'), createRun(lab))).toMatchObject([{ kind: 'failed', names: ['rollout'] }]);
     expect(listRolloutStages(flap('web'), old)).toEqual([]);

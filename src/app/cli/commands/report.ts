@@ -26,7 +26,7 @@ export const reportMergeCommand = defineCommand({
   flags: {
     out: flag('--out <dir>', 'Output folder (must be empty or not exist)', 'folder').required(),
     summary: commonFlags.summary(),
-    verbose: flag('--verbose', 'List what was assumed, simulated or not tested, and quote failed checks'),
+    verbose: flag('--verbose', 'List what was assumed, replaced by a stand-in or not tested, and quote failed checks'),
   },
   notes: [
     'If a lab appears in several folders, its most recent test is used, with all its runs. It is marked flaky if one',

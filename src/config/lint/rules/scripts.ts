@@ -148,7 +148,7 @@ export const scriptRules = {
   },
 } satisfies LintRules;
 
-/** Returns the text of the file that a command runs, or an empty string if the lab does not supply it. */
+/** Returns the text of the file that a command runs, or an empty string if the lab does not have it. */
 function readScript({ files }: LabNode, command: string): string {
   return readFileText(files[getScriptPath(command)]);
 }

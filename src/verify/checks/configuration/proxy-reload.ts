@@ -9,7 +9,7 @@ import { isBackup, type Phase } from '../../prediction/phases.ts';
 import type { Recording } from '../../recording/recording.ts';
 import type { Evaluation, Stage } from '../check.ts';
 
-/** The lab supplies only the files and names that a proxy needs at its start. */
+/** The lab has stand-ins only for the files and names that a proxy needs at its start. */
 const MISSING_INPUT = /no such file|could not resolve|host not found|unable to (stat|load)|(failed to|error) open/i;
 
 /** Returns the master or next hop of a VIP for which every node that gets the file is a backup. */

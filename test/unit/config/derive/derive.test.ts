@@ -166,7 +166,7 @@ it.each([
   ['/usr/bin/timeout --foreground 2s bash /opt/check.sh'],
   ['/usr/bin/sudo -n /opt/check.sh'],
   ["/usr/bin/sh -c '/opt/check.sh || exit 1'"],
-])('supplies the script of `%s`, and the file that it finds next to itself', (command) => {
+])('installs the script of `%s`, and the file that it finds next to itself', (command) => {
   const scripts = { 'check.sh': '#!/bin/sh\n. "$(dirname "$0")/lib.sh"\n', 'lib.sh': 'pidof app\n' };
   const imported = importFixture({ ...renderTrackingPair(command), ...scripts }, { confs: ['a.conf', 'b.conf'] });
   expect(Object.keys(scripts).map((file) => readNodeFile(imported, 'lb2', `/opt/${file}`))).toEqual(
@@ -408,7 +408,7 @@ describe("a backup's own haproxy.cfg", () => {
   it('is not tested again if it differs only in its own name', () =>
     expect(listServerFaults('', '  node lb2')).toEqual(['stop:rs1/responder']));
 
-  it('is not tested again if it differs only in the name of a certificate that the lab supplies', () => {
+  it('is not tested again if it differs only in the name of a stand-in certificate', () => {
     const render = (name: string) => renderProxy('').replace(':80\n', `:443 ssl crt /etc/ssl/${name}.pem\n`);
     const fixture = importFixture({
       ...renderPair((p) => renderInstance(p)),

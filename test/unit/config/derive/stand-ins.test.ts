@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { buildNodeConfig } from '../../../../src/cluster/provision/build-node-config.ts';
 import { withServerPools } from '../../../../src/cluster/server-pools.ts';
-import { withSupplies } from '../../../../src/cluster/stand-ins.ts';
+import { withStandIns } from '../../../../src/cluster/stand-ins.ts';
 import type { Lab } from '../../../../src/core/model/lab.ts';
 import { findNodeByAddress, getHostName, getNode } from '../../../../src/core/model/lookup.ts';
 import { findFaultStep, importFixture } from '../../../support/import-fixtures.ts';
@@ -66,7 +66,7 @@ describe('a stand-in on a director', () => {
     expect(readResponder(importLocal(), 'lb1', 'backend').listeners).toEqual(['82@127.0.0.1']));
 
   it('starts after the proxy if a script needs it', () => {
-    const lab = withSupplies(importLocal(), [{ kind: 'port', port: 5432 }]);
+    const lab = withStandIns(importLocal(), [{ kind: 'port', port: 5432 }]);
     expect(buildNodeConfig(lab, getNode(lab, 'lb1')).programs['port-5432']?.after).toEqual(['haproxy']);
   });
 });

@@ -26,7 +26,7 @@ it('loads the rules from the facts on their director, and on its derived backup'
   const imported = importFixture({ 'k.conf': CONF, 'facts/lb1.txt': renderDump() }, { confs: ['k.conf'], facts: true });
   expect(imported.roles[1]).toBe('facts/lb1.txt: the firewall on lb1 and lb2');
   expect(readNodeFile(imported, 'lb2', '/etc/firewall/1.rules')).toBe(renderDump());
-  expect(imported.lab.doubts).toBeUndefined();
+  expect(imported.lab.confounders).toBeUndefined();
 });
 
 it('gives a file of rules to the closest director', () => {
@@ -52,9 +52,9 @@ it.each([
   ['-A INPUT -i ens5 -j ACCEPT', 'lb1 has no ens5'],
   ['-A INPUT -s 10.0.0.0/8 -p tcp --dport 22 -j ACCEPT', undefined],
   ['-A INPUT -s 10.40.0.0/24 -i eth+ -p vrrp -j ACCEPT', undefined],
-])('with the rule %s, doubts a failure because: %s', (rule, reason) => {
+])('with the rule %s, makes a failure inconclusive because: %s', (rule, reason) => {
   const { lab } = importFixture({ 'k.conf': CONF, 'rules.v4': renderDump(rule) });
-  expect(lab.doubts?.[0]?.text.replace(/^.*?: (.*), and .*/, '$1')).toBe(reason);
+  expect(lab.confounders?.[0]?.text.replace(/^.*?: (.*), and .*/, '$1')).toBe(reason);
 });
 
 it.each([

@@ -54,9 +54,9 @@ describe('a VIP on lo', () => {
     const lab = importConf(text, service);
     expect(getNode(lab, 'gw').routes).toEqual([{ to: '198.51.100.1/32', via: '10.0.0.1' }]);
     expect(lab.vrrp).toMatchObject([{ services: ['tcp80'], routedAddresses: ['198.51.100.1'], members: [{}, {}] }]);
-    expect([lab.findings, lab.doubts]).toEqual([[], undefined]);
+    expect([lab.findings, lab.confounders]).toEqual([[], undefined]);
   });
 
   it('makes a failure inconclusive if nothing shows how clients reach it', () =>
-    expect(importConf(renderInstance('198.51.100.1/32 dev lo'), service).doubts?.[0]?.text).toContain('than lo'));
+    expect(importConf(renderInstance('198.51.100.1/32 dev lo'), service).confounders?.[0]?.text).toContain('than lo'));
 });

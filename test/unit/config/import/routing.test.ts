@@ -100,7 +100,7 @@ describe('a routing file', () => {
     const { lab } = fixture;
     expect([listVips(lab), lab.findings, lab.staticDomains]).toEqual([[vip], [], undefined]);
     expect(getRoutingDomains(lab)).toMatchObject([{ members: ['lb1', 'lb2'] }]);
-    expect(lab.doubts !== undefined).toBe(vip === '192.0.2.10');
+    expect(lab.confounders !== undefined).toBe(vip === '192.0.2.10');
     expect(listImportedSteps(fixture)).toEqual(['contract', 'kill:lb1']);
   });
 

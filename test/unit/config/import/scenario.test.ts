@@ -85,7 +85,7 @@ describe('a real server fails', () => {
     expect(imported.warnings.join()).toMatch(/only the program of \w+: no built-in health check uses its port/);
   });
 
-  it('but not together with the others if a supplied script is the health check, which leaves the sorry server untested', () =>
+  it('but not together with the others if the user’s script is the health check, which leaves the sorry server untested', () =>
     expect(
       importFixture({
         'k.conf': withCheck('MISC_CHECK {\nmisc_path "/opt/own.sh $1"', 'sorry_server 10.40.0.9 80'),

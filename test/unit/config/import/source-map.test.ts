@@ -54,7 +54,7 @@ describe('the differences between directors', () => {
   ])('are not hidden by a stand-in on port %i', (port, verdicts) => {
     const lab = importPair({ 'haproxy.cfg': `${CFG}  bind 127.0.0.1:8404\n` }, { 'haproxy.cfg': CFG });
     const { findings } = withScriptObservation(lab, {
-      supplies: [{ kind: 'port', port }],
+      standIns: [{ kind: 'port', port }],
       dependencies: [],
       findings: [],
     });

@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { describe, expect, it } from 'vitest';
 import type { CheckResult } from '../../../../src/core/events.ts';
-import { applyDoubts } from '../../../../src/verify/checks/verdict.ts';
+import { applyConfounders } from '../../../../src/verify/checks/verdict.ts';
 import { importFixture, readNodeFile } from '../../../support/import-fixtures.ts';
 
 /** Imports a service whose servers 10.7.0.2 and 10.7.0.21 run a missing script. */
@@ -32,9 +32,9 @@ describe('the stand-in of a health check', () => {
       ...{ id, step, subject: 'tcp80', verdict: 'failed' },
       ...{ expected: '', actual: '', evidence: [], ms: 0 },
     });
-    const health = applyDoubts(fail('health.removed', 'a'), lab, []);
-    const later = ['a', 'b'].map((step) => applyDoubts(fail('failover.outage', step), lab, [health]).verdict);
+    const health = applyConfounders(fail('health.removed', 'a'), lab, []);
+    const later = ['a', 'b'].map((step) => applyConfounders(fail('failover.outage', step), lab, [health]).verdict);
     expect([health.verdict, ...later]).toEqual(['inconclusive', 'inconclusive', 'failed']);
-    expect(health.actual).toContain('replacement for /opt/check');
+    expect(health.actual).toContain('stand-in for /opt/check');
   });
 });

@@ -385,7 +385,7 @@ it('lists what was assumed, replaced and not tested, each with its location', ()
   const service = renderVirtualServer('lb_kind NAT\n  hysteresis 1\n  quorum_up /opt/up.sh');
   const { lab } = importFixture({ 'a.conf': renderInstance(100) + service });
   expect(formatCaveats('x', lab.caveats).join('\n')).toMatch(
-    /Assumed in x:[\s\S]*lab\.yaml:\d+ rs1's default gateway is 10\.40\.0\.100[\s\S]*Simulated by lvslab in x:\n.*a\.conf:17 \/opt\/up\.sh[\s\S]*Not tested in x:\n.*a\.conf:16 hysteresis/,
+    /Assumed in x:[\s\S]*lab\.yaml:\d+ rs1's default gateway is 10\.40\.0\.100[\s\S]*Replaced by stand-ins in x:\n.*a\.conf:17 \/opt\/up\.sh[\s\S]*Not tested in x:\n.*a\.conf:16 hysteresis/,
   );
 });
 
