@@ -31,6 +31,11 @@ const SUBFOLDER_ORDER = {
   app: ['library', 'live', 'kubernetes', 'change', 'cli'],
 };
 
+/** The files of src that still import a program's folder, by that folder. Remove entries; never add one. */
+const PROGRAM_IMPORTS = require('./program-imports.json');
+/** The folders of src/programs that belong to no program. */
+const SHARED_FOLDERS = ['common', 'drivers'];
+
 const anyOf = (names) => `(${names.join('|')})`;
 const KNOWN_LOCATIONS = [`^src/${anyOf(Object.keys(LAYERS))}/`, '^src/main\\.ts$'];
 
@@ -51,6 +56,21 @@ const rules = [
       to: { path: `^src/${folder}/${anyOf(order.slice(index + 1))}/` },
     })),
   ),
+  {
+    name: 'program-folders-are-closed',
+    comment: 'Use Program, Driver or the model.',
+    from: { path: '^src/', pathNot: '^src/programs/' },
+    to: {
+      path: '^src/programs/[^/]+/',
+      pathNot: `^src/programs/${anyOf([...SHARED_FOLDERS, ...Object.keys(PROGRAM_IMPORTS)])}/`,
+    },
+  },
+  ...Object.entries(PROGRAM_IMPORTS).map(([folder, files]) => ({
+    name: `program-folder-${folder}-is-closed`,
+    comment: 'Use Program, Driver or the model.',
+    from: { path: '^src/', pathNot: ['^src/programs/', `^src/${anyOf(files)}$`] },
+    to: { path: `^src/programs/${folder}/` },
+  })),
   {
     name: 'deployment-is-independent-of-faults',
     from: { path: '^src/deploy/', pathNot: '^src/deploy/faults/' },
