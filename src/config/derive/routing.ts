@@ -15,7 +15,7 @@ import { isStatic, listNextHops, listStandbys } from '../../core/model/routing-p
 import type { FaultStep } from '../../core/model/step.ts';
 import type { Confounder, FileFinding } from '../../core/model/user-files.ts';
 import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
-import { type Address, formatEndpoint, parseAddress } from '../../core/net/cidr.ts';
+import { type Address, formatEndpoint, isInNetwork, parseAddress } from '../../core/net/cidr.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { formatList } from '../../core/text/format.ts';
 import { toUserFile } from '../../programs/common/config-folder.ts';
@@ -137,6 +137,22 @@ function compareHoldTimes({ cluster, nodes }: DeriveContext): readonly FileFindi
   return [{ id: 'files.match', subject: 'BGP hold time', verdict: 'failed', actual }];
 }
 
+/** Lists the announced addresses without a service. Unless the lab file declares one, the lab serves each of them itself. */
+function listUnservedVips(lab: Lab, context: DeriveContext): readonly Address[] {
+  const { cluster, file } = context;
+  if (listDeclaredVips(file).length === 0) return [];
+  const served = [...listServices(lab).map(({ vip }) => vip), ...cluster.services.map(({ vip }) => vip.text)];
+  const networks = cluster.directors
+    .flatMap(({ routing }) => routing?.hints.prefixes ?? [])
+    .map(({ network }) => network);
+  const hasService = (network: string) => served.some((vip) => isInNetwork(vip, network));
+  // The address of a larger network is only a sample, for which any service in that network stands.
+  return listAnycastVips(context).filter(({ text }) => {
+    const enclosing = networks.filter((network) => isInNetwork(text, network));
+    return !served.includes(text) && !(enclosing.length > 0 && enclosing.every(hasService));
+  });
+}
+
 /** Finds the routing files, VIPs and neighbours that the lab does not test, and notes what it assumes about the others. */
 export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFinding[] {
   const { cluster, notes, accepted } = context;
@@ -190,16 +206,10 @@ export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFi
       parseAddress(address) && !findNodeByAddress(lab, address) ? `${address} of ${name}` : [],
     ),
   );
-  // Without a declared service, the lab serves each announced address itself.
-  const known = [...listServices(lab), ...cluster.services.map(({ vip }) => ({ vip: vip.text }))].map(({ vip }) => vip);
-  const unserved =
-    listDeclaredVips(context.file).length > 0
-      ? listAnycastVips(context).filter(({ text }) => !known.includes(text))
-      : [];
   if (lacking[0] && announced[0]) notes.warn(undefined, `the session with the neighbour ${formatList(lacking)}`);
   return [
     ...compareHoldTimes(context),
-    ...unserved.flatMap(({ text }) =>
+    ...listUnservedVips(lab, context).flatMap(({ text }) =>
       createFinding(
         `route ${text}`,
         `the directors announce it, but the lab has no service there; declare one, or add \`untested: ["route ${text}"]\``,

@@ -137,3 +137,10 @@ describe('a scenario changes neither services nor instances', () => {
     expect(describeLab(read(file, { ...content, scenario }))).toEqual(describeLab(read(file, content)));
   });
 });
+
+it.each([
+  ...['conntrackd', 'dr-bgp-standby', 'reload', 'vrrp-tracks'].map((name) => `labs/${name}/lab.yaml`),
+  'checklist/keepalived.yaml',
+  'checklist/scale.yaml',
+  'test/fixtures/known-behaviour/keepalived.yaml',
+])('%s leaves nothing in its files unaccounted for', (file) => expect(listFindings(read(file))).toEqual([]));
