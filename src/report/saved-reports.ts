@@ -2,8 +2,9 @@ import { mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, statSync, w
 import { join, resolve } from 'node:path';
 import * as z from 'zod';
 import { getStateFolder } from '../core/util/folders.ts';
-import { sum } from '../core/util/lists.ts';
+import { groupBy, sum } from '../core/util/lists.ts';
 import { ensureFolder, PRIVATE_MODES } from '../core/util/safe-files.ts';
+import { attempt, tryStat } from '../core/util/safe-read.ts';
 import { buildRunHistory, type Report } from '../verify/results/history.ts';
 
 /** Limits for the reports of runs without `--report`. The newest one is kept whatever its size. */
@@ -49,11 +50,9 @@ function removeExpiredReports(parent: string): void {
 function inspectReport(folder: string): { readonly folder: string; readonly ageMs: number; readonly bytes?: number } {
   const getAgeMs = (path: string) => Date.now() - (statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? Date.now());
   const sizeFile = join(folder, SIZE_FILE);
-  try {
-    return { folder, bytes: Number(readFileSync(sizeFile, 'utf8')), ageMs: getAgeMs(sizeFile) };
-  } catch {
-    return { folder, ageMs: getAgeMs(folder) };
-  }
+  const size = attempt(() => readFileSync(sizeFile, 'utf8'));
+  if (size === undefined) return { folder, ageMs: getAgeMs(folder) };
+  return { folder, bytes: Number(size), ageMs: getAgeMs(sizeFile) };
 }
 
 /** Records the report folder of the run that ended last. A concurrent reader gets either the old or the new one. */
@@ -66,18 +65,11 @@ export function setLastReport(folder: string): void {
 
 /** Returns the report folder of the run that ended last, if it still exists. */
 export function findLastReport(): string | undefined {
-  try {
-    const folder = readFileSync(getStatePath('last-report'), 'utf8');
-    return statSync(folder).isDirectory() ? folder : undefined;
-  } catch {
-    return undefined;
-  }
+  const folder = attempt(() => readFileSync(getStatePath('last-report'), 'utf8'));
+  return folder && tryStat(folder)?.isDirectory() ? folder : undefined;
 }
 
-const stateSchema = z.record(
-  z.string(),
-  z.record(z.string(), z.object({ argument: z.string(), passed: z.boolean(), at: z.string() })),
-);
+const stateSchema = z.record(z.string(), z.record(z.string(), z.object({ argument: z.string(), passed: z.boolean() })));
 
 /** The outcome of a lab's most recent test. */
 export interface LastRun {
@@ -88,12 +80,9 @@ export interface LastRun {
   readonly passed: boolean;
 }
 
+/** The state is empty if its file is missing, or was written by another version. */
 function readState(): z.infer<typeof stateSchema> {
-  try {
-    return stateSchema.parse(JSON.parse(readFileSync(getStatePath('tests.json'), 'utf8')));
-  } catch {
-    return {}; // missing, or written by another version
-  }
+  return attempt(() => stateSchema.parse(JSON.parse(readFileSync(getStatePath('tests.json'), 'utf8')))) ?? {};
 }
 
 /** Returns the latest outcomes of the labs tested from `folder`. */
@@ -101,20 +90,19 @@ export function readLastRuns(folder: string): readonly LastRun[] {
   return Object.entries(readState()[folder] ?? {}).map(([lab, run]) => ({ lab, ...run }));
 }
 
-/** Takes reports grouped by lab. A lab passed only if all its runs passed. Skipped labs keep their earlier outcome. */
-export function toLastRuns(reports: readonly (readonly Report[])[]): readonly LastRun[] {
-  return reports.flatMap((runs) => {
-    const [first] = runs;
-    if (!first || first.skipReason !== undefined) return [];
-    return { lab: first.lab, argument: first.file, passed: buildRunHistory(runs).runs.every((r) => r === 'passed') };
+/** A lab passed only if all its runs passed. Skipped labs keep their earlier outcome. */
+export function toLastRuns(reports: readonly Report[]): readonly LastRun[] {
+  const tested = [...groupBy(reports, ({ lab }) => lab)].filter(([, [first]]) => first.skipReason === undefined);
+  return tested.map(([lab, runs]) => {
+    const passed = buildRunHistory(runs).runs.every((verdict) => verdict === 'passed');
+    return { lab, argument: runs[0].file, passed };
   });
 }
 
 /** Records the outcomes of labs tested from `folder`. Returns an error message on failure. */
 export function saveLastRuns(folder: string, runs: readonly LastRun[]): string | undefined {
-  const at = new Date().toISOString();
   const state = readState();
-  const updates = Object.fromEntries(runs.map(({ lab, argument, passed }) => [lab, { argument, passed, at }]));
+  const updates = Object.fromEntries(runs.map(({ lab, argument, passed }) => [lab, { argument, passed }]));
   state[folder] = { ...state[folder], ...updates };
   try {
     ensureFolder(getStateFolder());

@@ -7,12 +7,8 @@ import { ensureFolder, prepareOutputPath } from '../core/util/safe-files.ts';
 import type { Report } from '../verify/results/history.ts';
 import { createNoReportFailure, readReports } from './read.ts';
 
-/** One of several parts of a set of labs. */
-export interface Shard {
-  /** From 1 to `of`. */
-  readonly index: number;
-  readonly of: number;
-}
+/** One of several parts of a set of labs. `index` goes from 1 to `of`. */
+export type Shard = ShardManifest['shard'];
 
 /** Parses text such as `2/8`. Returns undefined if it is invalid. */
 export function parseShard(text: string): Shard | undefined {

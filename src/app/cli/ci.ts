@@ -7,7 +7,7 @@ import { type AnnotationLocation, buildGithubAnnotations } from '../../report/an
 import { saveLastRuns, toLastRuns } from '../../report/saved-reports.ts';
 import { formatMarkdownSummary } from '../../report/summary.ts';
 import { print } from '../../report/terminal/print.ts';
-import { groupReportsByLab, type Report } from '../../verify/results/history.ts';
+import type { Report } from '../../verify/results/history.ts';
 import { findStepLines } from '../../verify/scenario/select-steps.ts';
 import { loadLab } from '../library/load-lab.ts';
 import { tryWriteHtmlReport } from './report-folder.ts';
@@ -34,7 +34,7 @@ export function createPublisher({ json, summary }: { readonly json?: boolean; re
     { pageFolder, isMatrix, markdown }: Publication,
   ) => {
     // Matrix instances cannot be rerun by name, so they are not recorded.
-    const historyError = isMatrix ? undefined : saveLastRuns(resolve(), toLastRuns(groupReportsByLab(reports)));
+    const historyError = isMatrix ? undefined : saveLastRuns(resolve(), toLastRuns(reports));
     if (historyError !== undefined) note(`cannot record this run for --last-failed: ${historyError}`);
     const isPageWritten = tryWriteHtmlReport(pageFolder, emit);
     if (token)

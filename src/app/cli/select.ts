@@ -6,12 +6,12 @@ import { commandError, Failure } from '../../core/errors/failure.ts';
 import { isFile } from '../../core/util/safe-read.ts';
 import { readReports } from '../../report/read.ts';
 import { type LastRun, readLastRuns, toLastRuns } from '../../report/saved-reports.ts';
-import { DURATIONS_FILE, readDurations, type Shard, type ShardManifest, splitIntoShards } from '../../report/shards.ts';
+import { DURATIONS_FILE, readDurations, type ShardManifest, splitIntoShards } from '../../report/shards.ts';
 import { printError } from '../../report/terminal/print.ts';
-import { groupReportsByLab } from '../../verify/results/history.ts';
 import { createNoMatchFailure, grepLab } from '../../verify/scenario/select-steps.ts';
 import { type LabOptions, loadLab } from '../library/load-lab.ts';
-import { expandMatrix, formatCellName, type MatrixAxis } from './matrix.ts';
+import type { TestCommandOptions } from './commands/test-options.ts';
+import { expandMatrix, formatCellName } from './matrix.ts';
 
 /** A lab to test: its command-line argument and overrides. */
 export interface TestTarget extends LabOptions {
@@ -24,27 +24,12 @@ export interface TestTarget extends LabOptions {
   readonly grep?: RegExp | undefined;
 }
 
-/** Options that filter labs and steps. */
-interface TestSelection {
-  /** Select the bundled labs instead of the project's. */
-  readonly bundled?: boolean;
-  readonly grep?: RegExp;
-  readonly shard?: Shard;
-  readonly durations?: string;
-  readonly matrix?: readonly MatrixAxis[];
-  readonly repeat?: number;
-  /** A report folder, or true for the last runs from the working directory. */
-  readonly lastFailed?: string | true;
-  /** The `--on` target. Remote runs use the durations to decide which labs start first. */
-  readonly on?: string;
-}
-
 /**
  * Returns the labs selected by `--all`: those in the working directory's labs/, or the bundled ones with `--bundled`.
  * Without labs of its own, a cluster job or the `lab` image (which sets LAB_IMAGE) also gets the bundled ones.
  * @throws Failure if the project has no labs.
  */
-export function listAllLabs({ bundled, on }: TestSelection): readonly string[] {
+export function listAllLabs({ bundled, on }: TestCommandOptions): readonly string[] {
   if (!bundled) {
     const folder = resolve('labs');
     const names = listLabsInFolder(folder);
@@ -62,16 +47,16 @@ export function listAllLabs({ bundled, on }: TestSelection): readonly string[] {
 }
 
 /** Returns the labs selected by `--last-failed`, or undefined without it. */
-export function findPreviousFailures({ lastFailed }: TestSelection): readonly LastRun[] | undefined {
+export function findPreviousFailures({ lastFailed }: TestCommandOptions): readonly LastRun[] | undefined {
   if (lastFailed === undefined) return undefined;
-  const runs = lastFailed === true ? readLastRuns(resolve()) : toLastRuns(groupReportsByLab(readReports(lastFailed)));
+  const runs = lastFailed === true ? readLastRuns(resolve()) : toLastRuns(readReports(lastFailed));
   return runs.filter((run) => !run.passed);
 }
 
 /** Applies the filters and sharding. Does not need an engine. */
 export function selectTestTargets(
   targets: readonly TestTarget[],
-  selection: TestSelection,
+  selection: TestCommandOptions,
   failed: readonly LastRun[] | undefined,
 ): { readonly targets: readonly TestTarget[]; readonly sharding?: ShardManifest } {
   const { grep, shard } = selection;

@@ -89,13 +89,11 @@ export class Lab implements AsyncDisposable {
    * Does not throw if checks fail: use `getRunVerdict`.
    */
   static async test(lab: string, options: RunOptions & TestOptions = {}): Promise<Report> {
-    applyBuildOverrides(options);
     return requireTested(await withObservedLab(lab, options, (model, test) => test(model)));
   }
 
   /** Starts a lab, measures a fault and removes the lab, like `lab measure`. It can use virtual time. */
   static async outage(lab: string, options: RunOptions & OutageOptions): Promise<OutageResult> {
-    applyBuildOverrides(options);
     return withObservedLab(lab, options, (model, test) => measureOutage(model, options, test));
   }
 

@@ -6,11 +6,11 @@ import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
 import { pack } from 'tar-stream';
 import { Failure, INTERRUPTED } from '../../core/errors/failure.ts';
-import type { CheckResult, Event } from '../../core/events.ts';
+import type { Event } from '../../core/events.ts';
 import { DEFAULT_BOOT_TIMEOUT_MS } from '../../core/model/node.ts';
 import { getCopyMode } from '../../core/util/safe-files.ts';
 import { requireRunningLab } from '../../deploy/observe.ts';
-import type { CheckViewModel } from '../../report/page/data.ts';
+import { toCheckViewModel } from '../../report/page/lab-page.ts';
 import { writeHtml } from '../../report/page/write.ts';
 import { formatCounts } from '../../report/terminal/format.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
@@ -77,20 +77,14 @@ export class LabTest {
     if (event.type === 'checking') this.#update({ step: `${event.id} ${event.subject}` });
     if (event.type === 'wait') this.#update({ step: event.text });
     const { checks } = this.view;
-    if (event.type === 'check') this.#update({ checks: [...checks, toCheckPage(event.result, checks.length)] });
+    if (event.type === 'check')
+      this.#update({ checks: [...checks, toCheckViewModel(String(checks.length), event.result)] });
   }
 
   #update(changes: Partial<TestView>): void {
     this.view = { ...this.view, ...changes };
     this.#onUpdate(this.view);
   }
-}
-
-function toCheckPage(result: CheckResult, index: number): CheckViewModel {
-  const { id, subject, verdict, expected, actual, value, reproduce, metrics = {} } = result;
-  const evidence = result.evidence.map((name) => ({ name, detail: '' }));
-  const key = String(index);
-  return { key, id, subject, verdict, expected, actual, value, reproduce, metrics, evidence, frames: [] };
 }
 
 /** Streams a folder's files (not its subfolders) as a .tar.gz with the top-level folder `name`. */

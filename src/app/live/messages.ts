@@ -2,6 +2,7 @@ import * as z from 'zod';
 import { fail, ok, type Result } from '../../core/errors/result.ts';
 import type { Diagnosis } from '../../core/events.ts';
 import { MAX_WEIGHT } from '../../core/model/service.ts';
+import { attempt } from '../../core/util/safe-read.ts';
 import type { CheckViewModel, Diagram, FrameViewModel, LabMoment, Timeline } from '../../report/page/data.ts';
 
 /** An entry in the list of deployed labs. */
@@ -145,12 +146,8 @@ const ANY_REQUEST = z.discriminatedUnion('type', [LAB_REQUEST, SHELL_REQUEST]);
 
 /** Parses and validates a WebSocket message. */
 export function parseUiRequest(text: string): Result<UiRequest | ShellRequest, string> {
-  let value: unknown;
-  try {
-    value = JSON.parse(text);
-  } catch {
-    return fail('invalid JSON');
-  }
+  const value: unknown = attempt(() => JSON.parse(text));
+  if (value === undefined) return fail('invalid JSON');
   const parsed = ANY_REQUEST.safeParse(value);
   return parsed.success ? ok(parsed.data) : fail(z.prettifyError(parsed.error));
 }

@@ -151,7 +151,7 @@ function isOutside(path: string, rootDir: string | undefined): boolean {
   return relativePath === '..' || relativePath.startsWith(`..${sep}`) || isAbsolute(relativePath);
 }
 
-/** Returns the result of a call to the file system, or undefined if it fails. */
+/** Returns the result of a call, such as one to the file system, or undefined if it throws. */
 export function attempt<T>(call: () => T): T | undefined {
   try {
     return call();

@@ -7,6 +7,7 @@ import type { Lab } from '../../core/model/lab.ts';
 import { listCaveats } from '../../core/model/user-files.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { listRegularFiles } from '../../core/util/safe-files.ts';
+import { attempt } from '../../core/util/safe-read.ts';
 import { RECORDING_FILE } from '../../verify/recording/entries.ts';
 import { parseRecording, readReportData } from '../../verify/recording/saved-run.ts';
 import { SAVED_LAB_FILE } from '../../verify/results/evidence.ts';
@@ -98,12 +99,20 @@ export interface PageLimits {
   readonly maxSamples: number;
 }
 
+/** Describes a result without a report folder, so it has no frames, and its evidence has no links. */
+export function toCheckViewModel(key: string, result: CheckResult): CheckViewModel {
+  const { id, subject, verdict, expected, actual, value, reproduce, metrics = {} } = result;
+  const evidence = result.evidence.map((name) => ({ name, detail: '' }));
+  return { key, id, subject, verdict, expected, actual, value, reproduce, metrics, evidence, frames: [] };
+}
+
 /** Builds the page data for one lab. `prefix` is the path of its folder relative to the page. */
 export function buildLabPage(folder: string, prefix: string, report: Report, limits: PageLimits): LabPage {
   const labFile = join(folder, SAVED_LAB_FILE);
   const lab = existsSync(labFile) ? parseJsonWithSchema(SAVED_LAB_SCHEMA, readFileSync(labFile, 'utf8')) : undefined;
   const files = listReportFiles(folder, prefix, limits.maxFileBytes);
-  const entries = parseRecording(readTextIfIntact(folder, RECORDING_FILE));
+  // A missing or damaged recording must not prevent the page from showing the results.
+  const entries = parseRecording(attempt(() => readReportData(folder, RECORDING_FILE)?.toString()) ?? '');
   const faults = entries.filter((entry) => entry.kind === 'fault');
   const abortReason = describeRunError(report);
   const frames = report.results.flatMap((r) => r.frames ?? []);
@@ -112,16 +121,8 @@ export function buildLabPage(folder: string, prefix: string, report: Report, lim
   const diagram = lab?.nodes[0] && buildDiagram(lab);
   const run = diagram && buildTrace({ lab, entries, packets }, diagram, report.results, limits.maxSamples);
   const toCheckPage = ({ key, result }: KeyedResult): CheckViewModel => ({
-    key,
-    id: result.id,
-    subject: result.subject,
-    verdict: result.verdict,
-    expected: result.expected,
-    actual: result.actual,
+    ...toCheckViewModel(key, result),
     evidence: [...new Set(result.evidence)].map((reference) => parseEvidenceReference(reference, files)),
-    value: result.value,
-    reproduce: result.reproduce,
-    metrics: result.metrics ?? {},
     frames: captures?.decode(result.frames ?? []) ?? [],
     timeMs: run?.locateCheck(result),
   });
@@ -193,13 +194,4 @@ function groupByStep(results: readonly CheckResult[]) {
     checks.push({ key: repeats > 0 ? `${id}:${subject}:${repeats + 1}` : `${id}:${subject}`, result });
   }
   return steps;
-}
-
-/** A missing or damaged file must not prevent the page from showing the results. */
-function readTextIfIntact(folder: string, name: string): string {
-  try {
-    return readReportData(folder, name)?.toString() ?? '';
-  } catch {
-    return '';
-  }
 }

@@ -4,10 +4,10 @@ import type { Lab } from '../../core/model/lab.ts';
 import { realClock } from '../../core/util/clock.ts';
 import { resolveEngineEndpoint } from './endpoint.ts';
 import { getContainerName, tryUnpackLab } from './labels.ts';
+import { readStreamText } from './streams.ts';
 
 /** Kept short because shell completion blocks on it. Override with LAB_COMPLETION_MS. */
 const DEFAULT_TIMEOUT_MS = 150;
-const MAX_RESPONSE_BYTES = 32 * 1024 * 1024;
 
 /**
  * Lists the running labs for shell completion, or returns an empty list if the engine does not respond in time. Uses
@@ -40,14 +40,7 @@ async function fetchContainerList(): Promise<string> {
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
     request(options, resolve).on('error', reject).end();
   });
-  const chunks: Buffer[] = [];
-  let size = 0;
-  for await (const chunk of response as AsyncIterable<Buffer>) {
-    size += chunk.length;
-    if (size > MAX_RESPONSE_BYTES) throw new Error('the container list is too large');
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks).toString('utf8');
+  return readStreamText(response);
 }
 
 function getConnectionOptions(): { readonly socketPath: string } | { readonly host: string; readonly port: string } {

@@ -6,6 +6,7 @@ import * as z from 'zod';
 import { getErrorMessage } from '../../core/errors/failure.ts';
 import { realClock } from '../../core/util/clock.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
+import { attempt } from '../../core/util/safe-read.ts';
 import { DockerApi, parseEnvironment } from './docker-api.ts';
 import type { Container, ContainerSpec, Engine, EngineInfo } from './engine.ts';
 import { hasHttpStatus, ignoreHttpStatus } from './engine-error.ts';
@@ -110,14 +111,6 @@ function areAllControllersOnV1(table: string): boolean {
   return known.length > 0 && known.every(([, hierarchy]) => hierarchy !== '0');
 }
 
-function readControllers(): string {
-  try {
-    return readFileSync('/proc/cgroups', 'utf8');
-  } catch {
-    return '';
-  }
-}
-
 /**
  * Returns a runtime that starts containers faster than the engine's default, if there is one (docs/explanation/decisions.md). On
  * cgroup v1, crun fails if any controller is on v2 ("cgroups in hybrid mode not supported"), which can only be checked
@@ -126,11 +119,11 @@ function readControllers(): string {
 export function findFasterRuntime(
   info: RuntimesInfo,
   address: string,
-  controllers = readControllers,
+  readControllers = () => attempt(() => readFileSync('/proc/cgroups', 'utf8')) ?? '',
 ): string | undefined {
   if (info.DefaultRuntime !== 'runc' || !info.Runtimes || !Object.hasOwn(info.Runtimes, 'crun')) return undefined;
   if (info.CgroupVersion === '2') return 'crun';
-  return address.startsWith('unix://') && areAllControllersOnV1(controllers()) ? 'crun' : undefined;
+  return address.startsWith('unix://') && areAllControllersOnV1(readControllers()) ? 'crun' : undefined;
 }
 
 /** The period over which a CPU quota is enforced. */

@@ -1,11 +1,12 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { constants, existsSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { constants, existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { environmentError, type Failure } from '../../core/errors/failure.ts';
 import { realClock } from '../../core/util/clock.ts';
+import { attempt, tryStat } from '../../core/util/safe-read.ts';
 
 /** The address of an engine and, for TLS, the folder with ca.pem, cert.pem and key.pem. */
 export interface EngineEndpoint {
@@ -61,12 +62,9 @@ export function getRegistryCredentials(reference: string) {
   return username === undefined ? {} : { authconfig: { username, password, serveraddress: registry } };
 }
 
+/** Returns undefined if the file is missing or malformed. */
 function tryReadJson<T>(file: string): T | undefined {
-  try {
-    return JSON.parse(readFileSync(file, 'utf8')) as T;
-  } catch {
-    return undefined; // missing or malformed
-  }
+  return attempt(() => JSON.parse(readFileSync(file, 'utf8')) as T);
 }
 
 /** Creates the error for an engine that cannot be reached. `code` is that of the system error, such as `ENOENT`. */
@@ -86,13 +84,10 @@ function getConnectionHint(code: string, socketGroup: string | undefined): strin
 
 /** Returns the name of the group whose members may use an engine's Unix socket. Undefined if that is none or root's. */
 function findSocketGroup(address: string): string | undefined {
-  try {
-    const { gid, mode } = statSync(address.replace(/^unix:\/\//, ''));
-    if (gid === 0 || (mode & constants.S_IWGRP) === 0) return undefined;
-    return new RegExp(`^([^:\\n]+):[^:\\n]*:${gid}:`, 'm').exec(readFileSync('/etc/group', 'utf8'))?.[1];
-  } catch {
-    return undefined;
-  }
+  const socket = tryStat(address.replace(/^unix:\/\//, ''));
+  if (!socket || socket.gid === 0 || (socket.mode & constants.S_IWGRP) === 0) return undefined;
+  const groups = attempt(() => readFileSync('/etc/group', 'utf8')) ?? '';
+  return new RegExp(`^([^:\\n]+):[^:\\n]*:${socket.gid}:`, 'm').exec(groups)?.[1];
 }
 
 /** Long enough for the user to type a password. */

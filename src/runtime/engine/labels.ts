@@ -1,6 +1,7 @@
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { LABEL } from '../../core/model/docker-labels.ts';
 import type { Lab } from '../../core/model/lab.ts';
+import { attempt } from '../../core/util/safe-read.ts';
 import type { Container } from './engine.ts';
 
 /** Returns the name of a lab's fabric container, or of a node's container. */
@@ -60,9 +61,5 @@ export function unpackLab(text: string): Lab {
 
 /** Like `unpackLab`, but returns undefined if the label is missing or unreadable. */
 export function tryUnpackLab(text: string | undefined): Lab | undefined {
-  try {
-    return text === undefined ? undefined : unpackLab(text);
-  } catch {
-    return undefined;
-  }
+  return text === undefined ? undefined : attempt(() => unpackLab(text));
 }

@@ -1,15 +1,14 @@
 import { spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { addAbortListener } from 'node:events';
-import { createReadStream, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { createReadStream, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { stripVTControlCharacters } from 'node:util';
 import { pack } from 'tar-stream';
 import { environmentError, Failure } from '../../core/errors/failure.ts';
 import { LABEL } from '../../core/model/docker-labels.ts';
+import { withTemporaryFolder } from '../../core/util/folders.ts';
 import { BASE_TAG, getImageTag, type Image, isCustomImage, listBuildFiles } from '../../nodes/images/images.ts';
 import { type Engine, UNPRIVILEGED } from '../engine/engine.ts';
 import { createDiskFullFailure, DISK_FULL_PATTERN, EngineError } from '../engine/engine-error.ts';
@@ -57,7 +56,7 @@ export async function buildImage(engine: Engine, image: Image, log: LineLogger, 
   const startMs = performance.now();
   const progress = setInterval(() => {
     const seconds = Math.round((performance.now() - startMs) / 1000);
-    log(`  ${seconds} s: ${stripVTControlCharacters(lastLine).trim().slice(0, MAX_PROGRESS_CHARS) || 'building'}`);
+    log(`  ${seconds} s: ${lastLine.trim().slice(0, MAX_PROGRESS_CHARS) || 'building'}`);
   }, PROGRESS_INTERVAL_MS);
   try {
     const prebuilds = splitIndependentStages(image).map((dockerfile) => {
@@ -152,14 +151,11 @@ export async function buildBaseImage(engine: Engine, log: LineLogger, logDetail:
     if (error instanceof Failure && !(error instanceof EngineError)) throw error;
     log('no registry is reachable; building the base image from the Debian mirror with mmdebstrap');
   }
-  const folder = mkdtempSync(join(tmpdir(), 'lvslab-base-'));
-  try {
+  await withTemporaryFolder('base', async (folder) => {
     const tar = join(folder, 'base.tar');
     await runMmdebstrap(tar, (await engine.info()).arch, logDetail, engine.store.signal);
     await engine.store.importImage(createReadStream(tar), BASE_TAG);
-  } finally {
-    rmSync(folder, { recursive: true, force: true });
-  }
+  });
 }
 
 /**

@@ -142,7 +142,7 @@ describe('a lab that is tested several times', () => {
   });
 
   it('counts as failed for --last-failed and records the duration of its longest run', () => {
-    expect(toLastRuns([runs])).toEqual([{ lab: 'x', argument: 'labs/x', passed: false }]);
+    expect(toLastRuns(runs)).toEqual([{ lab: 'x', argument: 'labs/x', passed: false }]);
     const durations = getLabDurationsMs([
       ...runs,
       fakeReport([], { ms: 23_456 }),

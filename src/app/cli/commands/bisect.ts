@@ -10,7 +10,7 @@ import { print } from '../../../report/terminal/print.ts';
 import type { Report } from '../../../verify/results/history.ts';
 import { testUntilConclusive } from '../../../verify/scenario/repeat.ts';
 import { declareStepChecks } from '../../../verify/steps/plan.ts';
-import { applyBuildOverrides, loadLab } from '../../library/load-lab.ts';
+import { loadLab } from '../../library/load-lab.ts';
 import { commonFlags, defineCommand, flag, type ParsedValues, positional } from '../define-command.ts';
 import { GitRepository } from '../git.ts';
 import { type CommandSession, withSession } from '../session.ts';
@@ -166,7 +166,6 @@ async function buildAndTest({
 }: Bisection): Promise<CommitResult> {
   const buildError = await build(repository.folder, command, session.signal);
   if (buildError !== undefined) return { verdict: 'skip', reason: buildError };
-  applyBuildOverrides(options);
   const { lab: wholeLab, alreadyRunning } = await findLab(session, argument, options);
   const lab = truncateScenario(wholeLab, options.check);
   if (alreadyRunning)

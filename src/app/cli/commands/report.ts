@@ -3,13 +3,13 @@ import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { commandError, EXIT_CODES } from '../../../core/errors/failure.ts';
 import type { EventSink } from '../../../core/events.ts';
-import { getReportsSpanMs, type MergedReports, mergeReportFolders, writeMergedFolder } from '../../../report/merge.ts';
+import { getReportsSpanMs, mergeReportFolders, writeMergedFolder } from '../../../report/merge.ts';
 import { PAGE_FILE, writeHtml } from '../../../report/page/write.ts';
 import { createNoReportFailure, getReportsExitCode } from '../../../report/read.ts';
 import { replayReports } from '../../../report/replay.ts';
 import { findLastReport } from '../../../report/saved-reports.ts';
 import { formatMarkdownSummary } from '../../../report/summary.ts';
-import { openDisplay } from '../../../report/terminal/display.ts';
+import { createDisplay } from '../../../report/terminal/display.ts';
 import { formatBatchSummary, formatRunSummary } from '../../../report/terminal/format.ts';
 import { isTerminal, print, printJson } from '../../../report/terminal/print.ts';
 import { printVerdict } from '../../../report/terminal/verdict.ts';
@@ -35,8 +35,17 @@ export const reportMergeCommand = defineCommand({
     '2 if the shards do not belong together.',
   ],
   examples: ['lab report merge ./shard-1 ./shard-2 --out ./report', 'lab report merge ./artifacts --out ./report'],
-  async run({ folders }, { out, ...options }) {
-    return writeMergedReport(mergeReportFolders(folders), out, options);
+  async run({ folders }, { out, summary, verbose }) {
+    const merged = mergeReportFolders(folders);
+    const reports = writeMergedFolder(out, merged);
+    for (const note of merged.notes) print(note);
+    print(`report: ${out}`);
+    print(`page: ${writeHtml(out)}`);
+    const summaryError = appendSummary(formatMarkdownSummary(reports), summary);
+    if (summaryError !== undefined) print(summaryError);
+    const exitCode = getReportsExitCode(reports) || (summaryError ? EXIT_CODES.environment : EXIT_CODES.ok);
+    printVerdict(reports, formatBatchSummary(reports, getReportsSpanMs(reports)), exitCode, { verbose });
+    return exitCode;
   },
 });
 
@@ -79,14 +88,17 @@ export const reportReplayCommand = defineCommand({
   async run({ folder }, { json, verbose }) {
     const replayed = replayReports(folder);
     const reports = replayed.map(({ report }) => report);
-    const display = await openDisplay(json ? 'stderr' : 'stdout', { verbose, omitsSummary: reports.length === 1 });
+    const only = reports.length === 1 ? reports[0] : undefined;
+    const display = await createDisplay(json ? process.stderr : process.stdout, {
+      verbose,
+      omitsSummary: Boolean(only),
+    });
     for (const { report, differences } of replayed) {
       if (!json) emitReport(report, display.emit);
       for (const difference of differences)
         display.emit({ type: 'note', text: `${report.lab} differs from the saved report: ${difference}` });
     }
     display.close();
-    const [only] = reports.length === 1 ? reports : [];
     const exitCode = getReportsExitCode(reports);
     if (json) printJson(only ?? reports);
     else if (only) printVerdict(reports, formatRunSummary(only), exitCode, { verbose });
@@ -94,22 +106,6 @@ export const reportReplayCommand = defineCommand({
     return exitCode;
   },
 });
-
-function writeMergedReport(
-  merged: MergedReports,
-  out: string,
-  { summary, verbose }: { summary?: string; verbose?: boolean },
-): number {
-  const reports = writeMergedFolder(out, merged);
-  for (const note of merged.notes) print(note);
-  print(`report: ${out}`);
-  print(`page: ${writeHtml(out)}`);
-  const summaryError = appendSummary(formatMarkdownSummary(reports), summary);
-  if (summaryError !== undefined) print(summaryError);
-  const exitCode = getReportsExitCode(reports) || (summaryError === undefined ? EXIT_CODES.ok : EXIT_CODES.environment);
-  printVerdict(reports, formatBatchSummary(reports, getReportsSpanMs(reports)), exitCode, { verbose });
-  return exitCode;
-}
 
 /** Emits the events of a finished run. */
 export function emitReport(report: Report, emit: EventSink): void {

@@ -5,15 +5,13 @@ import { LabExecutor } from '../../../deploy/lab-executor.ts';
 import { requireRunningLab } from '../../../deploy/observe.ts';
 import { print } from '../../../report/terminal/print.ts';
 import { saveLab } from '../../library/save-lab.ts';
-import { defineCommand, flag, positional } from '../define-command.ts';
+import { commonArguments, defineCommand, flag } from '../define-command.ts';
 import { readLabName } from '../select.ts';
 import { withSession } from '../session.ts';
 
 /** `lab save`: writes a lab folder that reproduces what was typed into blank nodes. It never overwrites a file. */
 export const saveCommand = defineCommand({
-  arguments: {
-    lab: positional('[lab]', 'Name or folder of a running lab (default: that of ./lab.yaml)', 'running lab'),
-  },
+  arguments: { lab: commonArguments.runningLab },
   flags: {
     dir: flag('--dir <dir>', 'New folder for the lab (default: NAME-saved, with a number if that exists)', 'folder'),
   },

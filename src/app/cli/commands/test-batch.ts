@@ -8,15 +8,16 @@ import { estimateResourceDemand, measureCapacity, runWithinCapacity } from '../.
 import { describeAbsentDriver } from '../../../programs/drivers/index.ts';
 import { ensureImages } from '../../../runtime/images/ensure-images.ts';
 import { hasRunFailed, testRepeatedly } from '../../../verify/scenario/repeat.ts';
+import { createNoMatchFailure, grepLab } from '../../../verify/scenario/select-steps.ts';
 import type { TestOutcome, TestRun } from '../../../verify/scenario/test-lab.ts';
 import { applyBuildOverrides, loadLab } from '../../library/load-lab.ts';
 import { expandMatrix, formatCellName, type MatrixAxis } from '../matrix.ts';
 import type { TestTarget } from '../select.ts';
 import type { CommandSession } from '../session.ts';
 import {
+  findLab,
   getRepeatPolicy,
   getRunSettings,
-  resolveLabToTest,
   skipsAbsentDrivers,
   type TestCommandOptions,
 } from './test-options.ts';
@@ -105,13 +106,8 @@ export class TestBatch {
       this.#hasFailed ||= hasRunFailed(outcome);
     };
     const stop = { signal, onRunEnd, shouldStop: this.#shouldStop };
-    return testRepeatedly(
-      engine,
-      { ...run, ...getRunSettings(this.#options) },
-      getRepeatPolicy(this.#options),
-      emit,
-      stop,
-    );
+    const policy = getRepeatPolicy(this.#options);
+    return testRepeatedly(engine, { ...run, ...getRunSettings(this.#options) }, policy, emit, stop);
   }
 
   /** Implements `--fail-fast`. */
@@ -145,6 +141,15 @@ export class TestBatch {
       return error;
     }
   }
+}
+
+/** Finds a target's lab and filters its steps by `--grep`. */
+async function resolveLabToTest(session: CommandSession, target: TestTarget) {
+  const { grep } = target;
+  const found = await findLab(session, target.argument, { ...target, printWarnings: true });
+  const lab = grep && !found.lab.proxyRejection ? grepLab(found.lab, grep) : found.lab;
+  if (!lab) throw createNoMatchFailure(grep?.source ?? '', 1);
+  return { ...found, lab };
 }
 
 /** What differs between the labs of a batch. */

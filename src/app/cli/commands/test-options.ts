@@ -10,12 +10,10 @@ import { formatUpCommand } from '../../../deploy/observe.ts';
 import { DEFAULT_DRIVER } from '../../../programs/drivers/index.ts';
 import { parseShard, type Shard } from '../../../report/shards.ts';
 import { observeLab } from '../../../verify/scenario/observe-lab.ts';
-import { createNoMatchFailure, grepLab } from '../../../verify/scenario/select-steps.ts';
 import { BUILD_OPTIONS, type LabOptions, loadLab } from '../../library/load-lab.ts';
 import { reloadRunningLab } from '../../library/update-lab.ts';
 import { commonFlags, flag, groupFlags, type ParsedValues } from '../define-command.ts';
 import { parseAxis } from '../matrix.ts';
-import type { TestTarget } from '../select.ts';
 import type { CommandSession } from '../session.ts';
 
 /** Converts an option key to its flag: `dryRun` becomes `--dry-run`. */
@@ -132,15 +130,6 @@ export function getRepeatPolicy({ repeat, retries = 0, report }: TestCommandOpti
 /** Returns whether to skip labs that need a driver which the user has neither installed nor asked for. */
 export function skipsAbsentDrivers({ all, bundled, strict, matrix, driver }: TestCommandOptions): boolean {
   return Boolean(all || bundled) && !strict && !matrix && (driver ?? DEFAULT_DRIVER) === DEFAULT_DRIVER;
-}
-
-/** Finds a target's lab and filters its steps by `--grep`. */
-export async function resolveLabToTest(session: CommandSession, target: TestTarget) {
-  const { grep } = target;
-  const found = await findLab(session, target.argument, { ...target, printWarnings: true });
-  const lab = grep && !found.lab.proxyRejection ? grepLab(found.lab, grep) : found.lab;
-  if (!lab) throw createNoMatchFailure(grep?.source ?? '', 1);
-  return { ...found, lab };
 }
 
 /** Options that only take effect when a lab starts. */

@@ -5,7 +5,8 @@ import { isDeepStrictEqual } from 'node:util';
 import { findLabFile } from '../../../config/read.ts';
 import { Failure, INTERRUPTED } from '../../../core/errors/failure.ts';
 import type { Lab } from '../../../core/model/lab.ts';
-import { getExpectations, listFaultFiles } from '../../../core/model/step.ts';
+import { listUserFiles } from '../../../core/model/lab-secrets.ts';
+import { getExpectations } from '../../../core/model/step.ts';
 import { realClock } from '../../../core/util/clock.ts';
 import { takeDown } from '../../../deploy/lifecycle.ts';
 import { requireSavedWork } from '../../../deploy/machines/unsaved.ts';
@@ -88,14 +89,8 @@ function listLabFiles(lab: Lab): readonly string[] {
   const builds = [...upgrades, ...[lab, ...lab.nodes].flatMap(({ builds }) => Object.values(builds ?? {}))].filter(
     (build) => isAbsolute(build),
   );
-  const files = lab.nodes.flatMap((n) => [
-    n.keepalived,
-    n.routing?.file,
-    n.setup,
-    n.dpvsConf,
-    ...Object.values(n.files),
-  ]);
-  return [...[...files, ...listFaultFiles(lab.scenario)].flatMap((file) => file?.path ?? []), ...outputs, ...builds];
+  const files = [...listUserFiles(lab), ...lab.nodes.flatMap(({ dpvsConf }) => dpvsConf ?? [])];
+  return [...files.map(({ path }) => path), ...outputs, ...builds];
 }
 
 /** A missing file has the time 0. */

@@ -194,27 +194,15 @@ function formatSummary({ singleLab, isSingleRun }: LocalTest, reports: readonly 
   return singleLab ? formatRunHistory(reports) : formatBatchSummary(reports, elapsedMs);
 }
 
-/** The modes in which each `lab test` flag is valid. The empty string is a local run. */
-const MODES_BY_FLAG = {
-  dryRun: ['--on kubernetes'],
-  captures: ['--on kubernetes'],
-  strict: ['', '--on kubernetes'],
-  jobs: ['', '--on kubernetes'],
-} as const;
-
 /** @throws Failure if a flag would have no effect in this mode. */
 function validateFlagsForMode(options: TestCommandOptions): void {
-  let mode = '';
-  if (options.attach !== undefined) mode = '--attach';
-  else if (options.on) mode = `--on ${options.on}`;
-  for (const flag of Object.keys(MODES_BY_FLAG) as (keyof typeof MODES_BY_FLAG)[]) {
-    const validModes: readonly string[] = MODES_BY_FLAG[flag];
-    if (options[flag] !== undefined && !validModes.includes(mode))
-      throw commandError(
-        `${toFlagName(flag)} has no effect ${mode === '' ? 'without --on' : `with ${mode}`}`,
-        `remove it, or use it with ${validModes.filter((f) => f !== '').join(' or ')}`,
-      );
-  }
+  const rejectFlags = (flags: readonly (keyof TestCommandOptions)[], mode: string) => {
+    const flag = flags.find((name) => options[name] !== undefined);
+    if (flag)
+      throw commandError(`${toFlagName(flag)} has no effect ${mode}`, 'remove it, or use it with --on kubernetes');
+  };
+  if (options.attach !== undefined) rejectFlags(['dryRun', 'captures', 'strict', 'jobs'], 'with --attach');
+  else if (!options.on) rejectFlags(['dryRun', 'captures'], 'without --on');
 }
 
 /**

@@ -7,11 +7,14 @@ import { escapeToSingleLine } from '../../../core/text/escape.ts';
 import { formatList, pluralize } from '../../../core/text/format.ts';
 import { formatLintWarnings } from '../../../report/terminal/lint-warnings.ts';
 import { print, printError, printJson } from '../../../report/terminal/print.ts';
-import type { LabOptions } from '../../library/load-lab.ts';
 import { commonFlags, defineCommand, flag, positional } from '../define-command.ts';
 import { getCurrentLab } from '../select.ts';
 import { importArguments, isConfigFile } from './import.ts';
 
+/** lvslab reads only a part of a program's grammar, so the program may still reject a file. */
+const SYNTAX_NOTE = 'syntax not checked: `lab test` loads the configuration with the real programs';
+
+/** `lab validate`: reports all errors in lab files, and lint warnings for valid ones. Does not need an engine. */
 export const validateCommand = defineCommand({
   arguments: {
     labs: positional(
@@ -31,51 +34,42 @@ export const validateCommand = defineCommand({
     'lab validate lb1/keepalived.conf lb2/keepalived.conf haproxy.cfg --strict',
     'lab validate dr-bgp --driver dpvs',
   ],
-  run: ({ labs }, options) => runValidate(labs, options),
+  async run({ labs: names }, options) {
+    const results = importArguments(names[0] ? names : [getCurrentLab()], options).map((name) => {
+      const file = findLabFile(name);
+      const result = readLabFile(file, options);
+      if (!result.ok)
+        return { file, ok: false, errors: result.error, warnings: [], notes: [], summary: '', hasProxies: false };
+      const { lab, remarks } = result.value;
+      const notes = [...(lab.findings ?? []).map(({ subject, actual }) => `${subject}: ${actual}`), ...remarks];
+      const summary = `${pluralize(lab.nodes.length, 'node')}, ${pluralize(listServices(lab).length, 'service')}`;
+      return {
+        file,
+        ok: true,
+        errors: [],
+        warnings: lintLab(result.value),
+        notes,
+        summary,
+        hasProxies: lab.proxies !== undefined,
+      };
+    });
+    const configs = names.filter(isConfigFile);
+    if (options.json) printJson(results.map(({ hasProxies: _, ...result }) => result));
+    else
+      for (const [i, { file, ok, errors, warnings, notes, summary, hasProxies }] of results.entries()) {
+        // The lab that is imported from configuration files comes first.
+        const isImported = i === 0 && configs.length > 0;
+        const verdict = isImported ? `${formatList(configs)}: no errors found` : `${file}: valid`;
+        const lines = [
+          `${verdict} (${summary})`,
+          isImported || hasProxies ? SYNTAX_NOTE : '',
+          ...notes.map(escapeToSingleLine),
+          formatLintWarnings(warnings),
+        ];
+        if (ok) print(lines.filter((line) => line !== '').join('\n'));
+        else printError(errors.map(formatDiagnostic).join('\n'));
+      }
+    if (!results.every((r) => r.ok)) return EXIT_CODES.usage;
+    return options.strict && results.some((r) => r.warnings[0] ?? r.notes[0]) ? EXIT_CODES.failed : EXIT_CODES.ok;
+  },
 });
-
-/** lvslab reads only a part of a program's grammar, so the program may still reject a file. */
-const SYNTAX_NOTE = 'syntax not checked: `lab test` loads the configuration with the real programs';
-
-/** `lab validate`: reports all errors in lab files, and lint warnings for valid ones. Does not need an engine. */
-async function runValidate(
-  names: readonly string[],
-  options: Pick<LabOptions, 'driver' | 'dpvsPorts' | 'allowOutside'> & { json?: boolean; strict?: boolean },
-): Promise<number> {
-  const results = importArguments(names[0] ? names : [getCurrentLab()], options).map((name) => {
-    const file = findLabFile(name);
-    const result = readLabFile(file, options);
-    if (!result.ok)
-      return { file, ok: false, errors: result.error, warnings: [], notes: [], summary: '', hasProxies: false };
-    const { lab, remarks } = result.value;
-    const notes = [...(lab.findings ?? []).map(({ subject, actual }) => `${subject}: ${actual}`), ...remarks];
-    const summary = `${pluralize(lab.nodes.length, 'node')}, ${pluralize(listServices(lab).length, 'service')}`;
-    return {
-      file,
-      ok: true,
-      errors: [],
-      warnings: lintLab(result.value),
-      notes,
-      summary,
-      hasProxies: lab.proxies !== undefined,
-    };
-  });
-  const configs = names.filter(isConfigFile);
-  if (options.json) printJson(results.map(({ hasProxies: _, ...result }) => result));
-  else
-    for (const [i, { file, ok, errors, warnings, notes, summary, hasProxies }] of results.entries()) {
-      // The lab that is imported from configuration files comes first.
-      const isImported = i === 0 && configs.length > 0;
-      const verdict = isImported ? `${formatList(configs)}: no errors found` : `${file}: valid`;
-      const lines = [
-        `${verdict} (${summary})`,
-        isImported || hasProxies ? SYNTAX_NOTE : '',
-        ...notes.map(escapeToSingleLine),
-        formatLintWarnings(warnings),
-      ];
-      if (ok) print(lines.filter((line) => line !== '').join('\n'));
-      else printError(errors.map(formatDiagnostic).join('\n'));
-    }
-  if (!results.every((r) => r.ok)) return EXIT_CODES.usage;
-  return options.strict && results.some((r) => r.warnings[0] ?? r.notes[0]) ? EXIT_CODES.failed : EXIT_CODES.ok;
-}
