@@ -13,7 +13,7 @@ import { takeDown } from '../../deploy/lifecycle.ts';
 import { requireSavedWork } from '../../deploy/machines/unsaved.ts';
 import { inspectDeployment, requireNodeContainer, requireRunningLab } from '../../deploy/observe.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
-import { forEachLine } from '../../runtime/engine/line-reader.ts';
+import { forEachLine } from '../../runtime/engine/streams.ts';
 import { waitForFirstResponses } from '../../verify/actions/first-response.ts';
 import { loadLab } from '../library/load-lab.ts';
 import { startLab } from '../library/update-lab.ts';

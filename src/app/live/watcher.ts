@@ -45,6 +45,7 @@ export class LabWatcher {
   readonly #abortController = new AbortController();
   readonly #pollLoop = new Loop(() => this.#poll(), this.#abortController.signal, MIN_PAUSE_MS);
   readonly #drawLoop = new Loop(() => this.#draw(), this.#abortController.signal, MIN_PAUSE_MS);
+  readonly pollNow = this.#pollLoop.wake;
   readonly #subscribe: () => boolean;
   readonly #log: LogEntry[] = [];
   #markers: readonly RecordingEntry<'fault'>[] = [];
@@ -83,10 +84,6 @@ export class LabWatcher {
       ...(this.#state ? [{ type: 'state', lab, state: this.#state } as const] : []),
       { type: 'log', lab, entries: this.#log },
     ];
-  }
-
-  pollNow(): void {
-    this.#pollLoop.wake();
   }
 
   /** Speeds up probing and redrawing for `BUSY_PERIOD_MS`. */
@@ -161,7 +158,7 @@ export class LabWatcher {
     const callbacks: RecorderCallbacks = {
       onChange: () => this.#publish(),
       onActivity: () => this.markBusy(),
-      onDiscovery: this.#pollLoop.wake,
+      onDiscovery: this.pollNow,
       onElection: this.#drawLoop.wake,
       onSample: ({ node, sample }) => {
         const gap = sample.kind === 'new' && gaps.addSample(node, sample);

@@ -12,8 +12,7 @@ import type { Container, ContainerSpec, Engine, EngineInfo } from './engine.ts';
 import { hasHttpStatus, ignoreHttpStatus } from './engine-error.ts';
 import { ExecRunner } from './exec-runner.ts';
 import { ImageStore } from './image-store.ts';
-import { forEachLine } from './line-reader.ts';
-import { splitLogFrames } from './streams.ts';
+import { forEachLine, readContainerLog, splitLogFrames } from './streams.ts';
 
 /** All of /proc/sys except /proc/sys/net, which belongs to the container's own network. */
 const NON_NET_SYSCTL_PATHS = ['abi', 'debug', 'dev', 'fs', 'kernel', 'user', 'vm'].map((d) => `/proc/sys/${d}`);
@@ -243,8 +242,7 @@ export function createDockerEngine(interrupt: AbortSignal = new AbortController(
       try {
         await engine.start(id);
         const { StatusCode: code } = await api.callContainer(id, (container) => container.wait());
-        const log = await api.callContainer(id, (c) => c.logs({ stdout: true, stderr: true, follow: false }));
-        return { code, stdout: splitLogFrames(log).join(''), stderr: '' };
+        return { code, stdout: await readContainerLog(engine, id), stderr: '' };
       } finally {
         await engine.remove(id);
       }

@@ -124,18 +124,15 @@ export class ExecRunner {
 }
 
 async function waitForExitCode(exec: Docker.Exec): Promise<number> {
-  // The streams end a moment before the engine records the exit.
-  for (const deadlineMs = Date.now() + 10_000; ; ) {
+  const readExitCode = async () => {
     const { Running, ExitCode } = await exec.inspect();
-    if (!Running && ExitCode !== null) return ExitCode;
-    if (Date.now() > deadlineMs)
-      throw environmentError(
-        'no-exit-code',
-        "the container engine did not report a command's exit code",
-        'the machine may be overloaded',
-      );
-    await new Promise((resolve) => setTimeout(resolve, 5));
-  }
+    return Running || ExitCode === null ? undefined : ExitCode;
+  };
+  // The streams end a moment before the engine records the exit.
+  const code = await realClock.pollUntil(readExitCode, { timeoutMs: 10_000, intervalMs: 5 });
+  if (code !== undefined) return code;
+  const message = "the container engine did not report a command's exit code";
+  throw environmentError('no-exit-code', message, 'the machine may be overloaded');
 }
 
 /** A command running in a container that can receive signals. */

@@ -1,4 +1,6 @@
 import type { Readable } from 'node:stream';
+import { text } from 'node:stream/consumers';
+import { StringDecoder } from 'node:string_decoder';
 import { raceWithAbort } from '../../core/util/abort.ts';
 import type { Clock } from '../../core/util/clock.ts';
 import {
@@ -8,10 +10,28 @@ import {
   type ExecOptions,
   type ExecStream,
 } from './engine.ts';
-import { forEachLine } from './line-reader.ts';
 
 /** Limits on buffered output. Nodes run user programs, which may print indefinitely. */
 const MAX_OUTPUT_BYTES = 32 * 1024 * 1024;
+const MAX_LINE_LENGTH = 1024 * 1024;
+
+/**
+ * Calls back with each line of a stream as it arrives, including a last line without a newline. A line of more than 1
+ * MB ends the stream.
+ */
+export function forEachLine(stream: Readable, onLine: (line: string) => void): void {
+  const decoder = new StringDecoder('utf8');
+  let partialLine = '';
+  stream.on('data', (chunk: Buffer) => {
+    const lines = (partialLine + decoder.write(chunk)).split('\n');
+    partialLine = lines.pop() ?? '';
+    for (const line of lines) onLine(line);
+    if (partialLine.length > MAX_LINE_LENGTH) stream.destroy();
+  });
+  stream.once('end', () => {
+    if (partialLine !== '') onLine(partialLine);
+  });
+}
 
 /**
  * Reads an entire stream as text, calling `onLine` for each line as it arrives.
@@ -31,9 +51,7 @@ export async function readStreamText(stream: Readable, onLine?: (line: string) =
 
 /** Returns a container's log so far. See `LogOptions` for the options. */
 export async function readContainerLog(engine: Engine, id: string, options?: { timestamps?: boolean }) {
-  let text = '';
-  for await (const chunk of await engine.logs(id, { follow: false, timestamps: false, ...options })) text += chunk;
-  return text;
+  return text(await engine.logs(id, { follow: false, timestamps: false, ...options }));
 }
 
 /**

@@ -12,7 +12,7 @@ import { withTemporaryFolder } from '../../core/util/folders.ts';
 import { BASE_TAG, getImageTag, type Image, isCustomImage, listBuildFiles } from '../../nodes/images/images.ts';
 import { type Engine, UNPRIVILEGED } from '../engine/engine.ts';
 import { createDiskFullFailure, DISK_FULL_PATTERN, EngineError } from '../engine/engine-error.ts';
-import { forEachLine } from '../engine/line-reader.ts';
+import { forEachLine } from '../engine/streams.ts';
 import type { LineLogger } from './registry.ts';
 
 const BASE_REFERENCE = 'debian:trixie-slim';

@@ -12,8 +12,7 @@ import type { Container, ContainerSpec, Engine, ExecOptions, LogOptions, StreamO
 import { toEngineError } from '../engine/engine-error.ts';
 import type { ImageStore } from '../engine/image-store.ts';
 import { getContainerName } from '../engine/labels.ts';
-import { forEachLine } from '../engine/line-reader.ts';
-import { readContainerLog, runToCompletion } from '../engine/streams.ts';
+import { forEachLine, readContainerLog, runToCompletion } from '../engine/streams.ts';
 import { isFullCaptureCommand } from '../fabric/capture.ts';
 import { Guest, GuestFailure, type Job } from './guest.ts';
 

@@ -7,7 +7,7 @@ import { LabExecutor, type LabExecutorOptions } from '../../deploy/lab-executor.
 import type { RunningLab } from '../../deploy/lab-state.ts';
 import type { Engine, ExecStream } from '../../runtime/engine/engine.ts';
 import { EngineError } from '../../runtime/engine/engine-error.ts';
-import { forEachLine } from '../../runtime/engine/line-reader.ts';
+import { forEachLine } from '../../runtime/engine/streams.ts';
 import type { PacketCapture } from '../../runtime/fabric/capture.ts';
 import { RECORDING_FILE, type RecordingEntry } from '../recording/entries.ts';
 import { EntryLog, packetHistoryUs, Recording } from '../recording/recording.ts';

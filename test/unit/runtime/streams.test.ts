@@ -1,8 +1,7 @@
 import { PassThrough, Readable } from 'node:stream';
 import { describe, expect, it } from 'vitest';
 import { CommandLimitError } from '../../../src/runtime/engine/engine.ts';
-import { forEachLine } from '../../../src/runtime/engine/line-reader.ts';
-import { readStreamText } from '../../../src/runtime/engine/streams.ts';
+import { forEachLine, readStreamText } from '../../../src/runtime/engine/streams.ts';
 
 describe('command output', () => {
   it('is returned in full and streamed by line, regardless of chunk boundaries', async () => {
