@@ -181,6 +181,11 @@ export function addPackages(parent: Image, packages: readonly string[]): Image {
   return { ...NODE_IMAGE, name: 'packages', parent, arguments: { PACKAGES: packages.join(' ') } };
 }
 
+/** Returns an image in which the files of the user's build, by their names, replace a program of `parent`. */
+export function addCustomBuild(parent: Image, program: string, customFiles: Readonly<Record<string, string>>): Image {
+  return { name: program, parent, customFiles, projectFiles: LIBRARY_CHECK_FILES };
+}
+
 /** Returns the image of a blank node, on top of one with a guest kernel that has netfilter (images/machine). */
 export function addMachine(parent: Image): Image {
   return { name: 'machine', parent };

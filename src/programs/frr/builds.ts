@@ -2,7 +2,7 @@ import { isAbsolute } from 'node:path';
 import { ROUTING_DAEMONS } from '../../core/model/routing-protocols.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import { findBuildArtifacts, getPathKind } from '../../nodes/images/custom-build.ts';
-import { LIBRARY_CHECK_FILES } from '../../nodes/images/images.ts';
+import { addCustomBuild } from '../../nodes/images/images.ts';
 import type { ProgramBuilds } from '../program.ts';
 import { runsFrr } from './domain.ts';
 
@@ -35,12 +35,7 @@ export const FRR_BUILDS: ProgramBuilds = {
     kind: 'folder',
     description: 'the folder where FRR 9.0 or newer was built or installed',
     findProblem,
-    addToImage: (parent, path) => ({
-      name: 'frr',
-      parent,
-      customFiles: listFiles(path),
-      projectFiles: LIBRARY_CHECK_FILES,
-    }),
+    addToImage: (parent, path) => addCustomBuild(parent, 'frr', listFiles(path)),
   },
 };
 

@@ -1,7 +1,7 @@
 import type { DriverName } from '../../core/model/keywords.ts';
 import { DRIVERS } from '../../core/model/keywords.ts';
 import { findBuildArtifacts, getPathKind, isElfFile } from '../../nodes/images/custom-build.ts';
-import { LIBRARY_CHECK_FILES } from '../../nodes/images/images.ts';
+import { addCustomBuild } from '../../nodes/images/images.ts';
 import type { ProgramBuilds } from '../program.ts';
 
 /** Returns the executable, plus the libraries next to it if `path` is a folder. */
@@ -35,11 +35,6 @@ export const KEEPALIVED_BUILDS: ProgramBuilds = {
     kind: 'file or folder',
     description: 'the executable you built, a folder with it and its libraries',
     findProblem,
-    addToImage: (parent, path) => ({
-      name: 'keepalived',
-      parent,
-      customFiles: listFiles(path),
-      projectFiles: LIBRARY_CHECK_FILES,
-    }),
+    addToImage: (parent, path) => addCustomBuild(parent, 'keepalived', listFiles(path)),
   },
 };
