@@ -3,7 +3,7 @@
 import type { Page, StandInPort } from '../core/model/node.ts';
 import type { BackendServer, CheckResponses, ObservedBackend } from '../core/model/proxy.ts';
 import { isSocket } from '../core/model/proxy.ts';
-import { groupBy } from '../core/util/lists.ts';
+import { listGroups } from '../core/util/lists.ts';
 import { getPageKey, type NodeExtension } from './stand-ins.ts';
 
 /** The program of the backends that are on a proxy's own node. */
@@ -44,7 +44,7 @@ function listPages(uses: readonly ServerUse[]): readonly Page[] {
       ...(!isSocket(server) && { port }),
     })),
   );
-  return [...groupBy(pages, getPageKey).values()]
+  return listGroups(pages, getPageKey)
     .map((same) => {
       const headers = Object.assign({}, ...same.map((page) => page.headers));
       const content = [...new Set(same.flatMap((page) => page.content || []))].join('\n');

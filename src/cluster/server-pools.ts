@@ -1,11 +1,11 @@
 // A node costs far more than a process, so a large lab runs most of its stand-in servers on one node.
 
 import type { Lab } from '../core/model/lab.ts';
-import { getAddressFamily, getForwardingMode } from '../core/model/lookup.ts';
+import { getAddressFamily, getForwardingMode, getRoutingDomains } from '../core/model/lookup.ts';
 import type { LabNode } from '../core/model/node.ts';
 import type { VirtualService } from '../core/model/service.ts';
 import { modes } from '../core/modes/index.ts';
-import { groupBy } from '../core/util/lists.ts';
+import { listGroups } from '../core/util/lists.ts';
 import { httpApp } from '../nodes/apps/http.ts';
 import { getAppServer, getServiceApp } from '../nodes/apps/index.ts';
 
@@ -28,8 +28,7 @@ const PLAIN_KEYS: ReadonlySet<string> = new Set<keyof LabNode>([
 
 /** Groups the servers that only a responder stands in for by the path of their packets. Leaves out small groups. */
 export function groupAlikeServers(nodes: readonly LabNode[]): readonly (readonly [LabNode, ...LabNode[]])[] {
-  const groups = groupBy(nodes.filter(isPlainServer), getNetworkKey);
-  return [...groups.values()].filter((group) => group.length > MAX_SEPARATE_SERVERS);
+  return listGroups(nodes.filter(isPlainServer), getNetworkKey).filter((group) => group.length > MAX_SEPARATE_SERVERS);
 }
 
 /**
@@ -37,19 +36,9 @@ export function groupAlikeServers(nodes: readonly LabNode[]): readonly (readonly
  * responses, and a process of that name.
  */
 export function withServerPools(lab: Lab): Lab {
-  const {
-    nodes,
-    caveats,
-    scenario,
-    preparedServices: services = lab.services,
-    snat,
-    vrrp,
-    ospf,
-    bgp,
-    staticDomains,
-    scripts,
-  } = lab;
-  const users = [scenario, services.filter(needsSeparateServers), snat, vrrp, ospf, bgp, staticDomains, scripts];
+  const { nodes, caveats, preparedServices = lab.services } = lab;
+  const services = preparedServices.filter(needsSeparateServers);
+  const users = [lab.scenario, services, lab.snat, lab.vrrp, getRoutingDomains(lab), lab.scripts];
   const named = new Set(JSON.stringify(users).match(/[\w-]+/g));
   const groups = groupAlikeServers(nodes.filter(({ name }) => !named.has(name)));
   if (!groups[0]) return lab;

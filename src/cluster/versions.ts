@@ -8,22 +8,21 @@ import { listNextHops } from '../core/model/routing-protocols.ts';
 import { FIREWALL_FOLDER } from '../core/model/user-files.ts';
 import { formatEndpoint } from '../core/net/cidr.ts';
 import { formatList } from '../core/text/format.ts';
-import { groupBy, uniqueBy } from '../core/util/lists.ts';
+import { listGroups, uniqueBy } from '../core/util/lists.ts';
 import { STAND_IN_PATH } from '../nodes/base/node-config.ts';
 import { FRR } from '../programs/frr/domain.ts';
 import { FRR_RELOAD_PACKAGE } from '../programs/frr/frr-conf.ts';
-import { getKernelRequirements } from './provision/kernel-requirements.ts';
+import { listKernelFeatures } from './provision/kernel-requirements.ts';
 import { describeStandIn, getPageKey } from './stand-ins.ts';
+
+function getName({ name }: { readonly name: string }): string {
+  return name;
+}
 
 /** Returns why one lab cannot run both versions, if it cannot. */
 export function explainDifferentMachines(labs: Versions<Lab>): string | undefined {
-  const names = mapVersions((version) =>
-    formatList(
-      getDirectors(labs[version])
-        .map(({ name }) => name)
-        .sort(),
-    ),
-  );
+  const listNames = (lab: Lab) => getDirectors(lab).map(getName);
+  const names = mapVersions((version) => formatList(listNames(labs[version]).sort()));
   if (names.old !== names.new) return `the directors were ${names.old}, and are now ${names.new}`;
   for (const { name } of getDirectors(labs.old)) {
     const links = mapVersions((version) =>
@@ -39,30 +38,18 @@ export function explainDifferentMachines(labs: Versions<Lab>): string | undefine
 /** Returns both versions with the nodes, servers and stand-ins of both. */
 export function withSharedStandIns(labs: Versions<Lab>): Versions<Lab> {
   const both = [labs.old, labs.new];
-  const getName = ({ name }: { readonly name: string }) => name;
-  const nodes = [
-    ...groupBy(
-      both.flatMap((lab) => lab.nodes),
-      getName,
-    ).values(),
-  ];
+  const nodes = listGroups([...labs.old.nodes, ...labs.new.nodes], getName);
   return mapVersions((version) => ({
     ...labs[version],
-    segments: uniqueBy(
-      both.flatMap(({ segments }) => segments),
-      getName,
-    ),
+    segments: uniqueBy([...labs.old.segments, ...labs.new.segments], getName),
     preparedServices: both.flatMap(({ services }) => services),
     nodes: nodes.map(([old, current = old]) => mergeNode(version === 'old' ? old : current, [old, current], both)),
   }));
 }
 
 function mergeNode(own: LabNode, pair: readonly [LabNode, LabNode], labs: readonly Lab[]): LabNode {
-  const unite = <T>(list: (node: LabNode) => readonly T[] | undefined) =>
-    uniqueBy(
-      pair.flatMap((node) => list(node) ?? []),
-      (item) => JSON.stringify(item),
-    );
+  const collect = <T>(list: (node: LabNode) => readonly T[] | undefined) => pair.flatMap((node) => list(node) ?? []);
+  const unite: typeof collect = (list) => uniqueBy(collect(list), JSON.stringify);
   const isRule = (command: string) => command.includes(FIREWALL_FOLDER);
   const isDerived = labs.every(({ sourceMap }) => sourceMap);
   const reloadsFrr = own.routing?.program === FRR && pair[0].routing?.file.base64 !== pair[1].routing?.file.base64;
@@ -75,24 +62,14 @@ function mergeNode(own: LabNode, pair: readonly [LabNode, LabNode], labs: readon
       ? { ...program, ready: program.ready.filter((one) => same.every(({ ready }) => ready.includes(one))) }
       : [];
   };
+  const pages = unite((node) => node.pages);
+  const programs = collect((node) => node.programs);
   const lists = {
     standIns: unite((node) => node.standIns),
     pageTexts: unite((node) => node.pageTexts),
-    pages: isDerived
-      ? [
-          ...groupBy(
-            unite((node) => node.pages),
-            getPageKey,
-          ).values(),
-        ].map(mergePages)
-      : [],
+    pages: isDerived ? listGroups(pages, getPageKey).map(mergePages) : [],
     packages: unite((node) => [...(node.packages ?? []), ...(reloadsFrr ? [FRR_RELOAD_PACKAGE] : [])]).sort(),
-    programs: [
-      ...groupBy(
-        pair.flatMap((node) => node.programs ?? []),
-        ({ name }) => name,
-      ).values(),
-    ].flatMap(mergeProgram),
+    programs: listGroups(programs, getName).flatMap(mergeProgram),
     preparation: [
       // With a preparation, a director has the privileges that any script needs.
       ...(own.kind === 'director' ? [':'] : []),
@@ -105,7 +82,7 @@ function mergeNode(own: LabNode, pair: readonly [LabNode, LabNode], labs: readon
     ...own,
     ...Object.fromEntries(Object.entries(lists).filter(([, items]) => items[0])),
     serve: unite((node) => node.serve),
-    needs: unite((node) => labs.flatMap((lab) => getKernelRequirements(lab, node).map(({ need }) => need))),
+    needs: unite((node) => labs.flatMap((lab) => listKernelFeatures(lab, node))),
     carrier: pair.some(({ carrier }) => carrier),
     ...(pair.some(({ hasFirewall }) => hasFirewall) && { hasFirewall: true }),
     files: { ...Object.fromEntries(standInFiles), ...own.files },
@@ -154,11 +131,7 @@ export function sortBackupsFirst({ vrrp }: Lab, directors: readonly string[]): r
 /** Lists the directors in the order of a rollout: the one that carries the traffic comes last. */
 export function listRolloutOrder(lab: Lab): readonly string[] {
   const nextHops = getRoutingDomains(lab).flatMap((domain) => listNextHops(domain));
-  const names = getDirectors(lab)
-    .map(({ name }) => name)
-    .reverse();
-  return sortBackupsFirst(
-    lab,
-    names.sort((a, b) => Number(nextHops.includes(a)) - Number(nextHops.includes(b))),
-  );
+  const names = getDirectors(lab).map(getName).reverse();
+  const nextHopsLast = names.sort((a, b) => Number(nextHops.includes(a)) - Number(nextHops.includes(b)));
+  return sortBackupsFirst(lab, nextHopsLast);
 }

@@ -1,20 +1,17 @@
 import type { CheckExpectation } from '../../core/model/check-summary.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
-  findEgressLink,
   findRoutingDomain,
   findVrrpInstanceByAddress,
-  getAddressFamily,
   getDirectors,
   getNode,
-  getNodeAddresses,
   getPrimaryClient,
   getRealServerName,
   getServiceLips,
   splitServiceByMode,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import { getClientSourceAddress } from '../../core/model/routing.ts';
+import { findSourceAddress } from '../../core/model/routing.ts';
 import { listNextHops } from '../../core/model/routing-protocols.ts';
 import type { BlackBoxService, RealServer, Service, VirtualService } from '../../core/model/service.ts';
 import { getForwardingPath } from '../../core/modes/index.ts';
@@ -81,7 +78,7 @@ function traceClientSide(lab: Lab, service: Service) {
   const routing: RoutingState = { active, vip: service.vip };
   const client = getPrimaryClient(lab, service);
   const director = active ?? client;
-  const clientAddress = getClientSourceAddress(client, service) ?? '';
+  const clientAddress = findSourceAddress(client, service.vip) ?? '';
   const vip = formatEndpoint(service.vip, service.port);
   const holders = domain ? `${domain.members.join(', ')} hold` : `${director.name} holds`;
   const owner = vrrp ? `${director.name} holds as the master of ${vrrp.name}` : holders;
@@ -100,7 +97,7 @@ function buildWalkthrough(lab: Lab, service: VirtualService, realServer: RealSer
   const { source, target, outer, replyTo, replySender } = getForwardingPath(service);
   const server = getNode(lab, realServer.node);
   const lip = getServiceLips(director, service)[0]?.address ?? '';
-  const sources = { client: clientAddress, lip, director: findSourceAddress(director, realServer.address) };
+  const sources = { client: clientAddress, lip, director: findSourceAddress(director, realServer.address) ?? '' };
   const destination = target === 'vip' ? vip : formatEndpoint(realServer.address, realServer.port);
   const selectChecks = (...ids: readonly string[]) =>
     all.filter((p) => ids.map((id) => (id.startsWith('.') ? `${service.mode}${id}` : id)).includes(p.id));
@@ -152,12 +149,6 @@ function buildWalkthrough(lab: Lab, service: VirtualService, realServer: RealSer
 export function truncateAtNode(path: TracedPath, node: string): TracedPath {
   const end = path.hops.findIndex((h) => h.to.node === node);
   return end < 0 ? path : { hops: path.hops.slice(0, end + 1) };
-}
-
-/** Returns the source address that a node uses to reach `to`. */
-function findSourceAddress(node: LabNode, to: string): string {
-  const linkAddresses = (findEgressLink(node, to)?.addresses ?? []).map((a) => a.address);
-  return [...linkAddresses, ...getNodeAddresses(node)].find((a) => getAddressFamily(a) === getAddressFamily(to)) ?? '';
 }
 
 /** The address of the client, the LIP and the director, any of which can be the source that a real server sees. */

@@ -4,7 +4,7 @@ import { getForwardingMode, getRealServerPorts } from '../../core/model/lookup.t
 import type { LabNode } from '../../core/model/node.ts';
 import { runsCustomCommand } from '../../core/model/step.ts';
 import { modes } from '../../core/modes/index.ts';
-import { uniqueBy } from '../../core/util/lists.ts';
+import { listGroups } from '../../core/util/lists.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import { getPortKind, type ServerDefinition, type ServerPort } from '../../nodes/apps/app.ts';
 import { httpApp, NGINX_CONF } from '../../nodes/apps/http.ts';
@@ -38,17 +38,14 @@ interface Listener extends ServerPort {
 
 /** Returns a node's listeners: those behind a service, which have addresses, and then the node's `serve` list. */
 function getListeners(lab: Lab, node: LabNode): readonly Listener[] {
-  const balanced = (
-    node.container === undefined && !node.isBlank ? (lab.preparedServices ?? lab.services) : []
-  ).flatMap((service) => {
+  const hasBuiltInServers = node.container === undefined && !node.isBlank;
+  const balanced = (hasBuiltInServers ? (lab.preparedServices ?? lab.services) : []).flatMap((service) => {
     const app = getServiceApp(service);
     const realServers = service.realServers.filter((r) => r.node === node.name);
     return realServers.flatMap((r) => {
-      const addresses = [
-        modes[getForwardingMode(service, r)].forwardingPath.target === 'vip' ? service.vip : r.address,
-      ];
+      const address = modes[getForwardingMode(service, r)].forwardingPath.target === 'vip' ? service.vip : r.address;
       const ports = getRealServerPorts(service, r).filter((port) => !hasOwnServer(node, service.protocol, port));
-      return ports.map((port) => ({ server: getAppServer(app), port, portKind: app.portKind, addresses }));
+      return ports.map((port) => ({ server: getAppServer(app), port, portKind: app.portKind, addresses: [address] }));
     });
   });
   const listed = node.serve.map(({ port, protocol, expectsProxyHeader }) => {
@@ -95,11 +92,9 @@ export function buildServersConfig(lab: Lab, node: LabNode): NodeConfig {
 
 /** Merges duplicate ports, combining their addresses. */
 function mergePorts(ports: readonly ServerPort[]): readonly ServerPort[] {
-  const getKey = ({ portKind, port }: ServerPort) => `${portKind} ${port}`;
-  return uniqueBy(ports, getKey).map((p) => {
-    const matching = ports.filter((other) => getKey(other) === getKey(p));
-    const isWildcard = matching.some((o) => o.addresses.length === 0);
-    return { ...p, addresses: isWildcard ? [] : [...new Set(matching.flatMap((o) => o.addresses))] };
+  return listGroups(ports, ({ portKind, port }) => `${portKind} ${port}`).map((same) => {
+    const isWildcard = same.some((o) => o.addresses.length === 0);
+    return { ...same[0], addresses: isWildcard ? [] : [...new Set(same.flatMap((o) => o.addresses))] };
   });
 }
 
@@ -159,23 +154,12 @@ export function buildNodeConfig(lab: Lab, node: LabNode): NodeConfig {
   const servers = buildServersConfig(lab, node);
   const userPrograms = buildUserProgramsConfig(node);
   const responders = buildSeparateResponders(node, Object.keys(userPrograms.programs ?? {}));
+  const programs = mergeNodeConfigs([servers, userPrograms, responders]);
   const role = buildRoleConfig(lab, node);
   const root = { capabilities: getRootCapabilities(lab, node) };
   const routing = buildRoutingConfig(lab, node);
-  const config = mergeNodeConfigs([
-    role,
-    routing,
-    buildSnatTargetConfig(lab, node),
-    servers,
-    userPrograms,
-    responders,
-    root,
-  ]);
-  if (!node.keepalived) return config;
-  return startKeepalivedAfter(
-    config,
-    Object.keys({ ...servers.programs, ...userPrograms.programs, ...responders.programs }),
-  );
+  const config = mergeNodeConfigs([role, routing, buildSnatTargetConfig(lab, node), programs, root]);
+  return node.keepalived ? startKeepalivedAfter(config, Object.keys(programs.programs)) : config;
 }
 
 /** Depends on nothing but the node, so that no edit of the lab's services makes `lab up` recreate it. */

@@ -36,7 +36,7 @@ import { findReloadConfounders } from './reloads.ts';
 import { reviewResponses } from './responses.ts';
 import { findVipConfounders, reviewRouting } from './routing.ts';
 import { withDependencySteps, withDerivedScenario } from './scenario.ts';
-import { findStandInConfounders, getStandInPath } from './scripts.ts';
+import { findStandInConfounders, hasStandIn } from './scripts.ts';
 import { buildSourceMap } from './source-map.ts';
 import { findLinkConfounders, findLoneInstances, noteUndeclaredAddresses } from './vrrp.ts';
 
@@ -149,13 +149,13 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
       nodes?.[0] && listServices(lab).some((s) => s.name === name) ? [[name, nodes]] : [],
     ),
   );
-  const missingScripts = new Map([...plans].map(([name, plan]) => [name, plan.missingScripts]));
   const tested = context.file.scenario
     ? lab
-    : withDependencySteps(
-        withStickySteps(withDerivedScenario({ ...context, lab, backends, missingScripts }), context),
-        [...collect('dependencies'), ...local.dependencies, ...listBfdDependencies(lab, context)],
-      );
+    : withDependencySteps(withStickySteps(withDerivedScenario({ ...context, lab, backends }), context), [
+        ...collect('dependencies'),
+        ...local.dependencies,
+        ...listBfdDependencies(lab, context),
+      ]);
   const gaps = context.machines.length > 0 && !context.file.scenario ? listMachineGaps(tested, context.machines) : [];
   const sourceMap = buildSourceMap(tested, context);
   // The user has never seen a lab file that was imported on the fly.
@@ -202,7 +202,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
 function planLocalServers({ cluster, notes, plans }: DeriveContext) {
   const servers = cluster.ownServers.map((local) => ({
     ...local,
-    isMissing: plans.get(local.director)?.missingScripts.includes(getStandInPath(local.program) ?? ''),
+    isMissing: hasStandIn(plans.get(local.director), local.program),
   }));
   for (const { server, isMissing, program } of servers) {
     notes.replace(

@@ -107,6 +107,9 @@ export interface DeriveContext {
   readonly openFolder: (file: string) => ConfigFolder;
 }
 
+/** What is known before the definitions are derived. */
+export type Topology = Pick<DeriveContext, 'cluster' | 'nodes' | 'file' | 'machines'>;
+
 /** Returns whether the lab file marks a director's link to a segment as a guess. */
 export function isGuessedLink(source: LabSource, node: string, segment: string): boolean {
   return source.createDiagnostic(['nodes', node, segment], '').source?.includes('# guess:') === true;

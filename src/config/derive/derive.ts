@@ -8,12 +8,12 @@ import { findNodeByAddress, getDirectors } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
-import { tryStat } from '../../core/util/safe-read.ts';
 import { ConfigFolder } from '../../programs/common/config-folder.ts';
 import { tryReadConfigText } from '../../programs/common/files.ts';
 import { formatConfigLocation, formatImportWarning, ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
 import { flattenTree, hasNoBreakSpace } from '../../programs/common/statements.ts';
 import { includesAddress, type VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
+import { toLocalFile } from '../../programs/keepalived/preprocessor.ts';
 import { type DeclaredLab, listDeclaredVips, namesProgramFiles, validateDeclarations } from '../declarations.ts';
 import { type Cluster, findUnusedName, listBackendHosts, listServers } from '../import/cluster.ts';
 import { LabErrors, toRawLab } from '../load.ts';
@@ -108,15 +108,15 @@ function omitDeclaredServers(services: readonly VirtualServerConfig[], file: Dec
 function createReader({ cluster, file }: DeriveContext, access: FileAccess): ReferencedFileReader {
   const readFile = access.createReader();
   return (name, mayBeExternal) => {
-    for (const { name: node, derived, dpvsConf, conf, config, routing } of cluster.directors) {
+    for (const { name: node, derived, dpvsConf, conf, routing } of cluster.directors) {
       const own = file.nodes[node];
       if (routing && listRoutingKeys(own)[0]?.name === name) return ok(routing.file);
       if (derived) continue;
       const text =
         dpvsConf && own?.dpvs_conf === name ? tryReadConfigText(dpvsConf, { allowOutside: true }) : undefined;
       if (text !== undefined) return ok({ bytes: Buffer.from(text), mode: 0o644 });
-      const bytes = own?.keepalived === name && conf?.files[0]?.bytes;
-      if (bytes) return ok({ bytes, mode: (tryStat(config.file)?.mode ?? 0o600) & 0o644 });
+      const main = own?.keepalived === name && conf?.files[0];
+      if (main) return ok(toLocalFile(main));
     }
     return readFile(name, mayBeExternal);
   };
@@ -142,9 +142,8 @@ function deriveLab(original: DeclaredLab, errors: LabErrors, access: FileAccess,
   const { source } = errors;
   const { machines = [] } = overrides;
   if (!namesProgramFiles(original) && machines.length === 0) {
-    const lab = resolveModel(
-      resolveTopology(toRawLab(original as LabFileContent), errors, access.createReader(), overrides),
-    );
+    const resolver = resolveTopology(toRawLab(original as LabFileContent), errors, access.createReader(), overrides);
+    const lab = resolveModel(resolver);
     return lab.ok ? ok({ lab: lab.value, remarks: [] }) : lab;
   }
   const declared = previewTopology(source, original, access, overrides);
@@ -156,10 +155,7 @@ function deriveLab(original: DeclaredLab, errors: LabErrors, access: FileAccess,
   // A running lab gets no further nodes.
   const isTyped = getDirectors(declared).some(findMachine);
   const added = isTyped ? {} : deriveMissingServers(cluster, reloads, original, declared, overrides);
-  const services = {
-    ...declareListeners({ cluster, nodes: declared.nodes, machines }, original),
-    ...original.services,
-  };
+  const services = { ...declareListeners({ ...given, cluster }), ...original.services };
   const file = { ...original, services, nodes: { ...original.nodes, ...added } };
   const previewed = Object.keys(added).length > 0 ? previewTopology(source, file, access, overrides) : declared;
   const nodes = previewed.nodes.map((node) => {
@@ -187,12 +183,8 @@ function deriveLab(original: DeclaredLab, errors: LabErrors, access: FileAccess,
     const served = omitDeclaredServers(services, file);
     const completeNode = (node: LabNode) => {
       const machine = findMachine(node);
-      if (machine)
-        return withMachine(
-          node,
-          machine,
-          cluster.directors.find(({ name }) => name === node.name),
-        );
+      const director = cluster.directors.find(({ name }) => name === node.name);
+      if (machine) return withMachine(node, machine, director);
       // What blank directors use was not known when the other nodes started.
       if (isTyped && node.kind !== 'director') return node;
       return withFirewall(withServerStandIns(node, served, probePorts, buildBackend, context), context);

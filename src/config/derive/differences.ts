@@ -6,7 +6,7 @@ import { getDirectors, getNode, getNodeAddresses, isDirector } from '../../core/
 import type { LabNode } from '../../core/model/node.ts';
 import type { FileFinding, StandIn } from '../../core/model/user-files.ts';
 import { substituteNames } from '../../core/text/output-diff.ts';
-import { groupBy } from '../../core/util/lists.ts';
+import { groupBy, listGroups } from '../../core/util/lists.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { compareTrees, type TreeDifference } from '../../programs/common/compare.ts';
 import type { ConfigLocation } from '../../programs/common/notes.ts';
@@ -74,8 +74,8 @@ export function compareDirectors(
   }
   // A statement counts as moved only within its block.
   const compare = (ours: readonly AnonymousStatement[], theirs: readonly AnonymousStatement[]) => {
-    const byBlock = groupBy(compareTrees(ours, theirs), ({ parent }) => parent);
-    return [...byBlock.values()].flatMap((differences) => [...describe(differences)]);
+    const byBlock = listGroups(compareTrees(ours, theirs), ({ parent }) => parent);
+    return byBlock.flatMap((differences) => [...describe(differences)]);
   };
   return compare(anonymizeTree(first.block, anonymize), anonymizeTree(other.block, anonymize));
 }

@@ -28,9 +28,8 @@ import type { FileFinding } from '../../core/model/user-files.ts';
 import { formatEndpoint, isLoopback, parseAddress } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
-import type { DeclaredLab } from '../declarations.ts';
 import { listServers, listTakeoverPrograms, withNames } from '../import/cluster.ts';
-import type { DeriveContext } from './context.ts';
+import type { DeriveContext, Topology } from './context.ts';
 
 /** Covers a health check or a Pacemaker monitor that runs once a minute, and the dead interval of OSPF. */
 const RECOVERY_MS = 90_000;
@@ -43,8 +42,6 @@ const MANAGEMENT_UNIT =
 const BALANCER_UNIT = /^(keepalived|haproxy|nginx|ldirectord|pacemaker|corosync|frr|bird6?)$/;
 /** The program without a reader that fills the kernel's table. */
 const TABLE_MANAGER = 'ldirectord';
-
-type Topology = Pick<DeriveContext, 'cluster' | 'nodes' | 'machines'>;
 
 function listClientSockets({ sockets }: Machine): Machine['sockets'] {
   return sockets.filter(({ unit = '' }) => !MANAGEMENT_UNIT.test(unit));
@@ -91,11 +88,8 @@ export function listMachineVips(topology: Topology): readonly string[] {
 }
 
 /** Declares a service for each port on which a balancer listens, and that no file explains. */
-export function declareListeners(
-  topology: Topology,
-  file: DeclaredLab,
-): Record<string, Pick<Service, 'vip' | 'port' | 'protocol'>> {
-  const { nodes, cluster } = topology;
+export function declareListeners(topology: Topology): Record<string, Pick<Service, 'vip' | 'port' | 'protocol'>> {
+  const { nodes, cluster, file } = topology;
   const balancers = listBalancers(topology);
   const vips = listMachineVips(topology);
   const own = balancers.flatMap(({ node }) => getNodeAddresses(getNode({ nodes }, node)));
@@ -115,9 +109,7 @@ export function declareListeners(
   const isNamed = ({ vip, port, protocol }: (typeof endpoints)[number]) =>
     file.untested?.includes(`${protocol} ${formatEndpoint(vip, port)}`) ||
     Object.values(file.services ?? {}).some((s) => s.vip === vip && s.port === port);
-  const distinct = uniqueBy(endpoints, (one) => JSON.stringify(one)).filter(
-    (one) => !isForwarded(one) && !isNamed(one),
-  );
+  const distinct = uniqueBy(endpoints, JSON.stringify).filter((one) => !isForwarded(one) && !isNamed(one));
   const named = withNames(distinct, ({ port, protocol }) => `port${port}${protocol === 'udp' ? 'udp' : ''}`);
   return Object.fromEntries(named.map(({ name, ...endpoint }) => [name, endpoint]));
 }

@@ -46,7 +46,7 @@ import type { Confounder, FileFinding } from '../../core/model/user-files.ts';
 import type { Address } from '../../core/net/cidr.ts';
 import { formatEndpoint, isLoopback, parseAddress } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
-import { groupBy, uniqueBy } from '../../core/util/lists.ts';
+import { groupBy, listGroups, uniqueBy } from '../../core/util/lists.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import { createFile } from '../../nodes/base/node-config.ts';
 import { toUserFile } from '../../programs/common/config-folder.ts';
@@ -55,24 +55,20 @@ import { listBoundAddresses } from '../import/anycast.ts';
 import { withNames } from '../import/cluster.ts';
 import type { RawEntry } from '../schema/lab.ts';
 import { hasUserServer } from './backends.ts';
-import type { Definition, DeriveContext, DerivedProxy, NextHop } from './context.ts';
+import type { Definition, DeriveContext, DerivedProxy, NextHop, Topology } from './context.ts';
 import { listMachineVips } from './machines.ts';
 import { describeRequest, describeResponse } from './responses.ts';
 import { listAnycastVips } from './routing.ts';
 import { findStage, isShadowed, listReachedBackends, listRealServerHops } from './stages.ts';
 
 /** Lists the addresses at which clients may reach a proxy: those of VRRP and the routed ones, or else the directors' own. */
-function listProxyAddresses({
-  cluster,
-  nodes,
-  file,
-  machines,
-}: Pick<DeriveContext, 'cluster' | 'nodes' | 'file' | 'machines'>): readonly Address[] {
-  const routed = listAnycastVips({ cluster, nodes, file }).map(({ text }) => text);
+function listProxyAddresses(topology: Topology): readonly Address[] {
+  const { cluster, nodes, file, machines } = topology;
+  const routed = listAnycastVips(topology).map(({ text }) => text);
   const floating = [
     ...cluster.vips.map(({ address }) => address.text),
     ...routed,
-    ...(machines.length > 0 ? listMachineVips({ cluster, nodes, machines }) : []),
+    ...(machines.length > 0 ? listMachineVips(topology) : []),
     ...Object.values(file.vrrp ?? {}).flatMap(({ addresses = [] }) =>
       addresses.map((text) => text.replace(/\/.*/, '')),
     ),
@@ -104,7 +100,7 @@ function toHop(
 
 /** Lists the proxies of a lab, each with its observation if there is one. */
 export function listProxies(
-  context: Pick<DeriveContext, 'cluster' | 'nodes' | 'file' | 'machines'>,
+  context: Topology,
   observations: readonly ProxyObservation[] = [],
 ): readonly DerivedProxy[] {
   const clientVips = listProxyAddresses(context).map(({ text }) => text);
@@ -133,10 +129,8 @@ export function listProxies(
       typeof file === 'string' ? [] : [[path, toDisplayPath(file.path)]],
     );
     const hints = { listeners, internalPorts, backends, requests, vips, sources: Object.fromEntries(sources) };
-    const sockets = uniqueBy(
-      listeners.map(({ protocol, address, port }) => ({ protocol, address, port })),
-      (l) => JSON.stringify(l),
-    );
+    const endpoints = listeners.map(({ protocol, address, port }) => ({ protocol, address, port }));
+    const sockets = uniqueBy(endpoints, JSON.stringify);
     const guess = () => ({
       node,
       program,
@@ -269,7 +263,8 @@ function findAffinity(own: readonly ObservedBackend[], { hints }: DerivedProxy):
 function describeRoute(route: Route, listener: Listener, proxy: DerivedProxy, context: DeriveContext) {
   const { vip, request } = route;
   const { port, protocol } = listener;
-  const [hint] = findListenerHints(proxy.hints, { ...listener, address: vip });
+  const hints = findListenerHints(proxy.hints, { ...listener, address: vip });
+  const [hint] = hints;
   const own = proxy.backends.filter(({ name }) => route.backends.includes(name));
   const servers = own
     .flatMap((backend) => backend.servers.filter((server) => !server.isInner && server.protocol === protocol))
@@ -323,7 +318,7 @@ function describeRoute(route: Route, listener: Listener, proxy: DerivedProxy, co
     preferred,
     isSticky,
     affinity: backends[1] && !ownServers[0] && !hint?.isOneWay ? findAffinity(own, proxy) : undefined,
-    requestPauseMs: getRequestPauseMs(findListenerHints(proxy.hints, { ...listener, address: vip })),
+    requestPauseMs: getRequestPauseMs(hints),
     reachesStandIns,
   };
 }
@@ -412,7 +407,7 @@ export function deriveProxyServices(context: DeriveContext): readonly Definition
   );
   const getKey = ({ subject, value: { request } }: RouteEntry) =>
     `${subject} ${JSON.stringify({ ...request, path: request?.path ?? '/' })}`;
-  const unique = [...groupBy(entries, getKey).values()].map((alike) => {
+  const unique = listGroups(entries, getKey).map((alike) => {
     const [entry] = alike;
     if (entry.isSticky) return { ...entry, alternateServers: entry.backends };
     const alternateServers = listAlternateServers(alike);
@@ -484,16 +479,14 @@ function buildNameServers({ config, hints }: DerivedProxy, context: DeriveContex
     const addresses = [...new Set(own.map(({ address }) => address))];
     context.notes.replace(undefined, `the name server ${formatList(addresses)}, by dnsmasq on each director`);
     const options = [
-      ...[
-        '--keep-in-foreground',
-        '--user=root',
-        '--pid-file=',
-        '--no-resolv',
-        '--bind-interfaces',
-        '--local=/#/',
-        '--local-ttl=30',
-        `--port=${port}`,
-      ],
+      '--keep-in-foreground',
+      '--user=root',
+      '--pid-file=',
+      '--no-resolv',
+      '--bind-interfaces',
+      '--local=/#/',
+      '--local-ttl=30',
+      `--port=${port}`,
       ...addresses.map((address) => `--listen-address=${address}`),
       ...uniqueBy(services, ({ host }) => host).map(
         ({ host, port: target }) => `--srv-host=${host},${host},${target},0,${SRV_WEIGHT}`,

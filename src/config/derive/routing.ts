@@ -26,12 +26,10 @@ import { DEFAULT_VIP, findRoutingObstacle, listRoutedVips } from '../import/anyc
 import { type ImportedDirector, listServers } from '../import/cluster.ts';
 import { listPeeringSegments } from '../resolve/routing.ts';
 import { hasGuesses } from '../source.ts';
-import type { Definition, DeriveContext } from './context.ts';
-
-type TopologyContext = Pick<DeriveContext, 'cluster' | 'nodes' | 'file'>;
+import type { Definition, DeriveContext, Topology } from './context.ts';
 
 /** Lists the VIPs of the directors' files to which a routing protocol or a switch's route leads in this lab. */
-export function listAnycastVips({ cluster, nodes, file }: TopologyContext): readonly Address[] {
+export function listAnycastVips({ cluster, nodes, file }: Topology): readonly Address[] {
   const { vrrp = {}, bgp, ospf } = file;
   const isAnnounced = !!(bgp ?? ospf) || cluster.directors.some(({ routing }) => routing);
   const hasRoute = ({ text }: Address) =>
@@ -46,7 +44,7 @@ export function listAnycastVips({ cluster, nodes, file }: TopologyContext): read
 }
 
 /** Finds whether the user's routing files must announce an address that the lab has made up. */
-export function findVipConfounders(context: TopologyContext): readonly Confounder[] {
+export function findVipConfounders(context: Topology): readonly Confounder[] {
   const files = context.cluster.directors.flatMap(({ routing }) => routing ?? []);
   const isGuessed = files[0] && !files.some(({ file }) => file.bytes.includes(DEFAULT_VIP));
   return isGuessed && listAnycastVips(context).some(({ text }) => text === DEFAULT_VIP)
@@ -161,15 +159,18 @@ export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFi
   if (domains.some((domain) => isStatic(domain) && !domain.bfd && domain.members[1]))
     notes.warn(undefined, 'the loss of a director: no routing daemon tells the router');
   if (!first) return [];
-  const createFinding = (subject: string, actual: string): FileFinding | [] =>
-    accepted.includes(subject)
-      ? []
-      : { id: 'files.tested', subject, verdict: 'inconclusive', actual: notes.redact(actual) };
+  const toFindings = (gaps: readonly (readonly [subject: string, text: string])[]) =>
+    gaps
+      .filter(([subject]) => !accepted.includes(subject))
+      .map(
+        ([subject, text]) =>
+          ({ id: 'files.tested', subject, verdict: 'inconclusive', actual: notes.redact(text) }) as const,
+      );
   const { name: program, title = program } = first.program;
   const obstacle = findUnusableRouting(context);
   if (obstacle) {
     const actual = `${formatConfigLocation(obstacle.location)}: ${obstacle.text}; the lab runs without ${title}`;
-    return [createFinding(obstacle.program.name, actual)].flat();
+    return toFindings([[obstacle.program.name, actual]]);
   }
   const routed = listServices(lab).flatMap(({ name, vip }) => {
     const domain = findRoutingDomain(lab, name);
@@ -207,23 +208,15 @@ export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFi
     ),
   );
   if (lacking[0] && announced[0]) notes.warn(undefined, `the session with the neighbour ${formatList(lacking)}`);
+  const explainUnserved = (vip: string) =>
+    `the directors announce it, but the lab has no service there; declare one, or add \`untested: ["route ${vip}"]\``;
+  const explainUnannounced = (vip: string) =>
+    `not every director has a BGP neighbour or an OSPF link in the address family of ${vip}; the lab has a static route instead`;
   return [
     ...compareHoldTimes(context),
-    ...listUnservedVips(lab, context).flatMap(({ text }) =>
-      createFinding(
-        `route ${text}`,
-        `the directors announce it, but the lab has no service there; declare one, or add \`untested: ["route ${text}"]\``,
-      ),
-    ),
-    ...unannounced.flatMap((vip) =>
-      createFinding(
-        `route ${vip}`,
-        `not every director has a BGP neighbour or an OSPF link in the address family of ${vip}; the lab has a static route instead`,
-      ),
-    ),
-    ...(routed[0]
-      ? []
-      : [createFinding(program, `${file} announces no address of a service that the lab tests`)].flat()),
+    ...toFindings(listUnservedVips(lab, context).map(({ text }) => [`route ${text}`, explainUnserved(text)])),
+    ...toFindings(unannounced.map((vip) => [`route ${vip}`, explainUnannounced(vip)])),
+    ...toFindings(routed[0] ? [] : [[program, `${file} announces no address of a service that the lab tests`]]),
   ];
 }
 

@@ -28,7 +28,7 @@ import { type Expectation, type FaultStep, KEEPALIVED, listStepFaults, type Step
 import type { Dependency, ScriptObservation } from '../../core/model/user-files.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { formatEndpoint, isInNetwork, isLoopback } from '../../core/net/cidr.ts';
-import { uniqueBy } from '../../core/util/lists.ts';
+import { groupBy, uniqueBy } from '../../core/util/lists.ts';
 import { splitEndpoint } from '../../programs/common/proxy-config.ts';
 import { getScriptPath } from '../../programs/common/statements.ts';
 import { getProxyProgram } from '../../programs/index.ts';
@@ -42,7 +42,7 @@ import { type DeriveContext, isGuessedLink } from './context.ts';
 import { findMissingListeners } from './differences.ts';
 import { findMailbox } from './mail.ts';
 import { listProxyOutages, listRedundantNextHops } from './routing.ts';
-import { getStandInPath } from './scripts.ts';
+import { getStandInPath, hasStandIn } from './scripts.ts';
 import { checksApplication } from './services.ts';
 import { hasUnknownFailover, listUnpredictedFaults } from './unknown-timers.ts';
 
@@ -57,8 +57,6 @@ interface ScenarioContext extends DeriveContext {
   readonly lab: Lab;
   /** The nodes behind each service of a proxy. */
   readonly backends: ReadonlyMap<string, readonly string[]>;
-  /** The paths of the stand-ins for missing scripts, by director. */
-  readonly missingScripts: ReadonlyMap<string, readonly string[]>;
 }
 
 /** Returns a lab with its default scenario. */
@@ -171,10 +169,7 @@ function expectHandover(instances: readonly VrrpInstance[]): Pick<FaultStep, 'du
 /** Lists the directors that have the highest priority in an instance, each with those instances. */
 function groupByMaster({ vrrp }: Pick<Lab, 'vrrp'>): readonly (readonly [string, readonly VrrpInstance[]])[] {
   const redundant = vrrp.filter(({ members }) => members.length > 1);
-  return [...new Set(redundant.map(getMaster))].map((master) => [
-    master,
-    redundant.filter((v) => getMaster(v) === master),
-  ]);
+  return [...groupBy(redundant, getMaster)];
 }
 
 /** Lists every director that can be master while all are healthy, each with those instances and as their first member. */
@@ -215,7 +210,7 @@ function listRoutedRequests(lab: Lab): readonly Expectation[] {
 }
 
 /** Lists the real servers that have a health check, with the program whose failure it notices. Otherwise it notices that of the host. */
-function listCheckedServers({ cluster, lab, missingScripts }: ScenarioContext) {
+function listCheckedServers({ cluster, lab, plans }: ScenarioContext) {
   return cluster.services.flatMap((config) => {
     const { vip, protocol, port, realServers } = config;
     const service = lab.services.find(
@@ -231,17 +226,13 @@ function listCheckedServers({ cluster, lab, missingScripts }: ScenarioContext) {
       // A check of another port, or the stand-in of a script, fails once the server runs no program at all.
       const needsPort = ({ kind, target }: CheckerConfig) =>
         kind === 'misc'
-          ? protocol === 'tcp' && runsStandIn(target, [...missingScripts.values()].flat())
+          ? protocol === 'tcp' && [...plans.values()].some((plan) => hasStandIn(plan, getScriptPath(target)))
           : ['tcp', 'http', 'ssl', 'dns'].includes(kind);
       const all = node.kind !== 'director' && server.checkers.some(needsPort) ? listNodePrograms(lab, node) : [];
       const programs = program ? [program] : all;
       return { node: node.name, service, program, programs, isChecked: server.checkers.length > 0 };
     });
   });
-}
-
-function runsStandIn(command: string, missingScripts: readonly string[] = []): boolean {
-  return missingScripts.includes(getStandInPath(getScriptPath(command)) ?? '');
 }
 
 /** The coverage shows the checks that the sample leaves out. */
@@ -383,7 +374,7 @@ function isUncheckedBackend(name: string, { lab, proxies }: ScenarioContext): bo
 
 /** Stops the backends in turn, and then reloads, kills and suspends the proxy on each master. */
 function buildProxySteps(context: ScenarioContext): readonly Step[] {
-  const { lab, backends, cluster, missingScripts, accepted, notes } = context;
+  const { lab, backends, cluster, plans, accepted, notes } = context;
   // The sample begins with the servers that lack a health check, and continues with one of each backend.
   const servers = [...backends.values()]
     .flatMap((nodes) => nodes.map((node, index) => ({ node, index, isUnchecked: isUncheckedBackend(node, context) })))
@@ -409,9 +400,7 @@ function buildProxySteps(context: ScenarioContext): readonly Step[] {
     if (!proxy || hasUnknownFailover(lab) || !(masters[0] ? masters.includes(name) : i === 0)) return [];
     const target = `${name}/${proxy.program}`;
     const options = masters[0] ? {} : { outage: lab.vrrp[0] ? ('until-healed' as const) : listProxyOutages(lab, name) };
-    const missing = [...config.trackers.values()].find((tracker) =>
-      runsStandIn(tracker.target, missingScripts.get(name)),
-    );
+    const missing = [...config.trackers.values()].find((t) => hasStandIn(plans.get(name), getScriptPath(t.target)));
     const isAccepted = accepted.includes(`hung ${proxy.program}`);
     const isRateLimited = !masters[0] && listServices(lab).some(({ requestPauseMs }) => requestPauseMs);
     const obstacle = [
@@ -539,10 +528,7 @@ function expectStrandedServices(
 }
 
 /** Expects the stand-ins of the notify scripts to have run on the backup that takes over, and its mail. */
-function listNotifications(
-  vrrp: VrrpInstance,
-  { lab, cluster, missingScripts, notes }: ScenarioContext,
-): Expectation[] {
+function listNotifications(vrrp: VrrpInstance, { lab, cluster, plans, notes }: ScenarioContext): Expectation[] {
   const members = cluster.sharedInstances.find(({ name }) => name === vrrp.name)?.members ?? [];
   const [master, backup] = vrrp.members.map(({ node }) => members.find(({ director }) => director === node));
   if (!master || !backup || vrrp.members[1]?.priority === vrrp.members[2]?.priority) return [];
@@ -557,21 +543,13 @@ function listNotifications(
     expectCommand(node, `grep -F '${text.replaceAll("'", String.raw`'\''`)}' ${NOTIFICATION_LOG}`, title, 3000);
   const paths = programs
     .flatMap(({ path }) => getStandInPath(path) ?? [])
-    .filter((path) => missingScripts.get(director)?.includes(path));
+    .filter((path) => plans.get(director)?.missingScripts.includes(path));
   const sender = cluster.directors.find(({ name }) => name === director);
   const mailbox = instance.sendsMail && sender && findMailbox(lab, sender);
-  return [
-    ...[...new Set(paths)].map((path) => expectEntry(path, `${path} has run`)),
-    ...(mailbox
-      ? [
-          expectEntry(
-            `${instance.name} - Entering MASTER state`,
-            `${director} sends mail about ${instance.name}`,
-            mailbox.name,
-          ),
-        ]
-      : []),
-  ];
+  const runs = [...new Set(paths)].map((path) => expectEntry(path, `${path} has run`));
+  if (!mailbox) return runs;
+  const subject = `${instance.name} - Entering MASTER state`;
+  return [...runs, expectEntry(subject, `${director} sends mail about ${instance.name}`, mailbox.name)];
 }
 
 /** Stops real servers until the quorum is lost, which brings in the sorry server if there is one. */

@@ -77,6 +77,11 @@ export function getStandInPath(program: string): string | undefined {
   return SAFE_PATH.test(program) ? program : undefined;
 }
 
+/** Returns whether a stand-in replaces a program of a director. */
+export function hasStandIn(plan: ScriptPlan | undefined, program: string): boolean {
+  return plan?.missingScripts.includes(getStandInPath(program) ?? '') === true;
+}
+
 /** Lists the absolute paths in a command or script. They may have wildcards. */
 function listNamedPaths(text: string): readonly string[] {
   return text.match(/(?<![\w./:}-])(?:\/[\w.@+*-]+)+/g) ?? [];
@@ -212,12 +217,11 @@ function renderStandIn(calls: readonly Call[], proxy: ProxyFiles | undefined): s
 
 /** A health check that fails to notice a change says nothing about the user's script if a stand-in runs in its place. */
 export function findStandInConfounders({ services }: Lab, { cluster, plans }: DeriveContext): readonly Confounder[] {
-  const missingScripts = [...plans.values()].flatMap((plan) => plan.missingScripts);
   return cluster.services.flatMap(({ vip, port, realServers }) => {
     const paths = realServers.flatMap(({ checkers }) =>
       checkers.map(({ kind, target }) => (kind === 'misc' ? getScriptPath(target) : '')),
     );
-    const path = paths.find((one) => missingScripts.includes(getStandInPath(one) ?? ''));
+    const path = paths.find((one) => [...plans.values()].some((plan) => hasStandIn(plan, one)));
     const affected = path ? services.filter((s) => s.vip === vip.text && (s.port === port || port === 0)) : [];
     return affected.map(({ name }) => ({
       service: name,

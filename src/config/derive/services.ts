@@ -457,9 +457,8 @@ function buildProbe(check: CheckerConfig, realServer: RealServerConfig): Partial
     case 'ping':
       return { [check.kind]: check.timeoutMs } satisfies Pick<RawHealth, typeof check.kind>;
     case 'http':
-      return { http: pages };
     case 'ssl':
-      return { ssl: pages };
+      return { [check.kind]: pages } satisfies Pick<RawHealth, typeof check.kind>;
     case 'dns':
       return { dns: { name: check.target, type: check.type as DnsType } };
     default: {

@@ -205,7 +205,7 @@ export function buildSourceMap(lab: Lab, context: DeriveContext): SourceMap {
   // A passing test has not noticed that a statement differs, so it cannot vouch for it.
   const getLineKey = ({ node, file, line }: SourceItem | SourceDifference) => `${node} ${file}:${line}`;
   const differing = groupBy(differences, getLineKey);
-  const items = uniqueBy(all, (item) => JSON.stringify(item)).map((item) =>
+  const items = uniqueBy(all, JSON.stringify).map((item) =>
     differing.has(getLineKey(item)) ? { ...item, criterion: 'the directors differ here' } : item,
   );
   const sections = uniqueBy(listSections(trees.flat()), ({ file, line }) => `${file}:${line}`).map(withDisplayPath);

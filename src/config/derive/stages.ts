@@ -93,13 +93,12 @@ export function listReachedBackends(
   entries: readonly Definition[],
   context: DeriveContext,
 ): readonly string[] {
-  const routes = proxy.listeners.flatMap((listener) => listener.routes);
   const direct = proxy.listeners.flatMap((listener) =>
     listener.routes.flatMap(({ vip, backends }) =>
       proxy.publicVips.includes(vip) && !isShadowed(listener, vip, context) ? backends : [],
     ),
   );
-  const observed = routes.flatMap(({ backends }) => backends);
+  const observed = proxy.listeners.flatMap(({ routes }) => routes.flatMap(({ backends }) => backends));
   return [
     ...direct,
     ...entries.flatMap(({ stageBackends = [] }) => stageBackends.filter((name) => observed.includes(name))),

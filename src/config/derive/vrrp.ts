@@ -220,14 +220,8 @@ export function findLinkConfounders(lab: Lab, context: DeriveContext): readonly 
       const segment = lab.segments.find(({ subnets }) => subnets.some((subnet) => isInNetwork(address.text, subnet)));
       const own = findDeviceSegment(context, member?.director, dev);
       const isElsewhere = dev === 'lo' || (own !== undefined && own !== segment?.name);
-      if (
-        !segment ||
-        !member ||
-        !isElsewhere ||
-        member.config.driver ||
-        !isGuessedLink(context.source, member.director, segment.name)
-      )
-        return [];
+      if (!segment || !member || !isElsewhere) return [];
+      if (member.config.driver || !isGuessedLink(context.source, member.director, segment.name)) return [];
       return {
         text: `lvslab's guess that ${address.text} (${formatConfigLocation(location)}) is reached by another link than ${dev}`,
       };

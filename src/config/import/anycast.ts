@@ -26,7 +26,8 @@ import { guessSubnet } from './subnets.ts';
 /** The address of directors whose files name none (RFC 5737). */
 export const DEFAULT_VIP = '192.0.2.10';
 
-type RoutingSource = NonNullable<DirectorSource['routing']>;
+/** The files of a routing daemon. `included` has them by their path on the director. */
+export type RoutingSource = Readonly<NonNullable<ReturnType<typeof readRoutingFiles>>>;
 
 /** Reads the files of a routing daemon. Returns undefined if the main one is unreadable, which `notes` then says. */
 export function readRoutingFiles(program: RoutingProgram, path: string, access: InputAccess, notes: ImportNotes) {
@@ -108,17 +109,13 @@ export function addRoutingFiles(
     const candidates = routing.filter((one) => !isOneEach || !assigned.has(one));
     const [own] = candidates.sort((a, b) => getDistance(a) - getDistance(b));
     if (!own) return director;
-    const address = assigned.has(own) && !director.config.instances[0] && listOwnAddresses(own.hints)[0];
+    const [localAddress] = own.hints.neighbours.flatMap((neighbour) => neighbour.localAddress ?? []);
+    const address = assigned.has(own) && !director.config.instances[0] && localAddress;
     if (address)
       notes.addFileError(own.file.path, `${address} can belong to only one director; give the routing file of each`);
     assigned.add(own);
     return { ...director, routing: own };
   });
-}
-
-/** Lists the addresses from which a daemon opens its sessions. */
-function listOwnAddresses({ neighbours }: RoutingHints): readonly string[] {
-  return neighbours.flatMap(({ localAddress }) => localAddress ?? []);
 }
 
 /** Lists the addresses of the two ends of every session that the directors' files name. */
@@ -231,15 +228,10 @@ export function findRoutingObstacle(directors: readonly DirectorSource[]) {
     if (!routing) return [];
     const { hints, file, program } = routing;
     const [unmatched] = hints.unmatched;
-    const obstacle =
-      hints.obstacle ??
-      (unmatched && { ...unmatched, text: `the lab's router cannot match ${unmatched.text}` }) ??
-      (hasVrrp
-        ? {
-            location: { file: file.path, line: 1 },
-            text: 'a lab does not follow the routes of addresses that VRRP moves',
-          }
-        : undefined);
-    return obstacle ? { program, location: obstacle.location, text: obstacle.text } : [];
+    if (hints.obstacle) return { program, ...hints.obstacle };
+    if (unmatched)
+      return { program, location: unmatched.location, text: `the lab's router cannot match ${unmatched.text}` };
+    const text = 'a lab does not follow the routes of addresses that VRRP moves';
+    return hasVrrp ? { program, location: { file: file.path, line: 1 }, text } : [];
   })[0];
 }

@@ -9,6 +9,7 @@ import {
   parseDestination,
   parseSubnet,
   subnetContains,
+  toAddress,
   toNetwork,
 } from '../../core/net/cidr.ts';
 import { groupBy, uniqueBy } from '../../core/util/lists.ts';
@@ -32,7 +33,7 @@ import { keepalived } from '../../programs/keepalived/index.ts';
 import { type PreprocessedConfig, preprocessConfig } from '../../programs/keepalived/preprocessor.ts';
 import { type HostContext, readDirectorConfig } from '../../programs/keepalived/read-director.ts';
 import { toPortAddress } from '../../programs/keepalived/read-dpvs.ts';
-import { type FirewallMark, markAnyAddress, toAddress } from '../../programs/keepalived/read-endpoints.ts';
+import { type FirewallMark, markAnyAddress } from '../../programs/keepalived/read-endpoints.ts';
 import { describeKeywordVersions } from '../../programs/keepalived/versions.ts';
 import { readRulesets } from '../../programs/netfilter/read.ts';
 import type { Program } from '../../programs/program.ts';
@@ -286,12 +287,8 @@ function readProxyGroups(request: ProgramRequest): readonly ProxyGroup[] {
       const paths = [main, ...alike.filter((one) => !mains.includes(one) && findMain(one) === main)].map(
         ({ path }) => path,
       );
-      const proxy = readProxy(
-        getProxyProgram(name),
-        paths,
-        { ...request, environment: selectEnvironment(request, main.path) },
-        new ImportNotes(),
-      );
+      const access = { ...request, environment: selectEnvironment(request, main.path) };
+      const proxy = readProxy(getProxyProgram(name), paths, access, new ImportNotes());
       return proxy ? { paths, proxy } : [];
     });
   });

@@ -94,8 +94,8 @@ function renderImportedLab(cluster: Cluster, request: ImportRequest, notes: Impo
   const referred = new Set<string>();
   const refer = (file: string) => {
     referred.add(resolve(file));
-    const path = relative(request.folder ?? '/', resolve(file));
     if (request.folder === undefined) return resolve(file);
+    const path = relative(request.folder, resolve(file));
     return path.startsWith('../') ? path : `./${path}`;
   };
   const tested = { ...cluster, services };

@@ -10,14 +10,14 @@ import {
   type Subnet,
   subnetContains,
   subnetsOverlap,
+  toAddress,
   toNetwork,
 } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
-import { toAddress } from '../../programs/keepalived/read-endpoints.ts';
 import { findRoutingObstacle, listRoutedVips, listSessionAddresses } from './anycast.ts';
 import { type Cluster, findUnusedName, type ImportedDirector } from './cluster.ts';
-import { type AddressAssignment, locateAddress } from './segments.ts';
+import { type AddressAssignment, findUnusedDevice, type InferredSegment, locateAddress } from './segments.ts';
 import { findUnusedSubnet, guessSubnet } from './subnets.ts';
 import type { InferredTopology } from './topology.ts';
 
@@ -95,11 +95,9 @@ const LINK_PREFIXES = { 4: { shared: 24, pointToPoint: 30 }, 6: { shared: 64, po
 
 const MIN_LINK_PREFIX = 8;
 
-type Segment = InferredTopology['segments'][number];
-
 /** Extends a topology by the links between its directors and their routers. */
 class UplinkBuilder {
-  readonly segments: Segment[];
+  readonly segments: InferredSegment[];
   readonly directors: Map<string, AddressAssignment[]>;
   /** The clients are behind the first. The others stand for a director's further neighbours, and only learn routes. */
   readonly routers: AddressAssignment[][];
@@ -124,16 +122,10 @@ class UplinkBuilder {
   connect(director: ImportedDirector, uplink: Uplink, routerIndex: number): AddressAssignment {
     const { name, machine } = director;
     const { segment, subnet } = this.#findLink(name, uplink) ?? this.#addLink(name, uplink);
-    const findUnusedDevice = () =>
-      findUnusedName(
-        'eth',
-        this.segments.map(({ devices }) => devices.get(name)),
-        0,
-      );
-    const { device = segment.devices.get(name) ?? findUnusedDevice() } = uplink;
+    const { device = segment.devices.get(name) ?? findUnusedDevice(this.segments, name) } = uplink;
     const other = this.segments.find((s) => s !== segment && s.devices.get(name) === device);
     if (!machine || !segment.devices.has(name)) segment.devices.set(name, device);
-    other?.devices.set(name, findUnusedDevice());
+    other?.devices.set(name, findUnusedDevice(this.segments, name));
     const local = uplink.local && subnetContains(subnet, uplink.local) ? uplink.local : undefined;
     const own = this.#assign(this.directors.get(name) ?? [], { segment, subnet }, local);
     this.addRouter({ segment, subnet }, routerIndex, uplink.neighbour);
@@ -170,7 +162,7 @@ class UplinkBuilder {
     const address = neighbour ?? local;
     if (address) return locateAddress(this.segments, address)[0];
     const links = this.segments.flatMap((segment) => segment.subnets.map((subnet) => ({ segment, subnet })));
-    const hasOtherRole = (segment: Segment) =>
+    const hasOtherRole = (segment: InferredSegment) =>
       segment.devices.size === 0 ||
       (device && segment.devices.has(director) && segment.devices.get(director) !== device);
     const matches = ({ segment, subnet }: Link) =>
@@ -183,19 +175,15 @@ class UplinkBuilder {
   /** Adds a subnet, to a new segment unless the director's interface already has one of the other family. */
   #addLink(director: string, uplink: Uplink): Link {
     const subnet = this.#chooseSubnet(uplink);
-    const isOtherFamily = ({ devices, subnets }: Segment) =>
+    const isOtherFamily = ({ devices, subnets }: InferredSegment) =>
       uplink.device &&
       devices.get(director) === uplink.device &&
       subnets.every((s) => s.address.family !== uplink.family);
     const taken = this.segments.map(({ name }) => name);
     const name = taken.includes('uplink') ? findUnusedName('uplink', taken, 2) : 'uplink';
-    const segment: Segment = this.segments.find(isOtherFamily) ?? {
-      name,
-      subnets: [],
-      guesses: [],
-      devices: new Map(),
-    };
-    if (!this.segments.includes(segment)) this.segments.push(segment);
+    const existing = this.segments.find(isOtherFamily);
+    const segment: InferredSegment = existing ?? { name, subnets: [], guesses: [], devices: new Map() };
+    if (!existing) this.segments.push(segment);
     segment.subnets.push(subnet);
     if (uplink.network?.prefix !== subnet.prefix)
       segment.guesses.push(`${formatSubnet(subnet)} is a link between directors and a router`);

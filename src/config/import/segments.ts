@@ -64,6 +64,12 @@ export function locateAddress(segments: readonly InferredSegment[], address: Add
   return segment && subnet ? [{ segment, subnet, address, isGuessed: false }] : [];
 }
 
+/** Returns the first name ethN that a director has on no segment. */
+export function findUnusedDevice(segments: readonly InferredSegment[], director: string): string {
+  const taken = segments.map(({ devices }) => devices.get(director));
+  return findUnusedName('eth', taken, 0);
+}
+
 /** An address on a link. `label` says what it is. */
 interface LinkAddress {
   readonly address: Address;
@@ -387,10 +393,8 @@ export class Network {
 
   /** Connects the directors that are not on a segment yet, each with its first unused ethN name. */
   #attach(segment: InferredSegment): void {
-    for (const { name } of this.cluster.directors.filter((director) => !segment.devices.has(director.name))) {
-      const taken = this.segments.map(({ devices }) => devices.get(name));
-      segment.devices.set(name, findUnusedName('eth', taken, 0));
-    }
+    for (const { name } of this.cluster.directors)
+      if (!segment.devices.has(name)) segment.devices.set(name, findUnusedDevice(this.segments, name));
   }
 
   #guessSubnet(segment: InferredSegment, address: Address, label: string): void {

@@ -1,5 +1,5 @@
-import { type Address, getHostPrefix, type Subnet, subnetContains, toNetwork } from '../../core/net/cidr.ts';
-import { uniqueBy } from '../../core/util/lists.ts';
+import { type Address, getHostPrefix, type Subnet, subnetContains, toAddress, toNetwork } from '../../core/net/cidr.ts';
+import { listGroups } from '../../core/util/lists.ts';
 import type { ImportNotes } from '../../programs/common/notes.ts';
 import type { ConfiguredAddress } from '../../programs/common/statements.ts';
 import {
@@ -9,7 +9,6 @@ import {
   type SnatConfig,
 } from '../../programs/keepalived/config-model.ts';
 import { getPortDevice, toPortAddress } from '../../programs/keepalived/read-dpvs.ts';
-import { toAddress } from '../../programs/keepalived/read-endpoints.ts';
 import type { Cluster } from './cluster.ts';
 
 /** An SNAT rule of the lab, with the two hosts that test it. */
@@ -91,8 +90,8 @@ export function inferSnatRules(
     const earlier = rules.map((rule) => rule[side]).find((address) => range && isInRange(address, range));
     return (subnet && findAddress(subnet, range, side)) ?? earlier;
   };
-  for (const config of uniqueBy(configs, getKey)) {
-    const group = configs.filter((other) => getKey(other) === getKey(config));
+  for (const group of listGroups(configs, getKey)) {
+    const [config] = group;
     const { source, destination, to, director } = config;
     const inside = findHost('inside', getSampleAddress(source), source);
     const outside = findHost('outside', destination ? getSampleAddress(destination) : to, destination);

@@ -1,7 +1,7 @@
 // Decides which of the given proxies run behind the directors' first stage: on real servers, on backends or next to it.
 
 import { isLoopback, parseAddress } from '../../core/net/cidr.ts';
-import { groupBy } from '../../core/util/lists.ts';
+import { listGroups } from '../../core/util/lists.ts';
 import type { DirectorConfig } from '../../programs/keepalived/config-model.ts';
 import type { ProxyFiles, ProxyStage } from './cluster.ts';
 
@@ -46,7 +46,7 @@ export function placeProxies(groups: readonly ProxyGroup[], directors: readonly 
   const front = (others.find(({ proxy }) => proxy.backends[0]) ?? others[0])?.proxy;
   const backends = front?.backends.flatMap(({ servers }) => servers) ?? [];
   const later = groups.filter((group) => isBehindLvs(group) || group.proxy.program !== front?.program);
-  const stages = [...groupBy(later, ({ proxy }) => proxy.program).values()].flatMap((alike) =>
+  const stages = listGroups(later, ({ proxy }) => proxy.program).flatMap((alike) =>
     alike.flatMap((group, i): ProxyStage | [] => {
       const hosts = listHosts(group.proxy, isBehindLvs(group) ? realServers : backends);
       // Several files for the same hosts belong to one each.

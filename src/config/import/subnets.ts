@@ -8,11 +8,11 @@ import {
   type Subnet,
   subnetContains,
   subnetsOverlap,
+  toAddress,
   toNetwork,
 } from '../../core/net/cidr.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { type AddressRange, DEFAULT_PREFIX } from '../../programs/keepalived/config-model.ts';
-import { toAddress } from '../../programs/keepalived/read-endpoints.ts';
 
 const PREFIX_RANGES = { 4: { min: 8, max: 30 }, 6: { min: 16, max: 126 } } as const;
 

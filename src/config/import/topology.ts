@@ -10,12 +10,12 @@ import {
   parseAddress,
   type Subnet,
   subnetContains,
+  toAddress,
 } from '../../core/net/cidr.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import type { ImportNotes } from '../../programs/common/notes.ts';
 import { TUNNEL_DEVICE } from '../../programs/common/statements.ts';
 import { includesAddress, type VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
-import { toAddress } from '../../programs/keepalived/read-endpoints.ts';
 import { type Cluster, findUnusedName, type ImportedDirector } from './cluster.ts';
 import { type AddressAssignment, type InferredSegment, isTunnelled, Network, needsGateway } from './segments.ts';
 import { inferSnatRules } from './snat.ts';

@@ -18,7 +18,7 @@ import {
 import type { LabNode } from '../../core/model/node.ts';
 import type { VirtualService } from '../../core/model/service.ts';
 import { KERNEL_PROGRAM, listStepFaults } from '../../core/model/step.ts';
-import { describeMatchingModes, modes } from '../../core/modes/index.ts';
+import { describeMatchingModes, modes, requiresSharedLink } from '../../core/modes/index.ts';
 import { getHostPrefix } from '../../core/net/cidr.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import type { Driver, UnsupportedServiceFeature } from '../../programs/drivers/driver.ts';
@@ -62,7 +62,7 @@ export function crossCheck(resolver: Resolver): void {
         ['health', 'custom'],
         'no director has a custom keepalived.conf to define these checks; add keepalived: to a director, or use another health check',
       );
-    for (const part of splitServiceByMode(service).filter((p) => modes[p.mode].needsSegment))
+    for (const part of splitServiceByMode(service).filter((p) => requiresSharedLink(modes[p.mode].forwardingPath)))
       for (const server of part.realServers)
         for (const reason of directors.flatMap(
           (d) => explainNonAdjacency(d, getNode(lab, server.node), server.address) ?? [],
@@ -150,7 +150,10 @@ function explainNonAdjacency(director: LabNode, server: LabNode, address: string
   if (link && (findSubnetLink(director, address) || isOnSegments(server, [getLinkSegment(director, link)])))
     return undefined;
   const shared = director.interfaces.find(({ segment }) => isOnSegments(server, [segment]))?.segment;
-  const alternatives = describeMatchingModes((m) => m.forwardingPath.target === 'vip' && !m.needsSegment, 'or');
+  const alternatives = describeMatchingModes(
+    (m) => m.forwardingPath.target === 'vip' && !requiresSharedLink(m.forwardingPath),
+    'or',
+  );
   return shared === undefined
     ? `"${director.name}" shares no segment with ${server.name} (${address}); use ${alternatives}, or put both on one segment`
     : `"${director.name}" is not on the subnet of ${server.name} (${address}) and would send its packets to a router; give it an address on that subnet, or a route: { ${address}/${getHostPrefix(getAddressFamily(address))}: ${shared} }`;

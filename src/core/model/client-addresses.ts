@@ -1,4 +1,4 @@
-import { describeReservedAddress, formatAddress, isInNetwork, parseSubnet, toNetwork } from '../net/cidr.ts';
+import { describeReservedAddress, isInNetwork, parseSubnet, toAddress, toNetwork } from '../net/cidr.ts';
 import type { Lab } from './lab.ts';
 import {
   findUnusedClients,
@@ -79,8 +79,7 @@ export function findFreeAddresses(lab: LabAddresses, clientAddress: HostAddress,
   const first = toNetwork(subnet).address.value;
   const free: string[] = [];
   for (let i = 1n; i < size && free.length < count; i++) {
-    const next = first + ((value - first + i) % size);
-    const address = { family, value: next, text: formatAddress(next, family) };
+    const address = toAddress(first + ((value - first + i) % size), subnet.address);
     if (!taken.has(address.text) && describeReservedAddress(subnet, address) === undefined) free.push(address.text);
   }
   return free;

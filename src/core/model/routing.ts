@@ -4,7 +4,6 @@ import {
   findRoute,
   findSubnetLink,
   getAddressFamily,
-  getLinks,
   getNodeAddresses,
   getServiceClients,
   hasAddress,
@@ -42,15 +41,10 @@ export function findAddressOwners({ nodes, vrrp }: Pick<Lab, 'nodes' | 'vrrp'>, 
   return nodes.filter((n) => instances.some((v) => v.members.some((m) => m.node === n.name)));
 }
 
-/**
- * Returns a client's source address for a service. Prefers the link towards the VIP, then the first link, then any
- * address in the VIP's family.
- */
-export function getClientSourceAddress(client: LabNode, { vip }: Pick<Service, 'vip'>): string | undefined {
-  const linkAddresses = (findEgressLink(client, vip) ?? getLinks(client)[0])?.addresses ?? [];
-  return [...linkAddresses.map((a) => a.address), ...getNodeAddresses(client)].find(
-    (a) => getAddressFamily(a) === getAddressFamily(vip),
-  );
+/** Returns a node's source address for a destination. Prefers the link towards it, then any address in its family. */
+export function findSourceAddress(node: LabNode, to: string): string | undefined {
+  const linkAddresses = (findEgressLink(node, to)?.addresses ?? []).map((a) => a.address);
+  return [...linkAddresses, ...getNodeAddresses(node)].find((a) => getAddressFamily(a) === getAddressFamily(to));
 }
 
 /**
@@ -64,6 +58,6 @@ export function findReturnPathDirectors(
 ): readonly string[] {
   const [client] = getServiceClients(lab, service);
   const node = listUnpooledNodes(lab).find((n) => n.name === realServer);
-  const source = client && getClientSourceAddress(client, service);
+  const source = client && findSourceAddress(client, service.vip);
   return source === undefined || !node ? [] : findDirectorsOnPath(lab, node, source);
 }

@@ -118,13 +118,10 @@ export function getSkewBudget(vrrp: VrrpTiming, priority: number): Budget {
   return { ms: skewTimeMs(vrrp, priority), description: `(256 − ${priority})/256 × ${formatMs(skewUnitMs(vrrp))}` };
 }
 
-/** Shows how the master down interval is calculated. */
-export function describeMasterDownInterval(vrrp: VrrpTiming, priority: number): string {
-  return `3 × ${formatMs(vrrp.advertIntervalMs)} + ${getSkewBudget(vrrp, priority).description}`;
-}
-
+/** Returns the master down interval, and how it is calculated. */
 export function getMasterDownBudget(vrrp: VrrpTiming, priority: number): Budget {
-  return { ms: masterDownIntervalMs(vrrp, priority), description: describeMasterDownInterval(vrrp, priority) };
+  const description = `3 × ${formatMs(vrrp.advertIntervalMs)} + ${getSkewBudget(vrrp, priority).description}`;
+  return { ms: masterDownIntervalMs(vrrp, priority), description };
 }
 
 export function getAdvertSegments({ segment, advertSegments }: VrrpInstance): readonly string[] {

@@ -12,7 +12,6 @@ export const modes: Readonly<Record<ModeName, ModeDefinition>> = {
   nat: {
     forwardingPath: { source: 'client', target: 'real', outer: 'none', replyTo: 'client', replySender: 'director' },
     needsLips: false,
-    needsSegment: false,
     mapsPorts: true,
   },
   /**
@@ -22,7 +21,6 @@ export const modes: Readonly<Record<ModeName, ModeDefinition>> = {
   fnat: {
     forwardingPath: { source: 'lip', target: 'real', outer: 'none', replyTo: 'lip', replySender: 'director' },
     needsLips: true,
-    needsSegment: false,
     mapsPorts: true,
   },
   /**
@@ -32,7 +30,6 @@ export const modes: Readonly<Record<ModeName, ModeDefinition>> = {
   dr: {
     forwardingPath: { source: 'client', target: 'vip', outer: 'none', replyTo: 'client', replySender: 'real-server' },
     needsLips: false,
-    needsSegment: true,
     mapsPorts: false,
   },
   /**
@@ -43,7 +40,6 @@ export const modes: Readonly<Record<ModeName, ModeDefinition>> = {
   tun: {
     forwardingPath: { source: 'client', target: 'vip', outer: 'ipip', replyTo: 'client', replySender: 'real-server' },
     needsLips: false,
-    needsSegment: false,
     mapsPorts: false,
   },
 };

@@ -25,8 +25,6 @@ export interface ModeDefinition {
   readonly forwardingPath: ForwardingPath;
   /** Whether every director needs a LIP of the service's family. */
   readonly needsLips: boolean;
-  /** Whether every director needs a common segment with each real server. */
-  readonly needsSegment: boolean;
   /** Whether a real server may listen on a different port from the service's. */
   readonly mapsPorts: boolean;
 }

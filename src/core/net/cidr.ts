@@ -22,6 +22,11 @@ export function formatAddress(value: bigint, family: 4 | 6): string {
   return ipaddr.fromByteArray([...Buffer.from(hex, 'hex')]).toString();
 }
 
+/** Returns the address with this value in the family of another. */
+export function toAddress(value: bigint, { family }: Address): Address {
+  return { value, family, text: formatAddress(value, family) };
+}
+
 /** A large lab compares the same few hundred addresses with each other. */
 const parsedAddresses = new Map<string, Address>();
 const MAX_PARSED_ADDRESSES = 10_000;
@@ -57,8 +62,7 @@ export function parseSubnet(text: string): Subnet | undefined {
 export function toNetwork(subnet: Subnet): Subnet {
   const bits = hostBits(subnet);
   const value = (subnet.address.value >> bits) << bits;
-  const { family } = subnet.address;
-  return { address: { value, family, text: formatAddress(value, family) }, prefix: subnet.prefix };
+  return { address: toAddress(value, subnet.address), prefix: subnet.prefix };
 }
 
 /** Formats `ADDRESS/PREFIX`. */

@@ -3,6 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { ensureFolder } from './safe-files.ts';
+import { attempt } from './safe-read.ts';
 
 /** JSON values under $XDG_CACHE_HOME/lvslab or ~/.cache/lvslab, by the digest of a JSON key. The files are safe to delete. */
 export class DiskCache<T> {
@@ -14,21 +15,16 @@ export class DiskCache<T> {
 
   /** Returns undefined if the entry is missing or incomplete. */
   read(key: unknown): T | undefined {
-    try {
-      return JSON.parse(readFileSync(this.#getPath(key), 'utf8')) as T;
-    } catch {
-      return undefined;
-    }
+    return attempt(() => JSON.parse(readFileSync(this.#getPath(key), 'utf8')) as T);
   }
 
   write(key: unknown, value: T): void {
-    try {
+    // Without a writable cache, the next run only takes longer.
+    attempt(() => {
       const path = this.#getPath(key);
       ensureFolder(dirname(path));
       writeFileSync(path, JSON.stringify(value), { mode: 0o600 });
-    } catch {
-      // Without a writable cache, the next run only takes longer.
-    }
+    });
   }
 
   #getPath(key: unknown): string {

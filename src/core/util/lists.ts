@@ -16,6 +16,11 @@ export function groupBy<T, K>(items: Iterable<T>, getKey: (item: T) => K): Map<K
   return groups;
 }
 
+/** Like `groupBy`, but returns only the groups. */
+export function listGroups<T>(items: Iterable<T>, getKey: (item: T) => unknown): [T, ...T[]][] {
+  return [...groupBy(items, getKey).values()];
+}
+
 export function sum(values: readonly number[]): number {
   return values.reduce((total, value) => total + value, 0);
 }

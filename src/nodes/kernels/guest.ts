@@ -25,15 +25,11 @@ function needsVethInterfaces(node: LabNode): boolean {
   return noticesCarrier(node) && !node.isBlank;
 }
 
-/** Returns the name of an interface's veth peer. Setting the peer down removes the interface's carrier. */
-function getVethPeerName(index: number): string {
-  return `plug${index}`;
-}
-
 /** Creates an interface as a veth pair, and redirects frames between its peer and the guest NIC. */
 function buildVethInterface(iface: Interface, index: number): InterfaceSetup {
   const guestNic = `vec${index}`;
-  const peer = getVethPeerName(index);
+  // Setting the peer down removes the interface's carrier.
+  const peer = `plug${index}`;
   const redirect = (from: string, to: string) => [
     `qdisc replace dev ${from} clsact`,
     `filter add dev ${from} ingress prio 1 protocol all matchall action mirred egress redirect dev ${to}`,

@@ -1,11 +1,4 @@
-import {
-  type Address,
-  formatAddress,
-  getHostPrefix,
-  parseAddress,
-  parseSubnet,
-  toNetwork,
-} from '../../core/net/cidr.ts';
+import { type Address, getHostPrefix, parseAddress, parseSubnet, toAddress, toNetwork } from '../../core/net/cidr.ts';
 import { describeImportLimit, IMPORT_LIMITS } from '../common/files.ts';
 import type { ImportNotes } from '../common/notes.ts';
 import { type Block, type ConfigStatement, findStatements, listChildren, readStringArg } from '../common/statements.ts';
@@ -119,11 +112,6 @@ export function expandAddressRange({ first, last }: AddressRange): readonly Addr
   return Array.from({ length: size > IMPORT_LIMITS.range ? 0 : Number(size) }, (_, i) =>
     toAddress(first.value + BigInt(i), first),
   );
-}
-
-/** Returns the address with this value in the family of another. */
-export function toAddress(value: bigint, { family }: Address): Address {
-  return { value, family, text: formatAddress(value, family) };
 }
 
 /** Parses `A.B.C.D`, `A.B.C.D-E`, `A.B.C.D-E.F.G.H` or `A.B.C.D/N`. */

@@ -1,6 +1,6 @@
 import { findFloatingAddress, listFloatingAddresses } from '../../core/model/cloud.ts';
 import { findSubnetLink, findVrrpInstanceByAddress, getNode, splitServiceByMode } from '../../core/model/lookup.ts';
-import { modes } from '../../core/modes/index.ts';
+import { modes, requiresSharedLink } from '../../core/modes/index.ts';
 import { getCurrentMasters } from '../analysis/directors.ts';
 import { toHops } from '../analysis/hops.ts';
 import { isAdvertForInstance } from '../analysis/vrrp-sender.ts';
@@ -27,7 +27,7 @@ function explainDirectRouting({ lab, service, directors }: Incident): readonly S
   const floating = service && findFloatingAddress(lab, service.vip);
   if (!floating) return [];
   const isCutOff = splitServiceByMode(service)
-    .flatMap(({ mode, realServers }) => (modes[mode].needsSegment ? realServers : []))
+    .flatMap(({ mode, realServers }) => (requiresSharedLink(modes[mode].forwardingPath) ? realServers : []))
     .filter(({ node }) => !directors.includes(node))
     .map(({ node, address }) => findSubnetLink(getNode(lab, node), address))
     .some((link) => link && 'segment' in link && link.segment === floating.segment);

@@ -3,7 +3,7 @@ import { buildMeasurementStep } from '../../../src/app/library/measurement.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getEgressLinkOrFirst, getNode, getService, getServiceClients } from '../../../src/core/model/lookup.ts';
-import { findReturnPathDirectors, getClientSourceAddress } from '../../../src/core/model/routing.ts';
+import { findReturnPathDirectors, findSourceAddress } from '../../../src/core/model/routing.ts';
 import { buildGraph } from '../../../src/report/graph/graph.ts';
 import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
 import { NO_FILES } from '../../support/lab-fixtures.ts';
@@ -131,7 +131,7 @@ services:
 `);
   it('uses the interface and source address of the matching route', () => {
     expect(getEgressLinkOrFirst(getNode(lab, 'lb'), '10.5.0.2').name).toBe('eth1');
-    expect(getClientSourceAddress(getNode(lab, 'pc'), getService(lab, 'web'))).toBe('10.2.0.48');
+    expect(findSourceAddress(getNode(lab, 'pc'), getService(lab, 'web').vip)).toBe('10.2.0.48');
   });
   it('includes a client that cannot reach any VIP, so that the contract exposes it', () => {
     const lab = parseYaml(`lab: way

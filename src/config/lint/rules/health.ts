@@ -12,7 +12,7 @@ import {
 } from '../../../core/model/lookup.ts';
 import type { Page } from '../../../core/model/node.ts';
 import type { RealServer, VirtualService } from '../../../core/model/service.ts';
-import { describeMasterDownInterval, masterDownIntervalMs } from '../../../core/model/vrrp.ts';
+import { getMasterDownBudget, masterDownIntervalMs } from '../../../core/model/vrrp.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
@@ -50,7 +50,7 @@ export const healthRules = {
       for (const check of health ? [health] : custom) {
         const detection = getSilentServerBudget(check);
         if (detection.ms <= Math.max(failoverMs, MAX_ORDINARY_DETECTION_MS)) continue;
-        const message = `${name} takes up to ${formatMs(detection.ms)} to detect an unresponsive real server (${detection.description}), while a failover takes ${formatMs(failoverMs)} (${describeMasterDownInterval(vrrp, next.priority)})`;
+        const message = `${name} takes up to ${formatMs(detection.ms)} to detect an unresponsive real server (${detection.description}), while a failover takes ${formatMs(failoverMs)} (${getMasterDownBudget(vrrp, next.priority).description})`;
         yield { at: 'statement' in check ? check.statement.location : ['health'], message };
       }
     },

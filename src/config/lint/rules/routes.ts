@@ -20,7 +20,7 @@ import {
   splitServiceByMode,
 } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
-import { findDirectorsOnPath, findReturnPathDirectors, getClientSourceAddress } from '../../../core/model/routing.ts';
+import { findDirectorsOnPath, findReturnPathDirectors, findSourceAddress } from '../../../core/model/routing.ts';
 import { listNextHops } from '../../../core/model/routing-protocols.ts';
 import { DETERMINISTIC_SCHEDULERS } from '../../../core/model/scheduling.ts';
 import { getForwardingPath, mayMasquerade, modes, requiresDirectorAsGateway } from '../../../core/modes/index.ts';
@@ -292,7 +292,7 @@ function getNatReturnPaths(lab: Lab) {
         .map((r) => getNode(lab, r.node))
         .filter((n) => !(hasSingleDirector && n.kind === 'director') && !n.manual && n.setup === undefined);
       return getServiceClients(lab, service).flatMap((client) => {
-        const to = getClientSourceAddress(client, service);
+        const to = findSourceAddress(client, service.vip);
         return to === undefined ? [] : servers.map((realServer) => ({ service, realServer, client: client.name, to }));
       });
     });

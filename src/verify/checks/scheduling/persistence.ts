@@ -8,7 +8,7 @@ import {
   getServicesWithSameMark,
   requireDefined,
 } from '../../../core/model/lookup.ts';
-import { getClientSourceAddress } from '../../../core/model/routing.ts';
+import { findSourceAddress } from '../../../core/model/routing.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
 import { isInNetwork } from '../../../core/net/cidr.ts';
 import { formatMs } from '../../../core/net/duration.ts';
@@ -109,7 +109,7 @@ const MAX_SAMPLING_ERROR_MS = 1000;
 export function planPersistenceChecks(lab: Lab, service: VirtualService): readonly Stage[] {
   const { timeoutMs, mask } = requireDefined(service.persistence, `persistence of ${service.name}`);
   const client = getPrimaryClient(lab, service);
-  const address = getClientSourceAddress(client, service);
+  const address = findSourceAddress(client, service.vip);
   const neighbour = getNodeAddresses(client).find((a) => a !== address && isInNetwork(a, `${address}/${mask}`));
   const maxDelayMs = Math.max(...getLabDrivers(lab).map((d) => d.maxExpiryDelayMs(timeoutMs)));
   const first = createNewTemplateAction(service, timeoutMs, REQUEST_COUNT);
