@@ -11,3 +11,12 @@ export class ObservationError extends Failure {
 export function ignoreObservationError(error: unknown): undefined {
   if (!(error instanceof ObservationError)) throw error;
 }
+
+/** Returns what `read` lists, or nothing after an ObservationError. */
+export function listIfObserved<T>(read: () => readonly T[]): readonly T[] {
+  try {
+    return read();
+  } catch (error) {
+    return ignoreObservationError(error) ?? [];
+  }
+}

@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { AUTHORITY } from '../../cluster/stand-ins.ts';
-import { ObservationError } from '../../core/errors/observation-error.ts';
+import { listIfObserved, ObservationError } from '../../core/errors/observation-error.ts';
 import { findExtraClientAddresses } from '../../core/model/client-addresses.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
@@ -174,7 +174,8 @@ export async function sendBatch(
   const requests = resolve(testbed.recording).map((r, i) =>
     r.ok ? r : { ...r, command: formatReproduction(testbed.lab, service, options, sources[i % sources.length]) },
   );
-  const directors = findActiveDirectorNames(testbed.recording, service);
+  // Without a master, the requests must be recorded all the same.
+  const directors = listIfObserved(() => getActiveDirectors(testbed.recording, service)).map(({ name }) => name);
   return { service: service.name, description, client, count, timeoutMs, startUs, endUs, directors, requests };
 }
 
@@ -210,16 +211,6 @@ function formatReproduction(lab: Lab, service: Service, options: BatchOptions, s
     return `${setup}${exec} ${buildRequestCommand(service, single).map(quoteArgument).join(' ')}`;
   const body = options.postBytes ? `head -c ${options.postBytes} /dev/zero | ` : '';
   return `${setup}${body}${exec} ${formatCurlCommand(service, single)}`;
-}
-
-/** Returns no names if there is no master, because the requests must be recorded all the same. */
-function findActiveDirectorNames(recording: Recording, service: Service): readonly string[] {
-  try {
-    return getActiveDirectors(recording, service).map((d) => d.name);
-  } catch (error) {
-    if (error instanceof ObservationError) return [];
-    throw error;
-  }
 }
 
 /** Runs `work` with `count` extra addresses on the client's interface towards the service, then removes them. */

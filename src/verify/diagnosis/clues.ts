@@ -1,6 +1,6 @@
 // Reads what took part in a failure: the nodes that misbehaved, their programs' alerts and the order of events.
 
-import { ignoreObservationError } from '../../core/errors/observation-error.ts';
+import { listIfObserved } from '../../core/errors/observation-error.ts';
 import { getNodeAddresses, getRoutingDomains, listUnpooledNodes } from '../../core/model/lookup.ts';
 import { listNextHops } from '../../core/model/routing-protocols.ts';
 import { formatMs } from '../../core/net/duration.ts';
@@ -27,24 +27,11 @@ function readAlerts({ recording, faultChangeUs }: Incident, node: string): reado
   const testStartUs = recording.entries('attach')[0]?.timeUs ?? 0;
   const sinceUs = recording.entries('fault').length > 1 ? faultChangeUs : testStartUs;
   const lines = recording.entries('log').filter((line) => line.node === node && line.timeUs >= sinceUs);
-  return [
-    ...new Set(
-      lines.flatMap(
-        ({ text }) =>
-          ALERT.exec(text)?.[0]
-            .replace(/ \d+#\d+: \*\d+|, client: .*(?=, upstream)/g, '')
-            .slice(0, 200) ?? [],
-      ),
-    ),
-  ].slice(-MAX_QUOTED);
-}
-
-function readIfRecorded<T>(read: () => readonly T[]): readonly T[] {
-  try {
-    return read();
-  } catch (error) {
-    return ignoreObservationError(error) ?? [];
-  }
+  const alerts = lines.flatMap(({ text }) => ALERT.exec(text)?.[0] ?? []);
+  const shortened = alerts.map((alert) =>
+    alert.replace(/ \d+#\d+: \*\d+|, client: .*(?=, upstream)/g, '').slice(0, 200),
+  );
+  return [...new Set(shortened)].slice(-MAX_QUOTED);
 }
 
 /** Returns sentences that quote the directors' alerts, and that give the order of the transitions since the last fault changed. */
@@ -52,12 +39,8 @@ export function describeEvents(incident: Incident): readonly string[] {
   const { recording, faultChangeUs, directors } = incident;
   const alerts = directors.flatMap((node) => readAlerts(incident, node).map((text) => `${node} logged "${text}"`));
   const change = faultChangeUs > recording.stepStartUs ? recording.entries('fault').at(-1) : undefined;
-  const transitions = change
-    ? uniqueBy(
-        readIfRecorded(() => readTransitions(recording, faultChangeUs)),
-        (t) => `${t.signal} ${t.director} ${t.isUp}`,
-      ).slice(0, MAX_TRANSITIONS)
-    : [];
+  const all = change ? listIfObserved(() => readTransitions(recording, faultChangeUs)) : [];
+  const transitions = uniqueBy(all, (t) => `${t.signal} ${t.director} ${t.isUp}`).slice(0, MAX_TRANSITIONS);
   const clauses = transitions.map(
     ({ text, timeUs }, i) =>
       `${formatMs((timeUs - (transitions[i - 1]?.timeUs ?? faultChangeUs)) / 1000)} later ${text}`,
@@ -81,7 +64,7 @@ function findMisbehavingDirectors(incident: Incident, symptoms: readonly Symptom
     unaffected.filter((node) =>
       routes.some((route) => route.expected.includes(node) && !route.directors.includes(node)),
     ),
-    usesMaster ? readIfRecorded(() => instances.flatMap((vrrp) => getCurrentMasters(recording, vrrp))) : [],
+    usesMaster ? listIfObserved(() => instances.flatMap((vrrp) => getCurrentMasters(recording, vrrp))) : [],
     suspects.flatMap(({ node, text }) => (text === suspects[0]?.text ? node : [])),
     unaffected.filter((node) => readAlerts(incident, node)[0]),
     unaffected,

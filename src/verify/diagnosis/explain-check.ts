@@ -68,26 +68,6 @@ const explainTables: Explainer = (incident) => {
 const explainUnnoticedProgram: Explainer = (incident) =>
   incident.fault?.kind === 'hang' ? explainMissingResignation(incident) : [];
 
-/** Says which reaction is missing in a typed cluster, whose configuration lvslab has not read. */
-const explainMissingRecovery: Explainer = (incident) => {
-  const { fault, directors } = incident;
-  if (!fault || !directors[0]) return [];
-  const { node, program } = fault;
-  if (!directors.includes(node))
-    return directors
-      .filter((name) => !incident.isFaulty(name))
-      .map((name) => ({
-        cause: 'no-health-check',
-        node: name,
-        text: `nothing takes ${node} out of service`,
-      }));
-  if (program) return [{ cause: 'vrrp-tracking', node, text: `nothing moves the VIP when ${program} stops` }];
-  const text = `not every virtual address moves when only the link on ${fault.segments[0]} fails`;
-  const fix = 'Track that interface, or put the instances in one vrrp_sync_group.';
-  const hasOtherLink = getNode(incident.lab, node).interfaces.some(({ segment }) => !fault.segments.includes(segment));
-  return hasOtherLink ? [{ cause: 'vrrp-tracking', node, text, fix }] : [];
-};
-
 /** Without the instances of a typed cluster, only the addresses show a split brain. */
 const explainSharedVip: Explainer = (incident) => {
   const { lab, service, directors } = incident;
@@ -107,7 +87,6 @@ const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
   [/\.(outage|impact)$/, explainEndedConnections, explainEmptyTable],
   [/^service\.|\.(outage|impact)$/, explainWrongResponder, explainHaproxyBackend, explainExhaustedProxy],
   [/^service\./, explainErrorResponses],
-  [/^fault\.recovery/, explainMissingRecovery],
   [/^script\./, explainScript],
   [/^(service\.idle|run)$/, explainIdleTimeout],
   [/^cluster\.(?!servers)/, explainTables, explainTableChange, explainElection, explainEarlyElection],
@@ -354,10 +333,8 @@ function explainSinglePath({ lab, recording, failure }: Incident): readonly Susp
 function explainSpread(incident: Incident): readonly Suspect[] {
   // A hash cannot lose requests.
   if (incident.failure.reproduce) return [];
-  return incident.findSuspects(
-    getRoutingDomains(incident.lab).flatMap(({ routers }) => routers),
-    'ecmp-hash',
-  );
+  const routers = getRoutingDomains(incident.lab).flatMap((domain) => domain.routers);
+  return incident.findSuspects(routers, 'ecmp-hash');
 }
 
 function explainArpReplies(incident: Incident, mentionedNodes: readonly string[]): readonly Suspect[] {

@@ -22,7 +22,7 @@ import type { ServiceTable } from '../../programs/drivers/table-entry.ts';
 import { getRoutingProgram } from '../../programs/index.ts';
 import { getConfigLog } from '../analysis/logs.ts';
 import { getOutageBudget } from '../prediction/damage.ts';
-import { listPhases } from '../prediction/phases.ts';
+import { listPhases, type Phase } from '../prediction/phases.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Cause, Suspect } from './causes.ts';
 import {
@@ -123,12 +123,8 @@ export class Incident {
   /** Returns whether a setting is an expected effect of the step's fault, or of an earlier command. */
   #isIntended({ node, cause, scope, correction }: Suspect): boolean {
     const { fault, lab } = this;
-    if (
-      this.#stoppedPrograms.some(
-        (p) => p.node === node && cause === 'program' && correction?.keywords?.includes(p.program ?? ''),
-      )
-    )
-      return true;
+    const stopped = this.#stoppedPrograms.filter((p) => p.node === node);
+    if (cause === 'program' && stopped.some(({ program = '' }) => correction?.keywords?.includes(program))) return true;
     // A director withdraws its route by removing the VIP.
     if (fault && cause === 'address' && scope) return getRoutingDomains(lab).some((d) => d.members.includes(node));
     const isFaultEffect = FAULT_EFFECTS.includes(cause) || (cause === 'link' && correction !== undefined);
@@ -187,11 +183,16 @@ export class Incident {
     return words?.every((word) => !endpoints.includes(word)) ?? false;
   }
 
+  /** Returns the phase that has injected the latest of the active faults. */
+  findPhase(): Phase | undefined {
+    const { lab, step, fault } = this;
+    return step?.kind === 'fault' ? listPhases(lab, step).find((p) => p.fault === fault) : undefined;
+  }
+
   /** Returns the outage that the timers allow for the latest of the active faults. */
   findBudget() {
-    const { lab, step, fault, target } = this;
-    const phase = step?.kind === 'fault' ? listPhases(lab, step).find((p) => p.fault === fault) : undefined;
-    return phase && target && getOutageBudget(phase, getAnyService(phase.lab, target.name));
+    const phase = this.findPhase();
+    return phase && this.target && getOutageBudget(phase, getAnyService(phase.lab, this.target.name));
   }
 
   readStepPackets(): readonly Packet[] {

@@ -84,12 +84,22 @@ export function listAncestors({ parent }: Line): readonly Line[] {
   return parent ? [parent, ...listAncestors(parent)] : [];
 }
 
-function diffLines(ours: readonly Line[], theirs: readonly Line[], isSame?: (our: Line, their: Line) => boolean) {
-  return compareTrees(ours, theirs, isSame).map(({ removed, added, previous = FILE_START }) => ({
+function diffLines(
+  source: Pick<LineChange, 'origin' | 'file' | 'counterpart'>,
+  ...comparison: Parameters<typeof compareTrees<Line>>
+): readonly LineChange[] {
+  const hunks = compareTrees(...comparison);
+  return hunks.map(({ removed, added, previous = FILE_START }) => ({
+    ...source,
     at: removed[0] ?? previous,
     removed,
     added,
   }));
+}
+
+/** Returns lines with other names and addresses in them. */
+function translateLines(lines: readonly Line[], names: Readonly<Record<string, string>>): readonly Line[] {
+  return lines.map((line) => ({ ...line, text: substituteNames(line.text, names) }));
 }
 
 /** Returns the names and addresses that two nodes swap in their files: their own, and those of their separate routers. */
@@ -104,16 +114,8 @@ function pairNames({ nodes }: Lab, ...pair: readonly [LabNode, LabNode]): Readon
       .filter(({ segment }) => !pair[1 - i]?.interfaces.some((link) => link.segment === segment))
       .flatMap(({ segment }) => listNeighbours(node, segment).flatMap((link) => link.addresses.map((a) => a.address))),
   ]);
-  return Object.fromEntries(
-    ours.flatMap((word, i) =>
-      theirs[i]
-        ? [
-            [word, theirs[i]],
-            [theirs[i], word],
-          ]
-        : [],
-    ),
-  );
+  const pairs = ours.flatMap((word, i) => (theirs[i] ? [[word, theirs[i]]] : []));
+  return Object.fromEntries(pairs.flatMap((words) => [words, words.toReversed()]));
 }
 
 /** Matches the statements that a director must not copy from its peer word for word. */
@@ -121,13 +123,10 @@ const OWN_ADDRESS = /^(unicast_peer|\w+_src_ip|(bgp |ospf )?router[ -]id)\b/;
 
 function compareWithPeer(file: NodeText, counterpart: NodeText, names: Readonly<Record<string, string>>) {
   const originals = new Map(counterpart.lines.map(({ number, text }) => [number, text]));
-  const translated = counterpart.lines.map((line) => ({ ...line, text: substituteNames(line.text, names) }));
   const isSame = (our: Line, their: Line) =>
     our.text === their.text ||
     (our.text === originals.get(their.number) && ![our, our.parent].some((line) => OWN_ADDRESS.test(line?.text ?? '')));
-  return diffLines(file.lines, translated, isSame).map(
-    (hunk): LineChange => ({ ...hunk, origin: 'peer', file, counterpart }),
-  );
+  return diffLines({ origin: 'peer', file, counterpart }, file.lines, translateLines(counterpart.lines, names), isSame);
 }
 
 /** Matches a statement that declares a server. The groups are its start, its address and its options. */
@@ -142,18 +141,19 @@ function compareSiblings(file: NodeText): readonly LineChange[] {
     const end = file.lines.findIndex((other, j) => j > i && !listAncestors(other).includes(line));
     return { line, head, address, options, block: file.lines.slice(i + 1, end < 0 ? undefined : end) };
   });
-  return [...groupBy(servers, ({ line, head }) => line.parent ?? head).values()].flatMap((group) =>
-    group.flatMap((own, i) => {
-      const other = group[(i + 1) % group.length] ?? own;
-      const theirs = [
-        { ...other.line, text: `${own.head}${own.address}${other.options}` },
-        ...other.block.map((line) => ({ ...line, text: substituteNames(line.text, { [other.address]: own.address }) })),
-      ];
-      return diffLines([own.line, ...own.block], theirs).map(
-        (hunk): LineChange => ({ ...hunk, origin: 'sibling', file, counterpart: file }),
-      );
-    }),
-  );
+  return pairWithNext(servers, ({ line, head }) => line.parent ?? head).flatMap(([own, other]) => {
+    const theirs = [
+      { ...other.line, text: `${own.head}${own.address}${other.options}` },
+      ...translateLines(other.block, { [other.address]: own.address }),
+    ];
+    return diffLines({ origin: 'sibling', file, counterpart: file }, [own.line, ...own.block], theirs);
+  });
+}
+
+/** Pairs each item with the next one that has its key, and the last with the first. */
+function pairWithNext<T>(items: readonly T[], getKey: (item: T) => unknown): readonly (readonly [T, T])[] {
+  const groups = [...groupBy(items, getKey).values()];
+  return groups.flatMap((group) => group.map((own, i) => [own, group[i + 1] ?? group[0]] as const));
 }
 
 /** Compares what a router's file says about each neighbour or interface with what it says about the next one. */
@@ -166,28 +166,15 @@ function compareNeighbours(file: NodeText): readonly LineChange[] {
     owner ? { kind: owner.replace(/ .*/, ''), name: owner.replace(/.* /, ''), lines } : [],
   );
   const withoutAddresses = ({ text }: Line) => text.replaceAll(/\d+(\.\d+){3}/g, '');
-  return [...groupBy(owners, ({ kind }) => kind).values()].flatMap((group) =>
-    group.flatMap((own, i) => {
-      const other = group[(i + 1) % group.length] ?? own;
-      const theirs = other.lines.map((line) => ({
-        ...line,
-        text: substituteNames(line.text, { [other.name]: own.name }),
-      }));
-      return diffLines(own.lines, theirs, (a, b) => withoutAddresses(a) === withoutAddresses(b)).map(
-        (hunk): LineChange => {
-          // The lines of a neighbour are spread over several blocks.
-          const at = hunk.removed[0] ?? (own.kind === 'neighbor' ? hunk.added[0] : undefined);
-          return {
-            ...hunk,
-            at: at && at.number > hunk.at.number ? at : hunk.at,
-            origin: 'sibling',
-            file,
-            counterpart: file,
-          };
-        },
-      );
-    }),
-  );
+  const isSame = (our: Line, their: Line) => withoutAddresses(our) === withoutAddresses(their);
+  return pairWithNext(owners, ({ kind }) => kind).flatMap(([own, other]) => {
+    const theirs = translateLines(other.lines, { [other.name]: own.name });
+    return diffLines({ origin: 'sibling', file, counterpart: file }, own.lines, theirs, isSame).map((change) => {
+      // The lines of a neighbour are spread over several blocks.
+      const at = change.removed[0] ?? (own.kind === 'neighbor' ? change.added[0] : undefined);
+      return at && at.number > change.at.number ? { ...change, at } : change;
+    });
+  });
 }
 
 /** Matches a statement that has no effect unless another one refers to its name. */
@@ -233,12 +220,7 @@ export function listLineChanges(lab: Lab, previous?: Lab): readonly LineChange[]
     const peers = nodes.filter((peer) => peer.node !== node && peer.node.kind === node.kind).slice(0, 2);
     const changes = files.flatMap((file): readonly LineChange[] => [
       ...findSame(old, file).flatMap((counterpart) =>
-        diffLines(file.lines, counterpart.lines).map((hunk) => ({
-          ...hunk,
-          origin: 'previous' as const,
-          file,
-          counterpart,
-        })),
+        diffLines({ origin: 'previous', file, counterpart }, file.lines, counterpart.lines),
       ),
       ...peers.flatMap((peer) =>
         findSame(peer.files, file).flatMap((other) => compareWithPeer(file, other, pairNames(lab, node, peer.node))),

@@ -5,7 +5,7 @@ import { isNodeResponsive } from '../../cluster/faults/server-effects.ts';
 import { getNode, isDirector } from '../../core/model/lookup.ts';
 import type { RealServer } from '../../core/model/service.ts';
 import { listStepFaults } from '../../core/model/step.ts';
-import { JITTER_MS } from '../../core/model/vrrp.ts';
+import { JITTER_MS, type VrrpInstance } from '../../core/model/vrrp.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import { getProgramTitle, getProxyProgram } from '../../programs/index.ts';
@@ -13,8 +13,7 @@ import { createShutdownWaitAction } from '../actions/held-connections.ts';
 import { isFailureOf, listEvents } from '../analysis/logs.ts';
 import { isHeld } from '../analysis/samples.ts';
 import { findServerWeight } from '../analysis/tables.ts';
-import { readMasterTransitions } from '../analysis/transitions.ts';
-import { listPhases } from '../prediction/phases.ts';
+import { readMasterTransitions, type Transition } from '../analysis/transitions.ts';
 import type { Suspect } from './causes.ts';
 import type { Incident } from './incident.ts';
 
@@ -36,15 +35,9 @@ export function explainStuckFlow(incident: Incident): readonly Suspect[] {
   });
 }
 
-export function explainShutdownTimer({
-  lab,
-  step,
-  fault,
-  recording,
-  failure,
-  faultChangeUs,
-}: Incident): readonly Suspect[] {
-  const phase = step?.kind === 'fault' ? listPhases(lab, step).find((p) => p.fault === fault) : undefined;
+export function explainShutdownTimer(incident: Incident): readonly Suspect[] {
+  const { recording, failure, faultChangeUs } = incident;
+  const phase = incident.findPhase();
   const timer = phase && recording.results(createShutdownWaitAction(phase))[0]?.value;
   if (!timer || !failure.metrics?.['flowsBroken']) return [];
   const hasBroken = recording
@@ -87,15 +80,20 @@ export function explainEndedConnections({ fault, failure, directors, service }: 
   return directors.map((node) => ({ cause: 'ended-connections', node, text }));
 }
 
-/** A director that must not preempt still becomes master if it hears no advert in time after its start. */
-export function explainEarlyElection({ lab, step, recording, faultChangeUs }: Incident): readonly Suspect[] {
+/** Returns when a director became master of an instance, if the latest change has healed its fault. */
+function findFailback({ step, recording, faultChangeUs }: Incident, vrrp: VrrpInstance): Transition | undefined {
   const change = recording.entries('fault').at(-1);
   const node = step && change?.healed && listStepFaults(step).find(({ text }) => text === change.spec)?.node;
-  return lab.vrrp.flatMap((vrrp): Suspect | [] => {
-    if (!node || vrrp.preempt) return [];
-    const takeover = readMasterTransitions(recording, vrrp, faultChangeUs).find((t) => t.isUp && t.director === node);
+  if (!node) return undefined;
+  return readMasterTransitions(recording, vrrp, faultChangeUs).find((t) => t.isUp && t.director === node);
+}
+
+/** A director that must not preempt still becomes master if it hears no advert in time after its start. */
+export function explainEarlyElection(incident: Incident): readonly Suspect[] {
+  return incident.lab.vrrp.flatMap((vrrp): Suspect | [] => {
+    const failback = !vrrp.preempt && findFailback(incident, vrrp);
     const text = `keepalived became master of ${vrrp.name} despite nopreempt, because no advert reached it in time after its return`;
-    return takeover ? { cause: 'early-election', node, text } : [];
+    return failback ? { cause: 'early-election', node: failback.director, text } : [];
   });
 }
 
@@ -108,12 +106,7 @@ export function explainEmptyTable({ step, recording, failure }: Incident): reado
 }
 
 /** Returns how long after the end of its fault a director became master again, if it did. */
-export function measureFailbackMs({ lab, step, recording, faultChangeUs }: Incident, node: string): number | undefined {
-  const change = recording.entries('fault').at(-1);
-  const hasReturned =
-    step && change?.healed && listStepFaults(step).some((f) => f.text === change.spec && f.node === node);
-  const takeover = (hasReturned ? lab.vrrp : [])
-    .flatMap((vrrp) => readMasterTransitions(recording, vrrp, faultChangeUs))
-    .find(({ isUp, director }) => isUp && director === node);
-  return takeover && (takeover.timeUs - faultChangeUs) / 1000;
+export function measureFailbackMs(incident: Incident, node: string): number | undefined {
+  const failback = incident.lab.vrrp.map((vrrp) => findFailback(incident, vrrp)).find((t) => t?.director === node);
+  return failback && (failback.timeUs - incident.faultChangeUs) / 1000;
 }

@@ -16,6 +16,7 @@ import { groupBy } from '../../core/util/lists.ts';
 import { type NodeConfig, readFileText } from '../../nodes/base/node-config.ts';
 import type { KernelNetworkScope } from '../../programs/drivers/driver.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
+import { getProgram } from '../../programs/index.ts';
 import type { Cause, Suspect } from './causes.ts';
 
 type NetworkSection = 'links' | 'addresses' | 'routes' | 'neighbours' | 'sysctls' | 'listeners' | 'programs';
@@ -38,9 +39,22 @@ type Settings = Iterable<
 >;
 
 /** Returns the configuration that the lab would generate for a node without custom files or scripts. */
-export function buildReferenceConfig(lab: Lab, { keepalived: _, isBlank: __, ...node }: LabNode): NodeConfig {
+function buildReferenceConfig(lab: Lab, { keepalived: _, isBlank: __, ...node }: LabNode): NodeConfig {
   const plain = { ...node, manual: false, files: {} };
   return buildNodeConfig({ ...lab, nodes: lab.nodes.map((n) => (n.name === node.name ? plain : n)) }, plain);
+}
+
+/**
+ * Compares a node's configuration files with those that the lab file would generate.
+ * @param outputs What the `generatedFiles.command` of each program has printed, by the program's name.
+ */
+export function compareConfigFiles(lab: Lab, node: LabNode, outputs: Readonly<Record<string, string>>): Suspect[] {
+  if (node.isBlank) return [];
+  const comparison = { lab, node, generate: (one: LabNode) => buildReferenceConfig(lab, one).files };
+  return Object.entries(outputs)
+    .filter(([, output]) => output !== '')
+    .flatMap(([program, output]) => getProgram(program).generatedFiles?.compare(output, comparison) ?? [])
+    .map((difference) => ({ ...difference, node: node.name }));
 }
 
 /** Lists every setting of a node that differs from what would work there, with a correction where one is known. */
@@ -133,13 +147,8 @@ function* inspectVrfs({ output }: NodeSnapshot): Settings {
   for (const [vrf = '', own] of groupBy(members, ([, , master]) => master)) {
     const names = own.map(([, name = '']) => name);
     const set = (value: string) => names.map((name) => `ip link set ${name} ${value}`).join('; ');
-    const details = correct(
-      `${formatList(names)} outside the VRF`,
-      set('nomaster'),
-      set(`master ${vrf}`),
-      'master',
-      vrf,
-    );
+    const description = `${formatList(names)} outside the VRF`;
+    const details = correct(description, set('nomaster'), set(`master ${vrf}`), 'master', vrf);
     yield ['vrf', `the VRF ${vrf} has ${formatList(names)}, whose routes are therefore not in the main table`, details];
   }
 }
@@ -439,12 +448,8 @@ function* inspectIptables(lab: Lab, { output }: NodeSnapshot): Settings {
     const [, policyChain = ''] = /^:(\S+) DROP \[[1-9]/.exec(line) ?? [];
     const setPolicy = (policy: string) => `${command} -P ${policyChain} ${policy}`;
     const acceptance = correct('the policy ACCEPT', setPolicy('ACCEPT'), setPolicy('DROP'), policyChain, 'DROP');
-    if (policyChain)
-      yield [
-        'firewall',
-        `the iptables policy "-P ${policyChain} DROP" drops packets`,
-        { ...acceptance, chain: [command, policyChain] },
-      ];
+    const policyText = `the iptables policy "-P ${policyChain} DROP" drops packets`;
+    if (policyChain) yield ['firewall', policyText, { ...acceptance, chain: [command, policyChain] }];
     const [, packets, name = '', match = '', target = ''] = /^\[(\d+):\d+\] -A (\S+) (.*?)-j (\w+.*)$/.exec(line) ?? [];
     if (!line.includes('] -A ')) position = 0;
     else [chain, position] = [line.split(' ')[2] ?? '', line.split(' ')[2] === chain ? position + 1 : 1];
@@ -454,20 +459,13 @@ function* inspectIptables(lab: Lab, { output }: NodeSnapshot): Settings {
     const rule = `${match}-j ${target}`;
     const keywords = [name, target.replace(/ .*/, '')];
     const details = correct('that rule disabled', replace(match), replace(rule), ...keywords);
+    const quoted = `the iptables rule "-A ${name} ${rule}"`;
     if (/^(DROP|REJECT)/.test(target))
-      yield [
-        'firewall',
-        `the iptables rule "-A ${name} ${rule}" drops packets`,
-        { ...details, chain: match ? undefined : [command, name] },
-      ];
+      yield ['firewall', `${quoted} drops packets`, { ...details, chain: match ? undefined : [command, name] }];
     else if (/^(\w?NAT|MASQUERADE|REDIRECT)/.test(target) && !lab.services.some((s) => s.masquerades))
-      yield ['translation', `the iptables rule "-A ${name} ${rule}" translates packets`, details];
+      yield ['translation', `${quoted} translates packets`, details];
     else if (/^(?!ACCEPT|RETURN|LOG)/.test(target) && !output.iptables.includes(`\n:${target} `))
-      yield [
-        'rule',
-        `the ${table} table has the iptables rule "-A ${name} ${rule}"`,
-        { ...details, mayBeNeeded: true },
-      ];
+      yield ['rule', `the ${table} table has ${quoted}`, { ...details, mayBeNeeded: true }];
   }
 }
 

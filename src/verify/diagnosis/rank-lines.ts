@@ -250,21 +250,13 @@ export function isTestable({ file, origin, at }: LineChange): boolean {
 }
 
 function quote(lines: readonly Line[]): string {
-  return `\`${lines
-    .slice(0, 4)
-    .map(({ text }) => maskCredentials(text))
-    .join(' ')}${lines[4] ? ' ...' : ''}\``;
+  const texts = lines.slice(0, 4).map(({ text }) => maskCredentials(text));
+  return `\`${texts.join(' ')}${lines.length > texts.length ? ' ...' : ''}\``;
 }
 
 /** Words a change as the cause of a failure. */
-export function describeLineChange({
-  origin,
-  file,
-  at,
-  removed,
-  added,
-  counterpart,
-}: LineChange): Suspect & { readonly change: string } {
+export function describeLineChange(lineChange: LineChange): Suspect & { readonly change: string } {
+  const { origin, file, at, removed, added, counterpart } = lineChange;
   const place = `${file.name}:${Math.max(1, at.number)}`;
   const originals = counterpart?.lines.filter(({ number }) => added.some((line) => line.number === number)) ?? [];
   const position = `${counterpart?.name}${added[0] ? `:${added[0].number}` : ''}`;
@@ -276,40 +268,25 @@ export function describeLineChange({
     unused: '',
     default: '',
   }[origin];
-  const suspect = { cause: 'line', node: file.node } as const;
+  const blame = (text: string, fix: string, change: string) =>
+    ({ cause: 'line', node: file.node, text, fix, change }) as const;
   if (!removed[0]) {
     const text = `${file.name} lacks ${quote(added)} after line ${at.number}, which ${other} has`;
-    return { ...suspect, text, fix: `Add ${quote(added)} after ${place}.`, change: `${quote(added)} after ${place}` };
+    return blame(text, `Add ${quote(added)} after ${place}.`, `${quote(added)} after ${place}`);
   }
-  const text = `${place} has ${quote(removed)}`;
+  const statement = `${place} has ${quote(removed)}`;
   if (origin === 'unused')
-    return {
-      ...suspect,
-      text: `${text}, which no statement uses`,
-      fix: `Add the statement that refers to ${place}.`,
-      change: '',
-    };
-  if (!added[0])
-    return {
-      ...suspect,
-      text: counterpart ? `${text}, which ${other} does not have there` : text,
-      fix: `Correct or remove ${place}.`,
-      change: `${place} removed`,
-    };
-  if (quote(removed) === quote(added) && counterpart)
-    return {
-      ...suspect,
-      text: `${text}, whose masked part differs from ${other}`,
-      fix: `Make ${place} match ${other}.`,
-      change: `${place} matching ${other}`,
-    };
+    return blame(`${statement}, which no statement uses`, `Add the statement that refers to ${place}.`, '');
+  if (!added[0]) {
+    const text = counterpart ? `${statement}, which ${other} does not have there` : statement;
+    return blame(text, `Correct or remove ${place}.`, `${place} removed`);
+  }
+  if (quote(removed) === quote(added) && counterpart) {
+    const text = `${statement}, whose masked part differs from ${other}`;
+    return blame(text, `Make ${place} match ${other}.`, `${place} matching ${other}`);
+  }
   const contrast = counterpart ? `, but ${other} has ${quote(originals)}` : ` instead of ${quote(added)}`;
-  return {
-    ...suspect,
-    text: `${text}${contrast}`,
-    fix: `Change ${place} to ${quote(added)}.`,
-    change: `${quote(added)} at ${place}`,
-  };
+  return blame(`${statement}${contrast}`, `Change ${place} to ${quote(added)}.`, `${quote(added)} at ${place}`);
 }
 
 /** Returns where the user made a setting, as a sentence. Of the lines with its keywords, that is the one most like it. */

@@ -121,11 +121,8 @@ export class CauseSearch {
       isDisputed: failure.id === 'table.services' || hasOtherListeners(lab, incident.target),
     });
     // With random loss, any correction could seem to help.
-    if (
-      !isRepeatable(failure.id) ||
-      faults.some(({ kind }) => this.#options.keepsRunning || faultDefinitions[kind].isErratic)
-    )
-      return;
+    const isErratic = faults.some(({ kind }) => faultDefinitions[kind].isErratic);
+    if (!isRepeatable(failure.id) || isErratic || (faults.length > 0 && this.#options.keepsRunning)) return;
     const service =
       incident.target ??
       listServices(lab).find(({ vip }) => incident.instances.some((v) => v.addresses.some((a) => a.address === vip)));
@@ -203,45 +200,10 @@ export class CauseSearch {
       eligible.filter(({ origin }) => !isDisputed || origin === 'previous'),
       known,
     ).catch(ignoreObservationError);
-    // Only the script or ruleset can show what a node's state lacks, such as a rule that accepts the traffic.
-    const listSources = (suspect: Suspect) =>
-      suspect.correction && (suspect.chain || !findSourceLine(lab, suspect))
-        ? lines
-            .filter(
-              (line) =>
-                hasOtherCopy(line) &&
-                line.file.node === suspect.node &&
-                !isTestable(line) &&
-                sharesTokens(line, suspect),
-            )
-            .slice(0, 1)
-        : [];
-    const describeOthers = (heading: string, others: readonly RankedChange[]) =>
-      others
-        .slice(0, MAX_LIKELY_LINES - 1)
-        .map((line) => `${heading}: on ${line.file.node}, ${describeLineChange(line).text}`);
-    // A second error may show only in a step that did not run.
-    const listOtherDifferences = (named: Group) => {
-      const isNamed = ({ file, counterpart, removed, added }: RankedChange) =>
-        named.some(
-          ({ node, line }) =>
-            [file.node, counterpart?.node].includes(node) &&
-            (line
-              ? line.file.path === file.path &&
-                [...removed, ...added].some(({ number }) =>
-                  [...line.removed, ...line.added].some((one) => one.number === number),
-                )
-              : !file.path.startsWith('/')),
-        );
-      const rest = lines.filter((line) => hasOtherCopy(line) && !isNamed(line));
-      return describeOthers(
-        'Another difference, not tested',
-        uniqueBy(rest, ({ file }) => file.path),
-      );
-    };
     if (cure) {
-      const suspects = [...cure.suspects, ...cure.suspects.flatMap(listSources).map(toCandidate)];
-      const evidence = [...(cure.evidence ?? []), ...listOtherDifferences(suspects)];
+      const sources = cure.suspects.flatMap((suspect) => findSourceChange(lab, lines, suspect) ?? []);
+      const suspects = [...cure.suspects, ...sources.map(toCandidate)];
+      const evidence = [...(cure.evidence ?? []), ...listOtherDifferences(lines, suspects)];
       return { ...cure, suspects: suspects.map((suspect) => toRecorded(lab, suspect)), evidence };
     }
     const remaining = eligible.filter((line) =>
@@ -255,7 +217,7 @@ export class CauseSearch {
     const isGuess = !likely.some(hasOtherCopy);
     const others = isGuess
       ? describeOthers('This line also fits', uniqueBy(remaining, ({ at }) => at.text).slice(1))
-      : listOtherDifferences(likely.map(toCandidate));
+      : listOtherDifferences(lines, likely.map(toCandidate));
     return {
       step,
       suspects: likely.map((line) => toRecorded(lab, toCandidate(line))),
@@ -414,6 +376,31 @@ export class CauseSearch {
   }
 }
 
+/** Only the script or ruleset can show what a node's state lacks, such as a rule that accepts the traffic. */
+function findSourceChange(lab: Lab, lines: readonly RankedChange[], suspect: Suspect): RankedChange | undefined {
+  if (!suspect.correction || (!suspect.chain && findSourceLine(lab, suspect))) return undefined;
+  const own = lines.filter((line) => hasOtherCopy(line) && line.file.node === suspect.node);
+  return own.find((line) => !isTestable(line) && sharesTokens(line, suspect));
+}
+
+function describeOthers(heading: string, lines: readonly RankedChange[]): readonly string[] {
+  const shown = lines.slice(0, MAX_LIKELY_LINES - 1);
+  return shown.map((line) => `${heading}: on ${line.file.node}, ${describeLineChange(line).text}`);
+}
+
+/** A second error may show only in a step that did not run. */
+function listOtherDifferences(lines: readonly RankedChange[], named: Group): readonly string[] {
+  const listNumbers = ({ removed, added }: RankedChange) => [...removed, ...added].map(({ number }) => number);
+  const covers = ({ node, line }: Candidate, other: RankedChange) => {
+    if (![other.file.node, other.counterpart?.node].includes(node)) return false;
+    if (!line) return !other.file.path.startsWith('/');
+    return line.file.path === other.file.path && listNumbers(other).some((n) => listNumbers(line).includes(n));
+  };
+  const rest = lines.filter((line) => hasOtherCopy(line) && !named.some((candidate) => covers(candidate, line)));
+  const onePerFile = uniqueBy(rest, ({ file }) => file.path);
+  return describeOthers('Another difference, not tested', onePerFile);
+}
+
 /** Returns whether the directors' proxies disagree on whether they have a service's port, or on what it speaks. */
 function hasOtherListeners(lab: Lab, service: Service | undefined): boolean {
   const proxies = (lab.proxyObservations ?? []).filter(({ node }) => getNode(lab, node).kind === 'director');
@@ -479,23 +466,13 @@ function planAttempts(
     ).values(),
   ].map((own) => groupByCorrection(own.map(toCandidate)));
   const [ofFiles, ofState] = [toAttempts(true, ...copies), trial.ignoresFiles ? [] : toAttempts(true, lasting)];
+  const likely = copies[0] ? [] : [...separate(settings.filter(([one], i) => i === 0 || one?.mayBeNeeded)), ...routes];
+  const prefersState = known?.correction && !lines.some((line) => hasOtherCopy(line) && line.isRelevant);
+  const bestLines = groupByCorrection(lines.map(toCandidate)).slice(0, MAX_TRIED_LINES);
   return [
-    ...(trial.isDelayed
-      ? []
-      : toAttempts(
-          false,
-          deviations,
-          settings,
-          ...(copies[0] ? [] : [...separate(settings.filter(([one], i) => i === 0 || one?.mayBeNeeded)), ...routes]),
-        )),
-    ...(known?.correction && !lines.some((line) => hasOtherCopy(line) && line.isRelevant)
-      ? [...ofState, ...ofFiles]
-      : [...ofFiles, ...ofState]),
-    ...toAttempts(
-      true,
-      copies[0] ? [...copies[0], ...lasting] : [],
-      ...separate(groupByCorrection(lines.map(toCandidate)).slice(0, MAX_TRIED_LINES)),
-    ),
+    ...(trial.isDelayed ? [] : toAttempts(false, deviations, settings, ...likely)),
+    ...(prefersState ? [...ofState, ...ofFiles] : [...ofFiles, ...ofState]),
+    ...toAttempts(true, copies[0] ? [...copies[0], ...lasting] : [], ...separate(bestLines)),
     ...toAttempts(trial.isDelayed, ...separate(settings), ...routes),
   ];
 }
@@ -546,16 +523,9 @@ function sharesTokens({ removed, added }: RankedChange, { correction, setting, c
 function selectLikelyLines(lines: readonly RankedChange[]): readonly RankedChange[] {
   const [best] = lines;
   if (!best) return [];
-  const own = lines
-    .filter(
-      (line) =>
-        line === best ||
-        (hasOtherCopy(best) &&
-          line.origin === best.origin &&
-          line.file.node === best.file.node &&
-          line.isRelevant === best.isRelevant),
-    )
-    .slice(0, MAX_LIKELY_LINES);
+  const isAlike = ({ origin, file, isRelevant }: RankedChange) =>
+    origin === best.origin && file.node === best.file.node && isRelevant === best.isRelevant;
+  const own = hasOtherCopy(best) ? lines.filter(isAlike).slice(0, MAX_LIKELY_LINES) : [best];
   const keys = own.map(getLineKey);
   return lines.filter((line) => keys.includes(getLineKey(line))).slice(0, 2 * MAX_LIKELY_LINES);
 }

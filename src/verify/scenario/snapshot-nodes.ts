@@ -8,9 +8,9 @@ import { readFileText } from '../../nodes/base/node-config.ts';
 import { PROGRAMS } from '../../programs/index.ts';
 import type { Action } from '../actions/action.ts';
 import type { Testbed } from '../collect/testbed.ts';
-import { compareConfigFiles } from '../diagnosis/config-differences.ts';
 import { SNAPSHOT_ACTION_NAME } from '../diagnosis/incident.ts';
 import {
+  compareConfigFiles,
   compareOwnSysctls,
   listOwnSysctls,
   type NodeSnapshot,

@@ -3,7 +3,13 @@
 import { buildNodeConfig } from '../../cluster/provision/build-node-config.ts';
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import { listExpectedClients } from '../../core/model/client-addresses.ts';
-import { describeMacOwner, getDirectors, getNode, getRoutingDomains } from '../../core/model/lookup.ts';
+import {
+  describeMacOwner,
+  getDirectors,
+  getNode,
+  getRoutingDomains,
+  getVrrpMemberNames,
+} from '../../core/model/lookup.ts';
 import { listNextHops } from '../../core/model/routing-protocols.ts';
 import { getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
 import type { Fault } from '../../core/model/step.ts';
@@ -24,7 +30,7 @@ import { createCacheFlushAction } from '../actions/neighbours.ts';
 import { readServiceCheckers } from '../actions/readiness.ts';
 import { sendBatch } from '../actions/requests.ts';
 import { findAddressClaims, findLoggedState, getCurrentMasters, getVipRoutes } from '../analysis/directors.ts';
-import { getRespondingServers, limitRequestCount, type RequestOptions } from '../analysis/requests.ts';
+import { limitRequestCount, type RequestOptions } from '../analysis/requests.ts';
 import { describeUnexpectedResponse } from '../analysis/responses.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import type { Suspect } from '../diagnosis/causes.ts';
@@ -171,31 +177,19 @@ export function listTrials(testbed: Testbed, reproduction: Reproduction): readon
       getVipRoutes(testbed.recording, domain).map((route) => ({ ...route, domain })),
     );
   const listMasters = () => lab.vrrp.map((vrrp) => ({ vrrp, masters: getCurrentMasters(testbed.recording, vrrp) }));
+  const isElected = ({ vrrp, masters }: ReturnType<typeof listMasters>[number]) => {
+    if (masters.length !== 1 || !masters.every(isUnaffected)) return false;
+    const backups = getVrrpMemberNames(vrrp).filter((node) => isUnaffected(node) && !masters.includes(node));
+    return backups.every((node) => findLoggedState(testbed.recording, vrrp, node) === 'BACKUP');
+  };
+  const isRouted = ({ directors, domain }: ReturnType<typeof listRoutes>[number]) => {
+    const expected = listNextHops(domain).filter(isUnaffected);
+    return directors[0] && directors.every(isUnaffected) && expected.every((node) => directors.includes(node));
+  };
   const election: Attempt = async () =>
-    listMasters().every(
-      ({ vrrp, masters }) =>
-        masters.length === 1 &&
-        masters.every(isUnaffected) &&
-        vrrp.members.every(
-          ({ node }) =>
-            !isUnaffected(node) ||
-            masters.includes(node) ||
-            findLoggedState(testbed.recording, vrrp, node) === 'BACKUP',
-        ),
-    )
-      ? 'each instance has one working master, and its backups are ready'
-      : undefined;
+    listMasters().every(isElected) ? 'each instance has one working master, and its backups are ready' : undefined;
   const routes: Attempt = async () =>
-    listRoutes().every(
-      ({ directors, domain }) =>
-        directors[0] &&
-        directors.every(isUnaffected) &&
-        listNextHops(domain)
-          .filter(isUnaffected)
-          .every((node) => directors.includes(node)),
-    )
-      ? 'the routers have the expected next hops for every VIP'
-      : undefined;
+    listRoutes().every(isRouted) ? 'the routers have the expected next hops for every VIP' : undefined;
   const attempts: Attempts = {
     election,
     routes,
@@ -246,15 +240,15 @@ function listServiceAttempts(
       sendBatch(testbed, service, { client, count, timeoutMs: REQUEST_TIMEOUT_MS, ...options }),
     );
     const requests = (await Promise.all(all)).flatMap(({ requests: own, endUs }) =>
-      own.map((request) => ({
-        ...request,
-        ok:
-          request.ok &&
-          (options.count !== undefined || !describeUnexpectedResponse(testbed.recording, service, request, endUs)),
-      })),
+      own.map((one) => ({ ...one, endUs })),
     );
-    for (const server of getRespondingServers(requests.filter(({ ok }) => ok))) if (server) responders?.add(server);
-    const failures = requests.filter(({ ok }) => !ok).length;
+    const expected = requests
+      .filter(({ ok }) => ok)
+      .filter(
+        (r) => options.count !== undefined || !describeUnexpectedResponse(testbed.recording, service, r, r.endUs),
+      );
+    for (const { server } of expected) if (server) responders?.add(server);
+    const failures = requests.length - expected.length;
     if (requests.length >= REQUEST_COUNT && failures > 0 && failures < MIN_FAILURES)
       throw new ObservationError('the failure is too rare for an experiment');
     return requests.length > 0 && failures === 0 ? `${requests.length} of ${requests.length}` : undefined;
