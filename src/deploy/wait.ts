@@ -6,7 +6,7 @@ import type { Clock } from '../core/util/clock.ts';
  */
 export async function waitFor(
   { clock, signal }: { readonly clock: Clock; readonly signal?: AbortSignal },
-  condition: () => Promise<boolean>,
+  condition: () => boolean | Promise<boolean>,
   timing: { readonly timeoutMs: number; readonly intervalMs: number },
 ): Promise<boolean> {
   return (await clock.pollUntil(async () => (await condition()) || undefined, { ...timing, signal })) ?? false;

@@ -13,6 +13,7 @@ import type { LabNode } from '../../core/model/node.ts';
 import { mapStrings } from '../../core/text/escape.ts';
 import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import { parseContents, parseLinks, parseUnits, readMachine, type Sections } from '../../deploy/machines/state.ts';
+import { waitFor } from '../../deploy/wait.ts';
 import { LDIRECTORD_PATHS, listLdirectordServers } from '../../programs/common/ldirectord.ts';
 import { listInstalledFiles } from '../../programs/index.ts';
 import { FIRST_EPHEMERAL_PORT, parseListeners } from '../analysis/sockets.ts';
@@ -125,9 +126,8 @@ export async function discoverMachines(executor: LabExecutor, lab = executor.lab
     found = result.lab;
     // The faults are planned for the active director, and a backup can have the VIP for a moment after a restart.
     const hasSettled = isDeepStrictEqual(previous, listTimers(found));
-    return !waitsForStart || (hasSettled && !mayBeStarting(found, result.machines)) || undefined;
+    return !waitsForStart || (hasSettled && !mayBeStarting(found, result.machines));
   };
-  const wait = { timeoutMs: STARTUP_TIMEOUT_MS, intervalMs: 3000, signal: executor.signal };
-  await executor.clock.pollUntil(hasStarted, wait);
+  await waitFor(executor, hasStarted, { timeoutMs: STARTUP_TIMEOUT_MS, intervalMs: 3000 });
   return found;
 }

@@ -87,15 +87,13 @@ function listMasterAddresses(lab: Lab, { vip }: Service): readonly string[] {
 
 async function waitForTick(testbed: Testbed, isTick: DetectionTimer['isTick'], timeoutMs: number, pollMs: number) {
   let startUs = await testbed.sync();
-  let tick: Packet | undefined;
-  const hasTicked = async () => {
+  const findTick = async () => {
     const endUs = await testbed.sync();
-    tick = testbed.recording.packets({ startUs }).find(isTick);
+    const tick = testbed.recording.packets({ startUs }).find(isTick);
     startUs = endUs;
-    return tick !== undefined;
+    return tick;
   };
-  await testbed.poll(hasTicked, timeoutMs, pollMs);
-  return tick;
+  return testbed.clock.pollUntil(findTick, { timeoutMs, intervalMs: pollMs, signal: testbed.signal });
 }
 
 /** Waits for this repetition's moment of the timer: from just after a tick in the first, to just before one in the last. */

@@ -315,18 +315,15 @@ export function findShutdownTimer(
   const { files, programs } = getNode(lab, fault.node);
   const paths = programs?.find(({ name }) => name === fault.program)?.configPaths ?? [];
   const own = Object.entries(files).filter(([path]) => paths.some((prefix) => path.startsWith(prefix)));
-  const timers = own.flatMap(([, file]) =>
-    readFileText(file)
-      .split('\n')
-      .flatMap((line, i) =>
-        PROXY_PROGRAMS.flatMap(({ shutdownTimeout: { pattern, unitMs } }) => {
-          const [statement = '', value = ''] = pattern.exec(line.replace(/#.*/, '')) ?? [];
-          const timeoutMs = sum(
-            (value.match(/\d+[a-z]*/g) ?? []).map((part) => parseProxyDurationMs(part, unitMs) ?? 0),
-          );
-          return timeoutMs ? { location: `${file.path}:${i + 1}`, statement, timeoutMs } : [];
-        }),
-      ),
-  );
-  return timers.at(-1);
+  const lines = own.flatMap(([, file]) => {
+    const texts = readFileText(file).split('\n');
+    return texts.map((text, i) => ({ location: `${file.path}:${i + 1}`, text: text.replace(/#.*/, '') }));
+  });
+  for (const { location, text } of lines.toReversed())
+    for (const { pattern, unitMs } of PROXY_PROGRAMS.map((proxy) => proxy.shutdownTimeout).toReversed()) {
+      const [statement = '', value = ''] = pattern.exec(text) ?? [];
+      const timeoutMs = sum((value.match(/\d+[a-z]*/g) ?? []).map((part) => parseProxyDurationMs(part, unitMs) ?? 0));
+      if (timeoutMs) return { location, statement, timeoutMs };
+    }
+  return undefined;
 }

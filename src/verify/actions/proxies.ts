@@ -43,12 +43,8 @@ async function waitForStates(
 /** A proxy that has started before its servers uses them only after they have passed their health checks. */
 export function waitForProxyServers(testbed: Testbed): Promise<void> {
   const { proxies = [], proxyTimers: { removalMs = 0, recoveryMs = 0 } = {} } = testbed.lab;
-  return waitForStates(
-    testbed,
-    proxies,
-    ({ health }) => health === 'down' || health === 'pending',
-    removalMs + recoveryMs,
-  );
+  const isPending = ({ health }: ServerState) => health === 'down' || health === 'pending';
+  return waitForStates(testbed, proxies, isPending, removalMs + recoveryMs);
 }
 
 /** HAProxy connects to a lost peer again after up to 5 s (PEER_RECONNECT_TIMEOUT in peers.c). This allows two attempts. */

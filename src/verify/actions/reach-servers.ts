@@ -90,8 +90,10 @@ export async function sendToMissedServers(
   earlier: Batches,
 ): Promise<Batches> {
   const batches = [...earlier];
-  if (schedulesBySource(service) && findMissedServers(testbed, service, batches).length > 0)
-    batches.push(await sendFromNewClients(testbed, service, clientsToReachAllServers(service)));
+  if (schedulesBySource(service) && findMissedServers(testbed, service, batches).length > 0) {
+    const clients = countAvailableClients(testbed.lab, service, clientsToReachAllServers(service));
+    batches.push(await sendFromClients(testbed, service, clients, 1));
+  }
   await forEachMissedServer(testbed, service, batches, async (description) => {
     batches.push(await sendBatch(testbed, service, { count: SOLE_SERVER_REQUESTS, description }));
   });
@@ -125,10 +127,6 @@ export async function forEachMissedServer(
     const others = listed.filter((r) => r !== server);
     await withServersExcluded(testbed, service, others, exclusion, () => send(description));
   }
-}
-
-function sendFromNewClients(testbed: Testbed, service: Service, wanted: number): Promise<RequestBatch> {
-  return sendFromClients(testbed, service, countAvailableClients(testbed.lab, service, wanted), 1);
 }
 
 /** Creates an action that runs `send` for as long as `needsMore` is true, and returns all of its results. */

@@ -97,13 +97,9 @@ export async function waitForRoutingSessions(
   await testbed.poll(isNegotiated, (bfd.multiplier + 3) * 1000 + SCHEDULING_MARGIN_MS, 200);
 }
 
-/** Lists the established BFD sessions of each router, optionally after waiting for the routes to return. */
-export function createBfdAction(domain: RoutingDomain, routeTimeoutMs?: number) {
-  const run = async (testbed: Testbed) => {
-    if (routeTimeoutMs !== undefined) await waitForRoutingSessions(testbed, domain, routeTimeoutMs);
-    return readBfdSessions(testbed, domain);
-  };
-  return { name: `BFD sessions of ${domain.name}`, run };
+/** Lists the established BFD sessions of each router. */
+export function createBfdAction(domain: RoutingDomain) {
+  return { name: `BFD sessions of ${domain.name}`, run: (testbed: Testbed) => readBfdSessions(testbed, domain) };
 }
 
 const BGP_PATH = z.object({
@@ -154,21 +150,20 @@ async function findSilentStandbys(testbed: Testbed, domain: RoutingDomain): Prom
   return (await Promise.all(results)).flat();
 }
 
-/** Lists the standbys that announce nothing, optionally after waiting for the routes to return. */
-export function createStandbyAction(domain: RoutingDomain, routeTimeoutMs?: number): Action<readonly string[]> {
-  const run = async (testbed: Testbed) => {
-    if (routeTimeoutMs !== undefined) await waitForRoutingSessions(testbed, domain, routeTimeoutMs);
-    return findSilentStandbys(testbed, domain);
-  };
-  return { name: `standbys of ${domain.name}`, run };
+/** Lists the standbys that announce nothing. */
+export function createStandbyAction(domain: RoutingDomain): Action<readonly string[]> {
+  return { name: `standbys of ${domain.name}`, run: (testbed) => findSilentStandbys(testbed, domain) };
 }
 
-/** Returns the actions that read what the next hops do not show: BFD sessions and standbys. */
+/** Returns the actions that read BFD sessions and standbys, which the next hops do not show. With a timeout, they wait for the routes first. */
 export function listSessionActions(domain: RoutingDomain, routeTimeoutMs?: number): readonly Action[] {
-  return [
-    ...(domain.bfd ? [createBfdAction(domain, routeTimeoutMs)] : []),
-    ...(listStandbys(domain)[0] ? [createStandbyAction(domain, routeTimeoutMs)] : []),
+  const actions: readonly Action[] = [
+    ...(domain.bfd ? [createBfdAction(domain)] : []),
+    ...(listStandbys(domain)[0] ? [createStandbyAction(domain)] : []),
   ];
+  if (routeTimeoutMs === undefined) return actions;
+  const wait = (testbed: Testbed) => waitForRoutingSessions(testbed, domain, routeTimeoutMs);
+  return actions.map(({ name, run }) => ({ name, run: (testbed) => wait(testbed).then(() => run(testbed)) }));
 }
 
 export function createUpdateDelayAction(node: string, domain: RoutingDomain): Action<number> {

@@ -13,10 +13,8 @@ const FIRST_SCRIPT_RESULT_MS = 1000;
 /** Returns when keepalived last finished starting: Infinity while it is starting, and 0 if it never ran. */
 export function findKeepalivedReadyUs(recording: Recording, node: string): number {
   const log = recording.logs(node);
-  const index = findStartupEndIndex(
-    KEEPALIVED,
-    log.map((line) => line.text),
-  );
+  const texts = log.map(({ text }) => text);
+  const index = findStartupEndIndex(KEEPALIVED, texts);
   return index === undefined ? Number.POSITIVE_INFINITY : (log[index]?.timeUs ?? 0);
 }
 

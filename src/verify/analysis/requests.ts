@@ -2,6 +2,7 @@ import * as z from 'zod';
 import type { Lab } from '../../core/model/lab.ts';
 import { getAnyService } from '../../core/model/lookup.ts';
 import { getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
+import { groupBy } from '../../core/util/lists.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import type { TimeRange } from '../recording/recording.ts';
@@ -9,14 +10,18 @@ import type { TimingFailure } from './stalls.ts';
 
 /** Counts distinct values: `rs1 ×10, rs2 ×10`. */
 export function formatTally(values: readonly string[], ifEmpty = 'none'): string {
-  const counts = new Map<string, number>();
-  for (const v of values) counts.set(v, (counts.get(v) ?? 0) + 1);
-  return [...counts].map(([v, n]) => `${v} ×${n}`).join(', ') || ifEmpty;
+  return [...groupBy(values, (value) => value)].map(([value, all]) => `${value} ×${all.length}`).join(', ') || ifEmpty;
 }
 
 /** Lists the first `max` items and counts the rest: `a, b and 3 more`. */
 export function formatFirstItems(items: readonly string[], max: number): string {
   return `${items.slice(0, max).join(', ')}${items.length > max ? ` and ${items.length - max} more` : ''}`;
+}
+
+/** Names the first five services, and counts the rest. */
+export function formatFirstNames(services: readonly Service[]): string {
+  const names = services.map(({ name }) => name);
+  return formatFirstItems(names, 5);
 }
 
 /** Overrides for the defaults of a request batch. */

@@ -5,7 +5,7 @@ import { isVirtualService, type Service } from '../../core/model/service.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { pluralize } from '../../core/text/format.ts';
 import { groupBy } from '../../core/util/lists.ts';
-import { PROBE_INTERVAL_MS, type ProbeSample } from '../recording/entries.ts';
+import { PROBE_INTERVAL_MS, type ProbeSample, type RecordingEntry } from '../recording/entries.ts';
 import type { Recording, TimeRange } from '../recording/recording.ts';
 import { computeDistribution } from '../results/statistics.ts';
 import { describeUnexpectedResponse, formatStatus } from './responses.ts';
@@ -23,30 +23,24 @@ export interface ProbeSeries {
  * prove nothing yet.
  */
 export function readSeries(recording: Recording, { service, client }: ProbeSeries, { startUs, endUs }: TimeRange) {
-  const samples =
-    groupSamples(recording, startUs)
-      .get(`${client} ${service.name}`)
-      ?.filter(({ at }) => at < endUs)
-      .map((sample) => evaluateSample(recording, service, sample)) ?? [];
+  const entries = groupSamples(recording, startUs).get(`${client} ${service.name}`) ?? [];
+  const started = entries.filter(({ sample }) => sample.at < endUs);
+  const samples = started.map(({ sample }) => evaluateSample(recording, service, sample));
   const ordered = samples.filter((s) => s.kind === 'new').sort((a, b) => a.at - b.at);
   // The numbers start again if a client is restarted.
   const gap = ordered.findIndex((s, i) => s.n > (ordered[i - 1]?.n ?? s.n) + 1);
   return { samples, requests: gap < 0 ? ordered : ordered.slice(0, gap) };
 }
 
-const groupedSamples = new WeakMap<Recording, Map<number, ReadonlyMap<string, ProbeSample[]>>>();
+type SamplesBySeries = ReadonlyMap<string, readonly RecordingEntry<'sample'>[]>;
+
+const groupedSamples = new WeakMap<Recording, Map<number, SamplesBySeries>>();
 
 /** Groups the samples by series once, because a lab can have hundreds. */
-function groupSamples(recording: Recording, startUs: number): ReadonlyMap<string, readonly ProbeSample[]> {
-  const cache = groupedSamples.get(recording) ?? new Map<number, ReadonlyMap<string, ProbeSample[]>>();
+function groupSamples(recording: Recording, startUs: number): SamplesBySeries {
+  const cache = groupedSamples.get(recording) ?? new Map<number, SamplesBySeries>();
   groupedSamples.set(recording, cache);
-  const cached = cache.get(startUs);
-  if (cached) return cached;
-  const groups = new Map<string, ProbeSample[]>();
-  for (const { node, service, sample } of recording.samples(startUs)) {
-    const key = `${node} ${service}`;
-    if (!groups.get(key)?.push(sample)) groups.set(key, [sample]);
-  }
+  const groups = cache.get(startUs) ?? groupBy(recording.samples(startUs), ({ node, service }) => `${node} ${service}`);
   cache.set(startUs, groups);
   return groups;
 }

@@ -60,12 +60,8 @@ export function attributeSample(recording: Recording, service: Service, sample: 
   const traced = tracedServices.get(recording) ?? new Map<string, ReturnType<typeof findServingHops>>();
   const hops = traced.get(service.name) ?? traceRecording(recording, service);
   tracedServices.set(recording, traced.set(service.name, hops));
-  return attributeResponse(
-    lab,
-    service,
-    sample,
-    hops.get(port)?.findLast(({ origin }) => origin.timeUs <= end),
-  );
+  const hop = hops.get(port)?.findLast(({ origin }) => origin.timeUs <= end);
+  return attributeResponse(lab, service, sample, hop);
 }
 
 /** Leaves out the time up to the last gap in the capture, in which a connection may seem to end at the director. */

@@ -5,6 +5,7 @@ import { Notifier } from '../../core/util/clock.ts';
 import type { SpawnOptions } from '../../deploy/lab-executor.ts';
 import { LabExecutor, type LabExecutorOptions } from '../../deploy/lab-executor.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
+import { waitFor } from '../../deploy/wait.ts';
 import type { Engine, ExecStream } from '../../runtime/engine/engine.ts';
 import { EngineError } from '../../runtime/engine/engine-error.ts';
 import { forEachLine } from '../../runtime/engine/streams.ts';
@@ -172,9 +173,8 @@ export class Recorder extends LabExecutor {
   }
 
   /** Polls until a condition is true. Returns false on timeout. */
-  async poll(condition: () => boolean | Promise<boolean>, timeoutMs: number, intervalMs: number): Promise<boolean> {
-    const options = { timeoutMs, intervalMs, signal: this.signal };
-    return (await this.clock.pollUntil(async () => (await condition()) || undefined, options)) ?? false;
+  poll(condition: () => boolean | Promise<boolean>, timeoutMs: number, intervalMs: number): Promise<boolean> {
+    return waitFor(this, condition, { timeoutMs, intervalMs });
   }
 
   /** Waits for a condition that only changes when a collector prints or ends. Returns false on timeout. */

@@ -42,6 +42,7 @@ import { getLabImages } from '../../deploy/kernels/choose-kernels.ts';
 import { LabExecutor } from '../../deploy/lab-executor.ts';
 import type { DeployOptions } from '../../deploy/lifecycle.ts';
 import { bringUp, takeDown } from '../../deploy/lifecycle.ts';
+import { waitFor } from '../../deploy/wait.ts';
 import { buildSeparateResponders } from '../../nodes/apps/responder.ts';
 import { createFile, readFileText, renderLines } from '../../nodes/base/node-config.ts';
 import { resolveProgramOverride } from '../../nodes/images/custom-build.ts';
@@ -52,7 +53,7 @@ import type { Engine } from '../../runtime/engine/engine.ts';
 import { readProgramSettings } from '../actions/snapshot.ts';
 import { parseListeners } from '../analysis/sockets.ts';
 import { findRoutes } from './routes.ts';
-import { listConnections, type Rehearsal, restartProxy, startProxy, traceCommand } from './start.ts';
+import { listCitedLines, listConnections, type Rehearsal, restartProxy, startProxy, traceCommand } from './start.ts';
 
 const OBSERVATIONS = new DiskCache<ProxyObservation>('proxies');
 
@@ -227,12 +228,8 @@ async function listSockets({ executor, node }: Rehearsal): Promise<readonly List
   }));
 }
 
-async function readServerStates({
-  executor,
-  node,
-  program: { state },
-}: Rehearsal): Promise<readonly ServerState[] | undefined> {
-  return state?.parse(await executor.run(node, userShellCommand(state.command)));
+async function readServerStates({ executor, node, program }: Rehearsal): Promise<readonly ServerState[] | undefined> {
+  return program.state?.parse(await executor.run(node, userShellCommand(program.state.command)));
 }
 
 /** Asks a proxy that has started for its listeners and servers, gives it those servers, and finds its routes. */
@@ -321,7 +318,8 @@ async function startServers(
   const uses = listServerUses(backends).map((use) => ({ ...use, address: getServerAddress(lab, use.server) }));
   const isLocal = ({ server, address }: (typeof uses)[number]) =>
     findServerNode(lab, server, node)?.name === node || ownAddresses.includes(address);
-  const remote = [...new Set(uses.filter((use) => !isLocal(use)).map(({ address }) => address))];
+  const remoteUses = uses.filter((use) => !isLocal(use));
+  const remote = [...new Set(remoteUses.map(({ address }) => address))];
   const formatAddition = (address: string) =>
     `address replace ${address} dev lo${getAddressFamily(address) === 6 ? ' nodad' : ''}`;
   const start = async (name: string, ip: readonly string[], own: typeof uses) => {
@@ -337,11 +335,7 @@ async function startServers(
   const routes = remote.map((address) => `route replace ${address} via ${LINK[getAddressFamily(address)].servers}`);
   await Promise.all([
     start(node, [...own.map(formatAddition), ...routes], uses.filter(isLocal)),
-    start(
-      SERVERS,
-      remote.map(formatAddition),
-      uses.filter((use) => !isLocal(use)),
-    ),
+    start(SERVERS, remote.map(formatAddition), remoteUses),
   ]);
   const output = await restartProxy(rehearsal);
   if (output !== undefined)
@@ -373,12 +367,10 @@ async function verifyServers(
   let states: readonly ServerState[] = [];
   const isSettled = async () => {
     states = (await readServerStates(rehearsal)) ?? [];
-    return (
-      backends.every((backend) => listOwn(states, backend).every(({ health }) => health !== 'pending')) || undefined
-    );
+    return backends.every((backend) => listOwn(states, backend).every(({ health }) => health !== 'pending'));
   };
   const timeoutMs = FIRST_CHECK_TIMEOUT_MS + (lab.proxyTimers?.recoveryMs ?? 0);
-  await executor.clock.pollUntil(isSettled, { timeoutMs, intervalMs: 50, signal: executor.signal });
+  await waitFor(executor, isSettled, { timeoutMs, intervalMs: 50 });
   return backends.map((backend) => {
     const failing = listOwn(states, backend).find(({ health }) => health === 'down' || health === 'pending');
     const obstacle =
@@ -392,11 +384,14 @@ const MAX_ERRORS = 5;
 
 /** Lists the environment variables that the rejected lines use and the proxy does not get. nginx's own variables are lowercase. */
 function listUnsetVariables(node: LabNode, errors: readonly string[]): readonly string[] {
-  const lines = [...errors.join('\n').matchAll(/(\/[\w./@+-]+):(\d+)/g)].map(
-    ([, path = '', line]) => readFileText(node.files[path]).split('\n')[Number(line) - 1] ?? '',
-  );
+  const lines = listCitedLines(node, errors.join('\n'));
   const names = [...lines.join('\n').matchAll(/\$\{?([A-Z_][A-Z\d_]*)\b(?!-)/g)].map(([, name = '']) => name);
   return names.filter((name) => !node.environment?.some((pair) => pair.startsWith(`${name}=`)));
+}
+
+interface FailedStart extends Pick<ProxyObservation, 'files'> {
+  readonly errors: readonly string[];
+  readonly release: string | undefined;
 }
 
 /** Describes why a proxy does not start. The user's files are to blame only if no other version and no stand-in is. */
@@ -405,11 +400,7 @@ async function explainRejection(
   lab: Lab,
   subject: Subject,
   options: ObserveOptions,
-  {
-    errors,
-    files,
-    release,
-  }: Pick<ProxyObservation, 'files'> & { readonly errors: readonly string[]; readonly release: string | undefined },
+  { errors, files, release }: FailedStart,
 ): Promise<ProxyRejection> {
   const { node: name, hints } = subject;
   const { builds, otherBuildPattern, name: program } = getProxyProgram(subject.program);
@@ -418,8 +409,9 @@ async function explainRejection(
   const toUserPaths = (line: string) => line.replace(/\/[\w./@+-]+/g, (path) => hints.sources[path] ?? path);
   const lines = errors.slice(0, MAX_ERRORS).map((line) => `  ${collectLabSecrets(lab).redact(toUserPaths(line))}`);
   const message = [`${builds.title} ${release ?? version} on ${name} rejects its configuration:`, ...lines].join('\n');
+  const reject = (kind: ProxyRejection['kind'], hint: string): ProxyRejection => ({ kind, message, hint });
   const [variable] = listUnsetVariables(node, errors);
-  if (variable) return { kind: 'environment', message, hint: `${variable} is not set; add --env ${variable}=VALUE` };
+  if (variable) return reject('environment', `${variable} is not set; add --env ${variable}=VALUE`);
   const accepts = (other: string) => {
     options.emit({ type: 'wait', lab: lab.name, text: `${builds.title} ${other} to read the same files` });
     return rehearse(engine, withVersion(lab, subject, other), subject, options, startProxy).then(
@@ -436,30 +428,21 @@ async function explainRejection(
     if (!(await accepts(other))) continue;
     const isChosen = resolveProgramOverride(builds.name, lab.builds) ?? node.builds?.[builds.name];
     const hint = `${builds.title} ${other} accepts it; if your machines run that version, add --${program} ${other}`;
-    return isChosen ? { kind: 'failed', message, hint } : { kind: 'environment', message, hint, version: other };
+    return isChosen ? reject('failed', hint) : { ...reject('environment', hint), version: other };
   }
   const rejected = `no other version (${others.join(', ')}) accepts it`;
   if (errors.some((error) => otherBuildPattern.test(error)))
-    return {
-      kind: 'environment',
-      message,
-      hint: `it is for an older ${builds.title}, or a build that Debian does not have: ${rejected}`,
-    };
+    return reject(
+      'environment',
+      `it is for an older ${builds.title}, or a build that Debian does not have: ${rejected}`,
+    );
   // A proxy accepts an empty error page, so that stand-in is suspected only if an error names it.
   const standIns = Object.keys(files).filter(
     (path) =>
       (files[path] === 'empty' && !/\.(http|html)$/.test(path)) ||
       (files[path] !== 'folder' && errors.some((error) => error.includes(path))),
   );
-  if (standIns[0])
-    return {
-      kind: 'environment',
-      message,
-      hint: `the stand-in for ${formatList(standIns)} may be the cause; put your own next to the configuration`,
-    };
-  return {
-    kind: 'failed',
-    message,
-    hint: `${rejected} either; correct the configuration, or add the \`packages\` that it needs`,
-  };
+  const suspicion = `the stand-in for ${formatList(standIns)} may be the cause; put your own next to the configuration`;
+  if (standIns[0]) return reject('environment', suspicion);
+  return reject('failed', `${rejected} either; correct the configuration, or add the \`packages\` that it needs`);
 }

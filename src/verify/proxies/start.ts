@@ -5,6 +5,7 @@ import { formatHostCommand, listFileCommands } from '../../cluster/proxy-stand-i
 import { SAFE_NAME, SAFE_PATH } from '../../cluster/stand-ins.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
 import type { MissingFileKind, ProxyObservation, UnobservedProxy } from '../../core/model/proxy.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { shellCommand } from '../../core/util/shell.ts';
@@ -126,13 +127,10 @@ function listKinds(path: string): readonly MissingFileKind[] {
   return /\.(pem|crt|cer|key|crl)$/.test(path) ? ['pem', 'pem-list'] : ['empty', 'pem', 'pem-list'];
 }
 
-/** Adds the text of each line of the user's files to which an error refers. */
-function quoteLines(error: string, { lab, node }: Rehearsal): string {
-  const { files } = getNode(lab, node);
-  const quotes = [...error.matchAll(/(\/[\w./@+-]+):(\d+)/g)].map(
-    ([, path = '', line]) => readFileText(files[path]).split('\n')[Number(line) - 1],
-  );
-  return [error, ...quotes].join('\n');
+/** Returns the text of each line of a node's files to which an error refers. */
+export function listCitedLines({ files }: LabNode, error: string): readonly string[] {
+  const citations = [...error.matchAll(/(\/[\w./@+-]+):(\d+)/g)];
+  return citations.map(([, path = '', line]) => readFileText(files[path]).split('\n')[Number(line) - 1] ?? '');
 }
 
 /** Returns whether a text has a path, or the end of it as a relative path. */
@@ -179,7 +177,7 @@ const MAX_ATTEMPTS = 500;
  * @returns Its errors, if no stand-in helps.
  */
 export async function startProxy(rehearsal: Rehearsal): Promise<readonly string[] | undefined> {
-  const { executor, node, program, names } = rehearsal;
+  const { executor, lab, node, program, names } = rehearsal;
   for (let attempt = 1; ; attempt++) {
     const output = await restartProxy(rehearsal);
     if (output === undefined) return undefined;
@@ -188,7 +186,7 @@ export async function startProxy(rehearsal: Rehearsal): Promise<readonly string[
     const errors = alerts[0] ? alerts : lines.slice(-5);
     const lookups = await readLookups(rehearsal);
     const newNames = lookups.names.filter((name) => !names.includes(name));
-    const quoted = errors.map((error) => quoteLines(error, rehearsal));
+    const quoted = errors.map((error) => [error, ...listCitedLines(getNode(lab, node), error)].join('\n'));
     const files = newNames[0] ? {} : chooseFiles(errors, quoted, lookups, rehearsal.files);
     if (attempt === MAX_ATTEMPTS || !(newNames[0] ?? Object.keys(files)[0])) return errors;
     names.push(...newNames);

@@ -25,6 +25,7 @@ import { inspectDeployment, requireRunningLab } from '../../deploy/observe.ts';
 import { getRunningKernels } from '../../deploy/reconcile.ts';
 import { isStartFailure, requireProxiesStart } from '../../deploy/start-failure.ts';
 import { MissingFeatureFailure, startLabGuest, withSharedKernel } from '../../deploy/virtual-lab.ts';
+import { waitFor } from '../../deploy/wait.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { EngineError, retryWhileEngineDown } from '../../runtime/engine/engine-error.ts';
 import { readContainerLog } from '../../runtime/engine/streams.ts';
@@ -251,6 +252,10 @@ class LabTest {
     return this.#virtual ?? this.#host;
   }
 
+  get #keepsRunning(): boolean {
+    return this.#createdFabricId === undefined || this.#run.keep;
+  }
+
   /** Keeps the first error instead of throwing, so that the remaining stages still run. */
   async #catchFailure<T>(work: () => T | Promise<T>): Promise<T | undefined> {
     try {
@@ -334,29 +339,43 @@ class LabTest {
   }
 
   async #runScenario(running: RunningLab, hadLeftovers: boolean): Promise<void> {
-    const wasRunning = this.#createdFabricId === undefined;
-    const keepsRunning = wasRunning || this.#run.keep;
-    const session = {
-      ...this.#run,
-      lab: this.#lab,
-      evidence: this.#evidence,
-      emit: this.#record,
-      results: this.#results,
-      leftoverChanges: this.#leftoverChanges,
-      labRemoved: this.#labRemoved.signal,
-      wasRunning,
-      keepsRunning,
-      hadLeftovers,
-    };
     const signals = [this.#signal, this.#labRemoved.signal];
     if (this.#virtual) signals.push(this.#virtual.guest.ended);
     await setLabCpuWeight(this.#engine, running, TESTED_LAB_CPU_WEIGHT);
     try {
-      this.#coverage = await withCombinedSignal(signals, (signal) =>
-        runTest(this.#engine, running, { ...session, signal }),
-      );
+      this.#coverage = await withCombinedSignal(signals, (signal) => this.#runOnTestbed(running, hadLeftovers, signal));
     } finally {
-      if (keepsRunning) await setLabCpuWeight(this.#engine, running, 1);
+      if (this.#keepsRunning) await setLabCpuWeight(this.#engine, running, 1);
+    }
+  }
+
+  /** Records the scenario. If the lab keeps running, it notes the changes that could not be undone. */
+  async #runOnTestbed(running: RunningLab, hadLeftovers: boolean, signal: AbortSignal): Promise<Coverage | undefined> {
+    const { bootTimeoutMs, bail } = this.#run;
+    const [engine, evidence, emit, labRemoved] = [this.#engine, this.#evidence, this.#record, this.#labRemoved.signal];
+    const segments = running.lab.segments.map((s) => s.name);
+    const savePackets = createRedactingSink(evidence.appendPacket, evidence.redactor);
+    const capture = await startPacketCapture(engine, running.fabric.id, segments, savePackets, { signal, labRemoved });
+    const undoTimeoutMs = Math.max(UNDO_TIMEOUT_MS, bootTimeoutMs);
+    const options = { capture, evidence, emit, bootTimeoutMs, labRemoved, undoTimeoutMs, isTest: true };
+    const testbed = new Testbed(engine, { ...running, lab: this.#lab }, signal, options);
+    try {
+      if (this.#createdFabricId === undefined) testbed.record({ kind: 'attach', timeUs: await testbed.sync() });
+      if (hadLeftovers) await forgetFormerMasters(testbed);
+      await runScenario(testbed, bail, this.#results, { ...this.#run, keepsRunning: this.#keepsRunning });
+      return computeCoverage(testbed.recording, this.#results);
+    } finally {
+      const { activeDescriptions } = testbed.changes;
+      if (this.#keepsRunning && activeDescriptions.length > 0) {
+        const text = `changes to be undone: ${activeDescriptions.join(', ')} (up to ${formatMs(ABORT_GRACE_MS + undoTimeoutMs)})`;
+        emit({ type: 'wait', lab: running.name, text });
+        this.#leftoverChanges.push(...(await testbed.changes.undoAll()));
+      }
+      await testbed.release();
+      const droppedPackets = await capture.close(labRemoved);
+      testbed.recordEnd();
+      const text = `${droppedPackets} packets are missing from the captures of ${running.name}: the machine was too busy`;
+      if (droppedPackets > 0) emit({ type: 'note', text });
     }
   }
 
@@ -410,10 +429,7 @@ class LabTest {
     await this.#catchFailure(() => saveLogs(engine, this.#evidence, observed.nodes));
     // If the lab is being taken down, its nodes disappear before the fabric and cause misleading engine errors.
     if (this.#running && this.#failure instanceof EngineError)
-      await engine.clock.pollUntil(() => labRemoved.aborted || undefined, {
-        timeoutMs: TEARDOWN_TIMEOUT_MS,
-        intervalMs: 20,
-      });
+      await waitFor(engine, () => labRemoved.aborted, { timeoutMs: TEARDOWN_TIMEOUT_MS, intervalMs: 20 });
     const alive = labRemoved.aborted ? undefined : this.#running;
     return describeEnvironment(engine, this.#lab, getRunningKernels(observed), alive, report);
   }
@@ -425,7 +441,7 @@ class LabTest {
     if (this.#virtual && this.#failure !== undefined) this.#evidence.write('guest.log', this.#virtual.guest.console);
     await this.#catchFailure(async () => {
       if (this.#virtual) await this.#virtual.shutDown();
-      else if (this.#createdFabricId !== undefined && !this.#run.keep)
+      else if (!this.#keepsRunning)
         await retryWhileEngineDown(() => takeDown(this.#host, this.#lab.name, this.#record, this.#createdFabricId));
     });
     this.#releaseLock?.(); // after teardown, so that the next test does not get a lab that is being removed
@@ -503,51 +519,6 @@ async function withCombinedSignal<T>(signals: readonly AbortSignal[], work: (sig
 
 function describeStalledChecks({ results }: Report): string {
   return results.flatMap((r) => (r.stalled ? `${r.id} ${r.subject}: ${r.actual}` : [])).join('; ');
-}
-
-/** A test whose lab is up, with its outputs and abort signals. */
-interface TestSession extends TestRun {
-  readonly wasRunning: boolean;
-  readonly keepsRunning: boolean;
-  /** Whether changes of an earlier process had to be undone first. */
-  readonly hadLeftovers: boolean;
-  readonly evidence: Evidence;
-  readonly emit: EventSink;
-  readonly results: CheckResult[];
-  readonly leftoverChanges: string[];
-  /** Aborted on an interrupt, and with `labRemoved`. */
-  readonly signal: AbortSignal;
-  /** Aborted if the lab is taken down during the test. */
-  readonly labRemoved: AbortSignal;
-}
-
-/** Runs a lab's scenario. If the lab keeps running, changes that could not be undone are added to `leftoverChanges`. */
-async function runTest(engine: Engine, running: RunningLab, session: TestSession): Promise<Coverage | undefined> {
-  const { lab, bootTimeoutMs, evidence, emit, signal, labRemoved, keepsRunning } = session;
-  const segments = running.lab.segments.map((s) => s.name);
-  const savePackets = createRedactingSink(evidence.appendPacket, evidence.redactor);
-  const capture = await startPacketCapture(engine, running.fabric.id, segments, savePackets, { signal, labRemoved });
-  const undoTimeoutMs = Math.max(UNDO_TIMEOUT_MS, bootTimeoutMs);
-  const options = { capture, evidence, emit, bootTimeoutMs, labRemoved, undoTimeoutMs, isTest: true };
-  const testbed = new Testbed(engine, { ...running, lab }, signal, options);
-  try {
-    if (session.wasRunning) testbed.record({ kind: 'attach', timeUs: await testbed.sync() });
-    if (session.hadLeftovers) await forgetFormerMasters(testbed);
-    await runScenario(testbed, session.bail, session.results, session);
-    return computeCoverage(testbed.recording, session.results);
-  } finally {
-    const { activeDescriptions } = testbed.changes;
-    if (keepsRunning && activeDescriptions.length > 0) {
-      const text = `changes to be undone: ${activeDescriptions.join(', ')} (up to ${formatMs(ABORT_GRACE_MS + undoTimeoutMs)})`;
-      emit({ type: 'wait', lab: running.name, text });
-      session.leftoverChanges.push(...(await testbed.changes.undoAll()));
-    }
-    await testbed.release();
-    const droppedPackets = await capture.close(labRemoved);
-    testbed.recordEnd();
-    const text = `${droppedPackets} packets are missing from the captures of ${running.name}: the machine was too busy`;
-    if (droppedPackets > 0) emit({ type: 'note', text });
-  }
 }
 
 async function saveLogs(engine: Engine, evidence: Evidence, nodes: RunningLab['nodes']): Promise<void> {

@@ -31,10 +31,11 @@ import { getSyntaxCommand, shellCommand } from '../../core/util/shell.ts';
 import { faultInjectors } from '../../deploy/faults/injectors.ts';
 import { getLabImages } from '../../deploy/kernels/choose-kernels.ts';
 import { LabExecutor } from '../../deploy/lab-executor.ts';
-import { bringUp, type DeployOptions, takeDown } from '../../deploy/lifecycle.ts';
+import { bringUp, takeDown } from '../../deploy/lifecycle.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { getImageTag } from '../../nodes/images/images.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
+import type { ObserveOptions } from '../proxies/observe.ts';
 import type { ScriptRun } from './trace.ts';
 import {
   listMissingPrograms,
@@ -49,8 +50,6 @@ import {
 const MAX_ROUNDS = 8;
 
 const OBSERVATIONS = new DiskCache<ScriptObservation>('scripts');
-
-type ObserveOptions = Pick<DeployOptions, 'emit' | 'signal' | 'bootTimeoutMs'>;
 
 /**
  * What taking one thing away did to a script. It is `ignored` if only one of the script's commands noticed, and `redundant`

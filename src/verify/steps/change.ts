@@ -34,7 +34,7 @@ import type { Stage } from '../checks/check.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import type { Damage } from '../prediction/damage.ts';
 import type { Phase } from '../prediction/phases.ts';
-import { isSameSeries, listProbeSeries } from '../prediction/probe-series.ts';
+import { listProbeSeries } from '../prediction/probe-series.ts';
 import {
   getRolloutService,
   listRolloutPhases,
@@ -78,17 +78,13 @@ function planPhase(lab: Lab, { phase, damages, actions, mayBreak }: RolloutPhase
   const end = createOutageEndAction(phase, damages);
   const selected = damages.filter(({ isSelected }) => isSelected);
   const plan = { phase, damages: selected, end };
-  const rules: WindowRules = {
+  const rules: WindowRules<Damage> = {
     series: damages,
-    getExcuse(recording, series) {
-      const damage = requireDefined(
-        damages.find((one) => isSameSeries(one, series)),
-        'damage',
-      );
+    getExcuse(recording, damage) {
       const startUs = getDamageStartUs(recording, phase, damage);
       const endUs = recording.result(end).value.timeUs;
       const isInOutage = (sample: ProbeSample) => sample.end >= startUs && sample.at < endUs;
-      return (sample) => (sample.kind === 'new' ? isInOutage(sample) : mayBreak(recording, series, sample));
+      return (sample) => (sample.kind === 'new' ? isInOutage(sample) : mayBreak(recording, damage, sample));
     },
     findUnexpected(recording, transitions) {
       const { startUs } = readChange(recording, phase);

@@ -23,7 +23,7 @@ import {
 } from '../actions/prepare-fault.ts';
 import { listSessionActions } from '../actions/routing.ts';
 import { createSettleAction, findUnrestored, readChange } from '../actions/settle.ts';
-import { formatFirstItems } from '../analysis/requests.ts';
+import { formatFirstItems, formatFirstNames } from '../analysis/requests.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
 import type { Transition } from '../analysis/transitions.ts';
 import { matchesAny } from '../analysis/transitions.ts';
@@ -123,15 +123,7 @@ function planReadyCheck(lab: Lab, step: FaultStep, selected: readonly ProbeSerie
     if (mayNeedHandOver(lab, step)) recording.result(createHandOverAction(step)); // throws if the fault would miss the master
     const actual = `no service of ${step.vip ?? formatList(step.services ?? [])} can be probed`;
     if (!services[0] && (step.vip ?? step.services)) return { verdict: 'inconclusive', actual };
-    return {
-      verdict: 'passed',
-      actual: `probing ${
-        formatFirstItems(
-          services.map(({ name }) => name),
-          5,
-        ) || 'no service'
-      }`,
-    };
+    return { verdict: 'passed', actual: `probing ${formatFirstNames(services) || 'no service'}` };
   };
   const requires = services.flatMap((s) => [
     { id: 'service.responds', subject: s.name, mustPass: true } as const,
@@ -208,6 +200,9 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
   };
   const probedOnly = listProbedOnlyServices(lab, phase);
   const requested = listServices(lab).filter(({ name }) => !probedOnly.includes(name));
+  const listCauses = (series: ProbeSeries) =>
+    listOutageKeys([...earlier.slice(-1), plan], (d) => isSameSeries(d, series));
+  const activeFaults = phase.active.map((p) => p.fault);
   const consequences: readonly Stage[] = [
     ...phase.expectations.map((expectation, i) => planExpectation(lab, expectation, `${phase.key} ${i + 1}`)),
     {
@@ -238,22 +233,11 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
     ...planSteadyState(lab, requested, state, {
       requires: (service) => (heals ? [] : listOutageKeys([plan], (d) => d.service.name === service.name)),
     }),
-    planWindowEnd(
-      lab,
-      getPhaseRules(lab, plan, state, (series) =>
-        listOutageKeys([...earlier.slice(-1), plan], (d) => isSameSeries(d, series)),
-      ),
-      {
-        ignoredTransitions: phase.active.flatMap(listLastingTransitions),
-        held: damages.filter((d) => d.isSelected && !d.lasting),
-      },
-    ),
-    {
-      checks: buildSilenceChecks(
-        lab,
-        phase.active.map((p) => p.fault),
-      ),
-    },
+    planWindowEnd(lab, getPhaseRules(lab, plan, state, listCauses), {
+      ignoredTransitions: phase.active.flatMap(listLastingTransitions),
+      held: damages.filter((d) => d.isSelected && !d.lasting),
+    }),
+    { checks: buildSilenceChecks(lab, activeFaults) },
   ];
   return [
     ...reload.before,
@@ -358,18 +342,14 @@ function getPhaseRules(
   { phase, damages, end }: PhasePlan,
   state: State,
   explainedBy: (series: ProbeSeries) => readonly Prerequisite[],
-): WindowRules {
-  const getExcuse: WindowRules['getExcuse'] = (recording, series) => {
-    const damage = requireDefined(
-      damages.find((d) => isSameSeries(d, series)),
-      'damage',
-    );
+): WindowRules<Damage> {
+  const getExcuse: WindowRules<Damage>['getExcuse'] = (recording, damage) => {
     const startUs = getDamageStartUs(recording, phase, damage);
     const endUs = recording.result(end).value.timeUs;
     return (sample) => {
       if (sample.at < endUs) return hasOutageCheck(damage) && sample.end >= startUs;
       if (damage.lasting !== 'moving') return damage.lasting !== undefined;
-      return sample.kind !== 'new' || isLostWhileMoving(recording, series.service, sample);
+      return sample.kind !== 'new' || isLostWhileMoving(recording, damage.service, sample);
     };
   };
   const lasting = phase.active.flatMap(listLastingTransitions);
@@ -393,13 +373,8 @@ function getPhaseRules(
       ...recording.result(createSettleAction(phase)).value.map((bond) => `${bond} still has inactive members`),
     ];
   };
-  const degraded = [
-    ...new Set(
-      state.degraded
-        .filter((s) => !damages.some((d) => isSameSeries(d, s) && d.lasting === 'down'))
-        .map((s) => s.service.name),
-    ),
-  ];
+  const isDown = (series: ProbeSeries) => damages.some((d) => isSameSeries(d, series) && d.lasting === 'down');
+  const degraded = [...new Set(state.degraded.filter((series) => !isDown(series)).map((s) => s.service.name))];
   const untested = [
     ...(degraded[0]
       ? [

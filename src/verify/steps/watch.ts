@@ -23,7 +23,7 @@ import { HELD_SILENCE_MS } from '../actions/outage.ts';
 import { createHandOverAction, mayNeedHandOver } from '../actions/prepare-fault.ts';
 import { waitForLab } from '../actions/readiness.ts';
 import { closeWindow, waitForTimerCycle } from '../actions/settle.ts';
-import { formatFirstItems, getRequestTimeoutMs } from '../analysis/requests.ts';
+import { formatFirstNames, getRequestTimeoutMs } from '../analysis/requests.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
 import { readSeries } from '../analysis/samples.ts';
 import type { TransitionPattern } from '../analysis/transitions.ts';
@@ -60,7 +60,7 @@ interface SettledState {
 }
 
 /** Closes a window and checks the invariants in it. */
-export function planWindowEnd(lab: Lab, rules: WindowRules, settled?: SettledState): Stage {
+export function planWindowEnd<S extends ProbeSeries>(lab: Lab, rules: WindowRules<S>, settled?: SettledState): Stage {
   const cycle: Action = {
     name: 'wait for one cycle of the timers',
     run: async (testbed) => {
@@ -206,12 +206,7 @@ export function listUntested(lab: Lab, step: Step): readonly string[] {
       [explainUnprobedService(lab, s) ?? []].flat().map((reason) => `${s.name} between its checks: ${reason}`),
     ),
     ...(leftOut[0]
-      ? [
-          `the final state of ${formatFirstItems(
-            leftOut.map((s) => s.name),
-            5,
-          )}: the scenario may have interrupted it on purpose`,
-        ]
+      ? [`the final state of ${formatFirstNames(leftOut)}: the scenario may have interrupted it on purpose`]
       : []),
   ];
 }

@@ -23,10 +23,10 @@ import { getLossTiming } from '../verdict.ts';
 import { findProbePause } from './outage.ts';
 
 /** What one window of the run permits. Anything else that was recorded in it is a failure. */
-export interface WindowRules {
-  readonly series: readonly ProbeSeries[];
+export interface WindowRules<S extends ProbeSeries = ProbeSeries> {
+  readonly series: readonly S[];
   /** Returns a test for the failed samples of a series that another check accounts for, or that the step intends. */
-  readonly getExcuse: (recording: Recording, series: ProbeSeries) => (sample: ProbeSample) => boolean;
+  readonly getExcuse: (recording: Recording, series: S) => (sample: ProbeSample) => boolean;
   /** The checks whose failure would explain a series' losses. */
   readonly explainedBy?: (series: ProbeSeries) => readonly Prerequisite[];
   /** Describes the transitions that the window does not permit, and anything else that should not have changed. */
@@ -49,7 +49,8 @@ function readWindow(recording: Recording): RecordingEntry<'window'> {
 }
 
 /** Checks that every lost request, unexpected response and broken connection belongs to a transition that permits it. */
-function buildAvailabilityCheck(subject: string, { series, getExcuse, explainedBy, description }: WindowRules): Check {
+function buildAvailabilityCheck<S extends ProbeSeries>(subject: string, rules: WindowRules<S>): Check {
+  const { series, getExcuse, explainedBy, description } = rules;
   const evaluate = (recording: Recording): Evaluation => {
     const { startUs, timeUs: endUs, silent } = readWindow(recording);
     const results = series.map((one) => {
@@ -105,10 +106,8 @@ function buildAvailabilityCheck(subject: string, { series, getExcuse, explainedB
 const MAX_LISTED = 6;
 
 /** Checks that no master, weight or next hop changes, except as predicted. */
-function buildStabilityCheck(
-  lab: Lab,
-  { findUnexpected, permitsAnyChange, description, untested: omitted }: WindowRules,
-): Check {
+function buildStabilityCheck<S extends ProbeSeries>(lab: Lab, rules: WindowRules<S>): Check {
+  const { findUnexpected, permitsAnyChange, description, untested: omitted } = rules;
   const evaluate = (recording: Recording): Evaluation => {
     const { startUs } = readWindow(recording);
     const stopped = recording.faultsAt().flatMap(listFaultNodes);
@@ -175,7 +174,7 @@ function getTransitionTiming(lab: Lab, { signal, subject, timeUs }: Transition):
 }
 
 /** Builds the checks of the window that their stage closes. */
-export function buildInvariantChecks(lab: Lab, rules: WindowRules): readonly Check[] {
+export function buildInvariantChecks<S extends ProbeSeries>(lab: Lab, rules: WindowRules<S>): readonly Check[] {
   const [first, ...others] = new Set(rules.series.map(({ service }) => service.name));
   return [
     ...(listServices(lab).length + lab.vrrp.length > 0 ? [buildStabilityCheck(lab, rules)] : []),

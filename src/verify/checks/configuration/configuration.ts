@@ -62,10 +62,8 @@ export function buildKeepalivedChecks(
     const startups = nodes.map((node) => {
       recording.requireCollector('log', node.name);
       const lines = recording.logs(node.name).filter(({ text }) => text.startsWith('keepalived: '));
-      const { warnings: logged, pending } = configLog.read(
-        node,
-        lines.map(({ text }) => text),
-      );
+      const texts = lines.map(({ text }) => text);
+      const { warnings: logged, pending } = configLog.read(node, texts);
       const warnings = logged.map((warning) => ({
         ...warning,
         message: restoreSourcePaths(node, warning.message),

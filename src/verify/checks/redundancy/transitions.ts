@@ -7,7 +7,6 @@ import {
 } from '../../../cluster/faults/failovers.ts';
 import { ObservationError } from '../../../core/errors/observation-error.ts';
 import { findFloatingAddress } from '../../../core/model/cloud.ts';
-import type { Lab } from '../../../core/model/lab.ts';
 import { getAddressFamily, getNode, getVrrpMember, getVrrpMemberNames } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import { masterDownIntervalMs, skewTimeMs, VRRP_OWNER_PRIORITY, type VrrpInstance } from '../../../core/model/vrrp.ts';
@@ -97,13 +96,7 @@ export function buildTrackerChecks(phase: Phase): readonly Check[] {
   return (interrupted ? [] : listTrackedInstances(phase)).map((vrrp) => {
     const budget = getTrackerBudget(vrrp);
     const members = vrrp.members.map(({ node }) => getNode(lab, node));
-    const [announcement] = buildAnnouncementChecks(
-      prefix,
-      withoutFloatingAddresses(lab, vrrp),
-      members,
-      createChangeAction(phase),
-      0,
-    );
+    const [announcement] = buildPhaseAnnouncementChecks(phase, vrrp, members, 0);
     const evaluate = (recording: Recording): Evaluation => {
       const { startUs, endUs } = readChange(recording, phase);
       const takeover = readMasterTransitions(recording, vrrp, startUs).findLast(({ isUp }) => isUp);
@@ -172,13 +165,7 @@ function buildTakeoverChecks(phase: Phase, failover: VrrpFailover): readonly Che
   const waitMs = detectionMs + budget.ms + maxElectionMs(vrrp);
   return [
     { id: 'failover.master', subject: vrrp.name, expected, waitMs, evaluate },
-    ...buildAnnouncementChecks(
-      'failover',
-      withoutFloatingAddresses(phase.lab, vrrp),
-      successors,
-      createChangeAction(phase),
-      getTakeoverBudget(failover).ms,
-    ),
+    ...buildPhaseAnnouncementChecks(phase, vrrp, successors, getTakeoverBudget(failover).ms),
   ];
 }
 
@@ -211,16 +198,7 @@ function buildFailbackChecks(phase: Phase, failover: VrrpFailover): readonly Che
   const maySkipGarp = faultDefinitions[fault.kind].maySkipGarpOnRecovery(fault, lab);
   if (maySkipGarp && vrrp.garpRefreshMs === 0) return [check];
   const timeoutMs = (vrrp.trackerDelayMs ?? 0) + totalMs + (maySkipGarp ? vrrp.garpRefreshMs : 0);
-  return [
-    check,
-    ...buildAnnouncementChecks(
-      'return',
-      withoutFloatingAddresses(lab, vrrp),
-      [from],
-      createChangeAction(phase),
-      timeoutMs,
-    ),
-  ];
+  return [check, ...buildPhaseAnnouncementChecks(phase, vrrp, [from], timeoutMs)];
 }
 
 /**
@@ -303,9 +281,15 @@ function evaluateTakeover(
 }
 
 /** A cloud ignores announcements, so they prove nothing there. `vip.assigned` checks those addresses. */
-function withoutFloatingAddresses(lab: Lab, vrrp: VrrpInstance): VrrpInstance {
-  const addresses = vrrp.addresses.filter(({ address }) => !findFloatingAddress(lab, address));
-  return { ...vrrp, addresses };
+function buildPhaseAnnouncementChecks(
+  phase: Phase,
+  vrrp: VrrpInstance,
+  masters: readonly LabNode[],
+  timeoutMs: number,
+) {
+  const addresses = vrrp.addresses.filter(({ address }) => !findFloatingAddress(phase.lab, address));
+  const prefix = phase.heals ? 'return' : 'failover';
+  return buildAnnouncementChecks(prefix, { ...vrrp, addresses }, masters, createChangeAction(phase), timeoutMs);
 }
 
 /** Checks that the new master announces every address of an instance after a change (RFC 5798 §6.4). */

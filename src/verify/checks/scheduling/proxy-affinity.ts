@@ -72,11 +72,8 @@ export function planProxyAffinityCheck(
 /** Checks that a healthy proxy keeps its clients on their servers, if its files say so. */
 export function planProxyPersistenceCheck(lab: Lab, service: BlackBoxService): readonly Stage[] {
   if (!service.affinity) return [];
-  const { before, after } = createProxyAffinityActions(
-    lab,
-    service,
-    findRoutingDomain(lab, service.name) !== undefined,
-  );
+  const isRouted = findRoutingDomain(lab, service.name) !== undefined;
+  const { before, after } = createProxyAffinityActions(lab, service, isRouted);
   const evaluate = (recording: Recording) =>
     evaluateProxyAffinity(lab, service, [recording.result(before).value, recording.result(after).value], false);
   const check = {
