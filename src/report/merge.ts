@@ -163,12 +163,12 @@ function scanFolder(root: string): { stored: readonly StoredReport[]; shards: re
 }
 
 /** @throws Failure if a folder for a merged report is given and has entries. */
-export function assertEmptyFolder(folder: string | undefined): void {
+export function assertEmptyFolder(folder: string | undefined, option = '--out'): void {
   if (folder === undefined || !existsSync(folder) || readdirSync(folder).length === 0) return;
   throw usageError(
     'folder-not-empty',
     `${folder} is not empty`,
-    'nothing was written; specify a new folder with --out',
+    `nothing was written; specify a new folder with ${option}`,
   );
 }
 

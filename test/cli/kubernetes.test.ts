@@ -162,7 +162,7 @@ describe('lab test --on kubernetes', () => {
 });
 
 describe("a job of the user's labs", () => {
-  const secretFile = join(folder, 'lvslab/kubernetes-secret.json');
+  const secretFile = join(folder, `lvslab/${/--attach ([\w-]+)/.exec(stderr)?.[1]}-secret.json`);
 
   /** Returns the Job of a dry run, and a file with the content of its Secret. */
   async function planJob(cwd: string, args: readonly string[], extraEnv = {}) {

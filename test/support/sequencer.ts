@@ -8,6 +8,7 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 export const LONG_FILES = [
   'dpvs/checklist',
   'negative/variants-1',
+  'tutorials/three-forms',
   'tutorials/direct-routing',
   'kubernetes/kubernetes',
   'negative/variants-2',

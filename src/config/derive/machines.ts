@@ -236,8 +236,8 @@ export function withMachineFacts(resolved: Lab, context: DeriveContext): Lab {
   const withSuspension = (service: VirtualService): VirtualService =>
     movesWithVip(lab, service, context) ? { ...service, suspends: 'table' } : service;
   const timeouts = lab.timeouts ?? listBalancers(context).find((machine) => machine.timeouts)?.timeouts;
-  const hasOwnSteps = context.file.scenario !== undefined;
-  const requiredServers = hasOwnSteps ? [] : listRequiredServers(lab, context);
+  // Without a service, the scenario may be what configures the nodes.
+  const requiredServers = listServices(lab).length > 0 ? listRequiredServers(lab, context) : [];
   return {
     ...lab,
     services: lab.services.map(withTimers).map(withSuspension),

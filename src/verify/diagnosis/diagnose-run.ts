@@ -136,7 +136,11 @@ export function diagnoseStartFailure(
   output: string,
   previous?: Lab,
 ): Diagnosis | undefined {
-  const lines = rankLineChanges(lab, { nodes, topics: [], words: [], statuses: [], alerts: [output] }, previous);
+  const ranked = rankLineChanges(lab, { nodes, topics: [], words: [], statuses: [], alerts: [output] }, previous);
+  // A peer that has not started either is no example to follow.
+  const lines = ranked.filter(
+    ({ origin, counterpart }) => origin !== 'peer' || !nodes.includes(counterpart?.node ?? ''),
+  );
   const best = lines.find(({ file }) => nodes.includes(file.node));
   if (!best) return undefined;
   const suspects = lines.map(describeLineChange).filter(({ text }) => text === describeLineChange(best).text);

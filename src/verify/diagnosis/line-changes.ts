@@ -121,10 +121,16 @@ function pairNames({ nodes }: Lab, ...pair: readonly [LabNode, LabNode]): Readon
 /** Matches the statements that a director must not copy from its peer word for word. */
 const OWN_ADDRESS = /^(unicast_peer|\w+_src_ip|(bgp |ospf )?router[ -]id)\b/;
 
+/** Each router has an ID of its own, which need not be one of its addresses (RFC 6286, 2.1). */
+const ROUTER_ID = /^(bgp |ospf6? )?router[ -]id\b/;
+
 function compareWithPeer(file: NodeText, counterpart: NodeText, names: Readonly<Record<string, string>>) {
   const originals = new Map(counterpart.lines.map(({ number, text }) => [number, text]));
+  const hasOtherId = (our: Line, their: Line) =>
+    ROUTER_ID.test(our.text) && ROUTER_ID.test(their.text) && our.text !== originals.get(their.number);
   const isSame = (our: Line, their: Line) =>
     our.text === their.text ||
+    hasOtherId(our, their) ||
     (our.text === originals.get(their.number) && ![our, our.parent].some((line) => OWN_ADDRESS.test(line?.text ?? '')));
   return diffLines({ origin: 'peer', file, counterpart }, file.lines, translateLines(counterpart.lines, names), isSame);
 }

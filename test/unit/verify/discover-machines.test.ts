@@ -74,6 +74,12 @@ describe('a cluster manager that has no reader', () => {
     expect(lab.faults.includes('stop:rs1/nginx')).toBe(isStopped);
   });
 
+  it('requires a server that the table lacks, also in a lab with its own scenario', () => {
+    const lb1 = { table: TABLE.slice(0, 2), addresses: [VIP] };
+    const lab = discover({ lb1, ...SERVERS }, `${TEMPLATE}scenario: [{ fault: 'cut:lb2' }]\n`);
+    expect(lab.requiredServers).toEqual([{ node: 'rs2' }]);
+  });
+
   it('requires requests to reach a server that has weight 0', () => {
     const table = TABLE.map((rule) => (rule.includes('.3:80') ? rule.replace('-w 1', '-w 0') : rule));
     expect(discover({ lb1: { table, addresses: [VIP] }, ...SERVERS }).requiredServers).toEqual([{ node: 'rs2' }]);

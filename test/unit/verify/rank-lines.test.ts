@@ -81,3 +81,10 @@ it('names the line that a program has rejected', () =>
   expect(diagnoseStartFailure(createLab('a\nb\nc'), ['lb1'], 'parsing [/etc/x.conf:2]: unknown keyword')?.summary).toBe(
     'On lb1, lb1.conf:2 has `b`.',
   ));
+
+it.each([
+  ['a peer that has not started either', ['mtu 1500', 'mtu 9000'], ['lb1', 'lb2']],
+  ['the router ID of a peer', ['bgp router-id 192.0.2.1', 'bgp router-id 192.0.2.2'], ['lb1']],
+])('does not advise copying %s', (_, texts, nodes) =>
+  expect(diagnoseStartFailure(createLab(...texts), nodes, 'bgp mtu: not ready')?.fix ?? '').not.toContain(texts[1]),
+);

@@ -31,7 +31,7 @@ import type { TestCommandOptions } from './test-options.ts';
 
 /** `lab test --on kubernetes`: tests the labs on the current `kubectl` cluster. Returns the same exit code as a local run. */
 export async function testRemotely(targets: readonly TestTarget[], options: TestCommandOptions): Promise<number> {
-  assertEmptyFolder(options.report);
+  assertEmptyFolder(options.report, '--report');
   const plan = planJob(targets, options);
   if (options.dryRun) return printJob(plan);
   return followJob(options, async (client, { note }) => {
@@ -45,7 +45,7 @@ export async function testRemotely(targets: readonly TestTarget[], options: Test
 
 /** `lab test --attach`: follows an existing job until it finishes. */
 export async function attachToJob(id: string, options: TestCommandOptions): Promise<number> {
-  assertEmptyFolder(options.report);
+  assertEmptyFolder(options.report, '--report');
   return followJob(options, async (client) => {
     const run = await JobRun.find(client, id);
     if (run) return run;
@@ -58,14 +58,14 @@ export async function attachToJob(id: string, options: TestCommandOptions): Prom
 
 /** Prints the Job. The Secret goes to a private file, because the output may end up in a log. */
 function printJob({ settings, input, paths }: JobPlan): number {
-  const secretFile = join(getStateFolder(), 'kubernetes-secret.json');
+  const secretFile = join(getStateFolder(), `${settings.id}-secret.json`);
   ensureFolder(getStateFolder(), PRIVATE_MODES.folder);
   writeRestricted(secretFile, JSON.stringify(buildSecret(settings.id, input)), PRIVATE_MODES.file);
   print(stringify(buildJob(settings), { aliasDuplicateObjects: false, lineWidth: 0 }));
   printError(`the Secret in ${secretFile} has these files:`);
   for (const path of paths) printError(`  ${toDisplayPath(path)}`);
   printError(
-    `start the job with \`kubectl create -f ${secretFile} -f JOB.yaml\`, then run \`lab test --attach ${settings.id}\``,
+    `start the job with \`kubectl create -f ${secretFile} -f job.yaml\`, then run \`lab test --attach ${settings.id}\``,
   );
   printError(`without --attach, the Secret stays until you run \`kubectl delete -f ${secretFile}\``);
   return EXIT_CODES.ok;
