@@ -162,12 +162,12 @@ describe('lab test --on kubernetes', () => {
 });
 
 describe("a job of the user's labs", () => {
-  const secretFile = join(folder, `lvslab/${/--attach ([\w-]+)/.exec(stderr)?.[1]}-secret.json`);
-
   /** Returns the Job of a dry run, and a file with the content of its Secret. */
   async function planJob(cwd: string, args: readonly string[], extraEnv = {}) {
     const command = ['test', ...args, '--on', 'kubernetes', '--dry-run'];
-    const { stdout } = await runLabOk(command, { cwd, env: { ...env, ...extraEnv } });
+    const { stdout, stderr } = await runLabOk(command, { cwd, env: { ...env, ...extraEnv } });
+    const secretFile = join(folder, 'lvslab', `${/--attach ([\w-]+)/.exec(stderr)?.[1]}-secret.json`);
+    expect(statSync(secretFile).mode & 0o777).toBe(0o600);
     const inputFile = join(folder, 'input.json.gz');
     writeFileSync(inputFile, JSON.parse(readFileSync(secretFile, 'utf8')).data['input.json.gz'], 'base64');
     return { job: stdout, inputFile };
@@ -180,7 +180,6 @@ describe("a job of the user's labs", () => {
     expect(job).toContain(`image: registry.example.org/lvslab/lab@sha256:${'1'.repeat(64)}`);
     // Nor does it have anything long enough to be an encoded file.
     expect(job).not.toMatch(new RegExp(`${VRRP_PASSWORD}|keepalived|repeat|\\S{120}`));
-    expect(statSync(secretFile).mode & 0o777).toBe(0o600);
     const paths = readJobInput(inputFile).files.map(({ path }) => relative(cwd, path));
     const labFiles = ['conf.d/web.conf', 'keepalived.conf', 'lab.yaml', 'note.txt'].map((name) => `labs/web/${name}`);
     const expected = [...LOOSE_FILES, 'lb1/auth.conf', 'lb2/auth.conf', ...labFiles];
