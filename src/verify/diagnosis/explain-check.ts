@@ -68,6 +68,26 @@ const explainTables: Explainer = (incident) => {
 const explainUnnoticedProgram: Explainer = (incident) =>
   incident.fault?.kind === 'hang' ? explainMissingResignation(incident) : [];
 
+/** Says which reaction is missing if a service has not recovered, and the program that should react has no reader. */
+const explainMissingRecovery: Explainer = (incident) => {
+  const { fault, directors, target, failure } = incident;
+  if (!fault || !target?.unknownTimers || !/did not (fully )?recover/.test(failure.actual)) return [];
+  const { node, program } = fault;
+  if (!directors.includes(node)) {
+    const active = directors.filter((name) => !incident.isFaulty(name));
+    return active.map((name) => ({
+      cause: 'no-health-check',
+      node: name,
+      text: `nothing takes ${node} out of service`,
+    }));
+  }
+  const text = `nothing moves the VIP when ${program ? `${program} stops` : `the link on ${fault.segments[0]} fails`}`;
+  const fix = 'Have the cluster manager monitor that, and move all addresses together.';
+  const hasVip = incident.hasAddress(node, target.vip);
+  const isOnlyOwner = hasVip && !directors.some((other) => other !== node && incident.hasAddress(other, target.vip));
+  return isOnlyOwner ? [{ cause: 'vrrp-tracking', node, text, fix }] : [];
+};
+
 /** Without the instances of a typed cluster, only the addresses show a split brain. */
 const explainSharedVip: Explainer = (incident) => {
   const { lab, service, directors } = incident;
@@ -126,6 +146,7 @@ const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
   [/^service\.integrity/, onDirectors('firewalld-invalid')],
   [/\.mtu$|^service\.integrity|^traffic\.|^snat\./, onAnyNode('mtu', 'firewall'), explainLostIcmp],
   [/^(fault|failover)\.(outage|impact|master)/, explainUnnoticedProgram, explainLateScript],
+  [/^(fault|failover)\.(outage|impact)/, explainMissingRecovery],
   [/^(fault|failover)\.outage/, explainSlowTimers],
   [/\.(outage|impact|sticky)$/, explainBrokenConnections],
   [/\.table$/, explainTableChange],

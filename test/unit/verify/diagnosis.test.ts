@@ -132,6 +132,16 @@ it('names the server that responds with an error, and the check that keeps it in
     expect.stringContaining('On rs, the server responds with status 403, and the TCP check keeps it in service.'),
   ]));
 
+it('says that nothing removes a dead server if the health checks have no reader', () => {
+  const declared = createLab("fault: 'kill:rs'");
+  const unknownTimers = { recoveryMs: 90_000, balancers: ['lb1', 'lb2'], checksServers: true };
+  const lab = { ...declared, services: declared.services.map((service) => ({ ...service, unknownTimers })) };
+  const result = { id: 'fault.outage', actual: 'the service did not recover (timeout)' };
+  expect(summarize({ lab, packets: [], isInjected: true, result })).toEqual([
+    expect.stringContaining('nothing takes rs out of service'),
+  ]);
+});
+
 describe('a failed request to a proxy', () => {
   const down = [
     'haproxy: [WARNING]  (27) : Server app/web1 is DOWN, reason: Layer4 connection problem, check duration: 0ms.',
