@@ -1,8 +1,7 @@
 // The stand-ins for the servers behind a proxy.
 
 import type { Page, StandInPort } from '../core/model/node.ts';
-import type { BackendServer, CheckResponses, ObservedBackend } from '../core/model/proxy.ts';
-import { isSocket } from '../core/model/proxy.ts';
+import { type BackendServer, type CheckResponses, isSocket, type ObservedBackend } from '../core/model/proxy.ts';
 import { listGroups } from '../core/util/lists.ts';
 import { getPageKey, type NodeExtension } from './stand-ins.ts';
 
@@ -27,11 +26,8 @@ export function listServerUses(backends: readonly ObservedBackend[]): readonly S
 export function listServerPorts({ server, responses }: ServerUse) {
   const { port: own, checkPort = own, certificateName } = server;
   const ports = server.protocol === 'tcp' ? [{ port: own }, { port: checkPort }, ...(responses?.checkPorts ?? [])] : [];
-  return ports.map(({ port = checkPort, ...speech }) => ({
-    ...speech,
-    port,
-    ...(certificateName && { certificateName }),
-  }));
+  const tls = certificateName ? { certificateName } : {};
+  return ports.map(({ port = checkPort, ...speech }) => ({ ...speech, port, ...tls }));
 }
 
 /** Several backends may check the same page of a server, each for its own text. */

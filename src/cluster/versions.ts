@@ -3,7 +3,7 @@
 import { mapVersions, type Versions } from '../core/model/change.ts';
 import type { Lab } from '../core/model/lab.ts';
 import { getDirectors, getNode, getNodeAddresses, getRoutingDomains } from '../core/model/lookup.ts';
-import type { LabNode, Page, UserProgram } from '../core/model/node.ts';
+import type { Interface, LabNode, Page, UserProgram } from '../core/model/node.ts';
 import { listNextHops } from '../core/model/routing-protocols.ts';
 import { FIREWALL_FOLDER } from '../core/model/user-files.ts';
 import { formatEndpoint } from '../core/net/cidr.ts';
@@ -24,12 +24,9 @@ export function explainDifferentMachines(labs: Versions<Lab>): string | undefine
   const listNames = (lab: Lab) => getDirectors(lab).map(getName);
   const names = mapVersions((version) => formatList(listNames(labs[version]).sort()));
   if (names.old !== names.new) return `the directors were ${names.old}, and are now ${names.new}`;
+  const describeLink = ({ name, addresses, segment }: Interface) => `${name} (${addresses[0]?.address ?? segment})`;
   for (const { name } of getDirectors(labs.old)) {
-    const links = mapVersions((version) =>
-      formatList(
-        getNode(labs[version], name).interfaces.map((i) => `${i.name} (${i.addresses[0]?.address ?? i.segment})`),
-      ),
-    );
+    const links = mapVersions((version) => formatList(getNode(labs[version], name).interfaces.map(describeLink)));
     if (links.old !== links.new) return `${name} had ${links.old}, and now has ${links.new}`;
   }
   return undefined;
@@ -57,10 +54,9 @@ function mergeNode(own: LabNode, pair: readonly [LabNode, LabNode], labs: readon
     const last = same.at(-1);
     const mine = same.find((program) => own.programs?.includes(program));
     const program = last?.isStandIn || (!mine && isDerived && !last?.configPaths) ? last : mine;
+    if (!program) return [];
     // A restart must not wait for a port that only the other version has.
-    return program
-      ? { ...program, ready: program.ready.filter((one) => same.every(({ ready }) => ready.includes(one))) }
-      : [];
+    return { ...program, ready: program.ready.filter((one) => same.every(({ ready }) => ready.includes(one))) };
   };
   const pages = unite((node) => node.pages);
   const programs = collect((node) => node.programs);

@@ -32,9 +32,8 @@ export function resolveBuild(builds: ProgramBuilds, lab: Lab, node: LabNode): Bu
   if (own !== undefined) return toBuild(builds, own);
   const override = resolveProgramOverride(builds.name, lab.builds);
   const mayRun = node.isBlank && !builds.explainFixed?.(node.driver);
-  return override && (mayRun || builds.runsOn(lab, node))
-    ? toBuild(builds, override.value, override.origin)
-    : undefined;
+  if (!override || !(mayRun || builds.runsOn(lab, node))) return undefined;
+  return toBuild(builds, override.value, override.origin);
 }
 
 /** Returns the version of a program that a node runs, such as `3.0`, or the absolute path of the user's build. */

@@ -368,9 +368,8 @@ export const faultDefinitions = {
     validate({ node, other = '' }, lab) {
       const segments = getNode(lab, node).interfaces.map((i) => i.segment);
       const mayBeBridged = lab.nodes.some((n) => n.devices.some((d) => d.kind === 'bridge'));
-      return mayBeBridged || getNode(lab, other).interfaces.some((i) => segments.includes(i.segment))
-        ? undefined
-        : `"${node}" and "${other}" share no segment, and partition does not block routed traffic`;
+      if (mayBeBridged || getNode(lab, other).interfaces.some((i) => segments.includes(i.segment))) return undefined;
+      return `"${node}" and "${other}" share no segment, and partition does not block routed traffic`;
     },
     summary: 'block traffic between two nodes; all other nodes can still reach both',
     describe: (f) => [`${f.node} and ${f.other} are partitioned`, `${f.node} and ${f.other} are reconnected`],
@@ -449,9 +448,8 @@ export const faultDefinitions = {
         return `"${node}" is a director, and would lose its own traffic with its health checks`;
       if (services.some(({ masquerades }) => masquerades))
         return `the health checks of "${node}" look like its masqueraded requests; use drain:${node}`;
-      return !services[0] || services.some(noticesSilence)
-        ? undefined
-        : `"${node}" has no health check that needs a reply; use drain:${node}`;
+      if (services.length === 0 || services.some(noticesSilence)) return undefined;
+      return `"${node}" has no health check that needs a reply; use drain:${node}`;
     },
     summary: 'make a server of LVS or HAProxy fail its health checks while it keeps serving',
     describe: ({ node }) => [`${node} fails its health checks`, `${node} passes its health checks again`],

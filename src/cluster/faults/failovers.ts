@@ -9,8 +9,7 @@ import {
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { isBgp, isStatic, listStandbys, type RoutingDomain } from '../../core/model/routing-protocols.ts';
-import type { VirtualService } from '../../core/model/service.ts';
-import { isVirtualService } from '../../core/model/service.ts';
+import { isVirtualService, type VirtualService } from '../../core/model/service.ts';
 import type { Fault } from '../../core/model/step.ts';
 import { getSyncGroup, skewTimeMs, type VrrpInstance, type VrrpMember } from '../../core/model/vrrp.ts';
 import type { DataPlane } from '../../programs/drivers/driver.ts';

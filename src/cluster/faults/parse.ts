@@ -62,11 +62,11 @@ export function parseFault(text: string, lab: FaultedLab): Result<Fault, string>
     return fail(`invalid ${faultKind} fault "${text}"; use ${formatFaultSyntax(faultKind)}`);
   const nodeSegments = [...new Set(node.interfaces.map((i) => i.segment))];
   const targetSegments = segment?.split('+') ?? nodeSegments;
+  const unattached = targetSegments.find((target) => !nodeSegments.includes(target));
+  if (unattached)
+    return fail(`"${name}" has no interface on segment "${unattached}"${didYouMean(unattached, nodeSegments)}`);
   const effectiveAmount = amount ?? definition.amount?.defaultValue;
-  const mismatch =
-    describeUnattachedSegment(name, targetSegments, nodeSegments) ??
-    describeWrongRole(definition, node, lab) ??
-    describeWrongAmount(faultKind, effectiveAmount);
+  const mismatch = describeWrongRole(definition, node, lab) ?? describeWrongAmount(faultKind, effectiveAmount);
   if (mismatch !== undefined) return fail(mismatch);
   const fault: Fault = {
     text,
@@ -83,15 +83,6 @@ export function parseFault(text: string, lab: FaultedLab): Result<Fault, string>
     );
   const problem = definition.validate?.(fault, lab);
   return problem === undefined ? ok(fault) : fail(problem);
-}
-
-function describeUnattachedSegment(
-  node: string,
-  segments: readonly string[],
-  attached: readonly string[],
-): string | undefined {
-  const unattached = segments.find((segment) => !attached.includes(segment));
-  return unattached && `"${node}" has no interface on segment "${unattached}"${didYouMean(unattached, attached)}`;
 }
 
 function describeWrongRole(
@@ -116,7 +107,6 @@ function describeWrongAmount(kind: FaultKind, value: string | undefined): string
   const { amount } = faultDefinitions[kind];
   const usageHint = `use ${formatFaultSyntax(kind)}`;
   if (!amount) return value === undefined ? undefined : `${kind} does not take a value; ${usageHint}`;
-  return value !== undefined && amount.isValid(value)
-    ? undefined
-    : `${kind} needs ${amount.expects} after "="; ${usageHint}`;
+  if (value !== undefined && amount.isValid(value)) return undefined;
+  return `${kind} needs ${amount.expects} after "="; ${usageHint}`;
 }

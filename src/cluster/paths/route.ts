@@ -178,11 +178,9 @@ function findDynamicNextHop(lab: Lab, { active, vip }: RoutingState, current: La
  */
 function findIngressLink(node: LabNode, segment: string, address?: string): Link | undefined {
   const isOnSegment = (link: Link) => getLinkSegment(node, link) === segment;
-  const attached = {
-    ...node,
-    interfaces: node.interfaces.filter(isOnSegment),
-    devices: node.devices.filter(isOnSegment),
-  };
+  const interfaces = node.interfaces.filter(isOnSegment);
+  const devices = node.devices.filter(isOnSegment);
+  const attached = { ...node, interfaces, devices };
   const fallback = getLinks(attached).find((l) => l.addresses.length > 0) ?? getLinks(attached).at(-1);
   if (address === undefined) return fallback;
   return findSubnetLink(attached, address) ?? fallback ?? findSubnetLink(node, address);

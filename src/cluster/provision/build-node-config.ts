@@ -56,10 +56,8 @@ function getListeners(lab: Lab, node: LabNode): readonly Listener[] {
   const own = (NGINX_CONF in node.files ? (node.standIns ?? []) : []).flatMap(({ port, program }): Listener | [] =>
     port && !program ? { server: httpApp, port, portKind: 'tcp', addresses: [] } : [],
   );
-  return [...balanced, ...listed, ...own].map((listener) => ({
-    ...listener,
-    server: getNodeServer(node, listener.server),
-  }));
+  const listeners = [...balanced, ...listed, ...own];
+  return listeners.map((listener) => ({ ...listener, server: getNodeServer(node, listener.server) }));
 }
 
 /** Adds the image layers that a node's servers require. */
@@ -71,10 +69,8 @@ export function withServerImages(baseImage: Image, lab: Lab, node: LabNode): Ima
 
 /** Configures the servers for a node's services and its `serve` list. */
 export function buildServersConfig(lab: Lab, node: LabNode): NodeConfig {
-  if (node.pooledServers)
-    return mergeNodeConfigs(
-      node.pooledServers.map((server) => buildPooledResponder(server, getListeners(lab, server))),
-    );
+  const buildPooled = (server: LabNode) => buildPooledResponder(server, getListeners(lab, server));
+  if (node.pooledServers) return mergeNodeConfigs(node.pooledServers.map(buildPooled));
   const listeners = getListeners(lab, node);
   const backsService = (server: ServerDefinition) => listeners.some((l) => l.server === server && l.addresses[0]);
   const buildConfig = (server: ServerDefinition) => {

@@ -52,9 +52,8 @@ export function buildNodeFiles(lab: Lab, node: LabNode, kernel: Kernel): Readonl
   ];
   const ipBatch = `${ip.join('\n')}\n`;
   const linkSysctls = renderSysctls((name) => perLinkSysctl.test(name));
-  const hosts = listUnpooledNodes(lab).flatMap((n) =>
-    n.hostnames ? `${getNodeAddresses(n)[0]} ${n.hostnames.join(' ')}` : [],
-  );
+  const namedNodes = listUnpooledNodes(lab).filter((n) => n.hostnames);
+  const hosts = namedNodes.map((n) => `${getNodeAddresses(n)[0]} ${n.hostnames?.join(' ')}`);
   const preparation = [
     ...hosts.map((line) => `grep -qxF '${line}' /etc/hosts || echo '${line}' >> /etc/hosts`),
     ...(node.preparation ?? []),

@@ -84,9 +84,8 @@ export function getKernelRequirements(lab: Lab, node: LabNode): readonly KernelR
 }
 
 function findGlobalSysctl({ sysctls, setup, keepalived, files, programs = [] }: LabNode): string | undefined {
-  const texts = [setup, keepalived, ...Object.values(files)].map((file) =>
-    readFileText(file).replace(COMMENT_LINES, ''),
-  );
+  const userFiles = [setup, keepalived, ...Object.values(files)];
+  const texts = userFiles.map((file) => readFileText(file).replace(COMMENT_LINES, ''));
   const commands = programs.map(({ command }) => command);
   return GLOBAL_SYSCTL.exec([...Object.keys(sysctls), ...texts, ...commands].join('\n'))?.[0];
 }

@@ -61,23 +61,17 @@ export function buildRoutingConfig(lab: Lab, node: LabNode): NodeConfig {
   const isRouter = getRoutingDomains(lab).some(({ routers }) => routers.includes(name));
   const source = getAnnouncementSource(node);
   const generated = !routing && runsFrr(lab, node) ? buildFrrConfig(lab, node, source) : {};
+  const own = routing && hints && getRoutingProgram(routing.program).configure(lab, node, routing.file, hints);
   const sessions = (lab.bgp ?? []).flatMap((domain) => domain.sessions ?? []);
   // Whatever carries the directors' loopback addresses in a real network is not part of a lab.
   const loopbacks = sessions.flatMap(({ director, router, directorAddress, via }) => {
     if (via && director === name) return buildHostAddressCommand(directorAddress, 'lo');
     return via && router === name && !routing ? `route replace ${directorAddress} via ${via}` : [];
   });
-  return mergeNodeConfigs([
-    routing && hints ? getRoutingProgram(routing.program).configure(lab, node, routing.file, hints) : generated,
-    {
-      ip: [
-        ...loopbacks,
-        ...listBlackholeCommands(lab, node),
-        ...(source === 'addresses' ? listAnycastCommands(lab, node) : []),
-      ],
-    },
-    { files: isRouter ? { '/etc/sysctl-optional.conf': [4, 6].map(renderEcmpSysctls).join('') } : {} },
-  ]);
+  const anycast = source === 'addresses' ? listAnycastCommands(lab, node) : [];
+  const ip = [...loopbacks, ...listBlackholeCommands(lab, node), ...anycast];
+  const files = isRouter ? { '/etc/sysctl-optional.conf': [4, 6].map(renderEcmpSysctls).join('') } : {};
+  return mergeNodeConfigs([own ?? generated, { ip, files }]);
 }
 
 /** zebra reads the first byte of a kernel route's metric as its distance, so it prefers any other route to this one. */
@@ -129,7 +123,6 @@ function listAnycastCommands(lab: Lab, node: LabNode): readonly string[] {
  * (fib_multipath_hash in net/ipv4/route.c).
  */
 function renderEcmpSysctls(family: number): string {
-  return ['policy = 1', 'fields = 55', 'policy = 3']
-    .map((line) => `net.ipv${family}.fib_multipath_hash_${line}\n`)
-    .join('');
+  const settings = ['policy = 1', 'fields = 55', 'policy = 3'];
+  return settings.map((line) => `net.ipv${family}.fib_multipath_hash_${line}\n`).join('');
 }

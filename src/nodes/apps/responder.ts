@@ -89,9 +89,8 @@ function buildPageRule({ path, status, content, address = '', port, host = '', h
   const isText = typeof content === 'string';
   const isRedirect = status >= 300 && status < 400;
   const location = isText && /^[!-~]+$/.test(content) ? content : '/json';
-  const lines = Object.entries({ ...(isRedirect && { location }), ...headers }).map(
-    ([name, value]) => `${name}: ${value}\r\n`,
-  );
+  const allHeaders = { ...(isRedirect && { location }), ...headers };
+  const lines = Object.entries(allHeaders).map(([name, value]) => `${name}: ${value}\r\n`);
   const texts = [host, path, `${status}`, lines.join(''), isText ? content : `/lab/www/${index}`];
   return [isText ? 'page' : 'file', address, port ?? '', ...texts.map(toBytes)];
 }

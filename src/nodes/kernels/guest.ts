@@ -105,7 +105,6 @@ export function defineGuest(options: GuestOptions) {
 
 /** Returns the line that loads a module with its dependencies and options. */
 function buildModprobeCommand({ name, companions, options }: KernelModule): string {
-  return companions
-    ? `modprobe -a ${[name, ...companions].join(' ')}`
-    : `modprobe ${name}${options === undefined ? '' : ` ${options}`}`;
+  if (companions) return `modprobe -a ${[name, ...companions].join(' ')}`;
+  return `modprobe ${name}${options === undefined ? '' : ` ${options}`}`;
 }

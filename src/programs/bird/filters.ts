@@ -2,7 +2,7 @@
 
 import { isInNetwork, parseSubnet, toNetworkCidr } from '../../core/net/cidr.ts';
 import { type AnnouncedPrefix, toRouteCost } from '../common/routing-hints.ts';
-import type { Block, ConfigStatement } from '../common/statements.ts';
+import { type Block, type ConfigStatement, findStatements } from '../common/statements.ts';
 
 /** The part of a filter up to an `accept` or a `reject`. */
 export interface FilterTerm {
@@ -15,9 +15,7 @@ export interface FilterTerm {
 /** Splits an `export` statement into terms, with the filters and functions that it uses. `export none` has none. */
 export function readExportTerms(statement: ConfigStatement | undefined, all: Block): readonly FilterTerm[] {
   if (!statement || statement.tokens[1] === 'none') return [];
-  const unused = new Map(
-    all.flatMap((s) => (['filter', 'function'].includes(s.tokens[0] ?? '') ? [[s.tokens[1], s.block]] : [])),
-  );
+  const unused = new Map(findStatements(all, 'filter', 'function').map(({ tokens, block }) => [tokens[1], block]));
   const expandWord = (word: string) => {
     const body = unused.get(word);
     unused.delete(word);
@@ -29,23 +27,19 @@ export function readExportTerms(statement: ConfigStatement | undefined, all: Blo
   const parts = code.split(/\b(accept|reject)\b/);
   return parts.flatMap((text, i) => {
     if (i % 2 === 1 || !parts[i + 1]) return [];
-    return {
-      text,
-      accepts: (parts[i + 1] === 'accept') !== /\bnet !|\bif (\( )?!/.test(text),
-      prefixes: listPrefixes(text),
-    };
+    const accepts = (parts[i + 1] === 'accept') !== /\bnet !|\bif (\( )?!/.test(text);
+    return { text, accepts, prefixes: listPrefixes(text) };
   });
 }
 
 /** Lists the networks in a text. `net ~ NETWORK`, `NETWORK+` and `NETWORK{32,32}` match its host routes too. */
 export function listPrefixes(text: string): readonly AnnouncedPrefix[] {
-  return [...text.matchAll(/(~ )?(?<![\w:.])([\da-f:.]+\/\d+)(\+|\s*\{\s*\d+\s*,\s*(?:32|128)\s*\})?/gi)].flatMap(
-    ([, isMatch, network = '', lengths]) => {
-      const subnet = parseSubnet(network);
-      if (!subnet?.prefix) return [];
-      return { network: toNetworkCidr(subnet.address.text, subnet.prefix), isRange: !!(isMatch ?? lengths) };
-    },
-  );
+  const matches = [...text.matchAll(/(~ )?(?<![\w:.])([\da-f:.]+\/\d+)(\+|\s*\{\s*\d+\s*,\s*(?:32|128)\s*\})?/gi)];
+  return matches.flatMap(([, isMatch, network = '', lengths]) => {
+    const subnet = parseSubnet(network);
+    if (!subnet?.prefix) return [];
+    return { network: toNetworkCidr(subnet.address.text, subnet.prefix), isRange: !!(isMatch ?? lengths) };
+  });
 }
 
 /** Returns the cost that the first term for a VIP gives its route. Undefined if no term seems to accept it. */

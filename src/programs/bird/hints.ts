@@ -4,6 +4,7 @@ import { getAddressFamily } from '../../core/model/lookup.ts';
 import { isInNetwork, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import { compileGlob } from '../common/files.ts';
 import type { BfdTimers, BgpNeighbour, LineRemark, OspfSettings, RoutingHints } from '../common/routing-hints.ts';
+import { LOOPBACK } from '../common/routing-hints.ts';
 import {
   type Block,
   type ConfigStatement,
@@ -44,7 +45,8 @@ export function readBirdHints(statements: Block): RoutingHints {
     .flatMap(({ tokens }) => listPrefixes(tokens[1] ?? ''))
     .filter(({ network }) => !accepted[0] || accepted.some((p) => isInNetwork(network.replace(/\/.*/, ''), p.network)));
   const readsAddresses = enabled.some(({ kind }) => kind === 'direct') || ospf.some(({ isStub }) => isStub);
-  const isRoute = !readsAddresses && !own[0] && isEnabled(getBlocks('kernel'), 'learn');
+  const lacksOwnRoutes = !readsAddresses && own.length === 0;
+  const isRoute = lacksOwnRoutes && isEnabled(getBlocks('kernel'), 'learn');
   const devices = [
     ...terms.flatMap((term) => (term.accepts && /\bifname [=~] "([^"]+)"/.exec(term.text)?.[1]) || []),
     ...routes.flatMap(({ tokens }) => (tokens[2] === 'via' && tokens[3]?.startsWith('"') ? unquote(tokens[3]) : [])),
@@ -52,15 +54,11 @@ export function readBirdHints(statements: Block): RoutingHints {
     ...ospf.flatMap(({ isStub, patterns }) => (isStub ? patterns : [])),
   ];
   const [routerId] = matchLast(statements, /^router id ([\d.]+)$/);
-  const switched =
-    !readsAddresses && !own[0] && all.find((p) => /^(static|direct)$/.test(p.kind) && !enabled.includes(p));
+  const switched = all.find((p) => lacksOwnRoutes && /^(static|direct)$/.test(p.kind) && !enabled.includes(p));
+  const text = 'this protocol is disabled, and no given file enables it';
+  const disabled = switched && { location: switched.location, text };
   return {
-    obstacle:
-      findObstacle(all.flatMap(({ block }) => block)) ??
-      findMissingInclude(statements) ??
-      (switched
-        ? { location: switched.location, text: 'this protocol is disabled, and no given file enables it' }
-        : undefined),
+    obstacle: findObstacle(all.flatMap(({ block }) => block)) ?? findMissingInclude(statements) ?? disabled,
     version,
     unmatched: [],
     routerId,
@@ -136,9 +134,6 @@ function findObstacle(options: Block): LineRemark | undefined {
   return obstacles.flatMap(([statement, text]) => (statement ? { location: statement.location, text } : []))[0];
 }
 
-/** Names of interfaces that only hold addresses. */
-const LOOPBACK = /^(lo|dummy|anycast|vip)/;
-
 /** Lists the names, wildcards and networks that an `interface` statement includes. */
 function listPatterns({ tokens }: ConfigStatement): readonly string[] {
   return tokens.slice(1).flatMap((word, i) => (/^[,-]|^"-/.test(word) || tokens[i] === '-' ? [] : unquote(word)));
@@ -207,6 +202,7 @@ function listOspfInterfaces(protocol: Protocol, bfd: Block) {
       const helloSeconds = matchNumber(block, /^hello (\d+)/, 10);
       const [method] = matchLast(block, /^authentication (simple|cryptographic)/);
       const [key] = findStatements(block, 'password');
+      const keyId = method === 'simple' ? undefined : matchNumber(key?.block ?? [], /^id (\d+)/, 1);
       const settings: OspfSettings = {
         area: area.tokens[1] ?? '0',
         areaType: (['stub', 'nssa'] as const).find((type) => isEnabled(area.block ?? [], type)),
@@ -216,13 +212,7 @@ function listOspfInterfaces(protocol: Protocol, bfd: Block) {
         retransmitIntervalMs: 1000 * matchNumber(block, /^retransmit (\d+)/, 5),
         throttleMs: OSPF_THROTTLE_MS,
         isPointToPoint: matchLast(block, /^type (ptp|pointopoint)$/).length > 0,
-        authentication:
-          method && key
-            ? {
-                password: unquote(key.tokens[1] ?? ''),
-                keyId: method === 'simple' ? undefined : matchNumber(key.block ?? [], /^id (\d+)/, 1),
-              }
-            : undefined,
+        authentication: method && key ? { password: unquote(key.tokens[1] ?? ''), keyId } : undefined,
         bfd: isEnabled(block, 'bfd') ? readBfdTimers(bfd, 'interface') : undefined,
       };
       const isStub = isEnabled(block, 'stub') || patterns.every((pattern) => LOOPBACK.test(pattern));

@@ -44,12 +44,8 @@ export const bird: RoutingProgram = {
     // BIRD opens its log files as it parses the configuration.
     const logs = matchAll(parseNodeFiles(bird, node), /^(?:log|mrtdump) "(\/(?!dev\/)[\w./-]+)"/);
     const folders = logs.map((path) => [posix.join(posix.dirname(path), '.keep'), '']);
-    const command = shellCommand(
-      'mkdir -p "$(dirname "$2")"; exec "$1" -f -s "$2" -c "$3"',
-      daemon,
-      CONTROL_SOCKET,
-      BIRD_CONF,
-    );
+    const start = 'mkdir -p "$(dirname "$2")"; exec "$1" -f -s "$2" -c "$3"';
+    const command = shellCommand(start, daemon, CONTROL_SOCKET, BIRD_CONF);
     return {
       capabilities: ['NET_BIND_SERVICE'],
       files: { ...Object.fromEntries(folders), [BIRD_CONF]: file },

@@ -1,8 +1,7 @@
 import { basename, dirname, posix, resolve } from 'node:path';
 import { ok, type Result } from '../../core/errors/result.ts';
 import type { UserFile } from '../../core/model/node.ts';
-import type { FileContent } from '../../core/util/safe-read.ts';
-import { tryStat } from '../../core/util/safe-read.ts';
+import { type FileContent, tryStat } from '../../core/util/safe-read.ts';
 import type { InputAccess } from './files.ts';
 import { expandGlob, findInputs, listPlaces, readReferencedFile, resolveConfigFolder } from './files.ts';
 import { toDisplayPath } from './notes.ts';
@@ -40,9 +39,8 @@ export class ConfigFolder {
     const given = findInputs(pattern, this.#folder, this.#access).filter(
       (file) => basename(pattern) !== '*' || basename(dirname(file)) === basename(dirname(pattern)),
     );
-    const found = pattern.includes('*')
-      ? this.#readAll(matches[0] ? matches : given)
-      : [this.find(pattern) ?? []].flat();
+    const files = matches.length > 0 ? matches : given;
+    const found = pattern.includes('*') ? this.#readAll(files) : [this.find(pattern) ?? []].flat();
     return new Map(found.map((file) => [posix.join(posix.dirname(pattern), basename(file.path)), file]));
   }
 

@@ -1,7 +1,6 @@
 import { existsSync, readdirSync, realpathSync } from 'node:fs';
 import { basename, dirname, join, posix, relative, resolve } from 'node:path';
-import type { Result } from '../../core/errors/result.ts';
-import { fail } from '../../core/errors/result.ts';
+import { fail, type Result } from '../../core/errors/result.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { attempt, type FileContent, readFileSafely } from '../../core/util/safe-read.ts';
 

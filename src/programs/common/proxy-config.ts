@@ -1,7 +1,6 @@
 // What the reader of a proxy's files returns. The proxy itself validates and runs them.
 
-import type { ProxyHints, RouteRequest } from '../../core/model/proxy.ts';
-import { MAX_GUESSES_PER_RULE } from '../../core/model/proxy.ts';
+import { MAX_GUESSES_PER_RULE, type ProxyHints, type RouteRequest } from '../../core/model/proxy.ts';
 import type { ProxyTimers } from '../../core/model/user-files.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
 import type { LocalFile } from './config-folder.ts';

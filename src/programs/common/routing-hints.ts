@@ -7,6 +7,9 @@ import type { ConfigLocation } from './notes.ts';
 
 export type RoutingProtocol = 'bgp' | 'ospf';
 
+/** Names of interfaces that only hold addresses. */
+export const LOOPBACK = /^(lo|dummy|anycast|vip)/;
+
 /** The timers of one end of a BFD session. */
 export interface BfdTimers {
   readonly transmitMs: number;

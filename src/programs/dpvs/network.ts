@@ -20,6 +20,7 @@ import { formatEndpoint, getHostPrefix, isInNetwork, toNetworkCidr } from '../..
 import { uniqueBy } from '../../core/util/lists.ts';
 import { includesAddress } from '../../nodes/base/devices.ts';
 import { LATE_SETUP_FILES } from '../../nodes/base/node-config.ts';
+import { readOption } from '../common/statements.ts';
 import { splitEndpoint } from '../drivers/ipvsadm.ts';
 import { dpvsHasAddresses, getDpvsPort, getKniDevice, isVirtio, kernelHasAddresses } from './scope.ts';
 
@@ -52,11 +53,9 @@ export function parseDpvsRoutes(output: string): readonly PortRoute[] {
   return output.split('\n').flatMap((line): PortRoute[] => {
     const [family = '', to = '', ...rest] = line.trim().split(/\s+/);
     if (!/^inet6?$/.test(family)) return [];
-    const valueAfter = (keyword: string) => rest[rest.indexOf(keyword) + 1];
-    const dev = valueAfter('dev');
-    if (!rest.includes('dev') || dev === undefined || valueAfter('scope') === 'host' || to.startsWith('fe80:'))
-      return [];
-    const via = rest.includes('via') ? valueAfter('via') : undefined;
+    const dev = readOption(rest, 'dev');
+    if (dev === undefined || readOption(rest, 'scope') === 'host' || to.startsWith('fe80:')) return [];
+    const via = readOption(rest, 'via');
     const isDirect = via === undefined || via === '0.0.0.0' || via === '::';
     return [{ to: to === '0.0.0.0/0' || to === '::/0' ? 'default' : to, dev, ...(isDirect ? {} : { via }) }];
   });
@@ -182,13 +181,11 @@ function buildKniCommands(lab: Lab, node: LabNode): readonly Command[] {
     ];
   return (node.kni ?? []).flatMap(({ address, prefix, interface: name }) => {
     const device = getKniDevice(node, name);
-    const isOnLink = (via: string) => isInNetwork(via, toNetworkCidr(address, prefix));
+    const routes = node.routes.filter(({ via }) => via !== undefined && isInNetwork(via, `${address}/${prefix}`));
     return [
       ['ip', 'addr', 'replace', `${address}/${prefix}`, 'dev', device],
       ['ip', 'link', 'set', device, 'up'],
-      ...node.routes.flatMap(({ to, via }) =>
-        via !== undefined && isOnLink(via) ? [['ip', 'route', 'replace', to, 'via', via, 'dev', device]] : [],
-      ),
+      ...routes.map(({ to, via = '' }) => ['ip', 'route', 'replace', to, 'via', via, 'dev', device]),
     ];
   });
 }

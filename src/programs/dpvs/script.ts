@@ -4,6 +4,7 @@ import { posix } from 'node:path';
 import { NODE_SCRIPTS_FOLDER, stripShellComments } from '../../core/util/shell.ts';
 import type { ImportNotes } from '../common/notes.ts';
 
+const LAUNCHERS = /^((sudo|nohup|setsid)\s+)+/;
 const STARTS_DPVS = /^(\S*\/)?dpvs(\s|&|$)/;
 const BINDS_NIC = /^(python3?\s+)?(\S*\/)?(dpdk[-_](devbind|nic_bind)(\.py)?|driverctl)\s/;
 /** The steps of DPVS's quick start that prepare huge pages and drivers. */
@@ -14,11 +15,7 @@ const DISABLES_LINK = /^(\S*\/)?(ifconfig|ip link set)\s.*\sdown$/;
 /** Returns a script without the lines that start DPVS or prepare its hardware, each of which gets a note. Line numbers stay. */
 export function skipMachineSetup(script: string, file: string, notes: ImportNotes): string {
   const lines = script.split('\n');
-  const commands = lines.map((line) =>
-    stripShellComments(line)
-      .trim()
-      .replace(/^((sudo|nohup|setsid)\s+)+/, ''),
-  );
+  const commands = lines.map((line) => stripShellComments(line).trim().replace(LAUNCHERS, ''));
   const bindsNic = commands.some((command) => BINDS_NIC.test(command));
   const isSetup = (command: string, i: number) =>
     [STARTS_DPVS, BINDS_NIC, PREPARES_MACHINE].some((pattern) => pattern.test(command)) ||

@@ -73,11 +73,8 @@ function validateAfPacket({ lab, node, reject, rejectOwn }: Validation): void {
     for (const { name, kind } of node.devices.filter((d) => d.kind === 'bond' || d.kind === 'vlan'))
       rejectOwn(['devices', name], `keepalived and OSPF can use a ${kind} of DPVS only through KNI; set ports: virtio`);
   }
-  if (node.kernel !== 'auto' && kernels[node.kernel].isGuest)
-    rejectOwn(
-      ['kernel'],
-      'DPVS uses packet sockets on the host kernel; remove the kernel setting or use ports: virtio',
-    );
+  const noGuest = 'DPVS uses packet sockets on the host kernel; remove the kernel setting or use ports: virtio';
+  if (node.kernel !== 'auto' && kernels[node.kernel].isGuest) rejectOwn(['kernel'], noGuest);
   if (node.needs.length > 0)
     rejectOwn(['needs'], 'DPVS runs on the host kernel, but this requirement would select a different one; remove it');
 }

@@ -1,6 +1,6 @@
 import { getAddressFamily, getServicesWithSameMark, splitServiceByMode } from '../../core/model/lookup.ts';
 import type { IpvsTimeouts, RealServer, VirtualService } from '../../core/model/service.ts';
-import { formatEndpoint, isLoopback, parseAddress } from '../../core/net/cidr.ts';
+import { formatAddress, formatEndpoint, isLoopback, parseAddress } from '../../core/net/cidr.ts';
 import { groupBy } from '../../core/util/lists.ts';
 import { findModeByMethodName } from './methods.ts';
 
@@ -237,11 +237,8 @@ export function belongsToService({ address, port }: TableConnection, service: Vi
 
 /** Formats a mark as ipvsadm prints it in templates: as the first four bytes of an address. */
 function formatMarkAsAddress(mark: number, family: 4 | 6): string {
-  const bytes = [24, 16, 8, 0].map((shift) => Math.floor(mark / 2 ** shift) % 256);
-  if (family === 4) return bytes.join('.');
-  const [a = 0, b = 0, c = 0, d = 0] = bytes;
-  const groups = [a * 256 + b, c * 256 + d].map((g) => g.toString(16));
-  return `${groups[0]}:${groups[1]}::`;
+  if (family === 4) return formatAddress(BigInt(mark >>> 0), 4);
+  return `${(mark >>> 16).toString(16)}:${(mark & 0xffff).toString(16)}::`;
 }
 
 /** Keeps the first service for each table entry. Services with the same mark share an entry. */

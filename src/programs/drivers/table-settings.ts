@@ -6,13 +6,12 @@ export type ConfiguredSettings = Readonly<Record<string, string | number | boole
 /** Returns the settings of a table entry by their keywords in keepalived.conf. */
 export function getServiceSettings(entry: TableService): ConfiguredSettings {
   const { scheduler, persistence = 0, mask, flags, address, family } = entry;
+  const flagNames = ['ops', `${scheduler}-port`, `${scheduler}-fallback`];
   return {
     lb_algo: scheduler,
     persistence_timeout: persistence,
     persistence_granularity: mask ?? (family === 6 || address.includes(':') ? 128 : 32),
-    ...Object.fromEntries(
-      ['ops', `${scheduler}-port`, `${scheduler}-fallback`].map((flag) => [flag, flags.join().includes(flag)]),
-    ),
+    ...Object.fromEntries(flagNames.map((flag) => [flag, flags.join().includes(flag)])),
     flags: flags.join(),
   };
 }

@@ -3,8 +3,7 @@ import { getRoutingDomains } from '../../core/model/lookup.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
 import { isStatic, type RoutingDomain } from '../../core/model/routing-protocols.ts';
 import { parseNodeFiles } from '../common/syntax.ts';
-import type { FrrConfig } from './read-frr-conf.ts';
-import { readFrrConf } from './read-frr-conf.ts';
+import { type FrrConfig, readFrrConf } from './read-frr-conf.ts';
 import { FRR_SYNTAX } from './syntax.ts';
 
 export const FRR = FRR_SYNTAX.name;

@@ -121,9 +121,8 @@ export function buildFrrConfig(lab: Lab, node: LabNode, source: AnnouncementSour
     command: ['vtysh', '-C', '-f', file],
   }));
   // bgpd resets an unnumbered session whose interface has no link-local address (bgp_zebra_nexthop_set).
-  const unnumbered = getLinks(node).flatMap(({ name }) =>
-    own?.neighbours.some((n) => n.address === name) ? name : [],
-  );
+  const linkNames = getLinks(node).map(({ name }) => name);
+  const unnumbered = linkNames.filter((name) => own?.neighbours.some((n) => n.address === name));
   return {
     checks: [...getCustomFrrChecks(['mgmtd', ...daemons], version), ...checks],
     sysctls: Object.fromEntries(

@@ -1,6 +1,6 @@
 import { getAddressFamily } from '../../core/model/lookup.ts';
 import { getHostPrefix, isInNetwork, parseSubnet, toNetworkCidr } from '../../core/net/cidr.ts';
-import type { AnnouncedPrefix, OspfLink, RoutingHints } from '../common/routing-hints.ts';
+import { type AnnouncedPrefix, LOOPBACK, type OspfLink, type RoutingHints } from '../common/routing-hints.ts';
 import { type Block, findStatements, flattenTree, formatStatement, matchAll, matchLast } from '../common/statements.ts';
 import {
   type FrrConfig,
@@ -25,20 +25,15 @@ const OBSTACLES: readonly (readonly [pattern: RegExp, reason: string])[] = [
 const UNMATCHED =
   /^(?:ip ospf (authentication key-chain|dead-interval minimal|network (?:point-to-multipoint|non-broadcast))|ipv6 ospf6 (authentication|instance-id))\b/;
 
-/** Names of interfaces that only hold addresses. */
-const LOOPBACK = /^(lo|dummy|anycast|vip)/;
-
 export function readFrrHints(tree: Block): RoutingHints {
   const config = readFrrConf(tree);
   const { statements, neighbours, announcements } = config;
   const addresses = config.interfaces.flatMap((i) => i.addresses.map((address) => ({ device: i.name, address })));
   const texts = statements.map((statement) => ({ text: formatStatement(statement), location: statement.location }));
-  const obstacles = texts.flatMap(({ text, location }) =>
-    OBSTACLES.filter(([pattern]) => pattern.test(text)).map(([, reason]) => ({
-      location,
-      text: `"${text}" ${reason}`,
-    })),
-  );
+  const obstacles = texts.flatMap(({ text, location }) => {
+    const [, reason] = OBSTACLES.find(([pattern]) => pattern.test(text)) ?? [];
+    return reason ? { location, text: `"${text}" ${reason}` } : [];
+  });
   const findOspfSettings: RoutingHints['findOspfSettings'] = ({ name, addresses }, family) => {
     const { isPassive, ...settings } = readOspfInterface(statements, name, family);
     const networks = family === 4 ? config.ospfNetworks : [];
@@ -91,16 +86,11 @@ function listOspfLinks({ ospfInterfaces, ospfNetworks, interfaces }: FrrConfig):
   const named = ospfInterfaces.filter(({ name, isPassive }) => !isPassive && !LOOPBACK.test(name));
   const links = named.map(({ name: device, family, area }, i) => {
     const own = interfaces.find(({ name }) => name === device)?.addresses.find((a) => getAddressFamily(a) === family);
-    return {
-      family,
-      device,
-      network: own ?? (area === undefined && family === 4 ? (networks[i] ?? networks[0]) : undefined),
-    };
+    const guessed = area === undefined && family === 4 ? (networks[i] ?? networks[0]) : undefined;
+    return { family, device, network: own ?? guessed };
   });
-  return [
-    ...links,
-    ...(links.some(({ family }) => family === 4) ? [] : networks.map((network) => ({ family: 4 as const, network }))),
-  ];
+  if (links.some(({ family }) => family === 4)) return links;
+  return [...links, ...networks.map((network) => ({ family: 4 as const, network }))];
 }
 
 /**
@@ -111,10 +101,8 @@ function listPrefixes({ statements, announcements, neighbours, interfaces }: Frr
   const named = announcements.filter(({ prefix, daemon }) =>
     daemon === 'bgpd' ? !prefix.endsWith('/0') : isHostRoute(prefix),
   );
-  const routeMaps = [
-    ...announcements.map((a) => a.routeMap),
-    ...neighbours.flatMap((n) => Object.values(n.routeMapOut)),
-  ];
+  const outgoing = neighbours.flatMap((n) => Object.values(n.routeMapOut));
+  const routeMaps = [...announcements.map((a) => a.routeMap), ...outgoing];
   const entries = findStatements(statements, 'route-map').filter(
     ({ tokens: [, name, action] }) => action === 'permit' && routeMaps.includes(name),
   );

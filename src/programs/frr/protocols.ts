@@ -40,12 +40,9 @@ function getStandbyMetric({ standbyRanks }: RoutingDomain, { name }: LabNode): n
  * address, or an ID derived from its position in the node list.
  */
 function getRouterId(lab: Lab, node: LabNode): string {
-  const address = node.interfaces
-    .flatMap((i) => i.addresses.map((a) => a.address))
-    .find((a) => getAddressFamily(a) === 4);
-  const lip = getDirectors(lab).includes(node)
-    ? node.lips.find((l) => getAddressFamily(l.address) === 4)?.address
-    : undefined;
+  const isIpv4 = ({ address }: { readonly address: string }) => getAddressFamily(address) === 4;
+  const address = node.interfaces.flatMap((i) => i.addresses).find(isIpv4)?.address;
+  const lip = getDirectors(lab).includes(node) ? node.lips.find(isIpv4)?.address : undefined;
   const position = lab.nodes.indexOf(node) + 1;
   return lip ?? address ?? `0.0.${position >> 8}.${position & 255}`;
 }
@@ -141,9 +138,8 @@ export function renderBfdConf(lab: Lab, node: LabNode): string {
 
 function getLocalAs(node: LabNode, domain: BgpDomain): number {
   const session = domain.sessions?.find(({ router }) => router === node.name);
-  return (
-    readOwnFrrConf(node)?.localAs ?? session?.routerAs ?? (domain.members.includes(node.name) ? domain.as : domain.peer)
-  );
+  const declaredAs = domain.members.includes(node.name) ? domain.as : domain.peer;
+  return readOwnFrrConf(node)?.localAs ?? session?.routerAs ?? declaredAs;
 }
 
 /** Returns a node's BGP neighbours in a domain, each with its AS and the settings that its own file calls for. */
@@ -151,13 +147,10 @@ function listBgpNeighbours(lab: Lab, node: LabNode, domain: BgpDomain, localAs: 
   const { sessions = [] } = domain;
   const generated = getSessions(lab, node, domain)
     .filter(({ peer }) => !sessions.some(({ director }) => director === peer.name))
-    .map(({ neighbour, peer }) => ({
-      domain,
-      neighbour,
-      as: getLocalAs(peer, domain),
-      options: [],
-      isExternal: false,
-    }));
+    .map(({ neighbour, peer }) => {
+      const as = getLocalAs(peer, domain);
+      return { domain, neighbour, as, options: [], isExternal: false };
+    });
   const matched = sessions
     .filter(({ router }) => router === node.name)
     .map(({ directorAddress, routerAddress, directorAs, routerAs, via, isMultihop, password, ttlSecurityHops }) => {

@@ -4,8 +4,7 @@
 import { getAddressFamily } from '../../core/model/lookup.ts';
 import type { RoutingDaemon, VipAnnouncement } from '../../core/model/routing-protocols.ts';
 import { isInNetwork, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
-import type { BfdTimers } from '../common/routing-hints.ts';
-import { toRouteCost } from '../common/routing-hints.ts';
+import { type BfdTimers, toRouteCost } from '../common/routing-hints.ts';
 import {
   type Block,
   type ConfigStatement,
@@ -146,9 +145,8 @@ function readNeighbours(all: Block, bgp: Block, localAs?: number) {
     const isSameFamily = (other: string) => getAddressFamily(other) === getAddressFamily(address);
     const routerId = source === 'lo' ? (readRouterId(all) ?? []) : [];
     const sources = [source, ...listAddresses(all, `interface ${source}`), routerId].flat();
-    const localAddress = sources
-      .flatMap((text) => parseAddress(text.replace(/\/.*/, ''))?.text ?? [])
-      .find(isSameFamily);
+    const sourceAddresses = sources.flatMap((text) => parseAddress(text.replace(/\/.*/, ''))?.text ?? []);
+    const localAddress = sourceAddresses.find(isSameFamily);
     return {
       address,
       as: as === 'internal' ? localAs : Number(as) || undefined,
@@ -294,9 +292,8 @@ function readOspfAnnouncements(all: Block, family: 4 | 6) {
 export function getRouteCost(config: FrrConfig, daemon: RoutingDaemon, vip: string, routeMapOut?: string) {
   const announcement = config.announcements.find((a) => a.daemon === daemon && announcesVip(a, vip));
   if (!announcement) return undefined;
-  const actions = [announcement.routeMap, routeMapOut].flatMap((name) =>
-    findRouteMapEntry(config.statements, name, vip),
-  );
+  const routeMaps = [announcement.routeMap, routeMapOut];
+  const actions = routeMaps.flatMap((name) => findRouteMapEntry(config.statements, name, vip));
   const prepends = matchLast(actions, /^set as-path prepend (.+)/)[0]?.split(' ').length ?? 0;
   const localPreference = matchNumber(actions, /^set local-preference (\d+)/, 100);
   const metric = matchNumber(actions, /^set metric (\d+)/, announcement.metric);

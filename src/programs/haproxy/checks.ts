@@ -37,7 +37,6 @@ export function readHealthCheck(
   if (!servers.some((words) => words.includes('check'))) return { pages: [] };
   // Rules without any option are a TCP check.
   const kind = option?.tokens[1] ?? 'tcp-check';
-  if (kind === 'external-check') return { pages: [] };
   const greetingDelayMs = Math.min(GREETING_DELAY_MS, Math.floor(readTimeoutMs(all, servers) / 2));
   if (GREETINGS[kind]) return { pages: [], checkPorts: [{ greeting: GREETINGS[kind], greetingDelayMs }] };
   if (kind !== 'httpchk' && kind !== 'tcp-check') return { pages: [] };
@@ -125,19 +124,18 @@ function parseExpectation(words: readonly string[]) {
 type Expectation = ReturnType<typeof parseExpectation>;
 
 /** Returns a text that a match of `string`, `rstring` or `string-lf` accepts, if the lab can tell. */
-function findExpectedText({ match, args: [pattern = ''] }: Expectation): string | undefined {
+function findExpectedText({ match, args: [pattern = ''] }: Pick<Expectation, 'match' | 'args'>): string | undefined {
   if (match.startsWith('r')) return findMatchingText(pattern);
   return match.endsWith('-lf') && pattern.includes('%') ? undefined : pattern;
 }
 
 function acceptsStatus({ isNegated, match, args: [pattern = ''] }: Expectation): (status: number) => boolean {
   if (match === 'rstatus') {
-    const text = findMatchingText(pattern);
-    const matches = (status: number) => matchWithTimeout(pattern, `${status}`);
     // A pattern without a matching text may be one that JavaScript rejects.
+    if (findMatchingText(pattern) === undefined) return () => false;
     return (status) => {
-      const result = text === undefined ? undefined : matches(status);
-      return result?.ok === true && result.value !== isNegated;
+      const result = matchWithTimeout(pattern, `${status}`);
+      return result.ok && result.value !== isNegated;
     };
   }
   const ranges = pattern.split(',').map((range) => range.split('-').map(Number));
@@ -150,12 +148,7 @@ function findExpectedHeader({ args }: Expectation): readonly [string, string] | 
     const start = args.findIndex((word) => word === keyword || word === `${keyword}-lf`);
     const [kind = '', flag, method, pattern] = start < 0 ? [] : args.slice(start);
     const text = (flag === '-m' ? pattern : flag) ?? 'lvslab';
-    return findExpectedText({
-      match: method === 'reg' ? 'rstring' : kind,
-      args: [text],
-      isNegated: false,
-      minBytes: 0,
-    });
+    return findExpectedText({ match: method === 'reg' ? 'rstring' : kind, args: [text] });
   };
   const [name, value] = [read('name'), read('value')];
   return name === undefined || value === undefined ? undefined : [name.toLowerCase(), value];
@@ -187,9 +180,8 @@ function readHttpRules(connections: readonly Connection[], option: readonly stri
     const [, host] = /(?:hdr |\n)host:? ?([\w.-]+)(?::\d+)?(?:\s|$)/i.exec([...send, ...inherited].join(' ')) ?? [];
     const response = buildResponse(rules.filter(([verb]) => verb === 'expect').map(parseExpectation));
     if (response?.status === 200 && response.text === '' && !response.headers) return [];
-    return /%\[|\$/.test(path)
-      ? undefined
-      : response && { path, ...response, ...(port && { port }), ...(host && { host }) };
+    if (!response || /%\[|\$/.test(path)) return undefined;
+    return { path, ...response, ...(port && { port }), ...(host && { host }) };
   });
   const known = pages.filter((page) => page !== undefined);
   const checkPorts = connections.flatMap(({ port }) => (port ? { port } : []));
@@ -234,9 +226,8 @@ function readTcpRules(connections: readonly Connection[], greetingDelayMs: numbe
     const dialogue: Exchange[] = [];
     let greeting: string | undefined;
     // A turn is a run of `send` rules with the `expect` rules that follow it.
-    const starts = rules.flatMap(([verb], i) =>
-      i === 0 || (verb !== 'expect' && rules[i - 1]?.[0] === 'expect') ? i : [],
-    );
+    const startsTurn = (i: number) => i === 0 || (rules[i]?.[0] !== 'expect' && rules[i - 1]?.[0] === 'expect');
+    const starts = [...rules.keys()].filter(startsTurn);
     for (const turn of starts.map((start, i) => rules.slice(start, starts[i + 1]))) {
       const sends = turn.filter(([verb]) => verb !== 'expect');
       const expectations = turn.slice(sends.length).map(parseExpectation);

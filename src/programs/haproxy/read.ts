@@ -55,26 +55,18 @@ const IDLE_SERVER_STATEMENT =
 function readBackend(section: Section, clientPorts: readonly number[]): Backend {
   const { remark: _, ...responses } = readHealthCheck(section.own, section.inherited);
   const servers = listServers(section).flatMap(({ name, endpoint, options, location }): readonly BackendServer[] => {
-    const source = {
-      location,
-      ...(options.includes('check') && { failureMessage: `Server ${section.name}/${name} is DOWN` }),
-    };
     const { host, port } = parseEndpoint(endpoint);
-    if (host.startsWith('/')) return [{ ...source, name, host, port: 0, protocol: 'tcp' }];
+    const check = options.includes('check') && { failureMessage: `Server ${section.name}/${name} is DOWN` };
+    const server = { location, ...check, name, host };
+    if (host.startsWith('/')) return [{ ...server, port: 0, protocol: 'tcp' }];
     if (/[@$]/.test(host) || /^(0\.0\.0\.0|\*)?$/.test(host)) return [];
     const checkPort = Number(getValue(options, 'port')) || undefined;
     const certificateName = getValue(options, 'verifyhost');
+    const tls = certificateName ? { certificateName } : {};
     // The port of an SRV record is the lab's choice.
     const defaultPorts = host.startsWith('_') ? [80] : clientPorts;
-    return (port ? [port] : defaultPorts).map((own) => ({
-      ...source,
-      name,
-      host,
-      port: own,
-      protocol: 'tcp',
-      checkPort,
-      ...(certificateName && { certificateName }),
-    }));
+    const ports = port ? [port] : defaultPorts;
+    return ports.map((own) => ({ ...server, port: own, protocol: 'tcp', checkPort, ...tls }));
   });
   const isSticky = findLines(section, /^stick (on|match) /).length > 0;
   const mayHaveIdleServers = findLines(section, IDLE_SERVER_STATEMENT).length > 0;
@@ -155,12 +147,10 @@ function findNamedFiles(
         const file = folder.find(path);
         if (file) found.set(path, file);
         else if (words[i - 1] === 'crt') for (const entry of folder.findAll(`${path}/*`)) found.set(...entry);
-        if (file && words[i - 1] === 'crt-list')
-          findNamedFiles(
-            [['crt-base', getBase('crt-base')], ...readLines(file).map((line) => ['crt', ...line])],
-            folder,
-            found,
-          );
+        if (file && words[i - 1] === 'crt-list') {
+          const certificates = readLines(file).map((line) => ['crt', ...line]);
+          findNamedFiles([['crt-base', getBase('crt-base')], ...certificates], folder, found);
+        }
       }
   return found;
 }
@@ -178,9 +168,7 @@ function readTimers(backends: readonly Section[]): ProxyTimers {
     const [fall, rise] = [Number(getValue(options, 'fall') ?? 3), Number(getValue(options, 'rise') ?? 2)];
     return { intervalMs, downMs: fall * intervalMs, upMs: rise * intervalMs + readMs('slowstart') };
   });
-  const checkTimeoutsMs = findLines(backends, /^timeout check /).flatMap(
-    (words) => parseProxyDurationMs(words[2], 1) ?? [],
-  );
+  const checkTimeoutsMs = findLines(backends, /^timeout check /).map((words) => parseProxyDurationMs(words[2], 1) ?? 0);
   const removalMs = Math.max(0, ...delays.map(({ downMs }) => downMs));
   const recoveryMs = Math.max(0, ...delays.map(({ upMs }) => upMs));
   const checkTimeoutMs = Math.max(0, ...checkTimeoutsMs);
@@ -201,7 +189,8 @@ export function readHaproxyConfig(
   const readList: ListReader = (path) => readLines(folder.find(path));
   const pools = select('backend', 'listen');
   const names = pools.map(({ name }) => name);
-  const listeners = select('frontend', 'listen').flatMap((section) =>
+  const frontends = select('frontend', 'listen');
+  const listeners = frontends.flatMap((section) =>
     readListeners(section, names, readList).map((listener) => {
       const used = pools.filter(({ name }) => listener.rules.some(({ backend }) => backend === name));
       return { ...listener, rateLimits: readRateLimits([...new Set([section, ...used])], sections) };
@@ -211,9 +200,8 @@ export function readHaproxyConfig(
     ...new Set(listeners.flatMap(({ rules, port }) => (rules.some(({ backend }) => backend === name) ? port : []))),
   ];
   // A backend without servers only serves statistics or a fixed response.
-  const statusPages = pools
-    .filter((s) => !listServers(s)[0] && findLines(s, /^(stats|http-request) /)[0])
-    .map((s) => s.name);
+  const isStatusPage = (s: Section) => !listServers(s)[0] && findLines(s, /^(stats|http-request) /)[0];
+  const statusPages = pools.filter(isStatusPage).map((s) => s.name);
   // An empty default backend is a common way to respond with 503, but a rule that leads to one is likely an error.
   const chosen = findLines(sections, /^use_backend /).map(([, name]) => name);
   const lacksServers = (section: Section) =>
@@ -227,6 +215,7 @@ export function readHaproxyConfig(
   const [log] = findLines(sections, /^log \//);
   const owners = findLines(sections, /^(user|group|stats socket|bind|unix-bind) (?!.*password )/);
   const listOwners = (keyword: string) => owners.flatMap((words) => getValue(words, keyword) ?? []);
+  const parseWithoutPrefix = (endpoint = '') => splitEndpoint(endpoint.replace(/^\w+@/, ''));
   return {
     sources: given.map(({ path }) => path),
     tree,
@@ -244,16 +233,14 @@ export function readHaproxyConfig(
     ],
     logSocket: log && posix.join(getGlobal('chroot') ?? '/', log[1] ?? ''),
     nameServers: [
-      ...findLines(select('resolvers'), /^nameserver /).map(([, , endpoint = '']) =>
-        splitEndpoint(endpoint.replace(/^\w+@/, '')),
-      ),
+      ...findLines(select('resolvers'), /^nameserver /).map(([, , endpoint]) => parseWithoutPrefix(endpoint)),
       ...findLines(sections, /^parse-resolv-conf| resolvers default/).map(() => ({ host: '127.0.0.1', port: 53 })),
     ],
     peers: select('peers').flatMap((section) => readPeers(section, getGlobal('localpeer'))),
     internalPorts: [
       ...findLines(select('peers'), /^(peer|server|bind) /),
       ...findLines(select('global'), /^stats socket /),
-    ].flatMap((words) => words.flatMap((word) => splitEndpoint(word.replace(/^\w+@/, '')).port ?? [])),
+    ].flatMap((words) => words.flatMap((word) => parseWithoutPrefix(word).port ?? [])),
     listeners: listeners.map((listener) => ({
       ...listener,
       isStatusPage: listener.isStatusPage || listener.rules.some(({ backend = '' }) => statusPages.includes(backend)),
@@ -263,9 +250,7 @@ export function readHaproxyConfig(
       .map((s) => ({ ...readBackend(s, listClientPorts(s.name)), affinity: readAffinity(s, sections) })),
     requests: sections.flatMap((section) => listMentionedRequests(section, readList)),
     allowedClients: sections.flatMap((section) => listAllowedClients(section, readList)),
-    sockets: findLines(select('frontend', 'listen'), /^bind (unix@)?\//).map(
-      ([, path = '']) => parseEndpoint(path).host,
-    ),
+    sockets: findLines(frontends, /^bind (unix@)?\//).map(([, path = '']) => parseEndpoint(path).host),
     rateLimitStatus: readRateLimitStatus(sections),
     timers: readTimers(pools),
     remarks: pools.flatMap(({ own, inherited }) => readHealthCheck(own, inherited).remark ?? []),

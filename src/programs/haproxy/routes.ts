@@ -1,7 +1,6 @@
 // Guesses the requests that match HAProxy's ACLs (configuration manual for 3.0, §7). The running proxy shows which do.
 
-import type { RouteHint, RouteRequest } from '../../core/model/proxy.ts';
-import { MAX_GUESSES_PER_RULE } from '../../core/model/proxy.ts';
+import { MAX_GUESSES_PER_RULE, type RouteHint, type RouteRequest } from '../../core/model/proxy.ts';
 import { findMatchingText } from '../../core/text/patterns.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
 import { combineRequests, guessHostRequests, guessPathRequests } from '../common/proxy-config.ts';
@@ -80,14 +79,12 @@ const CONTENT_CRITERION = /^(req[._]|hdr|path|url|base|method|payload)/;
 
 /** Without a delay, a TCP frontend chooses the backend when it accepts the connection (§4.2, tcp-request inspect-delay). */
 function findFlaw(section: Section, condition: readonly string[]): string | undefined {
-  const criteria = findLines(section, /^acl /).flatMap(([, name = '', criterion = '']) =>
-    condition.includes(name) ? criterion : [],
-  );
+  const acls = findLines(section, /^acl /).filter(([, name = '']) => condition.includes(name));
+  const criteria = acls.map(([, , criterion = '']) => criterion);
   const inline = condition.filter((_, i) => condition[i - 1] === '{');
   const waits = isHttpMode(section) || findLines(section, /^tcp-request inspect-delay /)[0];
-  return waits || ![...criteria, ...inline].some((criterion) => CONTENT_CRITERION.test(criterion))
-    ? undefined
-    : `${section.kind} ${section.name} is in TCP mode and does not wait for the data that the rule reads; add \`mode http\`, or \`tcp-request inspect-delay\` and a \`tcp-request content accept\` rule`;
+  if (waits || ![...criteria, ...inline].some((criterion) => CONTENT_CRITERION.test(criterion))) return undefined;
+  return `${section.kind} ${section.name} is in TCP mode and does not wait for the data that the rule reads; add \`mode http\`, or \`tcp-request inspect-delay\` and a \`tcp-request content accept\` rule`;
 }
 
 /** Reads the rules of a frontend. The last is for a request that meets no condition. */

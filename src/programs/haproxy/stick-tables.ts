@@ -32,20 +32,14 @@ export function readRateLimitStatus(sections: readonly Section[]): number | unde
 export function readAffinity(backend: Section, all: readonly Section[]): Affinity | undefined {
   const [rule] = findLines(backend, /^stick (on|match) src(,\S+)?( table \S+)?$/);
   if (!rule) {
-    const balance =
-      findLines(backend, /^balance /)
-        .at(-1)
-        ?.join(' ') ?? '';
+    const balance = findLines(backend, /^balance /).at(-1) ?? [];
+    const hashes = /^balance (source|uri|hdr\(host\)|hash (src|path))(?!\w)/i.test(balance.join(' '));
     const isOverridden = findLines(backend, /^(hash-balance-factor [1-9]|stick )/).length > 0;
-    return /^balance (source|uri|hdr\(host\)|hash (src|path))(?!\w)/i.test(balance) && !isOverridden
-      ? { kind: 'hash' }
-      : undefined;
+    return hashes && !isOverridden ? { kind: 'hash' } : undefined;
   }
   const [owner, name] = (getValue(rule, 'table') ?? backend.name).split('/');
-  const tables = findLines(
-    all.filter((section) => section.name === owner),
-    /^(stick-)?table /,
-  );
+  const owners = all.filter((section) => section.name === owner);
+  const tables = findLines(owners, /^(stick-)?table /);
   const table = tables.findLast((words) => (name ? words[1] === name : words[0] === 'stick-table')) ?? [];
   const timeoutMs = parseProxyDurationMs(getValue(table, 'expire'), 1);
   return { kind: name || table.includes('peers') ? 'shared-table' : 'table', ...(timeoutMs && { timeoutMs }) };

@@ -133,17 +133,14 @@ function configureTable(lab: Lab, node: LabNode): Partial<NodeConfig> {
   const needsCheck = !hasGeneratedConf(node) || resolveBuild(KEEPALIVED_BUILDS, lab, node);
   const strictness = node.allowsConfigErrors ? 'lenient' : 'strict';
   const command = scriptCommand('check-keepalived', strictness, ...getConfigIdOptions(node));
+  const confCheck = { program: KEEPALIVED, file: KEEPALIVED_CONF, command };
+  const rulesCheck = { program: 'bash', file: RULES_SCRIPT, command: [...SHELL_SYNTAX_COMMAND, RULES_SCRIPT] };
   return {
     modules: usesIpvs(lab, node) ? [KERNEL_MODULES.ipvs] : [],
     ip: staticVipCommands,
     // A configuration supplied by the user may also run the lab's commands.
     ...buildKeepalivedSetup(lab, node, IPVS_DIALECT),
-    checks: [
-      ...(needsCheck ? [{ program: KEEPALIVED, file: KEEPALIVED_CONF, command }] : []),
-      ...(node.files[RULES_SCRIPT]
-        ? [{ program: 'bash', file: RULES_SCRIPT, command: [...SHELL_SYNTAX_COMMAND, RULES_SCRIPT] }]
-        : []),
-    ],
+    checks: [...(needsCheck ? [confCheck] : []), ...(node.files[RULES_SCRIPT] ? [rulesCheck] : [])],
   };
 }
 
@@ -211,9 +208,8 @@ async function countPortAllocationFailures(run: RunInNode): Promise<number> {
 async function findMissingSyncDaemons(run: RunInNode, lab: Lab, node: LabNode): Promise<readonly string[]> {
   if (node.keepalived || !getNodeVrrpInstances(lab, node).some((v) => v.syncDaemon)) return [];
   const output = await run(['ipvsadm', '-L', '--daemon']);
-  return ['master sync daemon', 'backup sync daemon']
-    .filter((name) => !output.includes(name))
-    .map((name) => `no ${name}`);
+  const missing = ['master sync daemon', 'backup sync daemon'].filter((name) => !output.includes(name));
+  return missing.map((name) => `no ${name}`);
 }
 
 /** Prints the version of a custom keepalived, and nothing for the default one. */

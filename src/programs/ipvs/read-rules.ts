@@ -232,10 +232,8 @@ function parseRuleOptions(words: readonly string[]): RuleOptions {
   const parse = (options: ParseArgsConfig['options']) => parseArgs({ args, options, strict: false }).values;
   // For a real server, -b is DPVS's forwarding method. For a service, it has the scheduler flags of kernel LVS.
   const asServer = parse(OPTIONS);
-  const values =
-    'real-server' in asServer
-      ? asServer
-      : parse({ ...OPTIONS, fullnat: { type: 'boolean' }, 'sched-flags': value('b') });
+  const serviceOptions = { ...OPTIONS, fullnat: { type: 'boolean' }, 'sched-flags': value('b') } as const;
+  const values = 'real-server' in asServer ? asServer : parse(serviceOptions);
   return Object.fromEntries(
     Object.entries(values).map(([name, text]) => [name, typeof text === 'string' ? text.replace(/^=/, '') : '']),
   );
@@ -386,10 +384,8 @@ function readRules(file: string, text: string, notes: ImportNotes): readonly Rul
   const written = parseRules(file, normalizeRuleLines(text));
   const trace = TRACES.read(text);
   if (!trace) return written;
-  notes.assume(
-    { file, line: 1 },
-    'the script adds the same rules on your machine as in a container without its other files',
-  );
+  const assumption = 'the script adds the same rules on your machine as in a container without its other files';
+  notes.assume({ file, line: 1 }, assumption);
   // bash may report any line of a command that has several.
   const starts = [...new Set(splitCommands(text).map(({ line }) => line))];
   const reached = new Set(trace.map(({ line }) => starts.findLast((start) => start <= line)));
@@ -442,9 +438,8 @@ export function readIpvsadmRules(
   const { addresses, networks, gateways, ipsets } = readDpipCommands(rules);
   const isSnat = ({ rule }: TableEntry) => rule.service?.protocol === 'match';
   const entries = [...table.values()];
-  const services = entries
-    .filter((entry) => !isSnat(entry))
-    .flatMap((entry) => readServices(entry, marks, ipsets, notes));
+  const balanced = entries.filter((entry) => !isSnat(entry));
+  const services = balanced.flatMap((entry) => readServices(entry, marks, ipsets, notes));
   const lips = entries.flatMap(readLips);
   const isVip = ({ address }: ConfiguredAddress) => services.some(({ vip }) => vip.text === address.text);
   return {

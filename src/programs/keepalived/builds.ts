@@ -1,5 +1,4 @@
-import type { DriverName } from '../../core/model/keywords.ts';
-import { DRIVERS } from '../../core/model/keywords.ts';
+import { DRIVERS, type DriverName } from '../../core/model/keywords.ts';
 import { findBuildArtifacts, getPathKind, isElfFile } from '../../nodes/images/custom-build.ts';
 import { addCustomBuild } from '../../nodes/images/images.ts';
 import type { ProgramBuilds } from '../program.ts';

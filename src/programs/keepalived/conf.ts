@@ -147,12 +147,8 @@ function formatSeconds(ms: number): string {
 /** Builds the alpha, omega and quorum lines common to every kind of `virtual_server`. */
 function buildQuorumLines(server: VirtualService | SnatServer): readonly ConfigItem[] {
   const hooks = buildQuorumScripts(server).map(({ transition, path }) => `quorum_${transition} "${path}"`);
-  return [
-    server.alpha && 'alpha',
-    server.omega && 'omega',
-    server.quorum && `quorum ${server.quorum.weight}`,
-    ...hooks,
-  ];
+  const { alpha, omega, quorum } = server;
+  return [alpha && 'alpha', omega && 'omega', quorum && `quorum ${quorum.weight}`, ...hooks];
 }
 
 /** Builds a service's `virtual_server` block and the blocks that it refers to. */
@@ -302,15 +298,14 @@ function buildVrrpBlock(lab: Lab, node: LabNode, instance: VrrpInstance, dialect
   };
   const advertised = instance.addresses.filter(isAdvertised).map(formatAddress);
   const excluded = instance.addresses.filter((a) => !isAdvertised(a)).map(formatAddress);
+  const vmacLines = [vmac && 'use_vmac', vmac === 'xmit_base' && 'vmac_xmit_base'];
   const lines: ConfigItem[] = [
     `state ${startsAsMaster ? 'MASTER' : 'BACKUP'}`,
     `interface ${member.device}`,
     dialect.port?.(node, member.device),
     `virtual_router_id ${instance.id}`,
     instance.version === 3 && 'version 3',
-    ...(ipvlan === undefined
-      ? [vmac && 'use_vmac', vmac === 'xmit_base' && 'vmac_xmit_base']
-      : [`use_ipvlan ${ipvlan}`]),
+    ...(ipvlan === undefined ? vmacLines : [`use_ipvlan ${ipvlan}`]),
     instance.promoteSecondaries && 'promote_secondaries',
     `priority ${member.configuredPriority}`,
     `advert_int ${formatSeconds(instance.advertIntervalMs)}`,
@@ -348,10 +343,8 @@ function buildScriptBlock(instance: VrrpInstance, track: VrrpTrack, index: numbe
 /** Builds the sync groups, whose instances change state together. */
 function buildSyncGroupBlocks(instances: readonly VrrpInstance[]): ConfigBlock[] {
   const names = [...new Set(instances.flatMap((v) => v.sync ?? []))];
-  return names.map((name) => [
-    `vrrp_sync_group ${name}`,
-    [['group', instances.filter((v) => v.sync === name).map((v) => v.name)]],
-  ]);
+  const listMembers = (name: string) => instances.filter((v) => v.sync === name).map((v) => v.name);
+  return names.map((name) => [`vrrp_sync_group ${name}`, [['group', listMembers(name)]]]);
 }
 
 /** Returns every script referenced by a director's keepalived.conf. */

@@ -13,7 +13,7 @@ import { DEFAULT_STATUS_CODES } from '../../core/model/service.ts';
 import { formatEndpoint, parseAddress } from '../../core/net/cidr.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import type { FileComparison, GeneratedFiles, SettingDifference, SettingTopic } from '../common/generated-files.ts';
-import { findLastStatement, findStatements, flattenTree, readStringArg } from '../common/statements.ts';
+import { findLastStatement, findStatements, flattenTree, readOption, readStringArg } from '../common/statements.ts';
 import { KEEPALIVED_CONF } from './conf.ts';
 import type { CheckerConfig, DirectorConfig, VirtualServerConfig, VrrpInstanceConfig } from './config-model.ts';
 import { readNodeConfig } from './custom-configs.ts';
@@ -106,7 +106,7 @@ function readSyncDaemonOptions({ tree, instances }: DirectorConfig): Readonly<Re
   const [, , ...args] = findLastStatement(flattenTree(tree), 'lvs_sync_daemon')?.tokens ?? [];
   const instance = instances.find(({ syncDaemon }) => syncDaemon);
   if (!instance) return undefined;
-  const read = (option: string) => (args.includes(option) ? args[args.indexOf(option) + 1] : undefined);
+  const read = (option: string) => readOption(args, option);
   const defaultId = args.includes(instance.name) ? String(instance.id) : '0';
   return { id: read('id') ?? defaultId, port: read('port') ?? '8848', group: read('group') ?? '224.0.0.81' };
 }
@@ -214,9 +214,9 @@ function toGeneratedPeer(lab: Lab, name: string, { source }: VrrpInstanceConfig,
 function toInstanceBlock(lab: Lab, config: DirectorConfig, instance: VrrpInstanceConfig): SettingsBlock {
   const addresses = instance.vips.map((vip) => vip.address.text).sort();
   const { name } = lab.vrrp.find((v) => v.addresses.some((a) => addresses.includes(a.address))) ?? instance;
-  const scripts = instance.tracked.flatMap(
-    (item) => (item.kind === 'script' && config.trackers.get(getTrackerKey(item))) || [],
-  );
+  const peers = instance.peers.map((peer) => toGeneratedPeer(lab, name, instance, peer.address.text));
+  const trackedScripts = instance.tracked.filter(({ kind }) => kind === 'script');
+  const scripts = trackedScripts.flatMap((item) => config.trackers.get(getTrackerKey(item)) ?? []);
   return {
     title: `vrrp_instance ${name}`,
     scope: name,
@@ -229,10 +229,7 @@ function toInstanceBlock(lab: Lab, config: DirectorConfig, instance: VrrpInstanc
         advert_int: instance.advertIntervalMs / 1000,
         auth_pass: instance.password,
         vrrp_mcast_group4: instance.group,
-        unicast_peer: instance.peers
-          .map((peer) => toGeneratedPeer(lab, name, instance, peer.address.text))
-          .sort()
-          .join(', '),
+        unicast_peer: peers.sort().join(', '),
       },
       'vrrp-priority': {
         priority: instance.priority,

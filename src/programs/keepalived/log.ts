@@ -101,11 +101,8 @@ function parseConfigLoad(messages: readonly string[], lineIndex: number): Config
   const end = messages.findIndex((message) => LOAD_COMPLETE.test(message) || REFUSAL.test(message));
   const loading = (end < 0 ? messages : messages.slice(0, end)).filter((message) => message !== '');
   const relevant = loading.join('\n').replaceAll(NO_PERSISTENCE, '').split('\n');
-  const warnings = relevant.filter(
-    (line) =>
-      CONFIG_WARNINGS.some((c) => c.test(line)) &&
-      ![...HARMLESS_WARNINGS, ...INFORMATIONAL_MESSAGES].some((h) => h.test(line)),
-  );
+  const isHarmless = (line: string) => [...HARMLESS_WARNINGS, ...INFORMATIONAL_MESSAGES].some((h) => h.test(line));
+  const warnings = relevant.filter((line) => CONFIG_WARNINGS.some((c) => c.test(line)) && !isHarmless(line));
   return {
     kind: STARTUP_BEGIN.test(messages[0] ?? '') ? 'startup' : 'reload',
     lineIndex,

@@ -79,11 +79,9 @@ export function readCheckers(serverBlock: Block, service: CheckerSettings, addre
     const urls = findStatements(block, 'url');
     const pages = urls[0] ? urls.map((url) => readUrl(url.block ?? [], host)) : [readUrl([], host)];
     const legacy = findLastStatement(block, 'host');
-    if (legacy)
-      notes.remark(
-        legacy.location,
-        'the configuration test of keepalived 2.3.3 does not finish with a `host` block; move its lines up into SMTP_CHECK',
-      );
+    const remark =
+      'the configuration test of keepalived 2.3.3 does not finish with a `host` block; move its lines up into SMTP_CHECK';
+    if (legacy) notes.remark(legacy.location, remark);
     const blocker = explainUnpassable(keyword, block, addresses);
     return {
       kind,

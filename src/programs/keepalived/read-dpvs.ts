@@ -144,11 +144,8 @@ export function readDpvsOptions({ block = [], location }: ConfigStatement, tree:
   const { dpvs, importBlocker } = toDpvsOptions(location, stated, deny, allow);
   const ipset = ACCESS_GROUPS.flatMap((group) => findGroupEntries(block, tree, group)).find(isIpset);
   const text = `this file does not define the addresses of ${ipset?.tokens[0]}`;
-  return {
-    dpvs,
-    lips: readGroup(LIP_GROUP),
-    importBlocker: ipset ? { location: ipset.location, text } : importBlocker,
-  };
+  const ipsetBlocker = ipset && { location: ipset.location, text };
+  return { dpvs, lips: readGroup(LIP_GROUP), importBlocker: ipsetBlocker ?? importBlocker };
 }
 
 /** Rejects an access list that DPVS would not apply as written. */

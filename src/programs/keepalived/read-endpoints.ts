@@ -70,17 +70,10 @@ export function readEndpoints(statement: ConfigStatement, { tree, marks, notes }
     const [mark, port] = [Number(entry.tokens[1]), findServerPort(block) ?? DEFAULT_MARKED_PORT];
     const endpoints = listMarkedEndpoints(marks, mark, { port, protocol });
     const allPorts = marks.find((m) => m.mark === mark && m.port === undefined);
-    if (endpoints.length === 0)
-      notes.omit(
-        entry.location,
-        `fwmark ${mark} was not imported: ${explainUnresolvedMark(marks, mark)}`,
-        `fwm ${mark}`,
-      );
-    else if (allPorts)
-      notes.warn(
-        entry.location,
-        `fwmark ${mark} covers all ports of ${allPorts.vip.text}; the lab uses only port ${port}`,
-      );
+    const omission = `fwmark ${mark} was not imported: ${explainUnresolvedMark(marks, mark)}`;
+    const warning = `fwmark ${mark} covers all ports of ${allPorts?.vip.text}; the lab uses only port ${port}`;
+    if (endpoints.length === 0) notes.omit(entry.location, omission, `fwm ${mark}`);
+    else if (allPorts) notes.warn(entry.location, warning);
     return endpoints;
   });
 }
@@ -109,9 +102,8 @@ function parseEndpoints({ tokens, location }: ConfigStatement, protocol: string,
 /** Returns the addresses of a range, or none if it is reversed or too large. */
 export function expandAddressRange({ first, last }: AddressRange): readonly Address[] {
   const size = last.value - first.value + 1n;
-  return Array.from({ length: size > IMPORT_LIMITS.range ? 0 : Number(size) }, (_, i) =>
-    toAddress(first.value + BigInt(i), first),
-  );
+  if (size > IMPORT_LIMITS.range) return [];
+  return Array.from({ length: Number(size) }, (_, i) => toAddress(first.value + BigInt(i), first));
 }
 
 /** Parses `A.B.C.D`, `A.B.C.D-E`, `A.B.C.D-E.F.G.H` or `A.B.C.D/N`. */

@@ -157,6 +157,7 @@ export function readVrrpInstance(statement: ConfigStatement, globals: VrrpGlobal
   const vmac = findLastStatement(block, 'use_vmac');
   const ipvlan = findLastStatement(block, 'use_ipvlan')?.tokens ?? [];
   const customMac = vmac?.tokens.some((word) => MAC_ADDRESS.test(word)) ? vmac.location : undefined;
+  const text = 'lab files do not support use_vmac with a custom MAC address';
   return {
     name,
     location,
@@ -194,10 +195,7 @@ export function readVrrpInstance(statement: ConfigStatement, globals: VrrpGlobal
     /** The keyword that makes keepalived drop packets to the VIPs with netfilter rules, unless the priority is 255. */
     noAcceptLocation: findNoAcceptLocation(block, globals.strict),
     /** Set if the instance cannot be imported. */
-    importBlocker: customMac && {
-      location: customMac,
-      text: 'lab files do not support use_vmac with a custom MAC address',
-    },
+    importBlocker: customMac && { location: customMac, text },
   } as const;
 }
 

@@ -3,7 +3,7 @@
 import { basename, dirname, posix } from 'node:path';
 import { distance } from 'fastest-levenshtein';
 import type { ListenerHint } from '../../core/model/proxy.ts';
-import { groupBy, uniqueBy } from '../../core/util/lists.ts';
+import { listGroups, uniqueBy } from '../../core/util/lists.ts';
 import { NGINX_CONF } from '../../nodes/apps/http.ts';
 import type { ConfigFolder, LocalFile } from '../common/config-folder.ts';
 import { compileGlob } from '../common/files.ts';
@@ -127,11 +127,8 @@ function readListeners({ tokens: [kind], block: outer = [] }: ConfigStatement) {
 
 /** Returns whether a file has a `server` block that belongs in `stream`. */
 function isStreamFile(file: LocalFile): boolean {
-  const servers = findStatements(
-    parseDirectives(file, () => []),
-    'server',
-  );
-  return servers.some(({ block = [] }) => findLastStatement(block, 'proxy_pass'));
+  const directives = parseDirectives(file, () => []);
+  return findStatements(directives, 'server').some(({ block = [] }) => findLastStatement(block, 'proxy_pass'));
 }
 
 export function isMainFile(text: string): boolean {
@@ -153,21 +150,15 @@ function parseFiles(given: readonly LocalFile[], folder: ConfigFolder) {
     const files = new Map<string, LocalFile | string>([[NGINX_CONF, own ?? main.bytes.toString()]]);
     const isUsed = ({ path }: LocalFile) => [...files.values()].some((f) => typeof f !== 'string' && f.path === path);
     const find = (path: string) => {
-      const fitting =
-        /\*(\.conf)?$/.test(path) && !/modules/.test(path)
-          ? loose.filter(
-              (file) =>
-                !isUsed(file) && isStreamFile(file) === /stream|tcp/.test(path) && !(own && isNearMiss(file, path)),
-            )
-          : [];
-      const placed = fitting.map(
-        (file) => [`${posix.dirname(path)}/${basename(file.path, '.conf')}.conf`, file] as const,
-      );
+      const takesLooseFiles = /\*(\.conf)?$/.test(path) && !/modules/.test(path);
+      const fits = (file: LocalFile) =>
+        !isUsed(file) && isStreamFile(file) === /stream|tcp/.test(path) && !(own && isNearMiss(file, path));
+      const getTarget = (file: LocalFile) => `${posix.dirname(path)}/${basename(file.path, '.conf')}.conf`;
+      const placed = takesLooseFiles ? loose.filter(fits).map((file) => [getTarget(file), file] as const) : [];
+      const isByName = !path.includes('*');
       // Of the files next to a fragment, only those that it includes by name are known to belong to it.
-      const found =
-        own || !path.includes('*')
-          ? [...folder.findAll(path)].filter(([, file]) => !path.includes('*') || !isNearMiss(file, path))
-          : [];
+      const matches = own || isByName ? [...folder.findAll(path)] : [];
+      const found = matches.filter(([, file]) => isByName || !isNearMiss(file, path));
       const included = [...found, ...placed].filter(([, file]) => file.path !== own?.path);
       for (const [target, file] of included) if (!files.has(target)) files.set(target, file);
       return new Map(uniqueBy(included, ([target]) => target));
@@ -194,16 +185,14 @@ export function readNginxConfig(given: readonly LocalFile[], folder: ConfigFolde
   const { root, files, unused } = parseFiles(given, folder);
   const all = flattenTree(root);
   for (const [path, file] of findNamedFiles(root, folder)) files.set(path, file);
-  const modules = MODULES.filter(([, directive]) => all.some(({ tokens }) => directive.test(tokens[0] ?? ''))).map(
-    ([name]) => name,
-  );
+  const isUsed = (directive: RegExp) => all.some(({ tokens }) => directive.test(tokens[0] ?? ''));
+  const modules = MODULES.filter(([, directive]) => isUsed(directive)).map(([name]) => name);
   const loaded = findStatements(root, 'load_module').map(({ tokens }) => basename(tokens[1] ?? ''));
   const loadsAll = /^[^#\n]*modules-enabled/m.test(readText(files.get(NGINX_CONF)));
   const toLibrary = (name: string) =>
     name === 'http-ndk' ? 'ndk_http_module.so' : `ngx_${name.replaceAll('-', '_')}_module.so`;
-  const loads = modules
-    .map(toLibrary)
-    .flatMap((name) => (loadsAll || loaded.includes(name) ? [] : `load_module modules/${name};`));
+  const unloaded = loadsAll ? [] : modules.map(toLibrary).filter((name) => !loaded.includes(name));
+  const loads = unloaded.map((name) => `load_module modules/${name};`);
   if (loads[0]) files.set(`${FOLDER}/check.conf`, `${loads.join('\n')}\ninclude ${NGINX_CONF};\n`);
   const settings = [...(findLastStatement(root, 'daemon') ? [] : ['daemon off;']), ...loads];
   const [, user, group] = findLastStatement(root, 'user')?.tokens ?? [];
@@ -214,6 +203,20 @@ export function readNginxConfig(given: readonly LocalFile[], folder: ConfigFolde
     findStatements(block, 'upstream').map(({ tokens: [, name = ''] }) => readBackend(name, block, 'tcp')),
   );
   const named = listeners.flatMap(({ rules }) => rules.flatMap(({ target }: NginxRule) => target ?? []));
+  const outerListeners = listeners.filter((listener) => !isInner(listener));
+  const toHint = ({ backend, location, requests }: NginxRule) => ({ backend, location, requests });
+  const unnamed = upstreams.filter((u) => !named.some(({ name }) => name === u.name));
+  // An upstream may serve both TCP and UDP.
+  const backends = listGroups([...named, ...unnamed], ({ name }) => name).map((uses) => {
+    const servers = uses.flatMap((use) => use.servers);
+    return { ...uses[0], servers: uniqueBy(servers, ({ location: _, ...server }) => JSON.stringify(server)) };
+  });
+  const assumptions: string[] = [];
+  for (const [path, file] of [...files].slice(1)) {
+    if (typeof file === 'string' || !given.some((one) => one.path === file.path)) continue;
+    const isMoved = !file.path.endsWith(path.slice(FOLDER.length));
+    if (isMoved) assumptions.push(`${toDisplayPath(file.path)} is installed as ${path}`);
+  }
   const failTimeoutsMs = all.flatMap(({ tokens }) =>
     tokens.flatMap((t) => parseProxyDurationMs(/^fail_timeout=(.*)/.exec(t)?.[1], 1000) ?? []),
   );
@@ -236,34 +239,9 @@ export function readNginxConfig(given: readonly LocalFile[], folder: ConfigFolde
     internalPorts: [],
     rateLimitStatus: findLastStatement(all, 'limit_req') && Number(readStringArg(all, 'limit_req_status') ?? 503),
     sockets: listeners.filter(isInner).map(({ address }) => address.slice('unix:'.length)),
-    assumptions: [...files]
-      .slice(1)
-      .flatMap(([path, file]) =>
-        typeof file !== 'string' &&
-        given.some((one) => one.path === file.path) &&
-        !file.path.endsWith(path.slice(FOLDER.length))
-          ? `${toDisplayPath(file.path)} is installed as ${path}`
-          : [],
-      ),
-    listeners: listeners
-      .filter((listener) => !isInner(listener))
-      .map((listener) => ({
-        ...listener,
-        rules: listener.rules.map(({ backend, location, requests }) => ({ backend, location, requests })),
-      })),
-    // An upstream may serve both TCP and UDP.
-    backends: [
-      ...groupBy(
-        [...named, ...upstreams.filter((u) => !named.some(({ name }) => name === u.name))],
-        ({ name }) => name,
-      ),
-    ].map(([, uses]) => ({
-      ...uses[0],
-      servers: uniqueBy(
-        uses.flatMap(({ servers }) => servers),
-        ({ location: _, ...server }) => JSON.stringify(server),
-      ),
-    })),
+    assumptions,
+    listeners: outerListeners.map((listener) => ({ ...listener, rules: listener.rules.map(toHint) })),
+    backends,
     requests: [
       ...listeners.filter(isInner).flatMap(({ rules }) => rules.flatMap(({ requests }) => requests)),
       ...listMentionedRequests(root),

@@ -81,9 +81,8 @@ function expandTarget(
   const [reference = '', name] = /\$\{?(\w+)\}?/.exec(target) ?? [];
   const findSets = (scope: Block) => findStatements(scope, 'set').filter(({ tokens }) => tokens[1] === `$${name}`);
   const sets = scopes.map(findSets).find((found) => found[0]) ?? [];
-  const map = findStatements(scopes.at(-1) ?? [], 'map', 'split_clients', 'geo').find(
-    ({ tokens }) => tokens.at(-1) === `$${name}`,
-  );
+  const maps = findStatements(scopes.at(-1) ?? [], 'map', 'split_clients', 'geo');
+  const map = maps.find(({ tokens }) => tokens.at(-1) === `$${name}`);
   const values = [
     ...sets.map(({ tokens }) => ({ value: tokens[2], requests: [] })),
     ...(map?.block ?? []).map(({ tokens: [key = '', value] }) => ({
@@ -92,16 +91,11 @@ function expandTarget(
     })),
   ].filter(({ value }) => value);
   if (!values[0] || depth > 3) return [{ target, requests: [] }];
-  return values.flatMap(({ value = '', requests }) =>
-    expandTarget(
-      target.replace(reference, () => value),
-      scopes,
-      depth + 1,
-    ).map((inner) => ({
-      ...inner,
-      requests: combineRequests(requests, inner.requests),
-    })),
-  );
+  return values.flatMap(({ value = '', requests }) => {
+    const replaced = target.replace(reference, () => value);
+    const expansions = expandTarget(replaced, scopes, depth + 1);
+    return expansions.map((inner) => ({ ...inner, requests: combineRequests(requests, inner.requests) }));
+  });
 }
 
 /** Guesses the requests that enter a `location` or `if` block. */
@@ -124,20 +118,14 @@ function readBlockRules(
   protocol: BackendServer['protocol'],
 ): readonly NginxRule[] {
   const [block = []] = scopes;
-  const own = findStatements(block, ...PASS_DIRECTIVES)
-    .flatMap(({ tokens: [, target = ''], location }) =>
-      expandTarget(target, scopes).map((pass) => ({ ...pass, location })),
-    )
-    .map((pass) => {
+  const isInternal = findStatements(block, 'internal').length > 0;
+  const own = findStatements(block, ...PASS_DIRECTIVES).flatMap(({ tokens, location }) =>
+    expandTarget(tokens[1] ?? '', scopes).map((pass) => {
       const backend = readBackend(pass.target, scopes.at(-1) ?? [], protocol);
-      const target = findStatements(block, 'internal')[0] ? { ...backend, getsSubrequests: true } : backend;
-      return {
-        target,
-        backend: target.name,
-        location: pass.location,
-        requests: combineRequests(requests, pass.requests),
-      };
-    });
+      const target = isInternal ? { ...backend, getsSubrequests: true } : backend;
+      return { target, backend: target.name, location, requests: combineRequests(requests, pass.requests) };
+    }),
+  );
   const nested = findStatements(block, 'location', 'if').flatMap(({ tokens, block: inner = [] }) =>
     readBlockRules([inner, ...scopes], combineRequests(requests, guessBlockRequests(tokens)), protocol),
   );
