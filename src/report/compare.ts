@@ -2,6 +2,7 @@ import type { CheckResult, Verdict } from '../core/events.ts';
 import { escapeToSingleLine } from '../core/text/escape.ts';
 import { getTwoSidedNormalTail } from '../core/util/distributions.ts';
 import { groupBy, sum } from '../core/util/lists.ts';
+import { PROBE_INTERVAL_MS } from '../verify/recording/entries.ts';
 import { getCheckKey, type Report } from '../verify/results/history.ts';
 import { computeDistribution } from '../verify/results/statistics.ts';
 
@@ -52,7 +53,6 @@ function approximatePValue(ranks: readonly number[], n: number, distance: number
   return getTwoSidedNormalTail(Math.max(0, distance / 2 - 0.5) / Math.sqrt(variance));
 }
 
-/** A metric to compare. */
 interface MetricDefinition {
   readonly name: string;
   readonly unit: 'ms' | '';
@@ -141,17 +141,13 @@ interface CheckPair extends Pair<CheckResult> {
 /**
  * Compares two sets of reports, each with one or more runs. Each check counts with its worst verdict. A metric has
  * changed if the rank-sum test is significant at 0.01 divided by the number of metrics (Bonferroni), and its median
- * moved by more than the measurement uncertainty, which includes `probeIntervalMs`.
+ * moved by more than the measurement uncertainty, which includes the probe interval.
  */
-export function compareReports(
-  before: readonly Report[],
-  after: readonly Report[],
-  probeIntervalMs: number,
-): Comparison {
+export function compareReports(before: readonly Report[], after: readonly Report[]): Comparison {
   const labs = pairLabs(before, after);
   const checks = labs.flatMap(pairChecks);
   const verdicts = checks.flatMap((c) => detectVerdictChange(c) ?? []);
-  const metrics = checks.flatMap((c) => compareMetrics(c, probeIntervalMs));
+  const metrics = checks.flatMap(compareMetrics);
   // Metrics with too few runs to ever reach significance are excluded from the correction.
   const testable = metrics.filter(({ runs }) => minRankSumPValue(...runs) <= SIGNIFICANCE_LEVEL / metrics.length);
   const significant = testable.filter(
@@ -212,14 +208,11 @@ function detectLabChange({ lab, before, after }: Pair<Report>): LabChange | unde
 function pairChecks({ lab, before, after }: Pair<Report>): readonly CheckPair[] {
   if (explainMissingResults(before) || explainMissingResults(after)) return [];
   const getResults = (reports: readonly Report[]) => reports.flatMap((r) => r.results);
-  return pairResults(getResults(before), getResults(after), getCheckKey).map(
-    ({ first: { id, subject, step }, all }) => ({
-      lab,
-      check: `${id} ${subject} (${step})`,
-      interrupted: after.every((r) => r.interrupted),
-      ...all,
-    }),
-  );
+  const interrupted = after.every((r) => r.interrupted);
+  return pairResults(getResults(before), getResults(after), getCheckKey).map(({ first, all }) => {
+    const check = `${first.id} ${first.subject} (${first.step})`;
+    return { lab, check, interrupted, ...all };
+  });
 }
 
 /** Pairs the results that have the same key. `before` and `after` are the worst of each side. */
@@ -256,8 +249,8 @@ function detectVerdictChange({ lab, check, interrupted, before, after }: CheckPa
 }
 
 /** Compares each metric that a check has on both sides, whether or not its change is significant. */
-function compareMetrics({ lab, check, ...results }: CheckPair, probeIntervalMs: number): readonly MetricChange[] {
-  const errorsMs = [...results.before, ...results.after].map((r) => r.metrics?.['errorMs'] ?? probeIntervalMs);
+function compareMetrics({ lab, check, ...results }: CheckPair): readonly MetricChange[] {
+  const errorsMs = [...results.before, ...results.after].map((r) => r.metrics?.['errorMs'] ?? PROBE_INTERVAL_MS);
   return Object.entries(METRICS).flatMap(([key, { name, unit, probed, isHigherBetter }]): MetricChange | [] => {
     const a = results.before.flatMap((r) => r.metrics?.[key] ?? []);
     const b = results.after.flatMap((r) => r.metrics?.[key] ?? []);

@@ -3,7 +3,7 @@ import { dirname, join, resolve } from 'node:path';
 import * as z from 'zod';
 import { usageError } from '../core/errors/failure.ts';
 import { toPrintableJson } from '../core/text/escape.ts';
-import { compareStrings, groupBy } from '../core/util/lists.ts';
+import { compareStrings, groupBy, listGroups } from '../core/util/lists.ts';
 import { parseJsonWithSchema } from '../core/util/parse-json.ts';
 import { copyRestricted, ensureFolder, getDerivedModes, listRegularFiles } from '../core/util/safe-files.ts';
 import { buildRunHistory, getWorstRunVerdict, type Report } from '../verify/results/history.ts';
@@ -78,11 +78,11 @@ function listUnfinishedTests({ shard, labs, runs }: ShardManifest, stored: reado
 
 /** Groups runs into tests, and tests by lab. Labs are sorted by name and tests by start time. */
 function groupTestsByLab(found: readonly StoredReport[]) {
-  const tests = [...groupBy(found, (stored) => JSON.stringify([stored.report.lab, getTestFolder(stored)])).values()]
-    .map((runs) => runs.sort((a, b) => (a.report.run ?? 0) - (b.report.run ?? 0)))
-    .sort(
-      ([a], [b]) => compareStrings(a.report.lab, b.report.lab) || compareStrings(a.report.started, b.report.started),
-    );
+  const tests = listGroups(found, (stored) => JSON.stringify([stored.report.lab, getTestFolder(stored)]));
+  for (const runs of tests) runs.sort((a, b) => (a.report.run ?? 0) - (b.report.run ?? 0));
+  tests.sort(
+    ([{ report: a }], [{ report: b }]) => compareStrings(a.lab, b.lab) || compareStrings(a.started, b.started),
+  );
   return groupBy(tests, ([first]) => first.report.lab);
 }
 

@@ -117,9 +117,8 @@ export class OldFiles {
   /** Reads the files that either version uses. One that a version does not use is empty there. */
   pair(labs: Versions<Lab>): readonly FilePair[] {
     const [old, current] = [listLabFiles(labs.old), listLabFiles(labs.new)];
-    const former = old.flatMap((f) =>
-      isInside(f, this.#roots.old) ? join(this.#roots.new, relative(this.#roots.old, f)) : [],
-    );
+    const inOldTree = old.filter((file) => isInside(file, this.#roots.old));
+    const former = inOldTree.map((file) => join(this.#roots.new, relative(this.#roots.old, file)));
     const read = (path: string, used: readonly string[]) => ({
       path: toDisplayPath(path),
       text: used.includes(path) ? readComparableText(path) : '',

@@ -36,13 +36,9 @@ export function toClusterFailure(error: unknown): unknown {
   if (!(error instanceof KubernetesApiError)) return error;
   const { status, message: detail } = error;
   // The proxy returns 502 when the cluster does not respond.
-  return status === 0 || status >= 500
-    ? createNoClusterFailure(detail)
-    : environmentError(
-        'cluster-access-denied',
-        `the cluster denied the request: ${detail}`,
-        'check your permissions with `kubectl auth can-i --list`',
-      );
+  if (status === 0 || status >= 500) return createNoClusterFailure(detail);
+  const hint = 'check your permissions with `kubectl auth can-i --list`';
+  return environmentError('cluster-access-denied', `the cluster denied the request: ${detail}`, hint);
 }
 
 /**

@@ -268,9 +268,6 @@ function describeSchedulingProblem({ status }: IPod): string | undefined {
 
 /** Returns whether a list in a Job's status, such as `1,3-5`, has an index. */
 function includesIndex(list: string | undefined, index: number): boolean {
-  const ranges = list ? list.split(',') : [];
-  return ranges.some((range) => {
-    const [first = Number.NaN, last = first] = range.split('-').map(Number);
-    return first <= index && index <= last;
-  });
+  const ranges = list ? list.split(',').map((range) => range.split('-').map(Number)) : [];
+  return ranges.some(([first = Number.NaN, last = first]) => first <= index && index <= last);
 }

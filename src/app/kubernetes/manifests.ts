@@ -40,7 +40,6 @@ const FINISHED_JOB_TTL_SECONDS = 86_400;
 /** How long a machine may be unreachable before its tasks are rescheduled. */
 const UNREACHABLE_TOLERATION_SECONDS = 30;
 
-/** Generates a random job ID. */
 export function generateJobId(): string {
   const letters = 'abcdefghijkmnpqrstuvwxyz23456789';
   return Array.from(crypto.getRandomValues(new Uint8Array(5)), (n) => letters[n % letters.length]).join('');

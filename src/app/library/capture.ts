@@ -12,8 +12,8 @@ import type { Capture } from './options.ts';
 /** tcpdump writes the pcap file header once it has started capturing. */
 const PCAP_HEADER_BYTES = 24;
 
-/** Wraps a tcpdump process, resolving once it is capturing. `interrupt` must make the process exit. */
-export async function waitForCaptureStart(tcpdump: ExecStream, interrupt: () => Promise<unknown>): Promise<Capture> {
+/** Wraps a tcpdump process, resolving once it is capturing. `stop` must make the process exit. */
+export async function waitForCaptureStart(tcpdump: ExecStream, stop: () => Promise<void>): Promise<Capture> {
   let stderr = '';
   tcpdump.stderr.setEncoding('utf8').on('data', (text: string) => {
     stderr += text;
@@ -22,9 +22,6 @@ export async function waitForCaptureStart(tcpdump: ExecStream, interrupt: () => 
     if (tcpdump.stdout.readableEnded || tcpdump.stdout.destroyed) throw createCaptureFailure(stderr.trim());
     await Promise.race([once(tcpdump.stdout, 'readable'), once(tcpdump.stdout, 'end')]);
   }
-  const stop = async () => {
-    await interrupt();
-  };
   const dispose = async () => {
     await stop();
     tcpdump.stdout.resume(); // discard unread output

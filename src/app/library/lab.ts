@@ -165,9 +165,9 @@ export class Lab implements AsyncDisposable {
     const { container, argv } = await buildTcpdumpCommand(running, location, filter, { pcap: true, count });
     const id = randomUUID();
     const run = await this.#context.engine.execStream(container, argv, { env: [`LAB_EXEC=${id}`] });
-    return waitForCaptureStart(run, () =>
-      this.#context.engine.exec(container, ['nodectl', 'signal', id, String(constants.signals.SIGINT)]),
-    );
+    return waitForCaptureStart(run, async () => {
+      await this.#context.engine.exec(container, ['nodectl', 'signal', id, String(constants.signals.SIGINT)]);
+    });
   }
 
   /** Iterates over future events from this object's operations, until it is disposed of. */

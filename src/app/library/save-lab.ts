@@ -50,9 +50,8 @@ export async function saveLab(executor: LabExecutor, folder: string, note: (text
     entry.set('restore', `./${node}/restore.sh`);
     if (paths[0]) entry.set('files', Object.fromEntries(paths.map((path) => [path, `./${node}/files${path}`])));
     const unsupported = listUnsupportedState(initial, state).map((part) => `; not saved: ${part}`);
-    note(
-      `${node}: ${pluralize(packages.length, 'package')}, ${pluralize(paths.length, 'file')}${unsupported.join('')}`,
-    );
+    const counts = `${pluralize(packages.length, 'package')}, ${pluralize(paths.length, 'file')}`;
+    note(`${node}: ${counts}${unsupported.join('')}`);
   }
   const others = nodes.flatMap((node) => (node.isBlank ? [] : node.name));
   if (others[0]) note(`${formatList(others)}: not blank, so nothing that you have typed there is saved`);

@@ -66,14 +66,9 @@ export function reloadRunningLab(running: Lab, emit: EventSink, options: ReloadO
 
 /** Adds what a running lab has but its file does not: containers and labels from the library, and what its proxies and scripts need. */
 function withAttachments(guessed: Lab, { nodes, labels, scriptObservation, proxyObservations }: Lab): Lab {
-  const loaded =
-    proxyObservations && guessed.proxies && !guessed.proxyObservations
-      ? withProxyObservations(guessed, proxyObservations)
-      : guessed;
-  const lab =
-    scriptObservation && loaded.scripts && !loaded.scriptObservation
-      ? withScriptObservation(loaded, scriptObservation)
-      : loaded;
+  let lab = guessed;
+  if (proxyObservations && lab.proxies && !lab.proxyObservations) lab = withProxyObservations(lab, proxyObservations);
+  if (scriptObservation && lab.scripts && !lab.scriptObservation) lab = withScriptObservation(lab, scriptObservation);
   const attached = nodes.filter(({ name }) => lab.nodes.some((node) => node.name === name));
   const containers = attached.flatMap((n) => (n.container && 'id' in n.container ? [[n.name, n.container.id]] : []));
   return { ...withContainers(lab, Object.fromEntries(containers)), ...(labels && { labels }) };

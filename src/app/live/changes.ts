@@ -55,9 +55,7 @@ function* listTableChanges(before: LiveState | undefined, after: LiveState): Ite
 
 function describeInstanceMasters(instance: string, nodes: readonly string[]): string {
   if (nodes.length === 0) return `${instance} has no master`;
-  return nodes.length === 1
-    ? `${nodes[0]} is master of ${instance}`
-    : `${nodes.join(' and ')} are masters of ${instance}`;
+  return `${nodes.join(' and ')} ${nodes.length === 1 ? 'is master' : 'are masters'} of ${instance}`;
 }
 
 function describeLabStatus({ status, problem }: LiveState): string {
@@ -75,21 +73,15 @@ export function listFaultChanges(before: readonly string[], after: readonly stri
   ];
 }
 
-function describeRealServerChanges(director: string, before: ServiceView, after: ServiceView): readonly string[] {
-  const findRealServer = (service: ServiceView, address: string) =>
-    service.realServers.find((r) => r.address === address);
-  return [
-    ...before.realServers
-      .filter((r) => !findRealServer(after, r.address))
-      .map((r) => `${director} removed ${r.node} from ${after.name}`),
-    ...after.realServers.flatMap((r) => {
-      const old = findRealServer(before, r.address);
-      if (!old) return [`${director} added ${r.node} to ${after.name} with weight ${r.weight}`];
-      return old.weight === r.weight
-        ? []
-        : [`${director} changed the weight of ${r.node} in ${after.name} from ${old.weight} to ${r.weight}`];
-    }),
-  ];
+function* describeRealServerChanges(director: string, before: ServiceView, after: ServiceView): Iterable<string> {
+  for (const { node, address } of before.realServers)
+    if (!after.realServers.some((r) => r.address === address)) yield `${director} removed ${node} from ${after.name}`;
+  for (const { node, address, weight } of after.realServers) {
+    const old = before.realServers.find((r) => r.address === address);
+    if (!old) yield `${director} added ${node} to ${after.name} with weight ${weight}`;
+    else if (old.weight !== weight)
+      yield `${director} changed the weight of ${node} in ${after.name} from ${old.weight} to ${weight}`;
+  }
 }
 
 /** The consecutive failures that start a gap, and the consecutive successes that end it. */

@@ -62,10 +62,9 @@ export class LabFiles {
   /** Returns the errors or lint warnings for `text`, as if it were the content of the lab file. */
   check(name: string, text: string): readonly EditorDiagnostic[] {
     const parsed = readLabFile(findLabFile(this.resolveArgument(name)), { bytes: Buffer.from(text) });
-    if (!parsed.ok)
-      return parsed.error.map((diagnostic) => toEditorDiagnostic('error', diagnostic, diagnostic.message));
+    if (!parsed.ok) return parsed.error.map((diagnostic) => toEditorDiagnostic('error', diagnostic));
     return lintLab(parsed.value).map((warning) =>
-      toEditorDiagnostic('warning', warning, `${warning.message}: ${warning.reason}. ${warning.fix}`),
+      toEditorDiagnostic('warning', { ...warning, message: `${warning.message}: ${warning.reason}. ${warning.fix}` }),
     );
   }
 
@@ -114,11 +113,7 @@ function readLabName(path: string): string {
   return parsed.ok ? parsed.value.lab.name : basename(dirname(resolve(path)));
 }
 
-function toEditorDiagnostic(
-  kind: EditorDiagnostic['kind'],
-  { location, related }: Diagnostic,
-  message: string,
-): EditorDiagnostic {
+function toEditorDiagnostic(kind: 'error' | 'warning', { location, related, message }: Diagnostic): EditorDiagnostic {
   const { line, column, length } = location ?? { line: 1, column: 1, length: 0 };
   const suffix = related ? ` (${related.message}, line ${related.line})` : '';
   return { kind, line, column, length, message: `${message}${suffix}` };

@@ -13,7 +13,7 @@ import type { Lab } from '../../core/model/lab.ts';
 import { getPreferredMasters, listServices } from '../../core/model/lookup.ts';
 import { subtractValue } from '../../core/model/settings.ts';
 import { formatList } from '../../core/text/format.ts';
-import { groupBy } from '../../core/util/lists.ts';
+import { listGroups } from '../../core/util/lists.ts';
 import { formatFirstItems } from '../../verify/analysis/requests.ts';
 import {
   compareNodeSettings,
@@ -34,9 +34,8 @@ interface Finding extends Pick<ChangeEntry, 'kind' | 'names'> {
 }
 
 export function formatLocations(lines: readonly ChangedLine[]): readonly string[] {
-  return [
-    ...new Set(lines.map(({ file, line, after }) => `${file}:${line}${after === undefined ? ' (removed)' : ''}`)),
-  ];
+  const locations = lines.map(({ file, line, after }) => `${file}:${line}${after === undefined ? ' (removed)' : ''}`);
+  return [...new Set(locations)];
 }
 
 function compareResponses(labs: Versions<Lab>, { old, new: current }: Versions<Snapshot>): readonly Finding[] {
@@ -96,19 +95,13 @@ function listLostFeatures(subject: string, before: ObservedResponse, after: Obse
   const lost = (Object.keys(HTTP_FEATURES) as HttpFeature[]).filter(
     (name) => before.features?.[name] && after.features?.[name] === false,
   );
-  const losses = [
-    ...lost.map((name) => [name, `${HTTP_FEATURES[name]} no longer reaches the server`] as const),
-    ...(hasLostAffinity(before, after)
-      ? [['affinity', 'a client address no longer stays on one server'] as const]
-      : []),
-  ];
-  return losses.map(([aspect, text]) => ({
-    subject,
-    kind: 'failed',
-    text,
-    names: [aspect],
-    clues: { text: '', request: subject, aspect },
-  }));
+  const toLoss = (aspect: HttpFeature | 'affinity', text: string): Finding => {
+    const clues = { text: '', request: subject, aspect };
+    return { subject, kind: 'failed', text, names: [aspect], clues };
+  };
+  const losses = lost.map((name) => toLoss(name, `${HTTP_FEATURES[name]} no longer reaches the server`));
+  if (hasLostAffinity(before, after)) losses.push(toLoss('affinity', 'a client address no longer stays on one server'));
+  return losses;
 }
 
 function compareVips(labs: Versions<Lab>, { old, new: current }: Versions<Snapshot>): readonly Finding[] {
@@ -158,16 +151,13 @@ export function compareBehaviour(
     ...compareResponses(labs, snapshots),
     ...compareAllSettings(snapshots),
   ];
-  const groups = groupBy(findings, ({ kind, text, names }) => `${kind} ${text} ${names?.[0]}`);
-  return [...groups.values()].map((same) => {
+  return listGroups(findings, ({ kind, text, names }) => `${kind} ${text} ${names?.[0]}`).map((same) => {
     const [{ kind, text, names }] = same;
+    const subjects = same.map(({ subject }) => subject);
     return {
       section: 'behaviour',
       kind,
-      text: `${formatFirstItems(
-        same.map(({ subject }) => subject),
-        2,
-      )}: ${text}`,
+      text: `${formatFirstItems(subjects, 2)}: ${text}`,
       lines: formatLocations(same.flatMap(({ subject, clues }) => findLinesBehind(lines, clues ?? { text: subject }))),
       names: names?.filter((name) => same.every((one) => one.names?.includes(name))),
     };

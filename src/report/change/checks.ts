@@ -6,7 +6,7 @@ import { getRequestLabel, type Versions } from '../../core/model/change.ts';
 import { getRoutingDomains } from '../../core/model/lookup.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { formatList } from '../../core/text/format.ts';
-import { groupBy, uniqueBy } from '../../core/util/lists.ts';
+import { listGroups, uniqueBy } from '../../core/util/lists.ts';
 import { formatFirstItems } from '../../verify/analysis/requests.ts';
 import { type ChangedLine, findLinesBehind, scoreLine } from '../../verify/change/lines.ts';
 import type { KeyedResult, VersionRun } from '../../verify/change/runs.ts';
@@ -92,9 +92,8 @@ function classifyChecks(runs: Versions<VersionRun>, lines: readonly ChangedLine[
       // A part that cannot be tested is no obstacle to a change of another part.
       const subject = after.subject.replace(/^\S+ /, '');
       const isUntouched = lines.every((line) => scoreLine(line, subject) === 0);
-      return before?.verdict === 'inconclusive' && STATIC_CHECK.test(after.id) && isUntouched
-        ? 'known'
-        : 'inconclusive';
+      const isKnown = before?.verdict === 'inconclusive' && STATIC_CHECK.test(after.id) && isUntouched;
+      return isKnown ? 'known' : 'inconclusive';
     }
     if (!before) return isInherited(after) ? 'known' : 'failed';
     if (before.verdict === 'failed') return isWorse(before, after, nodes, servers) ? 'failed' : 'known';
@@ -128,44 +127,28 @@ export function compareChecks(runs: Versions<VersionRun>, lines: readonly Change
     ({ kind, after }) => `${kind} ${getFaultName(after)} ${after.id} ${after.actual}`,
   );
   const getGroup = (r: KeyedResult) => (STATIC_CHECK.test(r.id) ? r.actual : r.stepKey);
-  const entries = [...groupBy(all, ({ kind, after }) => `${kind} ${getGroup(after)}`).values()].map(
-    (same): ChangeEntry => {
-      const [{ kind, before, after }, ...others] = same;
-      const { id, subject, actual, expected } = after;
-      const name = getFaultName(after);
-      const text = `${name ? `when ${describeMoment(after)}, ` : ''}${id} ${subject}`;
-      if (kind === 'known') return { section: 'known', kind: 'note', text, details: [actual] };
-      const details = [
-        `expected: ${expected}`,
-        ...(before ? [`before:   ${before.value ?? before.actual}`] : []),
-        `now:      ${actual}`,
-        ...(others[0] ? [`also:     ${formatFirstItems([...new Set(others.map((one) => one.after.id))], 3)}`] : []),
-      ];
-      const behind =
-        kind === 'failed'
-          ? findLinesBehind(lines, {
-              text: `${text} ${actual}`,
-              request: subject,
-              aspect: id === 'service.responds' ? 'routing' : undefined,
-            })
-          : [];
-      return {
-        section: 'checks',
-        kind,
-        text,
-        details,
-        lines: formatLocations(behind),
-        names: name ? [name] : undefined,
-      };
-    },
-  );
+  const entries = listGroups(all, ({ kind, after }) => `${kind} ${getGroup(after)}`).map((same): ChangeEntry => {
+    const [{ kind, before, after }, ...others] = same;
+    const { id, subject, actual, expected } = after;
+    const name = getFaultName(after);
+    const text = `${name ? `when ${describeMoment(after)}, ` : ''}${id} ${subject}`;
+    if (kind === 'known') return { section: 'known', kind: 'note', text, details: [actual] };
+    const details = [
+      `expected: ${expected}`,
+      ...(before ? [`before:   ${before.value ?? before.actual}`] : []),
+      `now:      ${actual}`,
+      ...(others[0] ? [`also:     ${formatFirstItems([...new Set(others.map((one) => one.after.id))], 3)}`] : []),
+    ];
+    const aspect = id === 'service.responds' ? 'routing' : undefined;
+    const clues = { text: `${text} ${actual}`, request: subject, aspect } as const;
+    const behind = kind === 'failed' ? formatLocations(findLinesBehind(lines, clues)) : [];
+    return { section: 'checks', kind, text, details, lines: behind, names: name ? [name] : undefined };
+  });
   const fixed = pairChecks(runs).flatMap(({ before, after }) =>
     before?.verdict === 'failed' && after?.verdict === 'passed' ? before : [],
   );
-  const fixes = uniqueBy(
-    uniqueBy(fixed, ({ stepKey }) => stepKey),
-    ({ id }) => id,
-  ).map(
+  const firstOfEachStep = uniqueBy(fixed, ({ stepKey }) => stepKey);
+  const fixes = uniqueBy(firstOfEachStep, ({ id }) => id).map(
     (r): ChangeEntry => ({
       section: 'behaviour',
       kind: 'added',
@@ -182,7 +165,7 @@ function listLostSafeguards(
   lines: readonly ChangedLine[],
 ): readonly ChangeEntry[] {
   const keys = lab.scenario.map((step) => getStepKey(lab, step));
-  const steps = [...groupBy(old.results, ({ stepKey }) => stepKey).values()].filter((results) =>
+  const steps = listGroups(old.results, ({ stepKey }) => stepKey).filter((results) =>
     results.every(({ verdict, stepKey }) => !keys.includes(stepKey) && ['passed', 'measured'].includes(verdict)),
   );
   const losses = steps.flatMap(([result]) => {
@@ -220,30 +203,28 @@ export function compareOutages(runs: Versions<VersionRun>, lines: readonly Chang
   // With ECMP, chance decides how many connections move to another director.
   const mayUseEcmp = getRoutingDomains(runs.old.lab).length > 0;
   const format = (ms: number) => (Number.isFinite(ms) ? formatMs(ms) : 'no recovery');
-  return [...groupBy(pairs, ({ after }) => `${after.stepKey} ${after.isHealed}`).values()].flatMap(
-    (same): ChangeEntry | [] => {
-      const lost = same.find(
-        ({ oldMs, newMs, after }) => Number.isFinite(oldMs) && !Number.isFinite(newMs) && after.verdict !== 'failed',
+  return listGroups(pairs, ({ after }) => `${after.stepKey} ${after.isHealed}`).flatMap((same): ChangeEntry | [] => {
+    const lost = same.find(
+      ({ oldMs, newMs, after }) => Number.isFinite(oldMs) && !Number.isFinite(newMs) && after.verdict !== 'failed',
+    );
+    const broken = same.find(({ before, after }) => {
+      const { flows = 0, flowsBroken = 0 } = after.metrics ?? {};
+      return (
+        after.id === 'failover.outage' &&
+        Number(before.metrics?.['flowsSurvived']) > 0 &&
+        before.metrics?.['flowsBroken'] === 0 &&
+        flowsBroken > 0 &&
+        (!mayUseEcmp || flowsBroken === flows)
       );
-      const broken = same.find(({ before, after }) => {
-        const { flows = 0, flowsBroken = 0 } = after.metrics ?? {};
-        return (
-          after.id === 'failover.outage' &&
-          Number(before.metrics?.['flowsSurvived']) > 0 &&
-          before.metrics?.['flowsBroken'] === 0 &&
-          flowsBroken > 0 &&
-          (!mayUseEcmp || flowsBroken === flows)
-        );
-      });
-      const changed = same.find(({ oldMs, newMs }) => isClearlyLonger(oldMs, newMs) || isClearlyLonger(newMs, oldMs));
-      const { after, oldMs, newMs } = lost ?? broken ?? changed ?? same.reduce((a, b) => (b.newMs > a.newMs ? b : a));
-      const subject = same[1] && (lost ?? broken ?? changed) ? ` (${after.subject})` : '';
-      const text = `${describeMoment(after)}: ${format(oldMs)} → ${format(newMs)}${broken ? ', and open connections now break' : ''}${subject}`;
-      const behind = formatLocations(findLinesBehind(lines, { text: '', request: after.subject, aspect: 'timers' }));
-      if (lost ?? broken)
-        return { section: 'outages', kind: 'failed', text, lines: behind, names: [getFaultName(after) ?? ''] };
-      if (changed) return { section: 'outages', kind: 'changed', text, lines: behind };
-      return after.isHealed && Math.max(oldMs, newMs) < 1000 ? [] : { section: 'outages', kind: 'note', text };
-    },
-  );
+    });
+    const changed = same.find(({ oldMs, newMs }) => isClearlyLonger(oldMs, newMs) || isClearlyLonger(newMs, oldMs));
+    const { after, oldMs, newMs } = lost ?? broken ?? changed ?? same.reduce((a, b) => (b.newMs > a.newMs ? b : a));
+    const subject = same[1] && (lost ?? broken ?? changed) ? ` (${after.subject})` : '';
+    const text = `${describeMoment(after)}: ${format(oldMs)} → ${format(newMs)}${broken ? ', and open connections now break' : ''}${subject}`;
+    const behind = formatLocations(findLinesBehind(lines, { text: '', request: after.subject, aspect: 'timers' }));
+    if (lost ?? broken)
+      return { section: 'outages', kind: 'failed', text, lines: behind, names: [getFaultName(after) ?? ''] };
+    if (changed) return { section: 'outages', kind: 'changed', text, lines: behind };
+    return after.isHealed && Math.max(oldMs, newMs) < 1000 ? [] : { section: 'outages', kind: 'note', text };
+  });
 }

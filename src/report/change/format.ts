@@ -9,7 +9,7 @@ import { type ChangeEntry, type ChangeReport, type ChangeSection, ENTRY_MARKS, S
 /** Per section, unless the user asks for all. Problems come first. */
 export const MAX_ENTRIES = 12;
 
-function isProblem({ kind }: ChangeEntry): boolean {
+function isProblem({ kind }: Pick<ChangeEntry, 'kind'>): boolean {
   return kind === 'failed' || kind === 'inconclusive';
 }
 
@@ -24,26 +24,18 @@ export function buildChangeReport(
   accepted: readonly string[],
 ): ChangeReport {
   const unused = accepted.filter((name) => !found.some((entry) => isProblem(entry) && entry.names?.includes(name)));
-  const entries = [
-    ...found.map(
-      (e): ChangeEntry => (isProblem(e) && e.names?.some((n) => accepted.includes(n)) ? { ...e, kind: 'accepted' } : e),
-    ),
-    ...unused.map(
-      (name): ChangeEntry => ({ section: 'assumed', kind: 'note', text: `--accept ${name} matches nothing` }),
-    ),
-  ];
+  const isAccepted = (entry: ChangeEntry) => isProblem(entry) && entry.names?.some((name) => accepted.includes(name));
+  const entries = found.map((entry): ChangeEntry => (isAccepted(entry) ? { ...entry, kind: 'accepted' } : entry));
+  for (const name of unused)
+    entries.push({ section: 'assumed', kind: 'note', text: `--accept ${name} matches nothing` });
   const count = (kind: ChangeEntry['kind']) => entries.filter((entry) => entry.kind === kind).length;
   const differences = entries.filter(
     (e) => ['behaviour', 'outages', 'checks'].includes(e.section) && !['note', 'inconclusive'].includes(e.kind),
   );
-  const parts = [
-    differences[0]
-      ? `${pluralize(differences.length, 'difference')} in behaviour`
-      : 'no difference in behaviour was seen',
-    ...(['failed', 'inconclusive', 'accepted'] as const).flatMap((kind) =>
-      count(kind) ? `${count(kind)} ${kind}` : [],
-    ),
-  ];
+  const differenceCount = pluralize(differences.length, 'difference');
+  const parts = [differences.length > 0 ? `${differenceCount} in behaviour` : 'no difference in behaviour was seen'];
+  for (const kind of ['failed', 'inconclusive', 'accepted'] as const)
+    if (count(kind) > 0) parts.push(`${count(kind)} ${kind}`);
   const verdict = (['failed', 'inconclusive'] as const).find(count) ?? 'passed';
   return { since, verdict, summary: parts.join(', '), entries };
 }
@@ -67,12 +59,9 @@ export function listSections(
     const own = entries.filter((entry) => entry.section === section);
     const first = own.toSorted((a, b) => getUrgency(b) - getUrgency(a)).slice(0, maxEntries);
     const rest = own.length - first.length;
-    const rows = [
-      ...own
-        .filter((e) => first.includes(e))
-        .map((e) => ({ kind: e.kind, mark: ENTRY_MARKS[e.kind], text: e.text, details: listDetails(e) })),
-      ...(rest > 0 ? [{ kind: 'note', mark: '', text: `and ${rest} more: see the report`, details: [] } as const] : []),
-    ];
+    const shown = own.filter((entry) => first.includes(entry));
+    const rows = shown.map((e) => ({ kind: e.kind, mark: ENTRY_MARKS[e.kind], text: e.text, details: listDetails(e) }));
+    if (rest > 0) rows.push({ kind: 'note', mark: '', text: `and ${rest} more: see the report`, details: [] });
     return own[0] ? { section, heading, rows } : [];
   });
 }
@@ -92,42 +81,28 @@ export function formatSections(sections: readonly ChangeSection[]): readonly str
 /** Formats a change as Markdown. Only its effects and its problems are unfolded. */
 export function formatChangeSummary(change: ChangeReport): string {
   const sections = listSections(change, MAX_ENTRIES).map(({ section, heading, rows }) => {
-    const isOpen = section === 'behaviour' || rows.some(({ kind }) => kind === 'failed' || kind === 'inconclusive');
+    const isOpen = section === 'behaviour' || rows.some(isProblem);
     // An indented block needs no escaping, and nothing in it can end it.
     const lines = formatSections([{ section, heading, rows }])
       .slice(2)
       .map((line) => `    ${line}`);
     return `<details${isOpen ? ' open' : ''}><summary>${heading}</summary>\n\n${lines.join('\n')}\n\n</details>\n`;
   });
-  return [
-    `### ${ICONS[change.verdict]} Since ${escapeMarkdown(change.since)}: ${change.summary}`,
-    '',
-    ...sections,
-  ].join('\n');
+  const title = `### ${ICONS[change.verdict]} Since ${escapeMarkdown(change.since)}: ${change.summary}`;
+  return [title, '', ...sections].join('\n');
 }
 
 /** Returns a run whose checks are the entries of a change, for JUnit and annotations. */
 export function toRunReport({ entries, since, summary }: ChangeReport, run: Report): Report {
-  const base = { subject: '', expected: '', evidence: [], ms: 0 };
-  const results = [
-    {
-      ...base,
-      id: 'change.compared',
-      subject: since,
-      step: SECTION_HEADINGS.behaviour,
-      verdict: 'passed',
-      actual: summary,
-    } as const,
-    ...entries.flatMap((entry): CheckResult | [] => {
-      const { kind: verdict, section, text } = entry;
-      if (verdict !== 'passed' && verdict !== 'failed' && verdict !== 'inconclusive') return [];
-      const texts = {
-        subject: text,
-        expected: 'what has worked still works',
-        actual: [text, ...listDetails(entry)].join('\n'),
-      };
-      return { ...base, ...texts, id: `change.${section}`, step: SECTION_HEADINGS[section], verdict };
-    }),
-  ];
+  const base = { expected: '', evidence: [], ms: 0 };
+  const compared = { ...base, id: 'change.compared', subject: since, actual: summary };
+  const results: CheckResult[] = [{ ...compared, step: SECTION_HEADINGS.behaviour, verdict: 'passed' }];
+  for (const entry of entries) {
+    const { kind: verdict, section, text } = entry;
+    if (verdict !== 'passed' && verdict !== 'failed' && verdict !== 'inconclusive') continue;
+    const actual = [text, ...listDetails(entry)].join('\n');
+    const texts = { subject: text, expected: 'what has worked still works', actual };
+    results.push({ ...base, ...texts, id: `change.${section}`, step: SECTION_HEADINGS[section], verdict });
+  }
   return { ...run, results, counts: countResults(results), diagnoses: [] };
 }

@@ -2,7 +2,7 @@
 
 import { formatMs } from '../../core/net/duration.ts';
 import { pluralize } from '../../core/text/format.ts';
-import { groupBy, sum, uniqueBy } from '../../core/util/lists.ts';
+import { listGroups, sum, uniqueBy } from '../../core/util/lists.ts';
 import type { KeyedResult, VersionRun } from '../../verify/change/runs.ts';
 import { createFailoverStep, getStepKey } from '../../verify/change/scenarios.ts';
 import { getOutageMs } from './checks.ts';
@@ -15,24 +15,15 @@ type StepResults = readonly [KeyedResult, ...KeyedResult[]];
 
 /** Lists the steps of a rollout, each with its cost. `old` is the run of the old version. */
 export function listRolloutStages({ results, report }: VersionRun, old: VersionRun): readonly ChangeEntry[] {
-  const steps = [
-    ...groupBy(
-      results.filter((result) => !isOldFailure(result, old)),
-      ({ stepKey }) => stepKey,
-    ).values(),
-  ];
+  const relevant = results.filter((result) => !isOldFailure(result, old));
+  const steps = listGroups(relevant, ({ stepKey }) => stepKey);
   const lastIndex = steps.findIndex((own) => own.some(isUnrecovered));
   const meaningful = lastIndex < 0 ? steps : steps.slice(0, lastIndex + 1);
   const entries = meaningful.map(describeStep);
+  const inconclusive = { section: 'rollout', kind: 'inconclusive' } as const;
   if (meaningful.length < steps.length)
-    entries.push({ section: 'rollout', kind: 'inconclusive', text: 'the later stages began with a service down' });
-  if (report.error)
-    entries.push({
-      section: 'rollout',
-      kind: 'inconclusive',
-      text: 'it ended early',
-      details: report.error.split('\n'),
-    });
+    entries.push({ ...inconclusive, text: 'the later stages began with a service down' });
+  if (report.error) entries.push({ ...inconclusive, text: 'it ended early', details: report.error.split('\n') });
   return entries;
 }
 
@@ -84,7 +75,7 @@ function describeStep(results: StepResults): ChangeEntry {
 function describeProblems(problems: readonly KeyedResult[]): readonly string[] {
   const isCause = ({ id }: KeyedResult) => Number(id.startsWith('rollout.'));
   const distinct = uniqueBy(problems, ({ actual }) => actual).toSorted((a, b) => isCause(b) - isCause(a));
-  return [...groupBy(distinct, ({ id }) => id).values()]
+  return listGroups(distinct, ({ id }) => id)
     .flatMap((same) => same.slice(0, MAX_RESULTS_PER_CHECK))
     .map((result) => (getOutageMs(result) === undefined ? result.actual : `${result.subject}: ${result.actual}`));
 }

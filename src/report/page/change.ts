@@ -1,7 +1,7 @@
 // The part of a report that `lab test --since` adds: its answer, and both versions on one timeline.
 
 import type { Versions } from '../../core/model/change.ts';
-import { groupBy, uniqueBy } from '../../core/util/lists.ts';
+import { listGroups, uniqueBy } from '../../core/util/lists.ts';
 import type { ChangeReport } from '../change/entries.ts';
 import { listSections } from '../change/format.ts';
 import type { ChangePage, LabPage, PackedSamples, Period, Timeline } from './data.ts';
@@ -33,25 +33,18 @@ function mergeTimelines(timelines: Versions<Timeline>): Timeline {
     const commonMs = Math.max(shiftOld(oldMs), shiftNew(timeMs));
     delays.push({ old: { fromMs: oldMs, ms: commonMs - oldMs }, new: { fromMs: timeMs, ms: commonMs - timeMs } });
   }
-  const both = [shiftTimeline(timelines.old, shiftOld, 'old'), shiftTimeline(timelines.new, shiftNew, 'new')];
+  const old = shiftTimeline(timelines.old, shiftOld, 'old');
+  const current = shiftTimeline(timelines.new, shiftNew, 'new');
+  const markers = uniqueBy([...old.markers, ...current.markers], ({ spec, timeMs }) => `${spec} ${timeMs.toFixed(1)}`);
   const interleave = <T>(rows: readonly T[], getName: (row: T) => string) =>
-    [...groupBy(rows, (row) => getName(row).replace(/ \((old|new)\)/, '')).values()].flat();
+    listGroups(rows, (row) => getName(row).replace(/ \((old|new)\)/, '')).flat();
   return {
     startMs: 0,
-    endMs: Math.max(...both.map(({ endMs }) => endMs)),
-    probes: interleave(
-      both.flatMap(({ probes }) => probes),
-      ({ service, client }) => `${service} ${client}`,
-    ),
-    lanes: interleave(
-      both.flatMap(({ lanes }) => lanes),
-      ({ node, subject }) => `${node} ${subject}`,
-    ),
+    endMs: Math.max(old.endMs, current.endMs),
+    probes: interleave([...old.probes, ...current.probes], ({ service, client }) => `${service} ${client}`),
+    lanes: interleave([...old.lanes, ...current.lanes], ({ node, subject }) => `${node} ${subject}`),
     omittedRows: timelines.old.omittedRows + timelines.new.omittedRows,
-    markers: uniqueBy(
-      both.flatMap(({ markers }) => markers),
-      ({ spec, timeMs }) => `${spec} ${timeMs.toFixed(1)}`,
-    ).sort((a, b) => a.timeMs - b.timeMs),
+    markers: markers.sort((a, b) => a.timeMs - b.timeMs),
     pauses: [],
     loads: [],
   };

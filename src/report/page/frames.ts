@@ -112,11 +112,8 @@ function describePacket(packet: Packet): [protocol: string, info: string, client
       const { payload, ttl, toa } = packet;
       const flags = (['syn', 'ack', 'fin', 'rst'] as const).filter((flag) => packet[flag]).join(' ');
       const size = payload.length > 0 ? `, ${payload.length} bytes` : '';
-      return [
-        'TCP',
-        `${flags.toUpperCase()}${size}, TTL ${ttl}`,
-        toa && `TOA ${formatEndpoint(toa.address, toa.port)}`,
-      ];
+      const client = toa && `TOA ${formatEndpoint(toa.address, toa.port)}`;
+      return ['TCP', `${flags.toUpperCase()}${size}, TTL ${ttl}`, client];
     }
     case 'udp': {
       const { payload, ttl, uoa } = packet;

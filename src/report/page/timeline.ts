@@ -125,13 +125,11 @@ function packSamples(samples: readonly ProbeSample[], originUs: number, maxSampl
 }
 
 function toIntervals(changes: readonly LaneChange[], endMs: number): LaneData['intervals'] {
-  return changes
-    .filter(({ value }, i) => value !== changes[i - 1]?.value)
-    .flatMap(({ timeMs, value }, i, distinct) =>
-      value === false
-        ? []
-        : { startMs: timeMs, endMs: distinct[i + 1]?.timeMs ?? endMs, ...(value !== true && { weight: value }) },
-    );
+  const distinct = changes.filter(({ value }, i) => value !== changes[i - 1]?.value);
+  return distinct.flatMap(({ timeMs, value }, i) => {
+    if (value === false) return [];
+    return { startMs: timeMs, endMs: distinct[i + 1]?.timeMs ?? endMs, ...(value !== true && { weight: value }) };
+  });
 }
 
 function buildMasterLanes(recording: Recording, vrrp: VrrpInstance, toMs: (timeUs: number) => number): LaneData[] {
@@ -181,16 +179,13 @@ function buildNextHopLanes(recording: Recording, toMs: (timeUs: number) => numbe
  */
 function omitChangesByChecks(tables: readonly TableSnapshot[], recording: Recording, toMs: (timeUs: number) => number) {
   const faults = recording.entries('fault');
-  const transient = new Set(
-    recording
-      .entries('pause')
-      .filter((pause) => !faults.some(({ timeUs }) => timeUs >= pause.startUs && timeUs < pause.timeUs))
-      .flatMap(({ directors, startUs, timeUs }) =>
-        directors.flatMap((node) =>
-          tables.filter((t) => t.node === node && t.timeMs > toMs(startUs) && t.timeMs <= toMs(timeUs)).slice(0, -1),
-        ),
-      ),
-  );
+  const transient = new Set<TableSnapshot>();
+  for (const { directors, startUs, timeUs: endUs } of recording.entries('pause')) {
+    if (faults.some(({ timeUs }) => timeUs >= startUs && timeUs < endUs)) continue;
+    const readings = tables.filter(({ timeMs }) => timeMs > toMs(startUs) && timeMs <= toMs(endUs));
+    for (const director of directors)
+      for (const table of readings.filter(({ node }) => node === director).slice(0, -1)) transient.add(table);
+  }
   return tables.filter((table) => !transient.has(table));
 }
 

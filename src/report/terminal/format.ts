@@ -353,10 +353,8 @@ export class EventFormatter {
       return [formatCheckLine({ ...result, value: actual }, this.#style)];
     this.#hasStepFailed ||= verdict === 'failed';
     const isValueRepeated = !verbose && result.value !== undefined && actual.includes(result.value);
-    const lines = [
-      ...this.#release(),
-      formatCheckLine(isValueRepeated ? { ...result, value: '' } : result, this.#style),
-    ];
+    const shown = isValueRepeated ? { ...result, value: '' } : result;
+    const lines = [...this.#release(), formatCheckLine(shown, this.#style)];
     return verdict === 'blocked' || isRepeatedSkip ? lines : [...lines, ...formatCheckDetails(result, this.#style)];
   }
 
@@ -381,9 +379,8 @@ export class EventFormatter {
     if (!isComplete) return [...lines, `  ${formatVerdict('blocked', this.#style)} the step did not finish`];
     const verdict = step.results.some((result) => result.verdict === 'passed') ? 'passed' : 'measured';
     const note = describeMeasurements(step.results);
-    return [
-      `${formatVerdict(verdict, this.#style)} ${step.title}${note && `  ${this.#style.dim(note)}`}${this.#formatEstimate(progress)}`,
-    ];
+    const line = `${formatVerdict(verdict, this.#style)} ${step.title}${note && `  ${this.#style.dim(note)}`}`;
+    return [`${line}${this.#formatEstimate(progress)}`];
   }
 }
 

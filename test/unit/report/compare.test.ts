@@ -78,7 +78,6 @@ describe('report comparison', () => {
     const { changes, unchanged: same } = compareReports(
       [makeReport([makeResult(before)])],
       [makeReport([makeResult(after)])],
-      25,
     );
     expect(changes).toEqual([
       expect.objectContaining({ kind: 'verdict', direction, before, after, actual: `it ${after}` }),
@@ -89,10 +88,10 @@ describe('report comparison', () => {
   it('treats a removed passing check as worse and a new one as better', () => {
     const withoutCheck = [makeReport([])];
     const withCheck = [makeReport([makeResult('passed')])];
-    expect(compareReports(withCheck, withoutCheck, 25).changes).toMatchObject([
+    expect(compareReports(withCheck, withoutCheck).changes).toMatchObject([
       { direction: 'worse', before: 'passed', after: undefined },
     ]);
-    expect(compareReports(withoutCheck, withCheck, 25).changes).toMatchObject([
+    expect(compareReports(withoutCheck, withCheck).changes).toMatchObject([
       { direction: 'better', before: undefined, after: 'passed' },
     ]);
   });
@@ -103,19 +102,19 @@ describe('report comparison', () => {
       lab,
       file: 'vrrp',
     });
-    const { changes, unchanged: same } = compareReports([cell('vrrp-1', 'passed')], [cell('vrrp-2', 'failed')], 25);
+    const { changes, unchanged: same } = compareReports([cell('vrrp-1', 'passed')], [cell('vrrp-2', 'failed')]);
     expect([changes, same]).toEqual([
       [expect.objectContaining({ lab: 'vrrp-1', direction: 'worse', after: 'failed' })],
       0,
     ]);
     const matrix = [cell('vrrp-1', 'passed'), cell('vrrp-2', 'failed')];
-    expect(compareReports(matrix, matrix, 25)).toMatchObject({ changes: [], unchanged: 2 });
+    expect(compareReports(matrix, matrix)).toMatchObject({ changes: [], unchanged: 2 });
   });
 
   it('reports a lab without results once, with the reason', () => {
     const tested = makeReport([makeResult('passed'), { ...makeResult('passed'), id: 'other' }]);
     const abortedReport = (overrides: Partial<Report>): Report => ({ ...makeReport([]), ...overrides });
-    const compareWith = (reports: readonly Report[]) => compareReports([tested], reports, 25);
+    const compareWith = (reports: readonly Report[]) => compareReports([tested], reports);
     const change = { kind: 'lab', lab: 'vrrp', before: undefined };
     expect(compareWith([]).changes).toEqual([{ ...change, direction: 'other', after: 'not tested' }]);
     expect(
@@ -124,7 +123,7 @@ describe('report comparison', () => {
     expect(compareWith([abortedReport({ error: 'the disk is full', errorKind: 'environment' })]).changes).toEqual([
       { ...change, direction: 'other', after: 'the disk is full' },
     ]);
-    expect(compareReports([], [tested], 25).changes).toMatchObject([
+    expect(compareReports([], [tested]).changes).toMatchObject([
       { kind: 'lab', direction: 'other', before: 'not tested' },
     ]);
   });
@@ -132,7 +131,7 @@ describe('report comparison', () => {
   it('does not treat checks missed by an interrupted run as worse', () => {
     const after = { ...makeReport([{ ...makeResult('passed'), id: 'first' }]), interrupted: true };
     const before = makeReport([{ ...makeResult('passed'), id: 'first' }, makeResult('passed')]);
-    expect(compareReports([before], [after], 25).changes).toMatchObject([
+    expect(compareReports([before], [after]).changes).toMatchObject([
       { kind: 'verdict', direction: 'other', after: undefined },
     ]);
   });
@@ -140,14 +139,13 @@ describe('report comparison', () => {
   it('treats a check as failed if it failed in any run', () => {
     const before = [makeReport([makeResult('passed')]), makeReport([makeResult('passed')])];
     const after = [makeReport([makeResult('passed')]), makeReport([makeResult('failed')])];
-    expect(compareReports(before, after, 25).changes).toMatchObject([{ direction: 'worse', after: 'failed' }]);
+    expect(compareReports(before, after).changes).toMatchObject([{ direction: 'worse', after: 'failed' }]);
   });
 
   it('reports a consistent outage change that exceeds the probe resolution', () => {
     const { changes, metricsCompared: judged } = compareReports(
       outageReports(sequence(8, 3000)),
       outageReports(sequence(8, 3200)),
-      25,
     );
     expect(changes).toEqual([
       expect.objectContaining({
@@ -160,20 +158,20 @@ describe('report comparison', () => {
       }),
     ]);
     expect(judged).toBe(1);
-    expect(
-      compareReports(outageReports(sequence(8, 3200)), outageReports(sequence(8, 3000)), 25).changes,
-    ).toMatchObject([{ direction: 'better' }]);
+    expect(compareReports(outageReports(sequence(8, 3200)), outageReports(sequence(8, 3000))).changes).toMatchObject([
+      { direction: 'better' },
+    ]);
   });
 
   it('ignores an outage change that is insignificant or below the probe resolution', () => {
-    expect(compareReports(outageReports([3000, 3400, 3100]), outageReports([3300, 3500, 3200]), 25)).toMatchObject({
+    expect(compareReports(outageReports([3000, 3400, 3100]), outageReports([3300, 3500, 3200]))).toMatchObject({
       changes: [],
       unchanged: 1,
       metricsCompared: 0,
       metricsSkipped: 1,
     });
-    expect(compareReports(outageReports(sequence(8, 3000)), outageReports(sequence(8, 3020)), 25).changes).toEqual([]);
-    expect(compareReports(outageReports(sequence(8, 3000)), outageReports(sequence(8, 3000)), 25)).toMatchObject({
+    expect(compareReports(outageReports(sequence(8, 3000)), outageReports(sequence(8, 3020))).changes).toEqual([]);
+    expect(compareReports(outageReports(sequence(8, 3000)), outageReports(sequence(8, 3000)))).toMatchObject({
       changes: [],
       metricsCompared: 1,
     });
@@ -183,13 +181,13 @@ describe('report comparison', () => {
     const loadReports = (rate: number, p99Ms: number) =>
       sequence(8).map((i) => makeReport([makeResult('passed', { requestsPerSecond: rate + i, p99Ms: p99Ms + i })]));
     const [fast, slow] = [loadReports(500, 2), loadReports(100, 50)];
-    expect(compareReports(fast, slow, 25).changes.map((c) => c.direction)).toEqual(['worse', 'worse']);
-    expect(compareReports(slow, fast, 25).changes.map((c) => c.direction)).toEqual(['better', 'better']);
+    expect(compareReports(fast, slow).changes.map((c) => c.direction)).toEqual(['worse', 'worse']);
+    expect(compareReports(slow, fast).changes.map((c) => c.direction)).toEqual(['better', 'better']);
   });
 
   it('reports differences in the environment', () => {
     const after = makeReport([makeResult('passed')], 'keepalived 2.3.3');
-    expect(compareReports([makeReport([makeResult('passed')])], [after], 25).setup).toEqual([
+    expect(compareReports([makeReport([makeResult('passed')])], [after]).setup).toEqual([
       'keepalived: 2.2.7, now 2.3.3',
     ]);
   });

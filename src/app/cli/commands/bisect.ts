@@ -156,14 +156,8 @@ async function testCurrentCommit(bisection: Bisection): Promise<CommitResult['ve
   return verdict;
 }
 
-async function buildAndTest({
-  session,
-  repository,
-  argument,
-  command,
-  options,
-  images,
-}: Bisection): Promise<CommitResult> {
+async function buildAndTest(bisection: Bisection): Promise<CommitResult> {
+  const { session, repository, argument, command, options, images } = bisection;
   const buildError = await build(repository.folder, command, session.signal);
   if (buildError !== undefined) return { verdict: 'skip', reason: buildError };
   const { lab: wholeLab, alreadyRunning } = await findLab(session, argument, options);

@@ -42,14 +42,10 @@ export const captureCommand = defineCommand({
       const writeFailure = new Promise<never>((_, reject) => {
         file?.once('error', (error) => reject(createNoAccessFailure(write ?? '', error.message)));
       });
-      const streams = {
-        stdout: pcap ? file : createSanitizedStream('stdout'),
-        stderr: createSanitizedStream('stderr'),
-      };
-      const code = await Promise.race([
-        execAttached(engine, container, argv, { tty: false, ...streams }),
-        writeFailure,
-      ]);
+      const stdout = pcap ? file : createSanitizedStream('stdout');
+      const stderr = createSanitizedStream('stderr');
+      const exit = execAttached(engine, container, argv, { tty: false, stdout, stderr });
+      const code = await Promise.race([exit, writeFailure]);
       if (file) await new Promise((done) => file.end(done));
       return code;
     }),

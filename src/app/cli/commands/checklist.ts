@@ -51,11 +51,9 @@ export const checklistCommand = defineCommand({
       );
       if (session.signal.aborted) throw INTERRUPTED;
       tryWriteHtmlReport(options.report, session.emit);
-      const runs = targets.map(({ lab }) => ({
-        lab,
-        report:
-          outcomes.find(({ report }) => report.lab === lab.name)?.report ?? 'needs a virtual machine; add --virtio',
-      }));
+      const findReport = (name: string) => outcomes.find(({ report }) => report.lab === name)?.report;
+      const reason = 'needs a virtual machine; add --virtio';
+      const runs = targets.map(({ lab }) => ({ lab, report: findReport(lab.name) ?? reason }));
       const results = evaluateChecklist(items, runs);
       if (options.json) printJson(results);
       else print(formatChecklist(results));

@@ -4,7 +4,6 @@ import { formatColumns, pluralize } from '../../../core/text/format.ts';
 import { type Comparison, compareReports, SIGNIFICANCE_LEVEL } from '../../../report/compare.ts';
 import { readReports } from '../../../report/read.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
-import { PROBE_INTERVAL_MS } from '../../../verify/recording/entries.ts';
 import { commonFlags, defineCommand, positional } from '../define-command.ts';
 
 /**
@@ -24,7 +23,7 @@ export const compareCommand = defineCommand({
   examples: ['lab compare ./before ./after', 'lab compare ./keepalived-2.2.7 ./keepalived-2.3.3 --json'],
   async run({ before, after }, options) {
     const sides = { before: readSide(before), after: readSide(after) };
-    const comparison = compareReports(sides.before.reports, sides.after.reports, PROBE_INTERVAL_MS);
+    const comparison = compareReports(sides.before.reports, sides.after.reports);
     const header = Object.entries(sides).map(([side, { columns }]) => [side, ...columns]);
     if (options.json) printJson({ before: sides.before.labs, after: sides.after.labs, ...comparison });
     else print(`${formatColumns(header)}\n${formatComparison(comparison)}`);

@@ -80,13 +80,11 @@ async function inspectHost({ engine, note, signal }: CommandSession, skipCache: 
   const failure = nodeImage && (await probeNodeStart(engine, signal));
   const choices = [];
   for (const driver of failure ? [] : Object.values(drivers))
-    for (const name of Object.keys(kernels) as KernelName[])
-      if (!kernels[name].isGuest || driver.supportsGuestKernels)
-        choices.push({
-          name,
-          driver: driver.name,
-          ...(await checkKernelSupport({ engine, note }, name, driver, skipCache)),
-        });
+    for (const name of Object.keys(kernels) as KernelName[]) {
+      if (kernels[name].isGuest && !driver.supportsGuestKernels) continue;
+      const support = await checkKernelSupport({ engine, note }, name, driver, skipCache);
+      choices.push({ name, driver: driver.name, ...support });
+    }
   const disk = statfsSync(tmpdir());
   return {
     failure,

@@ -26,7 +26,7 @@ export const execCommand = defineCommand({
     'lab exec fnat-keepalived rs1 -- svc stop nginx',
     'lab exec -i fnat-keepalived rs1 -- sh < setup.sh',
   ],
-  run: (args, { interactive = false }) => runExec(args.lab, args.node, args.command, { interactive }),
+  run: (args, options) => runExec(args.lab, args.node, args.command, options),
 });
 
 export const interactiveShellCommand = defineCommand({
@@ -42,16 +42,11 @@ const FORWARDED_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 
  * `lab exec`: runs a command in a node (in its guest kernel, if any), passing streams and signals through. Returns the
  * command's exit code.
  */
-function runExec(
-  name: string,
-  node: string,
-  command: readonly string[],
-  { interactive }: { interactive: boolean },
-): Promise<number> {
+function runExec(name: string, node: string, command: readonly string[], { interactive = false }): Promise<number> {
   return withRunningLab(name, async (engine, running) => {
     const container = await requireRunningNode(running, node);
-    const blank = running.lab.nodes.flatMap((one) => (one.isBlank ? one.name : []));
-    if (interactive && blank[0] && !blank.includes(node))
+    const blank = running.lab.nodes.filter(({ isBlank }) => isBlank).map((one) => one.name);
+    if (interactive && blank.length > 0 && !blank.includes(node))
       printError(`${node} is not a blank node: \`lab save\` does not keep what you type here`);
     const tty = process.stdin.isTTY === true && process.stdout.isTTY === true;
     const argv = command[0] === '--' ? command.slice(1) : command;
@@ -80,13 +75,9 @@ export async function execAttached(
   engine: Engine,
   container: string,
   argv: readonly string[],
-  {
-    tty,
-    readsStdin,
-    stdout,
-    stderr,
-  }: { tty: boolean; readsStdin?: boolean; stdout?: Writable | undefined; stderr?: Writable },
+  options: { tty: boolean; readsStdin?: boolean; stdout?: Writable | undefined; stderr?: Writable },
 ): Promise<number> {
+  const { tty, readsStdin, stdout = process.stdout, stderr = process.stderr } = options;
   exitOnClosedStdout();
   const child = await startSignalableExec(engine, container, argv, { tty, term: process.env['TERM'] ?? 'xterm' });
   const detach = tty ? attachTerminal(child) : forwardSignals(child);
@@ -94,10 +85,7 @@ export async function execAttached(
     // Reading it would swallow the rest of a script that is piped to a shell.
     if (readsStdin) process.stdin.pipe(child.stdin);
     else child.stdin.end();
-    await Promise.all([
-      forward(child.stdout, stdout ?? process.stdout),
-      forward(child.stderr, stderr ?? process.stderr),
-    ]);
+    await Promise.all([forward(child.stdout, stdout), forward(child.stderr, stderr)]);
     return await child.exit;
   } finally {
     detach();

@@ -26,7 +26,6 @@ import { loadLab } from '../../library/load-lab.ts';
 import { commonArguments, commonFlags, defineCommand, flag } from '../define-command.ts';
 import { tryWriteHtmlReport, withReportFolder } from '../report-folder.ts';
 import { withSession } from '../session.ts';
-import { traceRuleScripts } from '../trace-rules.ts';
 import { importSingleLab } from './import.ts';
 import { getRunSettings } from './test-options.ts';
 
@@ -51,8 +50,7 @@ export const exploreCommand = defineCommand({
   },
   examples: ['lab explore fnat-keepalived --no-pairs', 'lab explore ./lab.yaml --duration 10m --report out'],
   async run({ lab: args }, options) {
-    await traceRuleScripts(args, options.allowOutside);
-    const argument = importSingleLab(args, options);
+    const argument = await importSingleLab(args, options);
     const loaded = loadLab(argument, options);
     const seed = options.seed ?? createSeed();
     return withSession({ quiet: options.json }, async ({ engine, emit, note, signal }) => {

@@ -197,10 +197,9 @@ function requireRegistry(command: string, option: string | undefined): string {
 
 /** Returns a line listing the images still missing after `lab images build`, if any. */
 export function describeDeferredImages(states: readonly ImageState[]): readonly string[] {
-  const names = [...new Set(states.flatMap(({ present, name }) => (present ? [] : name)))];
-  return names.length === 0
-    ? []
-    : [`built on first use: ${names.join(', ')}; run \`lab images build --all\` to build them now for offline use`];
+  const names = [...new Set(states.filter(({ present }) => !present).map(({ name }) => name))];
+  if (names.length === 0) return [];
+  return [`built on first use: ${names.join(', ')}; run \`lab images build --all\` to build them now for offline use`];
 }
 
 /** Returns the shareable tags that the engine has, and logs the skipped ones. */

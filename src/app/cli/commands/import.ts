@@ -6,10 +6,9 @@ import type { EnvironmentValue } from '../../../config/import/read-input.ts';
 import { importLab } from '../../../config/import/render-lab.ts';
 import { describeInputRoles } from '../../../config/input-roles.ts';
 import { lintLab } from '../../../config/lint/lint.ts';
-import type { LabFile } from '../../../config/read.ts';
-import { readLabFile, recordImport } from '../../../config/read.ts';
+import { type LabFile, readLabFile, recordImport } from '../../../config/read.ts';
 import { formatSchemaComment } from '../../../config/template.ts';
-import { commandError, EXIT_CODES, environmentError, Failure } from '../../../core/errors/failure.ts';
+import { commandError, environmentError, Failure } from '../../../core/errors/failure.ts';
 import { mapVersions, type Versions } from '../../../core/model/change.ts';
 import { getDirectors, listServices } from '../../../core/model/lookup.ts';
 import { listCaveats } from '../../../core/model/user-files.ts';
@@ -47,9 +46,8 @@ export const importCommand = defineCommand({
     env: flag('--env <[conf:]name=value>', 'Value of an environment variable that a config file reads').repeatable(
       (input) => {
         const [, file, name, value] = /^(?:([^=]+):)?(\w+)=(.*)$/.exec(input) ?? [];
-        return name === undefined || value === undefined
-          ? 'expected NAME=VALUE or FILE:NAME=VALUE'
-          : { file, name, value };
+        if (name === undefined || value === undefined) return 'expected NAME=VALUE or FILE:NAME=VALUE';
+        return { file, name, value };
       },
     ),
     allowOutside: commonFlags.allowOutside(),
@@ -82,9 +80,8 @@ export const importCommand = defineCommand({
     );
     // The lab file does not show everything that the import has read, such as the facts.
     const known = [...remarks, ...Object.values(lab.caveats ?? {}).flat()];
-    const own = warnings.flatMap((warning) =>
-      known.some((text) => text?.endsWith(warning.text)) ? [] : formatImportWarning(warning),
-    );
+    const isKnown = (text: string) => known.some((knownText) => knownText?.endsWith(text));
+    const own = warnings.filter(({ text }) => !isKnown(text)).map(formatImportWarning);
     const findings = (lab.findings ?? []).map(({ subject, actual }) => `${subject}: ${actual}`);
     const lists = [
       ...listCaveats(lab.caveats ?? {}),
@@ -97,7 +94,6 @@ export const importCommand = defineCommand({
     if (lintWarnings.length > 0) print(`\n${formatLintWarnings(lintWarnings)}`);
     const flag = allowOutside ? ' --allow-outside' : '';
     print(`\n  lab up ${file}${flag}     start the lab\n  lab test ${file}${flag}   test the lab`);
-    return EXIT_CODES.ok;
   },
 });
 
@@ -170,8 +166,9 @@ export function importArguments(args: readonly string[], options: ImportOptions)
   return [file, ...args.filter((arg) => !files.includes(arg))];
 }
 
-/** Like `importArguments`, for a command that takes one lab. */
-export function importSingleLab(args: readonly string[], options: ImportOptions): string {
+/** Like `importArguments`, for a command that takes one lab. Traces its scripts of ipvsadm commands first. */
+export async function importSingleLab(args: readonly string[], options: ImportOptions): Promise<string> {
+  await traceRuleScripts(args, options.allowOutside);
   const [lab = getCurrentLab(), other] = importArguments(args, options);
   if (other !== undefined)
     throw commandError(

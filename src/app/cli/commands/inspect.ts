@@ -2,8 +2,7 @@ import { ignoreObservationError } from '../../../core/errors/observation-error.t
 import { LABEL } from '../../../core/model/docker-labels.ts';
 import { getDirectors, listServices } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
-import type { VrrpInstance } from '../../../core/model/vrrp.ts';
-import { getAdvertSegments } from '../../../core/model/vrrp.ts';
+import { getAdvertSegments, type VrrpInstance } from '../../../core/model/vrrp.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import { escapeToSingleLine } from '../../../core/text/escape.ts';
 import { formatColumns } from '../../../core/text/format.ts';

@@ -95,7 +95,7 @@ export const measureCommand = defineCommand({
     validateMeasurement(options);
     return runMeasurement(argument, options, (lab) => {
       const step = buildMeasurementStep(lab, options);
-      return { scenario: [step], summarize: (report) => summarizeRuns(lab, step, report, options) };
+      return { scenario: [step], summarize: (report) => summarizeRuns(lab, step, report, options.verbose) };
     });
   },
 });
@@ -105,12 +105,7 @@ const MIN_DISTRIBUTION_RUNS = 20;
 const HISTOGRAM_BINS = 10;
 const BAR_WIDTH = 40;
 
-function summarizeRuns(
-  lab: Lab,
-  step: ReturnType<typeof buildMeasurementStep>,
-  report: Report,
-  { verbose }: { verbose?: boolean },
-) {
+function summarizeRuns(lab: Lab, step: ReturnType<typeof buildMeasurementStep>, report: Report, verbose = false) {
   const { measured, ...statistics } = summarizeMeasurement(lab, step, report);
   const { budgetMs, uncertaintyMs, unrecovered } = statistics;
   const { counts, virtualTime } = report;
@@ -161,11 +156,7 @@ function formatHistogram(d: Distribution): string {
   const isFlat = formatLatencyMs(d.min) === formatLatencyMs(d.max);
   const bins = buildHistogram(d, isFlat ? 1 : HISTOGRAM_BINS);
   const maxCount = Math.max(...bins.map((b) => b.count));
-  return formatColumns(
-    bins.map((b) => [
-      `${formatLatencyMs(b.from)} to ${formatLatencyMs(b.to)}`,
-      String(b.count),
-      '█'.repeat(Math.round((b.count / maxCount) * BAR_WIDTH)),
-    ]),
-  );
+  const formatRange = (from: number, to: number) => `${formatLatencyMs(from)} to ${formatLatencyMs(to)}`;
+  const drawBar = (count: number) => '█'.repeat(Math.round((count / maxCount) * BAR_WIDTH));
+  return formatColumns(bins.map(({ from, to, count }) => [formatRange(from, to), String(count), drawBar(count)]));
 }

@@ -89,10 +89,8 @@ export const reportReplayCommand = defineCommand({
     const replayed = replayReports(folder);
     const reports = replayed.map(({ report }) => report);
     const only = reports.length === 1 ? reports[0] : undefined;
-    const display = await createDisplay(json ? process.stderr : process.stdout, {
-      verbose,
-      omitsSummary: Boolean(only),
-    });
+    const stream = json ? process.stderr : process.stdout;
+    const display = await createDisplay(stream, { verbose, omitsSummary: Boolean(only) });
     for (const { report, differences } of replayed) {
       if (!json) emitReport(report, display.emit);
       for (const difference of differences)

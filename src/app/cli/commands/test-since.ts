@@ -20,6 +20,7 @@ import {
 } from '../../../report/change/format.ts';
 import { listFolders } from '../../../report/read.ts';
 import { writeSummaryFile } from '../../../report/summary.ts';
+import { silentDisplay } from '../../../report/terminal/display.ts';
 import { print, printError, printJson, printStyled } from '../../../report/terminal/print.ts';
 import { planRolloutSteps } from '../../../verify/change/rollout.ts';
 import { SAVED_LAB_FILE } from '../../../verify/results/evidence.ts';
@@ -63,8 +64,7 @@ export async function testSince(
       `--since cannot be combined with ${conflict ? toFlagName(conflict) : '--driver both'}`,
       'it tests one change of one lab, and chooses the steps itself',
     );
-  await traceRuleScripts(args, options.allowOutside);
-  const argument = importSingleLab(args, options);
+  const argument = await importSingleLab(args, options);
   const labOptions = { ...rest, ...(driver && { driver }) };
   const current = loadLab(argument, labOptions);
   const configs = args.filter(isConfigFile);
@@ -72,11 +72,8 @@ export async function testSince(
   try {
     oldFiles.complete(current);
     const labs = await loadVersions(current, configs, oldFiles, labOptions).catch(blameBaseline);
-    return await compareVersions(labs, oldFiles, listUncomparedFiles(labs.old, oldFiles, configs), {
-      ...options,
-      since,
-      argument,
-    });
+    const uncompared = listUncomparedFiles(labs.old, oldFiles, configs);
+    return await compareVersions(labs, oldFiles, uncompared, { ...options, since, argument });
   } catch (error) {
     if (!(error instanceof InvalidBaselineError)) throw error;
     const reason = oldFiles.describePaths(error.message).split('\n').slice(0, 4).join('\n  ');
@@ -94,9 +91,8 @@ function listDeletedConfigs(oldFiles: OldFiles, configs: readonly string[]): rea
 
 /** Lists the files whose change the comparison would miss. A shell pattern, for example, does not match a deleted file. */
 function listUncomparedFiles(old: Lab, oldFiles: OldFiles, configs: readonly string[]): readonly ChangeEntry[] {
-  const deleted = listDeletedConfigs(oldFiles, configs).filter(
-    (file) => !listLabFiles(old).includes(oldFiles.locate(file)),
-  );
+  const isUsed = (file: string) => listLabFiles(old).includes(oldFiles.locate(file));
+  const deleted = listDeletedConfigs(oldFiles, configs).filter((file) => !isUsed(file));
   const toEntry = (file: string, reason: string): ChangeEntry => ({
     section: 'skipped',
     kind: 'inconclusive',
@@ -114,9 +110,8 @@ async function loadVersions(current: Lab, configs: readonly string[], oldFiles: 
   const labFile = current.origin?.file ?? '';
   const listOld = (files: readonly string[]) => files.map((file) => oldFiles.locate(file)).filter(isFile);
   const mayBeRenamed = listOld(configs).length < configs.length;
-  const old = listOld(
-    configs[0] ? [...configs, ...(mayBeRenamed ? listDeletedConfigs(oldFiles, configs) : [])] : [labFile],
-  );
+  const deleted = mayBeRenamed ? listDeletedConfigs(oldFiles, configs) : [];
+  const old = listOld(configs[0] ? [...configs, ...deleted] : [labFile]);
   if (!old[0]) throw commandError(`there is no ${oldFiles.locate(configs[0] ?? labFile)}`);
   // The old lab file may read outside its folder what the new one may.
   if (!configs[0]) recordImport(old[0], listOld(listLabFiles(current)));
@@ -137,28 +132,18 @@ async function compareVersions(
   const { since, argument, json, jobs } = options;
   const accepted = (options.accept ?? []).flat();
   const files = oldFiles.pair(labs);
-  if (
-    files.every((file) => file.old.text === file.new.text) &&
-    !explainDifferentMachines(labs) &&
-    !planRolloutSteps(labs)[0]
-  ) {
-    const change = {
-      ...buildChangeReport(since, uncompared, accepted),
-      summary: 'the files have not changed, so nothing was run',
-    };
+  const hasSameFiles = files.every((file) => file.old.text === file.new.text);
+  if (hasSameFiles && !explainDifferentMachines(labs) && planRolloutSteps(labs).length === 0) {
+    const summary = 'the files have not changed, so nothing was run';
+    const change = { ...buildChangeReport(since, uncompared, accepted), summary };
     if (options.report)
-      await withReportFolder(
-        options.report,
-        () => undefined,
-        async (folder) => writeChange(folder, change, []),
-      );
+      await withReportFolder(options.report, silentDisplay.emit, (out) => writeChange(out, change, []));
     const error = appendSummary(formatChangeSummary(change), options.summary);
     if (error) printError(error);
     return printChange(change, options) || (error ? EXIT_CODES.environment : EXIT_CODES.ok);
   }
-  const { redact } = collectLabSecrets(labs.old, collectLabSecrets(labs.new)).scan(
-    files.flatMap((f) => [f.old.text, f.new.text]),
-  );
+  const texts = files.flatMap((file) => [file.old.text, file.new.text]);
+  const { redact } = collectLabSecrets(labs.old, collectLabSecrets(labs.new)).scan(texts);
   const publish = createPublisher(options);
   const { change, exitCode } = await withSession({ quiet: json, stream: 'stdout' }, (session) =>
     withReportFolder(options.report, session.emit, async (folder) => {
@@ -166,14 +151,8 @@ async function compareVersions(
       for (const run of existsSync(folder) ? listFolders(folder, () => false, 1) : [])
         if (/^(|rollout|(old|new)-\d+)$/.test(relative(folder, run)) && isFile(join(run, SAVED_LAB_FILE)))
           rmSync(join(run, 'results.json'), { force: true });
-      const { entries, report } = await testChange(labs, files, {
-        ...session,
-        ...getRunSettings(options),
-        argument,
-        folder,
-        jobs,
-        accepted,
-      });
+      const settings = { ...session, ...getRunSettings(options), argument, folder, jobs, accepted };
+      const { entries, report } = await testChange(labs, files, settings);
       const shown = mapStrings([...entries, ...uncompared], (text) => redact(oldFiles.describePaths(text)));
       const change = buildChangeReport(since, shown, accepted);
       const reports = [toRunReport(change, { ...report, lab: labs.new.name })];

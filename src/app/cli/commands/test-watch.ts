@@ -86,11 +86,9 @@ function listLabFiles(lab: Lab): readonly string[] {
     .flatMap(getExpectations)
     .flatMap((e) => (e.kind === 'output' ? e.documentedOutput.file : []));
   const upgrades = lab.scenario.flatMap((step) => (step.kind === 'fault' && step.upgrade) || []);
-  const builds = [...upgrades, ...[lab, ...lab.nodes].flatMap(({ builds }) => Object.values(builds ?? {}))].filter(
-    (build) => isAbsolute(build),
-  );
+  const builds = [...upgrades, ...[lab, ...lab.nodes].flatMap(({ builds }) => Object.values(builds ?? {}))];
   const files = [...listUserFiles(lab), ...lab.nodes.flatMap(({ dpvsConf }) => dpvsConf ?? [])];
-  return [...files.map(({ path }) => path), ...outputs, ...builds];
+  return [...files.map(({ path }) => path), ...outputs, ...builds.filter(isAbsolute)];
 }
 
 /** A missing file has the time 0. */

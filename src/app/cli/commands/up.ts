@@ -12,7 +12,6 @@ import { type LabOptions, loadLab } from '../../library/load-lab.ts';
 import { findEdit, startOrUpdateLab, withRunningOverrides } from '../../library/update-lab.ts';
 import { commonArguments, commonFlags, defineCommand, flag } from '../define-command.ts';
 import { withSession } from '../session.ts';
-import { traceRuleScripts } from '../trace-rules.ts';
 import { importSingleLab } from './import.ts';
 
 /** `lab up`: starts a lab or its missing parts, or applies the changes to its files. */
@@ -33,19 +32,13 @@ export const upCommand = defineCommand({
     'lab up fnat-keepalived --kernel host --recreate',
   ],
   async run({ lab: args }, options) {
-    await traceRuleScripts(args, options.allowOutside);
-    const argument = importSingleLab(args, options);
+    const argument = await importSingleLab(args, options);
     const loaded = loadLab(argument, options, { printWarnings: true });
     const load = (overrides: LabOptions) => loadLab(argument, { ...overrides, ...options });
     return withSession({}, async ({ engine, emit, note, signal }) => {
-      const lab = options.recreate ? loaded : await withRunningOverrides(engine, loaded, load);
-      const upOptions = {
-        emit,
-        signal,
-        recreate: options.recreate ?? false,
-        force: options.force,
-        bootTimeoutMs: options.timeout,
-      };
+      const { recreate = false, force, timeout: bootTimeoutMs } = options;
+      const lab = recreate ? loaded : await withRunningOverrides(engine, loaded, load);
+      const upOptions = { emit, signal, recreate, force, bootTimeoutMs };
       if (options.dryRun) {
         const { plan } = (await findEdit(engine, lab, upOptions)) ?? {};
         if (plan) print([...plan.changes, ...plan.nodes.map(describeNodeEdit)].join('\n'));

@@ -43,15 +43,8 @@ export const validateCommand = defineCommand({
       const { lab, remarks } = result.value;
       const notes = [...(lab.findings ?? []).map(({ subject, actual }) => `${subject}: ${actual}`), ...remarks];
       const summary = `${pluralize(lab.nodes.length, 'node')}, ${pluralize(listServices(lab).length, 'service')}`;
-      return {
-        file,
-        ok: true,
-        errors: [],
-        warnings: lintLab(result.value),
-        notes,
-        summary,
-        hasProxies: lab.proxies !== undefined,
-      };
+      const warnings = lintLab(result.value);
+      return { file, ok: true, errors: [], warnings, notes, summary, hasProxies: lab.proxies !== undefined };
     });
     const configs = names.filter(isConfigFile);
     if (options.json) printJson(results.map(({ hasProxies: _, ...result }) => result));

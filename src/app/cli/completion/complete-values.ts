@@ -32,10 +32,8 @@ export function completeValue(
 function completeFaults(lab: Lab, typed: string): readonly CompletionCandidate[] {
   const kind = FAULT_KINDS.find((k) => typed.startsWith(`${k}:`));
   if (kind !== undefined) return listFaultsOfKind(lab, kind).map((word) => ({ word, help: '' }));
-  return FAULT_KINDS.filter((k) => k.startsWith(typed) && listFaultsOfKind(lab, k).length > 0).map((k) => ({
-    word: `${k}:`,
-    help: faultDefinitions[k].summary,
-  }));
+  const kinds = FAULT_KINDS.filter((k) => k.startsWith(typed) && listFaultsOfKind(lab, k).length > 0);
+  return kinds.map((k) => ({ word: `${k}:`, help: faultDefinitions[k].summary }));
 }
 
 /** Completes `svc ACTION PROGRAM` for `lab exec`. */
