@@ -3,6 +3,7 @@ import { LABEL } from '../core/model/docker-labels.ts';
 import { createNoNodeFailure } from '../core/model/lookup.ts';
 import { pluralize } from '../core/text/format.ts';
 import { didYouMean } from '../core/text/suggest.ts';
+import { groupBy } from '../core/util/lists.ts';
 import type { Container, Engine } from '../runtime/engine/engine.ts';
 import { APPLICATION_KIND, getFabricId, HELPER_KIND, isFabric, tryUnpackLab } from '../runtime/engine/labels.ts';
 import type { LabDeployment, RunningLab, UnfinishedNodes } from './lab-state.ts';
@@ -74,11 +75,9 @@ export async function inspectDeployment(engine: Engine, name: string): Promise<L
 
 /** Returns every lab in the engine, by name. */
 export async function listDeployments(engine: Engine): Promise<readonly LabDeployment[]> {
-  const containers = await engine.list(LABEL.lab);
-  const getLabName = (c: Container) => c.labels[LABEL.lab] ?? '';
-  const listContainers = (name: string) => containers.filter((c) => getLabName(c) === name);
-  const names = [...new Set(containers.map(getLabName))].sort((a, b) => a.localeCompare(b));
-  return names.map((name) => toDeployment(name, listContainers(name)));
+  const containersByLab = groupBy(await engine.list(LABEL.lab), (c) => c.labels[LABEL.lab] ?? '');
+  const deployments = [...containersByLab].map(([name, containers]) => toDeployment(name, containers));
+  return deployments.sort((a, b) => a.name.localeCompare(b.name));
 }
 
 /**
@@ -108,8 +107,7 @@ export async function requireRunningLab(engine: Engine, name: string): Promise<R
 export async function requireNodeContainer(running: RunningLab, node: string): Promise<Container> {
   const container = running.nodes.get(node);
   if (container) return container;
-  const names = running.lab.nodes.map((n) => n.name);
-  if (names.includes(node))
+  if (running.lab.nodes.some(({ name }) => name === node))
     throw usageError(
       'node-gone',
       `node "${node}" of lab "${running.name}" has no container: it was removed or has not been created yet`,

@@ -53,10 +53,9 @@ export class MissingFeatureFailure extends GuestFailure {
 /** Returns whether the guest of a lab needs the modules of images/uml-modules. */
 function needsUmlModules(lab: Lab): boolean {
   const features = lab.nodes.flatMap((node) => listKernelFeatures(lab, node));
+  if (features.some((feature) => MODULE_FEATURES.includes(feature))) return true;
   const newLab = lab.change?.labs?.new;
-  return (
-    features.some((feature) => MODULE_FEATURES.includes(feature)) || (newLab !== undefined && needsUmlModules(newLab))
-  );
+  return newLab !== undefined && needsUmlModules(newLab);
 }
 
 /** Returns why a lab cannot be tested in virtual time, as far as its files show that. Undefined if it can. */

@@ -101,10 +101,8 @@ export function getHostRange(text: string): AddressRange {
 export function macToLinkLocal(mac: string): string {
   const [first = 0, ...rest] = mac.split(':').map((byte) => Number.parseInt(byte, 16));
   const bytes = [first ^ 2, ...rest.slice(0, 2), 0xff, 0xfe, ...rest.slice(2)];
-  return formatAddress(
-    bytes.reduce((sum, byte) => (sum << 8n) + BigInt(byte), 0xfe80n << 48n),
-    6,
-  );
+  const value = bytes.reduce((sum, byte) => (sum << 8n) + BigInt(byte), 0xfe80n << 48n);
+  return formatAddress(value, 6);
 }
 
 /** Parses a route destination: a subnet, a single address or `default`. */

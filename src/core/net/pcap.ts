@@ -89,7 +89,7 @@ export function encodePcapRecords(frames: readonly Frame[]): Buffer {
 }
 
 /** Receives the next bytes of a segment's pcap stream. */
-type PcapSink = (segment: string, chunk: Buffer) => void;
+export type PcapSink = (segment: string, chunk: Buffer) => void;
 
 /** Wraps a sink so that it receives only complete frames, without secrets. The caller's bytes are not modified. */
 export function createRedactingSink(sink: PcapSink, redactor: Redactor): PcapSink {

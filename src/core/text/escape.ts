@@ -23,11 +23,9 @@ export function escapeToSingleLine(text: string): string {
 
 /** Serializes a value as JSON that is safe to print and parses back to the same value. */
 export function toPrintableJson(value: unknown, indent?: number): string {
-  return JSON.stringify(value, null, indent).replaceAll(UNPRINTABLE, (c) =>
-    c === '\n'
-      ? c
-      : [...Array(c.length).keys()].map((i) => `\\u${c.charCodeAt(i).toString(16).padStart(4, '0')}`).join(''),
-  );
+  const escapeCodeUnit = (unit: string) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  const json = JSON.stringify(value, null, indent);
+  return json.replaceAll(UNPRINTABLE, (c) => (c === '\n' ? c : c.split('').map(escapeCodeUnit).join('')));
 }
 
 /** Recursively transforms every string in a value. */

@@ -188,9 +188,8 @@ function findVariables(text: string): ReadonlyMap<string, readonly string[]> {
   };
   for (const [, name = '', value = ''] of text.matchAll(/\b(\w+)=[ \t]*(?:\\\s+)?(\S.{0,1023})/g)) define(name, value);
   for (const [, list = ''] of text.matchAll(/~LST\(([^()\n]*)\)/g)) {
-    const [names = [], ...rows] = (list.match(/\{[^{}]*\}|[^\s,{}]+/g) ?? []).map(
-      (row) => row.match(/[^\s,{}]+/g) ?? [],
-    );
+    const items = list.match(/\{[^{}]*\}|[^\s,{}]+/g) ?? [];
+    const [names = [], ...rows] = items.map((item) => item.match(/[^\s,{}]+/g) ?? []);
     for (const row of rows) for (const [i, value] of row.entries()) define(names[i] ?? '', value);
   }
   return variables;
@@ -207,10 +206,7 @@ function readValues(text: string): ReadonlySet<string> {
 }
 
 function unescapeValue(text: string): string {
-  return text.replaceAll(
-    /\\(?:x([\da-f]{1,2})|([0-7]{1,3})|(.))/gi,
-    (_, hex?: string, octal?: string, other?: string) => {
-      return other ?? String.fromCharCode(Number.parseInt(hex ?? octal ?? '', hex ? 16 : 8));
-    },
-  );
+  const decode = (_: string, hex?: string, octal?: string, other?: string) =>
+    other ?? String.fromCharCode(Number.parseInt(hex ?? octal ?? '', hex ? 16 : 8));
+  return text.replaceAll(/\\(?:x([\da-f]{1,2})|([0-7]{1,3})|(.))/gi, decode);
 }

@@ -38,13 +38,9 @@ export function toFileAccessFailure({ code, syscall, path, message }: NodeJS.Err
 /** Converts an error about a full disk or an exhausted quota to a Failure that names a report's folder. Returns others unchanged. */
 export function toReportWriteError(error: unknown, folder: string): unknown {
   const { code = '' } = (error ?? {}) as Partial<NodeJS.ErrnoException>;
-  return ['ENOSPC', 'EDQUOT'].includes(code)
-    ? environmentError(
-        'report-folder-full',
-        `the report folder ${folder} is full, so its report is incomplete`,
-        'free some space, or choose another folder with --report',
-      )
-    : error;
+  if (!['ENOSPC', 'EDQUOT'].includes(code)) return error;
+  const message = `the report folder ${folder} is full, so its report is incomplete`;
+  return environmentError('report-folder-full', message, 'free some space, or choose another folder with --report');
 }
 
 /**

@@ -33,11 +33,8 @@ export async function confirmReloads(
   reloads: readonly Reload[],
   emit: EventSink,
 ): Promise<Escalation> {
-  const compare = (reload: Reload) =>
-    findUnapplied(executor, reload, {
-      old: getNodeVersion(executor.lab, reload.node),
-      new: getNodeVersion(lab, reload.node),
-    });
+  const getVersions = (node: string) => ({ old: getNodeVersion(executor.lab, node), new: getNodeVersion(lab, node) });
+  const compare = (reload: Reload) => findUnapplied(executor, reload, getVersions(reload.node));
   const findProblem = async (reload: Reload) => {
     if (reload.problem) return reload.problem;
     const defects = getReloader(reload.program).listKnownDefects?.(getNodeVersion(lab, reload.node)) ?? [];

@@ -176,9 +176,8 @@ export function planFileUpdate(
 }
 
 function findReader(path: string, ...nodes: readonly RenderedNode[]): string | undefined {
-  return nodes.flatMap(({ programs }) =>
-    Object.keys(programs).filter((p) => isUnder(path, programs[p]?.configPaths)),
-  )[0];
+  const programs = nodes.flatMap((node) => Object.entries(node.programs));
+  return programs.find(([, { configPaths }]) => isUnder(path, configPaths))?.[0];
 }
 
 /** Returns whether a file of the user's is only read on demand, like a script that keepalived runs. */

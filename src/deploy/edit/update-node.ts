@@ -59,12 +59,9 @@ export async function stageUpdate(
         getBackupFolder(backupName),
       )
     : [EDIT_SCRIPT, 'stage'];
+  const archive = await packFiles(files);
   // In virtual time, tar would warn about files from the future.
-  const { code, stdout } = await executor.tryRun(
-    update.node,
-    ['env', 'TAR_OPTIONS=--touch', ...command],
-    await packFiles(files),
-  );
+  const { code, stdout } = await executor.tryRun(update.node, ['env', 'TAR_OPTIONS=--touch', ...command], archive);
   return code === 0 ? undefined : stdout.trim();
 }
 

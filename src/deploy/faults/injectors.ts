@@ -5,6 +5,7 @@ import {
   type TimestampUs,
   targetsEntireNode,
 } from '../../cluster/faults/fault.ts';
+import { ignoreObservationError, ObservationError } from '../../core/errors/observation-error.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findVrrpInstanceByAddress,
@@ -23,7 +24,7 @@ import { parseDuration } from '../../core/net/duration.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
 import { includesAddress } from '../../nodes/base/devices.ts';
 import type { BalancerAdmin } from '../../programs/drivers/driver.ts';
-import { type LabExecutor, ObservationError } from '../lab-executor.ts';
+import type { LabExecutor } from '../lab-executor.ts';
 import { waitFor } from '../wait.ts';
 import {
   addBridgeRules,
@@ -198,9 +199,7 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
     async heal(executor, { node }) {
       const timeUs = await executor.nowUs();
       // If the engine does not support CPU limits, there is nothing to undo.
-      await limitCpu(executor, node, 0).catch((error: unknown) => {
-        if (!(error instanceof ObservationError)) throw error;
-      });
+      await limitCpu(executor, node, 0).catch(ignoreObservationError);
       return timeUs;
     },
   },

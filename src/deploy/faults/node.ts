@@ -123,9 +123,8 @@ async function terminateInit(executor: LabExecutor, node: string): Promise<void>
 /** Deletes the links of a node that still exist. */
 async function deleteLinks(executor: LabExecutor, name: string): Promise<void> {
   const ports = getFabricPorts(getNode(executor.lab, name));
-  await executor.runInFabric(
-    shellCommand('for port; do ip link del "$port" || ! ip link show "$port"; done', ...ports),
-  );
+  const script = 'for port; do ip link del "$port" || ! ip link show "$port"; done';
+  await executor.runInFabric(shellCommand(script, ...ports));
 }
 
 /** Stops a node's programs gracefully, in order, and then powers it off. */
@@ -173,17 +172,14 @@ export async function findRoutingObstacle(executor: LabExecutor, { node }: Fault
 
 /** Builds the FRR commands that announce a director's VIPs, or withdraw them if `prefix` is `no `. */
 export function buildVipCommands(lab: Lab, node: string, prefix: string): string[] {
-  return listAnnouncements(lab, getNode(lab, node)).flatMap(({ parentBlocks, line }) => [
-    ...parentBlocks,
-    `${prefix}${line}`,
-  ]);
+  const announcements = listAnnouncements(lab, getNode(lab, node));
+  return announcements.flatMap(({ parentBlocks, line }) => [...parentBlocks, `${prefix}${line}`]);
 }
 
 /** Builds the FRR commands that make a director's routes the least preferred, or restore their usual preference. */
 export function buildPreferenceCommands(lab: Lab, node: string, level: 'last' | 'normal'): string[] {
-  return listAnnouncements(lab, getNode(lab, node)).flatMap((a) =>
-    level === 'last' ? a.drainCommands : a.restoreCommands,
-  );
+  const announcements = listAnnouncements(lab, getNode(lab, node));
+  return announcements.flatMap((a) => (level === 'last' ? a.drainCommands : a.restoreCommands));
 }
 
 /** Returns each service in which a node is a real server, with its entry there. */
@@ -234,9 +230,6 @@ export async function updateServerWeight(
 
 /** Returns the programs that serve on a real server. */
 export function listServerPrograms(lab: Lab, node: string): readonly string[] {
-  return [
-    ...new Set(
-      findServerMemberships(lab, node).flatMap(({ service }) => getServiceProgram(getNode(lab, node), service) ?? []),
-    ),
-  ];
+  const services = findServerMemberships(lab, node).map(({ service }) => service);
+  return [...new Set(services.flatMap((service) => getServiceProgram(getNode(lab, node), service) ?? []))];
 }

@@ -36,12 +36,8 @@ async function listProcesses(executor: LabExecutor, fault: Fault): Promise<reado
 /** Also signals the groups that the processes lead, which have any child that was forked after they were listed. */
 async function sendSignals(executor: LabExecutor, fault: Fault, signals: string, pids: readonly string[]) {
   const groups = fault.program === KERNEL_PROGRAM ? [] : pids.map((pid) => `-${pid}`);
-  const command = shellCommand(
-    'signals=$1; shift; for signal in $signals; do kill -s $signal -- "$@" 2> /dev/null || true; done',
-    signals,
-    ...groups,
-    ...pids,
-  );
+  const script = 'signals=$1; shift; for signal in $signals; do kill -s $signal -- "$@" 2> /dev/null || true; done';
+  const command = shellCommand(script, signals, ...groups, ...pids);
   return (await runBesideProgram(executor, fault, command)).startedAtUs;
 }
 

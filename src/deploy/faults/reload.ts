@@ -70,11 +70,8 @@ export async function injectReload(executor: LabExecutor, fault: Fault): Promise
   const [reload] = reloads;
   if (reload) return { startUs: reload.startUs, endUs: reload.endUs, problem: reload.problem };
   const nowUs = await executor.nowUs();
-  return {
-    startUs: nowUs,
-    endUs: nowUs,
-    rejection: describeRejection(withFaultFiles(lab, fault), fault.node, rejection),
-  };
+  const output = describeRejection(withFaultFiles(lab, fault), fault.node, rejection);
+  return { startUs: nowUs, endUs: nowUs, rejection: output };
 }
 
 /** Describes how a reloaded program differs from the fault's files. */

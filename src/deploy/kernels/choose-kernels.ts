@@ -22,10 +22,8 @@ import {
   NODE_IMAGE,
 } from '../../nodes/images/images.ts';
 import { HOST_KERNEL, kernels, PASSTHROUGH_KERNEL } from '../../nodes/kernels/index.ts';
-import type { KernelAvailability, KernelProbeTarget } from '../../nodes/kernels/kernel.ts';
-import { buildKernelProbeTarget } from '../../nodes/kernels/kernel.ts';
-import type { Build } from '../../programs/builds.ts';
-import { addBuild, resolveBuild, toBuild, validateBuild } from '../../programs/builds.ts';
+import { buildKernelProbeTarget, type KernelAvailability, type KernelProbeTarget } from '../../nodes/kernels/kernel.ts';
+import { addBuild, type Build, resolveBuild, toBuild, validateBuild } from '../../programs/builds.ts';
 import type { Driver } from '../../programs/drivers/driver.ts';
 import {
   DEFAULT_DRIVER,
@@ -139,13 +137,9 @@ export function getLabImages(lab: Lab): readonly Image[] {
   const images = getLabDrivers(lab).map(getDriverImage);
   // A blank node's image is built on that of its kernel.
   const nodeImages = lab.nodes.flatMap((node) => (node.isBlank ? [] : getNodeImage(lab, node, HOST_KERNEL)));
-  return [
-    NODE_IMAGE,
-    ...images,
-    ...nodeImages,
-    ...getUpgradeImages(lab),
-    ...(lab.change?.labs ? getLabImages(lab.change.labs.new) : []),
-  ];
+  const upgradeImages = getUpgradeImages(lab);
+  const newVersionImages = lab.change?.labs ? getLabImages(lab.change.labs.new) : [];
+  return [NODE_IMAGE, ...images, ...nodeImages, ...upgradeImages, ...newVersionImages];
 }
 
 /**
@@ -184,10 +178,8 @@ export function getKeepalivedImage(node: LabNode, build: string): Image {
  * whose labs are skipped.
  */
 export function getPrerequisiteImages(lab: Lab): readonly Image[] {
-  return [
-    ...listAvailableImages(getLabDrivers(lab)),
-    ...lab.nodes.map((node) => withServerImages(NODE_IMAGE, lab, node)),
-  ];
+  const driverImages = listAvailableImages(getLabDrivers(lab));
+  return [...driverImages, ...lab.nodes.map((node) => withServerImages(NODE_IMAGE, lab, node))];
 }
 
 function getDriverImage(driver: Driver): Image {
@@ -239,10 +231,7 @@ export function usesCustomBuild(lab: Lab): boolean {
 }
 
 function getCustomImages(lab: Lab): readonly Image[] {
-  const withAncestors = (image: Image): readonly Image[] => [
-    image,
-    ...(image.parent ? withAncestors(image.parent) : []),
-  ];
+  const withAncestors = (image?: Image): readonly Image[] => (image ? [image, ...withAncestors(image.parent)] : []);
   const nodeImages = lab.nodes.flatMap((node) => KERNELS.map((kernel) => getNodeImage(lab, node, kernel)));
   return [...nodeImages, ...getUpgradeImages(lab)].flatMap(withAncestors).filter(isCustomImage);
 }
@@ -263,11 +252,8 @@ function getProbeTarget(lab: Lab, node: LabNode): KernelProbeTarget | undefined 
   const driver = getRequiredDriver(node);
   if (node.driver && !driver.supportsGuestKernels) return undefined;
   if (!hasKernelRequirements(lab, node)) return undefined;
-  return buildKernelProbeTarget(
-    needsModules(lab, node) ? driver : undefined,
-    listKernelFeatures(lab, node),
-    () => NODE_IMAGE,
-  );
+  const probedDriver = needsModules(lab, node) ? driver : undefined;
+  return buildKernelProbeTarget(probedDriver, listKernelFeatures(lab, node), () => NODE_IMAGE);
 }
 
 /**

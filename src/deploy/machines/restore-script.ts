@@ -86,13 +86,8 @@ function listSysctlCommands(initial: Sections, state: Sections): readonly string
     const expected = before.get(key) ?? (key.startsWith('net/ipv4/') ? before.get(toSibling('default')) : undefined);
     const isInherited = rank(key) === 2 && key.endsWith('/forwarding') && after.get(toSibling('all')) === value;
     const mayBeOverwritten = rank(key) === 2 && before.get(toSibling('default')) !== after.get(toSibling('default'));
-    if (
-      expected !== undefined &&
-      (value !== expected || mayBeOverwritten) &&
-      !isInherited &&
-      !AUTOMATIC_SYSCTL.test(key)
-    )
-      commands.push(`${key} = ${value}`);
+    const needsSetting = expected !== undefined && (value !== expected || mayBeOverwritten);
+    if (needsSetting && !isInherited && !AUTOMATIC_SYSCTL.test(key)) commands.push(`${key} = ${value}`);
   }
   return formatHereDocument('sysctl --quiet --ignore --load=-', commands);
 }
@@ -193,10 +188,8 @@ function listFileCommands(state: Sections): readonly string[] {
 function listProgramCommands(state: Sections): readonly string[] {
   const { daemons = [], frr = [], stopped = [] } = state;
   const units = parseUnits(state).flatMap(({ name, state: activity, isEnabled }) => {
-    if (isEnabled)
-      return activity === 'inactive' && stopped.includes(`${name}.service`)
-        ? `systemctl stop ${quoteArgument(name)}`
-        : [];
+    const wasStopped = activity === 'inactive' && stopped.includes(`${name}.service`);
+    if (isEnabled) return wasStopped ? `systemctl stop ${quoteArgument(name)}` : [];
     return activity === 'active' ? `systemctl start ${quoteArgument(name)}` : [];
   });
   const commands = daemons.map((line) => {

@@ -39,9 +39,8 @@ function encodeRequest(command: readonly string[]): Buffer {
 
 /** Returns whether the arguments fit in one frame, which is required to run them on a command server. */
 export function fitsInFrame(command: readonly string[]): boolean {
-  return (
-    COMMAND_ID_BYTES + encodeRequest(command).length <= MAX_PAYLOAD_BYTES && !command.some((arg) => arg.includes('\0'))
-  );
+  const payloadBytes = COMMAND_ID_BYTES + encodeRequest(command).length;
+  return payloadBytes <= MAX_PAYLOAD_BYTES && !command.some((arg) => arg.includes('\0'));
 }
 
 /**

@@ -82,18 +82,13 @@ function buildClientOptions(
   if (tunnel) return { socketPath: tunnel.socket, protocol: 'http', host: undefined } as unknown as DockerOptions;
   if (address === undefined || process.env['DOCKER_HOST']) return undefined;
   if (!address.startsWith('tcp://')) return { socketPath: address.replace(/^[a-z]+:\/\//, '') };
-  const { hostname, port } = new URL(address);
+  const { hostname: host, port } = new URL(address);
+  if (tlsFolder === undefined) return { host, port: port || 2375, protocol: 'http' };
   const readPem = (name: string) => {
-    const path = join(tlsFolder ?? '', `${name}.pem`);
-    return tlsFolder !== undefined && existsSync(path) ? { [name]: readFileSync(path) } : {};
+    const path = join(tlsFolder, `${name}.pem`);
+    return existsSync(path) ? { [name]: readFileSync(path) } : {};
   };
-  const useTls = tlsFolder !== undefined;
-  const connection = {
-    host: hostname,
-    port: port || (useTls ? 2376 : 2375),
-    protocol: useTls ? 'https' : 'http',
-  } as const;
-  return { ...connection, ...readPem('ca'), ...readPem('cert'), ...readPem('key') };
+  return { host, port: port || 2376, protocol: 'https', ...readPem('ca'), ...readPem('cert'), ...readPem('key') };
 }
 
 /** Converts the API's list of `NAME=VALUE` to an object. */

@@ -104,19 +104,14 @@ export class ImageStore {
   /** Pulls an image by its name, or by its digest (`name@sha256:...`), which the engine then verifies. */
   async pull(reference: string, onBytes?: TransferProgressCallback): Promise<void> {
     const options = { ...getRegistryCredentials(reference), abortSignal: this.signal };
-    await this.#followProgress(
-      (docker) => docker.pull(reference, options),
-      createProgressTracker('Downloading', onBytes),
-    );
+    const pull = (docker: Docker) => docker.pull(reference, options);
+    await this.#followProgress(pull, createProgressTracker('Downloading', onBytes));
   }
 
   /** Pushes an image and returns its registry digest. */
   async push(reference: string, onBytes?: TransferProgressCallback): Promise<string> {
-    const options = {
-      tag: parseImageTag(reference).tag,
-      ...getRegistryCredentials(reference),
-      abortSignal: this.signal,
-    };
+    const { tag } = parseImageTag(reference);
+    const options = { tag, ...getRegistryCredentials(reference), abortSignal: this.signal };
     const push = (docker: Docker) => docker.getImage(reference).push(options);
     const trackProgress = createProgressTracker('Pushing', onBytes);
     let digest: string | undefined;

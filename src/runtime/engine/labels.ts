@@ -49,13 +49,9 @@ const REQUIRED_ARRAYS: (keyof Lab)[] = ['segments', 'nodes', 'services', 'snat',
 export function unpackLab(text: string): Lab {
   const json = gunzipSync(Buffer.from(text, 'base64'), { maxOutputLength: MAX_LAB_BYTES });
   const { version, lab } = JSON.parse(json.toString('utf8')) as { version?: number; lab?: Lab | null };
-  if (
-    version !== MODEL_VERSION ||
-    typeof lab?.name !== 'string' ||
-    typeof lab.lab !== 'string' ||
-    !REQUIRED_ARRAYS.every((list) => Array.isArray(lab[list]))
-  )
-    throw new Error('this lab was created by another version');
+  const hasNames = typeof lab?.name === 'string' && typeof lab.lab === 'string';
+  const isComplete = hasNames && REQUIRED_ARRAYS.every((list) => Array.isArray(lab[list]));
+  if (version !== MODEL_VERSION || !isComplete) throw new Error('this lab was created by another version');
   return lab;
 }
 

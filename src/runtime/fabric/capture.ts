@@ -1,12 +1,9 @@
 import { environmentError } from '../../core/errors/failure.ts';
 import { PacketStore } from '../../core/net/packet-store.ts';
 import { parsePacket } from '../../core/net/parse-packet.ts';
-import { encodePcap, encodePcapRecords, type Frame, PcapReader } from '../../core/net/pcap.ts';
+import { encodePcap, encodePcapRecords, type Frame, PcapReader, type PcapSink } from '../../core/net/pcap.ts';
 import { type Clock, Notifier } from '../../core/util/clock.ts';
 import type { Engine, ExecStream } from '../engine/engine.ts';
-
-/** Receives raw pcap data as it arrives, so that it can be saved as evidence. */
-export type PcapSink = (segment: string, bytes: Buffer) => void;
 
 /**
  * Capturing stops above this many buffered packets. That is four minutes of probing a dozen TLS services, more

@@ -83,11 +83,9 @@ export interface PushedImage {
 
 /** Returns the registry reference of an image for each architecture recorded in `pushed`. */
 export function findPushedImages(tag: string, registry: string, pushed: PushedDigests): readonly PushedImage[] {
-  return Object.entries(pushed).flatMap(([name, digest]) =>
-    name.startsWith(`${tag}-`)
-      ? [{ arch: name.slice(tag.length + 1), image: `${registry}/${getRepository(tag)}@${digest}` }]
-      : [],
-  );
+  const repository = `${registry}/${getRepository(tag)}`;
+  const versions = Object.entries(pushed).filter(([name]) => name.startsWith(`${tag}-`));
+  return versions.map(([name, digest]) => ({ arch: name.slice(tag.length + 1), image: `${repository}@${digest}` }));
 }
 
 /** Pushes an image under its architecture-specific tag and records its digest. */

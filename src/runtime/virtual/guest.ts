@@ -116,13 +116,8 @@ async function* readTurns(stream: AsyncIterable<Buffer>): AsyncGenerator<readonl
     while (pending.length >= HEADER_BYTES && pending.length >= HEADER_BYTES + pending.readUInt32LE(20)) {
       const data = pending.subarray(HEADER_BYTES, HEADER_BYTES + pending.readUInt32LE(20));
       const type = String.fromCharCode(pending.readUInt32LE(8));
-      frames.push({
-        timeUs: Number(pending.readBigInt64LE()),
-        type,
-        job: pending.readUInt32LE(12),
-        argument: pending.readUInt32LE(16),
-        data,
-      });
+      const timeUs = Number(pending.readBigInt64LE());
+      frames.push({ timeUs, type, job: pending.readUInt32LE(12), argument: pending.readUInt32LE(16), data });
       pending = pending.subarray(HEADER_BYTES + data.length);
       if (type === 'T') yield frames.splice(0);
     }

@@ -6,7 +6,6 @@ import {
   findVrrpInstanceByAddress,
   getDirectors,
   getHealthCheckPort,
-  getLinks,
   getNode,
   getNodeAddresses,
   getNodeMacs,
@@ -16,14 +15,12 @@ import {
 } from '../../core/model/lookup.ts';
 import { isBgp, isStatic } from '../../core/model/routing-protocols.ts';
 import type { Service } from '../../core/model/service.ts';
-import type { FaultStep } from '../../core/model/step.ts';
-import { isSelected } from '../../core/model/step.ts';
+import { type FaultStep, isSelected } from '../../core/model/step.ts';
 import type { Packet } from '../../core/net/packet.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import { isAdvertForInstance } from '../analysis/vrrp-sender.ts';
 import type { Testbed } from '../collect/testbed.ts';
-import type { Phase } from '../prediction/phases.ts';
-import { listTrackedInstances } from '../prediction/phases.ts';
+import { listTrackedInstances, type Phase } from '../prediction/phases.ts';
 import { getTimerCycleMs, predictServerRemovals } from '../prediction/transitions.ts';
 import type { Action } from './action.ts';
 
@@ -82,7 +79,7 @@ export function findDetectionTimer(phase: Phase): DetectionTimer | undefined {
 function listMasterAddresses(lab: Lab, { vip }: Service): readonly string[] {
   const vrrp = findVrrpInstanceByAddress(lab, vip);
   const director = getNode(lab, (vrrp && getPreferredMasters(vrrp)[0]?.node) ?? getDirectors(lab)[0]?.name ?? '');
-  return getLinks(director).flatMap((link) => link.addresses.map(({ address }) => address));
+  return getNodeAddresses(director);
 }
 
 async function waitForTick(testbed: Testbed, isTick: DetectionTimer['isTick'], timeoutMs: number, pollMs: number) {

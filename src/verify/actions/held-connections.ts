@@ -4,8 +4,7 @@ import { mayEnableSloppyTcp } from '../../cluster/provision/sloppy-tcp.ts';
 import { findExtraClientAddresses, SOURCE_ADDRESS_COUNT } from '../../core/model/client-addresses.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, getNode, getPrimaryClient, parseRealServerKey } from '../../core/model/lookup.ts';
-import type { BlackBoxService, Service } from '../../core/model/service.ts';
-import { isVirtualService } from '../../core/model/service.ts';
+import { type BlackBoxService, isVirtualService, type Service } from '../../core/model/service.ts';
 import type { Fault, FaultStep } from '../../core/model/step.ts';
 import { groupBy, sum } from '../../core/util/lists.ts';
 import { canHoldIdleConnections, getServiceApp } from '../../nodes/apps/index.ts';
@@ -16,8 +15,7 @@ import { getActiveDirectors } from '../analysis/directors.ts';
 import { createFaultPathTest } from '../analysis/fault-path.ts';
 import { getRequestTimeoutMs } from '../analysis/requests.ts';
 import { listExpectedServers } from '../analysis/responses.ts';
-import type { ProbeSeries } from '../analysis/samples.ts';
-import { isHeld, listHeldConnections, readSeries } from '../analysis/samples.ts';
+import { isHeld, listHeldConnections, type ProbeSeries, readSeries } from '../analysis/samples.ts';
 import { listServersInService } from '../analysis/tables.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { SCHEDULING_MARGIN_MS } from '../prediction/budget.ts';
@@ -123,29 +121,24 @@ interface HeldPaths {
  * name their server, it opens one for each real server, and leaves the others to the scheduler.
  */
 export function createHoldAction(phase: Phase, all: readonly ProbeSeries[] = []): Action<readonly HeldPaths[]> {
-  return { name: `hold connections (${phase.key})`, run: (testbed) => holdToEveryServer(testbed, phase, all) };
-}
-
-async function holdToEveryServer(
-  testbed: Testbed,
-  phase: Phase,
-  all: readonly ProbeSeries[],
-): Promise<readonly HeldPaths[]> {
-  const startUs = await testbed.sync();
-  const wanted = all.map(({ service, client }) => {
-    const servers = listServingNodes(testbed.recording, { service, client }, phase);
-    // A proxy may limit the connections of a client, so it gets only those that reach another server.
-    const serverCount = isVirtualService(service) ? Math.min(servers.length, MAX_HELD_SERVERS) : 1;
-    const counts = countHeldConnections(testbed.lab, phase.step, service, serverCount);
-    return { service, client, servers, ...counts };
-  });
-  await holdConnectionsOpen(testbed, wanted);
-  const paths: HeldPaths[] = [];
-  for (const { servers, service, client } of wanted) {
-    const reach = await holdToMissedNodes(testbed, phase, { service, client }, servers, startUs);
-    paths.push({ service: service.name, client, ...reach });
-  }
-  return paths;
+  const run = async (testbed: Testbed) => {
+    const startUs = await testbed.sync();
+    const wanted = all.map(({ service, client }) => {
+      const servers = listServingNodes(testbed.recording, { service, client }, phase);
+      // A proxy may limit the connections of a client, so it gets only those that reach another server.
+      const serverCount = isVirtualService(service) ? Math.min(servers.length, MAX_HELD_SERVERS) : 1;
+      const counts = countHeldConnections(testbed.lab, phase.step, service, serverCount);
+      return { service, client, servers, ...counts };
+    });
+    await holdConnectionsOpen(testbed, wanted);
+    const paths: HeldPaths[] = [];
+    for (const { servers, service, client } of wanted) {
+      const reach = await holdToMissedNodes(testbed, phase, { service, client }, servers, startUs);
+      paths.push({ service: service.name, client, ...reach });
+    }
+    return paths;
+  };
+  return { name: `hold connections (${phase.key})`, run };
 }
 
 /** A director that schedules a moved connection again can pick its server by chance, but not for this many of one server. */

@@ -10,16 +10,12 @@ import { waitForSoleMaster } from './readiness.ts';
 
 /** Resolves addresses by ARP or NDP. It sends three queries, so that a second owner of an address is detected too. */
 export function createNeighbourQueryAction(queries: readonly { querier: LabNode; address: string }[]): Action {
-  const toCommand = (querier: LabNode, address: string) => [
-    'netctl',
-    'resolve',
-    getEgressLinkOrFirst(querier, address).name,
-    address,
-  ];
+  const resolve = (testbed: Testbed, querier: LabNode, address: string) =>
+    testbed.run(querier.name, ['netctl', 'resolve', getEgressLinkOrFirst(querier, address).name, address]);
   return {
     name: `resolve ${queries.map((q) => q.address).join(' ')}`,
     repeatMs: 100,
-    run: (testbed) => Promise.all(queries.map((q) => testbed.run(q.querier.name, toCommand(q.querier, q.address)))),
+    run: (testbed) => Promise.all(queries.map((q) => resolve(testbed, q.querier, q.address))),
   };
 }
 
@@ -50,9 +46,8 @@ export function createAddressWaitAction(vrrp: VrrpInstance, address: string): Ac
 /** Empties the neighbour and path MTU caches of nodes, which can hide that an address or an ICMP error no longer arrives. */
 export function createCacheFlushAction(nodes: readonly string[]): Action {
   const run = async (testbed: Testbed) => {
-    await Promise.all(
-      nodes.map((node) => testbed.run(node, ['netctl', 'flush', ...listNeighbours(testbed.lab, node)])),
-    );
+    const flush = (node: string) => testbed.run(node, ['netctl', 'flush', ...listNeighbours(testbed.lab, node)]);
+    await Promise.all(nodes.map(flush));
   };
   return { name: 'flush caches', run };
 }

@@ -180,10 +180,8 @@ export function createOutageEndAction(phase: Phase, damages: readonly Damage[]):
       getDeadlineUs(phase, damage, observeOutage(testbed.recording, phase, damage, Infinity)),
     );
     const timeoutMs = (Math.max(0, ...deadlinesUs) - testbed.recording.nowUs) / 1000 + OVERTIME_MS;
-    await testbed.waitUntil(
-      (recording) => damages.every((damage) => isOutageOver(recording, phase, damage)),
-      timeoutMs,
-    );
+    const isOver = (recording: Recording) => damages.every((damage) => isOutageOver(recording, phase, damage));
+    await testbed.waitUntil(isOver, timeoutMs);
     const { recording } = testbed;
     const { startUs } = readChange(recording, phase);
     // The probes can be ahead of the capture, and their latest requests may be those that ended the wait.

@@ -105,8 +105,6 @@ export function waitForServerState(testbed: Testbed, { lab, fault, heals, active
 
 /** Returns the action that compares a proxy with the files with which a fault has reloaded it. */
 export function createCompareProxyAction(fault: Fault): Action<readonly string[]> {
-  return {
-    name: `compare ${fault.program} on ${fault.node}`,
-    run: (testbed) => findUnappliedFaultFiles(testbed, fault),
-  };
+  const run = (testbed: Testbed) => findUnappliedFaultFiles(testbed, fault);
+  return { name: `compare ${fault.program} on ${fault.node}`, run };
 }

@@ -68,15 +68,10 @@ const EXTRA_PORT_REQUESTS = 6;
 /** Sends a batch to each port of a service. */
 export async function sendToEveryPort(testbed: Testbed, service: Service, options?: RequestOptions): Promise<Batches> {
   const batches = [await sendBatch(testbed, service, options)];
-  for (const port of getRequestPorts(service).filter((other) => other !== service.port))
-    batches.push(
-      await sendBatch(testbed, service, {
-        ...options,
-        port,
-        count: EXTRA_PORT_REQUESTS,
-        description: `on port ${port}`,
-      }),
-    );
+  for (const port of getRequestPorts(service).filter((other) => other !== service.port)) {
+    const overrides = { port, count: EXTRA_PORT_REQUESTS, description: `on port ${port}` };
+    batches.push(await sendBatch(testbed, service, { ...options, ...overrides }));
+  }
   return batches;
 }
 

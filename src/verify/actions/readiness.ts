@@ -172,10 +172,9 @@ async function waitForPorts(
 ): Promise<void> {
   const timeoutMs = Math.max(LISTEN_TIMEOUT_MS, ...listeners.map(({ server }) => server.startTimeoutMs ?? 0));
   const conditions = new Set(listeners.map(({ server, port }) => getListenCondition(server, port)));
+  const command = ['timeout', String(timeoutMs / 1000), 'nodectl', 'await', ...conditions];
   // The checks report missing nodes.
-  await testbed
-    .tryRun(node, ['timeout', String(timeoutMs / 1000), 'nodectl', 'await', ...conditions])
-    .catch(() => undefined);
+  await testbed.tryRun(node, command).catch(() => undefined);
 }
 
 /** Matches START_DEADLINE_MS in init.c. Creating VMAC devices takes seconds on an emulated CPU. */
@@ -184,20 +183,18 @@ export const KEEPALIVED_START_TIMEOUT_MS = 60_000;
 // The following waits return silently on timeout, because the checks report the problem.
 
 export async function waitForKeepalivedStartup(testbed: Testbed, directors: readonly string[]): Promise<void> {
-  await testbed.waitUntil(
-    (recording) => directors.every((name) => Number.isFinite(findKeepalivedReadyUs(recording, name))),
-    KEEPALIVED_START_TIMEOUT_MS,
-  );
+  const haveStarted = (recording: Recording) =>
+    directors.every((name) => Number.isFinite(findKeepalivedReadyUs(recording, name)));
+  await testbed.waitUntil(haveStarted, KEEPALIVED_START_TIMEOUT_MS);
 }
 
 /** Waits until the election is over and `node` (by default, the expected master) is the only director sending adverts. */
 export async function waitForSoleMaster(testbed: Testbed, vrrp: VrrpInstance, node?: string): Promise<void> {
   const eligible = node === undefined ? getEligibleMasters(vrrp) : [node];
   await waitForKeepalivedStartup(testbed, getVrrpMemberNames(vrrp));
-  await testbed.waitUntil(
-    (r) => isStartupElectionOver(r, vrrp) && eligible.some((name) => isSoleMaster(r, vrrp, name)),
-    maxStartupElectionMs(vrrp),
-  );
+  const isElected = (recording: Recording) =>
+    isStartupElectionOver(recording, vrrp) && eligible.some((name) => isSoleMaster(recording, vrrp, name));
+  await testbed.waitUntil(isElected, maxStartupElectionMs(vrrp));
   await waitForAddressMoves(testbed);
 }
 

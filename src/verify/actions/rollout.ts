@@ -24,7 +24,7 @@ import { maxElectionMs, maxFailureDetectionMs, maxStartupMs } from '../predictio
 import { listProbeSeries } from '../prediction/probe-series.ts';
 import { getRollout } from '../prediction/rollout.ts';
 import { WATCH_MS } from '../prediction/transitions.ts';
-import type { TimeRange } from '../recording/recording.ts';
+import type { Recording, TimeRange } from '../recording/recording.ts';
 import type { Action } from './action.ts';
 import { findShutdownTimer } from './held-connections.ts';
 import { readVipOwners } from './node-state.ts';
@@ -66,13 +66,10 @@ export async function waitForRecovery(testbed: Testbed, minMs: number, sinceUs?:
   );
   const startUs = sinceUs ?? (await testbed.sync());
   await testbed.sleep(minMs);
-  await testbed.waitUntil(
-    (recording) =>
-      listProbeSeries(testbed.lab).every((series) =>
-        hasRecovered(readSeries(recording, series, { startUs, endUs: Infinity }).requests, startUs),
-      ),
-    Math.max(0, ...timeoutsMs),
-  );
+  const series = listProbeSeries(testbed.lab);
+  const haveRecovered = (recording: Recording) =>
+    series.every((one) => hasRecovered(readSeries(recording, one, { startUs, endUs: Infinity }).requests, startUs));
+  await testbed.waitUntil(haveRecovered, Math.max(0, ...timeoutsMs));
 }
 
 /** Returns how long after a change of a node the trackers and elections can still move a VIP. */

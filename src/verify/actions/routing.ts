@@ -41,10 +41,8 @@ const BFD_PEERS = z.array(
 /** Reads the routers' BFD sessions in the domain's address family, with their negotiated timers (RFC 5880 §6.8.4). */
 async function readBfdSessions(testbed: Testbed, { routers, family }: RoutingDomain) {
   const read = async (router: string) => {
-    const peers = parseJsonWithSchema(
-      BFD_PEERS,
-      (await show(testbed, router, 'bfdd', 'bfd peers json')).trim() || '[]',
-    );
+    const output = await show(testbed, router, 'bfdd', 'bfd peers json');
+    const peers = parseJsonWithSchema(BFD_PEERS, output.trim() || '[]');
     if (!peers) throw new ObservationError(`could not parse the BFD sessions of ${router}`);
     return peers
       .filter(({ peer, status }) => status === 'up' && getAddressFamily(peer) === family)
@@ -113,9 +111,8 @@ const BGP_ROUTE = z.object({ paths: z.array(BGP_PATH).default([]) });
 async function hasLearnedRoute(testbed: Testbed, domain: RoutingDomain, director: string, vip: string) {
   if (isOspf(domain) && domain.program) {
     const topic = `${domain.family === 4 ? 'ip ospf' : 'ipv6 ospf6'} neighbor`;
-    const lists = await Promise.all(
-      domain.routers.map((router) => show(testbed, router, getRoutingDaemon(domain), topic)),
-    );
+    const daemon = getRoutingDaemon(domain);
+    const lists = await Promise.all(domain.routers.map((router) => show(testbed, router, daemon, topic)));
     // Only FRR can be asked for its own LSAs, so the routers' adjacencies must do.
     return lists.every((list) => (list.match(/ Full\b/g) ?? []).length >= domain.members.length);
   }

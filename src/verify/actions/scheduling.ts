@@ -121,10 +121,9 @@ export function createLipPortsAction(service: VirtualService, count: number) {
 /** Makes an action run while some real servers are removed from the tables. */
 export function withoutServers(action: Action, service: VirtualService, servers: readonly RealServer[]): Action {
   if (servers.length === 0) return action;
-  return {
-    ...action,
-    run: (testbed) => withServersExcluded(testbed, service, servers, 'removed', () => action.run(testbed)),
-  };
+  const run = (testbed: Testbed) =>
+    withServersExcluded(testbed, service, servers, 'removed', () => action.run(testbed));
+  return { ...action, run };
 }
 
 const MAX_POLL_INTERVAL_MS = 1000;
@@ -202,11 +201,9 @@ export function createProxyAffinityActions(lab: Lab, service: BlackBoxService, a
     if (awaitsPeers && service.affinity?.kind === 'shared-table') await waitForPeers(testbed);
     return batch;
   };
+  const revisit = (testbed: Testbed) => send(testbed, evensThenOdds(clients));
   return {
     before: { name: `assign the clients of ${service.name}`, run: assign },
-    after: {
-      name: `reconnect the clients of ${service.name}`,
-      run: (testbed: Testbed) => send(testbed, evensThenOdds(clients)),
-    },
+    after: { name: `reconnect the clients of ${service.name}`, run: revisit },
   };
 }

@@ -27,7 +27,7 @@ import { isVirtualService, type Service } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { maskCredentials } from '../../core/text/secrets.ts';
-import { groupBy, uniqueBy } from '../../core/util/lists.ts';
+import { groupBy, listGroups, uniqueBy } from '../../core/util/lists.ts';
 import { shellCommand, userShellCommand } from '../../core/util/shell.ts';
 import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import type { NodeProgramName } from '../../deploy/reload.ts';
@@ -66,21 +66,19 @@ export async function takeSnapshot(testbed: Testbed, lab: Lab, balanced: readonl
   const own = listServices(lab);
   const requests = uniqueBy([...own, ...(testbed.lab.change?.requests ?? [])], getRequestLabel);
   const responses: Record<string, ObservedResponse> = {};
-  for (const samePort of groupBy(requests, formatServicePort).values())
+  for (const samePort of listGroups(requests, formatServicePort))
     if (getServiceClients(lab, samePort[0])[0])
       for (const [service, response] of await requestPort(testbed, lab, samePort)) {
         const hasShares = own.includes(service) && balanced.includes(service.name) && isServed(response);
+        const hasFeatures = hasShares && response.backend?.[0] && !service.requestPauseMs;
         responses[getRequestLabel(service)] = {
           ...response,
           ...(hasShares && (await measureShares(testbed, service))),
-          ...(hasShares &&
-            response.backend?.[0] &&
-            !service.requestPauseMs && { features: await probeFeatures(testbed, lab, service) }),
+          ...(hasFeatures && { features: await probeFeatures(testbed, lab, service) }),
         };
       }
-  const settings = await Promise.all(
-    lab.nodes.map(async (n) => [n.name, await readSettings(testbed, lab, n)] as const),
-  );
+  const readNode = async (node: LabNode) => [node.name, await readSettings(testbed, lab, node)] as const;
+  const settings = await Promise.all(lab.nodes.map(readNode));
   const snapshot = {
     responses,
     settings: Object.fromEntries(settings.filter(([, all]) => Object.keys(all)[0])),
@@ -103,9 +101,8 @@ async function requestPort(testbed: Testbed, lab: Lab, requests: readonly [Servi
   const proxied = requests.filter((service) => speaksHttp(service) && !isVirtualService(service));
   // Each request to a port that is gone would wait for its timeout.
   const isClosed = proxied[1] && !(await sendOne({ ...requests[0], app: 'connect' }));
-  for (const batch of groupBy(isClosed ? [] : proxied, (s) =>
-    Math.floor(proxied.indexOf(s) / REQUESTS_PER_CURL),
-  ).values())
+  const getBatchNumber = (service: Service) => Math.floor(proxied.indexOf(service) / REQUESTS_PER_CURL);
+  for (const batch of isClosed ? [] : listGroups(proxied, getBatchNumber))
     for (const [service, response] of await runCurl(testbed, lab, batch)) responses.set(service, response);
   for (const service of requests.filter((one) => !responses.has(one)))
     responses.set(service, { status: isClosed ? 0 : await sendOne(service) });
@@ -114,16 +111,13 @@ async function requestPort(testbed: Testbed, lab: Lab, requests: readonly [Servi
 
 async function runCurl(testbed: Testbed, lab: Lab, requests: readonly [Service, ...Service[]]) {
   const pauseMs = Math.max(...requests.map(({ requestPauseMs = 0 }) => requestPauseMs));
+  const getOptions = (service: Service) => ({
+    count: 1,
+    timeoutMs: getRequestTimeoutMs(service, REQUEST_TIMEOUT_MS),
+    postBytes: service.request?.data?.length ?? 0,
+  });
   const transfers = requests.map((service, i) => [
-    ...getTransferOptions(
-      service,
-      {
-        count: 1,
-        timeoutMs: getRequestTimeoutMs(service, REQUEST_TIMEOUT_MS),
-        postBytes: service.request?.data?.length ?? 0,
-      },
-      JSON.stringify,
-    ),
+    ...getTransferOptions(service, getOptions(service), JSON.stringify),
     ...(pauseMs ? [`--rate ${Math.floor(60_000 / pauseMs)}/m`] : []),
     `--header "${MARKER}: ${i}"`,
     ...(service.request?.data ? [`--data-raw ${JSON.stringify(service.request.data)}`] : []),
@@ -263,29 +257,19 @@ async function readDirectorSettings(testbed: Testbed, lab: Lab, node: LabNode): 
     const key = formatTableEntryKey(entry);
     const options = join(scheduler, persistence && `persistent ${persistence} s`, mask && `mask /${mask}`, ...flags);
     settings.push([`virtual service ${key}`, options]);
-    for (const { address, port, forward, weight, upper, lower, tunnel } of realServers)
-      settings.push([
-        `real server ${formatEndpoint(address, port)} of ${key}`,
-        join(
-          FORWARDING_NAMES[forward] ?? forward,
-          tunnel !== 'n/a' && tunnel,
-          `weight ${weight}`,
-          upper && `limit ${upper}`,
-          lower && `lower ${lower}`,
-        ),
-      ]);
+    for (const { address, port, forward, weight, upper, lower, tunnel } of realServers) {
+      const method = FORWARDING_NAMES[forward] ?? forward;
+      const limits = [upper && `limit ${upper}`, lower && `lower ${lower}`];
+      const value = join(method, tunnel !== 'n/a' && tunnel, `weight ${weight}`, ...limits);
+      settings.push([`real server ${formatEndpoint(address, port)} of ${key}`, value]);
+    }
   }
   if (timeouts && services[0]) settings.push(['IPVS timeouts', Object.values(timeouts).join(' ')]);
-  for (const c of (await readCheckerStates(testbed, node.name)).checkers ?? [])
-    settings.push([
-      `health check of ${formatEndpoint(c.realServer, c.port)}`,
-      join(
-        `${c.method} ${c.destination}`.trim(),
-        `every ${formatMs(c.intervalMs)}`,
-        `timeout ${formatMs(c.timeoutMs)}`,
-        `retry ${c.retry}`,
-      ),
-    ]);
+  for (const c of (await readCheckerStates(testbed, node.name)).checkers ?? []) {
+    const timers = [`every ${formatMs(c.intervalMs)}`, `timeout ${formatMs(c.timeoutMs)}`];
+    const value = join(`${c.method} ${c.destination}`.trim(), ...timers, `retry ${c.retry}`);
+    settings.push([`health check of ${formatEndpoint(c.realServer, c.port)}`, value]);
+  }
   const { stdout } = await testbed.tryRun(node.name, ['ipvsadm', '-L', '--daemon']);
   for (const [, daemon = '', options = ''] of stdout.matchAll(/^(\w+ sync daemon) \((.*)\)/gm))
     settings.push([daemon, options]);

@@ -19,17 +19,8 @@ function buildProbeCommand(services: readonly Service[]): readonly string[] {
     const { host, path, message } = getServiceRequest(service);
     const { probeMode } = getServiceApp(service).client;
     const request = speaksHttp(service) || probeMode === 'sctp' ? path : message;
-    const status = getExpectedStatus(service) ?? 0;
-    return [
-      probeMode,
-      service.vip,
-      service.port,
-      host,
-      request,
-      status,
-      service.response?.contains ?? '',
-      ...listRequestOptions(service),
-    ];
+    const expected = [getExpectedStatus(service) ?? 0, service.response?.contains ?? ''];
+    return [probeMode, service.vip, service.port, host, request, ...expected, ...listRequestOptions(service)];
   };
   return ['probe', ...services.flatMap(toArgs).map(String)];
 }
@@ -131,10 +122,8 @@ export class Probes {
     const latencyMs = addedLatencyMs + Math.max(0, ...series.map(({ service }) => service.latencyMs ?? 0));
     const timeoutMs = getRequestTimeoutMs({ latencyMs }, PROBE_TIMEOUT_MS) + SYNC_MARGIN_MS;
     const isSilent = (client: string) => this.#synced.get(client) !== count;
-    await recorder.waitForCollector(
-      () => clients.every((c) => !isSilent(c) || !recorder.recording.isCollecting(COLLECTOR, c)),
-      timeoutMs,
-    );
+    const isAwaited = (client: string) => isSilent(client) && recorder.recording.isCollecting(COLLECTOR, client);
+    await recorder.waitForCollector(() => !clients.some(isAwaited), timeoutMs);
     const isResolved = async () => {
       await recorder.sync();
       this.#recordReceipts();

@@ -2,8 +2,7 @@ import type { Readable } from 'node:stream';
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import { mapStrings, toPrintableJson } from '../../core/text/escape.ts';
 import { Notifier } from '../../core/util/clock.ts';
-import type { SpawnOptions } from '../../deploy/lab-executor.ts';
-import { LabExecutor, type LabExecutorOptions } from '../../deploy/lab-executor.ts';
+import { LabExecutor, type LabExecutorOptions, type SpawnOptions } from '../../deploy/lab-executor.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
 import { waitFor } from '../../deploy/wait.ts';
 import type { Engine, ExecStream } from '../../runtime/engine/engine.ts';
@@ -184,12 +183,8 @@ export class Recorder extends LabExecutor {
 
   /** Completes the recording. Call this after closing the capture. */
   recordEnd(): void {
-    this.record({
-      kind: 'end',
-      timeUs: this.#stage.timeUs,
-      entries: this.#entryCount,
-      frames: this.#capture.frameCounts,
-    });
+    const frames = this.#capture.frameCounts;
+    this.record({ kind: 'end', timeUs: this.#stage.timeUs, entries: this.#entryCount, frames });
   }
 
   override async release(): Promise<void> {

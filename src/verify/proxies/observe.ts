@@ -9,8 +9,7 @@ import { createHost, extendNode } from '../../cluster/stand-ins.ts';
 import { withProxyObservations } from '../../config/read.ts';
 import { Failure } from '../../core/errors/failure.ts';
 import { ObservationError } from '../../core/errors/observation-error.ts';
-import type { Result } from '../../core/errors/result.ts';
-import { fail, ok } from '../../core/errors/result.ts';
+import { fail, ok, type Result } from '../../core/errors/result.ts';
 import type { EventSink } from '../../core/events.ts';
 import { findClientAddress, findFreeAddresses, SOURCE_ADDRESS_COUNT } from '../../core/model/client-addresses.ts';
 import type { Lab } from '../../core/model/lab.ts';
@@ -40,8 +39,7 @@ import { compareStrings, groupBy, uniqueBy } from '../../core/util/lists.ts';
 import { shellCommand, userShellCommand } from '../../core/util/shell.ts';
 import { getLabImages } from '../../deploy/kernels/choose-kernels.ts';
 import { LabExecutor } from '../../deploy/lab-executor.ts';
-import type { DeployOptions } from '../../deploy/lifecycle.ts';
-import { bringUp, takeDown } from '../../deploy/lifecycle.ts';
+import { bringUp, type DeployOptions, takeDown } from '../../deploy/lifecycle.ts';
 import { waitFor } from '../../deploy/wait.ts';
 import { buildSeparateResponders } from '../../nodes/apps/responder.ts';
 import { createFile, readFileText, renderLines } from '../../nodes/base/node-config.ts';
@@ -93,13 +91,8 @@ export async function observeProxies(engine: Engine, lab: Lab, options: ObserveO
 function areAlike(lab: Lab, ...subjects: [Subject, Subject]): boolean {
   const [a, b] = subjects.map(({ node: name, program, hints }) => {
     const { files, environment, builds } = getNode(lab, name);
-    return [
-      program,
-      hints.vips,
-      Object.keys(hints.sources).map((path) => [path, files[path]?.base64]),
-      environment,
-      builds,
-    ];
+    const sources = Object.keys(hints.sources).map((path) => [path, files[path]?.base64]);
+    return [program, hints.vips, sources, environment, builds];
   });
   return isDeepStrictEqual(a, b);
 }
@@ -296,14 +289,11 @@ async function listBackends(rehearsal: Rehearsal, sockets: readonly Listener[]):
   const backends = states ? [...reported, ...empty] : hints.backends;
   const paths = backends.flatMap(({ servers }) => servers.filter(isSocket).map(({ host }) => host));
   const bound = paths[0] ? (await executor.tryRun(node, ['find', ...paths, '-type', 's'])).stdout.split('\n') : [];
+  const proxy = { node, program: rehearsal.program.name, hints };
+  const isInner = (server: ObservedServer) => bound.includes(server.host) || isInnerServer(lab, proxy, server, sockets);
   return backends.map((backend) => ({
     ...backend,
-    servers: backend.servers.map((server) => ({
-      ...server,
-      isInner:
-        bound.includes(server.host) ||
-        isInnerServer(lab, { node, program: rehearsal.program.name, hints }, server, sockets),
-    })),
+    servers: backend.servers.map((server) => ({ ...server, isInner: isInner(server) })),
   }));
 }
 
@@ -326,10 +316,8 @@ async function startServers(
     await executor.run(name, ['ip', '-batch', '-'], Buffer.from(renderLines(ip)));
     const isTaken = (port: number, address = '') =>
       name === node && sockets.some((s) => s.protocol === 'tcp' && s.port === port && listensOn(s, address));
-    await runResponder(
-      executor,
-      extendNode({ ...getNode(executor.lab, name), pages: [] }, buildBackendStandIns(own, isTaken)),
-    );
+    const host = { ...getNode(executor.lab, name), pages: [] };
+    await runResponder(executor, extendNode(host, buildBackendStandIns(own, isTaken)));
   };
   const own = ownAddresses.filter((address) => !remote.includes(address));
   const routes = remote.map((address) => `route replace ${address} via ${LINK[getAddressFamily(address)].servers}`);
@@ -421,9 +409,9 @@ async function explainRejection(
         error instanceof Failure && error.reason === 'image-not-built' ? false : Promise.reject(error),
     );
   };
-  const others = Object.keys(builds.versions).filter((other) => other !== version);
-  const distance = (other: string) =>
-    Math.abs(Object.keys(builds.versions).indexOf(other) - Object.keys(builds.versions).indexOf(version));
+  const versions = Object.keys(builds.versions);
+  const others = versions.filter((other) => other !== version);
+  const distance = (other: string) => Math.abs(versions.indexOf(other) - versions.indexOf(version));
   for (const other of others.toSorted((a, b) => distance(a) - distance(b))) {
     if (!(await accepts(other))) continue;
     const isChosen = resolveProgramOverride(builds.name, lab.builds) ?? node.builds?.[builds.name];
@@ -431,11 +419,8 @@ async function explainRejection(
     return isChosen ? reject('failed', hint) : { ...reject('environment', hint), version: other };
   }
   const rejected = `no other version (${others.join(', ')}) accepts it`;
-  if (errors.some((error) => otherBuildPattern.test(error)))
-    return reject(
-      'environment',
-      `it is for an older ${builds.title}, or a build that Debian does not have: ${rejected}`,
-    );
+  const mismatch = `it is for an older ${builds.title}, or a build that Debian does not have: ${rejected}`;
+  if (errors.some((error) => otherBuildPattern.test(error))) return reject('environment', mismatch);
   // A proxy accepts an empty error page, so that stand-in is suspected only if an error names it.
   const standIns = Object.keys(files).filter(
     (path) =>

@@ -25,7 +25,7 @@ import {
 } from '../../core/model/proxy.ts';
 import { formatServerEndpoint, guessRoutes, listCounterparts } from '../../core/model/proxy-servers.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
-import { groupBy, sum, uniqueBy } from '../../core/util/lists.ts';
+import { listGroups, sum, uniqueBy } from '../../core/util/lists.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import { renderLines } from '../../nodes/base/node-config.ts';
 import { isRedirectLoop } from '../analysis/responses.ts';
@@ -69,6 +69,7 @@ function listCurlArguments({ target, vip, request, usesTls, sendsProxyHeader, co
   const { listener, sources } = target;
   const endpoint = formatEndpoint(vip, listener.port);
   const { host, path = '/', method, headers = {} } = request;
+  const url = `${usesTls ? 'https' : 'http'}://${host ? `${host}:${listener.port}` : endpoint}${path}`;
   const transfer = [
     ...['-sgk', '--path-as-is', '--http1.1', '-A', 'lvslab', '-m', String(TIMEOUT_SECONDS), '-o', '/dev/null'],
     ...['-H', 'Connection: close', '-w', RESPONSE_FORMAT],
@@ -76,11 +77,7 @@ function listCurlArguments({ target, vip, request, usesTls, sendsProxyHeader, co
     ...(sendsProxyHeader ? ['--haproxy-protocol'] : []),
     ...(method ? ['-X', method] : []),
     ...Object.entries(headers).flatMap(([name, value]) => ['-H', `${name}: ${value}`]),
-    ...[
-      '--connect-to',
-      `::${endpoint}`,
-      `${usesTls ? 'https' : 'http'}://${host ? `${host}:${listener.port}` : endpoint}${path}`,
-    ],
+    ...['--connect-to', `::${endpoint}`, url],
   ];
   return Array.from({ length: count }, (_, i) => [
     ...(i > 0 ? ['--next'] : []),
@@ -113,9 +110,7 @@ async function send(
   const outcomes = new Map<Attempt, NamedResponse>();
   const shorten = (attempt: Attempt) => ({ ...attempt, count: Math.ceil(attempt.count / CLIENTS_PER_SERVER) });
   const together = simple.length > MAX_SEPARATE_ATTEMPTS ? simple.map(shorten) : [];
-  const groups = [
-    ...groupBy(together, (attempt) => Math.floor(together.indexOf(attempt) / ATTEMPTS_PER_CURL)).values(),
-  ];
+  const groups = listGroups(together, (attempt) => Math.floor(together.indexOf(attempt) / ATTEMPTS_PER_CURL));
   for (const [i, outcome] of (await sendGroups(rehearsal, backends, groups)).entries()) {
     const attempt = requireDefined(simple[i], 'attempt');
     const backend = backends.find(({ name }) => name === findOnlyBackend(attempt) && outcome.backends.includes(name));
@@ -180,15 +175,9 @@ function listAttempts(target: Target, request: RouteRequest): readonly Attempt[]
   const schemes = hints.some(({ isTransparent }) => isTransparent)
     ? choose('usesTls').flatMap((tls) => [tls, !tls])
     : choose('usesTls');
+  const headerChoices = choose('expectsProxyHeader');
   return schemes.flatMap((usesTls) =>
-    choose('expectsProxyHeader').map((sendsProxyHeader) => ({
-      target,
-      vip,
-      request,
-      usesTls,
-      sendsProxyHeader,
-      count: 1,
-    })),
+    headerChoices.map((sendsProxyHeader) => ({ target, vip, request, usesTls, sendsProxyHeader, count: 1 })),
   );
 }
 
@@ -263,11 +252,8 @@ class RouteSearch {
         attempts[round] ? { rule, attempt: attempts[round] as Attempt } : [],
       );
       if (!tried[0]) return [...open.keys()];
-      const outcomes = await send(
-        this.#rehearsal,
-        this.#backends,
-        tried.map(({ attempt }) => attempt),
-      );
+      const batch = tried.map(({ attempt }) => attempt);
+      const outcomes = await send(this.#rehearsal, this.#backends, batch);
       for (const [i, seen] of outcomes.entries()) {
         const { rule } = requireDefined(tried[i], 'attempt');
         const { backend = '', flaw } = rule;

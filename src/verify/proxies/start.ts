@@ -92,11 +92,8 @@ export function parseLookups(trace: string): Lookups {
     else files.add(text.endsWith('/') ? `${path}/` : path);
   }
   const selectSafe = (paths: Set<string>) => [...paths].filter((path) => SAFE_PATH.test(path.replace(/\/$/, '')));
-  return {
-    files: selectSafe(files),
-    folders: selectSafe(folders),
-    names: [...names].filter((name) => SAFE_NAME.test(name)),
-  };
+  const safeNames = [...names].filter((name) => SAFE_NAME.test(name));
+  return { files: selectSafe(files), folders: selectSafe(folders), names: safeNames };
 }
 
 /** Returns what the proxy has looked for in vain since it was started. */

@@ -51,9 +51,8 @@ export async function chooseClock(
   if (isShared) return 'real';
   if (clock !== 'auto') return clock;
   const testsHostKernel = lab.nodes.some(({ kernel }) => kernel === HOST_KERNEL);
-  return testsHostKernel || isBusy(lab) || explainRealTimeNeed(lab) || (await explainEngineLimit(engine))
-    ? 'real'
-    : 'auto';
+  if (testsHostKernel || isBusy(lab) || explainRealTimeNeed(lab)) return 'real';
+  return (await explainEngineLimit(engine)) ? 'real' : 'auto';
 }
 
 /** Returns the current Unix time. It is also the date in the guest, where certificates must be valid. */

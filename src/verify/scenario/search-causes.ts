@@ -17,7 +17,7 @@ import {
 import { type BlackBoxService, getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
 import { masterDownIntervalMs } from '../../core/model/vrrp.ts';
 import { formatList } from '../../core/text/format.ts';
-import { groupBy, uniqueBy } from '../../core/util/lists.ts';
+import { groupBy, listGroups, uniqueBy } from '../../core/util/lists.ts';
 import { injectFault } from '../../deploy/faults/active.ts';
 import type { Action } from '../actions/action.ts';
 import type { Testbed } from '../collect/testbed.ts';
@@ -137,16 +137,14 @@ export class CauseSearch {
     const rank = (suspect: Suspect) => (traced.includes(suspect) ? 0 : 2) + (nodes.includes(suspect.node) ? 0 : 1);
     const phases =
       step.kind === 'fault' ? listPhases(lab, step).filter((p) => !p.heals && faults.includes(p.fault)) : [];
+    const reactionsMs = phases.map((phase) => (service && getOutageBudget(phase, service)?.ms) ?? getSettlingMs(lab));
     this.#experiments.push({
       step: index,
       checks: [failure.id],
       missedServers,
       service,
       faults,
-      reactionMs: Math.max(
-        0,
-        ...phases.map((phase) => (service ? getOutageBudget(phase, service)?.ms : undefined) ?? getSettlingMs(lab)),
-      ),
+      reactionMs: Math.max(0, ...reactionsMs),
       faultyNodes: lab.nodes.flatMap(({ name }) => (incident.isFaulty(name) ? name : [])),
       // What a fault has changed on its node would look like an error.
       differences: incident.suspects
@@ -180,26 +178,21 @@ export class CauseSearch {
       ? []
       : (all.find((clues) => getDirectors(lab).some(({ name }) => clues.nodes.includes(name)))?.nodes ??
         collect('nodes'));
-    const lines = rankLineChanges(
-      lab,
-      {
-        nodes,
-        topics: collect('topics'),
-        words: collect('words'),
-        statuses: collect('statuses'),
-        alerts: collect('alerts'),
-      },
-      this.#options.previous,
-    );
+    const firstClues = {
+      nodes,
+      topics: collect('topics'),
+      words: collect('words'),
+      statuses: collect('statuses'),
+      alerts: collect('alerts'),
+    };
+    const lines = rankLineChanges(lab, firstClues, this.#options.previous);
     const known = first.find(({ suspect }) => suspect)?.suspect;
     const isExplained = known !== undefined && !isObservation(known);
     const eligible = lines.filter(
       (line) => !isExplained || hasOtherCopy(line) || (known.setting && line.origin === 'sibling'),
     );
-    const cure = await this.#runExperiments(
-      eligible.filter(({ origin }) => !isDisputed || origin === 'previous'),
-      known,
-    ).catch(ignoreObservationError);
+    const toTry = eligible.filter(({ origin }) => !isDisputed || origin === 'previous');
+    const cure = await this.#runExperiments(toTry, known).catch(ignoreObservationError);
     if (cure) {
       const sources = cure.suspects.flatMap((suspect) => findSourceChange(lab, lines, suspect) ?? []);
       const suspects = [...cure.suspects, ...sources.map(toCandidate)];
@@ -302,11 +295,8 @@ export class CauseSearch {
     const what = candidates[2]
       ? `${candidates.length} corrections`
       : describeCorrections(candidates) || 'no correction';
-    testbed.emit({
-      type: 'wait',
-      lab: testbed.lab.name,
-      text: `experiment ${++this.#trialCount} of the diagnosis, with ${what}`,
-    });
+    const text = `experiment ${++this.#trialCount} of the diagnosis, with ${what}`;
+    testbed.emit({ type: 'wait', lab: testbed.lab.name, text });
     const result = await withCorrections(testbed, [...this.#base, ...candidates], () =>
       testbed.clock.sleep(waitMs, testbed.signal).then(trial.run),
     ).catch(ignoreObservationError);
@@ -404,7 +394,7 @@ function listOtherDifferences(lines: readonly RankedChange[], named: Group): rea
 /** Returns whether the directors' proxies disagree on whether they have a service's port, or on what it speaks. */
 function hasOtherListeners(lab: Lab, service: Service | undefined): boolean {
   const proxies = (lab.proxyObservations ?? []).filter(({ node }) => getNode(lab, node).kind === 'director');
-  const protocols = [...groupBy(proxies, ({ node }) => node).values()].map((own) => {
+  const protocols = listGroups(proxies, ({ node }) => node).map((own) => {
     const listeners = own.flatMap((proxy) => proxy.listeners).filter(({ port }) => port === service?.port);
     const routes = listeners.flatMap((listener) => listener.routes);
     return [listeners.length > 0, routes.some((r) => r.usesTls), routes.some((r) => r.sendsProxyHeader)].join();
@@ -425,16 +415,14 @@ function avoidsBrokenNode({ service, faultyNodes }: Experiment, baseline: TrialR
 
 /** Returns how long a lab's programs take to react to a correction. */
 function getSettlingMs(lab: Lab): number {
-  return (
-    500 +
-    Math.max(
-      getTimerCycleMs(lab),
-      lab.proxyTimers?.recoveryMs ?? 0,
-      lab.proxyTimers?.timeoutMs ?? 0,
-      ...lab.vrrp.map((vrrp) => (vrrp.trackerDelayMs ?? 0) + masterDownIntervalMs(vrrp, 1)),
-      ...getRoutingDomains(lab).map((domain) => getAdjacencyBudget(domain).ms),
-    )
+  const longestMs = Math.max(
+    getTimerCycleMs(lab),
+    lab.proxyTimers?.recoveryMs ?? 0,
+    lab.proxyTimers?.timeoutMs ?? 0,
+    ...lab.vrrp.map((vrrp) => (vrrp.trackerDelayMs ?? 0) + masterDownIntervalMs(vrrp, 1)),
+    ...getRoutingDomains(lab).map((domain) => getAdjacencyBudget(domain).ms),
   );
+  return longestMs + 500;
 }
 
 /** A set of corrections that may contain a cure, and whether its trials wait for the programs' timers. */
@@ -457,14 +445,12 @@ function planAttempts(
   const deviations = settings.filter(([one]) => !one?.mayBeNeeded);
   // Most routers send redirects, and no timer depends on them.
   const lasting = deviations.filter(([one]) => one?.cause !== 'redirects');
-  const routes = [...groupBy(alternatives, ({ correction }) => correction?.description).values()].map(
-    groupByCorrection,
+  const routes = listGroups(alternatives, ({ correction }) => correction?.description).map(groupByCorrection);
+  const getCopyKey = ({ origin, file, counterpart }: RankedChange) =>
+    origin === 'peer' ? `${file.node} ${counterpart?.node}` : origin;
+  const copies = listGroups(lines.filter(hasOtherCopy), getCopyKey).map((own) =>
+    groupByCorrection(own.map(toCandidate)),
   );
-  const copies = [
-    ...groupBy(lines.filter(hasOtherCopy), ({ origin, file, counterpart }) =>
-      origin === 'peer' ? `${file.node} ${counterpart?.node}` : origin,
-    ).values(),
-  ].map((own) => groupByCorrection(own.map(toCandidate)));
   const [ofFiles, ofState] = [toAttempts(true, ...copies), trial.ignoresFiles ? [] : toAttempts(true, lasting)];
   const likely = copies[0] ? [] : [...separate(settings.filter(([one], i) => i === 0 || one?.mayBeNeeded)), ...routes];
   const prefersState = known?.correction && !lines.some((line) => hasOtherCopy(line) && line.isRelevant);
@@ -488,9 +474,9 @@ function listNarrowerCures(lab: Lab, service: Service | undefined, trial: Trial,
     ...(lab.bgp?.[0] ? [{ protocol: 'tcp', port: 179 }] : []),
     ...(lab.ospf[0] ? [{ protocol: 'ospf' }] : []),
   ];
-  return uniqueBy([...(trial.isDelayed ? control : ports), { protocol: 'established' }], (traffic) =>
-    JSON.stringify(traffic),
-  ).map((traffic) => suspects.map((suspect) => admitTraffic(suspect, traffic)));
+  const all = [...(trial.isDelayed ? control : ports), { protocol: 'established' }];
+  const kinds = uniqueBy(all, (traffic) => JSON.stringify(traffic));
+  return kinds.map((traffic) => suspects.map((suspect) => admitTraffic(suspect, traffic)));
 }
 
 function toCandidate(line: RankedChange): Candidate {

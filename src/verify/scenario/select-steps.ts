@@ -1,8 +1,9 @@
 import { readFileSync } from 'node:fs';
-import { getStepPath, type LabSource, parseLabSource } from '../../config/source.ts';
+import { getStepPath, parseLabSource } from '../../config/source.ts';
 import { commandError, Failure } from '../../core/errors/failure.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { hasUnreadNodes } from '../../core/model/machine.ts';
+import { attempt } from '../../core/util/safe-read.ts';
 import { declareStepChecks, getStepHandler } from '../steps/plan.ts';
 
 /**
@@ -47,21 +48,12 @@ export function createNoMatchFailure(pattern: string, labs: number): Failure {
 /** Maps step titles to line numbers in the lab file. Empty if the file cannot be read. */
 export function findStepLines(file: string, lab: Lab): ReadonlyMap<string, number> {
   const lines = new Map<string, number>();
-  const source = tryReadSource(file);
-  if (!source) return lines;
+  const source = attempt(() => parseLabSource(file, readFileSync(file)));
+  if (!source?.ok) return lines;
   for (const step of lab.scenario) {
     const title = getStepHandler(step).title(lab, step);
-    const line = source.createDiagnostic(getStepPath(step), '').location?.line;
+    const line = source.value.createDiagnostic(getStepPath(step), '').location?.line;
     if (line !== undefined && !lines.has(title)) lines.set(title, line);
   }
   return lines;
-}
-
-function tryReadSource(file: string): LabSource | undefined {
-  try {
-    const source = parseLabSource(file, readFileSync(file));
-    return source.ok ? source.value : undefined;
-  } catch {
-    return undefined;
-  }
 }

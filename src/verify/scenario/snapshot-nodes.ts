@@ -62,10 +62,8 @@ export const snapshotNodesAction: Action<readonly (NodeSnapshot | OfflineSnapsho
     const online = readable.filter((snapshot): snapshot is NodeSnapshot => 'output' in snapshot);
     return readable.map(({ differences, ...snapshot }) => {
       const own = directors.includes(snapshot.node) ? warnings.map((w) => ({ ...w, node: snapshot.node })) : [];
-      return {
-        ...snapshot,
-        differences: [...differences, ...own, ...compareOwnSysctls(testbed.lab, snapshot.node, online)],
-      };
+      const sysctls = compareOwnSysctls(testbed.lab, snapshot.node, online);
+      return { ...snapshot, differences: [...differences, ...own, ...sysctls] };
     });
   },
 };

@@ -188,11 +188,8 @@ class LabTest {
       if (cellFailure) throw cellFailure;
       if (skipReason !== undefined) return;
       requireProxiesStart(this.#lab);
-      if (clock !== 'real')
-        this.#virtual = await startLabGuest(this.#host, lab, this.#record, {
-          seed: this.#seed,
-          timeoutMs: bootTimeoutMs,
-        });
+      const guestOptions = { seed: this.#seed, timeoutMs: bootTimeoutMs };
+      if (clock !== 'real') this.#virtual = await startLabGuest(this.#host, lab, this.#record, guestOptions);
       const { running, hadLeftovers } = await this.#prepareLab(await this.#startAndLockLab());
       this.#watchForRemoval(running);
       await this.#completeScenario(running);
@@ -492,11 +489,8 @@ class LabTest {
 
 function createClockMismatch({ id, subject, actual }: CheckResult, seed: number): Failure {
   const message = `no check failed in real time, but ${id} ${subject} had failed in virtual time: ${actual}`;
-  return environmentError(
-    'clocks-disagree',
-    message,
-    `see that failure with \`--seed ${seed}\`, or use \`--clock real\``,
-  );
+  const hint = `see that failure with \`--seed ${seed}\`, or use \`--clock real\``;
+  return environmentError('clocks-disagree', message, hint);
 }
 
 /** Ignores errors: a node may be down, and a rootless engine may have no access to the CPU controller. */

@@ -260,7 +260,7 @@ function listServiceAttempts(
     return `${tally} requests succeed${missedServers[0] ? ` and reach ${formatList([...responders].sort())}` : ''}`;
   };
   const sendLargeRequests: Attempt = async () => {
-    const postBytes = getLargeRequestBytes(lab, service) ?? 0;
+    const postBytes = getLargeRequestBytes(lab, service);
     if (getServiceApp(service).largeResponseBytes === undefined)
       return (await send({ ...getPaddingOptions(service, postBytes), count: 4 }))?.concat(' large requests succeed');
     // Each download starts with empty caches, so that it needs path MTU discovery.

@@ -20,8 +20,7 @@ import { listFloatingAddresses } from '../../core/model/cloud.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { findNodeByAddress, getNode } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { Fault } from '../../core/model/step.ts';
-import { KEEPALIVED } from '../../core/model/step.ts';
+import { type Fault, KEEPALIVED } from '../../core/model/step.ts';
 import type { FileFinding, ScriptObservation, StandIn, UserScript } from '../../core/model/user-files.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
@@ -108,11 +107,8 @@ async function runRehearsals(engine: Engine, lab: Lab, options: ObserveOptions):
   try {
     for (let round = 1; ; round++) {
       const extended = withStandIns(lab, standIns);
-      const { running } = await bringUp(engine, withServerPools(toRehearsal(extended, name)), {
-        ...options,
-        emit,
-        recreate: true,
-      });
+      const copy = withServerPools(toRehearsal(extended, name));
+      const { running } = await bringUp(engine, copy, { ...options, emit, recreate: true });
       const executor = new LabExecutor(engine, running, signal);
       const rehearsal: Rehearsal = { executor, lab: extended, standIns, bootTimeoutMs, wanted: [], needed: new Set() };
       const needsRestart = () => rehearsal.wanted.length > 0 && round < MAX_ROUNDS;
@@ -128,11 +124,9 @@ async function runRehearsals(engine: Engine, lab: Lab, options: ObserveOptions):
           dependencies: results.flatMap(({ script: { role, instances }, effects }) =>
             role === 'tracker' ? selectDependencies(effects).map(({ fault }) => ({ instances, fault })) : [],
           ),
-          untested: results.flatMap(({ script, effects }) =>
-            effects.some(({ outcome }) => outcome === 'redundant')
-              ? `the failover when ${script.name} loses several hosts`
-              : [],
-          ),
+          untested: results
+            .filter(({ effects }) => effects.some(({ outcome }) => outcome === 'redundant'))
+            .map(({ script }) => `the failover when ${script.name} loses several hosts`),
           findings: judgeScripts([...results, ...notified], succeededAtFirst, extended),
         };
     }
@@ -239,10 +233,8 @@ function listFaults({ lab, standIns }: Rehearsal, { script, run }: ScriptResult)
     (name) => name !== KEEPALIVED && listNodePrograms(lab, node).includes(name),
   );
   const network = listNetworkLookups(run, node, lab).flatMap((lookup) => {
-    if (lookup.kind === 'host')
-      return script.role === 'check'
-        ? []
-        : { fault: `remove-dependency:NODE=${lookup.address}`, label: lookup.address };
+    if (lookup.kind === 'host' && script.role === 'check') return [];
+    if (lookup.kind === 'host') return { fault: `remove-dependency:NODE=${lookup.address}`, label: lookup.address };
     const { address, port } = lookup;
     const server = address === undefined ? node : script.role === 'check' && findNodeByAddress(lab, address);
     const program = server && findListeningProgram(lab, server, port);

@@ -6,6 +6,7 @@ import { LabWatcher } from '../../../src/app/live/watcher.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode, getNodeMacs, requireDefined } from '../../../src/core/model/lookup.ts';
 import { PacketStore } from '../../../src/core/net/packet-store.ts';
+import type { PcapSink } from '../../../src/core/net/pcap.ts';
 import { realClock } from '../../../src/core/util/clock.ts';
 import * as observation from '../../../src/deploy/observe.ts';
 import type { ContainerEvent } from '../../../src/runtime/engine/engine.ts';
@@ -40,7 +41,7 @@ async function watchLab(lab: Lab = fnatLab(), exited: readonly string[] = []) {
   const messages: PageMessage[] = [];
   const packets = new PacketStore();
   let onEvent = (_: ContainerEvent) => {};
-  let onPackets: capturing.PcapSink = () => {};
+  let onPackets: PcapSink = () => {};
   const execStream = async (node: string, wrapped: readonly string[]) => {
     await realClock.sleep(5);
     const [stdin, stdout] = [new PassThrough(), new PassThrough()];
