@@ -25,9 +25,8 @@ function findBatches(value: unknown): readonly RequestBatch[] {
 /** Lists the passed checks of the steps without a problem, each with the circumstances in which it passed. */
 function listPasses(recording: Recording, results: readonly CheckResult[]) {
   const checkpoints = recording.entries('checkpoint').flatMap((entry) => entry.checks.map(() => entry));
-  const spoiled = new Set(
-    results.flatMap((r) => (['failed', 'blocked'].includes(r.verdict) || r.confounder ? r.step : [])),
-  );
+  const problems = results.filter((r) => ['failed', 'blocked'].includes(r.verdict) || r.confounder);
+  const spoiled = new Set(problems.map(({ step }) => step));
   return results.flatMap(({ id, subject, step: title, verdict }, i) => {
     const checkpoint = checkpoints[i];
     if (!checkpoint || verdict !== 'passed' || spoiled.has(title)) return [];

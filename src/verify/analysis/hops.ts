@@ -5,6 +5,7 @@ import { getAdvertFamily, getNodeAddresses, getNodeMacs, getVirtualMacs } from '
 import type { LabNode } from '../../core/model/node.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import type { Packet, SctpPacket, TcpPacket, UdpPacket } from '../../core/net/packet.ts';
+import { memoize } from '../../core/util/memoize.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import { packetHistoryUs, type Recording } from '../recording/recording.ts';
 import { findAdvertSenders } from './vrrp-sender.ts';
@@ -36,22 +37,16 @@ export const TRACE_WINDOW_US = 900_000;
 /** How long a packet may be in flight. */
 export const MAX_TRANSIT_US = 100_000;
 
-const ownersByLab = new WeakMap<Lab, ReadonlyMap<string, string>>();
-
 /** Returns the names of the nodes by `MAC`, and of the pooled servers by `MAC ADDRESS`. */
-function getOwners(lab: Lab): ReadonlyMap<string, string> {
+const getOwners = memoize((lab: Lab): ReadonlyMap<string, string> => {
   const listEntries = (node: LabNode, mac: string): [string, string][] => [
     [mac, node.name],
     ...(node.pooledServers ?? []).flatMap((server) =>
       getNodeAddresses(server).map((address): [string, string] => [`${mac} ${address}`, server.name]),
     ),
   ];
-  const owners =
-    ownersByLab.get(lab) ??
-    new Map(lab.nodes.flatMap((node) => getNodeMacs(node).flatMap((mac) => listEntries(node, mac))));
-  ownersByLab.set(lab, owners);
-  return owners;
-}
+  return new Map(lab.nodes.flatMap((node) => getNodeMacs(node).flatMap((mac) => listEntries(node, mac))));
+});
 
 /**
  * Attributes frames to nodes by MAC address, and to the servers of a pool by IP address too. A virtual MAC belongs to

@@ -173,13 +173,8 @@ export function describeRequestFailure(
 export function isBuiltInServer(lab: Lab, name: string): boolean {
   const { node: nodeName } = parseRealServerKey(name);
   const node = listUnpooledNodes(lab).find((n) => n.name === nodeName);
-  return (
-    node !== undefined &&
-    !node.programs &&
-    !node.isBlank &&
-    !node.container &&
-    !Object.keys(node.files).some((path) => path.startsWith('/etc/nginx/'))
-  );
+  if (!node || node.programs || node.isBlank || node.container) return false;
+  return !Object.keys(node.files).some((path) => path.startsWith('/etc/nginx/'));
 }
 
 /** @param redirect The URL of a request, the location in its response, and the cookie that may end a loop. */

@@ -110,9 +110,8 @@ function compareShares(before: ServersByClient, after: ServersByClient): readonl
 function summarizeShares(serversByClient: ServersByClient) {
   const lists = Object.values(serversByClient);
   const all = lists.flat().sort(compareStrings);
-  const shares = new Map(
-    [...groupBy(all, (server) => server)].map(([server, own]) => [server, own.length / all.length]),
-  );
+  const groups = groupBy(all, (server) => server);
+  const shares = new Map([...groups].map(([server, own]) => [server, own.length / all.length]));
   return {
     shares,
     text: [...shares].map(([server, share]) => `${server} ${Math.round(100 * share)}%`).join(', '),

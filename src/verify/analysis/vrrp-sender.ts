@@ -153,9 +153,7 @@ export function hasAnnouncementRace(
   return findAddressAnnouncements(vrrp, yielding, packets).some((stale) => {
     const sameAddress = announced.filter((a) => a.address === stale.address);
     const correction = sameAddress.find((a) => a.timeUs > stale.timeUs);
-    return (
-      sameAddress.some((a) => a.timeUs < stale.timeUs) &&
-      !(correction && correction.timeUs - stale.timeUs <= vrrp.advertIntervalMs * 1000)
-    );
+    const isCorrected = correction && correction.timeUs - stale.timeUs <= vrrp.advertIntervalMs * 1000;
+    return sameAddress.some((a) => a.timeUs < stale.timeUs) && !isCorrected;
   });
 }

@@ -43,18 +43,12 @@ function listLines({ path, text }: FilePair[Version], lab: Lab): readonly Line[]
 function findScope(lab: Lab, file: string, { number }: Line) {
   const { sections = [], items = [] } = lab.sourceMap ?? {};
   const section = sections.find((one) => one.file === file && one.line <= number && number <= one.lastLine);
-  const criteria = items.flatMap(({ criterion, ...item }) =>
-    section &&
-    item.file === file &&
-    section.line <= item.line &&
-    item.line <= section.lastLine &&
-    typeof criterion !== 'string'
-      ? { ...criterion, line: item.line }
-      : [],
-  );
+  if (!section) return { section: undefined, services: [], servers: [] };
+  const own = items.filter((item) => item.file === file && section.line <= item.line && item.line <= section.lastLine);
+  const criteria = own.flatMap(({ criterion, line }) => (typeof criterion === 'string' ? [] : { ...criterion, line }));
   const names = criteria.flatMap((criterion) => ('services' in criterion ? criterion.services : []));
   return {
-    section: section?.title,
+    section: section.title,
     services: listServices(lab).flatMap((service) => (names.includes(service.name) ? getRequestLabel(service) : [])),
     servers: criteria.flatMap((one) => (one.line === number && 'server' in one && one.server) || []),
   };

@@ -74,18 +74,12 @@ export function buildRolloutLab(
   const labs = withSharedStandIns(versions);
   const { requests = [], vips = [], affected = [] } = runs.old.lab.change ?? {};
   const both = [runs.old, runs.new];
+  const contractResults = both.flatMap(({ results }) => results).filter((r) => r.definition.kind === 'contract');
+  const failures = contractResults.filter(({ id, verdict }) => id === 'service.responds' && verdict === 'failed');
   const services = listServices(labs.old).flatMap((service): RolloutService | [] => {
     const label = getRequestLabel(service);
     const responses = [snapshots.old, snapshots.new].map((snapshot) => snapshot.responses[label]);
-    const isBroken = both.some(({ results }) =>
-      results.some(
-        (r) =>
-          r.definition.kind === 'contract' &&
-          r.id === 'service.responds' &&
-          r.subject === label &&
-          r.verdict === 'failed',
-      ),
-    );
+    const isBroken = failures.some(({ subject }) => subject === label);
     if (!responses.every(isServed) || isBroken) return [];
     return {
       name: service.name,

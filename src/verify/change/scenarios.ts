@@ -52,20 +52,18 @@ function listServerNodes(service: Service): readonly string[] {
  */
 function withStepsOfBoth(lab: Lab, other: Lab): Lab {
   const hasSameOrder = listRolloutOrder(lab).join() === listRolloutOrder(other).join();
+  const servers = listServices(lab).flatMap(listServerNodes);
   const borrowed = (lab.hasDerivedScenario ? other.scenario : []).flatMap((step) => {
     if (step.kind !== 'fault' || step.faults[1] || step.outage) return [];
     const [{ kind, node, text }] = step.faults;
-    const hasTarget = isDirector(other, node)
-      ? hasSameOrder
-      : listServices(lab).flatMap(listServerNodes).includes(node);
+    const hasTarget = isDirector(other, node) ? hasSameOrder : servers.includes(node);
     const during = step.during.filter((e) => e.kind === 'master' && lab.vrrp.some(({ name }) => name === e.instance));
     return hasTarget && !['reload', 'drain', 'unhealthy'].includes(kind) ? createFaultStep(lab, text, { during }) : [];
   });
   const failover = lab.startsUnconfigured ? undefined : createFailoverStep(lab);
   const keys = lab.scenario.map((step) => getStepKey(lab, step));
-  const added = uniqueBy([...borrowed, ...(failover ? [failover] : [])], (step) => getStepKey(lab, step)).filter(
-    (step) => !keys.includes(getStepKey(lab, step)),
-  );
+  const candidates = uniqueBy([...borrowed, ...(failover ? [failover] : [])], (step) => getStepKey(lab, step));
+  const added = candidates.filter((step) => !keys.includes(getStepKey(lab, step)));
   // After a command, a fault cannot rely on the declared weights and priorities.
   const end = lab.scenario.findIndex((step) => step.isUnprobed || (!lab.hasDerivedScenario && step.kind === 'check'));
   return { ...lab, scenario: lab.scenario.toSpliced(end < 0 ? lab.scenario.length : end, 0, ...added) };
@@ -145,12 +143,10 @@ export function planComparison(labs: Versions<Lab>, lines: readonly ChangedLine[
       ? lines.flatMap((l) => l.services ?? [])
       : undefined;
   const listAffected = (lab: Lab) => listServices(lab).filter((s) => labels?.includes(getRequestLabel(s)) ?? true);
+  const allServices = both.flatMap(listServices);
   // A line that names no server applies to all servers of its section alike.
   const servers = (lines ?? []).flatMap(({ servers: own, services = [] }) => {
-    const lists = both
-      .flatMap(listServices)
-      .filter((s) => services.includes(getRequestLabel(s)))
-      .map(listServerNodes);
+    const lists = allServices.filter((s) => services.includes(getRequestLabel(s))).map(listServerNodes);
     return [...own, ...lists.flatMap((nodes) => (own.some((node) => nodes.includes(node)) ? [] : nodes.slice(0, 1)))];
   });
   const requests = uniqueBy(both.flatMap(listRequests), getRequestLabel);

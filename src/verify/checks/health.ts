@@ -221,10 +221,8 @@ export function buildHealthTrafficChecks(lab: Lab, service: VirtualService): rea
       const hasResponse = (p: Packet) => signature.responseOptional || packets.some((reply) => isResponseTo(reply, p));
       if (!checkers.includes(director)) {
         const isChecking = requests.some((p) => p.timeUs > lastIntervalStartUs);
-        return {
-          requests,
-          problem: isChecking && `${director.name} checks ${realServer.node} although it does not have the VIP`,
-        };
+        const problem = isChecking && `${director.name} checks ${realServer.node} although it does not have the VIP`;
+        return { requests, problem };
       }
       if (byMatcher.some((matching) => matching.length === 0))
         return { requests, problem: `${director.name} did not send the expected check to ${realServer.node}` };
@@ -282,11 +280,9 @@ function describeDirectorRequests(
     const detail = describePacket(p);
     return detail ? `${from} ${target}, ${detail}` : [];
   };
-  const otherTargets = lab.services
-    .filter((s) => s !== service)
-    .flatMap((s) =>
-      s.realServers.map((r) => formatEndpoint(r.address, s.health ? getHealthCheckPort(s.health, r) : r.port)),
-    );
+  const listTargets = (s: VirtualService) =>
+    s.realServers.map((r) => formatEndpoint(r.address, s.health ? getHealthCheckPort(s.health, r) : r.port));
+  const otherTargets = lab.services.filter((s) => s !== service).flatMap(listTargets);
   const found = packets.flatMap((p) => describe(p, otherTargets));
   // If nothing was found, the checks may be going to another service's port. Pings have no port.
   return found.length > 0 || health.probe.kind === 'ping' ? found : packets.flatMap((p) => describe(p, []));

@@ -26,13 +26,8 @@ export interface Outcome extends Omit<Evaluation, 'verdict' | 'explainedBy'>, Pr
 export function describeBlocker(required: readonly Prerequisite[], prior: readonly PriorResult[]): string | undefined {
   for (const { id, subject, mustPass } of required) {
     const latest = prior.findLast((result) => result.id === id && result.subject === subject);
-    if (
-      latest?.verdict === 'failed' ||
-      latest?.stalled ||
-      latest?.confounder ||
-      (mustPass && latest?.verdict === 'inconclusive')
-    )
-      return `blocked by ${id} ${subject}`;
+    const hasFailed = latest?.verdict === 'failed' || latest?.stalled || latest?.confounder;
+    if (hasFailed || (mustPass && latest?.verdict === 'inconclusive')) return `blocked by ${id} ${subject}`;
     if (latest?.verdict === 'blocked') return latest.actual;
   }
   return undefined;

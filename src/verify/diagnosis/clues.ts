@@ -83,9 +83,8 @@ export function readClues(incident: Incident, symptoms: readonly Symptom[]): Clu
   const alerts = directors.flatMap((node) => (incident.isFaulty(node) ? [] : readAlerts(incident, node)));
   const hasFailedServer = fault && !directors.includes(fault.node);
   const hasUnhealthyServer = !hasFailedServer && alerts.some((text) => text.includes(' is DOWN'));
-  const statuses = incident.recording
-    .samples(incident.faultChangeUs)
-    .flatMap(({ sample }) => (!sample.ok && sample.status) || []);
+  const samples = incident.recording.samples(incident.faultChangeUs);
+  const statuses = samples.flatMap(({ sample }) => (!sample.ok && sample.status) || []);
   const misbehaving = findMisbehavingDirectors(incident, symptoms);
   // A session has two ends. If no director has a route, they more often share an error.
   const routers = getRoutingDomains(lab).flatMap((domain) => domain.routers);

@@ -179,10 +179,8 @@ export function toDiagnosis(symptoms: readonly Symptom[], found?: SearchResult):
   const symptom = symptoms.find(({ suspects }) => suspects.length > 0) ?? symptoms[0];
   if (!symptom) return undefined;
   const { observation, events = [] } = symptom;
-  const suspects = selectSuspects(
-    symptoms.flatMap((one) => one.suspects),
-    found,
-  );
+  const traced = symptoms.flatMap((one) => one.suspects);
+  const suspects = selectSuspects(traced, found);
   if (!suspects[0]) {
     const evidence = [...symptoms.slice(1, 3).map((one) => one.observation), ...events];
     return { cause: 'unknown', nodes: symptom.nodes, summary: observation, evidence, fix: USUAL_FIXES.unknown };

@@ -218,18 +218,14 @@ export function explainMissingResignation(incident: Incident): readonly Suspect[
     const backupEvents = incident.isFaulty(backup.node)
       ? []
       : listCurrentEvents(KEEPALIVED, incident.readLog(backup.node));
+    const cause = incident.fault?.kind === 'hang' && !hasDropped ? 'hung-program' : 'vrrp-tracking';
     return [
       ...findDisabledTrackScripts(incident, node),
       ...quoteLog(node, trackerWarnings),
       ...quoteLog(backup.node, findOpenFailures(backupEvents, 'script')),
       ...incident.findSuspects([node], 'vrrp-tracking'),
       ...(moved ? [{ cause: 'vrrp-sync', node, text: apart, evidence } as const] : []),
-      {
-        cause: incident.fault?.kind === 'hang' && !hasDropped ? 'hung-program' : 'vrrp-tracking',
-        node,
-        text,
-        evidence,
-      },
+      { cause, node, text, evidence },
     ];
   });
 }

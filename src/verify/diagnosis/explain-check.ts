@@ -75,11 +75,8 @@ const explainMissingRecovery: Explainer = (incident) => {
   const { node, program } = fault;
   if (!directors.includes(node)) {
     const active = directors.filter((name) => !incident.isFaulty(name));
-    return active.map((name) => ({
-      cause: 'no-health-check',
-      node: name,
-      text: `nothing takes ${node} out of service`,
-    }));
+    const text = `nothing takes ${node} out of service`;
+    return active.map((name) => ({ cause: 'no-health-check', node: name, text }));
   }
   const text = `nothing moves the VIP when ${program ? `${program} stops` : `the link on ${fault.segments[0]} fails`}`;
   const fix = 'Have the cluster manager monitor that, and move all addresses together.';
@@ -329,9 +326,8 @@ function explainMissingNextHop(incident: Incident, mentionedNodes: readonly stri
   const domain = getRoutingDomains(incident.lab).find(({ name }) => name === incident.failure.subject);
   if (suspects[0] || hasOwnRouter || !domain) return suspects;
   const routes = getVipRoutes(incident.recording, domain);
-  return incident.findSilentDaemons(
-    listNextHops(domain).filter((name) => routes.some((r) => !r.directors.includes(name))),
-  );
+  const unused = listNextHops(domain).filter((name) => routes.some((r) => !r.directors.includes(name)));
+  return incident.findSilentDaemons(unused);
 }
 
 /** Finds a router whose own file keeps it from using more than one director. */

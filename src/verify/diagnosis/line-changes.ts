@@ -5,7 +5,7 @@ import type { Lab } from '../../core/model/lab.ts';
 import { getNodeAddresses, listServices, listUnpooledNodes } from '../../core/model/lookup.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
 import { substituteNames } from '../../core/text/output-diff.ts';
-import { groupBy, uniqueBy } from '../../core/util/lists.ts';
+import { groupBy, listGroups, uniqueBy } from '../../core/util/lists.ts';
 import { readFileText, STAND_IN_PATH } from '../../nodes/base/node-config.ts';
 import { compareTrees, getKeyword } from '../../programs/common/compare.ts';
 import { isDerivedConfig } from '../../programs/common/line-markers.ts';
@@ -158,8 +158,7 @@ function compareSiblings(file: NodeText): readonly LineChange[] {
 
 /** Pairs each item with the next one that has its key, and the last with the first. */
 function pairWithNext<T>(items: readonly T[], getKey: (item: T) => unknown): readonly (readonly [T, T])[] {
-  const groups = [...groupBy(items, getKey).values()];
-  return groups.flatMap((group) => group.map((own, i) => [own, group[i + 1] ?? group[0]] as const));
+  return listGroups(items, getKey).flatMap((group) => group.map((own, i) => [own, group[i + 1] ?? group[0]] as const));
 }
 
 /** Compares what a router's file says about each neighbour or interface with what it says about the next one. */
@@ -195,8 +194,7 @@ function compareSpellings(lab: Lab, files: readonly NodeText[]): readonly LineCh
     file.lines.flatMap((line) => tokenize(line.text).flatMap((word) => (word.length > 2 ? { word, file, line } : []))),
   );
   if (uses.length ** 2 > MAX_COMPARISONS) return [];
-  const byWord = groupBy(uses, ({ word }) => word);
-  return [...byWord.values()].flatMap(([{ word, file, line }, again]): LineChange | [] => {
+  return listGroups(uses, ({ word }) => word).flatMap(([{ word, file, line }, again]): LineChange | [] => {
     if (again || word === getKeyword(line) || known.includes(word) || SERVER_LINE.test(line.text)) return [];
     const unused: LineChange | [] =
       DEFINITION.exec(line.text)?.[1] === word ? { origin: 'unused', file, at: line, removed: [line], added: [] } : [];

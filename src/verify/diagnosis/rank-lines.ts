@@ -113,10 +113,8 @@ export function rankLineChanges(lab: Lab, clues: Clues, previous?: Lab): readonl
   const changes = listLineChanges(lab, previous);
   const context = buildRankingContext(lab, clues, changes);
   const ranked = changes.map((change) => rankChange(change, context)).filter((change) => change !== undefined);
-  return uniqueBy(
-    ranked.sort((a, b) => b.score - a.score),
-    (change) => `${getPlace(change)} ${change.added.map(({ text }) => text)}`,
-  );
+  ranked.sort((a, b) => b.score - a.score);
+  return uniqueBy(ranked, (change) => `${getPlace(change)} ${change.added.map(({ text }) => text)}`);
 }
 
 type RankingContext = ReturnType<typeof buildRankingContext>;
@@ -124,10 +122,8 @@ type RankingContext = ReturnType<typeof buildRankingContext>;
 function buildRankingContext(lab: Lab, clues: Clues, changes: readonly LineChange[]) {
   const topics = clues.topics.map((id) => TOPICS.find(([pattern]) => pattern.test(id)));
   const addresses = [...listServices(lab).map(({ vip }) => vip), ...listUnpooledNodes(lab).flatMap(getNodeAddresses)];
-  const files = uniqueBy(
-    lab.nodes.flatMap((node) => listNodeTexts(lab, node)),
-    ({ name }) => name,
-  );
+  const texts = lab.nodes.flatMap((node) => listNodeTexts(lab, node));
+  const files = uniqueBy(texts, ({ name }) => name);
   const comparisons = changes.filter(({ origin }) => origin !== 'default');
   return {
     lab,

@@ -135,7 +135,7 @@ export function predictDamage(phase: Phase): readonly Damage[] {
     });
 }
 
-function selectsSeries(step: FaultStep, { service, client }: ProbeSeries): boolean {
+export function selectsSeries(step: FaultStep, { service, client }: ProbeSeries): boolean {
   return isSelected(step, service) && (step.clients?.includes(client) ?? true);
 }
 

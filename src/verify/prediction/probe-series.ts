@@ -8,6 +8,7 @@ import { type BlackBoxService, getRealServers, isVirtualService, type Service } 
 import { type Fault, isSelected, listStepFaults, type Step } from '../../core/model/step.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { sum, uniqueBy } from '../../core/util/lists.ts';
+import { memoize } from '../../core/util/memoize.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { maxConnectionLingerMs } from '../../programs/drivers/index.ts';
 import { minRequestIntervalMs } from '../analysis/requests.ts';
@@ -42,18 +43,12 @@ export function explainUnprobedService(lab: Lab, service: Service, step?: Step):
   return hasLowLimit ? 'the probe could exhaust its connection limit' : undefined;
 }
 
-const seriesByLab = new WeakMap<Lab, readonly ProbeSeries[]>();
-
 /** Returns every pair of a service and a client that must reach it. */
-export function listAllSeries(lab: Lab): readonly ProbeSeries[] {
-  const series =
-    seriesByLab.get(lab) ??
-    listServices(lab).flatMap((service) =>
-      listExpectedClients(lab, service).map(({ name }) => ({ service, client: name })),
-    );
-  seriesByLab.set(lab, series);
-  return series;
-}
+export const listAllSeries = memoize((lab: Lab): readonly ProbeSeries[] =>
+  listServices(lab).flatMap((service) =>
+    listExpectedClients(lab, service).map(({ name }) => ({ service, client: name })),
+  ),
+);
 
 /** Returns the series that the probes cover during a step. */
 export function listProbeSeries(lab: Lab, step?: Step): readonly ProbeSeries[] {
@@ -96,16 +91,11 @@ function getBackgroundIntervalMs(all: readonly ProbeSeries[], client: string): n
   return Math.max(PROBE_INTERVAL_MS * count, Math.min(BACKGROUND_INTERVAL_MS * sharers, MAX_SHARED_INTERVAL_MS));
 }
 
-const kindsByLab = new WeakMap<Lab, ReadonlyMap<string, string>>();
-
 /** Returns the first of its kind for each of many alike servers, by name. */
-function getServerKinds(lab: Lab): ReadonlyMap<string, string> {
-  const kinds =
-    kindsByLab.get(lab) ??
-    new Map(groupAlikeServers(listUnpooledNodes(lab)).flatMap((group) => group.map((n) => [n.name, group[0].name])));
-  kindsByLab.set(lab, kinds);
-  return kinds;
-}
+const getServerKinds = memoize((lab: Lab): ReadonlyMap<string, string> => {
+  const groups = groupAlikeServers(listUnpooledNodes(lab));
+  return new Map(groups.flatMap((group) => group.map((n) => [n.name, group[0].name])));
+});
 
 function listServerNames(service: Service): readonly string[] | undefined {
   const { servers, backends = servers } = service as BlackBoxService;
@@ -161,15 +151,11 @@ export function listSampledAtStart(lab: Lab, services: readonly Service[]): read
   return isLarge(lab) ? listRepeatedShapes(lab, services) : [];
 }
 
-const sampledContractsByLab = new WeakMap<Lab, readonly string[]>();
-
 /** Returns the names of the services of a large lab whose contract follows that of another with the same shape. */
-export function listSampledContracts(lab: Lab): readonly string[] {
-  const listContracts = () => lab.scenario.flatMap((s) => (s.kind === 'contract' ? getAnyService(lab, s.service) : []));
-  const sampled = sampledContractsByLab.get(lab) ?? listSampledAtStart(lab, listContracts());
-  sampledContractsByLab.set(lab, sampled);
-  return sampled;
-}
+export const listSampledContracts = memoize((lab: Lab): readonly string[] => {
+  const services = lab.scenario.flatMap((s) => (s.kind === 'contract' ? getAnyService(lab, s.service) : []));
+  return listSampledAtStart(lab, services);
+});
 
 /**
  * Returns the names of the sampled services that only the probe requests after a phase, because neither their servers nor
@@ -184,19 +170,15 @@ export function listProbedOnlyServices(lab: Lab, { step, fault, heals }: Phase):
   );
 }
 
-const gapsByLab = new WeakMap<Lab, readonly string[]>();
-
 /** Describes what a test can miss because a lab has many services, or a rate limit. */
-export function describeSamplingGaps(lab: Lab): readonly string[] {
-  const known = gapsByLab.get(lab);
-  if (known) return known;
+export const describeSamplingGaps = memoize((lab: Lab): readonly string[] => {
   const all = listProbeSeries(lab);
   const contracts = listSampledAtStart(lab, listServices(lab)).length;
   const gapMs = Math.max(0, ...uniqueBy(all, (s) => s.client).map((s) => getBackgroundIntervalMs(all, s.client)));
   const sampled = new Set(lab.scenario.flatMap((step) => listSampledServices(lab, step))).size;
   const total = listServices(lab).length;
   const limitedMs = Math.max(0, ...all.map((series) => getRateLimitedIntervalMs(all, series)));
-  const gaps = [
+  return [
     limitedMs > PROBE_INTERVAL_MS &&
       `outages that are shorter than ${formatMs(limitedMs)}, and the rate limit itself: clients stay below it`,
     gapMs > BACKGROUND_INTERVAL_MS &&
@@ -210,9 +192,7 @@ export function describeSamplingGaps(lab: Lab): readonly string[] {
       isLarge(lab) &&
       'the packet path of the sampled services, and whether they use all their servers, after a recovery and while a server of another service is down: only the probe requests them then',
   ].flatMap((text) => text || []);
-  gapsByLab.set(lab, gaps);
-  return gaps;
-}
+});
 
 /** A client and a service. The service is absent if the lab declares none, and they are only discovered in a test. */
 interface Connection {

@@ -130,15 +130,11 @@ function listMasterTransitions(phase: Phase): readonly TransitionPattern[] {
     const all = { signal: 'master', subject: vrrp.name } as const;
     const failover = failovers.find((f) => f.vrrp === vrrp);
     if (failover && heals && !failover.failsBack) return failover.yields ? [{ ...all, director: fault.node }] : [];
-    if (failover)
-      return [
-        { ...all, director: fault.node, isUp: heals },
-        ...getPossibleSuccessors(failover).map(({ name }) => ({
-          ...all,
-          director: name,
-          ...(!failover.alternatives[0] && { isUp: !heals }),
-        })),
-      ];
+    if (failover) {
+      const direction = failover.alternatives[0] ? {} : { isUp: !heals };
+      const successors = getPossibleSuccessors(failover).map(({ name }) => ({ ...all, director: name, ...direction }));
+      return [{ ...all, director: fault.node, isUp: heals }, ...successors];
+    }
     if (tracked.includes(vrrp) || findMasterlessInstances(lab, fault).includes(vrrp)) return [all];
     if (!getVrrpMemberNames(vrrp).includes(fault.node)) return [];
     if (!definition.isHarmlessOnBackup || fault.configFile || (heals && definition.healsByRestart?.(fault, lab)))
@@ -238,12 +234,10 @@ export function getTimerCycleMs(
   const declared = lab.services.flatMap(({ health }) =>
     health ? { ...health, pages: countCheckedPages(health) } : [],
   );
+  const hasProxy = lab.blackBoxServices?.length && getDirectors(lab).some((d) => d.programs);
+  const defaultProxyMs = PROXY_CYCLE_MS[hasFailedServer ? 'withFailedServer' : 'healthy'];
   return Math.max(
-    lab.blackBoxServices?.length && getDirectors(lab).some((d) => d.programs)
-      ? (lab.proxyTimers?.firstFailureMs ??
-          lab.proxyTimers?.removalMs ??
-          PROXY_CYCLE_MS[hasFailedServer ? 'withFailedServer' : 'healthy'])
-      : 0,
+    hasProxy ? (lab.proxyTimers?.firstFailureMs ?? lab.proxyTimers?.removalMs ?? defaultProxyMs) : 0,
     listServices(lab).some(({ unknownTimers }) => unknownTimers) ? UNKNOWN_CYCLE_MS : 0,
     ...[...declared, ...checks].map(({ intervalMs, timeoutMs, pages }) => Math.max(1, pages) * intervalMs + timeoutMs),
     ...lab.vrrp.map(({ trackerDelayMs = 0 }) => trackerDelayMs),

@@ -2,7 +2,6 @@ import { type Failure, type FailureCategory, usageError } from '../../core/error
 import type { CheckResult, Counts, Diagnosis, Verdict, VirtualTime } from '../../core/events.ts';
 import type { Coverage } from '../../core/model/coverage.ts';
 import type { Caveats } from '../../core/model/user-files.ts';
-import { groupBy } from '../../core/util/lists.ts';
 
 /** The machine-readable result of a test run (results.json). */
 export interface Report {
@@ -163,9 +162,4 @@ function findFlakyChecks(reports: readonly Report[]): readonly CheckHistory[] {
 /** Describes how often a lab passed: `passed in 3 of 5 runs (passed, failed, passed, failed, passed)`. */
 export function describeRunHistory({ runs }: RunHistory): string {
   return `passed in ${runs.filter((r) => r === 'passed').length} of ${runs.length} runs (${runs.join(', ')})`;
-}
-
-/** Returns the reports of each lab, in the order in which the labs appear. */
-export function groupReportsByLab(reports: readonly Report[]): readonly (readonly Report[])[] {
-  return [...groupBy(reports, ({ lab }) => lab).values()];
 }

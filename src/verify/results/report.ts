@@ -1,8 +1,9 @@
 import { type CheckResult, countResults, type Diagnosis, type Verdict } from '../../core/events.ts';
 import { listCaveats } from '../../core/model/user-files.ts';
 import { createXmlElement, serializeXml, type XmlElement } from '../../core/text/xml.ts';
+import { listGroups, sum } from '../../core/util/lists.ts';
 import type { Report } from './history.ts';
-import { describeRunError, findRunHistory, getCheckKey, groupReportsByLab, groupVerdictsByCheck } from './history.ts';
+import { describeRunError, findRunHistory, getCheckKey, groupVerdictsByCheck } from './history.ts';
 
 /** Returns the lines that explain a result, as `label: text`. */
 export function listResultDetails({ expected, actual, reproduce }: CheckResult): readonly string[] {
@@ -56,7 +57,7 @@ function computeTotals(reports: readonly Report[]): Readonly<Record<string, stri
     failures: counts.failed,
     errors: counts.inconclusive + runErrors,
     skipped: counts.skipped + counts.blocked + counts.measured,
-    time: (reports.reduce((sum, report) => sum + report.ms, 0) / 1000).toFixed(3),
+    time: (sum(reports.map(({ ms }) => ms)) / 1000).toFixed(3),
   };
 }
 
@@ -112,7 +113,7 @@ function buildTestSuite(report: Report, allRuns: readonly Report[]): XmlElement 
  * blocked checks and measurements are skipped. A failed check that passed in another run is labelled flaky.
  */
 export function formatJunit(reports: readonly Report[]): string {
-  const suites = groupReportsByLab(reports).flatMap((runs) =>
+  const suites = listGroups(reports, ({ lab }) => lab).flatMap((runs) =>
     runs.flatMap(listAttempts).map((report) => buildTestSuite(report, runs)),
   );
   const totals = computeTotals(reports.flatMap(listAttempts));

@@ -84,9 +84,8 @@ export const contractStepHandler: StepHandler<StepOf<'contract'>> = {
 function planSampledContract(lab: Lab, service: Service): readonly Stage[] {
   const requests = planSampledService(lab, service);
   if (!isVirtualService(service)) return requests;
-  const checks = buildTableChecks(lab, service, tableTimeoutMs(service.health)).filter(
-    ({ id }) => id !== 'table.services',
-  );
+  const tableChecks = buildTableChecks(lab, service, tableTimeoutMs(service.health));
+  const checks = tableChecks.filter(({ id }) => id !== 'table.services');
   return [
     ...planHealthResults(lab, service, true),
     ...withPrerequisites<Stage>(getHealthPrerequisites(lab, service), [{ checks }, ...requests]),

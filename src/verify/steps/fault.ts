@@ -56,7 +56,7 @@ import { planProxyAffinityCheck } from '../checks/scheduling/proxy-affinity.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { getRouteRecoveryBudget, SCHEDULING_MARGIN_MS, tableTimeoutMs } from '../prediction/budget.ts';
 import type { Damage } from '../prediction/damage.ts';
-import { predictDamage } from '../prediction/damage.ts';
+import { predictDamage, selectsSeries } from '../prediction/damage.ts';
 import type { Phase } from '../prediction/phases.ts';
 import { getAddedLatencyMs, listPhases } from '../prediction/phases.ts';
 import {
@@ -85,9 +85,7 @@ function planFaultStep(lab: Lab, step: FaultStep): readonly Stage[] {
     const damages = predictDamage(phase);
     return { phase, damages, end: createOutageEndAction(phase, damages.filter(hasOutageCheck)) };
   });
-  const selected = listProbeSeries(lab, step).filter(
-    (series) => isSelected(step, series.service) && (step.clients?.includes(series.client) ?? true),
-  );
+  const selected = listProbeSeries(lab, step).filter((series) => selectsSeries(step, series));
   const [loaded] = selected;
   const listOutages = (recording: Recording) =>
     phases.flatMap(({ phase, damages, end }) =>
@@ -129,17 +127,8 @@ function planReadyCheck(lab: Lab, step: FaultStep, selected: readonly ProbeSerie
     { id: 'service.responds', subject: s.name, mustPass: true } as const,
     ...(isVirtualService(s) ? getHealthPrerequisites(lab, s) : []),
   ]);
-  return {
-    requires,
-    checks: [
-      {
-        id: 'fault.ready',
-        subject: lab.lab,
-        expected: 'the selected services work before the fault, and it hits the intended master',
-        evaluate,
-      },
-    ],
-  };
+  const expected = 'the selected services work before the fault, and it hits the intended master';
+  return { requires, checks: [{ id: 'fault.ready', subject: lab.lab, expected, evaluate }] };
 }
 
 export interface PhasePlan {
@@ -151,15 +140,12 @@ export interface PhasePlan {
 function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): readonly Stage[] {
   const { phase, damages, end } = plan;
   const { step, fault, heals, failovers, withdrawals, interrupted } = phase;
-  const state = predictState(createHealthyState(lab, isAsDeclared(lab, step)), phase, damages);
+  const isDeclared = isAsDeclared(lab, step);
+  const state = predictState(createHealthyState(lab, isDeclared), phase, damages);
   const reload = planReloadChecks(phase);
   const isDeepest = !heals && phase.active.length === step.faults.length && !interrupted;
-  const sticky =
-    step.expectsSameServer && isDeepest
-      ? listStickyServices(
-          listServices(lab).filter((s) => step.stickyServices?.includes(s.name) ?? isSelected(step, s)),
-        )
-      : [];
+  const candidates = listServices(lab).filter((s) => step.stickyServices?.includes(s.name) ?? isSelected(step, s));
+  const sticky = step.expectsSameServer && isDeepest ? listStickyServices(candidates) : [];
   const affinity = sticky.map((service) =>
     isVirtualService(service) ? planAffinityCheck(phase, service) : planProxyAffinityCheck(phase, service),
   );
@@ -178,6 +164,7 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
   });
   const staysOut =
     heals && phase.expectations.some((e) => e.kind === 'weight' && e.node === fault.node && !Number(e.weight));
+  const removals = interrupted || staysOut ? [] : predictServerRemovals(phase);
   const restartsDirector =
     heals &&
     !phase.active[0] &&
@@ -203,16 +190,12 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
   const listCauses = (series: ProbeSeries) =>
     listOutageKeys([...earlier.slice(-1), plan], (d) => isSameSeries(d, series));
   const activeFaults = phase.active.map((p) => p.fault);
+  const pinned = new Set(damages.filter(({ lasting }) => lasting === 'pinned').map(({ service }) => service));
   const consequences: readonly Stage[] = [
     ...phase.expectations.map((expectation, i) => planExpectation(lab, expectation, `${phase.key} ${i + 1}`)),
     {
       waitingFor: 'the health checks',
-      checks:
-        interrupted || staysOut
-          ? []
-          : predictServerRemovals(phase).map((removal) =>
-              buildHealthTimingCheck(phase, removal, !earlier[0] && isAsDeclared(lab, step)),
-            ),
+      checks: removals.map((removal) => buildHealthTimingCheck(phase, removal, !earlier[0] && isDeclared)),
     },
     {
       waitingFor: 'the lab to settle',
@@ -224,9 +207,7 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
       ],
       checks: [...buildTrackerChecks(phase), ...outages],
     },
-    ...[...new Set(damages.flatMap((d) => (d.lasting === 'pinned' ? d.service : [])))].map((s) =>
-      planOtherClientsCheck(s, state),
-    ),
+    ...[...pinned].map((service) => planOtherClientsCheck(service, state)),
     ...reload.after,
     { checks: restartsDirector && state.isAsDeclared ? buildRestartedTableChecks(lab) : [] },
     ...withProbesPaused(affinity.map(({ after }) => after)),
@@ -278,13 +259,8 @@ function planChange({ phase, damages }: PhasePlan): readonly Action[] {
     name: 'wait for most of preempt_delay',
     run: (testbed) => testbed.sleep(waitMs),
   };
-  if (heals)
-    return [
-      createAdvertWaitAction(phase),
-      change,
-      createRestartWaitAction(phase),
-      ...(waitMs > 0 ? [preemptDelay] : []),
-    ];
+  const waits = waitMs > 0 ? [preemptDelay] : [];
+  if (heals) return [createAdvertWaitAction(phase), change, createRestartWaitAction(phase), ...waits];
   const pause: Action = {
     name: 'wait to interrupt the recovery',
     run: ({ clock, signal }) => clock.sleep(step.interruption?.afterMs ?? 0, signal),
@@ -375,12 +351,9 @@ function getPhaseRules(
   };
   const isDown = (series: ProbeSeries) => damages.some((d) => isSameSeries(d, series) && d.lasting === 'down');
   const degraded = [...new Set(state.degraded.filter((series) => !isDown(series)).map((s) => s.service.name))];
+  const paths = `the packet path and full-size packets of ${formatFirstItems(degraded, 5)}${state.description}`;
   const untested = [
-    ...(degraded[0]
-      ? [
-          `the packet path and full-size packets of ${formatFirstItems(degraded, 5)}${state.description}: requests may fail`,
-        ]
-      : []),
+    ...(degraded[0] ? [`${paths}: requests may fail`] : []),
     ...(state.hasSplitBrain
       ? [`clients that resolve a VIP again${state.description}: two directors hold it (split_brain)`]
       : []),

@@ -80,10 +80,8 @@ export function planSteadyState(
     ...working.flatMap((service) => {
       const slowed =
         state.addedLatencyMs > 0 ? { ...service, latencyMs: (service.latencyMs ?? 0) + state.addedLatencyMs } : service;
-      return withPrerequisites(
-        requires(service),
-        withProbesPaused(planServiceChecks(lab, slowed, getClients(service), state, extend)),
-      );
+      const stages = planServiceChecks(lab, slowed, getClients(service), state, extend);
+      return withPrerequisites(requires(service), withProbesPaused(stages));
     }),
     // It sends requests to all services, so it follows the last.
     services.some(({ name }) => name === listServices(lab).at(-1)?.name) ? planServerUseCheck(lab, state) : {},
@@ -157,12 +155,10 @@ function planServiceChecks(
     ...(domain ? [planEcmpCheck(lab, domain, service)] : []),
   ];
   const large = isSampled ? {} : { ...planLargeTransferCheck(lab, service, clients, state), requires: [works] };
-  if (!isVirtualService(service))
-    return [
-      first,
-      ...withPrerequisites([works], [...otherClients, planProxiedServersCheck(service, send, state)]),
-      large,
-    ];
+  if (!isVirtualService(service)) {
+    const servers = planProxiedServersCheck(service, send, state);
+    return [first, ...withPrerequisites([works], [...otherClients, servers]), large];
+  }
   const sendToMissed: typeof send = {
     name: 'send requests to missed servers',
     run: (testbed) => sendToMissedServers(testbed, service, testbed.recording.result(send).value),

@@ -178,6 +178,7 @@ function listUnnoticedCuts(lab: Lab): readonly string[] {
 export function listUntested(lab: Lab, step: Step): readonly string[] {
   if (step !== lab.scenario.at(-1)) return [];
   const services = listServices(lab);
+  const clients = lab.nodes.filter(({ kind }) => kind === 'client');
   const hasRedundancy = getDirectors(lab).length > 1 || lab.services.some((s) => s.health);
   const hasFaults = lab.scenario.some(({ kind }) => kind === 'fault');
   const leftOut = services.filter((s) => findIntendedOutage(lab, lab.scenario.length - 1, s) !== undefined);
@@ -191,11 +192,8 @@ export function listUntested(lab: Lab, step: Step): readonly string[] {
       .filter((entry) => !services.some((s) => entry === `${s.protocol} ${formatEndpoint(s.vip, s.port)}`))
       .map((entry) => `${entry}: the lab has no service for it`),
     ...services.flatMap((s) =>
-      lab.nodes
-        .filter(
-          (n) =>
-            n.kind === 'client' && !listExpectedClients(lab, s).includes(n) && !getServiceClients(lab, s).includes(n),
-        )
+      clients
+        .filter((n) => !listExpectedClients(lab, s).includes(n) && !getServiceClients(lab, s).includes(n))
         .filter((n) => getNodeAddresses(n).some((address) => getAddressFamily(address) === getAddressFamily(s.vip)))
         .map((n) => `${s.name} from ${n.name}: it has no route to ${s.vip}`),
     ),
@@ -326,11 +324,8 @@ export function withClusterChecks(lab: Lab, step: Step, ownStages: readonly Stag
       (listUncheckedServices(lab, index + 1).includes(s) || mayHaveChanged(s)) &&
       findIntendedOutage(lab, index, s) === undefined,
   );
-  const end = planWindowEnd(
-    lab,
-    getStepRules(lab, step, index),
-    isContract(step) && !(next && isContract(next)) ? {} : undefined,
-  );
+  const isLastContract = isContract(step) && !(next && isContract(next));
+  const end = planWindowEnd(lab, getStepRules(lab, step, index), isLastContract ? {} : undefined);
   const isSettling =
     next && next.kind !== 'check' && listAnnouncedTransitions(lab, index)[0] && !permitsAnyChange(lab, index);
   const countsTraffic =

@@ -66,7 +66,7 @@ it('service.responds needs every batch to be complete', () => {
     const send = { name: 'send', run: async () => batches };
     return evaluateFirstCheck(
       variant,
-      { actions: [send], checks: [buildResponseCheck(service, send, createHealthyState(variant))] },
+      { actions: [send], checks: [buildResponseCheck(service, send, createHealthyState(variant), 20)] },
       [batches],
     );
   };

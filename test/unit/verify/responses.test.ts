@@ -221,7 +221,7 @@ describe('a service without a mode', () => {
   ])('{ %s } that stays silent is inconclusive only if its protocol is unknown (%#)', (keys, packets, verdict) => {
     const lab = createLab(keys);
     const send = { name: 'send', run: async () => [buildServedBatch('--')] };
-    const stage = { actions: [send], checks: [buildResponseCheck(getWeb(lab), send, createHealthyState(lab))] };
+    const stage = { actions: [send], checks: [buildResponseCheck(getWeb(lab), send, createHealthyState(lab), 20)] };
     expect(evaluateFirstCheck(lab, stage, [[buildServedBatch('--')]], packets).verdict).toBe(verdict);
   });
 });

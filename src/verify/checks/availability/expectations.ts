@@ -79,9 +79,8 @@ export function planExpectation(lab: Lab, expectation: Expectation, key: string)
     waitMs: timeoutMs + durationMs > 0 ? timeoutMs + durationMs + SCHEDULING_MARGIN_MS : 0,
     evaluate: (recording: Recording) => {
       // A poll that could not run leaves a gap in the period.
-      const failedPoll = recording
-        .entries('action')
-        .find((a) => a.startUs >= recording.stageStartUs && a.name === actions[0]?.name && a.error);
+      const polls = recording.entries('action').filter(({ name }) => name === actions[0]?.name);
+      const failedPoll = polls.find(({ startUs, error }) => startUs >= recording.stageStartUs && error);
       if (durationMs > 0 && failedPoll?.error) throw new ObservationError(failedPoll.error);
       const result = evaluateTimeWindow(observe(recording), recording.stageStartUs, expectation);
       // The ID and the node do not tell one command from another. Without a title, `expected` has the command.

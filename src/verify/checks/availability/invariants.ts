@@ -89,15 +89,10 @@ function buildAvailabilityCheck<S extends ProbeSeries>(subject: string, rules: W
     const hung = series.find(({ client }) => silent.includes(client));
     if (hung) throw new ObservationError(`the probe on ${hung.client} ended or hung`);
     const [pause] = results.flatMap(({ client, samples }) => findProbePause(client, samples) ?? []);
+    if (pause) return pause;
     const hasResponse = results.some(({ samples }) => samples.some(({ ok }) => ok));
-    return (
-      pause ?? {
-        verdict: hasResponse ? 'passed' : 'measured',
-        actual: hasResponse ? value : 'no response yet',
-        ...(hasResponse && { value }),
-        metrics,
-      }
-    );
+    if (!hasResponse) return { verdict: 'measured', actual: 'no response yet', metrics };
+    return { verdict: 'passed', actual: value, value, metrics };
   };
   const expected = `every request gets the expected response and every connection stays open, outside a permitted outage${description}`;
   return { id: 'service.available', subject, expected, evaluate };
@@ -144,12 +139,8 @@ function buildStabilityCheck<S extends ProbeSeries>(lab: Lab, rules: WindowRules
       ...(untested[0] && { untested }),
     };
   };
-  return {
-    id: 'cluster.stable',
-    subject: lab.lab,
-    expected: `no master, weight or next hop changes, except as predicted${description}`,
-    evaluate,
-  };
+  const expected = `no master, weight or next hop changes, except as predicted${description}`;
+  return { id: 'cluster.stable', subject: lab.lab, expected, evaluate };
 }
 
 /** Returns the stall that it takes to cause a transition: one that outlasts the timer behind it. */

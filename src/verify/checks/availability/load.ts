@@ -37,10 +37,8 @@ function listRequests(
     .map(([atUs, latencyUs, status]): LoadRequest => {
       // wrk notices a failed connection only after it has opened the next one.
       if (status === 0) return { timeUs: atUs, latencyMs: 0, error: 'connection failed' };
-      const error = (expectedStatus ? status !== expectedStatus : status >= MIN_ERROR_STATUS)
-        ? `status ${status}`
-        : undefined;
-      return { timeUs: atUs + latencyUs, latencyMs: latencyUs / 1000, error };
+      const isError = expectedStatus ? status !== expectedStatus : status >= MIN_ERROR_STATUS;
+      return { timeUs: atUs + latencyUs, latencyMs: latencyUs / 1000, error: isError ? `status ${status}` : undefined };
     });
   const waiting = Array.from({ length: connections }, (_, i) => batches.findLast((b) => b.connection === i + 1))
     .map((last): LoadRequest => ({ timeUs: last?.timeUs ?? startUs, latencyMs: 0, error: NO_RESPONSE }))
@@ -83,18 +81,10 @@ export function planLoad(
     // The client reports the time of its first request, so it may be anything.
     const startUs = Math.max(started.startUs, Math.min(batches[0]?.requests[0]?.[0] ?? 0, started.endUs));
     const period = { startUs, endUs };
-    const timing = {
-      ...period,
-      nodes: getProbedNodes(recording, service, client),
-      delayMs: SILENCE_MS,
-      needsSingleStall: true,
-    };
-    const requests = listRequests(
-      batches,
-      load.connections,
-      period,
-      service.response?.status ?? findBaseline(recording, service)?.status,
-    );
+    const nodes = getProbedNodes(recording, service, client);
+    const timing = { ...period, nodes, delayMs: SILENCE_MS, needsSingleStall: true };
+    const expectedStatus = service.response?.status ?? findBaseline(recording, service)?.status;
+    const requests = listRequests(batches, load.connections, period, expectedStatus);
     const { counts, getLatencyMs } = summarize(requests);
     const errors = requests.flatMap(({ error }) => error ?? []);
     const errorText = `${pluralize(counts.errors, 'error')}${errors[0] ? ` (${formatTally(errors)})` : ''}`;
@@ -125,13 +115,9 @@ export function planLoad(
       outages.some((o) => o.startUs <= timeUs && timeUs <= o.endUs) ? [] : (error ?? []),
     );
     if (unexplained.length === 0) return { ...result, verdict: 'passed' };
-    return {
-      ...result,
-      ...failure,
-      ...(listOutages && {
-        actual: `${pluralize(unexplained.length, 'error')} outside the outage (${formatTally(unexplained)}): ${actual}`,
-      }),
-    };
+    if (!listOutages) return { ...result, ...failure };
+    const outside = `${pluralize(unexplained.length, 'error')} outside the outage (${formatTally(unexplained)})`;
+    return { ...result, ...failure, actual: `${outside}: ${actual}` };
   };
   const expected = `all of up to ${load.requestsPerSecond} requests per second on ${pluralize(load.connections, 'connection')} succeed${listOutages ? ', except during a permitted outage' : ''}`;
   return {

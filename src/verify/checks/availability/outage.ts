@@ -4,13 +4,7 @@ import { ObservationError } from '../../../core/errors/observation-error.ts';
 import type { Budget } from '../../../core/model/budget.ts';
 import { findFloatingAddress } from '../../../core/model/cloud.ts';
 import type { Lab } from '../../../core/model/lab.ts';
-import {
-  getEgressLinkOrFirst,
-  getLinkSegment,
-  getNode,
-  getNodeMacs,
-  getServiceVrrpInstances,
-} from '../../../core/model/lookup.ts';
+import { getNode, getNodeMacs, getServiceVrrpInstances } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import { getSchedulableServers } from '../../../core/model/scheduling.ts';
 import type { RealServer } from '../../../core/model/service.ts';
@@ -34,7 +28,7 @@ import {
 } from '../../actions/outage.ts';
 import { readChange } from '../../actions/settle.ts';
 import { schedulesBySource } from '../../analysis/client-addresses.ts';
-import { findAddressClaims, getActiveDirectors } from '../../analysis/directors.ts';
+import { findAddressClaims, getActiveDirectors, getEgressSegment } from '../../analysis/directors.ts';
 import { createFaultPathTest } from '../../analysis/fault-path.ts';
 import { formatTally } from '../../analysis/requests.ts';
 import {
@@ -89,10 +83,8 @@ export function getOutageCheckKey({ lab, heals, failovers }: Phase, damage: Dama
   const subject = describeSeries(lab, damage);
   if (lasting === 'down') return { id: 'fault.unreachable', subject };
   if (heals) return { id: failovers[0] ? 'return.outage' : 'heal.outage', subject };
-  return {
-    id: budget && (!lasting || budget.exact) ? `${failovers[0] ? 'failover' : 'fault'}.outage` : 'fault.impact',
-    subject,
-  };
+  if (!budget || (lasting && !budget.exact)) return { id: 'fault.impact', subject };
+  return { id: failovers[0] ? 'failover.outage' : 'fault.outage', subject };
 }
 
 /** What a series saw in a phase, with the damage that was permitted. */
@@ -204,7 +196,7 @@ function evaluateEarlyFailback({ recording, phase, damage }: ObservedDamage, res
   const director = getNode(lab, fault.node);
   const servers = getSchedulableServers(service);
   const isCutOff = ({ node, address }: RealServer) =>
-    node !== fault.node && fault.segments.includes(getLinkSegment(director, getEgressLinkOrFirst(director, address)));
+    node !== fault.node && fault.segments.includes(getEgressSegment(director, address));
   const failover = failovers.find((f) => f.failsBack && getServiceVrrpInstances(lab, service).includes(f.vrrp));
   // A script may hold the failback until the table is filled.
   const isUnconditional = failover?.syncGroup.every(({ trackerDelayMs }) => !trackerDelayMs);
@@ -427,9 +419,8 @@ function describeSilencedServer({ recording, phase, damage, requests, startUs, c
     !schedulesBySource(service);
   const weights = getServerWeights(recording, service, fault.node, getActiveDirectors(recording, service));
   const hasLoss = requests.some((s) => !s.ok && s.at >= changedUs);
-  return isSilent && hasLoss && weights.some((w) => Number(w.weight) > 0)
-    ? `${fault.node} serves no requests`
-    : undefined;
+  const isInService = weights.some((w) => Number(w.weight) > 0);
+  return isSilent && hasLoss && isInService ? `${fault.node} serves no requests` : undefined;
 }
 
 /**
@@ -484,24 +475,20 @@ function evaluateRecoveredOutage(seen: ObservedDamage): Evaluation {
   const duration = evaluateDuration(recording, { ...outage, ...limit });
   const result = { actual, value, metrics: { ...duration.metrics, ...metrics } };
   const isCoarse = outage.intervalMs > MAX_EXACT_INTERVAL_MS && budget.exact && budget.ms > 0;
-  if (isCoarse && Math.abs(outageMs - budget.ms) < outage.intervalMs)
-    return {
-      ...result,
-      verdict: 'inconclusive',
-      actual: `${actual} is too close to the limit; select fewer services to probe them faster`,
-    };
+  if (isCoarse && Math.abs(outageMs - budget.ms) < outage.intervalMs) {
+    const advice = 'select fewer services to probe them faster';
+    return { ...result, verdict: 'inconclusive', actual: `${actual} is too close to the limit; ${advice}` };
+  }
   if (duration.verdict === 'failed' || (budget.ms === 0 && outage.lost[0])) {
     const timing = findLateLossTiming(seen, budget) ?? duration.timing;
     return { ...result, verdict: 'failed', actual: `${actual} (${tallyFailures(outage.lost)})`, timing };
   }
   const changedUs = startUs + 1000 * changeMs;
   const dead = evaluateDuration(recording, { ...limit, startUs: changedUs, endUs: deadServers.untilUs });
-  if (dead.verdict === 'failed')
-    return {
-      ...result,
-      ...dead,
-      actual: `the dead real server stayed in service for ${dead.value}; ${client} saw ${actual}`,
-    };
+  if (dead.verdict === 'failed') {
+    const problem = `the dead real server stayed in service for ${dead.value}`;
+    return { ...result, ...dead, actual: `${problem}; ${client} saw ${actual}` };
+  }
   // The line must show the longest of the durations that were compared with the budget.
   if (dead.metrics.durationMs > outageMs + JITTER_MS)
     result.value += `, ${seen.phase.fault.node} still in service for ${dead.value}`;

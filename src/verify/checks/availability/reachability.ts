@@ -21,7 +21,6 @@ import {
   formatTally,
   getRespondingServers,
   isBatchSuccessful,
-  limitRequestCount,
   type RequestBatch,
 } from '../../analysis/requests.ts';
 import { describeRequestFailure, findBaseline, listExpectedServers } from '../../analysis/responses.ts';
@@ -30,7 +29,6 @@ import {
   describeServiceEndpoints,
   findUnreachedServers,
   isServiceRequest,
-  REQUESTS_PER_BATCH,
   wasServerReached,
 } from '../../analysis/traffic.ts';
 import { maxServerReturnMs } from '../../prediction/budget.ts';
@@ -81,33 +79,24 @@ function describeExpectedResponse(service: Service): string {
 }
 
 /** Checks that every request of the first client gets the expected response. */
-export function buildResponseCheck(
-  service: Service,
-  send: ActionRef<Batches>,
-  { description }: State,
-  count = limitRequestCount(service, REQUESTS_PER_BATCH),
-): Check {
+export function buildResponseCheck(service: Service, send: ActionRef<Batches>, state: State, count: number): Check {
   const evaluate = (recording: Recording): Evaluation => {
     const batches = recording.result(send).value;
     const result = evaluateResponses(recording, service, batches);
-    if (result.verdict === 'failed' && ignoresRequests(recording, service, batches))
-      return {
-        verdict: 'inconclusive',
-        actual: `${service.name} accepts requests, but replies in none of the protocols that lvslab tried; if it works, declare the service with request.data, or with app: connect`,
-        final: true,
-      };
-    if (result.verdict === 'passed' && findUnstatedStatus(recording, service) === 400)
-      return {
-        verdict: 'inconclusive',
-        actual:
-          'every request gets status 400, as when only one side uses TLS or the PROXY protocol; if that is intended, declare the service with that response.status',
-        final: true,
-      };
+    if (result.verdict === 'failed' && ignoresRequests(recording, service, batches)) {
+      const actual = `${service.name} accepts requests, but replies in none of the protocols that lvslab tried; if it works, declare the service with request.data, or with app: connect`;
+      return { verdict: 'inconclusive', actual, final: true };
+    }
+    if (result.verdict === 'passed' && findUnstatedStatus(recording, service) === 400) {
+      const actual =
+        'every request gets status 400, as when only one side uses TLS or the PROXY protocol; if that is intended, declare the service with that response.status';
+      return { verdict: 'inconclusive', actual, final: true };
+    }
     const untested = listUntestedContent(recording, service);
     return { ...result, ...(untested[0] && { untested }) };
   };
   const requests = service.protocol === 'udp' ? 'datagrams' : 'connections';
-  const expected = `${count} ${requests} to ${describeServiceEndpoints(service)} ${describeExpectedResponse(service)}${description}`;
+  const expected = `${count} ${requests} to ${describeServiceEndpoints(service)} ${describeExpectedResponse(service)}${state.description}`;
   return { id: 'service.responds', subject: service.name, expected, evaluate };
 }
 
@@ -159,11 +148,9 @@ export function buildReachabilityCheck(service: VirtualService, traffic: GetTraf
   const idle = service.realServers.filter((r) => r.weight === 0);
   const sorry = service.realServers.some((r) => r.node === service.sorry?.node) ? undefined : service.sorry;
   const affected = state.faults.flatMap(listFaultNodes);
-  const mayBeOut = (node: string) =>
-    affected.some(
-      (name) =>
-        name === node || losesQuorum(service, name) || ['switch', 'host'].includes(getNode(state.lab, name).kind),
-    );
+  const affectsAll = (name: string) =>
+    losesQuorum(service, name) || ['switch', 'host'].includes(getNode(state.lab, name).kind);
+  const mayBeOut = (node: string) => affected.some((name) => name === node || affectsAll(name));
   const required = getSchedulableServers(service).filter((r) => state.isAsDeclared && !mayBeOut(r.node));
   const expected = [
     `connections reach ${formatList(required.map(getRealServerName)) || 'every real server in service'}`,
@@ -241,12 +228,10 @@ export function planProxiedServersCheck(
     if (responses.verdict === 'failed') return { ...responses, final: true };
     const responders = batches.flatMap((batch) => getRespondingServers(batch.requests));
     const missed = listMissed(recording, responders);
-    if (missed[0])
-      return {
-        verdict: 'failed',
-        actual: `${responses.actual}; no request reached ${formatList(missed)}`,
-        about: { nodes: missed },
-      };
+    if (missed[0]) {
+      const actual = `${responses.actual}; no request reached ${formatList(missed)}`;
+      return { verdict: 'failed', actual, about: { nodes: missed } };
+    }
     const unused = listUnused(recording, responders).map(
       (name) => `${name} as a server of ${service.name}: it got no request after the scenario had changed the lab`,
     );

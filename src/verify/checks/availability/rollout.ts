@@ -15,12 +15,8 @@ export function buildNoTrafficCheck(lab: Lab): Check {
   const result: Evaluation = hadTraffic
     ? { verdict: 'inconclusive', actual: 'no traffic was sent, because no service works in both versions' }
     : { verdict: 'measured', actual: 'the old version has no traffic to lose' };
-  return {
-    id: 'rollout.traffic',
-    subject: lab.lab,
-    expected: 'a service works in both versions',
-    evaluate: () => result,
-  };
+  const expected = 'a service works in both versions';
+  return { id: 'rollout.traffic', subject: lab.lab, expected, evaluate: () => result };
 }
 
 /** Two masters may lose no request of one client, but take the VIP from each other with every announcement. */

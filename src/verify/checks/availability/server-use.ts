@@ -23,11 +23,9 @@ function findReachedEndpoints(recording: Recording) {
   const { lab } = recording;
   const data = recording
     .packets({ startUs: recording.stageStartUs })
-    .flatMap((p) =>
-      (p.kind === 'tcp' || p.kind === 'udp') && p.payload.length > 0
-        ? { ...p, text: p.payload.toString('latin1') }
-        : [],
-    );
+    .filter((p) => p.kind === 'tcp' || p.kind === 'udp')
+    .filter((p) => p.payload.length > 0)
+    .map((p) => ({ ...p, text: p.payload.toString('latin1') }));
   const clientMacs = listServices(lab).flatMap((service) => getNodeMacs(getPrimaryClient(lab, service)));
   const greetingPorts = listServices(lab).flatMap(({ app, port }) => (app === 'banner' ? port : []));
   const sent = new Set(data.flatMap((p) => (clientMacs.includes(p.srcMac) ? p.text : [])));

@@ -106,12 +106,8 @@ const FINDING_EXPECTATIONS: Readonly<Record<FileFinding['id'], string>> = {
 
 export function buildFindingCheck({ id, subject, verdict, actual, node }: FileFinding): Check {
   const about = { nodes: [node ?? []].flat(), messages: [actual] };
-  return {
-    id,
-    subject,
-    expected: FINDING_EXPECTATIONS[id],
-    evaluate: () => ({ verdict, actual, ...(verdict === 'failed' && { about }) }),
-  };
+  const evaluate = (): Evaluation => ({ verdict, actual, ...(verdict === 'failed' && { about }) });
+  return { id, subject, expected: FINDING_EXPECTATIONS[id], evaluate };
 }
 
 /** How long a table must be stable after a reload, since the director may not have read its configuration yet. */

@@ -52,10 +52,8 @@ export function planNodeStateCheck(lab: Lab, subject: string): Stage {
     return { verdict: passIf(problems.length === 0), actual: problems.join('; ') || `all ${nodes.length} nodes match` };
   };
   const expected = `links, addresses, routes, sysctls, programs and configuration files match the lab file on ${nodes.map((n) => n.name).join(', ') || '0 nodes'}${customized.length > 0 ? `; skipped ${customized.join(', ')} (configured by a custom script)` : ''}`;
-  return {
-    actions: [inspect],
-    checks: [{ id: 'nodes.config', subject, expected, waitMs: SETTLE_TIMEOUT_MS, evaluate }],
-  };
+  const check = { id: 'nodes.config', subject, expected, waitMs: SETTLE_TIMEOUT_MS, evaluate };
+  return { actions: [inspect], checks: [check] };
 }
 
 /** Describes how a node's state differs from the lab file. */
@@ -95,20 +93,16 @@ function findDifferences(lab: Lab, node: LabNode, state: InspectedNode, labAddre
  * directors.
  */
 function getAllowedAddresses(lab: Lab, node: LabNode): ReadonlySet<string> {
-  const roleAddresses = getExpectedConfig(lab, node).ip.flatMap(
-    (line) => /^addr\S* \S+ ([^ /]+)\//.exec(line)?.[1] ?? [],
-  );
-  const shared =
-    node.kind === 'director'
-      ? [...lab.services.map((s) => s.vip), ...lab.vrrp.flatMap((v) => v.addresses.map((a) => a.address))]
-      : [];
+  const { ip: commands } = getExpectedConfig(lab, node);
+  const roleAddresses = commands.flatMap((line) => /^addr\S* \S+ ([^ /]+)\//.exec(line)?.[1] ?? []);
+  const shared = [...lab.services.map((s) => s.vip), ...lab.vrrp.flatMap((v) => v.addresses.map((a) => a.address))];
   return new Set([
     ...getNodeAddresses(node),
     ...node.lips.map((l) => l.address),
     ...getNodeVrrpInstances(lab, node).flatMap((v) => getVrrpMember(v, node.name).ipvlan ?? []),
     ...(node.kni ?? []).map((k) => k.address),
     ...roleAddresses,
-    ...shared,
+    ...(node.kind === 'director' ? shared : []),
   ]);
 }
 

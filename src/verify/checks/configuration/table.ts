@@ -325,9 +325,8 @@ export function planTableEntryChecks(lab: Lab, service: VirtualService): readonl
   const action = createEntryCountersAction(service, MATCH_CONNECTION_COUNT);
   const evaluate = (recording: Recording): Evaluation => {
     const { batch, before, after } = recording.result(action).value;
-    const candidates = new Set(
-      after.flatMap((t) => findCandidateEntries(t, service).map((f) => formatTableEntryKey(f.entry))),
-    );
+    const matches = after.flatMap((table) => findCandidateEntries(table, service));
+    const candidates = new Set(matches.map(({ entry }) => formatTableEntryKey(entry)));
     const added = [...new Set(after.flatMap((table) => table.services.map(formatTableEntryKey)))]
       .map((key) => [key, countEntryConnections(after, key) - countEntryConnections(before, key)] as const)
       .filter(([, n]) => n > 0);

@@ -19,6 +19,7 @@ import { getForwardingPath, modes } from '../../../core/modes/index.ts';
 import type { ForwardingPath } from '../../../core/modes/mode.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import { formatList } from '../../../core/text/format.ts';
+import { listGroups } from '../../../core/util/lists.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
 import { getDriver } from '../../../programs/drivers/index.ts';
 import { createLipPortsAction, withoutServers } from '../../actions/scheduling.ts';
@@ -225,22 +226,19 @@ export function buildLocalNodeChecks(lab: Lab, service: VirtualService, traffic:
     const forwarded = hops.filter(
       (hop) => isServiceRequest(service, hop.frame) && isDirector(lab, hop.from) && !isHealthCheck(hop, hop.frame.src),
     );
-    const paths = [...new Set(forwarded.map(({ origin }) => origin))].map((origin) => ({
-      client: getSourceEndpoint(origin),
-      path: forwarded.filter((hop) => hop.origin === origin),
-    }));
+    const paths = listGroups(forwarded, ({ origin }) => origin);
     const active = directors.map(({ name }) => name);
-    const rebalanced = paths.filter(({ path }) =>
-      path.some(({ from, to }) => !active.includes(from) || from !== path[0]?.from || to !== path[0].to),
+    const rebalanced = paths.filter((path) =>
+      path.some(({ from, to }) => !active.includes(from) || from !== path[0].from || to !== path[0].to),
     );
     // The response came from the director even though it forwarded the request.
     const bounced = requests
       .filter((r) => r.ok && active.length === 1 && active.includes(r.server))
-      .filter((r) => paths.some(({ client }) => client === getRequestEndpoint(r)));
+      .filter((r) => paths.some(([{ origin }]) => getSourceEndpoint(origin) === getRequestEndpoint(r)));
     const [first] = rebalanced;
     const problems = [
       first &&
-        `${rebalanced.length} forwarded again: ${first.client} ${describePath(first.path)}, because IPVS is also balancing on a backup director`,
+        `${rebalanced.length} forwarded again: ${getSourceEndpoint(first[0].origin)} ${describePath(first)}, because IPVS is also balancing on a backup director`,
       bounced[0] && `${bounced.length} served by the director that had forwarded them`,
     ].filter(Boolean);
     return {

@@ -131,13 +131,8 @@ export function buildVrrpMasterCheck(vrrp: VrrpInstance): Check {
       ...citeFrames([...senders.map((s) => s.newest), ...foreign], foreign),
     };
   };
-  return {
-    id: 'vrrp.master',
-    subject: vrrp.name,
-    expected: describeExpectedMaster(vrrp),
-    waitMs: maxStartupElectionMs(vrrp),
-    evaluate,
-  };
+  const expected = describeExpectedMaster(vrrp);
+  return { id: 'vrrp.master', subject: vrrp.name, expected, waitMs: maxStartupElectionMs(vrrp), evaluate };
 }
 
 /** Checks that all directors use the configured virtual router ID, over a full election period. */
@@ -173,11 +168,8 @@ export function buildVrrpAdvertsCheck(vrrp: VrrpInstance): Check {
   // Master and backups must agree on these settings.
   const describeSettings = (version: number, intervalMs: number, destination: string) =>
     `version ${version}, every ${formatMs(intervalMs)}, to ${destination}`;
-  const expectedSettings = describeSettings(
-    vrrp.version,
-    vrrp.advertIntervalMs,
-    vrrp.unicast ? 'unicast peers' : group,
-  );
+  const expectedDestination = vrrp.unicast ? 'unicast peers' : group;
+  const expectedSettings = describeSettings(vrrp.version, vrrp.advertIntervalMs, expectedDestination);
   const evaluate = (recording: Recording): Evaluation => {
     const describe = (p: VrrpPacket) => describeSettings(p.version, p.intervalMs, describeDestination(p));
     const senders = findRecentSenders(recording, vrrp, maxElectionMs(vrrp));

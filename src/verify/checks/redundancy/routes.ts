@@ -183,12 +183,8 @@ export function planRoutingChecks(lab: Lab, domain: RoutingDomain): Stage {
 
 /** Returns the nodes whose FRR timers cannot have been changed by custom files or scripts. */
 function filterNodesWithLabTimers(lab: Lab, names: readonly string[]): readonly string[] {
-  return names.filter((name) => {
-    const node = getNode(lab, name);
-    return (
-      isUnmodifiedNode(node, lab.scenario) && !Object.keys(node.files).some((path) => path.startsWith('/etc/frr/'))
-    );
-  });
+  const hasFrrFiles = (name: string) => Object.keys(getNode(lab, name).files).some((p) => p.startsWith('/etc/frr/'));
+  return names.filter((name) => isUnmodifiedNode(getNode(lab, name), lab.scenario) && !hasFrrFiles(name));
 }
 
 function buildUpdateDelayCheck(domain: RoutingDomain, nodes: readonly string[]): Check {

@@ -71,10 +71,8 @@ export function planAffinityCheck(
   };
   const [change] = faultDefinitions[fault.kind].describe(fault);
   const expected = `${describeEachClient(clients)} keeps its real server after ${change}`;
-  return {
-    before,
-    after: { actions: [after], checks: [{ id: 'fault.sticky', subject: service.name, expected, evaluate }] },
-  };
+  const check = { id: 'fault.sticky', subject: service.name, expected, evaluate };
+  return { before, after: { actions: [after], checks: [check] } };
 }
 
 const CONNECTIONS_PER_PORT = 4;

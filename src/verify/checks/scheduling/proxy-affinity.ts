@@ -63,10 +63,8 @@ export function planProxyAffinityCheck(
     return evaluateProxyAffinity(lab, service, batches, !step.stickyServices, faulty);
   };
   const expected = `each client keeps its server after ${faultDefinitions[fault.kind].describe(fault)[0]}`;
-  return {
-    before,
-    after: { actions: [after], checks: [{ id: 'fault.sticky', subject: service.name, expected, evaluate }] },
-  };
+  const check = { id: 'fault.sticky', subject: service.name, expected, evaluate };
+  return { before, after: { actions: [after], checks: [check] } };
 }
 
 /** Checks that a healthy proxy keeps its clients on their servers, if its files say so. */
@@ -76,12 +74,8 @@ export function planProxyPersistenceCheck(lab: Lab, service: BlackBoxService): r
   const { before, after } = createProxyAffinityActions(lab, service, isRouted);
   const evaluate = (recording: Recording) =>
     evaluateProxyAffinity(lab, service, [recording.result(before).value, recording.result(after).value], false);
-  const check = {
-    id: 'persistence.sticky',
-    subject: service.name,
-    expected: 'each client gets the same server again',
-    evaluate,
-  };
+  const expected = 'each client gets the same server again';
+  const check = { id: 'persistence.sticky', subject: service.name, expected, evaluate };
   const requires = [{ id: 'service.responds', subject: service.name, mustPass: true } as const];
   return withProbesPaused([{ requires, actions: [before, after], checks: [check] }]);
 }
