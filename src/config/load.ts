@@ -88,9 +88,8 @@ function isNodeKey(path: YamlPath): boolean {
 function unwrapUnionIssue(issue: Issue): readonly Issue[] {
   if (issue.code !== 'invalid_union') return [issue];
   const matchedBranch = issue.errors.find((errors) => errors.length > 0 && errors.every((e) => e.path.length > 0));
-  return (
-    matchedBranch?.flatMap((inner) => unwrapUnionIssue({ ...inner, path: [...issue.path, ...inner.path] })) ?? [issue]
-  );
+  if (!matchedBranch) return [issue];
+  return matchedBranch.flatMap((inner) => unwrapUnionIssue({ ...inner, path: [...issue.path, ...inner.path] }));
 }
 
 function reportIssue(errors: LabErrors, issue: Issue, root: unknown): void {

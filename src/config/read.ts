@@ -186,11 +186,8 @@ export function readLabFile(file: string, options: ReadOptions = {}): Result<Lab
   const locate = (name: string) => locateConfig(resolvePath(folder, name), file, rootDir);
   const locateInput = (name: string, configs: readonly string[]) =>
     locateInputFile(resolvePath(folder, name), file, [rootDir, ...configs.map(resolveConfigFolder)]);
-  const loaded = loadLab(
-    source.value,
-    { folder, locate, locateInput, createReader, allowOutside: !rootDir },
-    overrides,
-  );
+  const access = { folder, locate, locateInput, createReader, allowOutside: !rootDir };
+  const loaded = loadLab(source.value, access, overrides);
   return loaded.ok ? ok({ ...loaded.value, source: source.value, folder }) : loaded;
 }
 

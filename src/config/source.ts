@@ -198,15 +198,11 @@ export function findLimitViolation(text: string): LimitViolation | undefined {
 
 const PASSWORD_KEY = new RegExp(`^(?:auth_)?${PASSWORD_KEYWORD.source}$`, 'i');
 
-/** The secrets of a lab file. */
-interface SourceSecrets {
-  readonly redactor: Redactor;
-  /** The file's lines with the value of every password key masked, in whichever YAML style it is written. */
-  readonly maskedLines: readonly string[];
-}
-
-/** Finds the secrets in a lab file, which need not be valid. */
-function findSourceSecrets(text: string, document: Document): SourceSecrets {
+/**
+ * Finds the secrets in a lab file, which need not be valid.
+ * @returns Their redactor, and the file's lines with the value of every password key masked, in any YAML style.
+ */
+function findSourceSecrets(text: string, document: Document) {
   const redactor = new Redactor().scan([text]);
   const characters = text.split('');
   visit(document, {
@@ -273,7 +269,7 @@ export class LabSource {
   readonly #counter = new LineCounter();
   readonly #text: string;
   readonly #aliasTargets = new Map<Alias, Node>();
-  #secrets: SourceSecrets | undefined;
+  #secrets: ReturnType<typeof findSourceSecrets> | undefined;
 
   constructor(file: string, text: string) {
     this.file = file;

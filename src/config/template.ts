@@ -199,6 +199,8 @@ class TemplateBuilder {
     const renderService = (name: string, i: number) =>
       `${name}: { vip: ${vip}, port: 80, protocol: ${protocols[i]}, mode: ${mode}, scheduler: rr, reals: { rs1: 1, rs2: 1 }${hasHealthCheck(name) ? `, health: ${HEALTH_CHECK}` : ''} }`;
     const announcement = `uplink: { on: [${this.#front.segment}], hello: 1s, dead: 4s, throttle: 50ms, addresses: [${names.join(', ')}] }`;
+    const contracts = [CONTRACT_COMMENT, ...names.map((name) => `- contract: ${name}`)];
+    const faults = [...(this.#mode ? [FAULT_COMMENT] : []), ...healthSteps, ...this.#renderFailover()];
     return {
       segments: this.#renderSegments(),
       nodes: this.#renderNodes(),
@@ -206,16 +208,7 @@ class TemplateBuilder {
       snat: this.#mode ? [] : [snat],
       vrrp: ha === 'vrrp' ? this.#renderInstances(this.#mode ? names.join(', ') : vip) : [],
       ospf: ha === 'ospf' ? [announcement] : [],
-      scenario:
-        ha === 'none'
-          ? []
-          : [
-              CONTRACT_COMMENT,
-              ...names.map((name) => `- contract: ${name}`),
-              ...(this.#mode ? [FAULT_COMMENT] : []),
-              ...healthSteps,
-              ...this.#renderFailover(),
-            ],
+      scenario: ha === 'none' ? [] : [...contracts, ...faults],
     };
   }
 
@@ -266,20 +259,16 @@ class TemplateBuilder {
     const routerAddresses = repliesViaRouter
       ? renderAddresses(gateway)
       : `${segment}: ${this.#address(network, gateway)}`;
+    const routedClient = [
+      `client: { kind: client, net: ${this.#address('net', client)}${this.#defaultRoute('net', gateway)} }`,
+      `gw: { kind: switch, net: ${this.#address('net', gateway)}, ${routerAddresses} }`,
+    ];
+    const localClient = `client: { kind: client, ${segment}: ${this.#address(network, client)} }`;
+    const bypassComment = "# the real servers' route to the client, bypassing the director";
     return [
-      ...(ha === 'ospf'
-        ? [
-            `client: { kind: client, net: ${this.#address('net', client)}${this.#defaultRoute('net', gateway)} }`,
-            `gw: { kind: switch, net: ${this.#address('net', gateway)}, ${routerAddresses} }`,
-          ]
-        : [`client: { kind: client, ${segment}: ${this.#address(network, client)} }`]),
+      ...(ha === 'ospf' ? routedClient : [localClient]),
       ...directors,
-      ...(repliesViaRouter && ha !== 'ospf'
-        ? [
-            "# the real servers' route to the client, bypassing the director",
-            `gw: { kind: switch, ${routerAddresses} }`,
-          ]
-        : []),
+      ...(repliesViaRouter && ha !== 'ospf' ? [bypassComment, `gw: { kind: switch, ${routerAddresses} }`] : []),
       ...[rs1, rs2].map((host, i) => `rs${i + 1}: { kind: realserver, lan: ${this.#address('lan', host)}${route} }`),
     ];
   }

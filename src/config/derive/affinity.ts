@@ -46,11 +46,8 @@ function explainLostAffinity(
 export function withStickySteps(lab: Lab, context: DeriveContext): Lab {
   const services = (lab.blackBoxServices ?? []).filter((service) => {
     const reason = service.affinity && explainLostAffinity(service, context);
-    if (reason)
-      context.notes.warn(
-        undefined,
-        `whether clients of ${service.name} keep their servers after a reload or a failover: ${reason}`,
-      );
+    const question = `whether clients of ${service.name} keep their servers after a reload or a failover`;
+    if (reason) context.notes.warn(undefined, `${question}: ${reason}`);
     return service.affinity && !reason;
   });
   const scenario = lab.scenario.map((step): Step => {

@@ -5,8 +5,7 @@ import { buildBackendStandIns, listServerPorts, listServerUses } from '../../clu
 import type { NodeExtension } from '../../cluster/stand-ins.ts';
 import { hasOwnServer } from '../../core/model/derived-services.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { BackendServer } from '../../core/model/proxy.ts';
-import { isSocket, listensOn } from '../../core/model/proxy.ts';
+import { type BackendServer, isSocket, listensOn } from '../../core/model/proxy.ts';
 import { findServerNode, getServerAddress, listCounterparts } from '../../core/model/proxy-servers.ts';
 import type { FileFinding } from '../../core/model/user-files.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
@@ -51,12 +50,8 @@ function listAllServers(context: DeriveContext) {
   return context.proxies.flatMap((proxy) => {
     const [first = proxy] = listCounterparts(context, context.proxies, proxy);
     const originals = groupBy(listPlacedServers(first, context), ({ key }) => key);
-    return listPlacedServers(proxy, context).map((use) => ({
-      ...use,
-      proxy,
-      first,
-      originals: originals.get(use.key) ?? [],
-    }));
+    const uses = listPlacedServers(proxy, context);
+    return uses.map((use) => ({ ...use, proxy, first, originals: originals.get(use.key) ?? [] }));
   });
 }
 
@@ -79,16 +74,16 @@ export function planBackends(context: DeriveContext): (node: LabNode) => NodeExt
 
 /** Finds the ports to which only a backup connects. They get no stand-in, unless the lab file has one. */
 export function findMissingServers(context: DeriveContext): readonly FileFinding[] {
+  const listPorts = (use: Parameters<typeof listServerPorts>[0]) =>
+    [use.server, ...listServerPorts(use)].map(({ port }) => port);
   return listAllServers(context).flatMap((use) => {
     const { proxy, first, server, node, originals } = use;
-    const known = originals
-      .flatMap((original) => [original.server, ...listServerPorts(original)])
-      .map(({ port }) => port);
+    const known = originals.flatMap(listPorts);
     const isServed = (port: number) =>
       known.includes(port) ||
       hasUserServer(node, { ...server, port }) ||
       node.serve.some((served) => served.port === port);
-    const ports = [server, ...listServerPorts(use)].map(({ port }) => port).filter((port) => !isServed(port));
+    const ports = listPorts(use).filter((port) => !isServed(port));
     return ports.map((port): FileFinding => {
       const endpoint = isSocket(server) ? server.host : formatEndpoint(server.host, port);
       const advice = `if that server exists, add \`serve: [${port}/${server.protocol}]\` to ${node.name} in the lab file`;
@@ -163,9 +158,8 @@ export function findBypassedListeners(context: DeriveContext): readonly FileFind
     isSocket(end) ? basename(end.host) : `port ${end.port}`;
   return context.proxies.flatMap(({ node, config, backends }) => {
     const neighbours = context.proxies.filter((proxy) => proxy.node === node);
-    const used = neighbours.flatMap((proxy) =>
-      proxy.backends.flatMap(({ servers }) => servers.filter(isLocal).map(getKey)),
-    );
+    const neighbourBackends = neighbours.flatMap((proxy) => proxy.backends);
+    const used = neighbourBackends.flatMap(({ servers }) => servers.filter(isLocal).map(getKey));
     const idle = [
       ...config.sockets.map((host) => ({ host, port: 0 })),
       ...config.listeners.flatMap(({ address: host, port, rules, isStatusPage }) =>

@@ -103,10 +103,9 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
   ];
   const timers = cluster.directors.flatMap(({ proxy }) => proxy?.timers ?? []);
   const getLongestMs = (key: keyof ProxyTimers) => Math.max(...timers.map((t) => t[key] ?? t.removalMs));
-  const standIns = collect('standIns').filter(
-    (s) =>
-      s.kind !== 'process' || getDirectors(resolved).some((node) => !listNodePrograms(resolved, node).includes(s.name)),
-  );
+  const runsEverywhere = (program: string) =>
+    getDirectors(resolved).every((node) => listNodePrograms(resolved, node).includes(program));
+  const standIns = collect('standIns').filter((s) => s.kind !== 'process' || !runsEverywhere(s.name));
   for (const standIn of standIns) notes.replace(undefined, describeStandIn(standIn));
   const scripts = collect('scripts');
   const configured = {
@@ -173,11 +172,9 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
       ? [...texts.slice(0, MAX_CAVEATS), `and ${texts.length - MAX_CAVEATS} more`]
       : texts;
   };
-  const acceptedTexts = accepted.flatMap((subject) =>
-    /^firewall$|^(script|instance|snat|backend|request) /.test(subject)
-      ? `${subject}: the lab file lists it as untested`
-      : [],
-  );
+  const acceptedTexts = accepted
+    .filter((subject) => /^firewall$|^(script|instance|snat|backend|request) /.test(subject))
+    .map((subject) => `${subject}: the lab file lists it as untested`);
   const confounders = [
     ...findFirewallConfounders(tested, context),
     ...findLinkConfounders(tested, context),

@@ -3,7 +3,7 @@ import { getLinkSegment, getLinks } from '../../core/model/lookup.ts';
 import type { Machine } from '../../core/model/machine.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { ProxyObservation, UnobservedProxy } from '../../core/model/proxy.ts';
-import type { Affinity } from '../../core/model/service.ts';
+import type { Affinity, BlackBoxService } from '../../core/model/service.ts';
 import type { Dependency, FileFinding, StandIn, UserScript } from '../../core/model/user-files.ts';
 import type { ConfigFolder } from '../../programs/common/config-folder.ts';
 import type { ConfigLocation, ImportNotes } from '../../programs/common/notes.ts';
@@ -25,7 +25,8 @@ export interface NextHop {
 }
 
 /** A service, VRRP instance or SNAT rule of the directors' files. */
-export interface Definition<Section extends keyof Sections = keyof Sections> {
+export interface Definition<Section extends keyof Sections = keyof Sections>
+  extends Pick<BlackBoxService, 'backends' | 'alternateServers'> {
   readonly section: Section;
   readonly name: string;
   /** What `untested` calls it. */
@@ -35,16 +36,12 @@ export interface Definition<Section extends keyof Sections = keyof Sections> {
   readonly value?: RawEntry<Section>;
   /** Why the lab cannot test it. */
   readonly obstacle?: string | undefined;
-  /** The nodes to which a proxy sends the service's requests. */
-  readonly backends?: readonly string[];
   /** Where its connections go next. */
   readonly hops?: readonly NextHop[];
   /** The backends to which a proxy there passes them. */
   readonly stageBackends?: readonly string[];
   /** Whether the lab's own web servers are behind this service of a proxy. */
   readonly reachesStandIns?: boolean;
-  /** See `BlackBoxService.alternateServers`. */
-  readonly alternateServers?: readonly string[];
   readonly affinity?: Affinity | undefined;
   /** See `Service.requestPauseMs`. */
   readonly requestPauseMs?: number | undefined;

@@ -32,11 +32,10 @@ export function withDeclaredNames(cluster: Cluster, file: DeclaredLab): Cluster 
       if (name !== undefined && unmatched.delete(name)) names.set(shared, name);
     }
   };
-  match(({ instance }, _, declared) =>
-    instance.vips.some(
-      ({ address }) => !isLinkLocal(address) && listDeclaredAddresses(declared, file).includes(address.text),
-    ),
-  );
+  match(({ instance }, _, declared) => {
+    const addresses = listDeclaredAddresses(declared, file);
+    return instance.vips.some(({ address }) => !isLinkLocal(address) && addresses.includes(address.text));
+  });
   match((shared, name) => shared.name === name);
   match(({ instance }, _, declared) => instance.id === declared.id);
   const declaredNames = Object.keys(file.vrrp ?? {});

@@ -72,9 +72,8 @@ function withObstacles(definitions: readonly Definition[], errors: LabErrors, co
   // A VIP on no segment is reachable only as that of a service.
   const isStranded = (address: string) => {
     const services = listUsers('services', address);
-    return (
-      services.length > 0 && services.every(hasError) && !context.nodes.some((node) => findSubnetLink(node, address))
-    );
+    const isOnSegment = context.nodes.some((node) => findSubnetLink(node, address));
+    return services.length > 0 && services.every(hasError) && !isOnSegment;
   };
   for (const instance of optional.filter((one) => one.section === 'vrrp' && !hasError(one))) {
     const address = listAddresses(instance, context).find(isStranded);
@@ -142,10 +141,8 @@ function buildRawLab(
       ? directors[0]?.config.timeouts
       : undefined;
   const untested = definitions
-    .filter(
-      (one) =>
-        one.section === 'services' && !isTested(one, context) && (loadsOwnTable(context.cluster) || one.backends),
-    )
+    .filter((one) => one.section === 'services' && !isTested(one, context))
+    .filter(({ backends }) => loadsOwnTable(context.cluster) || backends)
     .map(({ subject }) => subject);
   const nodes = Object.entries(context.file.nodes).map(([name, node]) => {
     const director = directors.find((d) => d.name === name && d.config.file !== '');

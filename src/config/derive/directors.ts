@@ -52,10 +52,8 @@ export function withProgramKeys(file: DeclaredLab): DeclaredLab {
     if (node.kind !== 'director' || node.manual || !node.files) return [name, node];
     const { [KEEPALIVED_CONF]: keepalived, ...otherFiles } = node.files;
     const isNamed = node.keepalived ?? node.ipvsadm ?? node.backup_of;
-    return [
-      name,
-      withRoutingKey(keepalived && !isNamed ? Object.assign({}, node, { keepalived, files: otherFiles }) : node),
-    ];
+    const keyed = keepalived && !isNamed ? Object.assign({}, node, { keepalived, files: otherFiles }) : node;
+    return [name, withRoutingKey(keyed)];
   });
   return { ...file, nodes: Object.fromEntries(nodes) };
 }
@@ -137,10 +135,8 @@ export function readDirectors(
     const [[keepalived], [rules]] = [locate('keepalived'), locate('ipvsadm')];
     const options = { allowOutside, inputs: selectInputs(inputs, 'keepalived'), host: configId ?? name, environment };
     const preprocess = (path: string) => {
-      const includes = combineFileSources(
-        createNodeFileSource({ files }, access.folder),
-        createDiskFileSource(path, options),
-      );
+      const nodeFiles = createNodeFileSource({ files }, access.folder);
+      const includes = combineFileSources(nodeFiles, createDiskFileSource(path, options));
       return preprocessConfigFrom(includes, path, options, notes);
     };
     const conf = keepalived ? preprocess(keepalived) : undefined;

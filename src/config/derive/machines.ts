@@ -80,11 +80,9 @@ export function listMachineVips(topology: Topology): readonly string[] {
   const held = prefer(added, ({ address, device }) => device !== 'lo' || isShared(address));
   const all = new Set([...held.map(({ address }) => address), ...cluster.vips.map(({ address }) => address.text)]);
   const isForClients = (address: string) => isOnSubnetOf('client', address) || isShared(address);
+  const preferred = prefer([...all], isForClients);
   // The others are gateways of the real servers.
-  return prefer(
-    prefer([...all], isForClients),
-    (address) => isForClients(address) || !isOnSubnetOf('realserver', address),
-  );
+  return prefer(preferred, (address) => isForClients(address) || !isOnSubnetOf('realserver', address));
 }
 
 /** Declares a service for each port on which a balancer listens, and that no file explains. */
@@ -285,9 +283,8 @@ export function findRemovedServers({ cluster, machines }: Topology): readonly Fi
     const table = cluster.directors.find(({ name }) => name === node)?.config.services ?? [];
     return managedServers.flatMap(({ vip, port, address }): FileFinding | [] => {
       const entries = table.filter((service) => service.vip.text === vip && service.port === port);
-      const isUsed = entries.some(({ realServers }) =>
-        realServers.some((r) => r.address.text === address && r.weight > 0),
-      );
+      const servers = entries.flatMap(({ realServers }) => realServers);
+      const isUsed = servers.some((r) => r.address.text === address && r.weight > 0);
       if (entries.length === 0 || isUsed) return [];
       const actual = `${TABLE_MANAGER} on ${node} has taken it out of ${formatEndpoint(vip, port)}; its log names the check that fails`;
       return { id: 'files.match', subject: `server ${address}`, verdict: 'failed', actual };

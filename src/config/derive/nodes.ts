@@ -56,14 +56,10 @@ export function withServerPorts(node: LabNode, services: readonly VirtualServerC
     service.realServers.filter(isOwn).flatMap((server) => listHealthCheckPorts(service, server)),
   );
   const sorry = services.flatMap((service): (typeof checked)[number] | [] => {
+    if (!service.sorry || !isOwn(service.sorry)) return [];
     const app = inferServiceApp(service) ?? 'http';
-    return service.sorry && isOwn(service.sorry)
-      ? {
-          port: service.sorry.port,
-          protocol: toServedProtocol(app, service.protocol as Protocol),
-          speaksSmtp: app === 'smtp',
-        }
-      : [];
+    const protocol = toServedProtocol(app, service.protocol as Protocol);
+    return { port: service.sorry.port, protocol, speaksSmtp: app === 'smtp' };
   });
   const ports = [...checked, ...sorry].filter(({ port }) => !hasOwnServer(node, 'tcp', port));
   const served = services.filter(({ realServers }) => realServers.some(isOwn));
@@ -141,9 +137,8 @@ function listPreparation({ users, tree, programs, instances }: DirectorConfig, n
   }
   const tunnelled = listVips({ instances }).find(({ dev }) => dev === TUNNEL_DEVICE);
   if (tunnelled) {
-    commands.push(
-      `ip link set ${TUNNEL_DEVICE} up 2> /dev/null || { modprobe ipip && ip link set ${TUNNEL_DEVICE} up; }`,
-    );
+    const linkUp = `ip link set ${TUNNEL_DEVICE} up`;
+    commands.push(`${linkUp} 2> /dev/null || { modprobe ipip && ${linkUp}; }`);
     notes.replace(tunnelled.location, `whatever brings ${TUNNEL_DEVICE} up, by the lab`);
     notes.remark(
       tunnelled.location,
@@ -158,10 +153,8 @@ export function withBfdPeers(lab: Lab, { cluster, notes }: DeriveContext): Lab {
   const sessions = cluster.directors.flatMap(({ name, config }) =>
     config.bfdSessions.map((session) => ({ ...session, director: name })),
   );
-  const withHosts = withStandIns(
-    lab,
-    sessions.map(({ peer }) => ({ kind: 'host', address: peer.text })),
-  );
+  const hosts = sessions.map(({ peer }) => ({ kind: 'host', address: peer.text }) as const);
+  const withHosts = withStandIns(lab, hosts);
   return extendNodes(withHosts, (node) => {
     const own = sessions.filter(({ peer }) => node.kind !== 'director' && !node.setup && hasAddress(node, peer.text));
     const blocks = own.map(({ peer, source, isMultihop, director }, i) => {
@@ -189,10 +182,8 @@ export function listBfdDependencies(lab: Lab, { cluster, notes }: DeriveContext)
         if (!line) return [];
         if (peer && peer.kind !== 'director' && !line.tokens.includes('reverse'))
           return { instances: [name], fault: `partition:NODE+${peer.name}`, node: director };
-        notes.warn(
-          line.location,
-          `the loss of BFD session ${session.name}: it leads to a director, or is tracked in reverse`,
-        );
+        const text = `the loss of BFD session ${session.name}: it leads to a director, or is tracked in reverse`;
+        notes.warn(line.location, text);
         return [];
       }),
     ),

@@ -2,8 +2,7 @@
 
 import { posix } from 'node:path';
 import { formatHostCommand, listFileCommands } from '../../cluster/proxy-stand-ins.ts';
-import type { NodeExtension } from '../../cluster/stand-ins.ts';
-import { extendNode, SAFE_NAME, SAFE_PATH } from '../../cluster/stand-ins.ts';
+import { extendNode, type NodeExtension, SAFE_NAME, SAFE_PATH } from '../../cluster/stand-ins.ts';
 import type { App } from '../../core/model/keywords.ts';
 import {
   findNodeByAddress,
@@ -43,8 +42,7 @@ import {
 } from '../../core/model/proxy-servers.ts';
 import type { Affinity } from '../../core/model/service.ts';
 import type { Confounder, FileFinding } from '../../core/model/user-files.ts';
-import type { Address } from '../../core/net/cidr.ts';
-import { formatEndpoint, isLoopback, parseAddress } from '../../core/net/cidr.ts';
+import { type Address, formatEndpoint, isLoopback, parseAddress } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
 import { groupBy, listGroups, uniqueBy } from '../../core/util/lists.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
@@ -59,19 +57,18 @@ import type { Definition, DeriveContext, DerivedProxy, NextHop, Topology } from 
 import { listMachineVips } from './machines.ts';
 import { describeRequest, describeResponse } from './responses.ts';
 import { listAnycastVips } from './routing.ts';
-import { findStage, isShadowed, listReachedBackends, listRealServerHops } from './stages.ts';
+import { findStageRoutes, isShadowed, listReachedBackends, listRealServerHops } from './stages.ts';
 
 /** Lists the addresses at which clients may reach a proxy: those of VRRP and the routed ones, or else the directors' own. */
 function listProxyAddresses(topology: Topology): readonly Address[] {
   const { cluster, nodes, file, machines } = topology;
   const routed = listAnycastVips(topology).map(({ text }) => text);
+  const declared = Object.values(file.vrrp ?? {}).flatMap(({ addresses = [] }) => addresses);
   const floating = [
     ...cluster.vips.map(({ address }) => address.text),
     ...routed,
     ...(machines.length > 0 ? listMachineVips(topology) : []),
-    ...Object.values(file.vrrp ?? {}).flatMap(({ addresses = [] }) =>
-      addresses.map((text) => text.replace(/\/.*/, '')),
-    ),
+    ...declared.map((text) => text.replace(/\/.*/, '')),
     ...Object.values(file.services ?? {}).flatMap(({ vip }) => vip ?? []),
   ];
   const isReachable = (address: string) =>
@@ -145,12 +142,8 @@ export function listProxies(
         })),
       })),
     });
-    return {
-      ...(observations.find((observation) => observation.node === node && observation.program === program) ?? guess()),
-      config,
-      hints,
-      publicVips,
-    };
+    const observed = observations.find((observation) => observation.node === node && observation.program === program);
+    return { ...(observed ?? guess()), config, hints, publicVips };
   });
 }
 
@@ -192,10 +185,8 @@ export function reviewBackends(entries: readonly Definition[], context: DeriveCo
       }
       if (reached.includes(name) && !miss) return [];
       if (proxy.backends.some((backend) => backend.name === name && backend.isIndirect)) {
-        context.notes.warn(
-          undefined,
-          `the failure of ${subject}: it gets requests, but clients do not see its responses`,
-        );
+        const text = `the failure of ${subject}: it gets requests, but clients do not see its responses`;
+        context.notes.warn(undefined, text);
         return [];
       }
       const isNamed = proxy.hints.listeners.some(({ rules }) => rules.some(({ backend }) => backend === name));
@@ -277,7 +268,7 @@ function describeRoute(route: Route, listener: Listener, proxy: DerivedProxy, co
   const backends = listNodes(servers);
   const hops = servers.flatMap((server) => toHop(context, server, proxy.node, hint?.isTransparent));
   const leadsToStage = (server: BackendServer) =>
-    [toHop(context, server, proxy.node)].flat().some((hop) => findStage(context, hop));
+    [toHop(context, server, proxy.node)].flat().some((hop) => findStageRoutes(context, hop));
   const ownServers = servers.filter(
     (server) => server.node && (hasUserServer(server.node, server) || leadsToStage(server)),
   );
@@ -362,12 +353,11 @@ function describeListener(
     };
     return [{ ...describeRoute(route, listener, proxy, context), obstacle }];
   };
-  if (vip !== undefined && (hasBackends || !isStatusPage))
+  if (vip !== undefined && (hasBackends || !isStatusPage)) {
     // Without any backend, the test shows what is wrong.
-    return describe(
-      vip,
-      hasBackends || !hint || listener.protocol === 'udp' ? 'the lab found no request that it serves' : undefined,
-    );
+    const isUntestable = hasBackends || !hint || listener.protocol === 'udp';
+    return describe(vip, isUntestable ? 'the lab found no request that it serves' : undefined);
+  }
   if (vip !== undefined && hint?.mayLackBackend) return describe(vip, 'it has statistics, but no `default_backend`');
   const parsed = parseAddress(address);
   const isInner = proxy.backends.some(({ servers }) => servers.some((s) => s.isInner && s.port === port));
@@ -375,18 +365,12 @@ function describeListener(
   // A status page is often on an address of the director, which the lab may not know.
   if (vip === undefined && isElsewhere && (hasBackends || !isStatusPage)) {
     const owner = findNodeByAddress(context, address)?.name;
-    return describe(
-      address,
-      `no VRRP instance manages ${address}, and ${owner ? `only ${owner}` : 'no director'} has it`,
-    );
+    const holder = owner ? `only ${owner}` : 'no director';
+    return describe(address, `no VRRP instance manages ${address}, and ${holder} has it`);
   }
-  if (!parsed || !isLoopback(parsed))
-    context.notes.warn(
-      hint?.location,
-      vip === undefined
-        ? `${formatEndpoint(address, port)}: it is on no VIP`
-        : `port ${port}: it serves only statistics or a health page`,
-    );
+  if (parsed && isLoopback(parsed)) return [];
+  if (vip === undefined) context.notes.warn(hint?.location, `${formatEndpoint(address, port)}: it is on no VIP`);
+  else context.notes.warn(hint?.location, `port ${port}: it serves only statistics or a health page`);
   return [];
 }
 
@@ -412,10 +396,8 @@ export function deriveProxyServices(context: DeriveContext): readonly Definition
     if (entry.isSticky) return { ...entry, alternateServers: entry.backends };
     const alternateServers = listAlternateServers(alike);
     if (!alternateServers[0]) return entry;
-    context.notes.assume(
-      entry.location,
-      `the directors prefer different ones of ${formatList(alternateServers)} on purpose`,
-    );
+    const text = `the directors prefer different ones of ${formatList(alternateServers)} on purpose`;
+    context.notes.assume(entry.location, text);
     return { ...entry, alternateServers };
   });
   return withNames(unique, ({ value }) => `port${value.port}${value.protocol === 'udp' ? 'udp' : ''}`);

@@ -30,14 +30,13 @@ export function describeResponse({ status, isLoop, redirect, backends = [] }: Pa
 
 /** Returns why a rule has not been seen to work for every request that it names, or undefined if it has. */
 export function explainUnfollowedRule(rule: RouteHint, hint: ListenerHint, proxy: DerivedProxy): string | undefined {
-  const seen = proxy.listeners.flatMap((listener) =>
-    listener.port === hint.port
-      ? [
-          ...(listener.responses ?? []),
-          ...listener.routes.map((route) => ({ ...route, status: 200 })),
-          ...(listener.missedRules ?? []).map((miss) => ({ backends: [] as string[], ...miss })),
-        ].filter(({ vip }) => findListenerHints(proxy.hints, { ...listener, address: vip }).includes(hint))
-      : [],
+  const listeners = proxy.listeners.filter(({ port }) => port === hint.port);
+  const seen = listeners.flatMap((listener) =>
+    [
+      ...(listener.responses ?? []),
+      ...listener.routes.map((route) => ({ ...route, status: 200 })),
+      ...(listener.missedRules ?? []).map((miss) => ({ backends: [] as string[], ...miss })),
+    ].filter(({ vip }) => findListenerHints(proxy.hints, { ...listener, address: vip }).includes(hint)),
   );
   const hasSameEffect = (later: RouteHint) =>
     later.backend === rule.backend && isDeepStrictEqual(later.requests, rule.requests);

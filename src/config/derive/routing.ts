@@ -57,13 +57,10 @@ const STAND_IN_PORT = 80;
 
 /** Derives a service on each announced address of directors that have nothing else to serve. */
 export function deriveAnycastProbes(context: DeriveContext): readonly Definition<'services'>[] {
-  const vips = listAnycastVips(context);
-  if (vips[0])
-    context.notes.replace(
-      undefined,
-      `the service on ${formatList(vips.map(({ text }) => text))}, by a web server on each director`,
-    );
-  return vips.map(({ text: vip }, i) => ({
+  const vips = listAnycastVips(context).map(({ text }) => text);
+  if (vips.length > 0)
+    context.notes.replace(undefined, `the service on ${formatList(vips)}, by a web server on each director`);
+  return vips.map((vip, i) => ({
     section: 'services',
     name: `anycast${i + 1}`,
     subject: `tcp ${formatEndpoint(vip, STAND_IN_PORT)}`,
@@ -159,13 +156,10 @@ export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFi
   if (domains.some((domain) => isStatic(domain) && !domain.bfd && domain.members[1]))
     notes.warn(undefined, 'the loss of a director: no routing daemon tells the router');
   if (!first) return [];
-  const toFindings = (gaps: readonly (readonly [subject: string, text: string])[]) =>
+  const toFindings = (gaps: readonly (readonly [subject: string, text: string])[]): FileFinding[] =>
     gaps
       .filter(([subject]) => !accepted.includes(subject))
-      .map(
-        ([subject, text]) =>
-          ({ id: 'files.tested', subject, verdict: 'inconclusive', actual: notes.redact(text) }) as const,
-      );
+      .map(([subject, text]) => ({ id: 'files.tested', subject, verdict: 'inconclusive', actual: notes.redact(text) }));
   const { name: program, title = program } = first.program;
   const obstacle = findUnusableRouting(context);
   if (obstacle) {
@@ -186,11 +180,8 @@ export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFi
   const assumed = announced.filter(
     (vip) => !first.hints.addresses.some(({ address }) => address.startsWith(`${vip}/`)),
   );
-  if (assumed[0])
-    notes.assume(
-      undefined,
-      `each director has ${formatList(assumed)} on ${device}${isRoute ? ', and a route to it' : ''}`,
-    );
+  const place = isRoute ? `${device}, and a route to it` : device;
+  if (assumed[0]) notes.assume(undefined, `each director has ${formatList(assumed)} on ${place}`);
   const proxy = cluster.directors.find((director) => director.proxy)?.proxy?.program;
   if (proxy && announced[0]) notes.warn(undefined, `a withdrawal when only ${proxy} fails: no given file does that`);
   for (const domain of domains) {

@@ -83,11 +83,9 @@ function listSteps(context: ScenarioContext): readonly Step[] {
   return [
     ...listServices(lab).map(({ name }): Step => ({ kind: 'contract', service: name })),
     ...lab.vrrp.filter(hasOwnAddresses).map(({ name }): Step => ({ kind: 'vrrp', instance: name })),
-    ...lab.snat.flatMap((rule) =>
-      findSnatInstance(lab, rule) && !findVrrpInstanceByAddress(lab, rule.to)
-        ? []
-        : ({ kind: 'snat', rule: rule.name } as const),
-    ),
+    ...lab.snat
+      .filter((rule) => !findSnatInstance(lab, rule) || findVrrpInstanceByAddress(lab, rule.to))
+      .map(({ name }): Step => ({ kind: 'snat', rule: name })),
     ...buildUnmanagedVipSteps(context),
     ...listRoutedRequests(lab).map((expect): Step => ({ kind: 'check', expect })),
     ...buildServerSteps(context),
@@ -123,21 +121,13 @@ function expectCommand(node: string, command: string, title: string, timeoutMs =
 
 /** Creates a step that may interrupt services. */
 function createCommandStep(node: string, action: 'start' | 'stop', program: string): Step {
-  return {
-    kind: 'check',
-    expect: expectCommand(node, `svc ${action} ${program}`, `${node} ${action}s ${program}`),
-    isUnprobed: true,
-  };
+  const expect = expectCommand(node, `svc ${action} ${program}`, `${node} ${action}s ${program}`);
+  return { kind: 'check', expect, isUnprobed: true };
 }
 
 function expectMaster(vrrp: VrrpInstance, node: string): Expectation {
-  return {
-    kind: 'master',
-    nodes: [node],
-    instance: vrrp.name,
-    timeoutMs: maxMasterChangeMs(vrrp) + MARGIN_MS,
-    ...TIMING,
-  };
+  const timeoutMs = maxMasterChangeMs(vrrp) + MARGIN_MS;
+  return { kind: 'master', nodes: [node], instance: vrrp.name, timeoutMs, ...TIMING };
 }
 
 function getMaster({ members }: VrrpInstance): string {
@@ -156,12 +146,9 @@ function expectHandover(instances: readonly VrrpInstance[]): Pick<FaultStep, 'du
     const vip = vrrp.addresses[0]?.address;
     if (second?.priority !== third?.priority || !vip) return second ? expectMaster(vrrp, second.node) : [];
     // Either of two equal backups may take over.
-    return expectCommand(
-      getMaster(vrrp),
-      `[ -z "$(ip address show to ${vip})" ]`,
-      `${getMaster(vrrp)} gives up ${vip}`,
-      maxMasterChangeMs(vrrp) + MARGIN_MS,
-    );
+    const master = getMaster(vrrp);
+    const timeoutMs = maxMasterChangeMs(vrrp) + MARGIN_MS;
+    return expectCommand(master, `[ -z "$(ip address show to ${vip})" ]`, `${master} gives up ${vip}`, timeoutMs);
   });
   return { during, healed: instances.filter(hasFixedMaster).map((vrrp) => expectMaster(vrrp, getMaster(vrrp))) };
 }
@@ -200,12 +187,8 @@ function listRoutedRequests(lab: Lab): readonly Expectation[] {
   return others.flatMap((node) => {
     const [address, port] = [getNodeAddresses(node)[0], node.serve[0]?.port];
     if (!client || !address || !port) return [];
-    return expectCommand(
-      client.name,
-      `curl -gfsS -m 1 http://${formatEndpoint(address, port)}/`,
-      `${client.name} gets a response from ${address}`,
-      timeoutMs,
-    );
+    const command = `curl -gfsS -m 1 http://${formatEndpoint(address, port)}/`;
+    return expectCommand(client.name, command, `${client.name} gets a response from ${address}`, timeoutMs);
   });
 }
 
@@ -265,13 +248,10 @@ function buildServerSteps(context: ScenarioContext): readonly Step[] {
     );
     for (const { name } of unchecked)
       notes.assume(undefined, `${name} fails with the other services of its real servers, and no health check notices`);
-    const outage = Object.fromEntries(
-      unchecked.map(
-        (s) => [s.name, getSchedulableServers(s).every((r) => r.node === node) ? 'until-healed' : 'partial'] as const,
-      ),
-    );
+    const isOnlyServer = (s: VirtualService) => getSchedulableServers(s).every((r) => r.node === node);
+    const outages = unchecked.map((s) => [s.name, isOnlyServer(s) ? 'until-healed' : 'partial'] as const);
     const fault = program ? `stop:${node}/${program}` : formatNodeLoss(getNode(lab, node));
-    return createFaultStep(lab, fault, unchecked[0] && { outage });
+    return createFaultStep(lab, fault, unchecked[0] && { outage: Object.fromEntries(outages) });
   });
 }
 
@@ -381,19 +361,15 @@ function buildProxySteps(context: ScenarioContext): readonly Step[] {
     .sort((a, b) => Number(b.isUnchecked) - Number(a.isUnchecked) || a.index - b.index);
   const backendSteps = sampleServers(servers).flatMap(({ node: name, isUnchecked }) => {
     const node = getNode(lab, name);
-    const program =
-      node.kind === 'director'
-        ? LOCAL_BACKEND
-        : listNodePrograms(lab, node).length === 1 && listNodePrograms(lab, node)[0];
+    const programs = listNodePrograms(lab, node);
+    const program = node.kind === 'director' ? LOCAL_BACKEND : programs.length === 1 && programs[0];
     const sole = [...backends]
       .filter(([, nodes]) => nodes.join() === name)
       .map(([service]) => [service, 'until-healed'] as const);
     // A proxy without a health check can still retry a refused connection, but not get past a dead host.
-    return createFaultStep(
-      lab,
-      program && (!isUnchecked || node.kind === 'director') ? `stop:${name}/${program}` : formatNodeLoss(node),
-      sole[0] && { outage: Object.fromEntries(sole) },
-    );
+    const stopsProgram = program && (!isUnchecked || node.kind === 'director');
+    const fault = stopsProgram ? `stop:${name}/${program}` : formatNodeLoss(node);
+    return createFaultStep(lab, fault, sole[0] && { outage: Object.fromEntries(sole) });
   });
   const masters = groupByPossibleMaster(lab).map(([master]) => master);
   const proxySteps = cluster.directors.flatMap(({ name, proxy, config }, i) => {
@@ -460,12 +436,9 @@ function buildDirectorSteps(context: ScenarioContext): readonly Step[] {
           );
         if (!instances.some(tracks) && !(leadsToServers && isKnown)) return [];
         // A weight lowers the priority instead of stopping the adverts, so the step has to expect the failover itself.
-        const { during, healed } = expectHandover(
-          instances.filter(
-            (v) =>
-              v.segment !== segment && v.track.some((t) => 'segment' in t && t.segment === segment && t.weight !== 0),
-          ),
-        );
+        const hasWeight = (v: VrrpInstance) =>
+          v.segment !== segment && v.track.some((t) => 'segment' in t && t.segment === segment && t.weight !== 0);
+        const { during, healed } = expectHandover(instances.filter(hasWeight));
         return createFaultStep(lab, `cut:${master}@${segment}`, {
           ...options,
           during: [...during, ...expectStrandedServices(lab, instances, tracks, segment), ...requests],
@@ -586,25 +559,19 @@ function buildQuorumSteps(service: VirtualService, context: ScenarioContext): re
   const by = sorryNodes ?? all.filter((node) => !failing.has(node));
   // Requests only reach the master, so the table of a director whose file lacks the sorry server is read too.
   const endpoint = sorry && formatEndpoint(sorry.address, sorry.port);
-  const lacking = configs.flatMap(({ director, config }) =>
-    endpoint && config && !config.sorry
-      ? expectCommand(
-          director,
-          `ipvsadm -Ln | grep -F '> ${endpoint} '`,
-          `${director} has the sorry server ${endpoint} in its table too`,
-          timing.timeoutMs,
-        )
-      : [],
-  );
+  const lacking = configs.filter(({ config }) => endpoint && config && !config.sorry);
+  const tableSteps = lacking.map(({ director }): Step => {
+    const title = `${director} has the sorry server ${endpoint} in its table too`;
+    const expect = expectCommand(director, `ipvsadm -Ln | grep -F '> ${endpoint} '`, title, timing.timeoutMs);
+    return { kind: 'check', expect, isUnprobed: true };
+  });
+  const belowQuorum: Expectation = by[0]
+    ? { kind: 'responds', service: name, by, ...timing }
+    : { kind: 'unreachable', service: name, ...timing };
   return [
     ...stops.flatMap(({ node, programs }) => programs.map((program) => createCommandStep(node, 'stop', program))),
-    {
-      kind: 'check',
-      expect: by[0]
-        ? { kind: 'responds', service: name, by, ...timing }
-        : { kind: 'unreachable', service: name, ...timing },
-    },
-    ...lacking.map((expect): Step => ({ kind: 'check', expect, isUnprobed: true })),
+    { kind: 'check', expect: belowQuorum },
+    ...tableSteps,
     ...stops.flatMap(({ node, programs }) => programs.map((program) => createCommandStep(node, 'start', program))),
     { kind: 'check', expect: { kind: 'responds', service: name, by: all, ...timing } },
   ];
@@ -612,9 +579,8 @@ function buildQuorumSteps(service: VirtualService, context: ScenarioContext): re
 
 /** Returns the redundant instance whose master receives a rule's traffic. */
 function findSnatInstance(lab: Lab, { to, inside }: SnatRule): VrrpInstance | undefined {
-  const vrrp = [to, getNode(lab, inside).routes[0]?.via ?? ''].flatMap(
-    (address) => findVrrpInstanceByAddress(lab, address) ?? [],
-  )[0];
+  const gateway = getNode(lab, inside).routes[0]?.via ?? '';
+  const vrrp = findVrrpInstanceByAddress(lab, to) ?? findVrrpInstanceByAddress(lab, gateway);
   return vrrp?.members[1] && vrrp;
 }
 
@@ -628,7 +594,7 @@ function buildSnatTakeoverSteps(lab: Lab): readonly Step[] {
     rule.director === director ||
     findVrrpInstanceByAddress(lab, rule.to) ||
     !lab.snat.some((own) => own.director === director && covers(own, rule));
-  return groupByMaster(lab).flatMap(([, instances]) => {
+  return groupByMaster(lab).flatMap(([, instances]): readonly Step[] => {
     const rules = lab.snat.filter((rule) => instances.some((vrrp) => vrrp === findSnatInstance(lab, rule)));
     const [vrrp] = instances;
     if (!vrrp || !rules[0]) return [];
@@ -649,10 +615,8 @@ function buildSnatTakeoverSteps(lab: Lab): readonly Step[] {
         ...switchOthers('start'),
       ];
     });
-    return [
-      ...rounds,
-      ...(hasFixedMaster(vrrp) ? [{ kind: 'check', expect: expectMaster(vrrp, getMaster(vrrp)) } as const] : []),
-    ];
+    if (!hasFixedMaster(vrrp)) return rounds;
+    return [...rounds, { kind: 'check', expect: expectMaster(vrrp, getMaster(vrrp)) }];
   });
 }
 

@@ -89,9 +89,8 @@ function listNamedPaths(text: string): readonly string[] {
 
 /** Lists the files that a script may have next to itself, as in `$(dirname "$0")/lib.sh`, `$DIR/lib.sh` or `./lib.sh`. */
 function listSiblingPaths(script: string, text: string): readonly string[] {
-  return (text.match(/(?<=(?:[)}]|\$\w+|\s\.)"?)(?:\/[\w.@+-]+)+/g) ?? []).map((name) =>
-    posix.join(dirname(script), name),
-  );
+  const names = text.match(/(?<=(?:[)}]|\$\w+|\s\.)"?)(?:\/[\w.@+-]+)+/g) ?? [];
+  return names.map((name) => posix.join(dirname(script), name));
 }
 
 /** Returns whether a file that a command names is a script, rather than data such as a certificate. */
@@ -292,6 +291,7 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
   if (shell)
     notes.replace(shell.statement.location, "/bin/sh, by bash as on Red Hat; Debian's dash cannot run this script");
   const watched = planWatchedItems(director, context);
+  const absent = given.filter(({ path, file }) => needsStandIn(path) && !file);
   return {
     extension: {
       files: { ...own, ...Object.fromEntries(missingScripts), ...watched.files },
@@ -301,12 +301,7 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
       ],
     },
     scripts: observed.map(({ role, name, argv, instances }) => ({ node: node.name, role, name, argv, instances })),
-    standIns: [
-      ...watched.standIns,
-      ...given.flatMap(({ path, file }): StandIn | [] =>
-        needsStandIn(path) && !file ? { kind: 'program', path } : [],
-      ),
-    ],
+    standIns: [...watched.standIns, ...absent.map(({ path }): StandIn => ({ kind: 'program', path }))],
     dependencies: [
       ...watched.dependencies,
       ...missing.flatMap(({ tracker, instances }) =>

@@ -234,15 +234,10 @@ export function listExpectedPages(service: VirtualServerConfig, context: DeriveC
             node: node?.name,
             page: { path, status: status ?? 200, content, host: host ?? defaultHost, ...(port > 0 && { port }) },
           };
-        const expectation = [
-          digest && `the digest ${digest}`,
-          regex && `a match for "${regex}"`,
-          `status ${status}`,
-        ].find(Boolean);
-        return {
-          node: node?.name,
-          problem: `its health check expects ${expectation} at ${path}; give its real servers \`pages: { ${path}: { file: FILE } }\``,
-        };
+        const expectations = [digest && `the digest ${digest}`, regex && `a match for "${regex}"`];
+        const expectation = expectations.find(Boolean) ?? `status ${status}`;
+        const problem = `its health check expects ${expectation} at ${path}; give its real servers \`pages: { ${path}: { file: FILE } }\``;
+        return { node: node?.name, problem };
       });
   });
 }

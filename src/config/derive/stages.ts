@@ -9,16 +9,13 @@ import type { RawEntry } from '../schema/lab.ts';
 import type { Definition, DeriveContext, DerivedProxy, NextHop } from './context.ts';
 
 type DerivedService = Definition<'services'>;
+type Exchange = Pick<RawEntry<'services'>, 'request' | 'app'>;
 
-/** Returns the listener of a proxy that takes a port of a node, and its routes for connections to that address. */
-export function findStage({ proxies }: Pick<DeriveContext, 'proxies'>, { node, address, port, protocol }: NextHop) {
-  return proxies.flatMap((proxy) =>
-    proxy.listeners.flatMap((listener) =>
-      proxy.node === node && listener.port === port && listener.protocol === protocol && listensOn(listener, address)
-        ? { proxy, listener, routes: listener.routes.filter(({ vip }) => vip === address) }
-        : [],
-    ),
-  )[0];
+/** Returns the routes for connections to a hop, or undefined if no proxy listens there. */
+export function findStageRoutes({ proxies }: DeriveContext, { node, address, port, protocol }: NextHop) {
+  const listeners = proxies.filter((proxy) => proxy.node === node).flatMap((proxy) => proxy.listeners);
+  const listener = listeners.find((l) => l.port === port && l.protocol === protocol && listensOn(l, address));
+  return listener?.routes.filter(({ vip }) => vip === address);
 }
 
 /** Lists where the directors' tables send the connections of a virtual service. */
@@ -41,18 +38,14 @@ export function addStageRoutes(entries: readonly DerivedService[], context: Deri
   const expanded = entries.map((entry) => {
     const { hops = [], value } = entry;
     const [hop] = hops;
-    const stage = hop && !entry.obstacle ? findStage(context, hop) : undefined;
-    if (!stage || !value) return { entry, added: [], reached: [] };
+    const stageRoutes = hop && !entry.obstacle ? findStageRoutes(context, hop) : undefined;
+    if (!stageRoutes || !value) return { entry, added: [], reached: [] };
     const own = value.request ?? {};
     const fits = ({ request }: Route) => isDeepStrictEqual({ ...own, ...request }, { ...request, ...own });
-    const routes = stage.routes
+    const routes = stageRoutes
       .filter(fits)
       .sort((a, b) => Object.keys(a.request).length - Object.keys(b.request).length);
-    const describe = ({
-      request,
-      usesTls,
-      sendsProxyHeader,
-    }: Route): Pick<RawEntry<'services'>, 'request' | 'app'> => ({
+    const describe = ({ request, usesTls, sendsProxyHeader }: Route): Exchange => ({
       // A request tells the lab that the responses are not those of its own servers.
       request: {
         path: '/',
@@ -99,8 +92,6 @@ export function listReachedBackends(
     ),
   );
   const observed = proxy.listeners.flatMap(({ routes }) => routes.flatMap(({ backends }) => backends));
-  return [
-    ...direct,
-    ...entries.flatMap(({ stageBackends = [] }) => stageBackends.filter((name) => observed.includes(name))),
-  ];
+  const staged = entries.flatMap(({ stageBackends = [] }) => stageBackends);
+  return [...direct, ...staged.filter((name) => observed.includes(name))];
 }

@@ -189,9 +189,8 @@ function listTrackerDelaysMs(
   const isAsExpected = ({ intervalMs, fall }: TrackerConfig) =>
     scripts.length === 0 || scripts.some((script) => script.intervalMs === intervalMs && script.fall === fall);
   const trackers = instance.tracked.flatMap((item) => config.trackers.get(getTrackerKey(item)) ?? []);
-  const sessions = config.bfdSessions.filter(({ name }) =>
-    instance.trackedBfd.some(({ tokens }) => tokens[0] === name),
-  );
+  const bfdNames = instance.trackedBfd.map(({ tokens }) => tokens[0]);
+  const sessions = config.bfdSessions.filter(({ name }) => bfdNames.includes(name));
   return [
     ...sessions.map(maxBfdDelayMs),
     ...instance.tracked.filter(({ kind, weight }) => kind === 'interface' && weight).map(() => 0),

@@ -55,9 +55,8 @@ export function readMainRoutingFiles(request: Request, notes: ImportNotes): read
     const program = detectProgram(tryReadConfigText(path, request) ?? '');
     return (program?.role === 'router' && readRoutingFiles(program, path, request, notes)) || [];
   });
-  const mains = all.filter(
-    ({ file }) => !all.some(({ included }) => [...included.values()].some((f) => f.path === file.path)),
-  );
+  const includedPaths = all.flatMap(({ included }) => [...included.values()].map(({ path }) => path));
+  const mains = all.filter(({ file }) => !includedPaths.includes(file.path));
   const text =
     "this is the file of the directors' router, not of a director; leave it out, or name it on a switch in a lab file";
   for (const { file, hints } of mains) if (isRouterOf(hints, mains)) notes.addFileError(file.path, text);

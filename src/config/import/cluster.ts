@@ -211,9 +211,8 @@ export function listBackendHosts(
   others: readonly { readonly proxy: ProxyFiles }[] = [],
 ): readonly string[] {
   const backends = [...directors, ...stages, ...others].flatMap(({ proxy }) => proxy?.backends ?? []);
-  return [
-    ...new Set(backends.flatMap(({ servers }) => servers.flatMap((server) => (isSocket(server) ? [] : server.host)))),
-  ];
+  const servers = backends.flatMap((backend) => backend.servers).filter((server) => !isSocket(server));
+  return [...new Set(servers.map(({ host }) => host))];
 }
 
 /** Returns what differs between a service's definitions on two directors. */

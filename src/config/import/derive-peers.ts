@@ -38,12 +38,10 @@ export function derivePeerConfigs(
   for (const [index, pairs] of counterparts.entries())
     for (const [own, peer] of pairs) addresses.assign(own, index, peer);
   const length = counterparts.length || unicastCount || Number(instances.length > 0 && !isRouted);
-  return Array.from({ length }, (_, index) =>
-    renderDerivedConfig(
-      tree.flatMap((s) => adapt(s, { config, index, addresses })),
-      config.file,
-    ),
-  );
+  return Array.from({ length }, (_, index) => {
+    const statements = tree.flatMap((s) => adapt(s, { config, index, addresses }));
+    return renderDerivedConfig(statements, config.file);
+  });
 }
 
 /** A director whose configuration is derived from `config`. */
@@ -166,10 +164,8 @@ class AddressPlan {
 
   /** Returns an unused address in the same /24 as `address`; the same one for the same arguments. */
   findNeighbour({ value, family, text }: Address, index: number): string {
-    const candidates = Array.from(
-      { length: 254 },
-      (_, i) => (value & ~255n) + (((value & 255n) + BigInt(i)) % 254n) + 1n,
-    );
+    const [network, host] = [value & ~255n, value & 255n];
+    const candidates = Array.from({ length: 254 }, (_, i) => network + ((host + BigInt(i)) % 254n) + 1n);
     const free = candidates.map((candidate) => formatAddress(candidate, family)).find((t) => !this.#used.has(t));
     return this.assign(text, index, this.#chosen.get(`${text} ${index}`) ?? free ?? text);
   }

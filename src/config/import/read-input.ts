@@ -37,6 +37,7 @@ import { type FirewallMark, markAnyAddress } from '../../programs/keepalived/rea
 import { describeKeywordVersions } from '../../programs/keepalived/versions.ts';
 import { readRulesets } from '../../programs/netfilter/read.ts';
 import type { Program } from '../../programs/program.ts';
+import { NODE_NAME } from '../schema/primitives.ts';
 import { addRoutingFiles, DEFAULT_VIP, listDirectors, readMainRoutingFiles, separateRoutedVips } from './anycast.ts';
 import type { ProxyFiles } from './cluster.ts';
 import {
@@ -127,12 +128,8 @@ type ProgramRequest = ImportRequest & InputAccess;
 
 /** Returns whether two files of keepalived or HAProxy define the same thing, so that neither is a part of the other. */
 function arePeers(...texts: readonly [string, string]): boolean {
-  const [a, b] = texts.map(
-    (text): readonly string[] =>
-      text.match(
-        /(?<=^[ \t]*)(global_defs|(vrrp_instance|virtual_server)( [\w.:-]+)+|(frontend|listen) [\w.:-]+$)/gm,
-      ) ?? [],
-  );
+  const titles = /(?<=^[ \t]*)(global_defs|(vrrp_instance|virtual_server)( [\w.:-]+)+|(frontend|listen) [\w.:-]+$)/gm;
+  const [a, b] = texts.map((text): readonly string[] => text.match(titles) ?? []);
   return a?.some((title) => b?.includes(title)) ?? false;
 }
 
@@ -200,15 +197,9 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Clu
   const { stages, frontFiles } = placeProxies(readProxyGroups(allProxies), configs);
   const proxies = { ...allProxies, files: allProxies.files.filter((file) => frontFiles.includes(file)) };
   const routing = readMainRoutingFiles(selectFiles('router'), notes);
-  const directors = addProxies(
-    listDirectors(
-      addDpvsConfs(sources, selectFiles('data plane').files),
-      proxies.files.map((path) => describeProxyFile(path, request)),
-      routing,
-    ),
-    proxies,
-    notes,
-  );
+  const balancers = addDpvsConfs(sources, selectFiles('data plane').files);
+  const proxyFiles = proxies.files.map((path) => describeProxyFile(path, request));
+  const directors = addProxies(listDirectors(balancers, proxyFiles, routing), proxies, notes);
   const given = separateRoutedVips(addRoutingFiles(directors, routing, notes), notes);
   if (!given[0] && notes.diagnostics.count === 0)
     for (const file of request.files)
@@ -284,9 +275,8 @@ function readProxyGroups(request: ProgramRequest): readonly ProxyGroup[] {
     const findMain = ({ path }: typeof first) =>
       mains.toSorted((a, b) => getDistance(a.path, path) - getDistance(b.path, path))[0];
     return mains.flatMap((main) => {
-      const paths = [main, ...alike.filter((one) => !mains.includes(one) && findMain(one) === main)].map(
-        ({ path }) => path,
-      );
+      const others = alike.filter((one) => !mains.includes(one) && findMain(one) === main);
+      const paths = [main, ...others].map(({ path }) => path);
       const access = { ...request, environment: selectEnvironment(request, main.path) };
       const proxy = readProxy(getProxyProgram(name), paths, access, new ImportNotes());
       return proxy ? { paths, proxy } : [];
@@ -353,8 +343,6 @@ function selectEnvironment({ environment = [] }: Pick<ImportRequest, 'environmen
     v.file === undefined || resolve(v.file) === resolve(file) ? `${v.name}=${v.value}` : [],
   );
 }
-
-const NODE_NAME = /^[a-z][a-z0-9-]{0,11}$/;
 
 /** Reads a file as one director, or with `@host` conditionals as one for each host that is not among the `earlier` ones. */
 function readDirectorsFromFile(

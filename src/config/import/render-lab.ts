@@ -243,14 +243,13 @@ function renderDirector(director: ImportedDirector, context: ImportContext): rea
       ...describeGuessedAddresses(own, name).slice(0, 1).map(renderGuess),
     ].join('  ');
   });
+  const stages = listStages([name, ...assignments.map(({ address }) => address.text)], context, true);
+  const firewalls = [...(director.firewall ?? []), ...(director.machine?.firewall ?? [])];
   const files = {
     keepalived: conf && refer(config.file),
     ipvsadm: !conf && (config.services[0] ?? config.snat[0]) ? refer(config.file) : undefined,
     ...(routing && { [routing.program.name]: refer(routing.file.path) }),
-    ...referToProxies(
-      [proxy ?? [], listStages([name, ...assignments.map(({ address }) => address.text)], context, true)].flat(),
-      context,
-    ),
+    ...referToProxies(proxy ? [proxy, ...stages] : stages, context),
   };
   const variables = environment.map((pair) => [pair.replace(/=.*/s, ''), pair.slice(pair.indexOf('=') + 1)] as const);
   const describeLip = (lip: string) => `${name} has no LIP of its own for these real servers; expecting ${lip}`;
@@ -263,10 +262,7 @@ function renderDirector(director: ImportedDirector, context: ImportContext): rea
     ...renderEntry('backup_of', original, [
       `${name} is a backup with the same files as ${original}, apart from its addresses and a lower priority`,
     ]),
-    ...renderEntry(
-      'firewall',
-      referToAll([...(director.firewall ?? []), ...(director.machine?.firewall ?? [])], context),
-    ),
+    ...renderEntry('firewall', referToAll(firewalls, context)),
     ...renderEntry('dpvs_conf', director.dpvsConf && refer(director.dpvsConf)),
     ...renderEntry('config_id', director.configId),
     ...renderEntry('environment', toMapping(variables)),
@@ -299,16 +295,14 @@ function referToProxies(proxies: readonly ProxyFiles[], { refer }: ImportContext
 
 function renderServer(server: InferredServer, context: ImportContext): readonly string[] {
   const { routes, guesses } = inferReturnRoutes(server, context);
-  const hostnames = server.assignments.flatMap(({ address }) => context.topology.hostnames.get(address.text) ?? []);
+  const addresses = server.assignments.map(({ address }) => address.text);
+  const hostnames = addresses.flatMap((address) => context.topology.hostnames.get(address) ?? []);
   const node = {
     kind: 'realserver',
     ...buildInterfaces(server.assignments),
     routes: toMapping(routes),
     hostnames: hostnames[0] && hostnames,
-    ...referToProxies(
-      listStages([...hostnames, ...server.assignments.map(({ address }) => address.text)], context),
-      context,
-    ),
+    ...referToProxies(listStages([...hostnames, ...addresses], context), context),
     firewall: referToAll(findMachine(server, context)?.firewall ?? [], context),
   };
   return renderEntry(server.name, node, [...guesses, ...hostnames.map((host) => `${host} is next to the directors`)]);

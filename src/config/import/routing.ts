@@ -81,13 +81,8 @@ function listUplinks({ routing }: ImportedDirector, cluster: Cluster, vips: read
     };
   });
   const hasVip = ({ network }: Uplink) => Number(vips.some((vip) => network && subnetContains(network, vip)));
-  return [
-    ...bgp,
-    ...uniqueBy(
-      ospf.sort((a, b) => hasVip(a) - hasVip(b)),
-      ({ family }) => family,
-    ),
-  ];
+  const ranked = ospf.toSorted((a, b) => hasVip(a) - hasVip(b));
+  return [...bgp, ...uniqueBy(ranked, ({ family }) => family)];
 }
 
 /** The prefix length of a link that nothing else describes, and of one with only two addresses. */

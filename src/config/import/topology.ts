@@ -162,9 +162,8 @@ function connectStages(
   const resolve = (host: string) => named.find((one) => one.host === host)?.address ?? parseAddress(host) ?? [];
   for (const { proxy, hosts } of net.cluster.stages) {
     const backends = proxy.backends.flatMap((backend) => backend.servers.flatMap(({ host }) => resolve(host)));
-    for (const { assignments } of servers.filter((s) =>
-      hosts.flatMap(resolve).some((a) => includesAddress(s.assignments, a)),
-    ))
+    const addresses = hosts.flatMap(resolve);
+    for (const { assignments } of servers.filter((s) => addresses.some((a) => includesAddress(s.assignments, a))))
       for (const { segment, subnet } of net.locate(backends))
         if (!assignments.some((own) => own.subnet === subnet)) assignments.push(...net.allocate(segment, [subnet]));
   }

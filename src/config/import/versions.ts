@@ -1,7 +1,6 @@
 // Gives two versions of a cluster the same network, so that a server has the same node in both.
 
 import type { Versions } from '../../core/model/change.ts';
-import type { VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
 import { type Cluster, getInstanceDevice, type ImportedDirector, listServers } from './cluster.ts';
 
 /** Returns whether each director has the same interfaces and addresses in both, apart from those that only one mentions. */
@@ -33,7 +32,7 @@ export function withAddressesOfBoth(cluster: Cluster, versions: Versions<Cluster
   });
   // A server's routes must suit the mode that this version uses.
   const own = cluster.services.flatMap(listServers);
-  const withOwnModes = (service: VirtualServerConfig) => ({
+  const withOwnModes = (service: Cluster['services'][number]) => ({
     ...service,
     realServers: service.realServers.map((server) => ({
       ...server,
@@ -45,8 +44,6 @@ export function withAddressesOfBoth(cluster: Cluster, versions: Versions<Cluster
     directors,
     sharedInstances: both.flatMap(({ sharedInstances }) => sharedInstances),
     vips: both.flatMap(({ vips }) => vips),
-    services: both.flatMap(({ services }) =>
-      services.map((s) => (services === cluster.services ? s : { ...s, ...withOwnModes(s) })),
-    ),
+    services: both.flatMap(({ services }) => (services === cluster.services ? services : services.map(withOwnModes))),
   };
 }

@@ -165,16 +165,15 @@ const SERVICE_KEYWORDS: Readonly<Record<string, readonly string[]>> = {
 function locateInConfigs(subject: LintSubject, [section, name, ...keys]: YamlPath): LintLocation | undefined {
   if (section === 'nodes') {
     const node = getNode(subject.lab, String(name));
-    const server = [...subject.configs.values()]
-      .flatMap(({ services }) => services.flatMap((s) => s.realServers))
+    const server = subject.virtualServers
+      .flatMap((s) => s.realServers)
       .find(({ address }) => node.kind === 'realserver' && hasAddress(node, address.text));
     return server?.statement.location;
   }
-  if (section === 'vrrp')
-    return subject.elections
-      .find((e) => e.name === name)
-      ?.candidates.find(({ config }) => config)
-      ?.locate();
+  if (section === 'vrrp') {
+    const election = subject.elections.find((e) => e.name === name);
+    return election?.candidates.find(({ config }) => config)?.locate();
+  }
   const service = subject.lab.services.find((s) => section === 'services' && s.name === name);
   const mark = service?.entry?.kind === 'mark' ? service.entry.mark : Number.NaN;
   for (const { services, tree } of subject.configs.values()) {

@@ -2,6 +2,7 @@ import { describeCustomApp } from '../../core/model/derived-services.ts';
 import { type App, MODES, type Protocol, SERVED_PROTOCOLS, type ServedProtocol } from '../../core/model/keywords.ts';
 import {
   getDirectors,
+  getNode,
   getRealServerName,
   getRealServerPorts,
   includesRealServerNode,
@@ -45,16 +46,13 @@ const HEALTH_CHECK_APPS = [
  */
 export function resolveApp(raw: RawService, realServers: readonly RealServer[], { nodes, raw: lab }: Resolver): App {
   if (raw.app !== undefined) return raw.app;
+  const { health, protocol = 'tcp' } = raw;
+  const supportsProtocol = (app: App) => getServiceApp({ app, protocol }).transports.includes(protocol);
   const served = realServers
-    .flatMap((realServer) =>
-      (nodes.find((n) => n.name === realServer.node)?.serve ?? []).filter((s) => s.port === realServer.port),
-    )
-    .flatMap(({ protocol }) => APP_BY_PROTOCOL[protocol] ?? []);
-  const supportsProtocol = (app: App) =>
-    getServiceApp({ app, protocol: raw.protocol ?? 'tcp' }).transports.includes(raw.protocol ?? 'tcp');
-  const [first] = served.filter(supportsProtocol);
-  if (first !== undefined) return first;
-  const { health } = raw;
+    .flatMap(({ node, port }) => getNode({ nodes }, node).serve.filter((s) => s.port === port))
+    .flatMap((s) => APP_BY_PROTOCOL[s.protocol] ?? [])
+    .find(supportsProtocol);
+  if (served !== undefined) return served;
   const impliedByCheck = HEALTH_CHECK_APPS.find(
     ({ check }) => health?.[check] !== undefined && health.port === undefined,
   );

@@ -108,9 +108,8 @@ function resolveSections(resolver: Resolver, completeInstance: (instance: VrrpIn
 
 /** Returns whether nothing configures a director: it is manual, and has no script or program either. */
 function isLeftToUser(nodes: Lab['nodes']): boolean {
-  return getDirectors({ nodes }).some(
-    ({ manual, setup, restore, programs }) => manual && !setup && !restore && !programs,
-  );
+  const manual = getDirectors({ nodes }).filter((node) => node.manual);
+  return manual.some(({ setup, restore, programs }) => !setup && !restore && !programs);
 }
 
 /** Adds the settings that drivers override to the caveats of the lab file. */

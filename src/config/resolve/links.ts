@@ -214,11 +214,8 @@ export function resolveDevices(parent: Resolver, node: string, rawNode: RawNode,
     const addresses = items.flatMap(([text, item]) => resolveDeviceAddress(item, text, node) ?? []);
     const lowerLinks = [raw.over ?? []].flat().flatMap((lower) => {
       const link = findLink({ interfaces, devices }, lower);
-      if (!link)
-        scope.reject(
-          'over',
-          `node "${node}" has no interface on segment "${lower}" and no earlier device with that name`,
-        );
+      const message = `node "${node}" has no interface on segment "${lower}" and no earlier device with that name`;
+      if (!link) scope.reject('over', message);
       return link ?? [];
     });
     const device = buildDevice(scope, node, raw, { name, addresses }, lowerLinks);
@@ -331,11 +328,8 @@ export function resolveRoutes(parent: Resolver, node: LabNode, raw: RawNode): Ro
     if (nextHop === 'blackhole') return { to: destination };
     if (!gateway) {
       const device = findLink(node, String(nextHop));
-      if (!device)
-        scope.reject(
-          `expected a gateway address, a segment or device of "${node.name}", or blackhole, not "${nextHop}"`,
-        );
-      return device && { to: destination, dev: device.name };
+      const message = `expected a gateway address, a segment or device of "${node.name}", or blackhole, not "${nextHop}"`;
+      return device ? { to: destination, dev: device.name } : scope.reject(message);
     }
     const [gatewayError] = gateways.flatMap((one) => findGatewayError(node, one, target) ?? []);
     if (gatewayError) return scope.reject(gatewayError);

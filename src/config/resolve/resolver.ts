@@ -250,11 +250,8 @@ export class Resolver {
   }
 
   /** Finds a service by name. If there is none, reports that with the closest of their names and the `alternatives`. */
-  resolveServiceName(
-    name: string,
-    services = listServices(this.lab),
-    alternatives: string[] = [],
-  ): Service | undefined {
+  resolveServiceName(name: string, alternatives: string[] = []): Service | undefined {
+    const services = listServices(this.lab);
     const service = services.find((s) => s.name === name);
     if (service || this.isInvalidEntry('services', name)) return service;
     const names = [...services.map((s) => s.name), ...alternatives];

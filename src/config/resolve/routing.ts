@@ -61,17 +61,15 @@ function resolveDomain(scope: Resolver, name: string, raw: RawDomain, earlier: [
     const other = earlier.find(([, o]) => o.on.includes(segment) && getDomainFamily(scope, o) === family);
     if (other) scope.reject(['on', i], `segment "${segment}" already belongs to domain "${other[0]}"`);
   }
-  const vips = scope
-    .at('addresses')
-    .listItems(addresses)
-    .map(([service, item]) => {
-      const vip = item.resolveServiceName(service, services)?.vip;
-      if (vip && getAddressFamily(vip) !== family)
-        item.reject(
-          `VIP ${vip} is IPv${getAddressFamily(vip)}, but the preceding VIPs are IPv${family}; use one domain per address family`,
-        );
-      return vip;
-    });
+  const vips = addresses.map((service, i) => {
+    const item = scope.at('addresses', i);
+    const vip = item.resolveServiceName(service)?.vip;
+    if (vip && getAddressFamily(vip) !== family)
+      item.reject(
+        `VIP ${vip} is IPv${getAddressFamily(vip)}, but the preceding VIPs are IPv${family}; use one domain per address family`,
+      );
+    return vip;
+  });
   const findAttached = (kind: LabNode['kind']) =>
     scope.nodes.filter((n) => n.kind === kind && isOnSegments(n, on)).map((n) => n.name);
   const [members, routers] = [findAttached('director'), findAttached('switch')];
@@ -184,9 +182,8 @@ export function resolveRouting(resolver: Resolver): void {
   lab.staticDomains = vips.flatMap((vip) => resolveStaticDomain(resolver, remaining, vip) ?? []);
   for (const node of nodes)
     for (const { to, bfd } of node.routes) {
-      const isInDomain = lab.staticDomains.some(
-        (d) => d.routers.includes(node.name) && d.name === parseDestination(to, 4)?.address.text,
-      );
+      const vip = parseDestination(to, 4)?.address.text;
+      const isInDomain = lab.staticDomains.some((d) => d.routers.includes(node.name) && d.name === vip);
       if (bfd && (node.routing || !isInDomain) && !resolver.isIncomplete('services'))
         resolver.reject(
           ['nodes', node.name, 'routes', to],
@@ -361,13 +358,11 @@ function rankByCost(costs: Readonly<Record<string, number | undefined>>): Pick<R
 /** Lists the segments on which the directors' files have a switch as their neighbour. */
 export function listPeeringSegments(nodes: readonly LabNode[], protocol: RoutingProtocol, family: 4 | 6): string[] {
   const switches = nodes.filter((n) => n.kind === 'switch');
-  const segments = listSpeakers(getDirectors({ nodes })).flatMap((speaker) =>
-    protocol === 'bgp'
-      ? findNeighbours(speaker, switches, family).flatMap(({ link }) =>
-          link ? getLinkSegment(speaker.node, link) : [],
-        )
-      : listOspfLinks(speaker, family).map(({ segment }) => segment),
-  );
+  const segments = listSpeakers(getDirectors({ nodes })).flatMap((speaker) => {
+    if (protocol === 'ospf') return listOspfLinks(speaker, family).map(({ segment }) => segment);
+    const links = findNeighbours(speaker, switches, family).flatMap(({ link }) => link ?? []);
+    return links.map((link) => getLinkSegment(speaker.node, link));
+  });
   return [...new Set(segments)].filter((segment) => switches.some((n) => isOnSegments(n, [segment])));
 }
 
@@ -379,14 +374,10 @@ function chooseProtocol(resolver: Resolver, vip: string): RoutingProtocol | unde
   const { nodes } = resolver;
   const protocols = ['bgp', 'ospf'] as const;
   const connected = protocols.filter((protocol) => listPeeringSegments(nodes, protocol, getAddressFamily(vip))[0]);
-  const announcing = protocols.filter((p) =>
-    Object.values(readCosts(nodes, p, vip)).some((cost) => cost !== undefined),
-  );
-  const hasRoute = nodes.some(
-    (n) =>
-      n.kind === 'switch' &&
-      listStaticRoutes(n).some(({ prefix }) => !prefix.endsWith('/0') && isInNetwork(vip, prefix)),
-  );
+  const listCosts = (protocol: RoutingProtocol) => Object.values(readCosts(nodes, protocol, vip));
+  const announcing = protocols.filter((protocol) => listCosts(protocol).some((cost) => cost !== undefined));
+  const routes = nodes.filter((n) => n.kind === 'switch').flatMap(listStaticRoutes);
+  const hasRoute = routes.some(({ prefix }) => !prefix.endsWith('/0') && isInNetwork(vip, prefix));
   const isOnLink = resolver.findSubnet(requireAddress(vip)) !== undefined && getDirectors({ nodes }).length === 1;
   const connectsAll = (protocol: RoutingProtocol) => {
     const segments = listPeeringSegments(nodes, protocol, getAddressFamily(vip));
@@ -422,9 +413,8 @@ function addAnnouncers<D extends BgpDomain | OspfDomain>(scope: Resolver, domain
   const directors = getDirectors({ nodes: listDomainNodes(scope, domain) });
   const [program] = directors.flatMap(({ routing }) => (routing && getRoutingProgram(routing.program).process) ?? []);
   const vips = listServices(scope.lab).flatMap(({ name, vip }) => (domain.services.includes(name) ? vip : []));
-  const networks = listSpeakers(directors).flatMap(({ hints }) =>
-    hints.prefixes.flatMap((p) => (p.isRange ? [] : p.network)),
-  );
+  const prefixes = listSpeakers(directors).flatMap(({ hints }) => hints.prefixes);
+  const networks = prefixes.filter(({ isRange }) => !isRange).map(({ network }) => network);
   const aggregates = vips
     .filter((vip) => !networks.includes(`${vip}/${getHostPrefix(domain.family)}`))
     .flatMap((vip) => networks.find((network) => isInNetwork(vip, network)) ?? []);

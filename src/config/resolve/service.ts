@@ -441,9 +441,8 @@ function chooseRequestPorts(scope: Resolver, raw: RawService): readonly number[]
     .map((n) => n.serve.filter((s) => s.protocol === app.portKind).map((s) => s.port))
     .filter((ports) => ports.length > 0);
   if (servedPortLists[0]) {
-    const common = servedPortLists[0].filter(
-      (p) => servedPortLists.every((list) => list.includes(p)) && isFreeOnVip(p),
-    );
+    const isCommon = (port: number) => servedPortLists.every((list) => list.includes(port));
+    const common = servedPortLists[0].filter(isCommon).filter(isFreeOnVip);
     if (common.length > 0) return common;
     scope.rejectKey(
       'reals',

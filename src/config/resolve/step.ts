@@ -105,9 +105,8 @@ function resolveSelection(
   for (const name of services ?? []) scope.at('service').resolveServiceName(name);
   if (services && vip) scope.rejectKey('vip', 'vip and service are mutually exclusive; remove one of them');
   const scenario = [{ kind: 'idle', durationMs: 0, flow: 'survives', ...selection } as const];
-  const selected = listServices(withDerivedServices({ ...scope.lab, scenario })).filter((s) =>
-    isSelected(selection, s),
-  );
+  const candidates = listServices(withDerivedServices({ ...scope.lab, scenario }));
+  const selected = candidates.filter((s) => isSelected(selection, s));
   if (vip && !services && !scope.isIncomplete('nodes', 'services', 'vrrp')) validateVip(scope.at('vip'), vip, selected);
   return { selection, selected };
 }
@@ -156,11 +155,8 @@ function resolveContractStep(scope: Resolver, name: string): Step | undefined {
   if (listServices(scope.lab).some((s) => s.name === name)) return { kind: 'contract', service: name };
   if (isIn('vrrp')) return { kind: 'vrrp', instance: name };
   // This reports the name, and suggests the closest of all three kinds.
-  scope.resolveServiceName(
-    name,
-    listServices(scope.lab),
-    [...scope.lab.snat, ...scope.lab.vrrp].map((entry) => entry.name),
-  );
+  const alternatives = [...scope.lab.snat, ...scope.lab.vrrp].map((entry) => entry.name);
+  scope.resolveServiceName(name, alternatives);
   return undefined;
 }
 
@@ -229,9 +225,8 @@ function resolveFaultStep(scope: Resolver, raw: RawStep<'fault'>): FaultStep | u
     if (!parsed.ok && !scope.isIncomplete('nodes')) scope.reject(keys, parsed.error);
     return parsed.ok ? [parsed.value] : [];
   };
-  const faults = [options.inject]
-    .flat()
-    .flatMap((text) => resolveFault(text, typeof raw === 'string' ? [] : ['inject']));
+  const injectKeys = typeof raw === 'string' ? [] : ['inject'];
+  const faults = [options.inject].flat().flatMap((text) => resolveFault(text, injectKeys));
   const { during_recovery: recovery, failback } = options;
   const [interruption] = recovery ? resolveFault(recovery.inject, ['during_recovery', 'inject']) : [];
   const { selection, selected } = resolveSelection(scope, options);
@@ -442,11 +437,9 @@ function resolveMaster(scope: Resolver, raw: RawExpectation, nodes: string[]): E
     return scope.reject('instance', `there is no VRRP instance "${instance}"${didYouMean(instance, names)}`);
   const instances = scope.lab.vrrp.filter((v) => !instance || v.name === instance);
   if (instances.length === 0 && !scope.isIncomplete('vrrp')) scope.rejectKey('the lab has no VRRP instance');
+  const isOutsider = (name: string) => instances.some((v) => !getVrrpMemberNames(v).includes(name));
   for (const name of nodes)
-    if (
-      scope.at('master').resolveNodeName(name, 'director') &&
-      instances.some((v) => !getVrrpMemberNames(v).includes(name))
-    )
+    if (scope.at('master').resolveNodeName(name, 'director') && isOutsider(name))
       scope.reject('master', `"${name}" is not a member of ${instances.map((v) => v.name).join(' and ')}`);
   const longestMs = Math.max(0, ...instances.map(maxMasterChangeMs));
   return { kind: 'master', nodes, ...(instance && { instance }), ...resolveTiming(raw, longestMs + MARGIN_MS) };

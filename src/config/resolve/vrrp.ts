@@ -76,6 +76,7 @@ export function resolveVrrp(scope: Resolver, name: string, raw: RawVrrp): VrrpIn
   for (const member of members) validateAddressFamilies(scope, member, family, addresses);
   validateMulticastGroup(scope.at('group'), name, raw);
   const routed = services.filter(({ vip }) => isRoutedTo(scope, vip, addresses));
+  const allServiceNames = new Set([...serviceNames, ...routed.map((s) => s.name)]);
   const isExcluded = ({ address }: HostAddress) => Number(getAddressFamily(address) !== family);
   return {
     name,
@@ -85,9 +86,7 @@ export function resolveVrrp(scope: Resolver, name: string, raw: RawVrrp): VrrpIn
     advertIntervalMs,
     members: sortByElectionOrder(scope, resolveIpvlan(scope.at('ipvlan'), name, raw, members), family),
     addresses: addresses.sort((a, b) => isExcluded(a) - isExcluded(b)),
-    services: [...new Set([...serviceNames, ...routed.map((s) => s.name)])].filter(
-      (service) => !(service in scope.raw.blackBoxServices),
-    ),
+    services: [...allServiceNames].filter((service) => !(service in scope.raw.blackBoxServices)),
     ...(routed[0] && { routedAddresses: [...new Set(routed.map(({ vip }) => vip))] }),
     unicast: raw.unicast ?? false,
     preempt: raw.preempt !== false,
@@ -108,10 +107,9 @@ export function resolveVrrp(scope: Resolver, name: string, raw: RawVrrp): VrrpIn
 /** Returns whether a VIP is on no segment, and a switch has a host route to it through one of these addresses. */
 function isRoutedTo(scope: Resolver, vip: string, gateways: readonly HostAddress[]): boolean {
   const destinations = [vip, `${vip}/${getHostPrefix(getAddressFamily(vip))}`];
-  const routes = scope.nodes.flatMap(({ kind, routes }) => (kind === 'switch' ? routes : []));
-  const hasRoute = routes.some(
-    ({ to, via }) => destinations.includes(to) && gateways.some(({ address }) => address === via),
-  );
+  const routes = scope.nodes.filter(({ kind }) => kind === 'switch').flatMap((node) => node.routes);
+  const isGateway = (via: string | undefined) => gateways.some(({ address }) => address === via);
+  const hasRoute = routes.some(({ to, via }) => destinations.includes(to) && isGateway(via));
   return hasRoute && !scope.findSubnet(requireAddress(vip));
 }
 
@@ -305,10 +303,8 @@ function validateAddressFamilies(scope: Resolver, member: VrrpMember, family: 4 
     if (findMemberLink(scope, member)?.addresses.some((a) => getAddressFamily(a.address) === required)) continue;
     const purpose =
       required === family ? ' to send adverts from' : `, but this instance has a virtual IPv${required} address there`;
-    scope.rejectKey(
-      ['priorities', node.name],
-      `"${node.name}" has no IPv${required} address on this segment${purpose}`,
-    );
+    const message = `"${node.name}" has no IPv${required} address on this segment${purpose}`;
+    scope.rejectKey(['priorities', node.name], message);
   }
 }
 
@@ -335,11 +331,8 @@ function resolveTracks(parent: Resolver, { track = [] }: RawVrrp, members: reado
       scope.reject('segment', `"${segment}" is already tracked; keepalived ignores the duplicate`);
     const devices = members.flatMap(({ node }) => {
       const link = findSegmentLink(scope, getNode(scope, node), segment);
-      if (!link)
-        scope.reject(
-          'segment',
-          `director "${node}" is not on segment "${segment}"${didYouMean(segment, scope.segments.keys())}`,
-        );
+      const suggestion = didYouMean(segment, scope.segments.keys());
+      if (!link) scope.reject('segment', `director "${node}" is not on segment "${segment}"${suggestion}`);
       return link ? { node, device: link.name } : [];
     });
     return { weight, segment, devices };

@@ -1,5 +1,5 @@
 import * as z from 'zod';
-import { CLOCK_CHOICES, DRIVERS, KERNEL_CHOICES, LINT_RULE_IDS } from '../../core/model/keywords.ts';
+import { CLOCK_CHOICES, DRIVERS, KERNEL_CHOICES, LINT_RULE_IDS, type LintRuleId } from '../../core/model/keywords.ts';
 import { parseTableEntryKey } from '../../programs/drivers/table-entry.ts';
 import { kernelRequirementsSchema, nodeSchema } from './node.ts';
 import {
@@ -14,8 +14,7 @@ import {
   mappingSchema,
   mtuSchema,
   nodeNameSchema,
-  oneOrMore,
-  pathSchema,
+  pathListSchema,
   recordSchema,
   stringSchema,
   subnetSchema,
@@ -82,10 +81,7 @@ const caveatListSchema = (description: string) =>
 /** Lint rules that the lab suppresses. */
 const lintSuppressionsSchema = mappingSchema(
   'lint rules, each with a reason to suppress it: { equal-priorities: "the first master keeps the role" }',
-  Object.fromEntries(LINT_RULE_IDS.map((id) => [id, reasonSchema])) as Record<
-    (typeof LINT_RULE_IDS)[number],
-    typeof reasonSchema
-  >,
+  Object.fromEntries(LINT_RULE_IDS.map((id) => [id, reasonSchema])) as Record<LintRuleId, typeof reasonSchema>,
 );
 
 /**
@@ -99,9 +95,7 @@ export const labFileSchema = mappingSchema('a lab: lab, segments, nodes', {
     /^[a-z][a-z0-9-]{0,40}$/,
   ),
   source: z.string(expecting('a string')).describe('Source of the topology').optional(),
-  inputs: oneOrMore(
-    pathSchema('A file'),
-    'a path',
+  inputs: pathListSchema(
     "Scripts, included files, maps and certificates that the directors' files refer to. They are found by name if they are not next to those files",
   ).optional(),
   proxy_process: stringSchema(

@@ -27,6 +27,7 @@ import {
   nodeBuildsSchema,
   nodeNameSchema,
   oneOrMore,
+  pathListSchema,
   pathSchema,
   recordSchema,
   stringSchema,
@@ -36,7 +37,7 @@ import {
 import { bfdSchema } from './routing.ts';
 import { dpvsNodeKeys } from './service.ts';
 
-/** A key for each routing daemon. `findRoutingFile` reads them. */
+/** A key for each routing daemon. `listRoutingKeys` reads them. */
 const routingKeys: object = Object.fromEntries(
   ROUTING_PROGRAMS.map(({ name, fileName }) => [
     name,
@@ -247,21 +248,13 @@ export const nodeSchema = mappingSchema('a node: { kind: ..., SEGMENT: ADDRESS }
   ipvsadm: pathSchema(
     'Your ipvsadm rules, or script of ipvsadm and dpip commands, in place of a keepalived.conf',
   ).optional(),
-  firewall: oneOrMore(
-    pathSchema('A file'),
-    'a path',
+  firewall: pathListSchema(
     'The output of iptables-save, ip6tables-save, `nft list ruleset` or `ipset save`. The node loads these rules when it starts',
   ).optional(),
-  haproxy: oneOrMore(
-    pathSchema('A file'),
-    'a path',
+  haproxy: pathListSchema(
     "Your haproxy.cfg, and any further files for `-f`. Debian's HAProxy runs them unchanged",
   ).optional(),
-  nginx: oneOrMore(
-    pathSchema('A file'),
-    'a path',
-    "Your nginx.conf, files of its conf.d, or both. Debian's nginx runs them unchanged",
-  ).optional(),
+  nginx: pathListSchema("Your nginx.conf, files of its conf.d, or both. Debian's nginx runs them unchanged").optional(),
   backup_of: nodeNameSchema(
     "The director whose files this one uses. Its keepalived.conf gets this node's addresses and a lower priority",
   ).optional(),

@@ -117,7 +117,7 @@ export function isShellCommand(value: string): boolean {
 export const pathSchema = (description: string) => textSchema('a path relative to the lab file', description);
 
 /** Names of nodes and segments become interface names, which Linux limits to 15 characters. */
-const NODE_NAME = /^[a-z][a-z0-9-]{0,11}$/;
+export const NODE_NAME = /^[a-z][a-z0-9-]{0,11}$/;
 /** A node's or segment's name. */
 export const nodeNameSchema = (description: string) =>
   stringSchema(
@@ -157,6 +157,8 @@ export function oneOrMore<T extends z.ZodType>(item: T, expected: string, descri
   return unionSchema(hint, [item, list]).describe(`${description}: ${hint}`);
 }
 
+/** One file or several. */
+export const pathListSchema = (description: string) => oneOrMore(pathSchema('A file'), 'a path', description);
 /** One address or several. */
 export const addressListSchema = (description: string) =>
   oneOrMore(hostAddressSchema(description), HOST_ADDRESS_HINT, description);

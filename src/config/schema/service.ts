@@ -192,10 +192,7 @@ const healthSchema = mappingSchema('a health check: { tcp: 3s, interval: 3s }', 
     // check/check_dns.c).
     name: stringSchema('a name such as www.example.com, or . alone', 'Name to query', isDnsName).refine(
       (name) => !/^[^.]\../.test(name),
-      {
-        error:
-          'keepalived rejects names whose first label is a single character; expected a name such as www.example.com',
-      },
+      'keepalived rejects names whose first label is a single character; expected a name such as www.example.com',
     ),
     type: enumSchema('Record type (default A)', DNS_TYPES).optional(),
   })

@@ -15,6 +15,7 @@ import {
   MAX_LOAD,
   MIN_LOAD_DURATION_MS,
 } from '../../core/model/step.ts';
+import { attempt } from '../../core/util/safe-read.ts';
 import { KEEPALIVED_BUILDS } from '../../programs/keepalived/builds.ts';
 import {
   addressSchema,
@@ -84,12 +85,7 @@ const documentedOutputSchema = mappingSchema('{ on: NODE, command: COMMAND, file
 );
 
 function isRegExp(value: string): boolean {
-  try {
-    new RegExp(value);
-    return true;
-  } catch {
-    return false;
-  }
+  return attempt(() => new RegExp(value)) !== undefined;
 }
 
 /** A command and its expected result. */

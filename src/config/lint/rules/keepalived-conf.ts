@@ -7,7 +7,7 @@ import { modes } from '../../../core/modes/index.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import { formatLabDuration, formatMs } from '../../../core/net/duration.ts';
 import { formatList } from '../../../core/text/format.ts';
-import { uniqueBy } from '../../../core/util/lists.ts';
+import { listGroups } from '../../../core/util/lists.ts';
 import {
   type ConfigStatement,
   findLastStatement,
@@ -95,11 +95,9 @@ export const keepalivedConfRules = {
         for (const { location } of findStatements(block, 'persistence_granularity'))
           if (!mentionsKeyword(block, 'persistence_timeout'))
             yield { at: location, message: 'persistence_granularity alone makes the service persistent for 360 s' };
-        if (!hasMethod(service) && !findStatements(block, 'real_server').every(hasMethod))
-          yield {
-            at: service.location,
-            message: 'without lvs_method, keepalived uses NAT and its --config-test fails',
-          };
+        const lacksMethod = !hasMethod(service) && !findStatements(block, 'real_server').every(hasMethod);
+        const message = 'without lvs_method, keepalived uses NAT and its --config-test fails';
+        if (lacksMethod) yield { at: service.location, message };
       }
     },
   },
@@ -110,13 +108,11 @@ export const keepalivedConfRules = {
     fix: "Replace them with ordinary spaces: `sed -i 's/\\xc2\\xa0/ /g' keepalived.conf`.",
     *checkLab({ configs }) {
       const statements = [...configs.values()].flatMap(({ tree }) => flattenTree(tree).filter(hasNoBreakSpace));
-      for (const { location: at } of uniqueBy(statements, ({ location }) => location.file)) {
-        const lines = [
-          ...new Set(statements.flatMap(({ location }) => (location.file === at.file ? location.line : []))),
-        ];
+      for (const own of listGroups(statements, ({ location }) => location.file)) {
+        const lines = [...new Set(own.map(({ location }) => location.line))];
         const subject = lines.length === 1 ? 'this line has' : `lines ${formatLineRanges(lines)} have`;
         const message = `${subject} no-break spaces (U+00A0), as after a copy from a web page: keepalived ignores the settings there`;
-        yield { at, message };
+        yield { at: own[0].location, message };
       }
     },
   },
@@ -221,9 +217,8 @@ function* compareHealth(
   if (!health) return;
   const { realServers } = config;
   const allowedMs = getSilentServerBudget(health).ms;
-  const slowestMs = Math.max(
-    ...realServers.map((r) => Math.min(...r.checkers.map((c) => getSilentServerBudget(c).ms))),
-  );
+  const detectionsMs = realServers.map((r) => Math.min(...r.checkers.map((c) => getSilentServerBudget(c).ms)));
+  const slowestMs = Math.max(...detectionsMs);
   if (slowestMs > allowedMs) {
     const detection = Number.isFinite(slowestMs) ? `takes up to ${formatMs(slowestMs)} to detect` : 'never detects';
     yield `it ${detection} an unresponsive real server, but the lab file allows ${formatMs(allowedMs)}`;
@@ -248,11 +243,9 @@ function* findIgnoredSettings({ tokens, block = [] }: ConfigStatement): Iterable
   const schedulerIndex = block.findIndex(({ tokens: [keyword] }) => keyword === 'lvs_sched' || keyword === 'lb_algo');
   for (const flag of findStatements(block.slice(0, Math.max(0, schedulerIndex)), ...HASH_FLAGS))
     yield { at: flag.location, message: `${flag.tokens[0]} is ignored because it comes before the scheduler` };
-  for (const { location } of tokens[1] === 'group' ? findStatements(block, 'persistence_granularity') : [])
-    yield {
-      at: location,
-      message: 'persistence_granularity is ignored with a group: clients persist by single address',
-    };
+  const granularities = tokens[1] === 'group' ? findStatements(block, 'persistence_granularity') : [];
+  for (const { location: at } of granularities)
+    yield { at, message: 'persistence_granularity is ignored with a group: clients persist by single address' };
   const serverStatements = listChildren(block, 'real_server');
   for (const retry of findStatements([...block, ...serverStatements], 'retry'))
     if (retry.tokens[1] === '0') yield { at: retry.location, message: 'retry 0 is ignored outside a checker' };

@@ -54,11 +54,9 @@ export const proxyRules = {
         (section) =>
           (readTimeoutMs(section, 'tunnel') || (isHttpMode(section) ? 0 : readTimeoutMs(section, 'server'))) > stopMs,
       );
-      if (stop && lasting)
-        yield {
-          at: stop.location,
-          message: `hard-stop-after closes the connections of ${lasting.name} ${formatMs(stopMs)} after each reload`,
-        };
+      if (!stop || !lasting) return;
+      const message = `hard-stop-after closes the connections of ${lasting.name} ${formatMs(stopMs)} after each reload`;
+      yield { at: stop.location, message };
     },
   },
   'haproxy-stick-on-dst': {
@@ -67,12 +65,10 @@ export const proxyRules = {
       '`stick on dst` keeps all clients on the server that took over. After a reload, HAProxy 2.6.12 to 3.4.7 accept clients before the table has arrived from the old worker. These go to the former primary, and their entry can replace the old one.',
     fix: 'Make the health check pass only on the current primary, or disable the former one in the file before you reload.',
     *checkNode(node) {
-      for (const section of readBackends(node).filter((one) => listServers(one)[1]))
-        for (const { location: at } of matchStatements(section, /^stick on dst\b/))
-          yield {
-            at,
-            message: `after a failover in ${section.name}, a reload can send clients back to the former server`,
-          };
+      for (const section of readBackends(node).filter((one) => listServers(one).length > 1)) {
+        const message = `after a failover in ${section.name}, a reload can send clients back to the former server`;
+        for (const { location: at } of matchStatements(section, /^stick on dst\b/)) yield { at, message };
+      }
     },
   },
   'haproxy-hash-key': {
@@ -83,9 +79,8 @@ export const proxyRules = {
     *checkNode(node) {
       for (const section of readBackends(node)) {
         const type = matchStatements(section, /^hash-type /).at(-1);
-        const hashes = /^(source|uri|url_param|hdr|rdp-cookie|hash)/.test(
-          findLines(section, /^balance /).at(-1)?.[1] ?? '',
-        );
+        const algorithm = findLines(section, /^balance /).at(-1)?.[1] ?? '';
+        const hashes = /^(source|uri|url_param|hdr|rdp-cookie|hash)/.test(algorithm);
         const usesId = listServers(section).some(({ options }) => (getValue(options, 'hash-key') ?? 'id') === 'id');
         const message = `an upgrade to or from HAProxy 3.0 moves most clients of ${section.name} to another server`;
         if (type?.tokens[1] === 'consistent' && hashes && usesId) yield { at: type.location, message };
@@ -101,11 +96,8 @@ export const proxyRules = {
       const sections = readSections(node);
       for (const { location: at } of matchStatements(sections, /^option httpchk .* HTTP\/\S+\\r\\n/))
         yield { at, message: 'HAProxy 3.0 does not start with a header after the HTTP version' };
-      for (const {
-        kind,
-        name,
-        head: { location: at },
-      } of sections) {
+      for (const { kind, name, head } of sections) {
+        const at = head.location;
         if (kind === 'program') yield { at, message: 'HAProxy 3.4 does not start with a program section' };
         if (kind === 'backend' && sections.some((other) => other.kind === 'frontend' && other.name === name))
           yield { at, message: `HAProxy 3.4 does not start with both a frontend and a backend named ${name}` };
@@ -206,9 +198,8 @@ function readSections(node: LabNode, kind?: string): readonly Section[] {
 }
 
 function readBackends(node: LabNode): readonly Section[] {
-  return readSections(node).filter(
-    (section) => ['backend', 'listen'].includes(section.kind) && listServers(section)[0],
-  );
+  const backends = readSections(node).filter(({ kind }) => kind === 'backend' || kind === 'listen');
+  return backends.filter((section) => listServers(section).length > 0);
 }
 
 /** Returns 0 if the timeout is not set. */

@@ -73,13 +73,11 @@ export const scriptRules = {
         const checks = tracked
           .flatMap((item) => trackers.get(getTrackerKey(item)) ?? [])
           .flatMap(({ kind, target }) => (kind === 'file' ? [] : readCode(node, target)));
-        const hooks = programs.filter(({ owner }) =>
-          [`vrrp_instance ${name}`, `vrrp_sync_group ${sync}`].includes(owner),
-        );
+        const owners = [`vrrp_instance ${name}`, `vrrp_sync_group ${sync}`];
+        const hooks = programs.filter(({ owner }) => owners.includes(owner));
         for (const { tokens, location: at } of hooks.map(({ statement }) => statement)) {
-          const program = listStoppedOnBackup(node, tokens).find((one) =>
-            checks.some((code) => needsProgram(code, one)),
-          );
+          const stopped = listStoppedOnBackup(node, tokens);
+          const program = stopped.find((one) => checks.some((code) => needsProgram(code, one)));
           const message = `${tokens[0]} stops ${program}, which ${name} tracks: the tracker fails on a backup too, so it never outranks a master whose ${program} has failed`;
           if (program) yield { at, message };
         }

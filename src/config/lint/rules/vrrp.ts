@@ -169,9 +169,8 @@ export const vrrpRules = {
     *checkConfig({ node, instances }, { lab }) {
       // Health checks do not leave through a vmac or IPvlan device.
       for (const { vips, device } of instances.filter(({ vmac, ipvlan }) => !vmac && !ipvlan))
-        for (const { address, dev = device, location } of vips.filter(
-          (v) => v.address.family === 6 && v.usableAsSource,
-        )) {
+        for (const { address, dev = device, location, usableAsSource } of vips) {
+          if (address.family !== 6 || !usableAsSource) continue;
           const server = lab.services
             .filter((s) => s.vip === address.text && s.health)
             .flatMap((s) => s.realServers.filter((r) => modes[getForwardingMode(s, r)].forwardingPath.target === 'vip'))
@@ -292,11 +291,9 @@ function findAdvertMismatch(lab: Lab, name: string, best: ElectionCandidate, bac
   for (const [from, to] of directions) {
     // A password is among the advert settings.
     const method = from.config?.authentication;
-    if ((method === 'auth_hmac' || method === 'AH') && method !== to.config?.authentication)
-      return {
-        at: from.locate(),
-        message: `${from.node} uses ${method} in ${name}, but ${to.node} does not: ${effect}`,
-      };
+    const isOneSided = (method === 'auth_hmac' || method === 'AH') && method !== to.config?.authentication;
+    const message = `${from.node} uses ${method} in ${name}, but ${to.node} does not: ${effect}`;
+    if (isOneSided) return { at: from.locate(), message };
   }
   for (const { label, at, values } of compareAdverts(backup, best)) {
     const detail = values ? ` (${values.actual}, not ${values.expected})` : '';
