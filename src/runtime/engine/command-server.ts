@@ -50,7 +50,7 @@ export function fitsInFrame(command: readonly string[]): boolean {
 export class CommandServer {
   readonly #stream: ExecStream;
   readonly #running = new Map<number, RunningCommand>();
-  /** The greeting of a server that answers pings has the number 1. In a lab started by lvslab 0.3, it has 0. */
+  /** The greeting of a server that answers pings has the number 1. */
   readonly #pings = { sent: 1, answered: 0, notifier: new Notifier(realClock) };
   #idleTimer: NodeJS.Timeout | undefined;
   #lastCommandId = 0;

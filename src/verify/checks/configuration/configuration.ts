@@ -53,7 +53,7 @@ function buildDataPlaneChecks(lab: Lab): readonly Check[] {
 export function buildKeepalivedChecks(
   directors: readonly LabNode[],
   subject: string,
-  isStrict = false,
+  isStrict: boolean | undefined,
 ): readonly Check[] {
   const nodes = directors.filter((d) => d.keepalived !== undefined);
   if (nodes.length === 0) return [];
@@ -194,9 +194,10 @@ export function planUpgrade(lab: Lab, stop: Fault, build: string): Record<'copy'
   };
   const expected = `${node} changes to keepalived ${formatBuild(build)}, which keeps running`;
   const check = { id: UPGRADE_CHECK_ID, subject: node, expected, evaluate };
+  const warningChecks = buildKeepalivedChecks([getNode(lab, node)], node, lab.isStrict);
   return {
     copy: { waitingFor: 'the new keepalived', actions: [identifyOld, copy] },
     install: { actions: [install] },
-    confirm: { actions: [identifyNew], checks: [check, ...buildKeepalivedChecks([getNode(lab, node)], node)] },
+    confirm: { actions: [identifyNew], checks: [check, ...warningChecks] },
   };
 }
