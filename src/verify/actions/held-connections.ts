@@ -194,7 +194,10 @@ async function holdToMissedNodes(
   const trySources = async (sources: string[]) => {
     for (let round = 0; sources.length > 0 && listWantedPaths().length > 0; round++) {
       // A flow begins with the probe's next request, so rounds of one size would keep in step with a rotation.
-      const count = service.protocol === 'udp' ? 1 + (round % 3) : 1;
+      const flowCount = 1 + (round % 3);
+      // Each round reads the capture, which grows meanwhile, so a path that needs several connections gets them together.
+      const connectionCount = listMissed(sought).length > 0 ? 1 : MIN_RESCHEDULED_CONNECTIONS;
+      const count = service.protocol === 'udp' ? flowCount : connectionCount;
       const areOpen = await addConnections(testbed, series, sources.splice(0, count), startUs);
       for (const [port, names] of await readReached()) {
         if (reached.has(port)) continue;
