@@ -1,0 +1,51 @@
+/** Types a Pacemaker pair into two web servers. lvslab has no reader for it, so it is judged by what the client sees. */
+import { it } from 'vitest';
+import { setUpTutorial } from '../../support/tutorial.ts';
+
+const ADDRESSES = { lb1: '10.49.0.11', lb2: '10.49.0.12' };
+const packages = ['pacemaker', 'pacemaker-cli-utils', 'pcs'];
+const { up, type, expectVerdict } = setUpTutorial(
+  'typed-pacemaker',
+  { lan: '10.49.0.0/24' },
+  {
+    client: { kind: 'client', lan: '10.49.0.9' },
+    lb1: { kind: 'director', lan: ADDRESSES.lb1, manual: true, packages },
+    lb2: { kind: 'director', lan: ADDRESSES.lb2, manual: true, packages },
+  },
+);
+
+const NODE_LIST = Object.entries(ADDRESSES).map(
+  ([name, address], i) => `node {\n name: ${name}\n nodeid: ${i + 1}\n ring0_addr: ${address}\n }`,
+);
+const COROSYNC_CONF = `totem {
+  version: 2
+  cluster_name: web
+  crypto_cipher: none
+  crypto_hash: none
+}
+nodelist {
+  ${NODE_LIST.join('\n')}
+}
+quorum {
+  provider: corosync_votequorum
+  two_node: 1
+}`;
+const RESOURCE = `<primitive id="vip" class="ocf" provider="heartbeat" type="IPaddr2">
+  <instance_attributes id="vip-options"><nvpair id="vip-ip" name="ip" value="10.49.0.100"/></instance_attributes>
+</primitive>`;
+const PREFERENCE = '<rsc_location id="prefer-lb1" rsc="vip" node="lb1" score="100"/>';
+
+it('measures a failover, and shows the limit for unknown timers', async () => {
+  const start = `echo '${COROSYNC_CONF}' > /etc/corosync/corosync.conf; systemctl start nginx corosync pacemaker`;
+  await Promise.all(Object.keys(ADDRESSES).map((node) => type(node, start)));
+  await type(
+    'lb1',
+    `timeout 120 sh -c 'until crmadmin --dc_lookup --quiet | grep -q lb; do sleep 1; done'
+    crm_attribute --name stonith-enabled --update false
+    cibadmin --create --scope resources --xml-text '${RESOURCE}'
+    cibadmin --create --scope constraints --xml-text '${PREFERENCE}'
+    timeout 120 sh -c 'until ip address | grep -q 10.49.0.100; do sleep 1; done'`,
+  );
+  await up({ scenario: [{ fault: 'cut:lb1' }] });
+  await expectVerdict(0, /pass fault\.outage .*limit 90/);
+});
