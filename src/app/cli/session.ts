@@ -2,7 +2,7 @@ import { setMaxListeners } from 'node:events';
 import { Failure, INTERRUPTED } from '../../core/errors/failure.ts';
 import type { EventSink } from '../../core/events.ts';
 import { drivers } from '../../programs/drivers/index.ts';
-import { createDisplay, silentDisplay } from '../../report/terminal/display.ts';
+import { openDisplay, silentDisplay } from '../../report/terminal/display.ts';
 import type { FormatOptions } from '../../report/terminal/format.ts';
 import type { OutputChannel } from '../../report/terminal/print.ts';
 import { createDockerEngine } from '../../runtime/engine/docker.ts';
@@ -27,7 +27,7 @@ export async function withSession<T>(
 ): Promise<T> {
   const controller = new AbortController();
   const engine = createDockerEngine(controller.signal);
-  const display = options.quiet ? silentDisplay : await createDisplay(process[options.stream ?? 'stderr'], options);
+  const display = options.quiet ? silentDisplay : await openDisplay(options.stream ?? 'stderr', options);
   setMaxListeners(0, controller.signal); // every concurrent operation adds a listener
   const interrupt = () => controller.abort(INTERRUPTED);
   const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;

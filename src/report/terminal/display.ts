@@ -3,7 +3,7 @@ import type { Event, EventSink } from '../../core/events.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { padToWidth } from '../../core/text/format.ts';
 import { EventFormatter, type FormatOptions, fitToTerminal, sanitizeEvent } from './format.ts';
-import { createStyle, type Style } from './print.ts';
+import { createStyle, type OutputChannel, type Style } from './print.ts';
 
 /** Shows events. `close` restores the terminal. */
 export interface Display {
@@ -11,9 +11,14 @@ export interface Display {
   close(): void;
 }
 
+/** Opens a live display on a terminal, or plain lines if there is no terminal or CI is set. */
+export function openDisplay(channel: OutputChannel, options: FormatOptions = {}): Promise<Display> {
+  return createDisplay(process[channel], options);
+}
+
 /**
- * Opens a live display on a terminal, or plain lines if there is no terminal or CI is set. Control characters in events
- * are escaped; only the display itself emits colours and cursor movement.
+ * Creates a display on a stream. Control characters in events are escaped; only the display itself emits colours and
+ * cursor movement.
  */
 export async function createDisplay(stream: NodeJS.WriteStream, options: FormatOptions = {}): Promise<Display> {
   const style = createStyle(stream);

@@ -9,7 +9,7 @@ import { createNoReportFailure, getReportsExitCode } from '../../../report/read.
 import { replayReports } from '../../../report/replay.ts';
 import { findLastReport } from '../../../report/saved-reports.ts';
 import { formatMarkdownSummary } from '../../../report/summary.ts';
-import { createDisplay } from '../../../report/terminal/display.ts';
+import { openDisplay } from '../../../report/terminal/display.ts';
 import { formatBatchSummary, formatRunSummary } from '../../../report/terminal/format.ts';
 import { isTerminal, print, printJson } from '../../../report/terminal/print.ts';
 import { printVerdict } from '../../../report/terminal/verdict.ts';
@@ -89,8 +89,7 @@ export const reportReplayCommand = defineCommand({
     const replayed = replayReports(folder);
     const reports = replayed.map(({ report }) => report);
     const only = reports.length === 1 ? reports[0] : undefined;
-    const stream = json ? process.stderr : process.stdout;
-    const display = await createDisplay(stream, { verbose, omitsSummary: Boolean(only) });
+    const display = await openDisplay(json ? 'stderr' : 'stdout', { verbose, omitsSummary: Boolean(only) });
     for (const { report, differences } of replayed) {
       if (!json) emitReport(report, display.emit);
       for (const difference of differences)
