@@ -1,11 +1,13 @@
 /** Types a Pacemaker pair into two web servers. lvslab has no reader for it, so it is judged by what the client sees. */
-import { it } from 'vitest';
+import { expect, it } from 'vitest';
+import { runLabOk } from '../../support/cli.ts';
 import { setUpTutorial } from '../../support/tutorial.ts';
 
+const LAB = 'typed-pacemaker';
 const ADDRESSES = { lb1: '10.49.0.11', lb2: '10.49.0.12' };
 const packages = ['pacemaker', 'pacemaker-cli-utils', 'pcs'];
-const { up, type, expectVerdict } = setUpTutorial(
-  'typed-pacemaker',
+const { up, type } = setUpTutorial(
+  LAB,
   { lan: '10.49.0.0/24' },
   {
     client: { kind: 'client', lan: '10.49.0.9' },
@@ -47,5 +49,15 @@ it('measures a failover, and shows the limit for unknown timers', async () => {
     timeout 120 sh -c 'until ip address | grep -q 10.49.0.100; do sleep 1; done'`,
   );
   await up({ scenario: [{ fault: 'cut:lb1' }] });
-  await expectVerdict(0, /pass fault\.outage .*limit 90/);
+  const { stdout } = await runLabOk(['test', LAB]);
+  expect(stdout).toMatch(/^pass .*lb1 on lan is cut.* outage .*\(limit 90\.00 s\)/m);
 });
+
+it.each([
+  [['inspect'], /10\.49\.0\.100/],
+  [['explain'], /10\.49\.0\.100:80/],
+  [['graph'], /10\.49\.0\.100/],
+  [['load', '--duration', '3s', '--rate', '20'], / 0 errors/],
+])('has its service in lab %j', async ([command = '', ...options], pattern) =>
+  expect((await runLabOk([command, LAB, ...options])).stdout).toMatch(pattern),
+);
