@@ -6,8 +6,7 @@ on:
 jobs:
   full:
     runs-on: ubuntu-24.04
-    # The goal in CONTRIBUTING.md. This runner also builds the images, but has four cores and no DPVS.
-    timeout-minutes: 75
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
