@@ -20,14 +20,11 @@ import type { RoutingHints } from '../../programs/common/routing-hints.ts';
 import { detectProgram } from '../../programs/index.ts';
 import { createEmptyConfig } from '../../programs/keepalived/read-director.ts';
 import type { RoutingProgram } from '../../programs/program.ts';
-import type { DirectorSource } from './cluster.ts';
+import type { DirectorSource, RoutingSource } from './cluster.ts';
 import { guessSubnet } from './subnets.ts';
 
 /** The address of directors whose files name none (RFC 5737). */
 export const DEFAULT_VIP = '192.0.2.10';
-
-/** The files of a routing daemon. `included` has them by their path on the director. */
-export type RoutingSource = Readonly<NonNullable<ReturnType<typeof readRoutingFiles>>>;
 
 /** Reads the files of a routing daemon. Returns undefined if the main one is unreadable, which `notes` then says. */
 export function readRoutingFiles(program: RoutingProgram, path: string, access: InputAccess, notes: ImportNotes) {

@@ -16,11 +16,12 @@ import {
 } from '../../core/net/cidr.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { createFile } from '../../nodes/base/node-config.ts';
-import { ConfigFolder } from '../../programs/common/config-folder.ts';
+import { ConfigFolder, type LocalFile } from '../../programs/common/config-folder.ts';
 import type { InputAccess } from '../../programs/common/files.ts';
 import { ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
 import type { ProxyConfig } from '../../programs/common/proxy-config.ts';
-import { findLastStatement, getScriptPath, stripDeviceAlias } from '../../programs/common/statements.ts';
+import type { RoutingHints } from '../../programs/common/routing-hints.ts';
+import { type Block, findLastStatement, getScriptPath, stripDeviceAlias } from '../../programs/common/statements.ts';
 import {
   type DirectorConfig,
   includesAddress,
@@ -32,9 +33,17 @@ import { createNodeFileSource } from '../../programs/keepalived/file-source.ts';
 import { type PreprocessedConfig, preprocessConfigFrom } from '../../programs/keepalived/preprocessor.ts';
 import { type HostContext, readDirectorConfig } from '../../programs/keepalived/read-director.ts';
 import type { Endpoint } from '../../programs/keepalived/read-endpoints.ts';
-import type { ProxyProgram } from '../../programs/program.ts';
-import type { RoutingSource } from './anycast.ts';
+import type { ProxyProgram, RoutingProgram } from '../../programs/program.ts';
 import type { MachineFacts } from './facts.ts';
+
+/** The files of a routing daemon. `included` has them by their path on the director. */
+export interface RoutingSource {
+  readonly program: RoutingProgram;
+  readonly file: LocalFile;
+  readonly included: ReadonlyMap<string, LocalFile>;
+  readonly tree: Block;
+  readonly hints: RoutingHints;
+}
 
 export type Cluster = Readonly<ReturnType<typeof buildCluster>>;
 
