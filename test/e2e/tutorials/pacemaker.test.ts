@@ -57,7 +57,7 @@ it.each([
   [['inspect'], /10\.49\.0\.100/],
   [['explain'], /10\.49\.0\.100:80/],
   [['graph'], /10\.49\.0\.100/],
-  [['load', '--duration', '3s', '--rate', '20'], / 0 errors/],
+  [['load', '--duration', '3s', '--rate', '20'], /^1 +\d+ +[1-9]\d* +0 /m],
 ])('has its service in lab %j', async ([command = '', ...options], pattern) =>
   expect((await runLabOk([command, LAB, ...options])).stdout).toMatch(pattern),
 );
