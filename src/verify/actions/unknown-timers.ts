@@ -14,7 +14,7 @@ import type { Recording } from '../recording/recording.ts';
 import { readVipOwners } from './node-state.ts';
 
 /** How long all requests must succeed before a service counts as up. A node that returns may take a while to claim a VIP. */
-export const MIN_UPTIME_MS = { afterFault: 5000, afterStart: 12_000 };
+export const MIN_UPTIME_MS = { afterFault: 10_000, afterStart: 30_000 };
 const POLL_INTERVAL_MS = 1000;
 
 /** Returns for how long every request of a series has succeeded, counting from `startUs`. */
