@@ -5,12 +5,22 @@ import type { LabNode } from '../../core/model/node.ts';
 export interface LogEvent {
   /**
    * - `started`, `ready`, `exited`: the program has begun to read its files, has begun to work, or is gone.
+   * - `balancing`: it has set up its services, but perhaps not yet its VRRP instances.
    * - `failed`, `recovered`: the subject has gone out of service, or is back.
    * - `hung`: the subject has not given a result in time.
    * - `rejected`: the program has ignored a peer's packet.
    * - `overloaded`: it has hit a limit, or was not scheduled for `delayMs`.
    */
-  readonly kind: 'started' | 'ready' | 'exited' | 'failed' | 'recovered' | 'hung' | 'rejected' | 'overloaded';
+  readonly kind:
+    | 'started'
+    | 'balancing'
+    | 'ready'
+    | 'exited'
+    | 'failed'
+    | 'recovered'
+    | 'hung'
+    | 'rejected'
+    | 'overloaded';
   readonly subject?: 'instance' | 'script' | 'server' | 'backend';
   /** The subject as the program names it: a server by its address, or as `BACKEND/NAME`. */
   readonly name?: string | undefined;

@@ -131,6 +131,8 @@ const EVENTS: readonly LogPattern[] = [
   [/^\((.+?)\) Entering (?:BACKUP|MASTER) STATE.*/, 'recovered', 'instance'],
   // keepalived 2.0 logs only the state transition.
   [/^Startup complete$| Entering \w+ STATE/, 'ready'],
+  // start_check in check/check_daemon.c ends with these. Without VRRP, keepalived 2.0 logs nothing later.
+  [/^(?:Gained quorum|(?:A|Dea)ctivating healthchecker) .*/, 'balancing'],
   // vrrp_script_child_thread and vrrp_script_thread in vrrp/vrrp_scheduler.c.
   [/^Script `(.+)` now returning 0$/, 'recovered', 'script'],
   [/^Script `(.+)` now returning \d+$/, 'failed', 'script'],

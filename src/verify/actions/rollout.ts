@@ -99,8 +99,7 @@ async function waitForEffects(testbed: Testbed, minMs: number): Promise<void> {
 export async function waitForRejoin(testbed: Testbed, node: string): Promise<void> {
   const { lab } = testbed;
   await testbed.watchNodes();
-  if (lab.vrrp.some(({ members }) => members.some((m) => m.node === node)))
-    await waitForKeepalivedStartup(testbed, [node]);
+  await waitForKeepalivedStartup(testbed, [node]);
   const waits = [
     ...lab.vrrp.map((vrrp) => waitForSoleMaster(testbed, vrrp)),
     ...getRoutingDomains(lab).map((domain) => waitForRoutes(testbed, domain)),

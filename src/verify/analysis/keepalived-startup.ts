@@ -1,3 +1,4 @@
+import { getVrrpMemberNames } from '../../core/model/lookup.ts';
 import { KEEPALIVED } from '../../core/model/step.ts';
 import { masterDownIntervalMs, type VrrpInstance } from '../../core/model/vrrp.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
@@ -14,7 +15,8 @@ const FIRST_SCRIPT_RESULT_MS = 1000;
 export function findKeepalivedReadyUs(recording: Recording, node: string): number {
   const log = recording.logs(node);
   const texts = log.map(({ text }) => text);
-  const index = findStartupEndIndex(KEEPALIVED, texts);
+  const hasVrrp = recording.lab.vrrp.flatMap(getVrrpMemberNames).includes(node);
+  const index = findStartupEndIndex(KEEPALIVED, texts, hasVrrp);
   return index === undefined ? Number.POSITIVE_INFINITY : (log[index]?.timeUs ?? 0);
 }
 

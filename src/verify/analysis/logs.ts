@@ -37,11 +37,12 @@ export function findOpenFailures(events: readonly LogEvent[], subject: LogEvent[
  * Returns the index of the line where a program's latest startup ended, because it began to work or exited. Returns
  * undefined if it is still starting, and -1 if it never started.
  */
-export function findStartupEndIndex(program: string, lines: readonly string[]): number | undefined {
+export function findStartupEndIndex(program: string, lines: readonly string[], hasVrrp = true): number | undefined {
   const startIndex = lines.findLastIndex((line) => parseLogLine(program, line)?.kind === 'started');
   if (startIndex < 0) return -1;
   const hasEnded = (line: string) => {
     const { kind, subject } = parseLogLine(program, line) ?? {};
+    if (kind === 'balancing') return !hasVrrp;
     return kind === 'ready' || kind === 'exited' || (kind === 'recovered' && subject === 'instance');
   };
   const endIndex = lines.findIndex((line, i) => i > startIndex && hasEnded(line));

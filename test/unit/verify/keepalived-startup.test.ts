@@ -37,6 +37,15 @@ it.each([
 });
 
 it.each([
+  'Activating healthchecker for service [10.0.0.21]:tcp:80 for VS [10.0.0.100]:tcp:80',
+  'Gained quorum 1+0=1 <= 2 for VS [10.0.0.100]:tcp:80',
+])('ends the startup at "%s" only on a director without VRRP', (message) => {
+  const entries = [STARTING, logLine(message)].map((line, ms) => logEntry('lb1', line, ms));
+  expect(findKeepalivedReadyUs(buildRecording({ ...fnatLab(), vrrp: [] }, { entries }), 'lb1')).toBe(1000);
+  expect(findKeepalivedReadyUs(buildRecording(fnatLab(), { entries }), 'lb1')).toBe(Number.POSITIVE_INFINITY);
+});
+
+it.each([
   [4000, 0, false],
   [6000, 0, true],
   [6000, 1000, false],
