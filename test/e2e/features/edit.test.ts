@@ -1,5 +1,7 @@
 import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
+import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import fc from 'fast-check';
 import { afterEach, describe, expect, it, vi } from 'vitest';
@@ -410,6 +412,20 @@ it('lab test --watch tests again after each save, and survives an invalid one', 
     await watcher.stop();
   }
   expect(await listNodes()).toEqual({});
+});
+
+it("lab test --watch notices a save of a director's ipvsadm rules", async () => {
+  const rules = `-A -t ${WEB.vip}:80 -s rr\n-a -t ${WEB.vip}:80 -r ${NODES.rs1.lan}:80 -g\n`;
+  const lb = { kind: 'director', lan: NODES.lb.lan, ipvsadm: 'rules' };
+  const file = edit({ nodes: { lb }, services: undefined }, { rules });
+  const watcher = startLab(['test', file, '--watch']);
+  try {
+    await watcher.waitFor(/edit: \d+ passed, 0 failed[\s\S]*watching/);
+    writeFileSync(join(dirname(file), 'rules'), rules.replaceAll(':80', ':81'));
+    await watcher.waitFor(/tcp81[\s\S]*watching/);
+  } finally {
+    await watcher.stop();
+  }
 });
 
 it('lab port-forward passes on a close in either direction, and reports a refusal', async () => {

@@ -1,13 +1,12 @@
 import { setMaxListeners } from 'node:events';
-import { readdirSync, statSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { dirname, isAbsolute, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { findLabFile } from '../../../config/read.ts';
 import { Failure, INTERRUPTED } from '../../../core/errors/failure.ts';
 import type { Lab } from '../../../core/model/lab.ts';
-import { listUserFiles } from '../../../core/model/lab-secrets.ts';
-import { getExpectations } from '../../../core/model/step.ts';
 import { realClock } from '../../../core/util/clock.ts';
+import { recordAccesses, tryStat } from '../../../core/util/safe-read.ts';
 import { takeDown } from '../../../deploy/lifecycle.ts';
 import { requireSavedWork } from '../../../deploy/machines/unsaved.ts';
 import { inspectDeployment } from '../../../deploy/observe.ts';
@@ -43,6 +42,12 @@ export async function watchLab(
     return undefined;
   };
   const load = (overrides: LabOptions) => loadLab(argument, { ...overrides, ...target });
+  const loadWithPaths = async () => {
+    const { value, accesses } = recordAccesses(() => loadLab(argument, target, { printWarnings: true }));
+    const lab = await withRunningOverrides(engine, value, load);
+    const localBuilds = Object.values(lab.builds ?? {}).filter(isAbsolute);
+    return { lab, paths: [...accesses.map(({ path }) => path), ...localBuilds] };
+  };
   const applyAndTest = async (lab: Lab, saved: AbortSignal) => {
     // An edit is not interrupted by the next one, because its nodes would have to be recreated.
     const up = await startOrUpdateLab(engine, lab, { emit, signal, recreate: false, bootTimeoutMs: timeout });
@@ -59,14 +64,13 @@ export async function watchLab(
   try {
     for (;;) {
       const timesBeforeLoad = readChangeTimes(paths);
-      const lab = await (async () =>
-        withRunningOverrides(engine, loadLab(argument, target, { printWarnings: true }), load))().catch(report);
+      const loaded = await loadWithPaths().catch(report);
       // An invalid lab does not say which files it needs.
-      const names = lab ? listLabFiles(lab) : ['.', ...readdirSync(dirname(labFile)), ...paths];
+      const names = loaded?.paths ?? ['.', ...readdirSync(dirname(labFile)), ...paths];
       paths = [...new Set([labFile, ...names.map((name) => resolve(dirname(labFile), name))])];
       const times = new Map([...readChangeTimes(paths)].map(([path, ms]) => [path, timesBeforeLoad.get(path) ?? ms]));
       const saved = watchFiles(times, AbortSignal.any([signal, stopped.signal]));
-      if (lab) await applyAndTest(lab, saved.signal).catch(report);
+      if (loaded) await applyAndTest(loaded.lab, saved.signal).catch(report);
       if (!saved.signal.aborted) note(`watching ${labFile} and its files; press Ctrl-C to stop`);
       await saved.done;
       signal.throwIfAborted();
@@ -80,20 +84,9 @@ export async function watchLab(
   }
 }
 
-/** Returns the paths of the files that a lab refers to. They are relative to its folder, except for custom builds. */
-function listLabFiles(lab: Lab): readonly string[] {
-  const outputs = lab.scenario
-    .flatMap(getExpectations)
-    .flatMap((e) => (e.kind === 'output' ? e.documentedOutput.file : []));
-  const upgrades = lab.scenario.flatMap((step) => (step.kind === 'fault' && step.upgrade) || []);
-  const builds = [...upgrades, ...[lab, ...lab.nodes].flatMap(({ builds }) => Object.values(builds ?? {}))];
-  const files = [...listUserFiles(lab), ...lab.nodes.flatMap(({ dpvsConf }) => dpvsConf ?? [])];
-  return [...files.map(({ path }) => path), ...outputs, ...builds.filter(isAbsolute)];
-}
-
 /** A missing file has the time 0. */
 function readChangeTimes(paths: readonly string[]): ReadonlyMap<string, number> {
-  return new Map(paths.map((path) => [path, statSync(path, { throwIfNoEntry: false })?.ctimeMs ?? 0]));
+  return new Map(paths.map((path) => [path, tryStat(path)?.ctimeMs ?? 0]));
 }
 
 /** The returned signal aborts, and `done` resolves, when a file's time differs or `stop` aborts. */
