@@ -69,6 +69,11 @@ it('reproduces the saved cluster, which survives every fault', async () => {
   );
 });
 
+it('names the server whose errors a TCP check does not notice', async () => {
+  await type('rs2', 'rm /var/www/html/*');
+  await expectVerdict(1, /Diagnosis.*rs2.*403/s);
+});
+
 it('reboots a killed node: enabled units start, and only files stay', async () => {
   await type('rs1', 'echo edited > /var/www/html/index.html; hostnamectl set-hostname web1');
   await runLabOk(['fault', LAB, 'kill:rs1']);
