@@ -74,6 +74,13 @@ const CASES = [
     failure: 'vip.arp api',
   },
   {
+    name: 'reload-ignores-statement',
+    services: { web },
+    step: { fault: { inject: 'reload:lb1/keepalived', with: './typo.conf' } },
+    extraFiles: { 'typo.conf': renderConfig(7, [web.vip]).replace('priority 150', '$&\n  nopremept') },
+    failure: 'configuration.clean ./typo.conf',
+  },
+  {
     name: 'reload-splits-vrrp',
     services: { web },
     broken: [2],
@@ -105,7 +112,10 @@ const CASES = [
   },
 ];
 
-function writePair(folder: string, { services, broken, setup = DROP_API, step }: (typeof CASES)[number]): string {
+function writePair(
+  folder: string,
+  { extraFiles, services, broken, setup = DROP_API, step }: (typeof CASES)[number],
+): string {
   const buildDirector = (n: number) => ({
     kind: 'director',
     lan: `10.30.0.1${n}`,
@@ -130,6 +140,7 @@ function writePair(folder: string, { services, broken, setup = DROP_API, step }:
     'setup.sh': setup,
     'one-vip.conf': renderConfig(7, [web.vip, api.vip]),
     'other-id.conf': renderConfig(8, [web.vip]),
+    ...extraFiles,
   };
   return writeLab(folder, lab as LabFile, files);
 }

@@ -170,7 +170,19 @@ export function planReloadChecks(change: Phase): Record<'before' | 'after', read
     waitMs: 2 * SETTLED_MS + Math.max(0, ...lab.services.map((s) => (s.health ? maxHealthSettleMs(s.health) : 0))),
     evaluate,
   };
-  return { before: [{ actions: [readOld] }], after: [{ actions: [readNew, readCheckers], checks: [check] }] };
+  const after = [
+    { actions: [readNew, readCheckers], checks: [check] },
+    { requires: [{ id: check.id, subject: node }], checks: heals ? [] : buildReloadedFileChecks(lab, fault) },
+  ];
+  return { before: [{ actions: [readOld] }], after };
+}
+
+/** The files that a reload installs must load without warnings, as they would have to at a start. */
+function buildReloadedFileChecks(lab: Lab, { node, configFile, includedFiles }: Fault): readonly Check[] {
+  if (!configFile) return [];
+  const director = getNode(lab, node);
+  const reloaded = { ...director, keepalived: configFile, files: { ...director.files, ...includedFiles } };
+  return buildKeepalivedChecks([reloaded], configFile.path, lab.isStrict);
 }
 
 export const UPGRADE_CHECK_ID = 'upgrade.version';
