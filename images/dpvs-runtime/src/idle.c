@@ -29,12 +29,15 @@
 #include <netpacket/packet.h>
 #include <poll.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <time.h>
+#include <unistd.h>
 
 /*
  * The DPVS clock advances by at most one 1 ms tick each time it services its timers: once per loop iteration, and at
@@ -43,13 +46,15 @@
  */
 struct pace {
   struct timespec max_sleep;
+  /* Applies while the main thread serves dpip or ipvsadm. It spins until each worker has replied to each message. */
+  struct timespec max_sleep_in_request;
   unsigned main_loops_per_sleep;
 };
 
 /* With 2 iterations, the clock of the main thread falls behind on a busy host. */
-static const struct pace NATIVE_PACE = {{.tv_nsec = 700000}, 4};
+static const struct pace NATIVE_PACE = {{.tv_nsec = 700000}, {.tv_nsec = 50000}, 4};
 /* With virtio the CPU is emulated, and waking up at the native pace would take half of it. */
-static const struct pace EMULATED_PACE = {{.tv_nsec = 4000000}, 10};
+static const struct pace EMULATED_PACE = {{.tv_nsec = 4000000}, {.tv_nsec = 4000000}, 10};
 static const struct pace *pace = &NATIVE_PACE;
 
 /*
@@ -101,6 +106,7 @@ static const char *(*version)(void);
 static const struct bursts *bursts;
 static pthread_t main_thread;
 static int is_dpvs, sleep_enabled;
+static atomic_int is_serving_request;
 
 __attribute__((constructor)) static void initialize(void) {
   main_thread = pthread_self();
@@ -117,7 +123,8 @@ __attribute__((constructor)) static void initialize(void) {
 
 /* Blocks until a socket is readable or max_sleep elapses. */
 static void sleep_until_readable(struct pollfd *sockets, unsigned count) {
-  if (ppoll(sockets, count, &pace->max_sleep, NULL) <= 0) return;
+  const struct timespec *timeout = is_serving_request ? &pace->max_sleep_in_request : &pace->max_sleep;
+  if (ppoll(sockets, count, timeout, NULL) <= 0) return;
   for (struct pollfd *s = sockets; s < sockets + count; s++) {
     /* Clear the pending error from an interface that went down; otherwise ppoll would always return immediately. */
     int error;
@@ -127,12 +134,28 @@ static void sleep_until_readable(struct pollfd *sockets, unsigned count) {
   }
 }
 
+/*
+ * Asks for the shortest time slice, with which a worker that wakes up preempts the spinning main thread instead of
+ * waiting for the next tick (sched_runtime in sched_setattr(2)). Linux ignores the value before 6.12.
+ */
+static void request_short_slice(void) {
+  struct {
+    uint32_t size, policy;
+    uint64_t flags;
+    int32_t nice;
+    uint32_t priority;
+    uint64_t runtime_ns, deadline_ns, period_ns;
+  } attributes = {.size = sizeof attributes, .policy = SCHED_OTHER, .runtime_ns = 100000};
+  syscall(SYS_sched_setattr, 0, &attributes, 0);
+}
+
 /* Adds a socket to this thread's poll set, ignoring -1 and duplicates. Returns 0 if the set is full. */
 static int add_socket(int socket) {
   if (socket < 0) return 1;
   for (unsigned i = 0; i < self.count; i++)
     if (self.sockets[i].fd == socket) return 1;
   if (self.count == SOCKETS_MAX) return 0;
+  if (self.count == 0) request_short_slice();
   self.sockets[self.count++] = (struct pollfd){.fd = socket, .events = POLLIN};
   return 1;
 }
@@ -225,14 +248,16 @@ static void initialize_openssl(void) {
  */
 int accept(int fd, __SOCKADDR_ARG address, socklen_t *restrict length) {
   static unsigned iterations, watched;
-  if (is_dpvs && pthread_equal(pthread_self(), main_thread)) {
-    if (!watched) {
-      watch_ports();
-      initialize_openssl();
-      watched = 1;
-    }
-    if (sleep_enabled && ++iterations % pace->main_loops_per_sleep == 0)
-      sleep_until_readable(&(struct pollfd){.fd = fd, .events = POLLIN}, 1);
+  if (!is_dpvs || !pthread_equal(pthread_self(), main_thread)) return accept4(fd, address, length, 0);
+  if (!watched) {
+    watch_ports();
+    initialize_openssl();
+    watched = 1;
   }
-  return accept4(fd, address, length, 0);
+  is_serving_request = 0;
+  if (sleep_enabled && ++iterations % pace->main_loops_per_sleep == 0)
+    sleep_until_readable(&(struct pollfd){.fd = fd, .events = POLLIN}, 1);
+  const int client = accept4(fd, address, length, 0);
+  is_serving_request = client >= 0;
+  return client;
 }
