@@ -7,6 +7,8 @@ import { withMachineStates } from '../../src/verify/actions/discover-machines.ts
 export interface MachineState {
   /** The local endpoint of each running unit. Without one, it only runs. */
   readonly units?: Readonly<Record<string, string | undefined>>;
+  /** The command lines of processes, each after the name of its unit. */
+  readonly commands?: readonly string[];
   readonly failed?: readonly string[];
   /** On eth0, unless they end with `%DEVICE`. */
   readonly addresses?: readonly string[];
@@ -15,7 +17,8 @@ export interface MachineState {
   readonly table?: readonly string[];
 }
 
-function toSections({ units = {}, failed = [], addresses = [], files = {}, table = [] }: MachineState): Sections {
+function toSections(state: MachineState): Sections {
+  const { units = {}, commands = [], failed = [], addresses = [], files = {}, table = [] } = state;
   const links = addresses.map((text) => {
     const [local, ifname = 'eth0'] = text.split('%');
     return { ifname, flags: [], mtu: 1500, addr_info: [{ local, prefixlen: 32, scope: 'global' }] };
@@ -28,6 +31,7 @@ function toSections({ units = {}, failed = [], addresses = [], files = {}, table
       ...failed.map((name) => `${name}.service loaded failed failed`),
     ],
     processes: running.map(([name], pid) => `${pid} ${name}.service ${name}`),
+    commands,
     listeners: running.flatMap(([, local], pid) =>
       local ? `tcp LISTEN 0 1 ${local} *:* users:(("x",pid=${pid},fd=3))` : [],
     ),

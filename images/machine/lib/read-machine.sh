@@ -64,6 +64,7 @@ services() {
   section enabled find /etc/systemd/system/*.target.wants /etc/rc3.d -type l -printf '%f\n'
   section processes ps -e -o pid=,unit:99=,comm=
   section listeners ss -Hlntup
+  section commands ps -e -ww -o unit:99=,args=
   section contents encode_files "$@"
   [ ! -s /run/frr/zebra.pid ] || section frr vtysh -c 'show running-config'
   [ ! -d /sys/module/nf_tables ] || section nft nft list tables

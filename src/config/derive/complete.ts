@@ -27,6 +27,7 @@ import {
   findFailedUnits,
   findRemovedServers,
   listMachineGaps,
+  noteUnreadFiles,
   withMachineFacts,
 } from './machines.ts';
 import { withMailServers } from './mail.ts';
@@ -70,6 +71,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     [...plans.values()].flatMap((plan): readonly ScriptPlan[K][number][] => plan[key]);
   const local = planLocalServers(context);
   noteUndeclaredAddresses(resolved, context);
+  noteUnreadFiles(context);
   const untestable = findUntestable(entries, context).filter(({ subject }) => !local.subjects.includes(subject));
   const idle = context.proxies.find(({ listeners }) => !listeners.some(({ routes }) => routes[0]))?.config;
   if (idle) {

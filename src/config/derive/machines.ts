@@ -245,6 +245,15 @@ export function withMachineFacts(resolved: Lab, context: DeriveContext): Lab {
   };
 }
 
+/** Without its files, a program's health checks and timers would go untested. */
+export function noteUnreadFiles(context: DeriveContext): void {
+  for (const { node, unreadFiles } of listBalancers(context))
+    for (const { program, path, usualPath } of unreadFiles) {
+      const text = `${program} runs with this file, but lvslab reads only ${usualPath}; move its content there`;
+      context.notes.omit({ file: `${node}:${path}`, line: 1 }, text, `include ${path}`);
+    }
+}
+
 /** Finds the balancers that systemd reports as failed. */
 export function findFailedUnits(machines: readonly Machine[]): readonly FileFinding[] {
   return machines.flatMap(({ node, units }) =>

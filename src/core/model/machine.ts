@@ -7,6 +7,8 @@ export interface Machine {
   readonly node: string;
   /** The local copy of each program's main file, by the program's name. `ipvsadm` has the rules of the kernel's table. */
   readonly files: Readonly<Record<string, string>>;
+  /** The files that a program was started with, other than the one at its `usualPath`. */
+  readonly unreadFiles: readonly { readonly program: string; readonly path: string; readonly usualPath: string }[];
   /** The addresses that the lab file does not give it. */
   readonly addresses: readonly { readonly address: string; readonly device: string }[];
   /** The sockets that other nodes can reach, each with the systemd service that has it. */

@@ -48,6 +48,25 @@ function parseTimeouts(state: Sections): Machine['timeouts'] {
   return tcpMs && finMs && udpMs ? { tcpMs, finMs, udpMs } : undefined;
 }
 
+/** Lists the configuration files on the command lines of a program's service. */
+function listConfigArguments({ commands = [] }: Sections, program: string): readonly string[] {
+  const paths = commands.flatMap((line) => {
+    const [unit, executable = '', ...args] = line.trim().split(/[ =]+/);
+    // nginx rewrites its command line to begin with "nginx:".
+    const isProgram = unit === `${program}.service` && [program, `${program}:`].includes(basename(executable));
+    return isProgram ? args.filter((arg) => /\.(conf|cfg)$/.test(arg)) : [];
+  });
+  return [...new Set(paths)];
+}
+
+function listUnreadFiles(state: Sections): Machine['unreadFiles'] {
+  return Object.entries(listInstalledFiles()).flatMap(([program, usualPath]) =>
+    listConfigArguments(state, program)
+      .filter((path) => path !== usualPath)
+      .map((path) => ({ program, path, usualPath })),
+  );
+}
+
 /** Writes a node's files into a folder, and returns the path of each program's main file there. */
 function copyFiles(state: Sections, folder: string): Machine['files'] {
   const contents = new Map<string, Buffer | string>(parseContents(state));
@@ -58,7 +77,9 @@ function copyFiles(state: Sections, folder: string): Machine['files'] {
   for (const [program, path] of Object.entries(mainFiles)) {
     const text = running[program as keyof typeof running];
     if (text) contents.set(path, `${text}\n`);
-    if (contents.has(path)) copies[program] = join(folder, path);
+    const named = listConfigArguments(state, program);
+    const isUsed = named.length === 0 || named.includes(path);
+    if (isUsed && contents.has(path)) copies[program] = join(folder, path);
   }
   for (const [path, content] of contents) {
     mkdirSync(dirname(join(folder, path)), { recursive: true });
@@ -76,6 +97,7 @@ function toMachine(node: LabNode, state: Sections, folder: string): Machine {
   return {
     node: node.name,
     files: copyFiles(state, join(folder, node.name)),
+    unreadFiles: listUnreadFiles(state),
     addresses: addresses.filter(({ address }) => !LOCAL_ADDRESS.test(address) && !hasAddress(node, address)),
     sockets: parseSockets(state),
     units: parseUnits(state).map(({ name, state: activeState, subState, isEnabled }) => ({

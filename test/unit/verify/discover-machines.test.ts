@@ -51,6 +51,19 @@ function runHaproxy(...lines: readonly string[]): MachineState {
   return { units: { haproxy: '*:80', ssh: '*:22' }, files: { '/etc/haproxy/haproxy.cfg': text } };
 }
 
+it.each([
+  ['/usr/sbin/keepalived -f /etc/keepalived/keepalived.conf', '', 1, []],
+  ['/bin/sh check.sh /etc/live.conf', '', 1, []],
+  ['/usr/sbin/keepalived --use-file=/etc/live.conf', '', 0, ['inconclusive include /etc/live.conf']],
+  ['/usr/sbin/keepalived -f /etc/live.conf', 'untested: [include /etc/live.conf]\n', 0, []],
+])('reads only the file that keepalived uses, with the process %j and %j', (command, keys, instances, findings) => {
+  const state = { table: TABLE, commands: [`keepalived.service ${command}`] };
+  const directors = { lb1: runKeepalived(150, '', { ...state, addresses: [VIP] }), lb2: runKeepalived(100, '', state) };
+  const lab = discover({ ...directors, ...SERVERS }, TEMPLATE + keys);
+  expect(lab.vrrp).toHaveLength(instances);
+  expect(lab.findings?.map(({ verdict, subject }) => `${verdict} ${subject}`)).toEqual(findings);
+});
+
 describe('a cluster manager that has no reader', () => {
   it('gets a limit, and the loss of each director, link and program, beginning with the active director', () => {
     const lb2 = { ...runHaproxy(), addresses: [VIP, '192.168.100.254%eth1'] };
