@@ -183,7 +183,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     ...findStandInConfounders(tested, context),
     ...findVipConfounders(context),
     ...findRateLimitConfounders(context),
-    ...findReloadConfounders(context),
+    ...findReloadConfounders(tested, context),
   ];
   return {
     ...tested,

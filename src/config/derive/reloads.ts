@@ -1,11 +1,18 @@
 // The files with which the scenario reloads a program.
 
+import type { Lab } from '../../core/model/lab.ts';
+import { getNode } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { findServerNode } from '../../core/model/proxy-servers.ts';
+import { type Fault, KEEPALIVED, listStepFaults } from '../../core/model/step.ts';
 import type { Confounder } from '../../core/model/user-files.ts';
+import { readFileText } from '../../nodes/base/node-config.ts';
 import type { LocalFile } from '../../programs/common/config-folder.ts';
 import type { InputAccess } from '../../programs/common/files.ts';
 import { ImportNotes } from '../../programs/common/notes.ts';
+import { findByKey } from '../../programs/drivers/configured-table.ts';
+import { getDriver } from '../../programs/drivers/index.ts';
+import { formatTableEntryKey, getTableEntryKey } from '../../programs/drivers/table-entry.ts';
 import { findProgramByProcess } from '../../programs/index.ts';
 import type { DeclaredLab } from '../declarations.ts';
 import { readProxy } from '../import/cluster.ts';
@@ -37,11 +44,27 @@ export function readReloadFiles(
   return proxy && { includes, backends: proxy.backends };
 }
 
-/** Finds the servers of those files that the lab lacks, because they are on none of its segments. */
-export function findReloadConfounders(context: DeriveContext): readonly Confounder[] {
-  return context.reloads.flatMap(({ node, file, proxy }) =>
+/** Finds the servers of those files that the lab lacks: a proxy's that are on none of its segments, and keepalived's new ones. */
+export function findReloadConfounders(lab: Lab, context: DeriveContext): readonly Confounder[] {
+  const backends = context.reloads.flatMap(({ node, file, proxy }) =>
     proxy.backends
       .flatMap(({ servers }) => servers.filter((server) => !findServerNode(context, server, node)))
       .map(({ host }) => ({ text: `the lab, which has no node for ${host} of ${file}; add one` })),
   );
+  const faults = lab.scenario.flatMap(listStepFaults);
+  return [...backends, ...faults.flatMap((fault) => findNewRealServers(lab, fault))];
+}
+
+function findNewRealServers(lab: Lab, { node, program, configFile, includedFiles }: Fault): readonly Confounder[] {
+  if (program !== KEEPALIVED || !configFile) return [];
+  const director = getNode(lab, node);
+  const reloaded = { ...director, files: { ...director.files, ...includedFiles } };
+  const table = getDriver(director).parseConfiguredTable(reloaded, readFileText(configFile));
+  return lab.services.flatMap((service) => {
+    const { realServers = [] } = findByKey(table, formatTableEntryKey(getTableEntryKey(service))) ?? {};
+    const added = realServers.filter(({ address }) => !service.realServers.some((old) => old.address === address));
+    return added.map(({ address }) => ({
+      text: `the lab, which has not set up the new real server ${address} of ${configFile.path}; use \`lab test --since\``,
+    }));
+  });
 }

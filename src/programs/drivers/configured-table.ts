@@ -15,6 +15,8 @@ export interface ConfiguredServer {
   /** 0 if keepalived or the kernel may list another port than the configuration. */
   readonly port: number;
   readonly hasCheckers: boolean;
+  /** Changes with what its health checks request, but not with their timers. */
+  readonly probeDigest: string;
   readonly settings: ConfiguredSettings;
 }
 

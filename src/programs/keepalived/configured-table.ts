@@ -65,10 +65,15 @@ function toConfiguredServer(server: RealServerConfig): ConfiguredServer {
   const { forwardingPath } = modes[mode];
   const { column } = getForwardingMethod(forwardingPath);
   const tunnelColumn = tunnel && tunnel !== 'unknown' ? formatTunnelColumn(column, tunnel) : undefined;
+  const probes = checkers.map(({ kind, statement, port = declaredPort, target, pages }) => {
+    const host = readStringArg(statement.block ?? [], 'connect_ip') ?? address.text;
+    return { kind, host, port, target, pages };
+  });
   return {
     address: address.text,
     port: modes[mode].mapsPorts ? declaredPort : 0,
     hasCheckers: block.some(({ tokens: [keyword = ''] }) => /_(CHECK|GET)$/.test(keyword)),
+    probeDigest: computeDigest(probes),
     settings: {
       weight: isDynamic ? undefined : weight,
       lb_kind: tunnel && forwardingPath.outer !== 'none' ? tunnelColumn : column,

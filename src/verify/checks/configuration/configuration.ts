@@ -1,4 +1,5 @@
 import { reloadsProxy } from '../../../cluster/faults/definitions.ts';
+import type { Versions } from '../../../core/model/change.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { getDirectors, getNode } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
@@ -7,7 +8,12 @@ import { KEEPALIVED } from '../../../core/model/step.ts';
 import type { FileFinding } from '../../../core/model/user-files.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { formatBuild } from '../../../nodes/images/custom-build.ts';
-import { compareTable, describeNewHealthFailures, findByKey } from '../../../programs/drivers/configured-table.ts';
+import {
+  type ConfiguredTable,
+  compareTable,
+  describeNewHealthFailures,
+  findByKey,
+} from '../../../programs/drivers/configured-table.ts';
 import { formatTableEntryKey } from '../../../programs/drivers/table-entry.ts';
 import { restoreSourcePaths } from '../../../programs/source-paths.ts';
 import type { Action } from '../../actions/action.ts';
@@ -21,6 +27,7 @@ import type { Phase } from '../../prediction/phases.ts';
 import type { Recording } from '../../recording/recording.ts';
 import type { Check, Evaluation, Stage } from '../check.ts';
 import { describeRefusedReload, planProxyReload } from './proxy-reload.ts';
+import { evaluateReloadedTable } from './reloaded-table.ts';
 
 /** Checks that the user's configuration files were loaded without warnings. */
 export function buildConfigurationChecks(lab: Lab, subject: string): readonly Check[] {
@@ -170,19 +177,30 @@ export function planReloadChecks(change: Phase): Record<'before' | 'after', read
     waitMs: 2 * SETTLED_MS + Math.max(0, ...lab.services.map((s) => (s.health ? maxHealthSettleMs(s.health) : 0))),
     evaluate,
   };
+  const fileChecks = buildReloadedFileChecks(change, { old: readOld, new: readNew });
   const after = [
     { actions: [readNew, readCheckers], checks: [check] },
-    { requires: [{ id: check.id, subject: node }], checks: heals ? [] : buildReloadedFileChecks(lab, fault) },
+    { requires: [{ id: check.id, subject: node }], checks: fileChecks },
   ];
   return { before: [{ actions: [readOld] }], after };
 }
 
-/** The files that a reload installs must load without warnings, as they would have to at a start. */
-function buildReloadedFileChecks(lab: Lab, { node, configFile, includedFiles }: Fault): readonly Check[] {
-  if (!configFile) return [];
+/** The files that a reload installs must load without warnings, as at a start, and the step must exercise them. */
+function buildReloadedFileChecks(phase: Phase, readings: Versions<Action<ConfiguredTable>>): readonly Check[] {
+  const { lab, fault, heals } = phase;
+  const { node, configFile, includedFiles } = fault;
+  if (heals || !configFile) return [];
   const director = getNode(lab, node);
   const reloaded = { ...director, keepalived: configFile, files: { ...director.files, ...includedFiles } };
-  return buildKeepalivedChecks([reloaded], configFile.path, lab.isStrict);
+  const evaluate = (recording: Recording) => {
+    const tables = { old: recording.result(readings.old).value, new: recording.result(readings.new).value };
+    return evaluateReloadedTable(recording, phase, tables);
+  };
+  const expected = `the step exercises the services, real servers and health checks of ${configFile.path}`;
+  return [
+    ...buildKeepalivedChecks([reloaded], configFile.path, lab.isStrict),
+    { id: 'fault.applied', subject: node, expected, evaluate },
+  ];
 }
 
 export const UPGRADE_CHECK_ID = 'upgrade.version';

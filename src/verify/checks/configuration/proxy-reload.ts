@@ -12,12 +12,17 @@ import type { Evaluation, Stage } from '../check.ts';
 /** The lab has stand-ins only for the files and names that a proxy needs at its start. */
 const MISSING_INPUT = /no such file|could not resolve|host not found|unable to (stat|load)|(failed to|error) open/i;
 
-/** Returns the master or next hop of a VIP for which every node that gets the file is a backup. */
-function findActiveDirector({ lab, step }: Phase): string | undefined {
+/** Says so if a VIP has a master or next hop for which every node that gets the reloaded file stays a backup. */
+export function describeIdleBackup({ lab, step, fault }: Phase): string | undefined {
   const nodes = step.faults.flatMap(({ node, configFile }) => (configFile ? node : []));
-  const vrrp = lab.vrrp.find((instance) => nodes.every((node) => isBackup(instance, node)));
+  const masters = step.during.filter((expectation) => expectation.kind === 'master');
+  const takeovers = masters.filter((master) => master.nodes.join() === fault.node);
+  const unmoved = lab.vrrp.filter(({ name }) => !takeovers.some(({ instance = name }) => instance === name));
+  const vrrp = unmoved.find((instance) => nodes.every((node) => isBackup(instance, node)));
   const domain = getRoutingDomains(lab).find((one) => nodes.every((node) => listStandbys(one).includes(node)));
-  return vrrp?.members[0]?.node ?? (domain && listNextHops(domain)[0]);
+  const active = vrrp?.members[0]?.node ?? (domain && listNextHops(domain)[0]);
+  if (active === undefined) return undefined;
+  return `${fault.node} is a backup of ${active}, so no request uses the file; add kill:${active} before the reload in \`inject\``;
 }
 
 /** Describes why a program has not read the files of the fault that reloaded it. */
@@ -45,11 +50,8 @@ export function planProxyReload(phase: Phase, path: string): Stage {
     if (refusal) return { verdict: 'failed', actual: refusal };
     const differences = recording.result(compare).value;
     if (differences.length > 0) return { verdict: 'failed', actual: formatFirstItems(differences, 3) };
-    const active = findActiveDirector(phase);
-    if (active) {
-      const actual = `${node} is a backup of ${active}, so no request uses the file; add kill:${active} before the reload in \`inject\``;
-      return { verdict: 'inconclusive', actual };
-    }
+    const idleBackup = describeIdleBackup(phase);
+    if (idleBackup) return { verdict: 'inconclusive', actual: idleBackup };
     const untested = [
       `listeners and routes that only ${path} has`,
       `whether your servers pass the health checks of ${path}: the lab's servers answer whatever it asks for`,
