@@ -33,7 +33,7 @@ import {
 import { withMailServers } from './mail.ts';
 import { listBfdDependencies, withBfdPeers } from './nodes.ts';
 import { findRateLimitConfounders, findVersionFallbacks, reviewBackends } from './proxies.ts';
-import { findReloadConfounders } from './reloads.ts';
+import { findReloadConfounders, noteReloadedRoutes } from './reloads.ts';
 import { reviewResponses } from './responses.ts';
 import { findVipConfounders, reviewRouting } from './routing.ts';
 import { withDependencySteps, withDerivedScenario } from './scenario.ts';
@@ -72,6 +72,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
   const local = planLocalServers(context);
   noteUndeclaredAddresses(resolved, context);
   noteUnreadFiles(context);
+  noteReloadedRoutes(context);
   const untestable = findUntestable(entries, context).filter(({ subject }) => !local.subjects.includes(subject));
   const idle = context.proxies.find(({ listeners }) => !listeners.some(({ routes }) => routes[0]))?.config;
   if (idle) {

@@ -3,6 +3,7 @@
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import type { ListenerHint } from '../../core/model/proxy.ts';
 import { findServerNode } from '../../core/model/proxy-servers.ts';
 import { type Fault, KEEPALIVED, listStepFaults } from '../../core/model/step.ts';
 import type { Confounder } from '../../core/model/user-files.ts';
@@ -42,6 +43,29 @@ export function readReloadFiles(
   for (const [target, file] of proxy?.files ?? [])
     if (typeof file !== 'string' && !paths.includes(file.path)) includes.set(target, file);
   return proxy && { includes, backends: proxy.backends };
+}
+
+/** Lists the listeners and rules of a proxy, each with a key that identifies the requests that reach it. */
+function listEntryPoints(listeners: readonly ListenerHint[]) {
+  return listeners.flatMap(({ protocol, address, port, lastPort, location, rules }) => {
+    const socket = [protocol, address, port, lastPort].join(' ');
+    const conditions = rules.map((rule) => ({
+      key: `${socket} ${JSON.stringify(rule.requests)}`,
+      location: rule.location ?? location,
+    }));
+    return [{ key: socket, location }, ...conditions];
+  });
+}
+
+/** The lab's requests come from the files that a proxy starts with, so none is meant for what a reload adds. */
+export function noteReloadedRoutes({ reloads, proxies, notes }: DeriveContext): void {
+  for (const { node, proxy } of reloads) {
+    const running = proxies.find((one) => one.node === node && one.program === proxy.program);
+    const known = new Set(listEntryPoints(running?.config.listeners ?? []).map(({ key }) => key));
+    const added = listEntryPoints(proxy.listeners).filter(({ key }) => !known.has(key));
+    for (const { location } of added)
+      notes.omit(location, 'no request covers a listener or rule that a reload adds; `lab test --since` tests it');
+  }
 }
 
 /** Finds the servers of those files that the lab lacks: a proxy's that are on none of its segments, and keepalived's new ones. */

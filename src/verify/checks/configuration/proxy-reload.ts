@@ -53,7 +53,6 @@ export function planProxyReload(phase: Phase, path: string): Stage {
     const idleBackup = describeIdleBackup(phase);
     if (idleBackup) return { verdict: 'inconclusive', actual: idleBackup };
     const untested = [
-      `listeners and routes that only ${path} has`,
       `whether your servers pass the health checks of ${path}: the lab's servers answer whatever it asks for`,
     ];
     return { verdict: 'passed', actual: 'applied', untested };
