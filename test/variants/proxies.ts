@@ -573,6 +573,12 @@ scenario:
     code: 1,
     output: /FAIL/,
   },
+  {
+    title: 'a proxy fails if it rejects requests for one second in 25',
+    files: haproxy(listen('tcp-request connection reject if { uptime,mod(25) eq 24 }')),
+    code: 1,
+    output: /^failed service\.available/m,
+  },
 ];
 
 export const PROXY_VARIANTS = CASES.map(

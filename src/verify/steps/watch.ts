@@ -17,12 +17,14 @@ import { getRealServers, isVirtualService } from '../../core/model/service.ts';
 import type { Step } from '../../core/model/step.ts';
 import { getExpectations, listStepFaults } from '../../core/model/step.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
+import { formatMs } from '../../core/net/duration.ts';
 import type { Action } from '../actions/action.ts';
 import { testHeldConnections } from '../actions/held-connections.ts';
 import { HELD_SILENCE_MS } from '../actions/outage.ts';
 import { createHandOverAction, mayNeedHandOver } from '../actions/prepare-fault.ts';
 import { waitForLab } from '../actions/readiness.ts';
 import { closeWindow, waitForTimerCycle } from '../actions/settle.ts';
+import { MIN_UPTIME_MS } from '../actions/unknown-timers.ts';
 import { formatFirstNames, getRequestTimeoutMs } from '../analysis/requests.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
 import { readSeries } from '../analysis/samples.ts';
@@ -295,6 +297,23 @@ function planCommandWait(lab: Lab, index: number): readonly Stage[] {
   return [{ waitingFor: 'delayed effects of the command', actions: [{ name: 'wait for timers', run }] }];
 }
 
+/**
+ * Watches the healthy lab in the default scenario, if it can have timers that no reader knows: in a proxy's rules, or anywhere on
+ * a blank node. During the faults, a loss that such a timer causes could pass for a part of their outages.
+ */
+function planUptimeWait(lab: Lab): readonly Stage[] {
+  const mayHaveOtherTimers = lab.proxies !== undefined || lab.nodes.some(({ isBlank }) => isBlank);
+  const series = listProbeSeries(lab);
+  if (!lab.hasDerivedScenario || !mayHaveOtherTimers || series.length === 0) return [];
+  const durationMs = MIN_UPTIME_MS.afterStart;
+  const stage: Stage = {
+    waitingFor: `${formatMs(durationMs)} without a lost request`,
+    requires: series.map(({ service }) => ({ id: 'service.responds', subject: service.name })),
+    actions: [{ name: 'watch the healthy lab', run: (testbed) => testbed.sleep(durationMs) }],
+  };
+  return [stage];
+}
+
 /** Surrounds a step's own stages with those that watch the whole lab. */
 export function withClusterChecks(lab: Lab, step: Step, ownStages: readonly Stage[]): readonly Stage[] {
   const index = Math.max(0, lab.scenario.indexOf(step));
@@ -335,6 +354,7 @@ export function withClusterChecks(lab: Lab, step: Step, ownStages: readonly Stag
     ...(isSettling ? [{ actions: [{ name: 'wait for the announced transitions', run: waitForLab }] }] : []),
     ...planCommandWait(lab, index),
     ...(remaining[0] ? planFirstSteadyState(lab, remaining, isAsDeclared(lab, step, true)) : []),
+    ...(isLastContract ? planUptimeWait(lab) : []),
     end,
   ];
   return [...before, ...(optsOut(lab, step) ? withProbesPaused(stages) : stages)];

@@ -64,10 +64,10 @@ it('passes once that is corrected and saved', async () => {
   await expectVerdict(0, /pass service\.available/, /nginx on rs2 is stopped/);
 });
 
-it('fails if the proxy rejects requests for one second in 25', async () => {
+it('fails if the proxy rejects requests for one second in 25', async ({ onTestFinished }) => {
+  onTestFinished(async () => void (await edit('/tcp-request/d')));
   await edit('/bind :80$/a tcp-request connection reject if { date,mod(25) eq 0 }');
-  await expectVerdict(1, /FAIL (service\.|\w+\.(outage|impact))/);
-  await edit('/tcp-request/d');
+  await expectVerdict(1, /FAIL service\./);
 });
 
 it('does not pass if the servers reject every request', async () => {
