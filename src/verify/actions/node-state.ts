@@ -5,7 +5,7 @@ import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { type Bond, findBonds, getDirectors, getNode, requireDefined } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import { KEEPALIVED } from '../../core/model/step.ts';
+import { type Fault, KEEPALIVED } from '../../core/model/step.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import type { NodeConfig, NodeFile } from '../../nodes/base/node-config.ts';
 import type { ConfiguredTable } from '../../programs/drivers/configured-table.ts';
@@ -95,12 +95,13 @@ function hashFile(file: NodeFile): string {
   return createHash('sha256').update(bytes).digest('hex');
 }
 
-/** Reads a director's current keepalived.conf, and the files that it may include. An earlier step may have edited them. */
-export function createReadConfigurationAction(name: string, director: string): Action<ConfiguredTable> {
+/** Reads the current keepalived.conf of a reload's director, and the files that it may include. An earlier step may have edited them. */
+export function createReadConfigurationAction(name: string, reload: Fault): Action<ConfiguredTable> {
+  const { node: director, includedFiles } = reload;
   const run = async (testbed: Testbed) => {
     const node = getNode(testbed.lab, director);
     const text = await testbed.run(director, ['cat', getMainPath(KEEPALIVED)]);
-    const files = text.includes('include') ? { ...node.files } : {};
+    const files = text.includes('include') ? { ...node.files, ...includedFiles } : {};
     for (const [path, file] of Object.entries(files))
       if (!file.external)
         files[path] = { ...file, base64: (await testbed.tryRun(director, ['base64', '-w0', path])).stdout };

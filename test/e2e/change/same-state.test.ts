@@ -124,6 +124,12 @@ describe.each(Object.entries(CASES))('an edit of %s', (title, { files, edit, com
   });
 });
 
+it('passes a reload that moves a service into a new included file', async () => {
+  const service = KEEPALIVED['keepalived.conf'] ?? '';
+  const newFiles = { ...KEEPALIVED, 'keepalived.conf': 'include conf.d/*.conf\n', 'conf.d/web.conf': service };
+  await runLabOk(['test', ...CLOCK_FLAGS, writeReloadLab(join(folder, 'moved'), KEEPALIVED, newFiles)]);
+});
+
 it.each([
   ['refuses', 'instance other\n', /keepalived did not reload: it logged "Cannot change/],
   ['rejects', 'vrrp_instance VI {\n    interface eth0\n}\n', /keepalived rejects it: .*router id must be set/],

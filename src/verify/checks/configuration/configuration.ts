@@ -129,8 +129,8 @@ export function planReloadChecks(change: Phase): Record<'before' | 'after', read
   const phase = heals ? 'heal' : 'fault';
   const { node } = fault;
   const { untestedServices = [] } = lab;
-  const readOld = createReadConfigurationAction(`configuration before ${phase}`, node);
-  const readNew = createReadConfigurationAction(`configuration after ${phase}`, node);
+  const readOld = createReadConfigurationAction(`configuration before ${phase}`, fault);
+  const readNew = createReadConfigurationAction(`configuration after ${phase}`, fault);
   const readCheckers: Action<DirectorCheckers> = {
     name: `checkers after ${phase}`,
     repeatMs: 500,

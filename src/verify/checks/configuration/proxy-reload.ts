@@ -1,6 +1,6 @@
 import { getRoutingDomains } from '../../../core/model/lookup.ts';
 import { listNextHops, listStandbys } from '../../../core/model/routing-protocols.ts';
-import type { Fault } from '../../../core/model/step.ts';
+import { type Fault, listStepFaults } from '../../../core/model/step.ts';
 import { getProgramTitle, PROXY_PROGRAMS } from '../../../programs/index.ts';
 import { createInjectAction } from '../../actions/faults.ts';
 import { createCompareProxyAction } from '../../actions/proxies.ts';
@@ -14,7 +14,8 @@ const MISSING_INPUT = /no such file|could not resolve|host not found|unable to (
 
 /** Says so if a VIP has a master or next hop for which every node that gets the reloaded file stays a backup. */
 export function describeIdleBackup({ lab, step, fault }: Phase): string | undefined {
-  const nodes = step.faults.flatMap(({ node, configFile }) => (configFile ? node : []));
+  const faults = [step, ...lab.scenario].flatMap(listStepFaults);
+  const nodes = faults.filter(({ configFile }) => configFile?.path === fault.configFile?.path).map(({ node }) => node);
   const masters = step.during.filter((expectation) => expectation.kind === 'master');
   const takeovers = masters.filter((master) => master.nodes.join() === fault.node);
   const unmoved = lab.vrrp.filter(({ name }) => !takeovers.some(({ instance = name }) => instance === name));
