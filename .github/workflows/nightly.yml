@@ -7,6 +7,11 @@ jobs:
   full:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
+    # The tier is bound by CPU time, and a slow runner would not finish all of it.
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: [1, 2, 3]
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
@@ -15,7 +20,7 @@ jobs:
       # The Kubernetes tests install their cluster from conda-forge.
       - uses: mamba-org/setup-micromamba@v2
       # The Kubernetes tests create network namespaces, which needs root.
-      - run: sudo env "PATH=$PATH" CI=true npm run test:full
+      - run: sudo env "PATH=$PATH" CI=true npm run test:full -- --shard=${{ matrix.shard }}/3
   package:
     runs-on: ubuntu-24.04
     timeout-minutes: 20
