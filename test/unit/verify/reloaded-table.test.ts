@@ -42,7 +42,7 @@ function evaluate(services: string, inject: readonly string[], packets: readonly
 it.each([
   ['changes a timer', SERVICE.replace('TCP_CHECK {', '$&\nretry 2'), [RELOAD], /^passed/],
   ['is on a backup', SERVICE, ['reload:lb2/keepalived'], /^inconclusive: lb2 is a backup of lb1/],
-  ['is on both directors', SERVICE, ['reload:lb2/keepalived', RELOAD], /^passed/],
+  ['is on a backup and its master', SERVICE, ['reload:lb2/keepalived', RELOAD], /^inconclusive/],
   ['adds a real server', OTHER_SERVER, [RELOAD], /^inconclusive: .* new real server 10.40.0.23/],
   ['changes a health check', OTHER_CHECK, [RELOAD], /^inconclusive: the health check of 10.40.0.21/],
   ['changes the health check of a server that then fails', OTHER_CHECK, [RELOAD, 'kill:rs1'], /^passed/],

@@ -1,6 +1,6 @@
 import { getRoutingDomains } from '../../../core/model/lookup.ts';
 import { listNextHops, listStandbys } from '../../../core/model/routing-protocols.ts';
-import { type Fault, listStepFaults } from '../../../core/model/step.ts';
+import type { Fault } from '../../../core/model/step.ts';
 import { getProgramTitle, PROXY_PROGRAMS } from '../../../programs/index.ts';
 import { createInjectAction } from '../../actions/faults.ts';
 import { createCompareProxyAction } from '../../actions/proxies.ts';
@@ -12,10 +12,8 @@ import type { Evaluation, Stage } from '../check.ts';
 /** The lab has stand-ins only for the files and names that a proxy needs at its start. */
 const MISSING_INPUT = /no such file|could not resolve|host not found|unable to (stat|load)|(failed to|error) open/i;
 
-/** Says so if a VIP has a master or next hop for which every node that gets the reloaded file stays a backup. */
-export function describeIdleBackup({ lab, step, fault }: Phase): string | undefined {
-  const faults = [step, ...lab.scenario].flatMap(listStepFaults);
-  const nodes = faults.filter(({ configFile }) => configFile?.path === fault.configFile?.path).map(({ node }) => node);
+/** Says so if a VIP has a master or next hop for which all of these reloaded nodes stay backups. */
+export function describeIdleBackup({ lab, step, fault }: Phase, nodes: readonly string[]): string | undefined {
   const masters = step.during.filter((expectation) => expectation.kind === 'master');
   const takeovers = masters.filter((master) => master.nodes.join() === fault.node);
   const unmoved = lab.vrrp.filter(({ name }) => !takeovers.some(({ instance = name }) => instance === name));
@@ -42,6 +40,7 @@ export function describeRefusedReload(recording: Recording, fault: Fault): strin
 export function planProxyReload(phase: Phase, path: string): Stage {
   const { fault } = phase;
   const { node, program = '' } = fault;
+  const reloadedNodes = phase.step.faults.filter(({ configFile }) => configFile).map((reload) => reload.node);
   const compare = createCompareProxyAction(fault);
   const evaluate = (recording: Recording): Evaluation => {
     const refusal = describeRefusedReload(recording, fault);
@@ -51,7 +50,7 @@ export function planProxyReload(phase: Phase, path: string): Stage {
     if (refusal) return { verdict: 'failed', actual: refusal };
     const differences = recording.result(compare).value;
     if (differences.length > 0) return { verdict: 'failed', actual: formatFirstItems(differences, 3) };
-    const idleBackup = describeIdleBackup(phase);
+    const idleBackup = describeIdleBackup(phase, reloadedNodes);
     if (idleBackup) return { verdict: 'inconclusive', actual: idleBackup };
     const untested = [
       `whether your servers pass the health checks of ${path}: the lab's servers answer whatever it asks for`,

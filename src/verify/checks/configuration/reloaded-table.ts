@@ -17,7 +17,8 @@ export function evaluateReloadedTable(
   phase: Phase,
   tables: Versions<ConfiguredTable>,
 ): Evaluation {
-  const idleBackup = describeIdleBackup(phase);
+  // With `@host`, one file configures each director differently, so a reload of the master proves nothing about this one.
+  const idleBackup = describeIdleBackup(phase, [phase.fault.node]);
   if (idleBackup) return { verdict: 'inconclusive', actual: idleBackup };
 
   const gaps = tables.new.services.flatMap((service) => {
