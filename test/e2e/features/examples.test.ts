@@ -39,9 +39,10 @@ async function testExample(name: string): Promise<string> {
 let tarball = '';
 beforeAll(() => {
   execFileSync('npm', ['pack', '--ignore-scripts', '--silent', '--pack-destination', folder]);
-  linkDependencies(folder);
   tarball = join(folder, readdirSync(folder).find((file) => file.endsWith('.tgz')) ?? '');
   execFileSync('tar', ['-xzf', tarball, '-C', folder]);
+  // Not in `folder`: npm would take it for the root of the empty project, and run the build scripts of the linked packages.
+  linkDependencies(join(folder, 'package'));
 });
 
 describe('the package', () => {
