@@ -148,15 +148,16 @@ function listPreparation({ users, tree, programs, instances }: DirectorConfig, n
   return commands;
 }
 
-/** Returns a lab in which each neighbour of a `bfd_instance` runs keepalived as the other end. Directors have their own, and so do nodes with a setup script. */
-export function withBfdPeers(lab: Lab, { cluster, notes }: DeriveContext): Lab {
+/** Returns a lab in which each neighbour of a `bfd_instance` runs keepalived as the other end. Directors have their own, and so do nodes with a setup script or `programs`. */
+export function withBfdPeers(lab: Lab, { cluster, file, notes }: DeriveContext): Lab {
   const sessions = cluster.directors.flatMap(({ name, config }) =>
     config.bfdSessions.map((session) => ({ ...session, director: name })),
   );
   const hosts = sessions.map(({ peer }) => ({ kind: 'host', address: peer.text }) as const);
   const withHosts = withStandIns(lab, hosts);
   return extendNodes(withHosts, (node) => {
-    const own = sessions.filter(({ peer }) => node.kind !== 'director' && !node.setup && hasAddress(node, peer.text));
+    const hasOwnPeer = node.kind === 'director' || node.setup || file.nodes[node.name]?.programs;
+    const own = sessions.filter(({ peer }) => !hasOwnPeer && hasAddress(node, peer.text));
     const blocks = own.map(({ peer, source, isMultihop, director }, i) => {
       const link = findEgressLink(getNode(withHosts, director), peer.text);
       const neighbour =
