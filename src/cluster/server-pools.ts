@@ -10,7 +10,7 @@ import { httpApp } from '../nodes/apps/http.ts';
 import { getAppServer, getServiceApp } from '../nodes/apps/index.ts';
 
 /** Up to this many servers of one kind keep their own nodes. */
-const MAX_SEPARATE_SERVERS = 8;
+export const MAX_SEPARATE_SERVERS = 8;
 
 /** A node with any other property has more than a responder. */
 const PLAIN_KEYS: ReadonlySet<string> = new Set<keyof LabNode>([

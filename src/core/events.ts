@@ -49,10 +49,19 @@ export type EventSink = (event: Event) => void;
 
 /**
  * `inconclusive`: the recording proves neither a pass nor a failure. `blocked`: a prerequisite of the check failed.
+ * `unprotected`: harm that nothing in the files promised to prevent, or that the lab file accepts.
  * `measured`: a value without a limit, which does not count as a pass. `skipped`: the machine cannot run the lab.
  */
-export type Verdict = 'passed' | 'failed' | 'inconclusive' | 'blocked' | 'measured' | 'skipped';
-export const VERDICTS: readonly Verdict[] = ['passed', 'failed', 'inconclusive', 'blocked', 'measured', 'skipped'];
+export type Verdict = 'passed' | 'failed' | 'inconclusive' | 'blocked' | 'unprotected' | 'measured' | 'skipped';
+export const VERDICTS: readonly Verdict[] = [
+  'passed',
+  'failed',
+  'inconclusive',
+  'blocked',
+  'unprotected',
+  'measured',
+  'skipped',
+];
 
 /** The cause of a failed run. */
 export interface Diagnosis {
@@ -82,6 +91,10 @@ export interface CheckResult {
   readonly actual: string;
   /** The measured value in a few words, such as `outage 3.21 s`. */
   readonly value?: string;
+  /** For the outage of a fault or of its recovery: the step's faults, and the name by which a lab file accepts them. */
+  readonly fault?: { readonly text: string; readonly hazard?: string };
+  /** Why nothing promised to prevent the harm that the check has seen. */
+  readonly gap?: string;
   /** What a failure concerns, where the subject does not say: a service, nodes, and the messages about the user's files. */
   readonly about?: {
     readonly service?: string;

@@ -228,7 +228,15 @@ export function pairResults<R extends CheckResult>(
   });
 }
 
-const WORST_FIRST: readonly Verdict[] = ['failed', 'inconclusive', 'blocked', 'skipped', 'measured', 'passed'];
+const WORST_FIRST: readonly Verdict[] = [
+  'failed',
+  'inconclusive',
+  'blocked',
+  'skipped',
+  'unprotected',
+  'measured',
+  'passed',
+];
 
 function findWorstResult<R extends CheckResult>(results: readonly R[]): R | undefined {
   return results.toSorted((a, b) => WORST_FIRST.indexOf(a.verdict) - WORST_FIRST.indexOf(b.verdict))[0];

@@ -26,6 +26,8 @@ const resultSchema = z.looseObject({
   expected: z.string().default(''),
   actual: z.string(),
   value: z.string().optional(),
+  fault: z.object({ text: z.string(), hazard: z.string().exactOptional() }).exactOptional(),
+  gap: z.string().exactOptional(),
   reproduce: z.string().optional(),
   evidence: z.array(z.string()).default([]),
   ms: z.number().default(0),

@@ -7,6 +7,7 @@ import { getDerivedModes, listRegularFiles, prepareOutputPath, writeRestricted }
 import { describeRunHistory, type Report } from '../verify/results/history.ts';
 import { listDiagnosisDetails, listResultDetails } from '../verify/results/report.ts';
 import { findResultsFiles } from './read.ts';
+import { formatProtectionGaps } from './terminal/faults.ts';
 import { formatCounts, formatPassedLabs, summarizeLabs, type TestedLab } from './terminal/format.ts';
 import { formatCaveats, formatCoverage } from './terminal/verdict.ts';
 
@@ -59,7 +60,11 @@ function formatParagraph(lines: readonly string[]): string {
 }
 
 function formatLabCaveats(report: Report): readonly string[] {
-  const lines = [...formatCoverage(report), ...formatCaveats(report.lab, report.caveats)].slice(1, MAX_CHECKS);
+  const lines = [
+    ...formatProtectionGaps(report),
+    ...formatCoverage(report),
+    ...formatCaveats(report.lab, report.caveats),
+  ].slice(1, MAX_CHECKS);
   return lines.length > 0 ? [formatParagraph(lines)] : [];
 }
 

@@ -40,13 +40,22 @@ export function formatCountWithNoun(n: number, noun: string): string {
 }
 
 /** All verdicts, most severe first. */
-export const VERDICTS: readonly Verdict[] = ['failed', 'inconclusive', 'blocked', 'skipped', 'measured', 'passed'];
+export const VERDICTS: readonly Verdict[] = [
+  'failed',
+  'inconclusive',
+  'blocked',
+  'skipped',
+  'unprotected',
+  'measured',
+  'passed',
+];
 
 /** Returns the most severe verdict, except that `skipped` and `measured` only apply if no check passed. */
 export function summarizeVerdict(counts: Counts, isIncomplete = false): Verdict {
   if (counts.failed > 0) return 'failed';
   if (counts.inconclusive > 0 || isIncomplete) return 'inconclusive';
   if (counts.blocked > 0) return 'blocked';
+  if (counts.unprotected > 0) return 'unprotected';
   if (counts.passed > 0) return 'passed';
   return counts.measured > 0 ? 'measured' : 'skipped';
 }

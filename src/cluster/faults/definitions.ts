@@ -380,6 +380,14 @@ export const faultDefinitions = {
     },
     maySkipGarpOnRecovery: () => true,
   }),
+  isolate: define({
+    targetKind: 'director',
+    validate: (_, { nodes }) =>
+      nodes.some(({ kind }) => kind === 'realserver') ? undefined : 'isolate needs a node with `kind: realserver`',
+    summary: 'drop all traffic from the director to the real servers; its links stay up',
+    describe: ({ node }) => [`${node} is cut off from its servers`, `${node} reaches its servers again`],
+    isHarmlessOnBackup: true,
+  }),
   loss: define({
     isErratic: true,
     targetKind: 'links',
@@ -527,6 +535,17 @@ export const faultDefinitions = {
     validate: validateTcpServer,
     summary: 'make the real server refuse new connections and reset open ones',
     describe: ({ node }) => [`${node} resets connections`, `${node} accepts connections again`],
+    getServerEffect: () => 'refusing',
+  }),
+  close: define({
+    targetKind: 'node',
+    amount: {
+      placeholder: 'PORT',
+      expects: 'a TCP port',
+      isValid: (text) => PARSERS.size(text) >= 1 && PARSERS.size(text) <= 65_535,
+    },
+    summary: 'make one TCP port refuse connections, while the other ports of its program stay open',
+    describe: ({ node, amount }) => [`port ${amount} of ${node} is closed`, `port ${amount} of ${node} is open again`],
     getServerEffect: () => 'refusing',
   }),
   'drop-payload': define({

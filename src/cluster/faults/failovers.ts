@@ -9,9 +9,10 @@ import {
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { isBgp, isStatic, listStandbys, type RoutingDomain } from '../../core/model/routing-protocols.ts';
-import { isVirtualService, type VirtualService } from '../../core/model/service.ts';
+import { isVirtualService, type RealServer, type VirtualService } from '../../core/model/service.ts';
 import type { Fault } from '../../core/model/step.ts';
 import { getSyncGroup, skewTimeMs, type VrrpInstance, type VrrpMember } from '../../core/model/vrrp.ts';
+import { readFileText } from '../../nodes/base/node-config.ts';
 import type { DataPlane } from '../../programs/drivers/driver.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import { faultDefinitions, getNodeDataPlane, getTargetedDataPlane } from './definitions.ts';
@@ -168,17 +169,28 @@ export function isOfStandby({ domain, from }: Withdrawal): boolean {
  */
 function findServicesLosingQuorum(lab: Lab, fault: Fault, domain: RoutingDomain): readonly VirtualService[] {
   const definition = faultDefinitions[fault.kind];
-  if (definition.targetKind !== 'links' || definition.getServerEffect(fault) !== 'silent') return [];
+  const cutsLinks = definition.targetKind === 'links' && definition.getServerEffect(fault) === 'silent';
+  if (!cutsLinks && fault.kind !== 'isolate') return [];
   const node = getNode(lab, fault.node);
   const services = domain.services.map((s) => getAnyService(lab, s));
   const findInterfaceTo = (address: string) =>
     node.interfaces.find((i) => i.name === findSubnetLink(node, address)?.name);
+  const isCutOff = (server: RealServer) =>
+    cutsLinks
+      ? fault.segments.includes(findInterfaceTo(server.address)?.segment ?? '')
+      : getNode(lab, server.node).kind === 'realserver';
   const isLost = ({ vip, realServers, health, quorum }: VirtualService) =>
-    health !== undefined &&
-    quorum?.down?.includes(vip) === true &&
-    realServers.every((r) => fault.segments.includes(findInterfaceTo(r.address)?.segment ?? ''));
+    health !== undefined && withdrawsVip(node, vip, quorum?.down) && realServers.every(isCutOff);
   const lost = services.filter(isVirtualService).filter(isLost);
   return services.every((s) => lost.some(({ vip }) => vip === s.vip)) ? lost : [];
+}
+
+/** Returns whether a `quorum_down` command is meant to withdraw a VIP: it or its script deletes an address, or changes routing. */
+function withdrawsVip({ files }: LabNode, vip: string, command = ''): boolean {
+  const scripts = command.split(/\s+/).map((word) => readFileText(files[word]));
+  const text = [command, ...scripts].join('\n');
+  const deletesAddress = /\b(dp)?ip( -\S+)* a\w* (del|flush)/.test(text);
+  return deletesAddress || (text.includes(vip) && /\b(dp)?ip |vtysh|ifconfig/.test(text));
 }
 
 /** Predicts the route withdrawals that a fault causes. */

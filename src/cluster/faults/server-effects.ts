@@ -18,9 +18,15 @@ export function findServerProgram(lab: Pick<Lab, 'nodes'>, service: VirtualServi
 }
 
 /** Returns whether a fault targets a program other than the one that serves the service, or a health check that it lacks. */
-export function leavesServerUnaffected(lab: Lab, service: VirtualService, { kind, node, program }: Fault): boolean {
+export function leavesServerUnaffected(lab: Lab, service: VirtualService, fault: Fault): boolean {
+  const { kind, node, program } = fault;
   if (kind === 'unhealthy') return !noticesSilence(service);
+  if (kind === 'close') return !service.realServers.some((server) => closesPort(fault, service, server));
   return program !== undefined && program !== KERNEL_PROGRAM && program !== findServerProgram(lab, service, node);
+}
+
+function closesPort({ node, amount }: Fault, { protocol }: VirtualService, server: RealServer): boolean {
+  return protocol === 'tcp' && server.node === node && server.port === Number(amount);
 }
 
 /** Returns whether a fault affects a real server, but not the load balancer if that runs on the same node. */
@@ -38,6 +44,7 @@ export function listDisabledServers(lab: Lab, service: VirtualService, fault: Fa
   const isCutOff = ({ address }: RealServer) =>
     fault.segments.includes(getLinkSegment(node, getEgressLinkOrFirst(node, address)));
   if (effect === 'unbounded' || leavesServerUnaffected(lab, service, fault)) return [];
+  if (fault.kind === 'close') return service.realServers.filter((server) => closesPort(fault, service, server));
   if (targetKind === 'server' && fault.kind !== 'unhealthy' && service.protocol !== 'tcp') return [];
   return service.realServers.filter((r) => r.node === node.name && (targetKind !== 'links' || isCutOff(r)));
 }

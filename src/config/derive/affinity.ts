@@ -51,7 +51,7 @@ export function withStickySteps(lab: Lab, context: DeriveContext): Lab {
     return service.affinity && !reason;
   });
   const scenario = lab.scenario.map((step): Step => {
-    if (step.kind !== 'fault' || step.faults[1]) return step;
+    if (step.kind !== 'fault' || step.faults[1] || step.gaps) return step;
     const [{ kind, node, program }] = step.faults;
     const reloadsProxy = kind === 'reload' && context.proxies.some((proxy) => proxy.program === program);
     // A director that is also a server changes the hash when it dies.

@@ -146,14 +146,9 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     }),
   };
   const lab = withMachineFacts(described, context);
-  const backends = new Map(
-    entries.flatMap(({ name, backends: nodes }) =>
-      nodes?.[0] && listServices(lab).some((s) => s.name === name) ? [[name, nodes]] : [],
-    ),
-  );
   const tested = context.file.scenario
     ? lab
-    : withDependencySteps(withStickySteps(withDerivedScenario({ ...context, lab, backends }), context), [
+    : withDependencySteps(withStickySteps(withDerivedScenario(lab, context), context), [
         ...collect('dependencies'),
         ...local.dependencies,
         ...listBfdDependencies(lab, context),

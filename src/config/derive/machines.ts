@@ -315,7 +315,7 @@ export function listMachineGaps(lab: Lab, machines: readonly Machine[]): readonl
     `reboots, which lose what is not in a file${disabled.length > 0 ? `; not enabled: ${formatList(disabled)}` : ''}`,
     servers.length === 0 && 'the servers behind the directors, if any: no other node has `kind: realserver`',
     spared.length > 0 &&
-      `the failure of ${formatList(spared)}: no health check was found, or no other server can replace it`,
+      `the failure of ${formatList(spared)}: lvslab found no service of its own there, or an alike server is tested`,
     hasSecondBackup && 'the loss of two directors at once, so a second backup may never get traffic',
   ].filter((text) => text !== false);
 }

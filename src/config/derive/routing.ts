@@ -6,13 +6,11 @@ import {
   findNodeByAddress,
   findRoute,
   findRoutingDomain,
-  getDirectors,
   getRoutingDomains,
   listServices,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { isStatic, listNextHops, listStandbys } from '../../core/model/routing-protocols.ts';
-import type { FaultStep } from '../../core/model/step.ts';
 import type { Confounder, FileFinding } from '../../core/model/user-files.ts';
 import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
 import { type Address, formatEndpoint, isInNetwork, parseAddress } from '../../core/net/cidr.ts';
@@ -209,19 +207,6 @@ export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFi
     ...toFindings(unannounced.map((vip) => [`route ${vip}`, explainUnannounced(vip)])),
     ...toFindings(routed[0] ? [] : [[program, `${file} announces no address of a service that the lab tests`]]),
   ];
-}
-
-/** Returns what the failure of a director's proxy costs each service, if no VRRP instance moves its VIP. */
-export function listProxyOutages(lab: Lab, director: string): NonNullable<FaultStep['outage']> {
-  const outages = (lab.blackBoxServices ?? []).flatMap(({ name, vip }) => {
-    const domain = findRoutingDomain(lab, name);
-    const owner = findNodeByAddress(lab, vip) ?? getDirectors(lab)[0];
-    const [first, second] = domain ? listNextHops(domain) : [owner?.name];
-    const isUsed = domain ? listNextHops(domain).includes(director) : first === director;
-    return isUsed ? [[name, second ? 'partial' : 'until-healed'] as const] : [];
-  });
-  const isTotal = outages.filter(([, outage]) => outage === 'until-healed').length === listServices(lab).length;
-  return isTotal ? 'until-healed' : Object.fromEntries(outages);
 }
 
 /** Lists the directors whose loss the routers must notice: a next hop of each domain that has another director. */

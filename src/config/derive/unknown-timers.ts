@@ -42,26 +42,18 @@ function listServerFaults(lab: Lab, services: readonly Service[]): readonly stri
   return [...redundant.map(({ node, name }) => `stop:${node.name}/${name}`), ...unsupervised.map(formatNodeLoss)];
 }
 
-/** Cuts each single link that carries traffic. A segment that only the balancers are on is for their heartbeat. */
-function listLinkFaults(lab: Lab, balancers: readonly LabNode[]): readonly string[] {
-  const listSegments = (node: LabNode) => node.interfaces.map(({ segment }) => segment);
-  const segments = new Set(lab.nodes.filter((node) => !balancers.includes(node)).flatMap(listSegments));
-  return [...segments].flatMap((segment) =>
-    balancers
-      .filter((node) => node.interfaces.length > 1 && listSegments(node).includes(segment))
-      .map(({ name }) => `cut:${name}@${segment}`),
-  );
-}
-
 function listBalancers(lab: Lab, services: readonly Service[]): readonly LabNode[] {
   const names = new Set(services.flatMap(({ unknownTimers }) => unknownTimers?.balancers ?? []));
   return names.size > 1 ? [...names].map((name) => getNode(lab, name)) : [];
 }
 
-/** Returns whether a program without a reader moves a VIP between several balancers. */
-export function hasUnknownFailover(lab: Lab): boolean {
+/**
+ * Lists the balancers between which a program without a reader moves a VIP. The active one comes first, so that its successor is
+ * active at its own turn if the VIP does not return.
+ */
+export function listUnknownPeers(lab: Lab): readonly string[] {
   const unmanaged = listServices(lab).filter((service) => !isVipManaged(lab, service));
-  return listBalancers(lab, unmanaged).length > 0;
+  return listBalancers(lab, unmanaged).map(({ name }) => name);
 }
 
 /** Lists the faults of each step. Those of one step are active together. */
@@ -73,14 +65,7 @@ export function listUnpredictedFaults(lab: Lab): readonly (readonly string[])[] 
   const [active] = listBalancers(lab, services);
   // A backup's health checks show only while it has the traffic.
   const behindBackup = active ? serverFaults.map((fault) => [formatNodeLoss(active), fault]) : [];
-  const unmanaged = services.filter((service) => !isVipManaged(lab, service));
-  // The active one comes first, so that its successor is active at its own turn if the VIP does not return.
-  const balancers = listBalancers(lab, unmanaged);
   // The servers of a proxy that has a reader already have their own steps.
-  const singles = [
-    ...(hasUnknownChecks ? serverFaults : []),
-    ...balancers.map(formatNodeLoss),
-    ...listLinkFaults(lab, balancers),
-  ];
+  const singles = hasUnknownChecks ? serverFaults : [];
   return [...singles.map((fault) => [fault]), ...behindBackup];
 }

@@ -1,4 +1,5 @@
 import * as z from 'zod';
+import { HAZARD_SYNTAX, isHazard } from '../../core/model/hazard.ts';
 import { CLOCK_CHOICES, DRIVERS, KERNEL_CHOICES, LINT_RULE_IDS, type LintRuleId } from '../../core/model/keywords.ts';
 import { parseTableEntryKey } from '../../programs/drivers/table-entry.ts';
 import { kernelRequirementsSchema, nodeSchema } from './node.ts';
@@ -135,11 +136,11 @@ export const labFileSchema = mappingSchema('a lab: lab, segments, nodes', {
   timeouts: timeoutsSchema.optional(),
   untested: listSchema(
     stringSchema(
-      'a service such as tcp 10.0.0.100:25, "tcp [fd00::100]:25" or fwm 7; or script NAME, backend NAME, instance NAME, address VIP, include PATH, line FILE:LINE, route VIP, request METHOD URL, hung PROGRAM or firewall',
+      'a service such as tcp 10.0.0.100:25, "tcp [fd00::100]:25" or fwm 7; or script NAME, backend NAME, instance NAME, address VIP, include PATH, line FILE:LINE, route VIP, request METHOD URL or firewall',
       'A service',
       (v) =>
         parseTableEntryKey(v) !== undefined ||
-        /^firewall$|^(script|instance|address|snat|backend|hung|include|line|route|request) \S/.test(v),
+        /^firewall$|^(script|instance|address|snat|backend|include|line|route|request) \S/.test(v),
     ),
     'a list of virtual services: [tcp 10.0.0.100:25, fwm 7]',
     'service',
@@ -147,6 +148,13 @@ export const labFileSchema = mappingSchema('a lab: lab, segments, nodes', {
     .describe(
       "What your files have but the lab need not test: virtual services, ports of the directors' programs, and whatever else a result names",
     )
+    .optional(),
+  accept: listSchema(
+    stringSchema(HAZARD_SYNTAX, 'A fault', isHazard),
+    'a list of faults: [closed port, hung haproxy]',
+    'fault',
+  )
+    .describe('The faults of the default scenario whose harm is shown, but does not fail the test')
     .optional(),
   vrrp: recordSchema('VRRP instances by name', identifierSchema('An instance'), vrrpSchema)
     .describe('VRRP instances that fail VIPs over between directors')

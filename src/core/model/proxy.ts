@@ -82,6 +82,8 @@ export interface Backend {
   readonly name: string;
   readonly servers: readonly BackendServer[];
   readonly responses?: CheckResponses;
+  /** Set if its health check does more than connect. */
+  readonly hasCheckRequest?: boolean;
   /** Set if clients stay with the server that took over, after their own is back. */
   readonly isSticky?: boolean;
   readonly affinity?: Affinity | undefined;

@@ -1,4 +1,5 @@
 import type { Version } from './change.ts';
+import type { Hazard, ProtectionGap } from './hazard.ts';
 import type { ExpectationKind, FlowOutcome } from './keywords.ts';
 import type { UserFile } from './node.ts';
 import type { ServerState } from './proxy.ts';
@@ -126,6 +127,14 @@ export interface FaultStep extends ServiceSelection, DamageLimits {
   readonly kind: 'fault';
   /** Each is injected once the lab has settled after the previous one. They are healed in reverse order. */
   readonly faults: readonly [Fault, ...Fault[]];
+  /** Injected and healed together with the first. Every service that they affect has one of the `gaps`. */
+  readonly simultaneousFaults?: readonly Fault[];
+  /** Set for a step from the default scenario's table of faults. */
+  readonly hazard?: Hazard;
+  /** The services that nothing protects from the fault, by name. They need only recover once it is healed. */
+  readonly gaps?: Readonly<Record<string, ProtectionGap>>;
+  /** Set if the lab file accepts the harm of the fault. */
+  readonly isAccepted?: true;
   /** Another fault, which strikes this long after the first is healed. */
   readonly interruption?: { readonly fault: Fault; readonly afterMs: number };
   /** The director that is made master first, where the election leaves a choice. Defaults to the faults' target. */
@@ -156,7 +165,8 @@ export interface FaultStep extends ServiceSelection, DamageLimits {
 /** Returns all faults that a step injects. */
 export function listStepFaults(step: Step): readonly Fault[] {
   if (step.kind === 'change') return step.stage === 'failover' ? [step.fault] : [];
-  return step.kind === 'fault' ? [...step.faults, ...(step.interruption ? [step.interruption.fault] : [])] : [];
+  if (step.kind !== 'fault') return [];
+  return [step.faults, step.simultaneousFaults ?? [], step.interruption?.fault ?? []].flat();
 }
 
 /** Returns the files that the faults of these steps install. */

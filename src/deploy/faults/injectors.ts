@@ -21,6 +21,7 @@ import type { Fault, FaultKind } from '../../core/model/step.ts';
 import { masterDownIntervalMs } from '../../core/model/vrrp.ts';
 import { macToLinkLocal } from '../../core/net/cidr.ts';
 import { parseDuration } from '../../core/net/duration.ts';
+import { groupBy } from '../../core/util/lists.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
 import { includesAddress } from '../../nodes/base/devices.ts';
 import type { BalancerAdmin } from '../../programs/drivers/driver.ts';
@@ -116,7 +117,8 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
       f.program === undefined ? stopNode(executor, f.node) : signalProgram(executor, f, 'stop'),
     async heal(executor, fault, others, bootTimeoutMs) {
       const timeUs = await restartFaultTarget(executor, fault, others, bootTimeoutMs);
-      if (getNode(executor.lab, fault.node).isBlank) await reviveKeepalived(executor, fault, others);
+      if (getNode(executor.lab, fault.node).isBlank || targetsUserProgram(executor.lab, fault))
+        await reviveKeepalived(executor, fault, others);
       return timeUs;
     },
   },
@@ -125,8 +127,7 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
     inject: (executor, f) => signalProgram(executor, f, 'hang'),
     async heal(executor, fault, others) {
       const timeUs = await resumeProgram(executor, fault);
-      if (getNode(executor.lab, fault.node).programs?.some(({ name }) => name === fault.program))
-        await reviveKeepalived(executor, fault, others);
+      if (targetsUserProgram(executor.lab, fault)) await reviveKeepalived(executor, fault, others);
       return timeUs;
     },
   },
@@ -246,6 +247,17 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
       );
     return [...buildPairRules(node, other), ...buildPairRules(other, node)];
   }),
+  isolate: createDropInjector((lab, { node }) => {
+    const servers = lab.nodes.filter(({ kind }) => kind === 'realserver');
+    const byFamily = groupBy(servers.flatMap(getNodeAddresses), getAddressFamily);
+    // Direct routing shows only in the MAC address, and a server behind a router only in the IP address.
+    const matches = [
+      `ether daddr { ${servers.flatMap((server) => getNodeMacs(server)).join(', ')} }`,
+      ...[...byFamily].map(([family, addresses]) => `${family === 4 ? 'ip' : 'ip6'} daddr { ${addresses.join(', ')} }`),
+    ];
+    const rules = buildDropRules(lab, { node, segments: lab.segments.map(({ name }) => name) }, 'iifname');
+    return rules.flatMap((rule) => matches.map((match) => `${match} ${rule}`));
+  }),
   loss: createDropInjector((lab, fault) => {
     const randomDrop = buildRandomDrop(fault.amount ?? '');
     return getFaultPorts(lab, fault).flatMap((p) => [`iifname "${p}" ${randomDrop}`, `oifname "${p}" ${randomDrop}`]);
@@ -349,11 +361,19 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
     inject: (executor, f) => addServerFilter(executor, f, 'reset'),
     heal: removeServerFilter,
   },
+  close: {
+    inject: (executor, f) => addServerFilter(executor, f, 'reset'),
+    heal: removeServerFilter,
+  },
   'drop-payload': {
     inject: (executor, f) => addServerFilter(executor, f, 'silence'),
     heal: removeServerFilter,
   },
 };
+
+function targetsUserProgram(lab: Lab, { node, program }: Fault): boolean {
+  return getNode(lab, node).programs?.some(({ name }) => name === program) === true;
+}
 
 async function setDrained(executor: LabExecutor, fault: Fault, others: readonly Fault[], isDrained: boolean) {
   const { lab } = executor;

@@ -7,7 +7,7 @@ import type { KernelName } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode, getRealServerPorts, getSegmentMtu } from '../../core/model/lookup.ts';
 import type { Interface, LabNode } from '../../core/model/node.ts';
-import type { Fault, FaultKind } from '../../core/model/step.ts';
+import type { Fault } from '../../core/model/step.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
 import { noticesCarrier } from '../../nodes/kernels/guest.ts';
 import { HOST_KERNEL, kernels } from '../../nodes/kernels/index.ts';
@@ -142,16 +142,14 @@ export function mustKeepPortsUp(executor: LabExecutor, name: string): boolean {
 type FilterAction = 'reset' | 'silence';
 
 /** Installs and verifies a filter on a real server's ports, using nftables or falling back to tc. */
-export async function addServerFilter(
-  executor: LabExecutor,
-  { kind, node, text }: Fault,
-  action: FilterAction,
-): Promise<TimestampUs> {
-  const ports = findServerMemberships(executor.lab, node).flatMap(({ service, realServer }) =>
+export async function addServerFilter(executor: LabExecutor, fault: Fault, action: FilterAction): Promise<TimestampUs> {
+  const { node, text, amount } = fault;
+  const servicePorts = findServerMemberships(executor.lab, node).flatMap(({ service, realServer }) =>
     service.protocol === 'tcp' ? getRealServerPorts(service, realServer).map(String) : [],
   );
+  const ports = amount === undefined ? servicePorts : [amount];
   const applyWith = (tool: 'nft' | 'tc') =>
-    executor.tryRunTimed(node, scriptCommand('filter', tool, getFilterName(kind), action, ...new Set(ports)));
+    executor.tryRunTimed(node, scriptCommand('filter', tool, getFilterName(fault), action, ...new Set(ports)));
   const nft = await applyWith('nft');
   if (nft.code === 0) return nft.startedAtUs;
   const tc = await applyWith('tc');
@@ -162,12 +160,12 @@ export async function addServerFilter(
   return tc.startedAtUs;
 }
 
-export function removeServerFilter(executor: LabExecutor, { kind, node }: Fault): Promise<TimestampUs> {
-  return executor.runTimed(node, scriptCommand('filter', 'remove', getFilterName(kind)));
+export function removeServerFilter(executor: LabExecutor, fault: Fault): Promise<TimestampUs> {
+  return executor.runTimed(fault.node, scriptCommand('filter', 'remove', getFilterName(fault)));
 }
 
-function getFilterName(kind: FaultKind): string {
-  return `fault_${kind.replaceAll('-', '_')}`;
+function getFilterName({ kind, amount = '' }: Fault): string {
+  return `fault_${kind.replaceAll('-', '_')}${amount}`;
 }
 
 function firstLine(text: string): string {

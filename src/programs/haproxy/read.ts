@@ -70,7 +70,9 @@ function readBackend(section: Section, clientPorts: readonly number[]): Backend 
   });
   const isSticky = findLines(section, /^stick (on|match) /).length > 0;
   const mayHaveIdleServers = findLines(section, IDLE_SERVER_STATEMENT).length > 0;
-  return { name: section.name, servers, responses, isSticky, mayHaveIdleServers };
+  const hasCheckRequest =
+    findLines(section, /^option (httpchk|smtpchk|ssl-hello-chk|(?!tcp)\w+-check)\b|^tcp-check expect /).length > 0;
+  return { name: section.name, servers, responses, hasCheckRequest, isSticky, mayHaveIdleServers };
 }
 
 /** With `strict-sni`, a client must name a certificate: by a filter of the `crt-list`, or the lab's own (§5.1). */

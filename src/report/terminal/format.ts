@@ -31,6 +31,7 @@ const VERDICT_LABELS: Readonly<Record<Verdict, readonly [text: string, colour?: 
   failed: ['FAIL', 'red'],
   inconclusive: ['????', 'yellow'],
   blocked: ['----', 'dim'],
+  unprotected: ['warn', 'yellow'],
   measured: ['info'],
   skipped: ['skip', 'dim'],
 };
@@ -340,7 +341,7 @@ export class EventFormatter {
     const { verbose } = this.#options;
     const isRepeatedSkip = verdict === 'skipped' && actual === this.#skipReason;
     this.#skipReason = verdict === 'skipped' ? actual : undefined;
-    if (!verbose && (verdict === 'passed' || verdict === 'measured')) {
+    if (!verbose && ['passed', 'unprotected', 'measured'].includes(verdict)) {
       this.#held?.results.push(result);
       return [];
     }
@@ -377,7 +378,8 @@ export class EventFormatter {
     const lines = this.#release();
     if (!step) return formatBlockedChecks(this.#blocked.splice(0), this.#style);
     if (!isComplete) return [...lines, `  ${formatVerdict('blocked', this.#style)} the step did not finish`];
-    const verdict = step.results.some((result) => result.verdict === 'passed') ? 'passed' : 'measured';
+    const verdicts = step.results.map((result) => result.verdict);
+    const verdict = (['unprotected', 'passed'] as const).find((one) => verdicts.includes(one)) ?? 'measured';
     const note = describeMeasurements(step.results);
     const line = `${formatVerdict(verdict, this.#style)} ${step.title}${note && `  ${this.#style.dim(note)}`}`;
     return [`${line}${this.#formatEstimate(progress)}`];
@@ -401,7 +403,9 @@ function describeMeasurements(results: readonly CheckResult[]): string {
   const fault = outages.find(({ id }) => !RECOVERY_OUTAGE_IDS.includes(id));
   const recovery = outages.find((result) => RECOVERY_OUTAGE_IDS.includes(result.id) && getOutageMs(result) > 0);
   const others = results.filter(
-    (r) => !outages.includes(r) && (r.verdict === 'measured' || r.id === 'fault.unreachable' || r.series),
+    (r) =>
+      !outages.includes(r) &&
+      (['unprotected', 'measured'].includes(r.verdict) || r.id === 'fault.unreachable' || r.series),
   );
   return [
     fault && describeOutage(fault),

@@ -4,9 +4,10 @@ import { formatExercised } from '../../core/model/coverage.ts';
 import { type Caveats, listCaveats } from '../../core/model/user-files.ts';
 import { escapeToSingleLine } from '../../core/text/escape.ts';
 import { formatList, pluralize } from '../../core/text/format.ts';
-import { groupBy, sum } from '../../core/util/lists.ts';
+import { groupBy, sum, uniqueBy } from '../../core/util/lists.ts';
 import { getWorstRunVerdict, type Report } from '../../verify/results/history.ts';
 import { listDiagnosisDetails } from '../../verify/results/report.ts';
+import { formatFaultTable, formatProtectionGaps } from './faults.ts';
 import { abbreviateFrames, type FormatOptions, fitToTerminal } from './format.ts';
 import { print, printStyled, type Style } from './print.ts';
 
@@ -87,6 +88,10 @@ export function printVerdict(
   exitCode: number,
   options: FormatOptions,
 ): void {
+  // The summary of several runs is a table itself.
+  const table = reports.length === 1 ? reports.flatMap(formatFaultTable) : [];
+  for (const line of table) print(line);
+  for (const line of uniqueBy(reports, ({ lab }) => lab).flatMap(formatProtectionGaps)) print(fitToTerminal(line));
   printFindings(reports, options);
   const lines = summary.split('\n');
   const [label, colour] = getVerdictLabel(reports, exitCode);

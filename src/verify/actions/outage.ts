@@ -12,7 +12,7 @@ import type { Testbed } from '../collect/testbed.ts';
 import { getFailureDetectionBudget } from '../prediction/budget.ts';
 import { type Damage, dependsOnUserPrograms, getOutageBudget } from '../prediction/damage.ts';
 import { getAddedLatencyMs, type Phase } from '../prediction/phases.ts';
-import { getTimerCycleMs, WATCH_MS } from '../prediction/transitions.ts';
+import { getTimerCycleMs, maxReactionMs, WATCH_MS } from '../prediction/transitions.ts';
 import { PROBE_TIMEOUT_MS, type ProbeSample } from '../recording/entries.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Action } from './action.ts';
@@ -111,7 +111,8 @@ function readDeadServers(recording: Recording, { lab, fault, heals }: Phase, { n
 }
 
 export function mustRecover({ lasting, budget }: Damage): boolean {
-  return lasting === undefined || lasting === 'erratic' || (lasting === 'moving' && budget !== undefined);
+  if (lasting === 'moving') return budget !== undefined;
+  return lasting === undefined || lasting === 'erratic' || lasting === 'unprotected';
 }
 
 /** Returns whether a UDP flow must resume. */
@@ -137,6 +138,8 @@ export function explainIncompleteRecovery(
 /** Returns when to stop waiting for a series: for its recovery, or to see that its damage lasts. */
 function getDeadlineUs(phase: Phase, damage: Damage, { startUs, settledUs }: OutageObservation): number {
   const { budget, streamBudget, lasting, service } = damage;
+  if (lasting === 'unprotected')
+    return Math.max(settledUs, startUs + 1000 * maxReactionMs(phase, service)) + 1000 * WATCH_MS;
   if (!mustRecover(damage)) {
     // A takeover can still end the damage, and the removal of a real server can make it worse.
     const reduced = getAnyService(phase.lab, service.name);

@@ -13,6 +13,7 @@ import { findKeepalivedReadyUs } from '../analysis/keepalived-startup.ts';
 import { readAdverts } from '../analysis/vrrp-sender.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { maxStartupElectionMs } from '../prediction/budget.ts';
+import { isSynchronized } from '../prediction/damage.ts';
 import type { Phase } from '../prediction/phases.ts';
 import type { Action } from './action.ts';
 import { waitForKeepalivedStartup, waitForServersListening, waitForSoleMaster } from './readiness.ts';
@@ -41,10 +42,12 @@ export function createHandOverAction(step: FaultStep): Action {
 }
 
 /** Waits until the backups know the held connections and the master's timers, and confirms that the fault will hit it. */
-export function createSyncAction({ lab, step, fault, failovers }: Phase): Action {
+export function createSyncAction(phase: Phase): Action {
+  const { lab, step, fault, failovers } = phase;
+  const mustSurvive = step.flow === 'survives' || lab.services.some((service) => isSynchronized(phase, service));
   const run = async (testbed: Testbed) => {
     // The test of a change compares whether connections survive, even if no step requires it.
-    if (step.flow === 'survives' || lab.change) await waitForConnectionSync(testbed, failovers);
+    if (mustSurvive || lab.change) await waitForConnectionSync(testbed, failovers);
     for (const vrrp of listMemberInstances(lab, fault)) await waitForBackups(testbed, vrrp);
     for (const { vrrp, from } of failovers) {
       const masters = getCurrentMasters(testbed.recording, vrrp);

@@ -7,7 +7,7 @@ import type { Lab } from '../../core/model/lab.ts';
 import { getNode } from '../../core/model/lookup.ts';
 import type { ServerState, UserProxy } from '../../core/model/proxy.ts';
 import { findServerNode } from '../../core/model/proxy-servers.ts';
-import type { Fault } from '../../core/model/step.ts';
+import { type Fault, KEEPALIVED } from '../../core/model/step.ts';
 import { userShellCommand } from '../../core/util/shell.ts';
 import { findUnappliedFaultFiles } from '../../deploy/faults/reload.ts';
 import { getProxyProgram } from '../../programs/index.ts';
@@ -87,12 +87,16 @@ export async function waitForFailingServers(testbed: Testbed, faults: readonly F
 function failsHealthChecks(lab: Lab, { kind, node: name, program: target }: Fault): boolean {
   const { standIns, responder } = getNode(lab, name);
   const isStandIn = standIns?.some(({ program = responder }) => program === target) === true;
-  return kind === 'kill' || kind === 'unhealthy' || (kind === 'stop' && isStandIn);
+  return (kind === 'kill' && target !== KEEPALIVED) || kind === 'unhealthy' || (kind === 'stop' && isStandIn);
 }
 
 /** Waits until the proxies have noticed that a server has failed, or that it is back. A new worker must notice it again. */
-export function waitForServerState(testbed: Testbed, { lab, fault, heals, active }: Phase): Promise<void> {
+export function waitForServerState(testbed: Testbed, { lab, step, fault, heals, active }: Phase): Promise<void> {
   const { proxies = [], proxyTimers: { removalMs = 0, recoveryMs = 0, timeoutMs = 0 } = {} } = lab;
+  if (heals && step.gaps) {
+    const isOut = ({ health, isFailing = false }: ServerState) => isFailing || ['down', 'pending'].includes(health);
+    return waitForStates(testbed, proxies, isOut, timeoutMs + recoveryMs);
+  }
   const isBack = heals && !reloadsProxy(fault);
   const faults = reloadsProxy(fault) ? active.map((phase) => phase.fault) : [fault];
   const nodes = faults.filter((one) => failsHealthChecks(lab, one)).map(({ node }) => node);

@@ -22,7 +22,7 @@ import {
   SCHEDULING_MARGIN_MS,
 } from '../prediction/budget.ts';
 import { BOND_RECOVERY, NEIGHBOUR_RETRY, predictDamage } from '../prediction/damage.ts';
-import { listFaultNodes, listTrackedInstances, type Phase, reconnectsDirector } from '../prediction/phases.ts';
+import { interruptsHealthChecks, listFaultNodes, listTrackedInstances, type Phase } from '../prediction/phases.ts';
 import {
   getObservationMs,
   getTimerCycleMs,
@@ -106,7 +106,7 @@ export function createSettleAction(phase: Phase): Action<readonly string[]> {
     const recovering = predictDamage(phase).filter(({ lasting }) => !lasting);
     await waitForUnknownTimers(testbed, heals ? MIN_UPTIME_MS.afterStart : MIN_UPTIME_MS.afterFault, recovering);
     // The first health checks of a new master, or the last ones of an isolated one, can still change where traffic goes.
-    const checked = lab.services.filter((s) => reconnectsDirector(phase) || (s.suspends && phase.failovers[0]));
+    const checked = lab.services.filter((s) => interruptsHealthChecks(phase) || (s.suspends && phase.failovers[0]));
     if (checked[0]) {
       const faults = phase.active.map((p) => p.fault);
       await waitForCheckers(testbed, checked, faults);

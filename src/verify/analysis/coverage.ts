@@ -13,7 +13,7 @@ import { listServersInService } from './tables.ts';
 const RESPONSE_CHECK = /^(service\.(responds|servers)|expect\.responds|\w+\.spread)$/;
 
 /** The faults after which a server does not respond. */
-const SERVER_FAILURES: readonly string[] = ['stop', 'kill', 'disable', 'hang', 'cut'];
+const SERVER_FAILURES: readonly string[] = ['stop', 'kill', 'disable', 'hang', 'cut', 'close'];
 
 function findBatches(value: unknown): readonly RequestBatch[] {
   if (typeof value !== 'object' || value === null) return [];

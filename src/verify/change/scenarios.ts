@@ -7,7 +7,7 @@ import { getRequestLabel, mapVersions, type Versions } from '../../core/model/ch
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode, getRoutingDomains, isDirector, listServices } from '../../core/model/lookup.ts';
 import { type BlackBoxService, getRealServers, type Service } from '../../core/model/service.ts';
-import type { FaultStep, Step } from '../../core/model/step.ts';
+import { type FaultStep, getExpectations, type Step } from '../../core/model/step.ts';
 import { substituteNames } from '../../core/text/output-diff.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
@@ -33,6 +33,7 @@ export function getStepKey(lab: Lab, step: Step): string {
   if (step.kind === 'vrrp') return `vrrp ${lab.vrrp.findIndex(({ name }) => name === step.instance)}`;
   if (step.kind !== 'fault') return withServiceLabels(lab, getStepHandler(step).title(lab, step));
   const ranks = Object.fromEntries(listRolloutOrder(lab).map((name, i) => [name, `director-${i}`]));
+  if (step.hazard === 'all servers down') return `${step.hazard} ${step.faults[0].node}`;
   return step.faults.map(({ text, node }) => text.replace(`:${node}`, `:${ranks[node] ?? node}`)).join(' ');
 }
 
@@ -47,14 +48,14 @@ function listServerNodes(service: Service): readonly string[] {
 }
 
 /**
- * A scenario is derived from the safeguards that the files have, so one that has lost a health check would no longer test
- * it. Each version therefore gets the failures of the other, and a failover.
+ * The steps of a tracker and the sample of servers follow from the files, so they can differ between the versions.
+ * Each version therefore gets the failures of the other, and a failover.
  */
 function withStepsOfBoth(lab: Lab, other: Lab): Lab {
   const hasSameOrder = listRolloutOrder(lab).join() === listRolloutOrder(other).join();
   const servers = listServices(lab).flatMap(listServerNodes);
   const borrowed = (lab.hasDerivedScenario ? other.scenario : []).flatMap((step) => {
-    if (step.kind !== 'fault' || step.faults[1] || step.outage) return [];
+    if (step.kind !== 'fault' || step.faults[1] || step.outage || step.gaps) return [];
     const [{ kind, node, text }] = step.faults;
     const hasTarget = isDirector(other, node) ? hasSameOrder : servers.includes(node);
     const during = step.during.filter((e) => e.kind === 'master' && lab.vrrp.some(({ name }) => name === e.instance));
@@ -90,12 +91,11 @@ export function selectServices(lab: Lab, names: readonly string[]): Lab {
 /** Keeps the steps of the affected services, and the failures of these servers. */
 function narrowScenario(lab: Lab, affected: readonly Service[], servers: readonly string[]): Lab {
   const names = affected.map(({ name }) => name);
-  const hasCommands = lab.scenario.some(
-    (s) => s.kind === 'check' && 'service' in s.expect && names.includes(s.expect.service),
-  );
   const isFailure = (step: Step, nodes = servers) =>
     step.kind === 'fault' &&
-    step.faults.slice(-1).some(({ kind, node }) => ['stop', 'kill'].includes(kind) && nodes.includes(node));
+    step.faults
+      .slice(-1)
+      .some(({ kind, node }) => ['stop', 'kill', 'close', 'hang'].includes(kind) && nodes.includes(node));
   // The scenario of a large lab stops only a sample of its servers.
   const unsampled = servers
     .filter((node) => !lab.scenario.some((step) => isFailure(step, [node])))
@@ -104,10 +104,12 @@ function narrowScenario(lab: Lab, affected: readonly Service[], servers: readonl
   const scenario = [
     ...lab.scenario.filter(({ kind }) => kind === 'contract'),
     ...lab.scenario.filter(
-      (s) => isFailure(s) || (s.kind === 'fault' && s.stickyServices?.some((n) => names.includes(n))),
+      (s) =>
+        isFailure(s) ||
+        getExpectations(s).some((e) => 'service' in e && names.includes(e.service)) ||
+        (s.kind === 'fault' && s.stickyServices?.some((n) => names.includes(n))),
     ),
     ...unsampled,
-    ...lab.scenario.filter(({ kind }) => kind === 'check' && hasCommands),
   ];
   return selectServices({ ...lab, scenario }, names);
 }

@@ -11,11 +11,21 @@ export interface Evaluation
   extends Partial<
     Pick<
       CheckResult,
-      'about' | 'value' | 'reproduce' | 'evidence' | 'metrics' | 'series' | 'frames' | 'stalled' | 'untested'
+      | 'about'
+      | 'fault'
+      | 'gap'
+      | 'value'
+      | 'reproduce'
+      | 'evidence'
+      | 'metrics'
+      | 'series'
+      | 'frames'
+      | 'stalled'
+      | 'untested'
     >
   > {
   /** The verdict if the recording ended here. `passed` needs positive evidence that covers the whole time window. */
-  readonly verdict: 'passed' | 'failed' | 'inconclusive' | 'measured';
+  readonly verdict: 'passed' | 'failed' | 'inconclusive' | 'unprotected' | 'measured';
   readonly actual: string;
   /** Set if recording for longer cannot turn the verdict into a pass. */
   readonly final?: boolean;

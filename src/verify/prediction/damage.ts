@@ -68,8 +68,9 @@ import { listExpectedTransitions, predictServerRemovals } from './transitions.ts
  * - `most`, `some`: at least that many do. `pinned`: none may, because the client may be tied to the failed server.
  * - `erratic`: the service recovers, but can lose requests again.
  * - `moving`: two masters take the VIP from each other, and the requests that are open at that moment are lost.
+ * - `unprotected`: any, because nothing promises to prevent it. The service may also recover.
  */
-type LastingDamage = 'down' | 'most' | 'some' | 'pinned' | 'erratic' | 'moving';
+type LastingDamage = 'unprotected' | 'down' | 'most' | 'some' | 'pinned' | 'erratic' | 'moving';
 
 export interface Damage extends ProbeSeries {
   /** The longest outage. Without it, the service must recover but the duration is only measured. */
@@ -102,7 +103,9 @@ export function predictDamage(phase: Phase): readonly Damage[] {
   const earlier = healing ? [...remaining, { ...healing, heals: false, active: [...remaining, healing] }] : remaining;
   const findLasting = (phases: readonly Phase[], series: ProbeSeries) => {
     const all = phases.map((p) => predictLastingDamage(p, series));
-    return (['down', 'pinned', 'some', 'most', 'erratic', 'moving'] as const).find((kind) => all.includes(kind));
+    return (['unprotected', 'down', 'pinned', 'some', 'most', 'erratic', 'moving'] as const).find((kind) =>
+      all.includes(kind),
+    );
   };
   return listProbeSeries(lab, step)
     .filter(({ client }) => !stopped.includes(client))
@@ -112,6 +115,7 @@ export function predictDamage(phase: Phase): readonly Damage[] {
         (heals ? getOutageLimit({ ...step, ...step.failback }, series) : undefined) ?? getOutageLimit(step, series);
       const continues = findLasting(earlier, series) !== undefined;
       const lasting = findLasting(active, series);
+      if (step.gaps?.[series.service.name]) return { ...series, lasting, continues, isSelected };
       const predicted = predictBudget(phase, series, continues);
       // The step's limit is for the fault and a failback. It does not loosen a recovery that has neither.
       const isLosslessRecovery = heals && predicted?.ms === 0 && step.failback?.outage === undefined;
@@ -122,6 +126,7 @@ export function predictDamage(phase: Phase): readonly Damage[] {
       // A failback need not break anything, unless the step says so.
       const stated = heals ? (step.failback?.flow ?? (step.flow === 'survives' ? step.flow : undefined)) : step.flow;
       const isHarmless = budget?.ms === 0 && !lasting && !continues && !mayBreakConnections(phase, series.service);
+      const mustSurvive = isHarmless || isSynchronized(phase, series.service);
       return {
         ...series,
         budget,
@@ -129,10 +134,20 @@ export function predictDamage(phase: Phase): readonly Damage[] {
           budget && !budget.exact && !heals ? getUdpFlowBudget(lab, series.service, phase.fault, budget) : undefined,
         lasting,
         continues,
-        flow: (isSelected ? stated : undefined) ?? (isHarmless && !step.flow ? 'survives' : undefined),
+        flow: (isSelected ? stated : undefined) ?? (mustSurvive && !step.flow ? 'survives' : undefined),
         isSelected,
       };
     });
+}
+
+/** Returns whether a sync daemon promises that a service's connections survive a failover of the default scenario. */
+export function isSynchronized({ lab, step, heals, failovers }: Phase, service: Service): boolean {
+  if (!step.hazard || heals || !isVirtualService(service) || service.protocol !== 'tcp') return false;
+  // The daemon copies neither the state of a masquerading rule nor the sockets of a server on the director.
+  const hasOtherState =
+    service.masquerades || service.mode === 'fnat' || service.realServers.some(({ node }) => isDirector(lab, node));
+  const moves = failovers.some(({ vrrp }) => getServiceVrrpInstances(lab, service).includes(vrrp));
+  return moves && !hasOtherState && failovers.some(({ vrrp }) => vrrp.syncDaemon);
 }
 
 export function selectsSeries(step: FaultStep, { service, client }: ProbeSeries): boolean {
@@ -161,6 +176,7 @@ function mayBreakConnections({ lab, fault, withdrawals }: Phase, service: Servic
 export function predictLastingDamage(phase: Phase, series: ProbeSeries): LastingDamage | undefined {
   const { lab, step, fault } = phase;
   const service = getAnyService(lab, series.service.name);
+  if (step.gaps?.[service.name]) return 'unprotected';
   const outage = getOutageLimit(step, series);
   const isInterruption = fault === step.interruption?.fault;
   const isDeepest = phase.active.length === step.faults.length && !isInterruption;

@@ -112,8 +112,14 @@ export function getAddedLatencyMs(phases: readonly Phase[]): number {
   return phases.reduce((sumMs, { fault }) => sumMs + (faultDefinitions[fault.kind].getAddedLatencyMs?.(fault) ?? 0), 0);
 }
 
+/** Returns whether a recovery can come while health checks are failing, so that they may still remove a server. */
+export function interruptsHealthChecks(phase: Phase): boolean {
+  return reconnectsDirector(phase) || (phase.heals && phase.step.gaps !== undefined);
+}
+
 /** Returns whether a phase reconnects a director that kept running, so that its health checks may have failed or be failing. */
 export function reconnectsDirector({ lab, fault, heals }: Phase): boolean {
+  if (fault.kind === 'isolate') return heals;
   const isDirector = getNode(lab, fault.node).kind === 'director';
   return heals && isDirector && faultDefinitions[fault.kind].maySkipGarpOnRecovery(fault, lab);
 }

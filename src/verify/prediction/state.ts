@@ -46,7 +46,7 @@ export function createHealthyState(lab: Lab, isAsDeclared = true): State {
 
 /** Returns the state after a phase, given the one before its step. */
 export function predictState(initial: State, phase: Phase, damage: readonly Damage[]): State {
-  const faults = phase.active.map(({ fault }) => fault);
+  const faults = phase.active.flatMap(({ fault, step }) => [fault, ...(step.simultaneousFaults ?? [])]);
   const isCovered = (series: ProbeSeries) => damage.some((d) => isSameSeries(d, series));
   const isDegraded = (series: ProbeSeries) => phase.active.some((p) => predictLastingDamage(p, series));
   const stopped = faults.flatMap((fault) => (isNodeResponsive(fault) ? [] : fault.node));

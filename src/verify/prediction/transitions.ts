@@ -7,6 +7,7 @@ import {
 } from '../../cluster/faults/failovers.ts';
 import { getSilentServerBudget, listDisabledServers, losesQuorum } from '../../cluster/faults/server-effects.ts';
 import type { Budget } from '../../core/model/budget.ts';
+import { isServerHazard } from '../../core/model/hazard.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   getDirectors,
@@ -18,7 +19,13 @@ import {
   parseRealServerKey,
 } from '../../core/model/lookup.ts';
 import { listNextHops, listStandbys, type RoutingDomain } from '../../core/model/routing-protocols.ts';
-import type { HealthTimers, RealServer, VirtualService } from '../../core/model/service.ts';
+import {
+  type HealthTimers,
+  isVirtualService,
+  type RealServer,
+  type Service,
+  type VirtualService,
+} from '../../core/model/service.ts';
 import { type Expectation, type Fault, getServiceOutage } from '../../core/model/step.ts';
 import { masterDownIntervalMs } from '../../core/model/vrrp.ts';
 import { parseDuration } from '../../core/net/duration.ts';
@@ -26,11 +33,13 @@ import type { TransitionPattern } from '../analysis/transitions.ts';
 import {
   countCheckedPages,
   getFailureDetectionBudget,
+  getPropagationBudget,
   getTakeoverBudget,
+  getTrackerBudget,
   getWithdrawalBudget,
   maxStartupElectionMs,
 } from './budget.ts';
-import { listFaultNodes, listTrackedInstances, type Phase, reconnectsDirector } from './phases.ts';
+import { interruptsHealthChecks, listFaultNodes, listTrackedInstances, type Phase } from './phases.ts';
 
 /** How long to observe a lab if no timer says when a fault takes effect. */
 export const WATCH_MS = 3000;
@@ -46,6 +55,8 @@ export function predictServerRemovals({ lab, step, fault }: Phase): readonly Ser
   return lab.services.flatMap((service) => {
     // The user accepts that the server stays in service.
     if (getServiceOutage(step, service) === 'partial') return [];
+    const gap = step.gaps?.[service.name];
+    if (gap && !gap.removesServer) return [];
     const budget = getFailureDetectionBudget(lab, service, fault);
     const servers = listDisabledServers(lab, service, fault).filter(({ weight }) => weight > 0);
     return budget && budget.ms > 0 ? servers.map((server) => ({ service, server, budget })) : [];
@@ -59,7 +70,9 @@ function listSuccessors(domains: readonly RoutingDomain[], node: string): readon
 
 /** Returns the transitions that can occur for as long as a fault is active, or until the lab has settled without it. */
 export function listLastingTransitions(phase: Phase): readonly TransitionPattern[] {
-  const { lab, fault } = phase;
+  const { lab, fault, step } = phase;
+  // Any tracker or script may react to the loss of a service. The recovery must restore everything.
+  if (step.gaps) return [{}];
   const removals = predictServerRemovals(phase);
   const isErratic = faultDefinitions[fault.kind].isErratic === true;
   return listFaultNodes(fault).flatMap((node): readonly TransitionPattern[] => {
@@ -191,7 +204,7 @@ export function getObservationMs(phase: Phase): number {
   const isPredicted = failovers.length + withdrawals.length + removals.length > 0;
   // Without retries, the check that is under way can still remove its server.
   const lastChecks = lab.services.flatMap(({ health }) =>
-    reconnectsDirector(phase) && health?.retry === 0 ? health.timeoutMs : [],
+    interruptsHealthChecks(phase) && health?.retry === 0 ? health.timeoutMs : [],
   );
   const timeouts = lab.services.flatMap(({ health }) =>
     health && !isPredicted && !heals && canFailHealthCheck(lab, fault, health) ? getSilentServerBudget(health).ms : [],
@@ -203,11 +216,28 @@ export function getObservationMs(phase: Phase): number {
   return Math.max(isPredicted || heals ? 0 : WATCH_MS, ...unseen, ...elections, ...lastChecks, ...timeouts);
 }
 
+/** Returns how long after its fault something can still end the harm to an unprotected service. The result is certain then. */
+export function maxReactionMs({ lab, step, fault }: Phase, service: Service): number {
+  const { health } = isVirtualService(service) ? service : {};
+  const detectionMs = health ? getSilentServerBudget(health).ms : (lab.proxyTimers?.timeoutMs ?? 0);
+  const isUnknown = service.unknownTimers?.checksServers || Number(service.unknownTimers?.balancers.length) > 1;
+  if (isUnknown) return service.unknownTimers?.recoveryMs ?? 0;
+  if (step.hazard === 'hung server' && health?.probe.kind === 'tcp') return 0;
+  if (step.hazard && isServerHazard(step.hazard)) return detectionMs;
+  // The lab has waited for the trackers. Only a director that has lost its servers can take longer to find that out.
+  if (fault.kind !== 'isolate' && fault.kind !== 'cut') return 0;
+  const tracked = lab.vrrp.filter(({ members, trackerDelayMs }) => members.length > 1 && trackerDelayMs !== undefined);
+  const routed = getRoutingDomains(lab).filter(({ members }) => members.length > 1);
+  const handovers = [...tracked.map(getTrackerBudget), ...routed.map(getPropagationBudget)];
+  return Math.max(0, ...handovers.map(({ ms }) => detectionMs + ms));
+}
+
 /** Enough for neighbour discovery, the TCP and TLS handshakes, a login and a request. */
 const MAX_CHECK_ROUND_TRIPS = 10;
 
 /** Returns whether a fault can degrade a link enough for a health check to time out. */
 function canFailHealthCheck(lab: Lab, { kind, node, amount = '' }: Fault, { timeoutMs }: HealthTimers): boolean {
+  if (kind === 'isolate') return true;
   if (faultDefinitions[kind].targetKind !== 'links' || getNode(lab, node).kind === 'client') return false;
   return kind === 'delay' ? MAX_CHECK_ROUND_TRIPS * (parseDuration(amount) ?? 0) >= timeoutMs : kind !== 'duplicate';
 }

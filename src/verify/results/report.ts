@@ -35,6 +35,7 @@ function buildTestCase(lab: string, result: CheckResult, runs: readonly (Verdict
     passed: [],
     failed: [createXmlElement('failure', { message: `${flaky}${result.actual}` }, details)],
     inconclusive: [createXmlElement('error', { message: `inconclusive: ${result.actual}` }, details)],
+    unprotected: [createXmlElement('skipped', { message: `unprotected: ${result.actual}` })],
     measured: [createXmlElement('skipped', { message: `measured: ${result.actual}` })],
     blocked: [createXmlElement('skipped', { message: result.actual })],
     skipped: [createXmlElement('skipped', { message: result.actual })],
@@ -56,7 +57,7 @@ function computeTotals(reports: readonly Report[]): Readonly<Record<string, stri
     tests: results.length + runErrors,
     failures: counts.failed,
     errors: counts.inconclusive + runErrors,
-    skipped: counts.skipped + counts.blocked + counts.measured,
+    skipped: counts.skipped + counts.blocked + counts.unprotected + counts.measured,
     time: (sum(reports.map(({ ms }) => ms)) / 1000).toFixed(3),
   };
 }

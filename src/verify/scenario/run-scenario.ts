@@ -84,7 +84,7 @@ async function runStage(
   await testbed.refresh({ afterAction: actions.length > 0 });
   const waitStartUs = testbed.recording.nowUs;
   const isUndecided = ({ verdict, final }: Outcome, i: number) =>
-    (verdict === 'failed' || verdict === 'inconclusive') &&
+    ['failed', 'inconclusive', 'unprotected'].includes(verdict) &&
     !final &&
     testbed.recording.nowUs < waitStartUs + 1000 * (checks[i]?.waitMs ?? 0);
   const repeated = actions.filter((action) => action.repeatMs !== undefined);

@@ -38,13 +38,14 @@ import {
   hasOutageCheck,
   isLostWhileMoving,
 } from '../checks/availability/outage.ts';
-import { planOtherClientsCheck } from '../checks/availability/reachability.ts';
+import { planHashedClientsCheck, planOtherClientsCheck } from '../checks/availability/reachability.ts';
 import type { Check, Evaluation, Prerequisite, Stage } from '../checks/check.ts';
 import { withPrerequisites, withProbesPaused } from '../checks/check.ts';
 import { planReloadChecks, planUpgrade } from '../checks/configuration/configuration.ts';
 import { buildTableChecks } from '../checks/configuration/table.ts';
 import { buildEffectCheck, buildSilenceChecks } from '../checks/fault-effect.ts';
 import { buildHealthTimingCheck, getHealthPrerequisites } from '../checks/health.ts';
+import { listAddressBaselineActions, planUniqueAddressCheck } from '../checks/redundancy/addresses.ts';
 import {
   buildTrackerChecks,
   buildTransitionChecks,
@@ -53,6 +54,7 @@ import {
 } from '../checks/redundancy/transitions.ts';
 import { planAffinityCheck } from '../checks/scheduling/persistence.ts';
 import { planProxyAffinityCheck } from '../checks/scheduling/proxy-affinity.ts';
+import { withProtectionGap } from '../checks/unprotected.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { getRouteRecoveryBudget, SCHEDULING_MARGIN_MS, tableTimeoutMs } from '../prediction/budget.ts';
 import type { Damage } from '../prediction/damage.ts';
@@ -98,6 +100,7 @@ function planFaultStep(lab: Lab, step: FaultStep): readonly Stage[] {
     ...(isAsDeclared(lab, step)
       ? []
       : withProbesPaused([{ actions: (lab.blackBoxServices ?? []).map(createServerBaselineAction) }])),
+    { actions: listAddressBaselineActions(lab, step) },
     load?.start,
     ...phases.flatMap((plan, i) => [
       ...(plan.phase.heals ? [upgrade?.install] : []),
@@ -154,7 +157,8 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
       p.damages.filter((d) => hasOutageCheck(d) && matches(d)).map((d) => getOutageCheckKey(p.phase, d)),
     );
   const outages = damages.filter(hasOutageCheck).map((damage): Check => {
-    const check = buildOutageCheck(phase, damage, end);
+    const gap = heals ? undefined : step.gaps?.[damage.service.name];
+    const check = withProtectionGap(buildOutageCheck(phase, damage, end), phase, gap?.reason);
     // If the service never recovered, this would only measure the same outage again.
     const explainedBy = [
       ...listOutageKeys(earlier.slice(-1), (d) => isSameSeries(d, damage)),
@@ -174,6 +178,8 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
     heals ? listSessionActions(w.domain, getRouteRecoveryBudget(w).ms) : [],
   );
   const effect: Prerequisite = { id: 'fault.effect', subject: fault.text, mustPass: true };
+  const effects = heals ? [] : [fault, ...(step.simultaneousFaults ?? [])].map(buildEffectCheck);
+  const transitions = buildTransitionChecks(phase).map((check) => withProtectionGap(check, phase));
   const change = {
     waitingFor: describeWait(phase),
     requires: heals ? [effect] : [],
@@ -183,7 +189,7 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
       ...planChange(plan),
       ...sessions,
     ],
-    checks: [...(heals ? [] : [buildEffectCheck(fault)]), ...withPrerequisites([effect], buildTransitionChecks(phase))],
+    checks: [...effects, ...withPrerequisites([effect], transitions)],
   };
   const probedOnly = listProbedOnlyServices(lab, phase);
   const requested = listServices(lab).filter(({ name }) => !probedOnly.includes(name));
@@ -191,6 +197,11 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
     listOutageKeys([...earlier.slice(-1), plan], (d) => isSameSeries(d, series));
   const activeFaults = phase.active.map((p) => p.fault);
   const pinned = new Set(damages.filter(({ lasting }) => lasting === 'pinned').map(({ service }) => service));
+  const isDecided = damages.length > 0 && damages.every(({ lasting }) => lasting === 'unprotected');
+  const settled = {
+    ignoredTransitions: phase.active.flatMap(listLastingTransitions),
+    held: damages.filter((d) => d.isSelected && !d.lasting),
+  };
   const consequences: readonly Stage[] = [
     ...phase.expectations.map((expectation, i) => planExpectation(lab, expectation, `${phase.key} ${i + 1}`)),
     {
@@ -208,16 +219,15 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
       checks: [...buildTrackerChecks(phase), ...outages],
     },
     ...[...pinned].map((service) => planOtherClientsCheck(service, state)),
+    ...damages.flatMap((damage) => planHashedClientsCheck(phase, damage)),
+    planUniqueAddressCheck(lab, phase),
     ...reload.after,
     { checks: restartsDirector && state.isAsDeclared ? buildRestartedTableChecks(lab) : [] },
     ...withProbesPaused(affinity.map(({ after }) => after)),
     ...planSteadyState(lab, requested, state, {
       requires: (service) => (heals ? [] : listOutageKeys([plan], (d) => d.service.name === service.name)),
     }),
-    planWindowEnd(lab, getPhaseRules(lab, plan, state, listCauses), {
-      ignoredTransitions: phase.active.flatMap(listLastingTransitions),
-      held: damages.filter((d) => d.isSelected && !d.lasting),
-    }),
+    planWindowEnd(lab, getPhaseRules(lab, plan, state, listCauses), isDecided ? undefined : settled),
     { checks: buildSilenceChecks(lab, activeFaults) },
   ];
   return [
@@ -260,7 +270,8 @@ function planChange({ phase, damages }: PhasePlan): readonly Action[] {
     run: (testbed) => testbed.sleep(waitMs),
   };
   const waits = waitMs > 0 ? [preemptDelay] : [];
-  if (heals) return [createAdvertWaitAction(phase), change, createRestartWaitAction(phase), ...waits];
+  const simultaneous = (step.simultaneousFaults ?? []).map((fault) => createChangeAction({ fault, heals }));
+  if (heals) return [createAdvertWaitAction(phase), change, ...simultaneous, createRestartWaitAction(phase), ...waits];
   const pause: Action = {
     name: 'wait to interrupt the recovery',
     run: ({ clock, signal }) => clock.sleep(step.interruption?.afterMs ?? 0, signal),
@@ -279,7 +290,7 @@ function planChange({ phase, damages }: PhasePlan): readonly Action[] {
     for (const action of preparations) testbed.recording.result(action);
     return change.run(testbed);
   };
-  return [...preparations, { ...change, run }];
+  return [...preparations, { ...change, run }, ...simultaneous];
 }
 
 /** More series than this hold connections only if the step says what must happen to them. */
@@ -349,12 +360,13 @@ function getPhaseRules(
       ...recording.result(createSettleAction(phase)).value.map((bond) => `${bond} still has inactive members`),
     ];
   };
-  const isDown = (series: ProbeSeries) => damages.some((d) => isSameSeries(d, series) && d.lasting === 'down');
+  const isDown = (series: ProbeSeries) =>
+    damages.some((d) => isSameSeries(d, series) && (d.lasting === 'down' || d.lasting === 'unprotected'));
   const degraded = [...new Set(state.degraded.filter((series) => !isDown(series)).map((s) => s.service.name))];
   const paths = `the packet path and full-size packets of ${formatFirstItems(degraded, 5)}${state.description}`;
   const untested = [
     ...(degraded[0] ? [`${paths}: requests may fail`] : []),
-    ...(state.hasSplitBrain
+    ...(state.hasSplitBrain && !phase.step.hazard
       ? [`clients that resolve a VIP again${state.description}: two directors hold it (split_brain)`]
       : []),
     ...(mayFailBackLater(phase) ? [`a later failback to ${phase.fault.node}: lvslab cannot read the timers`] : []),
@@ -375,7 +387,7 @@ function describeFaultStep(lab: Lab, step: FaultStep): string {
   const describe = (fault: Fault) => faultDefinitions[fault.kind].describe(fault)[0];
   const change =
     upgrade === undefined
-      ? formatList(faults.map(describe))
+      ? formatList([...faults, ...(step.simultaneousFaults ?? [])].map(describe))
       : `${faults[0].node} is upgraded to keepalived ${formatBuild(upgrade)}`;
   const description = `${change}${load ? ' under load' : ''}${interruption ? `, and ${describe(interruption.fault)} during the recovery` : ''}`;
   const deepest = requireDefined(listPhases(lab, step)[faults.length - 1], 'phase');
@@ -389,6 +401,7 @@ function describeFaultStep(lab: Lab, step: FaultStep): string {
   const takeover = deepest.failovers[0] ? `: ${describeSuccessors(deepest.failovers)} takes over` : '';
   const hasRequests = listServices(lab)[0] || step.during.some(({ kind }) => kind === 'run' || kind === 'responds');
   if (!damages[0]) return `${description}${hasRequests ? '' : ', without any request'}${takeover}${suffix}`;
+  if (step.gaps) return `${subject} ${isPlural ? 'recover' : 'recovers'} after ${description}${suffix}`;
   if (damages.every(({ lasting }) => lasting === 'down'))
     return `${subject} ${isPlural ? 'go' : 'goes'} down when ${description}, then ${isPlural ? 'recover' : 'recovers'}${suffix}`;
   if (damages.some(({ lasting }) => lasting && ['down', 'some', 'pinned'].includes(lasting)))

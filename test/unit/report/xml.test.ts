@@ -125,7 +125,8 @@ describe('JUnit', () => {
               failed: 'failure',
               inconclusive: 'error',
               blocked: 'skipped',
-              measured: 'skipped',
+              unprotected: 'skipped',
+measured: 'skipped',
               skipped: 'skipped',
             }[result.verdict],
           );

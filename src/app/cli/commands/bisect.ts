@@ -193,7 +193,9 @@ export function classifyCommit(
   if (failed) return { verdict: 'bad', reason: `${failed.subject}: ${escapeToSingleLine(failed.actual)}` };
   // A measurement says nothing about the commit, so it only matters if no result has a limit.
   const hasPassed = checkResults.some((r) => r.verdict === 'passed');
-  const undecided = checkResults.find((r) => r.verdict !== 'passed' && !(hasPassed && r.verdict === 'measured'));
+  const undecided = checkResults.find(
+    (r) => r.verdict !== 'passed' && !(hasPassed && ['measured', 'unprotected'].includes(r.verdict)),
+  );
   if (undecided)
     return { verdict: 'skip', reason: `${check} is ${undecided.verdict}: ${escapeToSingleLine(undecided.actual)}` };
   if (checkResults.length > 0) return { verdict: 'good', reason: `${check} passed` };

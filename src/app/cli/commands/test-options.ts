@@ -61,7 +61,7 @@ export const testFlags = {
     bail: flag('--bail', 'Stop testing a lab after the first step with a failed check'),
     strict: flag(
       '--strict',
-      'Fail on statements that keepalived ignores and on any loss at a reload, and do not skip labs that need DPVS',
+      'Fail on unprotected faults, ignored statements and any loss at a reload, and do not skip labs that need DPVS',
     ),
     jobs: commonFlags.jobs(),
     ...commonFlags.clock(),

@@ -1,15 +1,16 @@
 import { faultDefinitions, noticesSilence } from '../../../cluster/faults/definitions.ts';
 import { isOfStandby } from '../../../cluster/faults/failovers.ts';
+import { mayEnableSloppyTcp } from '../../../cluster/provision/sloppy-tcp.ts';
 import { ObservationError } from '../../../core/errors/observation-error.ts';
 import type { Budget } from '../../../core/model/budget.ts';
 import { findFloatingAddress } from '../../../core/model/cloud.ts';
 import type { Lab } from '../../../core/model/lab.ts';
-import { getNode, getNodeMacs, getServiceVrrpInstances } from '../../../core/model/lookup.ts';
+import { getDirectors, getNode, getNodeMacs, getServiceVrrpInstances } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import { getSchedulableServers } from '../../../core/model/scheduling.ts';
 import type { RealServer } from '../../../core/model/service.ts';
 import { isVirtualService, type Service } from '../../../core/model/service.ts';
-import type { StepOf } from '../../../core/model/step.ts';
+import { type FaultStep, listStepFaults, type StepOf } from '../../../core/model/step.ts';
 import { JITTER_MS, type VrrpInstance } from '../../../core/model/vrrp.ts';
 import { formatLatencyMs, formatMs } from '../../../core/net/duration.ts';
 import type { Packet } from '../../../core/net/packet.ts';
@@ -30,7 +31,7 @@ import { readChange } from '../../actions/settle.ts';
 import { schedulesBySource } from '../../analysis/client-addresses.ts';
 import { findAddressClaims, getActiveDirectors, getEgressSegment } from '../../analysis/directors.ts';
 import { createFaultPathTest } from '../../analysis/fault-path.ts';
-import { formatTally } from '../../analysis/requests.ts';
+import { formatFirstItems, formatTally } from '../../analysis/requests.ts';
 import {
   describeSeries,
   hasRecovered,
@@ -58,6 +59,7 @@ import { PROBE_INTERVAL_MS, PROBE_TIMEOUT_MS, type ProbeSample, RECORDING_FILE }
 import type { ActionRef, Recording, TimeRange } from '../../recording/recording.ts';
 import { computeDistribution } from '../../results/statistics.ts';
 import { type Check, type Evaluation, type Prerequisite, passIf } from '../check.ts';
+import { markUnprotected } from '../unprotected.ts';
 import { evaluateDuration, getLossTiming } from '../verdict.ts';
 
 /** Requests that fail for this long in a row show that a service is down. */
@@ -126,6 +128,7 @@ export function buildOutageCheck(phase: Phase, damage: Damage, end: ActionRef<Ou
     const parts = [outage, held, stream, ...extras];
     const result = {
       ...outcome,
+      fault: labelFault(phase.step),
       ...(untested[0] && { untested }),
       actual: [outcome.actual, ...parts.flatMap((part) => part?.description ?? [])].join(', '),
       metrics: Object.assign({}, outcome.metrics, ...parts.map((part) => part?.metrics)),
@@ -145,6 +148,11 @@ export function buildOutageCheck(phase: Phase, damage: Damage, end: ActionRef<Ou
     return findProbePause(client, outage.attempts, maxPauseMs) ?? evaluateFlows(seen, evaluateReach(seen, result));
   };
   return { ...getOutageCheckKey(phase, damage), expected: describeDamage(phase, damage), evaluate };
+}
+
+function labelFault(step: FaultStep): NonNullable<Evaluation['fault']> {
+  const texts = listStepFaults(step).map(({ text }) => text);
+  return { text: formatFirstItems(texts, 2), ...(step.hazard && { hazard: step.hazard }) };
 }
 
 /** Returns the nodes of a series through which no connection was held, and the timer of old workers that has not expired. */
@@ -308,12 +316,13 @@ function evaluateReach(seen: ObservedDamage, result: Evaluation): Evaluation {
 function evaluateFlows(seen: ObservedDamage, result: Evaluation): Evaluation {
   const { recording, damage, held } = seen;
   const { flow, service, budget } = damage;
-  const isStated = flow !== undefined && (flow === 'breaks' || budget?.ms !== 0);
+  const isStated = flow !== undefined && !seen.phase.step.hazard && (flow === 'breaks' || budget?.ms !== 0);
   if (!held)
     return isStated && damage.isSelected && service.protocol !== 'udp'
       ? { verdict: 'inconclusive', actual: `${result.actual}, but no connection to ${service.name} could be held open` }
       : result;
-  if (!flow) return result;
+  const hashGap = held.metrics.flowsBroken > 0 && result.verdict !== 'inconclusive' && findHashGap(seen.phase, service);
+  if (!flow) return hashGap ? markUnprotected({ ...result, verdict: 'failed' }, hashGap, seen.phase) : result;
   const gap = held.metrics.flowsBroken === 0 ? explainUntestedSurvival(seen) : undefined;
   if (gap) return { verdict: 'inconclusive', actual: `${result.actual}, but ${gap}` };
   if ((held.metrics.flowsBroken === 0) === (flow === 'survives'))
@@ -322,6 +331,14 @@ function evaluateFlows(seen: ObservedDamage, result: Evaluation): Evaluation {
   const delayMs = minFailureDetectionMs(recording.lab, service);
   const timing = { ...getProbedPeriod(seen), delayMs, needsSingleStall: true };
   return { ...result, verdict: 'failed', timing: flow === 'survives' ? timing : undefined };
+}
+
+/** Behind ECMP, a hash scheduler is chosen so that another director can take a connection over (ipvs-sysctl.rst, sloppy_tcp). */
+function findHashGap({ lab, step, heals, withdrawals }: Phase, service: Service): string | undefined {
+  const hashes = isVirtualService(service) && service.protocol === 'tcp' && ['mh', 'sh'].includes(service.scheduler);
+  const isFailover = step.hazard === 'lost director' && !heals && withdrawals.length > 0;
+  if (!hashes || !isFailover || getDirectors(lab).every(mayEnableSloppyTcp)) return undefined;
+  return `${service.scheduler} keeps the connections that move to another director only with net.ipv4.vs.sloppy_tcp=1`;
 }
 
 /** Returns why connections that all still work do not answer what the step asks about them. */
@@ -531,6 +548,7 @@ const LASTING_DESCRIPTIONS = {
   pinned: 'this client may get no response',
   moving: 'requests are lost only as the VIP moves between the masters',
   erratic: '',
+  unprotected: '',
 };
 
 function describeDamage(phase: Phase, damage: Damage): string {

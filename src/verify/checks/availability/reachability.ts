@@ -1,6 +1,6 @@
 import { losesQuorum } from '../../../cluster/faults/server-effects.ts';
 import { SOURCE_ADDRESS_COUNT } from '../../../core/model/client-addresses.ts';
-import { getDirectors, getNode, getRealServerName } from '../../../core/model/lookup.ts';
+import { getDirectors, getNode, getPrimaryClient, getRealServerName } from '../../../core/model/lookup.ts';
 import { getSchedulableServers } from '../../../core/model/scheduling.ts';
 import {
   type BlackBoxService,
@@ -14,6 +14,7 @@ import { getServiceApp, speaksHttp } from '../../../nodes/apps/index.ts';
 import type { Action } from '../../actions/action.ts';
 import { createServerBaselineAction, findCertificateProblems } from '../../actions/baseline.ts';
 import { createBatchAction, holdConnections, sendBatch, withExtraClientAddresses } from '../../actions/requests.ts';
+import { readChange } from '../../actions/settle.ts';
 import { countAvailableClients } from '../../analysis/client-addresses.ts';
 import {
   describeResponses,
@@ -32,11 +33,14 @@ import {
   wasServerReached,
 } from '../../analysis/traffic.ts';
 import { maxServerReturnMs } from '../../prediction/budget.ts';
-import { listFaultNodes } from '../../prediction/phases.ts';
+import type { Damage } from '../../prediction/damage.ts';
+import { describePhase, listFaultNodes, type Phase } from '../../prediction/phases.ts';
 import type { State } from '../../prediction/state.ts';
+import { maxReactionMs } from '../../prediction/transitions.ts';
 import { PROBE_TIMEOUT_MS } from '../../recording/entries.ts';
 import type { ActionRef, Recording } from '../../recording/recording.ts';
 import { type Check, type Evaluation, type GetTraffic, passIf, planCheck, type Stage } from '../check.ts';
+import { withProtectionGap } from '../unprotected.ts';
 
 type Batches = readonly RequestBatch[];
 
@@ -290,6 +294,28 @@ export function planOtherClientsCheck(service: Service, { description }: State):
     verdict: passIf(value.some(isBatchSuccessful)),
     actual: evaluateResponses(recording, service, value).actual,
   }));
+}
+
+/** Checks other client addresses of an unprotected service, because a proxy may keep the probe away from the failed server. */
+export function planHashedClientsCheck(phase: Phase, { service, client, lasting }: Damage): readonly Stage[] {
+  const { affinity, backends } = service as BlackBoxService;
+  const isPrimary = client === getPrimaryClient(phase.lab, service).name;
+  if (lasting !== 'unprotected' || !isPrimary || !affinity || !backends?.includes(phase.fault.node)) return [];
+  const send: Action<RequestBatch> = {
+    name: `send requests to ${service.name} from other addresses`,
+    async run(testbed) {
+      const elapsedMs = (testbed.recording.nowUs - readChange(testbed.recording, phase).endUs) / 1000;
+      await testbed.sleep(Math.max(0, maxReactionMs(phase, service) - elapsedMs));
+      const count = countAvailableClients(testbed.lab, service, PINNED_CLIENT_COUNT);
+      return withExtraClientAddresses(testbed, service, count, (sources) =>
+        sendBatch(testbed, service, { count, sources, timeoutMs: PROBE_TIMEOUT_MS }),
+      );
+    },
+  };
+  const expected = `the service responds to every client address ${describePhase(phase)}`;
+  const evaluate = (recording: Recording) => evaluateResponses(recording, service, [recording.result(send).value]);
+  const check = { id: 'service.clients', subject: service.name, expected, evaluate };
+  return [{ actions: [send], checks: [withProtectionGap(check, phase, phase.step.gaps?.[service.name]?.reason)] }];
 }
 
 /** Checks that the certificate of a TLS service is as acceptable as it was at the start. Its issuer is not verified. */

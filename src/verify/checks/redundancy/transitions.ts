@@ -93,7 +93,7 @@ function buildSplitBrainCheck(phase: Phase, vrrp: VrrpInstance): Check {
 export function buildTrackerChecks(phase: Phase): readonly Check[] {
   const { lab, heals, interrupted } = phase;
   const prefix = heals ? 'return' : 'failover';
-  return (interrupted ? [] : listTrackedInstances(phase)).map((vrrp) => {
+  return (interrupted || phase.step.gaps ? [] : listTrackedInstances(phase)).map((vrrp) => {
     const budget = getTrackerBudget(vrrp);
     const members = vrrp.members.map(({ node }) => getNode(lab, node));
     const [announcement] = buildPhaseAnnouncementChecks(phase, vrrp, members, 0);

@@ -1,0 +1,107 @@
+// The faults of the default scenario. They follow from the topology, whether or not the cluster can survive them.
+
+import { formatNodeLoss } from '../../cluster/faults/enumerate.ts';
+import { MAX_SEPARATE_SERVERS } from '../../cluster/server-pools.ts';
+import type { Hazard } from '../../core/model/hazard.ts';
+import { getNode, isDirector } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import { isVirtualService, type Service } from '../../core/model/service.ts';
+import { groupBy, uniqueBy } from '../../core/util/lists.ts';
+import {
+  getServerKind,
+  listDirectorPrograms,
+  listServingPrograms,
+  type ScenarioContext,
+  type ServerRole,
+  sampleDirectors,
+  sampleServers,
+} from './parts.ts';
+
+/** What happens to one part of the cluster. */
+export interface FaultRow {
+  readonly hazard: Hazard;
+  /** The faults, which strike at the same time. */
+  readonly faults: readonly string[];
+  /** Set if the part is a service. */
+  readonly service?: Service;
+}
+
+function createRow(hazard: Hazard, fault: string): FaultRow {
+  return { hazard, faults: [fault] };
+}
+
+/** Lists the faults of the directors. The failover comes first. */
+export function listDirectorFaults(context: ScenarioContext): readonly FaultRow[] {
+  const directors = sampleDirectors(context.lab);
+  return [
+    ...directors.map((node) => createRow('lost director', formatNodeLoss(node))),
+    ...directors.flatMap(listLinkFaults),
+    ...directors.flatMap((node) => listProgramFaults(node, context)),
+    ...directors.map(({ name }) => createRow('isolated director', `isolate:${name}`)),
+  ];
+}
+
+function listLinkFaults({ name, interfaces, isBlank }: LabNode): readonly FaultRow[] {
+  const segments = [...new Set(interfaces.map(({ segment }) => segment))];
+  // The loss of a blank node is the cut of all its links.
+  if (isBlank && segments.length === 1) return [];
+  return segments.map((segment) => createRow('cut link', `cut:${name}@${segment}`));
+}
+
+function listProgramFaults(node: LabNode, context: ScenarioContext): readonly FaultRow[] {
+  return listDirectorPrograms(node, context).flatMap((program) => {
+    const target = `${node.name}/${program}`;
+    // A tracker may start a proxy again. The stop shows that, and the kill what happens if it cannot.
+    const kill = listServingPrograms(node, context).includes(program) ? 'disable' : 'kill';
+    return [
+      createRow(`stopped ${program}`, `stop:${target}`),
+      createRow(`killed ${program}`, `${kill}:${target}`),
+      createRow(`hung ${program}`, `hang:${target}`),
+    ];
+  });
+}
+
+/** Closes the ports of every sampled server. One of each kind is also powered off, and hangs. */
+export function listServerFaults({ lab, servers }: ScenarioContext): readonly FaultRow[] {
+  const sample = sampleServers(servers);
+  const hosts = sample.filter(([{ node }]) => !isDirector(lab, node));
+  const withoutProgram = hosts.filter((roles) => roles.some(({ program }) => program === undefined));
+  const lost = [...uniqueBy(hosts, getServerKind), ...withoutProgram];
+  const hung = uniqueBy(sample.flat(), ({ service, checkTarget, checkKey }) =>
+    [service.protocol, checkTarget === 'service' && checkKey].join(),
+  );
+  const rows = [
+    ...sample.flat().flatMap((role) => formatPortClosure(role).map((fault) => createRow('closed port', fault))),
+    ...lost.map(([{ node }]) => createRow('lost server', formatNodeLoss(getNode(lab, node)))),
+    ...hung.flatMap(({ node, program }) => (program ? createRow('hung server', `hang:${node}/${program}`) : [])),
+  ];
+  return uniqueBy(rows, ({ faults }) => faults.join());
+}
+
+/** One stand-in has all TCP ports of a server, so its stop would also fail a health check of another port. */
+function formatPortClosure({ node, service, port, program, checkTarget }: ServerRole): readonly string[] {
+  const checksElsewhere = checkTarget === 'other' || checkTarget === 'agent';
+  if (checksElsewhere && service.protocol === 'tcp') return [`close:${node}=${port}`];
+  return program ? [`stop:${node}/${program}`] : [];
+}
+
+/** Takes all servers away from each service that has a sorry server or a quorum, and from the smallest of the others. */
+export function listServiceFaults(context: ScenarioContext): readonly FaultRow[] {
+  const { lab, servers, notes } = context;
+  const hasFallback = (service: Service) => isVirtualService(service) && Boolean(service.sorry ?? service.quorum);
+  const services = [...groupBy(servers, ({ service }) => service)].sort(([, a], [, b]) => a.length - b.length);
+  const sample = uniqueBy(services, ([service]) => hasFallback(service) && service.name);
+  const formatFailure = ({ node, program, checkTarget }: ServerRole) => {
+    const checksElsewhere = (checkTarget === 'other' || checkTarget === 'agent') && !isDirector(lab, node);
+    return program && !checksElsewhere ? `stop:${node}/${program}` : formatNodeLoss(getNode(lab, node));
+  };
+  return sample.flatMap(([service, roles]): FaultRow | [] => {
+    if (hasFallback(service) || roles.length <= MAX_SEPARATE_SERVERS)
+      return { hazard: 'all servers down', faults: [...new Set(roles.map(formatFailure))], service };
+    notes.warn(
+      undefined,
+      `the failure of all ${roles.length} servers of ${service.name}: it is only cut off from them`,
+    );
+    return [];
+  });
+}

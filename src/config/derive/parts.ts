@@ -1,0 +1,207 @@
+// The parts of a cluster that can fail. Alike parts are sampled.
+
+import { LOCAL_BACKEND } from '../../cluster/backend-stand-ins.ts';
+import { listNodePrograms } from '../../cluster/faults/enumerate.ts';
+import { findServerProgram } from '../../cluster/faults/server-effects.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import {
+  getDirectors,
+  getNode,
+  getPreferredMasters,
+  getRoutingDomains,
+  listServices,
+} from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import { getRequestKey, type ObservedBackend } from '../../core/model/proxy.ts';
+import { findServerNode } from '../../core/model/proxy-servers.ts';
+import { getRoutingDaemon, isStatic } from '../../core/model/routing-protocols.ts';
+import { getSchedulableServers } from '../../core/model/scheduling.ts';
+import type { BlackBoxService, RealServer, Service, VirtualService } from '../../core/model/service.ts';
+import { KEEPALIVED } from '../../core/model/step.ts';
+import type { VrrpInstance } from '../../core/model/vrrp.ts';
+import { groupBy } from '../../core/util/lists.ts';
+import { getDriver } from '../../programs/drivers/index.ts';
+import { getProxyProgram } from '../../programs/index.ts';
+import type { CheckerConfig } from '../../programs/keepalived/config-model.ts';
+import type { DeriveContext } from './context.ts';
+import { listRedundantNextHops } from './routing.ts';
+import { checksApplication } from './services.ts';
+import { listUnknownPeers } from './unknown-timers.ts';
+
+/**
+ * What the health check of a server watches:
+ * - `service`: the port of the service.
+ * - `other`: the host or another port, which says nothing about the service.
+ * - `agent`: a script or another port that may report on the service. A stand-in there does not.
+ * - `requests`: only the requests of clients, as in nginx.
+ * - `forgotten`: nothing, although the service has a health check. `none`: the service has none.
+ */
+type CheckTarget = 'service' | 'other' | 'agent' | 'requests' | 'forgotten' | 'none';
+
+/** A node in its role as a server of one service. */
+export interface ServerRole {
+  readonly node: string;
+  readonly service: Service;
+  readonly port: number;
+  /** The program that serves the port, if the lab can stop it. */
+  readonly program: string | undefined;
+  readonly checkTarget: CheckTarget;
+  /** Equal for the servers whose health checks work in the same way. */
+  readonly checkKey: string;
+}
+
+export interface ScenarioContext extends DeriveContext {
+  readonly lab: Lab;
+  readonly servers: readonly ServerRole[];
+}
+
+/** Stopping a server takes two cycles of its health check, so large clusters get a sample. */
+const MAX_SAMPLED_SERVERS = 4;
+/** With more servers than this, their health checks make every step expensive, so the sample is halved. */
+export const VERY_MANY_SERVERS = 50;
+
+export function listServerRoles(lab: Lab, context: DeriveContext): readonly ServerRole[] {
+  const realServers = lab.services.flatMap((service) =>
+    getSchedulableServers(service).map((server) => describeRealServer(lab, service, server, context)),
+  );
+  const backends = (lab.blackBoxServices ?? []).flatMap((service) =>
+    (service.backends ?? []).map((node) => describeBackend(lab, service, getNode(lab, node), context)),
+  );
+  return [...realServers, ...backends];
+}
+
+function describeRealServer(lab: Lab, service: VirtualService, server: RealServer, context: DeriveContext): ServerRole {
+  const { node, address, port } = server;
+  const tablePort = service.entry?.kind === 'ports' ? 0 : service.port;
+  const config = context.cluster.services.find(
+    (own) => own.vip.text === service.vip && own.protocol === service.protocol && own.port === tablePort,
+  );
+  const candidates = config?.realServers.filter((own) => own.address.text === address) ?? [];
+  const serverConfig = candidates.find((own) => own.port === port) ?? candidates[0];
+  const checkers = serverConfig?.checkers ?? [];
+  const servicePorts = lab.services.flatMap(({ realServers }) =>
+    realServers.filter((other) => other.node === node).map((other) => other.port),
+  );
+  const mayReportOnService = ({ kind, port: checkPort = port }: CheckerConfig) => {
+    if (kind === 'ping') return false;
+    // One program usually has a port for both protocols, and all ports of a table entry.
+    if (kind === 'misc' || checkPort === port || service.entry) return true;
+    return kind !== 'tcp' && !servicePorts.includes(checkPort);
+  };
+  const findTarget = (): CheckTarget => {
+    if (!service.health) return service.unknownTimers?.checksServers ? 'service' : 'none';
+    if (!config || !serverConfig || checkers.length === 0) return 'forgotten';
+    if (checkers.some((checker) => checksApplication(checker, config, serverConfig))) return 'service';
+    return checkers.some(mayReportOnService) ? 'agent' : 'other';
+  };
+  const program = getNode(lab, node).container ? undefined : findServerProgram(lab, service, node);
+  // Each server's script has arguments of its own.
+  const checkKey = checkers.map(({ kind, target }) => (kind === 'misc' ? target : kind)).join();
+  return { node, service, port, program, checkTarget: findTarget(), checkKey };
+}
+
+/** Lists the backends through which a proxy passes the requests of a service. */
+function listRoutedBackends(proxy: DeriveContext['proxies'][number], service: Service): readonly ObservedBackend[] {
+  const routes = proxy.listeners.filter(({ port }) => port === service.port).flatMap((listener) => listener.routes);
+  const own = routes.filter(({ request }) => getRequestKey(request) === getRequestKey(service.request ?? {}));
+  const names = (own.length > 0 ? own : routes).flatMap((route) => route.backends);
+  return proxy.backends.filter(({ name }) => names.includes(name));
+}
+
+function describeBackend(lab: Lab, service: BlackBoxService, node: LabNode, { proxies }: DeriveContext): ServerRole {
+  const entries = proxies.flatMap((proxy) =>
+    listRoutedBackends(proxy, service).flatMap((backend) =>
+      backend.servers
+        .filter((server) => findServerNode(lab, server, proxy.node)?.name === node.name)
+        .map((server) => ({ proxy, backend, server })),
+    ),
+  );
+  const findTarget = (): CheckTarget => {
+    if (entries.every(({ proxy }) => !getProxyProgram(proxy.program).state)) return 'requests';
+    const hasCheck = ({ hasCheckRequest, servers }: ObservedBackend) =>
+      hasCheckRequest || servers.some(({ isUnchecked }) => !isUnchecked);
+    if (!entries.some(({ backend }) => hasCheck(backend))) return 'none';
+    if (entries.some(({ server }) => server.isUnchecked)) return 'forgotten';
+    const indirect = entries.find(({ server }) => (server.checkPort ?? server.port) !== server.port);
+    if (!indirect) return 'service';
+    return indirect.backend.hasCheckRequest ? 'agent' : 'other';
+  };
+  const port = entries[0]?.server.port ?? service.port;
+  const programs = node.kind === 'director' ? [LOCAL_BACKEND] : listNodePrograms(lab, node);
+  const listener = node.programs?.find(({ ready }) => ready.includes(`${service.protocol}:${port}`))?.name;
+  const program = programs.length === 1 ? programs[0] : (listener ?? node.responder);
+  return { node: node.name, service, port, program, checkTarget: findTarget(), checkKey: '' };
+}
+
+/** Returns a key that is equal for servers that fail in the same way. */
+export function getServerKind(roles: readonly ServerRole[]): string {
+  const kinds = roles.map(({ service, checkTarget, checkKey }) => `${service.protocol} ${checkTarget} ${checkKey}`);
+  return [...new Set(kinds)].sort().join();
+}
+
+/** Returns the roles of each sampled server. The coverage shows the health checks that the sample leaves out. */
+export function sampleServers(roles: readonly ServerRole[]): readonly (readonly [ServerRole, ...ServerRole[]])[] {
+  const byService = [...groupBy(roles, ({ service }) => service).values()];
+  const ranked = byService.flatMap((own) => own.map((role, index) => ({ role, index })));
+  const interleaved = ranked.sort((a, b) => a.index - b.index).map(({ role }) => role);
+  const servers = [...groupBy(interleaved, ({ node }) => node).values()];
+  const firstOfEachKind = [...groupBy(servers, getServerKind).values()].map(([first]) => first);
+  const ordered = [...new Set([...firstOfEachKind, ...servers])];
+  const size = servers.length > VERY_MANY_SERVERS ? MAX_SAMPLED_SERVERS / 2 : MAX_SAMPLED_SERVERS;
+  // The last server of a list is the likeliest to differ from the others.
+  const sample = ordered.length > size ? [...ordered.slice(0, size - 1), ...ordered.slice(-1)] : ordered;
+  const unusual = firstOfEachKind.filter((own) => own.some(({ checkTarget }) => checkTarget !== 'agent'));
+  return [...new Set([...sample, ...unusual])];
+}
+
+export function getMaster({ members }: VrrpInstance): string {
+  return members[0]?.node ?? '';
+}
+
+/** Groups the redundant instances by the director that has the highest priority. */
+export function groupByMaster({ vrrp }: Pick<Lab, 'vrrp'>): ReadonlyMap<string, readonly VrrpInstance[]> {
+  const redundant = vrrp.filter(({ members }) => members.length > 1);
+  return groupBy(redundant, getMaster);
+}
+
+/** Groups them by every director that can be master while all are healthy, and makes that their first member. */
+export function groupByPossibleMaster({ vrrp }: Lab): ReturnType<typeof groupByMaster> {
+  return groupByMaster({
+    vrrp: vrrp.flatMap((instance) =>
+      getPreferredMasters(instance).map((master) => ({
+        ...instance,
+        members: [master, ...instance.members.filter((member) => member !== master)],
+      })),
+    ),
+  });
+}
+
+/** Lists the directors that can have traffic while all are healthy, and for which another can take over. */
+export function listRedundantDirectors(lab: Lab): readonly string[] {
+  return [...new Set([...groupByPossibleMaster(lab).keys(), ...listRedundantNextHops(lab), ...listUnknownPeers(lab)])];
+}
+
+export function sampleDirectors(lab: Lab): readonly LabNode[] {
+  const redundant = listRedundantDirectors(lab).map((name) => getNode(lab, name));
+  // Without a failover or a request, a fault would show nothing.
+  return redundant.length > 0 || listServices(lab).length === 0 ? redundant : getDirectors(lab).slice(0, 1);
+}
+
+/** Lists the user's programs that serve a VIP on a director: proxies, and others such as a web server. */
+export function listServingPrograms({ name, programs = [] }: LabNode, { lab, proxies }: ScenarioContext): string[] {
+  const ports = (lab.blackBoxServices ?? []).map(({ protocol, port }) => `${protocol}:${port}`);
+  const serving = programs.filter(({ ready, isStandIn }) => !isStandIn && ready.some((one) => ports.includes(one)));
+  const own = proxies.filter(({ node }) => node === name);
+  return [...new Set([...own.map(({ program }) => program), ...serving.map((program) => program.name)])];
+}
+
+/** Lists the programs of a director that carry or direct traffic. Of FRR, that is the daemon of each protocol. */
+export function listDirectorPrograms(node: LabNode, context: ScenarioContext): readonly string[] {
+  const daemons = getRoutingDomains(context.lab).flatMap((domain) =>
+    isStatic(domain) ? [] : (domain.program ?? getRoutingDaemon(domain)),
+  );
+  const dataPlane = node.driver ? (getDriver(node).dataPlane?.(node).program ?? []) : [];
+  const names = new Set([listServingPrograms(node, context), KEEPALIVED, daemons, dataPlane].flat());
+  const running = listNodePrograms(context.lab, node);
+  return [...names].filter((name) => running.includes(name));
+}

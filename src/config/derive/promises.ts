@@ -1,0 +1,151 @@
+// What the files promise about each fault. A service must survive it, unless this module names a gap in its protection.
+
+import { predictFailovers, predictWithdrawals } from '../../cluster/faults/failovers.ts';
+import { getAddressMoveBudget } from '../../core/model/cloud.ts';
+import { ACCEPTED_GAP, isServerHazard, type ProtectionGap, STALE_ADDRESS_REASON } from '../../core/model/hazard.ts';
+import { findSubnetLink, getNode, listServices } from '../../core/model/lookup.ts';
+import { isVirtualService, type Service } from '../../core/model/service.ts';
+import { type Fault, type FaultStep, KEEPALIVED, listStepFaults } from '../../core/model/step.ts';
+import { maxMasterChangeMs } from '../resolve/step.ts';
+import { isGuessedLink } from './context.ts';
+import {
+  expectHandover,
+  expectSorryServer,
+  expectStrandedServices,
+  listNotifications,
+  listRoutedRequests,
+  tracksSegment,
+} from './expectations.ts';
+import type { FaultRow } from './fault-table.ts';
+import {
+  groupByPossibleMaster,
+  listRedundantDirectors,
+  listServingPrograms,
+  type ScenarioContext,
+  type ServerRole,
+} from './parts.ts';
+import { listUnknownPeers } from './unknown-timers.ts';
+
+/** Returns the step of a row with what must happen in it, and with the services that it may harm. */
+export function withPromises(step: FaultStep, row: FaultRow, context: ScenarioContext): FaultStep {
+  const { lab, file } = context;
+  const { hazard } = row;
+  const [fault] = step.faults;
+  const isAccepted = file.accept?.includes(hazard) === true;
+  const gaps = listServices(lab).flatMap((service) => {
+    const gap = isAccepted ? ACCEPTED_GAP : findGap(step, row, service, context);
+    return gap ? [[service.name, gap] as const] : [];
+  });
+  const leavesVips = fault.program === KEEPALIVED && fault.kind !== 'stop' && predictFailovers(lab, fault).length > 0;
+  return {
+    ...step,
+    hazard,
+    ...(isAccepted ? { isAccepted } : listExpectations(fault, row, context)),
+    ...(gaps.length > 0 && { gaps: Object.fromEntries(gaps) }),
+    ...(leavesVips && { expectsSplitBrain: true }),
+  };
+}
+
+function findGap(
+  step: FaultStep,
+  row: FaultRow,
+  service: Service,
+  context: ScenarioContext,
+): ProtectionGap | undefined {
+  const [fault] = step.faults;
+  const roles = context.servers.filter((role) => role.service.name === service.name);
+  const failed = roles.filter((role) => listStepFaults(step).some((one) => disables(one, role)));
+  if (row.service) return failed.length > 0 ? { reason: 'no sorry or backup server took over' } : undefined;
+  const reason =
+    (isServerHazard(row.hazard) ? undefined : findDirectorGap(fault, row, context)) ??
+    failed.map((role) => findHealthCheckGap(fault, role)).find(Boolean);
+  if (reason) return { reason };
+  const hasSorryServer = isVirtualService(service) && service.sorry !== undefined;
+  const isLastServer = failed.length > 0 && failed.length === roles.length && !hasSorryServer;
+  return isLastServer ? { reason: 'it has no other server', removesServer: true } : undefined;
+}
+
+function disables({ kind, node, program, amount }: Fault, role: ServerRole): boolean {
+  if (node !== role.node || kind === 'isolate') return false;
+  if (kind === 'close') return role.service.protocol === 'tcp' && role.port === Number(amount);
+  return program === undefined || program === role.program;
+}
+
+/** A health check promises that a server which is off, or whose service port is closed, gets no more clients. */
+function findHealthCheckGap({ kind }: Fault, { service, checkTarget }: ServerRole): string | undefined {
+  if (checkTarget === 'none') return 'it has no health check';
+  if (kind === 'hang') {
+    const probe = isVirtualService(service) ? service.health?.probe.kind : undefined;
+    const needsResponse = checkTarget === 'service' && ['http', 'ssl', 'dns'].includes(probe ?? '');
+    return needsResponse ? undefined : 'only a health check that sends a request to the service notices a hung server';
+  }
+  const isOff = kind === 'kill' || kind === 'cut';
+  if (isOff && checkTarget === 'requests') return 'without a health check, requests wait for the connect timeout';
+  if (!isOff && checkTarget === 'agent')
+    return 'its health check asks a script or another port, which did not report that the service is down';
+  return undefined;
+}
+
+/** VRRP or routing promises that a service outlives a director or its proxy. */
+function findDirectorGap(fault: Fault, { hazard }: FaultRow, context: ScenarioContext): string | undefined {
+  const { lab } = context;
+  const { kind, node, program = '' } = fault;
+  if (!listRedundantDirectors(lab).includes(node)) return 'no other director can take over';
+  if (hazard === 'lost director' || predictWithdrawals(lab, fault).length > 0) return undefined;
+  if (kind === 'isolate') return 'nothing moves the traffic away from a director that has lost its servers';
+  if (kind === 'cut') return mustSurviveCut(fault, context) ? undefined : 'nothing tracks that link';
+  if (kind === 'hang' && listServingPrograms(getNode(lab, node), context).includes(program))
+    return `only a tracker that sends a request notices a hung ${program}`;
+  if (program !== KEEPALIVED) return undefined;
+  if (predictFailovers(lab, fault).length === 0) return `${node} keeps its traffic without keepalived`;
+  return kind === 'stop' ? undefined : STALE_ADDRESS_REASON;
+}
+
+/** A link that the lab has guessed may not exist, so nothing need track it. */
+function mustSurviveCut({ node: name, segments: [segment = ''] }: Fault, context: ScenarioContext): boolean {
+  const { lab, cluster, source } = context;
+  const node = getNode(lab, name);
+  const peers = listUnknownPeers(lab);
+  // A segment that only the peers are on is for their heartbeat.
+  if (peers.includes(name))
+    return lab.nodes.some(
+      (other) => !peers.includes(other.name) && other.interfaces.some((i) => i.segment === segment),
+    );
+  const instances = groupByPossibleMaster(lab).get(name) ?? [];
+  const { staticAddresses = [] } = cluster.directors.find((director) => director.name === name)?.config ?? {};
+  const hasStaticAddress = staticAddresses.some(({ address }) =>
+    node.interfaces.some((link) => link.segment === segment && link === findSubnetLink(node, address.text)),
+  );
+  const isKnown = hasStaticAddress || !isGuessedLink(source, name, segment);
+  return instances.some((vrrp) => isKnown || tracksSegment(vrrp, segment));
+}
+
+function listExpectations(fault: Fault, { hazard, service }: FaultRow, context: ScenarioContext): Partial<FaultStep> {
+  const { lab } = context;
+  if (service) return isVirtualService(service) ? { during: expectSorryServer(service, context) } : {};
+  const instances = groupByPossibleMaster(lab).get(fault.node);
+  if (!instances) return {};
+  const requests = listRoutedRequests(lab);
+  if (hazard === `stopped ${KEEPALIVED}`) return { during: requests, healed: requests };
+  // A master that is also a backend takes that with it, and the other proxies need time to notice.
+  const isBackend = lab.blackBoxServices?.some(({ backends }) => backends?.includes(fault.node));
+  const removalMs = isBackend ? (lab.proxyTimers?.timeoutMs ?? 0) : 0;
+  const vips = listServices(lab).map(({ vip }) => vip);
+  const takeoverMs = (getAddressMoveBudget(lab, vips)?.ms ?? 0) + Math.max(...instances.map(maxMasterChangeMs));
+  const limit = removalMs > 0 ? { outage: removalMs + takeoverMs } : {};
+  if (hazard === 'lost director') {
+    const notifications = instances.flatMap((vrrp) => listNotifications(vrrp, context));
+    return { ...limit, during: [...notifications, ...requests], healed: requests };
+  }
+  if (hazard !== 'cut link' || !mustSurviveCut(fault, context)) return { healed: requests };
+  const [segment = ''] = fault.segments;
+  // A weight lowers the priority instead of stopping the adverts, so the step has to expect the failover itself.
+  const weighted = instances.filter(
+    (vrrp) =>
+      vrrp.segment !== segment &&
+      vrrp.track.some((item) => 'segment' in item && item.segment === segment && item.weight !== 0),
+  );
+  const { during, healed } = expectHandover(weighted);
+  const stranded = expectStrandedServices(lab, instances, segment);
+  return { ...limit, during: [...during, ...stranded, ...requests], healed: [...healed, ...requests] };
+}

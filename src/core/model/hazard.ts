@@ -1,0 +1,26 @@
+const SERVER_HAZARDS = ['lost server', 'closed port', 'hung server', 'all servers down'] as const;
+const PART_HAZARDS = ['lost director', 'cut link', 'isolated director', ...SERVER_HAZARDS] as const;
+
+/** The name of a fault of the default scenario, by which a lab file accepts its harm. */
+export type Hazard = (typeof PART_HAZARDS)[number] | `${'stopped' | 'killed' | 'hung'} ${string}`;
+
+export const HAZARD_SYNTAX = `${PART_HAZARDS.join(', ')}, stopped PROGRAM, killed PROGRAM or hung PROGRAM`;
+
+export function isHazard(text: string): text is Hazard {
+  return PART_HAZARDS.some((name) => name === text) || /^(stopped|killed|hung) [\w.-]+$/.test(text);
+}
+
+export function isServerHazard(hazard: Hazard): boolean {
+  return SERVER_HAZARDS.some((name) => name === hazard);
+}
+
+/** Why nothing in the files promises that a service survives a fault. */
+export interface ProtectionGap {
+  /** A clause, such as "it has no health check". */
+  readonly reason: string;
+  /** Set if its health check must still remove the server. */
+  readonly removesServer?: true;
+}
+
+export const ACCEPTED_GAP: ProtectionGap = { reason: 'the lab file accepts this' };
+export const STALE_ADDRESS_REASON = 'only a keepalived that stops cleanly removes its addresses';

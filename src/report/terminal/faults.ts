@@ -1,0 +1,64 @@
+// What the clients suffered in each fault of a run.
+
+import type { CheckResult } from '../../core/events.ts';
+import { formatMs } from '../../core/net/duration.ts';
+import { escapeToSingleLine } from '../../core/text/escape.ts';
+import { formatColumns } from '../../core/text/format.ts';
+import { listGroups, sum } from '../../core/util/lists.ts';
+import { formatFirstItems } from '../../verify/analysis/requests.ts';
+import type { Report } from '../../verify/results/history.ts';
+import { RECOVERY_OUTAGE_IDS } from '../../verify/results/statistics.ts';
+
+type Run = Pick<Report, 'lab' | 'results'>;
+
+const HEADER = ['FAULT', 'OUTAGE', 'ON RETURN', 'CONNECTIONS LOST', 'RESULT'];
+const WORST_FIRST = ['failed', 'inconclusive', 'blocked', 'unprotected'] as const;
+
+/** Formats a row for each step that has measured a fault, as lines. Times are those of the worst client and service. */
+export function formatFaultTable({ lab, results }: Run): readonly string[] {
+  const rows = listGroups(results, ({ step }) => step).flatMap((own) => {
+    const outages = own.filter(({ fault }) => fault);
+    const name = outages[0]?.fault?.text;
+    if (name === undefined) return [];
+    const returns = outages.filter(({ id }) => RECOVERY_OUTAGE_IDS.includes(id));
+    const injections = outages.filter((result) => !returns.includes(result));
+    const verdict = WORST_FIRST.find((one) => own.some((result) => result.verdict === one)) ?? 'passed';
+    const times = [formatOutage(injections, 'until healed'), formatOutage(returns, 'no recovery')];
+    return [[name, ...times, formatLostConnections(outages), verdict]];
+  });
+  if (rows.length === 0) return [];
+  const lines = formatColumns([HEADER, ...rows]).split('\n');
+  return ['', `Faults of ${lab}:`, ...lines.map((line) => `  ${line}`)];
+}
+
+function listMetrics(results: readonly CheckResult[], name: string): readonly number[] {
+  return results.flatMap(({ metrics }) => metrics?.[name] ?? []);
+}
+
+function formatOutage(results: readonly CheckResult[], lastingText: string): string {
+  const decided = results.filter(({ verdict }) => verdict !== 'inconclusive');
+  if (decided.some(({ metrics }) => metrics?.['outageMs'] === undefined)) return lastingText;
+  const timesMs = [...listMetrics(results, 'outageMs'), ...listMetrics(results, 'streamGapMs')];
+  if (timesMs.length === 0) return '-';
+  const longestMs = Math.max(...timesMs);
+  return longestMs > 0 ? formatMs(longestMs) : 'none';
+}
+
+function formatLostConnections(results: readonly CheckResult[]): string {
+  const counts = listMetrics(results, 'flowsBroken');
+  return counts.length > 0 ? String(sum(counts)) : '-';
+}
+
+/** Formats each gap in the protection that has caused harm, with the names by which a lab file accepts it, as lines. */
+export function formatProtectionGaps({ lab, results }: Run): readonly string[] {
+  const hazards = new Map(results.flatMap(({ step, fault }) => (fault?.hazard ? [[step, fault.hazard] as const] : [])));
+  const unprotected = results.filter(({ gap }) => gap !== undefined);
+  const lines = listGroups(unprotected, ({ gap }) => gap).map((own) => {
+    const names = new Set(own.map(({ step }) => hazards.get(step) ?? step));
+    const subjects = new Set(
+      own.map(({ id, subject, actual }) => (id === 'vip.unique' ? actual.replace(/;.*/, '') : subject)),
+    );
+    return escapeToSingleLine(`  ${[...names].join(', ')} (${formatFirstItems([...subjects], 3)}): ${own[0].gap}`);
+  });
+  return lines.length > 0 ? ['', `Unprotected in ${lab}:`, ...lines] : [];
+}
