@@ -7,6 +7,7 @@ import { importLab } from '../../src/config/import/render-lab.ts';
 import { describeInputRoles } from '../../src/config/input-roles.ts';
 import { readLabFile } from '../../src/config/read.ts';
 import { formatDiagnostic } from '../../src/core/errors/diagnostic.ts';
+import type { Hazard } from '../../src/core/model/hazard.ts';
 import type { Lab } from '../../src/core/model/lab.ts';
 import { getNode } from '../../src/core/model/lookup.ts';
 import type { FaultStep } from '../../src/core/model/step.ts';
@@ -95,7 +96,7 @@ export function importFixture(
 /** Lists each step as its command, fault, expected master or kind. Requests are left out. */
 export function listImportedSteps({ lab }: Pick<ImportedFixture, 'lab'>): readonly string[] {
   return lab.scenario.flatMap((step) => {
-    if (step.kind === 'fault') return step.faults.map(({ text }) => text);
+    if (step.kind === 'fault') return step.simultaneousFaults ? `${step.hazard}` : step.faults.map(({ text }) => text);
     if (step.kind !== 'check') return step.kind;
     const { expect: e } = step;
     if (e.kind === 'run') return e.run.command.startsWith('curl') ? [] : `${e.run.node}: ${e.run.command}`;
@@ -113,4 +114,9 @@ export function readNodeFile({ lab }: ImportedFixture, director: string, path?: 
 /** Returns the step that injects a fault. */
 export function findFaultStep({ lab }: Pick<ImportedFixture, 'lab'>, fault: string): FaultStep | undefined {
   return lab.scenario.flatMap((step) => (step.kind === 'fault' && step.faults[0].text === fault ? step : []))[0];
+}
+
+/** Returns the first step of the default scenario that has this name. */
+export function findHazardStep({ lab }: Pick<ImportedFixture, 'lab'>, hazard: Hazard): FaultStep | undefined {
+  return lab.scenario.flatMap((step) => (step.kind === 'fault' && step.hazard === hazard ? step : []))[0];
 }

@@ -16,6 +16,7 @@ import {
   sampleDirectors,
   sampleServers,
 } from './parts.ts';
+import { listUnknownPeers } from './unknown-timers.ts';
 
 /** What happens to one part of the cluster. */
 export interface FaultRow {
@@ -30,15 +31,19 @@ function createRow(hazard: Hazard, fault: string): FaultRow {
   return { hazard, faults: [fault] };
 }
 
+/** These faults strike only one director. */
+const SAMPLED_HAZARDS: readonly Hazard[] = ['killed keepalived', 'hung keepalived', 'isolated director'];
+
 /** Lists the faults of the directors. The failover comes first. */
 export function listDirectorFaults(context: ScenarioContext): readonly FaultRow[] {
-  const directors = sampleDirectors(context.lab);
-  return [
+  const directors = sampleDirectors(context);
+  const rows = [
     ...directors.map((node) => createRow('lost director', formatNodeLoss(node))),
     ...directors.flatMap(listLinkFaults),
     ...directors.flatMap((node) => listProgramFaults(node, context)),
     ...directors.map(({ name }) => createRow('isolated director', `isolate:${name}`)),
   ];
+  return uniqueBy(rows, (row) => (SAMPLED_HAZARDS.includes(row.hazard) ? row.hazard : row));
 }
 
 function listLinkFaults({ name, interfaces, isBlank }: LabNode): readonly FaultRow[] {
@@ -51,13 +56,17 @@ function listLinkFaults({ name, interfaces, isBlank }: LabNode): readonly FaultR
 function listProgramFaults(node: LabNode, context: ScenarioContext): readonly FaultRow[] {
   return listDirectorPrograms(node, context).flatMap((program) => {
     const target = `${node.name}/${program}`;
+    const stop = createRow(`stopped ${program}`, `stop:${target}`);
+    if (listUnknownPeers(context.lab).includes(node.name)) {
+      context.notes.warn(
+        undefined,
+        `a killed or hung ${program}: lvslab could not clear the cluster manager's failure`,
+      );
+      return stop;
+    }
     // A tracker may start a proxy again. The stop shows that, and the kill what happens if it cannot.
     const kill = listServingPrograms(node, context).includes(program) ? 'disable' : 'kill';
-    return [
-      createRow(`stopped ${program}`, `stop:${target}`),
-      createRow(`killed ${program}`, `${kill}:${target}`),
-      createRow(`hung ${program}`, `hang:${target}`),
-    ];
+    return [stop, createRow(`killed ${program}`, `${kill}:${target}`), createRow(`hung ${program}`, `hang:${target}`)];
   });
 }
 

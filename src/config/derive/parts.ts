@@ -7,6 +7,7 @@ import type { Lab } from '../../core/model/lab.ts';
 import {
   getDirectors,
   getNode,
+  getNodeVrrpInstances,
   getPreferredMasters,
   getRoutingDomains,
   listServices,
@@ -181,10 +182,11 @@ export function listRedundantDirectors(lab: Lab): readonly string[] {
   return [...new Set([...groupByPossibleMaster(lab).keys(), ...listRedundantNextHops(lab), ...listUnknownPeers(lab)])];
 }
 
-export function sampleDirectors(lab: Lab): readonly LabNode[] {
+export function sampleDirectors({ lab, proxies }: ScenarioContext): readonly LabNode[] {
   const redundant = listRedundantDirectors(lab).map((name) => getNode(lab, name));
   // Without a failover or a request, a fault would show nothing.
-  return redundant.length > 0 || listServices(lab).length === 0 ? redundant : getDirectors(lab).slice(0, 1);
+  const hasService = listServices(lab).length + proxies.length > 0;
+  return redundant.length > 0 || !hasService ? redundant : getDirectors(lab).slice(0, 1);
 }
 
 /** Lists the user's programs that serve a VIP on a director: proxies, and others such as a web server. */
@@ -201,7 +203,11 @@ export function listDirectorPrograms(node: LabNode, context: ScenarioContext): r
     isStatic(domain) ? [] : (domain.program ?? getRoutingDaemon(domain)),
   );
   const dataPlane = node.driver ? (getDriver(node).dataPlane?.(node).program ?? []) : [];
-  const names = new Set([listServingPrograms(node, context), KEEPALIVED, daemons, dataPlane].flat());
+  // For ipvsadm rules, keepalived is only the lab's way to load them.
+  const hasKeepalived = node.keepalived || getNodeVrrpInstances(context.lab, node).length > 0;
+  const names = new Set(
+    [listServingPrograms(node, context), hasKeepalived ? KEEPALIVED : [], daemons, dataPlane].flat(),
+  );
   const running = listNodePrograms(context.lab, node);
   return [...names].filter((name) => running.includes(name));
 }

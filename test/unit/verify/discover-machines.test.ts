@@ -71,20 +71,21 @@ describe('a cluster manager that has no reader', () => {
     expect(lab).toMatchObject({ endpoints: [`${VIP}:80`], findings: [] });
     expect(lab.blackBoxServices?.[0]?.unknownTimers).toMatchObject({ recoveryMs: 90_000, balancers: ['lb2', 'lb1'] });
     expect(lab.faults).toEqual([
-      ...['stop:rs1/nginx', 'stop:rs2/nginx', 'cut:lb2', 'cut:lb1'],
-      ...['cut:lb2@wan', 'cut:lb1@wan', 'cut:lb2@lan', 'cut:lb1@lan'],
-      ...['cut:lb2 + stop:rs1/nginx', 'cut:lb2 + stop:rs2/nginx'],
-      ...['stop:lb2/haproxy', 'stop:lb1/haproxy'],
+      ...['cut:lb2', 'cut:lb1', 'cut:lb2@wan', 'cut:lb2@lan', 'cut:lb1@wan', 'cut:lb1@lan'],
+      ...['stop:lb2/haproxy', 'stop:lb1/haproxy', 'isolate:lb2'],
+      ...['stop:rs1/nginx', 'stop:rs2/nginx', 'cut:rs1', 'hang:rs1/nginx'],
+      ...['cut:lb2 + stop:rs1/nginx', 'cut:lb2 + stop:rs2/nginx', 'stop:rs1/nginx'],
     ]);
   });
 
   it.each([
     [{ ldirectord: undefined }, true],
     [{}, false],
-  ])('with a table and the programs %j, has its servers stopped: %s', (units, isStopped) => {
+  ])('with a table and the programs %j, must survive the stop of a server: %s', (units, mustSurvive) => {
     const lab = discover({ lb1: { table: TABLE, units, addresses: [VIP] }, ...SERVERS });
     expect(lab.services).toMatchObject([{ mode: 'nat', suspends: 'table' }]);
-    expect(lab.faults.includes('stop:rs1/nginx')).toBe(isStopped);
+    const stop = lab.scenario.find((step) => step.kind === 'fault' && step.hazard === 'closed port');
+    expect(stop && !('gaps' in stop)).toBe(mustSurvive);
   });
 
   it('requires a server that the table lacks, also in a lab with its own scenario', () => {

@@ -64,13 +64,16 @@ describe.each(CLUSTERS)('the $kind over IPv$family', (choice) => {
 
   it('has the same default scenario when typed, except that no node is rebooted', () => {
     const { files, typed } = loadForms({});
-    const listFaults = (lab: Lab) => lab.scenario.flatMap(listStepFaults).map(({ text }) => text);
-    const expected = listFaults(files).map((text) =>
-      text
-        .replace('responder', 'nginx')
-        .replace(/^kill:|^cut:(?=\w+@)/, 'cut:')
-        .replace('@lan', ''),
-    );
+    const listFaults = (lab: Lab) => [...new Set(lab.scenario.flatMap(listStepFaults).map(({ text }) => text))];
+    // On a blank node, FRR's daemons are one unit, whose watchdog restarts them.
+    const expected = listFaults(files)
+      .filter((text) => !text.endsWith('/bgpd'))
+      .map((text) =>
+        text
+          .replace('responder', 'nginx')
+          .replace(/^kill:(?=\w+$)|^cut:(?=\w+@)/, 'cut:')
+          .replace('@lan', ''),
+      );
     expect(listFaults(typed)).toEqual([...new Set(expected)]);
     expect(typed.scenario[0]).toEqual({ kind: 'contract', service: 'tcp80' });
   });

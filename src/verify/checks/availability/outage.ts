@@ -1,4 +1,4 @@
-import { faultDefinitions, noticesSilence } from '../../../cluster/faults/definitions.ts';
+import { faultDefinitions } from '../../../cluster/faults/definitions.ts';
 import { isOfStandby } from '../../../cluster/faults/failovers.ts';
 import { mayEnableSloppyTcp } from '../../../cluster/provision/sloppy-tcp.ts';
 import { ObservationError } from '../../../core/errors/observation-error.ts';
@@ -7,8 +7,6 @@ import { findFloatingAddress } from '../../../core/model/cloud.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { getDirectors, getNode, getNodeMacs, getServiceVrrpInstances } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
-import { getSchedulableServers } from '../../../core/model/scheduling.ts';
-import type { RealServer } from '../../../core/model/service.ts';
 import { isVirtualService, type Service } from '../../../core/model/service.ts';
 import { type FaultStep, listStepFaults, type StepOf } from '../../../core/model/step.ts';
 import { JITTER_MS, type VrrpInstance } from '../../../core/model/vrrp.ts';
@@ -17,7 +15,7 @@ import type { Packet } from '../../../core/net/packet.ts';
 import { pluralize } from '../../../core/text/format.ts';
 import { canHoldIdleConnections, getServiceApp } from '../../../nodes/apps/index.ts';
 import { createWorstMomentAction } from '../../actions/fault-timing.ts';
-import { createInjectAction, findFailbackAdvert } from '../../actions/faults.ts';
+import { createInjectAction } from '../../actions/faults.ts';
 import { createHoldAction, createShutdownWaitAction } from '../../actions/held-connections.ts';
 import {
   explainIncompleteRecovery,
@@ -29,7 +27,7 @@ import {
 } from '../../actions/outage.ts';
 import { readChange } from '../../actions/settle.ts';
 import { schedulesBySource } from '../../analysis/client-addresses.ts';
-import { findAddressClaims, getActiveDirectors, getEgressSegment } from '../../analysis/directors.ts';
+import { findAddressClaims, getActiveDirectors } from '../../analysis/directors.ts';
 import { createFaultPathTest } from '../../analysis/fault-path.ts';
 import { formatFirstItems, formatTally } from '../../analysis/requests.ts';
 import {
@@ -61,6 +59,7 @@ import { computeDistribution } from '../../results/statistics.ts';
 import { type Check, type Evaluation, type Prerequisite, passIf } from '../check.ts';
 import { markUnprotected } from '../unprotected.ts';
 import { evaluateDuration, getLossTiming } from '../verdict.ts';
+import { evaluateEarlyReturn } from './early-return.ts';
 
 /** Requests that fail for this long in a row show that a service is down. */
 const MIN_DOWN_US = 225_000;
@@ -120,7 +119,7 @@ export function buildOutageCheck(phase: Phase, damage: Damage, end: ActionRef<Ou
     const seen = { ...observed, held, recording, phase, damage };
     const { outage, stream } = seen;
     if (outage.attempts.length === 0) throw new ObservationError(`the probe on ${client} sent no request`);
-    const outcome = evaluateEarlyFailback(seen, evaluateDelays(seen, evaluateOutage(seen)));
+    const outcome = evaluateEarlyReturn(seen, evaluateDelays(seen, evaluateOutage(seen)));
     const untested = listUntested(seen);
     const extras = measureSideEffects(seen);
     const lostPorts = new Set(outage.lost.slice(0, MAX_CITED_REQUESTS).map((s) => s.port));
@@ -187,44 +186,6 @@ function listUntested(seen: ObservedDamage): readonly string[] {
       outage.lost[0] &&
       `a reload without losses while a server is down: ${phase.fault.program} used that server again until its first health check; see load-server-state-from-file. --strict makes this a failure`,
   ].flatMap((text) => text || []);
-}
-
-/** An early failback that is less likely than this does not fail a step in which it did not happen. */
-const MIN_EARLY_FAILBACK_PROBABILITY = 0.001;
-
-/**
- * Fails a failback that can precede the health checks of a director that was cut off from its real servers. Whether it does
- * in one run is chance, because keepalived starts each checker at a random moment (keepalived.conf(5), warmup).
- */
-function evaluateEarlyFailback({ recording, phase, damage }: ObservedDamage, result: Evaluation): Evaluation {
-  const { lab, fault, heals, failovers } = phase;
-  const service = lab.services.find(({ name }) => name === damage.service.name);
-  if (!heals || !damage.budget || !service?.health || !noticesSilence(service) || service.sorry || service.suspends)
-    return result;
-  const director = getNode(lab, fault.node);
-  const servers = getSchedulableServers(service);
-  const isCutOff = ({ node, address }: RealServer) =>
-    node !== fault.node && fault.segments.includes(getEgressSegment(director, address));
-  const failover = failovers.find((f) => f.failsBack && getServiceVrrpInstances(lab, service).includes(f.vrrp));
-  // A script may hold the failback until the table is filled.
-  const isUnconditional = failover?.syncGroup.every(({ trackerDelayMs }) => !trackerDelayMs);
-  const advert =
-    isUnconditional && failover && servers.every(isCutOff) && findFailbackAdvert(recording, fault, failover.vrrp);
-  if (!advert) return result;
-  const { intervalMs, probe } = service.health;
-  // A script may not need the link.
-  const remaining = listServersInService(recording, service, [fault.node], readChange(recording, phase).startUs);
-  if (['misc', 'custom'].includes(probe.kind) && remaining[0]) return result;
-  const failbackMs = (advert.timeUs - readChange(recording, phase).value.startUs) / 1000;
-  const emptyTableMs = intervalMs - failbackMs;
-  const probability = Math.max(0, (emptyTableMs - damage.budget.ms) / intervalMs) ** servers.length;
-  if (probability < MIN_EARLY_FAILBACK_PROBABILITY) return result;
-  return {
-    verdict: 'failed',
-    value: `outage up to ${formatMs(emptyTableMs)}`,
-    actual: `${fault.node} is master after ${formatMs(failbackMs)}, but its health checks can take ${formatMs(intervalMs)} to restore a real server; this time: ${result.value ?? result.actual}`,
-    metrics: { ...result.metrics, emptyTableMs },
-  };
 }
 
 /** A response can be this late without any fault, on a machine that is only busy. */

@@ -8,6 +8,7 @@ import { getNode, getVrrpMemberNames } from '../../../core/model/lookup.ts';
 import type { Fault, FaultStep } from '../../../core/model/step.ts';
 import { formatList } from '../../../core/text/format.ts';
 import { groupBy } from '../../../core/util/lists.ts';
+import { readFileText } from '../../../nodes/base/node-config.ts';
 import type { Action } from '../../actions/action.ts';
 import { describePhase, type Phase } from '../../prediction/phases.ts';
 import type { Recording } from '../../recording/recording.ts';
@@ -37,9 +38,10 @@ function createReadAction(name: string, directors: readonly string[]): Action<Sh
   };
 }
 
-/** Lists the members of the redundant instances in which a step fails a director that runs the user's own files. */
-function listPeers(lab: Lab, { faults }: FaultStep): readonly string[] {
-  const failing = faults.filter(({ kind, node }) => kind !== 'reload' && getNode(lab, node).keepalived);
+/** Lists the members of the redundant instances in which a step fails a director. `vip.arp` suffices for a written step without scripts. */
+function listPeers(lab: Lab, { faults, hazard }: FaultStep): readonly string[] {
+  const hasScripts = (node: string) => /notify|include/.test(readFileText(getNode(lab, node).keepalived));
+  const failing = faults.filter(({ kind, node }) => kind !== 'reload' && (hazard || hasScripts(node)));
   const groups = lab.vrrp.map(getVrrpMemberNames).filter((names) => failing.some(({ node }) => names.includes(node)));
   return [...new Set(groups.filter((names) => names.length > 1).flat())];
 }

@@ -11,7 +11,13 @@ import { kernels } from '../../../../src/nodes/kernels/index.ts';
 import { buildFindingCheck, buildKeepalivedChecks } from '../../../../src/verify/checks/configuration/configuration.ts';
 import { buildHealthTrafficChecks } from '../../../../src/verify/checks/health.ts';
 import { predictDamage } from '../../../../src/verify/prediction/damage.ts';
-import { importFixture, listImportedSteps, readNodeFile, tryImportFixture } from '../../../support/import-fixtures.ts';
+import {
+  findHazardStep,
+  importFixture,
+  listImportedSteps,
+  readNodeFile,
+  tryImportFixture,
+} from '../../../support/import-fixtures.ts';
 import {
   renderInstance,
   renderPair,
@@ -225,7 +231,7 @@ it('gives the VIP to a sorry server that is a real server of another service', (
   const { lab } = imported;
   expect(lab.services.map(({ sorry }) => sorry?.node)).toEqual(['rs2', 'rs1']);
   expect(JSON.stringify(buildNodeFiles(lab, getNode(lab, 'rs2'), kernels.uml))).toContain('10.40.0.100/32');
-  expect(listImportedSteps(imported)).toContain('rs1: svc stop responder');
+  expect(findHazardStep(imported, 'all servers down')?.during).toMatchObject([{ by: ['rs2'] }]);
 });
 
 describe('the commands of DPVS', () => {
@@ -367,7 +373,7 @@ describe('directors whose files differ', () => {
   });
 });
 
-it('samples the servers without a health check first, and then one of each backend', () => {
+it('samples one server of each kind first, and then one of each backend', () => {
   const renderBackend = (port: number, check: string) =>
     `listen p${port}\n  bind :${port}\n${[1, 2].map((n) => `  server s${n} 10.40.0.${port}${n}:80 ${check}\n`).join('')}`;
   const proxy = `global\n${renderBackend(2, 'check')}${renderBackend(3, 'check')}${renderBackend(4, '')}${renderBackend(5, 'check')}`;
@@ -376,10 +382,11 @@ it('samples the servers without a health check first, and then one of each backe
     lab: observeAsHinted(fixture, { isUnchecked: ({ host }) => /\.4\d$/.test(host) }),
   });
   expect(steps.filter((step) => step.includes(':rs'))).toEqual([
+    ...['rs1', 'rs5', 'rs3', 'rs8'].map((node) => `stop:${node}/responder`),
+    'kill:rs1',
     'kill:rs5',
-    'kill:rs6',
-    'stop:rs1/responder',
-    'stop:rs8/responder',
+    'hang:rs1/responder',
+    'hang:rs5/responder',
     'drain:rs8',
     'unhealthy:rs8',
     'stop:rs8/responder',
@@ -400,7 +407,7 @@ describe("a backup's own haproxy.cfg", () => {
       'a.cfg': renderProxy('  node lb1'),
       'b.cfg': renderProxy(backupLines),
     }).lab.scenario.flatMap((step) =>
-      step.kind === 'fault' && step.faults.some(({ node }) => node === 'rs1')
+      step.kind === 'fault' && step.hazard === 'closed port' && step.faults.some(({ node }) => node === 'rs1')
         ? [step.master ?? [], step.faults.map(({ text }) => text)].flat().join(' ')
         : [],
     );
@@ -417,7 +424,7 @@ describe("a backup's own haproxy.cfg", () => {
     });
     const getFiles = (node: string) => ({ [`/etc/ssl/${node === 'lb1' ? 'one' : 'two'}.pem`]: 'pem' }) as const;
     const steps = listImportedSteps({ lab: observeAsHinted(fixture, { getFiles }) });
-    expect(steps.filter((step) => step.includes('rs1'))).toEqual(['stop:rs1/responder']);
+    expect(steps.filter((step) => step.includes('stop:rs1'))).toEqual(['stop:rs1/responder']);
   });
 
   it.each([
@@ -462,9 +469,9 @@ it('lets a backup that is also a backend lose requests, unless only its keepaliv
 
 it('tests the sorry server of a service whose health check uses another port', () => {
   const conf = renderVirtualServer('sorry_server 10.40.0.30 80').replaceAll('connect_timeout 1', 'connect_port 8080');
-  expect(importFixture({ 'k.conf': conf }).lab.scenario).toContainEqual(
-    expect.objectContaining({ expect: expect.objectContaining({ kind: 'responds', by: ['sorry1'] }) }),
-  );
+  expect(findHazardStep(importFixture({ 'k.conf': conf }), 'all servers down')?.during).toMatchObject([
+    { kind: 'responds', by: ['sorry1'] },
+  ]);
 });
 
 describe('a backend of a proxy', () => {

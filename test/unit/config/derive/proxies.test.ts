@@ -47,7 +47,7 @@ describe('a pair of proxies', () => {
     renderNginx('', 'ip_hash;'),
     renderNginx('', 'hash $remote_addr consistent;'),
   ])('must keep its clients on their servers (%#)', (text) =>
-    expect(listStickyFaults(text)).toEqual(['reload', 'kill']),
+    expect(listStickyFaults(text)).toEqual(['kill', 'reload']),
   );
 
   it.each([
@@ -103,16 +103,16 @@ describe('a pair of proxies', () => {
     ]),
   );
 
-  it('is not suspended if the lab file lists that as untested', () => {
-    const imported = importPair(renderHaproxy(), (yaml) => `${yaml}untested: [hung haproxy]\n`);
-    expect(listImportedSteps(imported)).not.toContain('hang:lb1/haproxy');
-    expect(imported.warnings).toContain('a hung haproxy: the lab file lists it as untested');
+  it('is still suspended if the lab file accepts that', () => {
+    const imported = importPair(renderHaproxy(), (yaml) => `${yaml}accept: [hung haproxy]\n`);
+    expect(findFaultStep(imported, 'hang:lb1/haproxy')).toMatchObject({ isAccepted: true });
+    expect(findFaultStep(imported, 'disable:lb1/haproxy')).not.toHaveProperty('gaps');
   });
 });
 
 it('lets a single proxy be unavailable while it is killed', () =>
   expect(findFaultStep(importFixture({ 'haproxy.cfg': renderHaproxy() }), 'disable:lb1/haproxy')).toMatchObject({
-    outage: 'until-healed',
+    gaps: { port80: { reason: 'no other director can take over' } },
   }));
 
 describe('a backup', () => {

@@ -1,5 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { importFixture, listImportedSteps, tryImportFixture } from '../../../support/import-fixtures.ts';
+import {
+  findHazardStep,
+  importFixture,
+  listImportedSteps,
+  tryImportFixture,
+} from '../../../support/import-fixtures.ts';
 
 /** Builds an OpenStack Neutron router configuration with `address` on a different interface than the adverts. */
 const neutronConf = (address: string) => `vrrp_instance VR_1 {
@@ -57,7 +62,7 @@ virtual_server 10.0.0.37 53 {
 `;
     const importPair = (secondPriority: number) =>
       importFixture({ 'a.conf': conf(50), 'b.conf': conf(secondPriority) });
-    expect(importPair(60).lab.scenario.at(-1)).toMatchObject({ faults: [{ text: 'kill:lb2' }] });
+    expect(findHazardStep(importPair(60), 'lost director')).toMatchObject({ faults: [{ text: 'kill:lb2' }] });
     expect(listImportedSteps(importPair(50)).slice(-3)).toEqual(['cut:lb1@lan', 'kill:lb1', 'cut:lb2@lan']);
     expect(JSON.stringify(importPair(50).lab.scenario)).not.toContain('"master"');
   });
@@ -78,7 +83,7 @@ virtual_server 10.0.0.37 53 {
 `;
     const importPair = (extraLines = '') =>
       importFixture({ 'a.conf': conf('MASTER', extraLines), 'b.conf': conf('BACKUP', extraLines) });
-    expect(importPair().lab.scenario.at(-1)).toMatchObject({
+    expect(findHazardStep(importPair(), 'lost director')).toMatchObject({
       faults: [{ text: 'kill:lb1' }],
     });
     expect(importPair().lab.blackBoxServices).toMatchObject([{ vip: '2001:db8::37', port: 80, app: 'http' }]);
@@ -139,7 +144,7 @@ virtual_server 10.0.0.200 3306 {
 `;
     const importPair = (secondRealServer: string) =>
       importFixture({ 'a.conf': conf(100, '10.0.0.11'), 'b.conf': conf(90, secondRealServer) });
-    expect(importPair('10.0.0.12').lab.scenario.at(-1)).toMatchObject({ faults: [{ text: 'kill:lb1' }] });
+    expect(findHazardStep(importPair('10.0.0.12'), 'lost director')).toMatchObject({ faults: [{ text: 'kill:lb1' }] });
     expect(importPair('10.0.0.12').warnings).toEqual([
       'b.conf:10 `real_server 10.0.0.12 3306 {` differs from line 10 on lb1',
       expect.stringMatching(

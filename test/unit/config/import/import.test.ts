@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { importFixture, readNodeFile, tryImportFixture } from '../../../support/import-fixtures.ts';
+import { findHazardStep, importFixture, readNodeFile, tryImportFixture } from '../../../support/import-fixtures.ts';
 
 /** Builds the configuration for one of a pair of two-arm directors with a floating gateway. */
 const clusterConf = (state: string, priority: number, extraLines = '') => `
@@ -124,7 +124,7 @@ describe('importing both configurations of a cluster', () => {
   it('reports omissions with file and line', () =>
     expect(warnings).toContain('a.conf:12 auth_pass: keepalived uses only the first 8 characters'));
   it('generates a step for each mechanism', () =>
-    expect([...new Set(lab.scenario.map((s) => s.kind))]).toEqual(['contract', 'vrrp', 'fault', 'check']));
+    expect([...new Set(lab.scenario.map((s) => s.kind))]).toEqual(['contract', 'vrrp', 'fault']));
 });
 
 describe('health check warmup', () => {
@@ -569,8 +569,9 @@ virtual_server 10.0.0.100 80 {
     );
     expect(listRoutes(lab, 'rs1')).toEqual(['default 10.1.0.11']);
     expect(guesses.join()).toContain("rs1's gateway is a director's fixed address, which does not fail over");
-    expect(lab.scenario.at(-1)).toMatchObject({ faults: [{ text: 'kill:lb1' }] });
-    expect(lab.scenario.at(-1)).not.toHaveProperty('outage');
+    const failover = findHazardStep({ lab }, 'lost director');
+    expect(failover).toMatchObject({ faults: [{ text: 'kill:lb1' }] });
+    expect(failover?.outage ?? failover?.gaps).toBeUndefined();
   });
   it('are directly connected to a single director', () =>
     expect(

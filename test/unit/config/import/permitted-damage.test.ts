@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { Lab } from '../../../../src/core/model/lab.ts';
 import { listProbeSeries } from '../../../../src/verify/prediction/probe-series.ts';
 import { declareStepChecks } from '../../../../src/verify/steps/plan.ts';
-import { importFixture, listImportedSteps } from '../../../support/import-fixtures.ts';
+import { findFaultStep, importFixture, listImportedSteps } from '../../../support/import-fixtures.ts';
 import {
   renderInstance,
   renderPair,
@@ -32,7 +32,7 @@ describe('a failover', () => {
     ['replies directly', renderService(81)],
   ])('must be survived by every service, even if one %s', (_, service) => {
     const { lab } = importPair(service);
-    const checks = lab.scenario.slice(-1).flatMap((step) => declareStepChecks(lab, step));
+    const checks = declareStepChecks(lab, findFaultStep({ lab }, 'kill:lb1') ?? expect.fail());
     expect(checks.filter(({ id }) => id === 'failover.outage').map(({ subject }) => subject)).toEqual([
       'tcp80',
       'tcp81',
@@ -53,21 +53,25 @@ describe('stopping a real server', () => {
     renderService(81, '', servers).replaceAll(/TCP_CHECK \{[^}]*\}/g, check);
 
   it.each([
-    ['has no health check', withCheck(''), { tcp81: 'partial' }],
-    ['has no health check and no other server', withCheck('', ['10.40.0.21']), { tcp81: 'until-healed' }],
+    ['has no health check', withCheck(''), { tcp81: { reason: 'it has no health check' } }],
+    [
+      'has no health check and no other server',
+      withCheck('', ['10.40.0.21']),
+      { tcp81: { reason: 'it has no health check' } },
+    ],
     ['is checked on its port', renderService(81), undefined],
     ['has other real servers', withCheck('', ['10.40.0.23']), undefined],
-  ])('may interrupt another service only if nothing can notice: it %s', (_, service, outage) => {
+  ])('may interrupt another service only if nothing can notice: it %s', (_, service, gaps) => {
     const { lab } = importFixture({ 'k.conf': renderService(80) + service });
-    expect(listOutages(lab)).toHaveProperty(['stop:rs1/responder'], outage);
+    expect(findFaultStep({ lab }, 'stop:rs1/responder')?.gaps).toEqual(gaps);
   });
 
   it.each(['MISC_CHECK {\nmisc_path /opt/gone.sh\n}', 'TCP_CHECK {\nconnect_port 80\n}'])(
     'kills its host if another service has %j, and excuses neither',
     (check) => {
-      const { lab, warnings } = importFixture({ 'k.conf': renderService(80) + withCheck(check) });
-      expect(listOutages(lab)).toHaveProperty(['kill:rs1'], undefined);
-      expect(warnings.join()).toContain('the failure of only the program of tcp81');
+      const { lab } = importFixture({ 'k.conf': renderService(80) + withCheck(check) });
+      expect(findFaultStep({ lab }, 'kill:rs1')).not.toHaveProperty('gaps');
+      expect(listImportedSteps({ lab })).toContain('close:rs1=81');
     },
   );
 });

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { getNode } from '../../../../src/core/model/lookup.ts';
 import {
   findFaultStep,
+  findHazardStep,
   importFixture,
   listImportedSteps,
   readNodeFile,
@@ -76,30 +77,22 @@ describe('a real server fails', () => {
     },
   );
 
-  it.each([
-    ['another port', withCheck('TCP_CHECK {\nconnect_port 8080')],
-    ['TCP for a UDP service', renderVirtualServer('protocol UDP')],
-  ])('as a host if its health check uses %s, which leaves its own port untested', (_, conf) => {
-    const imported = importFixture({ 'k.conf': conf });
-    expect(listImportedSteps(imported).slice(1, 3)).toEqual(['kill:rs1', 'kill:rs2']);
-    expect(imported.warnings.join()).toMatch(/only the program of \w+: no built-in health check uses its port/);
+  it('together with the others if the user’s script is the health check, which tests the sorry server', () => {
+    const imported = importFixture({
+      'k.conf': withCheck('MISC_CHECK {\nmisc_path "/opt/own.sh $1"', 'sorry_server 10.40.0.9 80'),
+      'own.sh': '#!/bin/sh\n',
+    });
+    expect(findHazardStep(imported, 'all servers down')).toMatchObject({
+      faults: [{ text: 'kill:rs1' }],
+      simultaneousFaults: [{ text: 'kill:rs2' }],
+      during: [{ by: ['sorry1'] }],
+    });
   });
 
-  it('but not together with the others if the user’s script is the health check, which leaves the sorry server untested', () =>
-    expect(
-      importFixture({
-        'k.conf': withCheck('MISC_CHECK {\nmisc_path "/opt/own.sh $1"', 'sorry_server 10.40.0.9 80'),
-        'own.sh': '#!/bin/sh\n',
-      }).warnings,
-    ).toContain('the sorry server of tcp80: the lab cannot make every health check fail'));
-
-  it.each([
-    ['', true],
-    [renderScript('/usr/bin/pidof nginx'), false],
-  ])('if it is a director, unless that has a tracker: %j', (script, isStopped) => {
+  it.each(['', renderScript('/usr/bin/pidof nginx')])('if it is a director with the tracker %j', (script) => {
     const conf =
       script + renderInstance(100, `mcast_src_ip 10.40.0.21\n${script && TRACK_SCRIPT}`) + renderVirtualServer();
-    expect(importSteps(conf).includes('stop:lb1/responder')).toBe(isStopped);
+    expect(importSteps(conf)).toContain('stop:lb1/responder');
   });
 
   it('if it is the database of a director at 127.0.0.1', () =>
@@ -115,8 +108,11 @@ describe('a real server fails', () => {
 
 it('expects a response from a sorry server at 127.0.0.1 in NAT mode, which the kernel never delivers', () =>
   expect(
-    importFixture({ 'k.conf': renderVirtualServer('lb_kind NAT\nsorry_server 127.0.0.1 80') }).lab.scenario,
-  ).toContainEqual(expect.objectContaining({ expect: expect.objectContaining({ kind: 'responds', by: ['lb1'] }) })));
+    findHazardStep(
+      importFixture({ 'k.conf': renderVirtualServer('lb_kind NAT\nsorry_server 127.0.0.1 80') }),
+      'all servers down',
+    )?.during,
+  ).toMatchObject([{ kind: 'responds', by: ['lb1'] }]));
 
 it('connects a TUN sorry server in its own subnet to the router', () => {
   const { lab } = importFixture({ 'k.conf': renderVirtualServer('lb_kind TUN\nsorry_server 10.50.0.9 80') });
@@ -221,8 +217,8 @@ describe('a link to the real servers that no instance tracks', () => {
     });
   });
 
-  it('is reported as not tested if the lab guessed it', () =>
-    expect(importFixture({ 'k.conf': conf }).warnings.join()).toContain("the loss of lb1's link to the servers"));
+  it('is cut, but need not be survived, if the lab guessed it', () =>
+    expect(findFaultStep(importFixture({ 'k.conf': conf }), 'cut:lb1@back')?.gaps).toHaveProperty('tcp80'));
 });
 
 it('reads a virtual_server whose opening brace is missing, as keepalived does', () => {

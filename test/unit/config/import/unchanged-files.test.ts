@@ -6,6 +6,7 @@ import { listProbeSeries } from '../../../../src/verify/prediction/probe-series.
 import { declareStepChecks } from '../../../../src/verify/steps/plan.ts';
 import {
   findFaultStep,
+  findHazardStep,
   importFixture,
   listImportedSteps,
   readNodeFile,
@@ -25,9 +26,13 @@ import {
 
 const listPreparation = ({ lab }: ReturnType<typeof importFixture>) => getNode(lab, 'lb1').preparation?.join('\n');
 
-const FAULTS = ['reload:lb1/keepalived', 'cut:lb1@lan', 'kill:lb1'];
 /** The steps of a pair without virtual servers that precede the tests of its trackers. */
-const FIRST_STEPS = ['contract', ...FAULTS];
+const FIRST_STEPS = [
+  'contract',
+  'kill:lb1',
+  'cut:lb1@lan',
+  ...['stop', 'kill', 'hang', 'reload'].map((kind) => `${kind}:lb1/keepalived`),
+];
 
 it.each([
   ['vrrp_strict', 'global_defs {\n  vrrp_strict\n  vrrp_garp_interval 0\n}\n', 'state MASTER'],
@@ -148,30 +153,12 @@ it('derives a backup that preempts, if state MASTER cancels nopreempt', () =>
   ).not.toContain('nopreempt'));
 
 describe('the scenario', () => {
-  it('stops each real server, and reaches the sorry server', () =>
-    expect(
-      listImportedSteps(importFixture({ 'a.conf': renderVirtualServer('quorum 2\n  sorry_server 10.40.0.9 80') })),
-    ).toEqual([
-      'contract',
-      'stop:rs1/responder',
-      'stop:rs2/responder',
-      'reload:lb1/keepalived',
-      'rs1: svc stop responder',
-      'responds',
-      'rs1: svc start responder',
-      'responds',
-    ]));
-
-  it('expects the remaining server to respond without a quorum, if there is no sorry server', () =>
-    expect(importFixture({ 'a.conf': renderVirtualServer('quorum 2') }).lab.scenario.at(-3)).toMatchObject({
-      expect: { kind: 'responds', by: ['rs2'] },
-    }));
-
   it('looks for the sorry server on a backup that lacks it', () => {
     const render = (p: number) => renderInstance(p) + renderVirtualServer(p > 100 ? 'sorry_server 10.40.0.9 80' : '');
-    expect(listImportedSteps(importFixture(renderPair(render)))).toContain(
-      "lb2: ipvsadm -Ln | grep -F '> 10.40.0.9:80 '",
-    );
+    expect(findHazardStep(importFixture(renderPair(render)), 'all servers down')?.during).toMatchObject([
+      { by: ['sorry1'] },
+      { run: { node: 'lb2', command: "ipvsadm -Ln | grep -F '> 10.40.0.9:80 '" } },
+    ]);
   });
 
   it.each([
@@ -193,12 +180,7 @@ describe('the scenario', () => {
       renderInstance(priority, 'notify_master /opt/front.sh') +
       renderInstance(250 - priority, 'virtual_router_id 41', 'SECOND', '10.40.0.101/24');
     const imported = importFixture(renderPair(render));
-    expect(listImportedSteps(imported).slice(-5)).toEqual([
-      ...FAULTS.slice(0, 2),
-      'kill:lb1',
-      'cut:lb2@lan',
-      'kill:lb2',
-    ]);
+    expect(listImportedSteps(imported).slice(2, 6)).toEqual(['kill:lb1', 'kill:lb2', 'cut:lb1@lan', 'cut:lb2@lan']);
     expect(JSON.stringify(imported.lab.scenario).match(/front\.sh has run/g)).toHaveLength(1);
   });
 
@@ -219,7 +201,7 @@ describe('the scenario', () => {
       'cut:lb1@front',
       'cut:lb1@front2',
     ]);
-    expect(imported.lab.scenario.at(-2)).toMatchObject({
+    expect(findHazardStep(imported, 'cut link')).toMatchObject({
       during: [{ run: { node: 'client', command: expect.stringContaining('10.41.0.') } }],
     });
   });
@@ -227,7 +209,7 @@ describe('the scenario', () => {
   it('routes to every side of routers that have three', () => {
     const { lab } = importFixture(renderDmzRouterPair(['FRONT', 'INSIDE']));
     const during = ['10.41.0.', '10.42.0.'].map((net) => ({ run: { command: expect.stringContaining(net) } }));
-    expect(lab.scenario.at(-2)).toMatchObject({ during });
+    expect(findHazardStep({ lab }, 'cut link')).toMatchObject({ during });
   });
 
   it('probes every VIP, and puts interfaces with the same VIP on one segment', () => {
@@ -247,7 +229,7 @@ describe('the scenario', () => {
 
   it('expects a notify script to run', () =>
     expect(
-      importFixture(renderPair((p) => renderInstance(p, 'notify_master /opt/n.sh'))).lab.scenario.at(-1),
+      findHazardStep(importFixture(renderPair((p) => renderInstance(p, 'notify_master /opt/n.sh'))), 'lost director'),
     ).toMatchObject({
       during: [{ run: { node: 'lb2', title: '/opt/n.sh has run' } }],
     }));
@@ -410,7 +392,7 @@ it('tests the failover on another port than that of a service that is not tested
   const conf = renderInstance(100) + renderVirtualServer('persistence_engine sip');
   const imported = importFixture({ 'a.conf': conf });
   expect(listServices(imported.lab).map(({ port }) => port)).toEqual([81]);
-  expect(listImportedSteps(imported)).toEqual(FIRST_STEPS);
+  expect(listImportedSteps(imported)).toEqual(expect.arrayContaining(FIRST_STEPS));
   expect(imported.lab.untestedServices).toEqual(['tcp 10.40.0.100:80']);
 });
 

@@ -1,0 +1,100 @@
+// A director that returns can get traffic before its health checks have restored a server. Whether it does in one run is chance,
+// because keepalived starts each checker at a random moment (keepalived.conf(5), warmup). The verdict therefore follows from the timers.
+
+import { noticesSilence } from '../../../cluster/faults/definitions.ts';
+import { isOfStandby } from '../../../cluster/faults/failovers.ts';
+import { getNode, getServiceVrrpInstances } from '../../../core/model/lookup.ts';
+import { getSchedulableServers } from '../../../core/model/scheduling.ts';
+import { isVirtualService, type RealServer, type VirtualService } from '../../../core/model/service.ts';
+import { formatMs } from '../../../core/net/duration.ts';
+import { findFailbackAdvert } from '../../actions/faults.ts';
+import { readChange } from '../../actions/settle.ts';
+import { getEgressSegment } from '../../analysis/directors.ts';
+import { listServersInService } from '../../analysis/tables.ts';
+import { maxHealthSettleMs } from '../../prediction/budget.ts';
+import { type Damage, NEIGHBOUR_RETRY } from '../../prediction/damage.ts';
+import type { Phase } from '../../prediction/phases.ts';
+import type { Recording } from '../../recording/recording.ts';
+import type { Evaluation } from '../check.ts';
+import { markUnprotected } from '../unprotected.ts';
+
+interface Recovery {
+  readonly recording: Recording;
+  readonly phase: Phase;
+  readonly damage: Damage;
+}
+
+/** The probabilities of an early failback from which it is reported, and from which it fails the default scenario. */
+const PROBABILITY = { possible: 0.001, usual: 0.5 };
+
+const REASON = 'a director that returns can get traffic before its health checks have restored a server';
+
+/** Adds the risk of an early return to the result of a recovery. */
+export function evaluateEarlyReturn(recovery: Recovery, result: Evaluation): Evaluation {
+  const { phase, damage } = recovery;
+  if (!phase.heals || !damage.budget) return result;
+  const failback = measureFailback(recovery, damage.budget.ms);
+  const minProbability = phase.step.hazard ? PROBABILITY.usual : PROBABILITY.possible;
+  if (failback && failback.probability >= minProbability) {
+    const { text, emptyTableMs } = failback;
+    return {
+      verdict: 'failed',
+      value: `outage up to ${formatMs(emptyTableMs)}`,
+      actual: `${text}; this time: ${result.value ?? result.actual}`,
+      metrics: { ...result.metrics, emptyTableMs },
+    };
+  }
+  const outageMs = result.metrics?.['outageMs'] ?? Infinity;
+  if (!phase.step.hazard || outageMs > damage.budget.ms + maxEmptyTableMs(recovery)) return result;
+  const isAtRisk = failback
+    ? failback.probability >= PROBABILITY.possible || result.verdict === 'failed'
+    : mayAnnounceEarly(recovery);
+  return isAtRisk ? markUnprotected({ ...result, verdict: 'failed' }, REASON, phase) : result;
+}
+
+function maxEmptyTableMs({ phase, damage: { service } }: Recovery): number {
+  const { timeoutMs = 0, recoveryMs = 0 } = phase.lab.proxyTimers ?? {};
+  const health = isVirtualService(service) ? service.health : undefined;
+  return NEIGHBOUR_RETRY.ms + (health ? maxHealthSettleMs(health) : timeoutMs + recoveryMs);
+}
+
+/** Returns whether a cut link has made a director remove all real servers of a service. */
+function isEmptiedByCut({ lab, fault }: Phase, service: VirtualService): boolean {
+  const director = getNode(lab, fault.node);
+  const isCutOff = ({ node, address }: RealServer) =>
+    node !== fault.node && fault.segments.includes(getEgressSegment(director, address));
+  return noticesSilence(service) && getSchedulableServers(service).every(isCutOff);
+}
+
+/** Returns whether a director returns without servers, and announces the VIP regardless. */
+function mayAnnounceEarly({ phase, damage: { service } }: Recovery): boolean {
+  const { lab, step, fault, withdrawals } = phase;
+  const returns = withdrawals.some((one) => one.domain.services.includes(service.name) && !isOfStandby(one));
+  if (!returns) return false;
+  if (!isVirtualService(service)) return fault.kind === 'cut' && lab.proxyTimers !== undefined;
+  const startsEmpty = step.hazard === 'lost director' && service.alpha === true;
+  return service.quorum?.up === undefined && (startsEmpty || isEmptiedByCut(phase, service));
+}
+
+/** Returns how likely a failback after a cut link is to find an empty table for longer than `budgetMs`, if it can. */
+function measureFailback({ recording, phase, damage }: Recovery, budgetMs: number) {
+  const { lab, fault, failovers } = phase;
+  const service = lab.services.find(({ name }) => name === damage.service.name);
+  if (!service?.health || service.sorry || service.suspends || !isEmptiedByCut(phase, service)) return undefined;
+  const failover = failovers.find((f) => f.failsBack && getServiceVrrpInstances(lab, service).includes(f.vrrp));
+  // A script may hold the failback until the table is filled.
+  if (!failover || failover.syncGroup.some(({ trackerDelayMs }) => trackerDelayMs)) return undefined;
+  const advert = findFailbackAdvert(recording, fault, failover.vrrp);
+  const change = readChange(recording, phase);
+  const { intervalMs, probe } = service.health;
+  // A script may not need the link.
+  const remaining = listServersInService(recording, service, [fault.node], change.startUs);
+  if (!advert || (['misc', 'custom'].includes(probe.kind) && remaining.length > 0)) return undefined;
+  const failbackMs = (advert.timeUs - change.value.startUs) / 1000;
+  const emptyTableMs = intervalMs - failbackMs;
+  return {
+    emptyTableMs,
+    probability: Math.max(0, (emptyTableMs - budgetMs) / intervalMs) ** getSchedulableServers(service).length,
+    text: `${fault.node} is master after ${formatMs(failbackMs)}, but its health checks can take ${formatMs(intervalMs)} to restore a real server`,
+  };
+}

@@ -1,0 +1,72 @@
+import { describe, expect, it } from 'vitest';
+import type { Lab } from '../../../../src/core/model/lab.ts';
+import { listStepFaults } from '../../../../src/core/model/step.ts';
+import { declareStepChecks } from '../../../../src/verify/steps/plan.ts';
+import { findFaultStep, importFixture, tryImportFixture } from '../../../support/import-fixtures.ts';
+import { renderInstance, renderPair, renderVirtualServer } from '../../../support/keepalived-configs.ts';
+
+const withCheck = (check: string, lines = '') => renderVirtualServer(lines).replaceAll(/TCP_CHECK \{[^}]*\}/g, check);
+const importPair = (text: string) => importFixture(renderPair((priority) => renderInstance(priority) + text));
+
+function listRows({ scenario }: Lab) {
+  return scenario.flatMap((step) => {
+    if (step.kind !== 'fault' || !step.hazard) return [];
+    const faults = listStepFaults(step).map(({ text }) => text);
+    return { hazard: step.hazard, faults: faults.join(' '), isPromised: step.gaps === undefined };
+  });
+}
+
+it('begins with the failover, and promises what VRRP and a TCP check can do', () =>
+  expect(listRows(importPair(renderVirtualServer()).lab).map(Object.values)).toEqual([
+    ['lost director', 'kill:lb1', true],
+    ['cut link', 'cut:lb1@lan', true],
+    ['stopped keepalived', 'stop:lb1/keepalived', true],
+    ['killed keepalived', 'kill:lb1/keepalived', false],
+    ['hung keepalived', 'hang:lb1/keepalived', false],
+    ['isolated director', 'isolate:lb1', false],
+    ['closed port', 'stop:rs1/responder', true],
+    ['closed port', 'stop:rs2/responder', true],
+    ['lost server', 'kill:rs1', true],
+    ['hung server', 'hang:rs1/responder', false],
+    ['all servers down', 'stop:rs1/responder stop:rs2/responder', false],
+  ]));
+
+it('gives a single director without health checks the same faults, and no promise', () => {
+  const expected = listRows(importPair(renderVirtualServer()).lab).map((row) => ({ ...row, isPromised: false }));
+  expect(listRows(importFixture({ 'k.conf': withCheck('') }).lab)).toEqual(expected);
+});
+
+it.each([
+  ['TCP_CHECK {\nconnect_port 22\n}', '', 'close:rs1=80', true],
+  ['PING_CHECK {\n}', '', 'close:rs1=80', true],
+  ['UDP_CHECK {\n}', 'protocol UDP', 'kill:rs1', true],
+  ['HTTP_GET {\nurl {\npath /\n}\n}', '', 'hang:rs1/responder', true],
+  ['HTTP_GET {\nurl {\npath /\n}\nconnect_port 9200\n}', '', 'close:rs1=80', false],
+  ['TCP_CHECK {\n}', 'protocol UDP', 'stop:rs1/answer', false],
+])('with %j and %j, injects %s, which must be survived: %s', (check, lines, faults, isPromised) =>
+  expect(listRows(importPair(withCheck(check, lines)).lab)).toContainEqual(
+    expect.objectContaining({ faults, isPromised }),
+  ),
+);
+
+it.each([
+  ['global_defs {\nlvs_sync_daemon eth0 inst FRONT\n}\n', ['failover.outage']],
+  ['', []],
+])('with %j, requires open connections to survive in %j', (globals, ids) => {
+  const { lab } = importPair(globals + renderVirtualServer());
+  const checks = declareStepChecks(lab, findFaultStep({ lab }, 'kill:lb1') ?? expect.fail());
+  expect(checks.filter(({ expected }) => expected.includes('connections survive')).map(({ id }) => id)).toEqual(ids);
+});
+
+describe('accept', () => {
+  const files = { 'k.conf': renderVirtualServer() };
+  const accept = (name: string) => ({ edit: (yaml: string) => `${yaml}accept: [${name}]\n` });
+
+  it('applies only to the faults that it names', () => {
+    const promised = listRows(importFixture(files, accept('closed port')).lab).filter(({ isPromised }) => isPromised);
+    expect(promised.map(({ hazard }) => hazard)).toEqual(['lost server']);
+  });
+
+  it('lists the names after an unknown one', () =>
+    expect(tryImportFixture(files, accept('dead server'))).toMatch(/lab\.yaml:\d+.*expected lost director, cut link/));
+});
