@@ -13,6 +13,7 @@ import { LOAD_VARIANTS } from './load.ts';
 import { NETWORK_VARIANTS } from './networks.ts';
 import { OUTAGE_VARIANTS } from './outage.ts';
 import { OWN_FILE_VARIANTS } from './own-files.ts';
+import { PROMISE_VARIANTS } from './promises.ts';
 import { PROXY_VARIANTS } from './proxies.ts';
 import { ROUTING_VARIANTS } from './routing.ts';
 import { RUNTIME_CHANGE_VARIANTS } from './runtime-changes.ts';
@@ -53,6 +54,7 @@ export const FULL_VARIANTS = nameVariants({
   diagnosis: DIAGNOSIS_VARIANTS,
   'fnat-keepalived': FNAT_VARIANTS,
   forwarding: FORWARDING_VARIANTS,
+  promises: PROMISE_VARIANTS,
 });
 
 /** The number of files test/e2e/negative/variants-N.test.ts, which can run at once. */

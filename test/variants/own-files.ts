@@ -185,10 +185,11 @@ const renderListener = (port: number, lines: string) =>
 
 const PROXY_CASES: readonly Case[] = [
   {
-    title: 'a proxy fails if its tracker does not notice that it hangs',
+    title: 'a proxy fails a strict test if its tracker does not notice that it hangs',
     live: true,
     files: { ...renderTrackingPair('/usr/bin/killall -0 haproxy'), 'haproxy.cfg': HAPROXY_CFG },
-    steps: 'hangs',
+    steps: 'haproxy on lb1 hangs',
+    flags: ['--strict'],
     code: 1,
     stdout: /haproxy on lb1 hangs[\s\S]*FAIL fault\.[\s\S]*On lb1, no track_script.*Track a request/s,
   },
