@@ -87,6 +87,7 @@ const arbitraryReport: fc.Arbitrary<Report> = fc.record({
     failed: fc.nat(9),
     inconclusive: fc.nat(9),
     blocked: fc.nat(9),
+    unprotected: fc.nat(9),
     measured: fc.nat(9),
     skipped: fc.nat(9),
   }),
