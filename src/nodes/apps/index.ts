@@ -6,6 +6,7 @@ import type { LabNode } from '../../core/model/node.ts';
 import type { Service, VirtualService } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
+import { memoize } from '../../core/util/memoize.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import { addPackages } from '../images/images.ts';
 import {
@@ -280,7 +281,7 @@ export function getServiceProgram(node: LabNode, service: VirtualService): strin
  * Adapts an app for user-supplied servers. They need not identify themselves or have the pages of the built-in ones. For
  * one-way apps, the capture still identifies the receiver. Built-in real servers of the same service are unchanged.
  */
-function adaptForCustomServer(builtIn: AppDefinition): AppDefinition {
+const adaptForCustomServer = memoize((builtIn: AppDefinition): AppDefinition => {
   const { buildDemoCommand, largeResponseBytes, buildLargeCommand, buildPersistentCommand, ...app } = builtIn;
   const probeMode = ['websocket', 'download'].includes(app.client.probeMode) ? 'http' : app.client.probeMode;
   return {
@@ -292,7 +293,7 @@ function adaptForCustomServer(builtIn: AppDefinition): AppDefinition {
     // The others need a reply that only the built-in server gives.
     countPersistentFlows: ['http', 'https', 'dns-udp'].includes(probeMode) ? app.countPersistentFlows : () => 0,
   };
-}
+});
 
 /** Returns the app behind a service. */
 export function getServiceApp(
