@@ -5,7 +5,7 @@ import { LongFilesFirst } from './test/support/sequencer.ts';
 /** End-to-end tests that need the engine to themselves: they test labs in parallel, or compare all its images. */
 const EXCLUSIVE = [
   'test/e2e/catalogue/{labs,matrix}.test.ts',
-  'test/e2e/clock/explore.test.ts',
+  'test/e2e/clock/{explore,parts}.test.ts',
   'test/e2e/registry/*.test.ts',
 ];
 
@@ -54,6 +54,7 @@ export default defineConfig({
           // Each file runs one lab at a time. Recording needs a quieter machine, because a stall stays in the recording.
           maxWorkers: process.env['LAB_RECORD_VARIANTS'] ? 2 : MAX_LABS,
           maxConcurrency: 1,
+          env: { LAB_JOBS: '1' },
           sequence: { groupOrder: 2 },
         },
       },

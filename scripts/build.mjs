@@ -9,6 +9,7 @@ rmSync('dist', { recursive: true, force: true });
 await build({
   entryPoints: {
     main: 'src/main.ts',
+    'part-worker': 'src/verify/scenario/part-worker.ts',
     library: 'src/app/library/index.ts',
     testcontainers: 'src/app/library/testcontainers.ts',
   },

@@ -1,3 +1,4 @@
+import { usageError } from '../core/errors/failure.ts';
 import type { Lab } from '../core/model/lab.ts';
 import type { LabNode } from '../core/model/node.ts';
 import { shellCommand } from '../core/util/shell.ts';
@@ -48,19 +49,43 @@ export function estimateResourceDemand(lab: Lab): ResourceDemand {
   return { labs: 1 + 2 * pollingNodes + Math.ceil(flows / FLOWS_PER_SLOT), memoryMb: estimateLabMemoryMb(lab) };
 }
 
+/**
+ * Returns the value of `--jobs`, or else of $LAB_JOBS.
+ * @throws Failure if the variable is invalid.
+ */
+export function resolveJobs(jobs: number | undefined): number | undefined {
+  const text = process.env['LAB_JOBS'];
+  if (jobs !== undefined || !text) return jobs;
+  if (/^[1-9]\d*$/.test(text)) return Number(text);
+  throw usageError('invalid-jobs', `LAB_JOBS: expected a positive integer, not "${text}"`, 'correct it or unset it');
+}
+
+/** Returns how many guests with this lab may run at once. A guest never waits, so each needs a CPU. */
+export async function countGuestSlots(engine: Engine, lab: Lab, jobs: number | undefined): Promise<number> {
+  const limit = resolveJobs(jobs);
+  if (limit === 1) return 1;
+  const { cpus, memoryMb } = await measureCapacity(engine, limit);
+  return Math.max(1, Math.min(limit ?? cpus, Math.floor(memoryMb / estimateLabMemoryMb(lab))));
+}
+
 /** Measures the free capacity of the engine's host, which may be remote. `jobs` overrides the concurrency. */
-export async function measureCapacity(engine: Engine, jobs: number | undefined): Promise<Capacity> {
+export async function measureCapacity(
+  engine: Engine,
+  jobs: number | undefined,
+): Promise<Capacity & { readonly cpus: number }> {
+  const limit = resolveJobs(jobs);
   const command = shellCommand('nproc; grep MemAvailable /proc/meminfo');
   const labels = { 'lvslab.probe': 'capacity' };
   const { stdout } = await engine.runOnce(getImageTag(NODE_IMAGE), command, kernels[HOST_KERNEL].needs, labels);
   const cpus = Number(/^\d+/.exec(stdout)?.[0] ?? 1);
   const freeMb = Number(/MemAvailable: +(\d+)/.exec(stdout)?.[1] ?? 0) / 1024;
   // Labs spend most of their time waiting for adverts, dead intervals and health checks.
-  const labs = Math.max(1, jobs ?? cpus + 1);
+  const labs = Math.max(1, limit ?? cpus + 1);
   const memoryMb = freeMb * USABLE_MEMORY_FRACTION;
-  const reason = jobs === undefined ? `${cpus} CPUs` : 'set by --jobs';
+  const source = jobs === undefined ? 'LAB_JOBS' : '--jobs';
+  const reason = limit === undefined ? `${cpus} CPUs` : `set by ${source}`;
   const description = `${labs} at a time (${reason}), using up to ${Math.round(memoryMb)} MB of ${Math.round(freeMb)} MB free`;
-  return { labs, memoryMb, description };
+  return { cpus, labs, memoryMb, description };
 }
 
 /**

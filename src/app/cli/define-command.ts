@@ -116,7 +116,10 @@ export const commonFlags = {
   force: () => flag('--force', 'Discard unsaved work in blank nodes'),
   keep: () => flag('--keep', 'Leave the lab running afterwards'),
   jobs: (items = 'labs to test') =>
-    flag('-j, --jobs <n>', `Number of ${items} in parallel (default: based on CPUs and memory)`).positiveInteger(),
+    flag(
+      '-j, --jobs <n>',
+      `Number of ${items} in parallel (default: $LAB_JOBS, or based on CPUs and memory)`,
+    ).positiveInteger(),
   summary: () =>
     flag('--summary <file>', 'Append a Markdown summary to this file (default: $GITHUB_STEP_SUMMARY, if set)', 'file'),
   /** Flags of a command that serves a page. */

@@ -50,6 +50,8 @@ export interface Lab {
   readonly scenario: readonly Step[];
   /** Set if the scenario was derived from the directors' files, so that observed dependencies extend it. */
   readonly hasDerivedScenario?: true;
+  /** Set if each part of the scenario runs in a new copy of the lab: the indexes of their first steps, beginning with 0. */
+  readonly partStarts?: readonly number[];
   /** The scripts whose dependencies are found by running them, before the lab starts. */
   readonly scripts?: readonly UserScript[];
   /** Set once they have run, and the lab has what they need. */

@@ -81,7 +81,8 @@ export function buildTimeline(
 export function replayLeniently({ lab, entries, packets }: Observations, nowUs: number): Recording {
   const log = new EntryLog();
   const store = new PacketStore();
-  for (const entry of entries) if (!['step', 'phase', 'gap', 'collector'].includes(entry.kind)) log.append(entry);
+  for (const entry of entries)
+    if (!['guest', 'step', 'phase', 'gap', 'collector'].includes(entry.kind)) log.append(entry);
   for (const packet of packets) store.add(packet);
   return new Recording(lab, log, store, { startUs: 0, timeUs: nowUs });
 }
@@ -93,7 +94,7 @@ export function groupSamples({ lab, entries }: Pick<Observations, 'lab' | 'entri
   const recording = new Recording(lab, log, new PacketStore(), { startUs: 0, timeUs: Number.POSITIVE_INFINITY });
   const rows = new Map<string, SampleRow & { samples: ProbeSample[]; lostCount: number }>();
   // What a response must look like depends on its step, and on tables that were read after it.
-  const stepStarts = entries.flatMap(({ kind }, i) => (kind === 'step' || i === 0 ? i : []));
+  const stepStarts = entries.flatMap(({ kind }, i) => (kind === 'step' || kind === 'guest' || i === 0 ? i : []));
   for (const [i, start] of stepStarts.entries()) {
     const stepEntries = entries.slice(start, stepStarts[i + 1]);
     for (const entry of stepEntries) log.append(entry);

@@ -109,7 +109,9 @@ export async function sampleCommand(
 ): Promise<CommandSample> {
   const { code, stdout, stderr } = await testbed.tryRun(command.node, userShellCommand(command.command));
   const output = `${stdout}${stderr}`;
-  const file = `${testbed.recording.entries('step').length}-${key}`;
+  const steps = testbed.recording.entries('step');
+  // The steps of earlier parts count too, because all parts share the report folder.
+  const file = `${(steps[0]?.step ?? 0) + steps.length}-${key}`;
   const evidence = [testbed.evidence.write(`${file}.txt`, output)];
   // Redact before shortening, which could cut a secret in two.
   const redact = (text: string) => testbed.evidence.redactor.redact(text);

@@ -51,8 +51,10 @@ export function diagnoseRun(
   const log = new EntryLog();
   const pending = [...results];
   const steps: { index: number; symptoms: Symptom[] }[] = [];
-  const experiment = entries.findLast((entry) => entry.kind === 'action' && entry.name === SEARCH_ACTION_NAME);
-  const found = (experiment?.kind === 'action' ? experiment.value : undefined) as SearchResult | undefined;
+  // Each part of a scenario has its own search.
+  const searches = entries.filter((entry) => entry.kind === 'action').filter(({ name }) => name === SEARCH_ACTION_NAME);
+  const findSearch = (step: number) =>
+    searches.map(({ value }) => value as SearchResult | undefined).find((found) => found?.step === step);
   const warnings = new Map<string, Diagnosis>();
   for (const [index, entry] of entries.entries()) {
     log.append(entry);
@@ -65,7 +67,7 @@ export function diagnoseRun(
     }
   }
   const diagnoses = steps
-    .flatMap(({ index, symptoms }) => toDiagnosis(symptoms, found?.step === index ? found : undefined) ?? [])
+    .flatMap(({ index, symptoms }) => toDiagnosis(symptoms, findSearch(index)) ?? [])
     .sort((a, b) => Number(!a.confirmation) - Number(!b.confirmation));
   const distinct = diagnoses.filter((diagnosis, i) => diagnoses.slice(0, i).every((other) => addsTo(other, diagnosis)));
   return [...distinct, ...warnings.values()].sort(

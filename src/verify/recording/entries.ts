@@ -85,6 +85,8 @@ interface EntryFields {
   window: { startUs: number; silent: readonly string[]; isUnwatched?: true };
   /** The test began in a lab that was already running, whose logs have older lines. */
   attach: unknown;
+  /** The next part of the scenario began in another guest. Its checks see none of the earlier entries. */
+  guest: unknown;
   /** The probes were paused from `startUs` to `timeUs`, while checks sent their own requests and changed the tables of `directors`. */
   pause: { startUs: number; directors: readonly string[] };
   /** In the wait that ended at `timeUs`, the probes and monitors looked at the lab only at this interval. */

@@ -39,7 +39,7 @@ export function packetHistoryUs({ vrrp }: Lab): number {
   return 1000 * Math.max(MIN_PACKET_HISTORY_MS, 2 * Math.max(...masterDownMs));
 }
 
-/** The entries of one run. A test only appends to it. */
+/** The entries of one run, or of its current guest. A test only appends to it. */
 export class EntryLog {
   readonly #byKind = new Map<EntryKind, RecordingEntry[]>();
   /** For each sample entry, the latest start of a request up to it. Unlike the entries' own times, these are sorted. */
@@ -48,6 +48,10 @@ export class EntryLog {
   stepActions: RecordingEntry<'action'>[] = [];
 
   append(entry: RecordingEntry): void {
+    if (entry.kind === 'guest') {
+      this.#byKind.clear();
+      this.#latestSampleStartsUs.length = 0;
+    }
     if (entry.kind === 'step') this.stepActions = [];
     if (entry.kind === 'action') this.stepActions.push(entry);
     if (entry.kind === 'sample')

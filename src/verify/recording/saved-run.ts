@@ -30,6 +30,7 @@ const number = z.number();
 const objects = (shape: z.ZodRawShape) => z.array(z.looseObject(shape));
 const ENTRY_FIELDS: Record<EntryKind, z.ZodRawShape> = {
   attach: {},
+  guest: {},
   step: { step: z.int().nonnegative() },
   action: { name: text, startUs: number, error: text.optional() },
   checkpoint: { checks: z.array(text), startUs: number, error: text.optional() },

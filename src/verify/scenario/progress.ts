@@ -12,7 +12,7 @@ const VIRTUAL_SECOND_MS = 100;
 /** Until a run has lasted this long, its own pace counts for less than these figures. */
 const WARMUP_MS = 10_000;
 
-function estimateStepMs(lab: Lab, step: Step, isVirtual: boolean): number {
+export function estimateStepMs(lab: Lab, step: Step, isVirtual: boolean): number {
   const toRealMs = (waitMs: number) => (isVirtual ? (waitMs / 1000) * VIRTUAL_SECOND_MS : waitMs);
   if (step.kind !== 'fault') return SERVICE_MS + toRealMs(step.kind === 'idle' ? step.durationMs : 0);
   const phaseMs = toRealMs(WATCH_MS + getTimerCycleMs(lab)) + SERVICE_MS * Math.sqrt(listServices(lab).length);
@@ -20,15 +20,19 @@ function estimateStepMs(lab: Lab, step: Step, isVirtual: boolean): number {
 }
 
 /**
- * Starts timing a scenario. Returns a function that describes the step at `index` once `doneCount` steps have ended.
+ * Starts timing a scenario. Returns a function that describes the step at `index` once the steps at the indexes `ended` have ended.
  * The estimate comes from the lab's timers, and follows the pace of the run.
  */
-export function trackProgress(lab: Lab, isVirtual: boolean): (index: number, doneCount: number) => StepProgress {
+export function trackProgress(
+  lab: Lab,
+  isVirtual: boolean,
+): (index: number, ended: ReadonlySet<number>) => StepProgress {
   const startMs = performance.now();
   const estimatesMs = lab.scenario.map((step) => estimateStepMs(lab, step, isVirtual));
-  return (index, doneCount) => {
-    const pace = (WARMUP_MS + performance.now() - startMs) / (WARMUP_MS + sum(estimatesMs.slice(0, doneCount)));
-    const remainingMs = Math.round(pace * sum(estimatesMs.slice(doneCount)));
+  return (index, ended) => {
+    const endedMs = sum(estimatesMs.filter((_, i) => ended.has(i)));
+    const pace = (WARMUP_MS + performance.now() - startMs) / (WARMUP_MS + endedMs);
+    const remainingMs = Math.round(pace * (sum(estimatesMs) - endedMs));
     return { number: index + 1, total: estimatesMs.length, remainingMs };
   };
 }

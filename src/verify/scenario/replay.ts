@@ -1,5 +1,6 @@
 import type { CheckResult } from '../../core/events.ts';
 import type { Coverage } from '../../core/model/coverage.ts';
+import { PacketStore } from '../../core/net/packet-store.ts';
 import { computeCoverage } from '../analysis/coverage.ts';
 import { applyConfounders, evaluateStage, toCheckResult } from '../checks/verdict.ts';
 import { EntryLog, Recording } from '../recording/recording.ts';
@@ -11,10 +12,12 @@ export function replayRun({ lab, entries, capture }: SavedRun): readonly CheckRe
   const log = new EntryLog();
   // A stall is recorded when it ends, which can be after the checkpoint of a check that it affected.
   const stalls = entries.filter((entry) => entry.kind === 'stall');
+  const earlierParts: CheckResult[][] = [];
   const results: CheckResult[] = [];
   let plan: StepPlan | undefined;
   for (const entry of entries) {
     log.append(entry);
+    if (entry.kind === 'guest') earlierParts.push(results.splice(0));
     const step = entry.kind === 'step' ? lab.scenario[entry.step] : undefined;
     if (step) plan = planStep(lab, step);
     if (entry.kind !== 'checkpoint' || !plan) continue;
@@ -22,15 +25,16 @@ export function replayRun({ lab, entries, capture }: SavedRun): readonly CheckRe
     for (const outcome of evaluateStage(checks, new Recording(lab, log, capture, entry), results, entry.error))
       results.push(applyConfounders(toCheckResult(outcome, plan.title, entry, stalls), lab, results));
   }
-  return results;
+  return [...earlierParts.flat(), ...results];
 }
 
 /** Computes the coverage of a finished run from the results of `replayRun`. */
 export function replayCoverage(
-  { lab, entries, capture }: SavedRun,
+  { lab, entries }: Omit<SavedRun, 'capture'>,
   results: readonly CheckResult[],
 ): Coverage | undefined {
   const log = new EntryLog();
-  for (const entry of entries) log.append(entry);
-  return computeCoverage(new Recording(lab, log, capture, { startUs: 0, timeUs: Infinity }), results);
+  // Unlike a check, the coverage is about all guests.
+  for (const entry of entries) if (entry.kind !== 'guest') log.append(entry);
+  return computeCoverage(new Recording(lab, log, new PacketStore(), { startUs: 0, timeUs: Infinity }), results);
 }

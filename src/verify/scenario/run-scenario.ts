@@ -18,18 +18,20 @@ const MIN_REPEAT_MS = 100;
 
 /**
  * Runs a scenario step by step. Appends to `results` as it goes, so that they survive an interrupt. With `bail`, stops
- * after the first step that has a failure.
+ * after the first step that has a failure. Of a scenario that has parts, it runs only `options.part`.
  */
 export async function runScenario(
   testbed: Testbed,
   bail: boolean,
   results: CheckResult[],
-  options: SearchOptions = {},
+  options: SearchOptions & { readonly part?: number } = {},
 ): Promise<void> {
   const { lab, emit } = testbed;
   const search = new CauseSearch(testbed, options);
   const getProgress = trackProgress(lab, testbed.clock.isVirtual);
-  for (const [index, step] of lab.scenario.entries()) {
+  const ended = new Set<number>();
+  const [start, end] = lab.partStarts?.slice(options.part) ?? [];
+  for (const [index, step] of [...lab.scenario.entries()].slice(start, end)) {
     const { title, repetitions, stages } = planStep(lab, step);
     const symptoms: Symptom[] = [];
     const diagnose = (failure: CheckResult) => {
@@ -38,7 +40,7 @@ export async function runScenario(
       if (symptoms.every(({ suspects }) => !suspects[0])) symptoms.push(...listStepSymptoms(incident));
       search.addFailure(incident);
     };
-    emit({ type: 'step', lab: lab.name, title, progress: getProgress(index, index) });
+    emit({ type: 'step', lab: lab.name, title, progress: getProgress(index, ended) });
     for (let repetition = 0; repetition < repetitions; repetition++) {
       await testbed.beginStep(index);
       for (const stage of stages.filter(({ isFirstRunOnly }) => repetition === 0 || !isFirstRunOnly))
@@ -51,16 +53,21 @@ export async function runScenario(
       // A failed undo is tried once more at the end of the test, then reported.
       await testbed.changes.undoAll('step');
     }
-    emit({ type: 'step-end', lab: lab.name, progress: getProgress(index, index + 1) });
+    ended.add(index);
+    emit({ type: 'step-end', lab: lab.name, progress: getProgress(index, ended) });
     const diagnosis = toDiagnosis(symptoms);
     if (diagnosis) emit({ type: 'diagnosis', lab: lab.name, diagnosis });
-    if (bail && results.some((r) => r.verdict === 'failed' || r.confounder)) break;
+    if (bail && results.some(causesBail)) break;
   }
   await testbed.confirmKernelFeatures();
   // Only now, when every verdict is final, may the lab be changed.
   if (!search.action || options.skipsExperiments) return;
   await runAction(testbed, search.action);
   await testbed.changes.undoAll('step');
+}
+
+export function causesBail({ verdict, confounder }: CheckResult): boolean {
+  return verdict === 'failed' || confounder !== undefined;
 }
 
 async function runStage(

@@ -1,10 +1,17 @@
 import { addAbortListener, setMaxListeners } from 'node:events';
-import { mkdtempSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { withServerPools } from '../../cluster/server-pools.ts';
 import { environmentError, Failure, getErrorMessage, usageError } from '../../core/errors/failure.ts';
-import { type CheckResult, countResults, type Diagnosis, type EventSink } from '../../core/events.ts';
+import {
+  type CheckResult,
+  countResults,
+  type Diagnosis,
+  type Event,
+  type EventSink,
+  type VirtualTime,
+} from '../../core/events.ts';
 import type { Coverage } from '../../core/model/coverage.ts';
 import type { ClockChoice } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
@@ -22,6 +29,7 @@ import { acquireTestLock } from '../../deploy/lab-lock.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
 import { bringUp, createTakenDownFailure, takeDown } from '../../deploy/lifecycle.ts';
 import { inspectDeployment, requireRunningLab } from '../../deploy/observe.ts';
+import { countGuestSlots } from '../../deploy/pool.ts';
 import { getRunningKernels } from '../../deploy/reconcile.ts';
 import { isStartFailure, requireProxiesStart } from '../../deploy/start-failure.ts';
 import { MissingFeatureFailure, startLabGuest, withSharedKernel } from '../../deploy/virtual-lab.ts';
@@ -38,6 +46,7 @@ import { computeCoverage } from '../analysis/coverage.ts';
 import { Testbed } from '../collect/testbed.ts';
 import { diagnoseRun, diagnoseStartFailure } from '../diagnosis/diagnose-run.ts';
 import { RECORDING_FILE } from '../recording/entries.ts';
+import { JoinedRun } from '../recording/joined-run.ts';
 import { loadSavedRun } from '../recording/saved-run.ts';
 import {
   EVENTS_FILE,
@@ -53,8 +62,12 @@ import { redactDiagnosis, redactEvent, redactResult } from '../results/redact.ts
 import { formatJunit } from '../results/report.ts';
 import { type ClockOptions, chooseClock, createSeed } from './choose-clock.ts';
 import { describeEnvironment } from './environment.ts';
-import { runScenario, skipScenario } from './run-scenario.ts';
+import { trackProgress } from './progress.ts';
+import { replayCoverage } from './replay.ts';
+import { type PartContext, runInWorker, runParts } from './run-parts.ts';
+import { causesBail, runScenario, skipScenario } from './run-scenario.ts';
 import { selectDiscoveredSteps } from './select-steps.ts';
+import { splitScenario } from './split-scenario.ts';
 
 /** A lab to be tested. */
 export interface TestRun extends ClockOptions {
@@ -78,6 +91,8 @@ export interface TestRun extends ClockOptions {
   /** Whether a statement that keepalived ignores without effect fails the test. */
   readonly strict?: boolean | undefined;
   readonly bootTimeoutMs: number;
+  /** How many parts of the scenario may run at once. Defaults to $LAB_JOBS, or the number of CPUs. */
+  readonly jobs?: number | undefined;
   /** The seed if the lab runs in virtual time. Unlike `seed`, it does not choose the clock. */
   readonly defaultSeed?: number;
   /** Describes the matrix combination under test. */
@@ -124,10 +139,34 @@ export async function testLab(
   for (;;) {
     const test = new LabTest(host, run, emit, signal);
     await test.run();
-    if (!test.needsRestart) return test.finish();
-    run = await test.abandon();
+    const { restart } = test;
+    if (!restart) return test.finish();
+    run = await test.abandon(restart);
   }
 }
+
+/** Runs one part of a scenario in a guest of its own. It leaves its evidence in `run.report`, but writes no report. */
+export async function testPart(host: Engine, run: PlannedRun, emit: EventSink, signal: AbortSignal) {
+  const test = new LabTest(host, run, emit, signal);
+  await test.run();
+  return test.finishPart();
+}
+
+/** What a part knows beside its events and files. */
+export interface PartOutcome {
+  /** With what was discovered in the running lab. */
+  readonly lab: Lab;
+  readonly environment: Environment | undefined;
+  readonly virtualTime: VirtualTime | undefined;
+  readonly restart: Restart | undefined;
+  readonly failure: unknown;
+  readonly hasBailed: boolean;
+}
+
+type Environment = Pick<Report, 'engine' | 'nodes' | 'software'>;
+
+/** How a test must start again. */
+type Restart = Pick<MissingFeatureFailure, 'suitableLab' | 'staysVirtual'>;
 
 /** A test whose clock and report folder have been chosen. */
 interface PlannedRun extends TestRun, Pick<Report, 'realTimeReason'> {
@@ -136,9 +175,14 @@ interface PlannedRun extends TestRun, Pick<Report, 'realTimeReason'> {
   readonly earlierAttempts: readonly Report[];
   /** Set if a check had failed in virtual time before the run started again. Real time then cannot make it pass. */
   readonly virtualFailure?: Failure | undefined;
+  /** Set to run only this part of the scenario, counted from 0. */
+  readonly part?: number;
 }
 
-/** One test of a lab on one clock. Call `run`, and then `abandon` if it needs a restart, or else `finish`. */
+/**
+ * One test of a lab on one clock. Call `run`, and then `abandon` if it needs a restart, or else `finish`. If the scenario has
+ * parts, the test starts no lab itself, but joins a LabTest for each part.
+ */
 class LabTest {
   readonly #host: Engine;
   readonly #run: PlannedRun;
@@ -155,6 +199,8 @@ class LabTest {
   readonly #failedNodes: string[];
   readonly #fabricWatch = new AbortController();
   readonly #labRemoved = new AbortController();
+  readonly #parts: PartOutcome[] = [];
+  #joined: JoinedRun | undefined;
   #lab: Lab;
   #virtual: VirtualEngine | undefined;
   #running: RunningLab | undefined;
@@ -171,7 +217,7 @@ class LabTest {
     this.#emit = emit;
     this.#signal = signal;
     this.#seed = run.seed ?? run.defaultSeed ?? createSeed();
-    this.#lab = run.clock === 'real' ? run.lab : withSharedKernel(run.lab);
+    this.#lab = run.clock === 'real' ? run.lab : splitScenario(withSharedKernel(run.lab));
     this.#failedNodes = [this.#lab.proxyRejection?.node ?? []].flat();
     const redactor = collectLabSecrets(this.#lab);
     if (run.previous) collectLabSecrets(run.previous, redactor);
@@ -188,6 +234,8 @@ class LabTest {
       if (cellFailure) throw cellFailure;
       if (skipReason !== undefined) return;
       requireProxiesStart(this.#lab);
+      const { partStarts } = this.#lab;
+      if (partStarts && this.#run.part === undefined) return this.#runParts(partStarts.length);
       const guestOptions = { seed: this.#seed, timeoutMs: bootTimeoutMs };
       if (clock !== 'real') this.#virtual = await startLabGuest(this.#host, lab, this.#record, guestOptions);
       const { running, hadLeftovers } = await this.#prepareLab(await this.#startAndLockLab());
@@ -198,29 +246,36 @@ class LabTest {
     this.#preferGuestFailure();
   }
 
-  /** True if the guest lacks modules that it can get, or, with the clock `auto`, if the guest may be the reason for a failure. */
-  get needsRestart(): boolean {
-    if (this.#signal.aborted) return false;
+  /** Set if the guest lacks modules that it can get, or, with the clock `auto`, if the guest may be the reason for a failure. */
+  get restart(): Restart | undefined {
+    if (this.#signal.aborted) return undefined;
+    if (this.#joined) return this.#parts.at(-1)?.restart;
     const failure = this.#failure;
-    if (failure instanceof MissingFeatureFailure && failure.staysVirtual) return true;
-    if (this.#run.clock !== 'auto') return false;
+    const missing = failure instanceof MissingFeatureFailure ? failure : undefined;
+    const restart = {
+      suitableLab: missing?.suitableLab ?? this.#run.lab,
+      staysVirtual: missing?.staysVirtual ?? false,
+    };
+    if (restart.staysVirtual) return restart;
+    if (this.#run.clock !== 'auto') return undefined;
     // A node that does not start may depend on the kernel, for example on a sysctl. Only real time can blame the lab.
-    return this.#virtual?.guest.ended.aborted || failure instanceof GuestFailure || isStartFailure(failure);
+    const suspectsGuest =
+      this.#virtual?.guest.ended.aborted || failure instanceof GuestFailure || isStartFailure(failure);
+    return suspectsGuest ? restart : undefined;
   }
 
   /** Ends the test without a report. Returns the run that replaces it. */
-  async abandon(): Promise<PlannedRun> {
+  async abandon({ suitableLab, staysVirtual }: Restart): Promise<PlannedRun> {
     this.#fabricWatch.abort();
     this.#releaseLock?.();
     this.#evidence.close();
     await this.#catchFailure(() => this.#virtual?.shutDown());
     const { redactor } = this.#evidence;
-    const missing = this.#failure instanceof MissingFeatureFailure ? this.#failure : undefined;
     const [reason = ''] = redactor.redact(getErrorMessage(this.#failure)).split('\n');
-    this.#emit({ type: 'retry', lab: this.#lab.name, reason, ...(!missing?.staysVirtual && { inRealTime: true }) });
-    const next = { ...this.#run, lab: missing?.suitableLab ?? this.#run.lab };
+    this.#emit({ type: 'retry', lab: this.#lab.name, reason, ...(!staysVirtual && { inRealTime: true }) });
+    const next = { ...this.#run, lab: suitableLab };
     // With the same seed, what failed before the request fails again.
-    if (missing?.staysVirtual) return { ...next, defaultSeed: this.#seed };
+    if (staysVirtual) return { ...next, defaultSeed: this.#seed };
     const failed = this.#results.find(({ verdict }) => verdict === 'failed');
     const virtualFailure = failed && createClockMismatch(redactResult(failed, redactor), this.#seed);
     return { ...next, clock: 'real', realTimeReason: reason, virtualFailure };
@@ -231,7 +286,7 @@ class LabTest {
     if (countResults(this.#results).failed === 0) this.#failure ??= this.#run.virtualFailure;
     this.#skipUnsupportedScenario();
     const initial = this.#buildReport();
-    const environment = await this.#catchFailure(() => this.#inspectLab(initial));
+    const environment = this.#parts[0]?.environment ?? (await this.#catchFailure(() => this.#inspectLab(initial)));
     await this.#tearDown();
     this.#failure ??= this.#evidence.writeError;
     const diagnoses = await this.#diagnose(initial);
@@ -243,6 +298,23 @@ class LabTest {
     await this.#writeReport(report);
     const failure = this.#failure ?? this.#evidence.writeError;
     return { report, files: this.#evidence.fileNames, ...(failure !== undefined && { failure }) };
+  }
+
+  /** Like `finish`, but leaves the diagnosis and the report to the test of the whole scenario. */
+  async finishPart(): Promise<PartOutcome> {
+    const { restart } = this;
+    const environment = await this.#catchFailure(() => this.#inspectLab({ results: this.#results }));
+    const virtualTime = this.#virtualTime;
+    await this.#tearDown();
+    this.#evidence.close();
+    const failure = this.#failure ?? this.#evidence.writeError;
+    const hasBailed = this.#run.bail && this.#results.some(causesBail);
+    return { lab: this.#lab, environment, virtualTime, restart, failure, hasBailed };
+  }
+
+  get #virtualTime(): VirtualTime | undefined {
+    if (!this.#virtual) return this.#joined?.virtualTime;
+    return { seed: this.#seed, ms: this.#virtual.clock.nowMs(), counts: this.#virtual.guest.counts };
   }
 
   get #engine(): Engine {
@@ -280,6 +352,54 @@ class LabTest {
 
   #saveLab(): void {
     this.#evidence.write(SAVED_LAB_FILE, toPrintableJson(redactLab(this.#lab)));
+  }
+
+  /** Tests each part of the scenario in a guest of its own, and takes over their events and evidence. */
+  async #runParts(count: number): Promise<void> {
+    const jobs = Math.min(count, await countGuestSlots(this.#host, this.#lab, this.#run.jobs));
+    this.#record({ type: 'note', text: `${this.#lab.name}: testing in ${count} parts, ${jobs} at a time` });
+    const folder = mkdtempSync(join(this.#evidence.folder, 'parts-'));
+    const getFolder = (part: number) => join(folder, String(part + 1));
+    const joined = new JoinedRun(this.#evidence);
+    this.#joined = joined;
+    const getProgress = trackProgress(this.#lab, true);
+    const endedSteps = new Set<number>();
+    const run = (part: number, context: PartContext) => {
+      const emit: EventSink = (event) => {
+        if (event.type === 'step-end' && event.progress) endedSteps.add(event.progress.number - 1);
+        context.emit(event);
+      };
+      return this.#runPart(part, getFolder(part), { ...context, emit });
+    };
+    const onEvent = (original: Event, part: number) => {
+      if (part > 0 && ['plan', 'node', 'lab'].includes(original.type)) return;
+      const event = joined.moveEvent(original);
+      if (event.type === 'check') this.#results.push(event.result);
+      if ('progress' in event) this.#record({ ...event, progress: getProgress(event.progress.number - 1, endedSteps) });
+      else this.#record(event);
+    };
+    const onEnd = (outcome: PartOutcome, part: number) => {
+      this.#parts.push(outcome);
+      this.#failure ??= outcome.failure;
+      if (!outcome.restart) joined.append(getFolder(part), outcome.virtualTime);
+      rmSync(getFolder(part), { recursive: true });
+    };
+    const endsTest = ({ failure, hasBailed }: PartOutcome) => failure !== undefined || hasBailed;
+    await this.#catchFailure(() => runParts(count, jobs, { run, endsTest, onEvent, onEnd }, this.#signal));
+    rmSync(folder, { recursive: true });
+    joined.end();
+    this.#lab = this.#parts[0]?.lab ?? this.#lab;
+    this.#saveLab();
+    if (this.#failure !== undefined) return;
+    this.#coverage = replayCoverage({ lab: redactLab(this.#lab), entries: joined.entries }, this.#results);
+  }
+
+  #runPart(part: number, report: string, context: PartContext): Promise<PartOutcome> {
+    // Neither can be sent to another thread.
+    const { waitUntilAlone: _, virtualFailure: __, ...settings } = this.#run;
+    const run = { ...settings, part, report, seed: this.#seed };
+    if (context.job > 0) return runInWorker(run, context);
+    return testPart(this.#host, run, context.emit, context.signal);
   }
 
   /** Starts the lab again if it is removed while another test holds the lock. */
@@ -388,7 +508,7 @@ class LabTest {
     const { argument, realTimeReason, skipReason, earlierAttempts } = this.#run;
     const { redactor } = this.#evidence;
     const lab = this.#lab;
-    const virtual = this.#virtual;
+    const virtualTime = this.#virtualTime;
     const untested = new Set([...(lab.caveats?.untested ?? []), ...this.#results.flatMap((r) => r.untested ?? [])]);
     const caveats = untested.size > 0 ? { ...lab.caveats, untested: [...untested] } : lab.caveats;
     return {
@@ -398,7 +518,7 @@ class LabTest {
       started: this.#started,
       ms: 0,
       interrupted: this.#signal.aborted,
-      ...(virtual && { virtualTime: { seed: this.#seed, ms: virtual.clock.nowMs(), counts: virtual.guest.counts } }),
+      ...(virtualTime && { virtualTime }),
       ...(realTimeReason !== undefined && { realTimeReason }),
       ...(skipReason !== undefined && { skipReason }),
       engine: { version: '', apiVersion: '', kernel: '', address: this.#engine.address },
@@ -417,7 +537,7 @@ class LabTest {
   }
 
   /** Saves the logs of the nodes, and describes them, their software and the engine. */
-  async #inspectLab(report: Report) {
+  async #inspectLab(report: Pick<Report, 'results'>) {
     const engine = this.#engine;
     const labRemoved = this.#labRemoved.signal;
     // A rollout may have replaced containers.
@@ -447,7 +567,8 @@ class LabTest {
   async #diagnose({ counts, interrupted, results, diagnoses }: Report): Promise<readonly Diagnosis[]> {
     const redact = (diagnosis: Diagnosis) => redactDiagnosis(diagnosis, this.#evidence.redactor);
     const failure = this.#failure;
-    if (!this.#running && failure instanceof Failure && failure.kind === 'failed') {
+    const hasStarted = this.#running !== undefined || results.length > 0;
+    if (!hasStarted && failure instanceof Failure && failure.kind === 'failed') {
       const diagnosis = diagnoseStartFailure(this.#lab, this.#failedNodes, failure.message, this.#run.previous);
       return diagnosis ? [redact(diagnosis)] : diagnoses;
     }

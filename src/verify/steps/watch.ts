@@ -37,7 +37,12 @@ import { withProbesPaused } from '../checks/check.ts';
 import { getHealthPrerequisites, planHealthResults } from '../checks/health.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { maxFailureDetectionMs } from '../prediction/budget.ts';
-import { explainUnprobedService, listProbeSeries, listSampledAtStart } from '../prediction/probe-series.ts';
+import {
+  explainUnprobedService,
+  listProbeSeries,
+  listSampledAtStart,
+  listSampledServices,
+} from '../prediction/probe-series.ts';
 import { createHealthyState } from '../prediction/state.ts';
 import { listExpectedTransitions } from '../prediction/transitions.ts';
 import type { ProbeSample } from '../recording/entries.ts';
@@ -248,19 +253,36 @@ function getStepRules(lab: Lab, step: Step, index: number): WindowRules {
   };
 }
 
+/** Returns the index of the first step that runs in the same copy of the lab as the step at `index`. */
+function getPartStart({ partStarts = [] }: Lab, index: number): number {
+  return partStarts.findLast((start) => start <= index) ?? 0;
+}
+
 /** Returns the services whose steady state has not been checked before the step at `index`. */
 function listUncheckedServices(lab: Lab, index: number): readonly Service[] {
-  const earlier = lab.scenario.slice(0, index);
+  const earlier = lab.scenario.slice(getPartStart(lab, index), index);
   if (earlier.some((step) => !isContract(step) && !(lab.startsUnconfigured && step.kind === 'check'))) return [];
   const checked = new Set(earlier.map((step) => step.kind === 'contract' && step.service));
   return listServices(lab).filter(({ name }) => !checked.has(name));
 }
 
-/** Checks services that have no contract. Their health checks come first, as in one. */
-function planFirstSteadyState(lab: Lab, services: readonly Service[], isDeclared: boolean): readonly Stage[] {
+/** Returns the services that a derived fault step samples, and that a contract checks in full with the same master. */
+function listSampledBeforeFault(lab: Lab, step: Step): readonly string[] {
+  if (!lab.hasDerivedScenario || step.kind !== 'fault' || mayNeedHandOver(lab, step)) return [];
+  const contracts = lab.scenario.flatMap((other) => (other.kind === 'contract' ? other.service : []));
+  return listSampledServices(lab, step).filter((name) => contracts.includes(name));
+}
+
+/** Checks services that have had no contract. Their health checks come first, as in one. */
+function planFirstSteadyState(
+  lab: Lab,
+  step: Step,
+  services: readonly Service[],
+  isDeclared: boolean,
+): readonly Stage[] {
   const virtual = isDeclared ? services.filter(isVirtualService) : [];
   const requires = (service: Service) => (isVirtualService(service) ? getHealthPrerequisites(lab, service) : []);
-  const sampledServices = listSampledAtStart(lab, services);
+  const sampledServices = [...listSampledAtStart(lab, services), ...listSampledBeforeFault(lab, step)];
   return [
     ...virtual.flatMap((s) => planHealthResults(lab, s, sampledServices.includes(s.name))),
     ...planSteadyState(lab, services, { ...createHealthyState(lab, isDeclared), sampledServices }, { requires }),
@@ -276,7 +298,7 @@ function planUnwatchedWait(lab: Lab, step: Step, index: number): readonly Stage[
     await closeWindow(testbed, true);
   };
   const wait = { waitingFor: 'the lab to come up', actions: [{ name: 'wait for the lab', run }] };
-  const isUnsettled = index === 0 || (step.kind !== 'check' && permitsAnyChange(lab, index - 1));
+  const isUnsettled = index === getPartStart(lab, index) || (step.kind !== 'check' && permitsAnyChange(lab, index - 1));
   const handOver =
     step.kind === 'fault' && mayNeedHandOver(lab, step) ? [{ actions: [createHandOverAction(step)] }, wait] : [];
   return [...(isUnsettled ? [{ ...wait, isFirstRunOnly: true }] : []), ...handOver];
@@ -327,7 +349,7 @@ export function withClusterChecks(lab: Lab, step: Step, ownStages: readonly Stag
     actions: [{ name: 'wait for the first cycle', run: (testbed: Testbed) => waitForTimerCycle(testbed) }],
   };
   const baseline =
-    startsEmpty || !unchecked[0] ? [] : [...planFirstSteadyState(lab, unchecked, isAsDeclared(lab, step)), cycle];
+    startsEmpty || !unchecked[0] ? [] : [...planFirstSteadyState(lab, step, unchecked, isAsDeclared(lab, step)), cycle];
   const before = [
     ...planUnwatchedWait(lab, step, index),
     ...baseline.map((stage) => ({ ...stage, isFirstRunOnly: true })),
@@ -353,7 +375,7 @@ export function withClusterChecks(lab: Lab, step: Step, ownStages: readonly Stag
     ...(countsTraffic ? withProbesPaused(ownStages) : ownStages),
     ...(isSettling ? [{ actions: [{ name: 'wait for the announced transitions', run: waitForLab }] }] : []),
     ...planCommandWait(lab, index),
-    ...(remaining[0] ? planFirstSteadyState(lab, remaining, isAsDeclared(lab, step, true)) : []),
+    ...(remaining[0] ? planFirstSteadyState(lab, step, remaining, isAsDeclared(lab, step, true)) : []),
     ...(isLastContract ? planUptimeWait(lab) : []),
     end,
   ];

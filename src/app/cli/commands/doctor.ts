@@ -42,7 +42,7 @@ export const doctorCommand = defineCommand({
 });
 
 /** The environment variables that select images and custom builds. */
-const SETTINGS = ['LAB_REGISTRY', 'LAB_PUSHED', ...BUILD_OPTIONS.map(getBuildVariable)];
+const SETTINGS = ['LAB_REGISTRY', 'LAB_PUSHED', 'LAB_JOBS', ...BUILD_OPTIONS.map(getBuildVariable)];
 
 /** `lab doctor LAB`: shows which kernel each node would use on this engine, and why. Builds missing images. */
 async function runLabDoctor(argument: string, options: LabOptions & { json?: boolean }): Promise<void> {

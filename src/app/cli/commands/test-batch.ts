@@ -40,7 +40,8 @@ export class TestBatch {
   /** Tests one lab with full output. */
   async testSingle(target: TestTarget): Promise<readonly TestOutcome[]> {
     const found = await resolveLabToTest(this.#session, target);
-    return this.#testRepeatedly({ ...found, argument: target.argument, report: this.#folder }, this.#session.emit);
+    const run = { ...found, argument: target.argument, report: this.#folder, jobs: this.#options.jobs };
+    return this.#testRepeatedly(run, this.#session.emit);
   }
 
   /**
@@ -86,12 +87,17 @@ export class TestBatch {
     const capacity = await measureCapacity(engine, jobs);
     const prefix = shard ? `shard ${shard.index} of ${shard.of}: ` : '';
     note(`${prefix}${pluralize(runs.length, 'lab')}, ${capacity.description}`);
+    // Several labs already share the CPUs and the memory.
+    const jobsPerLab = runs.length > 1 ? 1 : jobs;
     const getSize = ({ lab }: LabRun) => lab.scenario.length + lab.services.length;
     const test = (run: LabRun, waitUntilAlone: () => Promise<void>) => {
       const report = prepareOutputPath(join(this.#folder, run.lab.name));
       // The final summary lists skipped labs.
       const emitBriefly = run.skipReason === undefined ? createBriefEmitter(emit) : () => undefined;
-      return this.#testRepeatedly({ ...run, waitUntilAlone, compressEvidence: true, report }, emitBriefly);
+      return this.#testRepeatedly(
+        { ...run, waitUntilAlone, compressEvidence: true, report, jobs: jobsPerLab },
+        emitBriefly,
+      );
     };
     const largestFirst = runs.toSorted((a, b) => getSize(b) - getSize(a));
     const getDemand = ({ lab }: LabRun) => estimateResourceDemand(lab);

@@ -63,7 +63,7 @@ export const testFlags = {
       '--strict',
       'Fail on unprotected faults, ignored statements and any loss at a reload, and do not skip labs that need DPVS',
     ),
-    jobs: commonFlags.jobs(),
+    jobs: commonFlags.jobs('labs, or parts of a long test, to run'),
     ...commonFlags.clock(),
     timeout: commonFlags.timeout(),
     allowOutside: commonFlags.allowOutside(),

@@ -9,6 +9,7 @@ import { collectLabSecrets } from '../../../core/model/lab-secrets.ts';
 import { getNodeAddresses } from '../../../core/model/lookup.ts';
 import { mapStrings, toPrintableJson } from '../../../core/text/escape.ts';
 import { isFile } from '../../../core/util/safe-read.ts';
+import { resolveJobs } from '../../../deploy/pool.ts';
 import { CHANGE_FILE, type ChangeEntry, type ChangeReport } from '../../../report/change/entries.ts';
 import {
   buildChangeReport,
@@ -129,7 +130,8 @@ async function compareVersions(
   uncompared: readonly ChangeEntry[],
   options: TestCommandOptions & { readonly since: string; readonly argument: string },
 ): Promise<number> {
-  const { since, argument, json, jobs } = options;
+  const { since, argument, json } = options;
+  const jobs = resolveJobs(options.jobs);
   const accepted = (options.accept ?? []).flat();
   const files = oldFiles.pair(labs);
   const hasSameFiles = files.every((file) => file.old.text === file.new.text);
