@@ -16,15 +16,15 @@
 //   blank      `lab up` of one blank node, then `apt install haproxy`
 //   images     building the node image; it removes all of lvslab's images first
 import { spawn } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { $ } from 'zx';
+import { writeProxyPair } from './common/proxy-pair.mjs';
+import { buildCommit, root, run } from './common/trees.mjs';
 
 const SERVICE_COUNT = 300;
-const LISTENER_COUNT = 20;
 /** The lab that a workload may leave running. */
 const KEPT_LAB = 'bench-kept';
 /** USER_HZ, the unit of /proc/stat (proc(5)). */
@@ -41,9 +41,7 @@ const { values: options, positionals } = parseArgs({
   },
 });
 const [commit] = positionals;
-const root = fileURLToPath(new URL('..', import.meta.url));
 const print = (line) => process.stdout.write(`${line}\n`);
-const run = (cwd, program, ...args) => $({ cwd, quiet: true })`${program} ${args}`;
 
 function listCommonLabs(trees) {
   const listLabs = (tree) =>
@@ -108,39 +106,6 @@ ${[21, 22].map(formatServer).join('')}}
     );
     return file;
   });
-}
-
-/** Writes the files of a pair like the control plane of a private cloud. Every fourth listener has TLS. */
-function writeProxyPair(folder) {
-  const write = (path, ...lines) => {
-    writeFileSync(path, `${lines.flat(Infinity).join('\n')}\n`);
-    return path;
-  };
-  const writeDirector = (name, priority) => {
-    mkdirSync(join(folder, name));
-    return write(
-      join(folder, name, 'keepalived.conf'),
-      ['global_defs {', `router_id ${name}`, 'script_user root', 'enable_script_security', '}'],
-      ['vrrp_script proxy_responds {', 'script "/usr/bin/curl -fsS -m 2 -o /dev/null http://127.0.0.1:8404/alive"'],
-      ['interval 5', 'timeout 3', 'fall 2', 'rise 2', '}'],
-      ['vrrp_instance API {', 'state BACKUP', 'interface eth0', 'virtual_router_id 71', `priority ${priority}`],
-      ['advert_int 1', 'virtual_ipaddress {', '10.71.0.100/24', '}', 'track_script {', 'proxy_responds', '}', '}'],
-    );
-  };
-  const formatListener = (n) => [
-    [`frontend api${n}`, `bind 10.71.0.100:${9000 + n}${n % 4 === 0 ? ' ssl crt /etc/haproxy/api.pem' : ''}`],
-    ['option forwardfor', `default_backend api${n}`],
-    [`backend api${n}`, 'balance roundrobin', 'option httpchk GET /healthcheck'],
-    [1, 2, 3].map((host) => `server control${host} 10.71.0.2${host}:${9000 + n} check inter 12000 rise 3 fall 3`),
-  ];
-  const proxy = write(
-    join(folder, 'haproxy.cfg'),
-    ['global', 'maxconn 4000', 'defaults', 'mode http', 'retries 3', 'option redispatch'],
-    ['timeout connect 5s', 'timeout client 50s', 'timeout server 50s', 'timeout check 10s'],
-    ['frontend alive', 'bind 127.0.0.1:8404', 'monitor-uri /alive'],
-    Array.from({ length: LISTENER_COUNT }, (_, i) => formatListener(i + 1)),
-  );
-  return [writeDirector('lb1', 100), writeDirector('lb2', 90), proxy];
 }
 
 function readMachineCounters() {
@@ -244,10 +209,7 @@ async function prepareSides(folder) {
   await run(root, 'npm', 'run', 'build');
   if (options.clocks) return ['real', 'auto'].map((clock) => ({ label: clock, tree: root, clock }));
   const tree = join(folder, 'baseline');
-  await run(root, 'git', 'clone', '--quiet', root, tree);
-  await run(tree, 'git', 'checkout', '--quiet', (await run(root, 'git', 'rev-parse', commit)).stdout.trim());
-  await run(tree, 'npm', 'ci', '--ignore-scripts');
-  await run(tree, 'npm', 'run', 'build');
+  await buildCommit(commit, tree);
   return [
     { label: commit.slice(0, 12), tree },
     { label: 'working tree', tree: root },
