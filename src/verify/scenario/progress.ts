@@ -1,6 +1,6 @@
 import type { StepProgress } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { listServices } from '../../core/model/lookup.ts';
+import { getDirectors, listServices } from '../../core/model/lookup.ts';
 import type { Step } from '../../core/model/step.ts';
 import { sum } from '../../core/util/lists.ts';
 import { listPhases } from '../prediction/phases.ts';
@@ -15,7 +15,11 @@ const WARMUP_MS = 10_000;
 export function estimateStepMs(lab: Lab, step: Step, isVirtual: boolean): number {
   const toRealMs = (waitMs: number) => (isVirtual ? (waitMs / 1000) * VIRTUAL_SECOND_MS : waitMs);
   if (step.kind !== 'fault') return SERVICE_MS + toRealMs(step.kind === 'idle' ? step.durationMs : 0);
-  const phaseMs = toRealMs(WATCH_MS + getTimerCycleMs(lab)) + SERVICE_MS * Math.sqrt(listServices(lab).length);
+  // Until the health checks have noticed a server, the probes run at their full rate, which slows virtual time down.
+  const hitsDirector = getDirectors(lab).some(({ name }) => name === step.faults[0].node);
+  const slowdown = isVirtual && !hitsDirector ? 2 : 1;
+  const phaseMs =
+    toRealMs(WATCH_MS + slowdown * getTimerCycleMs(lab)) + SERVICE_MS * Math.sqrt(listServices(lab).length);
   return step.repeat * listPhases(lab, step).length * phaseMs;
 }
 
