@@ -44,7 +44,11 @@ const SECTIONS: readonly { title: string; folder?: string; names: readonly strin
       'dpvs-checklist',
     ],
   },
-  { title: 'Explanation', folder: 'docs/explanation', names: ['modes', 'full-nat', 'verdicts', 'diagnosis'] },
+  {
+    title: 'Explanation',
+    folder: 'docs/explanation',
+    names: ['modes', 'full-nat', 'default-test', 'verdicts', 'diagnosis'],
+  },
   { title: 'Project', names: ['contributing', 'architecture', 'decisions', 'security', 'changelog'] },
 ];
 

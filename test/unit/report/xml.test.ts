@@ -61,7 +61,7 @@ const arbitraryResult: fc.Arbitrary<CheckResult> = fc.record({
   step: hostileText,
   expected: hostileText,
   actual: hostileText,
-  verdict: fc.constantFrom('passed', 'failed', 'inconclusive', 'blocked', 'measured', 'skipped'),
+  verdict: fc.constantFrom('passed', 'failed', 'inconclusive', 'blocked', 'unprotected', 'measured', 'skipped'),
   evidence: fc.array(hostileText, { maxLength: 2 }),
   ms: fc.nat(100_000),
 }) as fc.Arbitrary<CheckResult>;
@@ -127,7 +127,7 @@ describe('JUnit', () => {
               inconclusive: 'error',
               blocked: 'skipped',
               unprotected: 'skipped',
-measured: 'skipped',
+              measured: 'skipped',
               skipped: 'skipped',
             }[result.verdict],
           );

@@ -74,7 +74,7 @@ describe('a cluster manager that has no reader', () => {
       ...['cut:lb2', 'cut:lb1', 'cut:lb2@wan', 'cut:lb2@lan', 'cut:lb1@wan', 'cut:lb1@lan'],
       ...['stop:lb2/haproxy', 'stop:lb1/haproxy', 'isolate:lb2'],
       ...['stop:rs1/nginx', 'stop:rs2/nginx', 'cut:rs1', 'hang:rs1/nginx'],
-      ...['cut:lb2 + stop:rs1/nginx', 'cut:lb2 + stop:rs2/nginx', 'stop:rs1/nginx'],
+      ...['cut:lb2 + stop:rs1/nginx', 'cut:lb2 + stop:rs2/nginx', 'stop:rs1/nginx + stop:rs2/nginx'],
     ]);
   });
 

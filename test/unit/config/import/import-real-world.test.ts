@@ -63,7 +63,12 @@ virtual_server 10.0.0.37 53 {
     const importPair = (secondPriority: number) =>
       importFixture({ 'a.conf': conf(50), 'b.conf': conf(secondPriority) });
     expect(findHazardStep(importPair(60), 'lost director')).toMatchObject({ faults: [{ text: 'kill:lb2' }] });
-    expect(listImportedSteps(importPair(50)).slice(-3)).toEqual(['cut:lb1@lan', 'kill:lb1', 'cut:lb2@lan']);
+    expect(listImportedSteps(importPair(50)).slice(1, 5)).toEqual([
+      'kill:lb1',
+      'kill:lb2',
+      'cut:lb1@lan',
+      'cut:lb2@lan',
+    ]);
     expect(JSON.stringify(importPair(50).lab.scenario)).not.toContain('"master"');
   });
 
@@ -100,7 +105,7 @@ virtual_server 10.0.0.37 53 {
     const withoutRequests = importPair('no_accept');
     expect(JSON.stringify(withoutRequests.lab.scenario)).not.toContain('curl');
     expect(withoutRequests.lab.blackBoxServices).toBeUndefined();
-    expect(listImportedSteps(withoutRequests).slice(0, 3)).toEqual(['vrrp', 'cut:lb1@lan', 'kill:lb1']);
+    expect(listImportedSteps(withoutRequests).slice(0, 3)).toEqual(['vrrp', 'kill:lb1', 'cut:lb1@lan']);
   });
 
   it('does not model a link-local VIP on an interface without other IPv6 addresses (OpenStack Neutron)', () => {
