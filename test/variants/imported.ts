@@ -261,7 +261,7 @@ const BROKEN: readonly Case[] = [
   [
     'anycast-hold-time',
     { 'a.conf': `${renderAnycast()} timers bgp 1 3\n`, 'b.conf': renderAnycast() },
-    /FAIL files\.match BGP hold time/,
+    /FAIL failover\.nexthops[\s\S]*lb2 lacks the BGP timers/,
   ],
   [
     'ecmp-second-proxy',

@@ -8,7 +8,13 @@ import {
   isPointToPoint,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import { isBgp, isStatic, listStandbys, type RoutingDomain } from '../../core/model/routing-protocols.ts';
+import {
+  isBgp,
+  isStatic,
+  listStandbys,
+  type RoutingDomain,
+  withMemberTimers,
+} from '../../core/model/routing-protocols.ts';
 import { isVirtualService, type RealServer, type VirtualService } from '../../core/model/service.ts';
 import type { Fault } from '../../core/model/step.ts';
 import { getSyncGroup, skewTimeMs, type VrrpInstance, type VrrpMember } from '../../core/model/vrrp.ts';
@@ -195,7 +201,8 @@ function withdrawsVip({ files }: LabNode, vip: string, command = ''): boolean {
 
 /** Predicts the route withdrawals that a fault causes. */
 export function predictWithdrawals(lab: Lab, fault: Fault): readonly Withdrawal[] {
-  return getRoutingDomains(lab).flatMap((domain): Withdrawal | [] => {
+  const domains = getRoutingDomains(lab).map((domain) => withMemberTimers(domain, fault.node));
+  return domains.flatMap((domain): Withdrawal | [] => {
     if (!domain.members.includes(fault.node)) return [];
     const routing = faultDefinitions[fault.kind].getRoutingEffect(fault, domain, lab);
     // A director cannot withdraw a static route, and without BFD the router does not notice its failure either.

@@ -14,8 +14,8 @@ import { isStatic, listNextHops, listStandbys } from '../../core/model/routing-p
 import type { Confounder, FileFinding } from '../../core/model/user-files.ts';
 import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
 import { type Address, formatEndpoint, isInNetwork, parseAddress } from '../../core/net/cidr.ts';
-import { formatMs } from '../../core/net/duration.ts';
 import { formatList } from '../../core/text/format.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
 import { toUserFile } from '../../programs/common/config-folder.ts';
 import { formatConfigLocation, toDisplayPath } from '../../programs/common/notes.ts';
 import type { VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
@@ -114,22 +114,6 @@ export function withAssumedMasquerading(
   };
 }
 
-/** A session uses the shorter of two hold times (RFC 4271 §4.2), so the lab's router would hide a director's longer one. */
-function compareHoldTimes({ cluster, nodes }: DeriveContext): readonly FileFinding[] {
-  // With the user's own router, the resolver compares the negotiated timers.
-  if (nodes.some(({ kind, routing }) => kind === 'switch' && routing)) return [];
-  const [first, ...others] = cluster.directors.flatMap(({ name, routing }) => {
-    const router = routing?.hints.neighbours.find(
-      ({ address }) => !parseAddress(address) || findNodeByAddress({ nodes }, address)?.kind === 'switch',
-    );
-    return router ? { name, time: formatMs(router.holdTimeMs) } : [];
-  });
-  const other = others.find(({ time }) => time !== first?.time);
-  if (!first || !other) return [];
-  const actual = `it is ${first.time} on ${first.name} but ${other.time} on ${other.name}, so a router can take longer to notice the loss of one; use the same timers`;
-  return [{ id: 'files.match', subject: 'BGP hold time', verdict: 'failed', actual }];
-}
-
 /** Lists the announced addresses without a service. Unless the lab file declares one, the lab serves each of them itself. */
 function listUnservedVips(lab: Lab, context: DeriveContext): readonly Address[] {
   const { cluster, file } = context;
@@ -202,15 +186,17 @@ export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFi
   const explainUnannounced = (vip: string) =>
     `not every director has a BGP neighbour or an OSPF link in the address family of ${vip}; the lab has a static route instead`;
   return [
-    ...compareHoldTimes(context),
     ...toFindings(listUnservedVips(lab, context).map(({ text }) => [`route ${text}`, explainUnserved(text)])),
     ...toFindings(unannounced.map((vip) => [`route ${vip}`, explainUnannounced(vip)])),
     ...toFindings(routed[0] ? [] : [[program, `${file} announces no address of a service that the lab tests`]]),
   ];
 }
 
-/** Lists the directors whose loss the routers must notice: a next hop of each domain that has another director. */
+/** Lists the directors whose loss the routers must notice: in each redundant domain, a next hop for each set of timers. */
 export function listRedundantNextHops(lab: Lab): readonly string[] {
   const domains = getRoutingDomains(lab).filter((domain) => domain.members[1] && (!isStatic(domain) || domain.bfd));
-  return [...new Set(domains.flatMap((domain) => listNextHops(domain).slice(0, 1)))];
+  const samples = domains.flatMap((domain) =>
+    uniqueBy(listNextHops(domain), (name) => JSON.stringify(domain.memberTimers?.[name])),
+  );
+  return [...new Set(samples)];
 }

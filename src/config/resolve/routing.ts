@@ -20,6 +20,7 @@ import {
   type BgpSession,
   type DomainBase,
   isBgp,
+  type MemberTimers,
   type OspfDomain,
   type RoutingDomain,
   type StaticDomain,
@@ -28,7 +29,8 @@ import type { Service } from '../../core/model/service.ts';
 import { getHostPrefix, isInNetwork, parseAddress, parseDestination } from '../../core/net/cidr.ts';
 import { formatLabDuration } from '../../core/net/duration.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
-import type { BfdTimers, RoutingHints, RoutingProtocol } from '../../programs/common/routing-hints.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
+import type { BfdTimers, OspfSettings, RoutingHints, RoutingProtocol } from '../../programs/common/routing-hints.ts';
 import { FRR, FRR_CONF, readOwnFrrConf } from '../../programs/frr/domain.ts';
 import { getRoutingProgram, ROUTING_PROGRAMS } from '../../programs/index.ts';
 import { namesProgramFiles } from '../declarations.ts';
@@ -101,7 +103,7 @@ function resolveBgp(scope: Resolver, name: string, raw: RawEntry<'bgp'>): BgpDom
   const earlier = listEarlierEntries(scope.raw.bgp, name);
   const domain = resolveDomain(scope, name, raw, earlier);
   const { family } = domain;
-  const { as, peer = as, program, hold: holdTimeMs = 180_000 } = raw;
+  const { as, peer = as, program, hold: holdTimeMs = DEFAULT_HOLD_TIME_MS } = raw;
   for (const [other, o] of earlier)
     if (o.as !== as || (o.peer ?? o.as) !== peer)
       scope.reject('as', `domain "${other}" uses different AS numbers; a node must use the same AS in all domains`);
@@ -435,7 +437,7 @@ function negotiateBfd(director: BfdTimers | undefined, router: BfdTimers | undef
 /** What a domain's entry in the lab file states. A derived entry states nothing. */
 type Stated = Readonly<Record<string, unknown>>;
 
-/** Returns a function that takes a setting from the files, and reports those that differ from the lab file or each other. */
+/** Returns a function that takes the largest value of a setting from the files, and reports one that differs from the lab file. */
 function createSettingReader<S extends { readonly node: LabNode }>(
   scope: Resolver,
   stated: Stated,
@@ -445,18 +447,43 @@ function createSettingReader<S extends { readonly node: LabNode }>(
     if (typeof value !== 'object') return value === undefined ? 'none' : `${value}`;
     return `${(value as Bfd).multiplier} × ${(value as Bfd).intervalMs} ms`;
   };
-  return <T>(key: string, declared: T, read: (source: S) => T, unit = ''): T => {
-    const [first] = sources;
-    const isStated = stated[key] !== undefined;
-    const value = isStated || !first ? declared : read(first);
-    const other = sources.find((source) => !isDeepStrictEqual(read(source), value));
+  const getSize = (value: number | Bfd = 0) =>
+    typeof value === 'object' ? value.multiplier * value.intervalMs : value;
+  return <T extends number | Bfd | undefined>(key: string, declared: T, read: (source: S) => T, unit = ''): T => {
+    if (stated[key] === undefined) return sources.map(read).reduce((a, b) => (getSize(b) > getSize(a) ? b : a));
+    const other = sources.find((source) => !isDeepStrictEqual(read(source), declared));
     const describe = (v: T) => `${format(v)}${v === undefined ? '' : unit}`;
     if (other)
-      (isStated ? scope.at(key) : atRoutingFile(scope, other.node.name)).reject(
-        `${key} is ${describe(read(other))} for ${other.node.name} according to the routing files, but ${describe(value)} ${isStated ? 'here' : `for ${first?.node.name}; a domain must have one value`}`,
+      scope.reject(
+        key,
+        `${key} is ${describe(read(other))} for ${other.node.name} according to the routing files, but ${describe(declared)} here`,
       );
-    return value;
+    return declared;
   };
+}
+
+function areAlike(values: readonly unknown[]): boolean {
+  return values.every((value) => isDeepStrictEqual(value, values[0]));
+}
+
+/** FRR's hold time if a file sets none. That of BIRD is longer. */
+const DEFAULT_HOLD_TIME_MS = 180_000;
+
+/** Keeps the directors' timers if they differ, and marks those that leave out what a peer has. */
+function compareTimers(byDirector: ReadonlyMap<string, MemberTimers>): Pick<DomainBase, 'memberTimers'> {
+  const all = [...byDirector.values()];
+  if (areAlike(all)) return {};
+  const [slowestTuned] = all
+    .flatMap(({ holdTimeMs, keepaliveMs = 0 }) => (holdTimeMs ? { holdTimeMs, keepaliveMs } : []))
+    .filter(({ holdTimeMs }) => holdTimeMs < DEFAULT_HOLD_TIME_MS)
+    .sort((a, b) => b.holdTimeMs - a.holdTimeMs);
+  const entries = [...byDirector].map(([director, own]) => {
+    const lacksBfd = !own.bfd && all.some(({ bfd }) => bfd);
+    const lacksTimers = slowestTuned && (own.holdTimeMs ?? 0) >= DEFAULT_HOLD_TIME_MS;
+    const lacks = [...(lacksBfd ? ['BFD' as const] : []), ...(lacksTimers ? ['BGP timers' as const] : [])];
+    return [director, { ...own, ...(lacksTimers && slowestTuned), lacks }] as const;
+  });
+  return { memberTimers: Object.fromEntries(entries) };
 }
 
 /** Adds the standbys of the files. Those that the lab file states stay, and the test shows whether they are right. */
@@ -493,9 +520,6 @@ function addBgpSettings(scope: Resolver, stated: Stated, domain: BgpDomain): Bgp
     });
   if (!sessions[0]) return domain;
   const read = createSettingReader(scope, stated, sessions);
-  // Generated routers follow the first director's timers, and the test reports another hold time.
-  const followsFirst = !ownRouters[0] && !(stated['hold'] ?? stated['keepalive']);
-  const readTimer = createSettingReader(scope, stated, followsFirst ? sessions.slice(0, 1) : sessions);
   const minOf = (ends: (typeof sessions)[number]['ends'], key: 'holdTimeMs' | 'keepaliveMs') =>
     Math.min(...ends.map((end) => end[key]));
   // Directors may each have their own AS.
@@ -533,14 +557,25 @@ function addBgpSettings(scope: Resolver, stated: Stated, domain: BgpDomain): Bgp
   // The ends agree on the shorter hold time, and send at least three keepalives in it (RFC 4271 §4.2, §4.4).
   const readKeepaliveMs = ({ near, ends }: (typeof sessions)[number]) =>
     Math.min(near?.keepaliveMs ?? minOf(ends, 'keepaliveMs'), 1000 * Math.floor(minOf(ends, 'holdTimeMs') / 3000));
+  const timers = sessions.map((session): [string, MemberTimers] => {
+    const ownBfd = negotiateBfd(session.near?.bfd, session.far?.bfd);
+    const own = {
+      holdTimeMs: minOf(session.ends, 'holdTimeMs'),
+      keepaliveMs: readKeepaliveMs(session),
+      restartTimeMs: readRestartTimeMs(session) ?? 0,
+      ...(ownBfd && { bfd: ownBfd }),
+    };
+    return [session.node.name, own];
+  });
   return {
     ...rest,
+    ...compareTimers(new Map(timers)),
     as,
     // So may their routers.
     peer: read('peer', domain.peer, (s) => routerAs ?? (stated['peer'] ? s : sessions[0])?.near?.as ?? externalAs),
     ...(ownSessions[0] && { sessions: ownSessions }),
-    holdTimeMs: readTimer('hold', domain.holdTimeMs, (s) => minOf(s.ends, 'holdTimeMs'), ' ms'),
-    keepaliveMs: readTimer('keepalive', domain.keepaliveMs, readKeepaliveMs, ' ms'),
+    holdTimeMs: read('hold', domain.holdTimeMs, (s) => minOf(s.ends, 'holdTimeMs'), ' ms'),
+    keepaliveMs: read('keepalive', domain.keepaliveMs, readKeepaliveMs, ' ms'),
     advertisementIntervalMs: Math.max(...ends.map((end) => end.advertisementIntervalMs)),
     startDelayMs: Math.max(...listSpeakers(nodes).map(({ hints }) => hints.startDelayMs)),
     // A generated end connects sooner.
@@ -555,6 +590,10 @@ function addBgpSettings(scope: Resolver, stated: Stated, domain: BgpDomain): Bgp
 /** The AS of generated routers if the directors only say `remote-as external`: the last private one (RFC 6996). */
 const UNUSED_PRIVATE_AS = 4_294_967_294;
 
+function pickLinkSettings({ area, areaType, authentication, helloIntervalMs, deadIntervalMs }: OspfSettings) {
+  return { area, areaType, authentication, helloIntervalMs, deadIntervalMs };
+}
+
 /** Takes the area and the timers from the files. */
 function addOspfSettings(scope: Resolver, stated: Stated, domain: OspfDomain): OspfDomain {
   const speakers = listSpeakers(listDomainNodes(scope, domain));
@@ -563,16 +602,30 @@ function addOspfSettings(scope: Resolver, stated: Stated, domain: OspfDomain): O
     .filter((l) => domain.segments.includes(l.segment));
   if (!links[0]) return domain;
   const read = createSettingReader(scope, stated, links);
-  const findBfd = (segment: string, kind: LabNode['kind']) =>
-    links.find((l) => l.segment === segment && l.node.kind === kind)?.bfd;
+  const readBfd = (link: (typeof links)[number]) => {
+    const findEnd = (kind: LabNode['kind']) =>
+      [link, ...links].find(({ segment, node }) => segment === link.segment && node.kind === kind);
+    return negotiateBfd(findEnd('director')?.bfd, findEnd('switch')?.bfd);
+  };
   const toNumber = (area: string) => Number(parseAddress(area)?.value ?? area);
-  const bfd = read('bfd', domain.bfd, ({ segment }) =>
-    negotiateBfd(findBfd(segment, 'director'), findBfd(segment, 'switch')),
-  );
+  const bfd = read('bfd', domain.bfd, readBfd);
   const throttleMs = Math.max(...links.map((link) => link.throttleMs));
   const { areaType, authentication } = links[0];
+  // Of a director's links, the map keeps the last, which is the slowest.
+  const timers = links
+    .filter(({ node }) => node.kind === 'director')
+    .sort((a, b) => a.deadIntervalMs - b.deadIntervalMs)
+    .map((link): [string, MemberTimers] => {
+      const { node, helloIntervalMs, deadIntervalMs } = link;
+      const ownBfd = readBfd(link);
+      return [node.name, { helloIntervalMs, deadIntervalMs, ...(ownBfd && { bfd: ownBfd }) }];
+    });
+  // No router can suit two directors that disagree on one segment, and the test shows that.
+  const linkSettings = uniqueBy(links, ({ segment }) => segment).map((link) => [link.segment, pickLinkSettings(link)]);
   return {
     ...domain,
+    ...compareTimers(new Map(timers)),
+    ...(!areAlike(links.map(pickLinkSettings)) && { linkSettings: Object.fromEntries(linkSettings) }),
     ...(areaType && { areaType }),
     ...(authentication && { authentication }),
     area: String(read('area', toNumber(domain.area), ({ area }) => toNumber(area))),

@@ -16,6 +16,28 @@ export interface DomainBase {
   readonly program?: string;
   /** The larger networks as part of which the directors may announce the VIPs. */
   readonly aggregates?: readonly string[];
+  /** The timers of each director, if their files differ. Those of the domain are then the slowest. */
+  readonly memberTimers?: Readonly<Record<string, MemberTimers>>;
+}
+
+/** The timers by which routers notice the loss of one director. */
+export interface MemberTimers
+  extends Partial<Pick<BgpDomain, 'bfd' | 'holdTimeMs' | 'keepaliveMs' | 'restartTimeMs'>>,
+    Partial<Pick<OspfDomain, 'helloIntervalMs' | 'deadIntervalMs'>> {
+  /** What only its peers' files set up. That is a promise of the cluster, so it gets their limit. */
+  readonly lacks?: readonly ('BFD' | 'BGP timers')[];
+}
+
+/** Returns a domain with the timers of one of its directors. */
+export function withMemberTimers<D extends RoutingDomain>(domain: D, director: string): D {
+  if (!domain.memberTimers) return domain;
+  const { lacks: _, ...timers } = domain.memberTimers[director] ?? {};
+  return { ...domain, ...timers };
+}
+
+/** Lists the directors that have BFD sessions. */
+export function listBfdMembers({ bfd, members, memberTimers }: RoutingDomain): readonly string[] {
+  return bfd ? members.filter((name) => !memberTimers?.[name]?.lacks?.includes('BFD')) : [];
 }
 
 /** Directors that announce the same VIPs by OSPF. */
@@ -32,7 +54,12 @@ export interface OspfDomain extends DomainBase {
   readonly throttleMs: number;
   readonly areaType?: 'stub' | 'nssa' | undefined;
   readonly authentication?: OspfAuthentication | undefined;
+  /** The settings of a generated router on each segment, if the files differ. */
+  readonly linkSettings?: Readonly<Record<string, OspfLinkSettings>>;
 }
+
+/** What the two ends of a link must agree on (RFC 2328 §10.5). */
+type OspfLinkSettings = Pick<OspfDomain, 'area' | 'areaType' | 'authentication' | 'helloIntervalMs' | 'deadIntervalMs'>;
 
 /** A simple password, or with `keyId` an MD5 key (RFC 2328 appendix D). */
 export interface OspfAuthentication {

@@ -17,6 +17,7 @@ import {
   isBgp,
   isOspf,
   keepsDefaultOspfTimers,
+  listBfdMembers,
   type OspfDomain,
   ospfRetransmitIntervalMs,
   type RoutingDomain,
@@ -76,7 +77,7 @@ function renderBfdPeers(lab: Lab, node: LabNode, domain: RoutingDomain): readonl
   if (!domain.bfd) return [];
   // A director with its own file may take the first session's end for a failure, and close its BGP session.
   const matched = ((isBgp(domain) && domain.sessions) || [])
-    .filter(({ router }) => router === node.name)
+    .filter(({ router, director }) => router === node.name && listBfdMembers(domain).includes(director))
     .map(({ directorAddress, routerAddress, via, isMultihop }) =>
       (via ?? isMultihop)
         ? `${directorAddress} multihop local-address ${routerAddress}`
@@ -131,7 +132,13 @@ export function renderAggregateRoutes(lab: Lab, { name }: LabNode): readonly str
 /** Renders bfdd.conf: one profile per domain that uses BFD, followed by the static peers. */
 export function renderBfdConf(lab: Lab, node: LabNode): string {
   const domains = getNodeDomains(lab, node);
-  const profiles = domains.flatMap(({ name, bfd }) => (bfd ? renderBfdProfile(name, bfd) : []));
+  const profiles = domains.flatMap(({ name, bfd, routers, memberTimers = {} }) => {
+    if (!bfd) return [];
+    // A session has the longer interval of its two ends, so a router must keep up with the fastest director.
+    const directors = routers.includes(node.name) ? Object.values(memberTimers) : [];
+    const intervalMs = Math.min(bfd.intervalMs, ...directors.flatMap((own) => own.bfd?.intervalMs ?? []));
+    return renderBfdProfile(name, { ...bfd, intervalMs });
+  });
   const peers = domains.flatMap((domain) => (isOspf(domain) ? [] : renderBfdPeers(lab, node, domain)));
   return renderLines(['bfd', ...profiles, ...peers]);
 }
@@ -149,11 +156,13 @@ function listBgpNeighbours(lab: Lab, node: LabNode, domain: BgpDomain, localAs: 
     .filter(({ peer }) => !sessions.some(({ director }) => director === peer.name))
     .map(({ neighbour, peer }) => {
       const as = getLocalAs(peer, domain);
-      return { domain, neighbour, as, options: [], isExternal: false };
+      return { domain, peer: peer.name, neighbour, as, options: [], isExternal: false };
     });
   const matched = sessions
     .filter(({ router }) => router === node.name)
-    .map(({ directorAddress, routerAddress, directorAs, routerAs, via, isMultihop, password, ttlSecurityHops }) => {
+    .map((session) => {
+      const { directorAddress, routerAddress, directorAs, routerAs, via, isMultihop, password, ttlSecurityHops } =
+        session;
       const isExternal = directorAs !== routerAs;
       const needsHops = (via ?? isMultihop) && !ttlSecurityHops && isExternal;
       const options = [
@@ -164,7 +173,7 @@ function listBgpNeighbours(lab: Lab, node: LabNode, domain: BgpDomain, localAs: 
         ...(ttlSecurityHops && via ? ['disable-connected-check'] : []),
         ...(password ? [`password ${password}`] : []),
       ];
-      return { domain, neighbour: directorAddress, as: directorAs, options, isExternal };
+      return { domain, peer: session.director, neighbour: directorAddress, as: directorAs, options, isExternal };
     });
   return uniqueBy([...generated, ...matched], ({ neighbour }) => neighbour);
 }
@@ -199,14 +208,14 @@ export function renderBgpConf(lab: Lab, node: LabNode, announcements: readonly V
     ' bgp network import-check',
     ...(peerSystems.size > 1 ? [' bgp bestpath as-path multipath-relax'] : []),
     ...restartOptions.map((option) => ` bgp graceful-restart${option}`),
-    ...sessions.flatMap(({ domain, neighbour, as, options }) => {
+    ...sessions.flatMap(({ domain, peer, neighbour, as, options }) => {
       const settings = [
         `remote-as ${as}`,
         ...options,
         `timers ${domain.keepaliveMs / 1000} ${domain.holdTimeMs / 1000}`,
         `timers connect ${BGP_CONNECT_RETRY_SECONDS}`,
         'advertisement-interval 0',
-        ...(domain.bfd && domain.routers.includes(node.name) ? [`bfd profile ${domain.name}`] : []),
+        ...(listBfdMembers(domain).includes(peer) ? [`bfd profile ${domain.name}`] : []),
       ];
       return settings.map((setting) => ` neighbor ${neighbour} ${setting}`);
     }),
@@ -258,7 +267,9 @@ export function renderOspfConf(lab: Lab, node: LabNode, family: 4 | 6, announcem
   if (domains.length === 0) return '';
   const { protocol, router, prefix } = SYNTAX[family];
   const links = domains.flatMap((domain) =>
-    node.interfaces.filter((i) => domain.segments.includes(i.segment)).map((iface) => ({ domain, iface })),
+    node.interfaces
+      .filter((i) => domain.segments.includes(i.segment))
+      .map((iface) => ({ domain: { ...domain, ...domain.linkSettings?.[iface.segment] }, iface })),
   );
   const networks = links.flatMap(({ domain, iface }) =>
     iface.addresses
@@ -292,7 +303,7 @@ export function renderOspfConf(lab: Lab, node: LabNode, family: 4 | 6, announcem
     ` auto-cost reference-bandwidth ${REFERENCE_BANDWIDTH_MBPS}`,
     ...renderThrottleTimers(family, Math.min(...domains.map((o) => o.throttleMs))),
     ...networks,
-    ...new Set(domains.flatMap(({ area, areaType }) => (areaType ? ` area ${area} ${areaType}` : []))),
+    ...new Set(links.flatMap(({ domain: { area, areaType } }) => (areaType ? ` area ${area} ${areaType}` : []))),
     ...renderAnnouncements(router),
   ]);
 }

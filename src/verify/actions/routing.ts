@@ -7,9 +7,11 @@ import {
   isBgp,
   isOspf,
   keepsDefaultOspfTimers,
+  listBfdMembers,
   listNextHops,
   listStandbys,
   type RoutingDomain,
+  withMemberTimers,
 } from '../../core/model/routing-protocols.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { hasNextHops } from '../analysis/directors.ts';
@@ -81,16 +83,19 @@ export async function waitForRoutingSessions(
   domain: RoutingDomain,
   timeoutMs: number,
 ): Promise<void> {
-  const { bfd, members } = domain;
+  const { bfd } = domain;
   if (testbed.recording.entries('fault').length > 0) await waitForLsaExchange(testbed, domain, timeoutMs);
   const waitMs = timeoutMs + SCHEDULING_MARGIN_MS;
   if (!(await testbed.waitUntil((r) => hasNextHops(r, domain, listNextHops(domain)), waitMs))) return;
   const areStandbysReady = async () => (await findSilentStandbys(testbed, domain)).length === 0;
   if (listStandbys(domain)[0]) await testbed.poll(areStandbysReady, waitMs, 500);
   if (!bfd) return;
+  const getIntervalMs = (director: string) => (withMemberTimers(domain, director).bfd ?? bfd).intervalMs;
   const isNegotiated = async () =>
     (await readBfdSessions(testbed, domain)).every((sessions) =>
-      members.every((name) => sessions.some((s) => s.director === name && s.intervalMs <= bfd.intervalMs)),
+      listBfdMembers(domain).every((name) =>
+        sessions.some((s) => s.director === name && s.intervalMs <= getIntervalMs(name)),
+      ),
     );
   await testbed.poll(isNegotiated, (bfd.multiplier + 3) * 1000 + SCHEDULING_MARGIN_MS, 200);
 }

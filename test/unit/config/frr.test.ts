@@ -248,8 +248,3 @@ it.each<[Design, RegExp]>([
   [{ route: '[172.20.0.2, 10.9.9.9]' }, /10.9.9.9 is not on any subnet/],
   [{ route: '{ via: [10.20.0.2], bfd: {} }' }, /bfd needs a host route/],
 ])('rejects design %#', (design, message) => expect(() => load(design)).toThrow(message));
-
-it('fails files.match if the directors have different hold times', () =>
-  expect(load(bgpPair('', 'timers bgp 1 3')).findings).toMatchObject([
-    { id: 'files.match', subject: 'BGP hold time', verdict: 'failed' },
-  ]));

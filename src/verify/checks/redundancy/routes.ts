@@ -11,9 +11,11 @@ import {
   isBgp,
   isOspf,
   isStatic,
+  listBfdMembers,
   listNextHops,
   listStandbys,
   type RoutingDomain,
+  withMemberTimers,
 } from '../../../core/model/routing-protocols.ts';
 import type { Service } from '../../../core/model/service.ts';
 import { isVirtualService } from '../../../core/model/service.ts';
@@ -70,7 +72,7 @@ function requireSessions(recording: Recording, domain: RoutingDomain, routes: Ev
   const sessions = domain.bfd ? recording.result(createBfdAction(domain)).value : [];
   const peers = sessions.map((ofRouter) => ofRouter.map((s) => s.director).sort());
   const silent = listStandbys(domain)[0] ? recording.result(createStandbyAction(domain)).value : [];
-  const isUp = !silent[0] && peers.every((up) => domain.members.every((name) => up.includes(name)));
+  const isUp = !silent[0] && peers.every((up) => listBfdMembers(domain).every((name) => up.includes(name)));
   const bfd = peers.map((up) => `, BFD with ${up.join(', ') || 'no director'}`).join('');
   const standby = silent[0] ? `; no route from the standby ${formatList(silent)}` : '';
   return { ...routes, verdict: isUp ? routes.verdict : 'failed', actual: `${routes.actual}${bfd}${standby}` };
@@ -123,9 +125,16 @@ export function buildWithdrawalCheck(lab: Lab, fault: Fault, withdrawal: Withdra
   const check = buildConvergenceCheck(lab, withdrawal, listNextHops(domain, from), inject, budget);
   const evaluate = (recording: Recording): Evaluation =>
     getVipRoutes(recording, domain, recording.result(inject).startUs).some((route) => route.directors.includes(from))
-      ? check.evaluate(recording)
+      ? withLackingSettings(check.evaluate(recording), withdrawal)
       : { verdict: 'inconclusive', final: true, actual: `${from} was not a next hop before the fault` };
   return { ...check, id: 'failover.nexthops', evaluate };
+}
+
+function withLackingSettings(evaluation: Evaluation, { domain, from }: Withdrawal): Evaluation {
+  const { lacks = [] } = domain.memberTimers?.[from] ?? {};
+  if (evaluation.verdict !== 'failed' || lacks.length === 0) return evaluation;
+  const difference = `the routing file of ${from} lacks the ${formatList(lacks)} that another director has`;
+  return { ...evaluation, actual: `${evaluation.actual}; ${difference}` };
 }
 
 /** Returns whether nothing but a timer can tell the routers of a fault. */
@@ -170,7 +179,7 @@ export function planRoutingChecks(lab: Lab, domain: RoutingDomain): Stage {
   const { bfd, members, routers } = domain;
   const speakers = domain.program ? routers : [...members, ...routers];
   const nodes = isStatic(domain) ? [] : filterNodesWithLabTimers(lab, speakers);
-  const directors = filterNodesWithLabTimers(lab, members);
+  const directors = filterNodesWithLabTimers(lab, listBfdMembers(domain));
   return {
     actions: [...nodes.map((node) => createUpdateDelayAction(node, domain)), ...listSessionActions(domain)],
     checks: [
@@ -202,14 +211,15 @@ function buildUpdateDelayCheck(domain: RoutingDomain, nodes: readonly string[]):
 
 function buildBfdCheck(domain: RoutingDomain, bfd: Bfd, directors: readonly string[]): Check {
   const describe = ({ intervalMs, multiplier }: Bfd) => `interval ${formatMs(intervalMs)}, multiplier ${multiplier}`;
+  const describeOwn = (director: string) => describe(withMemberTimers(domain, director).bfd ?? bfd);
   const evaluate = (recording: Recording): Evaluation => {
     const routers = recording.result(createBfdAction(domain)).value;
     const isMonitored = (name: string) =>
-      routers.every((sessions) => sessions.some((s) => s.director === name && describe(s) === describe(bfd)));
+      routers.every((sessions) => sessions.some((s) => s.director === name && describe(s) === describeOwn(name)));
     const descriptions = routers.flat().map((s) => `${s.director}: ${describe(s)}`);
     return { verdict: passIf(directors.every(isMonitored)), actual: descriptions.join('; ') || 'no session' };
   };
-  const expected = `BFD on ${formatList(domain.routers)} monitors ${formatList(directors)} with the configured timers: ${describe(bfd)}`;
+  const expected = `BFD on ${formatList(domain.routers)} monitors ${formatList(directors)} with the configured timers: ${[...new Set(directors.map(describeOwn))].join('; ')}`;
   return { id: `${getRoutingProtocol(domain)}.bfd`, subject: domain.name, expected, evaluate };
 }
 

@@ -1,8 +1,11 @@
 import { describe, expect, it } from 'vitest';
+import { predictWithdrawals } from '../../../../src/cluster/faults/failovers.ts';
 import { buildNodeConfig } from '../../../../src/cluster/provision/build-node-config.ts';
 import type { Lab } from '../../../../src/core/model/lab.ts';
 import { getNode, getNodeAddresses, getRoutingDomains, listServices } from '../../../../src/core/model/lookup.ts';
+import { listBfdMembers } from '../../../../src/core/model/routing-protocols.ts';
 import { readFileText } from '../../../../src/nodes/base/node-config.ts';
+import { getWithdrawalBudget } from '../../../../src/verify/prediction/budget.ts';
 import { findFaultStep, importFixture, listImportedSteps, tryImportFixture } from '../../../support/import-fixtures.ts';
 
 const VIP = '198.51.100.53';
@@ -145,4 +148,39 @@ describe('a routing file', () => {
       { verdict: 'inconclusive', actual: expect.stringMatching(actual) },
     ]),
   );
+});
+
+describe('directors whose routing files differ', () => {
+  const importPair = (first: string, second: string) =>
+    importFixture(pair('frr.conf', `${renderBgp()} ${first}\n`, `${renderBgp()} ${second}\n`));
+
+  it.each([
+    ['timers bgp 1 3', 'timers bgp 3 9', [3110, 9110]],
+    ['timers bgp 1 3', '', [3110, 3110]],
+    ['', 'neighbor 10.8.0.1 bfd', [1010, 1010]],
+    ['', 'bgp graceful-restart', [180_110, 300_110]],
+  ])('are each killed, with "%s" and "%s"', (first, second, limitsMs) => {
+    const fixture = importPair(first, second);
+    const faults = ['kill:lb1', 'kill:lb2'].flatMap((text) => findFaultStep(fixture, text)?.faults ?? []);
+    const withdrawals = faults.flatMap((fault) => predictWithdrawals(fixture.lab, fault));
+    expect(withdrawals.map((withdrawal) => getWithdrawalBudget(withdrawal).ms)).toEqual(limitsMs);
+    expect(fixture.lab.findings).toEqual([]);
+  });
+
+  it('get no shorter hold time and no BFD from the router', () => {
+    const { lab } = importPair('timers bgp 1 3\n neighbor 10.8.0.1 bfd', '');
+    expect(getRoutingDomains(lab).flatMap(listBfdMembers)).toEqual(['lb1']);
+    expect(readRouterConf(lab).match(/timers \d+ \d+|bfd profile/g)).toEqual([
+      'timers 60 180',
+      'bfd profile',
+      'timers 60 180',
+    ]);
+  });
+
+  it('each find their OSPF timers on their own link', () => {
+    const render = (seconds: number) =>
+      `router ospf\n network ${VIP}/32 area 0\ninterface ens3\n ip ospf area 0\n ip ospf network point-to-point\n ip ospf hello-interval ${seconds}\n`;
+    const { lab } = importFixture(pair('frr.conf', render(1), render(2)));
+    expect(readRouterConf(lab).match(/(?<=hello-interval )\d+/g)).toEqual(['1', '2']);
+  });
 });
