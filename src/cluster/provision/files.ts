@@ -1,6 +1,6 @@
 import type { Lab } from '../../core/model/lab.ts';
 import { getAddressFamily, getLinks, getNodeAddresses, type Link, listUnpooledNodes } from '../../core/model/lookup.ts';
-import type { LabNode, Route } from '../../core/model/node.ts';
+import { findRouteClaim, type LabNode, type Route } from '../../core/model/node.ts';
 import { buildDevicesConfig, buildMtuCommands } from '../../nodes/base/devices.ts';
 import {
   buildAddressCommand,
@@ -48,7 +48,9 @@ export function buildNodeFiles(lab: Lab, node: LabNode, kernel: Kernel): Readonl
       ...(stack.addresses ? l.addresses.map((a) => buildAddressCommand(a.address, a.prefix, l.name)) : []),
     ]),
     ...config.ip,
-    ...(stack.addresses ? node.routes.filter(({ bfd }) => !bfd).map(buildRouteCommand) : []),
+    ...(stack.addresses
+      ? node.routes.filter((route) => !route.bfd && !findRouteClaim(node, route)).map(buildRouteCommand)
+      : []),
   ];
   const ipBatch = `${ip.join('\n')}\n`;
   const linkSysctls = renderSysctls((name) => perLinkSysctl.test(name));

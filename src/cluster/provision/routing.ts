@@ -7,19 +7,12 @@ import {
   getDomainVips,
   getLinks,
   getNode,
-  getNodeAddresses,
   getRoutingDomains,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { isStatic, type VipAnnouncement } from '../../core/model/routing-protocols.ts';
 import { isVirtualService } from '../../core/model/service.ts';
-import { isInNetwork } from '../../core/net/cidr.ts';
-import {
-  buildAddressCommand,
-  buildHostAddressCommand,
-  mergeNodeConfigs,
-  type NodeConfig,
-} from '../../nodes/base/node-config.ts';
+import { buildHostAddressCommand, mergeNodeConfigs, type NodeConfig } from '../../nodes/base/node-config.ts';
 import { type Image, insertBelowCustomFiles } from '../../nodes/images/images.ts';
 import type { RoutingHints } from '../../programs/common/routing-hints.ts';
 import { parseNodeFiles } from '../../programs/common/syntax.ts';
@@ -86,34 +79,20 @@ function listBlackholeCommands(lab: Lab, node: LabNode): readonly string[] {
     .map((vip) => `route replace blackhole ${vip} metric ${LAST_RESORT_METRIC}`);
 }
 
-/** Puts a director's routed VIPs where its daemon looks for them, unless that is left to a script or to the daemon. */
+/** Puts a director's routed VIPs where its daemon looks for them, unless that is left to the user's files. */
 function listAnycastCommands(lab: Lab, node: LabNode): readonly string[] {
   const domains = getRoutingDomains(lab).filter(({ members }) => members.includes(node.name));
   if (node.manual || node.setup || !domains[0]) return [];
-  const { source, addresses = [] } = readRoutingHints(node) ?? {};
-  const { device = 'lo', isRoute = false } = source ?? {};
+  const device = readRoutingHints(node)?.source.device ?? 'lo';
   const isMissing = device !== 'lo' && !getLinks(node).some(({ name }) => name === device);
   // Not every kernel has dummy devices.
   const links = [`link add ${device} up type veth peer name anycast-peer`, 'link set anycast-peer up'];
-  const commands = domains.flatMap(({ services, aggregates = [] }) =>
-    services.flatMap((name) => {
-      const service = getAnyService(lab, name);
-      const { vip } = service;
-      const aggregate = aggregates.find((network) => isInNetwork(vip, network));
-      // A driver assigns the VIP of a virtual service to `lo`.
-      const isAssigned =
-        addresses.some(({ address }) => address.startsWith(`${vip}/`)) ||
-        (isVirtualService(service) && device === 'lo');
-      // Linux treats the whole network of an address on `lo` as local.
-      const isUnused = aggregate && !lab.nodes.flatMap(getNodeAddresses).some((a) => isInNetwork(a, aggregate));
-      const length = Number(aggregate?.split('/')[1]);
-      return [
-        ...(isUnused && !isRoute ? [buildAddressCommand(vip, length, device)] : []),
-        ...(isAssigned || (isUnused && !isRoute) ? [] : [buildHostAddressCommand(vip, device)]),
-        ...(isRoute ? [`route replace ${aggregate ?? vip} dev ${device}`] : []),
-      ];
-    }),
-  );
+  const commands = domains
+    .flatMap(({ services }) => services.map((name) => getAnyService(lab, name)))
+    // A driver assigns the VIP of a virtual service to `lo`.
+    .filter((service) => !isVirtualService(service) || device !== 'lo')
+    .filter(({ vip }) => !node.claimedVips?.includes(vip))
+    .map(({ vip }) => buildHostAddressCommand(vip, device));
   return [...(isMissing ? links : []), ...commands];
 }
 

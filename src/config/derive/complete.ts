@@ -39,6 +39,7 @@ import { findVipConfounders, reviewRouting } from './routing.ts';
 import { withDependencySteps, withDerivedScenario } from './scenario.ts';
 import { findStandInConfounders, hasStandIn } from './scripts.ts';
 import { buildSourceMap } from './source-map.ts';
+import { findGatewayConfounders, findRouteConfounders, noteMachineSettings } from './surroundings.ts';
 import { findLinkConfounders, findLoneInstances, noteUndeclaredAddresses } from './vrrp.ts';
 
 /** Per kind. More would bury the verdict. */
@@ -71,6 +72,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     [...plans.values()].flatMap((plan): readonly ScriptPlan[K][number][] => plan[key]);
   const local = planLocalServers(context);
   noteUndeclaredAddresses(resolved, context);
+  noteMachineSettings(resolved, context);
   noteUnreadFiles(context);
   noteReloadedRoutes(context);
   const untestable = findUntestable(entries, context).filter(({ subject }) => !local.subjects.includes(subject));
@@ -178,6 +180,8 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     ...findLinkConfounders(tested, context),
     ...findStandInConfounders(tested, context),
     ...findVipConfounders(context),
+    ...findRouteConfounders(tested, context),
+    ...findGatewayConfounders(tested, context),
     ...findRateLimitConfounders(context),
     ...findReloadConfounders(tested, context),
   ];

@@ -33,7 +33,7 @@ import { withMachine } from './machine-files.ts';
 import { declareListeners } from './machines.ts';
 import { withBalancerFiles, withResponder, withServerPorts } from './nodes.ts';
 import { deriveProxyServices, listProxies, toUserProxy, withProxy } from './proxies.ts';
-import { deriveAnycastProbes, withAssumedMasquerading, withRoutingFiles } from './routing.ts';
+import { deriveAnycastProbes, withRoutingFiles } from './routing.ts';
 import { planScripts, withNamedInputs } from './scripts.ts';
 import {
   deriveProbeServices,
@@ -43,6 +43,7 @@ import {
   withServerHealthChecks,
 } from './services.ts';
 import { addStageRoutes } from './stages.ts';
+import { withClaims, withTableNames } from './surroundings.ts';
 import { deriveInstances, withMemberSettings } from './vrrp.ts';
 
 /** A lab, and the remarks on how keepalived reads its files. */
@@ -247,7 +248,7 @@ function withServerStandIns(
   const plan = planScripts(director, node, own);
   context.plans.set(node.name, plan);
   const serve = probePorts.map((port) => ({ port, protocol: 'tcp' }) as const);
-  const routed = withAssumedMasquerading(withRoutingFiles(backend, director, context), services, context);
+  const routed = withTableNames(withRoutingFiles(backend, director, context), director, context);
   const balancer = withBalancerFiles(extendNode(routed, { ...plan.extension, serve }), director, own);
-  return withNamedInputs(withProxies(balancer), director, context);
+  return withNamedInputs(withProxies(withClaims(balancer, director, context)), director, context);
 }

@@ -6,24 +6,22 @@ import {
   findNodeByAddress,
   findRoute,
   findRoutingDomain,
+  getDirectors,
   getRoutingDomains,
   listServices,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { isStatic, listNextHops, listStandbys } from '../../core/model/routing-protocols.ts';
 import type { Confounder, FileFinding } from '../../core/model/user-files.ts';
-import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
 import { type Address, formatEndpoint, isInNetwork, parseAddress } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { toUserFile } from '../../programs/common/config-folder.ts';
 import { formatConfigLocation, toDisplayPath } from '../../programs/common/notes.ts';
-import type { VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
 import { listDeclaredAddresses, listDeclaredVips } from '../declarations.ts';
 import { DEFAULT_VIP, findRoutingObstacle, listRoutedVips } from '../import/anycast.ts';
-import { type ImportedDirector, listServers } from '../import/cluster.ts';
+import type { ImportedDirector } from '../import/cluster.ts';
 import { listPeeringSegments } from '../resolve/routing.ts';
-import { hasGuesses } from '../source.ts';
 import type { Definition, DeriveContext, Topology } from './context.ts';
 
 /** Lists the VIPs of the directors' files to which a routing protocol or a switch's route leads in this lab. */
@@ -46,7 +44,11 @@ export function findVipConfounders(context: Topology): readonly Confounder[] {
   const files = context.cluster.directors.flatMap(({ routing }) => routing ?? []);
   const isGuessed = files[0] && !files.some(({ file }) => file.bytes.includes(DEFAULT_VIP));
   return isGuessed && listAnycastVips(context).some(({ text }) => text === DEFAULT_VIP)
-    ? [{ text: `the lab's guess that the directors announce ${DEFAULT_VIP}; their files name no VIP` }]
+    ? [
+        {
+          text: `the lab's guess that the directors announce ${DEFAULT_VIP}; their files name no VIP, so give the file of the service too`,
+        },
+      ]
     : [];
 }
 
@@ -85,33 +87,6 @@ export function withRoutingFiles(node: LabNode, { routing }: ImportedDirector, c
   if (!findUnusableRouting(context)) return extendNode(node, { files });
   const { routing: _, ...rest } = node;
   return extendNode(rest, { files });
-}
-
-/** Behind ECMP, a NAT reply finds the director of its connection only if that has replaced the client's address. */
-export function withAssumedMasquerading(
-  node: LabNode,
-  services: readonly VirtualServerConfig[],
-  context: DeriveContext,
-): LabNode {
-  const { cluster, notes } = context;
-  const servers = services
-    .flatMap(listServers)
-    .filter(({ mode }) => requiresDirectorAsGateway(modes[mode].forwardingPath));
-  if (!servers[0] || !cluster.directors[1] || !hasGuesses(context.source) || !listAnycastVips(context)[0]) return node;
-  notes.assume(undefined, 'the directors masquerade their clients, without which NAT cannot work behind ECMP');
-  const rules = servers.map(
-    ({ address }) => `add rule inet lab source ip${address.family === 6 ? 6 : ''} daddr ${address.text} masquerade`,
-  );
-  const commands = [
-    'add table inet lab',
-    'add chain inet lab source { type nat hook postrouting priority srcnat; }',
-    ...new Set(rules),
-  ];
-  return {
-    ...extendNode(node, { preparation: [`nft '${commands.join('; ')}'`] }),
-    needs: [...new Set([...node.needs, 'netfilter' as const])],
-    sysctls: { 'net.ipv4.vs.conntrack': '1', ...node.sysctls },
-  };
 }
 
 /** Lists the announced addresses without a service. Unless the lab file declares one, the lab serves each of them itself. */
@@ -158,12 +133,9 @@ export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFi
   const [announced, unannounced] = [listVips(true), listVips(false)];
   if (first.hints.version)
     notes.assume(undefined, `the directors run ${title} ${first.hints.version}, because their files have its syntax`);
-  const { device, isRoute } = first.hints.source;
-  const assumed = announced.filter(
-    (vip) => !first.hints.addresses.some(({ address }) => address.startsWith(`${vip}/`)),
-  );
-  const place = isRoute ? `${device}, and a route to it` : device;
-  if (assumed[0]) notes.assume(undefined, `each director has ${formatList(assumed)} on ${place}`);
+  const assumed = announced.filter((vip) => getDirectors(lab).some(({ claimedVips }) => !claimedVips?.includes(vip)));
+  if (assumed.length > 0)
+    notes.assume(undefined, `each director has ${formatList(assumed)} on ${first.hints.source.device}`);
   const proxy = cluster.directors.find((director) => director.proxy)?.proxy?.program;
   if (proxy && announced[0]) notes.warn(undefined, `a withdrawal when only ${proxy} fails: no given file does that`);
   for (const domain of domains) {

@@ -222,7 +222,7 @@ export function findLinkConfounders(lab: Lab, context: DeriveContext): readonly 
       if (!segment || !member || !isElsewhere) return [];
       if (member.config.driver || !isGuessedLink(context.source, member.director, segment.name)) return [];
       return {
-        text: `lvslab's guess that ${address.text} (${formatConfigLocation(location)}) is reached by another link than ${dev}`,
+        text: `lvslab's guess that ${address.text} (${formatConfigLocation(location)}) is reached by another link than ${dev}; run \`lab import\` and correct the links of ${member.director}`,
       };
     }),
   );

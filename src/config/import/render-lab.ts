@@ -22,6 +22,7 @@ import {
   type ImportedDirector,
   type ProxyFiles,
 } from './cluster.ts';
+import { FIXED_GATEWAY_GUESS } from './guesses.ts';
 import { findServiceObstacle } from './obstacles.ts';
 import { type ImportRequest, readImportInput } from './read-input.ts';
 import { type RoutedTopology, withRouters } from './routing.ts';
@@ -233,7 +234,10 @@ function renderDirector(director: ImportedDirector, context: ImportContext): rea
     fixed[0] &&
       `${name} always has ${fixed[0]}${new Set(fixed).size > 1 ? ' and the other VIPs' : ''}, which no VRRP instance manages`,
     virtualPorts[0] && `${virtualPorts.join(' and ')} of ${name} behaves like a plain port`,
-    config.driver && routes[0] && `DPVS on ${name} has routes to its neighbours and the clients`,
+    config.driver &&
+      routes[0] &&
+      config.routes.length === 0 &&
+      `DPVS on ${name} has routes to its neighbours and the clients`,
   ];
   // The comment is on the line of the address, where it also marks the link as guessed.
   const links = segments.map((segment) => {
@@ -394,7 +398,7 @@ function inferReturnRoutes(server: InferredServer, context: ImportContext) {
       guesses.push(
         failoverGateway || directors.length === 1
           ? `${name}'s default gateway is ${gateway.text}, so that its replies return through the director`
-          : `${name}'s gateway is a director's fixed address, which does not fail over: no VRRP instance has an address in ${formatSubnet(subnet)}`,
+          : `${name}'s ${FIXED_GATEWAY_GUESS}: no VRRP instance has an address in ${formatSubnet(subnet)}`,
       );
       const otherMode = directReplyMode?.toUpperCase();
       if (otherMode) guesses.push(`${name} serves both NAT and ${otherMode}, so its replies go through the director`);

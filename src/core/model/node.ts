@@ -68,6 +68,9 @@ export interface LabNode {
   readonly preparation?: readonly string[];
   /** Set if the preparation loads the user's firewall rules. */
   readonly hasFirewall?: true;
+  /** The VIPs and routes that the user's files set up, and that the lab therefore does not. */
+  readonly claimedVips?: readonly string[];
+  readonly claimedRoutes?: readonly ClaimedRoute[];
   /** A custom setup script. */
   readonly setup?: UserFile;
   /** A custom keepalived.conf. */
@@ -214,6 +217,21 @@ export interface Route {
   readonly gateways?: readonly string[];
   /** Set if FRR installs the route, with the gateways whose BFD sessions are up. */
   readonly bfd?: Bfd;
+}
+
+/** A route of the main table in a user's file. */
+export interface ClaimedRoute {
+  /** As in `Route`, with a prefix length. */
+  readonly to: string;
+  /** Set if only a VRRP master has it. */
+  readonly isFloating: boolean;
+  /** Such as `keepalived.conf:2`. */
+  readonly origin: string;
+}
+
+/** Returns the statement that sets up a node's route in place of the lab. */
+export function findRouteClaim({ claimedRoutes }: LabNode, { to }: Pick<Route, 'to'>): ClaimedRoute | undefined {
+  return claimedRoutes?.find((claim) => claim.to === to);
 }
 
 export interface Lip {

@@ -63,6 +63,10 @@ export function readBirdHints(statements: Block): RoutingHints {
     unmatched: [],
     routerId,
     addresses: [],
+    originated: own.map(({ network }) => network),
+    tableNames: flattenTree(statements).flatMap(({ tokens }) =>
+      tokens.flatMap((word) => /^ipt_(\w+)$/.exec(word)?.[1] ?? []),
+    ),
     prefixes: own[0] ? own : accepted,
     source: { device: toDevice(devices.find((name) => LOOPBACK.test(name)) ?? devices[0]) ?? 'lo', isRoute },
     neighbours: sessions.map(({ neighbour }) => neighbour),

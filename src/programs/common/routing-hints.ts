@@ -80,6 +80,10 @@ export interface RoutingHints {
   /** The addresses that the daemon assigns itself, in CIDR notation. */
   readonly addresses: readonly { readonly device: string; readonly address: string }[];
   readonly prefixes: readonly AnnouncedPrefix[];
+  /** The networks that it announces without a route of the machine. */
+  readonly originated: readonly string[];
+  /** The kernel's routing tables that it refers to by name. */
+  readonly tableNames: readonly string[];
   /** Where it looks for what to announce: at the addresses of `device`, or at the kernel's routes. */
   readonly source: { readonly device: string; readonly isRoute: boolean };
   readonly neighbours: readonly BgpNeighbour[];

@@ -13,7 +13,7 @@ import {
   hasAddress,
   requireDefined,
 } from '../../core/model/lookup.ts';
-import type { Device, LabNode, Route } from '../../core/model/node.ts';
+import { type Device, findRouteClaim, type LabNode, type Route } from '../../core/model/node.ts';
 import type { VirtualService } from '../../core/model/service.ts';
 import { modes } from '../../core/modes/index.ts';
 import { formatEndpoint, getHostPrefix, isInNetwork, toNetworkCidr } from '../../core/net/cidr.ts';
@@ -111,6 +111,7 @@ export function planDpvsNetwork(lab: Lab, node: LabNode) {
   const vips = uniqueBy(lab.services, (s) => s.vip)
     .filter(({ vip }) => !findVrrpInstanceByAddress(lab, vip) && !hasAddress(node, vip))
     .filter(({ vip }) => !lab.services.some((s) => s.vip === vip && addsAddressWithDpip(s.quorum?.up ?? '')))
+    .filter(({ vip }) => !node.claimedVips?.includes(vip))
     .map((s) => ({ address: `${s.vip}/${getHostPrefix(getAddressFamily(s.vip))}`, port: findVipPort(lab, node, s) }));
   const addresses = [
     ...dpvsLinks.map((l) => ({ address: `${l.address}/${l.prefix}`, port: l.port, pool: pools.includes(l.address) })),
@@ -126,7 +127,9 @@ export function planDpvsNetwork(lab: Lab, node: LabNode) {
     ...node.routes.map((route) => toDpvsRoute(lab, node, route)),
     ...kniAddresses.map(({ address, port }) => ({ to: `${address}/32`, port, toKernel: true })),
   ];
-  return { addresses, routes };
+  const isClaimed = ({ to, via = '' }: DpvsRoute) =>
+    findRouteClaim(node, { to: to === 'default' && getAddressFamily(via) === 6 ? '::/0' : to });
+  return { addresses, routes: routes.filter((route) => !isClaimed(route)) };
 }
 
 /** Returns the port for a VIP: the one on its subnet, or else the one facing the OSPF router. */
@@ -214,6 +217,7 @@ export function findNetworkDifferences(lab: Lab, node: LabNode, listings: readon
   const otherNodeAddresses = new Set(lab.nodes.filter((n) => n.name !== node.name).flatMap(getNodeAddresses));
   const vips = getNodeVrrpInstances(lab, node).flatMap(({ addresses }) => addresses);
   const isIdleBackup = !vips.some((vip) => includesAddress(actualAddresses, vip.address));
+  const isMasterOfAll = vips.every((vip) => includesAddress(actualAddresses, vip.address));
   // DPVS deletes the route to a subnet with any address in it, so a backup lacks that of its VRRP addresses.
   const standbySubnets = isIdleBackup ? vips.map(({ address, prefix }) => toNetworkCidr(address, prefix)) : [];
   const routedSubnets = [...routes.map((r) => r.to), ...standbySubnets];
@@ -244,6 +248,10 @@ export function findNetworkDifferences(lab: Lab, node: LabNode, listings: readon
     ...expected.routes
       .filter((r) => !routes.some((s) => s.to === r.to && s.via === r.via && s.dev === r.port))
       .map((r) => `no route to ${r.to}${r.via === undefined ? '' : ` via ${r.via}`} dev ${r.port}`),
+    ...(node.claimedRoutes ?? [])
+      .filter(({ isFloating }) => !isFloating || isMasterOfAll)
+      .filter(({ to }) => !routes.some((route) => route.to === (to === '::/0' ? 'default' : to)))
+      .map(({ to, origin }) => `DPVS lacks the route to ${to} of ${origin}`),
   ];
 }
 

@@ -1,7 +1,15 @@
 import { getAddressFamily } from '../../core/model/lookup.ts';
 import { getHostPrefix, isInNetwork, parseSubnet, toNetworkCidr } from '../../core/net/cidr.ts';
 import { type AnnouncedPrefix, LOOPBACK, type OspfLink, type RoutingHints } from '../common/routing-hints.ts';
-import { type Block, findStatements, flattenTree, formatStatement, matchAll, matchLast } from '../common/statements.ts';
+import {
+  type Block,
+  findStatements,
+  flattenTree,
+  formatStatement,
+  hasMatch,
+  matchAll,
+  matchLast,
+} from '../common/statements.ts';
 import {
   type FrrConfig,
   getRouteCost,
@@ -54,6 +62,8 @@ export function readFrrHints(tree: Block): RoutingHints {
     routerId: readRouterId(statements),
     addresses,
     prefixes: listPrefixes(config),
+    originated: listOriginated(config),
+    tableNames: [],
     source: {
       device: matchLast(statements, /^match interface (\S+)/)[0] ?? findLoopback(config) ?? 'lo',
       isRoute: lines.length > 0 && lines.every((line) => line.startsWith('redistribute kernel')),
@@ -70,6 +80,17 @@ export function readFrrHints(tree: Block): RoutingHints {
       return getRouteCost(config, 'bgpd', vip, neighbours.find((n) => n.address === neighbour)?.routeMapOut[family]);
     },
   };
+}
+
+/** `network` needs a route in zebra, unless the import check is off (FRR manual, "bgp network import-check"). */
+function listOriginated({ statements }: FrrConfig): readonly string[] {
+  const isUnchecked = hasMatch(statements, /^no bgp network import-check/);
+  return [
+    ...matchAll(statements, /^(?:ip(?:v6)? (?:route|address)|aggregate-address) (\S+)/),
+    ...(isUnchecked ? matchAll(statements, /^network (\S+)/) : []),
+  ]
+    .flatMap((text) => parseSubnet(text) ?? [])
+    .map(({ address, prefix }) => toNetworkCidr(address.text, prefix));
 }
 
 function findLoopback({ interfaces }: FrrConfig): string | undefined {

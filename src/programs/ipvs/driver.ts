@@ -128,6 +128,7 @@ function configureTable(lab: Lab, node: LabNode): Partial<NodeConfig> {
       (s) => getDirectors(lab).length === 1 || findRoutingDomain(lab, s.name) || findVrrpInstanceByAddress(lab, s.vip),
     )
     .filter(({ vip }) => !lab.vrrp.some((v) => v.addresses.some((a) => a.address === vip)) && !hasAddress(node, vip))
+    .filter(({ vip }) => !node.claimedVips?.includes(vip))
     .map((s) => buildHostAddressCommand(s.vip, findSubnetLink(node, s.vip)?.name ?? 'lo'));
   // The bundled keepalived is known to accept a generated file.
   const needsCheck = !hasGeneratedConf(node) || resolveBuild(KEEPALIVED_BUILDS, lab, node);

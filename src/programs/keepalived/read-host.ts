@@ -1,4 +1,4 @@
-import { type Address, isLinkLocal, parseAddress } from '../../core/net/cidr.ts';
+import { type Address, isLinkLocal, parseAddress, parseDestination, toNetworkCidr } from '../../core/net/cidr.ts';
 import type { ImportNotes } from '../common/notes.ts';
 import {
   type Block,
@@ -31,6 +31,15 @@ export function readHostSettings(tree: Block, vips: readonly ConfiguredAddress[]
       .filter(({ text }) => !vips.some(({ address }) => address.text === text)),
     /** Gateways of the routes that keepalived sets. */
     gateways: listChildren(statements, 'static_routes', 'virtual_routes').flatMap(readGateways),
+    /** Those in the main table. One with a metric is left out, because it can stand beside a route of the machine. */
+    routes: [
+      ...listChildren(statements, 'static_routes').flatMap((route) => readRoute(route, false)),
+      ...listChildren(statements, 'virtual_routes').flatMap((route) => readRoute(route, true)),
+    ],
+    /** The routing tables that routes and rules refer to by name. */
+    tableNames: listChildren(statements, 'static_routes', 'virtual_routes', 'static_rules', 'virtual_rules')
+      .flatMap(({ tokens }) => readOption(tokens, 'table') ?? readOption(tokens, 'lookup') ?? [])
+      .filter((name) => !/^\d/.test(name)),
     linkUses: listLinkUses(statements),
     /** The devices that keepalived creates itself. */
     ownDevices: findStatements(tree, 'vrrp_instance').flatMap(({ block = [] }) => {
@@ -90,6 +99,17 @@ function listLinkUses(statements: Block): readonly { dev: string; gateway?: Addr
   );
   const others = findStatements(statements, 'lvs_sync_daemon', 'lvs_sync_daemon_interface', 'bind_if');
   return [...routes, ...others.flatMap(({ tokens: [, dev] }) => (dev ? { dev } : []))];
+}
+
+function readRoute(statement: ConfigStatement, isFloating: boolean) {
+  const { tokens, location } = statement;
+  const table = readOption(tokens, 'table') ?? 'main';
+  if (!['main', '254'].includes(table) || tokens.includes('metric')) return [];
+  const text = readOption(tokens, 'to') ?? tokens[tokens[0] === 'src' ? 2 : 0] ?? '';
+  const destination = parseDestination(text, readGateways(statement)[0]?.family ?? 4);
+  if (!destination) return [];
+  const network = toNetworkCidr(destination.address.text, destination.prefix);
+  return [{ to: network === '0.0.0.0/0' ? 'default' : network, isFloating, location }];
 }
 
 /** Reads `DESTINATION via [inet] GATEWAY ...`, or `gw` as in keepalived 1. */

@@ -9,7 +9,7 @@ import {
   type Link,
   requireDefined,
 } from '../../../core/model/lookup.ts';
-import type { Device, Interface, LabNode, Route } from '../../../core/model/node.ts';
+import { type Device, findRouteClaim, type Interface, type LabNode, type Route } from '../../../core/model/node.ts';
 import type { Step } from '../../../core/model/step.ts';
 import {
   createInspectAction,
@@ -77,7 +77,9 @@ function findDifferences(lab: Lab, node: LabNode, state: InspectedNode, labAddre
         .filter(({ local = '' }) => labAddresses.has(local) && !allowed.has(local))
         .map(({ local }) => `${s.ifname} has ${local}, which belongs to another node`),
     ),
-    ...(kernelStack.addresses ? node.routes.flatMap((r, i) => describeRouteProblems(r, state.routes[i] ?? '')) : []),
+    ...(kernelStack.addresses ? node.routes : []).flatMap((route, i) =>
+      findRouteClaim(node, route) ? [] : describeRouteProblems(route, state.routes[i] ?? ''),
+    ),
     ...state.balancerDifferences,
     ...state.programs.split('\n').flatMap(describeProgramProblems),
     ...Object.entries(getExpectedConfig(lab, node).sysctls)

@@ -45,10 +45,11 @@ describe('directors without VRRP', () => {
     expect(findFaultStep(fixture, 'disable:lb1/haproxy')?.gaps).toHaveProperty('port80');
   });
 
-  it('masquerade in NAT mode', () =>
-    expect(
-      getNode(importFixture(pair('keepalived.conf', renderLvs(VIP, 'NAT'))).lab, 'lb2').preparation,
-    ).toContainEqual(expect.stringContaining('ip daddr 10.1.1.21 masquerade')));
+  it('get no masquerading from the lab in NAT mode, so a failure is inconclusive', () => {
+    const { lab } = importFixture(pair('keepalived.conf', renderLvs(VIP, 'NAT')));
+    expect(getNode(lab, 'lb2').preparation).toBeUndefined();
+    expect(lab.confounders).toEqual([{ text: expect.stringContaining('If your directors masquerade') }]);
+  });
 
   it('must have something in common', () =>
     expect(tryImportFixture(pair('keepalived.conf', renderLvs(), renderLvs(VIP)))).toMatch(
@@ -103,7 +104,7 @@ describe('a routing file', () => {
     const { lab } = fixture;
     expect([listVips(lab), lab.findings, lab.staticDomains]).toEqual([[vip], [], undefined]);
     expect(getRoutingDomains(lab)).toMatchObject([{ members: ['lb1', 'lb2'] }]);
-    expect(lab.confounders !== undefined).toBe(vip === '192.0.2.10');
+    expect(lab.confounders !== undefined).toBe(['192.0.2.1', '192.0.2.10'].includes(vip));
     expect(listImportedSteps(fixture).slice(0, 2)).toEqual(['contract', 'kill:lb1']);
   });
 

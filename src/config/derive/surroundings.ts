@@ -1,0 +1,132 @@
+// The lab supplies the machines around the directors' files, but nothing that those set up or need from each other.
+
+import { extendNode, SAFE_NAME } from '../../cluster/stand-ins.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import {
+  getDirectors,
+  getDomainVips,
+  getNode,
+  getRoutingDomains,
+  isIpvsSysctlEnabled,
+} from '../../core/model/lookup.ts';
+import { findRouteClaim, type LabNode } from '../../core/model/node.ts';
+import { isStatic, type RoutingDomain } from '../../core/model/routing-protocols.ts';
+import type { Confounder } from '../../core/model/user-files.ts';
+import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
+import { isInNetwork } from '../../core/net/cidr.ts';
+import { stripShellComments } from '../../core/util/shell.ts';
+import { createFile, IPV4_FORWARDING_SYSCTLS, readFileText, renderLines } from '../../nodes/base/node-config.ts';
+import { formatConfigLocation } from '../../programs/common/notes.ts';
+import { hasWholeDeclarations } from '../declarations.ts';
+import type { ImportedDirector } from '../import/cluster.ts';
+import { FIXED_GATEWAY_GUESS } from '../import/guesses.ts';
+import { hasGuesses } from '../source.ts';
+import type { DeriveContext } from './context.ts';
+
+const ADDS_ADDRESS = /\b(dp)?ip +(-\S+ +)*a\w* +(a|add|replace) |\bifconfig +\S+:\w+ +[\d$"]/;
+
+/** Lists the addresses that a director's files assign, apart from those of VRRP. */
+function listClaimedVips(node: LabNode, { conf, config, routing }: ImportedDirector): readonly string[] {
+  const addsAddress = (command = '') => {
+    const scripts = command.split(/\s+/).map((word) => readFileText(node.files[word]));
+    return [command, ...scripts].some((code) => ADDS_ADDRESS.test(stripShellComments(code)));
+  };
+  return [
+    ...(conf ? config.staticAddresses.map(({ address }) => address.text) : []),
+    // Only with `alpha` does a service start without its quorum, so that the hook must add the address first.
+    ...config.services.filter(({ alpha, quorum }) => alpha && addsAddress(quorum?.up)).map(({ vip }) => vip.text),
+    ...(node.routing && routing && !config.driver ? routing.hints.addresses : []).map(({ address }) =>
+      address.replace(/\/.*/, ''),
+    ),
+  ];
+}
+
+/** Returns a director on which the lab leaves to the files what they set up. A route that the user has declared stays. */
+export function withClaims(node: LabNode, director: ImportedDirector, { source }: DeriveContext): LabNode {
+  const declared = hasGuesses(source) ? [] : node.routes.map(({ to }) => to);
+  const claimedVips = listClaimedVips(node, director);
+  const claimedRoutes = director.config.routes
+    .filter(({ to }) => !declared.includes(to))
+    .map(({ location, ...route }) => ({ ...route, origin: formatConfigLocation(location) }));
+  return {
+    ...node,
+    ...(claimedVips.length > 0 && { claimedVips }),
+    ...(claimedRoutes.length > 0 && { claimedRoutes }),
+  };
+}
+
+/** Debian 13 has moved this file to /usr/share, where BIRD does not look. */
+const RT_TABLES = '/etc/iproute2/rt_tables';
+const STANDARD_TABLES: ReadonlyMap<string, number> = new Map(
+  Object.entries({ local: 255, main: 254, default: 253, unspec: 0 }),
+);
+/** Far from the round numbers that people choose. */
+const FIRST_NAMED_TABLE = 171;
+
+/** Returns a director that knows the names by which its files refer to routing tables. */
+export function withTableNames(
+  node: LabNode,
+  { config, routing }: ImportedDirector,
+  { notes }: DeriveContext,
+): LabNode {
+  const names = new Set([...config.tableNames, ...(routing?.hints.tableNames ?? [])]);
+  if (names.size === 0 || Object.keys(node.files).some((path) => path.startsWith(RT_TABLES))) return node;
+  const custom = [...names].filter((name) => !STANDARD_TABLES.has(name) && SAFE_NAME.test(name));
+  for (const name of custom) notes.assume(undefined, `${RT_TABLES} on the directors defines the table ${name}`);
+  const tables = [...STANDARD_TABLES, ...custom.map((name, i) => [name, FIRST_NAMED_TABLE + i] as const)];
+  const text = renderLines(tables.map(([name, id]) => `${id} ${name}`));
+  return extendNode(node, { files: { [RT_TABLES]: createFile(text) } });
+}
+
+/** Notes the settings of the directors' machines that no file has, and without which the cluster would not work. */
+export function noteMachineSettings(lab: Lab, { cluster, file, notes, source }: DeriveContext): void {
+  if (hasWholeDeclarations(file)) return;
+  const directors = getDirectors(lab).filter(({ manual, isBlank }) => !manual && !isBlank);
+  const usesKernelNat =
+    cluster.directors.every(({ config }) => !config.driver) &&
+    lab.services.some(({ mode }) => requiresDirectorAsGateway(modes[mode].forwardingPath));
+  if (usesKernelNat && directors.some(({ sysctls }) => !IPV4_FORWARDING_SYSCTLS.some((name) => name in sysctls)))
+    notes.assume(undefined, 'the directors have IP forwarding turned on, which NAT needs');
+  for (const node of hasGuesses(source) ? directors : [])
+    for (const route of node.routes.filter((own) => !findRouteClaim(node, own))) {
+      const claim = cluster.directors.flatMap(({ config }) => config.routes).find(({ to }) => to === route.to);
+      if (!claim) continue;
+      const text = `no file of ${node.name} sets up this route, so it is only lvslab's guess that ${node.name} has it`;
+      notes.omit(claim.location, text, `route ${route.to}`);
+    }
+}
+
+/** Finds the route that a director's daemon needs from its machine to announce a VIP, if no file sets it up. */
+function findMissingRoute(node: LabNode, { routing, config }: ImportedDirector, domain: RoutingDomain, vip: string) {
+  if (!routing || config.driver || node.setup || node.isBlank) return undefined;
+  const { originated, source } = routing.hints;
+  const network = domain.aggregates?.find((aggregate) => isInNetwork(vip, aggregate));
+  const known = [...originated, ...[...node.routes, ...config.routes].map(({ to }) => to)];
+  if (network) return known.includes(network) ? undefined : network;
+  return source.isRoute && !known.some((to) => to.split('/')[0] === vip) ? vip : undefined;
+}
+
+/** Finds the VIPs that a director announces only if its machine has a route that the lab does not know of. */
+export function findRouteConfounders(lab: Lab, { cluster }: DeriveContext): readonly Confounder[] {
+  const domains = getRoutingDomains(lab).filter((domain) => !isStatic(domain));
+  return domains.flatMap((domain) =>
+    getDomainVips(lab, domain).flatMap((vip) => {
+      const missing = cluster.directors.map((own) => findMissingRoute(getNode(lab, own.name), own, domain, vip));
+      // If the files of one director have the route, those of the others should too.
+      if (missing.includes(undefined)) return [];
+      return {
+        text: `lvslab's guess that the directors have no route to ${missing[0]}: their routing daemon needs one to announce it, and nothing in the files adds it. If your machines have it, run \`lab import\` and add the route and the VIP in a \`setup\` script`,
+      };
+    }),
+  );
+}
+
+/** A NAT reply must find the director of its connection. With a fixed gateway, that takes masquerading. */
+export function findGatewayConfounders(lab: Lab, { source }: DeriveContext): readonly Confounder[] {
+  const isGuessed = source.lines.some((line) => line.includes(FIXED_GATEWAY_GUESS));
+  const mayMasquerade = (node: LabNode) => node.setup ?? (node.hasFirewall && isIpvsSysctlEnabled(node, 'conntrack'));
+  if (!isGuessed || getDirectors(lab).some(mayMasquerade)) return [];
+  const text =
+    "lvslab's guess that the real servers reply through one director: the files have no gateway address that fails over. If your directors masquerade, run `lab import` and give them their `firewall` and the sysctl net.ipv4.vs.conntrack";
+  return [{ text }];
+}

@@ -1,0 +1,72 @@
+import { expect, it } from 'vitest';
+import { buildNodeConfig } from '../../../../src/cluster/provision/build-node-config.ts';
+import type { Lab } from '../../../../src/core/model/lab.ts';
+import { getNode } from '../../../../src/core/model/lookup.ts';
+import { findNetworkDifferences, planDpvsNetwork } from '../../../../src/programs/dpvs/network.ts';
+import { importFixture, readNodeFile } from '../../../support/import-fixtures.ts';
+
+const renderService = (vip: string, options = 'lb_kind DR') =>
+  `virtual_server ${vip} 80 {\n lb_algo rr\n ${options}\n protocol TCP\n real_server 10.0.0.21 80 {\n TCP_CHECK {\n }\n }\n}\n`;
+const renderInstance = (options = 'interface eth0') =>
+  `vrrp_instance V {\n ${options}\n virtual_router_id 1\n virtual_ipaddress {\n 10.0.0.100/24\n }\n}\n`;
+const renderBgp = (lines: string) => `router bgp 64512\n neighbor 10.0.0.1 remote-as 64513\n ${lines}\n`;
+const listCommands = (lab: Lab) => buildNodeConfig(lab, getNode(lab, 'lb1')).ip;
+
+it.each([
+  ['network 192.0.2.0/24', '192.0.2.0/24'],
+  ['redistribute kernel', '192.0.2.7'],
+  ['network 192.0.2.0/24\n no bgp network import-check', undefined],
+  ['network 192.0.2.0/24\nip route 192.0.2.0/24 blackhole', undefined],
+])('adds no route for %j, and names one that is missing', (lines, missing) => {
+  const { lab } = importFixture({ 'frr.conf': renderBgp(lines), 'k.conf': renderService('192.0.2.7') });
+  expect(listCommands(lab)).toEqual(['addr replace 192.0.2.7/32 dev lo']);
+  expect(lab.confounders?.[0]?.text.match(/no route to (\S+):/)?.[1]).toBe(missing);
+});
+
+it.each([
+  renderService('192.0.2.7', 'lb_kind DR\n alpha\n quorum_up "/usr/sbin/ip addr add 192.0.2.8/32 dev lo"'),
+  renderService('192.0.2.7', 'lb_kind DR\n alpha\n quorum_up "/opt/up.sh 192.0.2.7"'),
+  `static_ipaddress {\n 192.0.2.7/32 dev lo\n}\n${renderService('192.0.2.7')}`,
+])('leaves a VIP to the file that adds it (%#)', (conf) => {
+  const files = {
+    'frr.conf': renderBgp('network 192.0.2.7/32'),
+    'k.conf': conf,
+    'up.sh': '#!/bin/sh\nip a add $1 dev lo\n',
+  };
+  const { lab, guesses } = importFixture(files, { confs: ['frr.conf', 'k.conf'] });
+  expect(listCommands(lab)).toEqual([]);
+  expect(guesses.join()).not.toContain('has 192.0.2.7');
+});
+
+it('leaves a route of DPVS to keepalived, and names its line if it is missing', () => {
+  const conf = [
+    'static_routes {\n 10.0.0.0/24 dev dpdk0\n}\nlocal_address_group L {\n 10.0.0.200 dpdk0\n}\n',
+    renderInstance('interface dpdk0.kni\n dpdk_interface dpdk0'),
+    renderService('10.0.0.100', 'lb_kind FNAT\n laddr_group_name L'),
+  ];
+  const { lab } = importFixture({ 'k.conf': conf.join('') });
+  const node = getNode(lab, 'lb1');
+  const compare = (routes: string) => findNetworkDifferences(lab, node, ['', '', routes]).join();
+  expect(planDpvsNetwork(lab, node).routes.map(({ to }) => to)).toEqual(['default']);
+  expect(compare('')).toMatch(/lacks the route to 10.0.0.0\/24 of \S*k.conf:2/);
+  expect(compare('inet 10.0.0.0/24 via 0.0.0.0 dev dpdk0 scope link')).not.toContain('lacks');
+});
+
+it("does not vouch for a backup that lacks the route of its master's file", () => {
+  const service = renderService('10.0.0.100', 'lb_kind NAT');
+  const master = renderInstance('interface eth0\n virtual_routes {\n 0.0.0.0/0 via 10.0.0.1\n }');
+  const { lab, guesses } = importFixture({ 'a.conf': master + service, 'b.conf': renderInstance() + service });
+  expect(lab.findings).toMatchObject([{ subject: 'route default', verdict: 'inconclusive' }]);
+  expect(guesses.join()).toContain('IP forwarding');
+});
+
+it.each([
+  ['main', '254 main', false],
+  ['anycast', '171 anycast', true],
+])('defines the routing table %s for BIRD', (name, line, isAssumed) => {
+  const fixture = importFixture({
+    'bird.conf': `protocol direct { ipv4; }\nprotocol kernel { ipv4; kernel table ipt_${name}; }\nprotocol bgp { local as 1; neighbor 10.0.0.1 as 2; ipv4 { export where net = 192.0.2.7/32; }; }\n`,
+  });
+  expect(readNodeFile(fixture, 'lb1', '/etc/iproute2/rt_tables')).toContain(line);
+  expect(fixture.guesses.join().includes('rt_tables')).toBe(isAssumed);
+});
