@@ -20,7 +20,14 @@ import { createEmptyConfig, readDirectorConfig } from '../../programs/keepalived
 import { readRulesets } from '../../programs/netfilter/read.ts';
 import type { DeclaredLab } from '../declarations.ts';
 import { readRoutingFiles } from '../import/anycast.ts';
-import { buildCluster, type DirectorSource, isEmptyDirector, readPeer, readProxy } from '../import/cluster.ts';
+import {
+  addTableServices,
+  buildCluster,
+  type DirectorSource,
+  isEmptyDirector,
+  readPeer,
+  readProxy,
+} from '../import/cluster.ts';
 import { derivePeerConfigs } from '../import/derive-peers.ts';
 import type { MachineFacts } from '../import/facts.ts';
 import { listKeys } from '../load.ts';
@@ -30,7 +37,7 @@ import { listRoutingKeys, withRoutingKey } from '../resolve/routing.ts';
 import type { YamlPath } from '../source.ts';
 import { type DeriveContext, isGuessedLink } from './context.ts';
 import { withDeclaredNames } from './declared.ts';
-import { addTableServices, listMachineFiles } from './machine-files.ts';
+import { listMachineFiles } from './machine-files.ts';
 import { listReloadFiles } from './reloads.ts';
 
 /** How a lab may read the configuration files that it names. */

@@ -7,7 +7,7 @@ import { toUserFile } from '../../programs/common/config-folder.ts';
 import { ImportNotes } from '../../programs/common/notes.ts';
 import { PROXY_PROGRAMS, ROUTING_PROGRAMS } from '../../programs/index.ts';
 import { readRoutingFiles } from '../import/anycast.ts';
-import { type DirectorSource, describeVirtualServer, readProxy } from '../import/cluster.ts';
+import { type DirectorSource, readProxy } from '../import/cluster.ts';
 import { listMachinePrograms } from './machines.ts';
 
 /** The copies must not refer to files of this machine. */
@@ -32,13 +32,6 @@ export function listMachineFiles({ files, units }: Machine): Readonly<Record<str
   const isUsed = ([program, path]: readonly [string, string]) =>
     !optional.includes(program) || (wasStarted(program) && isProxying(program, path));
   return Object.fromEntries(Object.entries(files).filter(isUsed));
-}
-
-/** Adds the services of the kernel's table that a director's keepalived.conf does not have. */
-export function addTableServices<Config extends DirectorSource['config']>(config: Config, table: Config): Config {
-  const known = config.services.map(describeVirtualServer);
-  const added = table.services.filter((service) => !known.includes(describeVirtualServer(service)));
-  return { ...config, services: [...config.services, ...added], marks: [...config.marks, ...table.marks] };
 }
 
 /** Returns a blank node with what runs on it. It gets no stand-ins. */

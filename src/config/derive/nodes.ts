@@ -11,6 +11,7 @@ import type { LabNode } from '../../core/model/node.ts';
 import { type Dependency, RULES_SCRIPT } from '../../core/model/user-files.ts';
 import { modes } from '../../core/modes/index.ts';
 import { type Address, isLoopback } from '../../core/net/cidr.ts';
+import { quoteArgument } from '../../core/util/shell.ts';
 import { RESPONDER, SMTP_GREETING } from '../../nodes/apps/responder.ts';
 import { createFile } from '../../nodes/base/node-config.ts';
 import { toUserFile } from '../../programs/common/config-folder.ts';
@@ -94,26 +95,35 @@ export function withBalancerFiles(node: LabNode, director: ImportedDirector, con
     const setup = { ...createFile(config.script), path: toDisplayPath(config.file) };
     return { ...extendNode(node, { preparation }), manual: true, setup };
   }
-  if (!main) {
-    const file = context.openFolder(config.file).find(posix.basename(config.file));
-    const isScript = file && /^#! ?\S*(\/|env +)(ba)?sh\b/.test(file.bytes.toString());
-    return isScript ? extendNode(node, { files: { [RULES_SCRIPT]: toUserFile(file) } }) : node;
-  }
+  if (!main) return withRulesScript(node, config.file, context);
   const toFile = (file: LoadedConfigFile) => ({ ...toUserFile(toLocalFile(file)), path: resolve(file.localPath) });
   const extension = {
     files: Object.fromEntries(included.map((file) => [posix.normalize(file.originalPath), toFile(file)])),
-    preparation: listPreparation(config, context.notes),
+    preparation: [...listPreparation(config, context.notes), ...listTableCommands(config)],
   };
   const isDescribed = hasWholeDeclarations(context.file);
   // keepalived watches the interface of every instance, where the director can notice a cut link at all.
   const watchesLinks = isDescribed ? node.carrier : config.instances.length > 0 && node.ports !== 'virtio';
   const { carrier = watchesLinks, config_test: isStrict = isDescribed } = context.file.nodes[node.name] ?? {};
   return {
-    ...extendNode(node, extension),
+    ...extendNode(config.rules ? withRulesScript(node, config.rules.file, context) : node, extension),
     carrier,
     keepalived: node.keepalived ?? toFile(main),
     ...(!isStrict && { allowsConfigErrors: true }),
   };
+}
+
+function withRulesScript(node: LabNode, path: string, context: DeriveContext): LabNode {
+  const file = context.openFolder(path).find(posix.basename(path));
+  const isScript = file && /^#! ?\S*(\/|env +)(ba)?sh\b/.test(file.bytes.toString());
+  return isScript ? extendNode(node, { files: { [RULES_SCRIPT]: toUserFile(file) } }) : node;
+}
+
+/** Loads the ipvsadm rules beside a keepalived.conf. They are one entry, because a repeated entry would be dropped. */
+function listTableCommands({ rules }: DirectorConfig): readonly string[] {
+  if (!rules) return [];
+  const commands = [['ipvsadm', '--clear'], ...rules.commands];
+  return [commands.map((words) => words.map(quoteArgument).join(' ')).join('\n')];
 }
 
 function listPreparation({ users, tree, programs, instances }: DirectorConfig, notes: ImportNotes): readonly string[] {

@@ -103,13 +103,26 @@ export function readPeer(
   const notes = new ImportNotes();
   const files = createNodeFileSource({ keepalived: createFile(text), files: {} }, '');
   const conf = preprocessConfigFrom(files, config.file, context, notes);
+  const own = { ...readDirectorConfig(conf, context, notes), driver: config.driver };
   return {
     conf,
-    config: { ...readDirectorConfig(conf, context, notes), driver: config.driver },
+    config: config.rules ? addTableServices(own, config) : own,
     proxy,
     routing,
     dpvsConf,
     derived: true,
+  };
+}
+
+/** Adds the services of ipvsadm rules that a director's keepalived.conf does not have. */
+export function addTableServices(config: DirectorConfig, table: DirectorConfig): DirectorConfig {
+  const known = config.services.map(describeVirtualServer);
+  const added = table.services.filter((service) => !known.includes(describeVirtualServer(service)));
+  return {
+    ...config,
+    services: [...config.services, ...added],
+    marks: [...config.marks, ...table.marks],
+    rules: table.rules,
   };
 }
 

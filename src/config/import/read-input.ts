@@ -39,8 +39,8 @@ import { readRulesets } from '../../programs/netfilter/read.ts';
 import type { Program } from '../../programs/program.ts';
 import { NODE_NAME } from '../schema/primitives.ts';
 import { addRoutingFiles, DEFAULT_VIP, listDirectors, readMainRoutingFiles, separateRoutedVips } from './anycast.ts';
-import type { ProxyFiles } from './cluster.ts';
 import {
+  addTableServices,
   buildCluster,
   type Cluster,
   type DirectorSource,
@@ -49,6 +49,7 @@ import {
   type ImportedDirector,
   isEmptyDirector,
   listServers,
+  type ProxyFiles,
   readPeer,
   readProxy,
   reportEmpty,
@@ -190,7 +191,7 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Clu
   const distinctMarks = uniqueBy(allMarks, (m) => `${m.mark} ${m.protocol} ${m.vip.text} ${m.port}`);
   // A rule that is missing from the facts may be the user's bug, so it gets no stand-in.
   const marks = request.facts === undefined && !firewalls[0] ? assumeFirewallMarks(own) : distinctMarks;
-  const sources = readSources(own, marks, notes);
+  const sources = addRuleFiles(readSources(own, marks, notes));
   reportSplitDirector(sources, notes);
   const allProxies = selectFiles('proxy');
   const configs = sources.map(({ config }) => config);
@@ -214,14 +215,27 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Clu
   return notes.diagnostics.count > 0 ? undefined : cluster;
 }
 
+/** Beside VRRP, a file of ipvsadm rules is no director. The closest ones run it, and one for each is assigned in order. */
+function addRuleFiles(sources: readonly DirectorSource[]): readonly DirectorSource[] {
+  if (sources.every(({ config }) => config.instances.length === 0)) return sources;
+  const tables = sources.map(({ config }) => config).filter(({ rules }) => rules);
+  const directors = sources.filter(({ config }) => !config.rules);
+  return directors.map((source, i) => {
+    const near = tables.filter(({ file }) => selectNearFiles([file], source, directors).length > 0);
+    const table = near[near.length === directors.length ? i : 0];
+    return table ? { ...source, config: addTableServices(source.config, table) } : source;
+  });
+}
+
 /** Gives each director the closest files of firewall rules, and the iptables commands in its script of ipvsadm commands. */
 function addFirewalls(sources: readonly DirectorSource[], files: readonly string[], request: ImportRequest) {
   return sources.map((source): DirectorSource => {
     const { conf, config } = source;
     const near = selectNearFiles(files, source, sources);
+    const file = conf ? config.rules?.file : config.file;
     const hasOwn =
-      !conf && !config.script && config.services[0] && readRulesets(tryReadConfigText(config.file, request) ?? '')[0];
-    return { ...source, firewall: hasOwn ? [config.file, ...near] : near };
+      file && !config.script && config.services[0] && readRulesets(tryReadConfigText(file, request) ?? '')[0];
+    return { ...source, firewall: hasOwn ? [file, ...near] : near };
   });
 }
 

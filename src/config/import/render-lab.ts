@@ -233,6 +233,7 @@ function renderDirector(director: ImportedDirector, context: ImportContext): rea
   const guesses = [
     fixed[0] &&
       `${name} always has ${fixed[0]}${new Set(fixed).size > 1 ? ' and the other VIPs' : ''}, which no VRRP instance manages`,
+    conf && config.rules && `${name} loads ${basename(config.rules.file)} when it boots`,
     virtualPorts[0] && `${virtualPorts.join(' and ')} of ${name} behaves like a plain port`,
     config.driver &&
       routes[0] &&
@@ -251,7 +252,8 @@ function renderDirector(director: ImportedDirector, context: ImportContext): rea
   const firewalls = [...(director.firewall ?? []), ...(director.machine?.firewall ?? [])];
   const files = {
     keepalived: conf && refer(config.file),
-    ipvsadm: !conf && (config.services[0] ?? config.snat[0]) ? refer(config.file) : undefined,
+    ipvsadm:
+      !conf && (config.services[0] ?? config.snat[0]) ? refer(config.file) : config.rules && refer(config.rules.file),
     ...(routing && { [routing.program.name]: refer(routing.file.path) }),
     ...referToProxies(proxy ? [proxy, ...stages] : stages, context),
   };

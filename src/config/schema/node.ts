@@ -246,7 +246,7 @@ export const nodeSchema = mappingSchema('a node: { kind: ..., SEGMENT: ADDRESS }
   restore: pathSchema('The script that `lab save` has written for a blank node. It runs at the first boot').optional(),
   keepalived: pathSchema('Your keepalived.conf, used unchanged in place of the generated one').optional(),
   ipvsadm: pathSchema(
-    'Your ipvsadm rules, or script of ipvsadm and dpip commands, in place of a keepalived.conf',
+    'Your ipvsadm rules, or script of ipvsadm and dpip commands. Rules beside a keepalived.conf are loaded at boot',
   ).optional(),
   firewall: pathListSchema(
     'The output of iptables-save, ip6tables-save, `nft list ruleset` or `ipset save`. The node loads these rules when it starts',

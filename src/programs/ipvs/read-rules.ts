@@ -422,13 +422,14 @@ export function readIpvsadmRules(
   const table = new Map<string, TableEntry>();
   // An init script removes the table again in its `stop` branch.
   const isInitScript = hasStopBranch(text);
+  const applied: Rule[] = [];
   for (const rule of rules) {
     const usageError = findUsageError(rule.options);
     if (usageError !== undefined) notes.addError(rule.location, usageError);
     const error =
       isInitScript && isDeletion(rule) ? 'deletions in an init script are ignored' : applyRule(table, rule, needsDpvs);
-    if (error === undefined) continue;
-    if (isAddition(rule) && !isRepeated(rule, rules)) notes.omit(rule.location, `${rule.text}: ${error}`);
+    if (error === undefined) applied.push(rule);
+    else if (isAddition(rule) && !isRepeated(rule, rules)) notes.omit(rule.location, `${rule.text}: ${error}`);
     else notes.warn(rule.location, `${rule.text}: ${error}`);
   }
   const [first, ...more] = rules.filter((rule) => !rule.service && !isDeletion(rule) && !isRun);
@@ -451,9 +452,16 @@ export function readIpvsadmRules(
     portAddresses: [...addresses.filter(isVip), ...networks, ...(isRun ? lips : [])],
     snat: entries.filter(isSnat).flatMap((entry) => readSnat(entry, notes)),
     script: script ? skipMachineSetup(script, file, notes) : undefined,
+    rules: needsDpvs
+      ? undefined
+      : { file, commands: applied.filter((rule) => rule.service ?? isDeletion(rule)).map(toCommand) },
     toolPaths: listToolPaths((isShellScript(text) ? normalizeRuleLines(text) : commands).map((rule) => rule.text)),
     driver: needsDpvs ? CUSTOM_BUILD_DRIVER : undefined,
   };
+}
+
+function toCommand({ options }: Rule): readonly string[] {
+  return ['ipvsadm', ...Object.entries(options).map(([name, text]) => (text ? `--${name}=${text}` : `--${name}`))];
 }
 
 /** Joins commands to a script in which each keeps its line number, so that messages about the script fit the user's file. */

@@ -30,6 +30,8 @@ export interface DirectorConfig extends ReturnType<typeof readHostSettings> {
   readonly snat: readonly SnatConfig[];
   /** The commands that configure DPVS, if the file is a script or a transcript. */
   readonly script?: string | undefined;
+  /** The file of ipvsadm rules that it has, and the commands that build their table in the kernel. */
+  readonly rules?: { readonly file: string; readonly commands: readonly (readonly string[])[] } | undefined;
   /** Where that script expects dpip and ipvsadm. */
   readonly toolPaths?: readonly string[];
   /** The driver that this configuration requires. Undefined if kernel LVS accepts it. */

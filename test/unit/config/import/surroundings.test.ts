@@ -70,3 +70,13 @@ it.each([
   expect(readNodeFile(fixture, 'lb1', '/etc/iproute2/rt_tables')).toContain(line);
   expect(fixture.guesses.join().includes('rt_tables')).toBe(isAssumed);
 });
+
+it.each([[['a/k.conf', 'b/k.conf']], [['a/k.conf']]])('loads ipvsadm rules on both directors of %j', (confs) => {
+  const { lab, roles } = importFixture({
+    ...Object.fromEntries(confs.map((path) => [path, renderInstance()])),
+    'rules.sh': '#!/bin/sh\nipvsadm -At 10.0.0.100:80 -s rr\nipvsadm -at 10.0.0.100:80 -r 10.0.0.21 -g\n',
+  });
+  expect(roles.at(-1)).toMatch(/^rules.sh: \S+ on lb1 and lb2$/);
+  expect(getNode(lab, 'lb2').preparation?.join()).toContain('--real-server=10.0.0.21');
+  expect(lab.findings).toEqual([]);
+});
