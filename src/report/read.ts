@@ -88,7 +88,7 @@ const attemptSchema = z.looseObject({
   software: z.array(z.string()),
   results: z.array(resultSchema),
   diagnoses: z.array(diagnosisSchema).default([]),
-  caveats: z.partialRecord(z.enum(['assumed', 'replaced', 'untested']), z.array(z.string())).optional(),
+  caveats: z.partialRecord(z.enum(['assumed', 'addresses', 'replaced', 'untested']), z.array(z.string())).optional(),
   coverage: coverageSchema.optional(),
   cell: z.string().optional(),
   run: z.int().min(1).optional(),

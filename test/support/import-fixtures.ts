@@ -75,7 +75,8 @@ export function tryImportFixture(
   const { lab, remarks } = loaded.value;
   const described = describeInputRoles(loaded.value, imported.value.files);
   const roles = (described.ok ? described.value : described.error.map(formatDiagnostic)).map(stripFolder);
-  const { assumed = [], replaced = [], untested = [] } = lab.caveats ?? {};
+  const { addresses = [], replaced = [], untested = [] } = lab.caveats ?? {};
+  const assumed = [...addresses, ...(lab.caveats?.assumed ?? [])];
   const known = [...remarks, ...replaced, ...untested];
   const own = imported.value.warnings.filter(({ text }) => ![...known, ...assumed].some((k) => k.endsWith(text)));
   const findings = (lab.findings ?? []).map(({ subject, actual }) => `${subject}: ${actual}`);

@@ -13,6 +13,7 @@ import { uniqueBy } from '../../core/util/lists.ts';
 import { formatConfigLocation, formatImportWarning, toDisplayPath } from '../../programs/common/notes.ts';
 import { includesAddress } from '../../programs/keepalived/config-model.ts';
 import { getImportFolder } from '../discovery.ts';
+import { isAddressGuess } from '../import/guesses.ts';
 import { withStickySteps } from './affinity.ts';
 import {
   findBypassedListeners,
@@ -190,7 +191,11 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     sourceMap,
     ...(confounders[0] && { confounders }),
     caveats: {
-      assumed: listCaveats('assumed', guesses),
+      assumed: listCaveats(
+        'assumed',
+        guesses.filter((text) => !isAddressGuess(text)),
+      ),
+      addresses: listCaveats('addresses', guesses.filter(isAddressGuess)),
       replaced: listCaveats('replaced'),
       untested: listCaveats('untested', [...acceptedTexts, ...gaps]),
     },

@@ -80,7 +80,9 @@ export interface ProxyTimers {
 }
 
 /** How a lab differs from the system that it stands for. Every verdict ends with this. */
-export type Caveats = Readonly<Partial<Record<'assumed' | 'replaced' | 'untested', readonly string[] | undefined>>>;
+export type Caveats = Readonly<
+  Partial<Record<'assumed' | 'addresses' | 'replaced' | 'untested', readonly string[] | undefined>>
+>;
 
 /** The caveats of one kind. */
 export interface CaveatList {
@@ -89,9 +91,15 @@ export interface CaveatList {
 }
 
 /** Returns the lists that are not empty, in the order in which they are shown. */
-export function listCaveats({ assumed = [], replaced = [], untested = [] }: Caveats): readonly CaveatList[] {
+export function listCaveats({
+  assumed = [],
+  addresses = [],
+  replaced = [],
+  untested = [],
+}: Caveats): readonly CaveatList[] {
   return [
     { heading: 'Assumed', texts: assumed },
+    { heading: 'Guessed addresses', texts: addresses },
     { heading: 'Replaced by stand-ins', texts: replaced },
     { heading: 'Not tested', texts: untested },
   ].filter(({ texts }) => texts.length > 0);

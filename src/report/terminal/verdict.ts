@@ -30,6 +30,23 @@ export function summarizeCaveats(lab: string, { untested, assumed, replaced }: C
   return counts[0] && `Caveats of ${lab}: ${counts.join(', ')} (see --verbose)`;
 }
 
+/** Of the stand-ins and the untested parts. Every assumption is shown, because a wrong one voids the pass. */
+const MAX_BRIEF_CAVEATS = 3;
+
+/** Lists what a pass depends on. Caveats that differ only in their numbers, such as those of lb1 and lb2, share a line. */
+export function listConditions({ assumed = [], replaced = [], untested = [] }: Caveats = {}): readonly string[] {
+  const format = (label: string, texts: readonly string[]) =>
+    [...groupBy(texts, (text) => text.replaceAll(/\d+/g, '')).values()].map(([first, ...alike]) => {
+      const rest = alike.length > 0 ? ` (and ${alike.length} more like it)` : '';
+      return `  ${label}: ${escapeToSingleLine(first)}${rest}`;
+    });
+  return [
+    ...format('not tested', untested).slice(0, MAX_BRIEF_CAVEATS),
+    ...format('assumed', assumed),
+    ...format('replaced', replaced).slice(0, MAX_BRIEF_CAVEATS),
+  ];
+}
+
 /** How a diagnosis quotes a check: see describeFailedCheck. */
 const QUOTED_CHECK = /^The check (.*?) failed: .*/s;
 
@@ -73,6 +90,7 @@ export function printFindings(reports: readonly Report[], { verbose }: FormatOpt
     printLines([...(verbose ? formatCaveats(lab, caveats) : []), ...formatCoverage(report)]);
     const summary = !verbose && summarizeCaveats(lab, caveats);
     if (summary) printStyled(fitToTerminal(summary), caveats?.untested?.[0] ? 'yellow' : 'dim');
+    if (summary && getWorstRunVerdict([report]) !== 'failed') printLines(listConditions(caveats));
   }
   const shortened = reports.map(({ lab, diagnoses }) => ({ lab, diagnoses: diagnoses.map(shortenDiagnosis) }));
   printLines(formatDiagnoses(verbose ? reports : shortened));

@@ -3,7 +3,7 @@ import type { CheckResult } from '../../../src/core/events.ts';
 import { omitBootNoise } from '../../../src/deploy/start-failure.ts';
 import { EventFormatter, fitToTerminal } from '../../../src/report/terminal/format.ts';
 import { createStyle } from '../../../src/report/terminal/print.ts';
-import { shortenDiagnosis, summarizeCaveats } from '../../../src/report/terminal/verdict.ts';
+import { listConditions, shortenDiagnosis, summarizeCaveats } from '../../../src/report/terminal/verdict.ts';
 import { describeFailedCheck } from '../../../src/verify/diagnosis/explain-check.ts';
 import type { Incident } from '../../../src/verify/diagnosis/incident.ts';
 
@@ -12,6 +12,17 @@ it('counts caveats in one line, also those that were cut from a list', () => {
     'Caveats of x: 8 NOT TESTED, 1 assumed (see --verbose)',
   );
   expect(summarizeCaveats('x', { assumed: [] })).toBeUndefined();
+});
+
+it('lists every assumption of a pass once, and the first of its other caveats', () => {
+  const assumed = ['lb1 has the VIP', 'lb2 has the VIP', 'forwarding is on'];
+  expect(listConditions({ assumed, addresses: ['x'], untested: ['a', 'b', 'c', 'd'] })).toEqual([
+    '  not tested: a',
+    '  not tested: b',
+    '  not tested: c',
+    '  assumed: lb1 has the VIP (and 1 more like it)',
+    '  assumed: forwarding is on',
+  ]);
 });
 
 it('does not repeat the result of a check in its diagnosis', () => {
