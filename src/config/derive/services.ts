@@ -13,13 +13,14 @@ import {
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findNodeByAddress,
+  findRoute,
   findSubnetLink,
   getAddressFamily,
   getLinks,
   getNode,
   getNodeAddresses,
 } from '../../core/model/lookup.ts';
-import type { Page } from '../../core/model/node.ts';
+import type { LabNode, Page } from '../../core/model/node.ts';
 import { modes } from '../../core/modes/index.ts';
 import { type Address, formatEndpoint, formatSubnet, isLoopback, subnetContains } from '../../core/net/cidr.ts';
 import { findMatchingText } from '../../core/text/patterns.ts';
@@ -287,6 +288,13 @@ function findProbePort({ services }: Cluster): number {
   return port;
 }
 
+/** Returns whether a client is on the subnet of an address, or has a route to it and a router is there. */
+function isReachedByClient(nodes: readonly LabNode[], address: string): boolean {
+  const hasRouter = nodes.some((node) => node.kind === 'switch' && findSubnetLink(node, address));
+  const clients = nodes.filter(({ kind }) => kind === 'client');
+  return clients.some((client) => findSubnetLink(client, address) || (hasRouter && findRoute(client, address)));
+}
+
 /** Derives a service on each VIP that a client can reach. A director that is its own real server responds on that port instead. */
 export function deriveProbeServices({ cluster, nodes }: DeriveContext): readonly Definition<'services'>[] {
   const isRouter = nodes.some(({ kind, serve }) => kind === 'client' && serve[0]);
@@ -295,9 +303,7 @@ export function deriveProbeServices({ cluster, nodes }: DeriveContext): readonly
     // Routers need not accept packets for their VIPs. For other directors, only no_accept says that this is intended.
     .filter(({ instance }) => !instance.noAcceptLocation || !(isRouter || instance.keywordLocations.has('no_accept')))
     .flatMap(({ instance }) => instance.vips)
-    .filter(
-      ({ address, dev }) => dev !== 'lo' && nodes.some((n) => n.kind === 'client' && findSubnetLink(n, address.text)),
-    )
+    .filter(({ address, dev }) => dev !== 'lo' && isReachedByClient(nodes, address.text))
     .filter(({ address }) => !cluster.services.some(({ vip, port }) => vip.text === address.text && port === 0));
   return targets.map(({ address, location }, i) => {
     const local = cluster.ownServers.find(({ service }) => service.vip.text === address.text);

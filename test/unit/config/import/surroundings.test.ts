@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { buildNodeConfig } from '../../../../src/cluster/provision/build-node-config.ts';
 import type { Lab } from '../../../../src/core/model/lab.ts';
-import { getNode } from '../../../../src/core/model/lookup.ts';
+import { getNode, listServices } from '../../../../src/core/model/lookup.ts';
 import { findNetworkDifferences, planDpvsNetwork } from '../../../../src/programs/dpvs/network.ts';
 import { importFixture, readNodeFile } from '../../../support/import-fixtures.ts';
 
@@ -79,4 +79,16 @@ it.each([[['a/k.conf', 'b/k.conf']], [['a/k.conf']]])('loads ipvsadm rules on bo
   expect(roles.at(-1)).toMatch(/^rules.sh: \S+ on lb1 and lb2$/);
   expect(getNode(lab, 'lb2').preparation?.join()).toContain('--real-server=10.0.0.21');
   expect(lab.findings).toEqual([]);
+});
+
+it('probes a VIP without a service from a client behind a router', () => {
+  const edit = () => `lab: routed
+segments: { far: 10.9.0.0/24, lan: 10.0.0.0/24 }
+nodes:
+  client: { kind: client, far: 10.9.0.2, routes: { default: 10.9.0.1 } }
+  gw: { kind: switch, far: 10.9.0.1, lan: 10.0.0.1 }
+  lb1: { kind: director, lan: 10.0.0.11, routes: { default: 10.0.0.1 }, keepalived: ./k.conf }
+`;
+  const { lab } = importFixture({ 'k.conf': renderInstance() }, { edit });
+  expect(listServices(lab)).toMatchObject([{ vip: '10.0.0.100', port: 80 }]);
 });
