@@ -82,9 +82,11 @@ export function applyConfounders(
       .filter(({ symptom = '' }) => result.actual.includes(symptom))
       .find(({ service }) => service === undefined || (service === subject && id.startsWith('health.')))?.text ??
     prior.find((earlier) => earlier.step === step && earlier.confounder)?.confounder;
-  return confounder
-    ? { ...result, verdict: 'inconclusive', actual: `${result.actual}; this may be due to ${confounder}`, confounder }
-    : result;
+  if (!confounder) return result;
+  const isRepeated =
+    prior.findLast((earlier) => earlier.step === step && earlier.confounder)?.confounder === confounder;
+  const actual = `${result.actual}; this may be due to ${isRepeated ? 'the same cause' : confounder}`;
+  return { ...result, verdict: 'inconclusive', actual, confounder };
 }
 
 /** Builds the reported result. A failure that a stall explains becomes inconclusive. */
