@@ -87,6 +87,11 @@ export function noteMachineSettings(lab: Lab, { cluster, file, notes, source }: 
     lab.services.some(({ mode }) => requiresDirectorAsGateway(modes[mode].forwardingPath));
   if (usesKernelNat && directors.some(({ sysctls }) => !IPV4_FORWARDING_SYSCTLS.some((name) => name in sysctls)))
     notes.assume(undefined, 'the directors have IP forwarding turned on, which NAT needs');
+  for (const { vip, alpha, quorum, location } of cluster.services) {
+    const isFloating = cluster.vips.some(({ address }) => address.text === vip.text);
+    const isSupplied = !isFloating && directors.some(({ claimedVips }) => !claimedVips?.includes(vip.text));
+    if (alpha && quorum?.up && isSupplied) notes.assume(location, `the directors have ${vip.text} without quorum_up`);
+  }
   for (const node of hasGuesses(source) ? directors : [])
     for (const route of node.routes.filter((own) => !findRouteClaim(node, own))) {
       const claim = cluster.directors.flatMap(({ config }) => config.routes).find(({ to }) => to === route.to);

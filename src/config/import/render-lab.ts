@@ -217,7 +217,11 @@ function renderDirector(director: ImportedDirector, context: ImportContext): rea
   const { name, config, conf, proxy, routing, derived, environment = [] } = director;
   const assignments = topology.directors.get(name) ?? [];
   const original = derived ? directors[0]?.name : undefined;
+  // The files may add these VIPs. Each run reads their scripts, and says what it assumes.
+  const mayBeClaimed = ({ vip, alpha, quorum }: (typeof services)[number]) =>
+    (alpha && quorum?.up !== undefined) || includesAddress(config.staticAddresses, vip) || routing !== undefined;
   const fixed = services
+    .filter((service) => config.driver || !mayBeClaimed(service))
     .filter(({ vip }) => !includesAddress([...config.portAddresses, ...vips, ...assignments], vip))
     .map(({ vip }) => vip.text)
     .filter((vip) => !services.some((s) => s.vip.text === vip && addsAddressWithDpip(s.quorum?.up ?? '')));
