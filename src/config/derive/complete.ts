@@ -41,7 +41,7 @@ import { withDependencySteps, withDerivedScenario } from './scenario.ts';
 import { findStandInConfounders, hasStandIn } from './scripts.ts';
 import { buildSourceMap } from './source-map.ts';
 import { findGatewayConfounders, findRouteConfounders, noteMachineSettings } from './surroundings.ts';
-import { findLinkConfounders, findLoneInstances, noteUndeclaredAddresses } from './vrrp.ts';
+import { findLinkConfounders, findLoneInstances, findMissingTakeoverScripts, noteUndeclaredAddresses } from './vrrp.ts';
 
 /** Per kind. More would bury the verdict. */
 const MAX_CAVEATS = 30;
@@ -102,6 +102,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     ...findVersionFallbacks(context),
     ...collect('findings'),
     ...findLoneInstances(context),
+    ...findMissingTakeoverScripts(context),
     ...findUnrequestedServices(resolved, context),
     ...findUnloadableRules(context),
     ...reviewRouting(resolved, context),

@@ -8,7 +8,12 @@ import { uniqueBy } from '../../core/util/lists.ts';
 import { formatConfigLocation } from '../../programs/common/notes.ts';
 import type { TrackedItemConfig, TrackerConfig, VrrpInstanceConfig } from '../../programs/keepalived/config-model.ts';
 import { getTrackedWeight, getTrackerKey } from '../../programs/keepalived/read-vrrp.ts';
-import { findHighestPriorityMember, getInstanceDevice, type SharedVrrpInstance } from '../import/cluster.ts';
+import {
+  findHighestPriorityMember,
+  getInstanceDevice,
+  listTakeoverPrograms,
+  type SharedVrrpInstance,
+} from '../import/cluster.ts';
 import { findInstanceObstacle } from '../import/obstacles.ts';
 import { maxScriptDelayMs } from '../resolve/vrrp.ts';
 import type { RawEntry } from '../schema/lab.ts';
@@ -55,6 +60,18 @@ export function findLoneInstances(context: DeriveContext): readonly FileFinding[
     if (other || !instance.vips[0] || !hasPeers(member?.director) || accepted.includes(subject)) return [];
     const actual = `only ${member?.director} has it, so ${instance.vips[0].address.text} cannot fail over; if that is intended, add \`untested: ["${subject}"]\` to the lab file`;
     return { id: 'files.match', subject, verdict: 'failed', actual };
+  });
+}
+
+/** Finds the instances without VIPs whose address only some of their directors can take over. */
+export function findMissingTakeoverScripts({ cluster }: DeriveContext): readonly FileFinding[] {
+  return cluster.sharedInstances.flatMap(({ name, members, instance: { vips } }) => {
+    const idle = members.filter((member) => listTakeoverPrograms(member).length === 0);
+    if (vips.length > 0 || idle.length === members.length) return [];
+    return idle.map(({ director, instance }): FileFinding => {
+      const actual = `${formatConfigLocation(instance.location)}: it has no virtual addresses, and ${director} runs no script when it becomes master; add the notify script of its peer`;
+      return { id: 'files.match', subject: `instance ${name}`, verdict: 'failed', actual, node: director };
+    });
   });
 }
 

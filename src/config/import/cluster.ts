@@ -70,7 +70,6 @@ export function buildCluster(
   const ownServers = directors.flatMap(({ name, config }) =>
     listOwnServers(config, configs).map((local) => ({ ...local, director: name })),
   );
-  for (const shared of sharedInstances) reportMissingTakeoverScripts(shared, notes);
   return { directors, sharedInstances, vips, services, ownServers, machines, stages };
 }
 
@@ -246,16 +245,6 @@ function describeDifference(a: VirtualServerConfig, b: VirtualServerConfig): str
   if (!isDeepStrictEqual(a.persistence, b.persistence)) return 'has different persistence settings on another director';
   if (isDeepStrictEqual(listServers(a), listServers(b))) return undefined;
   return 'has different real servers, weights or forwarding methods on another director';
-}
-
-/** Rejects an instance without VIPs whose address only some of its directors can take over. */
-function reportMissingTakeoverScripts({ members, instance: { vips } }: SharedVrrpInstance, notes: ImportNotes): void {
-  const idle = members.filter((member) => !listTakeoverPrograms(member)[0]);
-  for (const { director, instance } of !vips[0] && idle.length < members.length ? idle : [])
-    notes.addError(
-      instance.location,
-      `instance "${instance.name}" has no virtual addresses, and ${director} runs no script when it becomes master; add the notify script of its peer`,
-    );
 }
 
 /**

@@ -38,10 +38,11 @@ describe('an instance without VIPs', () => {
     expect(listTakeoverChecks(renderPair((p) => renderInstance(p) + election(p)))).toMatchObject([NOTIFIED]);
   });
 
-  it('is rejected beside an instance with a VIP, if only the master has a script', () => {
+  it('fails beside an instance with a VIP, if only the master has a script', () => {
     const election = (priority: number) =>
       renderInstance(priority, `virtual_router_id 41\n${priority > 100 ? 'notify /opt/move.sh' : ''}`, 'CLOUD', '');
-    expect(tryImportFixture(renderPair((p) => renderInstance(p) + election(p)))).toContain('lb2 runs no script');
+    const { lab } = importFixture(renderPair((p) => renderInstance(p) + election(p)));
+    expect(lab.findings).toMatchObject([{ verdict: 'failed', actual: expect.stringContaining('lb2 runs no script') }]);
   });
 
   it('must run its notify script among three directors', () => {
@@ -54,12 +55,20 @@ describe('an instance without VIPs', () => {
     expect(importFixture(files).lab.vrrp.map(({ members }) => members.length)).toEqual([2]);
   });
 
-  it.each([
-    [renderInstance(100, '', 'FRONT', ''), 'lb2 runs no script when it becomes master; add'],
-    [renderInstance(100, 'virtual_router_id 41\nnotify /opt/move.sh', 'OTHER', ''), 'no other director shares'],
-  ])('is rejected if the backup cannot move the address: %#', (backup, reason) =>
-    expect(tryImportFixture({ ...renderElection('notify /opt/move.sh'), 'b.conf': backup })).toContain(reason),
-  );
+  it('fails if the backup has no script to move the address', () => {
+    const { lab } = importFixture({
+      ...renderElection('notify /opt/move.sh'),
+      'b.conf': renderInstance(100, '', 'FRONT', ''),
+    });
+    expect(lab.findings).toMatchObject([{ verdict: 'failed', node: 'lb2' }]);
+  });
+
+  it('is rejected if no other director has it', () => {
+    const backup = renderInstance(100, 'virtual_router_id 41\nnotify /opt/move.sh', 'OTHER', '');
+    expect(tryImportFixture({ ...renderElection('notify /opt/move.sh'), 'b.conf': backup })).toContain(
+      'no other director shares',
+    );
+  });
 });
 
 describe('a real server fails', () => {
