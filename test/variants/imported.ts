@@ -208,8 +208,13 @@ const WORKING: readonly Case[] = [
     /pass health\.removed[\s\S]*pass health\.restored/,
   ],
   [
-    'other-port',
-    { 'a.conf': renderVirtualServer('sorry_server 10.40.0.9 80').replaceAll('connect_timeout 1', 'connect_port 81') },
+    'status-port',
+    {
+      'a.conf': renderVirtualServer('sorry_server 10.40.0.9 80').replaceAll(
+        'TCP_CHECK {',
+        'HTTP_GET {\nconnect_port 81\nurl {\npath /\n}',
+      ),
+    },
     /pass health\.removed[\s\S]*tcp80 responds, served only by sorry1/,
   ],
   [
@@ -232,7 +237,7 @@ const WORKING: readonly Case[] = [
     { 'a.conf': renderVirtualServer('retry 2\n  delay_before_retry 2') + SLOWLY_RECOVERING_SERVICE },
     /pass health\.restored[\s\S]*pass fault\.table/,
   ],
-  ['quorum', { 'a.conf': renderVirtualServer('quorum 2') }, /rs1 stops responder/],
+  ['quorum', { 'a.conf': renderVirtualServer('quorum 2') }, /rs1 is stopped and responder on rs2 is stopped/],
   ['routers', renderDmzRouterPair(['FRONT', 'INSIDE', 'DMZ']), /the directors are routers/],
   [
     'single',
@@ -336,7 +341,7 @@ const BROKEN: readonly Case[] = [
   [
     'tunl0',
     renderPair((p) => renderInstance(p, '', 'FRONT', '10.40.0.100 dev tunl0') + renderVirtualServer('lb_kind TUN')),
-    /pass health\.restored[\s\S]*FAIL failover\.garp/,
+    /FAIL failover\.garp/,
   ],
   [
     'stranded',

@@ -67,6 +67,8 @@ const stepResolvers: { readonly [K in StepKeyword]: StepResolver<K> } = {
 /** Resolves the scenario. The default is one contract step for each service and SNAT rule, or else VRRP instance. */
 export function resolveSteps(resolver: Resolver): readonly Step[] {
   const { lab } = resolver;
+  if (resolver.raw.scenario && resolver.raw.accept)
+    resolver.rejectKey('accept', '"accept" applies only to the default scenario; set `outage` on your own steps');
   const forwarding = [...listServices(lab), ...lab.snat];
   const steps: NonNullable<RawLab['scenario']> =
     resolver.raw.scenario ?? (forwarding[0] ? forwarding : lab.vrrp).map(({ name }) => ({ contract: name }));

@@ -22,7 +22,8 @@ export function formatFaultTable({ lab, results }: Run): readonly string[] {
     if (name === undefined) return [];
     const returns = outages.filter(({ id }) => RECOVERY_OUTAGE_IDS.includes(id));
     const injections = outages.filter((result) => !returns.includes(result));
-    const verdict = WORST_FIRST.find((one) => own.some((result) => result.verdict === one)) ?? 'passed';
+    const problem = WORST_FIRST.find((one) => own.some((result) => result.verdict === one));
+    const verdict = problem ?? (returns.length > 0 ? 'passed' : 'unfinished');
     const times = [formatOutage(injections, 'until healed'), formatOutage(returns, 'no recovery')];
     return [[name, ...times, formatLostConnections(outages), verdict]];
   });

@@ -52,6 +52,7 @@ it.each([
 it.each([
   [81, 'HTTP/1.1 200', /^passed/],
   [81, '', /^inconclusive: the new service tcp 10.40.0.100:81/],
+  [81, 'HTTP/1.1 503', /^inconclusive/],
   [80, 'HTTP/1.1 200', /^inconclusive/],
 ])('judges a new service on port 81 after port %d has sent %j', (srcPort, text, expected) => {
   const packet = tcpPacket(100, { src: '10.40.0.100', srcPort, payload: Buffer.from(text) });

@@ -27,7 +27,7 @@ export function evaluateReloadedTable(
     const oldService = findByKey(tables.old, key);
     if (oldService) return listServerGaps(phase, { old: oldService, new: service });
     if (hasResponded(recording, phase, service)) return [];
-    return `the new service ${key} has sent no response (request it in \`during\`)`;
+    return `the new service ${key} has sent no response, or a server error (request it in \`during\`)`;
   });
   if (gaps.length === 0) return { verdict: 'passed', actual: 'applied' };
   return { verdict: 'inconclusive', actual: `${formatFirstItems(gaps, 3)}; \`lab test --since\` tests any change` };
@@ -35,11 +35,13 @@ export function evaluateReloadedTable(
 
 function hasResponded(recording: Recording, { fault }: Phase, { protocol, address, port }: ConfiguredService): boolean {
   const { startUs } = recording.result(createInjectAction(fault));
-  return recording
+  const responses = recording
     .packets({ startUs })
     .filter((packet) => packet.kind === 'tcp' || packet.kind === 'udp')
     .filter(({ kind, src, srcPort }) => kind === protocol && src === address && [0, srcPort].includes(port))
-    .some(({ payload }) => payload.length > 0);
+    .filter(({ payload }) => payload.length > 0);
+  const hasError = responses.some(({ payload }) => /^HTTP\/1\.[01] 5/.test(payload.toString('latin1')));
+  return responses.length > 0 && !hasError;
 }
 
 function listServerGaps({ lab, step, fault }: Phase, services: Versions<ConfiguredService>): readonly string[] {

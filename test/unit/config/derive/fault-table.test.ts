@@ -67,6 +67,11 @@ describe('accept', () => {
     expect(promised.map(({ hazard }) => hazard)).toEqual(['lost server']);
   });
 
+  it('is an error beside a scenario', () => {
+    const edit = (yaml: string) => `${yaml}accept: [closed port]\nscenario: [{ contract: tcp80 }]\n`;
+    expect(tryImportFixture(files, { edit })).toContain('applies only to the default scenario');
+  });
+
   it('lists the names after an unknown one', () =>
     expect(tryImportFixture(files, accept('dead server'))).toMatch(/lab\.yaml:\d+.*expected lost director, cut link/));
 });
