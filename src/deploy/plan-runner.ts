@@ -15,6 +15,7 @@ import { scriptCommand } from '../core/util/shell.ts';
 import { getImageTag, isCustomImage, NODE_IMAGE } from '../nodes/images/images.ts';
 import { HOST_KERNEL, kernels } from '../nodes/kernels/index.ts';
 import { getDriver } from '../programs/drivers/index.ts';
+import { FIREWALL_PROGRAM } from '../programs/index.ts';
 import { restoreSourcePaths } from '../programs/source-paths.ts';
 import type { ContainerSpec, Engine } from '../runtime/engine/engine.ts';
 import { DOCTOR_HINT, hasHttpStatus, ignoreHttpStatus } from '../runtime/engine/engine-error.ts';
@@ -340,6 +341,12 @@ export class PlanRunner {
     const programLog = log.split('\n').filter((line) => program !== undefined && line.startsWith(`${program}: `));
     const output = formatLogTail(failedNode.name, programLog.join('\n') || omitBootNoise(log));
     const { redact } = collectLabSecrets(this.#lab);
+    const refusal = FIREWALL_PROGRAM.explainRefusal(log, failedNode);
+    if (refusal) {
+      const { detail, isMistake, hint } = refusal;
+      const origin = isMistake ? 'lab' : 'lvslab';
+      return createStartFailure([{ node: failedNode.name, detail, origin }], redact(output), hint);
+    }
     const redacted = problems.map((problem) => ({ ...problem, detail: redact(problem.detail) }));
     return createStartFailure(redacted, redact(output), reason && redact(reason));
   }

@@ -54,6 +54,8 @@ export function getReloader(process: string): Reloader {
   return findProgramByProcess(process)?.reloader ?? { reload: replaceWorkers };
 }
 
+export const FIREWALL_PROGRAM = netfilter;
+
 export const PROXY_PROGRAMS: readonly ProxyProgram[] = PROGRAMS.filter((program) => program.role === 'proxy');
 
 export function getProxyProgram(name: string): ProxyProgram {

@@ -146,6 +146,16 @@ export interface RoutingProgram extends Omit<ProgramBase, keyof Syntax>, Syntax 
 /** A packet filter, whose rules any node can load. */
 export interface FirewallProgram extends ProgramBase {
   readonly role: 'firewall';
+  /** Reads the log of a node that did not start. Undefined if its rules are not the reason. */
+  explainRefusal(log: string, node: LabNode): FirewallRefusal | undefined;
+}
+
+export interface FirewallRefusal {
+  /** Names the file and the line. */
+  readonly detail: string;
+  /** Whether the user's machine would refuse the rules too. */
+  readonly isMistake: boolean;
+  readonly hint: string;
 }
 
 export type Program = DirectorProgram | DataPlaneProgram | ProxyProgram | RoutingProgram | FirewallProgram;

@@ -8,7 +8,6 @@ import type { Dependency, FileFinding, StandIn, UserScript } from '../../core/mo
 import type { ConfigFolder } from '../../programs/common/config-folder.ts';
 import type { ConfigLocation, ImportNotes } from '../../programs/common/notes.ts';
 import { stripDeviceAlias } from '../../programs/common/statements.ts';
-import type { Ruleset } from '../../programs/netfilter/read.ts';
 import type { DeclaredLab, Sections } from '../declarations.ts';
 import type { Cluster, ProxyFiles } from '../import/cluster.ts';
 import type { RawEntry } from '../schema/lab.ts';
@@ -65,8 +64,12 @@ export interface ScriptPlan {
   readonly missingScripts: readonly string[];
 }
 
-/** Firewall rules, and the user's file that has them. */
-export type Firewall = Ruleset & { readonly file: string };
+/** One of the user's files of firewall rules. */
+interface Firewall {
+  readonly file: string;
+  readonly text: string;
+}
+
 /** A proxy on a node, with what it serves. Until it has run, that is what its hints suggest. */
 export interface DerivedProxy extends ProxyObservation {
   readonly config: ProxyFiles;

@@ -17,7 +17,7 @@ import {
 } from '../../programs/keepalived/file-source.ts';
 import { preprocessConfigFrom } from '../../programs/keepalived/preprocessor.ts';
 import { createEmptyConfig, readDirectorConfig } from '../../programs/keepalived/read-director.ts';
-import { readRulesets } from '../../programs/netfilter/read.ts';
+import { hasFirewallRules } from '../../programs/netfilter/read.ts';
 import type { DeclaredLab } from '../declarations.ts';
 import { readRoutingFiles } from '../import/anycast.ts';
 import {
@@ -196,9 +196,10 @@ export function readDirectors(
     const [key, node] = [['nodes', name, 'firewall'], file.nodes[name]];
     return [node?.firewall ?? file.nodes[node?.backup_of ?? '']?.firewall ?? []].flat().flatMap((given) =>
       locateFiles(key, given).flatMap((path) => {
-        const rulesets = readRulesets(tryReadConfigText(path, access) ?? '');
-        if (!rulesets[0]) errors.push(source.createDiagnostic(key, `the file "${given}" has no firewall rules`));
-        return rulesets.map((rules) => ({ ...rules, file: path }));
+        const text = tryReadConfigText(path, access) ?? '';
+        if (!hasFirewallRules(text))
+          errors.push(source.createDiagnostic(key, `the file "${given}" has no firewall rules`));
+        return { file: path, text };
       }),
     );
   };

@@ -1,48 +1,96 @@
 // The user's firewall rules. A node loads them before its programs start.
 
-import { extendNode } from '../../cluster/stand-ins.ts';
+import { posix, resolve } from 'node:path';
+import { extendNode, SAFE_PATH } from '../../cluster/stand-ins.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, getLinks, getNode, getNodeAddresses, listServices } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { type Confounder, FIREWALL_FOLDER, type FileFinding } from '../../core/model/user-files.ts';
 import { isInNetwork } from '../../core/net/cidr.ts';
 import { createFile } from '../../nodes/base/node-config.ts';
+import { type ConfigFolder, type LocalFile, toUserFile } from '../../programs/common/config-folder.ts';
 import { toDisplayPath } from '../../programs/common/notes.ts';
-import { changesTraffic, IPSET_COMMAND, listRuleHints, type RuleHint } from '../../programs/netfilter/read.ts';
-import { type DeriveContext, type Firewall, isGuessedLink } from './context.ts';
+import { buildLoadCommand, SCRIPT_RUNNER, SCRIPT_RUNNER_PATH } from '../../programs/netfilter/load.ts';
+import { detectFirewallFormat, listIncludes, listRuleHints, type RuleHint } from '../../programs/netfilter/read.ts';
+import { type DeriveContext, isGuessedLink } from './context.ts';
 
-/** Lists the rulesets that a node loads. Those that only accept packets would needlessly rule out virtual time. */
-function listLoadedRules(node: string, { firewalls, accepted }: DeriveContext): readonly Firewall[] {
-  const own = (firewalls.get(node) ?? []).filter(({ command }) => command && !accepted.includes('firewall'));
-  return own.some(changesTraffic) ? own : [];
+/** Finds the files that nft includes, by their paths in the node. It would not complain of a wildcard without matches. */
+function findIncludes(text: string, folder: ConfigFolder) {
+  const included = new Map<string, LocalFile>();
+  const missing: string[] = [];
+  const patterns = new Set(listIncludes(text));
+  // Iterating over a set also visits what is added meanwhile.
+  for (const pattern of patterns) {
+    const matches = [...folder.findAll(pattern)];
+    if (matches.length === 0) missing.push(pattern);
+    for (const [name, file] of matches) {
+      const path = posix.resolve(FIREWALL_FOLDER, name);
+      if (SAFE_PATH.test(path)) included.set(path, file);
+      else missing.push(name);
+      for (const nested of listIncludes(file.bytes.toString())) patterns.add(nested);
+    }
+  }
+  return { included, missing };
+}
+
+/** Lists a node's files of rules, apart from those that another one includes. */
+function listMainFiles(node: string, { firewalls, accepted, openFolder }: DeriveContext) {
+  if (accepted.includes('firewall')) return [];
+  const files = (firewalls.get(node) ?? []).map(({ file, text }) => ({
+    file,
+    text,
+    format: detectFirewallFormat(text),
+    ...findIncludes(text, openFolder(file)),
+  }));
+  const includedPaths = files.flatMap(({ included }) => [...included.values()].map(({ path }) => path));
+  const mains = files.filter(({ file }) => !includedPaths.includes(resolve(file)));
+  // Files that include each other are for nft to refuse.
+  return mains.length > 0 ? mains : files;
 }
 
 export function withFirewall(node: LabNode, context: DeriveContext): LabNode {
-  const rules = listLoadedRules(node.name, context).map((one, i) => ({
-    ...one,
-    path: `${FIREWALL_FOLDER}${i + 1}.rules`,
-  }));
-  if (!rules[0]) return node;
   // Other rules refer to the sets.
-  const ordered = rules.toSorted((a, b) => Number(b.command === IPSET_COMMAND) - Number(a.command === IPSET_COMMAND));
-  const hint =
-    'the lab cannot load these firewall rules; to test without them, add \\`untested: [firewall]\\` to the lab file';
-  const extension = {
-    files: Object.fromEntries(
-      rules.map(({ path, text, file }) => [path, { ...createFile(text), path: toDisplayPath(file) }]),
-    ),
-    packages: ordered[0]?.command === IPSET_COMMAND ? ['ipset'] : [],
-    preparation: ordered.map(({ command, path }) => `${command} < ${path} || { echo "${hint}"; exit 1; }`),
-  };
-  return { ...extendNode(node, extension), hasFirewall: true };
+  const files = listMainFiles(node.name, context).toSorted(
+    (a, b) => Number(b.format === 'ipset') - Number(a.format === 'ipset'),
+  );
+  return files.reduce((extended, { file, text, format, included }, i): LabNode => {
+    if (format === undefined) return extended;
+    const path = `${FIREWALL_FOLDER}${i + 1}.rules`;
+    const isScript = format.endsWith('script');
+    const extension = {
+      files: {
+        ...Object.fromEntries([...included].map(([place, one]) => [place, toUserFile(one)])),
+        ...(isScript && { [SCRIPT_RUNNER_PATH]: createFile(SCRIPT_RUNNER) }),
+        [path]: { ...createFile(text), path: toDisplayPath(file) },
+      },
+      packages: format === 'ipset' || (isScript && /\bipset\b/.test(text)) ? ['ipset'] : [],
+      preparation: [buildLoadCommand(format, path)],
+    };
+    return { ...extendNode(extended, extension), hasFirewall: true };
+  }, node);
 }
 
-export function findUnloadableRules({ firewalls, accepted }: DeriveContext): readonly FileFinding[] {
-  return [...firewalls.values()].flat().flatMap((rules): FileFinding | [] => {
-    if (rules.command || !changesTraffic(rules) || accepted.includes('firewall')) return [];
-    const actual = `${toDisplayPath(rules.file)}: no program can load the rules in this form; give the output of iptables-save, or add \`untested: [firewall]\` to the lab file`;
+export function findUnloadableRules(context: DeriveContext): readonly FileFinding[] {
+  const files = [...context.firewalls.keys()].flatMap((node) => listMainFiles(node, context));
+  return files.flatMap(({ file, format, missing }): FileFinding | [] => {
+    if (format !== undefined && missing.length === 0) return [];
+    const problem =
+      format === undefined
+        ? 'no program can load this file as it is; give the output of iptables-save, ip6tables-save or nft list ruleset, each in a file of its own'
+        : `it includes ${missing.join(', ')}; give those files too`;
+    const actual = `${toDisplayPath(file)}: ${problem}, or add \`untested: [firewall]\` to the lab file`;
     return { id: 'files.tested', subject: 'firewall', verdict: 'inconclusive', actual };
   });
+}
+
+/** Lists the files that a node loads, including those that they include. */
+function listLoadedRules(node: string, context: DeriveContext) {
+  return listMainFiles(node, context)
+    .filter(({ format }) => format !== undefined)
+    .flatMap(({ file, text, included }) => [
+      { file, text },
+      ...[...included.values()].map(({ path, bytes }) => ({ file: path, text: bytes.toString() })),
+    ]);
 }
 
 /** Describes a rule that may treat the lab's packets otherwise than the real ones, because it tests something that the lab has guessed. */
@@ -68,9 +116,11 @@ export function findFirewallConfounders(lab: Lab, context: DeriveContext): reado
     const sender = senders.find((one) => sources[0] && (isListed(one) !== isNegated) === (action === 'drop'));
     return sender && `the address of ${sender.name} is the lab's choice`;
   };
+  const unloaded = findUnloadableRules(context);
+  if (unloaded.length > 0) return [{ text: 'the firewall rules that the lab has not loaded' }];
   for (const name of context.firewalls.keys())
     for (const rules of listLoadedRules(name, context))
-      for (const rule of listRuleHints(rules)) {
+      for (const rule of listRuleHints(rules.text)) {
         const reason = explain(rule, getNode(lab, name));
         if (reason)
           return [{ text: `lvslab's guess: ${reason}, and ${toDisplayPath(rules.file)} has the rule "${rule.text}"` }];

@@ -14,7 +14,7 @@ import { attempt } from '../../core/util/safe-read.ts';
 import { describeImportLimit, IMPORT_LIMITS, readConfigFile } from '../../programs/common/files.ts';
 import type { ImportNotes } from '../../programs/common/notes.ts';
 import type { FirewallMark } from '../../programs/keepalived/read-endpoints.ts';
-import { readRulesets } from '../../programs/netfilter/read.ts';
+import { hasFirewallRules } from '../../programs/netfilter/read.ts';
 
 /** A machine's addresses, routes and firewall marks. */
 export interface MachineFacts {
@@ -50,7 +50,7 @@ export function readMachineFacts(folder: string, notes: ImportNotes): readonly M
     machines.set(machine, facts);
     const marks = parseFirewallMarks(text, (line, reason) => notes.warn({ file, line }, reason));
     const { addresses, routes, onLink } = parseIpText(/^\s*\[/.test(text) ? convertIpJson(text) : text);
-    if (readRulesets(text)[0]) facts.firewall.push(file);
+    if (hasFirewallRules(text)) facts.firewall.push(file);
     else if (marks.length + addresses.length + routes.length === 0)
       notes.warn(
         { file, line: 1 },

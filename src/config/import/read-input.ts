@@ -35,7 +35,7 @@ import { type HostContext, readDirectorConfig } from '../../programs/keepalived/
 import { toPortAddress } from '../../programs/keepalived/read-dpvs.ts';
 import { type FirewallMark, markAnyAddress } from '../../programs/keepalived/read-endpoints.ts';
 import { describeKeywordVersions } from '../../programs/keepalived/versions.ts';
-import { readRulesets } from '../../programs/netfilter/read.ts';
+import { hasFirewallRules } from '../../programs/netfilter/read.ts';
 import type { Program } from '../../programs/program.ts';
 import { NODE_NAME } from '../schema/primitives.ts';
 import { addRoutingFiles, DEFAULT_VIP, listDirectors, readMainRoutingFiles, separateRoutedVips } from './anycast.ts';
@@ -234,7 +234,7 @@ function addFirewalls(sources: readonly DirectorSource[], files: readonly string
     const near = selectNearFiles(files, source, sources);
     const file = conf ? config.rules?.file : config.file;
     const hasOwn =
-      file && !config.script && config.services[0] && readRulesets(tryReadConfigText(file, request) ?? '')[0];
+      file && !config.script && config.services[0] && hasFirewallRules(tryReadConfigText(file, request) ?? '');
     return { ...source, firewall: hasOwn ? [file, ...near] : near };
   });
 }

@@ -1,12 +1,19 @@
 import type { Settings } from '../../core/model/change.ts';
 import type { FirewallProgram } from '../program.ts';
-import { readRulesets } from './read.ts';
+import { explainRefusal } from './load.ts';
+import { hasFirewallRules } from './read.ts';
 
 /** A rule, or a policy that does not accept. */
 const EFFECTIVE_LINE = /^-A |^:\w+ DROP|^\t\t(?!type .*policy accept)/;
 
+/** keepalived's tables follow its state, and iptables-save has listed those of iptables-nft. */
+const FOREIGN_TABLE = /^(?:# Warning: .*managed by iptables-nft.*\ntable|table \S+ keepalived)[\s\S]*?^\}/gm;
+
 function parseSettings(output: string): Settings {
-  const lines = readRulesets(output).flatMap(({ text }) => text.replaceAll(/ \[\d+:\d+\]/g, '').split('\n'));
+  const lines = output
+    .replaceAll(FOREIGN_TABLE, '')
+    .replaceAll(/ \[\d+:\d+\]/g, '')
+    .split('\n');
   const rules = lines.filter((line) => EFFECTIVE_LINE.test(line));
   return Object.fromEntries(rules.map((rule) => [`firewall rule "${rule.trim()}"`, '']));
 }
@@ -16,6 +23,7 @@ export const netfilter: FirewallProgram = {
   title: 'the firewall',
   role: 'firewall',
   fileName: 'iptables-save or nft list ruleset',
-  recognizes: (text) => readRulesets(text).length > 0,
+  recognizes: hasFirewallRules,
+  explainRefusal,
   settings: { command: 'set +e; iptables-save; ip6tables-save; nft --stateless list ruleset', parse: parseSettings },
 };

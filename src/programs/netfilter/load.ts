@@ -1,0 +1,93 @@
+// How a node loads a file of firewall rules, and what a refusal means.
+
+import type { LabNode } from '../../core/model/node.ts';
+import { FIREWALL_FOLDER } from '../../core/model/user-files.ts';
+import { readFileText } from '../../nodes/base/node-config.ts';
+import type { FirewallRefusal } from '../program.ts';
+import type { FirewallFormat } from './read.ts';
+
+export const SCRIPT_RUNNER_PATH = '/lab/stand-ins/run-firewall.sh';
+
+/**
+ * Runs a script, and ends it at the first rule that is refused: its own exit code is only that of its last command.
+ * Its further arguments are programs that must have no effect.
+ */
+export const SCRIPT_RUNNER = String.raw`script=$1
+shift
+bash -O extglob -n "$script" || exit
+errors=$(mktemp)
+load() {
+  command "$@" && return
+  local code=$?
+  # Scripts delete and create chains without knowing whether they exist.
+  case " $* " in *' -'[AIP]' '* | *' --append '* | *' --insert '* | ' nft '@(add|insert|-f)' '* | *'-restore '*) ;; *) return $code ;; esac
+  echo "$script:$(caller 1 | cut -d ' ' -f 1): cannot run: $*" >> "$errors"
+  exit
+}
+for folder in '' /sbin/ /usr/sbin/; do
+  for name in ip{,6}tables{,-restore} nft; do eval "$folder$name() { load $name \"\$@\"; }"; done
+  for name; do eval "$folder$name() { :; }"; done
+done
+sudo() { "$@"; }
+# Scripts save their rules there.
+mkdir -p /etc/iptables /etc/sysconfig
+(if grep -q 'start"\?[|)]' "$script"; then set -- start; else set --; fi; . "$script") < /dev/null 2>> "$errors"
+cat "$errors"
+! grep -q ': cannot run: ' "$errors" || exit
+# Rules may depend on what is missing. The other commands of an ipvsadm script are reported as not tested.
+[ $# -gt 0 ] || ! grep -qE 'No such file|command not found' "$errors" || exit
+[ -n "$(nft list tables)" ] || { echo "$script has added no rule"; exit 1; }
+`;
+
+/** The lab builds the table and the addresses of an ipvsadm script itself. */
+const SKIPPED_PROGRAMS = 'ipvsadm ipvsadm-restore ifconfig ip route arping sysctl modprobe service systemctl';
+
+const LOADERS: Readonly<Record<FirewallFormat, (path: string) => string>> = {
+  ipset: (path) => `ipset restore -exist < ${path}`,
+  iptables: (path) => `iptables-restore --noflush < ${path}`,
+  ip6tables: (path) => `ip6tables-restore --noflush < ${path}`,
+  'iptables -S': (path) => `xargs -L 1 iptables < ${path}`,
+  'ip6tables -S': (path) => `xargs -L 1 ip6tables < ${path}`,
+  nft: (path) => `nft -I ${FIREWALL_FOLDER} -f ${path}`,
+  script: (path) => `bash -O extglob ${SCRIPT_RUNNER_PATH} ${path}`,
+  'ipvsadm script': (path) => `${LOADERS.script(path)} ${SKIPPED_PROGRAMS}`,
+};
+
+export function buildLoadCommand(format: FirewallFormat, path: string): string {
+  return `${LOADERS[format](path)} || { echo "cannot load the firewall rules in ${path}"; exit 1; }`;
+}
+
+/** Complaints that any machine would have. Others may be about a name, user, set, file or module that only the lab lacks. */
+const MISTAKE =
+  /syntax error|unknown identifier|conflicting|out of range|exceeds valid range|Bad argument|unknown option|invalid (port|mask)|COMMIT expected|Chain '.*' does not exist/;
+const MISSING_INPUT = /File not found|No such file|command not found|missing kernel module|xtables compat/;
+
+/** Returns the interface that nft has missed, if keepalived creates it. nft prints the statement, and underlines the name. */
+function findVirtualInterface(log: string, { keepalived, files }: LabNode): string | undefined {
+  const [, statement = '', indent = '', mark = ''] =
+    /Interface does not exist\s*?\n(.*)\r?\n([ \t~]*)(\^+)/.exec(log) ?? [];
+  const name = statement.slice(indent.length, indent.length + mark.length).replaceAll('"', '');
+  const texts = [keepalived, ...Object.values(files)].map((file) => readFileText(file));
+  const declared = texts.join('\n').match(/(?<=^\s*use_(?:vmac|ipvlan)[ \t]+)\S+/gm) ?? [];
+  return /^vrrp\d*\.\d+$/.test(name) || declared.some((one) => one === name) ? name : undefined;
+}
+
+export function explainRefusal(log: string, node: LabNode): FirewallRefusal | undefined {
+  const [, file] = /^cannot load the firewall rules in (.+)/m.exec(log) ?? [];
+  if (file === undefined) return undefined;
+  const [, located] = /^(.+?:\d+)(?::[\d-]+: Error|: cannot run): /m.exec(log) ?? [];
+  const [, line] = /\bline:? (\d+)/.exec(log) ?? [];
+  const location = located ?? (line === undefined ? file : `${file}:${line}`);
+  const detail = `its firewall rules were refused at ${location}`;
+
+  const device = findVirtualInterface(log, node);
+  if (device !== undefined) {
+    const hint = `${device} exists only while keepalived runs, so at boot nft loads nothing from this file; \`nft list ruleset\` also prints the tables that keepalived creates itself`;
+    return { detail, isMistake: true, hint };
+  }
+  if (MISTAKE.test(log) && !MISSING_INPUT.test(log))
+    return { detail, isMistake: true, hint: `see the complaint about ${location} above` };
+  const hint =
+    'the rules may need an interface, name, file or kernel module that only the lab lacks; add it to the lab file, or test without them with `untested: [firewall]`';
+  return { detail, isMistake: false, hint };
+}
