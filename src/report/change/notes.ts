@@ -3,6 +3,7 @@
 import { listNewStandIns } from '../../cluster/versions.ts';
 import type { Versions } from '../../core/model/change.ts';
 import type { Lab } from '../../core/model/lab.ts';
+import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { formatList, pluralize } from '../../core/text/format.ts';
 import { maskCredentials } from '../../core/text/secrets.ts';
 import { formatFirstItems } from '../../verify/analysis/requests.ts';
@@ -56,6 +57,7 @@ export function listGaps(
 ): readonly ChangeEntry[] {
   const gaps = [
     describeUnexplainedLines(lines, entries),
+    describeChangedVips(labs, runs.new.report.software),
     describeNewStandIns(labs),
     describeNewHealthChecks(labs.new, lines),
     describeSkippedSteps(labs.new, runs.new.lab, lines),
@@ -72,6 +74,25 @@ function describeUnexplainedLines(lines: readonly ChangedLine[], entries: readon
   if (unexplained.length === 0) return undefined;
   const detail = 'no difference points there, but other requests, more load or your peers may show one';
   return createNote('skipped', `the effect of ${formatFirstItems(unexplained, 4)}`, [detail]);
+}
+
+/** While the directors' lists of VIPs differ, an older backup drops the master's adverts (vrrp_check_packet in vrrp/vrrp.c). */
+export function describeChangedVips(labs: Versions<Lab>, software: readonly string[]): ChangeEntry | undefined {
+  const listVips = ({ addresses }: VrrpInstance) =>
+    addresses
+      .map(({ address }) => address)
+      .sort()
+      .join();
+  const changed = labs.new.vrrp
+    .filter(({ members }) => members.length > 1)
+    .filter((instance) =>
+      labs.old.vrrp.some((old) => old.name === instance.name && listVips(old) !== listVips(instance)),
+    );
+  if (changed.length === 0) return undefined;
+  const version = /keepalived (?:v|\d+:)?([\d.]+)/i.exec(software.join())?.[1] ?? "in the lab's version";
+  const names = formatList(changed.map(({ name }) => name));
+  const detail = `the VIPs of ${names} change, and a 2.2.7 backup with other VIPs than its master becomes master too; choose your version with --keepalived`;
+  return createNote('assumed', `your directors run keepalived ${version}`, [detail]);
 }
 
 function describeNewStandIns(labs: Versions<Lab>): ChangeEntry | undefined {
