@@ -162,6 +162,87 @@ const SCRIPT_CASES: readonly Case[] = [
   },
 ];
 
+const notifyScript = (keyword: string, text: string): Files => ({
+  ...renderPair((p) => renderInstance(p, `${keyword} /etc/keepalived/role.sh`)),
+  'role.sh': `#!/bin/sh\n${text}\n`,
+});
+const FIFO_SCRIPT = 'global_defs {\n  vrrp_notify_fifo /run/states\n  vrrp_notify_fifo_script /opt/follow.sh\n}\n';
+
+const OWN_RUN_CASES: readonly Case[] = [
+  {
+    title: 'keepalived passes a script its FIFO',
+    live: true,
+    files: {
+      ...renderPair((p) => FIFO_SCRIPT + renderInstance(p, 'notify_fault /opt/fault.sh')),
+      'follow.sh': '#!/bin/sh\nwhile read -r line; do echo "$line" > /run/state; done < "$1"\n',
+      'fault.sh': '#!/bin/sh\n',
+    },
+    code: 0,
+    stdout: /follow\.sh.*keepalived runs it.*fault\.sh: keepalived did not call it/s,
+  },
+  {
+    title: 'keepalived passes a script the priority, and ignores its last condition',
+    live: true,
+    files: notifyScript('notify', '[ "$4" -gt 0 ] && [ "$3" = MASTER ] && mail -s "$2" root'),
+    code: 0,
+    stdout: /keepalived runs it.*mail, by a script/s,
+  },
+  {
+    title: 'keepalived cuts a slow notify_stop short',
+    live: true,
+    files: notifyScript('notify_stop', 'sleep 3\ntouch /run/stopped'),
+    code: 1,
+    stdout: 'ended its notify_stop after 1 s',
+  },
+  {
+    title: 'keepalived runs a script as a user who lacks the rights',
+    live: true,
+    files: {
+      ...renderPair((p) => renderInstance(p, 'notify_master /etc/keepalived/role.sh nobody')),
+      'role.sh': '#!/bin/sh\nip address add 10.40.0.99/32 dev lo\n',
+    },
+    code: 3,
+    stdout: 'Operation not permitted',
+  },
+  {
+    title: 'keepalived takes an exit code for a weight',
+    live: true,
+    files: {
+      'a.conf': renderVirtualServer().replaceAll(
+        /(real_server (\S+) 80 \{)[^}]*/g,
+        '$1\n    MISC_CHECK {\n      misc_path "/opt/weigh.sh $2"\n      misc_timeout 2\n      misc_dynamic\n    ',
+      ),
+      'weigh.sh': '#!/bin/sh\ncurl -fsm 1 -o /dev/null "http://$1/" || exit 1\nexit 12\n',
+    },
+    steps: 'rs1 is killed',
+    code: 0,
+  },
+];
+
+const FIREWALL_CASES: readonly Case[] = [
+  {
+    title: "the firewall is refused at boot if it names keepalived's interface",
+    live: true,
+    files: {
+      'a.conf': renderInstance(100, 'use_vmac vmac0'),
+      'nftables.conf':
+        'table ip keepalived {\n\tset vmacs {\n\t\ttype iface_index\n\t\telements = { "vmac0" }\n\t}\n}\n',
+    },
+    code: 1,
+  },
+  {
+    title: 'the firewall has the rules that a script computes',
+    live: true,
+    files: {
+      'a.conf': renderVirtualServer(),
+      'firewall.conf':
+        'IPT=/sbin/iptables\n$IPT -X old\nfor port in $(seq 79 80); do $IPT -A INPUT -p tcp --dport $port -j REJECT; done\n',
+    },
+    code: 1,
+    stdout: 'FAIL service.responds',
+  },
+];
+
 const NGINX_CONF = `user www;
 events {}
 http {
@@ -284,7 +365,13 @@ const KEEPALIVED_CASES: readonly Case[] = [
   },
 ];
 
-export const OWN_FILE_VARIANTS = [...PROXY_CASES, ...SCRIPT_CASES, ...KEEPALIVED_CASES].map(
+export const OWN_FILE_VARIANTS = [
+  ...PROXY_CASES,
+  ...SCRIPT_CASES,
+  ...OWN_RUN_CASES,
+  ...FIREWALL_CASES,
+  ...KEEPALIVED_CASES,
+].map(
   ({ title, live, files, steps = 'no other step', flags = [], ...expected }): Variant => ({
     title,
     live,

@@ -44,6 +44,7 @@ import {
   VERY_MANY_SERVERS,
 } from './parts.ts';
 import { withPromises } from './promises.ts';
+import { applyScriptWeights } from './scripts.ts';
 import { listUnknownPeers, listUnpredictedFaults } from './unknown-timers.ts';
 
 /** Returns a lab with its default scenario. */
@@ -335,6 +336,7 @@ export function withScriptObservation(lab: Lab, scriptObservation: ScriptObserva
   const observed = {
     ...lab,
     scriptObservation,
+    services: applyScriptWeights(lab, scriptObservation),
     findings: [...(lab.findings ?? []), ...findings, ...findMissingListeners(lab, standIns)],
     caveats: { ...lab.caveats, replaced, untested },
   };

@@ -12,7 +12,7 @@ import {
 import type { Lab } from '../../core/model/lab.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
 import { KEEPALIVED } from '../../core/model/step.ts';
-import type { Confounder, FileFinding, StandIn, UserScript } from '../../core/model/user-files.ts';
+import type { Confounder, FileFinding, ScriptObservation, StandIn, UserScript } from '../../core/model/user-files.ts';
 import { groupBy } from '../../core/util/lists.ts';
 import { createFile, readFileText } from '../../nodes/base/node-config.ts';
 import { resolveProgramOverride } from '../../nodes/images/custom-build.ts';
@@ -20,6 +20,7 @@ import { type ConfigFolder, toUserFile } from '../../programs/common/config-fold
 import { getScriptPath, stripLaunchers } from '../../programs/common/statements.ts';
 import { KEEPALIVED_CONF } from '../../programs/keepalived/conf.ts';
 import type {
+  CheckerConfig,
   RealServerConfig,
   ReferencedProgram,
   TrackedItemConfig,
@@ -136,29 +137,30 @@ interface Call extends ReferencedProgram, Omit<UserScript, 'node' | 'name'> {
 }
 
 function listCalls({ name, config }: ImportedDirector, cluster: Cluster): readonly Call[] {
-  const servers = config.services.flatMap(({ realServers, protocol }) =>
-    realServers.map((server) => ({ ...server, protocol })),
+  const servers = config.services.flatMap(({ realServers, protocol, vip, port }) =>
+    realServers.map((server) => ({ ...server, protocol, vip: vip.text, servicePort: port })),
   );
   return config.programs.flatMap((program): Call | readonly Call[] => {
-    const { statement, owner } = program;
-    const [keyword, first = '', ...rest] = statement.tokens;
-    const role = ({ script: 'tracker', misc_path: 'check' } as const)[keyword ?? ''] ?? 'notify';
+    const { statement } = program;
+    const [keyword = '', first = '', ...rest] = statement.tokens;
+    const role = ({ script: 'tracker', misc_path: 'check' } as const)[keyword] ?? 'notify';
     const command = role === 'notify' ? first : [first, ...rest].join(' ');
-    const call = { ...program, role, command, argv: splitCommand(command), instances: [] } as const;
+    const call = { ...program, role, keyword, command, argv: splitCommand(command), instances: [] } as const;
     const tracker = [...config.trackers.values()].find(({ location }) => location === statement.location);
     if (role === 'tracker') {
       const instances = tracker ? listTrackingInstances(tracker, name, cluster) : [];
       return tracker && instances[0] ? { ...call, tracker, instances } : [];
     }
-    const server = servers.find(({ checkers }) =>
-      checkers.some((checker) => checker.statement.block?.includes(statement)),
-    );
-    if (keyword !== 'notify') return { ...call, ...(server && { server }) };
-    // keepalived.conf(5), notify: the type, the name, the state and the priority.
-    const [type, ownerName = ''] = owner.split(' ');
-    return ['BACKUP', 'MASTER', 'FAULT'].map((state) => ({
+    const isCaller = (checker: CheckerConfig) => checker.statement.block?.includes(statement);
+    const checked = servers.filter(({ checkers }) => checkers.some(isCaller));
+    const [server] = checked;
+    if (!server) return call;
+    if (!server.checkers.find(isCaller)?.dynamic) return { ...call, server };
+    // A virtual_server_group makes several services of one block.
+    return checked.map(({ vip, servicePort, address, port }) => ({
       ...call,
-      argv: [...call.argv, type === 'vrrp_instance' ? 'INSTANCE' : 'GROUP', ownerName, state, '100'],
+      server,
+      weighedServer: { vip, servicePort, address: address.text, port },
     }));
   });
 }
@@ -229,6 +231,22 @@ export function findStandInConfounders({ services }: Lab, { cluster, plans }: De
   });
 }
 
+/** Returns the services with the weights that their scripts were seen to set. */
+export function applyScriptWeights({ services }: Lab, { weights = [] }: ScriptObservation): Lab['services'] {
+  return services.map((service) => {
+    const own = weights.filter(
+      ({ vip, servicePort }) => vip === service.vip && [0, service.port].includes(servicePort),
+    );
+    const realServers = service.realServers.map((server) => {
+      const observed = own.find(
+        ({ address, port }) => address === server.address && [0, server.port, server.tablePort].includes(port),
+      );
+      return observed ? { ...server, weight: observed.weight } : server;
+    });
+    return { ...service, realServers };
+  });
+}
+
 /** Plans the programs of a director's keepalived.conf, and reports each stand-in. */
 export function planScripts(director: ImportedDirector, node: LabNode, context: DeriveContext): ScriptPlan {
   const { config, proxy } = director;
@@ -283,10 +301,7 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
         file || wrapped || tracker || (server && command.includes(server.address.text)),
     );
   for (const { name, statement } of given.filter(({ role }) => role === 'notify'))
-    notes.warn(
-      statement.location,
-      `the effect of ${statement.tokens[0]}: ${name} runs, but nothing checks what it does`,
-    );
+    notes.warn(statement.location, `the effect of ${statement.tokens[0]}: nothing checks what ${name} does`);
   const shell = given.find(({ command, file }) => needsBashAsSh(command, file && readFileText(file)));
   if (shell)
     notes.replace(shell.statement.location, "/bin/sh, by bash as on Red Hat; Debian's dash cannot run this script");
@@ -300,7 +315,15 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
         ...config.programs.flatMap((program) => adaptProgramPath(program, node, context)),
       ],
     },
-    scripts: observed.map(({ role, name, argv, instances }) => ({ node: node.name, role, name, argv, instances })),
+    scripts: observed.map(({ role, name, keyword, argv, instances, weighedServer }) => ({
+      node: node.name,
+      role,
+      name,
+      keyword,
+      argv,
+      instances,
+      ...(weighedServer && { weighedServer }),
+    })),
     standIns: [...watched.standIns, ...absent.map(({ path }): StandIn => ({ kind: 'program', path }))],
     dependencies: [
       ...watched.dependencies,

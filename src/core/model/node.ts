@@ -73,6 +73,8 @@ export interface LabNode {
   readonly claimedRoutes?: readonly ClaimedRoute[];
   /** A custom setup script. */
   readonly setup?: UserFile;
+  /** A command that is started in keepalived's place, with keepalived's command line as its arguments. */
+  readonly keepalivedLauncher?: readonly string[];
   /** A custom keepalived.conf. */
   readonly keepalived?: UserFile;
   /** The user's file for a routing daemon. `program` is its name in the registry. */

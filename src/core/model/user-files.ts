@@ -7,9 +7,21 @@ export interface UserScript {
   readonly role: 'tracker' | 'check' | 'notify';
   /** The path of the script, or the name of its `vrrp_script` if that is a command. `untested` uses it. */
   readonly name: string;
+  /** The keyword that names it, such as `notify_stop`. */
+  readonly keyword: string;
+  /** As written. keepalived appends arguments for some keywords. */
   readonly argv: readonly string[];
+  /** With `misc_dynamic`, the real server whose weight its exit code sets. */
+  readonly weighedServer?: WeighedServer;
   /** The VRRP instances that track it. */
   readonly instances: readonly string[];
+}
+
+interface WeighedServer {
+  readonly vip: string;
+  readonly servicePort: number;
+  readonly address: string;
+  readonly port: number;
 }
 
 /** Something that the user's files need, and that the lab provides in place of the real thing. */
@@ -64,7 +76,9 @@ export interface Confounder {
 export interface ScriptObservation {
   readonly standIns: readonly StandIn[];
   readonly dependencies: readonly Dependency[];
-  /** The failures of scripts that no single fault causes. */
+  /** The weights that `misc_dynamic` scripts set. */
+  readonly weights?: readonly (WeighedServer & { readonly weight: number })[];
+  /** The scripts that were not seen to finish, and the failures of scripts that no single fault causes. */
   readonly untested?: readonly string[];
   readonly findings: readonly FileFinding[];
 }

@@ -393,7 +393,7 @@ export function buildKeepalivedSetup(lab: Lab, node: LabNode, dialect: Keepalive
   const hasCustomConfig = node.keepalived !== undefined || node.files[KEEPALIVED_CONF] !== undefined;
   const capabilities = hasCustomConfig || runsScripts(lab, node, dialect) ? ['SETGID', 'SETUID'] : [];
   const program: NodeProgram = {
-    command: withEnvironment(node, dialect.buildCommand(node)),
+    command: withEnvironment(node, [...(node.keepalivedLauncher ?? []), ...dialect.buildCommand(node)]),
     ready: getKeepalivedPidFiles(lab, node, dialect),
     after: dialect.after,
     configPaths: KEEPALIVED_FOLDERS,

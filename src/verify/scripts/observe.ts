@@ -1,5 +1,5 @@
-// Finds what the user's scripts depend on, in a copy of the lab without keepalived: it runs them, adds stand-ins for what they look for,
-// runs them again, and then takes each dependency away on its own.
+// Observes the user's scripts in a copy of the lab. It runs each test, adds stand-ins for what it looks for, and takes each dependency
+// away on its own. Then keepalived runs all scripts itself, which decides whether they work.
 
 import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
@@ -7,19 +7,12 @@ import { fileURLToPath } from 'node:url';
 import { isDeepStrictEqual } from 'node:util';
 import { listNodePrograms, parseFaultOrThrow } from '../../cluster/faults/enumerate.ts';
 import { withServerPools } from '../../cluster/server-pools.ts';
-import {
-  buildIdleProgram,
-  extendNode,
-  findListeningProgram,
-  getPortProgram,
-  withStandIns,
-} from '../../cluster/stand-ins.ts';
+import { findListeningProgram, getPortProgram, withStandIns } from '../../cluster/stand-ins.ts';
 import { withScriptObservation } from '../../config/derive/scenario.ts';
+import { getErrorMessage } from '../../core/errors/failure.ts';
 import type { EventSink } from '../../core/events.ts';
-import { listFloatingAddresses } from '../../core/model/cloud.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { findNodeByAddress, getNode } from '../../core/model/lookup.ts';
-import type { LabNode } from '../../core/model/node.ts';
 import { type Fault, KEEPALIVED } from '../../core/model/step.ts';
 import type { FileFinding, ScriptObservation, StandIn, UserScript } from '../../core/model/user-files.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
@@ -31,10 +24,12 @@ import { faultInjectors } from '../../deploy/faults/injectors.ts';
 import { getLabImages } from '../../deploy/kernels/choose-kernels.ts';
 import { LabExecutor } from '../../deploy/lab-executor.ts';
 import { bringUp, takeDown } from '../../deploy/lifecycle.ts';
+import { isStartFailure } from '../../deploy/start-failure.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { getImageTag } from '../../nodes/images/images.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import type { ObserveOptions } from '../proxies/observe.ts';
+import { type KeepalivedRun, watchKeepalived, withIdleKeepalived } from './keepalived-runs.ts';
 import type { ScriptRun } from './trace.ts';
 import {
   listMissingPrograms,
@@ -43,6 +38,7 @@ import {
   listWantedStandIns,
   selectOwnPaths,
   traceScript,
+  ZERO_WEIGHT_CODE,
 } from './trace.ts';
 
 /** Each round can uncover what a script looks for only once the previous test has passed. */
@@ -112,11 +108,12 @@ async function runRehearsals(engine: Engine, lab: Lab, options: ObserveOptions):
       const executor = new LabExecutor(engine, running, signal);
       const rehearsal: Rehearsal = { executor, lab: extended, standIns, bootTimeoutMs, wanted: [], needed: new Set() };
       const needsRestart = () => rehearsal.wanted.length > 0 && round < MAX_ROUNDS;
-      const tests = await runScripts(rehearsal, testScripts);
+      const tests = await runTests(rehearsal, testScripts);
       for (const { script, run } of tests) if (round === 1 && run.succeeded) succeededAtFirst.add(script);
       const results = needsRestart() ? [] : await takeDependenciesAway(rehearsal, tests);
-      // Notify scripts come last, because they may stop programs.
-      const notified = needsRestart() ? [] : await runScripts(rehearsal, notifyScripts);
+      // keepalived comes last, because its notify scripts may stop programs.
+      const ownRuns = needsRestart() ? [] : await watchKeepalived(executor, scripts);
+      const notified = needsRestart() ? [] : await reviewNotifyScripts(rehearsal, notifyScripts, ownRuns);
       if (needsRestart()) standIns.push(...rehearsal.wanted);
       else
         return {
@@ -124,29 +121,55 @@ async function runRehearsals(engine: Engine, lab: Lab, options: ObserveOptions):
           dependencies: results.flatMap(({ script: { role, instances }, effects }) =>
             role === 'tracker' ? selectDependencies(effects).map(({ fault }) => ({ instances, fault })) : [],
           ),
-          untested: results
-            .filter(({ effects }) => effects.some(({ outcome }) => outcome === 'redundant'))
-            .map(({ script }) => `the failover when ${script.name} loses several hosts`),
-          findings: judgeScripts([...results, ...notified], succeededAtFirst, extended),
+          weights: listWeights(results, ownRuns),
+          untested: [
+            ...results
+              .filter(({ effects }) => effects.some(({ outcome }) => outcome === 'redundant'))
+              .map(({ script }) => `the failover when ${script.name} loses several hosts`),
+            ...listUnfinishedScripts(notifyScripts, ownRuns),
+          ],
+          findings: judgeScripts({ results: [...results, ...notified], ownRuns, succeededAtFirst, lab: extended }),
         };
     }
+  } catch (error) {
+    if (!isStartFailure(error)) throw error;
+    // The lab itself will most likely fail in the same way, and then with a report and a diagnosis.
+    const actual = `the copy of the lab that runs them did not start: ${getErrorMessage(error)}`;
+    const finding = { id: 'script.works', subject: 'scripts', verdict: 'inconclusive', actual, isFatal: true } as const;
+    return { standIns, dependencies: [], findings: [finding] };
   } finally {
     await takeDown(engine, name, emit);
   }
 }
 
-/** Returns a copy of a lab in which an idle process takes keepalived's place, so that a script can stop it. */
 function toRehearsal({ scripts: _, ...lab }: Lab, name: string): Lab {
-  const replaceKeepalived = ({ keepalived, ...node }: LabNode): LabNode =>
-    keepalived ? extendNode({ ...node, manual: true }, { programs: [buildIdleProgram({ name: KEEPALIVED })] }) : node;
-  return {
-    ...lab,
-    name,
-    vrrp: [],
-    floatingAddresses: listFloatingAddresses(lab),
-    scenario: [],
-    nodes: lab.nodes.map(replaceKeepalived),
-  };
+  const nodes = lab.nodes.map((node) => (node.keepalived ? withIdleKeepalived(node) : node));
+  return { ...lab, name, scenario: [], nodes };
+}
+
+function listWeights(results: readonly ScriptResult[], ownRuns: readonly KeepalivedRun[]) {
+  return results.flatMap(({ script, run }) => {
+    const { succeeded, exitCode } = ownRuns.find((own) => own.script === script && own.succeeded) ?? run;
+    if (!script.weighedServer || !succeeded || exitCode === 0) return [];
+    return { ...script.weighedServer, weight: exitCode - ZERO_WEIGHT_CODE };
+  });
+}
+
+/** Returns whether a `misc_dynamic` script has set different weights, or measures the director's load. */
+function hasVaryingWeight({ script, run }: ScriptResult, ownRuns: readonly KeepalivedRun[]): boolean {
+  if (!script.weighedServer || !run.succeeded) return false;
+  const hasChanged = ownRuns.some((own) => own.script === script && own.succeeded && own.exitCode !== run.exitCode);
+  return hasChanged || run.foundPaths.includes('/proc/loadavg');
+}
+
+/** Describes the notify scripts that keepalived was not seen to run, or to run to their end. */
+function listUnfinishedScripts(scripts: readonly UserScript[], ownRuns: readonly KeepalivedRun[]): readonly string[] {
+  return [...groupBy(scripts, ({ keyword, name }) => `${keyword} ${name}`)].flatMap(([title, alike]) => {
+    const runs = ownRuns.filter(({ script }) => alike.includes(script));
+    if (runs.length === 0) return `${title}: keepalived did not call it during a start, a takeover and a stop`;
+    const wasCutShort = runs.some(({ state }) => state !== 'exited');
+    return wasCutShort ? `the end of ${title}: it had not finished when keepalived stopped` : [];
+  });
 }
 
 /** Returns a script's command line, and the text of the director's files that it used. */
@@ -168,25 +191,60 @@ interface Rehearsal {
   readonly needed: Set<string>;
 }
 
-async function runScripts(rehearsal: Rehearsal, scripts: readonly UserScript[]): Promise<readonly ScriptResult[]> {
-  const { executor, lab, standIns, wanted } = rehearsal;
+function addWantedStandIns({ lab, standIns, wanted }: Rehearsal, script: UserScript, run: ScriptRun): void {
   const isNew = (standIn: StandIn) => ![...standIns, ...wanted].some((other) => isDeepStrictEqual(other, standIn));
+  for (const standIn of listWantedStandIns(run, readSource(lab, script, run), getNode(lab, script.node), lab, isNew))
+    if (isNew(standIn)) wanted.push(standIn);
+}
+
+async function runTests(rehearsal: Rehearsal, scripts: readonly UserScript[]): Promise<readonly ScriptResult[]> {
   const results: ScriptResult[] = [];
   for (const script of scripts) {
-    let run = await traceScript(executor, script);
-    for (const standIn of listWantedStandIns(run, readSource(lab, script, run), getNode(lab, script.node), lab, isNew))
-      if (isNew(standIn)) wanted.push(standIn);
-    if (!run.succeeded && !wanted[0]) run = await waitForProxy(rehearsal, script, run);
-    const defect = run.exitCode
-      ? ((await findSyntaxError(rehearsal, script, run)) ?? (await findStrayOperator(rehearsal, script)))
-      : undefined;
+    let run = await traceScript(rehearsal.executor, script);
+    addWantedStandIns(rehearsal, script, run);
+    if (!run.succeeded && rehearsal.wanted.length === 0) run = await waitForProxy(rehearsal, script, run);
+    let defect = await findSyntaxError(rehearsal, script, run);
+    if (run.exitCode !== 0 && !run.succeeded) defect ??= await findStrayOperator(rehearsal, script);
     results.push({ script, run, effects: [], defect });
   }
   return results;
 }
 
+/** Returns the call of a script that only the scenario's faults will cause, given keepalived's runs of it so far. */
+function predictLaterCall(script: UserScript, runs: readonly KeepalivedRun[]): UserScript | undefined {
+  if (script.keyword.endsWith('fifo_script')) return undefined;
+  if (script.keyword !== 'notify') return runs.length === 0 ? script : undefined;
+  // keepalived.conf(5), notify: the last arguments are the state and the priority.
+  const argv = runs[0]?.commands[0]?.argv;
+  return argv && { ...script, argv: argv.with(-2, 'FAULT') };
+}
+
+/** Returns a result for each run by keepalived. Later calls are tried too, since the lab needs their stand-ins. */
+async function reviewNotifyScripts(
+  rehearsal: Rehearsal,
+  scripts: readonly UserScript[],
+  ownRuns: readonly KeepalivedRun[],
+): Promise<readonly ScriptResult[]> {
+  const results: ScriptResult[] = [];
+  for (const script of scripts) {
+    const runs = ownRuns.filter((run) => run.script === script);
+    const later = predictLaterCall(script, runs);
+    for (const run of later ? [...runs, await traceScript(rehearsal.executor, later)] : runs) {
+      // A script that keepalived has ended does not lack a file.
+      addWantedStandIns(rehearsal, script, { ...run, succeeded: run.exitCode === 0 });
+      results.push({ script, run, effects: [], defect: await findSyntaxError(rehearsal, script, run) });
+    }
+  }
+  return results;
+}
+
 /** Asks the interpreters of the user's files that a run has used whether they parse. */
-async function findSyntaxError({ executor, lab }: Rehearsal, { node }: UserScript, { foundPaths }: ScriptRun) {
+async function findSyntaxError(
+  { executor, lab }: Rehearsal,
+  { node }: UserScript,
+  { foundPaths, exitCode }: ScriptRun,
+) {
+  if (exitCode === 0) return undefined;
   const { files } = getNode(lab, node);
   for (const path of foundPaths) {
     const check = files[path] && getSyntaxCommand(path, readFileText(files[path]));
@@ -215,7 +273,7 @@ async function findStrayOperator({ executor }: Rehearsal, script: UserScript) {
 /** A proxy that started before its backends uses them only after its health checks have passed. */
 async function waitForProxy({ executor, lab }: Rehearsal, script: UserScript, failed: ScriptRun): Promise<ScriptRun> {
   const timeoutMs = lab.proxyTimers?.recoveryMs;
-  if (!timeoutMs || !failed.contacts[0] || script.role === 'notify') return failed;
+  if (!timeoutMs || !failed.contacts[0]) return failed;
   const trace = () => traceScript(executor, script).then((run) => (run.succeeded ? run : undefined));
   return (await executor.clock.pollUntil(trace, { timeoutMs, intervalMs: 500, signal: executor.signal })) ?? failed;
 }
@@ -320,7 +378,8 @@ function isNeeded({ lab, needed }: Rehearsal, standIn: StandIn, notified: readon
 }
 
 function compareRuns(before: ScriptRun, after: ScriptRun, { port }: Pick<Effect, 'port'>): Effect['outcome'] {
-  if (!after.succeeded) return 'fails';
+  // A server with weight 0 gets no clients either.
+  if (!after.succeeded || after.exitCode === ZERO_WEIGHT_CODE) return 'fails';
   // It has fallen back to another host.
   if (after.contacts.some((contact) => !before.contacts.some((other) => isDeepStrictEqual(other, contact))))
     return 'none';
@@ -339,7 +398,7 @@ function selectDependencies(effects: readonly Effect[]): readonly Effect[] {
 }
 
 /** Describes the command that made a run fail, and the key of the lab file that can add what it lacks. */
-function explainFailure({ script, run }: ScriptResult, lab: Lab): string {
+function explainFailure({ script, run }: Pick<ScriptResult, 'script' | 'run'>, lab: Lab): string {
   const [program] = listMissingPrograms(run, readSource(lab, script, run));
   const failed = run.commands.findLast(({ exitCode }, i) => exitCode && (i > 0 || run.commands.length === 1));
   const cause = program
@@ -372,22 +431,31 @@ function compareWithPeers({ script, run }: ScriptResult, results: readonly Scrip
   return `it succeeds on ${peer.script.node} but exits with ${run.exitCode} on ${script.node}; compare their scripts, and their listeners on port ${port}`;
 }
 
-/** Returns one finding for each script: the worst of its runs. */
-function judgeScripts(
-  results: readonly ScriptResult[],
-  succeededAtFirst: ReadonlySet<UserScript>,
-  lab: Lab,
-): readonly FileFinding[] {
-  const findings = results.map((result): FileFinding => {
+/** What the last round has shown. */
+interface Evidence {
+  readonly results: readonly ScriptResult[];
+  readonly ownRuns: readonly KeepalivedRun[];
+  /** The tests that succeeded without any stand-in. */
+  readonly succeededAtFirst: ReadonlySet<UserScript>;
+  readonly lab: Lab;
+}
+
+/** Returns one finding for each script: the worst of its runs. A notify script that keepalived has not run cannot pass. */
+function judgeScripts(evidence: Evidence): readonly FileFinding[] {
+  const findings = evidence.results.flatMap((tried): FileFinding | [] => {
+    const result = preferOwnSuccess(tried, evidence);
     const { script, run } = result;
     const subject = `script ${script.name}`;
-    const [verdict, text] = judgeScript(result, results, succeededAtFirst.has(script), lab);
+    const judgement = judgeScript(result, evidence);
+    if (!judgement) return [];
+    const [verdict, text] = judgement;
+    const isFatal = (!run.succeeded && script.role !== 'notify') || hasVaryingWeight(result, evidence.ownRuns);
     return {
       id: 'script.works',
       subject,
       verdict,
       actual: verdict === 'inconclusive' ? `${text}, or add \`untested: ["${subject}"]\` to the lab file` : text,
-      ...(!run.succeeded && script.role !== 'notify' && { isFatal: true }),
+      ...(isFatal && { isFatal: true }),
     };
   });
   const rank = ({ verdict, isFatal }: FileFinding) =>
@@ -398,22 +466,69 @@ function judgeScripts(
 
 type Judgement = readonly [verdict: FileFinding['verdict'], text: string];
 
-function judgeScript(
-  result: ScriptResult,
-  results: readonly ScriptResult[],
-  succeededAtFirst: boolean,
-  lab: Lab,
-): Judgement {
+/** A test may succeed only while keepalived runs, as when it needs the VIP or a file from a notify script. */
+function preferOwnSuccess(result: ScriptResult, { ownRuns }: Evidence): ScriptResult {
+  const { script, run } = result;
+  if (script.role === 'notify' || run.succeeded || run.exitCode === 0) return result;
+  const own = ownRuns.find((one) => one.script === script && one.succeeded);
+  return own ? { script, run: own, effects: [] } : result;
+}
+
+/** notify_script_exec in vrrp/vrrp_notify.c */
+const STOP_TIMEOUT_SECONDS = 1;
+
+function judgeNotifyRun(run: KeepalivedRun, lab: Lab): Judgement {
+  const { script, state, exitCode, stderr, commands } = run;
+  // Tracing slows a script down, so only its own pauses prove that it is too slow.
+  const pauses = commands.filter(({ argv: [program = ''] }) => basename(program) === 'sleep');
+  const pauseSeconds = pauses.reduce((sum, { argv }) => sum + Number.parseFloat(argv[1] ?? '0'), 0);
+  if (script.keyword === 'notify_stop' && state === 'killed' && pauseSeconds >= STOP_TIMEOUT_SECONDS)
+    return [
+      'failed',
+      `keepalived on ${script.node} ended its notify_stop after ${STOP_TIMEOUT_SECONDS} s, before it had finished`,
+    ];
+  // keepalived ignores the exit code, which may be that of a condition or of an unhandled state.
+  const hasFailedCommand = stderr !== '' || commands.slice(1).some((command) => command.exitCode);
+  if (exitCode !== 0 && hasFailedCommand) return ['inconclusive', explainFailure({ script, run }, lab)];
+  return ['passed', 'keepalived runs it, and it finds its programs'];
+}
+
+function judgeScript(result: ScriptResult, evidence: Evidence): Judgement | undefined {
   const { script, run, defect } = result;
+  const { ownRuns, lab } = evidence;
   if (defect) return ['failed', `on ${script.node}, ${defect}`];
-  if (script.role === 'notify') {
-    const works = run.exitCode === 0 && listMissingPrograms(run, readSource(lab, script, run)).length === 0;
-    return works ? ['passed', 'it exits with 0'] : ['inconclusive', explainFailure(result, lab)];
-  }
+  // The exit code of these does not show that a program is missing.
+  const hidesErrors = script.role === 'notify' || script.weighedServer !== undefined;
+  if (hidesErrors && listMissingPrograms(run, readSource(lab, script, run)).length > 0)
+    return ['inconclusive', explainFailure(result, lab)];
+  if (hasVaryingWeight(result, ownRuns))
+    return [
+      'inconclusive',
+      'the weight that it sets varies, so the lab cannot predict the table; give it a fixed input',
+    ];
+  if (script.role !== 'notify') return judgeTest(result, evidence);
+  const own = ownRuns.find((one) => one === run);
+  return own && judgeNotifyRun(own, lab);
+}
+
+function judgeTest(result: ScriptResult, { results, ownRuns, succeededAtFirst, lab }: Evidence): Judgement {
+  const { script, run } = result;
+  if (ownRuns.some((own) => own === run))
+    return [
+      'inconclusive',
+      `it succeeds on ${script.node} only while keepalived runs, so the lab cannot tell what makes it fail; test it with a \`scenario\``,
+    ];
+  const finished = ownRuns.filter((own) => own.script.name === script.name && own.state === 'exited');
+  const last = finished.at(-1);
+  if (run.succeeded && last && finished.every(({ succeeded }) => !succeeded))
+    return [
+      'inconclusive',
+      `it succeeds in a root shell, but when keepalived runs it, ${explainFailure({ script: last.script, run: last }, lab)}`,
+    ];
   const difference = run.exitCode ? compareWithPeers(result, results, lab) : undefined;
   if (difference) return ['failed', difference];
   if (run.succeeded) return judgeEffects(result, results);
-  return succeededAtFirst
+  return succeededAtFirst.has(script)
     ? ['failed', `on ${script.node}, it succeeds while what it looks for is missing, and fails once that exists`]
     : ['inconclusive', explainFailure(result, lab)];
 }

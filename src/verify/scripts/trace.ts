@@ -16,7 +16,7 @@ import { withEnvironment } from '../../nodes/base/node-config.ts';
 
 /** One run of a script. */
 export interface ScriptRun {
-  /** Whether it exited with 0 and left keepalived running. Many scripts report a failure by stopping keepalived. */
+  /** Whether keepalived accepts its exit code, and is still running. Many scripts report a failure by stopping keepalived. */
   readonly succeeded: boolean;
   readonly exitCode: number;
   readonly stderr: string;
@@ -45,13 +45,21 @@ interface TracedCommand {
 /** Long enough for a script that sleeps between attempts. */
 const TIMEOUT_SECONDS = 20;
 
-/** Runs a script in its director. */
-export async function traceScript(executor: LabExecutor, { node, argv }: UserScript): Promise<ScriptRun> {
+/** keepalived.conf(5), misc_dynamic: this exit code means weight 0, and each higher one a higher weight. */
+export const ZERO_WEIGHT_CODE = 2;
+
+export function isSuccessCode({ weighedServer }: UserScript, exitCode: number): boolean {
+  return exitCode === 0 || (weighedServer !== undefined && exitCode >= ZERO_WEIGHT_CODE);
+}
+
+/** Runs a script in its director, without keepalived. */
+export async function traceScript(executor: LabExecutor, script: UserScript): Promise<ScriptRun> {
+  const { node, argv } = script;
   // `pgrep -f` in the script must not find its own words in the command lines around it.
   const encodedArgv = Buffer.from(withEnvironment(getNode(executor.lab, node), argv).join('\0')).toString('base64');
   // The inner shell ends strace, which would otherwise wait for any daemon that the script starts.
   const command = shellCommand(
-    `set +e; cd /; export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin; out=/run/script-trace; echo 124 > $out.code; echo $2 | base64 -d > $out.argv
+    `set +e; cd /; export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin; out=/run/script-trace; echo timeout > $out.code; echo $2 | base64 -d > $out.argv
 timeout -s KILL $1 strace -f -q -s 512 -o $out -e status=successful,failed -e trace=%file,socket,connect,sendto \\
   bash -c 'mapfile -d "" argv < $0.argv; (exec "\${argv[@]}") 2> $0.err; echo $? > $0.code; kill -s KILL $PPID' $out > $out.log 2>&1 < /dev/null
 [ -s $out ] || { cat $out.log >&2; exit 1; }
@@ -60,7 +68,13 @@ sleep 0.05; cat $out.code; pidof -q keepalived; echo $?; tail -n 1 $out.err | he
     encodedArgv,
   );
   const [code, keepalivedCode, stderr = '', ...lines] = (await executor.run(node, command)).split('\n');
-  return { ...parseTrace(lines), succeeded: code === '0' && keepalivedCode === '0', exitCode: Number(code), stderr };
+  const calls = parseTrace(lines);
+  const hasExited = code !== 'timeout';
+  // As timeout(1) reports it.
+  const exitCode = hasExited ? Number(code) : 124;
+  const succeeded = hasExited && isSuccessCode(script, exitCode) && keepalivedCode === '0';
+  // The first command is the shell that runs the script.
+  return { ...calls, commands: calls.commands.slice(1), succeeded, exitCode, stderr };
 }
 
 function parseStrings(text: string): readonly string[] {
@@ -82,8 +96,7 @@ type TraceLine = ReturnType<typeof parseTraceLine>;
 export function parseTrace(texts: readonly string[]): Omit<ScriptRun, 'succeeded' | 'exitCode' | 'stderr'> {
   const lines = texts.map(parseTraceLine);
   return {
-    // The first is the shell that runs the script.
-    commands: listCommands(lines).slice(1),
+    commands: listCommands(lines),
     ...classifyPaths(lines),
     contacts: listContacts(lines),
     listsSockets: texts.some((text) => /NETLINK_SOCK_DIAG|\/net\/tcp6?"/.test(text)),

@@ -6,7 +6,6 @@ import { renderInstance } from '../../support/keepalived-configs.ts';
 
 // The lines have the form that strace writes in the node image.
 const ENOENT = '-1 ENOENT (No such file or directory)';
-const SHELL = '9 execve("/usr/bin/sh", ["sh", "-c", "\\"$@\\""], 0x7ffd296fae90 /* 4 vars */) = 0';
 const READ_PROCESSES = ['chdir("/proc")              = 0', 'openat(AT_FDCWD, "1/stat", O_RDONLY) = 4'];
 const lookFor = (path: string) => `9 newfstatat(AT_FDCWD, "${path}", 0x7fffe6bcfe60, 0) = ${ENOENT}`;
 
@@ -24,7 +23,6 @@ const connect = (address: string, port: number, type = 'SOCK_STREAM') => [
 it('reads the commands, paths and contacts of a trace', () =>
   expect(
     parseTrace([
-      SHELL,
       lookFor('/usr/sbin/pidof'),
       '9 newfstatat(AT_FDCWD, "/usr/bin/pidof", {st_mode=S_IFREG|0755, st_size=26944, ...}, 0) = 0',
       ...runCommand(10, ['pidof', 'x'], 1, READ_PROCESSES),
@@ -43,7 +41,7 @@ it('reads the commands, paths and contacts of a trace', () =>
       { argv: ['pidof', 'x'], exitCode: 1, listsProcesses: true },
       { argv: ['curl', '-d', '"a"', 'localhost:81'], exitCode: 7, listsProcesses: false },
     ],
-    foundPaths: ['/usr/bin/sh', '/usr/bin/pidof', '/proc', '/usr/bin/curl'],
+    foundPaths: ['/usr/bin/pidof', '/proc', '/usr/bin/curl'],
     missingPaths: ['/usr/sbin/pidof'],
     missingExecutables: [],
     missingFolders: ['/var/log/ha'],
@@ -54,7 +52,7 @@ it('reads the commands, paths and contacts of a trace', () =>
 describe('what a script wants', () => {
   const { lab } = importFixture({ 'k.conf': renderInstance(100) });
   function listWanted(lines: readonly string[], source = '', succeeded = false) {
-    const run = { ...parseTrace([SHELL, ...lines]), succeeded, exitCode: Number(!succeeded), stderr: '' };
+    const run = { ...parseTrace([...lines]), succeeded, exitCode: Number(!succeeded), stderr: '' };
     return listWantedStandIns(run, source, getNode(lab, 'lb1'), lab, () => true);
   }
   const PS = runCommand(10, ['ps', '-ef'], 0, READ_PROCESSES);

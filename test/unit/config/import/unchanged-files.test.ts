@@ -68,7 +68,14 @@ describe('a tracker', () => {
   ])('runs %s as written on each director', (command, argv) => {
     const { lab } = importFixture(renderTrackingPair(command));
     expect(lab.scripts).toEqual(
-      ['lb1', 'lb2'].map((node) => ({ node, role: 'tracker', name: 'alive', argv, instances: ['FRONT'] })),
+      ['lb1', 'lb2'].map((node) => ({
+        node,
+        role: 'tracker',
+        keyword: 'script',
+        name: 'alive',
+        argv,
+        instances: ['FRONT'],
+      })),
     );
   });
 
