@@ -150,6 +150,15 @@ export function isSynchronized({ lab, step, heals, failovers }: Phase, service: 
   return moves && !hasOtherState && failovers.some(({ vrrp }) => vrrp.syncDaemon);
 }
 
+/**
+ * Returns whether a connection that breaks in a step of the default scenario can make a later one fail at a random time. A restarted
+ * DPVS 1.10.2 uses the same LIP ports again, and its synproxy ignores the challenge ACK (RFC 5961 §4) of a server that still has one open.
+ */
+export function mayBlockLipPorts({ lab, step, fault }: Phase, service: Service): boolean {
+  const usesSynproxy = isVirtualService(service) && service.mode === 'fnat' && service.synproxy === true;
+  return usesSynproxy && step.hazard !== undefined && isDirector(lab, fault.node);
+}
+
 export function selectsSeries(step: FaultStep, { service, client }: ProbeSeries): boolean {
   return isSelected(step, service) && (step.clients?.includes(client) ?? true);
 }

@@ -58,7 +58,7 @@ import { withProtectionGap } from '../checks/unprotected.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { getRouteRecoveryBudget, SCHEDULING_MARGIN_MS, tableTimeoutMs } from '../prediction/budget.ts';
 import type { Damage } from '../prediction/damage.ts';
-import { predictDamage, selectsSeries } from '../prediction/damage.ts';
+import { mayBlockLipPorts, predictDamage, selectsSeries } from '../prediction/damage.ts';
 import type { Phase } from '../prediction/phases.ts';
 import { getAddedLatencyMs, listPhases } from '../prediction/phases.ts';
 import {
@@ -296,10 +296,12 @@ function planChange({ phase, damages }: PhasePlan): readonly Action[] {
 /** More series than this hold connections only if the step says what must happen to them. */
 const MAX_HOLDING_SERIES = 16;
 
-function listHoldingSeries(lab: Lab, { phase: { step }, damages }: PhasePlan): readonly ProbeSeries[] {
+function listHoldingSeries(lab: Lab, { phase, damages }: PhasePlan): readonly ProbeSeries[] {
+  const { step } = phase;
   const sampled = listSampledServices(lab, step);
   return damages
     .filter((d) => d.isSelected && !d.continues && !sampled.includes(d.service.name))
+    .filter(({ service }) => !mayBlockLipPorts(phase, service))
     .slice(0, step.flow ? undefined : MAX_HOLDING_SERIES);
 }
 

@@ -50,7 +50,7 @@ import {
   splitBrainDurationMs,
 } from '../../analysis/vrrp-sender.ts';
 import { extendForAnnouncementRace, minFailureDetectionMs } from '../../prediction/budget.ts';
-import type { Damage } from '../../prediction/damage.ts';
+import { type Damage, mayBlockLipPorts } from '../../prediction/damage.ts';
 import { describePhase, mayForgetHealth, type Phase } from '../../prediction/phases.ts';
 import { WATCH_MS } from '../../prediction/transitions.ts';
 import { PROBE_INTERVAL_MS, PROBE_TIMEOUT_MS, type ProbeSample, RECORDING_FILE } from '../../recording/entries.ts';
@@ -277,13 +277,14 @@ function evaluateReach(seen: ObservedDamage, result: Evaluation): Evaluation {
 function evaluateFlows(seen: ObservedDamage, result: Evaluation): Evaluation {
   const { recording, damage, held } = seen;
   const { flow, service, budget } = damage;
+  const knownGap = result.verdict === 'passed' && findConnectionGap(seen);
+  if (knownGap) return markUnprotected({ ...result, verdict: 'failed' }, knownGap, seen.phase);
   const isStated = flow !== undefined && !seen.phase.step.hazard && (flow === 'breaks' || budget?.ms !== 0);
   if (!held)
     return isStated && damage.isSelected && service.protocol !== 'udp'
       ? { verdict: 'inconclusive', actual: `${result.actual}, but no connection to ${service.name} could be held open` }
       : result;
-  const hashGap = held.metrics.flowsBroken > 0 && result.verdict !== 'inconclusive' && findHashGap(seen.phase, service);
-  if (!flow) return hashGap ? markUnprotected({ ...result, verdict: 'failed' }, hashGap, seen.phase) : result;
+  if (!flow) return result;
   const gap = held.metrics.flowsBroken === 0 ? explainUntestedSurvival(seen) : undefined;
   if (gap) return { verdict: 'inconclusive', actual: `${result.actual}, but ${gap}` };
   if ((held.metrics.flowsBroken === 0) === (flow === 'survives'))
@@ -294,11 +295,15 @@ function evaluateFlows(seen: ObservedDamage, result: Evaluation): Evaluation {
   return { ...result, verdict: 'failed', timing: flow === 'survives' ? timing : undefined };
 }
 
-/** Behind ECMP, a hash scheduler is chosen so that another director can take a connection over (ipvs-sysctl.rst, sloppy_tcp). */
-function findHashGap({ lab, step, heals, withdrawals }: Phase, service: Service): string | undefined {
-  const hashes = isVirtualService(service) && service.protocol === 'tcp' && ['mh', 'sh'].includes(service.scheduler);
-  const isFailover = step.hazard === 'lost director' && !heals && withdrawals.length > 0;
-  if (!hashes || !isFailover || getDirectors(lab).every(mayEnableSloppyTcp)) return undefined;
+/** Names a setting because of which the loss of a director costs more connections than its users expect. */
+function findConnectionGap({ phase, damage: { service }, held }: ObservedDamage): string | undefined {
+  const { lab, step, heals, withdrawals } = phase;
+  if (step.hazard !== 'lost director' || heals || !isVirtualService(service)) return undefined;
+  if (mayBlockLipPorts(phase, service))
+    return 'open connections break, and with synproxy each can make a later one time out; the test therefore holds none';
+  // Behind ECMP, a hash is chosen so that another director can take a connection over (ipvs-sysctl.rst, sloppy_tcp).
+  const hashes = withdrawals.length > 0 && ['mh', 'sh'].includes(service.scheduler);
+  if (!hashes || !held?.metrics.flowsBroken || getDirectors(lab).every(mayEnableSloppyTcp)) return undefined;
   return `${service.scheduler} keeps the connections that move to another director only with net.ipv4.vs.sloppy_tcp=1`;
 }
 
