@@ -7,6 +7,7 @@ import { getNode, isDirector } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { isVirtualService, type Service } from '../../core/model/service.ts';
 import { groupBy, uniqueBy } from '../../core/util/lists.ts';
+import { getDriver } from '../../programs/drivers/index.ts';
 import {
   getServerKind,
   listDirectorPrograms,
@@ -64,9 +65,16 @@ function listProgramFaults(node: LabNode, context: ScenarioContext): readonly Fa
       );
       return stop;
     }
+    const hang = createRow(`hung ${program}`, `hang:${target}`);
+    const dataPlane = node.driver && getDriver(node).dataPlane?.(node);
+    if (dataPlane?.program === program && dataPlane.detection) {
+      const reason = 'on af_packet, unlike on a real machine, its interfaces outlive it; use `--dpvs-ports virtio`';
+      context.notes.warn(undefined, `a stopped or killed ${program}: ${reason}`);
+      return hang;
+    }
     // A tracker may start a proxy again. The stop shows that, and the kill what happens if it cannot.
     const kill = listServingPrograms(node, context).includes(program) ? 'disable' : 'kill';
-    return [stop, createRow(`killed ${program}`, `${kill}:${target}`), createRow(`hung ${program}`, `hang:${target}`)];
+    return [stop, createRow(`killed ${program}`, `${kill}:${target}`), hang];
   });
 }
 

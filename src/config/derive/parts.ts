@@ -23,7 +23,6 @@ import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { groupBy } from '../../core/util/lists.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import { getProxyProgram } from '../../programs/index.ts';
-import type { CheckerConfig } from '../../programs/keepalived/config-model.ts';
 import type { DeriveContext } from './context.ts';
 import { listRedundantNextHops } from './routing.ts';
 import { checksApplication } from './services.ts';
@@ -83,7 +82,7 @@ function describeRealServer(lab: Lab, service: VirtualService, server: RealServe
   const servicePorts = lab.services.flatMap(({ realServers }) =>
     realServers.filter((other) => other.node === node).map((other) => other.port),
   );
-  const mayReportOnService = ({ kind, port: checkPort = port }: CheckerConfig) => {
+  const mayReportOnService = ({ kind, port: checkPort = port }: (typeof checkers)[number]) => {
     if (kind === 'ping') return false;
     // One program usually has a port for both protocols, and all ports of a table entry.
     if (kind === 'misc' || checkPort === port || service.entry) return true;

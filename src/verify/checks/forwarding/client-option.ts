@@ -74,7 +74,10 @@ function findArrivedConnections(service: VirtualService, batch: Traffic, option:
     const reportedClients = [...new Set(clients.map((c) => formatEndpoint(c.address, c.port)))];
     return { ...(candidates.find(readClientOption) ?? candidates[0] ?? first), reportedClients };
   });
-  // A SYN proxy keeps retransmitting the SYNs of earlier clients, whose handshakes nobody completes.
+  // A SYN proxy keeps retransmitting the SYNs of earlier clients, and a server that has returned completes their handshakes.
+  const peers = batch.requests.map(({ peerEndpoint }) => peerEndpoint);
+  const answered = connections.filter(({ frame }) => peers.includes(getSourceEndpoint(frame)));
+  if (service.synproxy && answered.length >= batch.requests.length) return answered;
   const completed = connections.filter(({ frame }) => frame.kind !== 'tcp' || !frame.syn);
   return completed.length >= batch.requests.length ? completed : connections;
 }
