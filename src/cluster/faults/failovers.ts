@@ -161,6 +161,8 @@ export interface Withdrawal {
   readonly restartTimeMs?: number;
   /** Set if only the routing daemon has exited, so that the director forwards what it gets in that time. */
   readonly keepsForwarding?: boolean;
+  /** Set if the routing daemon outlives the failure of its session, and then refuses a new one for up to this long. */
+  readonly errorWaitMs?: number;
 }
 
 /** Returns whether a withdrawal moves no traffic. */
@@ -216,7 +218,10 @@ export function predictWithdrawals(lab: Lab, fault: Fault): readonly Withdrawal[
     // bgpd keeps the routes after a closed connection or an expired hold time (RFC 8538 §4), but not if BFD ends the session.
     const timesOut = routing === 'silent-bfd-up' || (routing === 'silent' && !domain.bfd);
     const restartTimeMs = isBgp(domain) && (closesSession || timesOut) ? domain.restartTimeMs : undefined;
+    const outlivesSession = routing !== 'notified' && !['kill', 'stop'].includes(fault.kind);
+    const errorWaitMs = isBgp(domain) && outlivesSession ? domain.errorWaitMs : undefined;
     return {
+      ...(errorWaitMs && { errorWaitMs }),
       ...(dataPlane ? { dataPlane } : {}),
       ...(fault.kind === 'drop-ingress' && { isOneWay: true }),
       ...(restartTimeMs && { restartTimeMs, keepsForwarding: closesSession && !targetsEntireNode(fault) }),

@@ -557,6 +557,7 @@ function addBgpSettings(scope: Resolver, stated: Stated, domain: BgpDomain): Bgp
   // The ends agree on the shorter hold time, and send at least three keepalives in it (RFC 4271 §4.2, §4.4).
   const readKeepaliveMs = ({ near, ends }: (typeof sessions)[number]) =>
     Math.min(near?.keepaliveMs ?? minOf(ends, 'keepaliveMs'), 1000 * Math.floor(minOf(ends, 'holdTimeMs') / 3000));
+  const errorWaitMs = Math.max(...ends.map((end) => end.errorWaitMs ?? 0));
   const timers = sessions.map((session): [string, MemberTimers] => {
     const ownBfd = negotiateBfd(session.near?.bfd, session.far?.bfd);
     const own = {
@@ -578,6 +579,7 @@ function addBgpSettings(scope: Resolver, stated: Stated, domain: BgpDomain): Bgp
     keepaliveMs: read('keepalive', domain.keepaliveMs, readKeepaliveMs, ' ms'),
     advertisementIntervalMs: Math.max(...ends.map((end) => end.advertisementIntervalMs)),
     startDelayMs: Math.max(...listSpeakers(nodes).map(({ hints }) => hints.startDelayMs)),
+    ...(errorWaitMs > 0 && { errorWaitMs }),
     // A generated end connects sooner.
     ...(sessions.some(({ near, far }) => near && far) && {
       connectRetryMs: Math.max(...ends.map((end) => end.connectRetryMs)),

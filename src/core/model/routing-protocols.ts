@@ -86,6 +86,8 @@ export interface BgpDomain extends DomainBase {
   readonly advertisementIntervalMs?: number;
   /** How long a daemon with a user's file waits after it has started, before it opens sessions. */
   readonly startDelayMs?: number;
+  /** The longest time for which it refuses a session after an error, such as an expired hold time. */
+  readonly errorWaitMs?: number;
   /** With graceful restart, how long routers keep a director's routes after its session has ended (RFC 4724 §4.2). */
   readonly restartTimeMs?: number;
   /** The sessions that the directors' own files ask for. Other directors have one with each router on each link. */

@@ -184,6 +184,8 @@ function readNeighbour({ block }: Protocol, bfd: Block): BgpNeighbour {
     ttlSecurityHops: isEnabled(block, 'ttl security') ? matchNumber(block, /^multihop (\d+)/, 1) : undefined,
     keepaliveMs: 1000 * matchNumber(block, /^keepalive time (\d+)/, Math.floor(holdSeconds / 3)),
     holdTimeMs: 1000 * holdSeconds,
+    // The wait begins at the first value, 60 s by default, and doubles with each error (BIRD manual, BGP).
+    errorWaitMs: 1000 * matchNumber(block, /^error wait time \d+ , (\d+)/, 300),
     connectRetryMs: 1000 * matchNumber(block, /^connect retry time (\d+)/, 120),
     advertisementIntervalMs: 0,
     restartTimeMs: isEnabled(block, 'graceful restart')

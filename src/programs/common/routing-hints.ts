@@ -32,6 +32,8 @@ export interface BgpNeighbour {
   readonly keepaliveMs: number;
   readonly holdTimeMs: number;
   readonly connectRetryMs: number;
+  /** The longest time for which this end refuses a session after an error. */
+  readonly errorWaitMs?: number;
   readonly advertisementIntervalMs: number;
   /** The restart time that this end announces (RFC 4724 §3), if it restarts gracefully. */
   readonly restartTimeMs: number | undefined;

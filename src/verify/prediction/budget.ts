@@ -259,9 +259,10 @@ export function maxFailureDetectionMs(lab: Lab): number {
 }
 
 /** Returns how long routers may take to use a recovered director again. */
-export function getRouteRecoveryBudget({ domain, dataPlane, quorum }: Withdrawal): Budget {
+export function getRouteRecoveryBudget({ domain, dataPlane, quorum, errorWaitMs }: Withdrawal): Budget {
   return addBudgets(
     dataPlane?.recovery ?? getSlowestBudget(quorum, getQuorumRecoveryBudget),
+    errorWaitMs ? createBudget('error wait time', errorWaitMs) : undefined,
     getAdjacencyBudget(domain),
     getPropagationBudget(domain),
   );

@@ -1,11 +1,13 @@
 import { expect, it } from 'vitest';
+import { predictWithdrawals } from '../../../../src/cluster/faults/failovers.ts';
 import { buildNodeConfig } from '../../../../src/cluster/provision/build-node-config.ts';
 import { withRoutingDaemon } from '../../../../src/cluster/provision/routing.ts';
 import { getNode, getNodeAddresses, listServices } from '../../../../src/core/model/lookup.ts';
 import { listNextHops } from '../../../../src/core/model/routing-protocols.ts';
 import { NODE_IMAGE } from '../../../../src/nodes/images/images.ts';
 import { bird } from '../../../../src/programs/bird/index.ts';
-import { importFixture } from '../../../support/import-fixtures.ts';
+import { getRouteRecoveryBudget } from '../../../../src/verify/prediction/budget.ts';
+import { findFaultStep, importFixture } from '../../../support/import-fixtures.ts';
 import { parseText } from '../../../support/syntax.ts';
 
 const render = (exported = 'where net = 192.0.2.53/32', more = '', n = 1) => `router id 10.8.0.1${n}; # a comment; {
@@ -88,4 +90,13 @@ it.each([
 ])('installs the package %s for the syntax of file %#', (name, conf) => {
   const image = withRoutingDaemon(NODE_IMAGE, getNode(importFixture({ 'bird.conf': conf }).lab, 'lb1'));
   expect((image.source ?? image).arguments).toMatchObject({ PACKAGES: name });
+});
+
+it.each([
+  ['cut:lb1@uplink', 13_110],
+  ['kill:lb1', 9110],
+])('allows for the error wait time after %s only if BIRD has kept running', (text, limitMs) => {
+  const fixture = importFixture({ 'bird.conf': render().replace('hold time 9;', '$& error wait time 2, 4;') });
+  const withdrawals = findFaultStep(fixture, text)?.faults.flatMap((fault) => predictWithdrawals(fixture.lab, fault));
+  expect(withdrawals?.map((withdrawal) => getRouteRecoveryBudget(withdrawal).ms)).toEqual([limitMs]);
 });
