@@ -15,7 +15,7 @@ type LabEvent =
   | { readonly type: 'step'; readonly title: string; readonly progress?: StepProgress }
   /** The current step has reported all its checks. An interrupt or an error ends a step without this event. */
   | { readonly type: 'step-end'; readonly progress?: StepProgress }
-  /** The likely cause of the failures of the current step. Experiments can confirm or replace it at the end of the run. */
+  /** What was observed about the failures of the current step. Experiments can confirm or replace it at the end of the run. */
   | { readonly type: 'diagnosis'; readonly diagnosis: Diagnosis }
   | { readonly type: 'wait'; readonly text: string }
   /** A fault was injected or healed. `timeUs` is in microseconds on the engine's wall clock. */
@@ -73,9 +73,9 @@ export interface Diagnosis {
   readonly summary: string;
   /** The observations that support it, one sentence each. */
   readonly evidence: readonly string[];
-  /** The usual fix, or an empty string if none is known. */
+  /** The change that has cured the failure in the lab, or else an empty string. */
   readonly fix: string;
-  /** The experiment that confirmed the cause. Without one, the cause is only likely. */
+  /** The effect of the fix. Without one, the diagnosis states only what was observed. */
   readonly confirmation?: string;
 }
 
@@ -100,6 +100,8 @@ export interface CheckResult {
     readonly service?: string;
     readonly nodes?: readonly string[];
     readonly messages?: readonly string[];
+    /** Examples of clients that have changed their server. */
+    readonly moves?: readonly string[];
     /** The VRRP instances, services and routing domains that changed unexpectedly. */
     readonly unstable?: readonly string[];
     /** The HTTP status of each server that responded only with an error, while another server responded correctly. */

@@ -6,14 +6,14 @@ export interface DiagnosesProps {
   readonly lab?: { readonly name: string; readonly href: string } | undefined;
 }
 
-/** Shows the causes of a failed run: what is wrong, on which node, the usual fix and the evidence. */
+/** Shows the causes of a failed run: what is wrong, on which node, any confirmed fix and the evidence. */
 export function Diagnoses({ diagnoses, lab }: DiagnosesProps) {
   return (
     <>
       {diagnoses.map(({ cause, summary, nodes, evidence, fix, confirmation }) => (
         <div class="diagnosis">
           <p class="diagnosis-label">
-            {confirmation === undefined ? cause !== 'unknown' && 'Likely cause' : 'Confirmed'}
+            {confirmation === undefined ? cause !== 'unknown' && 'Observed' : 'Confirmed'}
             {confirmation !== undefined && <span class="confirmation">: {confirmation}</span>}
             {lab && <a href={lab.href}>{lab.name}</a>}
           </p>
@@ -27,7 +27,7 @@ export function Diagnoses({ diagnoses, lab }: DiagnosesProps) {
             )}
             {fix !== '' && (
               <div>
-                <dt>Usual fix</dt>
+                <dt>Fix</dt>
                 <dd>{fix}</dd>
               </div>
             )}

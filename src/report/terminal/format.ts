@@ -249,7 +249,7 @@ export class EventFormatter {
   readonly #blocked: CheckResult[] = [];
   #skipReason: string | undefined;
   #hasStepFailed = false;
-  /** The likely cause of the last step's failures, until the next step starts. */
+  /** What was observed about the last step's failures, until the next step starts. */
   #cause: string | undefined;
   readonly #shownCauses = new Set<string>();
 
@@ -327,7 +327,7 @@ export class EventFormatter {
     const isWanted = this.#options.verbose || (progress?.remainingMs ?? 0) >= MIN_ESTIMATE_MS;
     if (cause === undefined || !isWanted || this.#shownCauses.has(cause)) return [];
     this.#shownCauses.add(cause);
-    return [`  ${this.#style.bold('likely cause')} ${cause}`];
+    return [`  ${this.#style.bold('observed')} ${cause}`];
   }
 
   /** Keeps a line with the current step if that is held back, or else returns it. */

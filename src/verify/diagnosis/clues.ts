@@ -4,8 +4,10 @@ import { listIfObserved } from '../../core/errors/observation-error.ts';
 import { getNodeAddresses, getRoutingDomains, listUnpooledNodes } from '../../core/model/lookup.ts';
 import { listNextHops } from '../../core/model/routing-protocols.ts';
 import { formatMs } from '../../core/net/duration.ts';
-import { uniqueBy } from '../../core/util/lists.ts';
+import { listGroups, uniqueBy } from '../../core/util/lists.ts';
 import { getCurrentMasters, getVipRoutes } from '../analysis/directors.ts';
+import { formatFirstItems } from '../analysis/requests.ts';
+import { formatStatus } from '../analysis/responses.ts';
 import { readTransitions } from '../analysis/transitions.ts';
 import type { Symptom } from './causes.ts';
 import type { Incident } from './incident.ts';
@@ -18,16 +20,19 @@ export const REQUEST_CHECKS =
 /** The messages with which HAProxy, nginx, keepalived, FRR and BIRD report trouble. */
 const ALERT =
   /Server \S+ is DOWN.*?(?=, check duration)|\[(ALERT|emerg|alert|crit|error)\].*|\S+ Entering FAULT STATE|VRRP_Script\S+ (failed|timed).*|%NOTIFICATION.*|\S+: (Error|Received): .*/;
+/** The messages with which keepalived reports a failed check, or the script that it runs then. */
+const CHECKER_MESSAGE = /(\w+_CHECK|Misc check) .*failed.*|Executing \[.*/;
 const MAX_QUOTED = 2;
+const MAX_SERVERS = 4;
 const MAX_TRANSITIONS = 4;
 
 /** Returns the latest alerts of a node's programs, since the last fault changed. */
-function readAlerts({ recording, faultChangeUs }: Incident, node: string): readonly string[] {
+function readAlerts({ recording, faultChangeUs }: Incident, node: string, pattern = ALERT): readonly string[] {
   // What a backup has reported before the first fault shows only when it takes over. Older lines may be from another test.
   const testStartUs = recording.entries('attach')[0]?.timeUs ?? 0;
   const sinceUs = recording.entries('fault').length > 1 ? faultChangeUs : testStartUs;
   const lines = recording.entries('log').filter((line) => line.node === node && line.timeUs >= sinceUs);
-  const alerts = lines.flatMap(({ text }) => ALERT.exec(text)?.[0] ?? []);
+  const alerts = lines.flatMap(({ text }) => pattern.exec(text)?.[0] ?? []);
   const shortened = alerts.map((alert) =>
     alert.replace(/ \d+#\d+: \*\d+|, client: .*(?=, upstream)/g, '').slice(0, 200),
   );
@@ -37,7 +42,10 @@ function readAlerts({ recording, faultChangeUs }: Incident, node: string): reado
 /** Returns sentences that quote the directors' alerts, and that give the order of the transitions since the last fault changed. */
 export function describeEvents(incident: Incident): readonly string[] {
   const { recording, faultChangeUs, directors } = incident;
-  const alerts = directors.flatMap((node) => readAlerts(incident, node).map((text) => `${node} logged "${text}"`));
+  const quoteLogs = (pattern: RegExp) =>
+    directors
+      .flatMap((node) => readAlerts(incident, node, pattern).map((text) => `${node} logged "${text.replace(/\.$/, '')}"`))
+      .slice(-MAX_QUOTED);
   const change = faultChangeUs > recording.stepStartUs ? recording.entries('fault').at(-1) : undefined;
   const all = change ? listIfObserved(() => readTransitions(recording, faultChangeUs)) : [];
   const transitions = uniqueBy(all, (t) => `${t.signal} ${t.director} ${t.isUp}`).slice(0, MAX_TRANSITIONS);
@@ -45,7 +53,30 @@ export function describeEvents(incident: Incident): readonly string[] {
     ({ text, timeUs }, i) =>
       `${formatMs((timeUs - (transitions[i - 1]?.timeUs ?? faultChangeUs)) / 1000)} later ${text}`,
   );
-  return [...alerts.slice(-MAX_QUOTED), ...(clauses[0] ? [[change?.text, ...clauses].join('; ')] : [])];
+  return [...quoteLogs(ALERT), ...quoteLogs(CHECKER_MESSAGE), ...(clauses[0] ? [[change?.text, ...clauses].join('; ')] : [])];
+}
+
+/** Says which server has answered what since the last change, if some responses were wrong. */
+export function describeResponses({ recording, failure, target, faultChangeUs }: Incident): readonly string[] {
+  if (!target || !REQUEST_CHECKS.test(failure.id)) return [];
+  const samples = recording
+    .samples(Math.max(recording.stepStartUs, faultChangeUs))
+    .flatMap(({ service, sample }) => (service === target.name && sample.status ? sample : []));
+  if (samples.every(({ ok }) => ok)) return [];
+  const responses = listGroups(samples, ({ status }) => status).map((own) => {
+    const servers = [...new Set(own.map(({ server }) => server || 'a sender without a name'))].sort();
+    return `${formatStatus(target, own[0].status ?? 0)} from ${formatFirstItems(servers, MAX_SERVERS)}`;
+  });
+  return [`Clients of ${target.name} got ${responses.join('; ')}`];
+}
+
+/** Names the scripts that write to a table that is wrong. */
+export function describeTableScripts(incident: Incident, symptoms: readonly Symptom[]): readonly string[] {
+  const nodes = symptoms
+    .flatMap(({ suspects }) => suspects)
+    .filter(({ cause, setting }) => ['table', 'service', 'forwarding-method'].includes(cause) && !setting)
+    .map(({ node }) => node);
+  return incident.findSuspects(nodes, 'table-script').map(({ node, text }) => `On ${node}, ${text}`);
 }
 
 /** Returns the directors that a failure singles out, if any. */

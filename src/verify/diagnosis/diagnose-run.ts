@@ -7,14 +7,14 @@ import { groupBy } from '../../core/util/lists.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
 import { EntryLog, Recording } from '../recording/recording.ts';
 import type { SavedRun } from '../recording/saved-run.ts';
-import { isObservation, type SearchResult, type Suspect, type Symptom, USUAL_FIXES } from './causes.ts';
+import { isObservation, type SearchResult, type Suspect, type Symptom } from './causes.ts';
 import { explainCloudLimits } from './cloud.ts';
-import { describeEvents, REQUEST_CHECKS } from './clues.ts';
+import { describeEvents, describeResponses, describeTableScripts, REQUEST_CHECKS } from './clues.ts';
 import { describeFailedCheck, explainFailedCheck } from './explain-check.ts';
 import { Incident, SEARCH_ACTION_NAME, SNAPSHOT_ACTION_NAME } from './incident.ts';
-import { getFileName } from './line-changes.ts';
+import { getFileName, listNodeTexts } from './line-changes.ts';
 import type { OfflineSnapshot } from './node-settings.ts';
-import { describeLineChange, rankLineChanges } from './rank-lines.ts';
+import { createCitationTest, describeLineChange } from './rank-lines.ts';
 import { traceFailedRequest } from './trace-request.ts';
 
 /** The lint rules that predict a failure with certainty, each with a test for that failure. */
@@ -22,6 +22,7 @@ const PREDICTING_RULES: Readonly<Partial<Record<LintRuleId, (incident: Incident)
   'no-break-space': ({ failure }) => /^(configuration|table|service)\./.test(failure.id),
   'mapped-port': ({ failure }) => /^(configuration\.clean|table\.servers)/.test(failure.id),
   'real-server-port': ({ failure }) => /^(table|service)\./.test(failure.id),
+  'health-port-zero': ({ failure }) => /^(health\.result|table\.servers)/.test(failure.id),
   'uoa-unread': ({ failure }) => REQUEST_CHECKS.test(failure.id),
   'hash-drained': ({ failure, fault }) => REQUEST_CHECKS.test(failure.id) && fault?.kind === 'drain',
   'dpvs-persistent-drain': ({ failure, fault }) => REQUEST_CHECKS.test(failure.id) && fault?.kind === 'drain',
@@ -81,8 +82,9 @@ export function diagnoseRun(
  */
 export function listStepSymptoms(incident: Incident): readonly Symptom[] {
   if (incident.failure.id === 'configuration.clean') return [];
-  const events = describeEvents(incident);
-  return listSymptoms(incident).map((symptom) => ({ ...symptom, events }));
+  const symptoms = listSymptoms(incident);
+  const events = [...describeResponses(incident), ...describeTableScripts(incident, symptoms), ...describeEvents(incident)];
+  return symptoms.map((symptom) => ({ ...symptom, events }));
 }
 
 /** Returns whether a diagnosis is worth reporting after an earlier one. */
@@ -100,7 +102,7 @@ function diagnoseWarnings(incident: Incident): Diagnosis {
   const scripts = nodes.flatMap((node) => incident.readWarnings(node)).map((warning) => warning.unexecutableScript);
   const namesScript = scripts.some((path) => path && first?.includes(`${getFileName(path)}'`));
   const cause = namesScript ? 'script-mode' : 'configuration';
-  return { cause, nodes, summary, evidence: [actual], fix: USUAL_FIXES[cause] };
+  return { cause, nodes, summary, evidence: [actual], fix: '' };
 }
 
 /** Returns what went wrong in a failed check, the most specific observation first. */
@@ -131,46 +133,40 @@ function findSnapshots(entries: readonly RecordingEntry[], checkpointIndex: numb
   return latest?.kind === 'action' ? ((latest.value ?? []) as readonly OfflineSnapshot[]) : [];
 }
 
-/** Names the line that kept a node from starting. `output` has the messages of the program that rejected it. */
-export function diagnoseStartFailure(
-  lab: Lab,
-  nodes: readonly string[],
-  output: string,
-  previous?: Lab,
-): Diagnosis | undefined {
-  const ranked = rankLineChanges(lab, { nodes, topics: [], words: [], statuses: [], alerts: [output] }, previous);
-  // A peer that has not started either is no example to follow.
-  const lines = ranked.filter(
-    ({ origin, counterpart }) => origin !== 'peer' || !nodes.includes(counterpart?.node ?? ''),
-  );
-  const best = lines.find(({ file }) => nodes.includes(file.node));
-  if (!best) return undefined;
-  const suspects = lines.map(describeLineChange).filter(({ text }) => text === describeLineChange(best).text);
-  return toDiagnosis([{ nodes, observation: `${best.file.node} did not start`, suspects }]);
+/** Quotes the lines that the programs of these nodes have rejected. `output` has their messages. */
+export function diagnoseStartFailure(lab: Lab, nodes: readonly string[], output: string): Diagnosis | undefined {
+  const isCited = createCitationTest([output]);
+  const files = lab.nodes.filter(({ name }) => nodes.includes(name)).flatMap((node) => listNodeTexts(lab, node));
+  const suspects = files.flatMap((file) => {
+    const at = file.lines.find((line) => isCited(file, line));
+    return at ? describeLineChange({ origin: 'default', file, at, removed: [at], added: [] }) : [];
+  });
+  if (suspects.length === 0) return undefined;
+  const observation = `${formatList(nodes)} did not start, and the program's output names that line`;
+  return toDiagnosis([{ nodes, observation, suspects }]);
 }
 
-/** Combines what the search has found with the known cause that the symptoms show, which words its effect and its fix. */
+/** Combines what the experiments have found with what the symptoms show. */
 function selectSuspects(traced: readonly Suspect[], found: SearchResult | undefined): readonly Suspect[] {
-  const [likely] = traced;
-  const { suspects = [], confirmation, isGuess } = found ?? {};
-  if (!likely) return suspects;
-  const alike = traced.filter(({ text }) => text === likely.text);
-  // A rule that predicts the failure outranks a difference that no experiment has confirmed.
-  if (likely.cause === 'lint' && !confirmation) return alike;
+  const [observed] = traced;
+  const { suspects = [], confirmation } = found ?? {};
+  if (!observed) return suspects;
+  const alike = traced.filter(({ text }) => text === observed.text);
+  // A rule that predicts the failure outranks a change that is no fix.
+  if (suspects.length === 0 || (observed.cause === 'lint' && !confirmation)) return alike;
+  if (observed.cause === 'router-id' && suspects.some(({ text }) => /router.id/.test(text))) return alike;
   const isShared = (others: readonly Suspect[]) => (one: Suspect) => others.some(({ node }) => node === one.node);
-  if (isGuess || !suspects[0])
-    return [...alike, ...suspects.filter((one) => likely.cause === 'announcement' || isShared(alike)(one))];
-  if (suspects[0].cause === 'line') {
+  if (suspects[0]?.cause === 'line') {
     // A difference from the model only repeats the line, and an experiment overrules another setting.
     const isEffect =
-      isObservation(likely) || (!confirmation && !likely.setting) || likely.cause === 'health-check-port';
-    return [...suspects, ...(isEffect && likely.cause !== 'table' ? alike.filter(isShared(suspects)) : [])];
+      isObservation(observed) || (!confirmation && !observed.setting) || observed.cause === 'health-check-port';
+    return [...suspects, ...(isEffect && observed.cause !== 'table' ? alike.filter(isShared(suspects)) : [])];
   }
   // The rule says why the node is in the state that the experiment has corrected.
-  if (likely.cause === 'lint') return [...alike, ...suspects];
+  if (observed.cause === 'lint') return [...alike, ...suspects];
   // The trace describes a wrong route in terms of the failed request.
   const worded = suspects.map((s) =>
-    s.cause === 'route' && likely.destination && s.node === likely.node ? { ...s, text: likely.text } : s,
+    s.cause === 'route' && observed.destination && s.node === observed.node ? { ...s, text: observed.text } : s,
   );
   // A peer with the same error would fail in the same way.
   return [...worded, ...traced.filter(({ text, chain }) => !chain && worded.some((s) => s.text === text))];
@@ -185,7 +181,7 @@ export function toDiagnosis(symptoms: readonly Symptom[], found?: SearchResult):
   const suspects = selectSuspects(traced, found);
   if (!suspects[0]) {
     const evidence = [...symptoms.slice(1, 3).map((one) => one.observation), ...events];
-    return { cause: 'unknown', nodes: symptom.nodes, summary: observation, evidence, fix: USUAL_FIXES.unknown };
+    return { cause: 'unknown', nodes: symptom.nodes, summary: observation, evidence, fix: '' };
   }
   const { cause } = suspects.find((s) => s.cause !== 'line') ?? suspects[0];
   const listNodes = (own: readonly Suspect[], others: readonly string[] = []) =>
@@ -197,17 +193,12 @@ export function toDiagnosis(symptoms: readonly Symptom[], found?: SearchResult):
     [...suspects.map((suspect) => suspect.evidence), ...(found?.evidence ?? [])].flatMap((text) => text ?? []),
   );
   const unquoted = events.filter((event) => ![...evidence].some((text) => event.includes(text)));
-  const fixes = suspects
-    .filter((s) => (s.cause === 'line') === (suspects[0]?.cause === 'line'))
-    .map((s) => s.fix ?? USUAL_FIXES[s.cause]);
   return {
     cause,
     nodes: listNodes(suspects, found?.peers),
     summary: sentences.join(' '),
     evidence: [observation, ...evidence, ...unquoted].map((sentence) => `${sentence}.`),
-    fix: found?.peers
-      ? 'Make the two files agree there. The test does not show which of them is the intended one.'
-      : [...new Set(fixes)].join(' '),
+    fix: found?.fix ?? '',
     ...(found?.confirmation && { confirmation: found.confirmation }),
   };
 }

@@ -9,8 +9,8 @@ import {
 } from '../../core/model/lookup.ts';
 import type { HostAddress } from '../../core/model/node.ts';
 import { listNextHops } from '../../core/model/routing-protocols.ts';
-import type { Affinity } from '../../core/model/service.ts';
 import { formatMs } from '../../core/net/duration.ts';
+import { listGroups } from '../../core/util/lists.ts';
 import { parseNodeFiles } from '../../programs/common/syntax.ts';
 import { getDriver, getEffectiveTimeouts } from '../../programs/drivers/index.ts';
 import { findRealServerRow, findTableEntry } from '../../programs/drivers/table-entry.ts';
@@ -79,10 +79,9 @@ const explainMissingRecovery: Explainer = (incident) => {
     return active.map((name) => ({ cause: 'no-health-check', node: name, text }));
   }
   const text = `nothing moves the VIP when ${program ? `${program} stops` : `the link on ${fault.segments[0]} fails`}`;
-  const fix = 'Have the cluster manager monitor that, and move all addresses together.';
   const hasVip = incident.hasAddress(node, target.vip);
   const isOnlyOwner = hasVip && !directors.some((other) => other !== node && incident.hasAddress(other, target.vip));
-  return isOnlyOwner ? [{ cause: 'vrrp-tracking', node, text, fix }] : [];
+  return isOnlyOwner ? [{ cause: 'vrrp-tracking', node, text }] : [];
 };
 
 /** Without the instances of a typed cluster, only the addresses show a split brain. */
@@ -91,10 +90,8 @@ const explainSharedVip: Explainer = (incident) => {
   const [node, other] = directors.filter(
     (name) => getNode(lab, name).isBlank && service && incident.hasAddress(name, service.vip),
   );
-  const fix =
-    'Check that the directors hear each other: the firewall, the interface, the peers, virtual_router_id and auth_pass.';
   return node && other
-    ? [{ cause: 'duplicate-address', node, text: `VIP ${service?.vip} is active, and on ${other} too`, fix }]
+    ? [{ cause: 'duplicate-address', node, text: `VIP ${service?.vip} is active, and on ${other} too` }]
     : [];
 };
 
@@ -115,6 +112,7 @@ const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
   [/\.lip$/, onDirectors('address', 'dpvs-network', 'link'), onAnyNode('duplicate-address')],
   [
     /^(ospf|bgp|static)\.|\.nexthops$/,
+    explainSharedRouterId,
     explainMissingNextHop,
     explainSinglePath,
     onAnyNode('routing'),
@@ -147,7 +145,7 @@ const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
   [/^(fault|failover)\.outage/, explainSlowTimers],
   [/\.(outage|impact|sticky)$/, explainBrokenConnections],
   [/\.table$/, explainTableChange],
-  [/\.sticky$/, explainMovedProxyClients],
+  [/\.sticky$/, explainMovedClients],
   [/^nodes\.config/, onMentionedNodes('link', 'address', 'duplicate-address', 'dpvs-network', 'program', 'mtu')],
   [
     /^run$/,
@@ -188,9 +186,6 @@ function explainScript({ directors, failure: { subject, actual } }: Incident): r
   return directors.map((node) => ({ cause: 'script', node, text: `${subject} does not work: ${actual}` }));
 }
 
-const EARLY_FAILBACK_FIX =
-  'Set `state BACKUP` and a `preempt_delay` above `rise` times `inter`, or track whether the backend has servers.';
-
 /** Explains a failed request to a VIP by a backend of HAProxy that has lost all its servers. */
 function explainHaproxyBackend(incident: Incident): readonly Suspect[] {
   const { lab, step, target, service } = incident;
@@ -207,22 +202,16 @@ function explainHaproxyBackend(incident: Incident): readonly Suspect[] {
     const delayMs = measureFailbackMs(incident, node);
     if (delayMs !== undefined) {
       const text = `keepalived became master ${formatMs(delayMs)} after its return, before HAProxy's health checks had restored a server of ${backend}`;
-      return [{ cause: 'empty-table', node, text, evidence, fix: EARLY_FAILBACK_FIX }];
+      return [{ cause: 'empty-table', node, text, evidence }];
     }
     return [{ cause: 'backend', node, text: `HAProxy's backend ${backend} has no available server`, evidence }];
   });
 }
 
-const AFFINITY_PROBLEMS: Readonly<Record<Affinity['kind'], string>> = {
-  hash: "the proxy's hash has different results: its method, or the order, weights or state of its servers differ",
-  table: 'the stick table has no peers, so only one process knows its clients, or it is too small for them',
-  'shared-table': 'the peers do not exchange the stick table, or one of them does not use it',
-};
-
-function explainMovedProxyClients({ lab, failure, directors }: Incident): readonly Suspect[] {
-  const { affinity } = lab.blackBoxServices?.find(({ name }) => name === failure.subject) ?? {};
-  if (!affinity || !failure.metrics?.['moved']) return [];
-  return directors.map((node) => ({ cause: 'proxy-affinity', node, text: AFFINITY_PROBLEMS[affinity.kind] }));
+function explainMovedClients({ failure, directors }: Incident): readonly Suspect[] {
+  const [example] = failure.about?.moves ?? [];
+  const text = `${failure.subject} does not keep its clients on their servers: ${example}`;
+  return example === undefined ? [] : directors.map((node) => ({ cause: 'affinity', node, text }));
 }
 
 function explainExhaustedProxy(incident: Incident): readonly Suspect[] {
@@ -316,6 +305,19 @@ function explainHealthChecks(incident: Incident): readonly Suspect[] {
   return directors.flatMap(
     (node) => service?.realServers.flatMap((r) => explainHealthCheck(incident, service, node, r)) ?? [],
   );
+}
+
+/** OSPF needs unique router IDs (RFC 2328, 1.2). BGP needs them only within an AS (RFC 6286, 2.1). */
+function explainSharedRouterId({ lab, failure }: Incident): readonly Suspect[] {
+  const routers = lab.nodes.flatMap((node) => {
+    const { routerId, neighbours = [] } = readRoutingHints(node) ?? {};
+    const system = failure.id.startsWith('bgp.') ? neighbours[0]?.localAs : undefined;
+    return routerId === undefined ? [] : { node: node.name, routerId, system };
+  });
+  return listGroups(routers, ({ routerId, system }) => `${routerId} ${system}`)
+    .filter((group) => group.length > 1)
+    .flat()
+    .map(({ node, routerId }) => ({ cause: 'router-id', node, text: `the router ID is the same, ${routerId}` }));
 }
 
 function explainMissingNextHop(incident: Incident, mentionedNodes: readonly string[]): readonly Suspect[] {

@@ -2,7 +2,8 @@
 
 import { distance } from 'fastest-levenshtein';
 import type { Lab } from '../../core/model/lab.ts';
-import { getNodeAddresses, listServices, listUnpooledNodes } from '../../core/model/lookup.ts';
+import { readRoutingHints } from '../../cluster/provision/routing.ts';
+import { getAddressFamily, hasAddress, getNodeAddresses, listServices, listUnpooledNodes } from '../../core/model/lookup.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
 import { substituteNames } from '../../core/text/output-diff.ts';
 import { groupBy, listGroups, uniqueBy } from '../../core/util/lists.ts';
@@ -26,8 +27,8 @@ export interface NodeText {
 
 /** Replaces adjacent lines of a file with those of a counterpart. */
 export interface LineChange {
-  /** `spelling` is a similar word elsewhere, `unused` a definition without a reference, and `default` is the program's behaviour without the line. */
-  readonly origin: 'previous' | 'peer' | 'sibling' | 'spelling' | 'unused' | 'default';
+  /** `repair` corrects a known mistake, `spelling` is a similar word elsewhere, and `default` removes the line. */
+  readonly origin: 'previous' | 'repair' | 'peer' | 'sibling' | 'spelling' | 'default';
   readonly file: NodeText;
   /** The first of the removed lines, or else the one after which the others are added. */
   readonly at: Line;
@@ -119,20 +120,54 @@ function pairNames({ nodes }: Lab, ...pair: readonly [LabNode, LabNode]): Readon
 }
 
 /** Matches the statements that a director must not copy from its peer word for word. */
-const OWN_ADDRESS = /^(unicast_peer|\w+_src_ip|(bgp |ospf )?router[ -]id)\b/;
+const OWN_ADDRESS = /^(unicast_peer|\w+_src_ip)\b/;
 
 /** Each router has an ID of its own, which need not be one of its addresses (RFC 6286, 2.1). */
-const ROUTER_ID = /^(bgp |ospf6? )?router[ -]id\b/;
+const ROUTER_ID = /^(?:bgp |ospf6? |ip )?router[ -]id ([\d.]+)/;
+
+/** Matches the statements that name or rank a node. They differ on purpose, and changing one only moves the traffic. */
+const IDENTITY = /^(priority|state|hostname|node|localpeer|description|lvs_id|router_id)\b/;
+
+export function isIdentityLine({ text }: Line): boolean {
+  return IDENTITY.test(text) || ROUTER_ID.test(text);
+}
 
 function compareWithPeer(file: NodeText, counterpart: NodeText, names: Readonly<Record<string, string>>) {
   const originals = new Map(counterpart.lines.map(({ number, text }) => [number, text]));
-  const hasOtherId = (our: Line, their: Line) =>
-    ROUTER_ID.test(our.text) && ROUTER_ID.test(their.text) && our.text !== originals.get(their.number);
   const isSame = (our: Line, their: Line) =>
     our.text === their.text ||
-    hasOtherId(our, their) ||
+    (isIdentityLine(our) && isIdentityLine(their)) ||
     (our.text === originals.get(their.number) && ![our, our.parent].some((line) => OWN_ADDRESS.test(line?.text ?? '')));
-  return diffLines({ origin: 'peer', file, counterpart }, file.lines, translateLines(counterpart.lines, names), isSame);
+  const theirs = translateLines(counterpart.lines, names);
+  // A node keeps its identity, even if that stands among lines that are worth copying.
+  return diffLines({ origin: 'peer', file, counterpart }, file.lines, theirs, isSame).map((change) => {
+    const removed = change.removed.filter((line) => !isIdentityLine(line));
+    const added = change.added.filter((line) => !isIdentityLine(line));
+    return { ...change, at: removed[0] ?? change.at, removed, added };
+  });
+}
+
+/** Lists corrections of mistakes that all directors can share, so that no counterpart shows them. */
+function listRepairs(lab: Lab, node: LabNode, file: NodeText): readonly LineChange[] {
+  return file.lines.flatMap((at): LineChange | [] => {
+    const text = replaceSharedRouterId(lab, node, at) ?? addServerPort(at);
+    return text === undefined ? [] : { origin: 'repair', file, at, removed: [at], added: [{ ...at, text }] };
+  });
+}
+
+function replaceSharedRouterId({ nodes }: Lab, node: LabNode, { text }: Line): string | undefined {
+  const id = ROUTER_ID.exec(text)?.[1];
+  if (id === undefined || hasAddress(node, id)) return undefined;
+  const takenIds = nodes.filter((other) => other !== node).map((other) => readRoutingHints(other)?.routerId);
+  const ownId = getNodeAddresses(node).find((address) => getAddressFamily(address) === 4 && !takenIds.includes(address));
+  return takenIds.includes(id) && ownId ? text.replace(id, ownId) : undefined;
+}
+
+/** keepalived checks a real server without a port on port 0. */
+function addServerPort({ text, parent }: Line): string | undefined {
+  const address = /^real_server ([^\s{]+)(?: 0)? ?\{$/.exec(text)?.[1];
+  const port = /^virtual_server [\da-f.:]+ ([1-9]\d*)/i.exec(parent?.text ?? '')?.[1];
+  return address && port && `real_server ${address} ${port} {`;
 }
 
 /** Matches a statement that declares a server. The groups are its start, its address and its options. */
@@ -196,11 +231,9 @@ function compareSpellings(lab: Lab, files: readonly NodeText[]): readonly LineCh
   if (uses.length ** 2 > MAX_COMPARISONS) return [];
   return listGroups(uses, ({ word }) => word).flatMap(([{ word, file, line }, again]): LineChange | [] => {
     if (again || word === getKeyword(line) || known.includes(word) || SERVER_LINE.test(line.text)) return [];
-    const unused: LineChange | [] =
-      DEFINITION.exec(line.text)?.[1] === word ? { origin: 'unused', file, at: line, removed: [line], added: [] } : [];
     // Keywords, timers, AS numbers and networks resemble each other without being mistyped.
     const isPathOrPort = [':', '/'].some((sign) => line.text.includes(`${sign}${word}`));
-    if (/\.0$/.test(word) || !(isPathOrPort || /[A-Z_.:]/.test(word))) return unused;
+    if (/\.0$/.test(word) || !(isPathOrPort || /[A-Z_.:]/.test(word))) return [];
     const isNear = (other: string) =>
       other !== word &&
       (distance(word.toLowerCase(), other.toLowerCase()) <= (word.length > 6 ? 2 : 1) ||
@@ -208,7 +241,7 @@ function compareSpellings(lab: Lab, files: readonly NodeText[]): readonly LineCh
     const isAddress = /^\d+\.|:/.test(word);
     const use = isAddress ? undefined : uses.find((u) => isNear(u.word) && getKeyword(u.line) !== getKeyword(line));
     const meant = use?.word ?? vips.find((vip) => isNear(vip) && !tokenize(file.text).includes(vip));
-    if (!meant || DEFINITION.exec(line.text)?.[1] === word) return unused;
+    if (!meant || DEFINITION.exec(line.text)?.[1] === word) return [];
     const added = [{ ...(use?.line ?? line), text: substituteNames(line.text, { [word]: meant }) }];
     return { origin: 'spelling', file, at: line, removed: [line], added, counterpart: use?.file };
   });
@@ -226,6 +259,7 @@ export function listLineChanges(lab: Lab, previous?: Lab): readonly LineChange[]
       ...findSame(old, file).flatMap((counterpart) =>
         diffLines({ origin: 'previous', file, counterpart }, file.lines, counterpart.lines),
       ),
+      ...listRepairs(lab, node, file),
       ...peers.flatMap((peer) =>
         findSame(peer.files, file).flatMap((other) => compareWithPeer(file, other, pairNames(lab, node, peer.node))),
       ),

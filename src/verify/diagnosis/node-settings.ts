@@ -17,6 +17,9 @@ import { type NodeConfig, readFileText } from '../../nodes/base/node-config.ts';
 import type { KernelNetworkScope } from '../../programs/drivers/driver.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import { getProgram } from '../../programs/index.ts';
+import { maskCredentials } from '../../core/text/secrets.ts';
+import { formatFirstItems } from '../analysis/requests.ts';
+import { listNodeTexts } from './line-changes.ts';
 import type { Cause, Suspect } from './causes.ts';
 
 type NetworkSection = 'links' | 'addresses' | 'routes' | 'neighbours' | 'sysctls' | 'listeners' | 'programs';
@@ -35,7 +38,7 @@ export interface NodeSnapshot {
 export type OfflineSnapshot = Omit<NodeSnapshot, 'output'>;
 
 type Settings = Iterable<
-  [cause: Cause, text: string, details?: Pick<Suspect, 'scope' | 'correction' | 'fix' | 'mayBeNeeded' | 'chain'>]
+  [cause: Cause, text: string, details?: Pick<Suspect, 'scope' | 'correction' | 'mayBeNeeded' | 'chain'>]
 >;
 
 /** Returns the configuration that the lab would generate for a node without custom files or scripts. */
@@ -55,6 +58,22 @@ export function compareConfigFiles(lab: Lab, node: LabNode, outputs: Readonly<Re
     .filter(([, output]) => output !== '')
     .flatMap(([program, output]) => getProgram(program).generatedFiles?.compare(output, comparison) ?? [])
     .map((difference) => ({ ...difference, node: node.name }));
+}
+
+/** Matches an `ipvsadm` that adds, edits, deletes, clears or restores (ipvsadm(8)). */
+const TABLE_COMMAND = /\bipvsadm(-restore| (-[AEDCRaed]|--(add|edit|delete|clear|restore)))/;
+
+/** Lists the scripts that a director's keepalived runs, and that write to its table. */
+export function listTableScripts(lab: Lab, node: LabNode): readonly Suspect[] {
+  const words = (lab.scripts ?? []).filter((script) => script.node === node.name).flatMap(({ argv }) => argv);
+  const scripts = listNodeTexts(lab, node).filter(({ path }) => words.includes(path));
+  return scripts.flatMap(({ name, lines }): Suspect | [] => {
+    const commands = lines
+      .filter(({ text }) => TABLE_COMMAND.test(text))
+      .map(({ number, text }) => `${name}:${number} has \`${maskCredentials(text)}\``);
+    const text = `a script of keepalived writes to the table: ${formatFirstItems(commands, 3)}`;
+    return commands.length > 0 ? { cause: 'table-script', node: node.name, text } : [];
+  });
 }
 
 /** Lists every setting of a node that differs from what would work there, with a correction where one is known. */
@@ -99,7 +118,7 @@ function* inspectPrograms({ output }: NodeSnapshot): Settings {
     yield [
       'program',
       `${name} ${['0', '143'].includes(code) ? 'is stopped' : `exited with code ${code}`}`,
-      correct(`${name} running`, `timeout 2 svc start ${name}`, `svc stop ${name}`, 'svc stop', name ?? ''),
+      correct(`start ${name}`, `timeout 2 svc start ${name}`, `svc stop ${name}`, 'svc stop', name ?? ''),
     ];
 }
 
@@ -116,7 +135,7 @@ function* inspectLinks(
 ): Settings {
   const findLink = (name: string) => findLinkLine(snapshot, name);
   const setLink = (name: string, value: string, old: string, ...keywords: readonly string[]) =>
-    correct(`${name} set to ${value}`, `ip link set ${name} ${value}`, `ip link set ${name} ${old}`, name, ...keywords);
+    correct(`set ${name} ${value}`, `ip link set ${name} ${value}`, `ip link set ${name} ${old}`, name, ...keywords);
   const tunnels = reference.ip.flatMap((line) => /^link set (\S+) up/.exec(line)?.[1] ?? []);
   for (const name of [...stack.links.map((link) => link.name), ...tunnels])
     if (!findLink(name)) yield ['link', `${name} is missing`];
@@ -147,7 +166,7 @@ function* inspectVrfs({ output }: NodeSnapshot): Settings {
   for (const [vrf = '', own] of groupBy(members, ([, , master]) => master)) {
     const names = own.map(([, name = '']) => name);
     const set = (value: string) => names.map((name) => `ip link set ${name} ${value}`).join('; ');
-    const description = `${formatList(names)} outside the VRF`;
+    const description = `take ${formatList(names)} out of the VRF`;
     const details = correct(description, set('nomaster'), set(`master ${vrf}`), 'master', vrf);
     yield ['vrf', `the VRF ${vrf} has ${formatList(names)}, whose routes are therefore not in the main table`, details];
   }
@@ -157,7 +176,7 @@ function* inspectQdiscs({ output }: NodeSnapshot): Settings {
   const netem = /^qdisc netem \S+ dev (\S+) root .*?(limit .*?)( seed .*)?$/gm;
   for (const [, name, options] of output.qdiscs.matchAll(netem)) {
     const [apply, undo] = [`tc qdisc del dev ${name} root`, `tc qdisc add dev ${name} root netem ${options}`];
-    const details = correct(`no qdisc on ${name}`, apply, undo, 'netem');
+    const details = correct(`delete the qdisc of ${name}`, apply, undo, 'netem');
     yield ['firewall', `${name} has the qdisc "netem ${options}"`, details];
   }
 }
@@ -195,7 +214,7 @@ function* inspectAddresses(lab: Lab, node: LabNode, reference: NodeConfig, snaps
         yield ['duplicate-address', `${label} is configured on ${extra.device}`, { scope, ...correctByRemoval(extra) }];
     } else if (rows.length > 0) yield* compareAddress(node, { label, scope, wanted, rows });
     else if (usesKernelStack) {
-      const description = `${address}/${wanted.prefix} added to ${wanted.device}`;
+      const description = `add ${address}/${wanted.prefix} to ${wanted.device}`;
       const details = correct(description, formatAddAddress(wanted), formatRemoveAddress(wanted), 'addr del', address);
       yield ['address', `the kernel is missing ${label}`, { scope, ...details }];
     }
@@ -225,7 +244,7 @@ function* compareAddress(node: LabNode, { label, scope, wanted, rows }: Configur
     // The address exists throughout, so that the routes which depend on it remain.
     const apply = `${formatAddAddress(wanted)} && ${formatRemoveAddress(actual)}`;
     const undo = `${formatAddAddress(actual)} && ${formatRemoveAddress(wanted)}`;
-    const details = { scope, ...correct(formatAddress(wanted), apply, undo, wanted.address) };
+    const details = { scope, ...correct(`change the address to ${formatAddress(wanted)}`, apply, undo, wanted.address) };
     if (belongsOnLoopback && isOnInterface(actual))
       yield ['duplicate-address', `${label} is configured on ${actual.device} instead of only on lo`, details];
     else if (actual.prefix !== wanted.prefix && !(scope && node.driver))
@@ -233,7 +252,7 @@ function* compareAddress(node: LabNode, { label, scope, wanted, rows }: Configur
   } else if (belongsOnLoopback) {
     const extra = rows.find(isOnInterface);
     const text = `${label} is configured on ${rows.map(({ device }) => device).join(' and ')} instead of only on lo`;
-    if (extra) yield ['duplicate-address', text, { scope, ...correctByRemoval(extra, ` from ${extra.device}`) }];
+    if (extra) yield ['duplicate-address', text, { scope, ...correctByRemoval(extra) }];
   }
 }
 
@@ -249,8 +268,8 @@ function formatRemoveAddress(row: AddressRow): string {
   return `ip addr del ${formatAddress(row)}`;
 }
 
-function correctByRemoval(row: AddressRow, place = '') {
-  return correct(`${row.address} removed${place}`, formatRemoveAddress(row), formatAddAddress(row), row.address);
+function correctByRemoval(row: AddressRow) {
+  return correct(`remove ${row.address} from ${row.device}`, formatRemoveAddress(row), formatAddAddress(row), row.address);
 }
 
 function* inspectNeighbours(lab: Lab, { output }: NodeSnapshot): Settings {
@@ -258,7 +277,7 @@ function* inspectNeighbours(lab: Lab, { output }: NodeSnapshot): Settings {
     const owner = findNodeByAddress(lab, address);
     if (owner && getNodeMacs(owner).includes(mac)) continue;
     const undo = `ip neigh replace ${address} dev ${device} lladdr ${mac} nud permanent`;
-    const details = correct('that entry deleted', `ip neigh del ${address} dev ${device}`, undo, address, mac);
+    const details = correct('delete that entry', `ip neigh del ${address} dev ${device}`, undo, address, mac);
     yield ['neighbour', `a static neighbour entry maps ${address} to ${mac}`, details];
   }
 }
@@ -288,23 +307,23 @@ function* inspectRoutes(node: LabNode, reference: NodeConfig, { output }: NodeSn
     if (own?.via && !line.includes(` via ${own.via} `)) {
       const replacement = `${to} via ${own.via}`;
       const apply = `ip route del ${route}; ${formatAddRoute(replacement)}`;
-      const details = correct(`the route ${replacement}`, apply, '', 'route', route.split(' ')[2] ?? '');
+      const details = correct(`change the route to ${replacement}`, apply, '', 'route', route.split(' ')[2] ?? '');
       yield ['route', `the route "${route}" replaces ${replacement} of the lab file`, details];
     } else if (!own && !generated.some((word) => toSubnet(word, word) === to) && !mayHaveVirtualRoutes) {
       const destination = to.replace(/\/(32|128)$/, '');
-      const details = correct('that route deleted', `ip route del ${route}`, '', 'route', destination);
+      const details = correct('delete that route', `ip route del ${route}`, '', 'route', destination);
       yield ['route', `the route "${route}" is not in the lab file`, details];
     }
   }
   for (const { to, via } of wanted.filter((one) => one.via && !actual.some((route) => route.to === one.to))) {
     const route = `${to} via ${via}`;
-    const details = correct('that route added', formatAddRoute(route), '', 'route', 'del');
+    const details = correct('add that route', formatAddRoute(route), '', 'route', 'del');
     yield ['route', `the route ${route} is missing`, details];
   }
   if (reference.ip.some((line) => line.startsWith('rule '))) return;
   for (const [, priority, rule] of output.rules.matchAll(/^(?!0:|3276[67]:)(\d+):\s+(.*\S)/gm)) {
     const undo = `ip rule add pref ${priority} ${rule}`;
-    const details = correct('that rule deleted', `ip rule del pref ${priority}`, undo, 'ip rule');
+    const details = correct('delete that rule', `ip rule del pref ${priority}`, undo, 'ip rule');
     yield ['route', `the routing rule "${rule}" is not in the lab file`, details];
   }
 }
@@ -362,11 +381,9 @@ function* inspectSysctls(lab: Lab, node: LabNode, reference: NodeConfig, snapsho
     if (value === undefined || value === wanted || name.includes('fib_multipath')) continue;
     const key = name.slice(name.lastIndexOf('.') + 1);
     const set = (to: string) => `sysctl -qw ${name}=${to}`;
-    const details = correct(`${name}=${wanted}`, set(wanted), set(value), key, value);
-    // The usual fix of a translation is about rules.
-    const fix = key === 'conntrack' && { fix: `Set ${name} to ${wanted}.` };
+    const details = correct(`set ${name}=${wanted}`, set(wanted), set(value), key, value);
     const scope = /\.(conf|ip_forward)/.test(name) && key !== 'send_redirects' ? `IPv${name.charAt(7)}` : undefined;
-    yield [SYSCTL_CAUSES[key] ?? 'sysctl', `${name} is ${value}`, { scope, ...details, ...fix }];
+    yield [SYSCTL_CAUSES[key] ?? 'sysctl', `${name} is ${value}`, { scope, ...details }];
   }
   for (const family of [4, 6]) {
     const prefix = `net.ipv${family}.fib_multipath_hash`;
@@ -402,7 +419,7 @@ export function compareOwnSysctls(lab: Lab, node: string, snapshots: readonly No
     const usual = read((other) => !listOwnSysctls(getNode(lab, other)).includes(name)) ?? (value === '0' ? '1' : '0');
     if (value === undefined || value === usual) return [];
     const set = (to: string) => `sysctl -qw '${name}=${to}'`;
-    const details = correct(`${name}=${usual}`, set(usual), set(value), name.replace(/.*\./, ''));
+    const details = correct(`set ${name}=${usual}`, set(usual), set(value), name.replace(/.*\./, ''));
     return { cause: 'own-sysctl', node, text: `${name} is ${value}`, mayBeNeeded: true, ...details };
   });
 }
@@ -434,8 +451,7 @@ export function admitTraffic(suspect: Suspect, { protocol, port }: { protocol: s
   return {
     ...suspect,
     text: `${suspect.text}, and no rule of ${name} accepts this traffic (${protocol}${port ? ` port ${port}` : ''}) first`,
-    fix: `Add \`${rule}\` to the chain ${name}, or correct the rule that should do that.`,
-    ...correct(`\`${rule}\` first in ${name}`, apply, undo, ...(suspect.correction?.keywords ?? [])),
+    ...correct(`insert \`${rule}\` first in ${name}`, apply, undo, ...(suspect.correction?.keywords ?? [])),
   };
 }
 
@@ -447,7 +463,7 @@ function* inspectIptables(lab: Lab, { output }: NodeSnapshot): Settings {
     const command = `${program} -t ${table}`;
     const [, policyChain = ''] = /^:(\S+) DROP \[[1-9]/.exec(line) ?? [];
     const setPolicy = (policy: string) => `${command} -P ${policyChain} ${policy}`;
-    const acceptance = correct('the policy ACCEPT', setPolicy('ACCEPT'), setPolicy('DROP'), policyChain, 'DROP');
+    const acceptance = correct(`set the policy of ${policyChain} to ACCEPT`, setPolicy('ACCEPT'), setPolicy('DROP'), policyChain, 'DROP');
     const policyText = `the iptables policy "-P ${policyChain} DROP" drops packets`;
     if (policyChain) yield ['firewall', policyText, { ...acceptance, chain: [command, policyChain] }];
     const [, packets, name = '', match = '', target = ''] = /^\[(\d+):\d+\] -A (\S+) (.*?)-j (\w+.*)$/.exec(line) ?? [];
@@ -458,7 +474,7 @@ function* inspectIptables(lab: Lab, { output }: NodeSnapshot): Settings {
     const replace = (rule: string) => `${command} -R ${name} ${position} ${rule}`;
     const rule = `${match}-j ${target}`;
     const keywords = [name, target.replace(/ .*/, '')];
-    const details = correct('that rule disabled', replace(match), replace(rule), ...keywords);
+    const details = correct('remove that rule', replace(match), replace(rule), ...keywords);
     const quoted = `the iptables rule "-A ${name} ${rule}"`;
     if (/^(DROP|REJECT)/.test(target))
       yield ['firewall', `${quoted} drops packets`, { ...details, chain: match ? undefined : [command, name] }];
@@ -501,8 +517,7 @@ function* inspectFirewalldRule(lab: Lab, { chain, rule }: NftablesRule, ruleset:
   if (chain !== 'filter_INPUT') return;
   if (rule === 'ct state invalid drop' && lab.services.length > 0 && !/\bnotrack\b/.test(ruleset))
     yield ['firewalld-invalid', 'firewalld drops packets of IPVS connections as invalid'];
-  const fix = 'Open the ports of the services in the zone, and admit VRRP with `firewall-cmd --add-protocol=112`.';
-  if (rule.startsWith('reject')) yield ['firewall', 'firewalld rejects what its zones do not admit', { fix }];
+  if (rule.startsWith('reject')) yield ['firewall', 'firewalld rejects what its zones do not admit'];
 }
 
 function* inspectNftablesRule(
@@ -513,7 +528,7 @@ function* inspectNftablesRule(
   const set = (text: string) =>
     `nft ${quote(handle ? `replace rule ${table} ${chain} handle ${handle} ${text}` : `chain ${table} ${chain} { ${text}; }`)}`;
   const [apply, undo] = handle ? [set('counter'), set(rule)] : [set('policy accept'), set('policy drop')];
-  const details = correct('that rule disabled', apply, undo, action);
+  const details = correct(handle ? 'remove that rule' : `set the policy of ${chain} to accept`, apply, undo, action);
   const text = `nftables has the rule "${rule}"`;
   const port = /dport (\d+) /.exec(rule)?.[1];
   const isFinal = !handle || /^(counter packets \d+ bytes \d+ )?(drop|reject)/.test(rule);

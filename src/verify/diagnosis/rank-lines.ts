@@ -1,4 +1,4 @@
-// Orders the changes of lines by how well they fit a failure, and words them.
+// Orders the changes of lines for the experiments, and words those that have helped.
 
 import type { Lab } from '../../core/model/lab.ts';
 import { getNodeAddresses, listServices, listUnpooledNodes } from '../../core/model/lookup.ts';
@@ -9,6 +9,8 @@ import type { Line } from '../../programs/common/lines.ts';
 import type { Suspect } from './causes.ts';
 import {
   getFileName,
+  isIdentityLine,
+  type NodeText,
   type LineChange,
   listAncestors,
   listLineChanges,
@@ -71,9 +73,8 @@ const TOPICS: readonly (readonly [topic: RegExp, deciding: RegExp, related: RegE
   ],
 ];
 
-/** Matches the statements that name or rank a node. They differ on purpose, and changing one only moves the traffic. */
-const IDENTITY = /^(priority|state|hostname|node|localpeer|description|lvs_id|router_id|log|notification_\w+)\b/;
-/** These rank its routes. They count only if a healthy lab lacks a next hop. */
+const LOGGING = /^(log|notification_\w+)\b/;
+/** These rank a node's routes. They count only if a healthy lab lacks a next hop. */
 const ROUTE_RANK = /^(set (metric|as-path|local-preference)|(ip ospf )?cost|bgp_(med|path|local_pref))\b/;
 
 /** Matches the statements that turn something off, which a working file rarely has. */
@@ -81,10 +82,10 @@ const DISABLING = /\b(deny|drop|shutdown|disabled|down|passive|stub|off|export n
 
 const ORIGIN_SCORES: Readonly<Record<LineChange['origin'], number>> = {
   previous: 12,
+  repair: 9,
   peer: 7,
   sibling: 3,
   spelling: 1.5,
-  unused: 3.5,
   default: 0,
 };
 
@@ -99,13 +100,15 @@ export function hasOtherCopy({ origin }: LineChange): boolean {
   return origin === 'previous' || origin === 'peer';
 }
 
-/** Returns whether a program's message has a line's position, as `FILE:12`, `FILE: Line 12` or only `(Line 12)`. */
-function isCited({ file, removed }: LineChange, citations: readonly (readonly string[])[]): boolean {
-  return citations.some(
-    ([, name = 'keepalived.conf', line]) =>
-      removed.some(({ number }) => number === Number(line)) &&
-      [file.name, file.path].some((path) => getFileName(path) === name),
-  );
+/** Returns a test for the lines that programs' messages point to, as `FILE:12`, `FILE: Line 12` or only `(Line 12)`. */
+export function createCitationTest(messages: readonly string[]): (file: NodeText, line: Line) => boolean {
+  const citations = [...messages.join('\n').matchAll(/(?:\(Line |([\w.-]+):(?: [Ll]ine )?)(\d+)/g)];
+  return (file, { number, text }) => {
+    const names = [file.name, file.path].map(getFileName);
+    if (citations.some(([, name = 'keepalived.conf', line]) => number === Number(line) && names.includes(name))) return true;
+    // FRR gives a line's number and text, but not its file.
+    return messages.some((message) => message.includes(`line ${number}:`) && message.includes(text));
+  };
 }
 
 /** Lists the changes that may cure a failure, the likeliest first. */
@@ -129,7 +132,7 @@ function buildRankingContext(lab: Lab, clues: Clues, changes: readonly LineChang
     lab,
     clues,
     topics: [...new Set(topics.filter((topic) => topic !== undefined))],
-    citations: [...clues.alerts.join('\n').matchAll(/(?:\(Line |([\w.-]+):(?: [Ll]ine )?)(\d+)/g)],
+    isCited: createCitationTest(clues.alerts),
     mentioned: new Set([...clues.words, ...clues.alerts].flatMap(tokenize)),
     usesByWord: groupBy([...files.flatMap(({ lines }) => listTokens(lines)), ...new Set(addresses)], (word) => word),
     comparisonsByPlace: groupBy(comparisons, getPlace),
@@ -140,10 +143,8 @@ function buildRankingContext(lab: Lab, clues: Clues, changes: readonly LineChang
 function rankChange(change: LineChange, context: RankingContext): RankedChange | undefined {
   const { origin, file, at, removed, added } = change;
   const { clues, mentioned } = context;
-  // FRR gives a line's number and text, but not its file.
-  const isQuoted = ({ number, text }: Line) =>
-    clues.alerts.some((alert) => alert.includes(`line ${number}:`) && alert.includes(text));
-  const cited = isCited(change, context.citations) || removed.some(isQuoted);
+  if (origin === 'repair') return { ...change, score: ORIGIN_SCORES.repair, isRelevant: true };
+  const cited = removed.some((line) => context.isCited(file, line));
   if (origin !== 'previous' && !cited && isIdentityChange(change, clues)) return undefined;
   const { ours, theirs } = diffTokens(change);
   // Servers differ in these on purpose.
@@ -175,7 +176,7 @@ function isIdentityChange({ removed, added }: LineChange, clues: Clues): boolean
   const lacksNextHop = clues.topics.some((id) => /^(bgp|ospf)\.nexthops/.test(id));
   const mayHideRoute = lacksNextHop && removed.length > 0;
   return [...removed, ...added].every(
-    ({ text }) => IDENTITY.test(text) || (!mayHideRoute && ROUTE_RANK.test(text)) || !/\w/.test(text),
+    (line) => isIdentityLine(line) || LOGGING.test(line.text) || (!mayHideRoute && ROUTE_RANK.test(line.text)) || !/\w/.test(line.text),
   );
 }
 
@@ -240,7 +241,6 @@ function getPlace({ file, at }: LineChange): string {
 export function isTestable({ file, origin, at }: LineChange): boolean {
   return (
     file.path.startsWith('/') &&
-    origin !== 'unused' &&
     (origin !== 'default' || !(SERVER_LINE.test(at.text) || at.text.endsWith('{')))
   );
 }
@@ -250,7 +250,7 @@ function quote(lines: readonly Line[]): string {
   return `\`${texts.join(' ')}${lines.length > texts.length ? ' ...' : ''}\``;
 }
 
-/** Words a change as the cause of a failure. */
+/** Words a change as the cause of a failure, and as an instruction. */
 export function describeLineChange(lineChange: LineChange): Suspect & { readonly change: string } {
   const { origin, file, at, removed, added, counterpart } = lineChange;
   const place = `${file.name}:${Math.max(1, at.number)}`;
@@ -261,28 +261,22 @@ export function describeLineChange(lineChange: LineChange): Suspect & { readonly
     peer: `${counterpart?.node} (${position})`,
     sibling: `its sibling (${position})`,
     spelling: position,
-    unused: '',
+    repair: '',
     default: '',
   }[origin];
-  const blame = (text: string, fix: string, change: string) =>
-    ({ cause: 'line', node: file.node, text, fix, change }) as const;
-  if (!removed[0]) {
+  const blame = (text: string, change: string) => ({ cause: 'line', node: file.node, text, change }) as const;
+  if (removed.length === 0) {
     const text = `${file.name} lacks ${quote(added)} after line ${at.number}, which ${other} has`;
-    return blame(text, `Add ${quote(added)} after ${place}.`, `${quote(added)} after ${place}`);
+    return blame(text, `add ${quote(added)} after ${place}`);
   }
   const statement = `${place} has ${quote(removed)}`;
-  if (origin === 'unused')
-    return blame(`${statement}, which no statement uses`, `Add the statement that refers to ${place}.`, '');
-  if (!added[0]) {
-    const text = counterpart ? `${statement}, which ${other} does not have there` : statement;
-    return blame(text, `Correct or remove ${place}.`, `${place} removed`);
-  }
-  if (quote(removed) === quote(added) && counterpart) {
-    const text = `${statement}, whose masked part differs from ${other}`;
-    return blame(text, `Make ${place} match ${other}.`, `${place} matching ${other}`);
-  }
+  const range = removed.length > 1 ? `${place}-${removed.at(-1)?.number}` : place;
+  if (added.length === 0)
+    return blame(counterpart ? `${statement}, which ${other} does not have there` : statement, `remove ${range}`);
+  if (quote(removed) === quote(added) && counterpart)
+    return blame(`${statement}, whose masked part differs from ${other}`, `make ${range} match ${other}`);
   const contrast = counterpart ? `, but ${other} has ${quote(originals)}` : ` instead of ${quote(added)}`;
-  return blame(`${statement}${contrast}`, `Change ${place} to ${quote(added)}.`, `${quote(added)} at ${place}`);
+  return blame(`${statement}${contrast}`, `change ${range} to ${quote(added)}`);
 }
 
 /** Returns where the user made a setting, as a sentence. Of the lines with its keywords, that is the one most like it. */

@@ -10,15 +10,15 @@ export function listResultDetails({ expected, actual, reproduce }: CheckResult):
   return [`expected: ${expected}`, `actual: ${actual}`, ...(reproduce ? [`reproduce: ${reproduce}`] : [])];
 }
 
-/** Returns a diagnosis as lines: its summary, then `label: text`. A cause that no experiment confirmed is marked as likely. */
+/** Returns a diagnosis as lines: its summary, then `label: text`. Without a confirmed fix, it is marked as an observation. */
 export function listDiagnosisDetails(diagnosis: Diagnosis): readonly string[] {
   const { cause, summary, nodes, evidence, fix, confirmation } = diagnosis;
   return [
-    confirmation === undefined && cause !== 'unknown' ? `(likely) ${summary}` : summary,
+    confirmation === undefined && cause !== 'unknown' ? `(observed) ${summary}` : summary,
     ...(nodes.length > 0 ? [`node: ${nodes.join(', ')}`] : []),
     ...evidence.map((line) => `evidence: ${line}`),
-    ...(confirmation === undefined ? [] : [`confirmed: ${confirmation}`]),
     ...(fix === '' ? [] : [`fix: ${fix}`]),
+    ...(confirmation === undefined ? [] : [`confirmed: ${confirmation}`]),
   ];
 }
 

@@ -25,7 +25,6 @@ import { isObservation, type SearchResult, type Suspect } from '../diagnosis/cau
 import { readClues } from '../diagnosis/clues.ts';
 import { listSymptoms } from '../diagnosis/diagnose-run.ts';
 import { type Incident, SEARCH_ACTION_NAME } from '../diagnosis/incident.ts';
-import { tokenize } from '../diagnosis/line-changes.ts';
 import { admitTraffic, formatAddRoute, listNodeSuspects } from '../diagnosis/node-settings.ts';
 import {
   type Clues,
@@ -57,9 +56,8 @@ const MAX_DURATION_MS = 30_000;
 const TRIAL_MS = 1500;
 const VIRTUAL_SPEEDUP = 10;
 const MAX_EXPERIMENTS = 3;
-/** How many lines are tried alone, and named without an experiment. */
+/** How many lines are tried alone. */
 const MAX_TRIED_LINES = 6;
-const MAX_LIKELY_LINES = 3;
 /** With more servers, 20 requests can miss one by chance. */
 const MAX_COUNTED_SERVERS = 4;
 
@@ -84,7 +82,16 @@ export interface SearchOptions {
 /** Corrections that are made together, such as the same one on several nodes. */
 type Group = readonly Candidate[];
 
-type Cure = Omit<SearchResult, 'step'>;
+/** Corrections with which a trial has succeeded. */
+interface Cure {
+  readonly candidates: Group;
+  /** What has succeeded. */
+  readonly effect: string;
+  /** Why the corrections are no fix, if they are not. */
+  readonly doubt?: string | undefined;
+  /** See `SearchResult`. */
+  readonly peers?: readonly string[];
+}
 
 /** Collects the failures of a run, and searches for their cause once every verdict is final. */
 export class CauseSearch {
@@ -92,8 +99,6 @@ export class CauseSearch {
   readonly #options: SearchOptions;
   readonly #experiments: Experiment[] = [];
   readonly #failures: { step: number; clues: Clues; suspect: Suspect | undefined; isDisputed: boolean }[] = [];
-  /** The lines whose change alone has not helped. */
-  readonly #refuted = new Set<RankedChange | undefined>();
   /** The cure of an earlier trial, which stays in place while the search looks for a second error. */
   #base: Group = [];
   #deadlineMs = 0;
@@ -189,35 +194,10 @@ export class CauseSearch {
     const known = first.find(({ suspect }) => suspect)?.suspect;
     const isExplained = known !== undefined && !isObservation(known);
     const eligible = lines.filter(
-      (line) => !isExplained || hasOtherCopy(line) || (known.setting && line.origin === 'sibling'),
+      (line) => !isExplained || hasOtherCopy(line) || line.origin === 'repair' || (known.setting && line.origin === 'sibling'),
     );
     const toTry = eligible.filter(({ origin }) => !isDisputed || origin === 'previous');
-    const cure = await this.#runExperiments(toTry, known).catch(ignoreObservationError);
-    if (cure) {
-      const sources = cure.suspects.flatMap((suspect) => findSourceChange(lab, lines, suspect) ?? []);
-      const suspects = [...cure.suspects, ...sources.map(toCandidate)];
-      const evidence = [...(cure.evidence ?? []), ...listOtherDifferences(lines, suspects)];
-      return { ...cure, suspects: suspects.map((suspect) => toRecorded(lab, suspect)), evidence };
-    }
-    const remaining = eligible.filter((line) =>
-      isExplained
-        ? line.origin === 'previous' ||
-          (hasOtherCopy(line) &&
-            (line.isRelevant || sharesTokens(line, known) || (known.setting && line.file.node === known.node)))
-        : hasOtherCopy(line) || line.origin === 'default' || !this.#refuted.has(line),
-    );
-    const likely = selectLikelyLines(remaining);
-    const isGuess = !likely.some(hasOtherCopy);
-    const others = isGuess
-      ? describeOthers('This line also fits', uniqueBy(remaining, ({ at }) => at.text).slice(1))
-      : listOtherDifferences(lines, likely.map(toCandidate));
-    return {
-      step,
-      suspects: likely.map((line) => toRecorded(lab, toCandidate(line))),
-      ...(!nodes[0] && likely[0]?.origin === 'peer' && { peers: [likely[0].counterpart?.node ?? []].flat() }),
-      isGuess,
-      evidence: [(isGuess && known && findSourceLine(lab, known)) || [], others].flat(),
-    };
+    return this.#runExperiments(toTry, known).catch(ignoreObservationError);
   }
 
   #hasTime(waitMs: number): boolean {
@@ -245,7 +225,7 @@ export class CauseSearch {
       for (const fault of faults) await injectFault(testbed, fault);
       await testbed.clock.sleep(reactionMs, testbed.signal);
       const { found, isReproduced } = await this.#runTrials(experiment, edits, known);
-      if (found) return found;
+      if (found) return toSearchResult(testbed.lab, experiment.step, found);
       // There is no time to heal a fault, or to try the same corrections again.
       if (faults.length > 0 || isReproduced) break;
     }
@@ -258,7 +238,7 @@ export class CauseSearch {
     const isCorrected = (one: Candidate) =>
       this.#base.some(({ node, text }) => node === one.node && text.startsWith(one.text));
     let isReproduced = false;
-    let found: SearchResult | undefined;
+    let found: Cure | undefined;
     for (const trial of listTrials(this.#testbed, experiment)) {
       const testsOnlyDirectors = trial.isDelayed || trial.ignoresFiles;
       if (found && testsOnlyDirectors) continue;
@@ -268,19 +248,16 @@ export class CauseSearch {
         ({ at }) => !trial.ignoresFiles && !this.#base.some(({ line }) => line?.at === at),
       );
       const attempts = planAttempts(experiment, trial, open, untouched, known);
-      const baseline = attempts[0] && (await this.#runTrial(trial, [], 0));
+      if (!found && attempts.length === 0) continue;
+      const baseline = await this.#runTrial(trial, [], 0);
       if (!baseline || baseline.success) continue;
       const cure = await this.#findCure(experiment, trial, baseline, attempts);
-      if (found && cure?.confirmation) {
-        const suspects = [...found.suspects, ...cure.suspects];
-        const confirmation = `${found.confirmation}; then, ${cure.confirmation}`;
-        return { found: { ...found, suspects, confirmation }, isReproduced: true };
-      }
-      found ??= cure && { step: experiment.step, ...cure };
-      this.#base = found?.suspects ?? [];
+      if (found) return { found: addSecondCure(found, cure), isReproduced: true };
+      found = cure;
+      this.#base = cure?.candidates ?? [];
       isReproduced = !trial.ignoresFiles;
       // Once the directors are in order, the requests can show a second error.
-      const mayShowMore = cure ? cure.confirmation && testsOnlyDirectors : !isReproduced;
+      const mayShowMore = cure ? !cure.doubt && testsOnlyDirectors : !isReproduced;
       if (!mayShowMore) break;
     }
     return { found, isReproduced };
@@ -292,15 +269,14 @@ export class CauseSearch {
     const waitMs = this.#base[0] ? getSettlingMs(testbed.lab) : ownWaitMs;
     if (!this.#hasTime(waitMs)) return undefined;
     const startMs = performance.now();
-    const what = candidates[2]
+    const what = candidates.length > 2
       ? `${candidates.length} corrections`
       : describeCorrections(candidates) || 'no correction';
-    const text = `experiment ${++this.#trialCount} of the diagnosis, with ${what}`;
+    const text = `experiment ${++this.#trialCount} of the diagnosis (${what})`;
     testbed.emit({ type: 'wait', lab: testbed.lab.name, text });
     const result = await withCorrections(testbed, [...this.#base, ...candidates], () =>
       testbed.clock.sleep(waitMs, testbed.signal).then(trial.run),
     ).catch(ignoreObservationError);
-    if (result && !result.success) for (const { line } of candidates) this.#refuted.add(line);
     this.#trialMs = Math.max(this.#trialMs, performance.now() - startMs - this.#toRealMs(waitMs));
     return result;
   }
@@ -319,7 +295,8 @@ export class CauseSearch {
       const key = JSON.stringify([waits, candidates.map((one) => `${one.text} ${describeCorrections([one])}`).sort()]);
       if (!results.has(key)) results.set(key, await this.#runTrial(trial, candidates, this.#getWaitMs(waits)));
       const result = results.get(key);
-      return result?.success && !avoidsBrokenNode(experiment, baseline, result) ? result : undefined;
+      if (!result?.success || avoidsBrokenNode(experiment, baseline, result)) return undefined;
+      return { ...result, success: result.success };
     };
     for (const { groups, waits } of attempts) {
       const whole = await tryGroups(groups, waits);
@@ -332,15 +309,16 @@ export class CauseSearch {
       // Undoing restarts the same programs, so this also tells a cure from the effect of a restart.
       const control = await this.#runTrial(trial, [], this.#getWaitMs(waits));
       // Without time to finish, the set may still hold innocent settings.
-      if (!control) return groupByCorrection(suspects).length > 1 ? undefined : { suspects };
+      if (!control && groupByCorrection(suspects).length > 1) return undefined;
+      if (!control) return { candidates: suspects, effect: whole.success, doubt: 'there was no time to see the failure return' };
       if (control.success) return undefined;
       const result = waits ? whole : await this.#runTrial(trial, suspects, 0);
       if (!result?.success) return undefined;
       for (const narrower of listNarrowerCures(this.#testbed.lab, experiment.service, trial, suspects)) {
         const kept = await tryGroups([narrower], waits);
-        if (kept) return this.#describeCure(narrower, kept, baseline);
+        if (kept) return this.#describeCure(narrower, kept.success, baseline);
       }
-      return this.#describeCure(suspects, result, baseline);
+      return this.#describeCure(suspects, result.success, baseline);
     }
     return undefined;
   }
@@ -349,46 +327,34 @@ export class CauseSearch {
     return waits ? getSettlingMs(this.#testbed.lab) : 0;
   }
 
-  #describeCure(suspects: Group, result: TrialResult, baseline: TrialResult): Cure {
-    const effect = `${describeCorrections(suspects)}, ${result.success}`;
-    // Removing a statement also cures an error in whatever it refers to. If the directors' files contradict each other,
-    // the lab's servers follow one of them, which may be the wrong one.
+  #describeCure(candidates: Group, effect: string, baseline: TrialResult): Cure {
+    if (candidates.some(({ line }) => line?.origin === 'default'))
+      return { candidates, effect, doubt: 'removing a line also hides a mistake in what it refers to' };
+    const peers = candidates.flatMap(({ line }) => (line?.origin === 'peer' && line.counterpart?.node) || []);
     const isContradicted =
       this.#testbed.lab.sourceMap &&
       this.#failures.some(({ clues }) => clues.topics.some((id) => id === 'files.match' || id === 'table.forward'));
-    if (suspects.some(({ line }) => line?.origin === 'default' || (line?.origin === 'peer' && isContradicted)))
-      return { suspects, evidence: [`With ${effect}`] };
+    if (peers.length > 0 && isContradicted)
+      return { candidates, effect, doubt: `the lab's servers follow the files of ${peers[0]}, which may be the wrong ones` };
     // Directors that disagree are reconciled by a change of either, so that cure does not show which is wrong.
-    const peers = baseline.hasRivals
-      ? suspects.flatMap(({ line }) => (line?.origin === 'peer' && line.counterpart?.node) || [])
-      : [];
-    return { suspects, confirmation: `with ${effect}`, ...(peers.length > 0 && { peers }) };
+    return { candidates, effect, peers: baseline.hasRivals ? peers : [] };
   }
 }
 
-/** Only the script or ruleset can show what a node's state lacks, such as a rule that accepts the traffic. */
-function findSourceChange(lab: Lab, lines: readonly RankedChange[], suspect: Suspect): RankedChange | undefined {
-  if (!suspect.correction || (!suspect.chain && findSourceLine(lab, suspect))) return undefined;
-  const own = lines.filter((line) => hasOtherCopy(line) && line.file.node === suspect.node);
-  return own.find((line) => !isTestable(line) && sharesTokens(line, suspect));
+/** Combines the cure of the directors with that of the requests, which have still failed after it. */
+function addSecondCure(first: Cure, second: Cure | undefined): Cure {
+  if (!second) return { ...first, doubt: 'requests still fail' };
+  const candidates = [...first.candidates, ...second.candidates];
+  return { ...first, candidates, effect: `${first.effect}; ${second.effect}`, doubt: second.doubt };
 }
 
-function describeOthers(heading: string, lines: readonly RankedChange[]): readonly string[] {
-  const shown = lines.slice(0, MAX_LIKELY_LINES - 1);
-  return shown.map((line) => `${heading}: on ${line.file.node}, ${describeLineChange(line).text}`);
-}
-
-/** A second error may show only in a step that did not run. */
-function listOtherDifferences(lines: readonly RankedChange[], named: Group): readonly string[] {
-  const listNumbers = ({ removed, added }: RankedChange) => [...removed, ...added].map(({ number }) => number);
-  const covers = ({ node, line }: Candidate, other: RankedChange) => {
-    if (![other.file.node, other.counterpart?.node].includes(node)) return false;
-    if (!line) return !other.file.path.startsWith('/');
-    return line.file.path === other.file.path && listNumbers(other).some((n) => listNumbers(line).includes(n));
-  };
-  const rest = lines.filter((line) => hasOtherCopy(line) && !named.some((candidate) => covers(candidate, line)));
-  const onePerFile = uniqueBy(rest, ({ file }) => file.path);
-  return describeOthers('Another difference, not tested', onePerFile);
+/** The only source of a fix, which is worded from the very corrections that were tried. */
+export function toSearchResult(lab: Lab, step: number, { candidates, effect, doubt, peers = [] }: Cure): SearchResult {
+  const suspects = candidates.map((candidate) => toRecorded(lab, candidate));
+  const change = describeCorrections(candidates);
+  if (doubt) return { step, suspects, evidence: [`In an experiment (${change}), ${effect}, but ${doubt}`] };
+  const evidence = peers.length > 0 ? ['The directors disagree, and the test does not show which is intended'] : [];
+  return { step, suspects, peers, evidence, fix: change, confirmation: `with this fix, ${effect}` };
 }
 
 /** Returns whether the directors' proxies disagree on whether they have a service's port, or on what it speaks. */
@@ -451,7 +417,8 @@ function planAttempts(
   const copies = listGroups(lines.filter(hasOtherCopy), getCopyKey).map((own) =>
     groupByCorrection(own.map(toCandidate)),
   );
-  const [ofFiles, ofState] = [toAttempts(true, ...copies), trial.ignoresFiles ? [] : toAttempts(true, lasting)];
+  const repairs = groupByCorrection(lines.filter(({ origin }) => origin === 'repair').map(toCandidate));
+  const [ofFiles, ofState] = [toAttempts(true, repairs, ...copies), trial.ignoresFiles ? [] : toAttempts(true, lasting)];
   const likely = copies[0] ? [] : [...separate(settings.filter(([one], i) => i === 0 || one?.mayBeNeeded)), ...routes];
   const prefersState = known?.correction && !lines.some((line) => hasOtherCopy(line) && line.isRelevant);
   const bestLines = groupByCorrection(lines.map(toCandidate)).slice(0, MAX_TRIED_LINES);
@@ -492,28 +459,8 @@ function toRecorded(lab: Lab, candidate: Candidate): Suspect {
   return {
     ...suspect,
     evidence,
-    ...(conflict && { evidence: [evidence ?? [], conflict.message].flat().join('; '), fix: conflict.fix }),
+    ...(conflict && { evidence: [evidence ?? [], conflict.message].flat().join('; ') }),
   };
-}
-
-function sharesTokens({ removed, added }: RankedChange, { correction, setting, chain }: Suspect): boolean {
-  const text = [...removed, ...added].map((line) => line.text).join(' ');
-  return chain
-    ? /accept/i.test(text)
-    : [...(correction?.keywords ?? []), setting?.keyword ?? '']
-        .flatMap(tokenize)
-        .some((word) => word.length > 2 && text.includes(word));
-}
-
-/** Returns the best line, on every node that has it, and the other differences of its node that fit the failure. */
-function selectLikelyLines(lines: readonly RankedChange[]): readonly RankedChange[] {
-  const [best] = lines;
-  if (!best) return [];
-  const isAlike = ({ origin, file, isRelevant }: RankedChange) =>
-    origin === best.origin && file.node === best.file.node && isRelevant === best.isRelevant;
-  const own = hasOtherCopy(best) ? lines.filter(isAlike).slice(0, MAX_LIKELY_LINES) : [best];
-  const keys = own.map(getLineKey);
-  return lines.filter((line) => keys.includes(getLineKey(line))).slice(0, 2 * MAX_LIKELY_LINES);
 }
 
 /** Returns a text that the copies of an error share, in one file or in those of several nodes. */
@@ -527,9 +474,8 @@ function getLineKey(line: RankedChange): string {
 
 function describeCorrections(candidates: Group): string {
   const groups = groupBy(candidates, ({ change, correction }) => change ?? correction?.description);
-  return formatList(
-    [...groups].map(([change, own]) => `${change} on ${formatList([...new Set(own.map(({ node }) => node))].sort())}`),
-  );
+  const listNodes = (own: Group) => formatList([...new Set(own.map(({ node }) => node))].sort());
+  return [...groups].map(([change, own]) => `on ${listNodes(own)}, ${change}`).join('; ');
 }
 
 /** Returns a correction for each router that a node could use for the destination of a suspected route. */
@@ -544,7 +490,7 @@ function listAlternativeRoutes(lab: Lab, suspect: Suspect): readonly Suspect[] {
     .filter((via) => !listServices(lab).some(({ vip }) => vip === via))
     .map((via) => {
       const route = `${destination} via ${via}`;
-      return { ...suspect, correction: { description: `a route to ${route}`, apply: formatAddRoute(route), undo: '' } };
+      return { ...suspect, correction: { description: `add a route to ${route}`, apply: formatAddRoute(route), undo: '' } };
     });
 }
 

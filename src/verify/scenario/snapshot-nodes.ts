@@ -13,6 +13,7 @@ import {
   compareConfigFiles,
   compareOwnSysctls,
   listOwnSysctls,
+  listTableScripts,
   type NodeSnapshot,
   type OfflineSnapshot,
 } from '../diagnosis/node-settings.ts';
@@ -53,9 +54,9 @@ export const snapshotNodesAction: Action<readonly (NodeSnapshot | OfflineSnapsho
       const keepalived = readFileText(node.keepalived);
       return { node: node.name, differences: compareConfigFiles(testbed.lab, node, { keepalived }) };
     });
-    const warnings = lintLab({ lab: testbed.lab }).map(({ id, message, fix, file, location }) => {
+    const warnings = lintLab({ lab: testbed.lab }).map(({ id, message, file, location }) => {
       const evidence = location && `See ${file}:${location.line}`;
-      return { cause: 'lint', rule: id, text: message, evidence, fix } as const;
+      return { cause: 'lint', rule: id, text: message, evidence } as const;
     });
     const directors = getDirectors(testbed.lab).map(({ name }) => name);
     const readable = (await Promise.all(snapshots)).filter((snapshot) => snapshot !== undefined);
@@ -95,6 +96,7 @@ export async function snapshotNode(testbed: Testbed, node: LabNode): Promise<Nod
     // Configuration files may contain secrets, so only their differences are recorded.
     differences: [
       ...compareConfigFiles(testbed.lab, node, files),
+      ...listTableScripts(testbed.lab, node),
       ...networkDifferences.map((text) => ({ cause: 'dpvs-network' as const, node: node.name, text })),
     ],
   };

@@ -569,7 +569,7 @@ class LabTest {
     const failure = this.#failure;
     const hasStarted = this.#running !== undefined || results.length > 0;
     if (!hasStarted && failure instanceof Failure && failure.kind === 'failed') {
-      const diagnosis = diagnoseStartFailure(this.#lab, this.#failedNodes, failure.message, this.#run.previous);
+      const diagnosis = diagnoseStartFailure(this.#lab, this.#failedNodes, failure.message);
       return diagnosis ? [redact(diagnosis)] : diagnoses;
     }
     if (counts.failed === 0 || interrupted) return diagnoses;
