@@ -1,4 +1,4 @@
-// Where the default scenario expects the clients of a proxy to keep their servers.
+// Where the default scenario expects clients to keep their servers.
 
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, hasAddress, isDirector } from '../../core/model/lookup.ts';
@@ -38,7 +38,9 @@ function explainLostAffinity(
   const { kind, timeoutMs = Infinity } = affinity ?? {};
   if (kind === 'hash') return alternateServers && 'the directors prefer different servers';
   if (kind === 'table') return 'its stick table has no peers, so they do not';
-  if (timeoutMs < MIN_TIMEOUT_MS) return `its stick table forgets them after ${formatMs(timeoutMs)}`;
+  if (timeoutMs < MIN_TIMEOUT_MS)
+    return `its ${kind === 'cookie' ? 'cookie' : 'stick table'} forgets them after ${formatMs(timeoutMs)}`;
+  if (kind === 'cookie') return undefined;
   return hasPeerAddresses(context) ? undefined : 'the directors do not have the addresses of the peers';
 }
 

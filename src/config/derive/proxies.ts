@@ -245,9 +245,21 @@ function buildPortExpectation(
 }
 
 /** Returns how a route keeps its clients, if only one of its backends leads to other nodes. */
-function findAffinity(own: readonly ObservedBackend[], { hints }: DerivedProxy): Affinity | undefined {
+function findAffinity(
+  own: readonly ObservedBackend[],
+  { hints }: DerivedProxy,
+  context: DeriveContext,
+  nodeCount: number,
+): Affinity | undefined {
   const [first, second] = own.filter(({ servers }) => servers.some(({ isInner }) => !isInner));
-  return second ? undefined : hints.backends.find(({ name }) => name === first?.name)?.affinity;
+  const { affinity, servers = [] } = hints.backends.find(({ name }) => name === first?.name) ?? {};
+  if (!first || second || first.servers.length < 2) return undefined;
+  // Only requests with cookies tell the servers of one node apart.
+  if (!affinity?.cookie) return nodeCount > 1 ? affinity : undefined;
+  const values = servers.flatMap((server) =>
+    server.sessionCookie ? [[formatServerEndpoint(context, server), server.sessionCookie]] : [],
+  );
+  return { ...affinity, cookie: { ...affinity.cookie, valuesByServer: Object.fromEntries(values) } };
 }
 
 /** Describes the service that a route provides. */
@@ -308,7 +320,8 @@ function describeRoute(route: Route, listener: Listener, proxy: DerivedProxy, co
     hops,
     preferred,
     isSticky,
-    affinity: backends[1] && !ownServers[0] && !hint?.isOneWay ? findAffinity(own, proxy) : undefined,
+    affinity:
+      ownServers.length === 0 && !hint?.isOneWay ? findAffinity(own, proxy, context, backends.length) : undefined,
     requestPauseMs: getRequestPauseMs(hints),
     reachesStandIns,
   };

@@ -68,6 +68,8 @@ export interface BackendServer {
   readonly checkPort?: number | undefined;
   /** The name that the proxy requires in its certificate without sending it. */
   readonly certificateName?: string;
+  /** The value of the cookie that its clients get once they have a session, which a stand-in never begins. */
+  readonly sessionCookie?: string;
 }
 
 /** What a stand-in must do to pass a proxy's health check. Without a `port`, an item applies to the server's check port. */

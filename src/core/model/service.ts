@@ -163,10 +163,16 @@ export interface BlackBoxService extends Service {
   readonly affinity?: Affinity;
 }
 
-/** How a proxy keeps each client on one server. Only a hash or a table that peers share outlasts its process. */
+/** How a proxy keeps each client on one server. A table outlasts its process only if peers share it. */
 export interface Affinity {
-  readonly kind: 'hash' | 'table' | 'shared-table';
-  /** When an unused entry of the table expires. */
+  /** `cookie` if it keeps only the clients that send its cookie back. */
+  readonly kind: 'hash' | 'table' | 'shared-table' | 'cookie';
+  readonly cookie?: {
+    readonly name: string;
+    /** For a cookie that only an application's session brings: its value, by the endpoint of the server. */
+    readonly valuesByServer?: Readonly<Record<string, string>>;
+  };
+  /** When an unused entry of the table, or the cookie, expires. */
   readonly timeoutMs?: number;
 }
 

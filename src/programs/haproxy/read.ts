@@ -28,7 +28,7 @@ import {
   tokenizeLine,
 } from './sections.ts';
 import { STATS_SOCKET } from './state.ts';
-import { readAffinity, readRateLimitStatus, readRateLimits } from './stick-tables.ts';
+import { readAffinity, readRateLimitStatus, readRateLimits, readSessionCookie } from './stick-tables.ts';
 
 const FOLDER = '/etc/haproxy';
 
@@ -57,7 +57,8 @@ function readBackend(section: Section, clientPorts: readonly number[]): Backend 
   const servers = listServers(section).flatMap(({ name, endpoint, options, location }): readonly BackendServer[] => {
     const { host, port } = parseEndpoint(endpoint);
     const check = options.includes('check') && { failureMessage: `Server ${section.name}/${name} is DOWN` };
-    const server = { location, ...check, name, host };
+    const sessionCookie = readSessionCookie(section, options);
+    const server = { location, ...check, name, host, ...(sessionCookie && { sessionCookie }) };
     if (host.startsWith('/')) return [{ ...server, port: 0, protocol: 'tcp' }];
     if (/[@$]/.test(host) || /^(0\.0\.0\.0|\*)?$/.test(host)) return [];
     const checkPort = Number(getValue(options, 'port')) || undefined;

@@ -2,7 +2,7 @@
 
 import type { Affinity } from '../../core/model/service.ts';
 import { parseProxyDurationMs } from '../common/proxy-config.ts';
-import { findLines, getValue, type Section } from './sections.ts';
+import { findLines, getValue, isHttpMode, listServers, type Section } from './sections.ts';
 
 /** Compares a counter with a constant, as in `sc_http_req_rate(0) gt 100` (§7.3.3). */
 const RATE_CONDITION = /\b(?:sc\d?|src|table)_((?:http_req|conn|sess)_rate)\S* (?:-m int )?g[te] (\d+)/g;
@@ -28,8 +28,39 @@ export function readRateLimitStatus(sections: readonly Section[]): number | unde
   return rule && Number(getValue(rule, 'deny_status') ?? getValue(rule, 'status') ?? 403);
 }
 
-/** Returns how a backend keeps a client without cookies on one server, if it always does (§4.2, balance and stick on). */
+/** Returns the name and the options of a backend's cookie (§4.2, cookie). */
+function readCookie(backend: Section) {
+  const [, name, ...options] = findLines(backend, /^cookie /).at(-1) ?? [];
+  return { name, options, needsSession: !options.includes('insert') || options.includes('postonly') };
+}
+
+/** See `BackendServer.sessionCookie`. */
+export function readSessionCookie(backend: Section, serverOptions: readonly string[]): string | undefined {
+  const value = getValue(serverOptions, 'cookie');
+  if (value === undefined) return undefined;
+  const { options, needsSession } = readCookie(backend);
+  if (!needsSession) return undefined;
+  return options.includes('prefix') ? `${value}~lvslab` : value;
+}
+
+/** Returns how a backend keeps a client on one server. */
 export function readAffinity(backend: Section, all: readonly Section[]): Affinity | undefined {
+  const byAddress = readAddressAffinity(backend, all);
+  const { name, options, needsSession } = readCookie(backend);
+  // The lab's request may be one of those that are exempt.
+  if (name === undefined || findLines(backend, /^ignore-persist /).length > 0) return byAddress;
+  const isDynamic = options.includes('dynamic');
+  const hasValues = isDynamic || listServers(backend).some((server) => server.options.includes('cookie'));
+  // A cookie in `defaults` is not meant for every backend.
+  const isMeant = backend.own.some(({ tokens }) => tokens[0] === 'cookie') || (hasValues && isHttpMode(backend));
+  if (!isMeant || (isDynamic && needsSession)) return byAddress;
+  const lifetimesMs = ['maxidle', 'maxlife'].map((key) => parseProxyDurationMs(getValue(options, key), 1000));
+  const timeoutMs = Math.min(...[...lifetimesMs, byAddress?.timeoutMs].filter((ms) => ms !== undefined));
+  return { kind: byAddress?.kind ?? 'cookie', cookie: { name }, ...(Number.isFinite(timeoutMs) && { timeoutMs }) };
+}
+
+/** Returns how a backend keeps a client without cookies on one server, if it always does (§4.2, balance and stick on). */
+function readAddressAffinity(backend: Section, all: readonly Section[]): Affinity | undefined {
   const [rule] = findLines(backend, /^stick (on|match) src(,\S+)?( table \S+)?$/);
   if (!rule) {
     const balance = findLines(backend, /^balance /).at(-1) ?? [];

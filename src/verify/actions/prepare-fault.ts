@@ -132,7 +132,7 @@ export async function handOver(testbed: Testbed, target: Target) {
 }
 
 /** The sync daemon (lvs_sync_daemon) buffers connections for up to 2 s. The rest is margin. */
-const SYNC_TIMEOUT_MS = 4000;
+export const SYNC_TIMEOUT_MS = 4000;
 
 /**
  * Waits until the connection table of every possible successor satisfies `isSynced`. Returns silently on timeout; the

@@ -3,15 +3,16 @@ import { ObservationError } from '../../core/errors/observation-error.ts';
 import { findExtraClientAddresses, SOURCE_ADDRESS_COUNT } from '../../core/model/client-addresses.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getRealServerName } from '../../core/model/lookup.ts';
-import type { BlackBoxService, RealServer, VirtualService } from '../../core/model/service.ts';
+import type { BlackBoxService, RealServer, Service, VirtualService } from '../../core/model/service.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { getLabDrivers, maxConnectionLingerMs } from '../../programs/drivers/index.ts';
 import { belongsToService, findTableEntry } from '../../programs/drivers/table-entry.ts';
 import { getActiveDirector, getActiveDirectors } from '../analysis/directors.ts';
-import { isBatchSuccessful, type RequestBatch } from '../analysis/requests.ts';
+import { isBatchSuccessful, type RequestBatch, type RequestResult } from '../analysis/requests.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import type { Action } from './action.ts';
-import { waitForBackupConnections } from './prepare-fault.ts';
+import { sendWithCookies } from './cookies.ts';
+import { SYNC_TIMEOUT_MS, waitForBackupConnections } from './prepare-fault.ts';
 import { waitForPeers } from './proxies.ts';
 import { type ServerExclusion, withServersExcluded } from './reach-servers.ts';
 import { holdConnections, sendBatch, sendFromClients, withClientAddresses } from './requests.ts';
@@ -187,23 +188,59 @@ function evensThenOdds(sources: readonly string[]): readonly string[] {
   return [0, 1].flatMap((n) => sources.filter((_, i) => i % 2 === n));
 }
 
+/** Other checks use the first addresses in the same order on each director, so separate tables could agree on those. */
+function listNewClients(lab: Lab, service: Service): readonly string[] {
+  return findExtraClientAddresses(lab, service, 4 * SOURCE_ADDRESS_COUNT).slice(-SOURCE_ADDRESS_COUNT);
+}
+
+function sendFromEach(testbed: Testbed, service: Service, sources: readonly string[]): Promise<RequestBatch> {
+  const description = `from ${new Set(sources).size} extra client addresses`;
+  return sendBatch(testbed, service, { sources, count: sources.length || 1, description });
+}
+
+/** Each visit has another source port, for which a router may choose another director. */
+const ROUTED_REVISITS = 3;
+
+/** Sends a request from each of many clients, and then more in another order, so that two schedulers cannot keep in step. */
+export function createRoutedAffinityAction(lab: Lab, service: VirtualService): Action<readonly RequestBatch[]> {
+  const clients = listNewClients(lab, service);
+  const visit = async (testbed: Testbed) => {
+    const batches = [await sendFromEach(testbed, service, clients)];
+    const isSynced = async () => {
+      const tables = await Promise.all(getActiveAdmins(testbed, service).map((admin) => admin.listTemplates()));
+      return tables.every((templates) => clients.every((source) => templates.some(({ client }) => client === source)));
+    };
+    await testbed.poll(isSynced, Math.min(SYNC_TIMEOUT_MS, (service.persistence?.timeoutMs ?? 0) / 2), 500);
+    let order = clients;
+    for (let i = 0; i < ROUTED_REVISITS; i++) {
+      order = evensThenOdds(order);
+      batches.push(await sendFromEach(testbed, service, order));
+    }
+    return batches;
+  };
+  const run = (testbed: Testbed) => withClientAddresses(testbed, service, clients, () => visit(testbed));
+  return { name: `reconnect the clients of ${service.name}`, run };
+}
+
 /** Like `createAffinityActions`, for a black box. */
 export function createProxyAffinityActions(lab: Lab, service: BlackBoxService, awaitsPeers: boolean) {
-  // Other checks use the first addresses in the same order on each director, so separate tables could agree on those.
-  const clients = findExtraClientAddresses(lab, service, 4 * SOURCE_ADDRESS_COUNT).slice(-SOURCE_ADDRESS_COUNT);
-  const description = `from ${clients.length} extra client addresses`;
-  const send = (testbed: Testbed, sources: readonly string[]) =>
+  const clients = listNewClients(lab, service);
+  const { kind, cookie } = service.affinity ?? {};
+  const send = (testbed: Testbed, sources: readonly string[], earlier: readonly RequestResult[] = []) =>
     withClientAddresses(testbed, service, sources, () =>
-      sendBatch(testbed, service, { sources, count: sources.length || 1, description }),
+      cookie ? sendWithCookies(testbed, service, sources, earlier) : sendFromEach(testbed, service, sources),
     );
   const assign = async (testbed: Testbed) => {
     const batch = await send(testbed, clients);
-    if (awaitsPeers && service.affinity?.kind === 'shared-table') await waitForPeers(testbed);
+    if (awaitsPeers && kind === 'shared-table') await waitForPeers(testbed);
     return batch;
   };
-  const revisit = (testbed: Testbed) => send(testbed, evensThenOdds(clients));
-  return {
-    before: { name: `assign the clients of ${service.name}`, run: assign },
-    after: { name: `reconnect the clients of ${service.name}`, run: revisit },
+  const before = { name: `assign the clients of ${service.name}`, run: assign };
+  const revisit = (testbed: Testbed) => {
+    const { requests } = testbed.recording.result(before).value;
+    // If the proxy also knows clients by their address, half of them test that.
+    const withCookies = kind === 'cookie' ? requests : requests.slice(requests.length / 2);
+    return send(testbed, evensThenOdds(clients), withCookies);
   };
+  return { before, after: { name: `reconnect the clients of ${service.name}`, run: revisit } };
 }

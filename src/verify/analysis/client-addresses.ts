@@ -16,6 +16,17 @@ export function groupServersBySource(requests: readonly RequestResult[]): Readon
   return new Map([...sources].map((s) => [s, getRespondingServers(requests.filter((r) => r.source === s))]));
 }
 
+/** Describes each client that a later request has taken to another server than its first. */
+export function listMovedClients(first: readonly RequestResult[], later: readonly RequestResult[]): readonly string[] {
+  return first.flatMap(({ ok, source, server, serverEndpoint, cookie }) => {
+    const isOther = (next: RequestResult) => next.server !== server || next.serverEndpoint !== serverEndpoint;
+    const moved = ok && later.find((next) => next.ok && next.source === source && isOther(next));
+    if (!moved) return [];
+    const [from, to] = moved.server === server ? [serverEndpoint, moved.serverEndpoint] : [server, moved.server];
+    return `${source} reached ${from}${cookie ? `, got "${cookie}"` : ''}, and then reached ${to}`;
+  });
+}
+
 export function describeEachClient(clients: number): string {
   return clients === 1 ? 'the client' : `each of ${clients} clients`;
 }

@@ -82,6 +82,8 @@ export interface RequestResult extends Omit<RequestLine, 'digest' | 'hasText' | 
   readonly ok: boolean;
   /** See `ResponseSummary`. */
   readonly digest?: number;
+  /** The proxy's cookie that the client has afterwards, as `NAME=VALUE`. */
+  readonly cookie?: string;
   /** For a failed request, the shell command that sends it again. */
   readonly command?: string;
   /** The remote and local endpoints of the connection, as the real server saw them. */

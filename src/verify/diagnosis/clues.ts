@@ -44,7 +44,9 @@ export function describeEvents(incident: Incident): readonly string[] {
   const { recording, faultChangeUs, directors } = incident;
   const quoteLogs = (pattern: RegExp) =>
     directors
-      .flatMap((node) => readAlerts(incident, node, pattern).map((text) => `${node} logged "${text.replace(/\.$/, '')}"`))
+      .flatMap((node) =>
+        readAlerts(incident, node, pattern).map((text) => `${node} logged "${text.replace(/\.$/, '')}"`),
+      )
       .slice(-MAX_QUOTED);
   const change = faultChangeUs > recording.stepStartUs ? recording.entries('fault').at(-1) : undefined;
   const all = change ? listIfObserved(() => readTransitions(recording, faultChangeUs)) : [];
@@ -53,7 +55,11 @@ export function describeEvents(incident: Incident): readonly string[] {
     ({ text, timeUs }, i) =>
       `${formatMs((timeUs - (transitions[i - 1]?.timeUs ?? faultChangeUs)) / 1000)} later ${text}`,
   );
-  return [...quoteLogs(ALERT), ...quoteLogs(CHECKER_MESSAGE), ...(clauses[0] ? [[change?.text, ...clauses].join('; ')] : [])];
+  return [
+    ...quoteLogs(ALERT),
+    ...quoteLogs(CHECKER_MESSAGE),
+    ...(clauses[0] ? [[change?.text, ...clauses].join('; ')] : []),
+  ];
 }
 
 /** Says which server has answered what since the last change, if some responses were wrong. */

@@ -83,7 +83,11 @@ export function diagnoseRun(
 export function listStepSymptoms(incident: Incident): readonly Symptom[] {
   if (incident.failure.id === 'configuration.clean') return [];
   const symptoms = listSymptoms(incident);
-  const events = [...describeResponses(incident), ...describeTableScripts(incident, symptoms), ...describeEvents(incident)];
+  const events = [
+    ...describeResponses(incident),
+    ...describeTableScripts(incident, symptoms),
+    ...describeEvents(incident),
+  ];
   return symptoms.map((symptom) => ({ ...symptom, events }));
 }
 

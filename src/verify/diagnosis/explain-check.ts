@@ -10,6 +10,7 @@ import {
 import type { HostAddress } from '../../core/model/node.ts';
 import { listNextHops } from '../../core/model/routing-protocols.ts';
 import { formatMs } from '../../core/net/duration.ts';
+import { formatList } from '../../core/text/format.ts';
 import { listGroups } from '../../core/util/lists.ts';
 import { parseNodeFiles } from '../../programs/common/syntax.ts';
 import { getDriver, getEffectiveTimeouts } from '../../programs/drivers/index.ts';
@@ -208,10 +209,13 @@ function explainHaproxyBackend(incident: Incident): readonly Suspect[] {
   });
 }
 
-function explainMovedClients({ failure, directors }: Incident): readonly Suspect[] {
+function explainMovedClients({ lab, failure, directors, fault }: Incident): readonly Suspect[] {
   const [example] = failure.about?.moves ?? [];
+  if (example === undefined) return [];
   const text = `${failure.subject} does not keep its clients on their servers: ${example}`;
-  return example === undefined ? [] : directors.map((node) => ({ cause: 'affinity', node, text }));
+  const domain = fault ? undefined : findRoutingDomain(lab, failure.subject);
+  const evidence = domain && `The routers spread the connections over ${formatList(listNextHops(domain))}`;
+  return directors.map((node) => ({ cause: 'affinity', node, text, evidence }));
 }
 
 function explainExhaustedProxy(incident: Incident): readonly Suspect[] {

@@ -1,9 +1,15 @@
 // Lists the ways in which the lines of a node's files differ from a counterpart that may work.
 
 import { distance } from 'fastest-levenshtein';
-import type { Lab } from '../../core/model/lab.ts';
 import { readRoutingHints } from '../../cluster/provision/routing.ts';
-import { getAddressFamily, hasAddress, getNodeAddresses, listServices, listUnpooledNodes } from '../../core/model/lookup.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import {
+  getAddressFamily,
+  getNodeAddresses,
+  hasAddress,
+  listServices,
+  listUnpooledNodes,
+} from '../../core/model/lookup.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
 import { substituteNames } from '../../core/text/output-diff.ts';
 import { groupBy, listGroups, uniqueBy } from '../../core/util/lists.ts';
@@ -159,7 +165,9 @@ function replaceSharedRouterId({ nodes }: Lab, node: LabNode, { text }: Line): s
   const id = ROUTER_ID.exec(text)?.[1];
   if (id === undefined || hasAddress(node, id)) return undefined;
   const takenIds = nodes.filter((other) => other !== node).map((other) => readRoutingHints(other)?.routerId);
-  const ownId = getNodeAddresses(node).find((address) => getAddressFamily(address) === 4 && !takenIds.includes(address));
+  const ownId = getNodeAddresses(node).find(
+    (address) => getAddressFamily(address) === 4 && !takenIds.includes(address),
+  );
   return takenIds.includes(id) && ownId ? text.replace(id, ownId) : undefined;
 }
 

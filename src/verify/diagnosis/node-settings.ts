@@ -12,15 +12,15 @@ import {
 import type { HostAddress, LabNode } from '../../core/model/node.ts';
 import { parseAddress, parseDestination, subnetContains } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
+import { maskCredentials } from '../../core/text/secrets.ts';
 import { groupBy } from '../../core/util/lists.ts';
 import { type NodeConfig, readFileText } from '../../nodes/base/node-config.ts';
 import type { KernelNetworkScope } from '../../programs/drivers/driver.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import { getProgram } from '../../programs/index.ts';
-import { maskCredentials } from '../../core/text/secrets.ts';
 import { formatFirstItems } from '../analysis/requests.ts';
-import { listNodeTexts } from './line-changes.ts';
 import type { Cause, Suspect } from './causes.ts';
+import { listNodeTexts } from './line-changes.ts';
 
 type NetworkSection = 'links' | 'addresses' | 'routes' | 'neighbours' | 'sysctls' | 'listeners' | 'programs';
 type FilterSection = 'iptables' | 'nftables' | 'filters' | 'qdiscs' | 'rules' | 'denyList' | 'rpFilterDrops';
@@ -244,7 +244,10 @@ function* compareAddress(node: LabNode, { label, scope, wanted, rows }: Configur
     // The address exists throughout, so that the routes which depend on it remain.
     const apply = `${formatAddAddress(wanted)} && ${formatRemoveAddress(actual)}`;
     const undo = `${formatAddAddress(actual)} && ${formatRemoveAddress(wanted)}`;
-    const details = { scope, ...correct(`change the address to ${formatAddress(wanted)}`, apply, undo, wanted.address) };
+    const details = {
+      scope,
+      ...correct(`change the address to ${formatAddress(wanted)}`, apply, undo, wanted.address),
+    };
     if (belongsOnLoopback && isOnInterface(actual))
       yield ['duplicate-address', `${label} is configured on ${actual.device} instead of only on lo`, details];
     else if (actual.prefix !== wanted.prefix && !(scope && node.driver))
@@ -269,7 +272,12 @@ function formatRemoveAddress(row: AddressRow): string {
 }
 
 function correctByRemoval(row: AddressRow) {
-  return correct(`remove ${row.address} from ${row.device}`, formatRemoveAddress(row), formatAddAddress(row), row.address);
+  return correct(
+    `remove ${row.address} from ${row.device}`,
+    formatRemoveAddress(row),
+    formatAddAddress(row),
+    row.address,
+  );
 }
 
 function* inspectNeighbours(lab: Lab, { output }: NodeSnapshot): Settings {
@@ -463,7 +471,13 @@ function* inspectIptables(lab: Lab, { output }: NodeSnapshot): Settings {
     const command = `${program} -t ${table}`;
     const [, policyChain = ''] = /^:(\S+) DROP \[[1-9]/.exec(line) ?? [];
     const setPolicy = (policy: string) => `${command} -P ${policyChain} ${policy}`;
-    const acceptance = correct(`set the policy of ${policyChain} to ACCEPT`, setPolicy('ACCEPT'), setPolicy('DROP'), policyChain, 'DROP');
+    const acceptance = correct(
+      `set the policy of ${policyChain} to ACCEPT`,
+      setPolicy('ACCEPT'),
+      setPolicy('DROP'),
+      policyChain,
+      'DROP',
+    );
     const policyText = `the iptables policy "-P ${policyChain} DROP" drops packets`;
     if (policyChain) yield ['firewall', policyText, { ...acceptance, chain: [command, policyChain] }];
     const [, packets, name = '', match = '', target = ''] = /^\[(\d+):\d+\] -A (\S+) (.*?)-j (\w+.*)$/.exec(line) ?? [];

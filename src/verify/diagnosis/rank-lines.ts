@@ -10,11 +10,11 @@ import type { Suspect } from './causes.ts';
 import {
   getFileName,
   isIdentityLine,
-  type NodeText,
   type LineChange,
   listAncestors,
   listLineChanges,
   listNodeTexts,
+  type NodeText,
   SERVER_LINE,
   tokenize,
 } from './line-changes.ts';
@@ -105,7 +105,8 @@ export function createCitationTest(messages: readonly string[]): (file: NodeText
   const citations = [...messages.join('\n').matchAll(/(?:\(Line |([\w.-]+):(?: [Ll]ine )?)(\d+)/g)];
   return (file, { number, text }) => {
     const names = [file.name, file.path].map(getFileName);
-    if (citations.some(([, name = 'keepalived.conf', line]) => number === Number(line) && names.includes(name))) return true;
+    if (citations.some(([, name = 'keepalived.conf', line]) => number === Number(line) && names.includes(name)))
+      return true;
     // FRR gives a line's number and text, but not its file.
     return messages.some((message) => message.includes(`line ${number}:`) && message.includes(text));
   };
@@ -176,7 +177,11 @@ function isIdentityChange({ removed, added }: LineChange, clues: Clues): boolean
   const lacksNextHop = clues.topics.some((id) => /^(bgp|ospf)\.nexthops/.test(id));
   const mayHideRoute = lacksNextHop && removed.length > 0;
   return [...removed, ...added].every(
-    (line) => isIdentityLine(line) || LOGGING.test(line.text) || (!mayHideRoute && ROUTE_RANK.test(line.text)) || !/\w/.test(line.text),
+    (line) =>
+      isIdentityLine(line) ||
+      LOGGING.test(line.text) ||
+      (!mayHideRoute && ROUTE_RANK.test(line.text)) ||
+      !/\w/.test(line.text),
   );
 }
 
@@ -239,10 +244,7 @@ function getPlace({ file, at }: LineChange): string {
 
 /** Returns whether trying a change can show anything. Without a server or a whole block, a failure is only hidden. */
 export function isTestable({ file, origin, at }: LineChange): boolean {
-  return (
-    file.path.startsWith('/') &&
-    (origin !== 'default' || !(SERVER_LINE.test(at.text) || at.text.endsWith('{')))
-  );
+  return file.path.startsWith('/') && (origin !== 'default' || !(SERVER_LINE.test(at.text) || at.text.endsWith('{')));
 }
 
 function quote(lines: readonly Line[]): string {

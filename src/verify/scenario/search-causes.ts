@@ -194,7 +194,8 @@ export class CauseSearch {
     const known = first.find(({ suspect }) => suspect)?.suspect;
     const isExplained = known !== undefined && !isObservation(known);
     const eligible = lines.filter(
-      (line) => !isExplained || hasOtherCopy(line) || line.origin === 'repair' || (known.setting && line.origin === 'sibling'),
+      (line) =>
+        !isExplained || hasOtherCopy(line) || line.origin === 'repair' || (known.setting && line.origin === 'sibling'),
     );
     const toTry = eligible.filter(({ origin }) => !isDisputed || origin === 'previous');
     return this.#runExperiments(toTry, known).catch(ignoreObservationError);
@@ -269,9 +270,8 @@ export class CauseSearch {
     const waitMs = this.#base[0] ? getSettlingMs(testbed.lab) : ownWaitMs;
     if (!this.#hasTime(waitMs)) return undefined;
     const startMs = performance.now();
-    const what = candidates.length > 2
-      ? `${candidates.length} corrections`
-      : describeCorrections(candidates) || 'no correction';
+    const what =
+      candidates.length > 2 ? `${candidates.length} corrections` : describeCorrections(candidates) || 'no correction';
     const text = `experiment ${++this.#trialCount} of the diagnosis (${what})`;
     testbed.emit({ type: 'wait', lab: testbed.lab.name, text });
     const result = await withCorrections(testbed, [...this.#base, ...candidates], () =>
@@ -310,7 +310,8 @@ export class CauseSearch {
       const control = await this.#runTrial(trial, [], this.#getWaitMs(waits));
       // Without time to finish, the set may still hold innocent settings.
       if (!control && groupByCorrection(suspects).length > 1) return undefined;
-      if (!control) return { candidates: suspects, effect: whole.success, doubt: 'there was no time to see the failure return' };
+      if (!control)
+        return { candidates: suspects, effect: whole.success, doubt: 'there was no time to see the failure return' };
       if (control.success) return undefined;
       const result = waits ? whole : await this.#runTrial(trial, suspects, 0);
       if (!result?.success) return undefined;
@@ -335,7 +336,11 @@ export class CauseSearch {
       this.#testbed.lab.sourceMap &&
       this.#failures.some(({ clues }) => clues.topics.some((id) => id === 'files.match' || id === 'table.forward'));
     if (peers.length > 0 && isContradicted)
-      return { candidates, effect, doubt: `the lab's servers follow the files of ${peers[0]}, which may be the wrong ones` };
+      return {
+        candidates,
+        effect,
+        doubt: `the lab's servers follow the files of ${peers[0]}, which may be the wrong ones`,
+      };
     // Directors that disagree are reconciled by a change of either, so that cure does not show which is wrong.
     return { candidates, effect, peers: baseline.hasRivals ? peers : [] };
   }
@@ -418,7 +423,10 @@ function planAttempts(
     groupByCorrection(own.map(toCandidate)),
   );
   const repairs = groupByCorrection(lines.filter(({ origin }) => origin === 'repair').map(toCandidate));
-  const [ofFiles, ofState] = [toAttempts(true, repairs, ...copies), trial.ignoresFiles ? [] : toAttempts(true, lasting)];
+  const [ofFiles, ofState] = [
+    toAttempts(true, repairs, ...copies),
+    trial.ignoresFiles ? [] : toAttempts(true, lasting),
+  ];
   const likely = copies[0] ? [] : [...separate(settings.filter(([one], i) => i === 0 || one?.mayBeNeeded)), ...routes];
   const prefersState = known?.correction && !lines.some((line) => hasOtherCopy(line) && line.isRelevant);
   const bestLines = groupByCorrection(lines.map(toCandidate)).slice(0, MAX_TRIED_LINES);
@@ -490,7 +498,10 @@ function listAlternativeRoutes(lab: Lab, suspect: Suspect): readonly Suspect[] {
     .filter((via) => !listServices(lab).some(({ vip }) => vip === via))
     .map((via) => {
       const route = `${destination} via ${via}`;
-      return { ...suspect, correction: { description: `add a route to ${route}`, apply: formatAddRoute(route), undo: '' } };
+      return {
+        ...suspect,
+        correction: { description: `add a route to ${route}`, apply: formatAddRoute(route), undo: '' },
+      };
     });
 }
 

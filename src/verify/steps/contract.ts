@@ -27,7 +27,7 @@ import { buildHealthTrafficChecks, getHealthPrerequisites, planHealthResults } f
 import { buildStandbyCheck, buildVrrpChecks } from '../checks/redundancy/adverts.ts';
 import { planLipOwnerCheck, planVipOwnerCheck } from '../checks/redundancy/neighbour.ts';
 import { planRoutingChecks } from '../checks/redundancy/routes.ts';
-import { planPortAffinityChecks } from '../checks/scheduling/persistence.ts';
+import { planPortAffinityChecks, planRoutedPersistenceCheck } from '../checks/scheduling/persistence.ts';
 import { planProxyPersistenceCheck } from '../checks/scheduling/proxy-affinity.ts';
 import { buildRoundRobinChecks, planSchedulerChecks } from '../checks/scheduling/scheduler.ts';
 import { tableTimeoutMs } from '../prediction/budget.ts';
@@ -72,6 +72,7 @@ export const contractStepHandler: StepHandler<StepOf<'contract'>> = {
         { waitingFor: 'the tables to match the lab file', checks: tableChecks },
         ...withLips.flatMap((part) => planLipOwnerCheck(lab, part)),
         ...steady.slice(0, -1),
+        ...planRoutedPersistenceCheck(lab, service),
       ]),
       // These come last because they need periodic packets, most of which have been captured by now.
       { checks: [...vrrpChecks, ...withPrerequisites(health, buildHealthTrafficChecks(lab, service))] },
@@ -83,7 +84,7 @@ export const contractStepHandler: StepHandler<StepOf<'contract'>> = {
 /** Leaves out what an earlier contract has shown for the whole lab, and for the service's shape. */
 function planSampledContract(lab: Lab, service: Service): readonly Stage[] {
   const requests = planSampledService(lab, service);
-  if (!isVirtualService(service)) return requests;
+  if (!isVirtualService(service)) return [...requests, ...planProxyPersistenceCheck(lab, service)];
   const tableChecks = buildTableChecks(lab, service, tableTimeoutMs(service.health));
   const checks = tableChecks.filter(({ id }) => id !== 'table.services');
   return [

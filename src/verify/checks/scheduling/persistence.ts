@@ -3,21 +3,35 @@ import { ObservationError } from '../../../core/errors/observation-error.ts';
 import { SOURCE_ADDRESS_COUNT } from '../../../core/model/client-addresses.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import {
+  findRoutingDomain,
   getNodeAddresses,
   getPrimaryClient,
   getServicesWithSameMark,
   requireDefined,
 } from '../../../core/model/lookup.ts';
 import { findSourceAddress } from '../../../core/model/routing.ts';
+import { listNextHops } from '../../../core/model/routing-protocols.ts';
+import { getSchedulableServers } from '../../../core/model/scheduling.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
 import { isInNetwork } from '../../../core/net/cidr.ts';
 import { formatMs } from '../../../core/net/duration.ts';
+import { formatList } from '../../../core/text/format.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
 import { getLabDrivers } from '../../../programs/drivers/index.ts';
 import type { Action } from '../../actions/action.ts';
 import { createBatchAction } from '../../actions/requests.ts';
-import { createAffinityActions, createNewTemplateAction, createTemplateCountAction } from '../../actions/scheduling.ts';
-import { countAvailableClients, describeEachClient } from '../../analysis/client-addresses.ts';
+import {
+  createAffinityActions,
+  createNewTemplateAction,
+  createRoutedAffinityAction,
+  createTemplateCountAction,
+} from '../../actions/scheduling.ts';
+import {
+  countAvailableClients,
+  describeEachClient,
+  hasCustomEcmpHash,
+  listMovedClients,
+} from '../../analysis/client-addresses.ts';
 import {
   explainFailedRequests,
   getRespondingServers,
@@ -29,7 +43,7 @@ import { describeServiceEndpoints, isServiceRequest } from '../../analysis/traff
 import { SCHEDULING_MARGIN_MS } from '../../prediction/budget.ts';
 import type { Phase } from '../../prediction/phases.ts';
 import type { Recording } from '../../recording/recording.ts';
-import { type Check, type Evaluation, passIf, type Stage } from '../check.ts';
+import { type Check, type Evaluation, passIf, planCheck, type Stage, withProbesPaused } from '../check.ts';
 import { evaluateDuration } from '../verdict.ts';
 
 /** Decides a check that clients keep their server. By default, all requests must have gone to the same one. */
@@ -73,6 +87,40 @@ export function planAffinityCheck(
   const expected = `${describeEachClient(clients)} keeps its real server after ${change}`;
   const check = { id: 'fault.sticky', subject: service.name, expected, evaluate };
   return { before, after: { actions: [after], checks: [check] } };
+}
+
+/** With fewer templates, separate directors can choose the same servers by chance. */
+const MIN_ROUTED_CLIENTS = 16;
+
+/** Checks that persistence holds when routers spread a client's connections over directors, which each have their own templates. */
+export function planRoutedPersistenceCheck(lab: Lab, service: VirtualService): readonly Stage[] {
+  const domain = findRoutingDomain(lab, service.name);
+  const directors = domain ? listNextHops(domain) : [];
+  if (!service.persistence || directors.length < 2 || getSchedulableServers(service).length < 2) return [];
+  const expected = `each client keeps its real server through ${formatList(directors)}`;
+  const check = { id: 'persistence.sticky', subject: service.name, expected };
+  const stage = planCheck(createRoutedAffinityAction(lab, service), check, ({ value: batches }) => {
+    const [first = [], ...later] = batches.map(({ requests }) => requests);
+    const moves = listMovedClients(first, later.flat());
+    const actual = `${moves.length} of ${first.length} clients reached more than one real server`;
+    const evaluation = evaluateAffinity(lab, service, batches, actual, moves.length > 0);
+    if (evaluation.verdict !== 'passed') return { ...evaluation, about: { moves: moves.slice(-1) } };
+    const servers = new Set(getRespondingServers(first));
+    if (servers.size > 1 && first.length >= MIN_ROUTED_CLIENTS) return evaluation;
+    const doubt = servers.has('')
+      ? 'the responses do not name their server'
+      : "the lab's clients are too few or too alike to rule out chance";
+    const choosesAlike = ['sh', 'mh', 'dh', 'fo'].includes(service.scheduler) && !service.hashesPort;
+    if (!choosesAlike && !hasCustomEcmpHash(lab, service))
+      return { verdict: 'inconclusive', actual: `${actual}, but ${doubt}` };
+    return {
+      verdict: 'measured',
+      actual,
+      untested: [`whether all clients of ${service.name} keep their servers: ${doubt}`],
+    };
+  });
+  const requires = [{ id: 'service.responds', subject: service.name, mustPass: true } as const];
+  return withProbesPaused([{ ...stage, requires }]);
 }
 
 const CONNECTIONS_PER_PORT = 4;

@@ -5,6 +5,7 @@ import type { BlackBoxService } from '../../../core/model/service.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import type { Action } from '../../actions/action.ts';
 import { createProxyAffinityActions } from '../../actions/scheduling.ts';
+import { listMovedClients } from '../../analysis/client-addresses.ts';
 import { explainFailedRequests, type RequestBatch } from '../../analysis/requests.ts';
 import type { Phase } from '../../prediction/phases.ts';
 import type { Recording } from '../../recording/recording.ts';
@@ -38,13 +39,15 @@ export function evaluateProxyAffinity(
       actual: `${lost} of ${assigned.length} clients reached no server`,
       ...explainFailedRequests(lab, [second]),
     };
-  const moved = assigned.filter(({ source, server }) => servers.get(source) !== server).length;
+  const moves = listMovedClients(assigned, second.requests);
+  const moved = moves.length;
   const actual = `${moved} of ${assigned.length} clients moved to another server`;
   const elapsedMs = (second.endUs - first.startUs) / 1000;
   if (moved > 0 && elapsedMs > (affinity?.timeoutMs ?? Infinity))
-    return leaveOpen(`${actual}; the requests span ${formatMs(elapsedMs)}, longer than the table keeps them`);
-  if (moved > 0) return { verdict: 'failed', actual, metrics: { moved } };
-  if (new Set(assigned.map(({ server }) => server)).size > 1) return { verdict: 'passed', actual };
+    return leaveOpen(`${actual}; the requests span ${formatMs(elapsedMs)}, longer than the proxy keeps them`);
+  if (moved > 0) return { verdict: 'failed', actual, metrics: { moved }, about: { moves: moves.slice(-1) } };
+  if (new Set(assigned.map(({ server, serverEndpoint }) => `${server} ${serverEndpoint}`)).size > 1)
+    return { verdict: 'passed', actual };
   const untested = [
     `whether clients of the other servers of ${name} keep them: all of the lab's clients get ${assigned[0].server}`,
   ];
@@ -74,7 +77,7 @@ export function planProxyPersistenceCheck(lab: Lab, service: BlackBoxService): r
   const { before, after } = createProxyAffinityActions(lab, service, isRouted);
   const evaluate = (recording: Recording) =>
     evaluateProxyAffinity(lab, service, [recording.result(before).value, recording.result(after).value], false);
-  const expected = 'each client gets the same server again';
+  const expected = `each client gets the same server again${service.affinity.kind === 'cookie' ? ' when it sends its cookie back' : ''}`;
   const check = { id: 'persistence.sticky', subject: service.name, expected, evaluate };
   const requires = [{ id: 'service.responds', subject: service.name, mustPass: true } as const];
   return withProbesPaused([{ requires, actions: [before, after], checks: [check] }]);
