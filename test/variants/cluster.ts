@@ -29,6 +29,7 @@ const EXPECTED: Record<string, readonly [code: number, result: RegExp, diagnosis
   'dns-own-zone-only': [0, /^passed service.integrity names/m],
   'dns-server-lacks-zone': [1, /^failed service.responds dns: .*NXDOMAIN/m],
   'ecmp-hash-hides-director': [3, /^inconclusive fault.outage web: .* client is not hashed to lb3/m],
+  'ecmp-persistence': [1, /^passed persistence.sticky hashed.*^failed persistence.sticky web/ms, /and then reached/],
   'ecmp-rr-with-sloppy-tcp': [1, /^failed fault.outage web: .* open connections survived.*first break: reset/m],
   'ecmp-without-sloppy-tcp': [
     1,
@@ -111,6 +112,7 @@ const LIVE: Readonly<Record<string, readonly string[]>> = {
   'backup-wrong-certificate': ['service.certificate'],
   'close-not-forwarded': ['traffic.closes'],
   'ecmp-hash-hides-director': [],
+  'ecmp-persistence': [],
   'ecmp-rr-with-sloppy-tcp': [],
   'ecmp-without-sloppy-tcp': [],
   'failback-before-proxy': [],

@@ -66,9 +66,9 @@ const MISTAKES: Record<string, readonly [nodes: readonly string[], text: RegExp,
     '--grep',
     'killed',
   ],
-  'dr-masquerade': [['lb'], /masquerade.*lb.sh:5.*conntrack is 1.*with that rule disabled/],
-  'drop-packet': [['lb'], /drop_packet is 3.*with net.ipv4.vs.drop_packet=0/],
-  flowtable: [['lb'], /flow add @fast.*lb.sh:6.*with that rule disabled/],
+  'dr-masquerade': [['lb'], /masquerade.*lb.sh:5.*conntrack is 1.*on lb, remove that rule/],
+  'drop-packet': [['lb'], /drop_packet is 3.*set net.ipv4.vs.drop_packet=0/],
+  flowtable: [['lb'], /flow add @fast.*lb.sh:6.*on lb, remove that rule/],
   'frr-standby-prefix-list': [['lb2'], /^On lb2, lb2.conf:3 .*100.80\/32.*the routers have the expected next hops/],
   'haproxy-no-check': [
     ['lb1', 'lb2'],
@@ -82,14 +82,23 @@ const MISTAKES: Record<string, readonly [nodes: readonly string[], text: RegExp,
     ['lb2'],
     /^(?!.*ended at lb1)(?=.*lb2.cfg:17 has)(?=.*lb2.cfg:18 has).*rs1 is DOWN.*later lb2 became master.*20 of 20/,
   ],
-  'output-mark': [['lb'], /mangle .*-A OUTPUT .*DSCP.*lb.sh:1.*with that rule disabled/],
+  'output-mark': [['lb'], /mangle .*-A OUTPUT .*DSCP.*lb.sh:1.*on lb, remove that rule/],
+  'same-router-id': [
+    ['lb1', 'lb2'],
+    /router ID is the same, 10.0.0.11.* on lb2, change lb2.frr.conf:6 to `ospf router-id 10.0.0.12` with this fix/,
+    'lb1/frr.conf',
+    'lb1/keepalived.conf',
+    'lb2/frr.conf',
+    'lb2/keepalived.conf',
+  ],
+  'server-without-port': [['lb1', 'lb2'], /^(?!.*notify).* to `real_server 10.0.0.22 80 \{`.*with this fix/, ...PAIR],
   'three-nopreempt-v6': [['lb3'], /despite nopreempt/, '.', '--seed', '1798724473'],
   'udp-backup-protocol': [
     ['lb1', 'lb2'],
     /^On lb2, lb2\/keepalived.conf:33 has `protocol TCP`, but lb1 .*`protocol UDP`/,
     ...PAIR,
   ],
-  vrf: [['lb'], /VRF red has eth0 and eth1.*outside the VRF/],
+  vrf: [['lb'], /VRF red has eth0 and eth1.*out of the VRF/],
 };
 
 export const DIAGNOSIS_VARIANTS: readonly Variant[] = [
@@ -107,13 +116,15 @@ export const DIAGNOSIS_VARIANTS: readonly Variant[] = [
         'three-nopreempt-v6',
         'frr-standby-prefix-list',
         'output-mark',
+        'same-router-id',
+        'server-without-port',
       ].includes(title),
       write(folder) {
         cpSync(join('test/fixtures/diagnosis', title), folder, { recursive: true });
         return [...(args[0] ? args : [folder]), '--bail'];
       },
       verify({ code, diagnoses: [first], output }) {
-        expect([first?.summary, first?.evidence, first?.confirmation].join(' '), output).toMatch(text);
+        expect([first?.summary, first?.evidence, first?.fix, first?.confirmation].join(' '), output).toMatch(text);
         expect([code, first?.nodes]).toEqual([1, nodes]);
       },
     }),

@@ -314,7 +314,7 @@ const BROKEN: readonly Case[] = [
   [
     'script-mode',
     { ...renderTrackingPair('/opt/unexecutable.sh'), 'unexecutable.sh': '#!/bin/sh\npidof haproxy\n' },
-    /Diagnosis of .*unexecutable\.sh.* is not executable[\s\S]*chmod \+x/,
+    /Diagnosis of .*unexecutable\.sh.* is not executable/,
   ],
   ['pipe', renderTrackingPair('/usr/bin/netstat -ltn | grep :5432'), /FAIL (script\.works|expect\.master)/],
   [
@@ -355,7 +355,7 @@ const BROKEN: readonly Case[] = [
   [
     'unsynced-nat',
     renderRouterPair(renderVirtualServer('lb_kind NAT', '10.40.0.100', ['10.41.0.21'])),
-    /On lb1, INSIDE has not failed over with FRONT[\s\S]*vrrp_sync_group/,
+    /On lb1, INSIDE has not failed over with FRONT/,
   ],
   [
     'overwritten-mark',

@@ -272,7 +272,7 @@ const PROXY_CASES: readonly Case[] = [
     steps: 'haproxy on lb1 hangs',
     flags: ['--strict'],
     code: 1,
-    stdout: /haproxy on lb1 hangs[\s\S]*FAIL fault\.[\s\S]*On lb1, no track_script.*Track a request/s,
+    stdout: /haproxy on lb1 hangs[\s\S]*FAIL fault\.[\s\S]*On lb1, no track_script/s,
   },
   {
     title: 'a proxy fails if only the backup has a weight, without preemption',

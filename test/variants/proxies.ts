@@ -404,7 +404,7 @@ scenario:
     files: renderUdp(''),
     steps: 'on rs1 is stopped',
     code: 1,
-    output: /nginx has run out of connections.*proxy_responses 1/s,
+    output: /nginx has run out of connections.*worker_connections are not enough/s,
   },
   {
     title: 'a proxy runs behind LVS',
@@ -519,7 +519,7 @@ scenario:
     ),
     steps: 'when lb1 is killed',
     code: 1,
-    output: /hash has different results.*^failed fault.sticky port80: 32 of 32/ms,
+    output: /does not keep its clients.*^failed fault.sticky port80: 32 of 32/ms,
   },
   {
     title: 'only the backup sends a PROXY header to the servers',
@@ -538,6 +538,42 @@ scenario:
     ),
     code: 1,
     output: /^Diagnosis of \S+ \(likely\) On lb2, \S+ has `bind :80 accept-proxy`/m,
+  },
+  {
+    title: 'servers with the same cookie lose their clients',
+    files: haproxy(listen('cookie SRV insert indirect', 'check cookie a')),
+    code: 1,
+    output: /got "SRV=a", and then reached rs1.*^failed persistence.sticky/ms,
+  },
+  {
+    title: 'a session cookie moves clients if the backup swaps its values',
+    files: renderProxyPair(
+      (own, peer) =>
+        `DEFAULTS\nlisten web\n  bind :80\n  cookie ID prefix\n  server a 10.40.0.21:80 check cookie s${own}\n  server b 10.40.0.22:80 check cookie s${peer}`,
+    ),
+    steps: 'when lb1 is killed',
+    code: 1,
+    output: /^passed persistence.sticky.*^failed fault.sticky port80: 32 of 32/ms,
+  },
+  {
+    title: 'a dynamic cookie keeps clients on the servers of one host across a failover',
+    files: renderProxyPair(
+      () =>
+        'DEFAULTS\nlisten web\n  bind :80\n  cookie SRV insert dynamic\n  dynamic-cookie-key example\n  server a 10.40.0.21:81 check\n  server b 10.40.0.21:82 check',
+    ),
+    steps: 'when lb1 is killed',
+    code: 0,
+    output: /^passed persistence.sticky.*^passed fault.sticky port80: 0 of 32/ms,
+  },
+  {
+    title: 'the clients leave no connections behind in a proxy',
+    files: {
+      'nginx.conf':
+        'events { worker_connections 128; }\nstream {\n  upstream a { least_conn; server 10.40.0.21:5000; server 10.40.0.22:5000; }\n  server { listen 5000; proxy_pass a; }\n}\n',
+    },
+    steps: 'on rs. is stopped',
+    code: 0,
+    output: /on rs1 is restarted/,
   },
   {
     title: 'a stick table that is too small forgets its clients',

@@ -125,7 +125,7 @@ describe('single-lab report', () => {
     expect(await listOpen('#fnat-keepalived/2')).toEqual([false, true, false]);
   });
 
-  it('labels a diagnosis as confirmed or likely, unless its cause is unknown', async () => {
+  it('labels a diagnosis as confirmed or observed, unless its cause is unknown', async () => {
     const diagnosis = { cause: 'route', nodes: [], summary: 'summary', evidence: [], fix: 'fix' };
     const diagnoses = [
       { ...diagnosis, confirmation: '20 of 20 succeed' },
@@ -133,7 +133,7 @@ describe('single-lab report', () => {
       { ...diagnosis, cause: 'unknown' },
     ];
     const page = await open({ ...singleLabData, labs: singleLabData.labs.map((lab) => ({ ...lab, diagnoses })) });
-    expect(getTexts(page, '.diagnosis-label')).toEqual(['Confirmed: 20 of 20 succeed', 'Likely cause', '']);
+    expect(getTexts(page, '.diagnosis-label')).toEqual(['Confirmed: 20 of 20 succeed', 'Observed', '']);
   });
 
   it('shows the packet path while its button is focused or pressed', async () => {

@@ -264,7 +264,7 @@ const OPEN_TIMEOUT_MS = 15_000;
 /**
  * Opens connections one by one and keeps them open until `whileOpen` ends or closes them. Stops early after three
  * failures.
- * @throws ObservationError if opening the connections times out.
+ * @throws ObservationError if opening or closing the connections times out.
  */
 export function holdConnections(
   testbed: Testbed,
@@ -288,6 +288,9 @@ export function holdConnections(
     } finally {
       child.stdin.end();
     }
+    // If their source addresses were removed first, no FIN could leave, and a proxy would keep these connections.
+    if (!(await testbed.poll(() => child.stdout.readableEnded, OPEN_TIMEOUT_MS, 5)))
+      throw new ObservationError(`timed out closing the connections to ${service.name}`);
     return output;
   });
 }

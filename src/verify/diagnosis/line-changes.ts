@@ -156,7 +156,7 @@ function compareWithPeer(file: NodeText, counterpart: NodeText, names: Readonly<
 /** Lists corrections of mistakes that all directors can share, so that no counterpart shows them. */
 function listRepairs(lab: Lab, node: LabNode, file: NodeText): readonly LineChange[] {
   return file.lines.flatMap((at): LineChange | [] => {
-    const text = replaceSharedRouterId(lab, node, at) ?? addServerPort(at);
+    const text = replaceSharedRouterId(lab, node, at) ?? addServerPort(file, at);
     return text === undefined ? [] : { origin: 'repair', file, at, removed: [at], added: [{ ...at, text }] };
   });
 }
@@ -172,10 +172,12 @@ function replaceSharedRouterId({ nodes }: Lab, node: LabNode, { text }: Line): s
 }
 
 /** keepalived checks a real server without a port on port 0. */
-function addServerPort({ text, parent }: Line): string | undefined {
+function addServerPort({ lines }: NodeText, { text, number }: Line): string | undefined {
   const address = /^real_server ([^\s{]+)(?: 0)? ?\{$/.exec(text)?.[1];
-  const port = /^virtual_server [\da-f.:]+ ([1-9]\d*)/i.exec(parent?.text ?? '')?.[1];
-  return address && port && `real_server ${address} ${port} {`;
+  if (address === undefined) return undefined;
+  const service = lines.findLast((line) => line.number < number && line.text.startsWith('virtual_server '));
+  const port = /^virtual_server [\da-f.:]+ ([1-9]\d*)/i.exec(service?.text ?? '')?.[1];
+  return port && `real_server ${address} ${port} {`;
 }
 
 /** Matches a statement that declares a server. The groups are its start, its address and its options. */

@@ -157,10 +157,8 @@ it('names the cause of a failed step at once, and keeps it when the run is inter
   const scenario = [{ contract: 'web' }, { run: { on: 'client', command: 'sleep 50' } }];
   const path = writeDirector('interrupted', scenario, { sysctls: { 'net.ipv4.conf.all.arp_ignore': 0 } });
   const { child, done } = spawnLab(['test', path, '--verbose', '--report', join(folder, 'interrupted')]);
-  child.stdout?.on('data', (chunk) => String(chunk).includes('likely cause') && child.kill('SIGINT'));
+  child.stdout?.on('data', (chunk) => String(chunk).includes('observed On') && child.kill('SIGINT'));
   const { code, stdout } = await done;
-  expect(stdout).toMatch(
-    /^\[1\/2\] web forwards.*^ {2}likely cause On rs1, .*arp_ignore.*^Diagnosis of .*arp_ignore/ms,
-  );
+  expect(stdout).toMatch(/^\[1\/2\] web forwards.*^ {2}observed On rs1, .*arp_ignore.*^Diagnosis of .*arp_ignore/ms);
   expect(code).toBe(130);
 });

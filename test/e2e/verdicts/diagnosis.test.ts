@@ -12,23 +12,23 @@ it.each([
     'rs2',
     'ip addr add 10.41.0.3/8 dev eth0; ip addr del 10.41.0.3/24 dev eth0',
     /prefix \/8/,
-    /^with 10\.41\.0\.3\/24/,
+    /^on rs2, change the address to 10\.41\.0\.3\/24/,
   ],
   [
     'a route',
     'rs2',
     'ip route add 10.40.0.0/24 via 10.41.0.12',
     /is not in the lab file|take the route/,
-    /deleted on rs2/,
+    /^on rs2, delete that route$/,
   ],
   [
     'a sysctl of the backup',
     'lb2',
     'sysctl -w net.ipv4.conf.eth1.forwarding=0',
     /eth1\.forwarding is 0/,
-    /forwarding=1 on lb2, 20 of 20/,
+    /^on lb2, set .*forwarding=1$/,
   ],
-] as const)('confirms %s by experiment, and names its line', async (name, node, command, setting, confirmation) => {
+] as const)('confirms %s by experiment, and names its line', async (name, node, command, setting, fix) => {
   const server = (host: number) => ({ kind: 'realserver', back: `10.41.0.${host}`, routes: { default: '10.41.0.1' } });
   const instance = (on: string, id: number, address: string) => ({
     on,
@@ -58,7 +58,8 @@ it.each([
   expect(diagnoses[0], output).toMatchObject({
     nodes: [node],
     summary: expect.stringMatching(setting),
-    confirmation: expect.stringMatching(confirmation),
+    fix: expect.stringMatching(fix),
+    confirmation: expect.stringContaining('20 of 20'),
     evidence: expect.arrayContaining([expect.stringContaining('setup.sh:1')]),
   });
 });

@@ -187,7 +187,7 @@ it.each([true, false])('numbers the steps, estimates a long run and names a caus
     '[2/3] web works  (about 40 s left)',
     '  FAIL dr.source web',
     ...DETAIL_LINES,
-    '  likely cause On rs1, there is no route.',
+    '  observed On rs1, there is no route.',
     'pass [3/3] web works  (about 20 s left)',
   ]);
 });

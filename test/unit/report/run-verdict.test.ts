@@ -110,7 +110,7 @@ it('includes the diagnosis and the reproduce command in every format', () => {
   }
   expect(formatDiagnoses([...reports, ...reports])).toEqual([
     '',
-    'Diagnosis of x: (likely) wrong port',
+    'Diagnosis of x: (observed) wrong port',
     '  node: lb',
     '  evidence: one',
     '  evidence: two',
@@ -121,7 +121,7 @@ it('includes the diagnosis and the reproduce command in every format', () => {
 it.each([
   [{ confirmation: 'with 80, 20 of 20 requests succeed' }, ['  confirmed: with 80, 20 of 20 requests succeed']],
   [{ cause: 'unknown' }, []],
-])('does not call a diagnosis with %j likely, and omits an empty fix', (fields, details) => {
+])('does not mark a diagnosis with %j as observed, and omits an empty fix', (fields, details) => {
   const diagnoses = [{ ...DIAGNOSIS, nodes: [], evidence: [], fix: '', ...fields }];
   expect(formatDiagnoses([{ lab: 'x', diagnoses }])).toEqual(['', 'Diagnosis of x: wrong port', ...details]);
 });

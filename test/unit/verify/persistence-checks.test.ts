@@ -1,7 +1,13 @@
+import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { requireDefined } from '../../../src/core/model/lookup.ts';
-import { planAffinityCheck, planPersistenceChecks } from '../../../src/verify/checks/scheduling/persistence.ts';
+import { getService, requireDefined } from '../../../src/core/model/lookup.ts';
+import {
+  planAffinityCheck,
+  planPersistenceChecks,
+  planRoutedPersistenceCheck,
+} from '../../../src/verify/checks/scheduling/persistence.ts';
 import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';
+import { labFromYaml } from '../../support/lab-fixtures.ts';
 import { getPhases } from '../../support/phases.ts';
 import { actionEntry, buildRecording, tcpPacket } from '../../support/recording.ts';
 import { buildPool, buildServedBatch, describeStageResult } from '../../support/scheduling.ts';
@@ -93,4 +99,16 @@ it('cannot tell whether a client was rescheduled if it never had a server', () =
 it('tests the mask only if the client has a second address within it', () => {
   const exact = planPersistenceChecks(lab, { ...service, persistence: { timeoutMs: 3000, mask: 32 } });
   expect(exact.map(({ checks = [] }) => `${checks[0]?.id} ${checks[0]?.waitMs}`)).toMatchSnapshot();
+});
+
+it.each([
+  ['web', 'a b ', 'a b ', 'passed: 0 of 16'],
+  ['web', 'a b ', 'a a ', 'failed: 8 of 16'],
+  ['web', 'a a ', 'a a ', 'inconclusive: 0 of 16'],
+  ['hashed', 'a a ', 'a a ', 'measured: 0 of 16'],
+])('behind ECMP, %s with the servers %j and then %j is %s', (name, first, second, expected) => {
+  const routed = labFromYaml(readFileSync('test/fixtures/verdicts/ecmp-persistence/lab.yaml', 'utf8'));
+  const stages = planRoutedPersistenceCheck(routed, getService(routed, name));
+  const batches = [first, second].map((servers) => buildServedBatch(servers.repeat(8)));
+  expect(describeStageResult(routed, stages, 'persistence.sticky', [batches])).toContain(expected);
 });

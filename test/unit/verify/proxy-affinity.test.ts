@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import type { BlackBoxService } from '../../../src/core/model/service.ts';
+import { parseCookieTransfers } from '../../../src/verify/actions/cookies.ts';
 import type { RequestBatch } from '../../../src/verify/analysis/requests.ts';
 import { evaluateProxyAffinity } from '../../../src/verify/checks/scheduling/proxy-affinity.ts';
 
@@ -31,4 +32,16 @@ it.each([
   const batches = [createBatch(before, 0), createBatch(after, laterUs)] as const;
   const { verdict, untested } = evaluateProxyAffinity({} as Lab, service, batches, isRequired, row.faulty);
   expect([verdict, untested !== undefined]).toEqual([row.verdict, hasCaveat]);
+});
+
+it("keeps the proxy's cookie among others, but not a deleted one", () => {
+  const sticky: BlackBoxService = { ...service, protocol: 'tcp', app: 'http', affinity: { kind: 'cookie', cookie: { name: 'SRV' } } };
+  const respond = (value: string) =>
+    `HTTP/1.1 200 OK\r\nx-lab-server: rs1\r\nset-cookie: a=1\r\nset-cookie: SRV=${value}; path=/\r\n\r\n\n>0 200 4000 0.1 5\n`;
+  const requests = parseCookieTransfers(sticky, [], `${respond('x')}\n>7 000 -1 0.1 0\n${respond('')}`);
+  expect(requests.map(({ ok, cookie }) => `${ok} ${cookie}`)).toEqual([
+    'true SRV=x',
+    'false undefined',
+    'true undefined',
+  ]);
 });

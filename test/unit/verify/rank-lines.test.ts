@@ -1,10 +1,13 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { Lab } from '../../../src/core/model/lab.ts';
+import { getNode } from '../../../src/core/model/lookup.ts';
 import { createFile } from '../../../src/nodes/base/node-config.ts';
-import { diagnoseStartFailure } from '../../../src/verify/diagnosis/diagnose-run.ts';
+import { diagnoseStartFailure, toDiagnosis } from '../../../src/verify/diagnosis/diagnose-run.ts';
 import { applyLineChanges, listLineChanges } from '../../../src/verify/diagnosis/line-changes.ts';
+import { listTableScripts } from '../../../src/verify/diagnosis/node-settings.ts';
 import { describeLineChange, rankLineChanges } from '../../../src/verify/diagnosis/rank-lines.ts';
+import { toSearchResult } from '../../../src/verify/scenario/search-causes.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
 
 const LAB = labFromYaml(`lab: x
@@ -71,7 +74,7 @@ it.each([
     'router bgp 1\n neighbor a remote-as 2\n neighbor b remote-as 2\n neighbor b shutdown',
     /:4 has `neighbor b shutdown`/,
   ],
-  ['bgp.nexthops', 'route-map OUT permit 10\nrouter bgp 1', /:1 .* which no statement uses/],
+  ['health.result', 'virtual_server 10.0.0.100 80 {\nreal_server 10.0.0.3 {\n}\n}', /instead of `real_server \S+ 80/],
   ['bgp.nexthops', 'router bgp 1\n network 10.0.0.10/32', /:2 .* instead of `network 10.0.0.100\/32`/],
 ])('without a peer, explains %s by a line of %j', (topic, text, expected) =>
   expect(findBest(createLab(text), topic)).toMatch(expected),
@@ -82,9 +85,34 @@ it('names the line that a program has rejected', () =>
     'On lb1, lb1.conf:2 has `b`.',
   ));
 
+it('blames no line for a failed start unless the program names it', () =>
+  expect(diagnoseStartFailure(createLab('mtu 1500', 'mtu 9000'), ['lb1'], 'mtu: not ready')).toBeUndefined());
+
 it.each([
-  ['a peer that has not started either', ['mtu 1500', 'mtu 9000'], ['lb1', 'lb2']],
-  ['the router ID of a peer', ['bgp router-id 192.0.2.1', 'bgp router-id 192.0.2.2'], ['lb1']],
-])('does not advise copying %s', (_, texts, nodes) =>
-  expect(diagnoseStartFailure(createLab(...texts), nodes, 'bgp mtu: not ready')?.fix ?? '').not.toContain(texts[1]),
-);
+  ['bgp router-id 192.0.2.1\na 1', 'bgp router-id 192.0.2.2\na 2'],
+  ['a 1', 'ospf router-id 192.0.2.2\na 2'],
+  ['a 1\nrouter id 192.0.2.1;', 'router id 192.0.2.2;\na 2'],
+  ['priority 100\na 1', 'priority 90\na 2'],
+])("never tries a peer's identity in %j", (...texts) => {
+  const changes = listLineChanges(createLab(...texts)).filter(
+    ({ origin, file }) => origin === 'peer' && file.node === 'lb1',
+  );
+  expect(changes.flatMap(({ added }) => added.map(({ text }) => text))).toEqual(['a 2']);
+});
+
+it.each([
+  [undefined, 'on lb1, set a=1'],
+  ['requests still fail', ''],
+])('with the doubt %j, words the fix %j', (doubt, fix) => {
+  const correction = { description: 'set a=1', apply: '', undo: '' };
+  const suspects = [{ cause: 'sysctl', node: 'lb1', text: 'a is 0', correction }] as const;
+  const symptoms = [{ nodes: ['lb1'], observation: 'A check failed', suspects }];
+  const found = toSearchResult(LAB, 0, { candidates: suspects, effect: 'it works', doubt });
+  expect([toDiagnosis(symptoms)?.fix, toDiagnosis(symptoms, found)?.fix]).toEqual(['', fix]);
+});
+
+it('names the commands with which a script writes to the table', () => {
+  const script = { node: 'lb1', role: 'notify', name: 'x', argv: ['/etc/x.conf'], instances: [] } as const;
+  const lab = { ...createLab('#!/bin/sh\nipvsadm -Ln\nipvsadm -C'), scripts: [script] };
+  expect(listTableScripts(lab, getNode(lab, 'lb1'))[0]?.text).toMatch(/table: lb1.conf:3 has `ipvsadm -C`$/);
+});
