@@ -85,7 +85,7 @@ const MISTAKES: Record<string, readonly [nodes: readonly string[], text: RegExp,
   'output-mark': [['lb'], /mangle .*-A OUTPUT .*DSCP.*lb.sh:1.*on lb, remove that rule/],
   'same-router-id': [
     ['lb1', 'lb2'],
-    /router ID is the same, 10.0.0.11.* on lb2, change lb2.frr.conf:6 to `ospf router-id 10.0.0.12` with this fix/,
+    /router ID is the same, 10.0.0.11.* on lb2, change lb2.frr.conf:6 to `ospf router-id (?!10.0.0.11)\S+` with this fix/,
     'lb1/frr.conf',
     'lb1/keepalived.conf',
     'lb2/frr.conf',

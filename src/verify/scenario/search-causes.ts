@@ -205,6 +205,11 @@ export class CauseSearch {
     return performance.now() + this.#toRealMs(waitMs) + this.#trialMs < this.#deadlineMs;
   }
 
+  /** Extends the search by the two trials that confirm a cure, so that a slow machine does not lose it. */
+  #reserveConfirmation(waitMs: number): void {
+    this.#deadlineMs = Math.max(this.#deadlineMs, performance.now() + 2 * (this.#toRealMs(waitMs) + this.#trialMs));
+  }
+
   #toRealMs(waitMs: number): number {
     return this.#testbed.clock.isVirtual ? waitMs / VIRTUAL_SPEEDUP : waitMs;
   }
@@ -306,13 +311,11 @@ export class CauseSearch {
       const isSufficient = async (part: readonly Group[]) =>
         ((await tryGroups(part, waits))?.servers.length ?? -1) >= serverCount;
       const suspects: Group = (await minimize(groups, isSufficient)).flat();
+      // Without time to finish, a larger set may still hold innocent settings.
+      if (groupByCorrection(suspects).length === 1) this.#reserveConfirmation(this.#getWaitMs(waits));
       // Undoing restarts the same programs, so this also tells a cure from the effect of a restart.
       const control = await this.#runTrial(trial, [], this.#getWaitMs(waits));
-      // Without time to finish, the set may still hold innocent settings.
-      if (!control && groupByCorrection(suspects).length > 1) return undefined;
-      if (!control)
-        return { candidates: suspects, effect: whole.success, doubt: 'there was no time to see the failure return' };
-      if (control.success) return undefined;
+      if (!control || control.success) return undefined;
       const result = waits ? whole : await this.#runTrial(trial, suspects, 0);
       if (!result?.success) return undefined;
       for (const narrower of listNarrowerCures(this.#testbed.lab, experiment.service, trial, suspects)) {
@@ -474,6 +477,7 @@ function toRecorded(lab: Lab, candidate: Candidate): Suspect {
 /** Returns a text that the copies of an error share, in one file or in those of several nodes. */
 function getLineKey(line: RankedChange): string {
   const { origin, file, at, added } = line;
+  if (origin === 'repair') return `${origin} ${file.path}`;
   const place = hasOtherCopy(line)
     ? [file.name, at.number]
     : [file.path, at.text, origin !== 'default' && at.parent?.text];

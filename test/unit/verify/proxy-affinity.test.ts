@@ -35,7 +35,12 @@ it.each([
 });
 
 it("keeps the proxy's cookie among others, but not a deleted one", () => {
-  const sticky: BlackBoxService = { ...service, protocol: 'tcp', app: 'http', affinity: { kind: 'cookie', cookie: { name: 'SRV' } } };
+  const sticky: BlackBoxService = {
+    ...service,
+    protocol: 'tcp',
+    app: 'http',
+    affinity: { kind: 'cookie', cookie: { name: 'SRV' } },
+  };
   const respond = (value: string) =>
     `HTTP/1.1 200 OK\r\nx-lab-server: rs1\r\nset-cookie: a=1\r\nset-cookie: SRV=${value}; path=/\r\n\r\n\n>0 200 4000 0.1 5\n`;
   const requests = parseCookieTransfers(sticky, [], `${respond('x')}\n>7 000 -1 0.1 0\n${respond('')}`);
