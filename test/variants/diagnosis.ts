@@ -92,10 +92,11 @@ const MISTAKES: Record<string, readonly [nodes: readonly string[], text: RegExp,
     'lb2/keepalived.conf',
   ],
   'server-without-port': [['lb1', 'lb2'], /^(?!.*notify).* to `real_server 10.0.0.22 80 \{`.*with this fix/, ...PAIR],
+  'sync-ids-differ': [['lb1'], /lvs_sync_daemon id 1, but lb2 has 2/, ...PAIR, '--grep', 'when lb1 is killed'],
   'three-nopreempt-v6': [['lb3'], /despite nopreempt/, '.', '--seed', '1798724473'],
   'udp-backup-protocol': [
     ['lb1', 'lb2'],
-    /^On lb2, lb2\/keepalived.conf:33 has `protocol TCP`, but lb1 .*`protocol UDP`/,
+    /lb1 is missing tcp 10.7.0.100:53; lb2 is missing udp 10.7.0.100:53/,
     ...PAIR,
   ],
   vrf: [['lb'], /VRF red has eth0 and eth1.*out of the VRF/],
@@ -118,6 +119,7 @@ export const DIAGNOSIS_VARIANTS: readonly Variant[] = [
         'output-mark',
         'same-router-id',
         'server-without-port',
+        'sync-ids-differ',
       ].includes(title),
       write(folder) {
         cpSync(join('test/fixtures/diagnosis', title), folder, { recursive: true });

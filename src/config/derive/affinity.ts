@@ -1,11 +1,13 @@
 // Where the default scenario expects clients to keep their servers.
 
+import { predictFailovers } from '../../cluster/faults/failovers.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getDirectors, hasAddress, isDirector } from '../../core/model/lookup.ts';
-import type { BlackBoxService } from '../../core/model/service.ts';
-import type { Step } from '../../core/model/step.ts';
+import { getDirectors, getServiceVrrpInstances, hasAddress, isDirector } from '../../core/model/lookup.ts';
+import type { BlackBoxService, VirtualService } from '../../core/model/service.ts';
+import type { Fault, Step } from '../../core/model/step.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
 import { formatMs } from '../../core/net/duration.ts';
+import { getServiceApp } from '../../nodes/apps/index.ts';
 import type { DeriveContext } from './context.ts';
 import { assignPeers } from './proxies.ts';
 
@@ -62,5 +64,33 @@ export function withStickySteps(lab: Lab, context: DeriveContext): Lab {
       .map(({ name }) => name);
     return stickyServices[0] ? { ...step, expectsSameServer: true, stickyServices } : step;
   });
-  return { ...lab, scenario };
+  return {
+    ...lab,
+    scenario: lab.services.reduce((steps, service) => withSyncedClients(lab, steps, service, context), scenario),
+  };
+}
+
+/** Makes the first failover of a persistent service keep its clients, if a sync daemon copies their templates. */
+function withSyncedClients(lab: Lab, steps: Step[], service: VirtualService, { notes }: DeriveContext): Step[] {
+  const instances = getServiceVrrpInstances(lab, service);
+  if (!service.persistence || service.realServers.length < 2) return steps;
+  const movesService = (fault: Fault) =>
+    fault.kind === 'kill' && predictFailovers(lab, fault).some(({ vrrp }) => instances.includes(vrrp));
+  const failover = steps.find((step) => step.kind === 'fault' && step.faults.every(movesService));
+  if (failover?.kind !== 'fault') return steps;
+  const reason = explainLostTemplates(lab, service, service.persistence.timeoutMs);
+  if (reason) {
+    notes.warn(undefined, `whether clients of ${service.name} keep their servers after a failover: ${reason}`);
+    return steps;
+  }
+  const stickyServices = [...(failover.stickyServices ?? []), service.name];
+  return steps.with(steps.indexOf(failover), { ...failover, expectsSameServer: true, stickyServices });
+}
+
+function explainLostTemplates(lab: Lab, service: VirtualService, timeoutMs: number): string | undefined {
+  if (!lab.vrrp.some(({ syncDaemon }) => syncDaemon)) return 'no sync daemon copies their templates';
+  if (timeoutMs < MIN_TIMEOUT_MS) return `their templates expire after ${formatMs(timeoutMs)}`;
+  if (service.protocol !== 'tcp') return 'one request has too few packets to be synchronized';
+  if (service.realServers.some(({ node }) => isDirector(lab, node))) return 'a director is one of the servers';
+  return getServiceApp(service).identifiesServer ? undefined : 'the responses do not name their server';
 }

@@ -418,7 +418,11 @@ function explainBrokenConnections(incident: Incident): readonly Suspect[] {
     toleranceMs = 0,
   } = failure.metrics ?? {};
   const isOnlyFailure = flowsBroken > 0 && outageMs <= budgetMs + toleranceMs;
-  if (!failure.id.endsWith('.sticky') && !(step.flow === 'survives' && isOnlyFailure)) return [];
+  if (!failure.id.endsWith('.sticky') && !(step.flow === 'survives' && isOnlyFailure)) {
+    // A sync daemon promises that connections survive, even if the step does not.
+    const isFailover = failure.id === 'failover.outage' && step.flow === undefined;
+    return isFailover && isOnlyFailure ? incident.findSuspects(directors, 'connection-sync') : [];
+  }
   const { node, text } = incident.fault ?? step.faults[0];
   if (!directors.includes(node))
     return [{ cause: 'expectation', node, text: `${text} ends its connections, but the step has "flow: survives"` }];
