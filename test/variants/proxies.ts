@@ -537,7 +537,7 @@ scenario:
         `DEFAULTS\nlisten web\n  bind :80${Number(own) === 2 ? ' accept-proxy' : ''}\n  server a 10.40.0.21:80 check`,
     ),
     code: 1,
-    output: /^Diagnosis of \S+ \(likely\) On lb2, \S+ has `bind :80 accept-proxy`/m,
+    output: /^Diagnosis of \S+ \(observed\) .*lb2 expects plain text after a PROXY header/m,
   },
   {
     title: 'servers with the same cookie lose their clients',

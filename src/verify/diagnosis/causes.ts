@@ -44,6 +44,7 @@ export type Cause =
   | 'multipath'
   | 'neighbour'
   | 'ops'
+  | 'other-listener'
   | 'own-sysctl'
   | 'path-mtu'
   | 'prefix'
@@ -112,6 +113,7 @@ const OBSERVATIONS: readonly Cause[] = [
   'listener',
   'mark',
   'no-health-check',
+  'other-listener',
   'proxy-connections',
   'script',
   'service',

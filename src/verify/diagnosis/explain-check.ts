@@ -102,6 +102,7 @@ const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
   [/\.(outage|impact)$/, explainEndedConnections, explainEmptyTable],
   [/^service\.|\.(outage|impact)$/, explainWrongResponder, explainHaproxyBackend, explainExhaustedProxy],
   [/^service\./, explainErrorResponses],
+  [/^service\.responds/, onDirectors('other-listener')],
   [/^script\./, explainScript],
   [/^(service\.idle|run)$/, explainIdleTimeout],
   [/^cluster\.(?!servers)/, explainTables, explainTableChange, explainElection, explainEarlyElection],

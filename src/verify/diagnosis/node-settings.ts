@@ -76,6 +76,23 @@ export function listTableScripts(lab: Lab, node: LabNode): readonly Suspect[] {
   });
 }
 
+/** Finds the services on whose port the directors' proxies were seen to behave differently. */
+export function compareListeners(lab: Lab): readonly Suspect[] {
+  const proxies = (lab.proxyObservations ?? []).filter(({ node }) => getNode(lab, node).kind === 'director');
+  return (lab.blackBoxServices ?? []).flatMap(({ name, port }) => {
+    const behaviours = [...groupBy(proxies, ({ node }) => node)].map(([node, own]) => {
+      const listeners = own.flatMap((proxy) => proxy.listeners).filter((listener) => listener.port === port);
+      const routes = listeners.flatMap((listener) => listener.routes);
+      const transport = routes.some(({ usesTls }) => usesTls) ? 'TLS' : 'plain text';
+      const header = routes.some(({ sendsProxyHeader }) => sendsProxyHeader) ? ' after a PROXY header' : '';
+      return { node, text: listeners.length > 0 ? `expects ${transport}${header}` : 'does not listen' };
+    });
+    if (new Set(behaviours.map(({ text }) => text)).size < 2) return [];
+    const text = `the proxies differ on port ${port}: ${behaviours.map((one) => `${one.node} ${one.text}`).join('; ')}`;
+    return behaviours.map(({ node }): Suspect => ({ cause: 'other-listener', node, text, scope: name }));
+  });
+}
+
 /** Lists every setting of a node that differs from what would work there, with a correction where one is known. */
 export function listNodeSuspects(lab: Lab, snapshot: NodeSnapshot): readonly Suspect[] {
   const node = getNode(lab, snapshot.node);

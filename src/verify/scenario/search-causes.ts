@@ -123,7 +123,9 @@ export class CauseSearch {
       step: failure.id === 'configuration.clean' ? -1 : index,
       clues: readClues(incident, symptoms),
       suspect: traced[0],
-      isDisputed: failure.id === 'table.services' || hasOtherListeners(lab, incident.target),
+      isDisputed:
+        failure.id === 'table.services' ||
+        incident.suspects.some(({ cause, scope }) => cause === 'other-listener' && scope === incident.target?.name),
     });
     // With random loss, any correction could seem to help.
     const isErratic = faults.some(({ kind }) => faultDefinitions[kind].isErratic);
@@ -363,17 +365,6 @@ export function toSearchResult(lab: Lab, step: number, { candidates, effect, dou
   if (doubt) return { step, suspects, evidence: [`In an experiment (${change}), ${effect}, but ${doubt}`] };
   const evidence = peers.length > 0 ? ['The directors disagree, and the test does not show which is intended'] : [];
   return { step, suspects, peers, evidence, fix: change, confirmation: `with this fix, ${effect}` };
-}
-
-/** Returns whether the directors' proxies disagree on whether they have a service's port, or on what it speaks. */
-function hasOtherListeners(lab: Lab, service: Service | undefined): boolean {
-  const proxies = (lab.proxyObservations ?? []).filter(({ node }) => getNode(lab, node).kind === 'director');
-  const protocols = listGroups(proxies, ({ node }) => node).map((own) => {
-    const listeners = own.flatMap((proxy) => proxy.listeners).filter(({ port }) => port === service?.port);
-    const routes = listeners.flatMap((listener) => listener.routes);
-    return [listeners.length > 0, routes.some((r) => r.usesTls), routes.some((r) => r.sendsProxyHeader)].join();
-  });
-  return new Set(protocols).size > 1;
 }
 
 /** A correction that takes the traffic away from the broken node has not repaired it. */

@@ -11,6 +11,7 @@ import type { Testbed } from '../collect/testbed.ts';
 import { SNAPSHOT_ACTION_NAME } from '../diagnosis/incident.ts';
 import {
   compareConfigFiles,
+  compareListeners,
   compareOwnSysctls,
   listOwnSysctls,
   listTableScripts,
@@ -61,10 +62,14 @@ export const snapshotNodesAction: Action<readonly (NodeSnapshot | OfflineSnapsho
     const directors = getDirectors(testbed.lab).map(({ name }) => name);
     const readable = (await Promise.all(snapshots)).filter((snapshot) => snapshot !== undefined);
     const online = readable.filter((snapshot): snapshot is NodeSnapshot => 'output' in snapshot);
+    const listeners = compareListeners(testbed.lab);
     return readable.map(({ differences, ...snapshot }) => {
       const own = directors.includes(snapshot.node) ? warnings.map((w) => ({ ...w, node: snapshot.node })) : [];
       const sysctls = compareOwnSysctls(testbed.lab, snapshot.node, online);
-      return { ...snapshot, differences: [...differences, ...own, ...sysctls] };
+      return {
+        ...snapshot,
+        differences: [...differences, ...own, ...sysctls, ...listeners.filter(({ node }) => node === snapshot.node)],
+      };
     });
   },
 };
