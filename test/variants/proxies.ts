@@ -528,7 +528,7 @@ scenario:
         `DEFAULTS\nlisten web\n  bind :80\n  server a 10.40.0.21:80 check${Number(own) === 2 ? ' send-proxy' : ''}`,
     ),
     code: 1,
-    output: /On lb2, .*send-proxy.*^failed files.match backend protocol: lb2 uses the PROXY protocol/ms,
+    output: /^failed files.match backend protocol: lb2 uses the PROXY protocol \(lb2.haproxy.cfg:9/m,
   },
   {
     title: 'no experiment confirms a listener that only the backup has',
