@@ -571,9 +571,9 @@ scenario:
       'nginx.conf':
         'events { worker_connections 128; }\nstream {\n  upstream a { least_conn; server 10.40.0.21:5000; server 10.40.0.22:5000; }\n  server { listen 5000; proxy_pass a; }\n}\n',
     },
-    steps: 'on rs. is stopped',
+    steps: 'when responder on rs. is stopped|rs1 is killed',
     code: 0,
-    output: /on rs1 is restarted/,
+    output: /^(?!.*are not enough).*rs1 is killed/s,
   },
   {
     title: 'a stick table that is too small forgets its clients',

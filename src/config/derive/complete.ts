@@ -126,7 +126,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     ),
     ...(resolved.blackBoxServices && {
       blackBoxServices: resolved.blackBoxServices.map((service) => {
-        const { reachesStandIns, backends, alternateServers, affinity, requestPauseMs } =
+        const { reachesStandIns, backends, alternateServers, affinity, requestPauseMs, stalledPauseMs } =
           entries.find((e) => e.name === service.name) ?? {};
         return {
           ...service,
@@ -135,6 +135,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
           ...(alternateServers && { alternateServers }),
           ...(affinity && { affinity }),
           ...(requestPauseMs && { requestPauseMs }),
+          ...(stalledPauseMs && { stalledPauseMs }),
         };
       }),
     }),

@@ -44,6 +44,7 @@ export interface Definition<Section extends keyof Sections = keyof Sections>
   readonly affinity?: Affinity | undefined;
   /** See `Service.requestPauseMs`. */
   readonly requestPauseMs?: number | undefined;
+  readonly stalledPauseMs?: number | undefined;
   /** The port on which the directors themselves respond for it, if they have nothing else to measure. */
   readonly probePort?: number;
   /** Whether the lab file has settings of its own for it, and how those differ from the directors' files. */

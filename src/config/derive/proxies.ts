@@ -323,6 +323,7 @@ function describeRoute(route: Route, listener: Listener, proxy: DerivedProxy, co
     affinity:
       ownServers.length === 0 && !hint?.isOneWay ? findAffinity(own, proxy, context, backends.length) : undefined,
     requestPauseMs: getRequestPauseMs(hints),
+    stalledPauseMs: hint?.stalledPauseMs,
     reachesStandIns,
   };
 }

@@ -47,6 +47,8 @@ export interface ListenerHint extends Listener {
   readonly isOneWay?: boolean;
   /** The requests or connections per second that each of its rate limits allows. */
   readonly rateLimits?: readonly number[];
+  /** See `Service.stalledPauseMs`. */
+  readonly stalledPauseMs?: number;
   /** Empty if it closes every connection on purpose, or if the lab does not speak its protocol. */
   readonly rules: readonly RouteHint[];
   /** Requests for its other conditions, such as those of redirects. */

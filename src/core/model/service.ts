@@ -133,6 +133,8 @@ export interface Service {
   readonly responseBytes?: number;
   /** The time that a client leaves between its requests, in order to stay below a rate limit. */
   readonly requestPauseMs?: number;
+  /** The time between requests with which those that wait for a silent server do not use up a proxy's connections. */
+  readonly stalledPauseMs?: number;
   readonly unknownTimers?: UnknownTimers;
 }
 

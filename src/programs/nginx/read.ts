@@ -16,6 +16,7 @@ import {
   findStatements,
   flattenTree,
   isKeywordEnabled,
+  listChildren,
   readStringArg,
 } from '../common/statements.ts';
 import type { Syntax } from '../common/syntax.ts';
@@ -91,7 +92,17 @@ function readRateLimits(server: Block, outer: Block): readonly number[] {
   });
 }
 
-function readListeners({ tokens: [kind], block: outer = [] }: ConfigStatement) {
+/** The rest is left for held connections and for the batches of the checks. */
+const STALLED_SHARE = 0.75;
+
+/** A stream session takes two connections, and waits for its server even after its client has given up. */
+function readStalledPauseMs(settings: Block, root: Block): number {
+  const sessions = Number(readStringArg(listChildren(root, 'events'), 'worker_connections') ?? 512) / 2;
+  const timeoutMs = parseProxyDurationMs(readStringArg(settings, 'proxy_connect_timeout'), 1000) ?? 60_000;
+  return Math.ceil(timeoutMs / (STALLED_SHARE * sessions));
+}
+
+function readListeners({ tokens: [kind], block: outer = [] }: ConfigStatement, root: Block) {
   return findStatements(outer, 'server').flatMap(({ block = [], location: start }) => {
     const defaultListen = { tokens: ['listen', '80'], location: start };
     const settings = [...outer, ...block];
@@ -117,6 +128,7 @@ function readListeners({ tokens: [kind], block: outer = [] }: ConfigStatement) {
         isOneWay:
           protocol === 'udp' && !REPLYING_PORTS.includes(port) && readStringArg(settings, 'proxy_responses') === '0',
         rateLimits: readRateLimits(block, outer),
+        ...(isTransparent && protocol === 'tcp' && { stalledPauseMs: readStalledPauseMs(settings, root) }),
         rules: options.includes('quic') ? [] : readRules(block, outer, protocol),
         requests: listServerRequests(block),
       };
@@ -197,7 +209,7 @@ export function readNginxConfig(given: readonly LocalFile[], folder: ConfigFolde
   const settings = [...(findLastStatement(root, 'daemon') ? [] : ['daemon off;']), ...loads];
   const [, user, group] = findLastStatement(root, 'user')?.tokens ?? [];
   const contexts = findStatements(root, 'http', 'stream');
-  const listeners = contexts.flatMap(readListeners);
+  const listeners = contexts.flatMap((context) => readListeners(context, root));
   const isInner = ({ address }: ListenerHint) => address.startsWith('unix:');
   const upstreams = contexts.flatMap(({ block = [] }) =>
     findStatements(block, 'upstream').map(({ tokens: [, name = ''] }) => readBackend(name, block, 'tcp')),

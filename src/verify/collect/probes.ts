@@ -3,7 +3,7 @@ import type { Service } from '../../core/model/service.ts';
 import { getServiceApp, getServiceRequest, listRequestOptions, speaksHttp } from '../../nodes/apps/index.ts';
 import { getExpectedStatus, getRequestTimeoutMs } from '../analysis/requests.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
-import { getProbeIntervalMs, isSameSeries, listAllSeries } from '../prediction/probe-series.ts';
+import { getProbeIntervalMs, getStalledIntervalMs, isSameSeries, listAllSeries } from '../prediction/probe-series.ts';
 import { PROBE_INTERVAL_MS, PROBE_TIMEOUT_MS, type ProbeSample, parseProbeSample } from '../recording/entries.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Recorder } from './recorder.ts';
@@ -231,10 +231,16 @@ export class Probes {
   #sendRates(): void {
     const { series = [], urgent = [], addedLatencyMs } = this.#rates ?? {};
     const probed = new Set(this.isPaused ? [] : series.map(({ client, service }) => `${client} ${service.name}`));
-    for (const client of listClients(listAllSeries(this.#recorder.lab))) {
+    const { lab, recording } = this.#recorder;
+    const step = recording.stepAt();
+    for (const client of listClients(listAllSeries(lab))) {
       const lines = this.#listTargets(client).map((target, i) => {
         const intervalMs = probed.has(`${client} ${target.service.name}`)
-          ? Math.max(this.#minIntervalMs, getProbeIntervalMs(series, urgent, target))
+          ? Math.max(
+              this.#minIntervalMs,
+              getProbeIntervalMs(series, urgent, target),
+              getStalledIntervalMs(lab, step, target.service),
+            )
           : 0;
         return formatRateCommand(i, target.service, intervalMs, addedLatencyMs);
       });

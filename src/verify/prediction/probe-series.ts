@@ -1,7 +1,8 @@
+import { isNodeResponsive } from '../../cluster/faults/server-effects.ts';
 import { groupAlikeServers } from '../../cluster/server-pools.ts';
 import { listExpectedClients } from '../../core/model/client-addresses.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getAnyService, getDirectors, listServices, listUnpooledNodes } from '../../core/model/lookup.ts';
+import { getAnyService, getDirectors, isDirector, listServices, listUnpooledNodes } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { MAX_HELD_CONNECTIONS } from '../../core/model/scheduling.ts';
 import { type BlackBoxService, getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
@@ -83,6 +84,15 @@ function getRateLimitedIntervalMs(all: readonly ProbeSeries[], { service, client
   const limited = all.filter((series) => series.client === client && series.service.requestPauseMs);
   const connections = sum(limited.map((series) => 1 + (listServerNames(series.service)?.length || 1)));
   return Math.min(connections * service.requestPauseMs, MAX_SHARED_INTERVAL_MS);
+}
+
+/** Returns the least time between requests in a step in which they can pile up in a proxy, or else 0. */
+export function getStalledIntervalMs(lab: Lab, step: Step | undefined, { name, stalledPauseMs }: Service): number {
+  if (!stalledPauseMs || step?.kind !== 'fault' || typeof step.outage === 'number') return 0;
+  const losesServer = step.faults.some((fault) => !isDirector(lab, fault.node) && !isNodeResponsive(fault));
+  if (!losesServer && !step.gaps?.[name]) return 0;
+  const sharers = listAllSeries(lab).filter(({ service }) => service.stalledPauseMs);
+  return Math.min(sharers.length * stalledPauseMs, MAX_SHARED_INTERVAL_MS);
 }
 
 function getBackgroundIntervalMs(all: readonly ProbeSeries[], client: string): number {

@@ -378,6 +378,9 @@ function avoidsBrokenNode({ service, faultyNodes }: Experiment, baseline: TrialR
   return hadUnusedServer && result.servers.every((node) => baseline.servers.includes(node));
 }
 
+/** A restarted router may wait this long before it replaces its first LSA (RFC 2328, appendix B). */
+const MIN_LS_INTERVAL_MS = 5000;
+
 /** Returns how long a lab's programs take to react to a correction. */
 function getSettlingMs(lab: Lab): number {
   const longestMs = Math.max(
@@ -386,6 +389,7 @@ function getSettlingMs(lab: Lab): number {
     lab.proxyTimers?.timeoutMs ?? 0,
     ...lab.vrrp.map((vrrp) => (vrrp.trackerDelayMs ?? 0) + masterDownIntervalMs(vrrp, 1)),
     ...getRoutingDomains(lab).map((domain) => getAdjacencyBudget(domain).ms),
+    ...lab.ospf.map((domain) => getAdjacencyBudget(domain).ms + MIN_LS_INTERVAL_MS),
   );
   return longestMs + 500;
 }
