@@ -59,8 +59,8 @@ const PAIR = ['lb1/keepalived.conf', 'lb2/keepalived.conf'];
 /** The labs in test/fixtures/diagnosis: the nodes and the text of the first diagnosis, and the arguments if there is no lab file. */
 const MISTAKES: Record<string, readonly [nodes: readonly string[], text: RegExp, ...args: string[]]> = {
   'backup-tracker-port': [
-    ['lb2'],
-    /^On lb2, lb2\/keepalived.conf:6 .*8440.*8404/,
+    ['lb1', 'lb2'],
+    /port 8440 .*tracker chk on lb2 connects to it.*8404/,
     ...PAIR,
     'haproxy.cfg',
     '--grep',
