@@ -112,7 +112,14 @@ it.each([
 });
 
 it('names the commands with which a script writes to the table', () => {
-  const script = { node: 'lb1', role: 'notify', name: 'x', argv: ['/etc/x.conf'], instances: [] } as const;
+  const script = {
+    node: 'lb1',
+    role: 'notify',
+    keyword: 'notify',
+    name: 'x',
+    argv: ['/etc/x.conf'],
+    instances: [],
+  } as const;
   const lab = { ...createLab('#!/bin/sh\nipvsadm -Ln\nipvsadm -C'), scripts: [script] };
   expect(listTableScripts(lab, getNode(lab, 'lb1'))[0]?.text).toMatch(/table: lb1.conf:3 has `ipvsadm -C`$/);
 });
