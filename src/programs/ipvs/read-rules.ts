@@ -394,6 +394,26 @@ function readRules(file: string, text: string, notes: ImportNotes): readonly Rul
   return parseRules(file, trace);
 }
 
+/** The lab gives a director its VIPs and IP forwarding. That must not repair a script which sets them up otherwise. */
+function noteContradictedSetup(
+  file: string,
+  text: string,
+  services: readonly VirtualServerConfig[],
+  notes: ImportNotes,
+) {
+  const lines = normalizeRuleLines(text);
+  const forwarding = lines.filter((line) => /ip_forward\b/.test(line.text));
+  const isOff = forwarding.every((line) => /ip_forward *= *0|echo \W*0/.test(line.text));
+  const assignments = lines.filter((line) => /\bip (-\S+ )*a\w* add |\bifconfig \S+:\w+ \d/.test(line.text));
+  const isAssigned = (vip: string) => assignments.some((line) => line.text.split(/[\s/"']/).includes(vip));
+  const omit = ([first]: typeof lines, problem: string) =>
+    first &&
+    notes.omit({ file, line: first.line }, `the script ${problem}, and the lab runs only its ipvsadm commands`);
+  if (isOff && services.some(({ mode }) => mode === 'nat'))
+    omit(forwarding, 'turns IP forwarding off, which NAT needs');
+  if (!services.some(({ vip }) => isAssigned(vip.text))) omit(assignments, 'adds an address that is not a VIP');
+}
+
 /** Distinguishes ipvsadm rules from a keepalived.conf. */
 export function containsIpvsadmRules(text: string): boolean {
   const rules = parseRules('', normalizeRuleLines(text.split('\n', 200).join('\n')));
@@ -441,6 +461,7 @@ export function readIpvsadmRules(
   const entries = [...table.values()];
   const balanced = entries.filter((entry) => !isSnat(entry));
   const services = balanced.flatMap((entry) => readServices(entry, marks, ipsets, notes));
+  if (!isRun) noteContradictedSetup(file, text, services, notes);
   const lips = entries.flatMap(readLips);
   const isVip = ({ address }: ConfiguredAddress) => services.some(({ vip }) => vip.text === address.text);
   return {
