@@ -1,6 +1,6 @@
 // Measures how soon a large keepalived and HAProxy pair gets its verdicts. Nothing else should run on the machine.
 //
-// Usage: npm run bench -- parts [--only failover|jobs] [--baseline COMMIT] [--listeners N]
+// Usage: npm run bench -- parts [--only failover|jobs] [--baseline COMMIT] [--listeners N] [--grep PATTERN]
 //   failover  the time until the end of the first step in which another director takes over, against the baseline
 //   jobs      the time of the whole test, against `--jobs 1`. It exits with 1 if their verdicts differ
 import { spawn } from 'node:child_process';
@@ -15,6 +15,7 @@ import { buildCommit, root, run } from './common/trees.mjs';
 
 const { values: options } = parseArgs({
   options: {
+    grep: { type: 'string' },
     only: { type: 'string' },
     baseline: { type: 'string', default: 'c5a782b2' },
     listeners: { type: 'string', default: '20' },
@@ -29,13 +30,16 @@ const seed = String(Math.floor(Date.now() / 1000));
 async function measure(tree, { flags = [], until }) {
   const report = mkdtempSync(join(folder, 'report-'));
   const args = ['bin/lab', 'test', ...files, '--verbose', '--seed', seed, '--report', report, ...flags];
+  if (options.grep) args.push('--grep', options.grep);
+  const env = { ...process.env, LAB_JOBS: '' };
   const startMs = performance.now();
-  const lab = spawn(process.execPath, args, { cwd: tree, stdio: ['ignore', 'pipe', 'pipe'] });
+  const lab = spawn(process.execPath, args, { cwd: tree, env, stdio: ['ignore', 'pipe', 'pipe'] });
   const [errors, exit] = [lab.stderr.toArray(), once(lab, 'exit')];
   let hasFailedOver = false;
   let failoverMs;
   for await (const line of createInterface(lab.stdout)) {
-    hasFailedOver ||= line.includes('failover.master');
+    // The check has a duration only if the master has changed.
+    hasFailedOver ||= /failover\.master \S+ +\d/.test(line);
     const beginsStep = /^\[\d+\/\d+\] /.test(line);
     if (!beginsStep) continue;
     if (hasFailedOver) failoverMs ??= performance.now() - startMs;
