@@ -450,7 +450,10 @@ function evaluateRecoveredOutage(seen: ObservedDamage): Evaluation {
   const actual = `${value} ± ${formatMs(errorMs)}${outage.lost[0] ? `, recovered after ${formatMs(recoveryMs)}` : ''}`;
   const metrics = { outageMs, errorMs, ...(outage.lost[0] && { recoveryMs }) };
   const budget = mustRecover(damage) && damage.budget && extendAfterRace(seen, damage.budget);
-  if (!budget) return { verdict: 'measured', actual, value, metrics };
+  // Without a health check, the losses only pause until the proxy tries the server again.
+  const mayRecur =
+    damage.lasting === 'unprotected' && seen.phase.step.hazard === 'lost server' && outage.lost.length > 0;
+  if (!budget) return { verdict: mayRecur ? 'failed' : 'measured', actual, value, metrics };
   // Requests can be lost before the change is complete and the timers start.
   const earlyLossMs = Math.max(0, changeMs - (outage.metrics.firstLossMs ?? changeMs));
   const nodes = getProbedNodes(recording, service, client);
