@@ -59,6 +59,20 @@ const CASES: readonly Case[] = [
     output: /^failed fault\.impact udp80: .*still sends connections to rs1/m,
   },
   {
+    title: 'nginx without retries loses a request after each fail_timeout',
+    files: {
+      'nginx.conf': `events {}
+http {
+  upstream app { server 10.40.0.21; server 10.40.0.22; }
+  server { listen 80; location / { proxy_pass http://app; proxy_next_upstream http_503; } }
+}
+`,
+    },
+    steps: 'when responder on rs1 is stopped',
+    code: 1,
+    output: /^failed service\.available .*status 502/m,
+  },
+  {
     title: 'a hung server behind a TCP check fails a strict test',
     files: { 'a.conf': SERVICE },
     steps: 'rs1 hangs',

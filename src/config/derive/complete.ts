@@ -41,7 +41,14 @@ import { withDependencySteps, withDerivedScenario } from './scenario.ts';
 import { findStandInConfounders, hasStandIn } from './scripts.ts';
 import { buildSourceMap } from './source-map.ts';
 import { findGatewayConfounders, findRouteConfounders, noteMachineSettings } from './surroundings.ts';
-import { findLinkConfounders, findLoneInstances, findMissingTakeoverScripts, noteUndeclaredAddresses } from './vrrp.ts';
+import {
+  findLinkConfounders,
+  findLoneInstances,
+  findMissingTakeoverScripts,
+  findReversedScripts,
+  noteUndeclaredAddresses,
+  noteUnservedAddresses,
+} from './vrrp.ts';
 
 /** Per kind. More would bury the verdict. */
 const MAX_CAVEATS = 30;
@@ -74,6 +81,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
   const local = planLocalServers(context);
   noteUndeclaredAddresses(resolved, context);
   noteMachineSettings(resolved, context);
+  noteUnservedAddresses(resolved, context);
   noteUnreadFiles(context);
   noteReloadedRoutes(context);
   const untestable = findUntestable(entries, context).filter(({ subject }) => !local.subjects.includes(subject));
@@ -102,6 +110,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     ...findVersionFallbacks(context),
     ...collect('findings'),
     ...findLoneInstances(context),
+    ...findReversedScripts(context),
     ...findMissingTakeoverScripts(context),
     ...findUnrequestedServices(resolved, context),
     ...findUnloadableRules(context),

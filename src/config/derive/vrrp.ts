@@ -1,11 +1,19 @@
 import type { Lab } from '../../core/model/lab.ts';
-import { findEgressLink, findNodeByAddress, getLinkSegment, getNode } from '../../core/model/lookup.ts';
+import {
+  findEgressLink,
+  findNodeByAddress,
+  getAddressFamily,
+  getLinkSegment,
+  getNode,
+  listServices,
+} from '../../core/model/lookup.ts';
 import type { Confounder, FileFinding } from '../../core/model/user-files.ts';
 import { VRRP_OWNER_PRIORITY, type VrrpInstance, type VrrpMember } from '../../core/model/vrrp.ts';
 import { isInNetwork, isLinkLocal } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { formatConfigLocation } from '../../programs/common/notes.ts';
+import { flattenTree, listChildren } from '../../programs/common/statements.ts';
 import type { TrackedItemConfig, TrackerConfig, VrrpInstanceConfig } from '../../programs/keepalived/config-model.ts';
 import { getTrackedWeight, getTrackerKey } from '../../programs/keepalived/read-vrrp.ts';
 import {
@@ -81,6 +89,32 @@ export function noteUndeclaredAddresses({ vrrp }: Lab, { cluster, notes }: Deriv
   for (const { name, instance } of cluster.sharedInstances.filter((shared) => vrrp.some((v) => v.name === shared.name)))
     for (const { address, location } of instance.vips.filter((vip) => !tested.includes(vip.address.text)))
       notes.omit(location, `vrrp.${name}.addresses of the lab file lacks it`, `address ${address.text}`);
+}
+
+/** Notes the VRRP addresses on which no proxy listens. One may be a gateway, but a whole family is more likely forgotten. */
+export function noteUnservedAddresses(lab: Lab, { cluster, proxies, notes }: DeriveContext): void {
+  const served = listServices(lab).map(({ vip }) => vip);
+  if (proxies.length === 0 || served.length === 0) return;
+  for (const { address, location } of cluster.vips) {
+    if (served.includes(address.text) || address.text.startsWith('fe80:')) continue;
+    const text = `requests to ${address.text}: the lab found no service there`;
+    const hasFamily = served.some((vip) => getAddressFamily(vip) === address.family);
+    if (hasFamily) notes.warn(location, text);
+    else notes.omit(location, `${text}, or on any other IPv${address.family} address`, `address ${address.text}`);
+  }
+}
+
+/** The default scenario cannot tell what such a script needs, or which director it makes master. */
+export function findReversedScripts({ cluster, file }: DeriveContext): readonly FileFinding[] {
+  const statements = file.scenario ? [] : cluster.directors.flatMap(({ config }) => flattenTree(config.tree));
+  const reversed = listChildren(statements, 'track_script').filter(({ tokens }) => tokens.includes('reverse'));
+  return reversed.map(({ tokens: [name], location }) => ({
+    id: 'files.tested',
+    subject: `script ${name}`,
+    verdict: 'inconclusive',
+    actual: `${formatConfigLocation(location)}: the default test does not support \`reverse\`; write a \`scenario\`, and give the script in \`files\``,
+    isFatal: true,
+  }));
 }
 
 function buildInstance(shared: SharedVrrpInstance, context: DeriveContext): RawEntry<'vrrp'> {

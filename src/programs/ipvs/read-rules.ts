@@ -1,7 +1,7 @@
 import { type ParseArgsConfig, parseArgs } from 'node:util';
 import { formatKniName } from '../../core/model/dpvs.ts';
 import { requireDefined } from '../../core/model/lookup.ts';
-import { modes } from '../../core/modes/index.ts';
+import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
 import { type Address, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import { pluralize } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
@@ -409,7 +409,7 @@ function noteContradictedSetup(
   const omit = ([first]: typeof lines, problem: string) =>
     first &&
     notes.omit({ file, line: first.line }, `the script ${problem}, and the lab runs only its ipvsadm commands`);
-  if (isOff && services.some(({ mode }) => mode === 'nat'))
+  if (isOff && services.some(({ mode }) => requiresDirectorAsGateway(modes[mode].forwardingPath)))
     omit(forwarding, 'turns IP forwarding off, which NAT needs');
   if (!services.some(({ vip }) => isAssigned(vip.text))) omit(assignments, 'adds an address that is not a VIP');
 }

@@ -5,9 +5,11 @@ import {
   findSubnetLink,
   findVrrpInstanceByAddress,
   getAddressFamily,
+  getDomainVips,
   getNode,
   getNodeAddresses,
   getRequestPorts,
+  getRoutingDomains,
   getServiceClients,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
@@ -303,7 +305,8 @@ function explainLostReply(incident: Incident, hop: Hop, balancer: string | undef
 /** Finds a director that has a VIP without VRRP, but never told its neighbours. */
 function explainUnannouncedVip(incident: Incident, { frame: { dst }, to }: Hop): readonly Suspect[] {
   const { lab, recording, directors } = incident;
-  if (findVrrpInstanceByAddress(lab, dst)) return [];
+  const isRouted = getRoutingDomains(lab).some((domain) => getDomainVips(lab, domain).includes(dst));
+  if (isRouted || findVrrpInstanceByAddress(lab, dst)) return [];
   const claims = findAddressClaims(recording.packets({ startUs: incident.faultChangeUs }, 'control'), [dst]);
   const announcers = toHops(recording, claims).map(({ from }) => from);
   const method = getAddressFamily(dst) === 4 ? 'gratuitous ARP' : 'neighbour advertisement';

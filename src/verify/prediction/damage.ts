@@ -36,6 +36,7 @@ import {
   isSelected,
   KEEPALIVED,
 } from '../../core/model/step.ts';
+import { modes } from '../../core/modes/index.ts';
 import { schedulesBySource } from '../analysis/client-addresses.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
 import {
@@ -145,7 +146,9 @@ export function isSynchronized({ lab, step, heals, failovers }: Phase, service: 
   if (!step.hazard || heals || !isVirtualService(service) || service.protocol !== 'tcp') return false;
   // The daemon copies neither the state of a masquerading rule nor the sockets of a server on the director.
   const hasOtherState =
-    service.masquerades || service.mode === 'fnat' || service.realServers.some(({ node }) => isDirector(lab, node));
+    service.masquerades ||
+    modes[service.mode].needsLips ||
+    service.realServers.some(({ node }) => isDirector(lab, node));
   const moves = failovers.some(({ vrrp }) => getServiceVrrpInstances(lab, service).includes(vrrp));
   return moves && !hasOtherState && failovers.some(({ vrrp }) => vrrp.syncDaemon);
 }
@@ -155,7 +158,7 @@ export function isSynchronized({ lab, step, heals, failovers }: Phase, service: 
  * DPVS 1.10.2 uses the same LIP ports again, and its synproxy ignores the challenge ACK (RFC 5961 §4) of a server that still has one open.
  */
 export function mayBlockLipPorts({ lab, step, fault }: Phase, service: Service): boolean {
-  const usesSynproxy = isVirtualService(service) && service.mode === 'fnat' && service.synproxy === true;
+  const usesSynproxy = isVirtualService(service) && modes[service.mode].needsLips && service.synproxy === true;
   return usesSynproxy && step.hazard !== undefined && isDirector(lab, fault.node);
 }
 

@@ -266,7 +266,10 @@ export function getTimerCycleMs(
   );
   const hasProxy = lab.blackBoxServices?.length && getDirectors(lab).some((d) => d.programs);
   const defaultProxyMs = PROXY_CYCLE_MS[hasFailedServer ? 'withFailedServer' : 'healthy'];
+  // Without health checks, a proxy tries a failed server again with a client's request.
+  const retryMs = hasFailedServer && lab.proxyTimers?.removalMs === 0 ? lab.proxyTimers.recoveryMs + WATCH_MS : 0;
   return Math.max(
+    retryMs,
     hasProxy ? (lab.proxyTimers?.firstFailureMs ?? lab.proxyTimers?.removalMs ?? defaultProxyMs) : 0,
     listServices(lab).some(({ unknownTimers }) => unknownTimers) ? UNKNOWN_CYCLE_MS : 0,
     ...[...declared, ...checks].map(({ intervalMs, timeoutMs, pages }) => Math.max(1, pages) * intervalMs + timeoutMs),

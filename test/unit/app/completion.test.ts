@@ -73,7 +73,11 @@ describe('completions from a lab', () => {
       for (const text of suggestions) expect(parseFault(text, lab)).toMatchObject({ ok: true });
     }
     // No path can be suggested, and this lab does not announce its VIPs.
-    expect(Object.keys(faultDefinitions).filter((kind) => !kinds.includes(`${kind}:`))).toEqual(['write', 'withdraw']);
+    expect(Object.keys(faultDefinitions).filter((kind) => !kinds.includes(`${kind}:`))).toEqual([
+      'write',
+      'withdraw',
+      'close',
+    ]);
     expect(completeValue('fault', lab, 'ki').map((c) => c.word)).toEqual(['kill:']);
     expect(completeValue('fault', lab, 'kill:').map((c) => c.word)).toContain('kill:lb1/keepalived');
   });

@@ -665,6 +665,7 @@ const MODEL_CASES: Readonly<Record<string, KeyCase>> = {
 
 /** For each key that has its effect when the directors' files are read: the keys of lb2 and of the lab, with it. */
 const DERIVED_CASES: Readonly<Record<string, readonly [director: string, lab?: string]>> = {
+  accept: ['keepalived: b.conf', 'accept: [lost director]'],
   proxy_process: ['keepalived: b.conf, nginx: nginx.conf', 'proxy_process: l4lb'],
   inputs: ['keepalived: b.conf, haproxy: haproxy.cfg', 'inputs: [lua/a.lua]'],
   'nodes.*.firewall': ['keepalived: b.conf, firewall: rules.v4'],
@@ -726,6 +727,7 @@ describe('optional lab file keys', () => {
     const summarize = (lab: Lab) => [
       listServices(lab).map(({ port }) => port),
       lab.vrrp.map(({ members }) => members),
+      lab.scenario.filter((step) => 'isAccepted' in step),
       lab.nodes.map(({ files, preparation }) => [Object.keys(files), preparation]),
     ];
     expect(summarize(readDerivedLab(director, keys))).not.toEqual(

@@ -3,7 +3,8 @@ import type { Lab } from '../../../../src/core/model/lab.ts';
 import { listStepFaults } from '../../../../src/core/model/step.ts';
 import { declareStepChecks } from '../../../../src/verify/steps/plan.ts';
 import { findFaultStep, importFixture, tryImportFixture } from '../../../support/import-fixtures.ts';
-import { renderInstance, renderPair, renderVirtualServer } from '../../../support/keepalived-configs.ts';
+import { renderInstance, renderPair, renderScript, renderVirtualServer } from '../../../support/keepalived-configs.ts';
+import { HAPROXY_CFG } from '../../../support/own-files.ts';
 
 const withCheck = (check: string, lines = '') => renderVirtualServer(lines).replaceAll(/TCP_CHECK \{[^}]*\}/g, check);
 const importPair = (text: string) => importFixture(renderPair((priority) => renderInstance(priority) + text));
@@ -56,6 +57,18 @@ it.each([
   const { lab } = importPair(globals + renderVirtualServer());
   const checks = declareStepChecks(lab, findFaultStep({ lab }, 'kill:lb1') ?? expect.fail());
   expect(checks.filter(({ expected }) => expected.includes('connections survive')).map(({ id }) => id)).toEqual(ids);
+});
+
+it('is inconclusive about a script that is tracked in reverse', () => {
+  const tracking = renderInstance(100, 'track_script {\nalive weight 60 reverse\n}');
+  const { lab } = importFixture({ 'k.conf': renderScript('/opt/check.sh') + tracking });
+  expect(lab.findings).toMatchObject([{ subject: 'script alive', verdict: 'inconclusive', isFatal: true }]);
+});
+
+it('is inconclusive about an IPv6 VIP in front of a proxy that has only IPv4', () => {
+  const conf = renderInstance(100) + renderInstance(100, 'virtual_router_id 41', 'SIX', 'fd00:40::100/64');
+  const { lab } = importFixture({ 'k.conf': conf, 'haproxy.cfg': HAPROXY_CFG });
+  expect(lab.findings).toMatchObject([{ subject: 'address fd00:40::100', verdict: 'inconclusive' }]);
 });
 
 describe('accept', () => {
