@@ -3,7 +3,7 @@ import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
 import { renderInstance, renderPair, renderVirtualServer } from '../support/keepalived-configs.ts';
-import { type Files, importOwnFiles, writeOwnFiles } from '../support/own-files.ts';
+import { type Files, HAPROXY_CFG, importOwnFiles, writeOwnFiles } from '../support/own-files.ts';
 import type { Variant } from '../support/variant.ts';
 
 interface Case extends Pick<Variant, 'title' | 'fails'> {
@@ -32,6 +32,14 @@ function renderScriptedPair(stopDelaySeconds: number): Files {
     ...renderPair((priority) => renderInstance(priority, `${hooks}\n  ${stop}`) + SERVICE),
     'address.sh': '#!/bin/sh\nsleep "$2"\nip address "$1" 10.40.0.99/32 dev eth0 || true\n',
   };
+}
+
+function renderCookieProxy(line: string): Files {
+  const servers = `${HAPROXY_CFG}  server b 10.40.0.22:80 check\n`.replaceAll(
+    /server (\w) .*/g,
+    '$& inter 500 cookie $1',
+  );
+  return { 'haproxy.cfg': `${servers}  cookie SRV insert\n  ${line}\n` };
 }
 
 const CASES: readonly Case[] = [
@@ -71,6 +79,20 @@ http {
     steps: 'when responder on rs1 is stopped',
     code: 1,
     output: /^failed service\.available .*status 502/m,
+  },
+  {
+    title: 'the clients of a failed server move despite their cookie',
+    files: renderCookieProxy(''),
+    steps: 'rs1 is killed',
+    code: 0,
+    output: /^passed fault\.sticky/m,
+  },
+  {
+    title: 'force-persist keeps clients on a failed server',
+    files: renderCookieProxy('force-persist if TRUE'),
+    steps: 'rs1 is killed',
+    code: 1,
+    output: /^failed fault\.sticky .*reached no server/m,
   },
   {
     title: 'a hung server behind a TCP check fails a strict test',

@@ -46,7 +46,7 @@ function explainLostAffinity(
   return hasPeerAddresses(context) ? undefined : 'the directors do not have the addresses of the peers';
 }
 
-/** Returns a lab in which clients must keep their servers when a proxy reloads and when a director dies. */
+/** Returns a lab in which clients must keep their servers when a proxy reloads and when a node dies. */
 export function withStickySteps(lab: Lab, context: DeriveContext): Lab {
   const services = (lab.blackBoxServices ?? []).filter((service) => {
     const reason = service.affinity && explainLostAffinity(service, context);
@@ -59,8 +59,13 @@ export function withStickySteps(lab: Lab, context: DeriveContext): Lab {
     const [{ kind, node, program }] = step.faults;
     const reloadsProxy = kind === 'reload' && context.proxies.some((proxy) => proxy.program === program);
     // A director that is also a server changes the hash when it dies.
+    const losesDirector = ({ backends }: BlackBoxService) =>
+      step.hazard === 'lost director' && !backends?.includes(node);
+    // The probe sends no cookie, so it cannot show that one keeps a client on a failed server.
+    const losesServer = ({ affinity, backends }: BlackBoxService) =>
+      step.hazard === 'lost server' && affinity?.kind === 'cookie' && backends?.includes(node);
     const stickyServices = services
-      .filter(({ backends }) => reloadsProxy || (kind === 'kill' && isDirector(lab, node) && !backends?.includes(node)))
+      .filter((service) => reloadsProxy || losesDirector(service) || losesServer(service))
       .map(({ name }) => name);
     return stickyServices[0] ? { ...step, expectsSameServer: true, stickyServices } : step;
   });

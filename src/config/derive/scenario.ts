@@ -24,6 +24,7 @@ import { type FaultStep, KEEPALIVED, listStepFaults, type Step } from '../../cor
 import type { Dependency, ScriptObservation } from '../../core/model/user-files.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { isInNetwork } from '../../core/net/cidr.ts';
+import { formatMs } from '../../core/net/duration.ts';
 import { listGroups, uniqueBy } from '../../core/util/lists.ts';
 import { splitEndpoint } from '../../programs/common/proxy-config.ts';
 import { getProxyProgram } from '../../programs/index.ts';
@@ -54,6 +55,11 @@ export function withDerivedScenario(described: Lab, context: DeriveContext): Lab
   );
   const lab = { ...described, vrrp };
   noteUntestedFailover(lab, context);
+  if (lab.timeouts && lab.services.some(({ protocol }) => protocol === 'tcp'))
+    context.notes.assume(
+      undefined,
+      `no connection is idle for ${formatMs(lab.timeouts.tcpMs)}, after which the directors drop it`,
+    );
   const scenario = listSteps({ ...context, lab, servers: listServerRoles(lab, context) });
   return { ...lab, hasDerivedScenario: true, scenario };
 }

@@ -73,7 +73,10 @@ function mayAnnounceEarly({ phase, damage: { service } }: Recovery): boolean {
   if (!returns) return false;
   if (!isVirtualService(service)) return fault.kind === 'cut' && lab.proxyTimers !== undefined;
   const startsEmpty = step.hazard === 'lost director' && service.alpha === true;
-  return service.quorum?.up === undefined && (startsEmpty || isEmptiedByCut(phase, service));
+  // The first service that has its quorum announces the VIP for all.
+  const isAlone = lab.services.filter(({ vip }) => vip === service.vip).length === 1;
+  const waitsForQuorum = service.quorum?.up !== undefined && isAlone;
+  return !waitsForQuorum && (startsEmpty || isEmptiedByCut(phase, service));
 }
 
 /** Returns how likely a failback after a cut link is to find an empty table for longer than `budgetMs`, if it can. */

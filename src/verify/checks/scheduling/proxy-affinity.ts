@@ -12,7 +12,7 @@ import type { Recording } from '../../recording/recording.ts';
 import { type Evaluation, type Stage, withProbesPaused } from '../check.ts';
 
 /**
- * Compares the server of each client in two batches. The clients of `faulty` nodes may move.
+ * Compares the server of each client in two batches. The clients of `faulty` nodes may move, but must be served.
  * @param isRequired Whether the lab file asks for this check, so that missing evidence is more than a caveat.
  */
 export function evaluateProxyAffinity(
@@ -26,17 +26,18 @@ export function evaluateProxyAffinity(
     isRequired
       ? { verdict: 'inconclusive', actual }
       : { verdict: 'measured', actual, untested: [`whether clients of ${name} keep their servers: ${actual}`] };
-  const assigned = first.requests.filter(({ ok, server }) => ok && server && !faulty.includes(server));
+  const served = first.requests.filter(({ ok, server }) => ok && server);
+  const assigned = served.filter(({ server }) => !faulty.includes(server));
   if (!assigned[0])
     return leaveOpen('no extra client address got a response that names a remaining server (X-Lab-Server)');
   const servers = new Map(
     second.requests.flatMap(({ ok, source, server }) => (ok && server ? [[source, server]] : [])),
   );
-  const lost = assigned.filter(({ source }) => !servers.has(source)).length;
+  const lost = served.filter(({ source }) => !servers.has(source)).length;
   if (lost > 0)
     return {
       verdict: 'failed',
-      actual: `${lost} of ${assigned.length} clients reached no server`,
+      actual: `${lost} of ${served.length} clients reached no server`,
       ...explainFailedRequests(lab, [second]),
     };
   const moves = listMovedClients(assigned, second.requests);
