@@ -70,7 +70,7 @@ const EXPECTED: Record<string, readonly [code: number, result: RegExp, diagnosis
   'proxy-behind-lvs': [0, /^passed service.responds web: .*proxy2 ×20/m],
   'proxy-dead-backend': [1, /^failed service.responds 10.20.0.10:8443: .*status 503/m, /no available server/],
   'proxy-default-scenario': [1, /^failed service.responds 10.60.0.100:80: .*status 502/m],
-  'proxy-maintenance': [0, /^passed fault.effect drain:.*^passed fault.effect unhealthy:.*closed after 5\./ms],
+  'proxy-maintenance': [0, /closed after 5\..*^passed fault.effect drain:.*^passed fault.effect unhealthy:/ms],
   'proxy-maintenance-page': [1, /^failed failover.outage .*status 200 with other content/m],
   'proxy-redirects': [0, /^passed failover.outage 10.60.0.100:80/m],
   'proxy-retries-dead-server': [1, /^failed service.available web: .*status 502/m],

@@ -443,7 +443,7 @@ function listNarrowerCures(lab: Lab, service: Service | undefined, trial: Trial,
     ? [service, ...getRealServers(service)].map(({ port }) => ({ protocol: service.protocol, port }))
     : [];
   const control = [
-    ...(lab.vrrp[0] ? [{ protocol: 'vrrp' }] : []),
+    ...(lab.vrrp[0] ? [{ protocol: 'vrrp' }, { protocol: 'ah' }] : []),
     ...(lab.bgp?.[0] ? [{ protocol: 'tcp', port: 179 }] : []),
     ...(lab.ospf[0] ? [{ protocol: 'ospf' }] : []),
   ];
