@@ -124,6 +124,16 @@ http {
     output: /^failed failover\.outage tcp80: .*0 of 2 open connections survived/m,
   },
   {
+    title: 'a power cut clears the markers of a script in run',
+    files: {
+      'a.conf': renderVirtualServer('alpha\n  quorum_up /opt/announce.sh'),
+      'announce.sh': '#!/bin/sh\n[ -e /run/up ] || ip address add 10.40.0.100/32 dev eth0\ntouch /run/up\n',
+    },
+    steps: 'after lb1 is killed',
+    code: 0,
+    output: /^measured heal\.outage/m,
+  },
+  {
     title: 'a prompt stop script removes its address',
     files: renderScriptedPair(0),
     steps: 'keepalived on lb1 is stopped',

@@ -111,7 +111,9 @@ async function flushFiles(executor: LabExecutor, node: string): Promise<void> {
 
 async function terminateInit(executor: LabExecutor, node: string): Promise<void> {
   const container = executor.getContainerId(node);
-  const command = executor.wrapCommand(shellCommand('kill -s TERM 1'), ['--outside']);
+  // A machine loses /run with its power, but a container keeps it.
+  const script = 'find /run -xdev -type f -delete 2> /dev/null || true; kill -s TERM 1';
+  const command = executor.wrapCommand(shellCommand(script), ['--outside']);
   await executor.engine.exec(container, command, { signal: executor.signal });
   const hasExited = async () => !(await executor.engine.isRunning(container));
   const waitForExit = () => waitFor(executor, hasExited, { timeoutMs: EXIT_TIMEOUT_MS, intervalMs: 20 });
