@@ -18,7 +18,7 @@ import {
 import { isVirtualService, type RealServer, type VirtualService } from '../../core/model/service.ts';
 import type { Fault } from '../../core/model/step.ts';
 import { getSyncGroup, skewTimeMs, type VrrpInstance, type VrrpMember } from '../../core/model/vrrp.ts';
-import { readFileText } from '../../nodes/base/node-config.ts';
+import { readCommandCode } from '../../nodes/base/node-config.ts';
 import type { DataPlane } from '../../programs/drivers/driver.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import { faultDefinitions, getNodeDataPlane, getTargetedDataPlane } from './definitions.ts';
@@ -193,12 +193,12 @@ function findServicesLosingQuorum(lab: Lab, fault: Fault, domain: RoutingDomain)
   return services.every((s) => lost.some(({ vip }) => vip === s.vip)) ? lost : [];
 }
 
-/** Returns whether a `quorum_down` command is meant to withdraw a VIP: it or its script deletes an address, or changes routing. */
-function withdrawsVip({ files }: LabNode, vip: string, command = ''): boolean {
-  const scripts = command.split(/\s+/).map((word) => readFileText(files[word]));
-  const text = [command, ...scripts].join('\n');
-  const deletesAddress = /\b(dp)?ip( -\S+)* a\w* (del|flush)/.test(text);
-  return deletesAddress || (text.includes(vip) && /\b(dp)?ip |vtysh|ifconfig/.test(text));
+/** Returns whether a `quorum_down` command is meant to withdraw a VIP. */
+function withdrawsVip(node: LabNode, vip: string, command = ''): boolean {
+  const code = readCommandCode(node, command);
+  // A script may have other uses, so it must name the VIP.
+  const deletesAddress = /\b(dp)?ip( -\S+)* a\w* (del|flush)/.test(command);
+  return deletesAddress || (code.includes(vip) && /\b(dp)?ip |vtysh|ifconfig/.test(code));
 }
 
 /** Predicts the route withdrawals that a fault causes. */

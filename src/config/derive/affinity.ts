@@ -55,7 +55,7 @@ export function withStickySteps(lab: Lab, context: DeriveContext): Lab {
     return service.affinity && !reason;
   });
   const scenario = lab.scenario.map((step): Step => {
-    if (step.kind !== 'fault' || step.faults[1] || step.gaps) return step;
+    if (step.kind !== 'fault' || step.faults.length > 1) return step;
     const [{ kind, node, program }] = step.faults;
     const reloadsProxy = kind === 'reload' && context.proxies.some((proxy) => proxy.program === program);
     // A director that is also a server changes the hash when it dies.
@@ -65,6 +65,7 @@ export function withStickySteps(lab: Lab, context: DeriveContext): Lab {
     const losesServer = ({ affinity, backends }: BlackBoxService) =>
       step.hazard === 'lost server' && affinity?.kind === 'cookie' && backends?.includes(node);
     const stickyServices = services
+      .filter(({ name }) => !step.gaps?.[name])
       .filter((service) => reloadsProxy || losesDirector(service) || losesServer(service))
       .map(({ name }) => name);
     return stickyServices[0] ? { ...step, expectsSameServer: true, stickyServices } : step;

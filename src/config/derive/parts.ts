@@ -48,6 +48,8 @@ export interface ServerRole {
   readonly checkTarget: CheckTarget;
   /** Equal for the servers whose health checks work in the same way. */
   readonly checkKey: string;
+  /** Whether its health check needs a response, and not only a connection. */
+  readonly needsResponse: boolean;
 }
 
 export interface ScenarioContext extends DeriveContext {
@@ -97,7 +99,8 @@ function describeRealServer(lab: Lab, service: VirtualService, server: RealServe
   const program = getNode(lab, node).container ? undefined : findServerProgram(lab, service, node);
   // Each server's script has arguments of its own.
   const checkKey = checkers.map(({ kind, target }) => (kind === 'misc' ? target : kind)).join();
-  return { node, service, port, program, checkTarget: findTarget(), checkKey };
+  const needsResponse = ['http', 'ssl', 'dns'].includes(service.health?.probe.kind ?? '');
+  return { node, service, port, program, checkTarget: findTarget(), checkKey, needsResponse };
 }
 
 /** Lists the backends through which a proxy passes the requests of a service. */
@@ -130,7 +133,9 @@ function describeBackend(lab: Lab, service: BlackBoxService, node: LabNode, { pr
   const programs = node.kind === 'director' ? [LOCAL_BACKEND] : listNodePrograms(lab, node);
   const listener = node.programs?.find(({ ready }) => ready.includes(`${service.protocol}:${port}`))?.name;
   const program = programs.length === 1 ? programs[0] : (listener ?? node.responder);
-  return { node: node.name, service, port, program, checkTarget: findTarget(), checkKey: '' };
+  const needsResponse = entries.some(({ backend }) => backend.hasCheckRequest);
+  const checkKey = needsResponse ? 'request' : '';
+  return { node: node.name, service, port, program, checkTarget: findTarget(), checkKey, needsResponse };
 }
 
 /** Returns a key that is equal for servers that fail in the same way. */

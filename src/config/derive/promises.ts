@@ -6,6 +6,7 @@ import { ACCEPTED_GAP, isServerHazard, type ProtectionGap, STALE_ADDRESS_REASON 
 import { findSubnetLink, getNode, listServices } from '../../core/model/lookup.ts';
 import { isVirtualService, type Service } from '../../core/model/service.ts';
 import { type Fault, type FaultStep, KEEPALIVED, listStepFaults } from '../../core/model/step.ts';
+import { readCommandCode } from '../../nodes/base/node-config.ts';
 import { maxMasterChangeMs } from '../resolve/step.ts';
 import { isGuessedLink } from './context.ts';
 import {
@@ -72,13 +73,11 @@ function disables({ kind, node, program, amount }: Fault, role: ServerRole): boo
 }
 
 /** A health check promises that a server which is off, or whose service port is closed, gets no more clients. */
-function findHealthCheckGap({ kind }: Fault, { service, checkTarget }: ServerRole): string | undefined {
+function findHealthCheckGap({ kind }: Fault, { checkTarget, needsResponse }: ServerRole): string | undefined {
   if (checkTarget === 'none') return 'it has no health check';
-  if (kind === 'hang') {
-    const probe = isVirtualService(service) ? service.health?.probe.kind : undefined;
-    const needsResponse = checkTarget === 'service' && ['http', 'ssl', 'dns'].includes(probe ?? '');
-    return needsResponse ? undefined : 'only a health check that sends a request to the service notices a hung server';
-  }
+  const noticesHang = checkTarget === 'service' && needsResponse;
+  if (kind === 'hang' && !noticesHang)
+    return 'only a health check that sends a request to the service notices a hung server';
   const isOff = kind === 'kill' || kind === 'cut';
   if (isOff && checkTarget === 'requests') return 'without a health check, requests wait for the connect timeout';
   if (!isOff && checkTarget === 'agent')
@@ -95,10 +94,17 @@ function findDirectorGap(fault: Fault, { hazard }: FaultRow, context: ScenarioCo
   if (kind === 'isolate') return 'nothing moves the traffic away from a director that has lost its servers';
   if (kind === 'cut') return mustSurviveCut(fault, context) ? undefined : 'nothing tracks that link';
   if (kind === 'hang' && listServingPrograms(getNode(lab, node), context).includes(program))
-    return `only a tracker that sends a request notices a hung ${program}`;
+    return tracksLocalRequest(node, context) ? undefined : `no tracker moved the traffic away from the hung ${program}`;
   if (program !== KEEPALIVED) return undefined;
   if (predictFailovers(lab, fault).length === 0) return `${node} keeps its traffic without keepalived`;
   return kind === 'stop' ? undefined : STALE_ADDRESS_REASON;
+}
+
+/** Returns whether a tracked script sends a request to its own director, which a hung proxy does not answer. */
+function tracksLocalRequest(node: string, { lab, cluster }: ScenarioContext): boolean {
+  const trackers = cluster.directors.find(({ name }) => name === node)?.config.trackers.values() ?? [];
+  const texts = [...trackers].map(({ target }) => readCommandCode(getNode(lab, node), target));
+  return texts.some((text) => /\b(curl|wget) .*(localhost|127\.0\.0\.1|\[::1\])/.test(text));
 }
 
 /** A link that the lab has guessed may not exist, so nothing need track it. */

@@ -101,10 +101,13 @@ function listSteps(context: ScenarioContext): readonly Step[] {
 function listFaultSteps(context: ScenarioContext): readonly FaultStep[] {
   const { lab } = context;
   const toSteps = (rows: readonly FaultRow[]) => rows.flatMap((row) => createRowStep(row, context));
+  const directorSteps = toSteps(listDirectorFaults(context));
+  const failovers = directorSteps.filter(({ hazard }) => hazard === 'lost director');
   const serverSteps = toSteps(listServerFaults(context));
   const steps = [
-    ...toSteps(listDirectorFaults(context)),
-    ...buildLastBackupSteps(lab),
+    ...failovers,
+    ...(failovers.some(({ isAccepted }) => isAccepted) ? [] : buildLastBackupSteps(lab)),
+    ...directorSteps.slice(failovers.length),
     ...repeatBehindBackups(serverSteps, context),
     ...listUnpredictedFaults(lab).flatMap((faults) => createFaultStep(lab, faults)),
     ...toSteps(listServiceFaults(context)),
@@ -232,6 +235,7 @@ function repeatBehindBackups(steps: readonly FaultStep[], context: ScenarioConte
   if (!distinct[1]) return steps;
   const canHoldAll = ({ name }: ImportedDirector) =>
     instances.every((vrrp) => getPreferredMasters(vrrp).some(({ node }) => node === name));
+  const hasPromise = ({ gaps }: Pick<FaultStep, 'gaps'>) => listServices(lab).some(({ name }) => !gaps?.[name]);
   const repeated = distinct.flatMap((director): readonly FaultStep[] => {
     if (canHoldAll(director)) return steps.map((step) => ({ ...step, master: director.name }));
     // The backups stop first, so that there is only one failover.
@@ -239,7 +243,7 @@ function repeatBehindBackups(steps: readonly FaultStep[], context: ScenarioConte
       .toReversed()
       .flatMap((node) => (node === director.name ? [] : createStopFault(node, KEEPALIVED)));
     return steps.flatMap(({ faults, ...step }) =>
-      stops[0] && !step.gaps ? { ...step, faults: [stops[0], ...stops.slice(1), ...faults] } : [],
+      stops[0] && hasPromise(step) ? { ...step, faults: [stops[0], ...stops.slice(1), ...faults] } : [],
     );
   });
   return distinct.some(canHoldAll) ? repeated : [...steps, ...repeated];

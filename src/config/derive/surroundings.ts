@@ -14,8 +14,7 @@ import { isStatic, type RoutingDomain } from '../../core/model/routing-protocols
 import type { Confounder } from '../../core/model/user-files.ts';
 import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
 import { isInNetwork } from '../../core/net/cidr.ts';
-import { stripShellComments } from '../../core/util/shell.ts';
-import { createFile, IPV4_FORWARDING_SYSCTLS, readFileText, renderLines } from '../../nodes/base/node-config.ts';
+import { createFile, IPV4_FORWARDING_SYSCTLS, readCommandCode, renderLines } from '../../nodes/base/node-config.ts';
 import { formatConfigLocation } from '../../programs/common/notes.ts';
 import { hasWholeDeclarations } from '../declarations.ts';
 import type { ImportedDirector } from '../import/cluster.ts';
@@ -27,10 +26,7 @@ const ADDS_ADDRESS = /\b(dp)?ip +(-\S+ +)*a\w* +(a|add|replace) |\bifconfig +\S+
 
 /** Lists the addresses that a director's files assign, apart from those of VRRP. */
 function listClaimedVips(node: LabNode, { conf, config, routing }: ImportedDirector): readonly string[] {
-  const addsAddress = (command = '') => {
-    const scripts = command.split(/\s+/).map((word) => readFileText(node.files[word]));
-    return [command, ...scripts].some((code) => ADDS_ADDRESS.test(stripShellComments(code)));
-  };
+  const addsAddress = (command = '') => ADDS_ADDRESS.test(readCommandCode(node, command));
   return [
     ...(conf ? config.staticAddresses.map(({ address }) => address.text) : []),
     // Only with `alpha` does a service start without its quorum, so that the hook must add the address first.

@@ -1,4 +1,5 @@
 import type { LabNode, UserFile } from '../../core/model/node.ts';
+import { stripShellComments } from '../../core/util/shell.ts';
 
 /** A kernel module that a node requires. */
 export interface KernelModule {
@@ -167,4 +168,10 @@ export function buildHostAddressCommand(address: string, device: string): string
 /** Returns the command that runs a program with the node's environment variables. */
 export function withEnvironment({ environment }: LabNode, command: readonly string[]): readonly string[] {
   return environment ? ['env', ...environment, ...command] : command;
+}
+
+/** Returns a command followed by the scripts on a node that it names, without their comments. */
+export function readCommandCode({ files }: Pick<LabNode, 'files'>, command = ''): string {
+  const scripts = command.split(/\s+/).map((word) => readFileText(files[word]));
+  return [command, ...scripts].map((code) => stripShellComments(code)).join('\n');
 }

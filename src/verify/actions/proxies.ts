@@ -87,7 +87,9 @@ export async function waitForFailingServers(testbed: Testbed, faults: readonly F
 function failsHealthChecks(lab: Lab, { kind, node: name, program: target }: Fault): boolean {
   const { standIns, responder } = getNode(lab, name);
   const isStandIn = standIns?.some(({ program = responder }) => program === target) === true;
-  return (kind === 'kill' && target !== KEEPALIVED) || kind === 'unhealthy' || (kind === 'stop' && isStandIn);
+  return (
+    (kind === 'kill' && target !== KEEPALIVED) || kind === 'unhealthy' || (['stop', 'hang'].includes(kind) && isStandIn)
+  );
 }
 
 /** Waits until the proxies have noticed that a server has failed, or that it is back. A new worker must notice it again. */

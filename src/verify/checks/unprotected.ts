@@ -11,7 +11,7 @@ export function markUnprotected(result: Evaluation, reason: string, { lab, step 
 
 /** Returns a check whose failure is unprotected harm if there is a reason for that, or if the lab file accepts the fault. */
 export function withProtectionGap(check: Check, phase: Phase, gap?: string): Check {
-  const reason = phase.step.isAccepted ? ACCEPTED_GAP.reason : gap;
+  const reason = phase.step.isAccepted && !phase.heals ? ACCEPTED_GAP.reason : gap;
   if (reason === undefined) return check;
   return { ...check, evaluate: (recording) => markUnprotected(check.evaluate(recording), reason, phase) };
 }

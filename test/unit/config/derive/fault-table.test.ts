@@ -3,7 +3,13 @@ import type { Lab } from '../../../../src/core/model/lab.ts';
 import { listStepFaults } from '../../../../src/core/model/step.ts';
 import { declareStepChecks } from '../../../../src/verify/steps/plan.ts';
 import { findFaultStep, importFixture, tryImportFixture } from '../../../support/import-fixtures.ts';
-import { renderInstance, renderPair, renderScript, renderVirtualServer } from '../../../support/keepalived-configs.ts';
+import {
+  renderInstance,
+  renderPair,
+  renderScript,
+  renderTrackingPair,
+  renderVirtualServer,
+} from '../../../support/keepalived-configs.ts';
 import { HAPROXY_CFG } from '../../../support/own-files.ts';
 
 const withCheck = (check: string, lines = '') => renderVirtualServer(lines).replaceAll(/TCP_CHECK \{[^}]*\}/g, check);
@@ -74,6 +80,17 @@ it('is inconclusive about an IPv6 VIP in front of a proxy that has only IPv4', (
 it('says that it gives the VIP to a server whose rule lacks the NAT of the others', () => {
   const rules = '-A -t 10.40.0.100:80\n-a -t 10.40.0.100:80 -r 10.41.0.21 -m\n-a -t 10.40.0.100:80 -r 10.41.0.22\n';
   expect(importFixture({ 'ipvs.rules': rules }).guesses.join()).toContain('rs2 has the VIP');
+});
+
+it.each([
+  ['/usr/bin/killall -0 haproxy', '', []],
+  ['/usr/bin/curl -fsm 1 http://127.0.0.1/', '', ['hung haproxy']],
+  ['/usr/bin/killall -0 haproxy', 'option httpchk', ['hung server']],
+])('with the tracker %j and %j, promises to survive %j', (command, option, hazards) => {
+  const proxy = `${HAPROXY_CFG}  server b 10.40.0.22:80 check\n  ${option}\n`;
+  const { lab } = importFixture({ ...renderTrackingPair(command), 'haproxy.cfg': proxy });
+  const promised = listRows(lab).filter(({ hazard, isPromised }) => isPromised && hazard.startsWith('hung'));
+  expect(promised.map(({ hazard }) => hazard)).toEqual(hazards);
 });
 
 describe('accept', () => {
