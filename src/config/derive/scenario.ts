@@ -156,7 +156,7 @@ function buildUnmanagedVipSteps({ cluster, lab }: ScenarioContext): readonly Ste
 /** Reloads keepalived on one director, and the proxy on each that can have traffic. */
 function buildReloadSteps(context: ScenarioContext): readonly FaultStep[] {
   const { lab, proxies } = context;
-  if (listServices(lab).length === 0) return [];
+  if (listServices(lab).length === 0 && proxies.length === 0) return [];
   const directors = sampleDirectors(context);
   const keepalived = [...directors, ...getDirectors(lab)].filter((node) => node.keepalived).slice(0, 1);
   // A cluster manager may run its proxy on only one of them.
