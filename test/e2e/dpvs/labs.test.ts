@@ -91,7 +91,15 @@ describe('a DPVS lab without a DPVS build', () => {
     expect([code, stderr]).toEqual([3, expect.stringContaining(reason)]);
     const { results, counts } = JSON.parse(stdout) as { results: { verdict: string }[]; counts: object };
     expect(results.every((r) => r.verdict === 'skipped')).toBe(true);
-    expect(counts).toEqual({ passed: 0, failed: 0, inconclusive: 0, blocked: 0, unprotected: 0, measured: 0, skipped: results.length });
+    expect(counts).toEqual({
+      passed: 0,
+      failed: 0,
+      inconclusive: 0,
+      blocked: 0,
+      unprotected: 0,
+      measured: 0,
+      skipped: results.length,
+    });
   });
 
   it.runIf(drivers.dpvs.isBuildAbsent?.()).each([

@@ -255,6 +255,9 @@ describe('lab test --retries', () => {
     expect(retryReasons[0]).toContain('client stalled');
     expect(readFileSync(join(report, 'junit.xml'), 'utf8')).toContain('stalled (attempt 1)');
     expect((await runLab(['report', 'replay', join(report, 'attempt-1')])).stdout).toContain('client stalled');
-    expect([code, counts]).toEqual([1, { passed: 0, failed: 1, inconclusive: 0, blocked: 0, unprotected: 0, measured: 0, skipped: 0 }]);
+    expect([code, counts]).toEqual([
+      1,
+      { passed: 0, failed: 1, inconclusive: 0, blocked: 0, unprotected: 0, measured: 0, skipped: 0 },
+    ]);
   });
 });

@@ -49,7 +49,8 @@ describe('lab test fnat-keepalived', () => {
       failed: 0,
       inconclusive: 0,
       blocked: 0,
-      unprotected: 0, measured: 0,
+      unprotected: 0,
+      measured: 0,
       skipped: 0,
     });
     expect(results.nodes.find((n) => n.name === 'lb1')?.kernelVersion).toMatch(/^\d+\.\d+/);

@@ -283,6 +283,14 @@ describe('a failure while writing the report', () => {
     expect(String(failure)).toContain('no logs');
     expect(await listLabContainerNames(NAME)).toEqual([]);
     const { counts } = JSON.parse(readFileSync(join(report, 'results.json'), 'utf8')) as { counts: object };
-    expect(counts).toEqual({ passed: 12, failed: 0, inconclusive: 0, blocked: 0, unprotected: 0, measured: 0, skipped: 0 });
+    expect(counts).toEqual({
+      passed: 12,
+      failed: 0,
+      inconclusive: 0,
+      blocked: 0,
+      unprotected: 0,
+      measured: 0,
+      skipped: 0,
+    });
   });
 });
