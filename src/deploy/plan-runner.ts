@@ -343,8 +343,8 @@ export class PlanRunner {
     const { redact } = collectLabSecrets(this.#lab);
     const refusal = FIREWALL_PROGRAM.explainRefusal(log, failedNode);
     if (refusal) {
-      const { detail, isMistake, hint } = refusal;
-      const origin = isMistake ? 'lab' : 'lvslab';
+      const { detail, isFileError, hint } = refusal;
+      const origin = isFileError ? 'lab' : 'lvslab';
       return createStartFailure([{ node: failedNode.name, detail, origin }], redact(output), hint);
     }
     const redacted = problems.map((problem) => ({ ...problem, detail: redact(problem.detail) }));

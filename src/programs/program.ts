@@ -154,7 +154,7 @@ export interface FirewallRefusal {
   /** Names the file and the line. */
   readonly detail: string;
   /** Whether the user's machine would refuse the rules too. */
-  readonly isMistake: boolean;
+  readonly isFileError: boolean;
   readonly hint: string;
 }
 

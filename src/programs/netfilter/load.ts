@@ -58,7 +58,7 @@ export function buildLoadCommand(format: FirewallFormat, path: string): string {
 }
 
 /** Complaints that any machine would have. Others may be about a name, user, set, file or module that only the lab lacks. */
-const MISTAKE =
+const FILE_ERROR =
   /syntax error|unknown identifier|conflicting|out of range|exceeds valid range|Bad argument|unknown option|invalid (port|mask)|COMMIT expected|Chain '.*' does not exist/;
 const MISSING_INPUT = /File not found|No such file|command not found|missing kernel module|xtables compat/;
 
@@ -83,11 +83,11 @@ export function explainRefusal(log: string, node: LabNode): FirewallRefusal | un
   const device = findVirtualInterface(log, node);
   if (device !== undefined) {
     const hint = `${device} exists only while keepalived runs, so at boot nft loads nothing from this file; \`nft list ruleset\` also prints the tables that keepalived creates itself`;
-    return { detail, isMistake: true, hint };
+    return { detail, isFileError: true, hint };
   }
-  if (MISTAKE.test(log) && !MISSING_INPUT.test(log))
-    return { detail, isMistake: true, hint: `see the complaint about ${location} above` };
+  if (FILE_ERROR.test(log) && !MISSING_INPUT.test(log))
+    return { detail, isFileError: true, hint: `see the complaint about ${location} above` };
   const hint =
     'the rules may need an interface, name, file or kernel module that only the lab lacks; add it to the lab file, or test without them with `untested: [firewall]`';
-  return { detail, isMistake: false, hint };
+  return { detail, isFileError: false, hint };
 }

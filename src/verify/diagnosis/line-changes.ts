@@ -33,7 +33,7 @@ export interface NodeText {
 
 /** Replaces adjacent lines of a file with those of a counterpart. */
 export interface LineChange {
-  /** `repair` corrects a known mistake, `spelling` is a similar word elsewhere, and `default` removes the line. */
+  /** `repair` corrects a known error, `spelling` is a similar word elsewhere, and `default` removes the line. */
   readonly origin: 'previous' | 'repair' | 'peer' | 'sibling' | 'spelling' | 'default';
   readonly file: NodeText;
   /** The first of the removed lines, or else the one after which the others are added. */
@@ -153,7 +153,7 @@ function compareWithPeer(file: NodeText, counterpart: NodeText, names: Readonly<
   });
 }
 
-/** Lists corrections of mistakes that all directors can share, so that no counterpart shows them. */
+/** Lists corrections of errors that all directors can share, so that no counterpart shows them. */
 function listRepairs(lab: Lab, node: LabNode, file: NodeText): readonly LineChange[] {
   return file.lines.flatMap((at): LineChange | [] => {
     const text = replaceSharedRouterId(lab, node, at) ?? addServerPort(file, at);

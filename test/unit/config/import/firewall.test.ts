@@ -45,10 +45,10 @@ it.each([
   ['rules:3:1-4: Error: syntax error, unexpected string', true],
   ['iptables-restore: COMMIT expected at line 3', true],
   ["iptables-restore v1.8.11 (nf_tables): host/network `db' not found\nError occurred at line: 3", false],
-])('locates the complaint %j, and blames the file: %s', (complaint, isMistake) => {
+])('locates the complaint %j, and blames the file: %s', (complaint, isFileError) => {
   const node = getNode(importFixture({ 'k.conf': CONF }).lab, 'lb1');
   const refusal = explainRefusal(`${complaint}\ncannot load the firewall rules in rules\n`, node);
-  expect(refusal).toMatchObject({ detail: 'its firewall rules were refused at rules:3', isMistake });
+  expect(refusal).toMatchObject({ detail: 'its firewall rules were refused at rules:3', isFileError });
 });
 
 it('loads the rules from the facts on their director, and on its derived backup', () => {
