@@ -40,7 +40,12 @@ import { findVipConfounders, reviewRouting } from './routing.ts';
 import { withDependencySteps, withDerivedScenario } from './scenario.ts';
 import { findStandInConfounders, hasStandIn } from './scripts.ts';
 import { buildSourceMap } from './source-map.ts';
-import { findGatewayConfounders, findRouteConfounders, noteMachineSettings } from './surroundings.ts';
+import {
+  findGatewayConfounders,
+  findRouteConfounders,
+  noteMachineSettings,
+  noteServerSettings,
+} from './surroundings.ts';
 import {
   findLinkConfounders,
   findLoneInstances,
@@ -80,6 +85,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     [...plans.values()].flatMap((plan): readonly ScriptPlan[K][number][] => plan[key]);
   const local = planLocalServers(context);
   noteUndeclaredAddresses(resolved, context);
+  noteServerSettings(resolved, context);
   noteMachineSettings(resolved, context);
   noteUnservedAddresses(resolved, context);
   noteUnreadFiles(context);

@@ -64,15 +64,6 @@ export function withServerPorts(node: LabNode, services: readonly VirtualServerC
   });
   const ports = [...checked, ...sorry].filter(({ port }) => !hasOwnServer(node, 'tcp', port));
   const served = services.filter(({ realServers }) => realServers.some(isOwn));
-  const repliesDirectly = ({ mode }: Pick<VirtualServerConfig, 'mode'>) =>
-    modes[mode].forwardingPath.replySender === 'real-server';
-  for (const { realServers } of node.kind === 'realserver' && !node.manual ? served : []) {
-    if (!realServers.filter(isOwn).some(repliesDirectly)) continue;
-    const text = realServers.every(repliesDirectly)
-      ? 'the real servers in DR or TUN mode have the VIP, and do not answer ARP for it'
-      : `${node.name} has the VIP: it is in DR or TUN mode, unlike other servers of its service`;
-    context.notes.assume(undefined, text);
-  }
   const pages = served.flatMap((service) =>
     listExpectedPages(service, context).flatMap(({ node: name, page }) => (name === node.name && page) || []),
   );

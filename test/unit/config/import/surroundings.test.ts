@@ -92,3 +92,20 @@ nodes:
   const { lab } = importFixture({ 'k.conf': renderInstance() }, { edit });
   expect(listServices(lab)).toMatchObject([{ vip: '10.0.0.100', port: 80 }]);
 });
+
+it.each([
+  [['8080 -m', '8080 -m', '8080'], /rules:4: DR cannot translate to port 8080/],
+  [['80 -i', '81 -i'], /rules:3: TUN cannot translate to port 81/],
+  [['80', '80 -m', '80 -m'], /rules:2: .* 10.0.1.20 is set up for DR, unlike the servers in NAT mode/],
+])('does not vouch for servers that it has adapted to %j', (servers, text) => {
+  const lines = servers.map((server, i) => `-a -t 10.0.0.100:80 -r 10.0.1.2${i}:${server}\n`);
+  const { lab } = importFixture({ rules: `-A -t 10.0.0.100:80 -s rr\n${lines.join('')}` });
+  expect(lab.findings).toMatchObject([{ verdict: 'inconclusive', actual: expect.stringMatching(text) }]);
+});
+
+it('does not vouch for the port of a DR server in keepalived.conf, unless its group has that port', () => {
+  const service = renderService('10.0.0.100').replace('.21 80', '.21 81');
+  const group = 'virtual_server_group G {\n 10.0.0.100 80\n 10.0.0.100 81\n}\n';
+  expect(importFixture({ 'k.conf': service }).lab.findings).toMatchObject([{ verdict: 'inconclusive' }]);
+  expect(importFixture({ 'k.conf': group + service.replace('10.0.0.100 80', 'group G') }).lab.findings).toEqual([]);
+});
