@@ -42,6 +42,7 @@ import { findStandInConfounders, hasStandIn } from './scripts.ts';
 import { buildSourceMap } from './source-map.ts';
 import {
   findGatewayConfounders,
+  findMarkConfounders,
   findRouteConfounders,
   noteMachineSettings,
   noteServerSettings,
@@ -200,6 +201,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     ...findVipConfounders(context),
     ...findRouteConfounders(tested, context),
     ...findGatewayConfounders(tested, context),
+    ...findMarkConfounders(tested, context),
     ...findRateLimitConfounders(context),
     ...findReloadConfounders(tested, context),
   ];

@@ -15,18 +15,29 @@ import { isStatic, type RoutingDomain } from '../../core/model/routing-protocols
 import type { Confounder } from '../../core/model/user-files.ts';
 import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
 import { isInNetwork } from '../../core/net/cidr.ts';
+import { formatList } from '../../core/text/format.ts';
 import { listGroups } from '../../core/util/lists.ts';
 import { createFile, IPV4_FORWARDING_SYSCTLS, readCommandCode, renderLines } from '../../nodes/base/node-config.ts';
 import { formatConfigLocation } from '../../programs/common/notes.ts';
-import type { RealServerConfig, VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
+import {
+  includesAddress,
+  type RealServerConfig,
+  type VirtualServerConfig,
+} from '../../programs/keepalived/config-model.ts';
 import { hasWholeDeclarations } from '../declarations.ts';
 import type { ImportedDirector } from '../import/cluster.ts';
-import { FIXED_GATEWAY_GUESS } from '../import/guesses.ts';
+import { FIXED_GATEWAY_GUESS, MARK_GUESS } from '../import/guesses.ts';
 import { hasGuesses } from '../source.ts';
 import type { DeriveContext } from './context.ts';
 import { findWholeService } from './declared.ts';
 
 const ADDS_ADDRESS = /\b(dp)?ip +(-\S+ +)*a\w* +(a|add|replace) |\bifconfig +\S+:\w+ +[\d$"]/;
+
+/** Returns whether a program that keepalived runs sets firewall marks. */
+function hasMarkingScript(node: LabNode, { config }: ImportedDirector): boolean {
+  const codes = config.programs.map(({ statement }) => readCommandCode(node, statement.tokens.slice(1).join(' ')));
+  return codes.some((code) => /--set-x?mark|\bmark set /.test(code));
+}
 
 /** Lists the addresses that a director's files assign, apart from those of VRRP. */
 function listClaimedVips(node: LabNode, { conf, config, routing }: ImportedDirector): readonly string[] {
@@ -44,12 +55,16 @@ function listClaimedVips(node: LabNode, { conf, config, routing }: ImportedDirec
 /** Returns a director on which the lab leaves to the files what they set up. A route that the user has declared stays. */
 export function withClaims(node: LabNode, director: ImportedDirector, { source }: DeriveContext): LabNode {
   const declared = hasGuesses(source) ? [] : node.routes.map(({ to }) => to);
-  const claimedVips = listClaimedVips(node, director);
+  const { sysctls = [], addresses = [] } = director.config.rules ?? {};
+  const onLoopback = addresses.filter(({ isOnLoopback }) => isOnLoopback).map(({ address }) => address);
+  const claimedVips = [...listClaimedVips(node, director), ...onLoopback];
   const claimedRoutes = director.config.routes
     .filter(({ to }) => !declared.includes(to))
     .map(({ location, ...route }) => ({ ...route, origin: formatConfigLocation(location) }));
   return {
-    ...node,
+    ...extendNode(node, { preparation: onLoopback.map((address) => `ip address replace ${address} dev lo`) }),
+    sysctls: { ...Object.fromEntries(sysctls.map(({ name, value }) => [name, value])), ...node.sysctls },
+    ...(hasMarkingScript(node, director) && { hasFirewall: true }),
     ...(claimedVips.length > 0 && { claimedVips }),
     ...(claimedRoutes.length > 0 && { claimedRoutes }),
   };
@@ -78,10 +93,54 @@ export function withTableNames(
   return extendNode(node, { files: { [RT_TABLES]: createFile(text) } });
 }
 
+/** Notes the VIPs that the lab assigns for a script of ipvsadm commands. It must not repair one that forgets a VIP. */
+function noteScriptAddresses(
+  { config: { rules, services } }: ImportedDirector,
+  { cluster, notes }: DeriveContext,
+): void {
+  if (!rules) return;
+  const { file, addresses } = rules;
+  const vips = services.filter(({ vip }) => !includesAddress(cluster.vips, vip)).map(({ vip }) => vip.text);
+  for (const { line, address } of addresses.filter(({ isOnLoopback }) => !isOnLoopback)) {
+    if (vips.includes(address)) notes.assume({ file, line }, `this adds ${address} to the link that clients reach`);
+    else notes.warn({ file, line }, `the lab does not run this line, which adds ${address}`);
+  }
+  const [first] = addresses;
+  for (const vip of vips.filter((one) => !addresses.some(({ address }) => address === one))) {
+    const text = `the script adds ${first?.address} but not the VIP ${vip}, so it is only lvslab's guess that the director has that`;
+    if (first) notes.omit({ file, line: first.line }, text, `address ${vip}`);
+    else notes.assume(undefined, `the directors have ${vip}, which their ipvsadm rules do not add`);
+  }
+}
+
+/** Notes the directors on which the lab marks the packets of a service, because none of their files does. */
+function noteSuppliedMarks(directors: readonly LabNode[], { cluster, notes, source }: DeriveContext): void {
+  const service = cluster.services.find(({ mark }) => mark !== undefined);
+  const supplied = directors.filter(({ setup, hasFirewall }) => !setup && !hasFirewall).map(({ name }) => name);
+  if (!service || supplied.length === 0) return;
+  const text = `a firewall rule on ${formatList(supplied)} sets mark ${service.mark}`;
+  if (directors.some(({ hasFirewall }) => hasFirewall))
+    notes.omit(service.location, `it is only lvslab's guess that ${text}; give the rules of every director`);
+  else if (!source.lines.some((line) => line.includes(MARK_GUESS))) notes.assume(service.location, text);
+}
+
+/** A script may mark other packets than those that the lab has guessed. */
+export function findMarkConfounders(lab: Lab, { source }: DeriveContext): readonly Confounder[] {
+  const isGuessed = source.lines.some((line) => line.includes(MARK_GUESS));
+  if (!isGuessed || !getDirectors(lab).some(({ hasFirewall }) => hasFirewall)) return [];
+  const text =
+    "lvslab's guess of the packets that the directors mark; run `lab import`, correct `services` and remove the guess";
+  return [{ text }];
+}
+
 /** Notes the settings of the directors' machines that no file has, and without which the cluster would not work. */
-export function noteMachineSettings(lab: Lab, { cluster, file, notes, source }: DeriveContext): void {
+export function noteMachineSettings(lab: Lab, context: DeriveContext): void {
+  const { cluster, file, notes, source } = context;
   if (hasWholeDeclarations(file)) return;
   const directors = getDirectors(lab).filter(({ manual, isBlank }) => !manual && !isBlank);
+  noteSuppliedMarks(directors, context);
+  for (const director of cluster.directors)
+    if (directors.some(({ name }) => name === director.name)) noteScriptAddresses(director, context);
   const usesKernelNat =
     cluster.directors.every(({ config }) => !config.driver) &&
     lab.services.some(({ mode }) => requiresDirectorAsGateway(modes[mode].forwardingPath));

@@ -2,6 +2,8 @@
 
 export const FIXED_GATEWAY_GUESS = "gateway is a director's fixed address, which does not fail over";
 
+export const MARK_GUESS = 'a firewall rule marks the packets of';
+
 const ADDRESS_GUESSES = [
   /is unknown; using the free address /,
   /: inferred from .* alone$/,

@@ -22,7 +22,7 @@ import {
   type ImportedDirector,
   type ProxyFiles,
 } from './cluster.ts';
-import { FIXED_GATEWAY_GUESS } from './guesses.ts';
+import { FIXED_GATEWAY_GUESS, MARK_GUESS } from './guesses.ts';
 import { findServiceObstacle } from './obstacles.ts';
 import { type ImportRequest, readImportInput } from './read-input.ts';
 import { type RoutedTopology, withRouters } from './routing.ts';
@@ -105,7 +105,7 @@ function renderImportedLab(cluster: Cluster, request: ImportRequest, notes: Impo
     renderEntry(s.name, unwrapSingle(s.subnets.map(formatSubnet)), s.guesses),
   );
   const marked = cluster.services.flatMap(({ name, vip, port, protocol, mark }) => {
-    const guess = `a firewall rule marks the packets of ${describeVirtualServer({ vip, port, protocol })}; give the real rules with --facts`;
+    const guess = `${MARK_GUESS} ${describeVirtualServer({ vip, port, protocol })}; give the real rules with --facts`;
     const hasRules = request.facts !== undefined || cluster.directors.some(({ firewall }) => firewall?.[0]);
     const guesses = hasRules ? [] : [guess];
     return mark === undefined ? [] : renderEntry(name, { vip: vip.text, port, protocol, mark }, guesses);

@@ -1,7 +1,7 @@
 import { type ParseArgsConfig, parseArgs } from 'node:util';
 import { formatKniName } from '../../core/model/dpvs.ts';
 import { requireDefined } from '../../core/model/lookup.ts';
-import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
+import { modes } from '../../core/modes/index.ts';
 import { type Address, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import { pluralize } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
@@ -29,6 +29,7 @@ import {
   toConnectionLimit,
   toPrefixLength,
 } from '../keepalived/read-service.ts';
+import { readScriptSetup } from './script-setup.ts';
 
 import { hasStopBranch, type ScriptLine, TRACES } from './trace.ts';
 
@@ -394,26 +395,6 @@ function readRules(file: string, text: string, notes: ImportNotes): readonly Rul
   return parseRules(file, trace);
 }
 
-/** The lab gives a director its VIPs and IP forwarding. That must not repair a script which sets them up otherwise. */
-function noteContradictedSetup(
-  file: string,
-  text: string,
-  services: readonly VirtualServerConfig[],
-  notes: ImportNotes,
-) {
-  const lines = normalizeRuleLines(text);
-  const forwarding = lines.filter((line) => /ip_forward\b/.test(line.text));
-  const isOff = forwarding.every((line) => /ip_forward *= *0|echo \W*0/.test(line.text));
-  const assignments = lines.filter((line) => /\bip (-\S+ )*a\w* add |\bifconfig \S+:\w+ \d/.test(line.text));
-  const isAssigned = (vip: string) => assignments.some((line) => line.text.split(/[\s/"']/).includes(vip));
-  const omit = ([first]: typeof lines, problem: string) =>
-    first &&
-    notes.omit({ file, line: first.line }, `the script ${problem}, and the lab runs only its ipvsadm commands`);
-  if (isOff && services.some(({ mode }) => requiresDirectorAsGateway(modes[mode].forwardingPath)))
-    omit(forwarding, 'turns IP forwarding off, which NAT needs');
-  if (!services.some(({ vip }) => isAssigned(vip.text))) omit(assignments, 'adds an address that is not a VIP');
-}
-
 /** Distinguishes ipvsadm rules from a keepalived.conf. */
 export function containsIpvsadmRules(text: string): boolean {
   const rules = parseRules('', normalizeRuleLines(text.split('\n', 200).join('\n')));
@@ -452,7 +433,10 @@ export function readIpvsadmRules(
     else if (isAddition(rule) && !isRepeated(rule, rules)) notes.omit(rule.location, `${rule.text}: ${error}`);
     else notes.warn(rule.location, `${rule.text}: ${error}`);
   }
-  const [first, ...more] = rules.filter((rule) => !rule.service && !isDeletion(rule) && !isRun);
+  const setup = readScriptSetup(normalizeRuleLines(text), TRACES.read(text));
+  const isSetup = ({ location }: Rule) =>
+    [...setup.sysctls, ...setup.addresses].some(({ line }) => line === location.line);
+  const [first, ...more] = rules.filter((rule) => !rule.service && !isDeletion(rule) && !isSetup(rule) && !isRun);
   const subject = more[0] ? ` and ${pluralize(more.length, 'more line')}: they do` : ': it does';
   if (first)
     notes.warn(first.location, `ignored "${first.text.slice(0, 60)}"${subject} not add a service or real server`);
@@ -461,7 +445,6 @@ export function readIpvsadmRules(
   const entries = [...table.values()];
   const balanced = entries.filter((entry) => !isSnat(entry));
   const services = balanced.flatMap((entry) => readServices(entry, marks, ipsets, notes));
-  if (!isRun) noteContradictedSetup(file, text, services, notes);
   const lips = entries.flatMap(readLips);
   const isVip = ({ address }: ConfiguredAddress) => services.some(({ vip }) => vip.text === address.text);
   return {
@@ -475,7 +458,7 @@ export function readIpvsadmRules(
     script: script ? skipMachineSetup(script, file, notes) : undefined,
     rules: needsDpvs
       ? undefined
-      : { file, commands: applied.filter((rule) => rule.service ?? isDeletion(rule)).map(toCommand) },
+      : { ...setup, file, commands: applied.filter((rule) => rule.service ?? isDeletion(rule)).map(toCommand) },
     toolPaths: listToolPaths((isShellScript(text) ? normalizeRuleLines(text) : commands).map((rule) => rule.text)),
     driver: needsDpvs ? CUSTOM_BUILD_DRIVER : undefined,
   };

@@ -31,7 +31,9 @@ export interface DirectorConfig extends ReturnType<typeof readHostSettings> {
   /** The commands that configure DPVS, if the file is a script or a transcript. */
   readonly script?: string | undefined;
   /** The file of ipvsadm rules that it has, and the commands that build their table in the kernel. */
-  readonly rules?: { readonly file: string; readonly commands: readonly (readonly string[])[] } | undefined;
+  readonly rules?:
+    | (ScriptSetup & { readonly file: string; readonly commands: readonly (readonly string[])[] })
+    | undefined;
   /** Where that script expects dpip and ipvsadm. */
   readonly toolPaths?: readonly string[];
   /** The driver that this configuration requires. Undefined if kernel LVS accepts it. */
@@ -175,4 +177,10 @@ export function findFloatingGateway(
     floating.some((one) => isNextTo(one, vip)) ||
     realServers.some(({ address }) => subnetContains({ address, prefix: DEFAULT_PREFIX[address.family] }, vip));
   return isLocal && !isOnLink && !config.driver ? floating[0]?.address : undefined;
+}
+
+/** What a script of ipvsadm commands sets up besides the table. */
+export interface ScriptSetup {
+  readonly sysctls: readonly { readonly line: number; readonly name: string; readonly value: string }[];
+  readonly addresses: readonly { readonly line: number; readonly address: string; readonly isOnLoopback: boolean }[];
 }

@@ -109,3 +109,21 @@ it('does not vouch for the port of a DR server in keepalived.conf, unless its gr
   expect(importFixture({ 'k.conf': service }).lab.findings).toMatchObject([{ verdict: 'inconclusive' }]);
   expect(importFixture({ 'k.conf': group + service.replace('10.0.0.100 80', 'group G') }).lab.findings).toEqual([]);
 });
+
+const MARKED = renderService('fwmark').replace('fwmark 80', 'fwmark 7');
+const MARK_SCRIPT =
+  '#!/bin/sh\niptables -t mangle -A PREROUTING -d 10.0.0.100 -p tcp --dport 80 -j MARK --set-mark 7\n';
+
+it('leaves a mark to the firewall, and does not vouch for a director without one', () => {
+  const conf = renderInstance() + MARKED;
+  const { lab } = importFixture({ 'a/k.conf': conf, 'a/mark.sh': MARK_SCRIPT, 'b/k.conf': conf });
+  expect(buildNodeConfig(lab, getNode(lab, 'lb1')).tc).toEqual([]);
+  expect(lab.findings).toMatchObject([{ verdict: 'inconclusive', actual: expect.stringContaining('lb2 sets mark 7') }]);
+});
+
+it('leaves a mark to the notify script that sets it', () => {
+  const conf = renderInstance('interface eth0\n notify_master /opt/mark.sh') + MARKED;
+  const { lab } = importFixture({ 'k.conf': conf, 'mark.sh': MARK_SCRIPT }, { confs: ['k.conf'] });
+  expect(buildNodeConfig(lab, getNode(lab, 'lb1')).tc).toEqual([]);
+  expect(lab.confounders).toHaveLength(1);
+});

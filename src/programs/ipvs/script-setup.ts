@@ -1,0 +1,50 @@
+// What a script of ipvsadm commands sets up besides the table. It cannot run whole, because the lab has guessed its interfaces.
+
+import { parseAddress } from '../../core/net/cidr.ts';
+import { listGroups } from '../../core/util/lists.ts';
+import type { ScriptSetup } from '../keepalived/config-model.ts';
+import type { ScriptLine } from './trace.ts';
+
+/** The sysctls that affect forwarding, and that every director has whatever its kernel and its interfaces. */
+const PORTABLE_SYSCTLS = [
+  /^net\.ipv4\.ip_(forward|nonlocal_bind)$/,
+  /^net\.ipv[46]\.conf\.(all|default)\.forwarding$/,
+  /^net\.ipv4\.conf\.(all|default|lo)\.(rp_filter|arp_ignore|arp_announce|accept_local|send_redirects)$/,
+  /^net\.ipv4\.vs\.(conntrack|expire_nodest_conn|expire_quiescent_template|sloppy_tcp|backup_only|pmtu_disc)$/,
+];
+
+function parseSysctls({ line, text }: ScriptLine): ScriptSetup['sysctls'] {
+  const command = text.replace(/^echo (\d) *(?:>+|\| *(?:sudo )?tee) *\/proc\/sys\/(\S+)/, 'sysctl $2=$1');
+  if (!/^sysctl |^echo .*\/etc\/sysctl\./.test(command)) return [];
+  return [...command.matchAll(/(net[\w./]+) *= *(\d)\b/g)]
+    .map(([, name = '', value = '']) => ({ line, name: name.replaceAll('/', '.'), value }))
+    .filter(({ name }) => PORTABLE_SYSCTLS.some((pattern) => pattern.test(name)));
+}
+
+function parseAssignment({ line, text }: ScriptLine): ScriptSetup['addresses'] {
+  if (!/^ip (-\S+ )*a\w* (a|add|replace) |^ifconfig \S+ (?!.*\b(down|del)\b)/.test(text)) return [];
+  const [address] = text.split(/[ /]/).flatMap((word) => parseAddress(word)?.text ?? []);
+  return address ? [{ line, address, isOnLoopback: / lo\b/.test(text) }] : [];
+}
+
+/** Returns the commands outside the `stop` branch or function, without quotes and the folders of their programs. */
+function listStartCommands(lines: readonly ScriptLine[]): readonly ScriptLine[] {
+  let isStopping = false;
+  return lines.flatMap(({ line, text }) => {
+    const plain = text.replaceAll(/["']/g, '').replaceAll(/\s+/g, ' ');
+    const [label = ''] = /^(function \w+( ?\(\))?|[\w|*-]+ ?\(?\)|\}|esac)[ {]*/.exec(plain) ?? [];
+    if (label) isStopping = /stop|down/.test(label);
+    return isStopping ? [] : { line, text: plain.slice(label.length).replace(/^\S*\//, '') };
+  });
+}
+
+/** @param traced The commands that the script was seen to run. They lack its redirections. */
+export function readScriptSetup(written: readonly ScriptLine[], traced = written): ScriptSetup {
+  const commands = listStartCommands(written);
+  const hasBranches = commands.some(({ text }) => /^(if|case) /.test(text));
+  const sysctls = listGroups(commands.flatMap(parseSysctls), ({ name }) => name).flatMap((writes) => {
+    const isAmbiguous = hasBranches && new Set(writes.map(({ value }) => value)).size > 1;
+    return isAmbiguous ? [] : writes;
+  });
+  return { sysctls, addresses: listStartCommands(traced).flatMap(parseAssignment) };
+}
