@@ -130,6 +130,11 @@ function isShellScript(text: string): boolean {
   return /^[ \t]*(?:\S*\/)?(?:ipvsadm|dpip) /m.test(text) || text.startsWith('#!');
 }
 
+/** Of the alternatives in `ipvsadm -E ... || ipvsadm -A ...`, returns the one that has an effect on an empty table. */
+function selectAddition(command: string): string {
+  return command.split('||').find((one) => /ipvsadm\S* +(-[Aa]|--add-)/i.test(one)) ?? command;
+}
+
 /** Splits a script or a transcript into commands, without prompts and `sudo`. */
 function splitCommands(text: string): readonly ScriptLine[] {
   const isScript = SCRIPT_LINE.test(text);
@@ -143,7 +148,9 @@ function splitCommands(text: string): readonly ScriptLine[] {
     const joined = stripShellComments(start + (hasPrompt ? raw.replace(PROMPT, '') : raw));
     continued = joined.endsWith('\\') ? { line, text: `${joined.slice(0, -1)} ` } : undefined;
     if (!continued)
-      commands.push(...joined.split(/&&|;/).map((part) => ({ line, text: part.trim().replace(SUDO, '') })));
+      commands.push(
+        ...joined.split(/&&|;/).map((part) => ({ line, text: selectAddition(part).trim().replace(SUDO, '') })),
+      );
   }
   return commands;
 }

@@ -17,10 +17,12 @@ shift
 bash -O extglob -n "$script" || exit
 errors=$(mktemp)
 load() {
+  case " $* " in
+    *' -'[AIP]' '* | *' --append '* | *' --insert '* | ' nft '@(add|insert|-f)' '* | *'-restore '*) ;;
+    # Scripts test, delete and create things without knowing whether they exist. nft then reports "No such file".
+    *) command "$@" 2> /dev/null; return ;;
+  esac
   command "$@" && return
-  local code=$?
-  # Scripts delete and create chains without knowing whether they exist.
-  case " $* " in *' -'[AIP]' '* | *' --append '* | *' --insert '* | ' nft '@(add|insert|-f)' '* | *'-restore '*) ;; *) return $code ;; esac
   echo "$script:$(caller 1 | cut -d ' ' -f 1): cannot run: $*" >> "$errors"
   exit
 }

@@ -1,8 +1,9 @@
+import { spawnSync } from 'node:child_process';
 import { expect, it } from 'vitest';
 import { getNode } from '../../../../src/core/model/lookup.ts';
-import { explainRefusal } from '../../../../src/programs/netfilter/load.ts';
+import { explainRefusal, SCRIPT_RUNNER } from '../../../../src/programs/netfilter/load.ts';
 import { detectFirewallFormat } from '../../../../src/programs/netfilter/read.ts';
-import { importFixture, readNodeFile } from '../../../support/import-fixtures.ts';
+import { importFixture, readNodeFile, writeTempFiles } from '../../../support/import-fixtures.ts';
 import { renderInstance, renderVirtualServer } from '../../../support/keepalived-configs.ts';
 
 const CONF = renderInstance(100) + renderVirtualServer();
@@ -84,4 +85,17 @@ it.each([
 ])('with the rule %s, makes a failure inconclusive because: %s', (rule, reason) => {
   const { lab } = importFixture({ 'k.conf': CONF, 'rules.v4': renderDump(rule) });
   expect(lab.confounders?.[0]?.text.replace(/^.*?: (.*), and .*/, '$1')).toBe(reason);
+});
+
+it.each([
+  ['iptables -C INPUT -j DROP || iptables -A INPUT -j DROP', 0],
+  ['nft list table ip t || nft add table ip t', 0],
+  ['iptables -C INPUT -j BAD || iptables -A INPUT -j BAD', 1],
+])('runs %j with exit code %i', (line, code) => {
+  const programs = `mkdir() { :; }
+command() { case "$*" in *-C* | *'list table '* | *BAD) echo No such file >&2; return 1 ;; *) echo ok ;; esac; }\n`;
+  const cwd = writeTempFiles({ runner: programs + SCRIPT_RUNNER, rules: line });
+  const options = { cwd, env: { ...process.env, TMPDIR: cwd } };
+  expect(detectFirewallFormat(line)).toBe('script');
+  expect(spawnSync('bash', ['-O', 'extglob', 'runner', './rules'], options).status).toBe(code);
 });

@@ -32,3 +32,10 @@ it('keeps a VIP on the loopback interface', () =>
   expect(getDirectors(importScript('ifconfig lo:0 $VIP up').lab)).toMatchObject([
     { claimedVips: ['10.40.0.100'], preparation: ['ip address replace 10.40.0.100 dev lo'] },
   ]));
+
+it('reads the addition among the alternatives of ||', () => {
+  const { lab } = importScript(
+    'ipvsadm -E -t $VIP:81 -s lc || ipvsadm -A -t $VIP:81 -s sh\nfalse || ipvsadm -a -t $VIP:81 -r 10.41.0.21 -m',
+  );
+  expect(lab.services[0]).toMatchObject({ port: 81, scheduler: 'sh', realServers: [{ address: '10.41.0.21' }] });
+});
