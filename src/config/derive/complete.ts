@@ -50,8 +50,8 @@ import {
 import {
   findLinkConfounders,
   findLoneInstances,
-  findMissingTakeoverScripts,
   findReversedScripts,
+  noteMissingTakeoverScripts,
   noteUndeclaredAddresses,
   noteUnservedAddresses,
 } from './vrrp.ts';
@@ -89,6 +89,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
   noteServerSettings(resolved, context);
   noteMachineSettings(resolved, context);
   noteUnservedAddresses(resolved, context);
+  noteMissingTakeoverScripts(context);
   noteUnreadFiles(context);
   noteReloadedRoutes(context);
   const untestable = findUntestable(entries, context).filter(({ subject }) => !local.subjects.includes(subject));
@@ -118,7 +119,6 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     ...collect('findings'),
     ...findLoneInstances(context),
     ...findReversedScripts(context),
-    ...findMissingTakeoverScripts(context),
     ...findUnrequestedServices(resolved, context),
     ...findUnloadableRules(context),
     ...reviewRouting(resolved, context),

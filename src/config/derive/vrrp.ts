@@ -71,16 +71,20 @@ export function findLoneInstances(context: DeriveContext): readonly FileFinding[
   });
 }
 
-/** Finds the instances without VIPs whose address only some of their directors can take over. */
-export function findMissingTakeoverScripts({ cluster }: DeriveContext): readonly FileFinding[] {
-  return cluster.sharedInstances.flatMap(({ name, members, instance: { vips } }) => {
+/** Notes the instances without VIPs that run a script on only some directors. The lab cannot see what it takes over. */
+export function noteMissingTakeoverScripts({ cluster, notes }: DeriveContext): void {
+  for (const {
+    name,
+    members,
+    instance: { vips },
+  } of cluster.sharedInstances) {
     const idle = members.filter((member) => listTakeoverPrograms(member).length === 0);
-    if (vips.length > 0 || idle.length === members.length) return [];
-    return idle.map(({ director, instance }): FileFinding => {
-      const actual = `${formatConfigLocation(instance.location)}: it has no virtual addresses, and ${director} runs no script when it becomes master; add the notify script of its peer`;
-      return { id: 'files.match', subject: `instance ${name}`, verdict: 'failed', actual, node: director };
-    });
-  });
+    if (vips.length > 0 || idle.length === members.length) continue;
+    for (const { director, instance } of idle) {
+      const text = `it has no virtual addresses, and unlike its peer, ${director} runs no script when it becomes master; the lab cannot tell whether clients need that`;
+      notes.omit(instance.location, text, `instance ${name}`);
+    }
+  }
 }
 
 /** Notes the addresses of the directors' instances that a declared list of addresses leaves out. */

@@ -38,11 +38,13 @@ describe('an instance without VIPs', () => {
     expect(listTakeoverChecks(renderPair((p) => renderInstance(p) + election(p)))).toMatchObject([NOTIFIED]);
   });
 
-  it('fails beside an instance with a VIP, if only the master has a script', () => {
+  it('is inconclusive beside an instance with a VIP, if only the master has a script', () => {
     const election = (priority: number) =>
       renderInstance(priority, `virtual_router_id 41\n${priority > 100 ? 'notify /opt/move.sh' : ''}`, 'CLOUD', '');
     const { lab } = importFixture(renderPair((p) => renderInstance(p) + election(p)));
-    expect(lab.findings).toMatchObject([{ verdict: 'failed', actual: expect.stringContaining('lb2 runs no script') }]);
+    expect(lab.findings).toMatchObject([
+      { verdict: 'inconclusive', actual: expect.stringContaining('lb2 runs no script') },
+    ]);
   });
 
   it('must run its notify script among three directors', () => {
