@@ -50,7 +50,7 @@ import {
 import {
   findLinkConfounders,
   findLoneInstances,
-  findReversedScripts,
+  findTwoWayScripts,
   noteMissingTakeoverScripts,
   noteUndeclaredAddresses,
   noteUnservedAddresses,
@@ -118,7 +118,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     ...findVersionFallbacks(context),
     ...collect('findings'),
     ...findLoneInstances(context),
-    ...findReversedScripts(context),
+    ...findTwoWayScripts(context),
     ...findUnrequestedServices(resolved, context),
     ...findUnloadableRules(context),
     ...reviewRouting(resolved, context),

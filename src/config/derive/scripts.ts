@@ -26,7 +26,7 @@ import type {
   TrackedItemConfig,
   TrackerConfig,
 } from '../../programs/keepalived/config-model.ts';
-import { getTrackerKey } from '../../programs/keepalived/read-vrrp.ts';
+import { getTrackerKey, isTrackedInReverse } from '../../programs/keepalived/read-vrrp.ts';
 import {
   explainUnexecutable,
   needsBashAsSh,
@@ -149,7 +149,12 @@ function listCalls({ name, config }: ImportedDirector, cluster: Cluster): readon
     const tracker = [...config.trackers.values()].find(({ location }) => location === statement.location);
     if (role === 'tracker') {
       const instances = tracker ? listTrackingInstances(tracker, name, cluster) : [];
-      return tracker && instances[0] ? { ...call, tracker, instances } : [];
+      if (!tracker || instances.length === 0) return [];
+      const isReversed = config.instances
+        .flatMap(({ tracked }) => tracked)
+        .filter((item) => getTrackerKey(item) === getTrackerKey(tracker))
+        .every((item) => isTrackedInReverse(item, config.trackers));
+      return { ...call, tracker, instances, isReversed };
     }
     const isCaller = (checker: CheckerConfig) => checker.statement.block?.includes(statement);
     const checked = servers.filter(({ checkers }) => checkers.some(isCaller));
@@ -187,8 +192,11 @@ has() { for word; do case $words in *" $word "*) ;; *) return 1 ;; esac; done; }
 `;
 
 /** Returns the command with which a stand-in answers a call. */
-function renderTest({ tracker, server }: Call, proxy: ProxyFiles | undefined): string {
-  if (tracker) return `[ ! -e ${getFlagFile(tracker)} ]${proxy ? ` && pidof -q ${proxy.program}` : ''}`;
+function renderTest({ tracker, server, isReversed }: Call, proxy: ProxyFiles | undefined): string {
+  if (tracker) {
+    const test = `[ ! -e ${getFlagFile(tracker)} ]${proxy ? ` && pidof -q ${proxy.program}` : ''}`;
+    return isReversed ? `! { ${test}; }` : test;
+  }
   if (!server) return `echo "$0 $*" >> ${NOTIFICATION_LOG}`;
   const { address, port, protocol } = server;
   return protocol === 'tcp' ? `nc -z -w 1 ${address.text} ${port}` : `ping -q -c 1 -W 1 ${address.text} > /dev/null`;
@@ -315,7 +323,7 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
         ...config.programs.flatMap((program) => adaptProgramPath(program, node, context)),
       ],
     },
-    scripts: observed.map(({ role, name, keyword, argv, instances, weighedServer }) => ({
+    scripts: observed.map(({ role, name, keyword, argv, instances, weighedServer, isReversed }) => ({
       node: node.name,
       role,
       name,
@@ -323,6 +331,7 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
       argv,
       instances,
       ...(weighedServer && { weighedServer }),
+      ...(isReversed && { isReversed }),
     })),
     standIns: [...watched.standIns, ...absent.map(({ path }): StandIn => ({ kind: 'program', path }))],
     dependencies: [

@@ -13,9 +13,8 @@ import { isInNetwork, isLinkLocal } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { formatConfigLocation } from '../../programs/common/notes.ts';
-import { flattenTree, listChildren } from '../../programs/common/statements.ts';
 import type { TrackedItemConfig, TrackerConfig, VrrpInstanceConfig } from '../../programs/keepalived/config-model.ts';
-import { getTrackedWeight, getTrackerKey } from '../../programs/keepalived/read-vrrp.ts';
+import { getTrackedWeight, getTrackerKey, isTrackedInReverse } from '../../programs/keepalived/read-vrrp.ts';
 import {
   findHighestPriorityMember,
   getInstanceDevice,
@@ -108,15 +107,18 @@ export function noteUnservedAddresses(lab: Lab, { cluster, proxies, notes }: Der
   }
 }
 
-/** The default scenario cannot tell what such a script needs, or which director it makes master. */
-export function findReversedScripts({ cluster, file }: DeriveContext): readonly FileFinding[] {
-  const statements = file.scenario ? [] : cluster.directors.flatMap(({ config }) => flattenTree(config.tree));
-  const reversed = listChildren(statements, 'track_script').filter(({ tokens }) => tokens.includes('reverse'));
-  return reversed.map(({ tokens: [name], location }) => ({
+/** Finds the scripts that are tracked both ways. The default scenario cannot tell which of their results is the healthy one. */
+export function findTwoWayScripts({ cluster, file }: DeriveContext): readonly FileFinding[] {
+  const items = (file.scenario ? [] : cluster.directors).flatMap(({ config: { instances, trackers } }) => {
+    const tracked = instances.flatMap((instance) => instance.tracked);
+    const plainKeys = tracked.filter((item) => !isTrackedInReverse(item, trackers)).map(getTrackerKey);
+    return tracked.filter((item) => isTrackedInReverse(item, trackers) && plainKeys.includes(getTrackerKey(item)));
+  });
+  return items.map(({ name, location }) => ({
     id: 'files.tested',
     subject: `script ${name}`,
     verdict: 'inconclusive',
-    actual: `${formatConfigLocation(location)}: the default test does not support \`reverse\`; write a \`scenario\`, and give the script in \`files\``,
+    actual: `${formatConfigLocation(location)}: the default test does not support a script both with and without \`reverse\`; write a \`scenario\``,
     isFatal: true,
   }));
 }

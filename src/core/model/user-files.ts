@@ -13,6 +13,8 @@ export interface UserScript {
   readonly argv: readonly string[];
   /** With `misc_dynamic`, the real server whose weight its exit code sets. */
   readonly weighedServer?: WeighedServer;
+  /** Set if it is tracked with `reverse`, so that it exits with an error on a healthy director. */
+  readonly isReversed?: boolean;
   /** The VRRP instances that track it. */
   readonly instances: readonly string[];
 }

@@ -53,6 +53,7 @@ export function readTrackerDefinitions(tree: Block, notes: ImportNotes) {
         /** How long a script may run, if that is not its interval. */
         timeoutMs: readDurationArgMs(block, notes, 'timeout'),
         weight: readNumberArg(block, notes, 'weight') ?? weight,
+        isReversed: kind === 'script' && findLastStatement(block, 'weight')?.tokens.includes('reverse') === true,
         rise: readNumberArg(block, notes, 'rise') ?? 1,
         fall: readNumberArg(block, notes, 'fall') ?? 1,
         /** How long keepalived waits before it reacts to the start or end of a process. */
@@ -76,17 +77,31 @@ function readTrackedItems(block: Block, notes: ImportNotes) {
   return (['script', 'process', 'file', 'interface'] as const).flatMap((kind) =>
     listChildren(block, `track_${kind}`).flatMap(({ tokens, location }) => {
       const weight = Number(readOption(tokens, 'weight'));
-      const item = { kind, name: tokens[0] ?? '', weight: Number.isFinite(weight) ? weight : undefined, location };
-      if (!tokens.includes('reverse')) return item;
+      const direction = tokens.slice(1).find((token) => token === 'reverse' || token === 'noreverse');
+      const item = {
+        kind,
+        name: tokens[0] ?? '',
+        weight: Number.isFinite(weight) ? weight : undefined,
+        direction,
+        location,
+      };
+      if (kind === 'script' || direction !== 'reverse') return item;
       notes.warn(location, `${getTrackerKey(item)} is tracked in reverse, which the lab does not model`);
       return [];
     }),
   );
 }
 
-/** Returns the weight with which an instance tracks an item. */
-export function getTrackedWeight(item: TrackedItem, trackers: ReadonlyMap<string, { weight: number }>): number {
-  return item.weight ?? trackers.get(getTrackerKey(item))?.weight ?? 0;
+type Trackers = ReadonlyMap<string, { weight: number; isReversed: boolean }>;
+
+export function isTrackedInReverse(item: TrackedItem, trackers: Trackers): boolean {
+  return item.direction ? item.direction === 'reverse' : trackers.get(getTrackerKey(item))?.isReversed === true;
+}
+
+/** Returns the weight with which an instance tracks an item. `reverse` equals the opposite result with the opposite weight. */
+export function getTrackedWeight(item: TrackedItem, trackers: Trackers): number {
+  const weight = item.weight ?? trackers.get(getTrackerKey(item))?.weight ?? 0;
+  return isTrackedInReverse(item, trackers) ? -weight : weight;
 }
 
 const DEFAULT_PRIORITY = 100;

@@ -448,7 +448,8 @@ function judgeScripts(evidence: Evidence): readonly FileFinding[] {
     const subject = `script ${script.name}`;
     const judgement = judgeScript(result, evidence);
     if (!judgement) return [];
-    const [verdict, text] = judgement;
+    const [verdict, description] = judgement;
+    const text = script.isReversed ? `with \`reverse\`, exit code 0 counts as failure: ${description}` : description;
     const isFatal = (!run.succeeded && script.role !== 'notify') || hasVaryingWeight(result, evidence.ownRuns);
     return {
       id: 'script.works',
@@ -498,7 +499,7 @@ function judgeScript(result: ScriptResult, evidence: Evidence): Judgement | unde
   const { ownRuns, lab } = evidence;
   if (defect) return ['failed', `on ${script.node}, ${defect}`];
   // The exit code of these does not show that a program is missing.
-  const hidesErrors = script.role === 'notify' || script.weighedServer !== undefined;
+  const hidesErrors = script.role === 'notify' || script.weighedServer !== undefined || script.isReversed;
   if (hidesErrors && listMissingPrograms(run, readSource(lab, script, run)).length > 0)
     return ['inconclusive', explainFailure(result, lab)];
   if (hasVaryingWeight(result, ownRuns))
@@ -528,7 +529,8 @@ function judgeTest(result: ScriptResult, { results, ownRuns, succeededAtFirst, l
   const difference = run.exitCode ? compareWithPeers(result, results, lab) : undefined;
   if (difference) return ['failed', difference];
   if (run.succeeded) return judgeEffects(result, results);
-  return succeededAtFirst.has(script)
+  // A reversed script may look for something that a healthy director lacks.
+  return succeededAtFirst.has(script) && !script.isReversed
     ? ['failed', `on ${script.node}, it succeeds while what it looks for is missing, and fails once that exists`]
     : ['inconclusive', explainFailure(result, lab)];
 }

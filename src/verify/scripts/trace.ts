@@ -48,7 +48,8 @@ const TIMEOUT_SECONDS = 20;
 /** keepalived.conf(5), misc_dynamic: this exit code means weight 0, and each higher one a higher weight. */
 export const ZERO_WEIGHT_CODE = 2;
 
-export function isSuccessCode({ weighedServer }: UserScript, exitCode: number): boolean {
+export function isSuccessCode({ weighedServer, isReversed }: UserScript, exitCode: number): boolean {
+  if (isReversed) return exitCode !== 0;
   return exitCode === 0 || (weighedServer !== undefined && exitCode >= ZERO_WEIGHT_CODE);
 }
 

@@ -65,8 +65,21 @@ it.each([
   expect(checks.filter(({ expected }) => expected.includes('connections survive')).map(({ id }) => id)).toEqual(ids);
 });
 
-it('is inconclusive about a script that is tracked in reverse', () => {
-  const tracking = renderInstance(100, 'track_script {\nalive weight 60 reverse\n}');
+it.each([
+  ['', 'weight 60 reverse', -60, true],
+  ['weight -60 reverse', '', 60, true],
+  ['weight 60 reverse', 'weight 60 noreverse', 60, undefined],
+])('models a script with %j that is tracked with %j', (own, options, weight, isReversed) => {
+  const script = `vrrp_script alive {\nscript "/usr/bin/test -e /run/drain"\n${own}\n}\n`;
+  const { lab } = importFixture({ 'k.conf': script + renderInstance(100, `track_script {\nalive ${options}\n}`) });
+  expect(lab).toMatchObject({ findings: [], vrrp: [{ track: [{ weight }] }] });
+  expect(lab.scripts?.[0]?.isReversed).toBe(isReversed);
+});
+
+it('is inconclusive about a script that is tracked both ways', () => {
+  const tracking =
+    renderInstance(100, 'track_script {\nalive weight 60 reverse\n}') +
+    renderInstance(100, 'virtual_router_id 41\ntrack_script {\nalive\n}', 'OTHER', '10.40.0.101/24');
   const { lab } = importFixture({ 'k.conf': renderScript('/opt/check.sh') + tracking });
   expect(lab.findings).toMatchObject([{ subject: 'script alive', verdict: 'inconclusive', isFatal: true }]);
 });
