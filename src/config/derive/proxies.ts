@@ -174,7 +174,8 @@ export function reviewBackends(entries: readonly Definition[], context: DeriveCo
     const absent = misses.flatMap(({ backend: name }) =>
       proxy.backends.some((backend) => backend.name === name) ? [] : { name, obstacle: undefined, servers: [] },
     );
-    return [...proxy.backends, ...absent].flatMap(({ name, obstacle, servers }): FileFinding | [] => {
+    const serving = proxy.backends.filter(({ isOnlyTracked }) => !isOnlyTracked);
+    return [...serving, ...absent].flatMap(({ name, obstacle, servers }): FileFinding | [] => {
       const subject = `backend ${name}`;
       const miss = misses.find((one) => one.backend === name && !(reached.includes(name) && isAnswered(one)));
       const flawed = misses.find((one) => one.backend === name && one.flaw);

@@ -93,6 +93,8 @@ export interface Backend {
   readonly affinity?: Affinity | undefined;
   /** Set if a working server may get no plain request: it is a spare, a hash of the request avoids it, or it speaks TLS. */
   readonly mayHaveIdleServers?: boolean;
+  /** Set if it gets no clients, and other backends follow its health checks. */
+  readonly isOnlyTracked?: boolean;
   /** Set if the files send subrequests to it. */
   readonly getsSubrequests?: boolean;
   /** Why the lab's stand-ins cannot serve it. */
@@ -269,5 +271,7 @@ export function isSocket({ host }: Pick<BackendServer, 'host'>): boolean {
 /** Lists the backends through which no route passes. */
 export function listUnreachedBackends({ listeners, backends }: ProxyObservation): readonly ObservedBackend[] {
   const reached = listeners.flatMap(({ routes }) => routes.flatMap((route) => route.backends));
-  return backends.filter(({ name, isIndirect }) => !isIndirect && !reached.includes(name));
+  return backends.filter(
+    ({ name, isIndirect, isOnlyTracked }) => !isIndirect && !isOnlyTracked && !reached.includes(name),
+  );
 }

@@ -51,28 +51,45 @@ export const LAB_SETTINGS = {
 const IDLE_SERVER_STATEMENT =
   /^((default-)?server .*\b(backup|ssl|disabled)\b|balance (ur[il]|hdr|first|hash)|use-server )/;
 
+/** Lists the servers whose health checks those of a backend follow (§5.2, track). */
+function listTrackedServers(section: Section, pools: readonly Section[]) {
+  return listServers(section).flatMap(({ name: follower, options }) => {
+    const [name, owner = section.name] = getValue(options, 'track')?.split('/').reverse() ?? [];
+    const pool = name === undefined ? undefined : pools.find((one) => one.name === owner);
+    const server = pool && listServers(pool).find((one) => one.name === name);
+    if (!server) return [];
+    return { follower, pool, checkPort: getValue(server.options, 'port') ?? parseEndpoint(server.endpoint).port };
+  });
+}
+
 /** @param clientPorts The ports that a server without one of its own gets its connections on. */
-function readBackend(section: Section, clientPorts: readonly number[]): Backend {
-  const { remark: _, ...responses } = readHealthCheck(section.own, section.inherited);
+function readBackend(section: Section, clientPorts: readonly number[], pools: readonly Section[]): Backend {
+  const tracked = listTrackedServers(section, pools);
+  const hasOwnCheck = listServers(section).some(({ options }) => options.includes('check'));
+  const checker = hasOwnCheck ? section : (tracked[0]?.pool ?? section);
+  const { remark: _, ...responses } = readHealthCheck(checker.own, checker.inherited);
   const servers = listServers(section).flatMap(({ name, endpoint, options, location }): readonly BackendServer[] => {
-    const { host, port } = parseEndpoint(endpoint);
+    // A port with a sign is relative to that of the client's connection (§4.2, server).
+    const [, absolute = endpoint, offset = 0] = /^(.*:)([+-]\d+)$/.exec(endpoint) ?? [];
+    const { host, port } = parseEndpoint(absolute);
     const check = options.includes('check') && { failureMessage: `Server ${section.name}/${name} is DOWN` };
     const sessionCookie = readSessionCookie(section, options);
     const server = { location, ...check, name, host, ...(sessionCookie && { sessionCookie }) };
     if (host.startsWith('/')) return [{ ...server, port: 0, protocol: 'tcp' }];
     if (/[@$]/.test(host) || /^(0\.0\.0\.0|\*)?$/.test(host)) return [];
-    const checkPort = Number(getValue(options, 'port')) || undefined;
+    const leader = tracked.find(({ follower }) => follower === name);
+    const checkPort = Number(leader?.checkPort ?? getValue(options, 'port')) || undefined;
     const certificateName = getValue(options, 'verifyhost');
     const tls = certificateName ? { certificateName } : {};
     // The port of an SRV record is the lab's choice.
-    const defaultPorts = host.startsWith('_') ? [80] : clientPorts;
+    const defaultPorts = host.startsWith('_') ? [80] : clientPorts.map((own) => own + Number(offset));
     const ports = port ? [port] : defaultPorts;
     return ports.map((own) => ({ ...server, port: own, protocol: 'tcp', checkPort, ...tls }));
   });
   const isSticky = findLines(section, /^stick (on|match) /).length > 0;
   const mayHaveIdleServers = findLines(section, IDLE_SERVER_STATEMENT).length > 0;
   const hasCheckRequest =
-    findLines(section, /^option (httpchk|smtpchk|ssl-hello-chk|(?!tcp)\w+-check)\b|^tcp-check expect /).length > 0;
+    findLines(checker, /^option (httpchk|smtpchk|ssl-hello-chk|(?!tcp)\w+-check)\b|^tcp-check expect /).length > 0;
   return { name: section.name, servers, responses, hasCheckRequest, isSticky, mayHaveIdleServers };
 }
 
@@ -202,6 +219,9 @@ export function readHaproxyConfig(
   const listClientPorts = (name: string) => [
     ...new Set(listeners.flatMap(({ rules, port }) => (rules.some(({ backend }) => backend === name) ? port : []))),
   ];
+  const tracked = pools.flatMap((section) => listTrackedServers(section, pools).filter(({ pool }) => pool !== section));
+  const isOnlyTracked = (section: Section) =>
+    tracked.some(({ pool }) => pool === section) && listClientPorts(section.name).length === 0;
   // A backend without servers only serves statistics or a fixed response.
   const isStatusPage = (s: Section) => !listServers(s)[0] && findLines(s, /^(stats|http-request) /)[0];
   const statusPages = pools.filter(isStatusPage).map((s) => s.name);
@@ -250,7 +270,11 @@ export function readHaproxyConfig(
     })),
     backends: pools
       .filter((s) => listServers(s)[0] ?? lacksServers(s))
-      .map((s) => ({ ...readBackend(s, listClientPorts(s.name)), affinity: readAffinity(s, sections) })),
+      .map((s) => ({
+        ...readBackend(s, listClientPorts(s.name), pools),
+        affinity: readAffinity(s, sections),
+        ...(isOnlyTracked(s) && { isOnlyTracked: true }),
+      })),
     requests: sections.flatMap((section) => listMentionedRequests(section, readList)),
     allowedClients: sections.flatMap((section) => listAllowedClients(section, readList)),
     sockets: findLines(frontends, /^bind (unix@)?\//).map(([, path = '']) => parseEndpoint(path).host),

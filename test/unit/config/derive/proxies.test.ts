@@ -270,3 +270,16 @@ it.each([
   const [proxy] = importFixture({ 'haproxy.cfg': renderHaproxy(lines) }).lab.proxies ?? [];
   expect(proxy?.hints?.listeners[0]?.rules[0]?.flaw !== undefined).toBe(isSuspected);
 });
+
+it.each([
+  ['+8000', 8080],
+  ['-10', 70],
+])('tests servers with the relative port %s that track another backend', (offset, port) => {
+  const renderServers = (options: string) =>
+    [1, 2].map((i) => `  server s${i} 10.40.0.2${i}:${options.replace('#', `${i}`)}\n`).join('');
+  const text = `listen web\n  bind :80\n${renderServers(`${offset} track probes/s#`)}backend probes\n  option httpchk\n${renderServers(`${port} check`)}`;
+  const imported = importFixture({ ...renderPair(renderInstance), 'haproxy.cfg': text });
+  expect(imported.lab.findings).toEqual([]);
+  expect(getNode(imported.lab, 'rs1').standIns).toMatchObject([{ port }]);
+  expect(findFaultStep(imported, 'hang:rs1/responder')).not.toHaveProperty('gaps');
+});
