@@ -13,7 +13,7 @@ import {
   listServices,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import { getRequestKey, type ObservedBackend } from '../../core/model/proxy.ts';
+import { getRequestKey, listFallbacks, type ObservedBackend } from '../../core/model/proxy.ts';
 import { findServerNode } from '../../core/model/proxy-servers.ts';
 import { getRoutingDaemon, isStatic } from '../../core/model/routing-protocols.ts';
 import { getSchedulableServers } from '../../core/model/scheduling.ts';
@@ -107,7 +107,10 @@ function describeRealServer(lab: Lab, service: VirtualService, server: RealServe
 function listRoutedBackends(proxy: DeriveContext['proxies'][number], service: Service): readonly ObservedBackend[] {
   const routes = proxy.listeners.filter(({ port }) => port === service.port).flatMap((listener) => listener.routes);
   const own = routes.filter(({ request }) => getRequestKey(request) === getRequestKey(service.request ?? {}));
-  const names = (own.length > 0 ? own : routes).flatMap((route) => route.backends);
+  const names = (own.length > 0 ? own : routes).flatMap((route) => [
+    ...route.backends,
+    ...listFallbacks(proxy.hints, service.port, route),
+  ]);
   return proxy.backends.filter(({ name }) => names.includes(name));
 }
 

@@ -14,23 +14,22 @@ import {
   hasAddress,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type {
-  BackendServer,
-  Listener,
-  ListenerHint,
-  ObservedBackend,
-  ObservedListener,
-  ProxyObservation,
-  Route,
-  UserProxy,
-} from '../../core/model/proxy.ts';
 import {
+  type BackendServer,
   findListenerHints,
   isAnswered,
   isSocket,
   isWildcard,
+  type Listener,
+  type ListenerHint,
   listensOn,
+  listFallbacks,
   MAX_REQUIRED_SERVERS,
+  type ObservedBackend,
+  type ObservedListener,
+  type ProxyObservation,
+  type Route,
+  type UserProxy,
 } from '../../core/model/proxy.ts';
 import {
   findServerNode,
@@ -269,7 +268,9 @@ function describeRoute(route: Route, listener: Listener, proxy: DerivedProxy, co
   const { port, protocol } = listener;
   const hints = findListenerHints(proxy.hints, { ...listener, address: vip });
   const [hint] = hints;
-  const own = proxy.backends.filter(({ name }) => route.backends.includes(name));
+  const primary = proxy.backends.filter(({ name }) => route.backends.includes(name));
+  const fallbacks = listFallbacks(proxy.hints, port, route);
+  const own = [...new Set([...primary, ...proxy.backends.filter(({ name }) => fallbacks.includes(name))])];
   const servers = own
     .flatMap((backend) => backend.servers.filter((server) => !server.isInner && server.protocol === protocol))
     .map((server) => ({
@@ -322,7 +323,7 @@ function describeRoute(route: Route, listener: Listener, proxy: DerivedProxy, co
     preferred,
     isSticky,
     affinity:
-      ownServers.length === 0 && !hint?.isOneWay ? findAffinity(own, proxy, context, backends.length) : undefined,
+      ownServers.length === 0 && !hint?.isOneWay ? findAffinity(primary, proxy, context, backends.length) : undefined,
     requestPauseMs: getRequestPauseMs(hints),
     stalledPauseMs: hint?.stalledPauseMs,
     reachesStandIns,

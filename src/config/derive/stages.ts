@@ -2,7 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { findNodeByAddress } from '../../core/model/lookup.ts';
-import { type Listener, listensOn, type Route } from '../../core/model/proxy.ts';
+import { type Listener, listensOn, listFallbacks, type Route } from '../../core/model/proxy.ts';
 import { modes } from '../../core/modes/index.ts';
 import type { VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
 import type { RawEntry } from '../schema/lab.ts';
@@ -87,8 +87,10 @@ export function listReachedBackends(
   context: DeriveContext,
 ): readonly string[] {
   const direct = proxy.listeners.flatMap((listener) =>
-    listener.routes.flatMap(({ vip, backends }) =>
-      proxy.publicVips.includes(vip) && !isShadowed(listener, vip, context) ? backends : [],
+    listener.routes.flatMap((route) =>
+      proxy.publicVips.includes(route.vip) && !isShadowed(listener, route.vip, context)
+        ? [...route.backends, ...listFallbacks(proxy.hints, listener.port, route)]
+        : [],
     ),
   );
   const observed = proxy.listeners.flatMap(({ routes }) => routes.flatMap(({ backends }) => backends));

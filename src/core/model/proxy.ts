@@ -23,6 +23,8 @@ type Location = { readonly file: string; readonly line: number };
 export interface RouteHint {
   /** Undefined if the proxy may respond itself. */
   readonly backend: string | undefined;
+  /** The backend that responds if that one is down. */
+  readonly fallback?: string | undefined;
   /** Absent for a default that no statement sets. */
   readonly location?: Location | undefined;
   /** Requests that may match the rule, the likeliest first. They have every host name and path that it names. */
@@ -274,4 +276,13 @@ export function listUnreachedBackends({ listeners, backends }: ProxyObservation)
   return backends.filter(
     ({ name, isIndirect, isOnlyTracked }) => !isIndirect && !isOnlyTracked && !reached.includes(name),
   );
+}
+
+/** Lists the backends that take over from those of a route, whichever rule of its port has chosen them. */
+export function listFallbacks({ listeners }: ProxyHints, port: number, { backends }: Route): readonly string[] {
+  const rules = listeners.filter((listener) => listener.port === port).flatMap((listener) => listener.rules);
+  return backends.flatMap((name) => {
+    const fallbacks = new Set(rules.filter(({ backend }) => backend === name).map(({ fallback }) => fallback));
+    return fallbacks.size === 1 ? [...fallbacks].filter((fallback) => fallback !== undefined) : [];
+  });
 }

@@ -216,7 +216,7 @@ export function readNginxConfig(given: readonly LocalFile[], folder: ConfigFolde
   );
   const named = listeners.flatMap(({ rules }) => rules.flatMap(({ target }: NginxRule) => target ?? []));
   const outerListeners = listeners.filter((listener) => !isInner(listener));
-  const toHint = ({ backend, location, requests }: NginxRule) => ({ backend, location, requests });
+  const toHint = ({ target: _, ...hint }: NginxRule) => hint;
   const unnamed = upstreams.filter((u) => !named.some(({ name }) => name === u.name));
   // An upstream may serve both TCP and UDP.
   const backends = listGroups([...named, ...unnamed], ({ name }) => name).map((uses) => {

@@ -111,6 +111,17 @@ function guessBlockRequests([keyword, ...words]: readonly string[]): readonly Ro
   return [...paths, ...paths.flatMap(({ path = '' }) => (path.endsWith('/') ? { path: `${path}lvslab` } : []))];
 }
 
+/** Returns the backend that an `error_page` asks if a block's own is down. Without `=`, the client would still get the error. */
+function findFallback(scopes: readonly Block[]): string | undefined {
+  // A block inherits error pages only if it has none.
+  const pages = scopes.map((scope) => findStatements(scope, 'error_page')).find((own) => own.length > 0);
+  const [status = '', uri] = pages?.find(({ tokens }) => tokens.includes('502'))?.tokens.slice(-2) ?? [];
+  if (!/^=(200)?$/.test(status)) return undefined;
+  const location = findStatements(scopes.flat(), 'location').find(({ tokens }) => tokens.at(-1) === uri);
+  const [pass] = findStatements(location?.block ?? [], ...PASS_DIRECTIVES);
+  return pass && readBackend(pass.tokens[1] ?? '', scopes.at(-1) ?? [], 'tcp').name;
+}
+
 /** @param scopes A block and those around it, up to `http` or `stream`. */
 function readBlockRules(
   scopes: readonly Block[],
@@ -123,7 +134,13 @@ function readBlockRules(
     expandTarget(tokens[1] ?? '', scopes).map((pass) => {
       const backend = readBackend(pass.target, scopes.at(-1) ?? [], protocol);
       const target = isInternal ? { ...backend, getsSubrequests: true } : backend;
-      return { target, backend: target.name, location, requests: combineRequests(requests, pass.requests) };
+      return {
+        target,
+        backend: target.name,
+        fallback: findFallback(scopes),
+        location,
+        requests: combineRequests(requests, pass.requests),
+      };
     }),
   );
   const nested = findStatements(block, 'location', 'if').flatMap(({ tokens, block: inner = [] }) =>

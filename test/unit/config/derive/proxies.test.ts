@@ -283,3 +283,13 @@ it.each([
   expect(getNode(imported.lab, 'rs1').standIns).toMatchObject([{ port }]);
   expect(findFaultStep(imported, 'hang:rs1/responder')).not.toHaveProperty('gaps');
 });
+
+it.each([
+  ['502 504 = @spare', ['rs1', 'rs2']],
+  ['502 @spare', ['rs1']],
+  ['404 = @spare', ['rs1']],
+])('gives a service with error_page %s the servers %j', (page, backends) => {
+  const locations = `location / { proxy_pass http://10.40.0.21; }\nlocation @spare { proxy_pass http://10.40.0.22; }`;
+  const { lab } = importFixture({ 'nginx.conf': `server {\nlisten 80;\nerror_page ${page};\n${locations}\n}\n` });
+  expect(lab.blackBoxServices?.[0]?.backends).toEqual(backends);
+});
