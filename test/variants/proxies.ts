@@ -566,6 +566,16 @@ scenario:
     output: /^passed persistence.sticky.*^passed fault.sticky port80: 0 of 32/ms,
   },
   {
+    title: 'a dynamic session cookie moves clients if the backup has another key',
+    files: renderProxyPair(
+      (own) =>
+        `DEFAULTS\nlisten web\n  bind :80\n  cookie ID prefix dynamic\n  dynamic-cookie-key example${own}\n  server a 10.40.0.21:80 check\n  server b 10.40.0.22:80 check`,
+    ),
+    steps: 'when lb1 is killed',
+    code: 1,
+    output: /^passed persistence.sticky.*^failed fault.sticky port80/ms,
+  },
+  {
     title: 'the clients leave no connections behind in a proxy',
     files: {
       'nginx.conf':

@@ -252,10 +252,14 @@ function findAffinity(
   nodeCount: number,
 ): Affinity | undefined {
   const [first, second] = own.filter(({ servers }) => servers.some(({ isInner }) => !isInner));
-  const { affinity, servers = [] } = hints.backends.find(({ name }) => name === first?.name) ?? {};
+  const { affinity } = hints.backends.find(({ name }) => name === first?.name) ?? {};
   if (!first || second || first.servers.length < 2) return undefined;
   // Only requests with cookies tell the servers of one node apart.
   if (!affinity?.cookie) return nodeCount > 1 ? affinity : undefined;
+  const { servers } = first;
+  const isUnobserved = servers.some((one) => one.dynamicCookieSuffix !== undefined && one.sessionCookie === undefined);
+  const { cookie: _, ...byAddress } = affinity;
+  if (isUnobserved) return affinity.kind === 'cookie' ? undefined : byAddress;
   const values = servers.flatMap((server) =>
     server.sessionCookie ? [[formatServerEndpoint(context, server), server.sessionCookie]] : [],
   );

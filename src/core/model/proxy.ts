@@ -74,6 +74,8 @@ export interface BackendServer {
   readonly certificateName?: string;
   /** The value of the cookie that its clients get once they have a session, which a stand-in never begins. */
   readonly sessionCookie?: string;
+  /** Set if only the running proxy knows how that value starts: the rest of it. */
+  readonly dynamicCookieSuffix?: string;
 }
 
 /** What a stand-in must do to pass a proxy's health check. Without a `port`, an item applies to the server's check port. */
@@ -131,6 +133,8 @@ export interface UserProxy {
 
 /** A server as its proxy reports it. */
 export interface ServerState {
+  /** The value by which a cookie names it. */
+  readonly cookie?: string;
   readonly backend: string;
   readonly name: string;
   /** Undefined for a Unix socket, or while its name is unresolved. */

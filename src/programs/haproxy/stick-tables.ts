@@ -1,5 +1,6 @@
 // Reads what HAProxy remembers about its clients. Section numbers refer to its configuration manual for 3.0.
 
+import type { BackendServer } from '../../core/model/proxy.ts';
 import type { Affinity } from '../../core/model/service.ts';
 import { parseProxyDurationMs } from '../common/proxy-config.ts';
 import { findLines, getValue, isHttpMode, listServers, type Section } from './sections.ts';
@@ -34,26 +35,29 @@ function readCookie(backend: Section) {
   return { name, options, needsSession: !options.includes('insert') || options.includes('postonly') };
 }
 
-/** See `BackendServer.sessionCookie`. */
-export function readSessionCookie(backend: Section, serverOptions: readonly string[]): string | undefined {
-  const value = getValue(serverOptions, 'cookie');
-  if (value === undefined) return undefined;
+export function readSessionCookie(
+  backend: Section,
+  serverOptions: readonly string[],
+): Pick<BackendServer, 'sessionCookie' | 'dynamicCookieSuffix'> {
   const { options, needsSession } = readCookie(backend);
-  if (!needsSession) return undefined;
-  return options.includes('prefix') ? `${value}~lvslab` : value;
+  if (!needsSession) return {};
+  const value = getValue(serverOptions, 'cookie');
+  const suffix = options.includes('prefix') ? '~lvslab' : '';
+  if (value !== undefined) return { sessionCookie: value + suffix };
+  return options.includes('dynamic') ? { dynamicCookieSuffix: suffix } : {};
 }
 
 /** Returns how a backend keeps a client on one server. */
 export function readAffinity(backend: Section, all: readonly Section[]): Affinity | undefined {
   const byAddress = readAddressAffinity(backend, all);
-  const { name, options, needsSession } = readCookie(backend);
+  const { name, options } = readCookie(backend);
   // The lab's request may be one of those that are exempt.
   if (name === undefined || findLines(backend, /^ignore-persist /).length > 0) return byAddress;
   const isDynamic = options.includes('dynamic');
   const hasValues = isDynamic || listServers(backend).some((server) => server.options.includes('cookie'));
   // A cookie in `defaults` is not meant for every backend.
   const isMeant = backend.own.some(({ tokens }) => tokens[0] === 'cookie') || (hasValues && isHttpMode(backend));
-  if (!isMeant || (isDynamic && needsSession)) return byAddress;
+  if (!isMeant) return byAddress;
   const lifetimesMs = ['maxidle', 'maxlife'].map((key) => parseProxyDurationMs(getValue(options, key), 1000));
   const timeoutMs = Math.min(...[...lifetimesMs, byAddress?.timeoutMs].filter((ms) => ms !== undefined));
   return { kind: byAddress?.kind ?? 'cookie', cookie: { name }, ...(Number.isFinite(timeoutMs) && { timeoutMs }) };

@@ -277,11 +277,16 @@ async function listBackends(rehearsal: Rehearsal, sockets: readonly Listener[]):
   const states = await readServerStates(rehearsal);
   const reported = [...groupBy(states ?? [], ({ backend }) => backend)].map(([name, own]) => {
     const hint = hints.backends.find((backend) => backend.name === name);
-    const servers = own.flatMap(({ name: server, address, port, health }): readonly ObservedServer[] => {
+    const servers = own.flatMap(({ name: server, address, port, health, cookie = '' }): readonly ObservedServer[] => {
       const hinted = hint?.servers.filter((s) => s.name === server) ?? [];
-      const others =
+      const others: readonly ObservedServer[] =
         address && port && parseAddress(address)?.value ? [{ host: address, port, protocol: 'tcp' } as const] : [];
-      return (hinted[0] ? hinted : others).map((s) => ({ ...s, name: server, isUnchecked: health === 'unchecked' }));
+      return (hinted[0] ? hinted : others).map((s) => ({
+        ...s,
+        name: server,
+        isUnchecked: health === 'unchecked',
+        ...(s.dynamicCookieSuffix !== undefined && { sessionCookie: cookie + s.dynamicCookieSuffix }),
+      }));
     });
     return { ...hint, name, servers: uniqueBy(servers, (server) => formatServerEndpoint(lab, server)) };
   });
