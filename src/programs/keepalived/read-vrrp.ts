@@ -82,7 +82,7 @@ function readTrackedItems(block: Block, notes: ImportNotes) {
         kind,
         name: tokens[0] ?? '',
         weight: Number.isFinite(weight) ? weight : undefined,
-        direction,
+        ...(direction && { direction }),
         location,
       };
       if (kind === 'script' || direction !== 'reverse') return item;
