@@ -144,6 +144,8 @@ export interface SearchResult {
 export interface Symptom {
   readonly nodes: readonly string[];
   readonly observation: string;
+  /** Says more than a quoted check, if nothing explains the failure. */
+  readonly summary?: string | undefined;
   /** Sentences with the programs' alerts and the order of events. */
   readonly events?: readonly string[];
   readonly suspects: readonly Suspect[];

@@ -185,7 +185,7 @@ export function toDiagnosis(symptoms: readonly Symptom[], found?: SearchResult):
   const suspects = selectSuspects(traced, found);
   if (!suspects[0]) {
     const evidence = [...symptoms.slice(1, 3).map((one) => one.observation), ...events];
-    return { cause: 'unknown', nodes: symptom.nodes, summary: observation, evidence, fix: '' };
+    return { cause: 'unknown', nodes: symptom.nodes, summary: symptom.summary ?? observation, evidence, fix: '' };
   }
   const { cause } = suspects.find((s) => s.cause !== 'line') ?? suspects[0];
   const listNodes = (own: readonly Suspect[], others: readonly string[] = []) =>

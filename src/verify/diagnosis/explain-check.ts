@@ -31,6 +31,7 @@ import {
   explainTable,
 } from './director.ts';
 import type { Incident } from './incident.ts';
+import { listLineChanges } from './line-changes.ts';
 import {
   explainEarlyElection,
   explainEmptyTable,
@@ -41,6 +42,7 @@ import {
   explainUncheckedDelay,
   measureFailbackMs,
 } from './maintenance.ts';
+import { describeLineChange } from './rank-lines.ts';
 import { explainMissingMark, explainMissingVip } from './trace-request.ts';
 
 /** Lists the settings that could have caused a failed check. `mentionedNodes` are the nodes that the check names. */
@@ -120,6 +122,7 @@ const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
     onAnyNode('routing'),
     onDirectors('program', 'link', 'address', 'firewall'),
   ],
+  [/^failover\.nexthops/, explainSlowWithdrawal],
   [/\.spread$/, explainSpread],
   [
     /^table\.(servers|match|weight)|^health\.|^expect\.(weight|responds)|^(service|persistence)\.|\.table$/,
@@ -165,11 +168,39 @@ export function describeFailedCheck({ lab, failure: { id, subject, actual, expec
   return { nodes, observation: `The check ${id} ${subject} failed: ${actual} (expected: ${expected})`, suspects: [] };
 }
 
+/** Words the state of the cluster that a failed check has seen. */
+function describeWrongState({ lab, failure: { id, subject, actual }, fault, service }: Incident): string | undefined {
+  if (id === 'files.match') return `The files disagree about ${subject}: ${actual}.`;
+  if (id === 'vip.unique') {
+    const words = actual.split(' ');
+    const isManaged = lab.vrrp.some(({ addresses }) => addresses.some(({ address }) => words.includes(address)));
+    return `${actual}${isManaged ? '' : ', outside the addresses that VRRP moves'}.`;
+  }
+  const server = service?.realServers.find(({ node }) => node === fault?.node);
+  if (id !== 'health.removed' || !server || !service?.health) return undefined;
+  const { probe, port = server.port } = service.health;
+  const target = port === server.port ? '' : ` It asks port ${port}, while clients use port ${server.port}.`;
+  return `The ${probe.kind.toUpperCase()} check of ${subject} did not remove ${server.node} as its timers predict after ${fault?.text} (${actual}).${target}`;
+}
+
+/** No experiment can change a director that is off, so only its peer's file can show why routers are slow to miss it. */
+function explainSlowWithdrawal({ lab, fault }: Incident): readonly Suspect[] {
+  const detectsFailure = /\b(bfd|timers|hold time|dead)\b/;
+  return listLineChanges(lab)
+    .filter(({ origin, file }) => origin === 'peer' && file.node === fault?.node)
+    .filter(({ added }) => added.some(({ text }) => detectsFailure.test(text)))
+    .map(describeLineChange);
+}
+
 /** Like `describeFailedCheck`, with the settings that can make that check fail. */
 export function explainFailedCheck(incident: Incident): Symptom {
   const symptom = describeFailedCheck(incident);
   const explainers = EXPLAINERS.flatMap(([pattern, ...row]) => (pattern.test(incident.failure.id) ? row : []));
-  return { ...symptom, suspects: explainers.flatMap((explain) => explain(incident, symptom.nodes)) };
+  return {
+    ...symptom,
+    summary: describeWrongState(incident),
+    suspects: explainers.flatMap((explain) => explain(incident, symptom.nodes)),
+  };
 }
 
 /** Names the servers that respond with an error while others work, and why they still get requests. */

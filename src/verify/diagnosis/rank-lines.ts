@@ -242,9 +242,13 @@ function getPlace({ file, at }: LineChange): string {
   return `${file.node} ${file.name}:${at.number}`;
 }
 
+/** The usual request of a health check. Its removal only turns the check off, and the line itself tells nothing. */
+const USUAL_CHECK_LINE = /^(path \/|status_code 200|option httpchk( (GET|HEAD))?( \/)?|http-check expect status 200)$/;
+
 /** Returns whether trying a change can show anything. Without a server or a whole block, a failure is only hidden. */
 export function isTestable({ file, origin, at }: LineChange): boolean {
-  return file.path.startsWith('/') && (origin !== 'default' || !(SERVER_LINE.test(at.text) || at.text.endsWith('{')));
+  const hidesFailure = SERVER_LINE.test(at.text) || USUAL_CHECK_LINE.test(at.text) || at.text.endsWith('{');
+  return file.path.startsWith('/') && (origin !== 'default' || !hidesFailure);
 }
 
 function quote(lines: readonly Line[]): string {
