@@ -526,9 +526,9 @@ function judgeTest(result: ScriptResult, { results, ownRuns, succeededAtFirst, l
       'inconclusive',
       `it succeeds in a root shell, but when keepalived runs it, ${explainFailure({ script: last.script, run: last }, lab)}`,
     ];
+  if (run.succeeded) return judgeEffects(result, results);
   const difference = run.exitCode ? compareWithPeers(result, results, lab) : undefined;
   if (difference) return ['failed', difference];
-  if (run.succeeded) return judgeEffects(result, results);
   // A reversed script may look for something that a healthy director lacks.
   return succeededAtFirst.has(script) && !script.isReversed
     ? ['failed', `on ${script.node}, it succeeds while what it looks for is missing, and fails once that exists`]
