@@ -106,10 +106,10 @@ function noteScriptAddresses(
     else notes.warn({ file, line }, `the lab does not run this line, which adds ${address}`);
   }
   const [first] = addresses;
+  if (!first) return;
   for (const vip of vips.filter((one) => !addresses.some(({ address }) => address === one))) {
-    const text = `the script adds ${first?.address} but not the VIP ${vip}, so it is only lvslab's guess that the director has that`;
-    if (first) notes.omit({ file, line: first.line }, text, `address ${vip}`);
-    else notes.assume(undefined, `the directors have ${vip}, which their ipvsadm rules do not add`);
+    const text = `the script adds ${first.address} but not the VIP ${vip}, so it is only lvslab's guess that the director has that`;
+    notes.omit({ file, line: first.line }, text, `address ${vip}`);
   }
 }
 

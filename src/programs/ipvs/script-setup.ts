@@ -27,14 +27,17 @@ function parseAssignment({ line, text }: ScriptLine): ScriptSetup['addresses'] {
   return address ? [{ line, address, isOnLoopback: / lo\b/.test(text) }] : [];
 }
 
-/** Returns the commands outside the `stop` branch or function, without quotes and the folders of their programs. */
+/** The name of a branch or function that does not run when a director starts. One script may also serve the real servers. */
+const OTHER_BRANCH = /stop|down|real|(\b|_)rs(\b|_)/i;
+
+/** Returns the commands outside those branches, without quotes and the folders of their programs. */
 function listStartCommands(lines: readonly ScriptLine[]): readonly ScriptLine[] {
-  let isStopping = false;
+  let isSkipped = false;
   return lines.flatMap(({ line, text }) => {
     const plain = text.replaceAll(/["']/g, '').replaceAll(/\s+/g, ' ');
     const [label = ''] = /^(function \w+( ?\(\))?|[\w|*-]+ ?\(?\)|\}|esac)[ {]*/.exec(plain) ?? [];
-    if (label) isStopping = /stop|down/.test(label);
-    return isStopping ? [] : { line, text: plain.slice(label.length).replace(/^\S*\//, '') };
+    if (label) isSkipped = OTHER_BRANCH.test(label);
+    return isSkipped ? [] : { line, text: plain.slice(label.length).replace(/^\S*\//, '') };
   });
 }
 

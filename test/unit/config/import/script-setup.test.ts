@@ -10,6 +10,7 @@ it.each([
   ['echo "0" >/proc/sys/net/ipv4/ip_forward', '0'],
   ['sysctl net.ipv4.ip_forward=1\n/sbin/sysctl -w net.ipv4.ip_forward=0', '0'],
   ['case $1 in\nstart) sysctl net.ipv4.ip_forward=1;;\nstop)\nsysctl net.ipv4.ip_forward=0;;\nesac', '1'],
+  ['setup_rs() {\nsysctl net.ipv4.ip_forward=0\n}', undefined],
   ['if [ $1 ]; then\nsysctl net.ipv4.ip_forward=1\nelse\nsysctl net.ipv4.ip_forward=0\nfi', undefined],
 ])('sets the sysctl of %j, or prints its own', (setup, value) => {
   const { lab, guesses } = importScript(setup);
