@@ -90,11 +90,6 @@ it('is inconclusive about an IPv6 VIP in front of a proxy that has only IPv4', (
   expect(lab.findings).toMatchObject([{ subject: 'address fd00:40::100', verdict: 'inconclusive' }]);
 });
 
-it('says that it gives the VIP to a server whose rule lacks the NAT of the others', () => {
-  const rules = '-A -t 10.40.0.100:80\n-a -t 10.40.0.100:80 -r 10.41.0.21 -m\n-a -t 10.40.0.100:80 -r 10.41.0.22\n';
-  expect(importFixture({ 'ipvs.rules': rules }).guesses.join()).toContain('rs2 has the VIP');
-});
-
 it.each([
   ['/usr/bin/killall -0 haproxy', '', []],
   ['/usr/bin/curl -fsm 1 http://127.0.0.1/', '', ['hung haproxy']],

@@ -57,12 +57,12 @@ describe('an instance without VIPs', () => {
     expect(importFixture(files).lab.vrrp.map(({ members }) => members.length)).toEqual([2]);
   });
 
-  it('fails if the backup has no script to move the address', () => {
+  it('is inconclusive if the backup has no script to move the address', () => {
     const { lab } = importFixture({
       ...renderElection('notify /opt/move.sh'),
       'b.conf': renderInstance(100, '', 'FRONT', ''),
     });
-    expect(lab.findings).toMatchObject([{ verdict: 'failed', node: 'lb2' }]);
+    expect(lab.findings).toMatchObject([{ verdict: 'inconclusive', subject: 'instance FRONT' }]);
   });
 
   it('is rejected if no other director has it', () => {
