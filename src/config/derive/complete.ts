@@ -32,7 +32,7 @@ import {
   withMachineFacts,
 } from './machines.ts';
 import { withMailServers } from './mail.ts';
-import { listBfdDependencies, withBfdPeers } from './nodes.ts';
+import { listBfdDependencies, noteServerSettings, withBfdPeers } from './nodes.ts';
 import { findRateLimitConfounders, findVersionFallbacks, reviewBackends } from './proxies.ts';
 import { findReloadConfounders, noteReloadedRoutes } from './reloads.ts';
 import { reviewResponses } from './responses.ts';
@@ -45,7 +45,6 @@ import {
   findMarkConfounders,
   findRouteConfounders,
   noteMachineSettings,
-  noteServerSettings,
 } from './surroundings.ts';
 import {
   findLinkConfounders,

@@ -11,19 +11,26 @@ import type { LabNode } from '../../core/model/node.ts';
 import { type Dependency, RULES_SCRIPT } from '../../core/model/user-files.ts';
 import { modes } from '../../core/modes/index.ts';
 import { type Address, isLoopback } from '../../core/net/cidr.ts';
+import { listGroups } from '../../core/util/lists.ts';
 import { quoteArgument } from '../../core/util/shell.ts';
 import { RESPONDER, SMTP_GREETING } from '../../nodes/apps/responder.ts';
 import { createFile } from '../../nodes/base/node-config.ts';
 import { toUserFile } from '../../programs/common/config-folder.ts';
 import { type ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
 import { findLastStatement, listChildren, TUNNEL_DEVICE } from '../../programs/common/statements.ts';
-import { type DirectorConfig, listVips, type VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
+import {
+  type DirectorConfig,
+  listVips,
+  type RealServerConfig,
+  type VirtualServerConfig,
+} from '../../programs/keepalived/config-model.ts';
 import { type LoadedConfigFile, toLocalFile } from '../../programs/keepalived/preprocessor.ts';
 import { hasWholeDeclarations } from '../declarations.ts';
 import { type ImportedDirector, listServers } from '../import/cluster.ts';
 import { toServedProtocol } from '../resolve/app.ts';
 import type { RawNode } from '../schema/lab.ts';
 import type { DeriveContext } from './context.ts';
+import { findWholeService } from './declared.ts';
 import { formatAccountCommand } from './proxies.ts';
 import { inferServiceApp, listExpectedPages, listHealthCheckPorts, listUsedLips } from './services.ts';
 
@@ -233,4 +240,39 @@ export function deriveDirectorKeys(
     uoa: addsUoa ? 'opp' : undefined,
   };
   return Object.assign(defaults, declared, { lips: lips[0] ? [...lips] : undefined });
+}
+
+/** Describes how the lab has adapted a server to a line that is more often a mistake than a server of another kind. */
+function describeAdaptation(server: RealServerConfig, service: VirtualServerConfig, { cluster }: DeriveContext) {
+  const { address, mode, declaredPort } = server;
+  const name = mode.toUpperCase();
+  // A mark or a group may have several ports, of which a server can name only one.
+  const ports = cluster.services.filter(({ location }) => location === service.location).map(({ port }) => port);
+  if (declaredPort && service.port !== 0 && !modes[mode].mapsPorts && !ports.includes(declaredPort))
+    return `${name} cannot translate to port ${declaredPort}, so it is only lvslab's guess that ${address.text} has the VIP and listens on port ${service.port}. If it does, write that port; if not, use NAT`;
+  const [majority] = listGroups(service.realServers, (one) => one.mode).toSorted((a, b) => b.length - a.length);
+  const usual = majority?.[0].mode.toUpperCase();
+  if (usual === name) return undefined;
+  return `it is only lvslab's guess that ${address.text} is set up for ${name}, unlike the servers in ${usual} mode. If it is not, use ${usual} for it too`;
+}
+
+/** Notes how the lab sets up the real servers. To follow a doubtful line would repair it, so the test cannot pass. */
+export function noteServerSettings(lab: Lab, context: DeriveContext): void {
+  const { cluster, file, notes } = context;
+  const isSupplied = ({ address }: RealServerConfig) => {
+    const node = findNodeByAddress(lab, address.text);
+    return node?.kind === 'realserver' && !node.manual && !node.isBlank;
+  };
+  const isTested = ({ vip, port }: VirtualServerConfig) =>
+    lab.services.some((own) => own.vip === vip.text && [0, own.port].includes(port));
+  if (context.machines.length > 0) return;
+  for (const service of cluster.services.filter((one) => isTested(one) && !findWholeService(file, one))) {
+    const realServers = service.realServers.filter(isSupplied);
+    for (const server of realServers) {
+      const adaptation = describeAdaptation(server, { ...service, realServers }, context);
+      if (adaptation) notes.omit(server.statement.location, adaptation);
+      if (modes[server.mode].forwardingPath.replySender === 'real-server')
+        notes.assume(undefined, 'the real servers in DR or TUN mode have the VIP, and do not answer ARP for it');
+    }
+  }
 }

@@ -3,7 +3,6 @@
 import { extendNode, SAFE_NAME } from '../../cluster/stand-ins.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
-  findNodeByAddress,
   getDirectors,
   getDomainVips,
   getNode,
@@ -16,20 +15,13 @@ import type { Confounder } from '../../core/model/user-files.ts';
 import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
 import { isInNetwork } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
-import { listGroups } from '../../core/util/lists.ts';
 import { createFile, IPV4_FORWARDING_SYSCTLS, readCommandCode, renderLines } from '../../nodes/base/node-config.ts';
 import { formatConfigLocation } from '../../programs/common/notes.ts';
-import {
-  includesAddress,
-  type RealServerConfig,
-  type VirtualServerConfig,
-} from '../../programs/keepalived/config-model.ts';
 import { hasWholeDeclarations } from '../declarations.ts';
 import type { ImportedDirector } from '../import/cluster.ts';
 import { FIXED_GATEWAY_GUESS, MARK_GUESS } from '../import/guesses.ts';
 import { hasGuesses } from '../source.ts';
 import type { DeriveContext } from './context.ts';
-import { findWholeService } from './declared.ts';
 
 const ADDS_ADDRESS = /\b(dp)?ip +(-\S+ +)*a\w* +(a|add|replace) |\bifconfig +\S+:\w+ +[\d$"]/;
 
@@ -100,7 +92,9 @@ function noteScriptAddresses(
 ): void {
   if (!rules) return;
   const { file, addresses } = rules;
-  const vips = services.filter(({ vip }) => !includesAddress(cluster.vips, vip)).map(({ vip }) => vip.text);
+  const vips = services
+    .filter(({ vip }) => !cluster.vips.some(({ address }) => address.text === vip.text))
+    .map(({ vip }) => vip.text);
   for (const { line, address } of addresses.filter(({ isOnLoopback }) => !isOnLoopback)) {
     if (vips.includes(address)) notes.assume({ file, line }, `this adds ${address} to the link that clients reach`);
     else notes.warn({ file, line }, `the lab does not run this line, which adds ${address}`);
@@ -193,39 +187,4 @@ export function findGatewayConfounders(lab: Lab, { source }: DeriveContext): rea
   const text =
     "lvslab's guess that the real servers reply through one director: the files have no gateway address that fails over. If your directors masquerade, run `lab import` and give them their `firewall` and the sysctl net.ipv4.vs.conntrack";
   return [{ text }];
-}
-
-/** Describes how the lab has adapted a server to a line that is more often a mistake than a server of another kind. */
-function describeAdaptation(server: RealServerConfig, service: VirtualServerConfig, { cluster }: DeriveContext) {
-  const { address, mode, declaredPort } = server;
-  const name = mode.toUpperCase();
-  // A mark or a group may have several ports, of which a server can name only one.
-  const ports = cluster.services.filter(({ location }) => location === service.location).map(({ port }) => port);
-  if (declaredPort && service.port !== 0 && !modes[mode].mapsPorts && !ports.includes(declaredPort))
-    return `${name} cannot translate to port ${declaredPort}, so it is only lvslab's guess that ${address.text} has the VIP and listens on port ${service.port}. If it does, write that port; if not, use NAT`;
-  const [majority] = listGroups(service.realServers, (one) => one.mode).toSorted((a, b) => b.length - a.length);
-  const usual = majority?.[0].mode.toUpperCase();
-  if (usual === name) return undefined;
-  return `it is only lvslab's guess that ${address.text} is set up for ${name}, unlike the servers in ${usual} mode. If it is not, use ${usual} for it too`;
-}
-
-/** Notes how the lab sets up the real servers. To follow a doubtful line would repair it, so the test cannot pass. */
-export function noteServerSettings(lab: Lab, context: DeriveContext): void {
-  const { cluster, file, notes } = context;
-  const isSupplied = ({ address }: RealServerConfig) => {
-    const node = findNodeByAddress(lab, address.text);
-    return node?.kind === 'realserver' && !node.manual && !node.isBlank;
-  };
-  const isTested = ({ vip, port }: VirtualServerConfig) =>
-    lab.services.some((own) => own.vip === vip.text && [0, own.port].includes(port));
-  if (context.machines.length > 0) return;
-  for (const service of cluster.services.filter((one) => isTested(one) && !findWholeService(file, one))) {
-    const realServers = service.realServers.filter(isSupplied);
-    for (const server of realServers) {
-      const adaptation = describeAdaptation(server, { ...service, realServers }, context);
-      if (adaptation) notes.omit(server.statement.location, adaptation);
-      if (modes[server.mode].forwardingPath.replySender === 'real-server')
-        notes.assume(undefined, 'the real servers in DR or TUN mode have the VIP, and do not answer ARP for it');
-    }
-  }
 }
