@@ -42,6 +42,21 @@ function renderCookieProxy(line: string): Files {
   return { 'haproxy.cfg': `${servers}  cookie SRV insert\n  ${line}\n` };
 }
 
+/** A director that loses its quorum writes 1 to a file, which lowers its priority by `weight`. */
+function renderYieldingPair(weight: number): Files {
+  const tracker = `track_file quorum {\n  file /run/quorum\n  weight -${weight}\n  init_file 0 overwrite\n}\n`;
+  const service = renderVirtualServer('quorum_up "/opt/quorum.sh 0"\n  quorum_down "/opt/quorum.sh 1"');
+  return {
+    ...renderPair((priority) => tracker + renderInstance(priority, 'track_file {\n    quorum\n  }') + service),
+    'quorum.sh': '#!/bin/sh\necho "$1" > /run/quorum\n',
+  };
+}
+
+function renderBackupProxy(options: string): Files {
+  const servers = `  server b 10.40.0.22:80 check\n  server spare 10.40.0.23:80 check backup ${options}\n`;
+  return { 'haproxy.cfg': (HAPROXY_CFG + servers).replaceAll(':80 check', '$& inter 500') };
+}
+
 const CASES: readonly Case[] = [
   {
     title: 'a check of another port misses a closed service port',
@@ -122,6 +137,34 @@ http {
     steps: 'when lb1 is killed',
     code: 1,
     output: /^failed failover\.outage tcp80: .*0 of 2 open connections survived/m,
+  },
+  {
+    title: 'a director without its quorum hands over',
+    files: renderYieldingPair(80),
+    steps: 'cut off from its servers',
+    code: 0,
+    output: /^measured fault\.impact tcp80: outage/m,
+  },
+  {
+    title: 'a quorum script lowers the priority too little',
+    files: renderYieldingPair(5),
+    steps: 'cut off from its servers',
+    code: 1,
+    output: /^failed fault\.impact tcp80: .*quorum_down command did not move the traffic away from lb1/m,
+  },
+  {
+    title: 'a backup server takes over',
+    files: renderBackupProxy(''),
+    steps: 'is stopped and responder on rs2',
+    code: 0,
+    output: /^measured fault\.impact \S+: outage/m,
+  },
+  {
+    title: 'a backup server with weight 0 does not take over',
+    files: renderBackupProxy('weight 0'),
+    steps: 'is stopped and responder on rs2',
+    code: 1,
+    output: /^failed fault\.impact .*its backup server did not take over/m,
   },
   {
     title: 'a power cut clears the markers of a script in run',

@@ -12,6 +12,7 @@ import { formatList } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { formatConfigLocation, formatImportWarning, toDisplayPath } from '../../programs/common/notes.ts';
 import { includesAddress } from '../../programs/keepalived/config-model.ts';
+import { namesProgramFiles } from '../declarations.ts';
 import { getImportFolder } from '../discovery.ts';
 import { isAddressGuess } from '../import/guesses.ts';
 import { withStickySteps } from './affinity.ts';
@@ -174,7 +175,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
         ...listBfdDependencies(lab, context),
       ]);
   const gaps = context.machines.length > 0 && !context.file.scenario ? listMachineGaps(tested, context.machines) : [];
-  const sourceMap = buildSourceMap(tested, context);
+  const hasFiles = namesProgramFiles(context.file) || context.machines.length > 0;
   // The user has never seen a lab file that was imported on the fly.
   const isGenerated = resolve(source.file).startsWith(getImportFolder());
   const guesses = source.lines.flatMap((line, i) => {
@@ -206,7 +207,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
   ];
   return {
     ...tested,
-    sourceMap,
+    ...(hasFiles && { sourceMap: buildSourceMap(tested, context) }),
     ...(confounders[0] && { confounders }),
     caveats: {
       assumed: listCaveats(

@@ -4,7 +4,8 @@ import { extendNode } from '../../cluster/stand-ins.ts';
 import type { Diagnostic } from '../../core/errors/diagnostic.ts';
 import { fail, ok, type Result } from '../../core/errors/result.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { findNodeByAddress, getDirectors } from '../../core/model/lookup.ts';
+import { findNodeByAddress, getDirectors, hasRedundancy } from '../../core/model/lookup.ts';
+import { hasUnreadNodes } from '../../core/model/machine.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
@@ -135,6 +136,11 @@ function listDefinitions(context: DeriveContext): readonly Definition[] {
   return [...all, ...snat, ...deriveInstances(context)];
 }
 
+/** Returns whether a lab file promises by itself to survive a fault. Blank nodes promise nothing until they have been read. */
+function declaresRedundancy(lab: Lab): boolean {
+  return hasRedundancy(lab) && !hasUnreadNodes(lab) && !lab.startsUnconfigured;
+}
+
 /**
  * Builds the model of a validated lab file from the files that its nodes name.
  * @param errors Those of the lab file so far.
@@ -145,7 +151,8 @@ function deriveLab(original: DeclaredLab, errors: LabErrors, access: FileAccess,
   if (!namesProgramFiles(original) && machines.length === 0) {
     const resolver = resolveTopology(toRawLab(original as LabFileContent), errors, access.createReader(), overrides);
     const lab = resolveModel(resolver);
-    return lab.ok ? ok({ lab: lab.value, remarks: [] }) : lab;
+    if (!lab.ok) return lab;
+    if (original.scenario || !declaresRedundancy(lab.value)) return ok({ lab: lab.value, remarks: [] });
   }
   const declared = previewTopology(source, original, access, overrides);
   const notes = new ImportNotes();

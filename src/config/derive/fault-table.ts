@@ -102,12 +102,15 @@ function formatPortClosure({ node, service, port, program, checkTarget }: Server
   return program ? [`stop:${node}/${program}`] : [];
 }
 
-/** Takes all servers away from each service that has a sorry server or a quorum, and from the smallest of the others. */
+/** Takes the primary servers away from each service that has a sorry or backup server or a quorum, and from the smallest of the others. */
 export function listServiceFaults(context: ScenarioContext): readonly FaultRow[] {
   const { lab, servers, notes } = context;
   const hasFallback = (service: Service) => isVirtualService(service) && Boolean(service.sorry ?? service.quorum);
-  const services = [...groupBy(servers, ({ service }) => service)].sort(([, a], [, b]) => a.length - b.length);
-  const sample = uniqueBy(services, ([service]) => hasFallback(service) && service.name);
+  const primaries = servers.filter(({ isBackup }) => !isBackup);
+  const services = [...groupBy(primaries, ({ service }) => service)].sort(([, a], [, b]) => a.length - b.length);
+  const sample = uniqueBy(services, ([service, [{ hasBackup }]]) =>
+    hasFallback(service) || hasBackup ? service.name : '',
+  );
   const formatFailure = ({ node, program, checkTarget }: ServerRole) => {
     const checksElsewhere = (checkTarget === 'other' || checkTarget === 'agent') && !isDirector(lab, node);
     return program && !checksElsewhere ? `stop:${node}/${program}` : formatNodeLoss(getNode(lab, node));

@@ -39,7 +39,7 @@ const BGP_PORT = 179;
 /** The services whose ports are not meant for the clients. */
 const MANAGEMENT_UNIT =
   /^(systemd-.*|ssh|pcsd.*|corosync.*|heartbeat|conntrackd|frr|bird6?|exabgp|rpc.*|chrony|ntp.*|snmpd|.*exporter)$/;
-const BALANCER_UNIT = /^(keepalived|haproxy|nginx|ldirectord|pacemaker|corosync|frr|bird6?)$/;
+const BALANCER_UNIT = /^(keepalived|haproxy|nginx|ldirectord|pacemaker|corosync|conntrackd|frr|bird6?)$/;
 /** The program without a reader that fills the kernel's table. */
 const TABLE_MANAGER = 'ldirectord';
 

@@ -25,7 +25,7 @@ import { getDriver } from '../../programs/drivers/index.ts';
 import { getProxyProgram } from '../../programs/index.ts';
 import type { DeriveContext } from './context.ts';
 import { listRedundantNextHops } from './routing.ts';
-import { checksApplication } from './services.ts';
+import { type Checker, checksApplication } from './services.ts';
 import { listUnknownPeers } from './unknown-timers.ts';
 
 /**
@@ -35,8 +35,9 @@ import { listUnknownPeers } from './unknown-timers.ts';
  * - `agent`: a script or another port that may report on the service. A stand-in there does not.
  * - `requests`: only the requests of clients, as in nginx.
  * - `forgotten`: nothing, although the service has a health check. `none`: the service has none.
+ * - `unknown`: only the lab file names the server.
  */
-type CheckTarget = 'service' | 'other' | 'agent' | 'requests' | 'forgotten' | 'none';
+type CheckTarget = 'service' | 'other' | 'agent' | 'requests' | 'forgotten' | 'none' | 'unknown';
 
 /** A node in its role as a server of one service. */
 export interface ServerRole {
@@ -50,6 +51,9 @@ export interface ServerRole {
   readonly checkKey: string;
   /** Whether its health check needs a response, and not only a connection. */
   readonly needsResponse: boolean;
+  /** Whether a proxy keeps it as a backup, and whether each of its backends has one. */
+  readonly isBackup?: boolean;
+  readonly hasBackup?: boolean;
 }
 
 export interface ScenarioContext extends DeriveContext {
@@ -67,9 +71,17 @@ export function listServerRoles(lab: Lab, context: DeriveContext): readonly Serv
     getSchedulableServers(service).map((server) => describeRealServer(lab, service, server, context)),
   );
   const backends = (lab.blackBoxServices ?? []).flatMap((service) =>
-    (service.backends ?? []).map((node) => describeBackend(lab, service, getNode(lab, node), context)),
+    (service.backends ?? service.servers ?? []).map((node) =>
+      describeBackend(lab, service, getNode(lab, node), context),
+    ),
   );
   return [...realServers, ...backends];
+}
+
+/** Lists the health checks of a service that only the lab file describes. */
+function listDeclaredCheckers({ health }: VirtualService): readonly Checker[] {
+  if (!health || health.probe.kind === 'custom') return [];
+  return [{ kind: health.probe.kind, port: health.port, target: '' }];
 }
 
 function describeRealServer(lab: Lab, service: VirtualService, server: RealServer, context: DeriveContext): ServerRole {
@@ -80,11 +92,11 @@ function describeRealServer(lab: Lab, service: VirtualService, server: RealServe
   );
   const candidates = config?.realServers.filter((own) => own.address.text === address) ?? [];
   const serverConfig = candidates.find((own) => own.port === port) ?? candidates[0];
-  const checkers = serverConfig?.checkers ?? [];
+  const checkers = config ? (serverConfig?.checkers ?? []) : listDeclaredCheckers(service);
   const servicePorts = lab.services.flatMap(({ realServers }) =>
     realServers.filter((other) => other.node === node).map((other) => other.port),
   );
-  const mayReportOnService = ({ kind, port: checkPort = port }: (typeof checkers)[number]) => {
+  const mayReportOnService = ({ kind, port: checkPort = port }: Checker) => {
     if (kind === 'ping') return false;
     // One program usually has a port for both protocols, and all ports of a table entry.
     if (kind === 'misc' || checkPort === port || service.entry) return true;
@@ -92,8 +104,8 @@ function describeRealServer(lab: Lab, service: VirtualService, server: RealServe
   };
   const findTarget = (): CheckTarget => {
     if (!service.health) return service.unknownTimers?.checksServers ? 'service' : 'none';
-    if (!config || !serverConfig || checkers.length === 0) return 'forgotten';
-    if (checkers.some((checker) => checksApplication(checker, config, serverConfig))) return 'service';
+    if (checkers.length === 0) return 'forgotten';
+    if (checkers.some((checker) => checksApplication(checker, service, serverConfig ?? server))) return 'service';
     return checkers.some(mayReportOnService) ? 'agent' : 'other';
   };
   const program = getNode(lab, node).container ? undefined : findServerProgram(lab, service, node);
@@ -123,6 +135,7 @@ function describeBackend(lab: Lab, service: BlackBoxService, node: LabNode, { pr
     ),
   );
   const findTarget = (): CheckTarget => {
+    if (!service.backends) return 'unknown';
     if (entries.every(({ proxy }) => !getProxyProgram(proxy.program).state)) return 'requests';
     const hasCheck = ({ hasCheckRequest, servers }: ObservedBackend) =>
       hasCheckRequest || servers.some(({ isUnchecked }) => !isUnchecked);
@@ -138,7 +151,13 @@ function describeBackend(lab: Lab, service: BlackBoxService, node: LabNode, { pr
   const program = programs.length === 1 ? programs[0] : (listener ?? node.responder);
   const needsResponse = entries.some(({ backend }) => backend.hasCheckRequest);
   const checkKey = needsResponse ? 'request' : '';
-  return { node: node.name, service, port, program, checkTarget: findTarget(), checkKey, needsResponse };
+  const role = { node: node.name, service, port, program, checkTarget: findTarget(), checkKey, needsResponse };
+  if (entries.length === 0) return role;
+  return {
+    ...role,
+    isBackup: entries.every(({ server }) => server.isBackup),
+    hasBackup: entries.every(({ backend }) => backend.servers.some(({ isBackup }) => isBackup)),
+  };
 }
 
 /** Returns a key that is equal for servers that fail in the same way. */
@@ -211,7 +230,8 @@ export function listDirectorPrograms(node: LabNode, context: ScenarioContext): r
   );
   const dataPlane = node.driver ? (getDriver(node).dataPlane?.(node).program ?? []) : [];
   // For ipvsadm rules, keepalived is only the lab's way to load them.
-  const hasKeepalived = node.keepalived || getNodeVrrpInstances(context.lab, node).length > 0;
+  const hasChecks = context.lab.services.some(({ health }) => health);
+  const hasKeepalived = node.keepalived || hasChecks || getNodeVrrpInstances(context.lab, node).length > 0;
   const names = new Set(
     [listServingPrograms(node, context), hasKeepalived ? KEEPALIVED : [], daemons, dataPlane].flat(),
   );

@@ -3,10 +3,11 @@
 import { predictFailovers, predictWithdrawals } from '../../cluster/faults/failovers.ts';
 import { getAddressMoveBudget } from '../../core/model/cloud.ts';
 import { ACCEPTED_GAP, isServerHazard, type ProtectionGap, STALE_ADDRESS_REASON } from '../../core/model/hazard.ts';
-import { findSubnetLink, getNode, listServices } from '../../core/model/lookup.ts';
+import { findRoutingDomain, findSubnetLink, getNode, listServices } from '../../core/model/lookup.ts';
 import { isVirtualService, type Service } from '../../core/model/service.ts';
 import { type Fault, type FaultStep, KEEPALIVED, listStepFaults } from '../../core/model/step.ts';
 import { readCommandCode } from '../../nodes/base/node-config.ts';
+import type { Cluster } from '../import/cluster.ts';
 import { maxMasterChangeMs } from '../resolve/step.ts';
 import { isGuessedLink } from './context.ts';
 import {
@@ -56,7 +57,9 @@ function findGap(
   const [fault] = step.faults;
   const roles = context.servers.filter((role) => role.service.name === service.name);
   const failed = roles.filter((role) => listStepFaults(step).some((one) => disables(one, role)));
-  if (row.service) return failed.length > 0 ? { reason: 'no sorry or backup server took over' } : undefined;
+  if (row.service) return failed.length > 0 ? describeFallbackGap(roles, failed) : undefined;
+  if (fault.kind === 'isolate' && yieldsWithoutQuorum(fault, service, context))
+    return { reason: `the quorum_down command did not move the traffic away from ${fault.node}`, breaksPromise: true };
   const reason =
     (isServerHazard(row.hazard) ? undefined : findDirectorGap(fault, row, context)) ??
     failed.map((role) => findHealthCheckGap(fault, role)).find(Boolean);
@@ -64,6 +67,30 @@ function findGap(
   const hasSorryServer = isVirtualService(service) && service.sorry !== undefined;
   const isLastServer = failed.length > 0 && failed.length === roles.length && !hasSorryServer;
   return isLastServer ? { reason: 'it has no other server', removesServer: true } : undefined;
+}
+
+/** A proxy's backup server promises to take over when the others fail. */
+function describeFallbackGap(roles: readonly ServerRole[], failed: readonly ServerRole[]): ProtectionGap {
+  const isBackupUp = roles.some((role) => role.isBackup && !failed.includes(role));
+  return isBackupUp && failed.every(({ hasBackup }) => hasBackup)
+    ? { reason: 'its backup server did not take over', breaksPromise: true }
+    : { reason: 'no sorry or backup server took over' };
+}
+
+/** The commands with which a director stops announcing a VIP. */
+const WITHDRAWS_ROUTE = /\b(dp)?ip( -\S+)* [ar]\w* (del|flush)|\bbirdc\w* .*disable|\bvtysh .*\bno |\bstop (bird|frr)/;
+
+/** Returns whether `quorum_down` is meant to hand a service to another director, in a way whose duration is not predicted. */
+function yieldsWithoutQuorum(fault: Fault, service: Service, { lab, cluster }: ScenarioContext): boolean {
+  if (!isVirtualService(service) || !listRedundantDirectors(lab).includes(fault.node)) return false;
+  if (predictWithdrawals(lab, fault).length > 0) return false;
+  const code = readCommandCode(getNode(lab, fault.node), service.quorum?.down);
+  if (findRoutingDomain(lab, service.name)) return WITHDRAWS_ROUTE.test(code);
+  return listTrackers(cluster, fault.node).some(({ kind, target }) => kind === 'file' && code.includes(target));
+}
+
+function listTrackers({ directors }: Cluster, node: string) {
+  return [...(directors.find(({ name }) => name === node)?.config.trackers.values() ?? [])];
 }
 
 function disables({ kind, node, program, amount }: Fault, role: ServerRole): boolean {
@@ -75,6 +102,7 @@ function disables({ kind, node, program, amount }: Fault, role: ServerRole): boo
 /** A health check promises that a server which is off, or whose service port is closed, gets no more clients. */
 function findHealthCheckGap({ kind }: Fault, { checkTarget, needsResponse }: ServerRole): string | undefined {
   if (checkTarget === 'none') return 'it has no health check';
+  if (checkTarget === 'unknown') return 'lvslab knows of no health check for it';
   const noticesHang = checkTarget === 'service' && needsResponse;
   if (kind === 'hang' && !noticesHang)
     return 'only a health check that sends a request to the service notices a hung server';
@@ -102,8 +130,9 @@ function findDirectorGap(fault: Fault, { hazard }: FaultRow, context: ScenarioCo
 
 /** Returns whether a tracked script sends a request to its own director, which a hung proxy does not answer. */
 function tracksLocalRequest(node: string, { lab, cluster }: ScenarioContext): boolean {
-  const trackers = cluster.directors.find(({ name }) => name === node)?.config.trackers.values() ?? [];
-  const texts = [...trackers].map(({ target }) => readCommandCode(getNode(lab, node), target));
+  const declared = lab.vrrp.flatMap(({ track }) => track.flatMap((item) => ('script' in item ? item.script : [])));
+  const commands = [...declared, ...listTrackers(cluster, node).map(({ target }) => target)];
+  const texts = commands.map((command) => readCommandCode(getNode(lab, node), command));
   return texts.some((text) => /\b(curl|wget) .*(localhost|127\.0\.0\.1|\[::1\])/.test(text));
 }
 

@@ -319,8 +319,14 @@ export function deriveProbeServices({ cluster, nodes }: DeriveContext): readonly
   });
 }
 
+export type Checker = Pick<CheckerConfig, 'kind' | 'port' | 'target'>;
+
 /** Returns whether a health check contacts the application. A TCP_CHECK of a UDP service does not, even on its port. */
-export function checksApplication(check: CheckerConfig, { protocol }: VirtualServerConfig, server: RealServerConfig) {
+export function checksApplication(
+  check: Checker,
+  { protocol }: Pick<VirtualServerConfig, 'protocol'>,
+  server: Pick<RealServerConfig, 'port'>,
+) {
   if (check.kind === 'misc' || check.kind === 'ping' || !checksServicePort(check, server)) return false;
   return check.kind === 'dns' || protocol === (check.kind === 'udp' ? 'udp' : 'tcp');
 }

@@ -55,7 +55,10 @@ function findFailingHealthCheck(service: VirtualServerConfig): ImportBlocker | u
   return undefined;
 }
 
-export function checksServicePort(check: CheckerConfig, realServer: RealServerConfig): boolean {
+export function checksServicePort(
+  check: Pick<CheckerConfig, 'port'>,
+  realServer: Pick<RealServerConfig, 'port'>,
+): boolean {
   return check.port === undefined || check.port === realServer.port;
 }
 

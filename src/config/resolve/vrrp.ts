@@ -62,7 +62,9 @@ export function resolveVrrp(scope: Resolver, name: string, raw: RawVrrp): VrrpIn
       `the advert interval of VRRP version 3 is at most ${MAX_V3_ADVERT_INTERVAL_MS / 1000}s (RFC 5798)`,
     );
   const synced = raw.syncdaemon && findOther((v) => v.syncdaemon && v.on !== raw.on);
-  if (synced)
+  // A generated keepalived.conf puts the daemon on the instance's segment.
+  const isGenerated = scope.nodes.some((node) => node.name in raw.priorities && !node.keepalived);
+  if (synced && isGenerated)
     scope.reject(
       'syncdaemon',
       `instance "${synced[0]}" has its sync daemon on segment "${synced[1].on}", and a director has only one sync daemon; put both instances on one segment`,

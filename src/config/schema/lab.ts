@@ -180,7 +180,7 @@ export const labFileSchema = mappingSchema('a lab: lab, segments, nodes', {
   ).optional(),
   scenario: arraySchema('a list of steps', stepSchema)
     .describe(
-      "Steps of `lab test` (default: a `contract` step for every service, or else for every VRRP instance, and the faults that the nodes' files should survive)",
+      'Steps of `lab test` (default: a `contract` step for every service, or else for every VRRP instance, and the faults of the default test)',
     )
     .optional(),
 }).meta({

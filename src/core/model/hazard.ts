@@ -14,12 +14,14 @@ export function isServerHazard(hazard: Hazard): boolean {
   return SERVER_HAZARDS.some((name) => name === hazard);
 }
 
-/** Why nothing in the files promises that a service survives a fault. */
+/** Why a service may not survive a fault. No timer limits its outage. */
 export interface ProtectionGap {
   /** A clause, such as "it has no health check". */
   readonly reason: string;
   /** Set if its health check must still remove the server. */
   readonly removesServer?: true;
+  /** Set if the files promise to close the gap, so that lasting harm is a failure. Otherwise it is unprotected. */
+  readonly breaksPromise?: true;
 }
 
 export const ACCEPTED_GAP: ProtectionGap = { reason: 'the lab file accepts this' };

@@ -443,3 +443,8 @@ export function listUnpooledNodes({ nodes }: Pick<Lab, 'nodes'>): readonly LabNo
 export function isVipManaged(lab: Lab, { name, vip }: Pick<Service, 'name' | 'vip'>): boolean {
   return (findVrrpInstanceByAddress(lab, vip) ?? findRoutingDomain(lab, name)) !== undefined;
 }
+
+/** Returns whether a lab has a second director or a health check. */
+export function hasRedundancy(lab: Lab): boolean {
+  return getDirectors(lab).length > 1 || lab.services.some(({ health }) => health);
+}

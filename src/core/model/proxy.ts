@@ -68,6 +68,8 @@ export interface BackendServer {
   /** 0 for a Unix socket. */
   readonly port: number;
   readonly protocol: 'tcp' | 'udp';
+  /** Set if it gets requests only while the other servers are down. */
+  readonly isBackup?: true;
   /** The port of its health check, if that is another one. */
   readonly checkPort?: number | undefined;
   /** The name that the proxy requires in its certificate without sending it. */

@@ -31,7 +31,7 @@ export function readDirectorConfig(conf: PreprocessedConfig, context: HostContex
     statements.some((text) => keepalivedFork && isForkStatement(text, keepalivedFork.statements)),
   )?.name;
   const daemon = findLastStatement(globals, 'lvs_sync_daemon');
-  const text = 'lvs_sync_daemon was not imported: no vrrp_instance matches its interface or instance name';
+  const text = 'lvs_sync_daemon was not imported: it belongs to no vrrp_instance';
   if (daemon && !instances.some((i) => i.syncDaemon)) notes.warn(daemon.location, text);
   return {
     file: conf.files[0]?.localPath ?? '',

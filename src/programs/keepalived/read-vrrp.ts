@@ -163,8 +163,7 @@ export function readVrrpInstance(statement: ConfigStatement, globals: VrrpGlobal
   const version = readNumberArg(block.toReversed(), notes, 'version') ?? globals.version;
   const device = readStringArg(block, 'interface') ?? vips.find((v) => v.dev !== undefined)?.dev ?? globals.device;
   const { daemon } = globals;
-  const usesSyncDaemon =
-    daemon.instance === undefined ? device !== undefined && device === daemon.device : daemon.instance === name;
+  const usesSyncDaemon = daemon.device !== undefined && (daemon.instance ?? name) === name;
   const auth = findLastStatement(block, 'authentication')?.block ?? [];
   reportUnsupportedKeywords('authentication', auth, notes);
   const startsAsMaster = readStringArg(block, 'state') === 'MASTER';

@@ -44,9 +44,12 @@ export function readBackend(target: string, context: Block, protocol: BackendSer
   if (similar) return { name, servers: [], obstacle: `it is no upstream, and may be a typo for "${similar}"` };
   const defaultPort = scheme.endsWith('s') && !upstream ? 443 : 80;
   if (!upstream) return { name, servers: [readServer(name, defaultPort, protocol)].flat() };
-  const servers = findStatements(upstream, 'server').flatMap(({ tokens: [, endpoint = ''], location }) =>
-    [readServer(endpoint, defaultPort, protocol)].flat().map((server) => ({ ...server, location })),
-  );
+  const servers = findStatements(upstream, 'server').flatMap(({ tokens: [, endpoint = '', ...options], location }) => {
+    const isBackup = options.includes('backup') && !options.includes('down');
+    return [readServer(endpoint, defaultPort, protocol)]
+      .flat()
+      .map((server) => ({ ...server, location, ...(isBackup && { isBackup }) }));
+  });
   const hashes = upstream.some(({ tokens }) => STABLE_HASH.test(tokens.join(' ')));
   const mayHaveIdleServers =
     scheme.endsWith('s') || upstream.some(({ tokens }) => IDLE_SERVER_STATEMENT.test(tokens.join(' ')));

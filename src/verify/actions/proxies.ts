@@ -13,7 +13,7 @@ import { findUnappliedFaultFiles } from '../../deploy/faults/reload.ts';
 import { getProxyProgram } from '../../programs/index.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { SCHEDULING_MARGIN_MS } from '../prediction/budget.ts';
-import type { Phase } from '../prediction/phases.ts';
+import { interruptsHealthChecks, type Phase } from '../prediction/phases.ts';
 import { WATCH_MS } from '../prediction/transitions.ts';
 import type { Action } from './action.ts';
 
@@ -93,9 +93,10 @@ function failsHealthChecks(lab: Lab, { kind, node: name, program: target }: Faul
 }
 
 /** Waits until the proxies have noticed that a server has failed, or that it is back. A new worker must notice it again. */
-export function waitForServerState(testbed: Testbed, { lab, step, fault, heals, active }: Phase): Promise<void> {
+export function waitForServerState(testbed: Testbed, phase: Phase): Promise<void> {
+  const { lab, fault, heals, active } = phase;
   const { proxies = [], proxyTimers: { removalMs = 0, recoveryMs = 0, timeoutMs = 0 } = {} } = lab;
-  if (heals && step.gaps) {
+  if (interruptsHealthChecks(phase)) {
     const isOut = ({ health, isFailing = false }: ServerState) => isFailing || ['down', 'pending'].includes(health);
     return waitForStates(testbed, proxies, isOut, timeoutMs + recoveryMs);
   }

@@ -1,4 +1,4 @@
-import { ACCEPTED_GAP } from '../../core/model/hazard.ts';
+import { ACCEPTED_GAP, type ProtectionGap } from '../../core/model/hazard.ts';
 import type { Phase } from '../prediction/phases.ts';
 import type { Check, Evaluation } from './check.ts';
 
@@ -10,8 +10,13 @@ export function markUnprotected(result: Evaluation, reason: string, { lab, step 
 }
 
 /** Returns a check whose failure is unprotected harm if there is a reason for that, or if the lab file accepts the fault. */
-export function withProtectionGap(check: Check, phase: Phase, gap?: string): Check {
-  const reason = phase.step.isAccepted && !phase.heals ? ACCEPTED_GAP.reason : gap;
-  if (reason === undefined) return check;
-  return { ...check, evaluate: (recording) => markUnprotected(check.evaluate(recording), reason, phase) };
+export function withProtectionGap(check: Check, phase: Phase, knownGap?: ProtectionGap): Check {
+  const gap = phase.step.isAccepted && !phase.heals ? ACCEPTED_GAP : knownGap;
+  if (!gap) return check;
+  const evaluate: Check['evaluate'] = (recording) => {
+    const result = check.evaluate(recording);
+    const marked = markUnprotected(result, gap.reason, phase);
+    return gap.breaksPromise ? { ...result, actual: marked.actual } : marked;
+  };
+  return { ...check, evaluate };
 }

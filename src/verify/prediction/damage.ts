@@ -27,6 +27,7 @@ import {
   isDirector,
   isVipManaged,
 } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
 import { type BlackBoxService, getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
 import {
   type AllowedOutage,
@@ -141,16 +142,26 @@ export function predictDamage(phase: Phase): readonly Damage[] {
     });
 }
 
-/** Returns whether a sync daemon promises that a service's connections survive a failover of the default scenario. */
+/** Returns whether a sync daemon or conntrackd promises that a service's connections survive a failover of the default scenario. */
 export function isSynchronized({ lab, step, heals, failovers }: Phase, service: Service): boolean {
-  if (!step.hazard || heals || !isVirtualService(service) || service.protocol !== 'tcp') return false;
-  // The daemon copies neither the state of a masquerading rule nor the sockets of a server on the director.
-  const hasOtherState =
-    service.masquerades ||
-    modes[service.mode].needsLips ||
-    service.realServers.some(({ node }) => isDirector(lab, node));
   const moves = failovers.some(({ vrrp }) => getServiceVrrpInstances(lab, service).includes(vrrp));
-  return moves && !hasOtherState && failovers.some(({ vrrp }) => vrrp.syncDaemon);
+  if (!step.hazard || heals || !moves || service.protocol !== 'tcp') return false;
+  // Nothing copies the sockets of a proxy, or of a server on the director.
+  if (!isVirtualService(service))
+    return failovers.some(({ from }) => runsConntrackd(from) && !mayListen(from, service));
+  if (service.realServers.some(({ node }) => isDirector(lab, node))) return false;
+  // The sync daemon does not copy the state of a masquerading rule.
+  const translatesSource = service.masquerades || modes[service.mode].needsLips;
+  return !translatesSource && failovers.some(({ vrrp }) => vrrp.syncDaemon);
+}
+
+function runsConntrackd({ programs = [] }: LabNode): boolean {
+  return programs.some(({ command }) => /\bconntrackd\b/.test(command));
+}
+
+function mayListen({ serve, programs = [] }: LabNode, { port }: Service): boolean {
+  const hasProgram = programs.some(({ ready, configPaths }) => configPaths ?? ready.includes(`tcp:${port}`));
+  return hasProgram || serve.some((listener) => listener.port === port);
 }
 
 /**

@@ -219,7 +219,8 @@ export function getObservationMs(phase: Phase): number {
 /** Returns how long after its fault something can still end the harm to an unprotected service. The result is certain then. */
 export function maxReactionMs({ lab, step, fault }: Phase, service: Service): number {
   const { health } = isVirtualService(service) ? service : {};
-  const detectionMs = health ? getSilentServerBudget(health).ms : (lab.proxyTimers?.timeoutMs ?? 0);
+  const proxyMs = lab.proxyTimers?.timeoutMs ?? (isVirtualService(service) ? 0 : PROXY_CYCLE_MS.withFailedServer);
+  const detectionMs = health ? getSilentServerBudget(health).ms : proxyMs;
   const isUnknown = service.unknownTimers?.checksServers || Number(service.unknownTimers?.balancers.length) > 1;
   if (isUnknown) return service.unknownTimers?.recoveryMs ?? 0;
   if (step.hazard === 'hung server' && health?.probe.kind === 'tcp') return 0;

@@ -158,7 +158,7 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
     );
   const outages = damages.filter(hasOutageCheck).map((damage): Check => {
     const gap = heals ? undefined : step.gaps?.[damage.service.name];
-    const check = withProtectionGap(buildOutageCheck(phase, damage, end), phase, gap?.reason);
+    const check = withProtectionGap(buildOutageCheck(phase, damage, end), phase, gap);
     // If the service never recovered, this would only measure the same outage again.
     const explainedBy = [
       ...listOutageKeys(earlier.slice(-1), (d) => isSameSeries(d, damage)),

@@ -10,6 +10,7 @@ import {
   getNodeAddresses,
   getNodeVrrpInstances,
   getServiceClients,
+  hasRedundancy,
   listServices,
 } from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
@@ -186,11 +187,10 @@ export function listUntested(lab: Lab, step: Step): readonly string[] {
   if (step !== lab.scenario.at(-1)) return [];
   const services = listServices(lab);
   const clients = lab.nodes.filter(({ kind }) => kind === 'client');
-  const hasRedundancy = getDirectors(lab).length > 1 || lab.services.some((s) => s.health);
   const hasFaults = lab.scenario.some(({ kind }) => kind === 'fault');
   const leftOut = services.filter((s) => findIntendedOutage(lab, lab.scenario.length - 1, s) !== undefined);
   return [
-    ...(hasRedundancy && !hasFaults ? ['failovers: the scenario injects no fault'] : []),
+    ...(hasRedundancy(lab) && !hasFaults ? ['failovers: the scenario injects no fault'] : []),
     ...listUnnoticedCuts(lab),
     ...(lab.snat[0] && hasFaults
       ? ['SNAT traffic during a fault: no probe measures its outage or holds its connections']

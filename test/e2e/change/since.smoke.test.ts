@@ -9,10 +9,21 @@ import { setUpLabSuite } from '../../support/docker.ts';
 
 const folder = setUpLabSuite('since', (lab) => lab.startsWith('since-'));
 
+/** Without a scenario, each version would take the whole default test. changes.test.ts covers that. */
+const LAB_FILE = `lab: since
+segments: { lan: 10.0.0.0/24 }
+nodes:
+  client: { kind: client, lan: 10.0.0.48 }
+  lb1: { kind: director, lan: 10.0.0.11, keepalived: lb1/keepalived.conf }
+  lb2: { kind: director, lan: 10.0.0.12, keepalived: lb2/keepalived.conf }
+scenario:
+  - contract: tcp80
+`;
+
 it('compares the files with a git revision, and rolls them out and back', async () => {
   const git = (...args: string[]) =>
     execFileSync('git', ['-C', folder, '-c', 'user.name=test', '-c', 'user.email=test@example.org', ...args]);
-  const files = editFiles(readChangeFixture('lvs'), [/ +TCP_CHECK \{[^}]*\}\n/g, '']);
+  const files = editFiles({ ...readChangeFixture('lvs'), 'lab.yaml': LAB_FILE }, [/ +TCP_CHECK \{[^}]*\}\n/g, '']);
   writeVersion(folder, files);
   for (const args of [
     ['init', '-q'],
@@ -22,7 +33,7 @@ it('compares the files with a git revision, and rolls them out and back', async 
     git(...args);
   const paths = writeVersion(folder, editFiles(files, ['weight 1', 'weight 3']));
   const [report, summary] = [join(folder, 'report'), join(folder, 'summary.md')];
-  const options = ['--name', 'since', '--report', report, '--summary', summary, ...ONE_AT_A_TIME];
+  const options = ['--report', report, '--summary', summary, ...ONE_AT_A_TIME];
 
   const { stdout } = await runLabOk(['test', ...paths, '--since', 'HEAD', ...options]);
 

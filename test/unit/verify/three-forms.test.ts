@@ -62,6 +62,15 @@ describe.each(CLUSTERS)('the $kind over IPv$family', (choice) => {
     expect(listLimits(files)).toEqual(listLimits(declared));
   });
 
+  it('has the same default faults and promises when declared', () => {
+    const { declared, files } = loadForms({});
+    const listRows = ({ scenario }: Lab) =>
+      scenario.flatMap((step) =>
+        step.kind === 'fault' && step.hazard ? [[step.hazard, step.faults[0].node, step.gaps]] : [],
+      );
+    expect(listRows(declared)).toEqual(listRows(files));
+  });
+
   it('has the same default scenario when typed, except that no node is rebooted', () => {
     const { files, typed } = loadForms({});
     const listFaults = (lab: Lab) => [...new Set(lab.scenario.flatMap(listStepFaults).map(({ text }) => text))];

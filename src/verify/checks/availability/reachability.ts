@@ -315,7 +315,7 @@ export function planHashedClientsCheck(phase: Phase, { service, client, lasting 
   const expected = `the service responds to every client address ${describePhase(phase)}`;
   const evaluate = (recording: Recording) => evaluateResponses(recording, service, [recording.result(send).value]);
   const check = { id: 'service.clients', subject: service.name, expected, evaluate };
-  return [{ actions: [send], checks: [withProtectionGap(check, phase, phase.step.gaps?.[service.name]?.reason)] }];
+  return [{ actions: [send], checks: [withProtectionGap(check, phase, phase.step.gaps?.[service.name])] }];
 }
 
 /** Checks that the certificate of a TLS service is as acceptable as it was at the start. Its issuer is not verified. */

@@ -80,6 +80,6 @@ export function planUniqueAddressCheck(lab: Lab, phase: Phase): Stage {
   };
   return {
     actions: [read],
-    checks: [withProtectionGap(check, phase, hasSplitBrain ? STALE_ADDRESS_REASON : undefined)],
+    checks: [withProtectionGap(check, phase, hasSplitBrain ? { reason: STALE_ADDRESS_REASON } : undefined)],
   };
 }

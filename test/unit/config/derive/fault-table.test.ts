@@ -57,6 +57,7 @@ it.each([
 );
 
 it.each([
+  ['global_defs {\nlvs_sync_daemon eth1\n}\n', ['failover.outage']],
   ['global_defs {\nlvs_sync_daemon eth0 inst FRONT\n}\n', ['failover.outage']],
   ['', []],
 ])('with %j, requires open connections to survive in %j', (globals, ids) => {
