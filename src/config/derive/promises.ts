@@ -1,11 +1,15 @@
 // What the files promise about each fault. A service must survive it, unless this module names a gap in its protection.
 
 import { predictFailovers, predictWithdrawals } from '../../cluster/faults/failovers.ts';
+import { getSilentServerBudget } from '../../cluster/faults/server-effects.ts';
 import { getAddressMoveBudget } from '../../core/model/cloud.ts';
 import { ACCEPTED_GAP, isServerHazard, type ProtectionGap, STALE_ADDRESS_REASON } from '../../core/model/hazard.ts';
+import type { Lab } from '../../core/model/lab.ts';
 import { findRoutingDomain, findSubnetLink, getNode, listServices } from '../../core/model/lookup.ts';
-import { isVirtualService, type Service } from '../../core/model/service.ts';
+import { getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
 import { type Fault, type FaultStep, KEEPALIVED, listStepFaults } from '../../core/model/step.ts';
+import type { FileFinding } from '../../core/model/user-files.ts';
+import { formatMs } from '../../core/net/duration.ts';
 import { readCommandCode } from '../../nodes/base/node-config.ts';
 import type { Cluster } from '../import/cluster.ts';
 import { maxMasterChangeMs } from '../resolve/step.ts';
@@ -58,7 +62,7 @@ function findGap(
   const roles = context.servers.filter((role) => role.service.name === service.name);
   const failed = roles.filter((role) => listStepFaults(step).some((one) => disables(one, role)));
   if (row.service) return failed.length > 0 ? describeFallbackGap(roles, failed) : undefined;
-  if (fault.kind === 'isolate' && yieldsWithoutQuorum(fault, service, context))
+  if (yieldsWithoutQuorum(fault, service, context))
     return { reason: `the quorum_down command did not move the traffic away from ${fault.node}`, breaksPromise: true };
   const reason =
     (isServerHazard(row.hazard) ? undefined : findDirectorGap(fault, row, context)) ??
@@ -66,7 +70,12 @@ function findGap(
   if (reason) return { reason };
   const hasSorryServer = isVirtualService(service) && service.sorry !== undefined;
   const isLastServer = failed.length > 0 && failed.length === roles.length && !hasSorryServer;
-  return isLastServer ? { reason: 'it has no other server', removesServer: true } : undefined;
+  if (!isLastServer) return undefined;
+  const idle = getRealServers(service).find(({ weight }) => weight === 0);
+  const lack = idle
+    ? `${idle.node} has weight 0, and unlike a sorry server never takes over`
+    : 'it has no other server';
+  return { reason: lack, removesServer: true };
 }
 
 /** A proxy's backup server promises to take over when the others fail. */
@@ -83,7 +92,10 @@ const WITHDRAWS_ROUTE = /\b(dp)?ip( -\S+)* [ar]\w* (del|flush)|\bbirdc\w* .*disa
 /** Returns whether `quorum_down` is meant to hand a service to another director, in a way whose duration is not predicted. */
 function yieldsWithoutQuorum(fault: Fault, service: Service, { lab, cluster }: ScenarioContext): boolean {
   if (!isVirtualService(service) || !listRedundantDirectors(lab).includes(fault.node)) return false;
-  if (predictWithdrawals(lab, fault).length > 0) return false;
+  const stopsKeepalived = fault.kind === 'stop' && fault.program === KEEPALIVED;
+  const runsCommand = fault.kind === 'isolate' || (stopsKeepalived && service.omega);
+  const isPredicted = predictWithdrawals(lab, fault).length + predictFailovers(lab, fault).length > 0;
+  if (!runsCommand || isPredicted) return false;
   const code = readCommandCode(getNode(lab, fault.node), service.quorum?.down);
   if (findRoutingDomain(lab, service.name)) return WITHDRAWS_ROUTE.test(code);
   return listTrackers(cluster, fault.node).some(({ kind, target }) => kind === 'file' && code.includes(target));
@@ -183,4 +195,25 @@ function listExpectations(fault: Fault, { hazard, service }: FaultRow, context: 
   const { during, healed } = expectHandover(weighted);
   const stranded = expectStrandedServices(lab, instances, segment);
   return { ...limit, during: [...during, ...stranded, ...requests], healed: [...healed, ...requests] };
+}
+
+/** keepalived's default timers, which are the slowest, need less than a third of this. */
+const MAX_PROMISED_MS = 15 * 60_000;
+
+/** Finds health checks that are too slow to promise anything. A limit that followed from them would let any outage pass. */
+export function findVoidPromises({ services, proxyTimers }: Lab): readonly FileFinding[] {
+  const { timeoutMs = 0, recoveryMs = 0 } = proxyTimers ?? {};
+  const delays = [
+    ...services.flatMap(({ name, health }) => (health ? { name, ms: getSilentServerBudget(health).ms } : [])),
+    { name: 'the proxy', ms: Math.max(timeoutMs, recoveryMs) },
+  ];
+  return delays
+    .filter(({ ms }) => ms > MAX_PROMISED_MS)
+    .map(({ name, ms }) => ({
+      id: 'files.tested',
+      subject: `timers of ${name}`,
+      verdict: 'inconclusive',
+      actual: `its health checks can take ${formatMs(ms)} to remove or restore a server, and the default test waits for ${formatMs(MAX_PROMISED_MS)}; check the units of their intervals and timeouts, or write a \`scenario\``,
+      isFatal: true,
+    }));
 }

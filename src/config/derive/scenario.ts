@@ -44,7 +44,7 @@ import {
   sampleDirectors,
   VERY_MANY_SERVERS,
 } from './parts.ts';
-import { withPromises } from './promises.ts';
+import { findVoidPromises, withPromises } from './promises.ts';
 import { applyScriptWeights } from './scripts.ts';
 import { listUnknownPeers, listUnpredictedFaults } from './unknown-timers.ts';
 
@@ -61,7 +61,8 @@ export function withDerivedScenario(described: Lab, context: DeriveContext): Lab
       `no connection is idle for ${formatMs(lab.timeouts.tcpMs)}, after which the directors drop it`,
     );
   const scenario = listSteps({ ...context, lab, servers: listServerRoles(lab, context) });
-  return { ...lab, hasDerivedScenario: true, scenario };
+  const findings = [...(lab.findings ?? []), ...findVoidPromises(lab)];
+  return { ...lab, hasDerivedScenario: true, scenario, findings };
 }
 
 /** Lists the members that no other would preempt, so that each must prove its own files. A derived backup has none. */

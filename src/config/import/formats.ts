@@ -20,6 +20,8 @@ export function describeForeignFormat(text: string): string | undefined {
 
 /** Explains why a lab has no use for a file that the user has given. */
 export function describeUnusedFile(text: string): string {
+  if (/^net\.[\w.-]+ *=/m.test(text))
+    return 'these are sysctls; run `lab import` on the other files, and add them to the `sysctls` of their node';
   const program = detectProgram(text);
   const reason = program
     ? `it is for ${program.title ?? program.name}, but no node of the lab runs or includes it`

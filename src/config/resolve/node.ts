@@ -211,9 +211,10 @@ function validateProgramPorts(scope: Resolver, { programs = {}, serve = [] }: Ra
   }
 }
 
-/** Returns whether the lab relies on the node detecting carrier loss. */
-function needsCarrier({ vrrp = {} }: RawLab, node: string): boolean {
-  return Object.values(vrrp).some((v) => v.priorities[node] && (v.sync || v.track?.some((t) => t.segment)));
+/** Returns whether the lab relies on the node detecting carrier loss. The default scenario cuts each of its links. */
+function needsCarrier({ vrrp = {}, scenario }: RawLab, node: string): boolean {
+  const instances = Object.values(vrrp).filter(({ priorities }) => priorities[node]);
+  return instances.some(({ sync, track }) => !scenario || sync || track?.some(({ segment }) => segment));
 }
 
 function parseServedPort(text: string): ServedPort {

@@ -269,7 +269,7 @@ export const nodeSchema = mappingSchema('a node: { kind: ..., SEGMENT: ADDRESS }
     'Refuse to start if keepalived would skip a part of its configuration (default: true if this file declares a service with `mode` and `reals`, or a whole VRRP instance). Otherwise it runs as in production, and `configuration.clean` fails',
   ).optional(),
   carrier: booleanSchema(
-    'Interfaces lose their carrier when a link is cut (default: only if VRRP tracks an interface or has a sync group). Virtio ports never do',
+    'Interfaces lose their carrier when a link is cut (default: with VRRP, if it tracks an interface or has a sync group, or if the lab has no scenario). Virtio ports never do',
   ).optional(),
   environment: recordSchema(
     'variables with their values: { PRIORITY: 150 }',

@@ -1,5 +1,10 @@
+import { cpSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { loadLab } from '../../../../src/app/library/load-lab.ts';
 import type { Lab } from '../../../../src/core/model/lab.ts';
+import { getDirectors } from '../../../../src/core/model/lookup.ts';
 import { listStepFaults } from '../../../../src/core/model/step.ts';
 import { declareStepChecks } from '../../../../src/verify/steps/plan.ts';
 import { findFaultStep, importFixture, tryImportFixture } from '../../../support/import-fixtures.ts';
@@ -118,4 +123,27 @@ describe('accept', () => {
 
   it('lists the names after an unknown one', () =>
     expect(tryImportFixture(files, accept('dead server'))).toMatch(/lab\.yaml:\d+.*expected lost director, cut link/));
+});
+
+it.each([
+  ['tcp80', { 'k.conf': withCheck('TCP_CHECK {\nconnect_timeout 3000\n}') }],
+  ['the proxy', { 'haproxy.cfg': `${HAPROXY_CFG}  server b 10.40.0.22:80 check inter 200m\n` }],
+])('is inconclusive if the health checks of %s take hours', (name, files) =>
+  expect(importFixture(files).lab.findings).toMatchObject([{ subject: `timers of ${name}`, verdict: 'inconclusive' }]),
+);
+
+it('says that a server with weight 0 is no spare', () => {
+  const { lab } = importPair(renderVirtualServer().replace(/real_server 10.40.0.22 80 \{/, '$&\nweight 0'));
+  expect(findFaultStep({ lab }, 'kill:rs1')?.gaps?.['tcp80']?.reason).toMatch(/^rs2 has weight 0/);
+});
+
+it('requires the connections that conntrackd copies to survive a failover', () => {
+  const folder = mkdtempSync(join(tmpdir(), 'conntrackd-'));
+  cpSync('labs/conntrackd', folder, { recursive: true });
+  const file = join(folder, 'lab.yaml');
+  writeFileSync(file, readFileSync(file, 'utf8').replace(/^scenario:.*/ms, ''));
+  const lab = loadLab(file);
+  const checks = declareStepChecks(lab, findFaultStep({ lab }, 'kill:lb1') ?? expect.fail());
+  expect(checks.find(({ id }) => id === 'failover.outage')?.expected).toContain('all open connections survive');
+  expect(getDirectors(lab).map(({ carrier }) => carrier)).toEqual([true, true]);
 });
