@@ -99,6 +99,7 @@ const MISTAKES: Record<string, readonly [nodes: readonly string[], text: RegExp,
     /lb1 is missing tcp 10.7.0.100:53; lb2 is missing udp 10.7.0.100:53/,
     ...PAIR,
   ],
+  'stateful-forward': [['lb'], /set net.ipv4.vs.conntrack=1 with this fix/],
   vrf: [['lb'], /VRF red has eth0 and eth1.*out of the VRF/],
 };
 
@@ -119,6 +120,7 @@ export const DIAGNOSIS_VARIANTS: readonly Variant[] = [
         'output-mark',
         'same-router-id',
         'server-without-port',
+        'stateful-forward',
         'sync-ids-differ',
       ].includes(title),
       write(folder) {

@@ -23,6 +23,7 @@ const PREDICTING_RULES: Readonly<Partial<Record<LintRuleId, (incident: Incident)
   'mapped-port': ({ failure }) => /^(configuration\.clean|table\.servers)/.test(failure.id),
   'real-server-port': ({ failure }) => /^(table|service)\./.test(failure.id),
   'health-port-zero': ({ failure }) => /^(health\.result|table\.servers)/.test(failure.id),
+  'inhibit-persistent': ({ failure }) => failure.actual.includes('still sends connections to'),
   'uoa-unread': ({ failure }) => REQUEST_CHECKS.test(failure.id),
   'hash-drained': ({ failure, fault }) => REQUEST_CHECKS.test(failure.id) && fault?.kind === 'drain',
   'dpvs-persistent-drain': ({ failure, fault }) => REQUEST_CHECKS.test(failure.id) && fault?.kind === 'drain',

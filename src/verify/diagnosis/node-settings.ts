@@ -480,6 +480,18 @@ export function admitTraffic(suspect: Suspect, { protocol, port }: { protocol: s
   };
 }
 
+/** Turns that correction into one that lets stateful rules match the replies of real servers (ipvs-sysctl.rst, conntrack). */
+export function trackIpvsConnections(suspect: Suspect): Suspect {
+  if (!suspect.chain) return suspect;
+  const saved = '/run/ipvs-conntrack.conf';
+  const apply = `sysctl net.ipv4.vs.conntrack > ${saved} && sysctl -qw net.ipv4.vs.conntrack=1`;
+  return {
+    ...suspect,
+    text: `${suspect.text}, and Netfilter does not track the connections of IPVS`,
+    ...correct('set net.ipv4.vs.conntrack=1', apply, `sysctl -qp ${saved}`, ...(suspect.correction?.keywords ?? [])),
+  };
+}
+
 function* inspectIptables(lab: Lab, { output }: NodeSnapshot): Settings {
   let [program, table, chain, position] = ['iptables', '', '', 0];
   for (const line of output.iptables.split('\n')) {

@@ -12,6 +12,7 @@ import {
   getNode,
   getNodeAddresses,
   getRoutingDomains,
+  isDirector,
   listServices,
 } from '../../core/model/lookup.ts';
 import { type BlackBoxService, getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
@@ -25,7 +26,7 @@ import { isObservation, type SearchResult, type Suspect } from '../diagnosis/cau
 import { readClues } from '../diagnosis/clues.ts';
 import { listSymptoms } from '../diagnosis/diagnose-run.ts';
 import { type Incident, SEARCH_ACTION_NAME } from '../diagnosis/incident.ts';
-import { admitTraffic, formatAddRoute, listNodeSuspects } from '../diagnosis/node-settings.ts';
+import { admitTraffic, formatAddRoute, listNodeSuspects, trackIpvsConnections } from '../diagnosis/node-settings.ts';
 import {
   type Clues,
   describeLineChange,
@@ -324,7 +325,8 @@ export class CauseSearch {
         const kept = await tryGroups([narrower], waits);
         if (kept) return this.#describeCure(narrower, kept.success, baseline);
       }
-      return this.#describeCure(suspects, result.success, baseline);
+      const cure = this.#describeCure(suspects, result.success, baseline);
+      return suspects.some(({ chain }) => chain) ? { ...cure, doubt: 'that admits all other traffic too' } : cure;
     }
     return undefined;
   }
@@ -449,7 +451,9 @@ function listNarrowerCures(lab: Lab, service: Service | undefined, trial: Trial,
   ];
   const all = [...(trial.isDelayed ? control : ports), { protocol: 'established' }];
   const kinds = uniqueBy(all, (traffic) => JSON.stringify(traffic));
-  return kinds.map((traffic) => suspects.map((suspect) => admitTraffic(suspect, traffic)));
+  const rules = kinds.map((traffic) => suspects.map((suspect) => admitTraffic(suspect, traffic)));
+  const usesIpvs = service && isVirtualService(service) && suspects.every(({ node }) => isDirector(lab, node));
+  return usesIpvs ? [...rules, suspects.map(trackIpvsConnections)] : rules;
 }
 
 function toCandidate(line: RankedChange): Candidate {

@@ -529,7 +529,7 @@ const MODEL_CASES: Readonly<Record<string, KeyCase>> = {
   'services.*.response.contains': blackBoxCase('response: { contains: ok }', 'response: {}'),
   'snat.*.inside': ['snat', '', ', inside: rs'],
   'snat.*.outside': ['snat', '', ', outside: www2'],
-  'nodes.*.carrier': ['lb', LIPS, `${LIPS}, carrier: true`],
+  'nodes.*.carrier': ['lb', LIPS, `${LIPS}, carrier: false`],
   'nodes.*.image': ['rs', '', ', image: my-app'],
   'nodes.*.packages': ['rs', '', ', packages: [haproxy]'],
   caveats: ['lab', '', 'caveats: { assumed: [x] }\n'],
