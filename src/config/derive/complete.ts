@@ -176,6 +176,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
       ]);
   const gaps = context.machines.length > 0 && !context.file.scenario ? listMachineGaps(tested, context.machines) : [];
   const hasFiles = namesProgramFiles(context.file) || context.machines.length > 0;
+  const sourceMap = hasFiles ? buildSourceMap(tested, context) : undefined;
   // The user has never seen a lab file that was imported on the fly.
   const isGenerated = resolve(source.file).startsWith(getImportFolder());
   const guesses = source.lines.flatMap((line, i) => {
@@ -207,7 +208,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
   ];
   return {
     ...tested,
-    ...(hasFiles && { sourceMap: buildSourceMap(tested, context) }),
+    ...(sourceMap && { sourceMap }),
     ...(confounders[0] && { confounders }),
     caveats: {
       assumed: listCaveats(
