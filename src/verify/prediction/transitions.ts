@@ -219,7 +219,7 @@ export function getObservationMs(phase: Phase): number {
 
 /**
  * A proxy on a blank node does not report when it uses a restarted server again. Only then does it try its idle connections from before
- * the restart, which the server resets.
+ * the restart, which the server resets (findings/haproxy-keeps-idle-connections-to-down-server.sh).
  */
 function maxUnreportedReturnMs({ lab, fault, heals }: Phase): number {
   const restartsServer = heals && fault.kind === 'kill' && getNode(lab, fault.node).kind !== 'director';
