@@ -239,6 +239,7 @@ function compareSpellings(lab: Lab, files: readonly NodeText[]): readonly LineCh
     file.lines.flatMap((line) => tokenize(line.text).flatMap((word) => (word.length > 2 ? { word, file, line } : []))),
   );
   if (uses.length ** 2 > MAX_COMPARISONS) return [];
+  const args = uses.filter(({ word, line }) => word !== getKeyword(line));
   return listGroups(uses, ({ word }) => word).flatMap(([{ word, file, line }, again]): LineChange | [] => {
     if (again || word === getKeyword(line) || known.includes(word) || SERVER_LINE.test(line.text)) return [];
     // Keywords, timers, AS numbers and networks resemble each other without being mistyped.
@@ -249,12 +250,19 @@ function compareSpellings(lab: Lab, files: readonly NodeText[]): readonly LineCh
       (distance(word.toLowerCase(), other.toLowerCase()) <= (word.length > 6 ? 2 : 1) ||
         [...word].sort().join() === [...other].sort().join());
     const isAddress = /^\d+\.|:/.test(word);
-    const use = isAddress ? undefined : uses.find((u) => isNear(u.word) && getKeyword(u.line) !== getKeyword(line));
+    const use = isAddress ? undefined : args.find((u) => isNear(u.word) && getKeyword(u.line) !== getKeyword(line));
     const meant = use?.word ?? vips.find((vip) => isNear(vip) && !tokenize(file.text).includes(vip));
     if (!meant || DEFINITION.exec(line.text)?.[1] === word) return [];
     const added = [{ ...(use?.line ?? line), text: substituteNames(line.text, { [word]: meant }) }];
     return { origin: 'spelling', file, at: line, removed: [line], added, counterpart: use?.file };
   });
+}
+
+/** Says why a change that ends a failure may only have switched off the statement that showed it. */
+export function explainDoubtfulChange({ origin, file, at }: LineChange): string | undefined {
+  if (origin === 'default') return 'removing a line also hides a mistake in what it refers to';
+  const isCode = file.text.startsWith('#!') || /^(script|misc_path|notify\w*|quorum_(up|down)) /.test(at.text);
+  return origin === 'spelling' && isCode ? 'that may only have broken the script' : undefined;
 }
 
 /** Lists the changes that would make a part of a node's files equal a counterpart. `previous` is the lab of the old files. */

@@ -26,6 +26,7 @@ import { isObservation, type SearchResult, type Suspect } from '../diagnosis/cau
 import { readClues } from '../diagnosis/clues.ts';
 import { listSymptoms } from '../diagnosis/diagnose-run.ts';
 import { type Incident, SEARCH_ACTION_NAME } from '../diagnosis/incident.ts';
+import { explainDoubtfulChange } from '../diagnosis/line-changes.ts';
 import { admitTraffic, formatAddRoute, listNodeSuspects, trackIpvsConnections } from '../diagnosis/node-settings.ts';
 import {
   type Clues,
@@ -336,8 +337,8 @@ export class CauseSearch {
   }
 
   #describeCure(candidates: Group, effect: string, baseline: TrialResult): Cure {
-    if (candidates.some(({ line }) => line?.origin === 'default'))
-      return { candidates, effect, doubt: 'removing a line also hides a mistake in what it refers to' };
+    const doubt = candidates.map(({ line }) => line && explainDoubtfulChange(line)).find(Boolean);
+    if (doubt) return { candidates, effect, doubt };
     const peers = candidates.flatMap(({ line }) => (line?.origin === 'peer' && line.counterpart?.node) || []);
     const isContradicted =
       this.#testbed.lab.sourceMap &&
