@@ -138,7 +138,7 @@ function listDefinitions(context: DeriveContext): readonly Definition[] {
 
 /** Returns whether a lab file promises by itself to survive a fault. Blank nodes promise nothing until they have been read. */
 function declaresRedundancy(lab: Lab): boolean {
-  return hasRedundancy(lab) && !hasUnreadNodes(lab) && !lab.startsUnconfigured;
+  return lab.scenario.length > 0 && hasRedundancy(lab) && !hasUnreadNodes(lab) && !lab.startsUnconfigured;
 }
 
 /**

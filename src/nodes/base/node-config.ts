@@ -1,3 +1,4 @@
+import { isIpvsSysctlEnabled } from '../../core/model/lookup.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
 import { stripShellComments } from '../../core/util/shell.ts';
 
@@ -168,6 +169,15 @@ export function buildHostAddressCommand(address: string, device: string): string
 /** Returns the command that runs a program with the node's environment variables. */
 export function withEnvironment({ environment }: LabNode, command: readonly string[]): readonly string[] {
   return environment ? ['env', ...environment, ...command] : command;
+}
+
+/** Returns whether the lab file or one of the user's scripts turns on a sysctl of `net.ipv4.vs`. */
+export function enablesIpvsSysctl(node: LabNode, name: string): boolean {
+  const assignment = new RegExp(`vs[./]${name} *= *["']?1|echo +["']?1["']? *>.*/vs/${name}\\b`);
+  const files = [node.setup, node.keepalived, ...Object.values(node.files)];
+  return (
+    isIpvsSysctlEnabled(node, name) || files.some((file) => assignment.test(stripShellComments(readFileText(file))))
+  );
 }
 
 /** Returns a command followed by the scripts on a node that it names, without their comments. */

@@ -10,7 +10,6 @@ import {
   getNodeVrrpInstances,
   hasAddress,
   isFtp,
-  isIpvsSysctlEnabled,
   splitServiceByMode,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
@@ -25,6 +24,7 @@ import { parseIpAddrOutput, SHOW_ADDRESSES_COMMAND } from '../../nodes/base/devi
 import {
   ASYMMETRIC_ROUTING_SYSCTLS,
   buildHostAddressCommand,
+  enablesIpvsSysctl,
   FORWARDING_SYSCTLS,
   KERNEL_MODULES,
   mergeNodeConfigs,
@@ -315,8 +315,8 @@ export const ipvs: Driver = {
   // ip_vs_conn_expire in net/netfilter/ipvs/ip_vs_conn.c retries every 60 s.
   templateExtensionMs: 60_000,
   // net/netfilter/ipvs/ip_vs_core.c, ip_vs_in_hook
-  reschedulesFlows: (node) => isIpvsSysctlEnabled(node, 'expire_nodest_conn'),
-  persistsToDrainedServers: (node) => !isIpvsSysctlEnabled(node, 'expire_quiescent_template'),
+  reschedulesFlows: (node) => enablesIpvsSysctl(node, 'expire_nodest_conn'),
+  persistsToDrainedServers: (node) => !enablesIpvsSysctl(node, 'expire_quiescent_template'),
   tunnelDecrementsTtl: true,
   // kernel/time/timer.c: the timer wheel's granularity is up to 8/63 of the timeout.
   maxExpiryDelayMs: (timeoutMs) => Math.ceil((timeoutMs * 8) / 63),

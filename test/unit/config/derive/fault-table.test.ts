@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { loadLab } from '../../../../src/app/library/load-lab.ts';
+import { pinsClientsToDeadServers } from '../../../../src/cluster/faults/server-effects.ts';
 import type { Lab } from '../../../../src/core/model/lab.ts';
 import { getDirectors } from '../../../../src/core/model/lookup.ts';
 import { listStepFaults } from '../../../../src/core/model/step.ts';
@@ -146,4 +147,18 @@ it('requires the connections that conntrackd copies to survive a failover', () =
   const checks = declareStepChecks(lab, findFaultStep({ lab }, 'kill:lb1') ?? expect.fail());
   expect(checks.find(({ id }) => id === 'failover.outage')?.expected).toContain('all open connections survive');
   expect(getDirectors(lab).map(({ carrier }) => carrier)).toEqual([true, true]);
+});
+
+it.each([
+  ['sysctl -w net.ipv4.vs.expire_quiescent_template=1', false],
+  ['echo 1 > /proc/sys/net/ipv4/vs/expire_quiescent_template', false],
+  ['sysctl -w net.ipv4.vs.expire_quiescent_template=0', true],
+  ['# sysctl -w net.ipv4.vs.expire_quiescent_template=1', true],
+])('with %j in a script, expects persistent clients to stay on an inhibited server: %s', (command, isPinned) => {
+  const service = renderVirtualServer('persistence_timeout 600\ninhibit_on_failure');
+  const { lab } = importFixture({
+    'k.conf': `global_defs {\nstartup_script /opt/tune.sh\n}\n${service}`,
+    'tune.sh': `#!/bin/sh\n${command}\n`,
+  });
+  expect(lab.services.map((one) => pinsClientsToDeadServers(lab, one))).toEqual([isPinned]);
 });
