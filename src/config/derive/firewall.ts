@@ -105,7 +105,8 @@ export function findFirewallConfounders(lab: Lab, context: DeriveContext): reado
     const { action, sources, devices, protocol } = rule;
     const hasPort = rule.ports.some(([first, last]) => ports.some((port) => first <= port && port <= last));
     if (protocol === 'icmp' || (rule.ports[0] && !hasPort)) return undefined;
-    const links = ['lo', ...getLinks(node).map(({ name }) => name)];
+    const created = context.cluster.directors.find(({ name }) => name === node.name)?.config.ownDevices ?? [];
+    const links = ['lo', ...created, ...getLinks(node).map(({ name }) => name)];
     const device = devices.find((name) => !links.some((link) => link.startsWith(name.replace(/[+*]$/, ''))));
     if (device && action === 'pass' && isGuessed(node)) return `${node.name} has no ${device}`;
     const peers = getDirectors(lab).filter((peer) => peer !== node && (isGuessed(peer) || isDerived(node)));

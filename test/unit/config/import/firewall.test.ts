@@ -99,3 +99,9 @@ command() { case "$*" in *-C* | *'list table '* | *BAD) echo No such file >&2; r
   expect(detectFirewallFormat(line)).toBe('script');
   expect(spawnSync('bash', ['-O', 'extglob', 'runner', './rules'], options).status).toBe(code);
 });
+
+it('does not blame its own guess for a rule about a device that keepalived creates', () => {
+  const conf = CONF.replace('virtual_router_id', 'use_vmac\n$&');
+  const { lab } = importFixture({ 'k.conf': conf, 'rules.v4': renderDump('-A INPUT -i vrrp+ -j ACCEPT') });
+  expect(lab.confounders).toBeUndefined();
+});
