@@ -93,6 +93,8 @@ export interface DataPlaneProgram extends ProgramBase {
 /** A program that accepts connections and opens its own to the backends. */
 export interface ProxyProgram extends Omit<ProgramBase, keyof Syntax>, Syntax {
   readonly role: 'proxy';
+  /** Set if a client loses its connection when the proxy reuses one that a restarted server has forgotten. */
+  readonly keepsStaleConnections?: true;
   readonly builds: ProgramBuilds;
   /** Returns whether a file is the first of a process, rather than a further one. */
   isMainFile(text: string): boolean;

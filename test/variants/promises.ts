@@ -57,6 +57,22 @@ function renderBackupProxy(options: string): Files {
   return { 'haproxy.cfg': (HAPROXY_CFG + servers).replaceAll(':80 check', '$& inter 500') };
 }
 
+const SPARE_BACKEND_CFG = `defaults
+  mode http
+  timeout connect 1s
+  timeout client 1m
+  timeout server 1m
+frontend www
+  bind :80
+  acl dead nbsrv(app) lt 1
+  use_backend spare if dead
+  default_backend app
+backend app
+  server a 10.40.0.21:80 check inter 500
+backend spare
+  server b 10.40.0.22:80 check inter 500
+`;
+
 const CASES: readonly Case[] = [
   {
     title: 'a check of another port misses a closed service port',
@@ -165,6 +181,16 @@ http {
     steps: 'is stopped and responder on rs2',
     code: 1,
     output: /^failed fault\.impact .*its backup server did not take over/m,
+  },
+  {
+    title: 'a spare backend takes over, and a restarted server breaks no connection of a later step',
+    files: {
+      ...renderPair((priority) => renderInstance(priority)),
+      'haproxy.cfg': SPARE_BACKEND_CFG,
+    },
+    steps: 'rs1 is killed|keepalived on lb1 is reloaded',
+    code: 0,
+    output: /^measured fault\.impact \S+: outage.*^passed fault\.outage .*open connections survived/ms,
   },
   {
     title: 'a power cut clears the markers of a script in run',

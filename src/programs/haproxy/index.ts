@@ -18,6 +18,7 @@ export const haproxy: ProxyProgram = {
   ...HAPROXY_SYNTAX,
   title: 'HAProxy',
   role: 'proxy',
+  keepsStaleConnections: true,
   fileName: 'haproxy.cfg',
   recognizes: (text) =>
     /^[ \t]*((frontend|backend|listen)[ \t]+[^\s{;][^{;\n]*|global[ \t\r]*)$/m.test(text) &&

@@ -102,8 +102,19 @@ export function readRules(section: Section, backends: readonly string[], readLis
     }));
   });
   const own = findLines(section, /^server/)[0] && section.name;
-  const fallback = findLastStatement(listStatements(section), 'default_backend');
-  return [...rules, { backend: fallback?.tokens[1] ?? own, location: fallback?.location, requests: [{}] }];
+  const last = findLastStatement(listStatements(section), 'default_backend');
+  const backend = last?.tokens[1] ?? own;
+  const fallback = backend && findFallback(section, backend);
+  return [...rules, { backend, location: last?.location, requests: [{}], ...(fallback && { fallback }) }];
+}
+
+/** Finds the backend that gets all requests while another has no usable server (§7.3.2, nbsrv). */
+function findFallback(section: Section, backend: string): string | undefined {
+  const tests = ['0', 'eq 0', 'le 0', 'lt 1'].map((comparison) => `nbsrv(${backend}) ${comparison}`);
+  const acls = findLines(section, /^acl /).filter((words) => tests.includes(words.slice(2).join(' ')));
+  const conditions = [...tests.map((test) => `{ ${test} }`), ...acls.map(([, name]) => name)];
+  const rules = findLines(section, /^use_backend \S+ if /);
+  return rules.find((words) => conditions.includes(words.slice(3).join(' ')))?.[1];
 }
 
 /** Guesses requests for every condition of a section, and for the maps that its variables come from. */

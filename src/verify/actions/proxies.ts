@@ -4,16 +4,20 @@ import { reloadsProxy } from '../../cluster/faults/definitions.ts';
 import { isNodeResponsive } from '../../cluster/faults/server-effects.ts';
 import { ignoreObservationError } from '../../core/errors/observation-error.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getNode } from '../../core/model/lookup.ts';
+import { getDirectors, getNode, getNodeAddresses, isDirector } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
 import type { ServerState, UserProxy } from '../../core/model/proxy.ts';
 import { findServerNode } from '../../core/model/proxy-servers.ts';
 import { type Fault, KEEPALIVED } from '../../core/model/step.ts';
 import { userShellCommand } from '../../core/util/shell.ts';
 import { findUnappliedFaultFiles } from '../../deploy/faults/reload.ts';
-import { getProxyProgram } from '../../programs/index.ts';
+import { speaksHttp } from '../../nodes/apps/index.ts';
+import { splitEndpoint } from '../../programs/common/proxy-config.ts';
+import { getProxyProgram, PROXY_PROGRAMS } from '../../programs/index.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { SCHEDULING_MARGIN_MS } from '../prediction/budget.ts';
 import { interruptsHealthChecks, type Phase } from '../prediction/phases.ts';
+import { listProbeSeries } from '../prediction/probe-series.ts';
 import { WATCH_MS } from '../prediction/transitions.ts';
 import type { Action } from './action.ts';
 
@@ -108,6 +112,45 @@ export function waitForServerState(testbed: Testbed, phase: Phase): Promise<void
     (health === 'pending' || health === (isBack ? 'down' : 'up'));
   const reporting = proxies.filter((proxy) => nodes[0] && !active.some(({ fault: other }) => disturbs(other, proxy)));
   return waitForStates(testbed, reporting, isPending, isBack ? removalMs + recoveryMs : timeoutMs);
+}
+
+/** HAProxy closes half of its spare idle connections every 5 s (§5.2, pool-purge-delay). */
+const POOL_TIMEOUT_MS = 60_000;
+const POOL_CLIENT_COUNT = 4;
+
+/**
+ * Holds connections until the proxies have none left from before a server's restart. Each of those can cost a client its connection
+ * (findings/haproxy-keeps-idle-connections-to-down-server.sh), which must count for this recovery and not for a later step.
+ */
+export async function useUpStaleConnections(testbed: Testbed, phase: Phase): Promise<void> {
+  const { lab, step, fault, heals, active } = phase;
+  const restarted = [fault, ...(step.simultaneousFaults ?? [])]
+    .filter(({ kind, node, program }) => kind === 'kill' && !program && !isDirector(lab, node))
+    .map(({ node }) => getNode(lab, node));
+  const pooling = PROXY_PROGRAMS.filter(({ keepsStaleConnections }) => keepsStaleConnections).map(({ name }) => name);
+  const proxies = getDirectors(lab).filter(({ programs }) => programs?.some(({ name }) => pooling.includes(name)));
+  if (!heals || active.length > 0 || restarted.length === 0 || proxies.length === 0) return;
+  const addresses = restarted.flatMap(getNodeAddresses);
+  const series = listProbeSeries(lab, step).filter(({ service }) => speaksHttp(service) && !service.requestPauseMs);
+  const isClean = async () => {
+    const pooled = await listConnections(testbed, proxies);
+    const known = await listConnections(testbed, restarted);
+    const isStale = ({ local, peer }: (typeof pooled)[number]) =>
+      addresses.includes(peer.host) && !known.some((other) => other.peer.port === local.port);
+    if (!pooled.some(isStale)) return true;
+    for (const one of series) await testbed.probes.hold(one, POOL_CLIENT_COUNT, 0);
+    return false;
+  };
+  await testbed.poll(isClean, POOL_TIMEOUT_MS, POLL_INTERVAL_MS);
+}
+
+/** Lists the established TCP connections of some nodes. */
+async function listConnections(testbed: Testbed, nodes: readonly LabNode[]) {
+  const outputs = await Promise.all(
+    nodes.map(({ name }) => testbed.tryRun(name, ['ss', '-Htn', 'state', 'established'])),
+  );
+  const rows = outputs.flatMap(({ stdout }) => [...stdout.matchAll(/^\d+ +\d+ +(\S+) +(\S+)/gm)]);
+  return rows.map(([, local = '', peer = '']) => ({ local: splitEndpoint(local), peer: splitEndpoint(peer) }));
 }
 
 /** Returns the action that compares a proxy with the files with which a fault has reloaded it. */

@@ -34,7 +34,7 @@ import type { Action } from './action.ts';
 import { createChangeAction, createInjectAction, findVrrpSettleTimeUs } from './faults.ts';
 import { waitForAddressMoves } from './floating-addresses.ts';
 import { waitForBonds } from './node-state.ts';
-import { waitForFailingServers, waitForServerState } from './proxies.ts';
+import { useUpStaleConnections, waitForFailingServers, waitForServerState } from './proxies.ts';
 import { getCheckerReadPauseMs, maxFirstResultMs, readServiceCheckers, waitForRoutes } from './readiness.ts';
 import { MIN_UPTIME_MS, waitForUnknownTimers } from './unknown-timers.ts';
 
@@ -103,6 +103,7 @@ export function createSettleAction(phase: Phase): Action<readonly string[]> {
     await testbed.waitUntil(isSettled, timeoutMs);
     await waitForAddressMoves(testbed);
     await waitForServerState(testbed, phase);
+    await useUpStaleConnections(testbed, phase);
     const recovering = predictDamage(phase).filter(({ lasting }) => !lasting);
     await waitForUnknownTimers(testbed, heals ? MIN_UPTIME_MS.afterStart : MIN_UPTIME_MS.afterFault, recovering);
     // The first health checks of a new master, or the last ones of an isolated one, can still change where traffic goes.

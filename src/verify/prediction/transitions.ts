@@ -213,17 +213,7 @@ export function getObservationMs(phase: Phase): number {
   const unseen = withdrawals
     .filter((w) => !heals && isOfStandby(w))
     .map((w) => Math.max(WATCH_MS, getWithdrawalBudget(w).ms));
-  const watchMs = isPredicted || heals ? 0 : WATCH_MS;
-  return Math.max(watchMs, maxUnreportedReturnMs(phase), ...unseen, ...elections, ...lastChecks, ...timeouts);
-}
-
-/**
- * A proxy on a blank node does not report when it uses a restarted server again. Only then does it try its idle connections from before
- * the restart, which the server resets (findings/haproxy-keeps-idle-connections-to-down-server.sh).
- */
-function maxUnreportedReturnMs({ lab, fault, heals }: Phase): number {
-  const restartsServer = heals && fault.kind === 'kill' && getNode(lab, fault.node).kind !== 'director';
-  return restartsServer && lab.proxyTimers && !lab.proxies ? lab.proxyTimers.recoveryMs + WATCH_MS : 0;
+  return Math.max(isPredicted || heals ? 0 : WATCH_MS, ...unseen, ...elections, ...lastChecks, ...timeouts);
 }
 
 /** Returns how long after its fault something can still end the harm to an unprotected service. The result is certain then. */
