@@ -31,9 +31,18 @@ function listKeys(schema: Schema, path: string): Key[] {
   ];
 }
 
+/** A description stands alone in an editor, so it spells out the notation that this page explains once. */
+function omitNotation(description: string): string {
+  return description
+    .replace(/: a name of at most 12 .*|: a command$| relative to the lab file/, '')
+    .replace(/a duration such as .*?, from |an integer from /, '')
+    .replace(/(an address|a subnet) such as [\d./]+(?! or|[\d./])/, '$1');
+}
+
 function renderRow({ path, isRequired, schema }: Key): string {
-  const choices = schema.enum ? ` One of ${schema.enum.map((choice) => `\`${choice}\``).join(', ')}.` : '';
-  const description = `${schema.description ?? ''}.${choices}`.replaceAll('|', '\\|');
+  const values = (schema.enum ?? []).map((value) => `\`${value}\``);
+  const choices = values.every((value) => schema.description?.includes(value)) ? '' : ` One of ${values.join(', ')}.`;
+  const description = `${omitNotation(schema.description ?? '')}.${choices}`.replaceAll('|', '\\|');
   // Lists of allowed characters must not become emphasis.
   const escaped = description.replaceAll(/(`[^`]*`)|\*/g, (_, code?: string) => code ?? '\\*');
   return `| \`${path}\` | ${isRequired ? 'yes' : ''} | ${escaped} |`;
@@ -44,8 +53,8 @@ function getSection({ path }: Key): string {
   return /^scenario\[\]\.\w+|^\w+/.exec(path)?.[0] ?? path;
 }
 
-/** Keys that are documented once: those of a `check` step, and the IDs of lint rules. */
-const REPEATED_KEYS = /^lint_ignore\.|\.(during|healed)\[\]\./;
+/** Keys that are documented once: the IDs of lint rules, and those of a `check` step, a checked page and `builds`. */
+const REPEATED_KEYS = /^lint_ignore\.|\.(during|healed)\[\]\.|\.health\.(http\[\]|ssl(\[\])?)\.|^nodes\.NAME\.builds\./;
 
 /** Generates the Markdown reference of all lab file keys from the schema. */
 export function renderLabFileReference(): string {
@@ -66,7 +75,8 @@ export function renderLabFileReference(): string {
 This page lists every key of \`lab.yaml\`. \`NAME\` stands for a name that you choose, and \`[]\` for an item of a list. A required key
 is needed only if its parent is present and is a mapping. For an introduction, see [Write a lab](../guides/writing.md).
 
-It is generated from the schema by \`lab schema --reference\`.
+Numbers are integers, and durations have a unit, as in \`500ms\`, \`1.5s\` or \`1m\`. Paths of your files are relative to the lab file.
+Names of nodes and segments have at most 12 lower-case letters, digits and hyphens, and begin with a letter.
 
 ${sections.join('\n')}`;
 }

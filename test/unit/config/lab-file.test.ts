@@ -612,11 +612,16 @@ describe('the JSON schema', () => {
     const rows = readFileSync('docs/generated/lab-file.md', 'utf8').matchAll(/^\| `(\S+)` \| (?:yes)? \| [^.]/gm);
     const documentedKeys = [...rows].map(([, key = '']) => key).filter((key) => !key.endsWith('.NAME'));
     expect(schemaKeys).toContain('scenario[].fault.during[].master');
+    const repeatKeys = (parent: string, copies: readonly string[]) =>
+      documentedKeys
+        .filter((key) => key.startsWith(`${parent}.`))
+        .flatMap((key) => copies.map((copy) => key.replace(parent, copy)));
+    const health = 'services.NAME.health';
     const repeatedKeys = [
       ...LINT_RULE_IDS.map((id) => `lint_ignore.${id}`),
-      ...documentedKeys
-        .filter((key) => key.startsWith('scenario[].check.'))
-        .flatMap((key) => ['during', 'healed'].map((list) => key.replace('check', `fault.${list}[]`))),
+      ...repeatKeys('scenario[].check', ['scenario[].fault.during[]', 'scenario[].fault.healed[]']),
+      ...repeatKeys(`${health}.http`, [`${health}.http[]`, `${health}.ssl`, `${health}.ssl[]`]),
+      ...repeatKeys('builds', ['nodes.NAME.builds']),
     ];
     expect([...documentedKeys, ...repeatedKeys].sort()).toEqual(schemaKeys.sort());
   });
