@@ -1,6 +1,5 @@
 import { basename, dirname, relative } from 'node:path';
 import { readLab } from '../../src/config/read.ts';
-import { pluralize } from '../../src/core/text/format.ts';
 import { type ChecklistItem, listChecklistLabFiles } from '../../src/report/checklist.ts';
 import { declareStepChecks } from '../../src/verify/steps/plan.ts';
 
@@ -31,10 +30,7 @@ function formatChecklistRow(
   steps: readonly CoveringStep[],
 ): string {
   const covering = steps.filter((step) => step.covers.includes(id));
-  const links = [...new Map(covering.map(({ lab, file }) => [lab, file]))].map(([lab, file]) => {
-    const checks = covering.filter((step) => step.lab === lab).reduce((sum, step) => sum + step.checks, 0);
-    return `[${lab}](../../${file}) (${pluralize(checks, 'check')})`;
-  });
+  const links = [...new Set(covering.map(({ lab, file }) => `[${lab}](../../${file})`))];
   return `| \`${id}\` | ${description} | P${priority} | ${links.join(', ') || `Not testable: ${open}`} |`;
 }
 
@@ -81,9 +77,6 @@ ${summarizeCoverage(items, steps)}.
 
 An item passes if every check of every step that \`covers\` it passes. The steps check traffic or state, not just exit codes.
 [DPVS](../guides/dpvs.md#release-checklist) has the results for version 1.10.2.
-
-This page is generated from \`checklist/items.yaml\` and the lab files. To update it, run
-\`npx vitest run test/unit/repo/dpvs-checklist.test.ts -u\`.
 ${groups
   .map(
     (group) => `

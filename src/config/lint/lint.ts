@@ -232,7 +232,5 @@ To suppress a single warning in any of these files, add a comment on the same li
     # lint_ignore slow-health: these servers never time out
     health: { tcp: 3s, interval: 1s }
 
-This page is generated from the rules in \`src/config/lint/\` by \`npx vitest run test/unit/config/lint.test.ts -u\`.
-
 ${sections.join('\n')}`;
 }

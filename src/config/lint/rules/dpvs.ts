@@ -118,7 +118,7 @@ export const dpvsRules = {
   'conhash-weights': {
     title: 'conhash weights whose common divisor can change',
     reason:
-      "A server's share of the conhash ring is its weight divided by the greatest common divisor of all weights. When that divisor changes, DPVS 1.10.2 rebuilds all shares (dp_vs_conhash_edit_dest in ip_vs_conhash.c). *Evidence:* with weights 100, 100, 100 and 30, draining the last server moved 563 of the other servers' 906 clients.",
+      "A server's share of the conhash ring is its weight divided by the greatest common divisor of all weights. When that divisor changes, DPVS 1.10.2 rebuilds all shares (dp_vs_conhash_edit_dest in ip_vs_conhash.c). Most clients of unchanged servers then move.",
     fix: 'Use equal weights, or scheduler mh.',
     *checkService(service) {
       const servers = getSchedulableServers(service);
@@ -150,7 +150,7 @@ export const dpvsRules = {
   'real-server-port': {
     title: 'a NAT or Full-NAT real server without a port',
     reason:
-      "In NAT and Full-NAT, the ipvsadm of DPVS 1.10.2 gives a real server without a port the port 0, so every connection is refused (option -r in ipvsadm.c). Older versions used the service's port, which is why some guides omit it.",
+      'In NAT and Full-NAT, the ipvsadm of DPVS 1.10.2 gives a real server without a port the port 0, so every connection is refused (option -r in ipvsadm.c).',
     fix: 'Write `-r ADDRESS:PORT`.',
     *checkNode(node) {
       if (!runsDpvs(node) || !node.setup) return;
@@ -167,7 +167,7 @@ export const dpvsRules = {
   'dpvs-low-limit': {
     title: 'a connection limit below the number of workers',
     reason:
-      "DPVS 1.10.2 divides a real server's limit among its workers and rounds down (__dp_vs_dest_update in ip_vs_dest.c). A share of 0 means no limit. *Evidence:* of 40 connections through four workers, a limit of 8 admitted 8, a limit of 7 admitted 4, and a limit of 3 admitted all.",
+      "DPVS 1.10.2 divides a real server's limit among its workers and rounds down (__dp_vs_dest_update in ip_vs_dest.c). A share of 0 means no limit.",
     fix: 'Use a multiple of the number of workers.',
     *checkService({ realServers }, { lab }) {
       const workers = Math.max(...getDirectors(lab).map(getWorkerCount));

@@ -58,7 +58,7 @@ export const healthRules = {
   'dead-host-undetected': {
     title: 'a health check that passes when the host is down',
     reason:
-      'UDP_CHECK sends a datagram and fails only if it is rejected. No response counts as success, because many UDP services never reply. The check detects a process that has exited, but not a host that has lost power (keepalived.conf(5), UDP_CHECK; `require_reply`). *Evidence:* keepalived 2.3.3 keeps reporting "success" for a real server that is powered off.',
+      'UDP_CHECK fails only if its datagram is rejected. It detects a process that has exited, but not a host that has lost power (keepalived.conf(5), UDP_CHECK; `require_reply`).',
     fix: 'Use `ping` to detect host failures, or a check that requires a response: `dns`, `misc`, or `tcp` on another port.',
     *checkService({ name, health }) {
       const message = `an unresponsive real server of ${name} stays in the table, and its clients get no response`;
@@ -83,7 +83,7 @@ export const healthRules = {
   'health-port-zero': {
     title: 'a health check on port 0',
     reason:
-      'A check without connect_port uses the port on the real_server line. If that is missing or 0, it connects to port 0, where nothing listens. The real server is removed even though it would receive traffic on the service port. *Evidence:* keepalived 2.3.3 lists such a check with `Dest = [10.20.0.2]:0`.',
+      'A check without connect_port uses the port on the real_server line. If that is missing or 0, it connects to port 0, where nothing listens. The real server is removed even though it would receive traffic on the service port.',
     fix: 'Add the port to the real_server line, or set connect_port on a separate line in the check.',
     *checkVirtualServer({ node, realServers }) {
       for (const { address, declaredPort = 0, checkers } of realServers) {
@@ -96,8 +96,8 @@ export const healthRules = {
   'suspended-checks': {
     title: 'backups that run no health checks',
     reason:
-      'With `ha_suspend`, a director checks real servers only while it has their VIP (keepalived.conf(5)), so its table is stale after a takeover. A server that failed in the meantime receives traffic until its checks fail, and with `alpha` no server is available until the checks pass. A `contract` step expects health checks from every director unless the service has `suspend: true`.',
-    fix: 'Remove ha_suspend, since a check every few seconds is cheap. If it is intentional, set `suspend: true` in the lab file.',
+      'With `ha_suspend`, a director checks real servers only while it has their VIP (keepalived.conf(5)), so its table is stale after a takeover. A server that failed in the meantime receives traffic until its checks fail, and with `alpha` no server is available until the checks pass.',
+    fix: 'Remove ha_suspend. If it is intentional, set `suspend: true` in the lab file.',
     *checkVirtualServer(server, { lab, configs }) {
       const { node, vip, port, haSuspendLocation: at } = server;
       const isDeclared = lab.services.some((s) => s.suspends === 'checks' && matchesLabService(server, s));
@@ -119,14 +119,14 @@ export const healthRules = {
   'not-served': {
     title: 'a port or a page that nothing serves',
     reason:
-      "The built-in servers listen on service ports and on the ports in a node's `serve` list; `app: banner` requires a custom server. Connections to any other port are refused, so a health check on that port removes every real server and the service stops responding. The built-in web servers return status 200 for every path, so a check that expects another status, such as a redirect, also fails.",
+      "The built-in servers listen on service ports and on the ports in a node's `serve` list; `app: banner` requires a custom server. They return status 200 for every path. A health check of another port or status removes every real server.",
     fix: "Add the port to the node's `serve` list, or start a server in its `setup` script. Expect status 200, or provide custom pages with an nginx.conf in `files`.",
     checkService: findUnserved,
   },
   'quorum-unreachable': {
     title: 'a quorum that real servers cannot reach',
     reason:
-      'A service gains quorum once the total weight of its healthy real servers reaches `quorum` plus `hysteresis` (keepalived.conf(5)). If all servers together weigh less, quorum_up never runs, and a sorry server never gives way to them. *Evidence:* with two servers of weight 1, `quorum 2` and `hysteresis 1`, keepalived 2.3.3 lists only the sorry server.',
+      'A service gains quorum once the total weight of its healthy real servers reaches `quorum` plus `hysteresis` (keepalived.conf(5)). If all servers together weigh less, quorum_up never runs, and a sorry server never gives way to them.',
     fix: 'Keep quorum plus hysteresis at or below the total weight of the real servers.',
     *checkVirtualServer({ node, vip, port, quorum, hysteresis, realServers }) {
       // A script may set other weights.
@@ -164,8 +164,7 @@ export const healthRules = {
   },
   'sorry-unreachable': {
     title: 'a sorry server behind a VIP that quorum_down removes',
-    reason:
-      'When quorum is lost, keepalived adds the sorry server to the table and runs quorum_down. If that command removes the VIP from the director, traffic stops arriving and the sorry server is unreachable.',
+    reason: 'keepalived runs quorum_down just as it adds the sorry server, which then gets no traffic.',
     fix: 'Remove the sorry server if another director should take over, or keep the VIP if clients should reach the sorry server.',
     *checkService({ sorry, quorum, vip }) {
       if (!sorry || !mentionsAddress(quorum?.down, vip)) return;

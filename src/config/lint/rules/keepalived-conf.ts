@@ -29,7 +29,7 @@ export const keepalivedConfRules = {
   'config-mismatch': {
     title: 'keepalived.conf does not match the lab file',
     reason:
-      'A director with a custom keepalived.conf runs the services and instances defined there, but `contract` steps verify them against the lab file and fail on any difference. If two directors have different tables, clients reach different real servers after a failover. If they have different addresses, some become unreachable (and keepalived before 2.3.3 rejects adverts whose addresses differ from its own).',
+      '`contract` steps fail if the two differ. If two directors have different tables, clients reach different real servers after a failover. If they have different addresses, some become unreachable (and keepalived before 2.3.3 rejects adverts whose addresses differ from its own).',
     fix: "Keep the lab file and every director's keepalived.conf consistent.",
     *checkLab({ lab, configs, elections }) {
       for (const compare of [compareInstance, compareAddresses, compareKeywords])
@@ -52,7 +52,7 @@ export const keepalivedConfRules = {
   'multiple-keywords': {
     title: 'two keywords on one line of keepalived.conf',
     reason:
-      'Each line holds one keyword and its values, and a brace starts a new line. keepalived treats a second keyword as extra values and silently ignores it: `TCP_CHECK { connect_timeout 1 connect_port 80 }` does not set a port. *Evidence:* keepalived 2.3.3 lists the check with the port of the real server.',
+      'Each line holds one keyword and its values, and a brace starts a new line. keepalived treats a second keyword as extra values and silently ignores it: `TCP_CHECK { connect_timeout 1 connect_port 80 }` does not set a port.',
     fix: 'Put each keyword on a separate line.',
     checkLab: ({ rejectedKeywords }) => rejectedKeywords.filter(({ reason }) => reason === 'multiple'),
   },
@@ -66,7 +66,7 @@ export const keepalivedConfRules = {
   'ignored-setting': {
     title: 'a setting that keepalived ignores where it is',
     reason:
-      'keepalived 2.3.3 ignores the flags of sh and mh above `lvs_sched`, `retry 0` in a virtual_server or real_server, `persistence_granularity` in a virtual_server that uses a group, the reply lengths of a UDP_CHECK without a reply pattern, and `init_fail` with a negative weight. keepalived.conf(5) mentions none of these restrictions.',
+      'keepalived 2.3.3 ignores the flags of sh and mh above `lvs_sched`, `retry 0` in a virtual_server or real_server, `persistence_granularity` in a virtual_server that uses a group, the reply lengths of a UDP_CHECK without a reply pattern, and `init_fail` with a negative weight.',
     fix: 'Move the flags below the scheduler and `retry 0` into the checker. To use a granularity, write one virtual_server for each address. Give `require_reply` the pattern `XX`, which matches any byte. Use `init_fail` with a positive weight.',
     isUpstreamOnly: true,
     *checkConfig({ tree }) {
@@ -104,7 +104,7 @@ export const keepalivedConfRules = {
   'no-break-space': {
     title: 'no-break spaces in keepalived.conf',
     reason:
-      'Text that is copied from a web page is often indented with no-break spaces (U+00A0). keepalived splits lines only at ASCII white space, so it sees an unknown keyword and ignores the line. *Evidence:* with such a `protocol TCP`, keepalived 2.3.3 creates a UDP service.',
+      'Text that is copied from a web page is often indented with no-break spaces (U+00A0). keepalived splits lines only at ASCII white space, so it sees an unknown keyword and ignores the line. With such a `protocol TCP`, keepalived 2.3.3 creates a UDP service.',
     fix: "Replace them with ordinary spaces: `sed -i 's/\\xc2\\xa0/ /g' keepalived.conf`.",
     *checkLab({ configs }) {
       const statements = [...configs.values()].flatMap(({ tree }) => flattenTree(tree).filter(hasNoBreakSpace));

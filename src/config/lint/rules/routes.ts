@@ -148,7 +148,7 @@ export const routeRules = {
   'tunnel-mtu': {
     title: 'an IPv6 tunnel with a smaller MTU beyond the director',
     reason:
-      'A director tells clients the packet size that fits its own link after encapsulation. If a later link has a smaller MTU, a router notifies the director, but over IPv6 the kernel does not relay that to the client (ip_vs_in_icmp_v6 in ip_vs_core.c does not handle tunnels). Small requests work and large ones hang.',
+      'If a tunnel packet does not fit a later link, a router notifies the director, but over IPv6 the kernel does not relay that to the client (ip_vs_in_icmp_v6 in ip_vs_core.c does not handle tunnels). Small requests work and large ones hang.',
     fix: "Set the MTU of the director's segment to the smallest MTU on the path to its real servers.",
     isKernelOnly: true,
     *checkService(service, { lab }) {
@@ -180,7 +180,7 @@ export const routeRules = {
   'ecmp-icmp': {
     title: 'ICMP errors that ECMP sends to another director',
     reason:
-      'If a response is too large for a link, the ICMP error goes to the VIP. A router that hashes ports can pick another director for it than for the connection. That director has no entry and drops it, so the real server keeps sending packets that do not fit (ipvs-sysctl.rst, schedule_icmp). *Evidence:* with two directors and a link of 1400 bytes, 9 of 16 downloads time out.',
+      'If a response is too large for a link, the ICMP error goes to the VIP. A router that hashes ports can pick another director for it than for the connection. That director has no entry and drops it, so the real server keeps sending packets that do not fit (ipvs-sysctl.rst, schedule_icmp).',
     fix: 'Set `net.ipv4.vs.schedule_icmp: 1` on every director, and use scheduler mh so that all pick the same real server. Alternatively, set `fib_multipath_hash_policy` to 0 on the routers. Policy 3 does not help, even if it hashes only addresses.',
     isKernelOnly: true,
     *checkService(service, { lab }) {

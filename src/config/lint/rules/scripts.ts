@@ -29,7 +29,7 @@ export const scriptRules = {
   'script-without-shell': {
     title: 'shell syntax in a tracked script or a MISC_CHECK',
     reason:
-      'keepalived runs the first word of a script with the other words as its arguments, without a shell. In `netstat -ltn | grep :5432`, grep never runs and only the exit code of netstat counts, so the check may never fail. *Evidence:* with keepalived 2.3.3, that script succeeds while nothing listens on the port.',
+      'keepalived runs the first word of a script with the other words as its arguments, without a shell. In `netstat -ltn | grep :5432`, grep never runs and only the exit code of netstat counts, so the check may never fail.',
     fix: 'Move the command to a script file, or write `script "/usr/bin/sh -c \'COMMAND\'"`.',
     *checkConfig({ node, trackers, programs }) {
       const scripts = [...trackers.values()].filter(({ kind }) => kind === 'script');
@@ -48,7 +48,7 @@ export const scriptRules = {
   'process-tracker': {
     title: 'a tracker that only tests whether a process exists',
     reason:
-      '`killall -0`, `pidof`, `pgrep` and vrrp_track_process succeed as long as the process exists. HAProxy 3.0.11 still exists during a soft stop, when it refuses connections, and while its worker is suspended. *Evidence:* in lab haproxy-keepalived, such a VIP stays on a director that does not respond.',
+      '`killall -0`, `pidof`, `pgrep` and vrrp_track_process succeed as long as the process exists. HAProxy 3.0.11 still exists during a soft stop, when it refuses connections, and while its worker is suspended.',
     fix: 'Track a request with a timeout, such as `curl -fsS -m 1 http://127.0.0.1/`.',
     *checkInstance({ vrrp: { members, track } }, { lab, configs }) {
       const scripts = track.flatMap((t, i) =>
@@ -87,7 +87,7 @@ export const scriptRules = {
   'script-timeout': {
     title: 'a tracked script that sleeps until it is killed',
     reason:
-      'keepalived kills a script that runs for longer than its `timeout`, which defaults to its `interval`, and counts that as a failure. A script that restarts a program, sleeps and then stops keepalived never reaches its last step. Only its weight can then move the VIP. *Evidence:* with keepalived 2.3.3 and `interval 2`, the line after `sleep 2` never runs.',
+      'keepalived kills a script that runs for longer than its `timeout`, which defaults to its `interval`, and counts that as a failure. A script that restarts a program, sleeps and then stops keepalived never reaches its last step. Only its weight can then move the VIP.',
     fix: 'Set `interval` and `timeout` above the longest run of the script.',
     *checkConfig({ node, trackers }) {
       for (const { kind, name, target, intervalMs, timeoutMs, location } of trackers.values()) {

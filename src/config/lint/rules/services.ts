@@ -85,7 +85,7 @@ export const serviceRules = {
   'balanced-twice': {
     title: 'a backup director that is also a real server and balances packets again',
     reason:
-      'In DR and TUN modes, packets reach a real server still addressed to the VIP. A backup director has the same service in its table, so it balances them a second time. A packet can bounce between master and backup until its hop limit expires (ipvs-sysctl.rst, backup_only). *Evidence:* in lab dr-localnode with a keepalived.conf that does not prevent this, `dr.localnode` shows a connection bouncing 60 times.',
+      'In DR and TUN modes, packets reach a real server still addressed to the VIP. A backup director has the same service in its table, so it balances them a second time. A packet can bounce between master and backup until its hop limit expires (ipvs-sysctl.rst, backup_only).',
     fix: 'Run the sync daemon and use a `notify` script to set /proc/sys/net/ipv4/vs/backup_only to 1 on backups and 0 on the master, as the generated configuration does. Alternatively, balance on a firewall mark that is not applied to packets from the other director.',
     *checkConfig({ node, programs }, { lab }) {
       if (hasNotifyScript(programs) || node.setup) return;
@@ -100,7 +100,7 @@ export const serviceRules = {
   'ftp-address': {
     title: 'FTP servers behind NAT',
     reason:
-      'An FTP server tells the client over the control connection where to open the data connection. By default it advertises its own address. A NAT director rewrites that address only if the ip_vs_ftp module is loaded.',
+      'By default, an FTP server advertises its own address for the data connection. A NAT director rewrites that address only if the ip_vs_ftp module is loaded.',
     fix: 'Configure the FTP servers to advertise the VIP (`pasv_address` in vsftpd, `MasqueradeAddress` in ProFTPD), or use DR or tunnel mode, where they accept connections on the VIP.',
     *checkService(service) {
       const message = `the FTP servers of ${service.name} advertise their own addresses for data connections, which clients cannot reach`;
@@ -111,7 +111,7 @@ export const serviceRules = {
   'hash-drained': {
     title: 'a drained real server with sh, dh or mh',
     reason:
-      'The sh and dh hash tables include every real server, even those with weight 0. Traffic that hashes to such a server gets no response, because the kernel does not try another one (ip_vs_sh.c and ip_vs_dh.c). The mh table omits servers that are added with weight 0, but keeps those whose weight later drops to 0 (`last_weight` in ip_vs_ctl.c). It makes no difference whether an operator or inhibit_on_failure sets the weight.',
+      'The sh and dh hash tables include every real server, even those with weight 0. Traffic that hashes to such a server gets no response, because the kernel does not try another one (ip_vs_sh.c and ip_vs_dh.c). The mh table omits servers that are added with weight 0, but keeps those whose weight later drops to 0 (`last_weight` in ip_vs_ctl.c).',
     fix: 'Add `fallback: true` for sh and mh, or remove the server from the table instead of draining or inhibiting it.',
     isKernelOnly: true,
     *checkService(service, { lab }) {
@@ -177,7 +177,7 @@ export const serviceRules = {
   },
   'mh-starved': {
     title: 'weights too large for the mh hash table',
-    reason: `The mh scheduler divides the weights by their common divisor and scales them to at most ${2 ** MAGLEV_WEIGHT_BITS - 1}. Each server in turn then takes that many of ${MAGLEV_ENTRIES} buckets, beginning with the newest (ip_vs_mh_populate in ip_vs_mh.c). *Evidence:* on Linux 7.2.7, with 99 servers of weight 100 and one of 99, the first 18 got no clients.`,
+    reason: `The mh scheduler divides the weights by their common divisor and scales them to at most ${2 ** MAGLEV_WEIGHT_BITS - 1}. Each server in turn then takes that many of ${MAGLEV_ENTRIES} buckets, beginning with the newest (ip_vs_mh_populate in ip_vs_mh.c). On Linux 7.2.7, with 99 servers of weight 100 and one of 99, the first 18 got no clients.`,
     fix: 'Use equal weights, or small ones such as 1 to 4.',
     isKernelOnly: true,
     *checkService(service) {
@@ -200,7 +200,7 @@ export const serviceRules = {
   'sip-engine': {
     title: 'the SIP persistence engine without UDP',
     reason:
-      'The engine reads the Call-ID only from UDP, and IPVS drops a new flow for which it finds none (ip_vs_sip_fill_param in ip_vs_pe_sip.c). *Evidence:* on Linux 7.2.7, a TCP request timed out with the engine and was answered without it.',
+      'The engine reads the Call-ID only from UDP, and IPVS drops a new flow for which it finds none (ip_vs_sip_fill_param in ip_vs_pe_sip.c).',
     fix: 'Remove `--pe sip` or `persistence_engine sip` from this service. It then persists by client address.',
     isKernelOnly: true,
     *checkLab({ virtualServers, tables }) {
@@ -216,7 +216,7 @@ export const serviceRules = {
   'hash-order': {
     title: 'directors whose hash tables can differ',
     reason:
-      'The sh and mh schedulers fill their tables in the order of the real servers (ip_vs_sh.c and ip_vs_mh.c). A server that a health check removes and adds again changes its place. With sh, directors with different orders disagree on most clients. With mh they hardly do if the weights are equal, but with 20 servers of unequal weights, 23% of the clients differed in reverse order.',
+      'The sh and mh schedulers fill their tables in the order of the real servers (ip_vs_sh.c and ip_vs_mh.c). A server that a health check removes and adds again changes its place. With sh, directors with different orders disagree on most clients. With mh, the order matters if the weights differ.',
     fix: 'Use scheduler mh with equal weights. Alternatively, list the servers in the same order everywhere, and keep them in the table with `inhibit` and `fallback`.',
     *checkService(service, subject) {
       const isWeighted = new Set(getSchedulableServers(service).map((r) => r.weight)).size > 1;
@@ -275,7 +275,7 @@ export const serviceRules = {
   'udp-unbalanced': {
     title: 'a scheduler that does not balance UDP',
     reason:
-      'sed, nq and ovf compare only active connections, and IPVS counts every UDP flow as inactive. *Evidence:* on Linux 7.2.7, sed gave 20 of 20 open flows to one of two equal servers. wlc gave 10 to each.',
+      'sed, nq and ovf compare only active connections, and IPVS counts every UDP flow as inactive. On Linux 7.2.7, one server gets every flow.',
     fix: 'Use wlc, wrr or mh.',
     isKernelOnly: true,
     *checkService(service) {
@@ -288,7 +288,7 @@ export const serviceRules = {
   'twos-low-weights': {
     title: 'twos with weights of 1',
     reason:
-      'With small weights, the random draws of twos depend on the order of the table. *Evidence:* on Linux 6.12 and 7.2, a busy server with weight 1 got 44% of the new connections in one position, and 11% in another.',
+      'With small weights, the random draws of twos depend on the order of the table. On Linux 6.12 and 7.2, a busy server with weight 1 got 44% of the new connections in one position, and 11% in another.',
     fix: 'Multiply all weights by 100.',
     isKernelOnly: true,
     *checkService(service) {

@@ -66,7 +66,7 @@ export const vrrpRules = {
   'tracked-peer-link': {
     title: 'a direct link between two directors that both depend on',
     reason:
-      'When two directors are connected back to back, both lose carrier if either loses power or the link breaks. An instance that runs on that link, or tracks it without a weight, enters the FAULT state on both (keepalived.conf(5), track_interface), so neither has the addresses. *Evidence:* keepalived 2.3.3 tracking such a segment has no master until the link is restored.',
+      'When two directors are connected back to back, both lose carrier if either loses power or the link breaks. An instance that runs on that link, or tracks it without a weight, enters the FAULT state on both (keepalived.conf(5), track_interface), so neither has the addresses.',
     fix: "Put a switch between the directors, or run the instance on the clients' segment. Track the link with a weight, or not at all.",
     *checkInstance({ vrrp: { name, segment, members, track } }, { lab }) {
       const names = members.map((m) => m.node);
@@ -106,7 +106,7 @@ export const vrrpRules = {
   'preempt-delay': {
     title: 'a track weight combined with preempt_delay',
     reason:
-      "preempt_delay (`preempt: 30s`) delays every preemption, even when the master's priority has dropped because a tracked item failed. Clients stay on the unhealthy master until the delay expires. *Evidence:* with a delay of 10 seconds, keepalived 2.3.3 takes over 10 seconds after a track script fails.",
+      "preempt_delay (`preempt: 30s`) delays every preemption, even when the master's priority has dropped because a tracked item failed.",
     fix: 'Remove the weight so that the master enters the FAULT state and steps down. Alternatively, delay failback with `startup` for a restarted director and `rise` for a track script.',
     *checkInstance({ vrrp: { name, members, preemptDelayMs, track } }) {
       if (preemptDelayMs <= 0 || members.length < 2) return;
@@ -139,7 +139,7 @@ export const vrrpRules = {
   'vip-dropped': {
     title: 'a VIP whose packets keepalived drops',
     reason:
-      'With `vrrp_strict` or `no_accept`, the master installs nftables or iptables rules that drop packets to the virtual addresses. It does not respond to pings or clients, and forwards nothing (keepalived.conf(5), accept). *Evidence:* on a kernel with netfilter, no request gets a response.',
+      'With `vrrp_strict` or `no_accept`, the master installs nftables or iptables rules that drop packets to the virtual addresses. It does not respond to pings or clients, and forwards nothing (keepalived.conf(5), accept).',
     fix: 'Remove vrrp_strict, or add accept to the instance.',
     isKernelOnly: true,
     *checkConfig({ node, instances }) {
@@ -163,7 +163,7 @@ export const vrrpRules = {
   'vip-as-source': {
     title: 'an IPv6 VIP that the master uses as its source address',
     reason:
-      'A node uses its most recently added IPv6 address as the source for that subnet, unless the address is deprecated. keepalived automatically deprecates only /128 VIPs (keepalived.conf(5), preferred_lft), so the master sends health checks from the VIP. In dr and tun modes the real servers also have that address and reply to themselves, so the master removes them all. *Evidence:* with `2001:db8:10::80/64`, keepalived 2.3.3 sends its checks from the VIP and gets no response.',
+      'A node uses its most recently added IPv6 address as the source for that subnet, unless the address is deprecated. keepalived automatically deprecates only /128 VIPs (keepalived.conf(5), preferred_lft), so the master sends health checks from the VIP. In dr and tun modes the real servers also have that address and reply to themselves, so the master removes them all.',
     fix: 'Omit the prefix length from the VIP, or add `preferred_lft 0` after it.',
     isKernelOnly: true,
     *checkConfig({ node, instances }, { lab }) {
