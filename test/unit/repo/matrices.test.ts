@@ -1,25 +1,20 @@
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { type LabTemplate, renderTemplate } from '../../../src/config/template.ts';
-import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
-import { labFromYaml } from '../../support/lab-fixtures.ts';
+import { type LabTemplate, TEMPLATE_HA } from '../../../src/config/template.ts';
 import { FAILOVER_MATRIX, MODE_MATRIX } from '../../support/matrices.ts';
 
-const PAGE = 'docs/explanation/measured-outages.md';
-const HEADER = '| mode | family | failover | driver | checks |\n| --- | --- | --- | --- | --- |\n';
+const PAGE = 'docs/explanation/reliability.md';
+const HEADER = '| Failover | Labs |\n| --- | --- |\n';
 
-function formatRow(template: LabTemplate): string {
-  const { mode, arm, family, ha, driver } = template;
-  const lab = labFromYaml(renderTemplate(template));
-  const checks = lab.scenario.flatMap((step) => declareStepChecks(lab, step)).length;
-  return `| ${mode}, ${arm}-arm | IPv${family} | ${ha === 'none' ? ha : ha.toUpperCase()} | ${driver} | ${checks} |\n`;
+function describeLab({ mode, arm, family, driver }: LabTemplate): string {
+  return `${arm}-arm ${mode}${family === '6' ? ' over IPv6' : ''}${driver === 'dpvs' ? ' on DPVS' : ''}`;
 }
 
 it(`lists the tested combinations in ${PAGE} (update with -u)`, () => {
-  const [before, ...sections] = readFileSync(PAGE, 'utf8').split(HEADER);
-  const updated = [MODE_MATRIX, FAILOVER_MATRIX].map(
-    (matrix, i) => matrix.map(formatRow).join('') + sections[i]?.replace(/^(\|.*\n)*/, ''),
-  );
-  expect(sections).toHaveLength(updated.length);
-  return expect([before, ...updated].join(HEADER)).toMatchFileSnapshot(`../../../${PAGE}`);
+  const [before] = readFileSync(PAGE, 'utf8').split(HEADER);
+  const rows = TEMPLATE_HA.map((ha) => {
+    const labs = [...MODE_MATRIX, ...FAILOVER_MATRIX].filter((template) => template.ha === ha).map(describeLab);
+    return `| \`${ha}\` | ${[...new Set(labs)].join(', ')} |\n`;
+  });
+  return expect(before + HEADER + rows.join('')).toMatchFileSnapshot(`../../../${PAGE}`);
 });
