@@ -11,7 +11,8 @@ RUN cd /usr/local/bin && rm apt apt-get yum dnf apk journalctl tcpdump svc guest
  && apt-get purge -yq --autoremove frr 'nginx*' mariadb-client-core dropbear-bin dnsmasq-base && rm -rf /etc/frr \
  && apt-get install -yq --no-install-recommends --reinstall init-system-helpers keepalived ipvsadm \
     systemd systemd-sysv dbus linux-sysctl-defaults ifupdown sudo vim wget python3 perl-doc ca-certificates \
-    socat cron lsof e2fsprogs ufw firewalld selinux-utils \
+    socat cron lsof e2fsprogs ufw firewalld selinux-utils openssh-server rsync python3-apt \
+ && rm /etc/ssh/ssh_host_* \
  && cd /tmp && apt-get download -q nginx nginx-common && for deb in *.deb; do dpkg-deb -x "$deb" /; done \
  && ln -s /etc/nginx/sites-available/default /etc/nginx/sites-enabled/ \
  && cp /usr/share/nginx/html/index.html /var/www/html/index.nginx-debian.html \
@@ -32,7 +33,8 @@ RUN lib=/usr/local/lib/lab && cd $lib && chmod 755 ./*.sh ./*.py && mkdir -p /la
  && printf '#net.ipv4.ip_forward=1\n#net.ipv6.conf.all.forwarding=1\n' > /etc/sysctl.conf \
  && ln -s ../sysctl.conf /etc/sysctl.d/99-sysctl.conf \
  && ln -s /lab/sysctl.conf /etc/sysctl.d/51-lab.conf && ln -s /lab/sysctl-links.conf /etc/sysctl.d/52-lab-links.conf \
- && systemctl enable lab-shutdown.service && systemctl disable firewalld && rm /etc/systemd/system/timers.target.wants/* && systemctl set-default multi-user.target \
+ && useradd --create-home --shell /bin/bash lab && chmod 440 /etc/sudoers.d/lab \
+ && systemctl enable lab-shutdown.service && systemctl disable firewalld ssh && rm /etc/systemd/system/timers.target.wants/* && systemctl set-default multi-user.target \
  && systemctl mask getty.target ldconfig.service e2scrub_reap.service systemd-tmpfiles-clean.timer modprobe@.service systemd-journal-catalog-update.service \
     dev-hugepages.mount sys-kernel-debug.mount sys-kernel-tracing.mount sys-fs-fuse-connections.mount systemd-binfmt.service \
     dev-mqueue.mount kmod-static-nodes.service ifupdown-pre.service systemd-journal-flush.service systemd-random-seed.service \

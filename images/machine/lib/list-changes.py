@@ -21,7 +21,7 @@ IGNORED = re.compile(r"""
   | /var/lib/(apache2|apt|dbus|dpkg|nginx|pam|private|sudo|systemd|ucf|pacemaker/pengine)
   | /etc/(alternatives|credstore.*|hostname|ld\.so\.cache|\.pwd\.lock|\.updated|resolv\.conf|mtab|(passwd|group|g?shadow|sub[ug]id)-?)
   | /etc/iproute2/rt_addrprotos\.d/keepalived\.conf
-  | /usr/share/(mime|man) | .*/(__pycache__|\.bash_history|\.lesshst|\.viminfo|\.wget-hsts)
+  | /usr/share/(mime|man) | .*/(__pycache__|\.ansible|\.bash_history|\.lesshst|\.viminfo|\.wget-hsts)
 """, re.VERBOSE)
 
 

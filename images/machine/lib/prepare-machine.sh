@@ -7,6 +7,10 @@ socat TCP-LISTEN:3142,bind=169.254.77.1,fork,reuseaddr UNIX-CONNECT:/fabric/mirr
 # systemd would take the guest for a container.
 rm -f /.dockerenv
 od -An -N16 -tx1 /dev/urandom | tr -d ' ' > /etc/machine-id
+ssh-keygen -q -t ed25519 -N '' -f /lab/machine/ssh_host_ed25519_key
+cp /lab/machine/ssh_host_* /etc/ssh
+# No name server is in reach, and with a default route each lookup would wait for one.
+: > /etc/resolv.conf
 find /etc /var/www /usr/share/nginx > /lab/machine/known-files
 cp /etc/passwd /etc/group /lab/machine
 if [ "$1" = uml ]; then
