@@ -30,6 +30,7 @@ import { buildHiddenVipConfig, buildRealServerConfig } from '../../nodes/base/re
 import { addPackages, type Image, insertBelowCustomFiles } from '../../nodes/images/images.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import { buildRoutingConfig } from './routing.ts';
+import { renderPlaceholderRoute } from './static-routes.ts';
 
 /** A port and the server that listens on it. */
 interface Listener extends ServerPort {
@@ -159,12 +160,13 @@ export function buildNodeConfig(lab: Lab, node: LabNode): NodeConfig {
 }
 
 /** Depends on nothing but the node, so that no edit of the lab's services makes `lab up` recreate it. */
-function buildBlankConfig({ kind, restore }: LabNode): Partial<NodeConfig> {
+function buildBlankConfig(node: LabNode): Partial<NodeConfig> {
+  const { kind, restore } = node;
   return {
     modules: kind === 'director' ? [KERNEL_MODULES.ipvs] : [],
     sysctls: kind === 'switch' ? FORWARDING_SYSCTLS : {},
     files: {
-      '/lab/setup.sh': `exec ${scriptCommand('machine')[0]}\n`,
+      '/lab/setup.sh': `${renderPlaceholderRoute(node)}exec ${scriptCommand('machine')[0]}\n`,
       '/lab/setup.name': 'systemd',
       '/lab/restore.sh': readFileText(restore),
     },

@@ -1,5 +1,6 @@
 import { buildNodeConfig } from '../../cluster/provision/build-node-config.ts';
 import { getNetworkStack } from '../../cluster/provision/files.ts';
+import { PLACEHOLDER_METRIC } from '../../cluster/provision/static-routes.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findNodeByAddress,
@@ -631,6 +632,7 @@ export function findMatchingRoutes({ output }: NodeSnapshot, destination: string
   const matches = output.routes.split('\n').flatMap((line) => {
     const subnet = parseDestination(getRouteDestination(line), 4);
     if (!subnet || !address || !subnetContains(subnet, address) || / table (?!local)/.test(line)) return [];
+    if (line.includes(` metric ${PLACEHOLDER_METRIC}`)) return [];
     const rank = line.startsWith('local') ? 129 : subnet.prefix;
     return [{ rank, route: line.replace(/ (table|proto|scope|metric) .*/, '').trim() }];
   });

@@ -35,7 +35,8 @@ it('reaches no host but the mirror', async () => {
   const command =
     "nsenter --net=/run/lab/management curl -so /dev/null -w '%{http_code}' -x 169.254.77.1:3142 http://localhost/";
   expect(await type('rs', command)).toBe('403');
-  expect(await type('rs', 'ip route show default')).toBe('');
+  // Its default route leads nowhere, and so cannot stand in for the director.
+  expect(await type('rs', 'ip route show default')).toContain('via 10.46.1.0 ');
 });
 
 it('keeps the typed work when a service is declared, and refuses to recreate its node', async () => {
