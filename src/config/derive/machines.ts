@@ -303,16 +303,19 @@ export function findRemovedServers({ cluster, machines }: Topology): readonly Fi
 
 /** Lists what the default scenario cannot show about blank nodes. */
 export function listMachineGaps(lab: Lab, machines: readonly Machine[]): readonly string[] {
-  const disabled = machines.flatMap(({ node, units }) =>
-    units.filter(({ isRunning, isEnabled }) => isRunning && !isEnabled).map(({ name }) => `${name} on ${node}`),
-  );
+  const rebooted = lab.scenario.flatMap((step) => (step.kind === 'reboot' ? step.nodes.slice(0, 1) : []));
+  const disabled = machines
+    .filter(({ node }) => !rebooted.includes(node))
+    .flatMap(({ node, units }) =>
+      units.filter(({ isRunning, isEnabled }) => isRunning && !isEnabled).map(({ name }) => `${name} on ${node}`),
+    );
   const faulted = lab.scenario.flatMap((step) => (step.kind === 'fault' ? step.faults.map(({ node }) => node) : []));
   const servers = lab.nodes.filter(({ kind }) => kind === 'realserver').map(({ name }) => name);
   const spared = servers.filter((name) => !faulted.includes(name));
   const unmanaged = listServices(lab).filter((service) => !isVipManaged(lab, service));
   const hasSecondBackup = unmanaged.some(({ unknownTimers }) => (unknownTimers?.balancers.length ?? 0) > 2);
   return [
-    `reboots, which lose what is not in a file${disabled.length > 0 ? `; not enabled: ${formatList(disabled)}` : ''}`,
+    disabled.length > 0 && `further reboots; not enabled: ${formatList(disabled)}`,
     servers.length === 0 && 'the servers behind the directors, if any: no other node has `kind: realserver`',
     spared.length > 0 &&
       `the failure of ${formatList(spared)}: lvslab found no service of its own there, or an alike server is tested`,

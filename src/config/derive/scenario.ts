@@ -54,6 +54,7 @@ import {
   VERY_MANY_SERVERS,
 } from './parts.ts';
 import { findVoidPromises, withPromises } from './promises.ts';
+import { listRebootSteps } from './reboots.ts';
 import { applyScriptWeights } from './scripts.ts';
 import { listUnknownPeers, listUnpredictedFaults } from './unknown-timers.ts';
 
@@ -103,8 +104,9 @@ function listSteps(context: ScenarioContext): readonly Step[] {
     ...buildUnmanagedVipSteps(context),
     ...listRoutedRequests(lab).map((expect): Step => ({ kind: 'check', expect })),
     ...listFaultSteps(context),
-    // Commands come last: after one, faults cannot rely on the declared weights and priorities.
+    // Commands follow the faults: after one, faults cannot rely on the declared weights and priorities.
     ...buildSnatTakeoverSteps(lab),
+    ...listRebootSteps(context),
   ];
 }
 
@@ -361,7 +363,7 @@ export function withDependencySteps(lab: Lab, dependencies: readonly Dependency[
       return moving[0] && !injected.includes(text) ? createFaultStep(lab, text, expectHandover(moving)) : [];
     }),
   );
-  const end = lab.scenario.findIndex((step) => step.isUnprobed);
+  const end = lab.scenario.findIndex((step) => step.isUnprobed || step.kind === 'reboot');
   const scenario = lab.scenario.toSpliced(end < 0 ? lab.scenario.length : end, 0, ...steps);
   return { ...lab, scenario, caveats: { ...lab.caveats, assumed: [...assumed] } };
 }

@@ -83,6 +83,7 @@ export type Step = StepBase &
     | { readonly kind: 'vrrp'; readonly instance: string }
     | FaultStep
     | ChangeStep
+    | RebootStep
     | { readonly kind: 'check'; readonly expect: Expectation }
     | ({ readonly kind: 'load'; readonly load: Load; readonly durationMs: number } & ServiceSelection)
     | ({ readonly kind: 'idle'; readonly durationMs: number; readonly flow: FlowOutcome } & ServiceSelection)
@@ -95,6 +96,17 @@ export type Step = StepBase &
         readonly replies: number;
       }
   );
+
+/** Reboots one blank node. Only the default scenario has this step. */
+export interface RebootStep {
+  readonly kind: 'reboot';
+  readonly hazard: Extract<Hazard, `rebooted ${string}`>;
+  /** The candidates, the best first. */
+  readonly nodes: readonly string[];
+  /** The addresses that may stay with the node that takes them over. Their holder could not be restored. */
+  readonly stickyAddresses: readonly string[];
+  readonly isAccepted: boolean;
+}
 
 /** Records a snapshot, or is a stage of a rollout. `version` is the one that is being installed. */
 export type ChangeStep = { readonly kind: 'change' } & (

@@ -4,6 +4,7 @@ import type { Fault } from '../../core/model/step.ts';
 import { createUndoFailure, describeJournalEntry, type JournalEntry, readJournal } from '../changes.ts';
 import { refreshPrograms } from '../edit/try-files.ts';
 import { type LabExecutor, ObservationError } from '../lab-executor.ts';
+import { undoReboot } from '../machines/reboot.ts';
 import { healFault, parseJournalFaults, reinjectFaults } from './active.ts';
 import { describeExitAfterRestart } from './program.ts';
 
@@ -86,6 +87,11 @@ async function undoEntries(
   report: (progress: HealProgress) => void,
 ): Promise<void> {
   const undo = async (change: JournalEntry): Promise<void> => {
+    if ('rebooted' in change) {
+      const { unrestored = [] } = (await undoReboot(executor, change)) ?? {};
+      report({ text: `undone: ${change.what}${unrestored.length > 0 ? `, except for ${unrestored.join(', ')}` : ''}` });
+      return;
+    }
     if (!('fault' in change)) {
       const runUndo = async (undoExecutor: LabExecutor) => {
         const startUs = await undoExecutor.runTimed(change.node, change.command);

@@ -19,17 +19,19 @@ const DEVICE_MODULES: Readonly<Record<string, string>> = {
 const DEVICE_OPTIONS = ['id', 'mode', 'miimon', 'local', 'remote', 'ikey', 'okey', 'table', 'stp_state'];
 /** RFC 5798, section 7.3. keepalived creates these devices again. */
 const VIRTUAL_MAC_PREFIX = '00:00:5e:00:0';
+/** The tables of nftables that their daemons create again. */
+export const MANAGED_TABLES = ['inet firewalld', 'ip keepalived', 'ip6 keepalived'];
 /** Matches a route or rule of the kernel or of a daemon. */
 const FOREIGN_PROTOCOL = / proto (?!static|boot)/;
 
 /** The kernel and systemd set these. A logger of netfilter registers itself, and cannot be chosen before its module is loaded. */
-const AUTOMATIC_SYSCTL = /^net\/(ipv4\/tcp_fastopen_key|unix\/max_dgram_qlen|netfilter\/nf_log\/\d+)$/;
+export const AUTOMATIC_SYSCTL = /^net\/(ipv4\/tcp_fastopen_key|unix\/max_dgram_qlen|netfilter\/nf_log\/\d+)$/;
 
-function formatHereDocument(command: string, lines: readonly string[] = []): readonly string[] {
+export function formatHereDocument(command: string, lines: readonly string[] = []): readonly string[] {
   return lines[0] ? [[`${command} << 'END'`, ...lines, 'END'].join('\n')] : [];
 }
 
-function subtract(lines: readonly string[], others: readonly string[]): readonly string[] {
+export function subtract(lines: readonly string[], others: readonly string[]): readonly string[] {
   return lines.filter((line) => !others.includes(line));
 }
 
@@ -37,7 +39,7 @@ function listOwnLinks(state: Sections): readonly MachineLink[] {
   return parseLinks(state).filter(({ address }) => !address?.startsWith(VIRTUAL_MAC_PREFIX));
 }
 
-function listLinkCommands(state: Sections): readonly string[] {
+export function listLinkCommands(state: Sections): readonly string[] {
   const create = ({ ifname, link, linkinfo: { info_kind: kind, info_data: data = {} } = {} }: MachineLink) => {
     if (DEVICE_MODULES[ifname]) return `modprobe ${DEVICE_MODULES[ifname]}`;
     const options = DEVICE_OPTIONS.flatMap((key) => (data[key] ? ` ${key} ${data[key]}` : [])).join('');
@@ -74,27 +76,35 @@ function listRules(lines: readonly string[] = []): readonly string[] {
   return lines.filter((line) => !FOREIGN_PROTOCOL.test(line)).map((line) => line.replace(/^(\d+):\s+/, 'priority $1 '));
 }
 
+/** A global setting, and then `all`, can overwrite those of the devices. */
+function rankSysctl(key: string): number {
+  return /\/conf\/(?!all\/)/.test(key) ? 2 : Number(key.includes('/conf/'));
+}
+
+/** Returns the sysctls by their paths, in the order in which they must be set. */
+export function parseSysctls({ sysctls = [] }: Sections): ReadonlyMap<string, string> {
+  const entries = sysctls.map((line) => line.split(/^\/proc\/sys\/(.*?):/).slice(1) as [string, string]);
+  return new Map(entries.sort(([a], [b]) => rankSysctl(a) - rankSysctl(b)));
+}
+
 function listSysctlCommands(initial: Sections, state: Sections): readonly string[] {
-  const parse = ({ sysctls = [] }: Sections) =>
-    new Map(sysctls.map((line) => line.split(/^\/proc\/sys\/(.*?):/).slice(1) as [string, string]));
-  const [before, after] = [parse(initial), parse(state)];
+  const [before, after] = [parseSysctls(initial), parseSysctls(state)];
   const commands: string[] = [];
-  // A global setting, and then `all`, can overwrite those of the devices.
-  const rank = (key: string) => (/\/conf\/(?!all\/)/.test(key) ? 2 : Number(key.includes('/conf/')));
-  for (const [key, value] of [...after].sort(([a], [b]) => rank(a) - rank(b))) {
+  for (const [key, value] of after) {
     const toSibling = (device: string) => key.replace(/\/conf\/[^/]+/, `/conf/${device}`);
     const expected = before.get(key) ?? (key.startsWith('net/ipv4/') ? before.get(toSibling('default')) : undefined);
-    const isInherited = rank(key) === 2 && key.endsWith('/forwarding') && after.get(toSibling('all')) === value;
-    const mayBeOverwritten = rank(key) === 2 && before.get(toSibling('default')) !== after.get(toSibling('default'));
+    const isInherited = rankSysctl(key) === 2 && key.endsWith('/forwarding') && after.get(toSibling('all')) === value;
+    const mayBeOverwritten =
+      rankSysctl(key) === 2 && before.get(toSibling('default')) !== after.get(toSibling('default'));
     const needsSetting = expected !== undefined && (value !== expected || mayBeOverwritten);
     if (needsSetting && !isInherited && !AUTOMATIC_SYSCTL.test(key)) commands.push(`${key} = ${value}`);
   }
   return formatHereDocument('sysctl --quiet --ignore --load=-', commands);
 }
 
-function listFirewallCommands(state: Sections): readonly string[] {
+export function listFirewallCommands(state: Sections): readonly string[] {
   const tables = `${state['nft']?.join('\n')}\n`.match(/^table .*?^\}$/gms) ?? [];
-  const managed = ['inet firewalld', 'ip keepalived', 'ip6 keepalived'];
+  const managed = [...MANAGED_TABLES];
   const restores = ['ip', 'ip6', 'arp'].flatMap((family) => {
     const lines = (state[`${family}tables`] ?? []).filter((line) => !line.startsWith('#'));
     managed.push(...lines.flatMap((line) => (line.startsWith('*') ? `${family} ${line.slice(1)}` : [])));
@@ -105,7 +115,7 @@ function listFirewallCommands(state: Sections): readonly string[] {
   return [...formatHereDocument('ipset restore', state['ipset']), ...restores, ...formatHereDocument('nft -f -', own)];
 }
 
-function listIpvsCommands(state: Sections): readonly string[] {
+export function listIpvsCommands(state: Sections): readonly string[] {
   const daemon = /^(\w+) sync daemon \(mcast=([^,]+), syncid=(\d+).*/;
   return [
     ...(state['ipvs-timeouts'] ?? []).map((line) => line.replace(/.*:/, 'ipvsadm --set')),
@@ -117,13 +127,14 @@ function listIpvsCommands(state: Sections): readonly string[] {
 }
 
 /** Protocol helpers are the only modules that nothing loads on demand. */
-function listModuleCommands({ modules = [] }: Sections): readonly string[] {
+export function listModuleCommands({ modules = [] }: Sections): readonly string[] {
   return modules.flatMap((line) => /^(\w+_(t?ftp|sip)|br_netfilter)\b/.exec(line)?.[0].replace(/^/, 'modprobe ') ?? []);
 }
 
-function listNetworkCommands(initial: Sections, state: Sections): readonly string[] {
-  type Lister = (sections: Sections) => readonly string[];
-  const listNew = (list: Lister) => subtract(list(state), list(initial));
+type Lister = (sections: Sections) => readonly string[];
+
+/** Lists the commands that take the addresses, routes, rules and neighbours from one state to another. */
+export function listObjectCommands(from: Sections, to: Sections) {
   const objects: readonly (readonly [string, string, Lister])[] = [
     ['ip address', 'add', listAddresses],
     ['ip route', 'append', (s) => listRoutes(s['routes4'])],
@@ -132,14 +143,25 @@ function listNetworkCommands(initial: Sections, state: Sections): readonly strin
     ['ip -6 rule', 'add', (s) => listRules(s['rules6'])],
     ['ip neighbour', 'replace', ({ neighbours = [] }) => neighbours.map((line) => line.replace(/ PERMANENT.*/, ''))],
   ];
+  return {
+    deletions: objects
+      .toReversed()
+      .flatMap(([command, , list]) => subtract(list(from), list(to)).map((line) => `${command} del ${line}`)),
+    additions: objects.flatMap(([command, verb, list]) =>
+      subtract(list(to), list(from)).map((line) => `${command} ${verb} ${line}`),
+    ),
+  };
+}
+
+function listNetworkCommands(initial: Sections, state: Sections): readonly string[] {
+  const listNew = (list: Lister) => subtract(list(state), list(initial));
+  const { deletions, additions } = listObjectCommands(initial, state);
   return [
     ...listModuleCommands(state),
-    ...objects
-      .toReversed()
-      .flatMap(([command, , list]) => subtract(list(initial), list(state)).map((line) => `${command} del ${line}`)),
+    ...deletions,
     ...listNew(listLinkCommands),
     ...listSysctlCommands(initial, state),
-    ...objects.flatMap(([command, verb, list]) => listNew(list).map((line) => `${command} ${verb} ${line}`)),
+    ...additions,
     ...listFirewallCommands(state),
     ...listNew(listIpvsCommands),
   ];
@@ -186,12 +208,17 @@ function listFileCommands(state: Sections): readonly string[] {
 }
 
 function listProgramCommands(state: Sections): readonly string[] {
-  const { daemons = [], frr = [], stopped = [] } = state;
+  const { stopped = [] } = state;
   const units = parseUnits(state).flatMap(({ name, state: activity, isEnabled }) => {
     const wasStopped = activity === 'inactive' && stopped.includes(`${name}.service`);
     if (isEnabled) return wasStopped ? `systemctl stop ${quoteArgument(name)}` : [];
     return activity === 'active' ? `systemctl start ${quoteArgument(name)}` : [];
   });
+  return [...units, ...listDaemonCommands(state)];
+}
+
+/** Starts the programs that are not services, and repeats what was typed into firewalld and FRR. */
+export function listDaemonCommands({ daemons = [], firewalld = [], frr = [] }: Sections): readonly string[] {
   const commands = daemons.map((line) => {
     const [folder = '/', ...args] = line.trimEnd().replaceAll('\r', '\n').split('\t');
     // nginx replaces its arguments with a title.
@@ -199,7 +226,7 @@ function listProgramCommands(state: Sections): readonly string[] {
     return `(cd ${quoteArgument(folder)} && setsid -f ${words.map(quoteArgument).join(' ')})`;
   });
   const routing = frr.filter((line) => !/^(Building|Current) configuration|^(frr |end$)/.test(line));
-  return [...units, ...commands, ...(state['firewalld'] ?? []), ...formatHereDocument('vtysh -f /dev/stdin', routing)];
+  return [...commands, ...firewalld, ...formatHereDocument('vtysh -f /dev/stdin', routing)];
 }
 
 /** Returns the commands for the state that no file's time of change shows. `initial` is the network at the first boot. */

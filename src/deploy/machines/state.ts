@@ -101,7 +101,8 @@ export function parseContents({ contents = [] }: Sections): ReadonlyMap<string, 
 }
 
 /** The services that every node has, or that start on demand. */
-const SYSTEM_UNIT = /^(systemd-|user[@-]|(cron|dbus|ifupdown-.*|kmod-static-nodes|networking|polkit|e2scrub_reap)$)/;
+const SYSTEM_UNIT =
+  /^(systemd-|user[@-]|(cron|dbus|ifupdown-.*|kmod-static-nodes|networking|packagekit|polkit|e2scrub_reap)$)/;
 
 /** Lists the services that systemd has loaded, without the suffix `.service`. */
 export function parseUnits({ units = [], enabled = [] }: Sections) {

@@ -5,6 +5,7 @@ import { ignoreObservationError } from '../../core/errors/observation-error.ts';
 import { formatList } from '../../core/text/format.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
+import { readJournal } from '../changes.ts';
 import { getMirrorName } from '../containers.ts';
 import { LabExecutor } from '../lab-executor.ts';
 import { isLabRunning, type LabDeployment } from '../lab-state.ts';
@@ -22,11 +23,15 @@ async function readFile(executor: LabExecutor, node: string, path: string): Prom
 }
 
 /**
- * Reads the whole state of a blank node, and its network when it booted.
+ * Reads the state of a blank node, and its network when it booted.
  * @throws ObservationError if the node is not running.
  */
-export async function readTypedState(executor: LabExecutor, node: string) {
-  const parts = (['network', 'programs', 'files'] as const).map((part) => readMachine(executor, node, part));
+export async function readTypedState(
+  executor: LabExecutor,
+  node: string,
+  names: readonly ('network' | 'programs' | 'files')[] = ['network', 'programs', 'files'],
+) {
+  const parts = names.map((part) => readMachine(executor, node, part));
   const state: Sections = Object.assign({}, ...(await Promise.all(parts)));
   return { state, initial: parseSections(await readFile(executor, node, '/lab/machine/initial-network')) };
 }
@@ -37,6 +42,8 @@ export async function markSaved(executor: LabExecutor, node: string, script: str
 
 /** Lists the packages, files and settings of a node that are newer than its last save. */
 async function listUnsavedWork(executor: LabExecutor, node: string): Promise<readonly string[]> {
+  const isRebooting = (await readJournal(executor)).some((entry) => 'rebooted' in entry && entry.rebooted === node);
+  if (isRebooting) return ['what it had before a test rebooted it; `lab heal` brings that back'];
   const { initial, state } = await readTypedState(executor, node);
   const saved = (await readFile(executor, node, SAVED_FILE)).split('\n');
   const files = parseFileChanges(state).changed.filter(

@@ -68,6 +68,7 @@ export function formatProtectionGaps({ lab, results }: Run): readonly string[] {
   const hazards = new Map(results.flatMap(({ step, fault }) => (fault?.hazard ? [[step, fault.hazard] as const] : [])));
   const unprotected = results.filter(({ gap }) => gap !== undefined);
   const lines = listGroups(unprotected, ({ gap }) => gap).map((own) => {
+    if (own[0].id === 'reboot.persists') return escapeToSingleLine(`  ${own[0].subject}: ${own[0].gap}`);
     const names = new Set(own.map(({ step }) => hazards.get(step) ?? step));
     const subjects = new Set(
       own.map(({ id, subject, actual }) => (id === 'vip.unique' ? actual.replace(/;.*/, '') : subject)),

@@ -7,6 +7,7 @@ import { buildConfigurationChecks, buildFindingCheck } from '../checks/configura
 import { changeStepHandler } from './change.ts';
 import { contractStepHandler, snatStepHandler, vrrpStepHandler } from './contract.ts';
 import { faultStepHandler } from './fault.ts';
+import { rebootStepHandler } from './reboot.ts';
 import type { StepHandler } from './step-handler.ts';
 import { arpStepHandler, idleStepHandler, loadStepHandler, persistenceStepHandler } from './traffic.ts';
 import { withClusterChecks } from './watch.ts';
@@ -69,6 +70,7 @@ const STEP_HANDLERS: { readonly [K in Step['kind']]: StepHandler<StepOf<K>> } = 
   snat: snatStepHandler,
   vrrp: vrrpStepHandler,
   fault: faultStepHandler,
+  reboot: rebootStepHandler,
   change: changeStepHandler,
   check: {
     title: (lab, { expect }) => describeExpectation(lab, expect),

@@ -354,7 +354,7 @@ export function withClusterChecks(lab: Lab, step: Step, ownStages: readonly Stag
     ...planUnwatchedWait(lab, step, index),
     ...baseline.map((stage) => ({ ...stage, isFirstRunOnly: true })),
   ];
-  if (step.kind === 'fault' || step.kind === 'change') return [...before, ...ownStages];
+  if (['fault', 'change', 'reboot'].includes(step.kind)) return [...before, ...ownStages];
   const lastCommand = lab.scenario.findLastIndex(isCommand);
   const mayHaveChanged = (service: Service) =>
     lastCommand >= 0 &&

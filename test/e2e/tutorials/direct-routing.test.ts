@@ -65,7 +65,7 @@ it('reproduces the saved cluster, which survives every fault', async () => {
     /pass tun\./,
     /nginx on rs2 is stopped/,
     /lb1 on lan is cut/,
-    /not enabled: nginx on rs2/,
+    /rebooted server: rs2 lost nginx \(not enabled\).*ip address add 10.45.0.100\/32 dev tunl0/,
   );
 });
 

@@ -71,7 +71,7 @@ describe.each(CLUSTERS)('the $kind over IPv$family', (choice) => {
     expect(listRows(declared)).toEqual(listRows(files));
   });
 
-  it('has the same default scenario when typed, except that no node is rebooted', () => {
+  it('has the same default scenario when typed, except that no node is powered off', () => {
     const { files, typed } = loadForms({});
     const listFaults = (lab: Lab) => [...new Set(lab.scenario.flatMap(listStepFaults).map(({ text }) => text))];
     // On a blank node, FRR's daemons are one unit, whose watchdog restarts them.
