@@ -76,7 +76,7 @@ await setup();
 const { $ } = await import('zx');
 const { installOptionalTools } = await import('./engine.mjs');
 const run = $({ stdio: 'inherit', nothrow: true });
-await installOptionalTools(logStep, [...TEST_TOOLS, ...(areas.includes('import') ? ['ansible-core'] : [])]);
+await installOptionalTools(logStep, [...TEST_TOOLS, ...(areas.includes('tutorials') ? ['ansible-core', 'rsync'] : [])]);
 if (areas.includes('podman')) await installOptionalTools(logStep, ['podman', 'uidmap']);
 
 const isFullTier = areas.some((area) => !['fast', 'replay'].includes(area));

@@ -9,6 +9,7 @@ const SECTIONS: readonly { title: string; folder?: string; names: readonly strin
     folder: 'docs/guides',
     names: [
       'tutorials',
+      'ansible',
       'import',
       'change',
       'writing',

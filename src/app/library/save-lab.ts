@@ -15,6 +15,7 @@ import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import { listUnsupportedState, renderRestoreScript } from '../../deploy/machines/restore-script.ts';
 import { parseFileChanges } from '../../deploy/machines/state.ts';
 import { markSaved, readTypedState } from '../../deploy/machines/unsaved.ts';
+import { linkVariableFolders } from '../ansible/import-inventory.ts';
 import { loadLab } from './load-lab.ts';
 
 /**
@@ -61,6 +62,7 @@ export async function saveLab(executor: LabExecutor, folder: string, note: (text
   );
   if (flags[0]) note(`${formatList(flags)}: not saved, so pass the same to \`lab up\` again`);
   copyReferencedFiles(document, dirname(origin.file), folder);
+  if (executor.lab.inventory) linkVariableFolders(origin.file, folder);
   const yaml = document
     .toString({ lineWidth: 0 })
     .replace(/^# yaml-language-server: .*\n/, () => formatSchemaComment(folder));

@@ -39,6 +39,7 @@ export function resolveModel(
     name: options.name ?? raw.lab,
     lab: raw.lab,
     source: raw.source ?? '',
+    ...(raw.inventory && resolver.at('inventory').readUserFile(raw.inventory) && { inventory: raw.inventory }),
     segments: [...resolver.segments].map(([segment, subnets]) => {
       const mtu = resolver.mtus.get(segment);
       const moveDelayMs = resolver.moveDelaysMs.get(segment);

@@ -16,6 +16,7 @@ import {
   mtuSchema,
   nodeNameSchema,
   pathListSchema,
+  pathSchema,
   recordSchema,
   stringSchema,
   subnetSchema,
@@ -96,6 +97,9 @@ export const labFileSchema = mappingSchema('a lab: lab, segments, nodes', {
     /^[a-z][a-z0-9-]{0,40}$/,
   ),
   source: z.string(expecting('a string')).describe('Source of the topology').optional(),
+  inventory: pathSchema(
+    'The output of `ansible-inventory --list --export`, whose groups and variables go into the inventory.yml of `lab up`',
+  ).optional(),
   inputs: pathListSchema(
     "Scripts, included files, maps and certificates that the directors' files refer to. They are found by name if they are not next to those files",
   ).optional(),

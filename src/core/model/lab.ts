@@ -24,6 +24,8 @@ export interface Lab {
   readonly origin?: LabOrigin;
   /** The document that the topology comes from, as free text. */
   readonly source: string;
+  /** The path of an Ansible inventory, from the lab file's folder. Its content may be secret, and stays out of the model. */
+  readonly inventory?: string;
   readonly segments: readonly Segment[];
   readonly nodes: readonly LabNode[];
   /** The services in the directors' tables. `listServices` adds the others. */

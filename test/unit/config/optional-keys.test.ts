@@ -507,6 +507,7 @@ const SHOWS_CASES: Readonly<Record<string, string>> = {
 
 /** Optional keys that affect what is tested, and therefore the resolved model. */
 const MODEL_CASES: Readonly<Record<string, KeyCase>> = {
+  inventory: ['lab', '', 'inventory: ./x.conf'],
   'nodes.*.programs.*.reload': [
     'rs',
     ', programs: { a: { command: x } }',

@@ -21,8 +21,9 @@ import {
 import { formatDiagnostic } from '../../../core/errors/diagnostic.ts';
 import { commandError } from '../../../core/errors/failure.ts';
 import { DRIVERS } from '../../../core/model/keywords.ts';
-import { createFileExistsFailure, ensureFolder } from '../../../core/util/safe-files.ts';
+import { createFileExistsFailure, DEFAULT_MODES, ensureFolder, PRIVATE_MODES } from '../../../core/util/safe-files.ts';
 import { print } from '../../../report/terminal/print.ts';
+import { INVENTORY_COPY, importInventory, linkVariableFolders } from '../../ansible/import-inventory.ts';
 import { validateLabName } from '../../library/load-lab.ts';
 import { defineCommand, flag, positional } from '../define-command.ts';
 
@@ -30,6 +31,11 @@ export const initCommand = defineCommand({
   arguments: { name: positional('<name>', 'Name of the new lab') },
   flags: {
     blank: flag('--blank', 'Create Debian machines with only their addresses, to type a tutorial into'),
+    inventory: flag(
+      '--inventory <path>',
+      'With --blank: take the hosts, groups and addresses from an Ansible inventory',
+      'file',
+    ),
     proxy: flag('--proxy', 'Create a pair of HAProxy servers with VRRP instead of LVS directors'),
     mode: flag('--mode <mode>', 'Forwarding mode').choices(TEMPLATE_MODES).withDefault(DEFAULT_TEMPLATE.mode),
     arm: flag('--arm <arm>', 'Topology: one-arm (a single segment) or two-arm (director between two segments)')
@@ -56,12 +62,19 @@ export const initCommand = defineCommand({
   examples: [
     'lab init mine',
     'lab init mine --blank',
+    'lab init mine --blank --inventory hosts.ini',
     'lab init mine --proxy',
     'lab init mine --ha bgp --fabric 2x4',
     'lab init mine --mode nat --arm two --ha ospf --driver dpvs',
     'lab init mine --mode tun --family 6 --protocol both',
   ],
-  run({ name }, { dir, blank, ...options }) {
+  async run({ name }, { dir, blank, inventory, ...options }) {
+    if (inventory !== undefined) {
+      if (!blank || !isDeepStrictEqual(options, DEFAULT_TEMPLATE))
+        throw commandError('incompatible options: --inventory needs --blank, and can only be combined with --dir');
+      await runInit(name, dir, importInventory(name, inventory));
+      return linkVariableFolders(inventory, dir ?? join('labs', name));
+    }
     if (blank) return runInit(name, dir, renderBlankFiles(name, options));
     const { proxy, ...choices } = options;
     return runInit(name, dir, proxy ? renderProxyFiles(name, choices) : renderLvsFiles({ ...choices, name }));
@@ -102,11 +115,14 @@ async function runInit(name: string, dir: string | undefined, files: LabFiles): 
   if (existing !== undefined) throw createFileExistsFailure(existing);
   ensureFolder(folder);
   for (const [fileName, text] of Object.entries(files))
-    writeFileSync(join(folder, fileName), fileName === 'lab.yaml' ? formatSchemaComment(folder) + text : text);
+    writeFileSync(join(folder, fileName), fileName === 'lab.yaml' ? formatSchemaComment(folder) + text : text, {
+      mode: (fileName === INVENTORY_COPY ? PRIVATE_MODES : DEFAULT_MODES).file,
+    });
   const created = readLab(file);
   if (!created.ok) throw new Error(`the new lab is invalid: ${created.error.map(formatDiagnostic).join('\n')}`);
   const labArgument = dir === undefined ? name : file;
-  const shell = created.value.nodes.some(({ isBlank }) => isBlank) ? `  lab shell ${name} lb1   type commands\n` : '';
+  const blankNode = created.value.nodes.find(({ isBlank }) => isBlank);
+  const shell = blankNode ? `  lab shell ${name} ${blankNode.name}   type commands\n` : '';
   print(
     `wrote ${paths.join(' and ')}\n  lab up ${labArgument}     start the lab\n${shell}  lab test ${labArgument}   test the lab`,
   );

@@ -1,3 +1,4 @@
+import { relative } from 'node:path';
 import { EXIT_CODES } from '../../../core/errors/failure.ts';
 import type { EventSink } from '../../../core/events.ts';
 import { describeJournalEntry, readJournal } from '../../../deploy/changes.ts';
@@ -7,6 +8,7 @@ import { createTakenDownFailure, isBeingTakenDown, planUp, takeDown } from '../.
 import { formatPlan } from '../../../deploy/reconcile.ts';
 import { print } from '../../../report/terminal/print.ts';
 import { waitForFirstResponses } from '../../../verify/actions/first-response.ts';
+import { writeAccessFiles } from '../../ansible/inventory.ts';
 import { listForwardTargets } from '../../library/forward-target.ts';
 import { type LabOptions, loadLab } from '../../library/load-lab.ts';
 import { findEdit, startOrUpdateLab, withRunningOverrides } from '../../library/update-lab.ts';
@@ -46,6 +48,10 @@ export const upCommand = defineCommand({
         return EXIT_CODES.ok;
       }
       const { outcome, running, hasElection } = await startOrUpdateLab(engine, lab, upOptions);
+      if (lab.nodes.some(({ isBlank }) => isBlank)) {
+        const { inventory, sshConfig } = writeAccessFiles(lab, note);
+        note(`for Ansible, use -i ${relative('', inventory)}; for ssh and scp, -F ${relative('', sshConfig)}`);
+      }
       const changes = outcome === 'unchanged' ? await readJournal(new LabExecutor(engine, running, signal)) : [];
       const inEffect = changes.map(describeJournalEntry).join(', ');
       if (changes.length > 0) note(`still in effect: ${inEffect}; to undo that, run: lab heal ${lab.name}`);
