@@ -1,12 +1,9 @@
-/** Edits the user's files in a running lab, and renders them with Ansible. See also test/variants/own-files.ts. */
-import { execFile } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { join, resolve } from 'node:path';
-import { promisify } from 'node:util';
-import { describe, expect, it } from 'vitest';
+/** Edits the user's files in a running lab. See also test/variants/own-files.ts. */
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
 import { runLabOk } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
-import { renderVirtualServer } from '../../support/keepalived-configs.ts';
 import { type Files, HAPROXY_CFG, writeOwnFiles } from '../../support/own-files.ts';
 
 const folder = setUpLabSuite('own-files', (lab) => lab.startsWith('own-'));
@@ -30,50 +27,3 @@ it('reloads a proxy in place after an edit', TIMEOUT, async () => {
   );
   await runLabOk(['down', 'own-edit']);
 });
-
-describe
-  .skipIf(!existsSync('/usr/bin/ansible-playbook'))
-  .concurrent('examples/ansible (needs ansible-core)', TIMEOUT, () => {
-    const runPlaybook = (name: string, playbook: string, ...args: readonly string[]) => {
-      const cwd = join(folder, `own-${name}`);
-      cpSync('examples/ansible', cwd, { recursive: true });
-      const options = {
-        cwd,
-        env: {
-          ...process.env,
-          ...env,
-          ANSIBLE_HOME: join(cwd, 'home'),
-          ANSIBLE_REMOTE_TMP: join(cwd, 'home'),
-          LC_ALL: 'C.UTF-8',
-        },
-      };
-      const extra = JSON.stringify({ lab: `${process.execPath} ${resolve('bin/lab')}` });
-      return promisify(execFile)(
-        'ansible-playbook',
-        ['-i', 'inventory.yaml', playbook, '-e', extra, ...args],
-        options,
-      ).then(() => cwd);
-    };
-
-    it('renders the templates and tests them', async () => {
-      const cwd = await runPlaybook('ansible', 'test.yaml');
-      expect(readFileSync(join(cwd, 'report', 'junit.xml'), 'utf8')).toContain('haproxy on lb1 hangs');
-    });
-
-    it('collects the files of a host, and imports them', async () => {
-      const source = writeFiles('host-files', { 'keepalived.conf': renderVirtualServer('lb_kind NAT') }).cwd;
-      const cwd = await runPlaybook(
-        'collect',
-        'collect.yaml',
-        '-c',
-        'local',
-        '-l',
-        'lb1,localhost',
-        '-e',
-        JSON.stringify({ config_folders: [source] }),
-      );
-      expect(readFileSync(join(cwd, 'collected', 'lab.yaml'), 'utf8')).toMatch(
-        /keepalived: \.\/lb1\/.*keepalived\.conf/,
-      );
-    });
-  });

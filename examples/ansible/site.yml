@@ -1,0 +1,4 @@
+- name: Set up the cluster
+  hosts: directors:webservers
+  become: true
+  roles: [lvs]
