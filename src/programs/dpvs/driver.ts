@@ -97,6 +97,10 @@ const tableMonitor: Driver['tableMonitor'] = {
   parse: (text) => parseTableListings(text.trimStart(), ['thresholds', 'rate']),
 };
 
+function buildRuleCommand(rules: readonly string[]): readonly string[] {
+  return shellCommand('set -f; for rule; do error=$(ipvsadm $rule 2>&1) || echo "$rule:" $error; done', ...rules);
+}
+
 function createAdmin(run: RunInNode, node: LabNode): BalancerAdmin {
   const list = async (...flags: readonly string[]) => parseConnections(await run(['ipvsadm', '-lnc', ...flags]));
   const readSections = async (script: readonly string[]) => (await run([...script, MARKER])).split(`${MARKER}\n`);
@@ -104,7 +108,7 @@ function createAdmin(run: RunInNode, node: LabNode): BalancerAdmin {
     readTable: async () => parseTableListings(await run(scriptCommand('dpvs-table', MARKER))),
     readServers: async () => parseIpvsadmTable(await run(['ipvsadm', '-ln'])),
     readCheckers: () => readCheckerProcess(run),
-    ...createServerEditor(buildDpvsServerCommand, 'not exist'),
+    ...createServerEditor(buildDpvsServerCommand, buildRuleCommand, /not exist|already exist/),
     changeTable: (action) => scriptCommand('dpvs-flush', action),
     changeVip: (action, vip) => scriptCommand('dpvs-vip', action, vip),
     listConnections: () => list(),

@@ -90,6 +90,19 @@ interface TableMonitor {
 export type AccessLists = Required<Pick<VirtualService, 'allow' | 'deny'>>;
 
 /**
+ * How a real server is taken out of service. `removed` deletes it from the table, which also invalidates its
+ * persistence templates. `drained` sets its weight to 0, so it gets no new connections.
+ */
+export type ServerExclusion = 'removed' | 'drained';
+
+/** Real servers that return to service with their weights, and others that then leave it. */
+interface ServerChange {
+  readonly exclusion: ServerExclusion;
+  readonly restored: readonly RealServer[];
+  readonly excluded: readonly RealServer[];
+}
+
+/**
  * Inspects and modifies the load balancer on a running director.
  * Query methods run immediately and throw ObservationError if the output cannot be parsed. Modifying methods only
  * return the command, so that the caller can record an undo command before running it.
@@ -103,10 +116,8 @@ export interface BalancerAdmin {
   readCheckers(): Promise<CheckerProcess>;
   /** Returns the command that sets the weight of a real server in the table. */
   setWeight(service: VirtualService, realServer: RealServer, weight: number): readonly string[];
-  /** Returns the command that removes a real server from the table. */
-  removeServer(service: VirtualService, realServer: RealServer): readonly string[];
-  /** Returns the command that adds a real server with the given weight, or updates it if it is still present. */
-  restoreServer(service: VirtualService, realServer: RealServer, weight: number): readonly string[];
+  /** Returns one command for the whole change. It may restore a server that is not excluded. */
+  changeServers(service: VirtualService, change: ServerChange): readonly string[];
   /**
    * Returns the command that restores a real server's weight; if the server has been removed meanwhile, the health
    * checker adds it again.

@@ -187,21 +187,34 @@ export type ServerCommandBuilder = (
   weight?: number,
 ) => readonly string[];
 
+/** Builds the command that applies each rule, which has the arguments of one ipvsadm command, and prints all errors. */
+type RuleCommandBuilder = (rules: readonly string[]) => readonly string[];
+
+/** Runs a command, and fails if it prints a line that does not match $1. */
+const FAIL_ON_OTHER_ERRORS = 'harmless=$1; shift; ! "$@" 2>&1 | grep -Ev "$harmless" >&2';
+
 /**
- * Returns the methods of an admin interface that change a real server.
- * @param missingError What this ipvsadm prints if the real server is not in the table.
+ * Returns the methods of an admin interface that change real servers.
+ * @param harmlessErrors Matches what this ipvsadm prints if a real server is missing, or is present already.
  */
 export function createServerEditor(
   build: ServerCommandBuilder,
-  missingError: string,
-): Pick<BalancerAdmin, 'setWeight' | 'removeServer' | 'restoreServer' | 'restoreWeight'> {
-  const addOrEdit = 'program=$1; shift 2; "$program" -a "$@" > /dev/null 2>&1 || exec "$program" -e "$@"';
-  const editIfPresent =
-    'missing=$1; shift; why=$("$@" 2>&1) || case $why in *"$missing"*) ;; *) echo "$why" >&2; exit 1 ;; esac';
+  buildRuleCommand: RuleCommandBuilder,
+  harmlessErrors: RegExp,
+): Pick<BalancerAdmin, 'setWeight' | 'changeServers' | 'restoreWeight'> {
+  const combine = (commands: readonly (readonly string[])[]) => {
+    const rules = commands.map(([, ...args]) => args.join(' '));
+    return shellCommand(FAIL_ON_OTHER_ERRORS, harmlessErrors.source, ...buildRuleCommand(rules));
+  };
   return {
     setWeight: (...args) => build('-e', ...args),
-    removeServer: (service, realServer) => build('-d', service, realServer),
-    restoreServer: (...args) => shellCommand(addOrEdit, ...build('-a', ...args)),
-    restoreWeight: (...args) => shellCommand(editIfPresent, missingError, ...build('-e', ...args)),
+    restoreWeight: (...args) => combine([build('-e', ...args)]),
+    changeServers: (service, { exclusion, restored, excluded }) => {
+      const isRemoved = exclusion === 'removed';
+      return combine([
+        ...restored.map((server) => build(isRemoved ? '-a' : '-e', service, server, server.weight)),
+        ...excluded.map((server) => (isRemoved ? build('-d', service, server) : build('-e', service, server, 0))),
+      ]);
+    },
   };
 }

@@ -228,6 +228,10 @@ async function saveServerOrder(run: RunInNode, service: VirtualService): Promise
       : [];
   });
   const rules = (commands ?? []).map(([, ...args]) => args.join(' '));
+  return buildRuleCommand(rules);
+}
+
+function buildRuleCommand(rules: readonly string[]): readonly string[] {
   return shellCommand('printf "%s\\n" "$@" | ipvsadm -R', ...rules);
 }
 
@@ -242,7 +246,7 @@ function createAdmin(run: RunInNode, node: LabNode): BalancerAdmin {
       withTunnels({ ...parseTableListings(await run(scriptCommand('ipvs-table', MARKER))), director }),
     readServers: async () => ({ ...parseIpvsadmTable(await run(['ipvsadm', '-Ln'])), director }),
     readCheckers: () => readCheckerProcess(run),
-    ...createServerEditor(buildServerCommand, 'No such destination'),
+    ...createServerEditor(buildServerCommand, buildRuleCommand, /No such destination|Destination already exists/),
     changeTable: (action) => scriptCommand('ipvs-flush', action),
     changeVip: (action, vip) => scriptCommand('vip', action, vip),
     listConnections,

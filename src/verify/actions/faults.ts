@@ -38,7 +38,7 @@ export function createHealAction(fault: Fault): Action<TimeRange> {
 async function recordChange(testbed: Testbed, fault: Fault, timeUs: number, healed: boolean): Promise<TimeRange> {
   const text = faultDefinitions[fault.kind].describe(fault)[healed ? 1 : 0];
   // Only the check of passive health checking injects a fault during a pause.
-  if (testbed.probes.isPaused) testbed.probes.addTableChange(getDirectors(testbed.lab));
+  if (testbed.probes.isPaused) testbed.probes.addTableChange(getDirectors(testbed.lab).map(({ name }) => name));
   testbed.record({ kind: 'fault', timeUs, spec: fault.text, text, healed });
   testbed.emit({ type: 'fault', lab: testbed.lab.name, text, timeUs, ...(healed ? { healed } : {}) });
   return { startUs: timeUs, endUs: Math.max(timeUs, await testbed.sync()) };

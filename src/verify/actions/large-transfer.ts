@@ -11,10 +11,11 @@ import {
 import { getRealServers, isVirtualService, type Service, type VirtualService } from '../../core/model/service.ts';
 import { getForwardingPath } from '../../core/modes/index.ts';
 import { getServiceApp, speaksHttp } from '../../nodes/apps/index.ts';
-import { dependsOnClientAddress } from '../analysis/client-addresses.ts';
+import { dependsOnClientAddress, hasCustomEcmpHash } from '../analysis/client-addresses.ts';
 import { getEgressSegment } from '../analysis/directors.ts';
 import { limitRequestCount, type RequestBatch, type RequestOptions } from '../analysis/requests.ts';
 import { findBaseline } from '../analysis/responses.ts';
+import { readRouteWalk } from '../analysis/routes.ts';
 import { isTooBig } from '../analysis/traffic.ts';
 import { findTransfers, isUploadAcknowledged } from '../analysis/transfers.ts';
 import type { Testbed } from '../collect/testbed.ts';
@@ -40,6 +41,8 @@ export interface LargeTransfer {
   readonly payloadBytes: number;
   readonly downloads: readonly RequestBatch[];
   readonly uploads: readonly RequestBatch[];
+  /** Requests of a few full-size packets, between the directors and real servers that the others did not connect. */
+  readonly padded?: readonly RequestBatch[];
 }
 
 /** Returns how many requests to send in each direction, so that every real server and ECMP director gets some. */
@@ -84,15 +87,17 @@ export function getLargePageOptions({ app }: Service, bytes: number): RequestOpt
   return app === 'dns' ? { message: '', postBytes: bytes } : { path: '/big' };
 }
 
+function expectStatus(service: Service, status: number | undefined): Service {
+  return status ? { ...service, response: { status } } : service;
+}
+
 /** Downloads and uploads large payloads. The client can exit while an upload is still in its socket, so this waits for it. */
 async function transfer(testbed: Testbed, service: Service, options: RequestOptions): Promise<LargeTransfer> {
   const { lab } = testbed;
   const payloadBytes = getLargeRequestBytes(lab, service, options.client ? getNode(lab, options.client) : undefined);
   const count = countLargeRequests(lab, service);
-  const send = (more: RequestOptions, expectedStatus?: number) => {
-    const expecting = expectedStatus ? { ...service, response: { status: expectedStatus } } : service;
-    return sendBatch(testbed, expecting, { count, ...options, ...more });
-  };
+  const send = (more: RequestOptions, expectedStatus?: number) =>
+    sendBatch(testbed, expectStatus(service, expectedStatus), { count, ...options, ...more });
   if (ignoresPadding(testbed.recording, service)) {
     // A batch would give up after three requests.
     const uploads: RequestBatch[] = [];
@@ -134,6 +139,38 @@ export function createTransferAction(
   return { name: `test ${id} in mode ${service.mode}`, run: (testbed) => transfer(testbed, service, options) };
 }
 
+/** Sends full-size packets between each active director of a routed service and each of its real servers. */
+async function sendOverMissedPaths(testbed: Testbed, service: VirtualService, earlier: LargeTransfer) {
+  const { lab, recording } = testbed;
+  const domain = findRoutingDomain(lab, service.name);
+  if (!domain) return [];
+  const { shares } = readRouteWalk(recording, domain, getPrimaryClient(lab, service).name, service.vip);
+  if (shares.size < 2) return [];
+  const batches: RequestBatch[] = [];
+  const reach = (sent: readonly RequestBatch[], options: RequestOptions, expectedStatus?: number) => {
+    const send = async (serverCount: number, description: string) => {
+      const minCount = Math.max(serverCount, REQUESTS_PER_DIRECTOR) / Math.min(...shares.values());
+      const count = limitRequestCount(service, Math.ceil(minCount));
+      const batch = await withExtraClientAddresses(
+        testbed,
+        service,
+        hasCustomEcmpHash(lab, service) ? count : 0,
+        (sources) =>
+          sendBatch(testbed, expectStatus(service, expectedStatus), { ...options, count, sources, description }),
+      );
+      batches.push(batch);
+      return [batch];
+    };
+    return reachMissedServers(testbed, service, sent, send, [...shares.keys()]);
+  };
+  const padding = getPaddingOptions(service, service.protocol === 'udp' ? earlier.payloadBytes : PADDING_BYTES);
+  await reach(earlier.uploads, padding, findBaseline(recording, service)?.paddedStatus);
+  const forwardsReplies = splitServiceByMode(service).some((s) => getForwardingPath(s).replySender === 'director');
+  if (forwardsReplies && earlier.downloads.length > 0)
+    await reach(earlier.downloads, getLargePageOptions(service, earlier.payloadBytes), 200);
+  return batches;
+}
+
 /**
  * Sends large requests from each of these clients, and through every director to every real server in service.
  * @param isRepeated Whether an earlier state has tested the real servers, so that one request each is enough.
@@ -158,15 +195,16 @@ export function createAllPathsTransferAction(
     for (const direction of ['uploads', 'downloads'] as const) {
       const batches = all.flatMap((t) => t[direction]);
       if (!isVirtualService(service) || batches.length === 0) continue;
-      await reachMissedServers(testbed, service, batches, 'large', async (options) => {
-        const more = await transfer(testbed, service, { count: 1, ...options });
+      await reachMissedServers(testbed, service, batches, async (count, description) => {
+        const more = await transfer(testbed, service, { count, description });
         all.push(more);
         return more[direction];
       });
     }
+    const padded = isVirtualService(service) && !isRepeated ? await sendOverMissedPaths(testbed, service, main) : [];
     for (const client of others)
       all.push(await transfer(testbed, service, { client, count: Math.max(2, getRealServers(service).length) }));
-    return { ...main, downloads: all.flatMap((t) => t.downloads), uploads: all.flatMap((t) => t.uploads) };
+    return { ...main, padded, downloads: all.flatMap((t) => t.downloads), uploads: all.flatMap((t) => t.uploads) };
   };
   return { name: 'send large requests', repeatMs: 0, run };
 }

@@ -1,81 +1,26 @@
-import { ObservationError } from '../../core/errors/observation-error.ts';
 import { getRealServerName, getRequestPorts } from '../../core/model/lookup.ts';
-import type { LabNode } from '../../core/model/node.ts';
-import { DETERMINISTIC_SCHEDULERS } from '../../core/model/scheduling.ts';
 import type { RealServer, Service, VirtualService } from '../../core/model/service.ts';
 import { formatList } from '../../core/text/format.ts';
-import { createCommandChange } from '../../deploy/changes.ts';
-import { findRealServerRow, findTableEntry } from '../../programs/drivers/table-entry.ts';
+import type { ServerExclusion } from '../../programs/drivers/driver.ts';
 import { clientsToReachAllServers, countAvailableClients, schedulesBySource } from '../analysis/client-addresses.ts';
-import { getActiveDirectors } from '../analysis/directors.ts';
-import { isBatchSuccessful, type RequestBatch, type RequestOptions } from '../analysis/requests.ts';
-import { findServerWeight } from '../analysis/tables.ts';
-import { findUnreachedServers, readTraffic } from '../analysis/traffic.ts';
+import { isBatchSuccessful, limitRequestCount, type RequestBatch, type RequestOptions } from '../analysis/requests.ts';
+import {
+  findUnreachedServers,
+  readTraffic,
+  splitTraceByDirector,
+  type Traffic,
+  wasServerReached,
+} from '../analysis/traffic.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Action } from './action.ts';
+import { readCurrentTables, withExclusions } from './exclude-servers.ts';
 import { sendBatch, sendFromClients } from './requests.ts';
-
-/**
- * How a real server is taken out of service. `removed` deletes it from the table, which also invalidates its
- * persistence templates. `drained` sets its weight to 0, so it gets no new connections.
- */
-export type ServerExclusion = 'removed' | 'drained';
-
-/**
- * Runs `work` with real servers excluded on every active director, then restores them with their previous weights.
- * @throws ObservationError if a server is not in the table.
- */
-export async function withServersExcluded<T>(
-  testbed: Testbed,
-  service: VirtualService,
-  realServers: readonly RealServer[],
-  exclusion: ServerExclusion,
-  work: () => Promise<T>,
-): Promise<T> {
-  const directors = getActiveDirectors(testbed.recording, service);
-  testbed.probes.addTableChange(directors);
-  const planChanges = async (director: string) => {
-    const admin = testbed.getAdmin(director);
-    const match = findTableEntry(await admin.readServers(), service);
-    return realServers.map(getRealServerName).map((name) => {
-      const realServer = match?.service.realServers.find((r) => getRealServerName(r) === name);
-      const row = match && realServer && findRealServerRow(match.entry, realServer);
-      if (!row) throw new ObservationError(`${name} is not in the table of ${director}`);
-      const target = [match.service, realServer] as const;
-      const [action, command, undo] =
-        exclusion === 'removed'
-          ? ['removed from', admin.removeServer(...target), admin.restoreServer(...target, row.weight)]
-          : ['drained in', admin.setWeight(...target, 0), admin.restoreWeight(...target, row.weight)];
-      const description = `${name} ${action} ${service.name} on ${director}`;
-      return { director, command, change: createCommandChange(description, director, undo) };
-    });
-  };
-  const planned = (await Promise.all(directors.map(({ name }) => planChanges(name)))).flat();
-  const orders = exclusion === 'removed' ? await saveServerOrders(testbed, service, directors) : [];
-  return testbed.changes.withChanges(
-    [...orders, ...planned.map(({ change }) => change)],
-    async (executor) => {
-      for (const { director, command } of planned) await executor.run(director, command);
-    },
-    work,
-  );
-}
-
-/** A server that is added again comes last. The directors would then hash differently from one that restarts later. */
-async function saveServerOrders(testbed: Testbed, service: VirtualService, directors: readonly LabNode[]) {
-  if (directors.length < 2 || !DETERMINISTIC_SCHEDULERS.includes(service.scheduler)) return [];
-  const changes = directors.map(async ({ name }) => {
-    const undo = await testbed.getAdmin(name).saveServerOrder?.(service);
-    return undo ? [createCommandChange(`servers of ${service.name} reordered on ${name}`, name, undo)] : [];
-  });
-  return (await Promise.all(changes)).flat();
-}
 
 type Batches = readonly RequestBatch[];
 
-/** Number of connections to a real server that is alone in the table. */
-const SOLE_SERVER_REQUESTS = 4;
+/** Number of connections for each real server that earlier ones missed. */
+const MISSED_SERVER_REQUESTS = 4;
 /** Number of connections to each additional port of a wildcard-port service. */
 const EXTRA_PORT_REQUESTS = 6;
 /** Sends a batch to each port of a service. */
@@ -102,8 +47,9 @@ export async function sendToMissedServers(
     const clients = countAvailableClients(testbed.lab, service, clientsToReachAllServers(service));
     batches.push(await sendFromClients(testbed, service, clients, 1));
   }
-  await reachMissedServers(testbed, service, batches, 'small', async (options) => {
-    const batch = await sendBatch(testbed, service, { count: SOLE_SERVER_REQUESTS, ...options });
+  await reachMissedServers(testbed, service, batches, async (serverCount, description) => {
+    const count = limitRequestCount(service, MISSED_SERVER_REQUESTS * serverCount);
+    const batch = await sendBatch(testbed, service, { count, description });
     batches.push(batch);
     return [batch];
   });
@@ -115,57 +61,70 @@ function findMissedServers({ recording }: Testbed, service: VirtualService, batc
   return findUnreachedServers(service, readTraffic(recording, service, batches));
 }
 
-type SendRequests = (options: RequestOptions) => Promise<Batches>;
-
-/** Isolating a server changes every other row on every director. From this many rows, further requests cost less. */
-const MIN_ROWS_FOR_RESENDING = 32;
-/** A round misses a server with a probability of 1/e. Large requests get fewer rounds, because they would fill the capture. */
-const MAX_RESEND_ROUNDS = { small: 10, large: 1 };
-
-type RequestSize = keyof typeof MAX_RESEND_ROUNDS;
-
-/** Sends more requests through several large tables. Returns the servers that are still missed. */
-async function resendToMissedServers(
-  testbed: Testbed,
-  service: VirtualService,
-  batches: Batches,
-  size: RequestSize,
-  send: SendRequests,
-) {
-  const count = service.realServers.length;
-  const directorCount = batches[0]?.directors.length ?? 0;
-  let missed = findMissedServers(testbed, service, batches);
-  if (directorCount < 2 || directorCount * count < MIN_ROWS_FOR_RESENDING || schedulesBySource(service)) return missed;
-  for (let round = 0; missed.length > 0 && round < MAX_RESEND_ROUNDS[size]; round++) {
-    const missedAgain = findMissedServers(testbed, service, await send({ count }));
-    missed = missed.filter((server) => missedAgain.includes(server));
-  }
-  return missed;
+/** The way to a real server, through a certain director or through any. */
+interface Path {
+  readonly server: RealServer;
+  readonly director?: string;
 }
 
-/** Calls `send` until it has reached each real server that successful batches missed, if need be as the only one in service. */
+function findUnusedPaths(traffic: Traffic, paths: readonly Path[]): readonly Path[] {
+  const traces = splitTraceByDirector(traffic);
+  return paths.filter(({ server, director }) => {
+    const trace = director ? traces.get(director) : traffic;
+    return !trace || !wasServerReached(trace, server);
+  });
+}
+
+/** Weight 0 spares open connections, but does not move a client that a template or a hash ties to its server. */
+function chooseExclusion({ scheduler, persistence, expiresQuiescent }: VirtualService): ServerExclusion {
+  const followsWeights = ['rr', 'wrr', 'lc', 'wlc', 'sed', 'nq', 'fo', 'ovf'].includes(scheduler);
+  return followsWeights && !persistence && !expiresQuiescent ? 'drained' : 'removed';
+}
+
+/**
+ * Calls `send` until it has reached each real server that successful batches missed. Meanwhile, only missed servers are in
+ * service, and if need be one at a time.
+ * @param directors If given, each of them must have forwarded a request to each server.
+ */
 export async function reachMissedServers(
   testbed: Testbed,
   service: VirtualService,
   batches: Batches,
-  size: RequestSize,
-  send: SendRequests,
+  send: (serverCount: number, description: string) => Promise<Batches>,
+  directors?: readonly string[],
 ): Promise<void> {
-  const directors = batches[0]?.directors ?? [];
-  // Weight 0 spares open connections, but does not move a client that a template or a hash ties to its server.
-  const followsWeights = ['rr', 'wrr', 'lc', 'wlc', 'sed', 'nq', 'fo', 'ovf'].includes(service.scheduler);
-  const exclusion = followsWeights && !service.persistence && !service.expiresQuiescent ? 'drained' : 'removed';
-  for (const server of await resendToMissedServers(testbed, service, batches, size, send)) {
-    // The recorded tables may not show yet that the previous exclusion was undone.
-    const tables = await Promise.all(directors.map((name) => testbed.getAdmin(name).readServers()));
-    const listed = service.realServers.filter((r) =>
-      tables.every((table) => Number(findServerWeight(table, service, r)) > 0),
-    );
-    if (!listed.includes(server)) continue;
-    const description = `with only ${getRealServerName(server)} in service on ${formatList(directors)}`;
-    const others = listed.filter((r) => r !== server);
-    await withServersExcluded(testbed, service, others, exclusion, () => send({ description }));
-  }
+  if (!batches.every(isBatchSuccessful)) return;
+  const earlier = readTraffic(testbed.recording, service, batches);
+  const paths = earlier.servers.flatMap(
+    (server): Path[] => directors?.map((director) => ({ server, director })) ?? [{ server }],
+  );
+  let missed = findUnusedPaths(earlier, paths);
+  if (missed.length === 0) return;
+  const tables = await readCurrentTables(testbed, service);
+  const listed = service.realServers.filter((server) =>
+    tables.every(({ servers }) => servers.get(getRealServerName(server))?.weight),
+  );
+  missed = missed.filter(({ server }) => listed.includes(server));
+  const place = formatList(tables.map(({ director }) => director));
+  await withExclusions(testbed, tables, listed, chooseExclusion(service), async (setExcluded) => {
+    let maxGroupSize = listed.length;
+    while (missed.length > 0) {
+      const group = [...new Set(missed.map(({ server }) => server))].slice(0, maxGroupSize);
+      await setExcluded(listed.filter((server) => !group.includes(server)));
+      const sent = await send(
+        group.length,
+        `with only ${formatList(group.map(getRealServerName))} in service on ${place}`,
+      );
+      const traffic = readTraffic(testbed.recording, service, sent);
+      // The requests for a sole server were its own, even if the capture does not show them arrive.
+      const remaining =
+        group.length > 1 ? findUnusedPaths(traffic, missed) : missed.filter(({ server }) => !group.includes(server));
+      // Some schedulers give all of a client's requests to one server, so a large group would waste most of them.
+      const reachedCount = group.filter((server) => wasServerReached(traffic, server)).length;
+      maxGroupSize = remaining.length < missed.length ? 2 * reachedCount + 1 : 1;
+      missed = remaining;
+    }
+  });
 }
 
 /** Creates an action that runs `send` for as long as `needsMore` is true, and returns all of its results. */

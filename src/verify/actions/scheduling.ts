@@ -6,6 +6,7 @@ import { getRealServerName } from '../../core/model/lookup.ts';
 import type { BlackBoxService, RealServer, Service, VirtualService } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
+import type { ServerExclusion } from '../../programs/drivers/driver.ts';
 import { getLabDrivers, maxConnectionLingerMs } from '../../programs/drivers/index.ts';
 import { belongsToService, findTableEntry } from '../../programs/drivers/table-entry.ts';
 import { getActiveDirector, getActiveDirectors } from '../analysis/directors.ts';
@@ -13,9 +14,9 @@ import { isBatchSuccessful, type RequestBatch, type RequestResult } from '../ana
 import type { Testbed } from '../collect/testbed.ts';
 import type { Action } from './action.ts';
 import { sendWithCookies } from './cookies.ts';
+import { withServersExcluded } from './exclude-servers.ts';
 import { SYNC_TIMEOUT_MS, waitForBackupConnections } from './prepare-fault.ts';
 import { waitForPeers } from './proxies.ts';
-import { type ServerExclusion, withServersExcluded } from './reach-servers.ts';
 import { holdConnections, sendBatch, sendFromClients, withClientAddresses } from './requests.ts';
 
 /** Time allowed for the client to close its open connections. */

@@ -23,8 +23,11 @@ export function findResolvedEntry(table: ServiceTable, service: VirtualService):
 
 /** Returns `none` if the server is not in the table. */
 export function findServerWeight(table: ServiceTable, service: VirtualService, server: RealServer): number | 'none' {
-  const rows = findResolvedEntry(table, service)?.realServers;
-  return rows?.find((r) => r.address === server.address && r.port === server.port)?.weight ?? 'none';
+  return findWeightInEntry(findResolvedEntry(table, service), server);
+}
+
+function findWeightInEntry(entry: TableService | undefined, server: RealServer): number | 'none' {
+  return entry?.realServers.find((r) => r.address === server.address && r.port === server.port)?.weight ?? 'none';
 }
 
 /** Returns the real server with this name, or else the first one on this node. */
@@ -90,10 +93,12 @@ export function listServersInService(
   directors: readonly string[],
   timeUs: number,
 ): readonly RealServer[] {
-  const tables = directors.map((director) => findTableAt(recording, director, timeUs));
-  const getWeight = (server: RealServer, table: ServiceTable | undefined) =>
-    table ? Number(findServerWeight(table, service, server)) : server.weight;
-  return service.realServers.filter((server) => tables.every((table) => getWeight(server, table) > 0));
+  return directors.reduce((servers, director) => {
+    const table = findTableAt(recording, director, timeUs);
+    if (!table) return servers.filter(({ weight }) => weight > 0);
+    const entry = findResolvedEntry(table, service);
+    return servers.filter((server) => Number(findWeightInEntry(entry, server)) > 0);
+  }, service.realServers);
 }
 
 /**

@@ -25,6 +25,7 @@ import {
 import { modes } from '../../core/modes/index.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import type { IcmpPacket, Packet, SctpPacket, TcpPacket } from '../../core/net/packet.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import type { Recording, TimeRange } from '../recording/recording.ts';
 import {
@@ -291,10 +292,29 @@ export function findClientReplies<H extends Hop<Packet>>(service: Service, clien
 }
 
 /** Returns whether a real server got any connection, either forwarded or served locally on a director. */
-export function wasServerReached({ arrivals, local }: ServiceTrace, { node, name, port }: RealServer): boolean {
+export function wasServerReached(
+  { arrivals, local }: Pick<ServiceTrace, 'arrivals' | 'local'>,
+  { node, name, port }: RealServer,
+): boolean {
   return (
     arrivals.some(({ to, frame }) => to === node && (name === undefined || frame.dstPort === port)) ||
     local.some(({ to }) => to === node)
+  );
+}
+
+/** Returns, for each active director, where the connections that entered the cluster there reached their real servers. */
+export function splitTraceByDirector({ hops, arrivals, local, directors }: Traffic) {
+  const names = directors.map(({ name }) => name);
+  const entries = uniqueBy(
+    hops.filter(({ to, isReply }) => !isReply && names.includes(to)),
+    ({ origin }) => origin,
+  );
+  const directorsByOrigin = new Map(entries.map(({ origin, to }) => [origin, to]));
+  return new Map(
+    names.map((name) => {
+      const isOwn = ({ origin }: ServiceHop) => directorsByOrigin.get(origin) === name;
+      return [name, { arrivals: arrivals.filter(isOwn), local: local.filter(isOwn) }];
+    }),
   );
 }
 

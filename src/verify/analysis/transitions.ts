@@ -137,7 +137,7 @@ function readTableTransitions(recording: Recording, director: string, startUs: n
 /** The `director` of a transition in which only the weights or the links of a route change. */
 export const ANY_NEXT_HOP = '*';
 
-/** Lists next hops with their shares. The nodes in `interchangeable` are not told apart. */
+/** Lists next hops with their shares. The nodes in `interchangeable` count as the same. */
 function describeShares(hops: readonly NextHop[], interchangeable: readonly string[] = []): string {
   const totalWeight = sum(hops.map(({ weight }) => weight));
   const getName = (node: string) => (interchangeable.includes(node) ? ANY_NEXT_HOP : node);

@@ -28,8 +28,8 @@ import { getServiceApp } from '../../nodes/apps/index.ts';
 import type { AccessLists } from '../../programs/drivers/driver.ts';
 import { getDriver, getLabDrivers } from '../../programs/drivers/index.ts';
 import type { Action } from '../actions/action.ts';
+import { withServersExcluded } from '../actions/exclude-servers.ts';
 import { createHealAction, createInjectAction } from '../actions/faults.ts';
-import { withServersExcluded } from '../actions/reach-servers.ts';
 import { createBatchAction, holdConnections, sendBatch, withClientAddresses } from '../actions/requests.ts';
 import { getHealthCheckingDirectors } from '../analysis/directors.ts';
 import {

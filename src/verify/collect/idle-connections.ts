@@ -7,7 +7,7 @@ import type { Recorder } from './recorder.ts';
 const BATCH_SIZE = 25;
 
 /**
- * Many connections that send a request only when told to. They have a probe of their own, so they cost nothing in between,
+ * Many connections that send a request only on demand. They have a probe of their own, so they cost nothing in between,
  * and their samples stay out of the recording.
  */
 export class IdleConnections {

@@ -101,8 +101,8 @@ export class Probes {
   }
 
   /** Declares that a check changes these directors' tables during the current pause. */
-  addTableChange(directors: readonly { readonly name: string }[]): void {
-    for (const { name } of directors) this.#changedDirectors.add(name);
+  addTableChange(directors: readonly string[]): void {
+    for (const name of directors) this.#changedDirectors.add(name);
   }
 
   get hasChangedTables(): boolean {

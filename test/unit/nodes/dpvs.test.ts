@@ -339,10 +339,11 @@ describe('director setup commands', () => {
     expect(admin.setWeight(service, realServer, 0).join(' ')).toBe(
       'ipvsadm -e -t 10.0.0.100:80 -r 192.168.100.2:80 -b -w 0',
     );
-    expect(admin.removeServer(service, realServer).join(' ')).toBe('ipvsadm -d -t 10.0.0.100:80 -r 192.168.100.2:80');
-    expect(admin.restoreServer(service, realServer, 5).join(' ')).toContain(
-      ' -t 10.0.0.100:80 -r 192.168.100.2:80 -b -w 5',
-    );
+    const change = { exclusion: 'removed', restored: [{ ...realServer, weight: 5 }], excluded: [realServer] } as const;
+    expect(admin.changeServers(service, change).slice(-2)).toEqual([
+      '-a -t 10.0.0.100:80 -r 192.168.100.2:80 -b -w 5',
+      '-d -t 10.0.0.100:80 -r 192.168.100.2:80',
+    ]);
   });
 });
 

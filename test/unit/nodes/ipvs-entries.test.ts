@@ -61,9 +61,10 @@ describe('wildcard-port service', () => {
     expect(lbConf(lab)).toContain('real_server 10.0.0.2 0 {');
     const realServer = wildcard.realServers[0];
     const admin = ipvs.createAdmin(async () => '', getNode(lab, 'lb'));
-    expect(realServer && admin.removeServer(wildcard, realServer).join(' ')).toBe(
-      'ipvsadm -d -t 10.0.0.100:0 -r 10.0.0.2:0',
-    );
+    expect(
+      realServer &&
+        admin.changeServers(wildcard, { exclusion: 'removed', restored: [], excluded: [realServer] }).at(-1),
+    ).toBe('-d -t 10.0.0.100:0 -r 10.0.0.2:0');
   });
   it('is tested on two default ports that its real servers listen on', () => {
     expect(getRequestPorts(wildcard)).toEqual([80, 8080]);
@@ -289,9 +290,11 @@ describe('director that is also a real server', () => {
     expect(match && getRowsWithEffectivePorts(match).map((r) => r.address)).toEqual(['10.0.0.2', '10.0.0.1']);
     const localServer = match?.service.realServers.find((r) => r.node === 'lb');
     const admin = ipvs.createAdmin(async () => '', getNode(lab, 'lb'));
-    expect(match && localServer && admin.removeServer(match.service, localServer).join(' ')).toBe(
-      'ipvsadm -d -t 10.0.0.100:80 -r 127.0.0.1:80',
-    );
+    expect(
+      match &&
+        localServer &&
+        admin.changeServers(match.service, { exclusion: 'removed', restored: [], excluded: [localServer] }).at(-1),
+    ).toBe('-d -t 10.0.0.100:80 -r 127.0.0.1:80');
   });
   it("does not match 127.0.0.1 in another director's table", () =>
     expect(

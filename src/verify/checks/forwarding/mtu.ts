@@ -50,7 +50,7 @@ const MIN_LARGE_RESPONSE_BYTES = 1400;
  */
 function evaluateTransfer(recording: Recording, result: ActionResult<LargeTransfer>) {
   const { lab } = recording;
-  const { payloadBytes, downloads, uploads } = result.value;
+  const { payloadBytes, downloads, uploads, padded = [] } = result.value;
   const service = getAnyService(lab, uploads[0]?.service ?? '');
   const packets = recording.packets(result);
   if (packets.length === 0) throw new ObservationError('no packets were captured');
@@ -64,17 +64,21 @@ function evaluateTransfer(recording: Recording, result: ActionResult<LargeTransf
     ? posts.filter((t) => t.request.ok && isUploadAcknowledged(t, payloadBytes)).length
     : listRequests(uploads).filter((r) => r.ok).length;
   const [downloadCount, uploadCount] = [countPlanned(downloads), countPlanned(uploads)];
-  const rejected = listRequests([...downloads, ...uploads]).filter((r) => !r.ok && r.status > 0);
+  const paddedCount = countPlanned(padded);
+  const answered = listRequests(padded).filter((r) => r.ok).length;
+  const batches = [...downloads, ...uploads, ...padded];
+  const rejected = listRequests(batches).filter((r) => !r.ok && r.status > 0);
   const parts = [
     downloadCount > 0 &&
       `${downloaded} of ${downloadCount} ${hasPage || service.app === 'dns' ? 'responses' : 'downloads of /big'} intact`,
     `${uploaded} of ${uploadCount} ${hasPage ? 'POSTs intact' : 'large requests succeeded'}`,
+    paddedCount > 0 && `${answered} of ${paddedCount} succeeded on the other paths between directors and servers`,
     rejected[0] && formatTally(rejected.map((r) => formatStatus(service, r.status))),
   ].filter(Boolean);
   return {
-    ok: downloaded === downloadCount && uploaded === uploadCount,
+    ok: downloaded === downloadCount && uploaded === uploadCount && answered === paddedCount,
     description: parts.join('; '),
-    failure: explainFailedRequests(lab, [...downloads, ...uploads]),
+    failure: explainFailedRequests(lab, batches),
     transfers: hasPage ? [...downloads.flatMap((batch) => findTransfers(lab, batch, packets)), ...posts] : [],
     packets,
   };
