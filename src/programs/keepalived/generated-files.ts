@@ -160,7 +160,10 @@ function toServiceBlock(lab: Lab, service: VirtualServerConfig): SettingsBlock {
             lb_kind: `${mode.toUpperCase()}${typeof tunnel === 'object' ? ` type ${tunnel.kind}${tunnel.checksum ? ' csum' : ''}` : ''}`,
           },
           scheduling: {
-            weight,
+            // A script replaces the weight in the file.
+            weight: checkers.some(({ dynamic }) => dynamic)
+              ? declared?.realServers.find((r) => r.address === address.text)?.weight
+              : weight,
             uthreshold: readStringArg(block, 'uthreshold'),
             lthreshold: readStringArg(block, 'lthreshold'),
           },
