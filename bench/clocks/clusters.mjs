@@ -8,6 +8,8 @@ const HAPROXY_CFG = `global
 defaults
     mode http
     retries 0
+    # Otherwise chance decides whether a request for a lost server waits on a pooled connection, or fails to connect.
+    option http-server-close
     timeout connect 1s
     timeout client 1m
     timeout server 1m
