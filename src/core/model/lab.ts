@@ -3,6 +3,7 @@ import type { SourceMap } from './coverage.ts';
 import type { ClockChoice, DriverName, KernelChoice, LintRuleId, PortBackend } from './keywords.ts';
 import type { LabNode } from './node.ts';
 import type { ProxyObservation, ProxyRejection, UserProxy } from './proxy.ts';
+import type { ObservedRoute } from './route-walk.ts';
 import type { BgpDomain, OspfDomain, StaticDomain } from './routing-protocols.ts';
 import type { BlackBoxService, IpvsTimeouts, Service, VirtualService } from './service.ts';
 import type { SnatRule } from './snat.ts';
@@ -22,6 +23,8 @@ export interface Lab {
   /** The lab file path that identifies the lab on the command line. Absent if the name is enough. */
   readonly from?: string;
   readonly origin?: LabOrigin;
+  /** The kernels' routes to the VIPs, if they were read. Otherwise descriptions follow the shortest paths. */
+  readonly observedRoutes?: readonly ObservedRoute[];
   /** The document that the topology comes from, as free text. */
   readonly source: string;
   /** The path of an Ansible inventory, from the lab file's folder. Its content may be secret, and stays out of the model. */

@@ -9,6 +9,12 @@ export interface NextHop {
   readonly weight: number;
 }
 
+export interface ObservedRoute {
+  readonly router: string;
+  readonly vip: string;
+  readonly nextHops: readonly NextHop[];
+}
+
 export interface RouteWalk {
   /** The share of the connections, from 0 to 1, for each director that is reached. */
   readonly shares: ReadonlyMap<string, number>;
@@ -51,9 +57,14 @@ export function formatTiers({ hops }: RouteWalk): readonly string[] {
   return tiers.slice(1).map((tier) => [...new Set(tier.map(({ from }) => from))].sort().join(' or '));
 }
 
-/** For example, `client → leaf1 → spine1 or spine2 → leaf2 → lb1 or lb2`. */
+/** For example, `client → leaf1 → spine1 or spine2 → leaf2 → lb1 (75%) or lb2 (25%)`. */
 export function formatWalk(walk: RouteWalk): string {
-  return [walk.hops[0]?.from, ...formatTiers(walk), [...walk.shares.keys()].sort().join(' or ')].join(' → ');
+  const { hops, shares, errors } = walk;
+  const directors = [...shares]
+    .sort()
+    .map(([name, share]) => (areUnequal(shares) ? `${name} (${formatShare(share)})` : name));
+  const path = [hops[0]?.from, ...formatTiers(walk), directors.join(' or ') || 'no director'].join(' → ');
+  return errors.length > 0 ? `${path} (${errors.join('; ')})` : path;
 }
 
 export function areUnequal(shares: RouteWalk['shares']): boolean {

@@ -8,7 +8,7 @@ import { findAddressOwners } from './routing.ts';
 import { type Adjacency, type DomainBase, listNextHops } from './routing-protocols.ts';
 
 type Graph = Pick<DomainBase, 'adjacencies' | 'routers'>;
-type Nodes = Pick<Lab, 'nodes' | 'vrrp'>;
+type Nodes = Pick<Lab, 'nodes' | 'vrrp' | 'observedRoutes'>;
 
 /** Returns whether a domain has more than one tier of routers, or several links between two nodes. */
 export function isFabric({ adjacencies, routers }: Graph): boolean {
@@ -114,7 +114,9 @@ export function walkDomain(
   lab: Nodes,
   domain: DomainBase,
   { from, vip }: { readonly from: string; readonly vip: string },
-  getRouterHops = (router: string) => listShortestHops(domain, router, listNearestDirectors(domain)),
+  getRouterHops = (router: string) =>
+    lab.observedRoutes?.findLast((route) => route.router === router && route.vip === vip)?.nextHops ??
+    listShortestHops(domain, router, listNearestDirectors(domain)),
 ): RouteWalk {
   const findNode = (name: string) => lab.nodes.find((node) => node.name === name);
   // A script may give a client its routes.

@@ -8,6 +8,7 @@ import { listCaveats } from '../../core/model/user-files.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { listRegularFiles } from '../../core/util/safe-files.ts';
 import { attempt } from '../../core/util/safe-read.ts';
+import { withObservedRoutes } from '../../verify/analysis/routes.ts';
 import { RECORDING_FILE } from '../../verify/recording/entries.ts';
 import { parseRecording, readReportData } from '../../verify/recording/saved-run.ts';
 import { SAVED_LAB_FILE } from '../../verify/results/evidence.ts';
@@ -118,7 +119,7 @@ export function buildLabPage(folder: string, prefix: string, report: Report, lim
   const frames = report.results.flatMap((r) => r.frames ?? []);
   const captures = lab && readCaptures(folder, lab, frames);
   const packets = captures?.signalling ?? [];
-  const diagram = lab?.nodes[0] && buildDiagram(lab);
+  const diagram = lab?.nodes[0] && buildDiagram(withObservedRoutes(lab, entries));
   const run = diagram && buildTrace({ lab, entries, packets }, diagram, report.results, limits.maxSamples);
   const toCheckPage = ({ key, result }: KeyedResult): CheckViewModel => ({
     ...toCheckViewModel(key, result),

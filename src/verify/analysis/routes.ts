@@ -39,6 +39,16 @@ export function resolveNextHops(lab: Lab, route: RecordingEntry<'route'>): reado
   });
 }
 
+/** Returns the lab with the routes that were recorded before the first fault. */
+export function withObservedRoutes(lab: Lab, entries: readonly RecordingEntry[]): Lab {
+  const endUs = entries.find(({ kind }) => kind === 'fault')?.timeUs ?? Infinity;
+  const observedRoutes = entries
+    .filter((entry) => entry.kind === 'route')
+    .filter(({ timeUs }) => timeUs < endUs)
+    .map((route) => ({ router: route.node, vip: route.destination, nextHops: resolveNextHops(lab, route) }));
+  return { ...lab, observedRoutes };
+}
+
 function findRouteEntry(recording: Recording, router: string, vip: string, timeUs = Infinity) {
   return recording.entries('route').findLast((r) => r.node === router && r.destination === vip && r.timeUs <= timeUs);
 }

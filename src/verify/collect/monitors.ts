@@ -1,11 +1,13 @@
 // The collectors that watch a node: its table or routes, its log, and its stalls.
 
-import { ObservationError } from '../../core/errors/observation-error.ts';
+import { ignoreObservationError, ObservationError } from '../../core/errors/observation-error.ts';
+import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, getDomainVips, getRoutingDomains } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { KEEPALIVED } from '../../core/model/step.ts';
 import { raceWithAbort } from '../../core/util/abort.ts';
 import { shellCommand } from '../../core/util/shell.ts';
+import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import { getRunningKernels } from '../../deploy/reconcile.ts';
 import { toProgramLogLine } from '../../nodes/base/journal.ts';
 import { kernels } from '../../nodes/kernels/index.ts';
@@ -37,10 +39,17 @@ interface MonitorOptions {
 export function createMonitors(recorder: Recorder, tableOptions: MonitorOptions = {}) {
   const { lab } = recorder;
   const tables = getDirectors(lab).map((director) => createTableMonitor(recorder, director, tableOptions));
+  const routes = listRouteReaders(lab).map(({ node, command, parse }) =>
+    createMonitor(recorder, 'route', node, command, parse),
+  );
+  return [...tables, ...routes];
+}
+
+function listRouteReaders(lab: Lab) {
   const domains = getRoutingDomains(lab);
-  const routes = [...new Set(domains.flatMap((domain) => domain.routers))].map((node) => {
+  return [...new Set(domains.flatMap((domain) => domain.routers))].map((node) => {
     const vips = new Set(domains.flatMap((d) => (d.routers.includes(node) ? getDomainVips(lab, d) : [])));
-    return createMonitor(recorder, 'route', node, ['monitor', '1000', '60000', 'routes', ...vips], (text, time) => {
+    const parse: ReadingParser = (text, time) => {
       const hops = text.split('\n').map((line) => line.split(' '));
       return [...vips].map((destination) => {
         const nextHops = hops
@@ -48,9 +57,20 @@ export function createMonitors(recorder: Recorder, tableOptions: MonitorOptions 
           .map(([, gateway = '', device = '', weight]) => ({ gateway, device, weight: Number(weight) || 1 }));
         return { kind: 'route', ...time, node, destination, nextHops };
       });
-    });
+    };
+    return { node, command: ['monitor', '1000', '60000', 'routes', ...vips], parse };
   });
-  return [...tables, ...routes];
+}
+
+/** Reads the routers' routes to the VIPs once. A router that is off has none. */
+export async function readRoutes(executor: LabExecutor, lab: Lab): Promise<readonly RecordingEntry[]> {
+  const readings = listRouteReaders(lab).map(async ({ node, command, parse }) => {
+    const text = await executor.run(node, shellCommand('echo ! | "$@"', ...command)).catch(ignoreObservationError);
+    // The monitor may print a reading before the requested one.
+    const [reading = ''] = text?.split('@') ?? [];
+    return parse(reading, { timeUs: 0, sinceUs: 0 });
+  });
+  return (await Promise.all(readings)).flat();
 }
 
 function isEmulated({ running }: Recorder, node: string): boolean {

@@ -1,6 +1,7 @@
 import { commandError, Failure } from '../../../core/errors/failure.ts';
 import { ignoreObservationError } from '../../../core/errors/observation-error.ts';
 import type { Lab } from '../../../core/model/lab.ts';
+import { getRoutingDomains } from '../../../core/model/lookup.ts';
 import { hasUnreadNodes } from '../../../core/model/machine.ts';
 import { LabExecutor } from '../../../deploy/lab-executor.ts';
 import { isLabRunning } from '../../../deploy/lab-state.ts';
@@ -11,6 +12,8 @@ import { renderGraphMermaid, renderGraphText } from '../../../report/graph/text.
 import { print } from '../../../report/terminal/print.ts';
 import { createDockerEngine } from '../../../runtime/engine/docker.ts';
 import { discoverMachines } from '../../../verify/actions/discover-machines.ts';
+import { withObservedRoutes } from '../../../verify/analysis/routes.ts';
+import { readRoutes } from '../../../verify/collect/monitors.ts';
 import { type LabOptions, loadLab } from '../../library/load-lab.ts';
 import { commonArguments, commonFlags, defineCommand, flag } from '../define-command.ts';
 import { getCurrentLab } from '../select.ts';
@@ -34,14 +37,15 @@ export const graphCommand = defineCommand({
   },
 });
 
-/** Returns the running lab of a name, with what runs on its blank nodes. Undefined if the engine has none, or cannot be reached. */
+/** Returns the running lab of a name, with its routes and what runs on its blank nodes. Undefined if the engine has none, or cannot be reached. */
 async function findRunningLab(name: string): Promise<Lab | undefined> {
   const engine = createDockerEngine();
   try {
     const running = await inspectDeployment(engine, name).catch(() => undefined);
     if (!running || !isLabRunning(running)) return running?.lab;
     const executor = new LabExecutor(engine, running, new AbortController().signal);
-    return (await discoverMachines(executor).catch(ignoreObservationError)) ?? running.lab;
+    const lab = (await discoverMachines(executor).catch(ignoreObservationError)) ?? running.lab;
+    return withObservedRoutes(lab, await readRoutes(executor, lab));
   } finally {
     engine.close();
   }
@@ -57,5 +61,10 @@ export async function findLabDefinition(name: string, options: LabOptions): Prom
     if (running) return running;
     throw error;
   }
-  return hasUnreadNodes(lab) ? ((await findRunningLab(lab.name)) ?? lab) : lab;
+  if (hasUnreadNodes(lab)) return (await findRunningLab(lab.name)) ?? lab;
+  const running = getRoutingDomains(lab).length > 0 ? await findRunningLab(lab.name) : undefined;
+  // The routes of an earlier version of the file may not fit its wiring.
+  const describeWiring = (one: Lab) => JSON.stringify(getRoutingDomains(one).map(({ adjacencies }) => adjacencies));
+  if (!running?.observedRoutes || describeWiring(running) !== describeWiring(lab)) return lab;
+  return { ...lab, observedRoutes: running.observedRoutes };
 }
