@@ -63,6 +63,7 @@ const EXPECTED: Record<string, readonly [code: number, result: RegExp, diagnosis
   'link-drops-large-packets': [1, /^passed service.integrity web.*^failed service.integrity web: 0 of 1 responses/ms],
   'load-errors-on-backup': [1, /^failed (failover.outage|load.requests) .*status 503/m],
   'masquerade-by-nft': [0, /^passed nat.source web: 10.63.0.1 to 10.63.0.21/m],
+  'one-path-drops-uploads': [1, /^failed service.integrity web/m, /On rs2, .* drops packets/],
   'one-slow-server': [0, /^passed failover.outage web/m],
   'one-way-proxy-down': [0, /^passed fault.effect hang:lb/m],
   'own-datagram-too-large': [
@@ -139,6 +140,7 @@ const LIVE: Readonly<Record<string, readonly string[]>> = {
   'hash-hides-server': [],
   'idle-connection': ['service.idle'],
   'limit-and-phase': [],
+  'one-path-drops-uploads': [],
   'power-off-bgp': [],
   'proxy-maintenance': [],
   'rare-server-drops-downloads': [],

@@ -26,6 +26,7 @@ import { modes } from '../../core/modes/index.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import type { IcmpPacket, Packet, SctpPacket, TcpPacket } from '../../core/net/packet.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
+import { memoize } from '../../core/util/memoize.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import type { Recording, TimeRange } from '../recording/recording.ts';
 import {
@@ -163,10 +164,12 @@ export function getConnectionKey(p: TransportPacket): string {
   return source < destination ? `${source} ${destination}` : `${destination} ${source}`;
 }
 
-function getServicePorts(service: Service): readonly number[] {
-  if (!isVirtualService(service)) return getRequestPorts(service);
-  return [...getRequestPorts(service), ...service.realServers.flatMap((r) => getRealServerPorts(service, r))];
-}
+const getServicePorts = memoize((service: Service): readonly number[] => {
+  const serverPorts = isVirtualService(service)
+    ? service.realServers.flatMap((r) => getRealServerPorts(service, r))
+    : [];
+  return [...new Set([...getRequestPorts(service), ...serverPorts])];
+});
 
 export function getRealServerNodes(lab: Lab, service: VirtualService): readonly LabNode[] {
   return service.realServers.map((r) => getNode(lab, r.node));
@@ -205,8 +208,8 @@ function isServiceReply(service: Service, p: Packet): boolean {
 
 /** Returns whether an endpoint is on a service's VIP or one of its real servers, and on one of its ports. */
 function isServiceEndpoint(service: Service, address: string, port: number): boolean {
-  const isOwn = address === service.vip || getRealServers(service).some((r) => r.address === address);
-  return isOwn && getServicePorts(service).includes(port);
+  if (!getServicePorts(service).includes(port)) return false;
+  return address === service.vip || getRealServers(service).some((r) => r.address === address);
 }
 
 /**
