@@ -196,6 +196,17 @@ export function findLimitViolation(text: string): LimitViolation | undefined {
   return undefined;
 }
 
+/** Names the tool whose topology a document describes, unless it may be an incomplete lab file. */
+function detectForeignTopology(document: Document): string | undefined {
+  if (['lab', 'segments', 'nodes'].some((key) => document.has(key))) return undefined;
+  if (document.hasIn(['topology', 'nodes'])) return 'containerlab';
+  const services = document.get('services');
+  const hasContainer =
+    isMap(services) &&
+    services.items.some(({ value }) => isMap(value) && ['image', 'build', 'extends'].some((key) => value.has(key)));
+  return hasContainer ? 'Compose' : undefined;
+}
+
 const PASSWORD_KEY = new RegExp(`^(?:auth_)?${PASSWORD_KEYWORD.source}$`, 'i');
 
 /**
@@ -453,6 +464,11 @@ export function parseLabSource(file: string, bytes: Buffer): Result<LabSource, r
   } catch (error) {
     return rejectUnlessReported(`cannot resolve merge keys: ${lowerFirst((error as Error).message)}`);
   }
+  const format = detectForeignTopology(document);
+  if (format)
+    return reject(
+      `this is a ${format} file, not a lab file; give \`lab test\` the load balancers' own files, such as keepalived.conf, or copy the addresses into the lab of \`lab init --blank\``,
+    );
   if (document.errors.some((e) => e.code === 'DUPLICATE_KEY')) source.shadowed = parseShadowedValues(source, text);
   return ok(source);
 }

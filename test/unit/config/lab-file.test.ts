@@ -19,6 +19,14 @@ function replaceInLab(from: string, to: string): string {
 
 describe('lab file validation', () => {
   it('accepts a valid file', () => expect(diagnostics(VALID_LAB)).toEqual([]));
+  it.each([
+    ['containerlab', 'name: pair\ntopology: { nodes: { lb1: { kind: linux } } }'],
+    ['Compose', 'services: { lb1: { image: haproxy } }'],
+    ['Compose', 'services: { lb1: { build: . } }'],
+  ])('names a file of %s', (format, text) => {
+    expect(diagnostics(text)).toEqual([expect.stringContaining(`this is a ${format} file`)]);
+    expect(diagnostics(`lab: mine\n${text}`).join()).not.toContain(format);
+  });
   it('allows several real servers on one node as node:port if the mode maps ports', () => {
     const validateRealServers = (text: string) =>
       diagnostics(replaceInLab('reals: { rs1: 100, rs2: 100 }', `reals: { ${text} }`)).join('\n');
