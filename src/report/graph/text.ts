@@ -7,18 +7,40 @@ import type { Graph } from './graph.ts';
 const GAP = 3;
 
 /** Renders the title, topology diagram, node notes and packet paths as text. */
-export function renderGraphText(raw: Graph): string {
+export function renderGraphText(raw: Graph, maxWidth = Number.POSITIVE_INFINITY): string {
   const graph = mapStrings(raw, escapeToSingleLine);
-  const lines = [graph.title, '', renderTopologyDiagram(graph)];
+  const lines = [graph.title, '', splitDiagram(graph, maxWidth).join('\n\n')];
   const notes = graph.columns.flatMap((c) => c.notes.map((n) => `${c.name}: ${n}`));
   if (notes.length > 0) lines.push('', ...notes);
   for (const p of graph.paths) lines.push('', p.title, `  request  ${p.request}`, `  reply    ${p.reply}`);
   return lines.join('\n');
 }
 
+/** Draws as many nodes side by side as fit, and the rest in further diagrams, each with only its own segments. */
+function splitDiagram({ columns, rows }: Graph, maxWidth: number): readonly string[] {
+  const fits = (diagram: string) => diagram.split('\n').every((line) => stringWidth(line) <= maxWidth);
+  const whole = renderTopologyDiagram({ columns, rows });
+  if (fits(whole)) return [whole];
+  const render = (start: number, end: number) =>
+    renderTopologyDiagram({
+      columns: columns.slice(start, end),
+      rows: rows
+        .map((row) => ({ ...row, cells: row.cells.slice(start, end) }))
+        .filter((row) => row.cells.some(Boolean)),
+    });
+  const diagrams: string[] = [];
+  let start = 0;
+  for (let end = 1; end <= columns.length; end++) {
+    if (end < columns.length && fits(render(start, end + 1))) continue;
+    diagrams.push(render(start, end));
+    start = end;
+  }
+  return diagrams;
+}
+
 /** Draws segments as horizontal lines with the nodes attached. */
 function renderTopologyDiagram({ columns, rows }: Pick<Graph, 'columns' | 'rows'>): string {
-  const left = Math.max(...rows.flatMap((r) => [r.segment, ...r.subnets].map((t) => stringWidth(t)))) + 2;
+  const left = Math.max(0, ...rows.flatMap((r) => [r.segment, ...r.subnets].map((t) => stringWidth(t)))) + 2;
   const widths = columns.map(({ name, kind }, i) => {
     const labels = rows.flatMap((r) => r.cells[i] ?? []);
     return Math.max(stringWidth(name), stringWidth(kind), ...labels.map((label) => stringWidth(label) + 2));

@@ -79,6 +79,13 @@ web  tcp 10.0.0.100:80  dr, rr
   reply    rs1, rs2 → client, from 10.0.0.100`);
   });
 
+  it('continues below if the terminal is too narrow', () => {
+    const text = renderGraphText(graph, 80);
+    expect(text.split('\n').filter((line) => line.length > 80)).toEqual([]);
+    expect(text.match(/^[wl]an /gm)).toEqual(['wan ', 'lan ', 'lan ']);
+    expect(text.match(/●/g)).toEqual(renderGraphText(graph).match(/●/g));
+  });
+
   it('includes every node, segment and address in Mermaid and SVG', () => {
     for (const text of [renderGraphMermaid(graph), renderGraphSvg(graph)])
       for (const word of ['client', 'lb1', 'gw', 'rs2', 'wan', 'lan', '192.168.100.254', 'VIP 10.0.0.100'])

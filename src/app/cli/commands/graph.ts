@@ -33,7 +33,7 @@ export const graphCommand = defineCommand({
     const graph = buildGraph(await findLabDefinition(lab, options));
     if (options.svg) print(renderGraphSvg(graph));
     else if (options.mermaid) print(renderGraphMermaid(graph));
-    else print(renderGraphText(graph));
+    else print(renderGraphText(graph, process.stdout.columns || undefined));
   },
 });
 
