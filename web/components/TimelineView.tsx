@@ -2,7 +2,7 @@ import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/ho
 import { LOAD_DISCLAIMER } from '../../src/core/model/step.ts';
 import type { OutageViewModel, Period, ProbeLine, Timeline } from '../../src/report/page/data.ts';
 import { formatCountWithNoun, formatTime } from './format.ts';
-import { fitText } from './labels.ts';
+import { chooseLabelWidth, fitText, measureName } from './labels.ts';
 import { describeMoment } from './moment.ts';
 import { createLinearScale, getAxisTicks, px } from './scale.ts';
 import { FAULT_ROW, listRows, type TimelineStep } from './TimelineRows.tsx';
@@ -18,7 +18,6 @@ export interface TimelineViewProps {
   readonly onSelect: (timeMs: number, hit?: { readonly probe: ProbeLine; readonly toleranceMs: number }) => void;
 }
 
-const LABEL_WIDTH = 220;
 const RIGHT_MARGIN = 14;
 const AXIS_HEIGHT = 20;
 /** A narrower timeline scrolls. */
@@ -47,8 +46,6 @@ export function TimelineView({
   const spanMs = view.endMs - view.startMs;
   const isZoomed = spanMs < timeline.endMs - timeline.startMs;
   const right = width - RIGHT_MARGIN;
-  const x = createLinearScale(view.startMs, view.endMs, LABEL_WIDTH, right);
-  const toTimeMs = createLinearScale(LABEL_WIDTH, right, view.startMs, view.endMs);
   const rows = useMemo(() => {
     let bottom = 0;
     return listRows(timeline, steps, outages).map((row) => {
@@ -56,6 +53,9 @@ export function TimelineView({
       return { ...row, top: bottom - row.height, bottom };
     });
   }, [timeline, steps, outages]);
+  const labelWidth = chooseLabelWidth(rows, width);
+  const x = createLinearScale(view.startMs, view.endMs, labelWidth, right);
+  const toTimeMs = createLinearScale(labelWidth, right, view.startMs, view.endMs);
   const height = rows.at(-1)?.bottom ?? 0;
   // Moving the cursor must not redraw tens of thousands of requests.
   const drawing = useMemo(
@@ -64,8 +64,8 @@ export function TimelineView({
         <g transform={`translate(0 ${top})`}>
           <text class="lane-name" x="0" y="15">
             <title>{`${name} ${details}`}</title>
-            {fitText(name, LABEL_WIDTH - 30)}{' '}
-            <tspan class="lane-details">{fitText(details, LABEL_WIDTH + 10 - 8 * name.length)}</tspan>
+            {fitText(name, labelWidth - 30)}{' '}
+            <tspan class="lane-details">{fitText(details, labelWidth - measureName(name))}</tspan>
           </text>
           {draw(x, view)}
         </g>
@@ -109,7 +109,7 @@ export function TimelineView({
   };
   const locate = (event: MouseEvent & { currentTarget: Element }) => {
     const { left, top } = event.currentTarget.getBoundingClientRect();
-    return { x: Math.min(Math.max(event.clientX - left, LABEL_WIDTH), right), y: event.clientY - top };
+    return { x: Math.min(Math.max(event.clientX - left, labelWidth), right), y: event.clientY - top };
   };
   const onPointerUp = (event: PointerEvent & { currentTarget: Element }) => {
     if (!drag) return;
@@ -119,16 +119,16 @@ export function TimelineView({
     if (Math.abs(point.x - drag.from) >= CLICK_PIXELS)
       return setZoom({ startMs: Math.min(...timesMs), endMs: Math.max(...timesMs) });
     const probe = rows.find(({ bottom }) => point.y < bottom)?.probe;
-    onSelect(toTimeMs(point.x), probe && { probe, toleranceMs: (CLICK_PIXELS * spanMs) / (right - LABEL_WIDTH) });
+    onSelect(toTimeMs(point.x), probe && { probe, toleranceMs: (CLICK_PIXELS * spanMs) / (right - labelWidth) });
   };
   const onWheel = (event: WheelEvent & { currentTarget: Element }) => {
     const isPan = isZoomed && Math.abs(event.deltaX) > Math.abs(event.deltaY);
     if (event.ctrlKey) zoomBy(2 ** (event.deltaY / 200), toTimeMs(locate(event).x));
-    else if (isPan) panTo(toTimeMs(LABEL_WIDTH + event.deltaX));
+    else if (isPan) panTo(toTimeMs(labelWidth + event.deltaX));
     if (event.ctrlKey || isPan) event.preventDefault();
   };
 
-  const ticks = getAxisTicks(view.startMs, view.endMs, (right - LABEL_WIDTH) / 90);
+  const ticks = getAxisTicks(view.startMs, view.endMs, (right - labelWidth) / 90);
   // Lines through the rows above would cross their labels.
   const markerTop = rows.find(({ name }) => name === FAULT_ROW)?.top;
   const drawLine = (kind: string, timeMs: number, top = 0) =>

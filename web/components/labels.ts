@@ -24,3 +24,17 @@ function measureCommonPrefix(a: string, b: string): number {
 export function fitsWidth(text: string, width: number): boolean {
   return text.length * CHAR_WIDTH <= width;
 }
+
+const MIN_LABEL_WIDTH = 220;
+const MAX_LABEL_SHARE = 0.4;
+
+/** The name of a row is bold. */
+export function measureName(name: string): number {
+  return 8 * name.length;
+}
+
+/** Returns the width of a timeline's labels. They end with the node that tells rows apart, so the longest should fit. */
+export function chooseLabelWidth(rows: readonly { name: string; details: string }[], totalWidth: number): number {
+  const widths = rows.map(({ name, details }) => measureName(name) + (details.length + 1) * CHAR_WIDTH);
+  return Math.round(Math.min(MAX_LABEL_SHARE * totalWidth, Math.max(MIN_LABEL_WIDTH, ...widths)));
+}
