@@ -23,6 +23,7 @@ const EXPECTED_OUTPUT = [
   'first: ',
   'I am rs',
   'outage',
+  'open connections may break',
   'valid (5 nodes',
   '0 failed',
   'first down',

@@ -133,12 +133,15 @@ function summarizeRuns(lab: Lab, step: ReturnType<typeof buildMeasurementStep>, 
   // Each client reports each run.
   const runs = observations / clients.length;
   const observers = clients.length > 1 ? `${clients.join(' and ')}, clients` : 'clients';
+  const hasBrokenConnections = measured.some(({ unit, distribution }) => unit === '%' && distribution.max > 0);
   const lines = [
     `${lab.name}, ${subject.fault}, ${pluralize(runs, 'run')}, as observed by ${observers} of ${subject.service}`,
     formatColumns([['over all runs', ...columns, 'limit'], ...rows]),
     verbose &&
       'first advert' in metrics &&
       'first advert counts from the start of the election timer, and outage from the first lost request',
+    hasBrokenConnections &&
+      'open connections may break if their server fails, or if they move to a director without their state',
     unrecovered > 0 &&
       `the service did not recover in ${unrecovered} of ${observations} measurements, which the outage statistics exclude`,
     // In real time, a fault can come too late for its moment.
