@@ -2,7 +2,7 @@ import type { createLogUpdate } from 'log-update';
 import type { Event, EventSink } from '../../core/events.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { padToWidth } from '../../core/text/format.ts';
-import { EventFormatter, type FormatOptions, fitToTerminal, sanitizeEvent } from './format.ts';
+import { EventFormatter, type FormatOptions, fitToTerminal, formatEstimate, sanitizeEvent } from './format.ts';
 import { createStyle, type OutputChannel, type Style } from './print.ts';
 
 /** Shows events. `close` restores the terminal. */
@@ -22,9 +22,9 @@ export function openDisplay(channel: OutputChannel, options: FormatOptions = {})
  */
 export async function createDisplay(stream: NodeJS.WriteStream, options: FormatOptions = {}): Promise<Display> {
   const style = createStyle(stream);
-  const formatter = new EventFormatter(style, options);
-  if (!stream.isTTY || process.env['CI'])
-    return { ...silentDisplay, emit: (event) => writeLines(stream, formatter.format(sanitizeEvent(event))) };
+  const isLive = stream.isTTY && !process.env['CI'];
+  const formatter = new EventFormatter(style, { ...options, omitsEstimate: isLive });
+  if (!isLive) return { ...silentDisplay, emit: (event) => writeLines(stream, formatter.format(sanitizeEvent(event))) };
   const logUpdate = await import('log-update');
   // Hiding the cursor would install signal handlers, and the CLI handles signals itself.
   const liveArea = logUpdate.createLogUpdate(stream, { showCursor: true });
@@ -64,6 +64,7 @@ function createLiveDisplay(
   let checks: readonly Activity[] = [];
   let waiting: Activity | undefined;
   let progress: { readonly done: number; readonly total: number } | undefined;
+  let estimate = '';
   let timer: NodeJS.Timeout | undefined;
 
   const formatActivity = ({ text, startedAtMs, finishedAtMs, timeoutMs = 0 }: Activity, minWidth = 0) => {
@@ -82,6 +83,7 @@ function createLiveDisplay(
     const lines = [...[...nodes].map(formatNode), ...formatter.heldLines];
     if (waiting) lines.push(`  … ${formatActivity(waiting)}`);
     for (const check of checks) lines.push(`  · ${formatActivity(check)}`);
+    if (estimate !== '') lines.push(estimate);
     if (progress) {
       const { done, total } = progress;
       const filled = Math.round((BAR_WIDTH * done) / total);
@@ -101,6 +103,8 @@ function createLiveDisplay(
     nodes.set(event.node, { startedAtMs: nowMs, ...nodes.get(event.node), text, ...end });
   };
   const updateStep = (event: Event, nowMs: number) => {
+    if (event.type === 'step') estimate = formatEstimate(event.progress, style);
+    if (['step-end', 'summary', 'retry', 'lab'].includes(event.type)) estimate = '';
     if (event.type === 'wait') waiting = { text: event.text, startedAtMs: nowMs };
     if (['check', 'summary', 'retry'].includes(event.type)) waiting = undefined;
     if (event.type === 'progress') progress = event.done < event.total ? event : undefined;

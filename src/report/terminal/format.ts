@@ -229,11 +229,22 @@ function formatFlakyChecks(lab: string, { unstableChecks }: RunHistory): readonl
 /** A run that ends sooner needs no estimate. */
 const MIN_ESTIMATE_MS = 10_000;
 
+/** Formats the remaining time of a run, after two spaces. Empty if it is short. */
+export function formatEstimate(progress: StepProgress | undefined, style: Style): string {
+  const remainingMs = progress?.remainingMs ?? 0;
+  if (remainingMs < MIN_ESTIMATE_MS) return '';
+  const time =
+    remainingMs < 90_000 ? `${10 * Math.round(remainingMs / 10_000)} s` : `${Math.round(remainingMs / 60_000)} min`;
+  return `  ${style.dim(`(about ${time} left)`)}`;
+}
+
 export interface FormatOptions {
   /** Show every check with its details, instead of one line for each step that passes. */
   readonly verbose?: boolean | undefined;
   /** Omit the summary of a run, because the command prints it as its verdict. */
   readonly omitsSummary?: boolean | undefined;
+  /** Omit the remaining time, because the display shows it below the running step. */
+  readonly omitsEstimate?: boolean;
 }
 
 /**
@@ -285,7 +296,10 @@ export class EventFormatter {
         return [`  ${event.node} ${event.state}${event.detail ? `: ${event.detail}` : ''}`];
       case 'lab': {
         const time = style.dim(`in ${formatMs(event.ms)}`);
-        return [...this.#endStep(false), `${style.bold(event.lab)} ${event.state}: ${event.detail} ${time}`];
+        // The detail of an update is its reason, which the time is not about.
+        const text =
+          event.state === 'updated' ? `updated ${time}: ${event.detail}` : `${event.state}: ${event.detail} ${time}`;
+        return [...this.#endStep(false), `${style.bold(event.lab)} ${text}`];
       }
       case 'step': {
         this.#hasStepFailed = false;
@@ -366,11 +380,8 @@ export class EventFormatter {
     return lines;
   }
 
-  #formatEstimate({ remainingMs }: Pick<StepProgress, 'remainingMs'> = { remainingMs: 0 }): string {
-    if (remainingMs < MIN_ESTIMATE_MS) return '';
-    const time =
-      remainingMs < 90_000 ? `${10 * Math.round(remainingMs / 10_000)} s` : `${Math.round(remainingMs / 60_000)} min`;
-    return `  ${this.#style.dim(`(about ${time} left)`)}`;
+  #formatEstimate(progress: StepProgress | undefined): string {
+    return this.#options.omitsEstimate ? '' : formatEstimate(progress, this.#style);
   }
 
   #endStep(isComplete: boolean, progress?: StepProgress): readonly string[] {

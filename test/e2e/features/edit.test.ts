@@ -86,7 +86,7 @@ describe('lab up on a running lab', () => {
       expect(await runIn('lb', 'ipvsadm -Sn')).toContain('-w 0');
       await up(edit(heavier));
       expect(await runIn('lb', 'ipvsadm -Sn')).toContain('10.45.0.22:80 -m -w 7');
-      expect(await up(edit({ ...heavier, scenario: [] }))).toMatch(/^edit updated: the scenario has changed/);
+      expect(await up(edit({ ...heavier, scenario: [] }))).toMatch(/^edit updated in .+: the scenario has changed/);
 
       await up(edit({ nodes: { rs3: RS3 }, web: { reals: { rs1: 1, rs2: 1, rs3: 1 } } }));
       expect(await listNodes()).toEqual({ ...before, rs3: expect.any(String) });

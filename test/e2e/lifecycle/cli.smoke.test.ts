@@ -164,7 +164,7 @@ describe('a running lab', () => {
     await runLabOk(['up', changedPath]);
     expect((await runLabOk(['exec', 'slice', 'lb1', '--', 'ipvsadm', '-Sn'])).stdout).toContain('-s wrr');
     const restoredPath = writeLab(folder, { ...readFnatLabFile(), lab: 'slice', scenario: [{ contract: 'web' }] });
-    expect((await runLabOk(['up', restoredPath])).stderr).toContain('slice updated: service web has changed');
+    expect((await runLabOk(['up', restoredPath])).stderr).toMatch(/slice updated in .+: service web has changed/);
     await docker.getContainer('lvslab.slice.rs1').kill();
     expect((await runLabOk(['up', restoredPath])).stderr).toContain('rs1 ready');
     expect((await runLabOk(['exec', 'slice', 'client', '--', 'ping', '-c1', '-W2', '192.168.100.2'])).code).toBe(0);

@@ -105,7 +105,7 @@ describe('concurrent lab up commands', () => {
     expect(first).toMatchObject({ code: 0, stderr: expect.stringContaining(`${NAME} up:`) });
     // It is an edit if the slower command finds a node of the lab when it begins.
     expect(`${second?.code} ${second?.stderr}`).toMatch(
-      /^2 .*has changed since the lab was started: node b has changed|^0 .* updated: node b has changed/s,
+      /^2 .*has changed since the lab was started: node b has changed|^0 .* updated in .+: node b has changed/s,
     );
     // After an edit, one more container holds the new definition.
     expect(await listLabContainerNames(NAME)).toHaveLength(ALL_CONTAINERS.length + Number(second?.code === 0));

@@ -181,13 +181,28 @@ it.each([true, false])('numbers the steps, estimates a long run and names a caus
   emitStep(3, 'passed', 20_000);
   // The diagnosis follows at once.
   display.emit({ type: 'diagnosis', lab: 'x', diagnosis: { ...diagnosis, summary: 'Another.' } });
+  const formatEstimate = (time: string) => (isTTY ? '' : `  (about ${time} left)`);
   display.close();
   expect(await visibleLines()).toEqual([
-    'pass [1/3] web works  (about 3 min left)',
-    '[2/3] web works  (about 40 s left)',
+    `pass [1/3] web works${formatEstimate('3 min')}`,
+    `[2/3] web works${formatEstimate('40 s')}`,
     '  FAIL dr.source web',
     ...DETAIL_LINES,
     '  observed On rs1, there is no route.',
-    'pass [3/3] web works  (about 20 s left)',
+    `pass [3/3] web works${formatEstimate('20 s')}`,
   ]);
+});
+
+it('shows the estimate below the running step', async () => {
+  const { stream, visibleLines } = createFakeTerminal();
+  const display = await createDisplay(stream);
+  display.emit({ type: 'step', lab: 'x', title: 'web works', progress: { number: 1, total: 3, remainingMs: 42_000 } });
+  expect(await visibleLines()).toEqual(['[1/3] web works', '  (about 40 s left)']);
+});
+
+it('gives the time of an update before its reason', async () => {
+  const { stream, visibleLines } = createFakeTerminal();
+  const display = await createDisplay(stream);
+  display.emit({ type: 'lab', lab: 'x', state: 'updated', detail: 'service web has changed', ms: 5770 });
+  expect(await visibleLines()).toEqual(['x updated in 5.77 s: service web has changed']);
 });

@@ -16,6 +16,10 @@ export const downCommand = defineCommand({
   async run({ labs }, options) {
     const names = labs.length > 0 || options.all ? labs : [readLabName()];
     await withSession({}, async ({ engine, emit, note }) => {
+      // The search for unsaved work can take longer than the removal.
+      const startedAtMs = performance.now();
+      const emitTotalTime: typeof emit = (event) =>
+        emit(event.type === 'lab' ? { ...event, ms: performance.now() - startedAtMs } : event);
       const deployments = await listDeployments(engine);
       const running = deployments.map((r) => r.name);
       const targets = options.all ? running : names;
@@ -23,7 +27,7 @@ export const downCommand = defineCommand({
         if (targets.includes(deployment.name)) await requireSavedWork(engine, deployment);
       await Promise.all(
         targets.map(async (name) => {
-          const removed = await takeDown(engine, name, emit);
+          const removed = await takeDown(engine, name, emitTotalTime);
           if (removed === 0) note(`${name} is not running${didYouMean(name, running)}`);
         }),
       );
