@@ -17,6 +17,7 @@ HAS_OVERLAY = os.path.isdir(UPPER)
 # Temporary files, accounts, and what the installation of the same packages creates again.
 IGNORED = re.compile(r"""
     /(dev|fabric|lab|proc|run|sys|tmp)
+  | /var/lib/frr | /etc/frr/.*\.sav | .*/\.history_frr
   | /var/(backups|cache|log/.*\.log|tmp)
   | /var/lib/(apache2|apt|dbus|dpkg|nginx|pam|private|sudo|systemd|ucf|pacemaker/pengine)
   | /etc/(alternatives|credstore.*|hostname|ld\.so\.cache|\.pwd\.lock|\.updated|resolv\.conf|mtab|(passwd|group|g?shadow|sub[ug]id)-?)

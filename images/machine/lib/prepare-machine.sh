@@ -13,6 +13,8 @@ cp /lab/machine/ssh_host_* /etc/ssh
 : > /etc/resolv.conf
 find /etc /var/www /usr/share/nginx > /lab/machine/known-files
 cp /etc/passwd /etc/group /lab/machine
+# If this were left to init.sh, the file would look edited.
+[ -s /etc/hosts ] || printf '127.0.0.1 localhost\n127.0.1.1 %s\n::1 localhost ip6-localhost ip6-loopback\n' "$(uname -n)" > /etc/hosts
 if [ "$1" = uml ]; then
   # A sparse file, for mount-disk.sh. It already reads as zeros.
   mke2fs -q -t ext4 -J size=32 -E assume_storage_prezeroed=1,nodiscard /lab/machine/disk 16G > /dev/null

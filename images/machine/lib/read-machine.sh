@@ -84,6 +84,7 @@ programs() {
   section listeners ss -Hlntup
   [ ! -e /run/lab/firewalld ] || section firewalld cat /run/lab/firewalld
   section daemons list_daemons
+  [ ! -f /etc/frr/frr.conf ] || section frr-file cat /etc/frr/frr.conf
   [ ! -s /run/frr/zebra.pid ] || section frr vtysh -c 'show running-config'
 }
 

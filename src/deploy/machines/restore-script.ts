@@ -27,6 +27,10 @@ const FOREIGN_PROTOCOL = / proto (?!static|boot)/;
 /** The kernel and systemd set these. A logger of netfilter registers itself, and cannot be chosen before its module is loaded. */
 export const AUTOMATIC_SYSCTL = /^net\/(ipv4\/tcp_fastopen_key|unix\/max_dgram_qlen|netfilter\/nf_log\/\d+)$/;
 
+const FRR_HEADER = /^(Building|Current) configuration|^(frr |end$)/;
+/** Comments, and what vtysh prints whether or not a file has it. */
+const FRR_FILLER = /^([!#]|exit|hostname |service integrated-vtysh-config)/;
+
 export function formatHereDocument(command: string, lines: readonly string[] = []): readonly string[] {
   return lines[0] ? [[`${command} << 'END'`, ...lines, 'END'].join('\n')] : [];
 }
@@ -218,15 +222,26 @@ function listProgramCommands(state: Sections): readonly string[] {
 }
 
 /** Starts the programs that are not services, and repeats what was typed into firewalld and FRR. */
-export function listDaemonCommands({ daemons = [], firewalld = [], frr = [] }: Sections): readonly string[] {
+export function listDaemonCommands(state: Sections): readonly string[] {
+  const { daemons = [], firewalld = [] } = state;
   const commands = daemons.map((line) => {
     const [folder = '/', ...args] = line.trimEnd().replaceAll('\r', '\n').split('\t');
     // nginx replaces its arguments with a title.
     const words = /^nginx: master process (.*)/.exec(args[0] ?? '')?.[1]?.split(' ') ?? args;
     return `(cd ${quoteArgument(folder)} && setsid -f ${words.map(quoteArgument).join(' ')})`;
   });
-  const routing = frr.filter((line) => !/^(Building|Current) configuration|^(frr |end$)/.test(line));
-  return [...commands, ...firewalld, ...formatHereDocument('vtysh -f /dev/stdin', routing)];
+  return [...commands, ...firewalld, ...listFrrCommands(state)];
+}
+
+/** FRR loads frr.conf by itself, so its running configuration is needed only if the two differ. */
+function listFrrCommands(state: Sections): readonly string[] {
+  const routing = (state['frr'] ?? []).filter((line) => !FRR_HEADER.test(line));
+  const normalize = (lines: readonly string[] = []) =>
+    lines
+      .map((line) => line.trim())
+      .filter((line) => !FRR_HEADER.test(line) && !FRR_FILLER.test(line))
+      .join('\n');
+  return normalize(routing) === normalize(state['frr-file']) ? [] : formatHereDocument('vtysh -f /dev/stdin', routing);
 }
 
 /** Returns the commands for the state that no file's time of change shows. `initial` is the network at the first boot. */

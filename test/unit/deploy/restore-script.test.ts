@@ -72,6 +72,16 @@ it.each<[string, Sections, readonly string[]]>([
     { daemons: ['/srv\tnginx: master process nginx -c a.conf\t'] },
     ['(cd /srv && setsid -f nginx -c a.conf)'],
   ],
+  [
+    'no configuration that FRR has in its file',
+    { frr: ['Building configuration...', 'hostname lb1', 'router bgp 1', 'exit', '!'], 'frr-file': ['router bgp 1'] },
+    [],
+  ],
+  [
+    'the configuration of FRR if its file differs',
+    { frr: ['router bgp 1', ' bgp router-id 10.0.0.1'], 'frr-file': ['router bgp 1'] },
+    ["vtysh -f /dev/stdin << 'END'\nrouter bgp 1\n bgp router-id 10.0.0.1\nEND"],
+  ],
   ['a deleted folder', toFiles([], ['/etc/a b', '/etc/a b/c']), ["rm -rf $'/etc/a b'"]],
 ])('restores %s', (_, changes, commands) => {
   expect(listStateCommands(INITIAL, { ...INITIAL, ...changes })).toEqual(commands);
