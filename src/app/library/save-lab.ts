@@ -6,7 +6,8 @@ import { extract } from 'tar-stream';
 import { type Document, isMap, parseDocument, visit } from 'yaml';
 import { formatSchemaComment } from '../../config/template.ts';
 import { commandError } from '../../core/errors/failure.ts';
-import { ObservationError } from '../../core/errors/observation-error.ts';
+import { ignoreObservationError, ObservationError } from '../../core/errors/observation-error.ts';
+import type { LabNode } from '../../core/model/node.ts';
 import { formatList, pluralize } from '../../core/text/format.ts';
 import { copyRestricted, ensureFolder, PRIVATE_MODES } from '../../core/util/safe-files.ts';
 import { isFile } from '../../core/util/safe-read.ts';
@@ -14,6 +15,7 @@ import { describeJournalEntry, readJournal } from '../../deploy/changes.ts';
 import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import { listUnsupportedState, renderRestoreScript } from '../../deploy/machines/restore-script.ts';
 import { parseFileChanges } from '../../deploy/machines/state.ts';
+import { readTypedRoutes } from '../../deploy/machines/typed-routes.ts';
 import { markSaved, readTypedState } from '../../deploy/machines/unsaved.ts';
 import { linkVariableFolders } from '../ansible/import-inventory.ts';
 import { loadLab } from './load-lab.ts';
@@ -33,7 +35,7 @@ export async function saveLab(executor: LabExecutor, folder: string, note: (text
   const faults = (await readJournal(executor)).map(describeJournalEntry);
   if (faults[0])
     throw commandError(`${name} has active faults: ${faults.join(', ')}`, `run \`lab heal ${name}\` first`);
-  const document = parseDocument(readFileSync(origin.file, 'utf8'));
+  const document = parseDocument(readFileSync(origin.file, 'utf8'), { merge: true });
   const states = await Promise.all(names.map(async (node) => ({ node, ...(await readTypedState(executor, node)) })));
   ensureFolder(folder);
   chmodSync(folder, PRIVATE_MODES.folder);
@@ -54,8 +56,14 @@ export async function saveLab(executor: LabExecutor, folder: string, note: (text
     const counts = `${pluralize(packages.length, 'package')}, ${pluralize(paths.length, 'file')}`;
     note(`${node}: ${counts}${unsupported.join('')}`);
   }
-  const others = nodes.flatMap((node) => (node.isBlank ? [] : node.name));
-  if (others[0]) note(`${formatList(others)}: not blank, so nothing that you have typed there is saved`);
+  const others = nodes.filter(({ isBlank }) => !isBlank);
+  // The routes of a director or of a setup script come back by themselves.
+  for (const node of others.filter(({ kind, setup }) => kind !== 'director' && !setup))
+    await saveRoutes(executor, node, document, note);
+  if (others.length > 0)
+    note(
+      `${formatList(others.map((node) => node.name))}: not blank, so nothing else that you have typed there is saved`,
+    );
   const { kernel, driver, dpvsPorts } = origin.overrides;
   const flags = [kernel && '--kernel', driver && '--driver', dpvsPorts && '--dpvs-ports', origin.buildFlags].flatMap(
     (flag) => flag ?? [],
@@ -69,6 +77,27 @@ export async function saveLab(executor: LabExecutor, folder: string, note: (text
   writeFileSync(join(folder, 'lab.yaml'), yaml);
   loadLab(folder, { allowOutside: origin.allowOutside });
   for (const { node, initial, state } of states) await markSaved(executor, node, renderRestoreScript(initial, state));
+}
+
+async function saveRoutes(executor: LabExecutor, node: LabNode, document: Document, note: (text: string) => void) {
+  const entry = document.getIn(['nodes', node.name]);
+  if (!isMap(entry)) return;
+  // A node that does not respond must not keep the others from being saved.
+  for (const { to, nextHop } of (await readTypedRoutes(executor, node).catch(ignoreObservationError)) ?? []) {
+    note(`${node.name}: ${nextHop ? '' : 'not saved: '}the route to ${to}`);
+    if (!nextHop) continue;
+    expandAliases(document);
+    const { routes = {} } = entry.toJS(document) as { routes?: Record<string, unknown> };
+    const isDeclaredDefault = to === '::/0' && 'default' in routes && node.routes.every((r) => r.to !== 'default');
+    entry.set('routes', document.createNode({ ...routes, [isDeclaredDefault ? 'default' : to]: nextHop }));
+  }
+}
+
+/** Lets the entry of one node change without those that shared its values. */
+function expandAliases(document: Document): void {
+  visit(document, {
+    Alias: (_, alias) => document.createNode(alias.toJS(document), { aliasDuplicateObjects: false }),
+  });
 }
 
 /** Copies the regular files at these paths, and nothing else that the node may send. */

@@ -379,7 +379,7 @@ export function listLinkSubnets({ addresses }: Link): readonly Subnet[] {
 }
 
 /** Returns why the kernel does not accept a route to a network. */
-function findDestinationError(node: LabNode, to: string, target: Subnet): string | undefined {
+export function findDestinationError(node: LabNode, to: string, target: Subnet): string | undefined {
   const network = formatSubnet(toNetwork(target));
   if (network !== formatSubnet(target)) return `${to} has host bits set; the network is ${network}`;
   const link = getLinks(node).find((l) => listLinkSubnets(l).some((s) => formatSubnet(toNetwork(s)) === network));
@@ -389,7 +389,7 @@ function findDestinationError(node: LabNode, to: string, target: Subnet): string
 }
 
 /** Returns why a gateway cannot forward. It must have the route's family, and belong to a neighbour of the node. */
-function findGatewayError(node: LabNode, gateway: Address, target: Subnet): string | undefined {
+export function findGatewayError(node: LabNode, gateway: Address, target: Subnet): string | undefined {
   const { text, family } = gateway;
   if (family !== target.address.family)
     return `gateway ${text} is IPv${family}, but the route is IPv${target.address.family}`;
