@@ -94,11 +94,21 @@ list_packages() {
   apt-get --simulate -oAPT::AutoRemove::{Recommends,Suggests}Important=false autoremove | awk '$1 == "Remv" { print $2 }'
 }
 
+# apt takes seconds to list them, so it is asked only once its records have changed.
+list_new_packages() {
+  cache=$state/packages-$(cat /var/lib/dpkg/status /var/lib/apt/extended_states | md5sum | cut -c 1-32)
+  if [ ! -e "$cache" ]; then
+    list_packages | sort > "$cache.$$"
+    mv "$cache.$$" "$cache"
+  fi
+  comm -13 <(sort $state/packages) "$cache"
+}
+
 files() {
   # Only the guest can read its disk.
   if [ -e $state/disk ] && [ ! -d $state/layers/upper ]; then exec nodectl exec -- "$0" files < /dev/null; fi
   section files "${0%/*}/list-changes.py"
-  section packages comm -13 <(sort $state/packages) <(list_packages | sort)
+  section packages list_new_packages
   for file in passwd group; do section $file comm -13 <(sort $state/$file) <(sort /etc/$file); done
   section installed find /var/lib/dpkg/status -newer $state/saved
   section shadow cat /etc/shadow
