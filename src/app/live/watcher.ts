@@ -1,5 +1,6 @@
 import { listAllFaults } from '../../cluster/faults/enumerate.ts';
 import { LABEL } from '../../core/model/docker-labels.ts';
+import type { Lab } from '../../core/model/lab.ts';
 import { isLabRunning, type LabDeployment, type RunningLab } from '../../deploy/lab-state.ts';
 import { findDeploymentProblems, inspectDeployment } from '../../deploy/observe.ts';
 import type { TableView } from '../../report/page/data.ts';
@@ -158,7 +159,10 @@ export class LabWatcher {
     const callbacks: RecorderCallbacks = {
       onChange: () => this.#publish(),
       onActivity: () => this.markBusy(),
-      onDiscovery: this.pollNow,
+      onDiscovery: () => {
+        if (this.#recorder) this.#sendLabInfo(this.#recorder.lab);
+        this.pollNow();
+      },
       onElection: this.#drawLoop.wake,
       onSample: ({ node, sample }) => {
         const gap = sample.kind === 'new' && gaps.addSample(node, sample);
@@ -169,7 +173,11 @@ export class LabWatcher {
     this.#recorder = recorder;
     await recorder.advance();
     recorder.requestReadings();
-    const { lab } = running;
+    this.#sendLabInfo(running.lab);
+    return recorder;
+  }
+
+  #sendLabInfo(lab: Lab): void {
     this.#labInfo = {
       name: this.#name,
       source: lab.source,
@@ -179,7 +187,6 @@ export class LabWatcher {
       instancesByVip: mapVipsToInstances(lab),
     };
     this.#options.send({ type: 'lab-info', lab: this.#name, info: this.#labInfo });
-    return recorder;
   }
 
   async #detach(): Promise<void> {

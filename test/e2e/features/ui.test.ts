@@ -175,6 +175,8 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     const { page, close } = await openLabPage();
     const field = page.getByLabel('Weight of rs1 in web on lb1');
     await field.fill('7');
+    const table = page.getByLabel('Service table of lb1');
+    expect(await table.evaluate(({ scrollWidth, clientWidth }) => scrollWidth - clientWidth)).toBe(0);
     await field.press('Enter');
     await waitForLogEvent(page, 'lb1 changed the weight of rs1 in web from 100 to 7');
     await waitForLogEvent(page, 'lb2 changed the weight of rs1 in web from 100 to 7');

@@ -187,6 +187,12 @@ services:
       expect(discovery.discoverServices).toHaveBeenCalledOnce();
     });
 
+    it('has the page redrawn with what was discovered', async () => {
+      vi.spyOn(discovery, 'discoverServices').mockResolvedValue({ ...detected, source: 'discovered' });
+      await watchLab(declared);
+      expect(watcher.getInitialMessages()[0]).toMatchObject({ type: 'lab-info', info: { source: 'discovered' } });
+    });
+
     it('changes its protocol if the service was down at first', async () => {
       const discover = vi.spyOn(discovery, 'discoverServices').mockRejectedValue(new Error());
       const { listRunning } = await watchLab(declared);
