@@ -241,7 +241,9 @@ function listFrrCommands(state: Sections): readonly string[] {
       .map((line) => line.trim())
       .filter((line) => !FRR_HEADER.test(line) && !FRR_FILLER.test(line))
       .join('\n');
-  return normalize(routing) === normalize(state['frr-file']) ? [] : formatHereDocument('vtysh -f /dev/stdin', routing);
+  if (normalize(routing) === normalize(state['frr-file'])) return [];
+  // By default, vtysh reads the file in one process for each daemon, and only one of them would get the input.
+  return formatHereDocument('vtysh --no-fork -f /dev/stdin', routing);
 }
 
 /** Returns the commands for the state that no file's time of change shows. `initial` is the network at the first boot. */
