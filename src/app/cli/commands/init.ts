@@ -21,6 +21,7 @@ import {
 import { formatDiagnostic } from '../../../core/errors/diagnostic.ts';
 import { commandError } from '../../../core/errors/failure.ts';
 import { DRIVERS } from '../../../core/model/keywords.ts';
+import { formatColumns } from '../../../core/text/format.ts';
 import { createFileExistsFailure, DEFAULT_MODES, ensureFolder, PRIVATE_MODES } from '../../../core/util/safe-files.ts';
 import { print } from '../../../report/terminal/print.ts';
 import { INVENTORY_COPY, importInventory, linkVariableFolders } from '../../ansible/import-inventory.ts';
@@ -122,8 +123,10 @@ async function runInit(name: string, dir: string | undefined, files: LabFiles): 
   if (!created.ok) throw new Error(`the new lab is invalid: ${created.error.map(formatDiagnostic).join('\n')}`);
   const labArgument = dir === undefined ? name : file;
   const blankNode = created.value.nodes.find(({ isBlank }) => isBlank);
-  const shell = blankNode ? `  lab shell ${name} ${blankNode.name}   type commands\n` : '';
-  print(
-    `wrote ${paths.join(' and ')}\n  lab up ${labArgument}     start the lab\n${shell}  lab test ${labArgument}   test the lab`,
-  );
+  const hints = formatColumns([
+    [`  lab up ${labArgument}`, 'start the lab'],
+    ...(blankNode ? [[`  lab shell ${name} ${blankNode.name}`, 'type commands']] : []),
+    [`  lab test ${labArgument}`, 'test the lab'],
+  ]);
+  print(`wrote ${paths.join(' and ')}\n${hints}`);
 }
