@@ -6,7 +6,7 @@ import type { Lab } from '../core/model/lab.ts';
 import type { ContainerRequirements, LabNode } from '../core/model/node.ts';
 import { scriptCommand } from '../core/util/shell.ts';
 import { getImageTag, type Image, NODE_IMAGE } from '../nodes/images/images.ts';
-import { BLANK_NODE_MEMORY_MB } from '../nodes/kernels/guest.ts';
+import { getBlankMemoryMb } from '../nodes/kernels/guest.ts';
 import { HOST_KERNEL, kernels } from '../nodes/kernels/index.ts';
 import { getDriver } from '../programs/drivers/index.ts';
 import { type ContainerSpec, type Engine, UNPRIVILEGED } from '../runtime/engine/engine.ts';
@@ -42,12 +42,13 @@ export function getNodeRequirements(lab: Lab, node: LabNode, kernel: KernelName)
   const driverNeeds = node.driver ? getDriver(node).needs : { ...UNPRIVILEGED, memoryMb: 0 };
   const devices = node.driver ? (getDriver(node).getExtraRequirement(node)?.devices ?? []) : [];
   const extraCapabilities = capabilities([...buildNodeConfig(lab, node).capabilities, ...driverNeeds.capabilities]);
+  const guestMemory = node.isBlank && { '/dev/shm': `exec,size=${getBlankMemoryMb(node) / 1024}g` };
   return {
     ...needs,
     capabilities: [...new Set([...needs.capabilities, ...extraCapabilities])],
     devices: [...new Set([...needs.devices, ...driverNeeds.devices, ...devices])],
-    tmpfs: { ...needs.tmpfs, ...driverNeeds.tmpfs },
-    memoryMb: needs.memoryMb + driverNeeds.memoryMb + (node.isBlank ? BLANK_NODE_MEMORY_MB : 0),
+    tmpfs: { ...needs.tmpfs, ...driverNeeds.tmpfs, ...guestMemory },
+    memoryMb: needs.memoryMb + (node.isBlank ? getBlankMemoryMb(node) : driverNeeds.memoryMb),
   };
 }
 

@@ -29,7 +29,7 @@ lcores="0@(0-$last)"
 for worker in $(seq "$workers"); do lcores="$lcores,$worker@(0-$last)"; done
 set -- dpvs -c /etc/dpvs.conf -p /run/dpvs.pid -x /run/dpvs.ipc -- --lcores "$lcores" \
   --no-telemetry --file-prefix lab "$@"
-export LAB_IDLE="$idle" LD_PRELOAD=/usr/local/lib/idle.so
+export LAB_IDLE="$idle" LD_PRELOAD="/usr/local/lib/idle.so${LD_PRELOAD:+ $LD_PRELOAD}"
 if [ "$idle" = sleep ]; then
   echo 'idle threads sleep' > /run/dpvs.threads
   exec "$@"

@@ -49,12 +49,16 @@ struct pace {
   /* Applies while the main thread serves dpip or ipvsadm. It spins until each worker has replied to each message. */
   struct timespec max_sleep_in_request;
   unsigned main_loops_per_sleep;
+  /* Whether the main thread looks at its control socket only when it sleeps, which saves the other system calls. */
+  int accepts_after_sleep;
 };
 
 /* With 2 iterations, the clock of the main thread falls behind on a busy host. */
-static const struct pace NATIVE_PACE = {{.tv_nsec = 700000}, {.tv_nsec = 50000}, 4};
+static const struct pace NATIVE_PACE = {{.tv_nsec = 700000}, {.tv_nsec = 50000}, 4, 0};
 /* With virtio the CPU is emulated, and waking up at the native pace would take half of it. */
-static const struct pace EMULATED_PACE = {{.tv_nsec = 4000000}, {.tv_nsec = 4000000}, 10};
+static const struct pace EMULATED_PACE = {{.tv_nsec = 4000000}, {.tv_nsec = 4000000}, 10, 0};
+/* On a blank node, each system call and each wake-up is a switch between processes of the host. */
+static const struct pace MACHINE_PACE = {{.tv_nsec = 10000000}, {.tv_nsec = 200000}, 50, 1};
 static const struct pace *pace = &NATIVE_PACE;
 
 /*
@@ -119,12 +123,13 @@ __attribute__((constructor)) static void initialize(void) {
   bursts = dlsym(RTLD_DEFAULT, "rte_eth_fp_ops");
   const char *idle = getenv("LAB_IDLE");
   sleep_enabled = !idle || strcmp(idle, "poll") != 0;
+  if (access("/lab/machine", F_OK) == 0) pace = &MACHINE_PACE;
 }
 
-/* Blocks until a socket is readable or max_sleep elapses. */
-static void sleep_until_readable(struct pollfd *sockets, unsigned count) {
+/* Blocks until a socket is readable or max_sleep elapses. Returns whether one is readable. */
+static int sleep_until_readable(struct pollfd *sockets, unsigned count) {
   const struct timespec *timeout = is_serving_request ? &pace->max_sleep_in_request : &pace->max_sleep;
-  if (ppoll(sockets, count, timeout, NULL) <= 0) return;
+  if (ppoll(sockets, count, timeout, NULL) <= 0) return 0;
   for (struct pollfd *s = sockets; s < sockets + count; s++) {
     /* Clear the pending error from an interface that went down; otherwise ppoll would always return immediately. */
     int error;
@@ -132,6 +137,7 @@ static void sleep_until_readable(struct pollfd *sockets, unsigned count) {
     /* ppoll ignores a socket that DPDK has closed from now on. */
     if (s->revents & POLLNVAL) s->fd = -1;
   }
+  return 1;
 }
 
 /*
@@ -255,8 +261,12 @@ int accept(int fd, __SOCKADDR_ARG address, socklen_t *restrict length) {
     watched = 1;
   }
   is_serving_request = 0;
-  if (sleep_enabled && ++iterations % pace->main_loops_per_sleep == 0)
-    sleep_until_readable(&(struct pollfd){.fd = fd, .events = POLLIN}, 1);
+  const int sleeps = sleep_enabled && ++iterations % pace->main_loops_per_sleep == 0;
+  const int has_client = sleeps && sleep_until_readable(&(struct pollfd){.fd = fd, .events = POLLIN}, 1);
+  if (sleep_enabled && pace->accepts_after_sleep && !has_client) {
+    errno = EAGAIN;
+    return -1;
+  }
   const int client = accept4(fd, address, length, 0);
   is_serving_request = client >= 0;
   return client;

@@ -5,7 +5,7 @@ import type { LabNode } from '../../core/model/node.ts';
 import { type Fault, type FaultKind, KERNEL_PROGRAM, runsCustomCommand } from '../../core/model/step.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
 import { buildNodeConfig } from '../provision/build-node-config.ts';
-import { FAULT_KINDS, faultDefinitions } from './definitions.ts';
+import { FAULT_KINDS, faultDefinitions, getTargetedDataPlane } from './definitions.ts';
 import { parseFault } from './parse.ts';
 
 /** Returns the programs that the lab starts on a node, or that were found on a blank one. */
@@ -62,9 +62,12 @@ export function listAllFaults(lab: Lab): readonly string[] {
   return FAULT_KINDS.flatMap((kind) => listFaultsOfKind(lab, kind));
 }
 
-/** Returns whether a fault reboots a blank node, which discards what has only been typed into it. */
+/** Returns whether a fault restarts a blank node or its data plane, which discards what has only been typed into it. */
 function losesTypedWork(lab: Lab, fault: Fault): boolean {
-  return getNode(lab, fault.node).isBlank === true && faultDefinitions[fault.kind].getNodeEffect(fault) === 'exited';
+  if (!getNode(lab, fault.node).isBlank) return false;
+  const { getNodeEffect, healsByRestart } = faultDefinitions[fault.kind];
+  const endsDataPlane = fault.kind !== 'hang' && getTargetedDataPlane(lab, fault) !== undefined;
+  return getNodeEffect(fault) === 'exited' || endsDataPlane || healsByRestart?.(fault, lab) === true;
 }
 
 /** Returns the fault that takes a whole node away without warning, and loses no typed work. */

@@ -147,7 +147,7 @@ export function describeSnatGaps(lab: Lab): readonly string[] {
 
 /** Builds a node's configuration apart from its links and addresses: its role, routing and servers. */
 export function buildNodeConfig(lab: Lab, node: LabNode): NodeConfig {
-  if (node.isBlank) return mergeNodeConfigs([buildBlankConfig(node)]);
+  if (node.isBlank) return mergeNodeConfigs([buildBlankConfig(node), buildBlankBalancerConfig(node)]);
   const servers = buildServersConfig(lab, node);
   const userPrograms = buildUserProgramsConfig(node);
   const responders = buildSeparateResponders(node, Object.keys(userPrograms.programs ?? {}));
@@ -159,11 +159,15 @@ export function buildNodeConfig(lab: Lab, node: LabNode): NodeConfig {
   return node.keepalived ? startKeepalivedAfter(config, Object.keys(programs.programs)) : config;
 }
 
+function buildBlankBalancerConfig(node: LabNode): Partial<NodeConfig> {
+  if (node.kind !== 'director') return {};
+  return getDriver(node).machine?.configure(node) ?? { modules: [KERNEL_MODULES.ipvs] };
+}
+
 /** Depends on nothing but the node, so that no edit of the lab's services makes `lab up` recreate it. */
 function buildBlankConfig(node: LabNode): Partial<NodeConfig> {
   const { kind, restore } = node;
   return {
-    modules: kind === 'director' ? [KERNEL_MODULES.ipvs] : [],
     sysctls: kind === 'switch' ? FORWARDING_SYSCTLS : {},
     files: {
       '/lab/setup.sh': `${renderPlaceholderRoute(node)}exec ${scriptCommand('machine')[0]}\n`,

@@ -1,4 +1,5 @@
 import type { NodeExtension } from '../../cluster/stand-ins.ts';
+import { parseKniName } from '../../core/model/dpvs.ts';
 import { getLinkSegment, getLinks } from '../../core/model/lookup.ts';
 import type { Machine } from '../../core/model/machine.ts';
 import type { LabNode } from '../../core/model/node.ts';
@@ -116,9 +117,14 @@ export function isGuessedLink(source: LabSource, node: string, segment: string):
   return source.createDiagnostic(['nodes', node, segment], '').source?.includes('# guess:') === true;
 }
 
+/** Finds a link by its name, or by that of its KNI device. */
+export function findKernelLink(node: LabNode, device: string) {
+  return getLinks(node).find(({ name }) => name === device || name === parseKniName(device));
+}
+
 /** Finds the segment that a device of a director is on. */
 export function findDeviceSegment({ nodes }: DeriveContext, director: string | undefined, device: string) {
   const node = nodes.find(({ name }) => name === director);
-  const link = node && getLinks(node).find(({ name }) => name === stripDeviceAlias(device));
+  const link = node && findKernelLink(node, stripDeviceAlias(device));
   return link && getLinkSegment(node, link);
 }

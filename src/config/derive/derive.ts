@@ -26,6 +26,7 @@ import type { LabSource } from '../source.ts';
 import { planBackends } from './backends.ts';
 import { completeLab } from './complete.ts';
 import type { Definition, DeriveContext } from './context.ts';
+import { readDataPlanes } from './data-plane.ts';
 import { applyDeclarations, findWholeService } from './declared.ts';
 import { resolveDefinitions } from './definitions.ts';
 import { type FileAccess, type RulesFile, readDirectors, withProgramKeys } from './directors.ts';
@@ -169,9 +170,11 @@ function deriveLab(original: DeclaredLab, errors: LabErrors, access: FileAccess,
   const services = { ...declareListeners({ ...given, cluster }), ...original.services };
   const file = { ...original, services, nodes: { ...original.nodes, ...added } };
   const previewed = Object.keys(added).length > 0 ? previewTopology(source, file, access, overrides) : declared;
+  const dataPlanes = readDataPlanes({ ...given, cluster }, declared.segments);
+  const withDataPlane = (node: LabNode) => ({ ...node, ...dataPlanes.get(node.name) });
   const nodes = previewed.nodes.map((node) => {
     const machine = findMachine(node);
-    return machine ? withMachine(node, machine) : node;
+    return machine ? withMachine(withDataPlane(node), machine) : node;
   });
   const topology = { cluster, source, file, nodes, machines };
   const context: DeriveContext = {
@@ -195,7 +198,7 @@ function deriveLab(original: DeclaredLab, errors: LabErrors, access: FileAccess,
     const completeNode = (node: LabNode) => {
       const machine = findMachine(node);
       const director = cluster.directors.find(({ name }) => name === node.name);
-      if (machine) return withMachine(node, machine, director);
+      if (machine) return withMachine(withDataPlane(node), machine, director);
       // What blank directors use was not known when the other nodes started.
       if (isTyped && node.kind !== 'director') return node;
       return withFirewall(withServerStandIns(node, served, probePorts, buildBackend, context), context);

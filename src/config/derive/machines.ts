@@ -39,7 +39,7 @@ const BGP_PORT = 179;
 /** The services whose ports are not meant for the clients. */
 const MANAGEMENT_UNIT =
   /^(systemd-.*|ssh|pcsd.*|corosync.*|heartbeat|conntrackd|frr|bird6?|exabgp|rpc.*|chrony|ntp.*|snmpd|.*exporter)$/;
-const BALANCER_UNIT = /^(keepalived|haproxy|nginx|ldirectord|pacemaker|corosync|conntrackd|frr|bird6?)$/;
+const BALANCER_UNIT = /^(dpvs|keepalived|haproxy|nginx|ldirectord|pacemaker|corosync|conntrackd|frr|bird6?)$/;
 /** The program without a reader that fills the kernel's table. */
 const TABLE_MANAGER = 'ldirectord';
 
@@ -326,7 +326,7 @@ export function listMachineGaps(lab: Lab, machines: readonly Machine[]): readonl
 /** Returns whether a daemon without a reader may still be about to add a VIP, a service or a real server. */
 export function mayBeStarting(lab: Lab, machines: readonly Machine[]): boolean {
   const balancers = listBalancers({ nodes: lab.nodes, machines });
-  const hasDaemon = balancers.some(({ units }) => units.some(({ isRunning }) => isRunning));
+  const hasDaemon = balancers.some(({ units }) => units.some(({ name, isRunning }) => isRunning && name !== 'dpvs'));
   const hasProtocol = lab.vrrp.length > 0 || getRoutingDomains(lab).length > 0;
   const lacksVip = balancers.length > 1 && !hasProtocol && balancers.every(({ addresses }) => addresses.length === 0);
   const isFillingTable = balancers.some(({ processes }) => processes.includes(TABLE_MANAGER));

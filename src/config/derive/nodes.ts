@@ -25,6 +25,7 @@ import {
   type VirtualServerConfig,
 } from '../../programs/keepalived/config-model.ts';
 import { type LoadedConfigFile, toLocalFile } from '../../programs/keepalived/preprocessor.ts';
+import { findMachineSupport } from '../../programs/drivers/index.ts';
 import { hasWholeDeclarations } from '../declarations.ts';
 import { type ImportedDirector, listServers } from '../import/cluster.ts';
 import { toServedProtocol } from '../resolve/app.ts';
@@ -214,6 +215,8 @@ export function deriveDirectorKeys(
 ): RawNode {
   const { name, config } = director;
   const node = getNode(context, name);
+  // Its ports and its dpvs.conf are those that it was started with.
+  if (findMachineSupport(node)) return declared;
   const usesDpvs = context.cluster.directors.some((d) => d.config.driver);
   const portNames = node.interfaces.flatMap(({ name: device, segment }) => {
     const port = config.ports.get(device);

@@ -122,6 +122,9 @@ export function addTableServices(config: DirectorConfig, table: DirectorConfig):
     services: [...config.services, ...added],
     marks: [...config.marks, ...table.marks],
     rules: table.rules,
+    driver: config.driver ?? table.driver,
+    lips: uniqueBy([...config.lips, ...(table.script ? table.lips : [])], ({ text }) => text),
+    snat: [...config.snat, ...(table.script ? table.snat : [])],
   };
 }
 

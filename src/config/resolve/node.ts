@@ -1,5 +1,5 @@
 import { posix } from 'node:path';
-import { getFabricPortName } from '../../core/model/dpvs.ts';
+import { getFabricPortName, isBehindKni } from '../../core/model/dpvs.ts';
 import { type DriverName, KERNEL_VERSION_PATTERN, PORT_BACKENDS, STOCK_KERNELS } from '../../core/model/keywords.ts';
 import type { CustomBuilds } from '../../core/model/lab.ts';
 import { findSubnetLink, getLinks, type Link } from '../../core/model/lookup.ts';
@@ -78,7 +78,10 @@ export function resolveNode(resolver: Resolver, name: string): LabNode {
   const driver = raw.kind === 'director' ? (raw.driver ?? options.driver ?? lab.driver ?? DEFAULT_DRIVER) : undefined;
   const portBackends = driver && drivers[driver].ports;
   const ports = portBackends && (raw.ports ?? options.dpvsPorts);
-  const interfaces = resolveInterfaces(scope, name, raw, ports && portBackends[ports]);
+  const kernel = raw.kernel ?? (typeof lab.kernel === 'object' ? CUSTOMIZABLE_KERNEL : (lab.kernel ?? 'auto'));
+  const isBlank = isLeftBlank(raw) && kernel !== HOST_KERNEL && ports !== 'virtio';
+  const usesKni = isBehindKni({ ports, isBlank, driver });
+  const interfaces = resolveInterfaces(scope, name, raw, portBackends?.[usesKni ? 'virtio' : 'af_packet']);
   if (interfaces.length === 0) {
     const names = [...scope.segments.keys()].map((s) => `"${s}"`).join(' or ');
     scope.rejectKey(`node "${name}" is not on any segment; give it an address on ${names || 'one'}`);
@@ -95,8 +98,6 @@ export function resolveNode(resolver: Resolver, name: string): LabNode {
   const devices = resolveDevices(scope, name, raw, interfaces);
   const [setup, keepalived] = [readFile('setup'), readFile('keepalived')];
   const builds = resolveProgramBuilds(scope, raw.builds, { name, driver });
-  const kernel = raw.kernel ?? (typeof lab.kernel === 'object' ? CUSTOMIZABLE_KERNEL : (lab.kernel ?? 'auto'));
-  const isBlank = isLeftBlank(raw, driver) && kernel !== HOST_KERNEL;
   const restore = readFile('restore');
   if (restore && !isBlank)
     scope.rejectKey('restore', 'restore applies to a blank node, which has `manual: true` and no setup or programs');
@@ -112,8 +113,8 @@ export function resolveNode(resolver: Resolver, name: string): LabNode {
     ...(dpvsConf && { dpvsConf }),
     interfaces,
     devices,
-    // DPVS owns a virtio NIC, and its KNI device stays up. Its driver rejects `carrier: true`.
-    carrier: raw.carrier ?? (isBlank || (ports !== 'virtio' && needsCarrier(lab, name))),
+    // A KNI device stays up, so the driver rejects `carrier: true`.
+    carrier: raw.carrier ?? (!usesKni && (isBlank || needsCarrier(lab, name))),
     lips: [],
     routes: [],
     sysctls: resolveSysctls(scope.at('sysctls'), name, raw, [...interfaces, ...devices]),
@@ -164,10 +165,10 @@ function parseHostAddress(text: string): HostAddress {
 }
 
 /** Returns whether the lab file gives a manual node nothing to run. */
-function isLeftBlank(raw: RawNode, driver: DriverName | undefined): boolean {
+function isLeftBlank(raw: RawNode): boolean {
   const software = [raw.setup, raw.programs, raw.serve, raw.image, raw.ipvsadm, raw.haproxy, raw.nginx];
   const hasSoftware = software.some(Boolean) || listRoutingKeys(raw).length > 0;
-  return raw.manual === true && !hasSoftware && (!driver || drivers[driver].supportsGuestKernels);
+  return raw.manual === true && !hasSoftware;
 }
 
 /** The keys that only a director can have, each with the reason. */

@@ -1,4 +1,5 @@
 import { stripShellComments } from '../util/shell.ts';
+import type { DriverName, PortBackend } from './keywords.ts';
 
 /** Returns whether shell code adds an address with dpip, which it may call through a variable, rather than with ip. */
 export function addsAddressWithDpip(code: string): boolean {
@@ -21,4 +22,9 @@ export function parseKniName(device: string): string | undefined {
 /** Returns the name, in the fabric, of the port for a node's interface: `rs1.0` for eth0 of rs1. */
 export function getFabricPortName(node: string, index: number): string {
   return `${node}.${index}`;
+}
+
+/** Returns whether a director's kernel reaches the network only through DPVS, so that its interfaces are KNI devices. */
+export function isBehindKni({ ports, isBlank, driver }: { readonly ports?: PortBackend | undefined; readonly isBlank?: boolean; readonly driver?: DriverName | undefined }): boolean {
+  return ports === 'virtio' || (isBlank === true && driver === 'dpvs');
 }

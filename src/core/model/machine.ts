@@ -1,4 +1,5 @@
 import type { Lab } from './lab.ts';
+import type { Route } from './node.ts';
 import type { Listener } from './proxy.ts';
 import type { IpvsTimeouts } from './service.ts';
 
@@ -11,6 +12,8 @@ export interface Machine {
   readonly unreadFiles: readonly { readonly program: string; readonly path: string; readonly usualPath: string }[];
   /** The addresses that the lab file does not give it. */
   readonly addresses: readonly { readonly address: string; readonly device: string }[];
+  /** The routes through a gateway that its data plane has, if it has one. */
+  readonly routes?: readonly Route[];
   /** The sockets that other nodes can reach, each with the systemd service that has it. */
   readonly sockets: readonly (Listener & { readonly unit: string | undefined })[];
   readonly units: readonly Unit[];

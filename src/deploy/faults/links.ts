@@ -1,8 +1,7 @@
 import { FAULT_KINDS, faultDefinitions } from '../../cluster/faults/definitions.ts';
 import type { TimestampUs } from '../../cluster/faults/fault.ts';
-import { getNetworkStack } from '../../cluster/provision/files.ts';
 import { LABEL } from '../../core/model/docker-labels.ts';
-import { getFabricPortName } from '../../core/model/dpvs.ts';
+import { getFabricPortName, isBehindKni } from '../../core/model/dpvs.ts';
 import type { KernelName } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode, getRealServerPorts, getSegmentMtu } from '../../core/model/lookup.ts';
@@ -46,7 +45,7 @@ export async function setLinkState(
   const affected = endpoints.filter((e) =>
     e.node.name === node
       ? !mustKeepPortsUp(executor, node)
-      : isPointToPoint(e.iface.segment) && kernelNoticesCarrier(executor.lab, e.node),
+      : isPointToPoint(e.iface.segment) && kernelNoticesCarrier(e.node),
   );
   const ports = affected.map(({ port }) => port);
   if (ports.length === 0) return executor.nowUs();
@@ -56,15 +55,15 @@ export async function setLinkState(
   if (!output.trim().split('\n').every(hasState))
     throw new ObservationError(`failed to set the links of ${node} ${state}`);
   const guests = affected.filter(
-    (e) => kernelNoticesCarrier(executor.lab, e.node) && !sharesKernel(executor, e.node.name),
+    (e) => kernelNoticesCarrier(e.node) && !sharesKernel(executor, e.node.name),
   );
   await Promise.all(guests.map((e) => waitForCarrier(executor, e.node.name, e.iface, state)));
   return startedAtUs;
 }
 
 /** Like `noticesCarrier`, but not if a userspace data plane drives the interfaces. */
-function kernelNoticesCarrier(lab: Lab, node: LabNode): boolean {
-  return noticesCarrier(node) && getNetworkStack(lab, node).interfaces;
+function kernelNoticesCarrier(node: LabNode): boolean {
+  return noticesCarrier(node) && !isBehindKni(node);
 }
 
 async function waitForCarrier(executor: LabExecutor, node: string, iface: Interface, state: 'up' | 'down') {
@@ -249,7 +248,8 @@ export async function applyShaping(
   const node = getNode(executor.lab, name);
   for (const iface of node.interfaces.filter((i) => segments.includes(i.segment))) {
     const netem = buildNetemArgs(activeFaults, name, iface.segment);
-    const shapedInNode = await shapeInNode(executor, name, iface, netem);
+    // What DPVS forwards does not pass through a KNI device.
+    const shapedInNode = !isBehindKni(node) && (await shapeInNode(executor, name, iface, netem));
     // Guest kernels have netem, but the host kernel may not.
     if (netem !== '' && !shapedInNode) await insertNetemHop(executor, node, iface, netem);
     else await removeNetemHop(executor, node, iface);

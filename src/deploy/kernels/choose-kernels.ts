@@ -28,6 +28,7 @@ import type { Driver } from '../../programs/drivers/driver.ts';
 import {
   DEFAULT_DRIVER,
   drivers,
+  findMachineSupport,
   getDriver,
   getLabDrivers,
   listAvailableImages,
@@ -212,7 +213,9 @@ export function getNodeImage(lab: Lab, node: LabNode, kernel: KernelName): Image
 function withMachine(image: Image, lab: Lab, node: LabNode): Image {
   const replaced = PROGRAM_BUILDS.flatMap((builds) => (resolveBuild(builds, lab, node) ? builds.name : []));
   const packages = [...new Set([...(node.packages ?? []), ...replaced])];
-  return withPackages(insertBelowCustomFiles(image, addMachine), packages.length > 0 ? { ...node, packages } : node);
+  const machine = insertBelowCustomFiles(image, addMachine);
+  const balancer = findMachineSupport(node)?.addToImage(machine) ?? machine;
+  return withPackages(balancer, packages.length > 0 ? { ...node, packages } : node);
 }
 
 /** Returns the tags of a lab's images that contain user-supplied files, for all kernels. */
@@ -237,11 +240,11 @@ function getCustomImages(lab: Lab): readonly Image[] {
 }
 
 /**
- * Returns the driver that a node's kernel must support. Nodes other than directors need the modules of the default
- * driver.
+ * Returns the driver that a node's kernel must support. Blank nodes, and those that are no directors, need the
+ * modules of the default driver.
  */
 function getRequiredDriver(node: LabNode): Driver {
-  return node.driver ? getDriver(node) : drivers[DEFAULT_DRIVER];
+  return node.driver && !node.isBlank ? getDriver(node) : drivers[DEFAULT_DRIVER];
 }
 
 /**

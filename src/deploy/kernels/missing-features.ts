@@ -1,7 +1,7 @@
 // What a lab needs when one of its programs asks User-Mode Linux for something that it lacks. The request fails, which a script
 // may ignore, so the test proves nothing. See images/node/src/features.
 
-import { hasKernelRequirements } from '../../cluster/provision/kernel-requirements.ts';
+import { hasKernelRequirements, listKernelFeatures } from '../../cluster/provision/kernel-requirements.ts';
 import { environmentError } from '../../core/errors/failure.ts';
 import type { OptionalKernelFeature } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
@@ -9,6 +9,7 @@ import type { LabNode } from '../../core/model/node.ts';
 import { KEEPALIVED, listStepFaults } from '../../core/model/step.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { CUSTOMIZABLE_KERNEL } from '../../nodes/kernels/index.ts';
+import { findMachineSupport } from '../../programs/drivers/index.ts';
 import { getMainPath, listOwnFiles } from '../../programs/index.ts';
 
 /** A request for a missing feature. */
@@ -50,6 +51,9 @@ export function isOptionalFeature(lab: Lab, request: FeatureRequest): boolean {
       /mptcp|multipath/i.test(text),
     );
   if (MPTCP_FEATURE.test(feature)) return !lab.nodes.some(mentionsMptcp);
+  // DPVS's keepalived subscribes to them whether or not it tracks a process.
+  if (node && findMachineSupport(node) && feature === 'process events' && request.program === KEEPALIVED)
+    return !listKernelFeatures(lab, node).includes('processes');
   if (node?.isBlank) return SYSTEM_FEATURE.test(feature);
   if (!node || !mayFilterIgmp(lab, request)) return false;
   // A setup script or a fault can replace the generated file.

@@ -5,6 +5,8 @@ import * as z from 'zod';
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
+import { getNode } from '../../core/model/lookup.ts';
+import { findMachineSupport } from '../../programs/drivers/index.ts';
 import type { LabExecutor } from '../lab-executor.ts';
 
 /** The lines that each command has printed, by the name of its section. */
@@ -16,6 +18,7 @@ export function parseSections(output: string): Sections {
 }
 
 /**
+ * The section `data-plane` has the commands that set up a load balancer outside the kernel as it is now.
  * @param folders For `services`, the folders whose files it returns.
  * @throws ObservationError if the node is not running.
  */
@@ -24,10 +27,13 @@ export async function readMachine(
   node: string,
   part: 'network' | 'programs' | 'files' | 'services',
   folders: readonly string[] = [],
-) {
+): Promise<Sections> {
   const options = { outsideGuest: part === 'files' };
   const { stdout } = await executor.runTimedWithOutput(node, scriptCommand('read-machine', part, ...folders), options);
-  return parseSections(stdout);
+  const support = findMachineSupport(getNode(executor.lab, node));
+  if (!support || !['network', 'services'].includes(part)) return parseSections(stdout);
+  const listings = parseSections(await executor.run(node, support.readCommand));
+  return { ...parseSections(stdout), ...listings, 'data-plane': support.listCommands(listings) };
 }
 
 function parseSection<T>(schema: z.ZodType<T>, sections: Sections, name: string): T {

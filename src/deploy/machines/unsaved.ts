@@ -51,8 +51,8 @@ async function listUnsavedWork(executor: LabExecutor, node: string): Promise<rea
   );
   const lines = listStateCommands(initial, state).flatMap((command) => command.split('\n'));
   // A daemon may have removed an address or a real server, but not a rule or a route.
-  const hasDaemons = parseUnits(state).some(({ subState }) => subState === 'running');
-  const removable = hasDaemons ? /^(-A|ip r\w+) / : /^(-A|ip|ipvsadm) /;
+  const hasDaemons = parseUnits(state).some(({ name, subState }) => subState === 'running' && name !== 'dpvs');
+  const removable = hasDaemons ? /^(-A|ip r\w+|dpip (-6 )?route) / : /^(-A|ip|dpip|ipvsadm) /;
   return [
     ...files.map(({ path }) => path),
     ...lines.filter((line) => !saved.includes(line) && !line.endsWith("'END'")),

@@ -1,6 +1,7 @@
 // Code shared by guest kernels. A guest kernel runs as a process in the node's container and has one NIC per link
 // (vec1, vec2, ...). vec0 is the management link.
 
+import { isBehindKni } from '../../core/model/dpvs.ts';
 import { DEFAULT_MTU, getInitialMac } from '../../core/model/lookup.ts';
 import type { Interface, LabNode } from '../../core/model/node.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
@@ -10,6 +11,11 @@ import type { InterfaceSetup, Kernel } from './kernel.ts';
 
 /** Device names used internally by a guest and its container. */
 const GUEST_DEVICES = /^(plug\d+|vec\d+|tap\d+|wire\d+|mgmt0)$/;
+
+/** Returns the name that a guest kernel gives to the NIC of an interface. */
+export function formatGuestNic(interfaceIndex: number): string {
+  return `vec${interfaceIndex + 1}`;
+}
 
 /** Returns whether a node must notice a cut link: it has the key `carrier`, or stacks devices on its interfaces. */
 export function noticesCarrier(node: LabNode): boolean {
@@ -48,7 +54,7 @@ function buildVethInterface(iface: Interface, index: number): InterfaceSetup {
 /** Returns the commands that create a guest's interfaces. */
 function buildGuestInterfaces(node: LabNode): InterfaceSetup {
   if (!needsVethInterfaces(node)) {
-    const ip = node.interfaces.map(({ name, mac }, i) => `link set vec${i + 1} name ${name} address ${mac}`);
+    const ip = node.interfaces.map(({ name, mac }, i) => `link set ${formatGuestNic(i)} name ${name} address ${mac}`);
     // UML's driver cannot transmit GRO-merged packets: it forwards them with a zeroed payload.
     return { ip, tc: [], offload: node.interfaces.map(({ name }) => name) };
   }
@@ -70,8 +76,11 @@ interface GuestOptions extends Pick<Kernel, 'name' | 'supportsPassthrough'> {
 
 /** The guest's file operations run with the container's privileges. */
 const FILE_CAPABILITIES = ['CHOWN', 'DAC_OVERRIDE', 'FOWNER', 'FSETID'];
-/** Enough for apt and Pacemaker. It is allocated on demand. */
-export const BLANK_NODE_MEMORY_MB = 1024;
+
+/** Returns enough for apt and Pacemaker, beside the pools of a data plane. It is allocated on demand. */
+export function getBlankMemoryMb(node: LabNode): number {
+  return isBehindKni(node) ? 2048 : 1024;
+}
 
 /** Returns the parts of a `Kernel` that all guests share. */
 export function defineGuest(options: GuestOptions) {
@@ -91,7 +100,7 @@ export function defineGuest(options: GuestOptions) {
         const passthrough = supportsPassthrough && hugePagesMb ? [getInitialMac(node, i), node.workers ?? 1] : [];
         return [chooseTransport(node), i.name, i.mtu ?? DEFAULT_MTU, ...passthrough].join(' ');
       });
-      const memory = node.isBlank ? BLANK_NODE_MEMORY_MB : formatMemory(hugePagesMb);
+      const memory = node.isBlank ? getBlankMemoryMb(node) : formatMemory(hugePagesMb);
       const carrier = noticesCarrier(node) || hugePagesMb !== undefined ? ' carrier' : '';
       return { '/lab/kernel': `${name} ${memory}${carrier}\n`, '/lab/guest': renderLines(nics) };
     },

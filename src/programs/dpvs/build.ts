@@ -77,14 +77,14 @@ function isReadable(file: string): boolean {
 }
 
 /** Returns the director image that contains the user's build. */
-function getDpvsImage(): Image {
+function getDpvsImage(parent = DPVS_RUNTIME_IMAGE): Image {
   const build = getConfiguredDpvsBuild();
-  if (build.kind === 'folder') return { name: 'dpvs', parent: DPVS_RUNTIME_IMAGE, customFiles: build.folder };
+  if (build.kind === 'folder') return { name: 'dpvs', parent, customFiles: build.folder };
   const { id = '', env = {} } = imageCache.get(build.reference) ?? {};
   return {
     name: 'dpvs-from-image',
     isCustom: true,
-    parent: DPVS_RUNTIME_IMAGE,
+    parent,
     arguments: {
       GIVEN: build.reference,
       ID: id,
@@ -92,6 +92,11 @@ function getDpvsImage(): Image {
       LIBRARIES: [...(env['LD_LIBRARY_PATH'] ? [env['LD_LIBRARY_PATH']] : []), ...LIBRARY_FOLDERS].join(':'),
     },
   };
+}
+
+/** Adds the user's build to the image of a blank node. */
+export function addDpvsToMachine(machine: Image): Image {
+  return getDpvsImage({ name: 'dpvs-machine', parent: machine, source: DPVS_RUNTIME_IMAGE });
 }
 
 /** Describes where the build comes from. */
@@ -186,6 +191,6 @@ export const dpvsBuild = {
   inspectBuild: inspectDpvsBuild,
   describeBuild: describeDpvsBuild,
   runtime: DPVS_RUNTIME_IMAGE,
-  image: getDpvsImage,
+  image: () => getDpvsImage(),
   explainStartFailure: explainDpvsStartFailure,
 } satisfies Partial<Driver>;

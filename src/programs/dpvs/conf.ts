@@ -151,7 +151,7 @@ function buildWorkerBlock(node: LabNode, cpuId: number): ConfigBlock {
 }
 
 /** Maps the lab's timeouts to DPVS connection states. DPVS's defaults apply if the lab sets none. */
-function buildTimeoutBlocks({ timeouts }: Lab): Partial<Record<'tcp' | 'udp', ConfigBlock>> {
+function buildTimeoutBlocks({ timeouts }: ConfOptions): Partial<Record<'tcp' | 'udp', ConfigBlock>> {
   if (!timeouts) return {};
   const { tcp, fin, udp } = toTableTimeouts(timeouts);
   const closingStates = ['fin_wait', 'time_wait', 'close_wait', 'last_ack'].map((state) => `${state} ${fin}`);
@@ -204,8 +204,20 @@ export function closesSynproxyWindow(node: LabNode): boolean {
   return !conf || findSetting(conf, 'ipvs_defs tcp synproxy close_client_window') !== undefined;
 }
 
+/** The settings that depend on the rest of the lab. */
+interface ConfOptions {
+  readonly hasKni: boolean;
+  readonly forwards: boolean;
+  readonly timeouts?: Lab['timeouts'];
+}
+
 export function renderDpvsConf(lab: Lab, node: LabNode): string {
-  const blocks = buildConfBlocks(lab, node);
+  const { timeouts } = lab;
+  return renderConfWith(node, { hasKni: hasKni(lab, node), forwards: routesDirectReplies(lab, node), timeouts });
+}
+
+export function renderConfWith(node: LabNode, options: ConfOptions): string {
+  const blocks = buildConfBlocks(node, options);
   return node.dpvsConf ? applyHardwareSettings(node.dpvsConf, blocks) : renderConfigBlocks(blocks);
 }
 
@@ -213,11 +225,11 @@ export function renderDpvsConf(lab: Lab, node: LabNode): string {
  * Builds a director's dpvs.conf (see conf/dpvs.conf.items in DPVS). Pools are small because a lab has little memory
  * and few connections.
  */
-function buildConfBlocks(lab: Lab, node: LabNode): readonly ConfigBlock[] {
-  const { tcp, udp } = buildTimeoutBlocks(lab);
+function buildConfBlocks(node: LabNode, options: ConfOptions): readonly ConfigBlock[] {
+  const { tcp, udp } = buildTimeoutBlocks(options);
   const workers = getWorkerCount(node);
-  const kni = hasKni(lab, node);
-  const forwarding = `forwarding ${routesDirectReplies(lab, node) ? 'on' : 'off'}`;
+  const kni = options.hasKni;
+  const forwarding = `forwarding ${options.forwards ? 'on' : 'off'}`;
   const devices = node.interfaces.map((iface) => buildDeviceBlock(node, iface, kni));
   const bonds = getBonds(node).map((bond) => buildBondBlock(node, bond));
   return [

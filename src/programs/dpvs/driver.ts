@@ -1,4 +1,4 @@
-import { formatKniName } from '../../core/model/dpvs.ts';
+import { formatKniName, isBehindKni } from '../../core/model/dpvs.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   getAddressFamily,
@@ -39,6 +39,7 @@ import {
   hasKni,
   renderDpvsConf,
 } from './conf.ts';
+import { dpvsMachine, getMachineScope } from './machine.ts';
 import {
   type Command,
   findNetworkDifferences,
@@ -259,14 +260,15 @@ export const dpvs: Driver = {
   // Its keepalived watches the kernel's addresses, but adds the VIPs to DPVS.
   restoresDeletedVips: false,
   supportsGuestKernels: false,
+  machine: dpvsMachine,
   needs: { capabilities: [], devices: [], tmpfs: {}, memoryMb: 900 },
   getExtraRequirement(node) {
     if (isVirtio(node)) return getVirtioRequirement(node);
     return node.kni ? KNI_REQUIREMENT : undefined;
   },
-  dataPlane: (node) => (isVirtio(node) ? VIRTIO_DATA_PLANE : AF_PACKET_DATA_PLANE),
+  dataPlane: (node) => (isBehindKni(node) ? VIRTIO_DATA_PLANE : AF_PACKET_DATA_PLANE),
   announces: 'routes',
-  getKernelScope: (lab, node) => ({
+  getKernelScope: (lab, node) => node.isBlank ? getMachineScope(node) : ({
     interfaces: !isVirtio(node),
     links: getKernelLinks(lab, node),
     addresses: kernelHasAddresses(lab, node),

@@ -213,7 +213,7 @@ export function findNetworkDifferences(lab: Lab, node: LabNode, listings: readon
   const actualAddresses = parseDpvsAddresses(addressOutput);
   const routes = parseDpvsRoutes(routeOutputs.join(''));
   const serviceLips = parseLips(lips);
-  const expected = planDpvsNetwork(lab, node);
+  const expected = node.isBlank ? { addresses: [], routes: [] } : planDpvsNetwork(lab, node);
   const otherNodeAddresses = new Set(lab.nodes.filter((n) => n.name !== node.name).flatMap(getNodeAddresses));
   const vips = getNodeVrrpInstances(lab, node).flatMap(({ addresses }) => addresses);
   const isIdleBackup = !vips.some((vip) => includesAddress(actualAddresses, vip.address));

@@ -1,6 +1,6 @@
 // Which of DPVS, the kernel and keepalived configures what on a director.
 
-import { formatKniName, parseKniName } from '../../core/model/dpvs.ts';
+import { formatKniName, isBehindKni, parseKniName } from '../../core/model/dpvs.ts';
 import {
   type Bond,
   findRoutingDomain,
@@ -37,12 +37,12 @@ export function isVirtio({ ports }: Pick<LabNode, 'ports'>): boolean {
 }
 
 /**
- * Returns the name of a link's KNI device. With virtio an interface has no other kernel device, so the two have the same
+ * Returns the name of a link's KNI device. Behind KNI, an interface has no other kernel device, so the two have the same
  * name.
  */
 export function getKniDevice(node: LabNode, link: string): string {
   const isInterface = node.interfaces.some((iface) => iface.name === link);
-  return isVirtio(node) && isInterface ? link : formatKniName(getDpvsPort(node, link));
+  return isBehindKni(node) && isInterface ? link : formatKniName(getDpvsPort(node, link));
 }
 
 /** Returns the bonds of a node. */

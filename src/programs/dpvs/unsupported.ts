@@ -94,6 +94,11 @@ function validateVirtio({ lab, node, reject, rejectOwn }: Validation): void {
   }
 }
 
+function validateMachine({ node, rejectOwn }: Validation): void {
+  if (node.carrier) rejectOwn(['carrier'], 'a KNI device keeps its carrier when its link is cut; remove this key');
+  if (node.kni) rejectOwn(['kni'], "a blank director's own addresses are on its KNI devices; remove this key");
+}
+
 function validateServiceOnDirector({ lab, node, reject }: Validation, service: VirtualService): void {
   const { name, mode, passiveHealth, realServers } = service;
   const noKeyword =
@@ -140,7 +145,8 @@ export function validateDpvsDirector(lab: DriverLabView, node: LabNode): readonl
   if (duplicatePort) rejectOwn(['port_names'], `two links would be the DPVS port ${duplicatePort}; name each port`);
   for (const name of Object.keys(node.sysctls))
     if (/^net.ipv4.vs./.test(name)) rejectOwn(['sysctls', name], 'DPVS has none of the sysctls of kernel LVS');
-  if (isVirtio(node)) validateVirtio(validation);
+  if (node.isBlank) validateMachine(validation);
+  else if (isVirtio(node)) validateVirtio(validation);
   else validateAfPacket(validation);
   const lipCount = node.lips.length;
   if (lipCount > MAX_LIPS)

@@ -1,12 +1,13 @@
 import type { DriverName, Mode, PortBackend, Protocol, Scheduler } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getLinks, type Link } from '../../core/model/lookup.ts';
+import type { Machine } from '../../core/model/machine.ts';
 import type { ContainerRequirements, ImageInspector, LabNode } from '../../core/model/node.ts';
 import type { DpvsServiceOptions, RealServer, VirtualService } from '../../core/model/service.ts';
 import type { SnatRule } from '../../core/model/snat.ts';
 import type { NodeConfig } from '../../nodes/base/node-config.ts';
 import type { Image } from '../../nodes/images/images.ts';
-import type { CapabilityProbe } from '../../nodes/kernels/kernel.ts';
+import type { CapabilityProbe, InterfaceSetup } from '../../nodes/kernels/kernel.ts';
 import type { AnnouncementSource } from '../frr/domain.ts';
 import type { CheckerProcess } from './checkers.ts';
 import type { ConfiguredTable } from './configured-table.ts';
@@ -180,6 +181,8 @@ export interface DirectorRequirement {
 export interface KernelNetworkScope {
   /** If false, links can only be configured after the load balancer has created them. */
   readonly interfaces: boolean;
+  /** Creates the interfaces, if they are not the NICs. */
+  readonly interfaceSetup?: InterfaceSetup;
   /** The links that the kernel has. */
   readonly links: readonly Link[];
   /** Link addresses and routes. */
@@ -200,6 +203,21 @@ export function getFullKernelScope(node: LabNode): KernelNetworkScope {
  * (`opp`), or a PROXY protocol header.
  */
 export type ClientOption = 'toa' | 'uoa' | 'opp' | 'proxy';
+
+/** The lines of each section that `MachineSupport.readCommand` has printed. */
+export type StateListings = Readonly<Record<string, readonly string[]>>;
+
+/** What a load balancer outside the kernel adds to a blank director. */
+export interface MachineSupport {
+  addToImage(machine: Image): Image;
+  /** Depends on nothing but the node. */
+  configure(node: LabNode): Partial<NodeConfig>;
+  /** Prints the load balancer's state in sections. */
+  readonly readCommand: readonly string[];
+  /** Returns the commands that take an empty load balancer to that state. */
+  listCommands(state: StateListings): readonly string[];
+  readNetwork(node: LabNode, state: StateListings): Pick<Machine, 'addresses' | 'routes'>;
+}
 
 /** A load balancer implementation: its capabilities, and how to provision and administer a director. */
 export interface Driver {
@@ -249,8 +267,9 @@ export interface Driver {
   persistsToDrainedServers(node: LabNode): boolean;
   /** Whether keepalived notices that a VRRP address was deleted, and adds it again. */
   readonly restoresDeletedVips: boolean;
-  /** Whether a director can run on a guest kernel instead of the host kernel. */
+  /** Whether a director that is not blank can run on a guest kernel instead of the host kernel. */
   readonly supportsGuestKernels: boolean;
+  readonly machine?: MachineSupport;
   /** Container requirements, including memory, in addition to those of the kernel. */
   readonly needs: Pick<ContainerRequirements, 'capabilities' | 'devices' | 'tmpfs' | 'memoryMb'>;
   /** Returns any additional requirement of this particular director. */

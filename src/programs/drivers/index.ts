@@ -8,7 +8,7 @@ import { addMachine, CLI_IMAGE, type Image, NODE_IMAGE } from '../../nodes/image
 import { kernels } from '../../nodes/kernels/index.ts';
 import { dpvs } from '../dpvs/driver.ts';
 import { ipvs } from '../ipvs/driver.ts';
-import type { Driver } from './driver.ts';
+import type { Driver, MachineSupport } from './driver.ts';
 import { type TableTimeouts, toTableTimeouts } from './table-entry.ts';
 
 /** Every driver, by its name in a lab file. */
@@ -23,6 +23,11 @@ export const CUSTOM_BUILD_DRIVER: DriverName = dpvs.name;
 /** Returns the driver of a director. */
 export function getDriver(node: LabNode): Driver {
   return drivers[requireDefined(node.driver, `driver of ${node.name}`)];
+}
+
+/** Returns what the driver of a blank director adds to it, if anything. */
+export function findMachineSupport(node: LabNode): MachineSupport | undefined {
+  return node.isBlank && node.driver ? getDriver(node).machine : undefined;
 }
 
 /**

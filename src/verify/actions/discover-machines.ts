@@ -15,6 +15,7 @@ import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import { parseContents, parseLinks, parseUnits, readMachine, type Sections } from '../../deploy/machines/state.ts';
 import { waitFor } from '../../deploy/wait.ts';
 import { LDIRECTORD_PATHS, listLdirectordServers } from '../../programs/common/ldirectord.ts';
+import { findMachineSupport } from '../../programs/drivers/index.ts';
 import { listInstalledFiles } from '../../programs/index.ts';
 import { FIRST_EPHEMERAL_PORT, parseListeners } from '../analysis/sockets.ts';
 
@@ -70,9 +71,9 @@ function listUnreadFiles(state: Sections): Machine['unreadFiles'] {
 /** Writes a node's files into a folder, and returns the path of each program's main file there. */
 function copyFiles(state: Sections, folder: string): Machine['files'] {
   const contents = new Map<string, Buffer | string>(parseContents(state));
-  const mainFiles = { ...listInstalledFiles(), ipvsadm: '/proc/net/ip_vs' };
+  const mainFiles = { ...listInstalledFiles(), ipvsadm: state['data-plane'] ? '/run/dpvs.ipc' : '/proc/net/ip_vs' };
   // FRR runs what was typed into vtysh, whether or not it has been saved.
-  const running = { frr: state['frr']?.join('\n'), ipvsadm: state['ipvs-table']?.join('\n') };
+  const running = { frr: state['frr']?.join('\n'), ipvsadm: (state['data-plane'] ?? state['ipvs-table'])?.join('\n') };
   const copies: Record<string, string> = {};
   for (const [program, path] of Object.entries(mainFiles)) {
     const text = running[program as keyof typeof running];
@@ -93,12 +94,15 @@ function toMachine(node: LabNode, state: Sections, folder: string): Machine {
   const addresses = parseLinks(state).flatMap(({ ifname, addr_info: info }) =>
     info.map(({ local }) => ({ address: local, device: ifname })),
   );
+  const dataPlane = findMachineSupport(node)?.readNetwork(node, state);
+  addresses.push(...(dataPlane?.addresses ?? []));
   const contents = new Map(parseContents(state));
   return {
     node: node.name,
     files: copyFiles(state, join(folder, node.name)),
     unreadFiles: listUnreadFiles(state),
     addresses: addresses.filter(({ address }) => !LOCAL_ADDRESS.test(address) && !hasAddress(node, address)),
+    ...(dataPlane?.routes && { routes: dataPlane.routes }),
     sockets: parseSockets(state),
     units: parseUnits(state).map(({ name, state: activeState, subState, isEnabled }) => ({
       name,

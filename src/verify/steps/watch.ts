@@ -1,6 +1,7 @@
 // Adds what every step shares: the wait for the lab, the steady state of services that no step has checked, and the
 // invariants. Fault steps close their own windows, one for each phase.
 
+import { isBehindKni } from '../../core/model/dpvs.ts';
 import { listExpectedClients } from '../../core/model/client-addresses.ts';
 import { listUndeclaredVips } from '../../core/model/derived-services.ts';
 import type { Lab } from '../../core/model/lab.ts';
@@ -173,12 +174,13 @@ function findIntendedOutage(lab: Lab, index: number, service: Service): number |
 function listUnnoticedCuts(lab: Lab): readonly string[] {
   const cuts = lab.scenario.flatMap(listStepFaults).filter(({ kind }) => kind === 'cut');
   return getDirectors(lab)
-    .filter((node) => !node.carrier && (node.ports === 'virtio' || node.keepalived))
+    .filter((node) => !node.carrier && (isBehindKni(node) || node.keepalived))
     .filter((node) => getNodeVrrpInstances(lab, node)[0] && cuts.some((fault) => fault.node === node.name))
-    .map(({ name, ports }) => {
+    .map((node) => {
+      const device = node.isBlank ? 'a KNI device' : 'a virtio port';
       const reason =
-        ports === 'virtio' ? 'a virtio port never loses its carrier' : 'it needs `carrier: true` to notice';
-      return `how ${name} reacts to a cut link, and its gratuitous ARP when the link returns: ${reason}`;
+        isBehindKni(node) ? `${device} never loses its carrier` : 'it needs `carrier: true` to notice';
+      return `how ${node.name} reacts to a cut link, and its gratuitous ARP when the link returns: ${reason}`;
     });
 }
 

@@ -1,5 +1,6 @@
 // Rules about DPVS.
 
+import { isBehindKni } from '../../../core/model/dpvs.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import {
   DEFAULT_MTU,
@@ -17,7 +18,6 @@ import { stripShellComments } from '../../../core/util/shell.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
 import { IPV4_FORWARDING_SYSCTLS, readFileText } from '../../../nodes/base/node-config.ts';
 import { countDevices, DPVS_CONF, findSetting, getWorkerCount } from '../../../programs/dpvs/conf.ts';
-import { isVirtio } from '../../../programs/dpvs/scope.ts';
 import { getDriver } from '../../../programs/drivers/index.ts';
 import { getServiceModes } from '../../../programs/drivers/table-entry.ts';
 import { findHiddenPathMtu, type LintRules, listDrainedNodes } from '../rule.ts';
@@ -71,7 +71,7 @@ export const dpvsRules = {
       "A packet socket only gets a copy of each packet. A kernel that forwards would route DPVS's packets a second time and send ICMP redirects (observed with DPVS 1.10.2). The lab therefore turns IPv4 forwarding off on each of these interfaces, which Linux does not allow for IPv6.",
     fix: 'Remove the sysctl, which DPVS does not need, or use `ports: virtio`.',
     *checkNode(node) {
-      if (!runsDpvs(node) || isVirtio(node)) return;
+      if (!runsDpvs(node) || isBehindKni(node)) return;
       const message = `the kernel of ${node.name} receives DPVS's packets too and must not forward them`;
       for (const key of FORWARDING_SYSCTLS) if (node.sysctls[key] === '1') yield { at: ['sysctls', key], message };
     },

@@ -1,3 +1,4 @@
+import { isBehindKni } from '../../../core/model/dpvs.ts';
 import { faultDefinitions } from '../../../cluster/faults/definitions.ts';
 import {
   findSplitBrainInstances,
@@ -225,7 +226,7 @@ function measureTakeoverBacklogMs(recording: Recording, vrrp: VrrpInstance, node
     findAdverts(recording, instance, [director], stageStartUs - 1000 * advertLifetimeMs(instance))[0] ?? [];
   const advertised = lab.vrrp.flatMap(findFirstAdvert).filter(({ timeUs }) => timeUs > stageStartUs);
   // DPVS on virtio sends keepalived's announcements before it forwards the first advert. Elsewhere they excuse no delay.
-  const packets = director.ports === 'virtio' ? recording.packets({ startUs: stageStartUs }, 'control') : [];
+  const packets = isBehindKni(director) ? recording.packets({ startUs: stageStartUs }, 'control') : [];
   const announced = findAddressAnnouncements(vrrp, director, packets);
   const busySinceUs = [...logged, ...advertised, ...announced]
     .flatMap(({ timeUs }) => (timeUs < advertUs ? timeUs : []))
