@@ -3,6 +3,7 @@ import { DEFAULT_MODE, type DriverName, MODES } from '../core/model/keywords.ts'
 import { modes, requiresDirectorAsGateway } from '../core/modes/index.ts';
 import type { ModeDefinition } from '../core/modes/mode.ts';
 import { PACKAGE_ROOT } from '../core/util/folders.ts';
+import { drivers } from '../programs/drivers/index.ts';
 
 /** The modes that `lab init` offers. */
 export const TEMPLATE_MODES = [...MODES, 'snat'] as const;
@@ -130,26 +131,39 @@ backend servers
   };
 }
 
-/** Generates a lab file with blank directors and real servers. */
-export function renderBlankTemplate({ name, arm, ha }: Pick<LabTemplate, 'name' | 'arm' | 'ha'>): string {
-  const segments = arm === 'two' ? (['wan', 'lan'] as const) : (['lan'] as const);
-  const renderNode = (node: string, kind: string, host: number, own: readonly Network[]) => {
-    const addresses = own.map((segment) => `${segment}: ${IPV4_PREFIXES[segment]}.${host}`).join(', ');
-    return `  ${node}: { kind: ${kind}, ${addresses}${kind === 'client' ? '' : ', manual: true'} }`;
-  };
+/** Generates a lab file with blank directors and real servers. With OSPF or BGP, the client is behind a blank router. */
+export function renderBlankTemplate({ name, arm, ha, driver }: Pick<LabTemplate, 'name' | 'arm' | 'ha' | 'driver'>): string {
+  const hasPorts = driver !== undefined && drivers[driver].ports !== undefined;
+  const front = arm === 'two' ? 'wan' : 'lan';
+  // DPVS's tutorial has the real servers on its first port.
+  const sides = [...new Set<Network>(hasPorts ? ['lan', front] : [front, 'lan'])];
+  const segments: readonly Network[] = isRouted(ha) ? [...sides, 'net'] : sides;
+  const renderAddresses = (own: readonly Network[], host: number) =>
+    own.map((segment) => `${segment}: ${IPV4_PREFIXES[segment]}.${host}`).join(', ');
+  const { client, gateway, rs1, rs2 } = HOST_NUMBERS;
+  const outside = isRouted(ha)
+    ? [
+        `client: { kind: client, ${renderAddresses(['net'], client)}, routes: { default: ${IPV4_PREFIXES.net}.${gateway} } }`,
+        `gw: { kind: switch, ${renderAddresses(segments, gateway)}, manual: true, packages: [frr] }`,
+      ]
+    : [`client: { kind: client, ${renderAddresses([front], client)} }`];
+  const packages = isRouted(ha) && !hasPorts ? ', packages: [frr]' : '';
   const directors = ha === 'none' ? DIRECTORS.slice(0, 1) : DIRECTORS;
+  const nodes = [
+    ...outside,
+    ...directors.map((one) => `${one.name}: { kind: director, ${renderAddresses(sides, one.host)}, manual: true${packages} }`),
+    ...[rs1, rs2].map((host, i) => `rs${i + 1}: { kind: realserver, ${renderAddresses(['lan'], host)}, manual: true }`),
+  ];
+  const portsComment = '# A director has the ports dpdk0 and dpdk1 instead. Its addresses are on their KNI devices, and may be `none`.\n';
   return `lab: ${name}
-
+${driver ? `driver: ${driver}\n` : ''}
 # Use the addresses of your tutorial. Interfaces are eth0, eth1 and so on, in this order.
-segments:
+${hasPorts ? portsComment : ''}segments:
 ${segments.map((segment) => `  ${segment}: ${IPV4_PREFIXES[segment]}.0/24`).join('\n')}
 
 # A manual node is a Debian machine that has only its addresses. Delete those that you do not need.
 nodes:
-${renderNode('client', 'client', HOST_NUMBERS.client, [segments[0]])}
-${directors.map((director) => renderNode(director.name, 'director', director.host, segments)).join('\n')}
-${renderNode('rs1', 'realserver', HOST_NUMBERS.rs1, ['lan'])}
-${renderNode('rs2', 'realserver', HOST_NUMBERS.rs2, ['lan'])}
+${nodes.map((line) => `  ${line}`).join('\n')}
 `;
 }
 

@@ -6,7 +6,6 @@ import { readLab } from '../../../config/read.ts';
 import {
   DEFAULT_TEMPLATE,
   formatSchemaComment,
-  isRouted,
   type LabTemplate,
   renderBlankTemplate,
   renderProxyTemplate,
@@ -100,10 +99,10 @@ function renderProxyFiles(name: string, choices: Omit<LabTemplate, 'name'>): Lab
 
 /** @throws Failure if an option would configure a node. */
 function renderBlankFiles(name: string, choices: Omit<LabTemplate, 'name'>): LabFiles {
-  const { arm, ha } = choices;
-  if (isRouted(ha) || !isDeepStrictEqual(choices, { ...DEFAULT_TEMPLATE, arm, ha }))
-    throw commandError('incompatible options: --blank can only be combined with --arm, --ha none and --dir');
-  return { 'lab.yaml': renderBlankTemplate({ name, arm, ha }) };
+  const { arm, ha, driver } = choices;
+  if (!isDeepStrictEqual({ ...choices, driver }, { ...DEFAULT_TEMPLATE, arm, ha, driver }))
+    throw commandError('incompatible options: --blank can only be combined with --arm, --ha, --driver and --dir');
+  return { 'lab.yaml': renderBlankTemplate({ ...choices, name }) };
 }
 
 /** `lab init`: writes the files of a ready-to-run lab, unless one of them exists. */
