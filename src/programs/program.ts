@@ -78,10 +78,10 @@ export interface DirectorProgram extends ProgramBase {
   findIncludes?(path: string, node: LabNode, access: InputAccess): ReadonlyMap<string, LocalFile>;
   /** Present if some of its files are scripts that must run in a container before they can be read. */
   readonly trace?: {
-    isNeeded(text: string): boolean;
-    buildCommand(text: string): readonly string[];
+    isNeeded(text: string, args: readonly string[]): boolean;
+    buildCommand(text: string, args: readonly string[]): readonly string[];
     /** Caches the output of that command for the reader. */
-    save(text: string, output: string): void;
+    save(text: string, args: readonly string[], output: string): void;
   };
 }
 

@@ -112,6 +112,7 @@ function createBuildFlag(builds: ProgramBuilds): Flag<string | undefined> {
 export const commonFlags = {
   json: () => flag('--json', 'Output JSON'),
   allowOutside: () => flag('--allow-outside', 'Allow files outside the lab folder (only for labs you trust)'),
+  args: () => flag('--args <words>', 'Arguments for a script of ipvsadm and dpip commands, such as "-s all"'),
   verbose: () => flag('--verbose', 'Show every check, and list what was assumed, replaced by a stand-in or not tested'),
   force: () => flag('--force', 'Discard unsaved work in blank nodes'),
   keep: () => flag('--keep', 'Leave the lab running afterwards'),

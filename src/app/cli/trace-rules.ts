@@ -2,6 +2,8 @@ import { join, resolve } from 'node:path';
 import { getValueAt, listKeys } from '../../config/load.ts';
 import { locateConfig } from '../../config/read.ts';
 import { parseLabSource } from '../../config/source.ts';
+import { commandError } from '../../core/errors/failure.ts';
+import { PLAIN_ARGUMENTS, splitArguments } from '../../core/util/shell.ts';
 import { isFile } from '../../core/util/safe-read.ts';
 import { getImageTag, NODE_IMAGE } from '../../nodes/images/images.ts';
 import { resolveConfigFolder, tryReadConfigText } from '../../programs/common/files.ts';
@@ -12,37 +14,52 @@ import { withSession } from './session.ts';
 
 const REQUIREMENTS = { ...UNPRIVILEGED, memoryMb: 128 };
 
-/** Returns the text of an argument, or for a lab those of its directors' `ipvsadm` files. */
-function readTexts(argument: string, allowOutside: boolean): readonly string[] {
+interface TraceOptions {
+  readonly allowOutside?: boolean | undefined;
+  /** For the scripts on the command line. A lab file has its own. */
+  readonly args?: string | undefined;
+}
+
+/** Returns the file that an argument names, or for a lab its directors' `ipvsadm` files, each with its arguments. */
+function readScripts(argument: string, { allowOutside = false, args }: TraceOptions) {
   const read = (path: string) => tryReadConfigText(path, { allowOutside }) ?? '';
   const file = isFile(argument) ? argument : join(argument, 'lab.yaml');
-  if (!/\.ya?ml$/.test(file)) return [read(file)];
+  if (!/\.ya?ml$/.test(file)) return [{ text: read(file), args }];
   const source = parseLabSource(file, Buffer.from(read(file)));
   const lab = source.ok ? source.value.value : {};
-  return listKeys(lab, ['nodes'])
-    .map((node) => getValueAt(lab, ['nodes', node, 'ipvsadm']))
-    .flatMap((name) => {
-      if (typeof name !== 'string') return [];
-      const folder = resolveConfigFolder(file);
-      const path = locateConfig(resolve(folder, name), file, allowOutside ? undefined : folder);
-      return path.ok ? read(path.value) : [];
-    });
+  return listKeys(lab, ['nodes']).flatMap((node) => {
+    const [name, own] = ['ipvsadm', 'arguments'].map((key) => getValueAt(lab, ['nodes', node, key]));
+    if (typeof name !== 'string') return [];
+    const folder = resolveConfigFolder(file);
+    const path = locateConfig(resolve(folder, name), file, allowOutside ? undefined : folder);
+    return path.ok ? { text: read(path.value), args: typeof own === 'string' ? own : undefined } : [];
+  });
 }
 
 /**
  * Runs each script of ipvsadm commands that only a shell can expand, so that reading it gives its rules.
- * @throws Failure if there is such a script, and no container engine.
+ * @throws Failure if there is such a script and no container engine, or if no script takes `options.args`.
  */
-export async function traceRuleScripts(args: readonly string[], allowOutside = false): Promise<void> {
-  for (const script of (args[0] ? args : ['.']).flatMap((argument) => readTexts(argument, allowOutside))) {
-    const program = detectProgram(script);
-    const trace = program?.role === 'director' ? program.trace : undefined;
-    if (!trace?.isNeeded(script)) continue;
+export async function traceRuleScripts(paths: readonly string[], options: TraceOptions): Promise<void> {
+  const scripts = (paths.length > 0 ? paths : ['.'])
+    .flatMap((path) => readScripts(path, options))
+    .flatMap((script) => {
+      const program = detectProgram(script.text);
+      return program?.role === 'director' && program.trace ? { ...script, trace: program.trace } : [];
+    });
+  if (options.args !== undefined) {
+    if (!PLAIN_ARGUMENTS.test(options.args)) throw commandError('--args takes words without quotes or patterns');
+    if (!scripts.some(({ args }) => args === options.args))
+      throw commandError('--args needs a script of ipvsadm commands', 'in a lab file, give the director `arguments`');
+  }
+  for (const { text, trace, ...script } of scripts) {
+    const args = splitArguments(script.args);
+    if (!trace.isNeeded(text, args)) continue;
     await withSession({}, async ({ engine, note }) => {
       await ensureImages(engine, [NODE_IMAGE], note);
       const [image, labels] = [getImageTag(NODE_IMAGE), { 'lvslab.probe': 'rules' }];
-      const { code, stdout } = await engine.runOnce(image, trace.buildCommand(script), REQUIREMENTS, labels);
-      if (code === 0) trace.save(script, stdout);
+      const { code, stdout } = await engine.runOnce(image, trace.buildCommand(text, args), REQUIREMENTS, labels);
+      if (code === 0) trace.save(text, args, stdout);
     });
   }
 }

@@ -140,6 +140,10 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     vrrp: resolved.vrrp.map((vrrp) =>
       local.delayMs > 0 ? { ...vrrp, trackerDelayMs: Math.max(vrrp.trackerDelayMs ?? 0, local.delayMs) } : vrrp,
     ),
+    snat: resolved.snat.map((rule) => {
+      const { otherAddresses = [] } = entries.find(({ name }) => name === rule.name) ?? {};
+      return otherAddresses.length > 0 ? { ...rule, otherAddresses } : rule;
+    }),
     ...(resolved.blackBoxServices && {
       blackBoxServices: resolved.blackBoxServices.map((service) => {
         const { reachesStandIns, backends, alternateServers, affinity, requestPauseMs, stalledPauseMs } =

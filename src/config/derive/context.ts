@@ -36,6 +36,8 @@ export interface Definition<Section extends keyof Sections = keyof Sections>
   readonly value?: RawEntry<Section>;
   /** Why the lab cannot test it. */
   readonly obstacle?: string | undefined;
+  /** See `SnatRule.otherAddresses`. */
+  readonly otherAddresses?: readonly string[];
   /** Where its connections go next. */
   readonly hops?: readonly NextHop[];
   /** The backends to which a proxy there passes them. */

@@ -4,6 +4,7 @@ import type { Diagnostic } from '../../core/errors/diagnostic.ts';
 import type { Result } from '../../core/errors/result.ts';
 import { getDirectors, getLinks, getNode, type Link } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import { splitArguments } from '../../core/util/shell.ts';
 import { tryReadConfigText } from '../../programs/common/files.ts';
 import { ImportNotes } from '../../programs/common/notes.ts';
 import { CUSTOM_BUILD_DRIVER } from '../../programs/drivers/index.ts';
@@ -157,7 +158,7 @@ export function readDirectors(
     };
     const conf = keepalived ? preprocess(keepalived) : undefined;
     const text = (rules && tryReadConfigText(rules, access)) ?? '';
-    const table = rules && readIpvsadmRules(rules, text, marks, notes);
+    const table = rules && readIpvsadmRules(rules, text, marks, notes, splitArguments(file.nodes[name]?.arguments));
     if (table) tables.push({ node: name, file: rules, text, services: table.services });
     const configured = conf && readDirectorConfig(conf, { host: name, marks }, notes);
     const config =

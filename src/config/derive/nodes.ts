@@ -98,7 +98,8 @@ export function withBalancerFiles(node: LabNode, director: ImportedDirector, con
         return `[ -e ${path} ] || { mkdir -p ${posix.dirname(path)} && ${link}; }`;
       });
     const setup = { ...createFile(config.script), path: toDisplayPath(config.file) };
-    return { ...extendNode(node, { preparation }), manual: true, setup };
+    const { scriptArguments: setupArguments = [] } = config;
+    return { ...extendNode(node, { preparation }), manual: true, setup, ...(setupArguments.length > 0 && { setupArguments }) };
   }
   if (!main) return withRulesScript(node, config.file, context);
   const toFile = (file: LoadedConfigFile) => ({ ...toUserFile(toLocalFile(file)), path: resolve(file.localPath) });

@@ -37,7 +37,7 @@ import { getPortDevice } from '../../programs/keepalived/read-dpvs.ts';
 import { getCommonTunnel } from '../../programs/keepalived/read-service.ts';
 import { type Cluster, describeVirtualServer, type ImportedDirector } from '../import/cluster.ts';
 import { checksServicePort, findInstanceObstacle, findServiceObstacle } from '../import/obstacles.ts';
-import { getCoveringSubnet, inferSnatRules, isInRange } from '../import/snat.ts';
+import { getCoveringSubnet, inferSnatRules, isInRange, type SnatSide } from '../import/snat.ts';
 import { listLinkSubnets } from '../resolve/links.ts';
 import { resolveHealthCheck } from '../resolve/service.ts';
 import type { RawEntry, RawHealth, RawService } from '../schema/lab.ts';
@@ -252,9 +252,14 @@ export function deriveSnatRules(context: DeriveContext): readonly Definition<'sn
       .map((subnet) => ({ node, subnet })),
   );
   const findSubnet = (address: Address) => assigned.find(({ subnet }) => subnetContains(subnet, address))?.subnet;
+  // An import adds two hosts for each rule. Beside blank directors, the user has chosen the nodes.
+  const isHost = ({ kind, serve }: LabNode, side: SnatSide) =>
+    context.machines.length > 0
+      ? !['director', 'switch'].includes(kind) && (side === 'inside' || serve.length > 0)
+      : kind === 'host' && serve.length > 0 === (side === 'outside');
   const findHost: Parameters<typeof inferSnatRules>[2] = (subnet, range, side) =>
     assigned
-      .filter(({ node }) => node.kind === 'host' && node.serve.length > 0 === (side === 'outside'))
+      .filter(({ node }) => isHost(node, side))
       .map((host) => host.subnet.address)
       .find((address) => subnetContains(subnet, address) && (!range || isInRange(address, range)));
   const rules = inferSnatRules(cluster, findSubnet, findHost, notes);
@@ -277,7 +282,8 @@ export function deriveSnatRules(context: DeriveContext): readonly Definition<'sn
       health: alphaCheck && { misc: alphaCheck.command, interval: alphaCheck.intervalMs },
       alpha: alphaCheck && true,
     };
-    return { section: 'snat', name, subject: `snat ${name}`, location, value };
+    const otherAddresses = config.otherAddresses.map(({ text }) => text);
+    return { section: 'snat', name, subject: `snat ${name}`, location, value, otherAddresses };
   });
 }
 

@@ -12,6 +12,7 @@ import {
   toAddress,
   toNetwork,
 } from '../../core/net/cidr.ts';
+import { splitArguments } from '../../core/util/shell.ts';
 import { groupBy, uniqueBy } from '../../core/util/lists.ts';
 import {
   type InputAccess,
@@ -115,6 +116,8 @@ export interface ImportRequest {
   /** The folder of the lab file, which refers to the files relative to it. Without one, it uses absolute paths. */
   readonly folder?: string | undefined;
   readonly allowOutside: boolean;
+  /** The arguments of a script of ipvsadm commands, separated by spaces. */
+  readonly args?: string | undefined;
   /** Values for `${_ENV NAME}`. One with a `file` applies only to that file. */
   readonly environment?: readonly EnvironmentValue[] | undefined;
 }
@@ -364,13 +367,13 @@ function selectEnvironment({ environment = [] }: Pick<ImportRequest, 'environmen
 function readDirectorsFromFile(
   file: string,
   earlier: readonly DirectorSource[],
-  { allowOutside, inputs, environment: values = [], marks }: ProgramRequest & Pick<HostContext, 'marks'>,
+  { allowOutside, inputs, environment: values = [], marks, args }: ProgramRequest & Pick<HostContext, 'marks'>,
   notes: ImportNotes,
 ): readonly DirectorSource[] {
   const text = tryReadConfigText(file, { allowOutside }) ?? '';
   if (containsIpvsadmRules(text)) {
     notes.inputs.set(file, text);
-    return [{ config: readIpvsadmRules(file, text, marks, notes) }];
+    return [{ config: readIpvsadmRules(file, text, marks, notes, splitArguments(args)) }];
   }
   const foreignFormat = describeForeignFormat(text);
   if (foreignFormat !== undefined) {

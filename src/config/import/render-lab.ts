@@ -14,7 +14,7 @@ import { type Address, formatSubnet, getHostPrefix, subnetContains } from '../..
 import { escapeToSingleLine } from '../../core/text/escape.ts';
 import { formatList } from '../../core/text/format.ts';
 import { ImportNotes, type ImportWarning } from '../../programs/common/notes.ts';
-import { includesAddress } from '../../programs/keepalived/config-model.ts';
+import { includesAddress, type TunnelConfig } from '../../programs/keepalived/config-model.ts';
 import { findLimitViolation } from '../source.ts';
 import {
   type Cluster,
@@ -28,7 +28,7 @@ import { findServiceObstacle } from './obstacles.ts';
 import { type ImportRequest, readImportInput } from './read-input.ts';
 import { type RoutedTopology, withRouters } from './routing.ts';
 import { type AddressAssignment, locateAddress } from './segments.ts';
-import type { SnatSide } from './snat.ts';
+import { findTunnel, type SnatSide } from './snat.ts';
 import { type InferredServer, type InferredTopology, inferTopology } from './topology.ts';
 import { haveSameDirectors, withAddressesOfBoth } from './versions.ts';
 
@@ -39,6 +39,7 @@ type RoutedFamily = 4 | 6 | undefined;
 interface ImportContext extends Cluster {
   readonly topology: RoutedTopology;
   readonly routedFamily: RoutedFamily;
+  readonly args: ImportRequest['args'];
   /** Returns the path under which the lab file refers to a file. */
   readonly refer: (file: string) => string;
 }
@@ -101,7 +102,7 @@ function renderImportedLab(cluster: Cluster, request: ImportRequest, notes: Impo
     return path.startsWith('../') ? path : `./${path}`;
   };
   const tested = { ...cluster, services };
-  const context = { ...tested, topology, routedFamily: findRoutedFamily(tested, topology, notes), refer };
+  const context = { ...tested, topology, routedFamily: findRoutedFamily(tested, topology, notes), refer, args: request.args };
   const segments = topology.segments.flatMap((s) =>
     renderEntry(s.name, s.subnets.length > 0 ? unwrapSingle(s.subnets.map(formatSubnet)) : 'none', s.guesses),
   );
@@ -289,6 +290,7 @@ function renderDirector(director: ImportedDirector, context: ImportContext): rea
     ...guesses.flatMap((guess) => (guess ? renderGuess(guess) : [])),
     'kind: director',
     ...Object.entries(derived ? {} : files).flatMap(([key, value]) => renderEntry(key, value)),
+    ...renderEntry('arguments', files.ipvsadm && !derived ? context.args : undefined),
     ...renderEntry('backup_of', original, [
       `${name} is a backup with the same files as ${original}, apart from its addresses and a lower priority`,
     ]),
@@ -301,10 +303,15 @@ function renderDirector(director: ImportedDirector, context: ImportContext): rea
       `${name} has ${formatList(loopbacks)} on lo before the VIPs, and sends from there to its servers`,
     ]),
     ...renderEntry('interface_names', hasDefaultNames ? undefined : toMapping(devices)),
+    ...renderEntry('devices', toMapping((config.tunnels ?? []).map(toDevice))),
     ...renderEntry('routes', toMapping(routes)),
     ...renderEntry('lips', guessedLips[0] && guessedLips, guessedLips.map(describeLip)),
     ...renderEntry('sysctls', routedFamily && { [forwarding]: 1 }),
   ]);
+}
+
+function toDevice({ name, kind, local, remote, address, prefix }: TunnelConfig) {
+  return [name, { [kind]: { local: local.text, remote: remote.text }, address: `${address.text}/${prefix}` }] as const;
 }
 
 function referToAll(files: readonly string[], { refer }: ImportContext) {
@@ -342,7 +349,9 @@ function renderServer(server: InferredServer, context: ImportContext): readonly 
 }
 
 /** Adds an inside and an outside host for each SNAT rule. A host that several rules share is named after the first. */
-function renderSnatHosts({ topology: { segments, snat, directors }, vips }: ImportContext): readonly string[] {
+function renderSnatHosts(context: ImportContext): readonly string[] {
+  const { topology: { segments, snat, directors }, vips } = context;
+  const configs = context.directors.map(({ config }) => config);
   return snat.flatMap((rule) => {
     const { name, director, inside, outside, config } = rule;
     const buildHost = (address: Address, isRouted: boolean) => {
@@ -356,12 +365,18 @@ function renderSnatHosts({ topology: { segments, snat, directors }, vips }: Impo
         routes: gateway && toMapping([toDefaultRoute(gateway.address)]),
       };
     };
+    const tunnel = findTunnel(configs, inside);
+    const tunnelHost = tunnel && {
+      ...buildHost(tunnel.remote, false),
+      devices: toMapping([toDevice({ ...tunnel, name: 'uplink', local: tunnel.remote, remote: tunnel.local, address: inside })]),
+      routes: toMapping([toDefaultRoute(tunnel.address)]),
+    };
     const ifFirst = (side: SnatSide, host: object) =>
       snat.find((r) => r[side] === rule[side]) === rule ? host : undefined;
     const server = { ...buildHost(outside, config.destination !== undefined), serve: ['80/tcp', '80/udp'] };
     const guess = `the hosts of ${name} are next to the director, which is the gateway of the inside`;
     return [
-      ...renderEntry(`${name}-in`, ifFirst('inside', buildHost(inside, true)), [guess]),
+      ...renderEntry(`${name}-in`, ifFirst('inside', tunnelHost ?? buildHost(inside, true)), [guess]),
       ...renderEntry(`${name}-out`, ifFirst('outside', server)),
     ];
   });

@@ -39,6 +39,25 @@ function getSampleAddress({ first, last }: AddressRange): Address {
   return first.value < last.value ? toAddress(first.value + 1n, first) : first;
 }
 
+/** Returns an address on the subnet of a rule's inside hosts. Its range may be much wider than the director's subnet. */
+function findInsideAddress({ staticAddresses, tunnels = [] }: DirectorConfig, { source, to }: SnatConfig): Address {
+  const sample = getSampleAddress(source);
+  if (staticAddresses.some((own) => isNextTo(own, sample))) return sample;
+  const inner = [...tunnels, ...staticAddresses.filter((own) => !isNextTo(own, to))];
+  return inner.find(({ address }) => isInRange(address, source))?.address ?? sample;
+}
+
+/** Finds the tunnel of a director that leads to an address. */
+export function findTunnel(configs: readonly DirectorConfig[], address: Address) {
+  return configs.flatMap(({ tunnels = [] }) => tunnels).find((tunnel) => subnetContains(tunnel, address));
+}
+
+/** Returns an address for the far end of a tunnel. */
+export function chooseTunnelPeer(tunnel: Subnet): Address {
+  const first = toNetwork(tunnel).address.value + (tunnel.prefix < 31 ? 1n : 0n);
+  return toAddress(first === tunnel.address.value ? first + 1n : first, tunnel.address);
+}
+
 /**
  * Returns an address on each side of every SNAT rule. The inside port is `iif`, or else the port that has an address
  * on the inside subnet, or else a port other than `oif`.
@@ -47,12 +66,16 @@ export function listSnatAddresses(config: DirectorConfig): readonly ConfiguredAd
   const { snat, ports, staticAddresses, portAddresses, instances } = config;
   const floating = instances.flatMap(({ vips, device }) => vips.map((vip) => ({ ...vip, dev: vip.dev ?? device })));
   const configured = [...staticAddresses, ...portAddresses, ...floating];
-  return snat.flatMap(({ source, destination, iif, oif, to, location }) => {
-    const inside = getSampleAddress(source);
-    const known = configured.find((candidate) => isNextTo(candidate, inside));
+  return snat.flatMap((rule) => {
+    const { destination, oif, to, otherAddresses, location } = rule;
+    const sample = findInsideAddress(config, rule);
+    const tunnel = findTunnel([config], sample);
+    const inside = tunnel?.remote ?? sample;
+    const iif = tunnel ? undefined : rule.iif;
+    const known = configured.find((candidate) => isNextTo(candidate, tunnel?.local ?? inside));
     const otherPort = [...ports.values(), 'dpdk0', 'dpdk1'].find((port) => port !== oif) ?? oif;
     const insideDevice = iif === undefined && known?.dev ? known.dev : getPortDevice(ports, iif ?? otherPort);
-    const outside = [to, ...(destination ? [getSampleAddress(destination)] : [])];
+    const outside = [to, ...otherAddresses, ...(destination ? [getSampleAddress(destination)] : [])];
     return [
       toPortAddress(inside, insideDevice, location),
       ...outside.map((address) => toPortAddress(address, getPortDevice(ports, oif), location)),
@@ -80,9 +103,9 @@ export function inferSnatRules(
   findAddress: (subnet: Subnet, range: AddressRange | undefined, side: SnatSide) => Address | undefined,
   notes: ImportNotes,
 ): readonly InferredSnatRule[] {
-  const getKey = ({ source, destination, iif, oif, to }: SnatConfig) =>
-    [source.first, source.last, destination?.first, destination?.last, to].map((a) => a?.text).join() + [iif, oif];
-  const configs = directors.flatMap(({ name, config }) => config.snat.map((rule) => ({ ...rule, director: name })));
+  const getKey = ({ source, destination, iif, oif, to, otherAddresses }: SnatConfig) =>
+    [source.first, source.last, destination?.first, destination?.last, to, ...otherAddresses].map((a) => a?.text).join() + [iif, oif];
+  const configs = directors.flatMap(({ name, config }) => config.snat.map((rule) => ({ ...rule, director: name, sample: findInsideAddress(config, rule) })));
   const rules: InferredSnatRule[] = [];
   const findHost = (side: SnatSide, sample: Address, range?: AddressRange) => {
     const subnet = findSubnet(sample);
@@ -93,14 +116,14 @@ export function inferSnatRules(
   for (const group of listGroups(configs, getKey)) {
     const [config] = group;
     const { source, destination, to, director } = config;
-    const inside = findHost('inside', getSampleAddress(source), source);
+    const inside = findHost('inside', config.sample, source);
     const outside = findHost('outside', destination ? getSampleAddress(destination) : to, destination);
     const protocols = [...new Set(group.map((c) => c.protocol))];
     const [alphaCheck] = group.flatMap((c) => c.alphaCheck ?? []).toSorted((a, b) => b.intervalMs - a.intervalMs);
     const name = `snat${rules.length + 1}`;
     const rule = inside && outside && { name, director, config: { ...config, alphaCheck }, protocols, inside, outside };
     if (!rule) {
-      notes.warn(config.location, 'this SNAT service was not imported: its ranges have no free address for a host');
+      notes.omit(config.location, 'this SNAT service needs a host in its range, and one with `serve` on its outside subnet');
       continue;
     }
     // The lab puts an outside host next to every SNAT address, so it cannot tell a second uplink from a mistyped address.

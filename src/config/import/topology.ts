@@ -18,7 +18,7 @@ import { TUNNEL_DEVICE } from '../../programs/common/statements.ts';
 import { includesAddress, type VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
 import { type Cluster, findUnusedName, type ImportedDirector } from './cluster.ts';
 import { type AddressAssignment, type InferredSegment, isTunnelled, Network, needsGateway } from './segments.ts';
-import { inferSnatRules } from './snat.ts';
+import { chooseTunnelPeer, findTunnel, inferSnatRules } from './snat.ts';
 import { CLIENT_SUBNETS, findUnusedSubnet, guessSubnet } from './subnets.ts';
 
 /** Names each segment `front` (has one of `vips`), `back` or `far` (has no directors). A single one is named `lan`. */
@@ -100,6 +100,7 @@ export function inferTopology(cluster: Cluster, tested: readonly VirtualServerCo
   const others = [...router, ...gateway, ...backendRouters.map((r) => r.front), ...client, ...serverLinks];
   const extraAddresses = populateSwitchedSegments(net, new Set(others.map((p) => p.segment)));
   const [routerExtras, clientExtras] = (router[0] ?? gateway[0]) ? [extraAddresses, []] : [[], extraAddresses];
+  const configs = cluster.directors.map(({ config }) => config);
   return {
     segments,
     directors: directorAddresses,
@@ -118,8 +119,8 @@ export function inferTopology(cluster: Cluster, tested: readonly VirtualServerCo
     lips: assignLips(net, directorAddresses),
     snat: inferSnatRules(
       cluster,
-      (address) => net.locate([address])[0]?.subnet,
-      (subnet, range) => planner.allocate(subnet, range),
+      (address) => findTunnel(configs, address) ?? net.locate([address])[0]?.subnet,
+      (subnet, range) => findTunnel(configs, subnet.address) ? chooseTunnelPeer(subnet) : planner.allocate(subnet, range),
       notes,
     ),
   };
@@ -184,7 +185,7 @@ function assignDirectorAddresses(net: Network, { name, machine, knownAddresses, 
   const own = (machine?.addresses ?? []).filter(({ address }) => !net.isFloating(address));
   const onLinks = config.staticAddresses.filter(({ dev }) => dev !== 'lo' && dev !== TUNNEL_DEVICE);
   const known = [...own, ...knownAddresses, ...onLinks].map(({ address }) => address);
-  const translated = config.snat.map(({ to }) => to).filter((to) => !net.isFloating(to));
+  const translated = config.snat.flatMap(({ to, otherAddresses }) => [to, ...otherAddresses]).filter((to) => !net.isFloating(to));
   const isAttached = ({ devices }: InferredSegment) => devices.has(name);
   const peers = config.instances.flatMap((instance) => instance.peers.map(({ address }) => address));
   const nextHops = [...net.backendGateways.values(), ...config.gateways, ...peers];

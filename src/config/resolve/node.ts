@@ -190,6 +190,7 @@ function validateKeys(scope: Resolver, name: string, raw: RawNode, driver: Drive
   for (const key of ['config_id', 'config_test'] as const)
     if (raw[key] !== undefined && !raw.keepalived)
       scope.rejectKey(key, `${key} applies to your own keepalived.conf; add keepalived: FILE`);
+  if (raw.arguments && !raw.ipvsadm) scope.rejectKey('arguments', 'arguments applies to a script; add ipvsadm: FILE');
   if (raw.keepalived && raw.manual)
     scope.rejectKey(
       'keepalived',

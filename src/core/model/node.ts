@@ -48,7 +48,7 @@ export interface LabNode {
   /** Kernel addresses on KNI devices, used when the driver has exclusive control of the NIC. */
   readonly kni?: readonly KniAddress[];
   /**
-   * Set if the user's routing daemon finds the VIPs of DPVS among the kernel's addresses. `scripted` are those that the
+   * Set if the VIPs of DPVS are among the kernel's addresses, for ARP or for the user's routing daemon. `scripted` are those that the
    * user's script adds to KNI devices.
    */
   readonly kernelVips?: { readonly scripted: readonly Omit<KniAddress, 'prefix'>[] };
@@ -84,6 +84,8 @@ export interface LabNode {
   readonly drain?: { readonly node: string; readonly command: string; readonly undo: string };
   /** A custom setup script. */
   readonly setup?: UserFile;
+  /** Plain words, for a script of DPVS commands. */
+  readonly setupArguments?: readonly string[];
   /** A command that is started in keepalived's place, with keepalived's command line as its arguments. */
   readonly keepalivedLauncher?: readonly string[];
   /** A custom keepalived.conf. */

@@ -20,6 +20,8 @@ export interface SnatRule extends HealthMonitoring, SnatGateway {
   readonly from: string;
   /** The source address that the outside sees. */
   readonly to: string;
+  /** The addresses that the user's files use in turn with `to`. */
+  readonly otherAddresses?: readonly string[];
   /** The directors that take over the rule when VRRP moves the address to them. */
   readonly backups?: readonly SnatGateway[];
   /** Restricts the rule to this destination network (CIDR). */
@@ -30,6 +32,10 @@ export interface SnatRule extends HealthMonitoring, SnatGateway {
   readonly outside: string;
   /** The ports that the outside node listens on. */
   readonly ports: Readonly<Record<'tcp' | 'udp', number>>;
+}
+
+export function listSnatSources({ to, otherAddresses = [] }: SnatRule): readonly string[] {
+  return [to, ...otherAddresses];
 }
 
 /** The weight of an SNAT address, for drivers that need one (DPVS tutorial, SNAT mode). */

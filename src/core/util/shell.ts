@@ -56,3 +56,10 @@ export function getSyntaxCommand(path: string, script: string): readonly string[
     ? [name, '-c', 'import ast, sys; ast.parse(open(sys.argv[1], "rb").read(), sys.argv[1])']
     : undefined;
 }
+
+/** Words that a shell takes literally, separated by spaces. */
+export const PLAIN_ARGUMENTS = /^[\w./:@%=,+ -]+$/;
+
+export function splitArguments(text = ''): readonly string[] {
+  return text.match(/\S+/g) ?? [];
+}

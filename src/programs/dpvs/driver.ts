@@ -136,7 +136,7 @@ function createAdmin(run: RunInNode, node: LabNode): BalancerAdmin {
  * Builds the `ip` commands that stop the kernel from responding in place of DPVS, which uses the same MAC addresses.
  */
 function buildSharedInterfaceCommands(lab: Lab, node: LabNode): readonly string[] {
-  const arp = kernelHasAddresses(lab, node) ? 'on' : 'off';
+  const arp = kernelHasAddresses(lab, node) || node.kernelVips ? 'on' : 'off';
   return node.interfaces.map(
     (iface) => `link set dev ${iface.name} address ${getInitialMac(node, iface)} promisc on arp ${arp}`,
   );
@@ -179,7 +179,8 @@ function getAnnouncedVips(lab: Lab, node: LabNode): readonly string[] {
 /** Builds the commands that let the user's routing daemon find the VIPs among the addresses of the kernel. */
 function buildKernelVipCommands(lab: Lab, node: LabNode): readonly Command[] {
   const { routing, kernelVips, claimedVips = [] } = node;
-  const vips = routing ? getAnnouncedVips(lab, node) : [];
+  const scriptedVips = kernelVips ? [...new Set(claimedVips)] : [];
+  const vips = routing ? getAnnouncedVips(lab, node) : scriptedVips;
   const unclaimed = kernelVips ? vips.filter((vip) => !claimedVips.includes(vip)) : [];
   return [
     // With packet sockets, the kernel gets the clients' packets too, and would reset their connections.

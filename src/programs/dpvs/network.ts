@@ -15,6 +15,7 @@ import {
 } from '../../core/model/lookup.ts';
 import { type Device, findRouteClaim, type LabNode, type Route } from '../../core/model/node.ts';
 import type { VirtualService } from '../../core/model/service.ts';
+import { listSnatSources } from '../../core/model/snat.ts';
 import { modes } from '../../core/modes/index.ts';
 import { formatEndpoint, getHostPrefix, isInNetwork, toNetworkCidr } from '../../core/net/cidr.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
@@ -107,7 +108,7 @@ interface DpvsRoute {
 export function planDpvsNetwork(lab: Lab, node: LabNode) {
   const links = getLinks(node).flatMap((l) => l.addresses.map((a) => ({ ...a, port: getDpvsPort(node, l.name) })));
   const [dpvsLinks, kernelLinks] = dpvsHasAddresses(lab, node) ? [links, []] : [[], links];
-  const pools = lab.snat.filter((rule) => rule.director === node.name).map((rule) => rule.to);
+  const pools = lab.snat.filter((rule) => rule.director === node.name).flatMap(listSnatSources);
   const vips = uniqueBy(lab.services, (s) => s.vip)
     .filter(({ vip }) => !findVrrpInstanceByAddress(lab, vip) && !hasAddress(node, vip))
     .filter(({ vip }) => !lab.services.some((s) => s.vip === vip && addsAddressWithDpip(s.quorum?.up ?? '')))

@@ -4,7 +4,9 @@ import { posix } from 'node:path';
 import { parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import { NODE_SCRIPTS_FOLDER, stripShellComments } from '../../core/util/shell.ts';
 import type { ImportNotes } from '../common/notes.ts';
-import { readOption } from '../common/statements.ts';
+import { type ConfiguredAddress, readOption } from '../common/statements.ts';
+import { formatKniName } from '../../core/model/dpvs.ts';
+import type { TunnelConfig } from '../keepalived/config-model.ts';
 
 const LAUNCHERS = /^((sudo|nohup|setsid)\s+)+/;
 const STARTS_DPVS = /^(\S*\/)?dpvs(\s|&|$)/;
@@ -51,6 +53,17 @@ export function parseKniCommand(command: string) {
   if (!/\bip (-\S+ )*a|\bifconfig /.test(text)) return { dev, gateway };
   const { address = parseAddress(cidr), prefix } = parseSubnet(cidr) ?? {};
   return { dev, address, prefix, netmask: readOption(words, 'netmask') };
+}
+
+/** Reads the arguments of `dpip tunnel add`, if one of these addresses is on that tunnel. */
+export function parseTunnelCommand([object, action, ...words]: readonly string[], addresses: readonly ConfiguredAddress[]): TunnelConfig | undefined {
+  if (object !== 'tunnel' || action !== 'add') return undefined;
+  const findAddress = (port = '') => addresses.find(({ dev }) => dev === formatKniName(port));
+  const name = words.find((word) => word !== readOption(words, 'dev') && findAddress(word));
+  const { address, prefix } = findAddress(name) ?? {};
+  const [local, remote] = ['local', 'remote'].map((end) => parseAddress(readOption(words, end) ?? ''));
+  if (!name || !address || !prefix || !local || !remote) return undefined;
+  return { name, kind: words.includes('gre') ? 'gre' : 'ipip', local, remote, address, prefix };
 }
 
 /** A folder that only a shell can compute. It is presumably that of `$0`. */

@@ -245,9 +245,12 @@ function buildServiceCommands(lab: Lab, node: LabNode, service: VirtualService):
  * its script adds none.
  */
 export function buildDpvsSetupCommands(lab: Lab, node: LabNode): readonly Command[] {
-  const script = node.setup ? [['bash', '-Eeu', ...scriptCommand('setup', LATE_SETUP_FILES.script)]] : [];
+  // A script that was written for another machine may rely on unset variables.
+  const shell = ['bash', node.manual ? '-Ee' : '-Eeu'];
+  const script = node.setup ? [[...shell, ...scriptCommand('setup', LATE_SETUP_FILES.script, ...(node.setupArguments ?? []))]] : [];
   if (node.manual) {
-    const lacksAddresses = node.setup && !addsAddressWithDpip(readFileText(node.setup));
+    const hasKniVips = node.kernelVips !== undefined && !node.routing;
+    const lacksAddresses = node.setup && !hasKniVips && !addsAddressWithDpip(readFileText(node.setup));
     // With a routing daemon, the addresses are the kernel's, and the script adds routes in their place.
     if (lacksAddresses && !node.routing) return [...buildNetworkCommands(lab, node), ...script];
     if (lacksAddresses) return [...script, ...buildNetworkCommands(lab, node).map((argv) => [IGNORE_ERRORS, ...argv])];

@@ -10,6 +10,6 @@ export const ipvs: DirectorProgram = {
   trace: {
     isNeeded: needsTrace,
     buildCommand: buildTraceCommand,
-    save: (text, output) => TRACES.write(text, parseTrace(output)),
+    save: (text, args, output) => TRACES.write([text, ...args], parseTrace(output)),
   },
 };

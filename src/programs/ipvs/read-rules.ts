@@ -9,7 +9,7 @@ import { stripShellComments } from '../../core/util/shell.ts';
 import { IMPORT_LIMITS } from '../common/files.ts';
 import type { ConfigLocation, ImportNotes } from '../common/notes.ts';
 import { type ConfiguredAddress, readOption } from '../common/statements.ts';
-import { isKniCommand, listToolPaths, parseKniCommand, skipMachineSetup } from '../dpvs/script.ts';
+import { isKniCommand, listToolPaths, parseKniCommand, parseTunnelCommand, skipMachineSetup } from '../dpvs/script.ts';
 import { CUSTOM_BUILD_DRIVER } from '../drivers/index.ts';
 import { findModeByMethodName, getForwardingMethod } from '../drivers/methods.ts';
 import type { DirectorConfig, RealServerConfig, VirtualServerConfig } from '../keepalived/config-model.ts';
@@ -31,7 +31,7 @@ import {
 } from '../keepalived/read-service.ts';
 import { readScriptSetup } from './script-setup.ts';
 
-import { hasStopBranch, type ScriptLine, TRACES } from './trace.ts';
+import { hasStopBranch, resolveArguments, type ScriptLine, TRACES } from './trace.ts';
 
 /** An assignment of a literal, which has spaces only if it is quoted. */
 const ASSIGNMENT = /^(?:export\s+|local\s+)?([A-Za-z_]\w*)=(?:"([^"$`]*)"|'([^']*)'|([^"'\s$`]*))$/;
@@ -334,7 +334,9 @@ function readDpipCommands(commands: readonly Rule[]) {
       networks.push(onPort(gateway));
     } else if (object === 'route' && address) networks.push(onPort(address, subnet?.prefix));
   }
-  return { addresses, networks, gateways, ipsets };
+  const tunnels = commands.flatMap(({ text }) => parseTunnelCommand(parseDpipCommand(text) ?? [], addresses) ?? []);
+  const isOnPort = ({ dev }: ConfiguredAddress) => !tunnels.some(({ name }) => formatKniName(name) === dev);
+  return { addresses: addresses.filter(isOnPort), networks: networks.filter(isOnPort), gateways, ipsets, tunnels };
 }
 
 /** Lists the addresses that a script gives to KNI devices, and then those that it only routes to them. */
@@ -393,17 +395,31 @@ function parseRules(file: string, lines: readonly ScriptLine[]): readonly Rule[]
   });
 }
 
+/** A command that adds a service, as the argument of a function that runs it. */
+const WRAPPED_RULE = /^\w+ +\S*ipvsadm\S* +(-A|--add-service)/i;
+
 /** Returns whether only a shell can tell which rules a script has, and none has run it yet. */
-export function needsTrace(text: string): boolean {
-  const isComputed = (rule: Rule) => isAddition(rule) && /[$`]/.test(rule.text);
-  return parseRules('', normalizeRuleLines(text)).some(isComputed) && !TRACES.read(text);
+export function needsTrace(text: string, args: readonly string[]): boolean {
+  const isComputed = (rule: Rule) => (isAddition(rule) && /[$`]/.test(rule.text)) || WRAPPED_RULE.test(rule.text);
+  const readsOptions = (rule: Rule) => /\bgetopts?\s/.test(rule.text);
+  const rules = parseRules('', normalizeRuleLines(text));
+  const needsShell = args.length > 0 || rules.some(isComputed) || rules.some(readsOptions);
+  return needsShell && !TRACES.read([text, ...args]);
 }
 
 /** Returns the commands that a script was seen to run, or else those that its text suggests. */
-function readRules(file: string, text: string, notes: ImportNotes): readonly Rule[] {
+function readRules(file: string, text: string, args: readonly string[], notes: ImportNotes): readonly Rule[] {
   const written = parseRules(file, normalizeRuleLines(text));
-  const trace = TRACES.read(text);
-  if (!trace) return written;
+  const trace = TRACES.read([text, ...args]);
+  if (!trace) {
+    if (args.length > 0) notes.addFileError(file, `this script has not run to its end with "${args.join(' ')}"; \`lab test\` runs it`);
+    return written;
+  }
+  const traced = parseRules(file, trace);
+  if (!traced.some(isAddition) && /\bgetopts?\s|\$\{?[1@]/.test(text)) {
+    const given = args.length > 0 ? `with "${args.join(' ')}"` : 'without arguments';
+    notes.addFileError(file, `this script sets up no service ${given}; give its arguments with --args, or with \`arguments\` in a lab file`);
+  }
   const assumption = 'the script adds the same rules on your machine as in a container without its other files';
   notes.assume({ file, line: 1 }, assumption);
   // bash may report any line of a command that has several.
@@ -411,14 +427,14 @@ function readRules(file: string, text: string, notes: ImportNotes): readonly Rul
   const reached = new Set(trace.map(({ line }) => starts.findLast((start) => start <= line)));
   for (const rule of written.filter((one) => isAddition(one) && !reached.has(one.location.line)))
     if (!isRepeated(rule, written)) notes.omit(rule.location, `${rule.text}: the script does not get here in the lab`);
-  return parseRules(file, trace);
+  return traced;
 }
 
 /** Distinguishes ipvsadm rules from a keepalived.conf. */
 export function containsIpvsadmRules(text: string): boolean {
   const rules = parseRules('', normalizeRuleLines(text.split('\n', 200).join('\n')));
   return (
-    rules.some((rule) => rule.service) &&
+    rules.some((rule) => rule.service ?? (text.startsWith('#!') && WRAPPED_RULE.test(rule.text))) &&
     !rules.some((r) => /^(virtual_server|vrrp_instance|global_defs)\b/.test(r.text))
   );
 }
@@ -432,8 +448,10 @@ export function readIpvsadmRules(
   text: string,
   marks: readonly FirewallMark[],
   notes: ImportNotes,
+  args: readonly string[] = [],
 ): DirectorConfig {
-  const rules = readRules(file, text, notes);
+  const rules = readRules(file, text, args, notes);
+  const trace = TRACES.read([text, ...args]);
   const needsDpvs = rules.some((rule) => usesDpvsOption(rule.options) || parseDpipCommand(rule.text));
   // A transcript runs without its prompts and output. The output of ipvsadm-save has no commands.
   const commands = rules.filter((rule) => /^(\S*\/)?(ipvsadm|dpip) /.test(rule.text) || isKniCommand(rule.text));
@@ -452,14 +470,14 @@ export function readIpvsadmRules(
     else if (isAddition(rule) && !isRepeated(rule, rules)) notes.omit(rule.location, `${rule.text}: ${error}`);
     else notes.warn(rule.location, `${rule.text}: ${error}`);
   }
-  const setup = readScriptSetup(normalizeRuleLines(text), TRACES.read(text));
+  const setup = readScriptSetup(normalizeRuleLines(text), trace);
   const isSetup = ({ location }: Rule) =>
     [...setup.sysctls, ...setup.addresses].some(({ line }) => line === location.line);
   const [first, ...more] = rules.filter((rule) => !rule.service && !isDeletion(rule) && !isSetup(rule) && !isRun);
   const subject = more[0] ? ` and ${pluralize(more.length, 'more line')}: they do` : ': it does';
   if (first)
     notes.warn(first.location, `ignored "${first.text.slice(0, 60)}"${subject} not add a service or real server`);
-  const { addresses, networks, gateways, ipsets } = readDpipCommands(rules);
+  const { addresses, networks, gateways, ipsets, tunnels } = readDpipCommands(rules);
   const isSnat = ({ rule }: TableEntry) => rule.service?.protocol === 'match';
   const entries = [...table.values()];
   const balanced = entries.filter((entry) => !isSnat(entry));
@@ -476,10 +494,12 @@ export function readIpvsadmRules(
     portAddresses: [...addresses.filter(isVip), ...networks, ...(isRun ? lips : [])],
     snat: entries.filter(isSnat).flatMap((entry) => readSnat(entry, notes)),
     script: script ? skipMachineSetup(script, file, notes) : undefined,
+    scriptArguments: resolveArguments(text, args),
+    tunnels,
     rules: needsDpvs
       ? undefined
       : { ...setup, file, commands: applied.filter((rule) => rule.service ?? isDeletion(rule)).map(toCommand) },
-    toolPaths: listToolPaths((isShellScript(text) ? normalizeRuleLines(text) : commands).map((rule) => rule.text)),
+    toolPaths: [isShellScript(text) ? normalizeRuleLines(text) : commands, trace ?? []].flatMap((lines) => listToolPaths(lines.map((line) => line.text))),
     driver: needsDpvs ? CUSTOM_BUILD_DRIVER : undefined,
   };
 }

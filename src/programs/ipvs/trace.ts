@@ -10,12 +10,17 @@ export interface ScriptLine {
   readonly text: string;
 }
 
-/** The commands that each script has run, by its text. */
+/** The commands that each script has run, by its text and its arguments. */
 export const TRACES = new DiskCache<readonly ScriptLine[]>('rules');
 
 /** Returns whether a script takes the arguments `start` and `stop`. */
 export function hasStopBranch(script: string): boolean {
   return /^\s*(function\s+)?["']?\w*stop\w*["']?\s*[(){|]/m.test(script);
+}
+
+/** Returns the arguments with which a script runs. */
+export function resolveArguments(script: string, given: readonly string[]): readonly string[] {
+  return given.length === 0 && hasStopBranch(script) ? ['start'] : given;
 }
 
 /** These would fail in a container without privileges and interfaces, or only take time. */
@@ -24,15 +29,15 @@ const SKIPPED_PROGRAMS = 'ipvsadm dpip ip ifconfig route iptables modprobe sysct
 const TIMEOUT_SECONDS = 10;
 
 /** Returns a command for a disposable container. It prints the trace of a script, and fails if that hangs or gives up. */
-export function buildTraceCommand(script: string): readonly string[] {
+export function buildTraceCommand(script: string, args: readonly string[]): readonly string[] {
   return shellCommand(
     `cd /usr/sbin; for name in ${SKIPPED_PROGRAMS}; do ln -sf /usr/bin/true $name; done
-printf %s "$1" > rules; echo 'PS4="+\\$LINENO "; BASH_XTRACEFD=9; unset BASH_ENV; set -x' > /tmp/options; ulimit -f 4000
-BASH_ENV=/tmp/options timeout -s KILL ${TIMEOUT_SECONDS} bash ./rules $2 9> /tmp/trace > /dev/null 2>&1 ||
+printf %s "$1" > rules; shift; echo 'PS4="+\\$LINENO "; BASH_XTRACEFD=9; unset BASH_ENV; set -x' > /tmp/options; ulimit -f 4000
+BASH_ENV=/tmp/options timeout -s KILL ${TIMEOUT_SECONDS} bash ./rules "$@" 9> /tmp/trace > /dev/null 2>&1 ||
   { [ $? -lt 128 ] && ! grep -Eq '^[+]+[0-9]+ (exit|set -)' /tmp/trace; } || exit
 cat /tmp/trace`,
     script,
-    hasStopBranch(script) ? 'start' : '',
+    ...resolveArguments(script, args),
   );
 }
 

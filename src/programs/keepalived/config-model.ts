@@ -30,6 +30,8 @@ export interface DirectorConfig extends ReturnType<typeof readHostSettings> {
   readonly snat: readonly SnatConfig[];
   /** The commands that configure DPVS, if the file is a script or a transcript. */
   readonly script?: string | undefined;
+  readonly scriptArguments?: readonly string[];
+  readonly tunnels?: readonly TunnelConfig[];
   /** The file of ipvsadm rules that it has, and the commands that build their table in the kernel. */
   readonly rules?:
     | (ScriptSetup & { readonly file: string; readonly commands: readonly (readonly string[])[] })
@@ -40,6 +42,16 @@ export interface DirectorConfig extends ReturnType<typeof readHostSettings> {
   readonly toolPaths?: readonly string[];
   /** The driver that this configuration requires. Undefined if kernel LVS accepts it. */
   readonly driver: DriverName | undefined;
+}
+
+/** A tunnel device of DPVS, with the director's address inside it. */
+export interface TunnelConfig {
+  readonly name: string;
+  readonly kind: 'gre' | 'ipip';
+  readonly local: Address;
+  readonly remote: Address;
+  readonly address: Address;
+  readonly prefix: number;
 }
 
 /** An inclusive range of addresses. */
@@ -58,6 +70,8 @@ export interface SnatConfig {
   readonly iif: string | undefined;
   readonly oif: string;
   readonly to: Address;
+  /** The addresses that it uses in turn with `to`. */
+  readonly otherAddresses: readonly Address[];
   /** With `alpha`, the MISC_CHECK that must succeed before the address is used. */
   readonly alphaCheck?: { readonly command: string; readonly intervalMs: number } | undefined;
 }

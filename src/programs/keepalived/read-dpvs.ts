@@ -101,13 +101,13 @@ export function toSnatConfig(
     const range = parseAddressRange(text.replace(/:0-0$/, '').replaceAll(/[[\]]/g, ''));
     return range?.last.value === 0n ? undefined : range;
   });
-  const [to, ...others] = targets.flatMap((text) => parseAddress(text) ?? []);
+  const [to, ...otherAddresses] = targets.flatMap((text) => parseAddress(text) ?? []);
   const oif = getField('oif');
   const protocol = (getField('proto') ?? '').toLowerCase().replace('icmpv6', 'icmp');
   const hasPorts = ranges.some((text) => /^[^:]*:(?!0-0$)[\d-]+$|\]:(?!0-0$)/.test(text));
-  if (source && oif && to && others.length === 0 && !hasPorts)
-    return [{ location, protocol, source, destination, iif: getField('iif') || undefined, oif, to }];
-  const needs = 'a lab needs a src-range without ports, an oif and exactly one address';
+  if (source && oif && to && !hasPorts)
+    return [{ location, protocol, source, destination, iif: getField('iif') || undefined, oif, to, otherAddresses }];
+  const needs = 'a lab needs a src-range without ports, an oif and an address';
   notes.omit(location, `this SNAT service was not imported: ${needs}`);
   return [];
 }

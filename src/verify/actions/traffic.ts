@@ -1,7 +1,7 @@
 import type { SnatProtocol } from '../../core/model/keywords.ts';
 import { getAddressFamily, getNode, getNodeAddresses, requireDefined } from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
-import { getDirectorSnatRules, type SnatRule } from '../../core/model/snat.ts';
+import { getDirectorSnatRules, listSnatSources, type SnatRule } from '../../core/model/snat.ts';
 import { LOAD_DISCLAIMER, type Load } from '../../core/model/step.ts';
 import { isInNetwork } from '../../core/net/cidr.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
@@ -45,11 +45,16 @@ export function createLoadStopAction(client: string): Action<boolean> {
   return { name: 'stop the load', run };
 }
 
-export const SNAT_REQUEST_COUNT = 5;
+const MIN_SNAT_REQUESTS = 5;
 export const SNAT_TIMEOUT_MS = 1000;
 
+/** Returns the number of requests in each protocol. With round robin, each address gets one. */
+export function countSnatRequests(rule: SnatRule): number {
+  return Math.max(MIN_SNAT_REQUESTS, listSnatSources(rule).length);
+}
+
 /** Pings one at a time: with a higher count, ping waits only two round trips for the last reply. */
-const PING_SCRIPT = `for i in $(seq ${SNAT_REQUEST_COUNT}); do ping -c 1 -W ${SNAT_TIMEOUT_MS / 1000} -I $1 $2; done || true`;
+const PING_SCRIPT = `for i in $(seq $3); do ping -c 1 -W ${SNAT_TIMEOUT_MS / 1000} -I $1 $2; done || true`;
 
 /** Waits until the rule can be used, and returns its active director: the master, if VRRP manages its address. */
 export function createSnatReadyAction(rule: SnatRule): Action<string> {
@@ -71,6 +76,7 @@ export function createSnatTrafficAction(rule: SnatRule) {
         network ? isInNetwork(a, network) : getAddressFamily(a) === getAddressFamily(rule.to);
       return requireDefined(getNodeAddresses(getNode(testbed.lab, node)).find(isUsable), `address of ${node}`);
     };
+    const count = String(countSnatRequests(rule));
     const source = findAddress(rule.inside, rule.from);
     const destination = findAddress(rule.outside, rule.destination);
     const startUs = await testbed.sync();
@@ -78,11 +84,11 @@ export function createSnatTrafficAction(rule: SnatRule) {
     const responses: Partial<Record<SnatProtocol, number>> = {};
     for (const protocol of rule.protocols) {
       if (protocol === 'icmp') {
-        const output = await testbed.run(rule.inside, shellCommand(PING_SCRIPT, source, destination));
+        const output = await testbed.run(rule.inside, shellCommand(PING_SCRIPT, source, destination, count));
         responses.icmp = output.match(/\b1 received/g)?.length ?? 0;
         continue;
       }
-      const options = [...(protocol === 'udp' ? ['-u'] : []), '-s', source, '-n', String(SNAT_REQUEST_COUNT)];
+      const options = [...(protocol === 'udp' ? ['-u'] : []), '-s', source, '-n', count];
       const command = ['request', ...options, destination, String(rule.ports[protocol])];
       const results = parseRequests(await testbed.run(rule.inside, command));
       responses[protocol] = results.filter((r) => r.ok).length;

@@ -1,5 +1,6 @@
 // Follows connections through a capture, from node to node. The checks, the diagnosis and the report all read these hops.
 
+import { listSnatSources } from '../../core/model/snat.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getAdvertFamily, getNodeAddresses, getNodeMacs, getVirtualMacs } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
@@ -132,7 +133,7 @@ function takeReceivedRequest(lab: Lab, received: ConnectionHop[], { frame, from 
   const isRewritten =
     director &&
     getDriver(director).ports &&
-    (director.lips.some(({ address }) => address === frame.src) || lab.snat.some(({ to }) => to === frame.src));
+    (director.lips.some(({ address }) => address === frame.src) || lab.snat.flatMap(listSnatSources).includes(frame.src));
   const request =
     received.findLast((hop) => hop.frame.src === frame.src && hop.frame.srcPort === frame.srcPort) ??
     received.findLast((hop) => getFlowKey(hop.frame) === getFlowKey(frame)) ??

@@ -51,6 +51,7 @@ export const importCommand = defineCommand({
       },
     ),
     allowOutside: commonFlags.allowOutside(),
+    args: commonFlags.args(),
   },
   examples: [
     'lab import /etc/keepalived/keepalived.conf',
@@ -63,7 +64,7 @@ export const importCommand = defineCommand({
     const file = join(dir, 'lab.yaml');
     // A dangling symlink could point outside the folder.
     if (lstatSync(file, { throwIfNoEntry: false })) throw createFileExistsFailure(file);
-    await traceRuleScripts(confs, allowOutside);
+    await traceRuleScripts(confs, options);
     const isNewFolder = !existsSync(dir);
     const { files, warnings } = writeLab(confs, { file, lab: deriveLabName(dir), isMovable: true }, options);
     let loaded: LabFile;
@@ -99,6 +100,7 @@ export const importCommand = defineCommand({
 
 interface ImportOptions {
   readonly versions?: Versions<readonly string[]>;
+  readonly args?: string | undefined;
   readonly role?: string | undefined;
   readonly facts?: string | undefined;
   readonly env?: readonly EnvironmentValue[] | undefined;
@@ -113,12 +115,12 @@ function writeLab(
 ) {
   const files = sortByRole(confs, options.role);
   const folder = dirname(resolve(file));
-  const { versions, facts, env: environment, allowOutside = false } = options;
+  const { versions, facts, args, env: environment, allowOutside = false } = options;
   // A relative path must start from the real folder, which may not exist yet.
   const toRealPath = (path: string): string =>
     existsSync(path) ? realpathSync(path) : join(toRealPath(dirname(path)), basename(path));
   const realFolder = isMovable ? toRealPath(folder) : undefined;
-  const imported = importLab({ files, versions, facts, environment, lab, allowOutside, folder: realFolder });
+  const imported = importLab({ files, versions, facts, args, environment, lab, allowOutside, folder: realFolder });
   if (!imported.ok) throw createInvalidLabFailure(imported.error, formatList(confs));
   const modes = getDerivedModes(imported.value.inputs, folder);
   ensureFolder(folder, modes.folder);
@@ -168,7 +170,7 @@ export function importArguments(args: readonly string[], options: ImportOptions)
 
 /** Like `importArguments`, for a command that takes one lab. Traces its scripts of ipvsadm commands first. */
 export async function importSingleLab(args: readonly string[], options: ImportOptions): Promise<string> {
-  await traceRuleScripts(args, options.allowOutside);
+  await traceRuleScripts(args, options);
   const [lab = getCurrentLab(), other] = importArguments(args, options);
   if (other !== undefined)
     throw commandError(

@@ -67,6 +67,7 @@ export const testFlags = {
     ...commonFlags.clock(),
     timeout: commonFlags.timeout(),
     allowOutside: commonFlags.allowOutside(),
+    args: commonFlags.args(),
   }),
   ...groupFlags('Output', {
     verbose: commonFlags.verbose(),

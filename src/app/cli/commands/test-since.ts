@@ -116,7 +116,7 @@ async function loadVersions(current: Lab, configs: readonly string[], oldFiles: 
   if (!old[0]) throw commandError(`there is no ${oldFiles.locate(configs[0] ?? labFile)}`);
   // The old lab file may read outside its folder what the new one may.
   if (!configs[0]) recordImport(old[0], listOld(listLabFiles(current)));
-  await traceRuleScripts(old, options.allowOutside);
+  await traceRuleScripts(old, options);
   const paths = configs[0] ? importVersions({ old, new: configs }, labFile, options) : { old: old[0], new: labFile };
   const load = (servers: readonly string[]) =>
     mapVersions((v) => loadLab(paths[v], { ...options, name: current.name, servers }));

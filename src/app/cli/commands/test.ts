@@ -122,7 +122,7 @@ async function selectLabs(args: readonly string[], options: TestCommandOptions) 
   const all = selectsAll(options);
   if (all && args.length > 0) throw commandError('--all and --bundled cannot be combined with lab names');
   const failed = findPreviousFailures(options);
-  await traceRuleScripts(args, options.allowOutside);
+  await traceRuleScripts(args, options);
   let labArguments = importArguments(args, options);
   if (all) labArguments = listAllLabs(options);
   else if (args.length === 0) labArguments = failed?.map((run) => run.argument) ?? [getCurrentLab()];

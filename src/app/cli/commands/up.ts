@@ -22,6 +22,7 @@ export const upCommand = defineCommand({
   flags: {
     ...commonFlags.lab(),
     allowOutside: commonFlags.allowOutside(),
+    args: commonFlags.args(),
     recreate: flag('--recreate', 'Remove and recreate the lab, even if it is running'),
     force: commonFlags.force(),
     wait: flag('--no-wait', 'Return when the nodes are ready, without waiting for services to respond'),

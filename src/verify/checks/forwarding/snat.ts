@@ -1,10 +1,10 @@
 import type { SnatProtocol } from '../../../core/model/keywords.ts';
-import type { SnatRule } from '../../../core/model/snat.ts';
+import { listSnatSources, type SnatRule } from '../../../core/model/snat.ts';
 import type { Packet } from '../../../core/net/packet.ts';
 import {
   createSnatReadyAction,
   createSnatTrafficAction,
-  SNAT_REQUEST_COUNT,
+  countSnatRequests,
   SNAT_TIMEOUT_MS,
 } from '../../actions/traffic.ts';
 import { toHops } from '../../analysis/hops.ts';
@@ -17,7 +17,10 @@ const REQUEST_NOUNS: Readonly<Record<SnatProtocol, string>> = { tcp: 'connection
 
 /** Checks that each protocol of an SNAT rule gets responses, and that the outside host sees the translated address. */
 export function buildSnatChecks(rule: SnatRule): readonly Check[] {
-  const { name: subject, inside, outside, to } = rule;
+  const { name: subject, inside, outside } = rule;
+  const addresses = listSnatSources(rule);
+  const to = addresses.join(' or ');
+  const requestCount = countSnatRequests(rule);
   const directorLabel = rule.backups ? 'the active director' : rule.director;
   const define = (name: string, expected: string, evaluate: (traffic: SnatTraffic) => Evaluation): Check => ({
     id: `snat.${name}`,
@@ -26,9 +29,9 @@ export function buildSnatChecks(rule: SnatRule): readonly Check[] {
     evaluate: (recording) => evaluate(readSnatTraffic(recording, rule)),
   });
   const buildResponseCheck = (protocol: SnatProtocol) => {
-    const expected = `${SNAT_REQUEST_COUNT} ${REQUEST_NOUNS[protocol]} from ${inside} to ${outside} get responses`;
+    const expected = `${requestCount} ${REQUEST_NOUNS[protocol]} from ${inside} to ${outside} get responses`;
     return define(protocol, expected, ({ responses, startUs, endUs, getDirector }) => {
-      const failures = SNAT_REQUEST_COUNT - (responses[protocol] ?? 0);
+      const failures = requestCount - (responses[protocol] ?? 0);
       const actual = `${responses[protocol]} succeeded`;
       if (failures === 0) return { verdict: 'passed', actual };
       const nodes = [inside, getDirector(), outside];
@@ -51,20 +54,24 @@ export function buildSnatChecks(rule: SnatRule): readonly Check[] {
     }),
     define('source', translation, ({ outbound, requests }) => {
       const arrived = outbound.filter((hop) => !hop.frame.outer && hop.to === outside);
-      const wrong = arrived.filter(({ frame }) => frame.src !== to);
+      const wrong = arrived.filter(({ frame }) => !addresses.includes(frame.src));
       const untranslated = requests
         .map((r) => r.peerEndpoint)
-        .filter((peer) => peer !== '' && !peer.startsWith(`${to}:`) && !peer.startsWith(`[${to}]:`));
+        .filter((peer) => peer !== '' && !addresses.some((one) => peer.startsWith(`${one}:`) || peer.startsWith(`[${one}]:`)));
       const sources = arrived.map(({ frame }) => frame.src);
+      const isTranslated = arrived.length > 0 && wrong.length === 0 && untranslated.length === 0;
+      const unused = addresses.filter((address) => !sources.includes(address));
+      if (isTranslated && unused.length > 0)
+        return { verdict: 'inconclusive', actual: `no request was translated to ${unused.join(' or ')}` };
       return {
-        verdict: passIf(arrived.length > 0 && wrong.length === 0 && untranslated.length === 0),
+        verdict: passIf(isTranslated),
         actual: `${formatTally(sources, 'no packets')} in the capture${untranslated.length > 0 ? `, ${untranslated.join(', ')} reported by ${outside}` : ''}`,
         ...citeHops(arrived, wrong),
       };
     }),
     define('return', `replies to ${to} reach ${directorLabel} and are forwarded to ${inside}`, (traffic) => {
       const replies = traffic.hops.filter(({ frame }) => frame.src === traffic.destination);
-      const toDirector = replies.filter((hop) => hop.frame.dst === to && hop.to === traffic.getDirector());
+      const toDirector = replies.filter((hop) => addresses.includes(hop.frame.dst) && hop.to === traffic.getDirector());
       const toInside = replies.filter((hop) => hop.frame.dst === traffic.source && hop.to === inside);
       const descriptions = replies.map((hop) => `to ${hop.frame.dst} via ${hop.to}`);
       return {
