@@ -441,6 +441,18 @@ export const faultDefinitions = {
     summary: "claim another node's address with gratuitous ARP",
     describe: ({ node, amount }) => [`${node} claims ${amount}`, `${node} no longer claims ${amount}`],
   }),
+  'change-mac': define({
+    targetKind: 'links',
+    validate({ node }, lab) {
+      const { kind, devices } = getNode(lab, node);
+      if (kind === 'director' || kind === 'client') return `change-mac applies to servers and routers; "${node}" is a ${kind}`;
+      return devices.some((device) => 'over' in device)
+        ? `change-mac applies to plain interfaces; "${node}" has a bond, VLAN or bridge`
+        : undefined;
+    },
+    summary: 'move a server or router to another MAC address and announce it, as a failover without a virtual MAC does',
+    describe: describeLinks((links) => [`${links} moves to another MAC address`, `${links} has its MAC address again`]),
+  }),
   drain: define({
     targetKind: 'server or routing director',
     appliesToBackends: true,

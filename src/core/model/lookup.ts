@@ -54,6 +54,11 @@ export function getNodeMacs(node: LabNode, lab?: Pick<Lab, 'vrrp'>): readonly st
   return [...getLinks(node).map((l) => l.mac), ...(lab ? getNodeVrrpInstances(lab, node).flatMap(getVirtualMacs) : [])];
 }
 
+/** Returns the address that the fault `change-mac` gives to an interface. Those of the lab begin with 02. */
+export function toChangedMac(mac: string): string {
+  return mac.replace(/^02/, '06');
+}
+
 /**
  * Returns the MAC address to create an interface with. A DPDK bond inherits the address of its first slave, so that
  * slave is given the bond's address.

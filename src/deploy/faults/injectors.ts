@@ -17,6 +17,7 @@ import {
   getNodeMacs,
   getNodeVrrpInstances,
   getVirtualMacs,
+  toChangedMac,
 } from '../../core/model/lookup.ts';
 import type { Fault, FaultKind } from '../../core/model/step.ts';
 import { masterDownIntervalMs } from '../../core/model/vrrp.ts';
@@ -40,6 +41,7 @@ import {
   removeBridgeRules,
   removeServerFilter,
   setLinkState,
+  setMacs,
   sharesKernel,
 } from './links.ts';
 import {
@@ -289,6 +291,10 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
       await Promise.all(executor.lab.nodes.map((n) => executor.tryRun(n.name, ['ip', 'neigh', 'flush', 'to', amount])));
       return startedAtUs;
     },
+  },
+  'change-mac': {
+    inject: (executor, fault) => setMacs(executor, fault, toChangedMac),
+    heal: (executor, fault) => setMacs(executor, fault, (mac) => mac),
   },
   drain: {
     findObstacle: async (executor, fault, activeFaults) => {

@@ -76,6 +76,22 @@ async function waitForCarrier(executor: LabExecutor, node: string, iface: Interf
     throw new ObservationError(`${iface.name} on ${node} did not notice that its link is ${state}`);
 }
 
+/** With these sysctls, the kernel announces the change for each address of the device (ip-sysctl.rst). */
+const SET_MACS_SCRIPT = `while [ $# -gt 0 ]; do
+  keys="net/ipv4/conf/$1/arp_notify net/ipv6/conf/$1/ndisc_notify"
+  before=$(sysctl -e $keys)
+  for key in $keys; do sysctl -qe "$key=1"; done
+  ip link set dev "$1" address "$2"
+  echo "$before" | sysctl -qp -
+  shift 2
+done`;
+
+/** Gives a node's interfaces other MAC addresses, which `toMac` derives from their own. */
+export function setMacs(executor: LabExecutor, { node, segments }: FaultLinks, toMac: (own: string) => string) {
+  const interfaces = getNode(executor.lab, node).interfaces.filter(({ segment }) => segments.includes(segment));
+  return executor.runTimed(node, shellCommand(SET_MACS_SCRIPT, ...interfaces.flatMap(({ name, mac }) => [name, toMac(mac)])));
+}
+
 /** Returns the fabric's ports of a fault's links. */
 export function getFaultPorts(lab: Lab, { node, segments }: FaultLinks): readonly string[] {
   return getFabricPorts(getNode(lab, node), segments);

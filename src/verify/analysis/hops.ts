@@ -2,7 +2,7 @@
 
 import { listSnatSources } from '../../core/model/snat.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getAdvertFamily, getNodeAddresses, getNodeMacs, getVirtualMacs } from '../../core/model/lookup.ts';
+import { getAdvertFamily, getNodeAddresses, toChangedMac, getNodeMacs, getVirtualMacs } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import type { Packet, SctpPacket, TcpPacket, UdpPacket } from '../../core/net/packet.ts';
@@ -46,7 +46,8 @@ const getOwners = memoize((lab: Lab): ReadonlyMap<string, string> => {
       getNodeAddresses(server).map((address): [string, string] => [`${mac} ${address}`, server.name]),
     ),
   ];
-  return new Map(lab.nodes.flatMap((node) => getNodeMacs(node).flatMap((mac) => listEntries(node, mac))));
+  const listMacs = (node: LabNode) => getNodeMacs(node).flatMap((mac) => [mac, toChangedMac(mac)]);
+  return new Map(lab.nodes.flatMap((node) => listMacs(node).flatMap((mac) => listEntries(node, mac))));
 });
 
 /**
