@@ -8,7 +8,7 @@ segments:
   inside: 192.168.100.0/24
 
 nodes:
-  lb: { kind: director, lan: none, inside: none, manual: true, dpvs_conf: files/options.conf }
+  lb: { kind: director, lan: none, inside: none, manual: true, kernel: host, dpvs_conf: files/options.conf }
   client:
     kind: host
     lan: [10.0.0.48, 10.0.0.49]

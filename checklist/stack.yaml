@@ -9,7 +9,7 @@ segments:
   far: [10.9.0.0/24, "fd00:9::/64"]
 
 nodes:
-  lb: { kind: director, wan: none, lan: none, manual: true, dpvs_conf: files/router.conf }
+  lb: { kind: director, wan: none, lan: none, manual: true, kernel: host, dpvs_conf: files/router.conf }
   client: { kind: host, wan: [10.0.0.48, "fd00:1::48"], routes: { default: 10.0.0.1, "::/0": "fd00:1::1" } }
   other:
     kind: host

@@ -31,4 +31,4 @@ scenario:
       command: for i in 1 2; do curl -s -m 2 10.0.0.100; done | sort | tr '\n' ' '
       title: both real servers respond, and see the LIP
       matches: I am rs1.*I am rs2.*192\.168\.100\.200
-  - run: { on: lb, command: svc stop dpvs && svc start dpvs, title: a restart empties the director again }
+  - run: { on: lb, command: systemctl restart dpvs, title: a restart empties the director again }

@@ -15,6 +15,8 @@ export interface MachineState {
   readonly files?: Readonly<Record<string, string>>;
   /** The lines of `ipvsadm -Sn`. */
   readonly table?: readonly string[];
+  /** Further sections, such as those of DPVS. */
+  readonly sections?: Sections;
 }
 
 function toSections(state: MachineState): Sections {
@@ -37,6 +39,7 @@ function toSections(state: MachineState): Sections {
     ),
     contents: Object.entries(files).map(([path, text]) => `${path}\t${Buffer.from(text).toString('base64')}`),
     'ipvs-table': table,
+    ...state.sections,
   };
 }
 

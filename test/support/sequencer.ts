@@ -16,6 +16,7 @@ export const LONG_FILES = [
   'negative/variants-3',
   'tutorials/haproxy',
   'tutorials/ansible',
+  'dpvs/typed',
   'change/changes',
   'lifecycle/undo',
   'features/edit',

@@ -7,11 +7,11 @@ import { setUpLabSuite } from './docker.ts';
 const TIMEOUT_MS = 900_000;
 
 /** Starts a lab for the tests of a file, which type into it one after the other. */
-export function setUpTutorial(lab: string, segments: object, nodes: object) {
+export function setUpTutorial(lab: string, segments: object, nodes: object, driver = 'ipvs') {
   vi.setConfig({ testTimeout: TIMEOUT_MS, hookTimeout: TIMEOUT_MS });
   const folder = setUpLabSuite(lab, (name) => name === lab);
   const up = (changes: object = {}) =>
-    runLab(['up', writeLab(folder, { lab, segments, nodes, ...changes } as never), '--driver', 'ipvs']);
+    runLab(['up', writeLab(folder, { lab, driver, segments, nodes, ...changes } as never), '--driver', driver]);
   beforeAll(async () => void assertCliSuccess(['up'], await up()));
   afterAll(async () => void (await runLabOk(['down', lab, '--force'])));
   return {

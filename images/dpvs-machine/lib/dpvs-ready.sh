@@ -8,4 +8,4 @@ done
 [ -e /run/dpvs.restore ] || exit 0
 commands=$(cat /run/dpvs.restore)
 rm /run/dpvs.restore
-bash -exc "$commands"
+bash -efxc "$commands"

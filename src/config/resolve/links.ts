@@ -200,11 +200,12 @@ function resolveDeviceAddress(scope: Resolver, text: string, node: string): Host
 type RawDevice = NonNullable<RawNode['devices']>[string];
 
 /** Resolves a node's bonds, VLANs, bridges and tunnels. Each must be declared after its lower devices. */
-export function resolveDevices(parent: Resolver, node: string, rawNode: RawNode, interfaces: Interface[]): Device[] {
+export function resolveDevices(parent: Resolver, node: string, rawNode: RawNode, interfaces: Interface[], hasDataPlane: boolean): Device[] {
   const devices: Device[] = [];
   for (const [name, raw] of Object.entries(rawNode.devices ?? {})) {
     const scope = parent.at('devices', name);
-    const conflict = getDeviceNameConflict(name);
+    // The kernel does not see the tunnels of a data plane.
+    const conflict = hasDataPlane && (raw.gre ?? raw.ipip) ? undefined : getDeviceNameConflict(name);
     if (conflict !== undefined) scope.rejectKey(`a device cannot be named "${name}": ${conflict}`);
     else if (interfaces.some((i) => i.name === name))
       scope.rejectKey(`"${node}" already has an interface named "${name}"; choose another name`);

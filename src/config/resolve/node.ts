@@ -95,7 +95,7 @@ export function resolveNode(resolver: Resolver, name: string): LabNode {
   validateProgramPorts(scope, raw);
   const readFile = (key: 'dpvs_conf' | 'setup' | 'restore' | 'keepalived') => scope.at(key).readUserFile(raw[key]);
   const dpvsConf = readFile('dpvs_conf');
-  const devices = resolveDevices(scope, name, raw, interfaces);
+  const devices = resolveDevices(scope, name, raw, interfaces, portBackends !== undefined);
   const [setup, keepalived] = [readFile('setup'), readFile('keepalived')];
   const builds = resolveProgramBuilds(scope, raw.builds, { name, driver });
   const restore = readFile('restore');

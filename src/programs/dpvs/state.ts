@@ -166,5 +166,7 @@ export function listStateCommands(state: StateListings): readonly string[] {
     ...listAccessCommands(state['dpvs-denied'], 'blklst'),
     ...listAccessCommands(state['dpvs-allowed'], 'whtlst'),
   ];
-  return splitRows(commands).map((words) => words.map(quoteArgument).join(' '));
+  // The reader of rules takes these too, and knows no escapes.
+  const quote = (word: string) => (/^[\w.:,=[\]-]+$/.test(word) ? word : quoteArgument(word));
+  return splitRows(commands).map((words) => words.map(quote).join(' '));
 }

@@ -484,14 +484,17 @@ export function readIpvsadmRules(
   const services = balanced.flatMap((entry) => readServices(entry, marks, ipsets, notes));
   const lips = entries.flatMap(readLips);
   const isVip = ({ address }: ConfiguredAddress) => services.some(({ vip }) => vip.text === address.text);
+  const kniAddresses = readKniAddresses(rules);
+  // Without an address to which a router could send them, the VIPs on a KNI device are found by ARP.
+  const kniVips = kniAddresses.every(isVip) ? kniAddresses : [];
   return {
     ...createEmptyConfig(file),
     services,
     staticAddresses: addresses.filter((address) => !isVip(address)),
     gateways: [...gateways, ...rules.flatMap((rule) => parseKniCommand(rule.text)?.gateway ?? [])],
-    kniAddresses: readKniAddresses(rules),
+    kniAddresses,
     lips: uniqueBy(lips, ({ address }) => address.text).map(({ address }) => address),
-    portAddresses: [...addresses.filter(isVip), ...networks, ...(isRun ? lips : [])],
+    portAddresses: [...addresses.filter(isVip), ...kniVips, ...networks, ...(isRun ? lips : [])],
     snat: entries.filter(isSnat).flatMap((entry) => readSnat(entry, notes)),
     script: script ? skipMachineSetup(script, file, notes) : undefined,
     scriptArguments: resolveArguments(text, args),

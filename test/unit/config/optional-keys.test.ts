@@ -690,6 +690,7 @@ const DERIVED_CASES: Readonly<Record<string, readonly [director: string, lab?: s
   'nodes.*.firewall': ['keepalived: b.conf, firewall: rules.v4'],
   'nodes.*.backup_of': ['backup_of: lb1'],
   'nodes.*.ipvsadm': ['ipvsadm: rules'],
+  'nodes.*.arguments': ['ipvsadm: rules, arguments: up'],
   'nodes.*.haproxy': ['keepalived: b.conf, haproxy: haproxy.cfg'],
   'nodes.*.nginx': ['keepalived: b.conf, nginx: nginx.conf'],
 };
