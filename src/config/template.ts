@@ -132,7 +132,12 @@ backend servers
 }
 
 /** Generates a lab file with blank directors and real servers. With OSPF or BGP, the client is behind a blank router. */
-export function renderBlankTemplate({ name, arm, ha, driver }: Pick<LabTemplate, 'name' | 'arm' | 'ha' | 'driver'>): string {
+export function renderBlankTemplate({
+  name,
+  arm,
+  ha,
+  driver,
+}: Pick<LabTemplate, 'name' | 'arm' | 'ha' | 'driver'>): string {
   const hasPorts = driver !== undefined && drivers[driver].ports !== undefined;
   const front = arm === 'two' ? 'wan' : 'lan';
   // DPVS's tutorial has the real servers on its first port.
@@ -151,10 +156,13 @@ export function renderBlankTemplate({ name, arm, ha, driver }: Pick<LabTemplate,
   const directors = ha === 'none' ? DIRECTORS.slice(0, 1) : DIRECTORS;
   const nodes = [
     ...outside,
-    ...directors.map((one) => `${one.name}: { kind: director, ${renderAddresses(sides, one.host)}, manual: true${packages} }`),
+    ...directors.map(
+      (one) => `${one.name}: { kind: director, ${renderAddresses(sides, one.host)}, manual: true${packages} }`,
+    ),
     ...[rs1, rs2].map((host, i) => `rs${i + 1}: { kind: realserver, ${renderAddresses(['lan'], host)}, manual: true }`),
   ];
-  const portsComment = '# A director has the ports dpdk0 and dpdk1 instead. Its addresses are on their KNI devices, and may be `none`.\n';
+  const portsComment =
+    '# A director has the ports dpdk0 and dpdk1 instead. Its addresses are on their KNI devices, and may be `none`.\n';
   return `lab: ${name}
 ${driver ? `driver: ${driver}\n` : ''}
 # Use the addresses of your tutorial. Interfaces are eth0, eth1 and so on, in this order.

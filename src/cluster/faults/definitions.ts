@@ -445,7 +445,8 @@ export const faultDefinitions = {
     targetKind: 'links',
     validate({ node }, lab) {
       const { kind, devices } = getNode(lab, node);
-      if (kind === 'director' || kind === 'client') return `change-mac applies to servers and routers; "${node}" is a ${kind}`;
+      if (kind === 'director' || kind === 'client')
+        return `change-mac applies to servers and routers; "${node}" is a ${kind}`;
       return devices.some((device) => 'over' in device)
         ? `change-mac applies to plain interfaces; "${node}" has a bond, VLAN or bridge`
         : undefined;

@@ -44,7 +44,9 @@ export function buildNodeFiles(lab: Lab, node: LabNode, kernel: Kernel): Readonl
   const config = buildNodeConfig(lab, node);
   const stack = getNetworkStack(lab, node);
   const deviceConfig = stack.devices ? buildDevicesConfig(node) : { modules: [], ip: [] };
-  const interfaces = stack.interfaces ? (stack.interfaceSetup ?? kernel.buildInterfaces(node)) : { ip: [], tc: [], offload: [] };
+  const interfaces = stack.interfaces
+    ? (stack.interfaceSetup ?? kernel.buildInterfaces(node))
+    : { ip: [], tc: [], offload: [] };
   const sysctls = applyDefaultsToLinks(getNodeSysctls(lab, node), stack.links);
   const names = [...getLinks(node), ...stack.links].map((l) => l.name.replaceAll('.', '\\.'));
   const perLinkSysctl = new RegExp(`^net[./]ipv[46][./](conf|neigh)[./](${names.join('|')})[./]`);

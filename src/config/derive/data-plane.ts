@@ -1,6 +1,6 @@
 // A blank DPVS director needs no address in the lab file, so its place in the network is read from what was typed into it.
 
-import { getLinkSegment, getLinks, getNodeAddresses, findSubnetLink, type Link } from '../../core/model/lookup.ts';
+import { findSubnetLink, getLinkSegment, getLinks, getNodeAddresses, type Link } from '../../core/model/lookup.ts';
 import type { HostAddress, LabNode } from '../../core/model/node.ts';
 import { formatSubnet, getHostRange, isInNetwork, type Subnet, toAddress } from '../../core/net/cidr.ts';
 import { findMachineSupport } from '../../programs/drivers/index.ts';
@@ -41,13 +41,18 @@ export function readDataPlanes(
   const read = (node: LabNode): Partial<LabNode> => {
     const { addresses = [], routes = [] } = machines.find((machine) => machine.node === node.name) ?? {};
     const { lips = [], portAddresses = [] } = cluster.directors.find(({ name }) => name === node.name)?.config ?? {};
-    const onPorts = [...addresses, ...portAddresses.map(({ address, dev = '' }) => ({ address: address.text, device: dev }))];
+    const onPorts = [
+      ...addresses,
+      ...portAddresses.map(({ address, dev = '' }) => ({ address: address.text, device: dev })),
+    ];
     const listSubnets = (link: Link) => {
       const direct = segments.get(getLinkSegment(node, link)) ?? [];
       if (direct.length > 0) return direct;
       // A switch bridges this link to other segments.
       const own = onPorts.filter(({ device }) => findKernelLink(node, device) === link);
-      return [...segments.values()].flat().filter((subnet) => own.some(({ address }) => isInNetwork(address, formatSubnet(subnet))));
+      return [...segments.values()]
+        .flat()
+        .filter((subnet) => own.some(({ address }) => isInNetwork(address, formatSubnet(subnet))));
     };
     const listAddresses = (link: Link, subnet: Subnet): readonly HostAddress[] => {
       const isInSubnet = ({ address }: { readonly address: string }) => isInNetwork(address, formatSubnet(subnet));
@@ -55,7 +60,10 @@ export function readDataPlanes(
         .filter((one) => isInSubnet(one) && findKernelLink(node, one.device) === link && !vips.includes(one.address))
         .map(({ address }) => address);
       const isLowerLink = node.devices.some((device) => 'over' in device && device.over.includes(link.name));
-      const isKnown = [...addresses.filter(({ address }) => !vips.includes(address)), ...getLinks(node).flatMap((one) => one.addresses)].some(isInSubnet);
+      const isKnown = [
+        ...addresses.filter(({ address }) => !vips.includes(address)),
+        ...getLinks(node).flatMap((one) => one.addresses),
+      ].some(isInSubnet);
       const own = isKnown || isLowerLink ? [...new Set(typed)] : takeAddress(subnet, taken);
       return own.map((address) => ({ address, prefix: subnet.prefix }));
     };

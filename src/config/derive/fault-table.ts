@@ -88,7 +88,9 @@ function listProgramFaults(node: LabNode, context: ScenarioContext): readonly Fa
     const hang = createRow(`hung ${program}`, `hang:${target}`);
     const dataPlane = node.driver && getDriver(node).dataPlane?.(node);
     if (dataPlane?.program === program && (dataPlane.detection || node.isBlank)) {
-      const reason = node.isBlank ? 'it would lose what was typed into it' : 'on af_packet, unlike on a real machine, its interfaces outlive it; use `--dpvs-ports virtio`';
+      const reason = node.isBlank
+        ? 'it would lose what was typed into it'
+        : 'on af_packet, unlike on a real machine, its interfaces outlive it; use `--dpvs-ports virtio`';
       context.notes.warn(undefined, `a stopped or killed ${program}: ${reason}`);
       return hang;
     }

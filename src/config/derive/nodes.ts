@@ -18,6 +18,7 @@ import { createFile } from '../../nodes/base/node-config.ts';
 import { toUserFile } from '../../programs/common/config-folder.ts';
 import { type ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
 import { findLastStatement, listChildren, TUNNEL_DEVICE } from '../../programs/common/statements.ts';
+import { findMachineSupport } from '../../programs/drivers/index.ts';
 import {
   type DirectorConfig,
   listVips,
@@ -25,7 +26,6 @@ import {
   type VirtualServerConfig,
 } from '../../programs/keepalived/config-model.ts';
 import { type LoadedConfigFile, toLocalFile } from '../../programs/keepalived/preprocessor.ts';
-import { findMachineSupport } from '../../programs/drivers/index.ts';
 import { hasWholeDeclarations } from '../declarations.ts';
 import { type ImportedDirector, listServers } from '../import/cluster.ts';
 import { toServedProtocol } from '../resolve/app.ts';
@@ -99,7 +99,12 @@ export function withBalancerFiles(node: LabNode, director: ImportedDirector, con
       });
     const setup = { ...createFile(config.script), path: toDisplayPath(config.file) };
     const { scriptArguments: setupArguments = [] } = config;
-    return { ...extendNode(node, { preparation }), manual: true, setup, ...(setupArguments.length > 0 && { setupArguments }) };
+    return {
+      ...extendNode(node, { preparation }),
+      manual: true,
+      setup,
+      ...(setupArguments.length > 0 && { setupArguments }),
+    };
   }
   if (!main) return withRulesScript(node, config.file, context);
   const toFile = (file: LoadedConfigFile) => ({ ...toUserFile(toLocalFile(file)), path: resolve(file.localPath) });

@@ -109,14 +109,19 @@ export function withRoutingFiles(node: LabNode, director: ImportedDirector, cont
 }
 
 function hasKniVip({ config: { kniAddresses = [], services } }: ImportedDirector): boolean {
-  return kniAddresses.some(({ address, isAssigned }) => isAssigned && services.some(({ vip }) => vip.text === address.text));
+  return kniAddresses.some(
+    ({ address, isAssigned }) => isAssigned && services.some(({ vip }) => vip.text === address.text),
+  );
 }
 
 /** The lab announces the VIPs of DPVS by kernel routes, unless the user's files expect them on a device of the kernel. */
 function withKernelVips(node: LabNode, { config, routing }: ImportedDirector, { notes }: DeriveContext): LabNode {
   const assigned = (config.kniAddresses ?? []).filter(({ isAssigned }) => isAssigned);
   if (!config.driver || (assigned.length === 0 && routing?.hints.announcesKernelRoutes)) return node;
-  notes.warn(undefined, `KNI itself and a failure of DPVS alone: the ${routing ? 'routing daemon' : 'kernel'} gets its packets without DPVS`);
+  notes.warn(
+    undefined,
+    `KNI itself and a failure of DPVS alone: the ${routing ? 'routing daemon' : 'kernel'} gets its packets without DPVS`,
+  );
   const scripted = assigned.map(({ dev, address }) => ({ interface: dev, address: address.text }));
   return { ...node, kernelVips: { scripted } };
 }

@@ -114,7 +114,9 @@ function listOwnServerAddresses(config: DirectorConfig): readonly Address[] {
 }
 
 function listFixedSnatAddresses(config: DirectorConfig): readonly Address[] {
-  return config.snat.flatMap(({ to, otherAddresses }) => [to, ...otherAddresses]).filter((to) => !includesAddress(listVips(config), to));
+  return config.snat
+    .flatMap(({ to, otherAddresses }) => [to, ...otherAddresses])
+    .filter((to) => !includesAddress(listVips(config), to));
 }
 
 function listOtherPeers({ peers, source }: VrrpInstanceConfig): readonly Address[] {

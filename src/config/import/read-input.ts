@@ -12,8 +12,8 @@ import {
   toAddress,
   toNetwork,
 } from '../../core/net/cidr.ts';
-import { splitArguments } from '../../core/util/shell.ts';
 import { groupBy, uniqueBy } from '../../core/util/lists.ts';
+import { splitArguments } from '../../core/util/shell.ts';
 import {
   type InputAccess,
   readReferencedFile,

@@ -102,7 +102,13 @@ function renderImportedLab(cluster: Cluster, request: ImportRequest, notes: Impo
     return path.startsWith('../') ? path : `./${path}`;
   };
   const tested = { ...cluster, services };
-  const context = { ...tested, topology, routedFamily: findRoutedFamily(tested, topology, notes), refer, args: request.args };
+  const context = {
+    ...tested,
+    topology,
+    routedFamily: findRoutedFamily(tested, topology, notes),
+    refer,
+    args: request.args,
+  };
   const segments = topology.segments.flatMap((s) =>
     renderEntry(s.name, s.subnets.length > 0 ? unwrapSingle(s.subnets.map(formatSubnet)) : 'none', s.guesses),
   );
@@ -350,7 +356,10 @@ function renderServer(server: InferredServer, context: ImportContext): readonly 
 
 /** Adds an inside and an outside host for each SNAT rule. A host that several rules share is named after the first. */
 function renderSnatHosts(context: ImportContext): readonly string[] {
-  const { topology: { segments, snat, directors }, vips } = context;
+  const {
+    topology: { segments, snat, directors },
+    vips,
+  } = context;
   const configs = context.directors.map(({ config }) => config);
   return snat.flatMap((rule) => {
     const { name, director, inside, outside, config } = rule;
@@ -368,7 +377,9 @@ function renderSnatHosts(context: ImportContext): readonly string[] {
     const tunnel = findTunnel(configs, inside);
     const tunnelHost = tunnel && {
       ...buildHost(tunnel.remote, false),
-      devices: toMapping([toDevice({ ...tunnel, name: 'uplink', local: tunnel.remote, remote: tunnel.local, address: inside })]),
+      devices: toMapping([
+        toDevice({ ...tunnel, name: 'uplink', local: tunnel.remote, remote: tunnel.local, address: inside }),
+      ]),
       routes: toMapping([toDefaultRoute(tunnel.address)]),
     };
     const ifFirst = (side: SnatSide, host: object) =>

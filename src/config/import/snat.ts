@@ -104,8 +104,12 @@ export function inferSnatRules(
   notes: ImportNotes,
 ): readonly InferredSnatRule[] {
   const getKey = ({ source, destination, iif, oif, to, otherAddresses }: SnatConfig) =>
-    [source.first, source.last, destination?.first, destination?.last, to, ...otherAddresses].map((a) => a?.text).join() + [iif, oif];
-  const configs = directors.flatMap(({ name, config }) => config.snat.map((rule) => ({ ...rule, director: name, sample: findInsideAddress(config, rule) })));
+    [source.first, source.last, destination?.first, destination?.last, to, ...otherAddresses]
+      .map((a) => a?.text)
+      .join() + [iif, oif];
+  const configs = directors.flatMap(({ name, config }) =>
+    config.snat.map((rule) => ({ ...rule, director: name, sample: findInsideAddress(config, rule) })),
+  );
   const rules: InferredSnatRule[] = [];
   const findHost = (side: SnatSide, sample: Address, range?: AddressRange) => {
     const subnet = findSubnet(sample);
@@ -123,7 +127,10 @@ export function inferSnatRules(
     const name = `snat${rules.length + 1}`;
     const rule = inside && outside && { name, director, config: { ...config, alphaCheck }, protocols, inside, outside };
     if (!rule) {
-      notes.omit(config.location, 'this SNAT service needs a host in its range, and one with `serve` on its outside subnet');
+      notes.omit(
+        config.location,
+        'this SNAT service needs a host in its range, and one with `serve` on its outside subnet',
+      );
       continue;
     }
     // The lab puts an outside host next to every SNAT address, so it cannot tell a second uplink from a mistyped address.

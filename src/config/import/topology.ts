@@ -120,7 +120,8 @@ export function inferTopology(cluster: Cluster, tested: readonly VirtualServerCo
     snat: inferSnatRules(
       cluster,
       (address) => findTunnel(configs, address) ?? net.locate([address])[0]?.subnet,
-      (subnet, range) => findTunnel(configs, subnet.address) ? chooseTunnelPeer(subnet) : planner.allocate(subnet, range),
+      (subnet, range) =>
+        findTunnel(configs, subnet.address) ? chooseTunnelPeer(subnet) : planner.allocate(subnet, range),
       notes,
     ),
   };
@@ -185,7 +186,9 @@ function assignDirectorAddresses(net: Network, { name, machine, knownAddresses, 
   const own = (machine?.addresses ?? []).filter(({ address }) => !net.isFloating(address));
   const onLinks = config.staticAddresses.filter(({ dev }) => dev !== 'lo' && dev !== TUNNEL_DEVICE);
   const known = [...own, ...knownAddresses, ...onLinks].map(({ address }) => address);
-  const translated = config.snat.flatMap(({ to, otherAddresses }) => [to, ...otherAddresses]).filter((to) => !net.isFloating(to));
+  const translated = config.snat
+    .flatMap(({ to, otherAddresses }) => [to, ...otherAddresses])
+    .filter((to) => !net.isFloating(to));
   const isAttached = ({ devices }: InferredSegment) => devices.has(name);
   const peers = config.instances.flatMap((instance) => instance.peers.map(({ address }) => address));
   const nextHops = [...net.backendGateways.values(), ...config.gateways, ...peers];

@@ -200,7 +200,13 @@ function resolveDeviceAddress(scope: Resolver, text: string, node: string): Host
 type RawDevice = NonNullable<RawNode['devices']>[string];
 
 /** Resolves a node's bonds, VLANs, bridges and tunnels. Each must be declared after its lower devices. */
-export function resolveDevices(parent: Resolver, node: string, rawNode: RawNode, interfaces: Interface[], hasDataPlane: boolean): Device[] {
+export function resolveDevices(
+  parent: Resolver,
+  node: string,
+  rawNode: RawNode,
+  interfaces: Interface[],
+  hasDataPlane: boolean,
+): Device[] {
   const devices: Device[] = [];
   for (const [name, raw] of Object.entries(rawNode.devices ?? {})) {
     const scope = parent.at('devices', name);

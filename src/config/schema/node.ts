@@ -1,4 +1,3 @@
-import { PLAIN_ARGUMENTS } from '../../core/util/shell.ts';
 import * as z from 'zod';
 import {
   DEVICE_KINDS,
@@ -9,6 +8,7 @@ import {
   SERVED_PROTOCOLS,
 } from '../../core/model/keywords.ts';
 import { parseAddress, parseSubnet } from '../../core/net/cidr.ts';
+import { PLAIN_ARGUMENTS } from '../../core/util/shell.ts';
 import { ROUTING_PROGRAMS } from '../../programs/index.ts';
 import {
   addressListSchema,
@@ -284,7 +284,11 @@ export const nodeSchema = mappingSchema('a node: { kind: ..., SEGMENT: ADDRESS }
   ipvsadm: pathSchema(
     'Your ipvsadm rules, or script of ipvsadm and dpip commands. Rules beside a keepalived.conf are loaded at boot',
   ).optional(),
-  arguments: stringSchema('words without quotes, such as -s all', 'The arguments of the script in `ipvsadm`', PLAIN_ARGUMENTS).optional(),
+  arguments: stringSchema(
+    'words without quotes, such as -s all',
+    'The arguments of the script in `ipvsadm`',
+    PLAIN_ARGUMENTS,
+  ).optional(),
   firewall: pathListSchema(
     'The output of iptables-save, ip6tables-save, `nft list ruleset` or `ipset save`. The node loads these rules when it starts',
   ).optional(),

@@ -25,6 +25,14 @@ export function getFabricPortName(node: string, index: number): string {
 }
 
 /** Returns whether a director's kernel reaches the network only through DPVS, so that its interfaces are KNI devices. */
-export function isBehindKni({ ports, isBlank, driver }: { readonly ports?: PortBackend | undefined; readonly isBlank?: boolean; readonly driver?: DriverName | undefined }): boolean {
+export function isBehindKni({
+  ports,
+  isBlank,
+  driver,
+}: {
+  readonly ports?: PortBackend | undefined;
+  readonly isBlank?: boolean;
+  readonly driver?: DriverName | undefined;
+}): boolean {
   return ports === 'virtio' || (isBlank === true && driver === 'dpvs');
 }

@@ -54,9 +54,7 @@ export async function setLinkState(
   const hasState = (flags: string) => ((Number(flags) & 1) === 1 ? 'up' : 'down') === state;
   if (!output.trim().split('\n').every(hasState))
     throw new ObservationError(`failed to set the links of ${node} ${state}`);
-  const guests = affected.filter(
-    (e) => kernelNoticesCarrier(e.node) && !sharesKernel(executor, e.node.name),
-  );
+  const guests = affected.filter((e) => kernelNoticesCarrier(e.node) && !sharesKernel(executor, e.node.name));
   await Promise.all(guests.map((e) => waitForCarrier(executor, e.node.name, e.iface, state)));
   return startedAtUs;
 }
@@ -89,7 +87,10 @@ done`;
 /** Gives a node's interfaces other MAC addresses, which `toMac` derives from their own. */
 export function setMacs(executor: LabExecutor, { node, segments }: FaultLinks, toMac: (own: string) => string) {
   const interfaces = getNode(executor.lab, node).interfaces.filter(({ segment }) => segments.includes(segment));
-  return executor.runTimed(node, shellCommand(SET_MACS_SCRIPT, ...interfaces.flatMap(({ name, mac }) => [name, toMac(mac)])));
+  return executor.runTimed(
+    node,
+    shellCommand(SET_MACS_SCRIPT, ...interfaces.flatMap(({ name, mac }) => [name, toMac(mac)])),
+  );
 }
 
 /** Returns the fabric's ports of a fault's links. */

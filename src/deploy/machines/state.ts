@@ -3,9 +3,9 @@
 import { posix } from 'node:path';
 import * as z from 'zod';
 import { ObservationError } from '../../core/errors/observation-error.ts';
+import { getNode } from '../../core/model/lookup.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
-import { getNode } from '../../core/model/lookup.ts';
 import { findMachineSupport } from '../../programs/drivers/index.ts';
 import type { LabExecutor } from '../lab-executor.ts';
 

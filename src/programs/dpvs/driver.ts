@@ -39,7 +39,7 @@ import {
   hasKni,
   renderDpvsConf,
 } from './conf.ts';
-import { dpvsMachine, getMachineScope } from './machine.ts';
+import { dpvsMachine, findMissingRoutes, getMachineScope } from './machine.ts';
 import {
   type Command,
   findNetworkDifferences,
@@ -120,8 +120,13 @@ function createAdmin(run: RunInNode, node: LabNode): BalancerAdmin {
       const toAssigned = ({ port, address }: PortAddress) => ({ interface: getLinkNameForPort(node, port), address });
       return [...parseIpAddrOutput(kernel), ...parseDpvsAddresses(dpvs).map(toAssigned)];
     },
-    findDifferences: async (lab) =>
-      findNetworkDifferences(lab, node, await readSections(scriptCommand('dpvs-network'))),
+    findDifferences: async (lab) => {
+      const listings = await readSections(scriptCommand('dpvs-network'));
+      const differences = findNetworkDifferences(lab, node, listings);
+      if (!node.isBlank) return differences;
+      const kernelAddresses = parseIpAddrOutput(await run(['ip', '-json', 'addr', 'show']));
+      return [...differences, ...findMissingRoutes(lab, kernelAddresses, listings)];
+    },
     readAccessLists: async (service) => parseAccessLists(service, await readSections(scriptCommand('dpvs-access'))),
     describe: async () => {
       const [version = '', ...details] = (await run(scriptCommand('dpvs-info'))).trim().split('\n');
@@ -269,13 +274,16 @@ export const dpvs: Driver = {
   },
   dataPlane: (node) => (isBehindKni(node) ? VIRTIO_DATA_PLANE : AF_PACKET_DATA_PLANE),
   announces: 'routes',
-  getKernelScope: (lab, node) => node.isBlank ? getMachineScope(node) : ({
-    interfaces: !isVirtio(node),
-    links: getKernelLinks(lab, node),
-    addresses: kernelHasAddresses(lab, node),
-    devices: false,
-    setup: false,
-  }),
+  getKernelScope: (lab, node) =>
+    node.isBlank
+      ? getMachineScope(node)
+      : {
+          interfaces: !isVirtio(node),
+          links: getKernelLinks(lab, node),
+          addresses: kernelHasAddresses(lab, node),
+          devices: false,
+          setup: false,
+        },
 
   configureDirector(lab: Lab, node: LabNode): NodeConfig {
     const ports = getActiveDpvsPorts(node);

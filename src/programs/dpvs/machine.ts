@@ -1,12 +1,17 @@
 // A blank DPVS director. See images/dpvs-machine.
 
-import { DEFAULT_MTU, getInitialMac, getLinks } from '../../core/model/lookup.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { DEFAULT_MTU, getAddressFamily, getInitialMac, getLinks } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import { isInNetwork } from '../../core/net/cidr.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
+import { includesAddress } from '../../nodes/base/devices.ts';
 import { formatGuestNic } from '../../nodes/kernels/guest.ts';
 import type { KernelNetworkScope, MachineSupport } from '../drivers/driver.ts';
+import type { AssignedAddress } from '../drivers/table-entry.ts';
 import { addDpvsToMachine } from './build.ts';
 import { DPVS_CONF, getWorkerCount, renderConfWith } from './conf.ts';
+import { parseDpvsAddresses, parseDpvsRoutes } from './network.ts';
 import { getBonds, getKniDevice } from './scope.ts';
 import { listStateCommands, readStateNetwork } from './state.ts';
 
@@ -30,7 +35,7 @@ export function getMachineScope(node: LabNode): KernelNetworkScope {
   ]);
   const tc = listNics(node).flatMap((nic) => [
     `qdisc replace dev ${nic} clsact`,
-    `filter add dev ${nic} ingress protocol all matchall action drop`,
+    `filter add dev ${nic} ingress prio 1 protocol all matchall action drop`,
   ]);
   const members = getBonds(node).flatMap(({ over }) => over);
   return {
@@ -41,6 +46,35 @@ export function getMachineScope(node: LabNode): KernelNetworkScope {
     devices: false,
     setup: true,
   };
+}
+
+/**
+ * Describes the routes that a typed director needs and lacks.
+ * @param listings The sections of dpvs-network.sh.
+ */
+export function findMissingRoutes(lab: Lab, kernelAddresses: readonly AssignedAddress[], listings: readonly string[]) {
+  const [addresses = '', , ipv4 = '', ipv6 = ''] = listings;
+  const listRoutes = (address: string) =>
+    parseDpvsRoutes(getAddressFamily(address) === 4 ? ipv4 : ipv6).filter(
+      ({ to }) => to === 'default' || isInNetwork(address, to),
+    );
+  const listServers = (services: Lab['services']) =>
+    services.flatMap((s) => s.realServers.map(({ address }) => address));
+  const checked = listServers(lab.services.filter(({ health }) => health));
+  // DPVS passes a packet to the kernel if it has no route for it, and drops one that it would have to forward (src/ipv4.c).
+  const isDropped = (address: string) =>
+    listRoutes(address).length > 0 &&
+    !listRoutes(address).some(({ to }) => to.startsWith(`${address}/`)) &&
+    !includesAddress(parseDpvsAddresses(addresses), address);
+  const unrouted = [...new Set(listServers(lab.services))].filter((server) => listRoutes(server).length === 0);
+  return [
+    ...unrouted.map((server) => `DPVS has no route to ${server}`),
+    ...kernelAddresses
+      .filter(({ address }) => checked.some((server) => isInNetwork(server, address)))
+      .map(({ address }) => address.replace(/\/.*/, ''))
+      .filter(isDropped)
+      .map((address) => `DPVS drops the replies to health checks: ${address} has no route with scope kni_host`),
+  ];
 }
 
 export const dpvsMachine: MachineSupport = {

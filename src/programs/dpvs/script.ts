@@ -1,11 +1,11 @@
 // A script of DPVS commands is written for its own machine. The lab has started DPVS already, and has its tools elsewhere.
 
 import { posix } from 'node:path';
+import { formatKniName } from '../../core/model/dpvs.ts';
 import { parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import { NODE_SCRIPTS_FOLDER, stripShellComments } from '../../core/util/shell.ts';
 import type { ImportNotes } from '../common/notes.ts';
 import { type ConfiguredAddress, readOption } from '../common/statements.ts';
-import { formatKniName } from '../../core/model/dpvs.ts';
 import type { TunnelConfig } from '../keepalived/config-model.ts';
 
 const LAUNCHERS = /^((sudo|nohup|setsid)\s+)+/;
@@ -56,7 +56,10 @@ export function parseKniCommand(command: string) {
 }
 
 /** Reads the arguments of `dpip tunnel add`, if one of these addresses is on that tunnel. */
-export function parseTunnelCommand([object, action, ...words]: readonly string[], addresses: readonly ConfiguredAddress[]): TunnelConfig | undefined {
+export function parseTunnelCommand(
+  [object, action, ...words]: readonly string[],
+  addresses: readonly ConfiguredAddress[],
+): TunnelConfig | undefined {
   if (object !== 'tunnel' || action !== 'add') return undefined;
   const findAddress = (port = '') => addresses.find(({ dev }) => dev === formatKniName(port));
   const name = words.find((word) => word !== readOption(words, 'dev') && findAddress(word));

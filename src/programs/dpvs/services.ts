@@ -247,7 +247,9 @@ function buildServiceCommands(lab: Lab, node: LabNode, service: VirtualService):
 export function buildDpvsSetupCommands(lab: Lab, node: LabNode): readonly Command[] {
   // A script that was written for another machine may rely on unset variables.
   const shell = ['bash', node.manual ? '-Ee' : '-Eeu'];
-  const script = node.setup ? [[...shell, ...scriptCommand('setup', LATE_SETUP_FILES.script, ...(node.setupArguments ?? []))]] : [];
+  const script = node.setup
+    ? [[...shell, ...scriptCommand('setup', LATE_SETUP_FILES.script, ...(node.setupArguments ?? []))]]
+    : [];
   if (node.manual) {
     const hasKniVips = node.kernelVips !== undefined && !node.routing;
     const lacksAddresses = node.setup && !hasKniVips && !addsAddressWithDpip(readFileText(node.setup));

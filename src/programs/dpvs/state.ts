@@ -1,14 +1,14 @@
 // Turns the listings of a running DPVS (images/dpvs-machine/lib/dpvs-state.sh) into the commands that set it up again.
 
-import type { StateListings } from '../drivers/driver.ts';
+import { getAddressFamily } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
 import { toNetworkCidr } from '../../core/net/cidr.ts';
 import { quoteArgument } from '../../core/util/shell.ts';
 import { readOption } from '../common/statements.ts';
+import type { StateListings } from '../drivers/driver.ts';
 import { PROTOCOL_OPTIONS } from '../drivers/ipvsadm.ts';
 import { type PortAddress, parseDpvsAddresses, parseDpvsRoutes } from './network.ts';
 import { getKniDevice, getLinkNameForPort } from './scope.ts';
-import { getAddressFamily } from '../../core/model/lookup.ts';
-import type { LabNode } from '../../core/model/node.ts';
 
 /** The flags of a service that `ipvsadm -S` omits, as `ipvsadm -l` lists them, each with its option. */
 const SERVICE_FLAGS: readonly (readonly [RegExp, string])[] = [
@@ -63,7 +63,10 @@ function listOwnAddresses(state: StateListings): readonly PortAddress[] {
 export function readStateNetwork(node: LabNode, state: StateListings) {
   const routes = parseDpvsRoutes((state['dpvs-routes'] ?? []).join('\n'));
   return {
-    addresses: listOwnAddresses(state).map((one) => ({ address: toHost(one), device: getKniDevice(node, getLinkNameForPort(node, one.port)) })),
+    addresses: listOwnAddresses(state).map((one) => ({
+      address: toHost(one),
+      device: getKniDevice(node, getLinkNameForPort(node, one.port)),
+    })),
     routes: routes.flatMap(({ to, via }) =>
       via === undefined ? [] : { to: to === 'default' && getAddressFamily(via) === 6 ? '::/0' : to, via },
     ),

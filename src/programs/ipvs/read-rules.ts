@@ -412,13 +412,17 @@ function readRules(file: string, text: string, args: readonly string[], notes: I
   const written = parseRules(file, normalizeRuleLines(text));
   const trace = TRACES.read([text, ...args]);
   if (!trace) {
-    if (args.length > 0) notes.addFileError(file, `this script has not run to its end with "${args.join(' ')}"; \`lab test\` runs it`);
+    if (args.length > 0)
+      notes.addFileError(file, `this script has not run to its end with "${args.join(' ')}"; \`lab test\` runs it`);
     return written;
   }
   const traced = parseRules(file, trace);
   if (!traced.some(isAddition) && /\bgetopts?\s|\$\{?[1@]/.test(text)) {
     const given = args.length > 0 ? `with "${args.join(' ')}"` : 'without arguments';
-    notes.addFileError(file, `this script sets up no service ${given}; give its arguments with --args, or with \`arguments\` in a lab file`);
+    notes.addFileError(
+      file,
+      `this script sets up no service ${given}; give its arguments with --args, or with \`arguments\` in a lab file`,
+    );
   }
   const assumption = 'the script adds the same rules on your machine as in a container without its other files';
   notes.assume({ file, line: 1 }, assumption);
@@ -502,7 +506,9 @@ export function readIpvsadmRules(
     rules: needsDpvs
       ? undefined
       : { ...setup, file, commands: applied.filter((rule) => rule.service ?? isDeletion(rule)).map(toCommand) },
-    toolPaths: [isShellScript(text) ? normalizeRuleLines(text) : commands, trace ?? []].flatMap((lines) => listToolPaths(lines.map((line) => line.text))),
+    toolPaths: [isShellScript(text) ? normalizeRuleLines(text) : commands, trace ?? []].flatMap((lines) =>
+      listToolPaths(lines.map((line) => line.text)),
+    ),
     driver: needsDpvs ? CUSTOM_BUILD_DRIVER : undefined,
   };
 }

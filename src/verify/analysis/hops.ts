@@ -1,9 +1,15 @@
 // Follows connections through a capture, from node to node. The checks, the diagnosis and the report all read these hops.
 
-import { listSnatSources } from '../../core/model/snat.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getAdvertFamily, getNodeAddresses, toChangedMac, getNodeMacs, getVirtualMacs } from '../../core/model/lookup.ts';
+import {
+  getAdvertFamily,
+  getNodeAddresses,
+  getNodeMacs,
+  getVirtualMacs,
+  toChangedMac,
+} from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import { listSnatSources } from '../../core/model/snat.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import type { Packet, SctpPacket, TcpPacket, UdpPacket } from '../../core/net/packet.ts';
 import { memoize } from '../../core/util/memoize.ts';
@@ -134,7 +140,8 @@ function takeReceivedRequest(lab: Lab, received: ConnectionHop[], { frame, from 
   const isRewritten =
     director &&
     getDriver(director).ports &&
-    (director.lips.some(({ address }) => address === frame.src) || lab.snat.flatMap(listSnatSources).includes(frame.src));
+    (director.lips.some(({ address }) => address === frame.src) ||
+      lab.snat.flatMap(listSnatSources).includes(frame.src));
   const request =
     received.findLast((hop) => hop.frame.src === frame.src && hop.frame.srcPort === frame.srcPort) ??
     received.findLast((hop) => getFlowKey(hop.frame) === getFlowKey(frame)) ??

@@ -17,7 +17,7 @@ import { maskCredentials } from '../../core/text/secrets.ts';
 import { groupBy } from '../../core/util/lists.ts';
 import { type NodeConfig, readFileText } from '../../nodes/base/node-config.ts';
 import type { KernelNetworkScope } from '../../programs/drivers/driver.ts';
-import { getDriver } from '../../programs/drivers/index.ts';
+import { findMachineSupport, getDriver } from '../../programs/drivers/index.ts';
 import { getProgram } from '../../programs/index.ts';
 import { formatFirstItems } from '../analysis/requests.ts';
 import type { Cause, Suspect } from './causes.ts';
@@ -107,13 +107,15 @@ export function listNodeSuspects(lab: Lab, snapshot: NodeSnapshot): readonly Sus
     ...inspectSysctls(lab, node, reference, snapshot),
     ...inspectRoutes(node, reference, snapshot),
   ];
+  // The model's addresses and routes of such a node are mostly those of its data plane.
+  const hasTypedDataPlane = findMachineSupport(node) !== undefined;
   const settings = [
-    ...(stack.addresses ? inspectKernel() : []),
-    ...inspectAddresses(lab, node, reference, snapshot),
+    ...(stack.addresses && !hasTypedDataPlane ? inspectKernel() : []),
+    ...(hasTypedDataPlane ? [] : inspectAddresses(lab, node, reference, snapshot)),
     ...inspectNeighbours(lab, snapshot),
     ...inspectIptables(lab, snapshot),
     ...inspectNftables(lab, snapshot),
-    ...inspectFilters(node.manual ? [] : reference.tc, snapshot),
+    ...inspectFilters(node.manual ? (stack.interfaceSetup?.tc ?? []) : reference.tc, snapshot),
     ...inspectPrograms(snapshot),
   ];
   return [

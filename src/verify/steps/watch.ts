@@ -1,9 +1,9 @@
 // Adds what every step shares: the wait for the lab, the steady state of services that no step has checked, and the
 // invariants. Fault steps close their own windows, one for each phase.
 
-import { isBehindKni } from '../../core/model/dpvs.ts';
 import { listExpectedClients } from '../../core/model/client-addresses.ts';
 import { listUndeclaredVips } from '../../core/model/derived-services.ts';
+import { isBehindKni } from '../../core/model/dpvs.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   getAddressFamily,
@@ -178,8 +178,7 @@ function listUnnoticedCuts(lab: Lab): readonly string[] {
     .filter((node) => getNodeVrrpInstances(lab, node)[0] && cuts.some((fault) => fault.node === node.name))
     .map((node) => {
       const device = node.isBlank ? 'a KNI device' : 'a virtio port';
-      const reason =
-        isBehindKni(node) ? `${device} never loses its carrier` : 'it needs `carrier: true` to notice';
+      const reason = isBehindKni(node) ? `${device} never loses its carrier` : 'it needs `carrier: true` to notice';
       return `how ${node.name} reacts to a cut link, and its gratuitous ARP when the link returns: ${reason}`;
     });
 }

@@ -11,6 +11,7 @@ import { LINT_RULE_IDS } from '../../../src/core/model/keywords.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { listServices } from '../../../src/core/model/lookup.ts';
 import { kernels } from '../../../src/nodes/kernels/index.ts';
+import { TRACES } from '../../../src/programs/ipvs/trace.ts';
 import { writeTempFiles } from '../../support/import-fixtures.ts';
 import { renderInstance, renderPair } from '../../support/keepalived-configs.ts';
 import { listOptionalKeys } from '../../support/optional-keys.ts';
@@ -696,9 +697,14 @@ const DERIVED_CASES: Readonly<Record<string, readonly [director: string, lab?: s
 };
 
 function readDerivedLab(director: string, keys = ''): Lab {
+  const rules = '-A -t 10.40.0.100:81 -s rr\n-a -t 10.40.0.100:81 -r 10.40.0.21 -g\n';
+  TRACES.write(
+    [rules, 'up'],
+    rules.split('\n').map((text, i) => ({ line: i + 1, text })),
+  );
   const folder = writeTempFiles({
     ...renderPair(renderInstance),
-    rules: '-A -t 10.40.0.100:81 -s rr\n-a -t 10.40.0.100:81 -r 10.40.0.21 -g\n',
+    rules,
     'lua/a.lua': '',
     'rules.v4': '-P INPUT DROP\n',
     'haproxy.cfg': 'global\n  lua-load /etc/a.lua\nlisten web\n  bind :82\n  server one 10.40.0.21:80\n',

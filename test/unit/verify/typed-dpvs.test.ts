@@ -8,6 +8,7 @@ import { renderBlankTemplate, TEMPLATE_HA } from '../../../src/config/template.t
 import { DRIVERS } from '../../../src/core/model/keywords.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
 import { parseSections } from '../../../src/deploy/machines/state.ts';
+import { findMissingRoutes } from '../../../src/programs/dpvs/machine.ts';
 import { listStateCommands } from '../../../src/programs/dpvs/state.ts';
 import { loadTypedLab } from '../../support/machines.ts';
 
@@ -54,6 +55,16 @@ nodes:
 
   it('cannot pass with an SNAT service that no host can test', () =>
     expect(discover().findings).toMatchObject([{ verdict: 'inconclusive', actual: expect.stringContaining('SNAT') }]));
+
+  it.each([
+    [[], /no route to 192.168.100.2/],
+    [['192.168.100.0/24'], /^DPVS drops .* 192.168.100.1 has no route with scope kni_host$/],
+    [['192.168.100.0/24', '192.168.100.1/32'], /^$/],
+  ])('names what its health checks and servers lack with the routes %j', (routes, pattern) => {
+    const ipv4 = routes.map((to) => `inet ${to} dev dpdk0\n`).join('');
+    const kernel = [{ interface: 'dpdk0.kni', address: '192.168.100.1/24' }];
+    expect(findMissingRoutes(loadLab('fnat-keepalived'), kernel, ['', '', ipv4, '']).join()).toMatch(pattern);
+  });
 
   it('gets no fault that would empty DPVS', () => {
     const lab = discover();

@@ -2,9 +2,9 @@ import type { SnatProtocol } from '../../../core/model/keywords.ts';
 import { listSnatSources, type SnatRule } from '../../../core/model/snat.ts';
 import type { Packet } from '../../../core/net/packet.ts';
 import {
+  countSnatRequests,
   createSnatReadyAction,
   createSnatTrafficAction,
-  countSnatRequests,
   SNAT_TIMEOUT_MS,
 } from '../../actions/traffic.ts';
 import { toHops } from '../../analysis/hops.ts';
@@ -57,7 +57,9 @@ export function buildSnatChecks(rule: SnatRule): readonly Check[] {
       const wrong = arrived.filter(({ frame }) => !addresses.includes(frame.src));
       const untranslated = requests
         .map((r) => r.peerEndpoint)
-        .filter((peer) => peer !== '' && !addresses.some((one) => peer.startsWith(`${one}:`) || peer.startsWith(`[${one}]:`)));
+        .filter(
+          (peer) => peer !== '' && !addresses.some((one) => peer.startsWith(`${one}:`) || peer.startsWith(`[${one}]:`)),
+        );
       const sources = arrived.map(({ frame }) => frame.src);
       const isTranslated = arrived.length > 0 && wrong.length === 0 && untranslated.length === 0;
       const unused = addresses.filter((address) => !sources.includes(address));

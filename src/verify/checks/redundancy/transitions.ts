@@ -1,4 +1,3 @@
-import { isBehindKni } from '../../../core/model/dpvs.ts';
 import { faultDefinitions } from '../../../cluster/faults/definitions.ts';
 import {
   findSplitBrainInstances,
@@ -8,6 +7,7 @@ import {
 } from '../../../cluster/faults/failovers.ts';
 import { ObservationError } from '../../../core/errors/observation-error.ts';
 import { findFloatingAddress } from '../../../core/model/cloud.ts';
+import { isBehindKni } from '../../../core/model/dpvs.ts';
 import { getAddressFamily, getNode, getVrrpMember, getVrrpMemberNames } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import { masterDownIntervalMs, skewTimeMs, VRRP_OWNER_PRIORITY, type VrrpInstance } from '../../../core/model/vrrp.ts';
