@@ -171,7 +171,7 @@ export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFi
   if (first.hints.version)
     notes.assume(undefined, `the directors run ${title} ${first.hints.version}, because their files have its syntax`);
   const assumed = announced.filter((vip) =>
-    getDirectors(lab).some((node) => ![node.claimedVips, listLoopbackVips(node)].flat().includes(vip)),
+    getDirectors(lab).some((node) => !node.isBlank && ![node.claimedVips, listLoopbackVips(node)].flat().includes(vip)),
   );
   const order = getDirectors(lab).some(({ loopbacks }) => loopbacks) ? ', after its own address' : '';
   if (assumed.length > 0)
