@@ -1,6 +1,7 @@
 import type { Lab } from '../../core/model/lab.ts';
 import {
   getAddressFamily,
+  getDirectors,
   getLinks,
   getNodeAddresses,
   type Link,
@@ -138,11 +139,11 @@ export function getNetworkStack(lab: Lab, node: LabNode): KernelNetworkScope {
  * always sends them when forwarding out of the incoming interface, and hosts would then bypass a one-arm director.
  */
 function getIpv6Sysctls(lab: Lab, node: LabNode): Readonly<Record<string, string>> {
-  const addresses = [
-    ...getNodeAddresses(node),
-    ...listServices(lab).map((s) => s.vip),
-    ...node.routes.map((r) => r.to),
-  ];
+  // The VIPs of a blank director are not known when the nodes start.
+  const vips = getDirectors(lab).some(({ isBlank }) => isBlank)
+    ? lab.segments.flatMap(({ subnets }) => subnets)
+    : listServices(lab).map((s) => s.vip);
+  const addresses = [...getNodeAddresses(node), ...vips, ...node.routes.map((r) => r.to)];
   const setAll = (names: readonly string[], value: string) => Object.fromEntries(names.map((name) => [name, value]));
   const disable = ['net.ipv6.conf.all.disable_ipv6', 'net.ipv6.conf.default.disable_ipv6'];
   if (node.isBlank || addresses.some((address) => getAddressFamily(address) === 6)) {

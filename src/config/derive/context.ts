@@ -1,6 +1,6 @@
 import type { NodeExtension } from '../../cluster/stand-ins.ts';
 import { parseKniName } from '../../core/model/dpvs.ts';
-import { getLinkSegment, getLinks } from '../../core/model/lookup.ts';
+import { findSubnetLink, getLinkSegment, getLinks } from '../../core/model/lookup.ts';
 import type { Machine } from '../../core/model/machine.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { ProxyObservation, UnobservedProxy } from '../../core/model/proxy.ts';
@@ -128,5 +128,10 @@ export function findKernelLink(node: LabNode, device: string) {
 export function findDeviceSegment({ nodes }: DeriveContext, director: string | undefined, device: string) {
   const node = nodes.find(({ name }) => name === director);
   const link = node && findKernelLink(node, stripDeviceAlias(device));
-  return link && getLinkSegment(node, link);
+  if (!link || 'segment' in link) return link?.segment;
+  // A switch may bridge the cables of a bond or VLAN to the segment that has its subnet.
+  const neighbour = nodes
+    .flatMap(({ interfaces }) => interfaces)
+    .find(({ addresses }) => addresses.some(({ address }) => findSubnetLink(node, address) === link));
+  return neighbour?.segment ?? getLinkSegment(node, link);
 }

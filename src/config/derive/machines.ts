@@ -28,6 +28,7 @@ import type { FileFinding } from '../../core/model/user-files.ts';
 import { formatEndpoint, isLoopback, parseAddress } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
+import { CUSTOM_BUILD_DRIVER } from '../../programs/drivers/index.ts';
 import { listServers, listTakeoverPrograms, withNames } from '../import/cluster.ts';
 import type { DeriveContext, Topology } from './context.ts';
 
@@ -326,7 +327,9 @@ export function listMachineGaps(lab: Lab, machines: readonly Machine[]): readonl
 /** Returns whether a daemon without a reader may still be about to add a VIP, a service or a real server. */
 export function mayBeStarting(lab: Lab, machines: readonly Machine[]): boolean {
   const balancers = listBalancers({ nodes: lab.nodes, machines });
-  const hasDaemon = balancers.some(({ units }) => units.some(({ name, isRunning }) => isRunning && name !== 'dpvs'));
+  const hasDaemon = balancers.some(({ units }) =>
+    units.some(({ name, isRunning }) => isRunning && name !== CUSTOM_BUILD_DRIVER),
+  );
   const hasProtocol = lab.vrrp.length > 0 || getRoutingDomains(lab).length > 0;
   const lacksVip = balancers.length > 1 && !hasProtocol && balancers.every(({ addresses }) => addresses.length === 0);
   const isFillingTable = balancers.some(({ processes }) => processes.includes(TABLE_MANAGER));

@@ -41,7 +41,7 @@ import { getCoveringSubnet, inferSnatRules, isInRange, type SnatSide } from '../
 import { listLinkSubnets } from '../resolve/links.ts';
 import { resolveHealthCheck } from '../resolve/service.ts';
 import type { RawEntry, RawHealth, RawService } from '../schema/lab.ts';
-import { type Definition, type DeriveContext, findDeviceSegment } from './context.ts';
+import { type Definition, type DeriveContext, findKernelLink } from './context.ts';
 import { listRealServerHops } from './stages.ts';
 
 /** Returns the name of a virtual server in `untested`. */
@@ -266,15 +266,17 @@ export function deriveSnatRules(context: DeriveContext): readonly Definition<'sn
   return rules.map(({ name, director, config, protocols, inside, outside }) => {
     const { source, destination, iif, oif, to, location, alphaCheck } = config;
     const { ports = new Map(), tree = [] } = cluster.directors.find((d) => d.name === director)?.config ?? {};
-    const findSegment = (port: string | undefined) =>
-      port && findDeviceSegment(context, director, getPortDevice(ports, port));
+    const findLinkName = (port: string | undefined) => {
+      const link = port && findKernelLink(getNode(context, director), getPortDevice(ports, port));
+      return link && ('segment' in link ? link.segment : link.name);
+    };
     if (tree[0] && findNodeByAddress(context, to.text))
       notes.assume(location, `${director} always has ${to.text}, with a port pool (sapool)`);
     const value: RawEntry<'snat'> = {
       from: formatSubnet(getCoveringSubnet(source)),
       to: to.text,
-      out: findSegment(oif) ?? '',
-      in: findSegment(iif),
+      out: findLinkName(oif) ?? '',
+      in: findLinkName(iif),
       destination: destination && formatSubnet(getCoveringSubnet(destination)),
       protocols: protocols as RawEntry<'snat'>['protocols'],
       inside: findNodeByAddress(context, inside.text)?.name,

@@ -77,10 +77,10 @@ export function resolveNode(resolver: Resolver, name: string): LabNode {
   const scope = resolver.at('nodes', name);
   const driver = raw.kind === 'director' ? (raw.driver ?? options.driver ?? lab.driver ?? DEFAULT_DRIVER) : undefined;
   const portBackends = driver && drivers[driver].ports;
-  const ports = portBackends && (raw.ports ?? options.dpvsPorts);
+  const ports = portBackends && (raw.ports ?? options.dpvsPorts ?? PORT_BACKENDS[0]);
   const kernel = raw.kernel ?? (typeof lab.kernel === 'object' ? CUSTOMIZABLE_KERNEL : (lab.kernel ?? 'auto'));
   const isBlank = isLeftBlank(raw) && kernel !== HOST_KERNEL && ports !== 'virtio';
-  const usesKni = isBehindKni({ ports, isBlank, driver });
+  const usesKni = isBehindKni({ ports, isBlank });
   const interfaces = resolveInterfaces(scope, name, raw, portBackends?.[usesKni ? 'virtio' : 'af_packet']);
   if (interfaces.length === 0) {
     const names = [...scope.segments.keys()].map((s) => `"${s}"`).join(' or ');
@@ -108,7 +108,7 @@ export function resolveNode(resolver: Resolver, name: string): LabNode {
     needs: [...new Set([...((driver && lab.needs) ?? []), ...(raw.needs ?? [])])],
     ...(driver && { driver }),
     ...(raw.workers && { workers: raw.workers }),
-    ...(ports && ports !== PORT_BACKENDS[0] && { ports }),
+    ...(ports && usesKni && { ports }),
     ...(raw.uoa && { uoa: raw.uoa }),
     ...(dpvsConf && { dpvsConf }),
     interfaces,

@@ -1,5 +1,5 @@
 import { stripShellComments } from '../util/shell.ts';
-import type { DriverName, PortBackend } from './keywords.ts';
+import type { PortBackend } from './keywords.ts';
 
 /** Returns whether shell code adds an address with dpip, which it may call through a variable, rather than with ip. */
 export function addsAddressWithDpip(code: string): boolean {
@@ -25,14 +25,6 @@ export function getFabricPortName(node: string, index: number): string {
 }
 
 /** Returns whether a director's kernel reaches the network only through DPVS, so that its interfaces are KNI devices. */
-export function isBehindKni({
-  ports,
-  isBlank,
-  driver,
-}: {
-  readonly ports?: PortBackend | undefined;
-  readonly isBlank?: boolean;
-  readonly driver?: DriverName | undefined;
-}): boolean {
-  return ports === 'virtio' || (isBlank === true && driver === 'dpvs');
+export function isBehindKni(node: { readonly ports?: PortBackend | undefined; readonly isBlank?: boolean }): boolean {
+  return node.isBlank ? node.ports !== undefined : node.ports === 'virtio';
 }

@@ -21,7 +21,7 @@ export interface LabNode {
   readonly driver?: DriverName;
   /** Number of packet-forwarding threads, for drivers that have them. Defaults to 1. */
   readonly workers?: number;
-  /** How the driver accesses the NICs, for drivers that offer a choice. Defaults to the first option. */
+  /** How the driver accesses the NICs, for drivers that offer a choice. Defaults to the first option, which only a blank node states. */
   readonly ports?: PortBackend;
   /** The UOA mode of the generated dpvs.conf. Defaults to the first. */
   readonly uoa?: UoaMode;

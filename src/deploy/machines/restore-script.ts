@@ -46,8 +46,7 @@ function listOwnLinks(state: Sections): readonly MachineLink[] {
 export function listLinkCommands(state: Sections): readonly string[] {
   const create = ({ ifname, link, linkinfo: { info_kind: kind, info_data: data = {} } = {} }: MachineLink) => {
     if (DEVICE_MODULES[ifname]) return `modprobe ${DEVICE_MODULES[ifname]}`;
-    if (kind === 'tun')
-      return `ip tuntap add ${ifname} mode ${data['type']}${data['multi_queue'] ? ' multi_queue' : ''}`;
+    if (data['type'] === 'tap') return `ip tuntap add ${ifname} mode tap${data['multi_queue'] ? ' multi_queue' : ''}`;
     const options = DEVICE_OPTIONS.flatMap((key) => (data[key] ? ` ${key} ${data[key]}` : [])).join('');
     return kind ? `ip link add ${ifname}${link ? ` link ${link}` : ''} type ${kind}${options}` : [];
   };

@@ -2,6 +2,7 @@
 
 import { usageError } from '../../core/errors/failure.ts';
 import { ignoreObservationError } from '../../core/errors/observation-error.ts';
+import { getNode } from '../../core/model/lookup.ts';
 import { formatList } from '../../core/text/format.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
@@ -51,7 +52,10 @@ async function listUnsavedWork(executor: LabExecutor, node: string): Promise<rea
   );
   const lines = listStateCommands(initial, state).flatMap((command) => command.split('\n'));
   // A daemon may have removed an address or a real server, but not a rule or a route.
-  const hasDaemons = parseUnits(state).some(({ name, subState }) => subState === 'running' && name !== 'dpvs');
+  const { driver } = getNode(executor.lab, node);
+  const hasDaemons =
+    (state['daemons'] ?? []).length > 0 ||
+    parseUnits(state).some(({ name, subState }) => subState === 'running' && name !== driver);
   const removable = hasDaemons ? /^(-A|ip r\w+|dpip (-6 )?route) / : /^(-A|ip|dpip|ipvsadm) /;
   return [
     ...files.map(({ path }) => path),

@@ -1,4 +1,5 @@
 import { pinsClientsToDeadServers } from '../../cluster/faults/server-effects.ts';
+import { isBehindKni } from '../../core/model/dpvs.ts';
 import { findEgressLink, getForwardingMode, getNode, hasAddress } from '../../core/model/lookup.ts';
 import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import { DEFAULT_STATUS_CODES } from '../../core/model/service.ts';
@@ -85,6 +86,7 @@ export function explainHealthCheck(
     ...incident.findBadRoutes([node], server.address),
     ...sources.slice(0, 1).flatMap(({ address }) => incident.findBadRoutes([server.node], address)),
     ...incident.findSuspects([node], 'health-check', 'health-check-port', 'link', 'neighbour', 'translation'),
+    ...(isBehindKni(getNode(incident.lab, node)) ? incident.findSuspects([node], 'dpvs-network') : []),
     ...explainRejectedStatus(incident, service, node, server.address, port),
     ...incident.findSuspects([server.node, node], 'firewall'),
   ];

@@ -115,6 +115,7 @@ describe('shell scripts', () => {
     const scripts = [
       'images/node/lib',
       'images/dpvs-runtime/lib',
+      'images/dpvs-machine/lib',
       'images/qemu/lib',
       'images/frr/lib',
       'images/machine/lib',
@@ -124,6 +125,7 @@ describe('shell scripts', () => {
       'images/node/src/features/features.c',
       'images/node/src/features/guest-watch.c',
       'images/node/Dockerfile',
+      'images/dpvs-machine/units/dpvs.service',
       'images/machine/Dockerfile',
       'images/machine/etc/apt/apt.conf.d/90lab',
       ...scripts,
