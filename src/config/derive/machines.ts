@@ -334,6 +334,6 @@ export function mayBeStarting(lab: Lab, machines: readonly Machine[]): boolean {
   const lacksVip = balancers.length > 1 && !hasProtocol && balancers.every(({ addresses }) => addresses.length === 0);
   const isFillingTable = balancers.some(({ processes }) => processes.includes(TABLE_MANAGER));
   const lacksServer = lab.requiredServers !== undefined || (lab.findings ?? []).some(({ id }) => id === 'files.match');
-  const lacksService = !hasProtocol && listServices(lab).length === 0;
+  const lacksService = !hasProtocol && listServices(lab).length + lab.snat.length === 0;
   return hasDaemon && (lacksService || lacksVip || (isFillingTable && lacksServer));
 }

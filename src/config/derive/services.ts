@@ -270,7 +270,7 @@ export function deriveSnatRules(context: DeriveContext): readonly Definition<'sn
       const link = port && findKernelLink(getNode(context, director), getPortDevice(ports, port));
       return link && ('segment' in link ? link.segment : link.name);
     };
-    if (tree[0] && findNodeByAddress(context, to.text))
+    if (tree.length > 0 && !getNode(context, director).isBlank && findNodeByAddress(context, to.text))
       notes.assume(location, `${director} always has ${to.text}, with a port pool (sapool)`);
     const value: RawEntry<'snat'> = {
       from: formatSubnet(getCoveringSubnet(source)),

@@ -61,6 +61,7 @@ describe('fault syntax', () => {
     ['cut:lb1@wan', /"lb1" has no interface on segment "wan"/],
     ['partition:lb1', /use partition:NODE\+NODE/],
     ['loss:lb1=lots', /loss needs a percentage such as 10%/],
+    ['change-mac:lb1', /change-mac applies to servers and routers/],
     ['arp-spoof:rs2', /arp-spoof needs the IPv4 address to claim/],
     ['kill:lb1=5', /kill does not take a value/],
     ['drain:client', /"client" is not a real server of any service/],
