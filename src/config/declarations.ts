@@ -3,7 +3,7 @@
 import * as z from 'zod';
 import { parseAddress } from '../core/net/cidr.ts';
 import { formatLabDuration } from '../core/net/duration.ts';
-import { PROXY_PROGRAMS, ROUTING_PROGRAMS } from '../programs/index.ts';
+import { PROXY_PROGRAMS, ROUTING_PROGRAMS, TABLE_MANAGERS } from '../programs/index.ts';
 import { getValueAt, isObject, keepOwnValues, type LabErrors, listKeys, parseValue, validateSchema } from './load.ts';
 import { type LabFileContent, labFileSchema, type RawEntry } from './schema/lab.ts';
 import type { LabSource, YamlPath } from './source.ts';
@@ -28,7 +28,13 @@ export type DeclaredInstance = Declared<RawEntry<'vrrp'>>;
 
 /** Returns whether a node of a lab file names a file that configures a program. The file need not be valid. */
 export function namesProgramFiles(file: unknown): boolean {
-  const keys = ['keepalived', 'ipvsadm', 'backup_of', 'firewall', ...PROXY_PROGRAMS.map(({ name }) => name)];
+  const keys = [
+    'keepalived',
+    'ipvsadm',
+    'backup_of',
+    'firewall',
+    ...[...PROXY_PROGRAMS, ...TABLE_MANAGERS].map(({ name }) => name),
+  ];
   // Without a service, the VIP among a director's loopback addresses gets a stand-in like one in its routing file.
   const vipKeys = listKeys(file, ['services']).length === 0 ? ['loopbacks'] : [];
   const directorKeys = [...keys, ...ROUTING_PROGRAMS.map(({ name }) => name), ...vipKeys];

@@ -56,7 +56,9 @@ export function diffLabs(running: Lab, desired: Lab): readonly string[] {
 /** Names a node's new or edited files in parentheses. Returns an empty string if there are none. */
 function describeChangedFiles(before: LabNode, after: LabNode): string {
   const listFiles = (node: LabNode) =>
-    [node.keepalived, node.routing?.file, node.setup, ...Object.values(node.files)].flatMap((file) => file ?? []);
+    [node.keepalived, node.routing?.file, node.tableManager?.file, node.setup, ...Object.values(node.files)].flatMap(
+      (file) => file ?? [],
+    );
   const changed = listFiles(after).filter((file) => !listFiles(before).some((old) => isDeepStrictEqual(old, file)));
   return changed.length > 0 ? ` (${changed.map((file) => file.path).join(', ')})` : '';
 }

@@ -9,12 +9,13 @@ import { frr } from './frr/index.ts';
 import { haproxy } from './haproxy/index.ts';
 import { ipvs } from './ipvs/index.ts';
 import { keepalived } from './keepalived/index.ts';
+import { ldirectord } from './ldirectord/index.ts';
 import { netfilter } from './netfilter/index.ts';
 import { nginx } from './nginx/index.ts';
-import type { BuildName, Program, ProgramBuilds, ProxyProgram, RoutingProgram } from './program.ts';
+import type { BuildName, Program, ProgramBuilds, ProxyProgram, RoutingProgram, TableManager } from './program.ts';
 
 /** Every program whose files lvslab reads. */
-export const PROGRAMS: readonly Program[] = [dpvs, keepalived, haproxy, nginx, ipvs, netfilter, frr, bird];
+export const PROGRAMS: readonly Program[] = [dpvs, keepalived, ldirectord, haproxy, nginx, ipvs, netfilter, frr, bird];
 
 /** Returns the program that a configuration is for, or undefined if none recognizes it. */
 export function detectProgram(text: string): Program | undefined {
@@ -54,6 +55,12 @@ export function getReloader(process: string): Reloader {
   return findProgramByProcess(process)?.reloader ?? { reload: replaceWorkers };
 }
 
+export const TABLE_MANAGERS: readonly TableManager[] = [ldirectord];
+
+export function findTableManager(name: string | undefined): TableManager | undefined {
+  return TABLE_MANAGERS.find((manager) => manager.name === name);
+}
+
 export const FIREWALL_PROGRAM = netfilter;
 
 export const PROXY_PROGRAMS: readonly ProxyProgram[] = PROGRAMS.filter((program) => program.role === 'proxy');
@@ -84,8 +91,11 @@ export function getRoutingProgram(name: string): RoutingProgram {
   return getByName(ROUTING_PROGRAMS, 'routing program', name);
 }
 
-/** Returns where Debian's package of each program that can run on a director has its main file, by the program's name. */
-export function listInstalledFiles(): Readonly<Record<string, string>> {
+/** Returns where a machine may have the main file of each program that can run on a director. Debian's path comes first. */
+export function listInstalledFiles(): Readonly<Record<string, readonly [string, ...string[]]>> {
   const programs = [keepalived, ...PROXY_PROGRAMS, ...ROUTING_PROGRAMS];
-  return Object.fromEntries(programs.map(({ name, fileName }) => [name, `/etc/${name}/${fileName}`]));
+  return Object.fromEntries([
+    ...programs.map(({ name, fileName }) => [name, [`/etc/${name}/${fileName}`]]),
+    ...TABLE_MANAGERS.map(({ name, path, otherPaths }) => [name, [path, ...otherPaths]]),
+  ]);
 }

@@ -3,17 +3,21 @@ import type { DriverName } from '../core/model/keywords.ts';
 import type { Lab } from '../core/model/lab.ts';
 import type { LabNode, UserFile } from '../core/model/node.ts';
 import type { ServerState } from '../core/model/proxy.ts';
+import type { Address } from '../core/net/cidr.ts';
 import type { NodeConfig } from '../nodes/base/node-config.ts';
 import type { Image } from '../nodes/images/images.ts';
 import type { ConfigFolder, LocalFile } from './common/config-folder.ts';
 import type { InputAccess } from './common/files.ts';
 import type { GeneratedFiles } from './common/generated-files.ts';
 import type { ConfigLog, LogEvent } from './common/log.ts';
+import type { ImportNotes } from './common/notes.ts';
 import type { ProxyConfig } from './common/proxy-config.ts';
 import type { Reloader } from './common/reloader.ts';
 import type { RoutingHints } from './common/routing-hints.ts';
 import type { Block } from './common/statements.ts';
-import type { Syntax } from './common/syntax.ts';
+import type { SourceFile, Syntax } from './common/syntax.ts';
+import type { DirectorConfig } from './keepalived/config-model.ts';
+import type { FirewallMark } from './keepalived/read-endpoints.ts';
 /** The programs that a lab can replace: the keys of `builds`, and the names of their flags and matrix axes. */
 export type BuildName = 'keepalived' | 'haproxy' | 'nginx' | 'frr';
 
@@ -83,6 +87,25 @@ export interface DirectorProgram extends ProgramBase {
     /** Caches the output of that command for the reader. */
     save(text: string, args: readonly string[], output: string): void;
   };
+}
+
+/** What the file of a table manager can refer to. */
+export interface TableContext {
+  readonly marks: readonly FirewallMark[];
+  readonly notes: ImportNotes;
+  /** Whether the lab's own servers must pass its health checks. */
+  readonly hasStandIns: boolean;
+  readonly resolveHost?: (name: string) => Address | undefined;
+}
+
+/** A daemon other than keepalived that checks the real servers and fills the kernel's table. A node's key of its name has its file. */
+export interface TableManager extends Omit<DirectorProgram, keyof Syntax>, Syntax {
+  /** Where else a machine may have its file. */
+  readonly otherPaths: readonly string[];
+  readonly packages: readonly string[];
+  readTable(file: SourceFile, context: TableContext): DirectorConfig;
+  /** Returns the files of a node that runs it, the command that validates them, and the program to start. */
+  configure(file: UserFile): Partial<NodeConfig>;
 }
 
 /** A program that forwards a director's packets in place of the kernel. Its file has settings, and no services. */

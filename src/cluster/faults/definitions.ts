@@ -25,6 +25,7 @@ import { parseDuration } from '../../core/net/duration.ts';
 import type { DataPlane } from '../../programs/drivers/driver.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import { runsFrr } from '../../programs/frr/domain.ts';
+import { findTableManager } from '../../programs/index.ts';
 import { hasKernelRequirements } from '../provision/kernel-requirements.ts';
 import {
   type AdvertEffect,
@@ -488,10 +489,10 @@ export const faultDefinitions = {
   reload: define({
     targetKind: 'program',
     validate({ node, program }, lab) {
-      const { kind, programs = [] } = getNode(lab, node);
+      const { kind, programs = [], tableManager } = getNode(lab, node);
       const canReload =
         program === KEEPALIVED ? kind === 'director' : programs.some((p) => p.name === program && p.configPaths);
-      if (canReload) return undefined;
+      if (canReload || program === tableManager?.program) return undefined;
       return 'reload only applies to keepalived on a director, and to programs that have `reload`';
     },
     isOneShot: true,
@@ -585,7 +586,7 @@ export function listSilentSegments(lab: Pick<Lab, 'nodes'>, fault: Fault): reado
 }
 
 export function reloadsProxy({ kind, program }: Fault): boolean {
-  return kind === 'reload' && program !== KEEPALIVED;
+  return kind === 'reload' && program !== KEEPALIVED && !findTableManager(program);
 }
 
 /** UDP_CHECK treats silence as success (udp_check_thread in keepalived's check/check_udp.c). */

@@ -80,9 +80,10 @@ export function getRefusingServerBudget(health: HealthTimers): Budget {
 export function getSilentServerBudget(health: HealthTimers): Budget {
   const { ms, description } = getRefusingServerBudget(health);
   const attempts = health.retry + 1;
+  const timeoutMs = health.roundMs ?? health.timeoutMs;
   return {
-    ms: ms + attempts * health.timeoutMs,
-    description: `${description} + ${pluralize(attempts, 'timeout')} × ${formatMs(health.timeoutMs)}`,
+    ms: ms + attempts * timeoutMs,
+    description: `${description} + ${pluralize(attempts, 'timeout')} × ${formatMs(timeoutMs)}`,
   };
 }
 

@@ -29,6 +29,7 @@ import {
 import { buildHiddenVipConfig, buildRealServerConfig } from '../../nodes/base/realserver.ts';
 import { addPackages, type Image, insertBelowCustomFiles } from '../../nodes/images/images.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
+import { findTableManager } from '../../programs/index.ts';
 import { buildRoutingConfig } from './routing.ts';
 import { renderPlaceholderRoute } from './static-routes.ts';
 
@@ -151,7 +152,9 @@ export function buildNodeConfig(lab: Lab, node: LabNode): NodeConfig {
   const servers = buildServersConfig(lab, node);
   const userPrograms = buildUserProgramsConfig(node);
   const responders = buildSeparateResponders(node, Object.keys(userPrograms.programs ?? {}));
-  const programs = mergeNodeConfigs([servers, userPrograms, responders]);
+  const { tableManager } = node;
+  const manager = tableManager && findTableManager(tableManager.program)?.configure(tableManager.file);
+  const programs = mergeNodeConfigs([servers, userPrograms, responders, manager ?? {}]);
   const role = buildRoleConfig(lab, node);
   const root = { capabilities: getRootCapabilities(lab, node) };
   const routing = buildRoutingConfig(lab, node);

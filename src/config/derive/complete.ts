@@ -24,14 +24,7 @@ import {
 } from './backends.ts';
 import type { Definition, DeriveContext, ScriptPlan } from './context.ts';
 import { findFirewallConfounders, findUnloadableRules } from './firewall.ts';
-import {
-  findAbsentServers,
-  findFailedUnits,
-  findRemovedServers,
-  listMachineGaps,
-  noteUnreadFiles,
-  withMachineFacts,
-} from './machines.ts';
+import { findAbsentServers, findFailedUnits, listMachineGaps, noteUnreadFiles, withMachineFacts } from './machines.ts';
 import { withMailServers } from './mail.ts';
 import { listBfdDependencies, noteServerSettings, withBfdPeers } from './nodes.ts';
 import { findRateLimitConfounders, findVersionFallbacks, reviewBackends } from './proxies.ts';
@@ -105,7 +98,6 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     ...mismatches,
     ...findFailedUnits(context.machines),
     ...findAbsentServers(context),
-    ...findRemovedServers(context),
     ...findMissingServers(context),
     ...findTransportMismatches(context),
     ...findCheckerMismatches(context),

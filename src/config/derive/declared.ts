@@ -79,7 +79,7 @@ function isDeclaredBy({ name, value }: Definition, declaredName: string, declare
 
 /** Returns whether a director loads its table itself. From ipvsadm rules, the lab builds the table of the model. */
 export function loadsOwnTable({ directors }: Cluster): boolean {
-  return directors.some(({ conf, config }) => conf ?? config.script);
+  return directors.some(({ conf, config }) => conf ?? config.script ?? config.manager);
 }
 
 /** Finds a director that is configured from the lab file, while another runs its own files. */

@@ -33,7 +33,7 @@ import { type FileAccess, type RulesFile, readDirectors, withProgramKeys } from 
 import { withFirewall } from './firewall.ts';
 import { withMachine } from './machine-files.ts';
 import { declareListeners } from './machines.ts';
-import { withBalancerFiles, withResponder, withServerPorts } from './nodes.ts';
+import { withBalancerFiles, withResponder, withServerPorts, withTableManager } from './nodes.ts';
 import { deriveProxyServices, listProxies, toUserProxy, withProxy } from './proxies.ts';
 import { deriveAnycastProbes, withRoutingFiles } from './routing.ts';
 import { planScripts, withNamedInputs } from './scripts.ts';
@@ -42,6 +42,7 @@ import {
   deriveSnatRules,
   deriveVirtualServices,
   getServiceSubject,
+  withCheckRounds,
   withServerHealthChecks,
 } from './services.ts';
 import { addStageRoutes } from './stages.ts';
@@ -198,7 +199,7 @@ function deriveLab(original: DeclaredLab, errors: LabErrors, access: FileAccess,
     const completeNode = (node: LabNode) => {
       const machine = findMachine(node);
       const director = cluster.directors.find(({ name }) => name === node.name);
-      if (machine) return withMachine(withDataPlane(node), machine, director);
+      if (machine) return withTableManager(withMachine(withDataPlane(node), machine, director), director);
       // What blank directors use was not known when the other nodes started.
       if (isTyped && node.kind !== 'director') return node;
       return withFirewall(withServerStandIns(node, served, probePorts, buildBackend, context), context);
@@ -213,7 +214,7 @@ function deriveLab(original: DeclaredLab, errors: LabErrors, access: FileAccess,
     .filter(({ node }) => !machines.some((machine) => machine.node === node))
     .map((proxy) => toUserProxy(proxy, context, proxyObservations !== undefined));
   const lab = {
-    ...completeLab(withServerHealthChecks(resolved.value, context), definitions, context),
+    ...completeLab(withCheckRounds(withServerHealthChecks(resolved.value, context), context), definitions, context),
     ...(proxies[0] && { proxies }),
     ...(proxyObservations && { proxyObservations }),
   };
@@ -263,5 +264,9 @@ function withServerStandIns(
   const serve = probePorts.map((port) => ({ port, protocol: 'tcp' }) as const);
   const routed = withTableNames(withRoutingFiles(backend, director, context), director, context);
   const balancer = withBalancerFiles(extendNode(routed, { ...plan.extension, serve }), director, own);
-  return withNamedInputs(withProxies(withClaims(balancer, director, context)), director, context);
+  return withNamedInputs(
+    withProxies(withClaims(withTableManager(balancer, director), director, context)),
+    director,
+    context,
+  );
 }

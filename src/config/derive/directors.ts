@@ -2,13 +2,14 @@
 
 import type { Diagnostic } from '../../core/errors/diagnostic.ts';
 import type { Result } from '../../core/errors/result.ts';
-import { getDirectors, getLinks, getNode, type Link } from '../../core/model/lookup.ts';
+import { getDirectors, getLinks, getNode, getNodeAddresses, type Link } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { splitArguments } from '../../core/util/shell.ts';
+import { parseAddress } from '../../core/net/cidr.ts';
 import { tryReadConfigText } from '../../programs/common/files.ts';
 import { ImportNotes } from '../../programs/common/notes.ts';
 import { CUSTOM_BUILD_DRIVER } from '../../programs/drivers/index.ts';
-import { detectProgram, PROXY_PROGRAMS } from '../../programs/index.ts';
+import { detectProgram, PROXY_PROGRAMS, TABLE_MANAGERS } from '../../programs/index.ts';
 import { readIpvsadmRules } from '../../programs/ipvs/read-rules.ts';
 import { KEEPALIVED_CONF } from '../../programs/keepalived/conf.ts';
 import {
@@ -146,6 +147,19 @@ export function readDirectors(
       .slice(kind === 'director' ? 1 : 0)
       .map((proxy) => ({ proxy, hosts: [name] })),
   );
+  const resolveHost = (host: string) => {
+    const node = nodes.find(({ name, hostnames }) => name === host || hostnames?.includes(host));
+    return node && parseAddress(getNodeAddresses(node)[0] ?? '');
+  };
+  const readManagedTables = (node: string) =>
+    TABLE_MANAGERS.flatMap((manager) =>
+      locateKey(node, manager.name).map((path) => {
+        const text = tryReadConfigText(path, access) ?? '';
+        notes.inputs.set(path, text);
+        const context = { marks, notes, resolveHost, hasStandIns: !copies.has(node) };
+        return manager.readTable({ path, bytes: Buffer.from(text) }, context);
+      }),
+    );
   const tables: RulesFile[] = [];
   const readOwn = ({ name, files, configId, environment = [] }: LabNode): DirectorSource => {
     const locate = (key: string) => locateKey(name, key);
@@ -161,8 +175,8 @@ export function readDirectors(
     const table = rules && readIpvsadmRules(rules, text, marks, notes, splitArguments(file.nodes[name]?.arguments));
     if (table) tables.push({ node: name, file: rules, text, services: table.services });
     const configured = conf && readDirectorConfig(conf, { host: name, marks }, notes);
-    const config =
-      configured && table ? addTableServices(configured, table) : configured || table || createEmptyConfig('');
+    const parts = [configured ?? [], readManagedTables(name), table || []].flat();
+    const config = parts.length > 0 ? parts.reduce(addTableServices) : createEmptyConfig('');
     const proxy = proxies.get(name)?.[0];
     const [routing] = listRoutingKeys(copies.get(name) ?? file.nodes[name]).flatMap(({ program }) =>
       locate(program.name).map((path) => readRoutingFiles(program, path, { allowOutside, inputs }, notes)),

@@ -125,7 +125,8 @@ export function expectSorryServer(service: VirtualService, context: ScenarioCont
     notes.warn(undefined, `the sorry server of ${name}: it is also a real server`);
     return [];
   }
-  const timeoutMs = getSilentServerBudget(health).ms + 3 * health.intervalMs + 2 * MARGIN_MS;
+  const serversInTurn = health.roundMs ? service.realServers.length : 1;
+  const timeoutMs = serversInTurn * getSilentServerBudget(health).ms + 3 * health.intervalMs + 2 * MARGIN_MS;
   // Requests only reach the master, so the table of a director whose file lacks the sorry server is read too.
   const endpoint = sorry && formatEndpoint(sorry.address, sorry.port);
   const lacking = configs.filter(({ config }) => endpoint && config && !config.sorry);

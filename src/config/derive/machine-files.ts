@@ -5,7 +5,7 @@ import type { Machine } from '../../core/model/machine.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { toUserFile } from '../../programs/common/config-folder.ts';
 import { ImportNotes } from '../../programs/common/notes.ts';
-import { PROXY_PROGRAMS, ROUTING_PROGRAMS } from '../../programs/index.ts';
+import { findTableManager, PROXY_PROGRAMS, ROUTING_PROGRAMS, TABLE_MANAGERS } from '../../programs/index.ts';
 import { readRoutingFiles } from '../import/anycast.ts';
 import { type DirectorSource, readProxy } from '../import/cluster.ts';
 import { listMachinePrograms } from './machines.ts';
@@ -25,9 +25,11 @@ function isProxying(program: string, path: string): boolean {
  * Returns the main files that describe a machine, by program. A proxy or a routing daemon that nobody has started may be left from
  * an earlier attempt. keepalived's file counts anyway, since it names the VIPs that are then missing.
  */
-export function listMachineFiles({ files, units }: Machine): Readonly<Record<string, string>> {
-  const optional = [...PROXY_PROGRAMS, ...ROUTING_PROGRAMS].map(({ name }) => name);
+export function listMachineFiles({ files, units, processes }: Machine): Readonly<Record<string, string>> {
+  const optional = [...PROXY_PROGRAMS, ...ROUTING_PROGRAMS, ...TABLE_MANAGERS].map(({ name }) => name);
   const wasStarted = (program: string) =>
+    // A cluster manager starts a table manager without its unit.
+    (findTableManager(program) && processes.includes(program)) ||
     units.some((unit) => unit.name === program && (unit.isRunning || unit.hasFailed));
   const isUsed = ([program, path]: readonly [string, string]) =>
     !optional.includes(program) || (wasStarted(program) && isProxying(program, path));

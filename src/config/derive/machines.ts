@@ -41,8 +41,6 @@ const BGP_PORT = 179;
 const MANAGEMENT_UNIT =
   /^(systemd-.*|ssh|pcsd.*|corosync.*|heartbeat|conntrackd|frr|bird6?|exabgp|rpc.*|chrony|ntp.*|snmpd|.*exporter)$/;
 const BALANCER_UNIT = /^(dpvs|keepalived|haproxy|nginx|ldirectord|pacemaker|corosync|conntrackd|frr|bird6?)$/;
-/** The program without a reader that fills the kernel's table. */
-const TABLE_MANAGER = 'ldirectord';
 
 function listClientSockets({ sockets }: Machine): Machine['sockets'] {
   return sockets.filter(({ unit = '' }) => !MANAGEMENT_UNIT.test(unit));
@@ -122,7 +120,9 @@ function listConfiguredDirectors({ cluster }: Topology, { vip, protocol }: Servi
 
 /** Returns whether a script or a cluster manager may load a service's table only on the director that has its VIP. */
 function movesWithVip(lab: Lab, service: VirtualService, topology: Topology): boolean {
-  if (service.health || listConfiguredDirectors(topology, service).length === getDirectors(lab).length) return false;
+  const isCheckedByKeepalived = service.health && !lab.nodes.some(({ tableManager }) => tableManager);
+  if (isCheckedByKeepalived || listConfiguredDirectors(topology, service).length === getDirectors(lab).length)
+    return false;
   const members = topology.cluster.sharedInstances.flatMap((shared) => shared.members);
   return !isVipManaged(lab, service) || members.some((member) => listTakeoverPrograms(member).length > 0);
 }
@@ -141,10 +141,11 @@ function listActiveFirst(lab: Lab, service: Service, balancers: readonly Machine
 function findUnknownTimers(lab: Lab, service: Service, topology: Topology): UnknownTimers | undefined {
   const balancers = listBalancers(topology);
   const hasUnknownFailover = balancers.length > 1 && !isVipManaged(lab, service);
-  const checksServers = isVirtualService(service)
-    ? !service.health && balancers.some(({ processes }) => processes.includes(TABLE_MANAGER))
-    : !(service as BlackBoxService).backends && listRequiredServers(lab, topology).length > 0;
   const hasUnknownTable = isVirtualService(service) && movesWithVip(lab, service, topology);
+  // The file of a table manager is read only where it runs, so the checks of a backup are unknown.
+  const checksServers = isVirtualService(service)
+    ? hasUnknownTable && service.health !== undefined
+    : !(service as BlackBoxService).backends && listRequiredServers(lab, topology).length > 0;
   if (balancers.length === 0 || !(hasUnknownFailover || checksServers || hasUnknownTable)) return undefined;
   const usesBgp = balancers.some(({ sockets }) => sockets.some(({ port }) => port === BGP_PORT));
   return {
@@ -286,22 +287,6 @@ export function findAbsentServers({ cluster, nodes, machines }: Topology): reado
   });
 }
 
-/** Finds the servers that ldirectord has taken out of a table. The model is read from that table, so no other check misses them. */
-export function findRemovedServers({ cluster, machines }: Topology): readonly FileFinding[] {
-  const managers = machines.filter(({ processes }) => processes.includes(TABLE_MANAGER));
-  return managers.flatMap(({ node, managedServers }) => {
-    const table = cluster.directors.find(({ name }) => name === node)?.config.services ?? [];
-    return managedServers.flatMap(({ vip, port, address }): FileFinding | [] => {
-      const entries = table.filter((service) => service.vip.text === vip && service.port === port);
-      const servers = entries.flatMap(({ realServers }) => realServers);
-      const isUsed = servers.some((r) => r.address.text === address && r.weight > 0);
-      if (entries.length === 0 || isUsed) return [];
-      const actual = `${TABLE_MANAGER} on ${node} has taken it out of ${formatEndpoint(vip, port)}; its log names the check that fails`;
-      return { id: 'files.match', subject: `server ${address}`, verdict: 'failed', actual };
-    });
-  });
-}
-
 /** Lists what the default scenario cannot show about blank nodes. */
 export function listMachineGaps(lab: Lab, machines: readonly Machine[]): readonly string[] {
   const rebooted = lab.scenario.flatMap((step) => (step.kind === 'reboot' ? step.nodes.slice(0, 1) : []));
@@ -324,7 +309,7 @@ export function listMachineGaps(lab: Lab, machines: readonly Machine[]): readonl
   ].filter((text) => text !== false);
 }
 
-/** Returns whether a daemon without a reader may still be about to add a VIP, a service or a real server. */
+/** Returns whether a daemon without a reader may still be about to add a VIP or a service. */
 export function mayBeStarting(lab: Lab, machines: readonly Machine[]): boolean {
   const balancers = listBalancers({ nodes: lab.nodes, machines });
   const hasDaemon = balancers.some(({ units }) =>
@@ -332,8 +317,6 @@ export function mayBeStarting(lab: Lab, machines: readonly Machine[]): boolean {
   );
   const hasProtocol = lab.vrrp.length > 0 || getRoutingDomains(lab).length > 0;
   const lacksVip = balancers.length > 1 && !hasProtocol && balancers.every(({ addresses }) => addresses.length === 0);
-  const isFillingTable = balancers.some(({ processes }) => processes.includes(TABLE_MANAGER));
-  const lacksServer = lab.requiredServers !== undefined || (lab.findings ?? []).some(({ id }) => id === 'files.match');
   const lacksService = !hasProtocol && listServices(lab).length + lab.snat.length === 0;
-  return hasDaemon && (lacksService || lacksVip || (isFillingTable && lacksServer));
+  return hasDaemon && (lacksService || lacksVip);
 }

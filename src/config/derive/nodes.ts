@@ -19,6 +19,7 @@ import { toUserFile } from '../../programs/common/config-folder.ts';
 import { type ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
 import { findLastStatement, listChildren, TUNNEL_DEVICE } from '../../programs/common/statements.ts';
 import { findMachineSupport } from '../../programs/drivers/index.ts';
+import { findTableManager } from '../../programs/index.ts';
 import {
   type DirectorConfig,
   listVips,
@@ -86,6 +87,15 @@ export function withServerPorts(node: LabNode, services: readonly VirtualServerC
   });
 }
 
+/** Returns a director that runs its table manager, if it has one. A blank node already has the packages. */
+export function withTableManager(node: LabNode, director: ImportedDirector | undefined): LabNode {
+  const manager = director?.config.manager;
+  if (!manager) return node;
+  const { program, file } = manager;
+  const packages = node.isBlank ? [] : (findTableManager(program)?.packages ?? []);
+  return { ...extendNode(node, { packages }), tableManager: { program, file: toUserFile({ ...file, mode: 0o644 }) } };
+}
+
 /** Returns a director that runs its keepalived.conf or its script of DPVS commands. */
 export function withBalancerFiles(node: LabNode, director: ImportedDirector, context: DeriveContext): LabNode {
   const { conf, config } = director;
@@ -106,6 +116,7 @@ export function withBalancerFiles(node: LabNode, director: ImportedDirector, con
       ...(setupArguments.length > 0 && { setupArguments }),
     };
   }
+  if (!main && config.manager) return extendNode(node, { preparation: listTableCommands(config) });
   if (!main) return withRulesScript(node, config.file, context);
   const toFile = (file: LoadedConfigFile) => ({ ...toUserFile(toLocalFile(file)), path: resolve(file.localPath) });
   const extension = {

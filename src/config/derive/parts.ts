@@ -103,7 +103,7 @@ function describeRealServer(lab: Lab, service: VirtualService, server: RealServe
     return kind !== 'tcp' && !servicePorts.includes(checkPort);
   };
   const findTarget = (): CheckTarget => {
-    if (!service.health) return service.unknownTimers?.checksServers ? 'service' : 'none';
+    if (!service.health) return 'none';
     if (checkers.length === 0) return 'forgotten';
     if (checkers.some((checker) => checksApplication(checker, service, serverConfig ?? server))) return 'service';
     return checkers.some(mayReportOnService) ? 'agent' : 'other';
@@ -234,7 +234,13 @@ export function listDirectorPrograms(node: LabNode, context: ScenarioContext): r
   const hasChecks = context.lab.services.some(({ health }) => health);
   const hasKeepalived = node.keepalived || hasChecks || getNodeVrrpInstances(context.lab, node).length > 0;
   const names = new Set(
-    [listServingPrograms(node, context), hasKeepalived ? KEEPALIVED : [], daemons, dataPlane].flat(),
+    [
+      listServingPrograms(node, context),
+      hasKeepalived ? KEEPALIVED : [],
+      node.tableManager?.program ?? [],
+      daemons,
+      dataPlane,
+    ].flat(),
   );
   const running = listNodePrograms(context.lab, node);
   return [...names].filter((name) => running.includes(name));

@@ -173,6 +173,7 @@ function findDirectorGap(fault: Fault, { hazard }: FaultRow, context: ScenarioCo
   if (kind === 'cut') return mustSurviveCut(fault, context) ? undefined : 'nothing tracks that link';
   if (kind === 'hang' && listServingPrograms(getNode(lab, node), context).includes(program))
     return tracksLocalRequest(node, context) ? undefined : `no tracker moved the traffic away from the hung ${program}`;
+  if (program === getNode(lab, node).tableManager?.program) return `${node} keeps its traffic without ${program}`;
   if (program !== KEEPALIVED) return undefined;
   if (predictFailovers(lab, fault).length === 0) return `${node} keeps its traffic without keepalived`;
   return kind === 'stop' ? undefined : STALE_ADDRESS_REASON;

@@ -1,5 +1,6 @@
 // The default scenario: contracts, the faults of fault-table.ts with the promises of promises.ts, and maintenance.
 
+import { reloadsProxy } from '../../cluster/faults/definitions.ts';
 import { findFault, formatNodeLoss } from '../../cluster/faults/enumerate.ts';
 import { createStopFault } from '../../cluster/faults/fault.ts';
 import { losesQuorum } from '../../cluster/faults/server-effects.ts';
@@ -167,7 +168,7 @@ function buildUnmanagedVipSteps({ cluster, lab }: ScenarioContext): readonly Ste
   });
 }
 
-/** Reloads keepalived on one director, and the proxy on each that can have traffic. */
+/** Reloads keepalived on one director, and the table manager and the proxy on each that can have traffic. */
 function buildReloadSteps(context: ScenarioContext): readonly FaultStep[] {
   const { lab, proxies } = context;
   if (listServices(lab).length === 0 && proxies.length === 0) return [];
@@ -177,6 +178,9 @@ function buildReloadSteps(context: ScenarioContext): readonly FaultStep[] {
   const names = directors.map(({ name }) => name).filter((name) => !listUnknownPeers(lab).includes(name));
   const targets = [
     ...keepalived.map(({ name }) => `${name}/${KEEPALIVED}`),
+    ...directors.flatMap(({ name, tableManager }) =>
+      tableManager && names.includes(name) ? `${name}/${tableManager.program}` : [],
+    ),
     ...proxies.filter(({ node }) => names.includes(node)).map(({ node, program }) => `${node}/${program}`),
   ];
   return targets.flatMap((target) => createFaultStep(lab, `reload:${target}`));
@@ -217,7 +221,7 @@ function buildHashFallbackSteps(context: ScenarioContext): readonly FaultStep[] 
 function buildProxyMaintenanceSteps(serverSteps: readonly FaultStep[], context: ScenarioContext): readonly FaultStep[] {
   const { lab, servers, proxies } = context;
   const reloads = buildReloadSteps(context).map(({ faults }) => faults[0]);
-  const reload = reloads.find(({ program = '' }) => program !== KEEPALIVED && getProxyProgram(program).state);
+  const reload = reloads.filter(reloadsProxy).find(({ program = '' }) => getProxyProgram(program).state);
   const used = proxies[0]?.listeners.flatMap(({ routes }) => routes.flatMap((route) => route.servers)) ?? [];
   // A spare or disabled server has no connections to lose.
   const isUsed = (node: string) =>

@@ -123,7 +123,7 @@ function collectFiles(
 export function withNamedInputs(node: LabNode, { config }: ImportedDirector, context: DeriveContext): LabNode {
   const names = context.inputs.map((file) => basename(file));
   if (!names[0]) return node;
-  const paths = [node.keepalived, node.setup, ...Object.values(node.files)]
+  const paths = [node.keepalived, node.tableManager?.file, node.setup, ...Object.values(node.files)]
     .flatMap((file) => listNamedPaths(readFileText(file).replaceAll(/^\s*#.*/gm, '')))
     .filter((path) => names.includes(basename(path)));
   return extendNode(node, { files: collectFiles(paths, context.openFolder(config.file)) });

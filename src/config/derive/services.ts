@@ -388,7 +388,7 @@ function isForeignCheck({ kind, statement }: CheckerConfig): boolean {
 /** Returns a lab in which each real server has its own health checks, where its service has no common one. */
 export function withServerHealthChecks(lab: Lab, context: DeriveContext): Lab {
   // A generated configuration cannot have them.
-  if (context.cluster.directors.some(({ conf }) => !conf)) return lab;
+  if (context.cluster.directors.some(({ conf, config }) => !conf && !config.manager)) return lab;
   const isKnown = (check: CheckerConfig) =>
     !isForeignCheck(check) && !check.importBlocker && (check.kind !== 'dns' || check.type in DNS_TYPE_CODES);
   const services = lab.services.map((service) => {
@@ -405,6 +405,15 @@ export function withServerHealthChecks(lab: Lab, context: DeriveContext): Lab {
       return { ...server, healthChecks: checks.map(resolveHealthCheck) };
     });
     return { ...service, realServers };
+  });
+  return { ...lab, services };
+}
+
+/** Returns a lab whose health checks say how long they can wait for each other. */
+export function withCheckRounds(lab: Lab, { cluster }: DeriveContext): Lab {
+  const services = lab.services.map((service) => {
+    const roundMs = cluster.services.find(({ name }) => name === service.name)?.roundMs;
+    return service.health && roundMs ? { ...service, health: { ...service.health, roundMs } } : service;
   });
   return { ...lab, services };
 }

@@ -127,9 +127,14 @@ function readText(file: string, { notes }: DeriveContext): string {
 
 /** Lists the statements of all programs of a director. */
 function listStatements({ name, conf, config, routing, dpvsConf }: ImportedDirector, context: DeriveContext): Block {
-  const flatFiles = [!conf && config.file, dpvsConf, ...(context.firewalls.get(name) ?? []).map(({ file }) => file)];
+  const flatFiles = [
+    !conf && !config.manager && config.file,
+    dpvsConf,
+    ...(context.firewalls.get(name) ?? []).map(({ file }) => file),
+  ];
   return [
     ...(conf ? config.tree : []),
+    ...(config.manager?.tree ?? []),
     ...(routing?.tree ?? []),
     ...context.proxies.flatMap((proxy) => (proxy.node === name ? proxy.config.tree : [])),
     ...[...new Set(flatFiles)].flatMap((file) => (file ? parseLines(file, readText(file, context)) : [])),
@@ -152,7 +157,16 @@ function compareOtherFiles(lab: Lab, first: string, other: string, parsed: reado
   });
 }
 
-const SECTION_KEYWORDS = ['virtual_server', 'frontend', 'backend', 'listen', 'upstream', 'server'];
+const SECTION_KEYWORDS = [
+  'virtual_server',
+  'virtual',
+  'virtual6',
+  'frontend',
+  'backend',
+  'listen',
+  'upstream',
+  'server',
+];
 
 function listSections(tree: Block): readonly SourceSection[] {
   return flattenTree(tree).flatMap(({ tokens, location: { file, line }, block }) => {

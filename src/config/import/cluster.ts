@@ -26,6 +26,7 @@ import {
   type DirectorConfig,
   includesAddress,
   listVips,
+  type ReferencedProgram,
   type VirtualServerConfig,
   type VrrpInstanceConfig,
 } from '../../programs/keepalived/config-model.ts';
@@ -105,7 +106,7 @@ export function readPeer(
   const own = { ...readDirectorConfig(conf, context, notes), driver: config.driver };
   return {
     conf,
-    config: config.rules ? addTableServices(own, config) : own,
+    config: (config.rules ?? config.manager) ? addTableServices(own, config) : own,
     proxy,
     routing,
     dpvsConf,
@@ -113,18 +114,21 @@ export function readPeer(
   };
 }
 
-/** Adds the services of ipvsadm rules that a director's keepalived.conf does not have. */
+/** Adds the services of ipvsadm rules or a table manager that a director's keepalived.conf does not have. */
 export function addTableServices(config: DirectorConfig, table: DirectorConfig): DirectorConfig {
   const known = config.services.map(describeVirtualServer);
   const added = table.services.filter((service) => !known.includes(describeVirtualServer(service)));
+  const isManagers = ({ statement }: ReferencedProgram) => statement.location.file === table.manager?.file.path;
   return {
     ...config,
     services: [...config.services, ...added],
     marks: [...config.marks, ...table.marks],
-    rules: table.rules,
     driver: config.driver ?? table.driver,
     lips: uniqueBy([...config.lips, ...(table.script ? table.lips : [])], ({ text }) => text),
     snat: [...config.snat, ...(table.script ? table.snat : [])],
+    rules: table.rules ?? config.rules,
+    manager: table.manager ?? config.manager,
+    programs: [...config.programs, ...table.programs.filter(isManagers)],
   };
 }
 

@@ -2,7 +2,6 @@ import { detectProgram } from '../../programs/index.ts';
 import type { ProxyProgram } from '../../programs/program.ts';
 
 const FOREIGN_FORMATS: readonly (readonly [description: string, pattern: RegExp])[] = [
-  ['an ldirectord.cf', /^virtual6?[ \t]*=/m],
   ['a Piranha lvs.cf', /^(serial_no|primary)[ \t]*=/m],
   ['a YAML document', /^(apiVersion|kind):[ \t]/m],
 ];
@@ -14,7 +13,7 @@ export function describeForeignFormat(text: string): string | undefined {
   const [description] = FOREIGN_FORMATS.find(([, pattern]) => pattern.test(text)) ?? [];
   return (
     description &&
-    `this is ${description}; lvslab reads keepalived.conf, haproxy.cfg, nginx.conf, ipvsadm rules and the files of routing daemons. To add other software to a lab, see \`lab docs import\``
+    `this is ${description}; lvslab reads keepalived.conf, ldirectord.cf, haproxy.cfg, nginx.conf, ipvsadm rules and the files of routing daemons. To add other software to a lab, see \`lab docs import\``
   );
 }
 

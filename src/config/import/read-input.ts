@@ -22,7 +22,7 @@ import {
 } from '../../programs/common/files.ts';
 import { ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
 import { CUSTOM_BUILD_DRIVER } from '../../programs/drivers/index.ts';
-import { detectProgram, getProxyProgram } from '../../programs/index.ts';
+import { detectProgram, findTableManager, getProxyProgram } from '../../programs/index.ts';
 import { containsIpvsadmRules, readIpvsadmRules } from '../../programs/ipvs/read-rules.ts';
 import {
   type DirectorConfig,
@@ -220,11 +220,11 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Clu
   return notes.diagnostics.count > 0 ? undefined : cluster;
 }
 
-/** Beside VRRP, a file of ipvsadm rules is no director. The closest ones run it, and one for each is assigned in order. */
+/** Beside VRRP, the file of ipvsadm rules or of a table manager is no director. The closest ones run it, and one for each is assigned in order. */
 function addRuleFiles(sources: readonly DirectorSource[]): readonly DirectorSource[] {
   if (sources.every(({ config }) => config.instances.length === 0)) return sources;
-  const tables = sources.map(({ config }) => config).filter(({ rules }) => rules);
-  const directors = sources.filter(({ config }) => !config.rules);
+  const tables = sources.map(({ config }) => config).filter(({ rules, manager }) => rules ?? manager);
+  const directors = sources.filter(({ config }) => !tables.includes(config));
   return directors.map((source, i) => {
     const near = tables.filter(({ file }) => selectNearFiles([file], source, directors).length > 0);
     const table = near[near.length === directors.length ? i : 0];
@@ -371,6 +371,13 @@ function readDirectorsFromFile(
   notes: ImportNotes,
 ): readonly DirectorSource[] {
   const text = tryReadConfigText(file, { allowOutside }) ?? '';
+  const manager = findTableManager(detectProgram(text)?.name);
+  if (manager) {
+    notes.inputs.set(file, text);
+    return [
+      { config: manager.readTable({ path: file, bytes: Buffer.from(text) }, { marks, notes, hasStandIns: true }) },
+    ];
+  }
   if (containsIpvsadmRules(text)) {
     notes.inputs.set(file, text);
     return [{ config: readIpvsadmRules(file, text, marks, notes, splitArguments(args)) }];

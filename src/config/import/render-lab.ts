@@ -284,7 +284,10 @@ function renderDirector(director: ImportedDirector, context: ImportContext): rea
   const files = {
     keepalived: conf && refer(config.file),
     ipvsadm:
-      !conf && (config.services[0] ?? config.snat[0]) ? refer(config.file) : config.rules && refer(config.rules.file),
+      !conf && !config.manager && (config.services[0] ?? config.snat[0])
+        ? refer(config.file)
+        : config.rules && refer(config.rules.file),
+    ...(config.manager && { [config.manager.program]: refer(config.manager.file.path) }),
     ...(routing && { [routing.program.name]: refer(routing.file.path) }),
     ...referToProxies(proxy ? [proxy, ...stages] : stages, context),
   };

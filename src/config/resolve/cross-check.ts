@@ -57,7 +57,7 @@ export function crossCheck(resolver: Resolver): void {
       resolver.rejectKey(['nodes', director.name], message, related);
     }
     validateServiceLips(scope.at('lips'), service);
-    if (service.health?.probe.kind === 'custom' && !directors.some((d) => d.keepalived))
+    if (service.health?.probe.kind === 'custom' && !directors.some((d) => d.keepalived ?? d.tableManager))
       scope.rejectKey(
         ['health', 'custom'],
         'no director has a custom keepalived.conf to define these checks; add keepalived: to a director, or use another health check',

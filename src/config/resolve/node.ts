@@ -10,7 +10,7 @@ import { isBuiltInDeviceName } from '../../nodes/kernels/device-names.ts';
 import { CUSTOMIZABLE_KERNEL, HOST_KERNEL, kernels } from '../../nodes/kernels/index.ts';
 import { DEFAULT_DRIVER, drivers } from '../../programs/drivers/index.ts';
 import { FRR_CONF } from '../../programs/frr/domain.ts';
-import { PROGRAM_BUILDS } from '../../programs/index.ts';
+import { PROGRAM_BUILDS, TABLE_MANAGERS } from '../../programs/index.ts';
 import type { RawLab, RawNode } from '../schema/lab.ts';
 import { withLinkAddresses } from './fabric.ts';
 import { resolveDevices, resolveInterfaces, resolveRoutes } from './links.ts';
@@ -191,6 +191,9 @@ function validateKeys(scope: Resolver, name: string, raw: RawNode, driver: Drive
     if (raw[key] !== undefined && !raw.keepalived)
       scope.rejectKey(key, `${key} applies to your own keepalived.conf; add keepalived: FILE`);
   if (raw.arguments && !raw.ipvsadm) scope.rejectKey('arguments', 'arguments applies to a script; add ipvsadm: FILE');
+  for (const { name: key } of TABLE_MANAGERS)
+    if (raw[key] && (!driver || raw.manual || drivers[driver].dataPlane))
+      scope.rejectKey(key, `${key} runs on a director with kernel LVS that is not manual`);
   if (raw.keepalived && raw.manual)
     scope.rejectKey(
       'keepalived',

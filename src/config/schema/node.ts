@@ -9,7 +9,7 @@ import {
 } from '../../core/model/keywords.ts';
 import { parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import { PLAIN_ARGUMENTS } from '../../core/util/shell.ts';
-import { ROUTING_PROGRAMS } from '../../programs/index.ts';
+import { ROUTING_PROGRAMS, TABLE_MANAGERS } from '../../programs/index.ts';
 import {
   addressListSchema,
   addressSchema,
@@ -46,6 +46,13 @@ const routingKeys: object = Object.fromEntries(
     pathSchema(
       `Your ${fileName}, used unchanged on a director or switch. It defines the timers and standbys of \`bgp\` and \`ospf\`, or the whole section`,
     ).optional(),
+  ]),
+);
+
+const tableManagerKeys: object = Object.fromEntries(
+  TABLE_MANAGERS.map(({ name, fileName }) => [
+    name,
+    pathSchema(`Your ${fileName}. Debian's ${name} runs it unchanged`).optional(),
   ]),
 );
 
@@ -289,6 +296,7 @@ export const nodeSchema = mappingSchema('a node: { kind: ..., SEGMENT: ADDRESS }
     'The arguments of the script in `ipvsadm`',
     PLAIN_ARGUMENTS,
   ).optional(),
+  ...tableManagerKeys,
   firewall: pathListSchema(
     'The output of iptables-save, ip6tables-save, `nft list ruleset` or `ipset save`. The node loads these rules when it starts',
   ).optional(),

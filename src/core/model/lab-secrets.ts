@@ -7,7 +7,13 @@ import { listFaultFiles } from './step.ts';
 /** Returns the user's files that a lab contains. */
 export function listUserFiles(lab: Lab): readonly UserFile[] {
   return [
-    ...lab.nodes.flatMap((node) => [node.setup, node.keepalived, node.routing?.file, ...Object.values(node.files)]),
+    ...lab.nodes.flatMap((node) => [
+      node.setup,
+      node.keepalived,
+      node.routing?.file,
+      node.tableManager?.file,
+      ...Object.values(node.files),
+    ]),
     ...listFaultFiles(lab.scenario),
   ].filter((file) => file !== undefined);
 }

@@ -19,18 +19,9 @@ export interface Machine {
   readonly units: readonly Unit[];
   /** The names of its processes. */
   readonly processes: readonly string[];
-  /** The real servers that ldirectord's file names. Its table has only those that pass their checks. */
-  readonly managedServers: readonly ManagedServer[];
   readonly hasFirewall: boolean;
   /** Absent if the kernel has no IPVS table. */
   readonly timeouts: IpvsTimeouts | undefined;
-}
-
-/** The address of a real server, with the VIP and port of its service. */
-export interface ManagedServer {
-  readonly vip: string;
-  readonly port: number;
-  readonly address: string;
 }
 
 /** A systemd service, named without `.service`. */

@@ -90,6 +90,8 @@ export interface LabNode {
   readonly keepalivedLauncher?: readonly string[];
   /** A custom keepalived.conf. */
   readonly keepalived?: UserFile;
+  /** The user's file for a daemon that fills the table in place of keepalived. `program` is its name in the registry. */
+  readonly tableManager?: { readonly program: string; readonly file: UserFile };
   /** The user's file for a routing daemon. `program` is its name in the registry. */
   readonly routing?: { readonly program: string; readonly file: UserFile };
   /** Overrides `Lab.builds` and the flags for this node. */

@@ -52,6 +52,8 @@ export interface HealthTimers {
   readonly retry: number;
   /** Delay before a failed attempt is retried (delay_before_retry). */
   readonly retryDelayMs: number;
+  /** Set if one process runs the checks in turn: how long one silent host holds up each round, with all its checks. */
+  readonly roundMs?: number;
 }
 
 export interface HealthCheck extends HealthTimers {

@@ -60,9 +60,9 @@ export function toProgramFiles(
 }
 
 /** Returns the main file of a program, if the node has a key for it. Any other is among its `files`. */
-export function findMainFile({ keepalived, routing }: LabNode, program: string): UserFile | undefined {
+export function findMainFile({ keepalived, routing, tableManager }: LabNode, program: string): UserFile | undefined {
   if (program === 'keepalived') return keepalived;
-  return program === routing?.program ? routing.file : undefined;
+  return [routing, tableManager].find((own) => own?.program === program)?.file;
 }
 
 const treesByNode = new WeakMap<LabNode, Map<string, Block>>();

@@ -301,7 +301,7 @@ const PORTS: ReadonlyMap<string, number> = new Map(
 );
 
 /** Turns `10.0.0.1:http` into `10.0.0.1:80`. Returns any other text unchanged. */
-function resolvePortName(endpoint: string): string {
+export function resolvePortName(endpoint: string): string {
   return endpoint.replace(/(?<=:)[\w-]+$/, (name) => String(PORTS.get(name) ?? name));
 }
 

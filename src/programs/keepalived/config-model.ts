@@ -3,6 +3,7 @@ import type { ConnectionLimit, DpvsServiceOptions, TunnelOptions } from '../../c
 import { type Address, isLinkLocal, subnetContains } from '../../core/net/cidr.ts';
 import type { ConfigLocation } from '../common/notes.ts';
 import type { Block, ConfigStatement, ConfiguredAddress } from '../common/statements.ts';
+import type { SourceFile } from '../common/syntax.ts';
 import type { readCheckers } from './read-checker.ts';
 import type { readHostSettings } from './read-host.ts';
 import type { readTrackerDefinitions, readVrrpInstance } from './read-vrrp.ts';
@@ -36,6 +37,8 @@ export interface DirectorConfig extends ReturnType<typeof readHostSettings> {
   readonly rules?:
     | (ScriptSetup & { readonly file: string; readonly commands: readonly (readonly string[])[] })
     | undefined;
+  /** The table manager that runs beside keepalived or in its place, with its file. */
+  readonly manager?: { readonly program: string; readonly file: SourceFile; readonly tree: Block } | undefined;
   /** The kernel's addresses on KNI devices. `isAssigned` is false if that script has only a `kni_host` route for one. */
   readonly kniAddresses?: readonly (ConfiguredAddress & { readonly dev: string; readonly isAssigned: boolean })[];
   /** Where that script expects dpip and ipvsadm. */
@@ -115,6 +118,8 @@ export interface VirtualServerConfig {
   readonly lips: readonly Address[];
   readonly realServers: readonly RealServerConfig[];
   readonly intervalMs: number;
+  /** See `HealthTimers.roundMs`. */
+  readonly roundMs?: number;
   readonly quorum?: { readonly weight: number; readonly up?: string; readonly down?: string } | undefined;
   /** The margin above the quorum needed to gain it, and below the quorum needed to lose it. */
   readonly hysteresis?: { readonly weight: number; readonly location: ConfigLocation } | undefined;

@@ -1,5 +1,6 @@
 // Copies the files and the state of blank nodes out of a running lab, and loads the lab again with them.
 
+import { findMachineSupport } from '../../programs/drivers/index.ts';
 import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
@@ -14,9 +15,7 @@ import { mapStrings } from '../../core/text/escape.ts';
 import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import { parseContents, parseLinks, parseUnits, readMachine, type Sections } from '../../deploy/machines/state.ts';
 import { waitFor } from '../../deploy/wait.ts';
-import { LDIRECTORD_PATHS, listLdirectordServers } from '../../programs/common/ldirectord.ts';
-import { findMachineSupport } from '../../programs/drivers/index.ts';
-import { listInstalledFiles } from '../../programs/index.ts';
+import { findTableManager, getProgram, listInstalledFiles } from '../../programs/index.ts';
 import { FIRST_EPHEMERAL_PORT, parseListeners } from '../analysis/sockets.ts';
 
 /** Covers a Pacemaker cluster that has just started. */
@@ -55,32 +54,37 @@ function listConfigArguments({ commands = [] }: Sections, program: string): read
     const [unit, executable = '', ...args] = line.trim().split(/[ =]+/);
     // nginx rewrites its command line to begin with "nginx:".
     const isProgram = unit === `${program}.service` && [program, `${program}:`].includes(basename(executable));
+    const isScript = basename(executable) === 'perl' && args.some((arg) => basename(arg) === program);
+    if (isScript) return args.filter((arg) => arg.endsWith('.cf') && arg !== getProgram(program).fileName);
     return isProgram ? args.filter((arg) => /\.(conf|cfg)$/.test(arg)) : [];
   });
   return [...new Set(paths)];
 }
 
 function listUnreadFiles(state: Sections): Machine['unreadFiles'] {
-  return Object.entries(listInstalledFiles()).flatMap(([program, usualPath]) =>
+  return Object.entries(listInstalledFiles()).flatMap(([program, paths]) =>
     listConfigArguments(state, program)
-      .filter((path) => path !== usualPath)
-      .map((path) => ({ program, path, usualPath })),
+      .filter((path) => !paths.includes(path))
+      .map((path) => ({ program, path, usualPath: paths[0] })),
   );
 }
 
 /** Writes a node's files into a folder, and returns the path of each program's main file there. */
 function copyFiles(state: Sections, folder: string): Machine['files'] {
   const contents = new Map<string, Buffer | string>(parseContents(state));
-  const mainFiles = { ...listInstalledFiles(), ipvsadm: state['data-plane'] ? '/run/dpvs.ipc' : '/proc/net/ip_vs' };
+  const tablePath = state['data-plane'] ? '/run/dpvs.ipc' : '/proc/net/ip_vs';
+  const mainFiles = { ...listInstalledFiles(), ipvsadm: [tablePath] as const };
   // FRR runs what was typed into vtysh, whether or not it has been saved.
   const running = { frr: state['frr']?.join('\n'), ipvsadm: (state['data-plane'] ?? state['ipvs-table'])?.join('\n') };
   const copies: Record<string, string> = {};
-  for (const [program, path] of Object.entries(mainFiles)) {
+  for (const [program, paths] of Object.entries(mainFiles)) {
     const text = running[program as keyof typeof running];
-    if (text) contents.set(path, `${text}\n`);
+    if (text) contents.set(paths[0], `${text}\n`);
     const named = listConfigArguments(state, program);
-    const isUsed = named.length === 0 || named.includes(path);
-    if (isUsed && contents.has(path)) copies[program] = join(folder, path);
+    const path = paths.find((one) => contents.has(one) && (named.length === 0 || named.includes(one)));
+    // Debian starts ldirectord with a file that has only comments.
+    const isExample = findTableManager(program)?.recognizes(String(contents.get(path ?? ''))) === false;
+    if (path && !isExample) copies[program] = join(folder, path);
   }
   for (const [path, content] of contents) {
     mkdirSync(dirname(join(folder, path)), { recursive: true });
@@ -96,7 +100,6 @@ function toMachine(node: LabNode, state: Sections, folder: string): Machine {
   );
   const dataPlane = findMachineSupport(node)?.readNetwork(node, state);
   addresses.push(...(dataPlane?.addresses ?? []));
-  const contents = new Map(parseContents(state));
   return {
     node: node.name,
     files: copyFiles(state, join(folder, node.name)),
@@ -111,7 +114,6 @@ function toMachine(node: LabNode, state: Sections, folder: string): Machine {
       isEnabled,
     })),
     processes: parseProcesses(state).map(({ name }) => name),
-    managedServers: LDIRECTORD_PATHS.flatMap((path) => listLdirectordServers(contents.get(path)?.toString() ?? '')),
     hasFirewall: (state['nft'] ?? []).length > 0,
     timeouts: parseTimeouts(state),
   };
@@ -139,7 +141,10 @@ export function withMachineStates(lab: Lab, states: ReadonlyMap<LabNode, Section
 export async function discoverMachines(executor: LabExecutor, lab = executor.lab, waitsForStart = false): Promise<Lab> {
   if (!hasUnreadNodes(lab)) return lab;
   const readState = async (node: LabNode) => {
-    const programPaths = [...Object.values(listInstalledFiles()).map(dirname), ...LDIRECTORD_PATHS];
+    const programPaths = Object.values(listInstalledFiles()).flatMap(([usual, ...others]) => [
+      dirname(usual),
+      ...others,
+    ]);
     const paths = ['director', 'switch'].includes(node.kind) ? programPaths : [];
     return [node, await readMachine(executor, node.name, 'services', paths)] as const;
   };

@@ -12,6 +12,7 @@ import type { HealthTimers, VirtualService } from '../../core/model/service.ts';
 import type { SnatRule } from '../../core/model/snat.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { groupBy } from '../../core/util/lists.ts';
+import { shellCommand } from '../../core/util/shell.ts';
 import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import { getListenCondition, type ServerDefinition } from '../../nodes/apps/app.ts';
 import { getServiceApp, serversByProtocol } from '../../nodes/apps/index.ts';
@@ -53,7 +54,14 @@ export function getCheckerReadPauseMs(testbed: Testbed): number {
 }
 
 export async function readCheckerStates(executor: LabExecutor, director: string): Promise<DirectorCheckers> {
-  return { director, ...(await executor.getAdmin(director).readCheckers()) };
+  const { tableManager } = getNode(executor.lab, director);
+  if (!tableManager) return { director, ...(await executor.getAdmin(director).readCheckers()) };
+  // It reports its results only through the table.
+  const { code, stdout } = await executor.tryRun(
+    director,
+    shellCommand('ps -o etimes= -p "$(pgrep -ox "$1")"', tableManager.program),
+  );
+  return code === 0 ? { director, uptimeMs: 1000 * Number(stdout) } : { director };
 }
 
 /** Returns how long after it starts a checker can take to give a result. */

@@ -67,7 +67,7 @@ export function listChangedLines(files: readonly FilePair[], labs: Versions<Lab>
         line: (after ?? before)?.number ?? 1,
         before: before?.text.trim(),
         after: after?.text.trim(),
-        mayBeSecret: !isConfiguration(labs.new, file.new.path) && !/\.(ya?ml|conf|cfg|nft|rules)$/.test(file.name),
+        mayBeSecret: !isConfiguration(labs.new, file.new.path) && !/\.(ya?ml|conf|cfg?|nft|rules)$/.test(file.name),
         section: scopes[0]?.section,
         services: scopes.every(({ services }) => services[0]) ? scopes.flatMap(({ services }) => services) : undefined,
         servers: scopes.flatMap(({ servers }) => servers),

@@ -56,7 +56,7 @@ import {
 } from '../prediction/budget.ts';
 import { NEIGHBOUR_RETRY } from '../prediction/damage.ts';
 import { listFaultNodes, type Phase } from '../prediction/phases.ts';
-import type { ServerRemoval } from '../prediction/transitions.ts';
+import { type ServerRemoval, withQueuedChecks } from '../prediction/transitions.ts';
 import type { ActionResult, Recording } from '../recording/recording.ts';
 import { type Check, type Evaluation, type Prerequisite, passIf, planCheck, type Stage } from './check.ts';
 import { evaluateDuration } from './verdict.ts';
@@ -369,15 +369,17 @@ function findUncheckedServers(
   { director, uptimeMs, checkers }: DirectorCheckers,
 ): readonly string[] {
   const { health } = service;
-  if (uptimeMs === undefined)
-    return health && !getNode(recording.lab, director).manual ? ['keepalived is not running its health checks'] : [];
+  const { manual, tableManager } = getNode(recording.lab, director);
+  const program = tableManager?.program ?? 'keepalived';
+  if (uptimeMs === undefined) return health && !manual ? [`${program} is not running its health checks`] : [];
+  if (tableManager && !health) return [];
   const servers = service.realServers.map((r) => ({
     ...r,
     listed: findServerWeight(recording.table(director), service, r),
   }));
   if (!checkers) {
     if (!health || uptimeMs < maxFirstResultMs(health))
-      throw new ObservationError(`keepalived on ${director} did not report the state of its health checks`);
+      throw new ObservationError(`${program} on ${director} did not report the state of its health checks`);
     return servers
       .filter((r) => r.listed === 'none' || (r.listed === 0 && r.weight > 0))
       .map((r) => `${r.node} is out of service`);
@@ -399,7 +401,7 @@ export function buildHealthTimingCheck(
   isAsDeclared: boolean,
 ): Check {
   const { fault, heals, active } = phase;
-  const health = requireDefined(service.health, `health check of ${service.name}`);
+  const health = requireDefined((heals ? withQueuedChecks(service, phase) : service).health, `health check of ${service.name}`);
   const isRefusing = faultDefinitions[fault.kind].getServerEffect(fault) === 'refusing';
   const recovery = isRefusing
     ? getServerRecoveryBudget(health)
@@ -456,7 +458,9 @@ export function buildHealthTimingCheck(
 }
 
 /** Returns how long the retries of a health check keep a stopped server in the table. */
-function minRemovalMs({ probe, retry, retryDelayMs, timeoutMs }: HealthCheck): number {
+function minRemovalMs({ probe, retry, retryDelayMs, timeoutMs, roundMs = timeoutMs }: HealthCheck): number {
+  // Services that share a server in one round can count the same failure.
+  if (roundMs > timeoutMs) return 0;
   // The timers of custom checks are those of the slowest, so they give no lower bound.
   if (probe.kind === 'custom') return 0;
   // MISC_CHECK counts delay_before_retry from the start of the script, which may have been running before the stop.

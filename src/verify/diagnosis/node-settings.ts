@@ -53,7 +53,7 @@ function buildReferenceConfig(lab: Lab, { keepalived: _, isBlank: __, ...node }:
  * @param outputs What the `generatedFiles.command` of each program has printed, by the program's name.
  */
 export function compareConfigFiles(lab: Lab, node: LabNode, outputs: Readonly<Record<string, string>>): Suspect[] {
-  if (node.isBlank) return [];
+  if (node.isBlank || node.tableManager) return [];
   const comparison = { lab, node, generate: (one: LabNode) => buildReferenceConfig(lab, one).files };
   return Object.entries(outputs)
     .filter(([, output]) => output !== '')

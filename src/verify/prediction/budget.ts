@@ -72,7 +72,7 @@ function mayRunUntilTimeout({ probe }: HealthCheck): boolean {
  */
 export function getServerRecoveryBudget(health: HealthCheck): Budget {
   const { intervalMs } = health;
-  const pages = countCheckedPages(health);
+  const pages = health.roundMs === undefined ? countCheckedPages(health) : 0;
   const retryDelayMs = pages > 0 && health.retryDelayMs > intervalMs ? health.retryDelayMs : 0;
   const intervals = retryDelayMs > 0 ? pages : pages + 1;
   return addBudgets(

@@ -75,7 +75,7 @@ import {
   reroutesHealthChecks,
 } from './phases.ts';
 import { listProbeSeries } from './probe-series.ts';
-import { listExpectedTransitions, predictServerRemovals } from './transitions.ts';
+import { listExpectedTransitions, predictServerRemovals, withQueuedChecks } from './transitions.ts';
 
 /**
  * Damage that continues while a fault is active:
@@ -299,7 +299,7 @@ export function getOutageBudget(phase: Phase, service: Service): Budget | undefi
   const isServer = getRealServers(service).some((r) => r.node === fault.node);
   if (isVirtualService(service) && isServer && !isBondMember(lab, fault)) {
     // If a director is also a real server, both failures must be detected.
-    const removal = getServerOutageBudget(lab, service, fault);
+    const removal = getServerOutageBudget(lab, withQueuedChecks(service, phase), fault);
     if (!leavesServerUnaffected(lab, service, fault)) return removal && [...budgets, removal].reduce(getLongerBudget);
   }
   if (budgets[0]) return budgets.reduce(getLongerBudget);

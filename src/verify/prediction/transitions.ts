@@ -53,13 +53,26 @@ export interface ServerRemoval {
   readonly budget: Budget;
 }
 
-export function predictServerRemovals({ lab, step, fault }: Phase): readonly ServerRemoval[] {
+/** Returns a service whose checks, if they run in turn, also wait for the servers that the step's other faults silence. */
+export function withQueuedChecks(service: VirtualService, { lab, step, fault }: Phase): VirtualService {
+  const { health } = service;
+  if (!health?.roundMs) return service;
+  const delaysMs = step.faults
+    .filter((other) => other !== fault && faultDefinitions[other.kind].getServerEffect(other) !== 'refusing')
+    .map((other) => lab.services.filter((one) => listDisabledServers(lab, one, other).length > 0))
+    .map((affected) => Math.max(0, ...affected.map((one) => one.health?.roundMs ?? 0)));
+  const intervalMs = delaysMs.reduce((sum, ms) => sum + ms, health.intervalMs);
+  return { ...service, health: { ...health, intervalMs, retryDelayMs: intervalMs } };
+}
+
+export function predictServerRemovals(phase: Phase): readonly ServerRemoval[] {
+  const { lab, step, fault } = phase;
   return lab.services.flatMap((service) => {
     // The user accepts that the server stays in service.
     if (getServiceOutage(step, service) === 'partial') return [];
     const gap = step.gaps?.[service.name];
     if (gap && !gap.removesServer) return [];
-    const budget = getFailureDetectionBudget(lab, service, fault);
+    const budget = getFailureDetectionBudget(lab, withQueuedChecks(service, phase), fault);
     const servers = listDisabledServers(lab, service, fault).filter(({ weight }) => weight > 0);
     return budget && budget.ms > 0 ? servers.map((server) => ({ service, server, budget })) : [];
   });
@@ -259,7 +272,7 @@ function canFailHealthCheck(lab: Lab, { kind, node, amount = '' }: Fault, { time
  */
 const PROXY_CYCLE_MS = { healthy: 6000, withFailedServer: 12_000 };
 
-/** For a program whose files lvslab cannot read. Pacemaker's agents and ldirectord are usually set up to check this often. */
+/** For a program whose files lvslab cannot read. Pacemaker's agents are usually set up to check this often. */
 const UNKNOWN_CYCLE_MS = 10_000;
 
 /**
