@@ -33,6 +33,7 @@ export function namesProgramFiles(file: unknown): boolean {
     'ipvsadm',
     'backup_of',
     'firewall',
+    'root',
     ...[...PROXY_PROGRAMS, ...TABLE_MANAGERS].map(({ name }) => name),
   ];
   // Without a service, the VIP among a director's loopback addresses gets a stand-in like one in its routing file.

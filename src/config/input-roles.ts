@@ -4,12 +4,15 @@ import { realpathSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { Diagnostic } from '../core/errors/diagnostic.ts';
 import { fail, ok, type Result } from '../core/errors/result.ts';
+import { getLocalServices, getNode } from '../core/model/lookup.ts';
 import { formatList } from '../core/text/format.ts';
 import { groupBy } from '../core/util/lists.ts';
-import { attempt } from '../core/util/safe-read.ts';
+import { attempt, tryStat } from '../core/util/safe-read.ts';
 import { tryReadConfigText } from '../programs/common/files.ts';
 import { toDisplayPath } from '../programs/common/notes.ts';
 import { getProgramTitle } from '../programs/index.ts';
+import { listUnappliedFiles } from './derive/hosts.ts';
+import { readHost } from './hosts/host.ts';
 import { describeUnusedFile } from './import/formats.ts';
 import { getValueAt, listKeys } from './load.ts';
 import type { LabFile } from './read.ts';
@@ -49,7 +52,23 @@ function listCopiedFiles({ lab }: LabFile): readonly FileUse[] {
   ]);
 }
 
-/** Returns a line for each file, such as `haproxy.cfg: HAProxy on lb1 and lb2`. Fails if the lab does not use one of them. */
+/** Describes the node of a host's folder, such as `lb1, a director with keepalived`. Empty if it has none. */
+function describeHostRole({ lab }: LabFile, folder: string, uses: readonly FileUse[]): string {
+  const name = uses.find(({ file }) => file === folder)?.node;
+  if (name === undefined) return '';
+  const node = getNode(lab, name);
+  const isServer = node.kind !== 'director' || getLocalServices(lab, node).length > 0;
+  const kinds = [node.kind === 'director' ? 'director' : [], isServer ? 'server' : []].flat();
+  const programs = new Set(uses.filter((use) => use.node === name && use.file !== folder).map(({ role }) => role));
+  const unapplied = listUnappliedFiles(readHost(folder), node);
+  return [
+    `${name}, a ${formatList(kinds)}`,
+    programs.size > 0 ? ` with ${formatList([...programs])}` : '',
+    unapplied.length > 0 ? `; not applied: ${unapplied.join(', ')}` : '',
+  ].join('');
+}
+
+/** Returns a line for each file or host's folder, such as `haproxy.cfg: HAProxy on lb1 and lb2`. Fails if the lab does not use one of them. */
 export function describeInputRoles(
   labFile: LabFile,
   files: readonly string[],
@@ -57,6 +76,10 @@ export function describeInputRoles(
   const [named, copied] = [listNamedFiles(labFile), listCopiedFiles(labFile)];
   const inputs = files.map((file) => {
     const path = toRealPath(file);
+    if (tryStat(path)?.isDirectory()) {
+      const role = describeHostRole(labFile, path, named) || 'not applied, because the lab cannot test its services';
+      return { file: toDisplayPath(file), text: undefined, role };
+    }
     const uses = [named, copied].map((all) => all.filter((use) => use.file === path)).find((some) => some[0]) ?? [];
     const roles = [...groupBy(uses, ({ role }) => role)].map(
       ([role, same]) => `${role} on ${formatList([...new Set(same.map(({ node }) => node))])}`,

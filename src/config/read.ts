@@ -188,7 +188,8 @@ export function readLabFile(file: string, options: ReadOptions = {}): Result<Lab
   const locate = (name: string) => locateConfig(resolvePath(folder, name), file, rootDir);
   const locateInput = (name: string, configs: readonly string[]) =>
     locateInputFile(resolvePath(folder, name), file, [rootDir, ...configs.map(resolveConfigFolder)]);
-  const access = { folder, locate, locateInput, createReader, allowOutside: !rootDir };
+  const locateRoot = (name: string) => locateHostFolder(resolvePath(folder, name), file, rootDir);
+  const access = { folder, locateRoot, locate, locateInput, createReader, allowOutside: !rootDir };
   const loaded = loadLab(source.value, access, overrides);
   return loaded.ok ? ok({ ...loaded.value, source: source.value, folder }) : loaded;
 }
@@ -201,7 +202,10 @@ export function locateConfig(path: string, labFile: string, rootDir: string | un
   const read = (root: string | undefined) => readConfigFile(path, root);
   const inside = read(rootDir);
   if (inside.ok) return ok(path);
-  const outside = [realpathSync('.'), ...listImportedFiles(labFile).map(dirname)].map(read).find((result) => result.ok);
+  const imported = listImportedFiles(labFile);
+  const hostFolders = imported.filter((one) => tryStat(one)?.isDirectory());
+  if (hostFolders.some((root) => read(root).ok)) return ok(path);
+  const outside = [realpathSync('.'), ...imported.map(dirname)].map(read).find((result) => result.ok);
   return outside?.ok && isBalancerConfig(outside.value.bytes.toString()) ? ok(path) : inside;
 }
 
@@ -215,6 +219,15 @@ function locateInputFile(
   const results = (isImported ? [undefined] : folders).map((folder) => readConfigFile(path, folder));
   const [failure] = results.flatMap((result) => (result.ok ? [] : result));
   return failure && !results.some((result) => result.ok) ? failure : ok(path);
+}
+
+/** Returns the path of a host's folder if it is in the lab's folder, or was given to the import of this lab. */
+function locateHostFolder(path: string, labFile: string, rootDir: string | undefined): Result<string, string> {
+  if (!tryStat(path)?.isDirectory()) return fail('is not a folder');
+  const realPath = realpathSync(path);
+  const isInside = rootDir === undefined || `${realPath}/`.startsWith(`${rootDir}/`);
+  if (isInside || listImportedFiles(labFile).includes(realPath)) return ok(realPath);
+  return fail("is outside the lab's folder; move it there, or use --allow-outside");
 }
 
 function getImportRecord(labFile: string): string {

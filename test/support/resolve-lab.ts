@@ -27,7 +27,14 @@ export function resolveLab(
     return ok(path);
   };
   try {
-    const access = { folder: '', locate, locateInput: locate, createReader: () => readFile, allowOutside: false };
+    const access = {
+      folder: '',
+      locate,
+      locateRoot: locate,
+      locateInput: locate,
+      createReader: () => readFile,
+      allowOutside: false,
+    };
     const result = loadLab(source, access, overrides);
     return result.ok ? ok(result.value.lab) : result;
   } finally {

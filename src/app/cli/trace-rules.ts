@@ -1,4 +1,6 @@
 import { join, resolve } from 'node:path';
+import { listHostFolders } from '../../config/hosts/folder.ts';
+import { readHost } from '../../config/hosts/host.ts';
 import { getValueAt, listKeys } from '../../config/load.ts';
 import { locateConfig } from '../../config/read.ts';
 import { parseLabSource } from '../../config/source.ts';
@@ -24,6 +26,9 @@ interface TraceOptions {
 function readScripts(argument: string, { allowOutside = false, args }: TraceOptions) {
   const read = (path: string) => tryReadConfigText(path, { allowOutside }) ?? '';
   const file = isFile(argument) ? argument : join(argument, 'lab.yaml');
+  const hosts = isFile(file) ? [] : listHostFolders(argument).map(readHost);
+  if (hosts.length > 0)
+    return hosts.flatMap(({ programs }) => programs.get('ipvsadm') ?? []).map(({ text }) => ({ text, args }));
   if (!/\.ya?ml$/.test(file)) return [{ text: read(file), args }];
   const source = parseLabSource(file, Buffer.from(read(file)));
   const lab = source.ok ? source.value.value : {};

@@ -24,6 +24,7 @@ import {
 } from './backends.ts';
 import type { Definition, DeriveContext, ScriptPlan } from './context.ts';
 import { findFirewallConfounders, findUnloadableRules } from './firewall.ts';
+import { reviewHosts } from './hosts.ts';
 import { findAbsentServers, findFailedUnits, listMachineGaps, noteUnreadFiles, withMachineFacts } from './machines.ts';
 import { withMailServers } from './mail.ts';
 import { listBfdDependencies, noteServerSettings, withBfdPeers } from './nodes.ts';
@@ -85,6 +86,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
   noteMissingTakeoverScripts(context);
   noteUnreadFiles(context);
   noteReloadedRoutes(context);
+  const obstacles = reviewHosts(resolved, context);
   const untestable = findUntestable(entries, context).filter(({ subject }) => !local.subjects.includes(subject));
   const idle = context.proxies.find(({ listeners }) => !listeners.some(({ routes }) => routes[0]))?.config;
   if (idle) {
@@ -114,6 +116,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     ...findUnrequestedServices(resolved, context),
     ...findUnloadableRules(context),
     ...reviewRouting(resolved, context),
+    ...obstacles,
     ...untestable,
   ];
   const timers = cluster.directors.flatMap(({ proxy }) => proxy?.timers ?? []);
@@ -189,7 +192,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
       : texts;
   };
   const acceptedTexts = accepted
-    .filter((subject) => /^firewall$|^(script|instance|snat|backend|request) /.test(subject))
+    .filter((subject) => /^firewall$|^(script|instance|snat|backend|file|request) /.test(subject))
     .map((subject) => `${subject}: the lab file lists it as untested`);
   const confounders = [
     ...findFirewallConfounders(tested, context),

@@ -10,6 +10,7 @@ import type { ConfigFolder } from '../../programs/common/config-folder.ts';
 import type { ConfigLocation, ImportNotes } from '../../programs/common/notes.ts';
 import { stripDeviceAlias } from '../../programs/common/statements.ts';
 import type { DeclaredLab, Sections } from '../declarations.ts';
+import type { Host } from '../hosts/host.ts';
 import type { Cluster, ProxyFiles } from '../import/cluster.ts';
 import type { RawEntry } from '../schema/lab.ts';
 import type { LabSource } from '../source.ts';
@@ -84,6 +85,8 @@ export interface DerivedProxy extends ProxyObservation {
 
 /** What the definitions, stand-ins and steps of a lab are derived from. */
 export interface DeriveContext {
+  /** The machines that the nodes with a `root` mirror. */
+  readonly hosts: ReadonlyMap<string, Host>;
   readonly cluster: Cluster;
   /** The lab file, with a node for each server that only the directors' files name. */
   readonly file: DeclaredLab;

@@ -31,6 +31,7 @@ import { applyDeclarations, findWholeService } from './declared.ts';
 import { resolveDefinitions } from './definitions.ts';
 import { type FileAccess, type RulesFile, readDirectors, withProgramKeys } from './directors.ts';
 import { withFirewall } from './firewall.ts';
+import { withHostFolder } from './hosts.ts';
 import { withMachine } from './machine-files.ts';
 import { declareListeners } from './machines.ts';
 import { withBalancerFiles, withResponder, withServerPorts, withTableManager } from './nodes.ts';
@@ -162,7 +163,15 @@ function deriveLab(original: DeclaredLab, errors: LabErrors, access: FileAccess,
   const declared = previewTopology(source, original, access, overrides);
   const notes = new ImportNotes();
   const given = { source, file: original, nodes: declared.nodes, machines };
-  const { cluster, inputs, firewalls, reloads, tables, errors: fileErrors } = readDirectors(given, access, notes);
+  const {
+    cluster,
+    hosts,
+    inputs,
+    firewalls,
+    reloads,
+    tables,
+    errors: fileErrors,
+  } = readDirectors(given, access, notes);
   if (!cluster) return fail([...fileErrors, ...notes.listErrors()]);
   const findMachine = ({ name }: LabNode) => machines.find(({ node }) => node === name);
   // A running lab gets no further nodes.
@@ -185,6 +194,7 @@ function deriveLab(original: DeclaredLab, errors: LabErrors, access: FileAccess,
     proxyProcess: file.proxy_process,
     notes,
     plans: new Map(),
+    hosts,
     inputs,
     firewalls,
     reloads,
@@ -202,7 +212,10 @@ function deriveLab(original: DeclaredLab, errors: LabErrors, access: FileAccess,
       if (machine) return withTableManager(withMachine(withDataPlane(node), machine, director), director);
       // What blank directors use was not known when the other nodes started.
       if (isTyped && node.kind !== 'director') return node;
-      return withFirewall(withServerStandIns(node, served, probePorts, buildBackend, context), context);
+      return withFirewall(
+        withServerStandIns(withHostFolder(node, context), served, probePorts, buildBackend, context),
+        context,
+      );
     };
     const resolver = resolveTopology(raw, labErrors, createReader(context, access), overrides, completeNode);
     return resolveModel(resolver, (instance) => withMemberSettings(instance, context));

@@ -4,8 +4,8 @@ import type { Diagnostic } from '../../core/errors/diagnostic.ts';
 import type { Result } from '../../core/errors/result.ts';
 import { getDirectors, getLinks, getNode, getNodeAddresses, type Link } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import { splitArguments } from '../../core/util/shell.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
+import { splitArguments } from '../../core/util/shell.ts';
 import { tryReadConfigText } from '../../programs/common/files.ts';
 import { ImportNotes } from '../../programs/common/notes.ts';
 import { CUSTOM_BUILD_DRIVER } from '../../programs/drivers/index.ts';
@@ -21,6 +21,7 @@ import { preprocessConfigFrom } from '../../programs/keepalived/preprocessor.ts'
 import { createEmptyConfig, readDirectorConfig } from '../../programs/keepalived/read-director.ts';
 import { hasFirewallRules } from '../../programs/netfilter/read.ts';
 import type { DeclaredLab } from '../declarations.ts';
+import { readHost } from '../hosts/host.ts';
 import { readRoutingFiles } from '../import/anycast.ts';
 import {
   addTableServices,
@@ -50,6 +51,8 @@ export interface FileAccess {
   readonly locate: (name: string) => Result<string, string>;
   /** The same for a file of any kind, which may also be next to one of these configuration files. */
   readonly locateInput: (name: string, configs: readonly string[]) => Result<string, string>;
+  /** The same for a folder that mirrors a machine. */
+  readonly locateRoot: (name: string) => Result<string, string>;
   /** Creates a reader for the other files, which counts their total size. */
   readonly createReader: () => ReferencedFileReader;
   readonly allowOutside: boolean;
@@ -115,6 +118,11 @@ export function readDirectors(
     return copy === undefined ? locateFiles(['nodes', node, key], file.nodes[node]?.[key]) : [copy];
   };
   const inputs = locateFiles(['inputs'], file.inputs, (name) => access.locateInput(name, configs));
+  const hosts = new Map(
+    Object.entries(file.nodes).flatMap(([name, { root }]) =>
+      locateFiles(['nodes', name, 'root'], root, access.locateRoot).map((path) => [name, readHost(path)] as const),
+    ),
+  );
   const marks = Object.values(file.services ?? {}).flatMap(({ mark, vip, port, protocol = 'tcp' }) =>
     mark && vip ? { mark, vip: requireAddress(vip), port, protocol } : [],
   );
@@ -147,9 +155,10 @@ export function readDirectors(
       .slice(kind === 'director' ? 1 : 0)
       .map((proxy) => ({ proxy, hosts: [name] })),
   );
+  const hostNames = new Map([...hosts.values()].flatMap(({ names }) => names));
   const resolveHost = (host: string) => {
     const node = nodes.find(({ name, hostnames }) => name === host || hostnames?.includes(host));
-    return node && parseAddress(getNodeAddresses(node)[0] ?? '');
+    return hostNames.get(host) ?? (node && parseAddress(getNodeAddresses(node)[0] ?? ''));
   };
   const readManagedTables = (node: string) =>
     TABLE_MANAGERS.flatMap((manager) =>
@@ -172,7 +181,8 @@ export function readDirectors(
     };
     const conf = keepalived ? preprocess(keepalived) : undefined;
     const text = (rules && tryReadConfigText(rules, access)) ?? '';
-    const table = rules && readIpvsadmRules(rules, text, marks, notes, splitArguments(file.nodes[name]?.arguments));
+    const call = { args: splitArguments(file.nodes[name]?.arguments), runsWhole: hosts.has(name) };
+    const table = rules && readIpvsadmRules(rules, text, marks, notes, call);
     if (table) tables.push({ node: name, file: rules, text, services: table.services });
     const configured = conf && readDirectorConfig(conf, { host: name, marks }, notes);
     const parts = [configured ?? [], readManagedTables(name), table || []].flat();
@@ -183,7 +193,9 @@ export function readDirectors(
     );
     const [dpvsConf] = locate('dpvs_conf');
     const driver = dpvsConf ? CUSTOM_BUILD_DRIVER : config.driver;
-    return { conf, config: { ...config, host: name, driver }, proxy, routing, dpvsConf, configId, environment };
+    // A mirrored machine loads its rules itself.
+    const own = { ...config, host: name, driver, ...(hosts.has(name) && { rules: undefined }) };
+    return { conf, config: own, proxy, routing, dpvsConf, configId, environment };
   };
   const directors = getDirectors({ nodes });
   const own = new Map(
@@ -234,5 +246,5 @@ export function readDirectors(
   const cluster = hasErrors ? undefined : buildCluster(sources, facts, notes, stages);
   for (const { config } of sources.filter(isEmptyDirector))
     notes.omit({ file: config.file, line: 1 }, 'this file has no supported virtual_server or vrrp_instance');
-  return { errors, inputs, firewalls, reloads, tables, cluster: cluster && withDeclaredNames(cluster, file) };
+  return { errors, hosts, inputs, firewalls, reloads, tables, cluster: cluster && withDeclaredNames(cluster, file) };
 }

@@ -526,7 +526,10 @@ export function withProxy(node: LabNode, proxy: DerivedProxy, context: DeriveCon
     .flatMap((listener) => (isWildcard(listener) ? [] : (parseAddress(listener.address) ?? [])))
     .filter((address) => !isLoopback(address) && !hasAddress(node, address.text));
   // Every director has a routed VIP.
-  if (foreign.some((address) => !listAnycastVips(context).some(({ text }) => text === address.text)))
+  if (
+    !context.hosts.has(node.name) &&
+    foreign.some((address) => !listAnycastVips(context).some(({ text }) => text === address.text))
+  )
     notes.assume(
       undefined,
       `the directors have ip_nonlocal_bind, without which ${program} cannot start or reload on a backup`,

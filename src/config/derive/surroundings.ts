@@ -54,7 +54,7 @@ export function withClaims(node: LabNode, director: ImportedDirector, { source }
   const declared = hasGuesses(source) ? [] : node.routes.map(({ to }) => to);
   const { sysctls = [], addresses = [] } = director.config.rules ?? {};
   const onLoopback = addresses.filter(({ isOnLoopback }) => isOnLoopback).map(({ address }) => address);
-  const claimedVips = [...listClaimedVips(node, director), ...onLoopback];
+  const claimedVips = [...(node.claimedVips ?? []), ...listClaimedVips(node, director), ...onLoopback];
   const claimedRoutes = director.config.routes
     .filter(({ to }) => !declared.includes(to))
     .map(({ location, ...route }) => ({ ...route, origin: formatConfigLocation(location) }));
@@ -136,7 +136,7 @@ export function findMarkConfounders(lab: Lab, { source }: DeriveContext): readon
 export function noteMachineSettings(lab: Lab, context: DeriveContext): void {
   const { cluster, file, notes, source } = context;
   if (hasWholeDeclarations(file)) return;
-  const directors = getDirectors(lab).filter(({ manual, isBlank }) => !manual && !isBlank);
+  const directors = getDirectors(lab).filter(({ manual, isBlank, isMirrored }) => !manual && !isBlank && !isMirrored);
   noteSuppliedMarks(directors, context);
   for (const director of cluster.directors)
     if (directors.some(({ name }) => name === director.name)) noteScriptAddresses(director, context);

@@ -508,3 +508,8 @@ export function findUnusedName(prefix: string, taken: readonly (string | undefin
   while (taken.includes(`${prefix}${number}`)) number++;
   return `${prefix}${number}`;
 }
+
+/** Returns the address of a host name, if the files of a machine have it. */
+export function resolveHostName({ machines }: Cluster, name: string): Address | undefined {
+  return machines.map(({ names }) => names?.get(name)).find(Boolean);
+}

@@ -26,6 +26,10 @@ export interface MachineFacts {
   readonly marks: readonly FirewallMark[];
   /** The files that have its firewall rules. */
   readonly firewall: readonly string[];
+  /** The folder that mirrors it, if the facts come from one. */
+  readonly root?: string;
+  /** The addresses of the host names that it can resolve. */
+  readonly names?: ReadonlyMap<string, Address>;
 }
 
 /** File name parts that describe the content rather than the machine. */
@@ -90,7 +94,7 @@ function getMachineName(name: string): string {
   return parts.slice(0, end).join('');
 }
 
-type MutableFacts = { [K in Exclude<keyof MachineFacts, 'name'>]: MachineFacts[K][number][] };
+type MutableFacts = { [K in Exclude<keyof MachineFacts, 'name' | 'root' | 'names'>]: MachineFacts[K][number][] };
 
 /** Reads `ip addr`, `ip -o addr`, `ip -br addr` and `ip route` (ip-address(8), ip-route(8)). */
 function parseIpText(text: string): Omit<MutableFacts, 'marks' | 'firewall'> {

@@ -32,12 +32,12 @@ import {
 } from '../../programs/keepalived/config-model.ts';
 import { keepalived } from '../../programs/keepalived/index.ts';
 import { type PreprocessedConfig, preprocessConfig } from '../../programs/keepalived/preprocessor.ts';
-import { type HostContext, readDirectorConfig } from '../../programs/keepalived/read-director.ts';
+import { createEmptyConfig, readDirectorConfig } from '../../programs/keepalived/read-director.ts';
 import { toPortAddress } from '../../programs/keepalived/read-dpvs.ts';
 import { type FirewallMark, markAnyAddress } from '../../programs/keepalived/read-endpoints.ts';
 import { describeKeywordVersions } from '../../programs/keepalived/versions.ts';
 import { hasFirewallRules } from '../../programs/netfilter/read.ts';
-import type { Program } from '../../programs/program.ts';
+import type { Program, TableContext } from '../../programs/program.ts';
 import { NODE_NAME } from '../schema/primitives.ts';
 import { addRoutingFiles, DEFAULT_VIP, listDirectors, readMainRoutingFiles, separateRoutedVips } from './anycast.ts';
 import {
@@ -111,6 +111,8 @@ export interface ImportRequest {
   readonly files: readonly string[];
   /** The files of two versions, one of which is `files`. The topology suits both, if it can. */
   readonly versions?: Versions<readonly string[]> | undefined;
+  /** Set if `files` are folders, each of which mirrors a machine. */
+  readonly hasHostFolders?: boolean;
   readonly facts: string | undefined;
   readonly lab: string;
   /** The folder of the lab file, which refers to the files relative to it. Without one, it uses absolute paths. */
@@ -356,6 +358,25 @@ function readSources(request: ProgramRequest, marks: readonly FirewallMark[], no
   return sources;
 }
 
+/** What the files of a known machine can refer to. */
+interface MachineContext extends Pick<TableContext, 'marks' | 'resolveHost'> {
+  readonly name: string;
+  /** Its name in `@` conditionals. */
+  readonly hostname?: string | undefined;
+}
+
+/** Reads the files of one machine's keepalived, table manager and ipvsadm as one director. */
+export function readBalancerFiles(
+  request: ProgramRequest,
+  machine: MachineContext,
+  notes: ImportNotes,
+): DirectorSource {
+  const sources = request.files.flatMap((file) => readDirectorsFromFile(file, [], { ...request, ...machine }, notes));
+  const configs = sources.map(({ config }) => config);
+  const config = configs.length > 0 ? configs.reduce(addTableServices) : createEmptyConfig('');
+  return { ...sources[0], config: { ...config, host: machine.name } };
+}
+
 /** Returns the `NAME=VALUE` pairs that apply to a file. */
 function selectEnvironment({ environment = [] }: Pick<ImportRequest, 'environment'>, file: string): readonly string[] {
   return environment.flatMap((v) =>
@@ -367,20 +388,22 @@ function selectEnvironment({ environment = [] }: Pick<ImportRequest, 'environmen
 function readDirectorsFromFile(
   file: string,
   earlier: readonly DirectorSource[],
-  { allowOutside, inputs, environment: values = [], marks, args }: ProgramRequest & Pick<HostContext, 'marks'>,
+  request: ProgramRequest & Omit<MachineContext, 'name'>,
   notes: ImportNotes,
 ): readonly DirectorSource[] {
+  const { allowOutside, inputs, environment: values = [], marks, hostname } = request;
   const text = tryReadConfigText(file, { allowOutside }) ?? '';
   const manager = findTableManager(detectProgram(text)?.name);
   if (manager) {
     notes.inputs.set(file, text);
     return [
-      { config: manager.readTable({ path: file, bytes: Buffer.from(text) }, { marks, notes, hasStandIns: true }) },
+      { config: manager.readTable({ path: file, bytes: Buffer.from(text) }, { ...request, notes, hasStandIns: true }) },
     ];
   }
   if (containsIpvsadmRules(text)) {
     notes.inputs.set(file, text);
-    return [{ config: readIpvsadmRules(file, text, marks, notes, splitArguments(args)) }];
+    const call = { args: splitArguments(request.args), runsWhole: request.hasHostFolders === true };
+    return [{ config: readIpvsadmRules(file, text, marks, notes, call) }];
   }
   const foreignFormat = describeForeignFormat(text);
   if (foreignFormat !== undefined) {
@@ -405,6 +428,10 @@ function readDirectorsFromFile(
   const baseConfig = preprocessConfig(file, { allowOutside, inputs, host: undefined, environment }, notes);
   if (notes.diagnostics.count > 0) return [];
   if (baseConfig.hosts.length === 0) return [toSource(baseConfig)];
+  if (hostname !== undefined) {
+    const conf = preprocessConfig(file, { allowOutside, inputs, host: hostname, environment }, notes);
+    return [{ ...toSource(conf), configId: hostname }];
+  }
   // The machines of a cluster often have copies of one file.
   const isKnown = (host: string) => earlier.some(({ configId, config }) => (configId ?? config.host) === host);
   const duplicateHosts = baseConfig.hosts.filter(isKnown);

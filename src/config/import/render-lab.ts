@@ -24,6 +24,7 @@ import {
   type ProxyFiles,
 } from './cluster.ts';
 import { FIXED_GATEWAY_GUESS, MARK_GUESS } from './guesses.ts';
+import { readHostCluster } from './hosts.ts';
 import { findServiceObstacle } from './obstacles.ts';
 import { type ImportRequest, readImportInput } from './read-input.ts';
 import { type RoutedTopology, withRouters } from './routing.ts';
@@ -114,13 +115,15 @@ function renderImportedLab(cluster: Cluster, request: ImportRequest, notes: Impo
   );
   const marked = cluster.services.flatMap(({ name, vip, port, protocol, mark }) => {
     const guess = `${MARK_GUESS} ${describeVirtualServer({ vip, port, protocol })}; give the real rules with --facts`;
-    const hasRules = request.facts !== undefined || cluster.directors.some(({ firewall }) => firewall?.[0]);
+    const hasRules =
+      request.facts !== undefined || request.hasHostFolders || cluster.directors.some(({ firewall }) => firewall?.[0]);
     const guesses = hasRules ? [] : [guess];
     return mark === undefined ? [] : renderEntry(name, { vip: vip.text, port, protocol, mark }, guesses);
   });
   const source = request.files.map((file) => basename(file)).join(', ');
   const nodes = renderNodes(context);
-  const inputs = request.files.filter((file) => !referred.has(resolve(file))).map(refer);
+  const given = request.hasHostFolders ? [] : request.files;
+  const inputs = given.filter((file) => !referred.has(resolve(file))).map(refer);
   const header = { lab: request.lab, source, inputs: inputs[0] && inputs };
   const sections = [
     Object.entries(header).flatMap(([key, value]) => renderEntry(key, value)),
@@ -234,6 +237,7 @@ function renderDirector(director: ImportedDirector, context: ImportContext): rea
   const { directors, topology, services, vips, routedFamily, refer } = context;
   const { name, config, conf, proxy, routing, derived, environment = [] } = director;
   const assignments = topology.directors.get(name) ?? [];
+  const root = director.machine?.root;
   const original = derived ? directors[0]?.name : undefined;
   // The files may add these VIPs. Each run reads their scripts, and says what it assumes.
   const mayBeClaimed = ({ vip, alpha, quorum }: (typeof services)[number]) =>
@@ -262,9 +266,10 @@ function renderDirector(director: ImportedDirector, context: ImportContext): rea
     .map(({ text }) => text)
     .filter((lip) => !config.lips.some(({ text }) => text === lip));
   const guesses = [
-    fixed[0] &&
+    !root &&
+      fixed[0] &&
       `${name} always has ${fixed[0]}${new Set(fixed).size > 1 ? ' and the other VIPs' : ''}, which no VRRP instance manages`,
-    conf && config.rules && `${name} loads ${basename(config.rules.file)} when it boots`,
+    !root && conf && config.rules && `${name} loads ${basename(config.rules.file)} when it boots`,
     virtualPorts[0] && `${virtualPorts.join(' and ')} of ${name} behaves like a plain port`,
     config.driver &&
       routes[0] &&
@@ -282,6 +287,7 @@ function renderDirector(director: ImportedDirector, context: ImportContext): rea
   const stages = listStages([name, ...assignments.map(({ address }) => address.text)], context, true);
   const firewalls = [...(director.firewall ?? []), ...(director.machine?.firewall ?? [])];
   const files = {
+    root: root && refer(root),
     keepalived: conf && refer(config.file),
     ipvsadm:
       !conf && !config.manager && (config.services[0] ?? config.snat[0])
@@ -291,6 +297,7 @@ function renderDirector(director: ImportedDirector, context: ImportContext): rea
     ...(routing && { [routing.program.name]: refer(routing.file.path) }),
     ...referToProxies(proxy ? [proxy, ...stages] : stages, context),
   };
+  const hostnames = listKnownNames(assignments, context);
   const variables = environment.map((pair) => [pair.replace(/=.*/s, ''), pair.slice(pair.indexOf('=') + 1)] as const);
   const describeLip = (lip: string) => `${name} has no LIP of its own for these real servers; expecting ${lip}`;
   const hasDefaultNames = devices.every(([, device], i) => device === `eth${i}`) && !config.driver;
@@ -305,6 +312,7 @@ function renderDirector(director: ImportedDirector, context: ImportContext): rea
     ]),
     ...renderEntry('firewall', referToAll(firewalls, context)),
     ...renderEntry('dpvs_conf', director.dpvsConf && refer(director.dpvsConf)),
+    ...renderEntry('hostnames', hostnames.length > 0 ? hostnames : undefined),
     ...renderEntry('config_id', director.configId),
     ...renderEntry('environment', toMapping(variables)),
     ...links,
@@ -342,17 +350,30 @@ function referToProxies(proxies: readonly ProxyFiles[], { refer }: ImportContext
   return Object.fromEntries(proxies.map(({ program, sources }) => [program, unwrapSingle(sources.map(refer))]));
 }
 
+/** Lists the names that the machines' files have for these addresses. */
+function listKnownNames(assignments: readonly AddressAssignment[], { machines }: Cluster): readonly string[] {
+  const entries = machines.flatMap(({ names = [] }) => [...names]);
+  return [...new Set(entries.filter(([, address]) => includesAddress(assignments, address)).map(([name]) => name))];
+}
+
 function renderServer(server: InferredServer, context: ImportContext): readonly string[] {
   const { routes, guesses } = inferReturnRoutes(server, context);
   const addresses = server.assignments.map(({ address }) => address.text);
   const hostnames = addresses.flatMap((address) => context.topology.hostnames.get(address) ?? []);
+  const names = [...hostnames, ...listKnownNames(server.assignments, context)];
+  const machine = findMachine(server, context);
+  const devices = server.assignments.map(
+    ({ segment, address }) =>
+      [segment.name, machine?.addresses.find((own) => own.address.text === address.text)?.dev] as const,
+  );
   const node = {
     kind: 'realserver',
     ...buildInterfaces(server.assignments),
+    ...(machine?.root && { root: context.refer(machine.root), interface_names: toMapping(devices) }),
     routes: toMapping(routes),
-    hostnames: hostnames[0] && hostnames,
+    hostnames: names.length > 0 ? names : undefined,
     ...referToProxies(listStages([...hostnames, ...addresses], context), context),
-    firewall: referToAll(findMachine(server, context)?.firewall ?? [], context),
+    firewall: referToAll(machine?.firewall ?? [], context),
   };
   return renderEntry(server.name, node, [...guesses, ...hostnames.map((host) => `${host} is next to the directors`)]);
 }
@@ -456,7 +477,8 @@ function inferReturnRoutes(server: InferredServer, context: ImportContext) {
     const repliesViaDirector =
       usedModes.some((m) => requiresDirectorAsGateway(modes[m].forwardingPath)) ||
       lips.some((lip) => lip.family === address.family && !subnetContains(subnet, lip));
-    if (!gateway && repliesViaDirector) {
+    // A machine whose folder lacks that route does not have it.
+    if (!gateway && repliesViaDirector && !machine?.root) {
       const failoverGateway =
         localVips.find((vip) => !services.some((s) => s.vip.text === vip.text)) ??
         localVips[0] ??
@@ -515,7 +537,7 @@ export interface ImportResult {
 /** Infers a topology for the user's files. Fails if they contain errors. */
 export function importLab(request: ImportRequest): Result<ImportResult, readonly Diagnostic[]> {
   const notes = new ImportNotes();
-  const cluster = readImportInput(request, notes);
+  const cluster = (request.hasHostFolders ? readHostCluster : readImportInput)(request, notes);
   const yaml = cluster && renderImportedLab(cluster, request, notes);
   const violation = yaml && findLimitViolation(yaml);
   if (violation)

@@ -32,6 +32,7 @@ import {
   type ImportedDirector,
   listBackendHosts,
   listServers,
+  resolveHostName,
 } from './cluster.ts';
 import { getCoveringSubnet, listSnatAddresses } from './snat.ts';
 import { findUnusedSubnet, SubnetPlanner } from './subnets.ts';
@@ -219,7 +220,7 @@ export class Network {
         proxy && !config.instances[0] ? config.staticAddresses.map((a) => a.address) : [],
       ),
     ];
-    const hosts = listBackendHosts(cluster);
+    const hosts = listBackendHosts(cluster).map((host) => resolveHostName(cluster, host)?.text ?? host);
     this.backendNames = hosts.filter((host) => !parseAddress(host) && host !== 'localhost');
     this.backends = hosts
       .flatMap((host) => parseAddress(host) ?? [])

@@ -131,10 +131,14 @@ export function inferTopology(cluster: Cluster, tested: readonly VirtualServerCo
 function inferServers(net: Network, backends: readonly Address[], directorAddresses: DirectorAddresses) {
   const servers = new Map<string, InferredServer>();
   const nodes: InferredServer[] = [];
+  const mirrored = net.cluster.machines.filter(({ root }) => root);
   const createServer = (address: Address, prefix: string): InferredServer => {
     const [director] = [...directorAddresses].find(([, assignments]) => includesAddress(assignments, address)) ?? [];
-    const name = director ?? `${prefix}${nodes.filter((node) => node.name.startsWith(prefix)).length + 1}`;
-    const server = { name, assignments: [], modes: new Set<Mode>() };
+    const machine = mirrored.find(({ addresses }) => includesAddress(addresses, address));
+    const taken = [...nodes, ...mirrored].map((node) => node.name);
+    const name = director ?? machine?.name ?? findUnusedName(prefix, taken);
+    const assignments = net.locate(machine ? [address, ...machine.addresses.map((own) => own.address)] : []);
+    const server = { name, assignments, modes: new Set<Mode>() };
     if (director === undefined) nodes.push(server);
     return server;
   };

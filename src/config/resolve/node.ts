@@ -194,6 +194,8 @@ function validateKeys(scope: Resolver, name: string, raw: RawNode, driver: Drive
   for (const { name: key } of TABLE_MANAGERS)
     if (raw[key] && (!driver || raw.manual || drivers[driver].dataPlane))
       scope.rejectKey(key, `${key} runs on a director with kernel LVS that is not manual`);
+  if (raw.root && (raw.setup || raw.manual || raw.image))
+    scope.rejectKey('root', `"${name}" boots from this folder, so it cannot have setup, manual or image`);
   if (raw.keepalived && raw.manual)
     scope.rejectKey(
       'keepalived',

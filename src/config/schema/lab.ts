@@ -143,11 +143,11 @@ export const labFileSchema = mappingSchema('a lab: lab, segments, nodes', {
   ).optional(),
   untested: listSchema(
     stringSchema(
-      'a service such as tcp 10.0.0.100:25, "tcp [fd00::100]:25" or fwm 7; or script NAME, backend NAME, instance NAME, address VIP, include PATH, line FILE:LINE, route VIP, request METHOD URL or firewall',
+      'a service such as tcp 10.0.0.100:25, "tcp [fd00::100]:25" or fwm 7; or script NAME, backend NAME, instance NAME, address VIP, include PATH, file NODE:PATH, line FILE:LINE, route VIP, request METHOD URL or firewall',
       'A service',
       (v) =>
         parseTableEntryKey(v) !== undefined ||
-        /^firewall$|^(script|instance|address|snat|backend|include|line|route|request) \S/.test(v),
+        /^firewall$|^(script|instance|address|snat|backend|include|file|line|route|request) \S/.test(v),
     ),
     'a list of virtual services: [tcp 10.0.0.100:25, fwm 7]',
     'service',

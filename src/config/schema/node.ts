@@ -287,6 +287,9 @@ export const nodeSchema = mappingSchema('a node: { kind: ..., SEGMENT: ADDRESS }
     .describe('Your commands for the fault `drain` of a director behind routers')
     .optional(),
   restore: pathSchema('The script that `lab save` has written for a blank node. It runs at the first boot').optional(),
+  root: pathSchema(
+    'A folder that mirrors the machine, with etc/ in it. The node gets its VIPs, sysctls and scripts only from there',
+  ).optional(),
   keepalived: pathSchema('Your keepalived.conf, used unchanged in place of the generated one').optional(),
   ipvsadm: pathSchema(
     'Your ipvsadm rules, or script of ipvsadm and dpip commands. Rules beside a keepalived.conf are loaded at boot',

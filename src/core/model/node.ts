@@ -65,6 +65,8 @@ export interface LabNode {
   readonly manual: boolean;
   /** Set if it is a Debian machine with systemd, which the user configures in a shell (images/machine). */
   readonly isBlank?: true;
+  /** Set if its files and its `setup` come from a folder that mirrors a machine. */
+  readonly isMirrored?: true;
   /** The script that restores a blank node's saved state at its first boot. */
   readonly restore?: UserFile;
   /** Names that resolve to the node's first address on every node. */

@@ -139,7 +139,8 @@ function configureTable(lab: Lab, node: LabNode): Partial<NodeConfig> {
   const command = scriptCommand('check-keepalived', strictness, ...getConfigIdOptions(node));
   const confCheck = { program: KEEPALIVED, file: KEEPALIVED_CONF, command };
   const rulesCheck = { program: 'bash', file: RULES_SCRIPT, command: [...SHELL_SYNTAX_COMMAND, RULES_SCRIPT] };
-  if (node.tableManager && !node.keepalived) return { modules: [KERNEL_MODULES.ipvs], ip: staticVipCommands };
+  const fillsOwnTable = node.tableManager ?? node.isMirrored;
+  if (fillsOwnTable && !node.keepalived) return { modules: [KERNEL_MODULES.ipvs], ip: staticVipCommands };
   return {
     modules: usesIpvs(lab, node) ? [KERNEL_MODULES.ipvs] : [],
     ip: staticVipCommands,

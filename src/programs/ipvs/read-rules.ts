@@ -452,7 +452,7 @@ export function readIpvsadmRules(
   text: string,
   marks: readonly FirewallMark[],
   notes: ImportNotes,
-  args: readonly string[] = [],
+  { args, runsWhole }: { readonly args: readonly string[]; readonly runsWhole: boolean },
 ): DirectorConfig {
   const rules = readRules(file, text, args, notes);
   const trace = TRACES.read([text, ...args]);
@@ -479,7 +479,7 @@ export function readIpvsadmRules(
     [...setup.sysctls, ...setup.addresses].some(({ line }) => line === location.line);
   const [first, ...more] = rules.filter((rule) => !rule.service && !isDeletion(rule) && !isSetup(rule) && !isRun);
   const subject = more[0] ? ` and ${pluralize(more.length, 'more line')}: they do` : ': it does';
-  if (first)
+  if (first && !runsWhole)
     notes.warn(first.location, `ignored "${first.text.slice(0, 60)}"${subject} not add a service or real server`);
   const { addresses, networks, gateways, ipsets, tunnels } = readDpipCommands(rules);
   const isSnat = ({ rule }: TableEntry) => rule.service?.protocol === 'match';

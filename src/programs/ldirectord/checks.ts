@@ -117,6 +117,11 @@ export function readCheckers(server: CheckedServer, scope: ServiceScope): readon
   const kind = findKind(type, service, endpoint);
   if (kind === undefined) return [];
   const { location } = findLastStatement(block, 'checktype', 'service') ?? server.statement;
+  if (kind === 'ssl' && hasStandIns)
+    scope.notes.assume(
+      undefined,
+      "the directors trust the issuer of the servers' certificates, or ldirectord's HTTPS check fails",
+    );
   const name = `the ${service ?? type} check`;
   const call = type === 'external' ? readCall(server, scope) : undefined;
   const isPassable = service === undefined ? type !== 'external-perl' : NEGOTIATED_KINDS.has(service);

@@ -14,6 +14,8 @@ const READY_FILE = '/run/ldirectord.ready';
  */
 const START_SCRIPT = [
   `echo $$ > /run/${NAME}.${NAME}.pid`,
+  // Its HTTPS check verifies the issuer of a certificate, which for the lab's servers is the lab.
+  'export SSL_CERT_FILE=/lab/tls/cert.pem',
   `exec ${NAME} -d ${CONF} start 2> >(exec sed -u -e '/^DEBUG/d' -e '/virtual server/w ${READY_FILE}')`,
 ].join('; ');
 

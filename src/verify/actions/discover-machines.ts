@@ -1,6 +1,5 @@
 // Copies the files and the state of blank nodes out of a running lab, and loads the lab again with them.
 
-import { findMachineSupport } from '../../programs/drivers/index.ts';
 import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
@@ -15,6 +14,7 @@ import { mapStrings } from '../../core/text/escape.ts';
 import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import { parseContents, parseLinks, parseUnits, readMachine, type Sections } from '../../deploy/machines/state.ts';
 import { waitFor } from '../../deploy/wait.ts';
+import { findMachineSupport } from '../../programs/drivers/index.ts';
 import { findTableManager, getProgram, listInstalledFiles } from '../../programs/index.ts';
 import { FIRST_EPHEMERAL_PORT, parseListeners } from '../analysis/sockets.ts';
 

@@ -401,7 +401,10 @@ export function buildHealthTimingCheck(
   isAsDeclared: boolean,
 ): Check {
   const { fault, heals, active } = phase;
-  const health = requireDefined((heals ? withQueuedChecks(service, phase) : service).health, `health check of ${service.name}`);
+  const health = requireDefined(
+    (heals ? withQueuedChecks(service, phase) : service).health,
+    `health check of ${service.name}`,
+  );
   const isRefusing = faultDefinitions[fault.kind].getServerEffect(fault) === 'refusing';
   const recovery = isRefusing
     ? getServerRecoveryBudget(health)

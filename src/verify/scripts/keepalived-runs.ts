@@ -107,7 +107,7 @@ export async function watchKeepalived(
   scripts: readonly UserScript[],
 ): Promise<readonly KeepalivedRun[]> {
   const { lab, clock, signal } = executor;
-  const directors = [...groupBy(scripts, ({ node }) => node)];
+  const directors = [...groupBy(scripts, ({ node }) => node)].filter(([node]) => getNode(lab, node).keepalived);
   const start = shellCommand(
     'svc stop keepalived; rm -f /run/keepalived.pid; : > "$1"; svc start keepalived',
     TRACE_PATH,

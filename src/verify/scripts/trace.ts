@@ -58,13 +58,14 @@ export async function traceScript(executor: LabExecutor, script: UserScript): Pr
   const { node, argv } = script;
   // `pgrep -f` in the script must not find its own words in the command lines around it.
   const encodedArgv = Buffer.from(withEnvironment(getNode(executor.lab, node), argv).join('\0')).toString('base64');
+  const isKeepalivedUp = getNode(executor.lab, node).keepalived ? 'pidof -q keepalived' : 'true';
   // The inner shell ends strace, which would otherwise wait for any daemon that the script starts.
   const command = shellCommand(
     `set +e; cd /; export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin; out=/run/script-trace; echo timeout > $out.code; echo $2 | base64 -d > $out.argv
 timeout -s KILL $1 strace -f -q -s 512 -o $out -e status=successful,failed -e trace=%file,socket,connect,sendto \\
   bash -c 'mapfile -d "" argv < $0.argv; (exec "\${argv[@]}") 2> $0.err; echo $? > $0.code; kill -s KILL $PPID' $out > $out.log 2>&1 < /dev/null
 [ -s $out ] || { cat $out.log >&2; exit 1; }
-sleep 0.05; cat $out.code; pidof -q keepalived; echo $?; tail -n 1 $out.err | head -c 200 | tr -d '\\n'; echo; grep -Ev '"/proc/[0-9]+/(exe|root|status|environ)"' $out | head -c 4000000; pidof -q keepalived || svc start keepalived`,
+sleep 0.05; cat $out.code; ${isKeepalivedUp}; echo $?; tail -n 1 $out.err | head -c 200 | tr -d '\\n'; echo; grep -Ev '"/proc/[0-9]+/(exe|root|status|environ)"' $out | head -c 4000000; ${isKeepalivedUp} || svc start keepalived`,
     String(TIMEOUT_SECONDS),
     encodedArgv,
   );

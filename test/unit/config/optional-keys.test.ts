@@ -690,6 +690,8 @@ const DERIVED_CASES: Readonly<Record<string, readonly [director: string, lab?: s
   inputs: ['keepalived: b.conf, haproxy: haproxy.cfg', 'inputs: [lua/a.lua]'],
   'nodes.*.firewall': ['keepalived: b.conf, firewall: rules.v4'],
   'nodes.*.backup_of': ['backup_of: lb1'],
+  'nodes.*.ldirectord': ['keepalived: b.conf, ldirectord: ldirectord.cf'],
+  'nodes.*.root': ['keepalived: b.conf, root: lua'],
   'nodes.*.ipvsadm': ['ipvsadm: rules'],
   'nodes.*.arguments': ['ipvsadm: rules, arguments: up'],
   'nodes.*.haproxy': ['keepalived: b.conf, haproxy: haproxy.cfg'],
@@ -705,6 +707,7 @@ function readDerivedLab(director: string, keys = ''): Lab {
   const folder = writeTempFiles({
     ...renderPair(renderInstance),
     rules,
+    'ldirectord.cf': 'virtual=10.40.0.100:84\n\treal=10.40.0.21:84 gate\n',
     'lua/a.lua': '',
     'rules.v4': '-P INPUT DROP\n',
     'haproxy.cfg': 'global\n  lua-load /etc/a.lua\nlisten web\n  bind :82\n  server one 10.40.0.21:80\n',

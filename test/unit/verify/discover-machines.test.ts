@@ -64,6 +64,10 @@ it.each([
   expect(lab.findings?.map(({ verdict, subject }) => `${verdict} ${subject}`)).toEqual(findings);
 });
 
+const LDIRECTORD_FILES = {
+  '/etc/ha.d/ldirectord.cf': `checkinterval=3\nvirtual=${VIP}:80\n\treal=192.168.100.2:80 masq\n\treal=rs2:80 masq\n`,
+};
+
 describe('a cluster manager that has no reader', () => {
   it('gets a limit, and the loss of each director, link and program, beginning with the active director', () => {
     const lb2 = { ...runHaproxy(), addresses: [VIP, '192.168.100.254%eth1'] };
@@ -82,7 +86,7 @@ describe('a cluster manager that has no reader', () => {
     [{ ldirectord: undefined }, true],
     [{}, false],
   ])('with a table and the programs %j, must survive the stop of a server: %s', (units, mustSurvive) => {
-    const lab = discover({ lb1: { table: TABLE, units, addresses: [VIP] }, ...SERVERS });
+    const lab = discover({ lb1: { table: TABLE, units, files: LDIRECTORD_FILES, addresses: [VIP] }, ...SERVERS });
     expect(lab.services).toMatchObject([{ mode: 'nat', suspends: 'table' }]);
     const stop = lab.scenario.find((step) => step.kind === 'fault' && step.hazard === 'closed port');
     expect(stop && !('gaps' in stop)).toBe(mustSurvive);
@@ -99,23 +103,13 @@ describe('a cluster manager that has no reader', () => {
     expect(discover({ lb1: { table, addresses: [VIP] }, ...SERVERS }).requiredServers).toEqual([{ node: 'rs2' }]);
   });
 
-  it.each([
-    ['', [{ subject: 'server 192.168.100.3', verdict: 'failed' }]],
-    [' 0', []],
-  ])(
-    'misses a server that ldirectord has removed from one of two services, unless its weight is 0',
-    (weight, findings) => {
-      const text = `virtual=${VIP}:443\n\treal=192.168.100.2:443 masq\n\treal = 192.168.100.3:443 masq${weight}\n`;
-      const table = [...TABLE, ...TABLE.slice(0, 2).map((rule) => rule.replaceAll(':80', ':443'))];
-      const lb1 = {
-        table,
-        units: { ldirectord: undefined },
-        addresses: [VIP],
-        files: { '/etc/ha.d/ldirectord.cf': text },
-      };
-      expect(discover({ lb1, ...SERVERS }).findings).toMatchObject(findings);
-    },
-  );
+  it('expects the servers and timers of ldirectord.cf, whatever the table has', () => {
+    const lb = { table: TABLE.slice(0, 2), units: { ldirectord: undefined }, files: LDIRECTORD_FILES };
+    const lab = discover({ lb1: { ...lb, addresses: [VIP] }, lb2: lb, ...SERVERS });
+    expect(lab.services).toMatchObject([
+      { realServers: [{ node: 'rs1' }, { node: 'rs2' }], health: { intervalMs: 3000 } },
+    ]);
+  });
 
   it.each([
     ['frontend api', 'stats enable', ['inconclusive']],

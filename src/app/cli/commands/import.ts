@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { existsSync, lstatSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { getImportFolder, listLabNames } from '../../../config/discovery.ts';
+import { listHostFolders } from '../../../config/hosts/folder.ts';
 import type { EnvironmentValue } from '../../../config/import/read-input.ts';
 import { importLab } from '../../../config/import/render-lab.ts';
 import { describeInputRoles } from '../../../config/input-roles.ts';
@@ -31,7 +32,7 @@ export const importCommand = defineCommand({
   arguments: {
     confs: positional(
       '<confs...>',
-      "Each director's keepalived.conf and the files of its proxy, or ipvsadm rules, and the files that they refer to",
+      "Each director's keepalived.conf and the files of its proxy, or ipvsadm rules, and the files that they refer to; or a folder for each host",
       'file',
     ),
   },
@@ -58,6 +59,7 @@ export const importCommand = defineCommand({
     'lab import a.conf b.conf --role b.conf,a.conf --facts ./machines --dir ./mine',
     'lab import lb1/keepalived.conf lb2/keepalived.conf haproxy.cfg --dir ./mine',
     'lab import rules.ipvsadm --dir ./mine',
+    'lab import hosts/',
   ],
   async run({ confs }, options) {
     const { dir, allowOutside } = options;
@@ -113,14 +115,32 @@ function writeLab(
   { file, lab, isMovable }: { readonly file: string; readonly lab: string; readonly isMovable: boolean },
   options: ImportOptions,
 ) {
-  const files = sortByRole(confs, options.role);
+  const hosts = confs.flatMap(listHostFolders);
+  const hasHostFolders = hosts.length > 0;
+  const loose = confs.find((conf) => listHostFolders(conf).length === 0) ?? options.facts;
+  if (hasHostFolders && loose !== undefined)
+    throw commandError(
+      `${loose} is not the folder of a host`,
+      'put each file into the folder of its host, at its path on that machine',
+    );
+  const files = sortByRole(hasHostFolders ? hosts : confs, options.role);
   const folder = dirname(resolve(file));
   const { versions, facts, args, env: environment, allowOutside = false } = options;
   // A relative path must start from the real folder, which may not exist yet.
   const toRealPath = (path: string): string =>
     existsSync(path) ? realpathSync(path) : join(toRealPath(dirname(path)), basename(path));
   const realFolder = isMovable ? toRealPath(folder) : undefined;
-  const imported = importLab({ files, versions, facts, args, environment, lab, allowOutside, folder: realFolder });
+  const imported = importLab({
+    files,
+    hasHostFolders,
+    versions,
+    facts,
+    args,
+    environment,
+    lab,
+    allowOutside,
+    folder: realFolder,
+  });
   if (!imported.ok) throw createInvalidLabFailure(imported.error, formatList(confs));
   const modes = getDerivedModes(imported.value.inputs, folder);
   ensureFolder(folder, modes.folder);
@@ -155,7 +175,7 @@ function readImportedLab(file: string, files: readonly string[], { allowOutside 
  * @throws Failure if the files have errors.
  */
 export function importArguments(args: readonly string[], options: ImportOptions): readonly string[] {
-  const files = args.filter(isConfigFile);
+  const files = args.filter(isImportable);
   const [first] = files;
   if (first === undefined) return args;
   const id = createHash('sha256')
@@ -190,6 +210,13 @@ export function importVersions(versions: Versions<readonly string[]>, labFile: s
     writeLab(versions[version], { file, lab, isMovable: false }, { ...options, versions });
     return file;
   });
+}
+
+/** Returns whether an argument is a configuration file, or has the folders of hosts and is no lab. */
+export function isImportable(argument: string): boolean {
+  if (isConfigFile(argument)) return true;
+  const isLab = isFile(join(argument, 'lab.yaml')) || listLabNames().includes(argument);
+  return !isLab && listHostFolders(argument).length > 0;
 }
 
 export function isConfigFile(argument: string): boolean {

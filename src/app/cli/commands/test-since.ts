@@ -68,6 +68,11 @@ export async function testSince(
   const argument = await importSingleLab(args, options);
   const labOptions = { ...rest, ...(driver && { driver }) };
   const current = loadLab(argument, labOptions);
+  if (current.nodes.some(({ isMirrored }) => isMirrored))
+    throw commandError(
+      '--since cannot compare the folders of hosts',
+      "give the directors' configuration files instead",
+    );
   const configs = args.filter(isConfigFile);
   const oldFiles = new OldFiles(since, configs[0] ? configs : [findLabFile(argument)]);
   try {

@@ -9,7 +9,7 @@ import { formatLintWarnings } from '../../../report/terminal/lint-warnings.ts';
 import { print, printError, printJson } from '../../../report/terminal/print.ts';
 import { commonFlags, defineCommand, flag, positional } from '../define-command.ts';
 import { getCurrentLab } from '../select.ts';
-import { importArguments, isConfigFile } from './import.ts';
+import { importArguments, isImportable } from './import.ts';
 
 /** lvslab reads only a part of a program's grammar, so the program may still reject a file. */
 const SYNTAX_NOTE = 'syntax not checked: `lab test` loads the configuration with the real programs';
@@ -46,7 +46,7 @@ export const validateCommand = defineCommand({
       const warnings = lintLab(result.value);
       return { file, ok: true, errors: [], warnings, notes, summary, hasProxies: lab.proxies !== undefined };
     });
-    const configs = names.filter(isConfigFile);
+    const configs = names.filter(isImportable);
     if (options.json) printJson(results.map(({ hasProxies: _, ...result }) => result));
     else
       for (const [i, { file, ok, errors, warnings, notes, summary, hasProxies }] of results.entries()) {

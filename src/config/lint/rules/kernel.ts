@@ -1,11 +1,11 @@
 // Rules about the firewall rules and sysctls that interfere with IPVS.
 
 import type { Lab } from '../../../core/model/lab.ts';
-import { findEgressLink, isIpvsSysctlEnabled, splitServiceByMode } from '../../../core/model/lookup.ts';
+import { findEgressLink, splitServiceByMode } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
 import { getForwardingPath, requiresDirectorAsGateway, requiresSharedLink } from '../../../core/modes/index.ts';
-import { readFileText } from '../../../nodes/base/node-config.ts';
+import { enablesIpvsSysctl, readFileText } from '../../../nodes/base/node-config.ts';
 import { findSysctls, forwardsInKernel, type LintRules } from '../rule.ts';
 
 /** The value that turns a defence strategy on regardless of free memory (ipvs-sysctl.rst). */
@@ -92,7 +92,7 @@ function isRoutedDirectly(service: VirtualService): boolean {
 
 function tracksConnections(node: LabNode, { services }: Lab): boolean {
   const isScripted = /^[^#\n]*(vs[./]conntrack ?= ?1|1"? *> *\S+vs\/conntrack)/m.test(readFileText(node.setup));
-  return isScripted || isIpvsSysctlEnabled(node, 'conntrack') || services.some(({ masquerades }) => masquerades);
+  return isScripted || enablesIpvsSysctl(node, 'conntrack') || services.some(({ masquerades }) => masquerades);
 }
 
 function dropsInvalid(rule: string): boolean {

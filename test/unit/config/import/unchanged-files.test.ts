@@ -379,7 +379,6 @@ it('lists what was assumed, replaced and not tested, each with its location', ()
 });
 
 it.each([
-  ['checkinterval=3\nvirtual=10.0.0.1:80\n\treal=10.0.0.2:80 gate\n', 'an ldirectord.cf'],
   ['vrrp_instance V {\n  priority <%= @priority %>\n}\n', 'an ERB template'],
   ['vrrp_instance V {\n  priority {{ priority }}\n}\n', 'a template'],
 ])('names the format of %j in one sentence', (text, format) =>

@@ -1,0 +1,219 @@
+// A node with a `root` boots from the files of that folder. The lab sets up nothing that they could have.
+
+import { realpathSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { GLOBAL_SYSCTL } from '../../cluster/provision/kernel-requirements.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import {
+  DEFAULT_MTU,
+  findNodeByAddress,
+  findSubnetLink,
+  getLinks,
+  getNode,
+  getNodeAddresses,
+  hasAddress,
+} from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import { KEEPALIVED } from '../../core/model/step.ts';
+import type { FileFinding } from '../../core/model/user-files.ts';
+import { formatSubnet } from '../../core/net/cidr.ts';
+import { formatList } from '../../core/text/format.ts';
+import { attempt } from '../../core/util/safe-read.ts';
+import { quoteArgument } from '../../core/util/shell.ts';
+import { createFile } from '../../nodes/base/node-config.ts';
+import { toUserFile } from '../../programs/common/config-folder.ts';
+import { toDisplayPath } from '../../programs/common/notes.ts';
+import { flattenTree } from '../../programs/common/statements.ts';
+import { findMainFile } from '../../programs/common/syntax.ts';
+import { parseProgramFiles } from '../../programs/index.ts';
+import { findHostFile, type HostFile, listLines } from '../hosts/folder.ts';
+import type { Host } from '../hosts/host.ts';
+import { type HostInterface, type HostRoute, isLocalInterface } from '../hosts/network.ts';
+import type { DeriveContext } from './context.ts';
+import { listAnycastVips } from './routing.ts';
+
+/**
+ * Like a machine, the node comes up although a command fails. Exit code 127 says that the node lacks a program, which the
+ * machine may have.
+ */
+const BOOT_PRELUDE = [
+  'boot() { sh -c "$1" < /dev/null || { code=$?; echo "$1: exit code $code" >&2; [ $code != 127 ]; }; }',
+  'sysctl -qew net.ipv4.ip_forward=0 net.ipv6.conf.all.forwarding=0 net.ipv4.ip_nonlocal_bind=0 net.ipv6.ip_nonlocal_bind=0',
+];
+const TUNNEL_MODULES: Readonly<Record<string, string>> = { tunl0: 'ipip', ip6tnl0: 'ip6_tunnel' };
+
+/** Returns a file without the sysctls of the whole kernel, which a node may share. */
+function keepNodeSysctls(file: HostFile, { notes }: DeriveContext): HostFile {
+  const skipped = listLines(file.text).filter((line) => !/^-?net[./]/.test(line) || GLOBAL_SYSCTL.test(line));
+  const names = skipped.map((line) => line.replace(/\s*=.*/, ''));
+  if (names.length > 0) notes.warn(undefined, `the sysctls of the whole kernel: ${formatList(names)}`);
+  const text = file.text.replaceAll(/.+/g, (line) => (skipped.includes(line.trim()) ? '' : line));
+  return { ...file, text, bytes: Buffer.from(text) };
+}
+
+function listRouteCommands({ to, via }: HostRoute, node: LabNode, context: DeriveContext): readonly string[] {
+  const isVip = listVips(context).includes(via.text);
+  if (isVip || findNodeByAddress(context, via.text)) return [`ip route replace ${quoteArgument(to)} via ${via.text}`];
+  context.notes.warn(undefined, `the route of ${node.name} to ${to}: no node of the lab has its gateway ${via.text}`);
+  return [];
+}
+
+/** Returns the command that configures an interface. As in ifup(8), the first failure ends it. */
+function listInterfaceCommands(link: HostInterface, node: LabNode, context: DeriveContext): readonly string[] {
+  const { addresses, routes, mtu, before = [], after = [] } = link;
+  const wired = getLinks(node).find(
+    (own) =>
+      own.name === link.dev ||
+      own.addresses.some((one) => addresses.some(({ address }) => address.text === one.address)),
+  );
+  if (!wired && !isLocalInterface(link)) {
+    context.notes.warn(undefined, `${link.dev} of ${node.name}: it has no address in a network of the lab`);
+    return [];
+  }
+  const dev = quoteArgument(wired?.name ?? link.dev);
+  const module = TUNNEL_MODULES[dev];
+  const creation = module ? `modprobe ${module}` : `ip link add ${dev} type dummy`;
+  const added = addresses.filter(({ address }) => !hasAddress(node, address.text));
+  for (const { address, prefix } of addresses.filter((one) => !added.includes(one))) {
+    const own = wired?.addresses.find((one) => one.address === address.text);
+    const text = `${node.name} has ${address.text}/${prefix}, but its segment in the lab is a /${own?.prefix}`;
+    if (own && own.prefix !== prefix) context.notes.omit({ file: link.file.path, line: 1 }, text);
+  }
+  if (Number(mtu) > DEFAULT_MTU) context.notes.warn(undefined, `an MTU of ${mtu}: the lab's links have ${DEFAULT_MTU}`);
+  const toHook = (command: string) => `IFACE=${dev} sh -c ${quoteArgument(command)}`;
+  const commands = [
+    ...before.map(toHook),
+    ...(wired || dev === 'lo' ? [] : [`{ ip link show ${dev} > /dev/null 2>&1 || ${creation}; }`]),
+    `ip link set ${dev} up${Number(mtu) < DEFAULT_MTU ? ` mtu ${Number(mtu)}` : ''}`,
+    ...added.map((subnet) => `ip address replace ${formatSubnet(subnet)} dev ${dev}`),
+    ...routes.flatMap((route) => listRouteCommands(route, node, context)),
+    ...after.map(toHook),
+  ];
+  return [commands.join(' && ')];
+}
+
+/** A machine reads its sysctls before its interfaces have addresses, so those still follow `default`. */
+function listInheritedSysctls(node: LabNode, { sysctlFiles }: Host): readonly string[] {
+  const defaults = sysctlFiles.flatMap(({ text }) => [
+    ...text.matchAll(/^net\.ipv4\.conf\.default\.(\w+) *= *(\d+)/gm),
+  ]);
+  return defaults.flatMap(([, key, value]) =>
+    getLinks(node).map(({ name }) => `sysctl -qew net/ipv4/conf/${name}/${key}=${value}`),
+  );
+}
+
+function hasRoutes({ interfaces, scriptedRoutes }: Host): boolean {
+  return scriptedRoutes.length > 0 || interfaces.some(({ routes }) => routes.length > 0);
+}
+
+/** Returns whether a machine with static addresses lacks the gateway that its peers have. If none has one, the clients are near. */
+function forgetsGateway({ kind }: LabNode, host: Host, context: DeriveContext): boolean {
+  const links = host.interfaces.filter((link) => !isLocalInterface(link));
+  const isStatic = links.length > 0 && links.every(({ addresses }) => addresses.length > 0);
+  const peers = [...context.hosts].filter(([name]) => getNode(context, name).kind === kind);
+  return isStatic && !hasRoutes(host) && peers.some(([, peer]) => hasRoutes(peer));
+}
+
+function renderBootScript(node: LabNode, host: Host, context: DeriveContext): string {
+  const sysctls = host.sysctlFiles.map(({ target }) => `sysctl -qep ${quoteArgument(target)}`);
+  const replacesRoute = host.scriptedRoutes.some(({ via }) => via.family === 4 && findSubnetLink(node, via.text));
+  const commands = [
+    ...listInheritedSysctls(node, host),
+    ...sysctls,
+    ...(replacesRoute || forgetsGateway(node, host, context) ? ['ip route flush exact 0.0.0.0/0'] : []),
+    ...host.interfaces.flatMap((link) => listInterfaceCommands(link, node, context)),
+    ...host.bootCommands.map(({ command }) => command),
+  ];
+  return `${[...BOOT_PRELUDE, ...commands.map((command) => `boot ${quoteArgument(command)}`)].join('\n')}\n`;
+}
+
+function listVips(context: DeriveContext): readonly string[] {
+  const { services, vips } = context.cluster;
+  const addresses = [
+    ...services.map(({ vip }) => vip),
+    ...vips.map(({ address }) => address),
+    ...listAnycastVips(context),
+  ];
+  return [...new Set(addresses.map(({ text }) => text))];
+}
+
+/** Returns a node with the files of its `root`, and a script that applies them. */
+export function withHostFolder(node: LabNode, context: DeriveContext): LabNode {
+  const host = context.hosts.get(node.name);
+  if (!host) return node;
+  const files = [...host.copied, ...host.sysctlFiles.map((file) => keepNodeSysctls(file, context))];
+  return {
+    ...node,
+    isMirrored: true,
+    files: { ...Object.fromEntries(files.map((file) => [file.target, toUserFile(file)])), ...node.files },
+    setup: {
+      ...createFile(renderBootScript(node, host, context)),
+      path: `the boot of ${toDisplayPath(host.folder.path)}`,
+    },
+    ...(node.kind === 'director' ? { claimedVips: listVips(context) } : { manual: true }),
+    ...(/\b(ip6?tables|nft)\b/.test(host.bootCode) && { hasFirewall: true }),
+    ...(/\barptables\b/.test(host.bootCode) && { needs: [...node.needs, 'arptables'] }),
+  };
+}
+
+/** Lists the files of a machine that have no effect on its node, each with the reason if that is not obvious. */
+export function listUnappliedFiles(host: Host, node: LabNode): readonly string[] {
+  const { folder, interfaces, bootCommands, sysctlFiles, copied, used } = host;
+  const read = [...interfaces, ...bootCommands].map(({ file }) => file);
+  const mainFiles = [...host.programs].flatMap(([program, files]) => (findMainFile(node, program) ? files : []));
+  const installed = Object.values(node.files).map(({ path }) => attempt(() => realpathSync(path)));
+  const isApplied = (file: HostFile) => {
+    if ([...read, ...sysctlFiles, ...mainFiles].some(({ path }) => path === file.path)) return true;
+    if (copied.includes(file)) return used.includes(file) || isIncludedByName(file, node);
+    return (
+      installed.includes(file.path) ||
+      /^\/etc\/(hosts|hostname|frr\/daemons|default\/ipvsadm|sysconfig\/network)$/.test(file.target)
+    );
+  };
+  const describe = ({ target }: HostFile) => {
+    if (target.endsWith('/rc.local')) return `${target} (not executable)`;
+    return /\.service$|\/init\.d\//.test(target) ? `${target} (not enabled, or changes no network setting)` : target;
+  };
+  const unreadable = [...folder.unreadable.keys()].filter((target) => !target.includes('.wants/'));
+  return [...folder.files.filter((file) => !isApplied(file)).map(describe), ...unreadable];
+}
+
+/** Returns whether a file has statements that keepalived has read, as through a relative `include`. */
+function isIncludedByName({ path }: HostFile, node: LabNode): boolean {
+  return flattenTree(parseProgramFiles(KEEPALIVED, node)).some(({ location }) => resolve(location.file) === path);
+}
+
+/** Notes what the lab does otherwise than the mirrored machines, and returns what keeps it from testing them. */
+export function reviewHosts(lab: Lab, context: DeriveContext): readonly FileFinding[] {
+  const { hosts, cluster, notes, accepted } = context;
+  const standIns = lab.nodes.filter(({ kind, name }) => kind === 'realserver' && !hosts.has(name));
+  if (hosts.size > 0 && standIns.length > 0)
+    notes.replace(
+      undefined,
+      `${formatList(standIns.flatMap(getNodeAddresses))}, which no folder has, by servers that the lab sets up`,
+    );
+  return [...hosts].flatMap(([name, host]) => {
+    const node = getNode(lab, name);
+    notes.assume(
+      undefined,
+      'each host starts the programs and loads the firewall rules whose files it has, and has loaded its kernel modules',
+    );
+    if (node.routes.length > 0 && !hasRoutes(host) && !forgetsGateway(node, host, context))
+      notes.assume(undefined, `${name} reaches the clients, although its files name no gateway`);
+    const unapplied = listUnappliedFiles(host, node);
+    if (unapplied.length > 0) notes.warn(undefined, `not applied on ${name}: ${unapplied.join(', ')}`);
+    for (const { path, statement } of cluster.directors.find((director) => director.name === name)?.config.programs ??
+      []) {
+      const isSupplied =
+        path in node.files && !findHostFile(host.folder, path) && !/^(\/usr)?\/s?bin\/[\w-]+$/.test(path);
+      if (isSupplied) notes.omit(statement.location, `the folder of ${name} lacks ${path}`, `script ${path}`);
+    }
+    return [...host.obstacles].flatMap(([target, reason]): FileFinding | [] => {
+      const subject = `file ${name}:${target}`;
+      const actual = `it ${reason}; use blank nodes, or to test the rest, remove it or add \`untested: ["${subject}"]\` to the lab file`;
+      return accepted.includes(subject)
+        ? []
+        : { id: 'files.tested', subject, verdict: 'inconclusive', actual, isFatal: true };
+    });
+  });
+}

@@ -1,0 +1,250 @@
+// What a machine does with its files when it boots. Their paths decide that, as they do on the machine.
+
+import { posix } from 'node:path';
+import { uniqueBy } from '../../core/util/lists.ts';
+import { quoteArgument } from '../../core/util/shell.ts';
+import { detectProgram, FIREWALL_PROGRAM, getProgram, listInstalledFiles } from '../../programs/index.ts';
+import {
+  findHostFile,
+  type HostFile,
+  type HostFolder,
+  listLines,
+  listValues,
+  readHostFolder,
+  selectHostFiles,
+} from './folder.ts';
+import { type HostRoute, parseRoute, readHostInterfaces, readHostNames } from './network.ts';
+
+const NETWORK_COMMAND =
+  /\b(ip +(-\S+ +)*[alnr]\w* |ifconfig |route +add|sysctl |(ip6?|arp)tables|nft |ipvsadm|tc +qdisc)|\/proc\/sys\/net/;
+const FIREWALL_FILE =
+  /^\/etc\/(nftables\.conf|iptables\/(rules\.v[46]|ipsets)|sysconfig\/(ip6?tables|ipset|nftables\.conf))$/;
+/** The lab does the work of these services itself. */
+const STOCK_SERVICE =
+  /\/(networking|network|procps|kmod|ipvsadm|nftables|netfilter-persistent|rc[.-]local|keepalived|haproxy|nginx|ldirectord|frr|bird)(\.service)?$/;
+/** Files in these folders cannot replace a part of the node's system. */
+const OWN_FOLDER = /^\/(etc\/(keepalived|haproxy|ha\.d|iproute2)|usr\/local|usr\/share\/nginx|var\/www|opt|srv)\//;
+/** The node needs its own version of these. The reader of a program's files installs those that it loads. */
+const RESERVED_PATH =
+  /^\/(etc\/(passwd|group|g?shadow|hosts|hostname|resolv\.conf)$|etc\/(frr|nginx\/(conf\.d|\w+-enabled))\/|(lab|proc|sys|dev|usr\/local\/lib\/lab)\/)/;
+
+/** The files that change how a machine forwards, and that only a machine with systemd could apply. */
+const UNSUPPORTED_FILES: readonly (readonly [path: RegExp, content: RegExp, description: string])[] = [
+  [
+    /^\/etc\/(corosync\/corosync\.conf|ha\.d\/haresources|conntrackd\/|exabgp\/|bird\/bird6\.conf|dpvs\.conf)/,
+    /./,
+    'configures a daemon that the lab does not start',
+  ],
+  [/^\/etc\/firewalld\/(zones\/.*|direct)\.xml$/, /./, 'configures firewalld'],
+  [/^\/etc\/ufw\/ufw\.conf$/, /^ENABLED=yes/m, 'turns ufw on'],
+  [
+    /^\/etc\/systemd\/system\/(keepalived|haproxy|nginx|ldirectord|frr|bird)\.service/,
+    /^(Exec|Environment|BindsTo|PartOf|Requires)/m,
+    'changes how its program runs',
+  ],
+  [
+    /^\/etc\/(default|sysconfig)\/(keepalived|haproxy)$/,
+    /^(CONFIG=(?!"?\/etc\/haproxy\/haproxy\.cfg)|.*["' =](-[fPCiVIX]|--(use-file|vrrp|check|config-id|dont-release))\b)/m,
+    'changes how its program runs',
+  ],
+  [/^\/etc\/default\/ipvsadm$/, /^DAEMON="?(master|backup)/m, 'starts a sync daemon'],
+  [
+    /^\/etc\/sysconfig\/network-scripts\/(route|rule)6?-|^\/etc\/systemd\/network\/.*\.network\.d\//,
+    /./,
+    'has network settings that lvslab does not read',
+  ],
+  [
+    /^\/etc\/(netplan|systemd\/network|NetworkManager\/system-connections)\//,
+    /routing-?(policy|rule)|\btable ?[:=]|mode: *(ipip|gre)|^(Kind=(ipip|gre)|IP\w*Forward|IPMasquerade|IPv4ReversePathFilter)/im,
+    'has network settings that lvslab does not read',
+  ],
+  [
+    /^\/etc\/(network\/if-(pre-)?up\.d|NetworkManager\/dispatcher\.d|networkd-dispatcher)\//,
+    NETWORK_COMMAND,
+    'is a hook that the lab does not run',
+  ],
+  [/^\/(etc|var\/spool)\/cron/, /^@reboot/m, 'has a job that runs at boot'],
+];
+
+/** A shell command that runs at boot, and the file that asks for it. */
+interface BootCommand {
+  readonly file: HostFile;
+  readonly command: string;
+}
+
+export type Host = ReturnType<typeof readHost>;
+
+function getCode({ text }: HostFile): string {
+  return listLines(text).join('\n');
+}
+
+/** Lists the files that these texts name, by their path or their folder, and those that they name in turn. */
+function listNamedFiles(folder: HostFolder, texts: readonly string[]): readonly HostFile[] {
+  const found = new Set<HostFile>();
+  const search = (text: string) => {
+    const words = new Set(text.match(/[\w./@+-]+/g));
+    const isNamed = ({ target }: HostFile) => {
+      const parent = posix.dirname(target);
+      if (/\/s?bin$/.test(parent)) return words.has(target) || words.has(posix.basename(target));
+      return [target, parent, `${parent}/`].some((path) => words.has(path) && /.\/./.test(path));
+    };
+    const added = folder.files.filter((file) => !found.has(file) && isNamed(file));
+    for (const file of added) found.add(file);
+    for (const file of added) search(getCode(file));
+  };
+  search(texts.join('\n'));
+  return [...found].filter(({ target }) => !/^\/etc\/(rc\.d\/)?init\.d\//.test(target) || !STOCK_SERVICE.test(target));
+}
+
+function changesNetwork(folder: HostFolder, file: HostFile): boolean {
+  return [file, ...listNamedFiles(folder, [getCode(file)])].some((one) => NETWORK_COMMAND.test(getCode(one)));
+}
+
+/** Lists the user's enabled units and init scripts that change the network. */
+function listEnabledServices(folder: HostFolder): readonly HostFile[] {
+  const paths = [...folder.links.keys(), ...folder.files.map(({ target }) => target)];
+  const enabled = paths.flatMap((path) => /\.target\.wants\/(.*)|\/rc[235S]\.d\/S\d+(.*)/.exec(path)?.slice(1) ?? []);
+  return selectHostFiles(folder, /\/systemd\/system\/[^/]+\.service$|^\/etc\/(rc\.d\/)?init\.d\//)
+    .filter(({ target }) => enabled.includes(posix.basename(target)) && !STOCK_SERVICE.test(target))
+    .filter((file) => changesNetwork(folder, file));
+}
+
+/** Returns undefined for a unit that may keep running. */
+function formatStartCommand({ target, text }: HostFile): string | undefined {
+  if (!target.endsWith('.service')) return `${quoteArgument(target)} start`;
+  if (!/^(Type=oneshot|RemainAfterExit=(yes|true))/m.test(text)) return undefined;
+  const commands = ['ExecStartPre', 'ExecStart', 'ExecStartPost'].flatMap((key) => listValues(text, key));
+  return [
+    'set -ae',
+    ...listValues(text, 'Environment').map((pairs) => `export ${pairs}`),
+    ...listValues(text, 'EnvironmentFile').map((path) => path.replace(/^-?(.*)/, '[ ! -e $1 ] || . $1')),
+    // systemd passes a redirection or a pipe to the program as an argument.
+    ...commands.map((line) =>
+      escapeOperators(line)
+        .replace(/^[+!]/, '')
+        .replace(/^-(.*)/, '$1 || true'),
+    ),
+  ].join('; ');
+}
+
+function escapeOperators(command: string): string {
+  return command.replaceAll(/'[^']*'|"[^"]*"|[<>|&]/g, (part) => (part.length === 1 ? `\\${part}` : part));
+}
+
+function listBootCommands(folder: HostFolder): readonly BootCommand[] {
+  const defaults = findHostFile(folder, '/etc/default/ipvsadm');
+  const loadsRules = !defaults || listValues(defaults.text, 'AUTO').at(-1) === 'true';
+  const rules = loadsRules ? selectHostFiles(folder, /^\/etc\/(ipvsadm\.rules|sysconfig\/ipvsadm)$/) : [];
+  const local = selectHostFiles(folder, /^\/etc\/(rc\.d\/)?rc\.local$/).filter(({ mode }) => mode & 0o100);
+  return [
+    ...rules.filter(getCode).map((file) => ({ file, command: `grep -v '^#' ${file.target} | ipvsadm --restore` })),
+    ...listEnabledServices(folder).flatMap((file) => {
+      const command = formatStartCommand(file);
+      return command ? { file, command } : [];
+    }),
+    ...uniqueBy(local, ({ path }) => path).map((file) => ({ file, command: file.target })),
+  ];
+}
+
+/** Lists them in the order of sysctl.d(5). /etc/sysctl.conf has the place of its usual link. */
+function listSysctlFiles(folder: HostFolder): readonly HostFile[] {
+  const getName = ({ target }: HostFile) => (target === '/etc/sysctl.conf' ? '99-sysctl.conf' : posix.basename(target));
+  const files = selectHostFiles(folder, /^\/etc\/sysctl\.conf$|^\/(etc|(usr\/)?lib)\/sysctl\.d\/[^/]+\.conf$/);
+  return uniqueBy(files, getName).toSorted((a, b) => (getName(a) < getName(b) ? -1 : 1));
+}
+
+/** Lists the sites that nginx's reader cannot find from the main file, because there is none or their links are absolute. */
+function listNginxSites(folder: HostFolder, main: HostFile | undefined): readonly HostFile[] {
+  const sites = selectHostFiles(folder, /^\/etc\/nginx\/(conf\.d\/[^/]+\.conf|sites-enabled\/[^/]+)$/);
+  if (!main) return sites;
+  const isIncluded = ({ target }: HostFile) => getCode(main).includes(posix.basename(posix.dirname(target)));
+  return sites.filter((site) => folder.links.get(site.target)?.startsWith('/') && isIncluded(site));
+}
+
+/** Returns the files to give to each program, by its name. `started` are the files that the boot commands use. */
+function findProgramFiles(folder: HostFolder, started: readonly HostFile[]): ReadonlyMap<string, readonly HostFile[]> {
+  const installed = Object.entries(listInstalledFiles()).map(([program, paths]) => {
+    const main = paths.flatMap((path) => findHostFile(folder, path) ?? []).find(getCode);
+    return [program, [main ?? [], program === 'nginx' ? listNginxSites(folder, main) : []].flat()] as const;
+  });
+  const rules = ['ipvsadm', started.filter(({ text }) => getProgram('ipvsadm').recognizes(text))] as const;
+  return new Map([...installed, rules].filter(([, files]) => files.length > 0));
+}
+
+/** Lists the default routes that shell code adds. */
+function listScriptedRoutes(code: string): readonly HostRoute[] {
+  const matches = code.matchAll(/\b(?:add|replace|change) +default +(?:via|gw) +"?(?:\$\{?(\w+)|([\w.:]+))/g);
+  return [...matches].flatMap(([, variable, gateway]) =>
+    parseRoute(variable ? listValues(code, variable)[0] : gateway),
+  );
+}
+
+/** Returns why a test would not show what the machine does, by the path of the file that is the reason. */
+function findObstacles(
+  folder: HostFolder,
+  programs: ReadonlyMap<string, readonly HostFile[]>,
+): ReadonlyMap<string, string> {
+  const obstacles = new Map<string, string>();
+  for (const [path, content, description] of UNSUPPORTED_FILES)
+    for (const file of selectHostFiles(folder, path))
+      if (content.test(getCode(file))) obstacles.set(file.target, description);
+  for (const file of listEnabledServices(folder).filter((one) => !formatStartCommand(one)))
+    obstacles.set(file.target, 'changes the network, but is no oneshot unit');
+  for (const { target } of programs.get('ipvsadm')?.slice(1) ?? [])
+    obstacles.set(target, 'is a second file of ipvsadm rules');
+  for (const { target, text } of selectHostFiles(folder, /\.(conf|cfg?)$/)) {
+    const { name = '', fileName } = detectProgram(text) ?? {};
+    const [usualPath] = listInstalledFiles()[name] ?? [];
+    const isMain = posix.basename(target) === fileName || target.startsWith('/etc/frr/');
+    if (usualPath && isMain && !programs.has(name)) obstacles.set(target, `is not ${usualPath}, which ${name} reads`);
+  }
+  const daemons = findHostFile(folder, '/etc/frr/daemons');
+  for (const [, protocol] of programs.get('frr')?.[0]?.text.matchAll(/^(?:router )?(bgp|ospf6?|bfd)\b/gm) ?? [])
+    if (daemons && listValues(daemons.text, `${protocol}d`).at(-1) !== 'yes')
+      obstacles.set(daemons.target, `does not turn ${protocol}d on, which frr.conf needs`);
+  for (const [target, reason] of folder.unreadable) {
+    const isRead =
+      /^\/etc\/(keepalived|haproxy|sysctl|netplan|network\/interfaces|rc\.local)/.test(target) ||
+      FIREWALL_FILE.test(target);
+    if (isRead && !target.endsWith('/99-sysctl.conf')) obstacles.set(target, reason);
+    const isMask = folder.links.get(target) === '/dev/null';
+    if (isMask && programs.has(posix.basename(target, '.service'))) obstacles.set(target, 'masks its program');
+  }
+  return obstacles;
+}
+
+export function readHost(path: string) {
+  const folder = readHostFolder(path);
+  const interfaces = readHostInterfaces(folder);
+  const bootCommands = listBootCommands(folder);
+  const commands = [
+    ...interfaces.flatMap(({ before = [], after = [] }) => [...before, ...after]),
+    ...bootCommands.map(({ command }) => command),
+  ];
+  const started = listNamedFiles(folder, commands);
+  const bootCode = [...commands, ...started.map(getCode)].join('\n');
+  const programs = findProgramFiles(folder, started);
+  const firewalls = selectHostFiles(folder, FIREWALL_FILE).filter(({ text }) => FIREWALL_PROGRAM.recognizes(text));
+  // nftables.conf usually begins by flushing all rules, including those of iptables.
+  firewalls.sort((a, b) => Number(b.target.endsWith('.conf')) - Number(a.target.endsWith('.conf')));
+  const configs = [...programs.values(), firewalls].flat();
+  const named = listNamedFiles(folder, configs.map(getCode));
+  const others = [...selectHostFiles(folder, OWN_FOLDER), ...named].filter((file) => !configs.includes(file));
+  return {
+    folder,
+    interfaces,
+    names: readHostNames(folder),
+    sysctlFiles: listSysctlFiles(folder),
+    bootCommands,
+    /** Those commands and the hooks of the interfaces, with the text of the files that they use. */
+    bootCode,
+    scriptedRoutes: listScriptedRoutes(bootCode),
+    programs,
+    firewalls,
+    /** The files that the boot commands and the programs name. */
+    used: [...started, ...named],
+    /** The files that the node gets besides those of `programs`. */
+    copied: [...started, ...others].filter(({ target }) => !RESERVED_PATH.test(target)),
+    obstacles: findObstacles(folder, programs),
+  };
+}

@@ -1,0 +1,203 @@
+// The interfaces of a machine, from the files of ifupdown, systemd-networkd, netplan, NetworkManager or Red Hat's network scripts.
+
+import { posix } from 'node:path';
+import { parse } from 'yaml';
+import { type Address, describeSpecialAddress, getHostPrefix, parseAddress, type Subnet } from '../../core/net/cidr.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
+import { attempt } from '../../core/util/safe-read.ts';
+import { stripDeviceAlias } from '../../programs/common/statements.ts';
+import { selectFiles } from '../../programs/common/syntax.ts';
+import { guessSubnet } from '../import/subnets.ts';
+import { getValueAt, listKeys } from '../load.ts';
+import {
+  findHostFile,
+  type HostFile,
+  type HostFolder,
+  listLines,
+  listSections,
+  listValues,
+  selectHostFiles,
+} from './folder.ts';
+
+export interface HostRoute {
+  readonly to: string;
+  readonly via: Address;
+}
+
+/** An interface that comes up at boot. A device can have several, one for each alias or address family. */
+export interface HostInterface {
+  readonly file: HostFile;
+  readonly dev: string;
+  readonly addresses: readonly Subnet[];
+  readonly routes: readonly HostRoute[];
+  readonly mtu: string | undefined;
+  /** The shell commands that run before and after it comes up. */
+  readonly before?: readonly string[];
+  readonly after?: readonly string[];
+}
+
+/** Parses `ADDRESS[/PREFIX]`. `mask` is a netmask or a prefix length. */
+function parseAssignment(text: string, mask?: string): readonly Subnet[] {
+  const [host = '', length = mask] = text
+    .split(/[\s,;]/, 1)
+    .join()
+    .split('/');
+  const address = parseAddress(host);
+  if (!address) return [];
+  const bits = parseAddress(length ?? '')
+    ?.value.toString(2)
+    .replaceAll('0', '').length;
+  return [{ address, prefix: bits ?? (Number.parseInt(length ?? '', 10) || guessSubnet(address).prefix) }];
+}
+
+export function parseRoute(gateway: string | undefined, to = 'default'): readonly HostRoute[] {
+  const via = parseAddress(gateway ?? '');
+  return via ? [{ to: to.endsWith('/0') ? 'default' : to, via }] : [];
+}
+
+/** Without a main file, the machine has Debian's, which includes that folder. */
+function listIfupdownFiles(host: HostFolder): readonly HostFile[] {
+  const main = findHostFile(host, '/etc/network/interfaces');
+  const byTarget = Object.fromEntries(host.files.map((file) => [file.target, file]));
+  const included = listLines(main?.text ?? 'source interfaces.d/*').flatMap((line) => {
+    const [, isFolder, path] = /^source(-directory)?\s+(\S+)/.exec(line) ?? [];
+    if (path === undefined) return [];
+    const matches = selectFiles(byTarget, posix.resolve('/etc/network', path, isFolder ? '*' : ''));
+    return matches.filter(([target]) => !isFolder || /\/[\w-]+$/.test(target)).map(([, file]) => file);
+  });
+  return [main ?? [], included].flat();
+}
+
+/** See interfaces(5). */
+function readIfupdown(host: HostFolder): readonly HostInterface[] {
+  const files = listIfupdownFiles(host);
+  const readOptions = (text: string, key: string) => listValues(text.replaceAll(/^([ \t]*[\w-]+)[ \t]+/gm, '$1='), key);
+  const automatic = files
+    .flatMap(({ text }) => readOptions(text, 'auto|allow-auto|allow-hotplug'))
+    .flatMap((names) => names.split(/\s+/));
+  return files.flatMap((file) =>
+    listLines(file.text)
+      .join('\n')
+      .split(/^(?=iface\s)/m)
+      .flatMap((stanza) => {
+        const read = (key: string) => readOptions(stanza, key);
+        const [name = '', , method] = read('iface').join().split(/\s+/);
+        if (name !== 'lo' && !automatic.includes(name)) return [];
+        const addresses = method === 'static' ? read('address') : [];
+        return {
+          file,
+          dev: stripDeviceAlias(name),
+          addresses: addresses.flatMap((text) => parseAssignment(text, read('netmask')[0])),
+          routes: parseRoute(read('gateway')[0]),
+          mtu: read('mtu')[0],
+          before: read('pre-up'),
+          after: read('up|post-up'),
+        };
+      }),
+  );
+}
+
+/** See systemd.network(5). Only the first file that matches a device applies. */
+function readNetworkd(host: HostFolder): readonly HostInterface[] {
+  const all = selectHostFiles(host, /^\/etc\/systemd\/network\/[^/]+\.network$/).map((file) => {
+    const { text } = file;
+    const routes = ['Network', 'Route'].flatMap((name) => listSections(text, name));
+    return {
+      file,
+      dev: listValues(text, 'Name')[0] ?? `the device of ${file.target}`,
+      addresses: listValues(text, 'Address').flatMap((address) => parseAssignment(address)),
+      routes: routes.flatMap((section) =>
+        listValues(section, 'Gateway').flatMap((via) => parseRoute(via, listValues(section, 'Destination')[0])),
+      ),
+      mtu: listValues(text, 'MTUBytes')[0],
+    };
+  });
+  return uniqueBy(all, ({ dev }) => dev);
+}
+
+function readNetplan(file: HostFile): readonly HostInterface[] {
+  const network = getValueAt(
+    attempt(() => parse(file.text, { logLevel: 'error' })),
+    ['network'],
+  );
+  const toList = (value: unknown): readonly unknown[] => (Array.isArray(value) ? value : []);
+  return ['ethernets', 'bonds', 'vlans', 'bridges', 'tunnels', 'dummy-devices'].flatMap((kind) =>
+    listKeys(network, [kind]).map((id) => {
+      const get = (...path: string[]) => getValueAt(network, [kind, id, ...path]);
+      // An address with options is a mapping with one key.
+      const addresses = toList(get('addresses')).flatMap((item) =>
+        typeof item === 'string' ? item : listKeys(item, []),
+      );
+      const routes = toList(get('routes')).flatMap((route) =>
+        parseRoute(String(getValueAt(route, ['via'])), String(getValueAt(route, ['to']))),
+      );
+      return {
+        file,
+        dev: String(get('set-name') ?? get('match', 'name') ?? id),
+        addresses: addresses.flatMap((text) => parseAssignment(text)),
+        routes: [...['gateway4', 'gateway6'].flatMap((key) => parseRoute(String(get(key)))), ...routes],
+        mtu: get('mtu')?.toString(),
+      };
+    }),
+  );
+}
+
+/** See nm-settings-ifcfg-rh(5). An alias comes up with its device. */
+function readIfcfg(file: HostFile, host: HostFolder): readonly HostInterface[] {
+  const read = (key: string) => listValues(file.text, key).at(-1);
+  const name = read('DEVICE') ?? file.target.replace(/.*\/ifcfg-/, '');
+  if (read(name.includes(':') ? 'ONPARENT' : 'ONBOOT')?.toLowerCase() === 'no') return [];
+  const suffixes = [...file.text.matchAll(/^IPADDR(\d*)=/gm)].map(([, suffix]) => suffix);
+  const ipv6 = listValues(file.text, 'IPV6ADDR|IPV6ADDR_SECONDARIES').flatMap((list) => list.split(/\s+/));
+  const addresses = [
+    ...suffixes.flatMap((n) => parseAssignment(read(`IPADDR${n}`) ?? '', read(`PREFIX${n}|NETMASK${n}`))),
+    ...ipv6.flatMap((text) => parseAssignment(text)),
+  ];
+  const shared = findHostFile(host, '/etc/sysconfig/network')?.text ?? '';
+  const gateways = read('DEFROUTE') === 'no' ? [] : listValues(`${shared}\n${file.text}`, 'GATEWAY0?|IPV6_DEFAULTGW');
+  const routes = gateways.flatMap((via) => parseRoute(via));
+  return [{ file, dev: stripDeviceAlias(name), addresses, routes, mtu: read('MTU') }];
+}
+
+/** See nm-settings-keyfile(5). */
+function readKeyfile(file: HostFile): readonly HostInterface[] {
+  const read = (key: string) => listValues(file.text, key);
+  if (read('autoconnect').includes('false')) return [];
+  const addresses = read(String.raw`address\d+`);
+  const gateways = [...read('gateway'), ...addresses.map((text) => text.split(',')[1])];
+  const routes = read(String.raw`route\d+`).map((text) => text.split(','));
+  const link = {
+    file,
+    dev: read('interface-name')[0] ?? `the device of ${file.target}`,
+    addresses: addresses.flatMap((text) => parseAssignment(text)),
+    routes: [...gateways.flatMap((via) => parseRoute(via)), ...routes.flatMap(([to, via]) => parseRoute(via, to))],
+    mtu: read('mtu')[0],
+  };
+  return [link];
+}
+
+export function readHostInterfaces(host: HostFolder): readonly HostInterface[] {
+  const ifcfg = /^\/etc\/sysconfig\/network-scripts\/ifcfg-(?!.*(~|\.(bak|old|orig|rpm\w+))$)/;
+  return [
+    ...readIfupdown(host),
+    ...readNetworkd(host),
+    ...selectHostFiles(host, /^\/etc\/netplan\/[^/]+\.yaml$/).flatMap(readNetplan),
+    ...selectHostFiles(host, ifcfg).flatMap((file) => readIfcfg(file, host)),
+    ...selectHostFiles(host, /^\/etc\/NetworkManager\/system-connections\/.*\.nmconnection$/).flatMap(readKeyfile),
+  ];
+}
+
+/** Returns whether an interface only holds addresses, and leads to no other machine. */
+export function isLocalInterface({ dev, addresses }: HostInterface): boolean {
+  const isSingle = ({ address, prefix }: Subnet) => prefix === getHostPrefix(address.family);
+  return /^(lo$|dummy|tunl|ip6tnl)/.test(dev) || (addresses.length > 0 && addresses.every(isSingle));
+}
+
+/** Lists the names in /etc/hosts, apart from those of loopback and multicast addresses. */
+export function readHostNames(host: HostFolder): readonly (readonly [name: string, address: Address])[] {
+  return listLines(findHostFile(host, '/etc/hosts')?.text ?? '').flatMap((line) => {
+    const [first = '', ...names] = line.replace(/#.*/, '').trim().split(/\s+/);
+    const address = parseAddress(first);
+    return address && !describeSpecialAddress(address) ? names.map((name) => [name, address] as const) : [];
+  });
+}

@@ -1,0 +1,209 @@
+// Builds a cluster from a folder for each machine. Its files say what a machine runs, and its addresses which server it is.
+
+import { basename, resolve } from 'node:path';
+import { type Address, parseAddress, subnetContains } from '../../core/net/cidr.ts';
+import { formatList } from '../../core/text/format.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
+import type { ImportNotes } from '../../programs/common/notes.ts';
+import { PROXY_PROGRAMS, ROUTING_PROGRAMS, TABLE_MANAGERS } from '../../programs/index.ts';
+import { findHostFile } from '../hosts/folder.ts';
+import { type Host, readHost } from '../hosts/host.ts';
+import { isLocalInterface } from '../hosts/network.ts';
+import { NODE_NAME } from '../schema/primitives.ts';
+import { readRoutingFiles, separateRoutedVips } from './anycast.ts';
+import {
+  buildCluster,
+  type Cluster,
+  type DirectorSource,
+  findUnusedName,
+  getInstanceDevice,
+  listServers,
+  readProxy,
+} from './cluster.ts';
+import { type MachineFacts, parseFirewallMarks } from './facts.ts';
+import { type ImportRequest, readBalancerFiles } from './read-input.ts';
+import { guessSubnet } from './subnets.ts';
+
+interface NamedHost extends Host {
+  /** The name of its node. */
+  readonly name: string;
+  /** The name in /etc/hostname, if any, and that of its folder. Neither has a domain. */
+  readonly hostnames: readonly string[];
+}
+
+type HostPrograms = NamedHost & ReturnType<typeof readPrograms>;
+type AddressesByName = ReadonlyMap<string, Address>;
+
+const NO_ADDRESS = 'no file has the address of this host; add its network configuration, or its name to an etc/hosts';
+const DEVICE_NAME = /^[A-Za-z][\w.-]{0,14}$/;
+
+function stripDomain(name: string): string {
+  return name.trim().replace(/\..*/s, '');
+}
+
+function readHosts(folders: readonly string[]): readonly NamedHost[] {
+  // The lab has nodes of its own with these names.
+  const taken = ['client', 'gw'];
+  return folders.map((path) => {
+    const host = readHost(path);
+    const own = stripDomain(basename(resolve(path)));
+    const slug = own.toLowerCase().replaceAll('_', '-');
+    const name = NODE_NAME.test(slug) && !taken.includes(slug) ? slug : findUnusedName('host', taken);
+    taken.push(name);
+    return { ...host, name, hostnames: [stripDomain(findHostFile(host.folder, '/etc/hostname')?.text ?? own), own] };
+  });
+}
+
+/** A name has one address in a lab, so the machines must agree. */
+function mergeHostNames(hosts: readonly NamedHost[], notes: ImportNotes): AddressesByName {
+  const merged = new Map<string, Address>();
+  for (const { names, folder } of hosts)
+    for (const [name, address] of uniqueBy(names, ([one]) => one)) {
+      const known = merged.get(name) ?? address;
+      const text = `${name} is ${address.text} here, but ${known.text} on another host; make them agree`;
+      if (known.text !== address.text) notes.addFileError(`${folder.path}/etc/hosts`, text);
+      merged.set(name, known);
+    }
+  return merged;
+}
+
+function readMarks({ firewalls, bootCode }: Host): MachineFacts['marks'] {
+  return [...firewalls.map(({ text }) => text), bootCode].flatMap((text) => parseFirewallMarks(text, () => undefined));
+}
+
+function readPrograms(host: NamedHost, marks: MachineFacts['marks'], request: ImportRequest, notes: ImportNotes) {
+  const listPaths = (program: string) => (host.programs.get(program) ?? []).map(({ path }) => path);
+  const access = { allowOutside: false };
+  const proxies = PROXY_PROGRAMS.flatMap((program) => readProxy(program, listPaths(program.name), access, notes) ?? []);
+  const [routing] = ROUTING_PROGRAMS.flatMap((program) =>
+    listPaths(program.name).map((path) => readRoutingFiles(program, path, access, notes)),
+  );
+  const balancers = ['keepalived', ...TABLE_MANAGERS.map(({ name }) => name), 'ipvsadm'];
+  const files = balancers.flatMap((program) => listPaths(program).slice(0, 1));
+  const resolveHost = (name: string) => host.names.find(([one]) => one === name)?.[1];
+  const machine = { name: host.name, hostname: host.hostnames[0], marks, resolveHost };
+  const source = readBalancerFiles({ ...request, ...access, files }, machine, notes);
+  if (source.config.driver)
+    notes.addFileError(source.config.file, "DPVS does not boot from a host's folder; give its files as arguments");
+  // A web server is behind a proxy on the same machine.
+  proxies.sort((a, b) => Number(a.backends.length === 0) - Number(b.backends.length === 0));
+  const director: DirectorSource = { ...source, proxy: proxies[0], routing };
+  return { director, proxies, hasBalancer: files.length > 0 };
+}
+
+/** Chooses the device of an address whose file does not name one. */
+function guessDevice({ director: { config } }: HostPrograms, address: Address): string {
+  const near = config.instances.find(({ vips }) =>
+    vips.some((vip) => subnetContains(guessSubnet(address), vip.address)),
+  );
+  return getInstanceDevice(near ?? config.instances[0] ?? { device: undefined });
+}
+
+/** Lists the addresses with which the lab wires a machine. It adds the VIPs itself when it boots. */
+function listOwnAddresses(
+  host: HostPrograms,
+  vips: readonly string[],
+  names: AddressesByName,
+): MachineFacts['addresses'] {
+  const configured = host.interfaces
+    .filter((link) => !isLocalInterface(link))
+    .flatMap(({ dev, addresses }) =>
+      addresses.map((one) => ({ ...one, dev: DEVICE_NAME.test(dev) ? dev : guessDevice(host, one.address) })),
+    )
+    .filter(({ address }) => !vips.includes(address.text));
+  if (configured.length > 0) return configured;
+  const named = [...names].filter(([name]) => host.hostnames.includes(stripDomain(name))).map(([, address]) => address);
+  return uniqueBy(named, ({ text }) => text).map((address) => ({
+    address,
+    prefix: guessSubnet(address).prefix,
+    dev: guessDevice(host, address),
+  }));
+}
+
+/** Lists the addresses and names to which a machine forwards. */
+function listTargets({ director, proxies }: HostPrograms): readonly string[] {
+  return [
+    ...director.config.services.flatMap(listServers).map(({ address }) => address.text),
+    ...proxies.flatMap(({ backends }) => backends).flatMap(({ servers }) => servers.map(({ host }) => host)),
+  ];
+}
+
+function describeIdleHost({ addresses }: MachineFacts, { obstacles }: Host): string {
+  const [obstacle] = obstacles;
+  if (obstacle) return obstacle.join(' ');
+  if (addresses.length === 0) return NO_ADDRESS;
+  const list = formatList(addresses.map(({ address }) => address.text));
+  return `this host runs no load balancer, and none forwards to ${list}; correct the address, or give only the other hosts' folders`;
+}
+
+/** Without VRRP or a routing daemon, clients reach a proxy at the addresses of its machine. */
+function withProxyAddresses(director: DirectorSource, { addresses }: MachineFacts): DirectorSource {
+  const { config, proxy, routing } = director;
+  if (config.file !== '') return director;
+  const file = proxy?.sources[0] ?? routing?.file.path ?? '';
+  const staticAddresses = routing
+    ? []
+    : addresses.map((one) => ({ ...one, location: { file, line: 1 }, usableAsSource: true, isTracked: false }));
+  return { ...director, config: { ...config, file, staticAddresses } };
+}
+
+/** Reads the folders of an import. Returns undefined if they have errors, which `notes` then lists. */
+export function readHostCluster(request: ImportRequest, notes: ImportNotes): Cluster | undefined {
+  const named = readHosts(request.files);
+  const marks = uniqueBy(named.flatMap(readMarks), ({ mark, protocol, vip, port }) =>
+    [mark, protocol, vip.text, port].join(),
+  );
+  const names = new Map(mergeHostNames(named, notes));
+  const read = named.map((host) => ({ ...host, ...readPrograms(host, marks, request, notes) }));
+  const vips = read.flatMap(({ director: { config } }) => [
+    ...config.services.map(({ vip }) => vip.text),
+    ...config.instances.flatMap((instance) => instance.vips.map(({ address }) => address.text)),
+  ]);
+  const hosts = read.map((host) => {
+    const machine: MachineFacts = {
+      name: host.name,
+      addresses: listOwnAddresses(host, vips, names),
+      routes: [...host.scriptedRoutes, ...host.interfaces.flatMap(({ routes }) => routes)],
+      onLink: [],
+      marks,
+      firewall: host.firewalls.map(({ path }) => path),
+      root: host.folder.path,
+      names,
+    };
+    return { ...host, machine };
+  });
+  // DNS may know the machines by their names.
+  for (const target of hosts.flatMap(listTargets).filter((name) => !names.has(name) && !parseAddress(name))) {
+    const [own] = hosts.find(({ hostnames }) => hostnames.includes(stripDomain(target)))?.machine.addresses ?? [];
+    if (own) names.set(target, own.address);
+  }
+  const isServer = (host: (typeof hosts)[number]) => {
+    const targets = hosts.filter((other) => other !== host).flatMap(listTargets);
+    const addresses = targets.map((target) => names.get(target)?.text ?? target);
+    return host.machine.addresses.some(({ address }) => addresses.includes(address.text));
+  };
+  const isFront = ({ proxies, director }: HostPrograms) =>
+    proxies.some(({ backends }) => backends.length > 0 || director.routing);
+  const directors = hosts.filter((host) => host.hasBalancer || (isFront(host) && !isServer(host)));
+  for (const host of hosts.filter((one) => !directors.includes(one) && !isServer(one)))
+    notes.addFileError(host.folder.path, describeIdleHost(host.machine, host));
+  for (const { hasBalancer, director, machine, folder } of directors)
+    if (!hasBalancer && !director.routing && machine.addresses.length === 0)
+      notes.addFileError(folder.path, NO_ADDRESS);
+  const stages = hosts.flatMap((host) =>
+    host.proxies
+      .slice(directors.includes(host) ? 1 : 0)
+      .map((proxy) => ({ proxy, hosts: [host.name, ...host.machine.addresses.map(({ address }) => address.text)] })),
+  );
+  const sources = separateRoutedVips(
+    directors.map(({ director, machine }) => withProxyAddresses(director, machine)),
+    notes,
+  );
+  const cluster = buildCluster(
+    sources,
+    hosts.map(({ machine }) => machine),
+    notes,
+    stages,
+  );
+  return notes.diagnostics.count > 0 ? undefined : cluster;
+}

@@ -1,0 +1,126 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { getSilentServerBudget } from '../../../../src/cluster/faults/server-effects.ts';
+import { buildNodeConfig } from '../../../../src/cluster/provision/build-node-config.ts';
+import { listHostFolders } from '../../../../src/config/hosts/folder.ts';
+import { importLab } from '../../../../src/config/import/render-lab.ts';
+import { readLab } from '../../../../src/config/read.ts';
+import type { Lab } from '../../../../src/core/model/lab.ts';
+import { getNode, getNodeAddresses } from '../../../../src/core/model/lookup.ts';
+import { readFileText } from '../../../../src/nodes/base/node-config.ts';
+import {
+  DR_HOSTS,
+  type Files,
+  formatInterface,
+  NAT_HOSTS,
+  PROXY_HOSTS,
+  TWO_ROLE_HOSTS,
+  writeFiles,
+} from '../../../support/host-folders.ts';
+
+function load(files: Files, edit = (yaml: string) => yaml): Lab {
+  const folder = writeFiles(mkdtempSync(join(tmpdir(), 'hosts-')), files);
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const imported = importLab({
+    files: listHostFolders(folder),
+    hasHostFolders: true,
+    facts: undefined,
+    lab: 'hosts',
+    folder,
+    allowOutside: false,
+  });
+  if (!imported.ok) throw new Error(imported.error[0]?.message);
+  writeFileSync(join(folder, 'lab.yaml'), edit(imported.value.yaml));
+  const lab = readLab(join(folder, 'lab.yaml'));
+  if (!lab.ok) throw new Error(lab.error[0]?.message);
+  return lab.value;
+}
+
+describe('a folder for each host', () => {
+  it.each([
+    [DR_HOSTS, 'lb1 10.7.0.11; lb2 10.7.0.12; web1 10.7.0.21; web2 10.7.0.22'],
+    [NAT_HOSTS, 'lb 10.7.0.11,10.7.1.1; web1 10.7.1.21; web2 10.7.1.22'],
+    [PROXY_HOSTS, 'lb1 10.7.0.11; lb2 10.7.0.12; web1 10.7.0.21'],
+    [TWO_ROLE_HOSTS, 'lb1 10.7.0.11; lb2 10.7.0.12'],
+  ])('gives each node its addresses, and no VIP or ARP setting (%#)', (files, expected) => {
+    const lab = load(files);
+    const nodes = lab.nodes.filter(({ isMirrored }) => isMirrored);
+    expect(nodes.map((node) => `${node.name} ${getNodeAddresses(node)}`).join('; ')).toBe(expected);
+    const supplied = nodes.map((node) => buildNodeConfig(lab, node)).map(({ ip, sysctls }) => [ip, sysctls]);
+    expect(JSON.stringify(supplied)).not.toMatch(/10\.7\.0\.100|arp_ignore/);
+    expect(lab.findings).toEqual([]);
+    expect(lab.caveats?.untested?.join()).not.toContain('not applied');
+  });
+
+  it.each([
+    ['web1/etc/sysctl.d/lvs', 'net.ipv4.ip_forward = 1', '/etc/sysctl.d/lvs'],
+    ['web1/etc/rc.local', 'ip address add 10.7.0.100 dev lo', '/etc/rc.local (not executable)'],
+    ['web1/usr/local/bin/rs.sh', '#!/bin/sh', '/usr/local/bin/rs.sh'],
+    ['web1/etc/network/interfaces.d/vip', 'iface lo:0 inet static\naddress 10.7.0.100/32', 'interfaces.d/vip'],
+    ['web1/opt/users', '-> /etc/passwd', '/opt/users'],
+    ['web2/etc/systemd/system/multi-user.target.wants/vip.service', undefined, 'vip.service (not enabled'],
+  ])('names what has no effect: %s', (path, text, expected) => {
+    const lab = load({ ...DR_HOSTS, [path]: text });
+    expect(lab.caveats?.untested?.find((line) => line.startsWith('not applied'))).toContain(expected);
+    expect(getNode(lab, 'web1').files).not.toHaveProperty(['/opt/users']);
+  });
+
+  it.each([
+    ['lb1/etc/ufw/ufw.conf', 'ENABLED=yes'],
+    ['lb1/etc/default/keepalived', 'DAEMON_ARGS="-P"'],
+    ['lb1/etc/systemd/system/keepalived.service', '-> /dev/null'],
+    ['web1/etc/cron.d/vip', '@reboot root /root/vip'],
+    ['lb2/usr/local/bin/alive.sh', undefined],
+  ])('cannot pass with a change of %s', (path, text) => {
+    expect(load({ ...PROXY_HOSTS, [path]: text }).findings).toContainEqual(
+      expect.objectContaining({ verdict: 'inconclusive' }),
+    );
+  });
+
+  it.each([
+    ['web3/etc/motd', 'hello', 'no file has the address'],
+    ['web3/etc/network/interfaces', formatInterface('eth0', '10.7.0.23/24'), 'none forwards to 10.7.0.23'],
+    ['web1/etc/hosts', '10.7.0.23 web2', 'make them agree'],
+  ])('rejects %s', (path, text, message) => {
+    expect(() => load({ ...PROXY_HOSTS, [path]: text })).toThrow(message);
+  });
+
+  it('supplies no gateway that a server has forgotten', () => {
+    expect(getNode(load({ ...NAT_HOSTS, 'web2/etc/rc.local': '#!/bin/sh\n' }), 'web2').routes).toEqual([]);
+    const lab = load({ ...DR_HOSTS, 'web1/etc/network/interfaces': formatInterface('ens4', '10.7.0.21/24') });
+    expect(readFileText(getNode(lab, 'web1').setup)).toContain('ip route flush');
+  });
+
+  it("reads no root outside the lab's folder", () => {
+    expect(() => load(DR_HOSTS, (yaml) => yaml.replace('root: ./web1', 'root: /etc'))).toThrow('outside');
+  });
+});
+
+describe('ldirectord.cf', () => {
+  const formatVirtual = (port: number, ...lines: string[]) =>
+    [`\nvirtual=10.7.0.100:${port}`, `real=10.7.0.21->10.7.0.22:${port} gate 3`, ...lines].join('\n\t');
+  const loadFile = (text: string) => load({ 'lb/etc/ha.d/ldirectord.cf': text });
+
+  it.each([
+    [formatVirtual(80), 'http', 40],
+    [formatVirtual(80, 'checktype=connect', 'checkinterval=1'), 'tcp', 15],
+    [`fork=yes${formatVirtual(80, 'checktype=connect', 'checkinterval=1')}${formatVirtual(443)}`, 'tcp', 6],
+    [`checktimeout=2\nfailurecount=3${formatVirtual(443)}`, 'ssl', 36],
+    [`checktimeout=2${formatVirtual(80)}${formatVirtual(443)}`, 'http', 14],
+    [formatVirtual(53, 'checktype=connect'), 'ping', 15],
+  ])('%j has a %s check that removes a silent server in %d s', (text, kind, seconds) => {
+    const { health, realServers } = loadFile(text).services[0] ?? {};
+    expect(realServers).toMatchObject([{ weight: 3 }, { weight: 3 }]);
+    expect(health && [health.probe.kind, getSilentServerBudget(health).ms]).toEqual([kind, 1000 * seconds]);
+  });
+
+  it('checks nothing on a port whose protocol it does not know', () => {
+    expect(loadFile(formatVirtual(8080)).services[0]).not.toHaveProperty('health');
+  });
+
+  it.each([formatVirtual(3306), '\n\treal=web3:80 gate', '\nexecute=other.cf'])('cannot pass with %j', (text) => {
+    expect(loadFile(formatVirtual(80) + text).findings).toMatchObject([{ verdict: 'inconclusive' }]);
+  });
+});
