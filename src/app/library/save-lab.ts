@@ -15,10 +15,10 @@ import { describeJournalEntry, readJournal } from '../../deploy/changes.ts';
 import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import { listUnsupportedState, renderRestoreScript } from '../../deploy/machines/restore-script.ts';
 import { parseFileChanges } from '../../deploy/machines/state.ts';
-import { readTypedRoutes } from '../../deploy/machines/typed-routes.ts';
 import { markSaved, readTypedState } from '../../deploy/machines/unsaved.ts';
 import { linkVariableFolders } from '../ansible/import-inventory.ts';
 import { loadLab } from './load-lab.ts';
+import { readTypedRoutes } from './typed-routes.ts';
 
 /**
  * Writes a copy of a running lab's file to an empty folder, in which each blank node has its packages, its changed files and a

@@ -8,7 +8,7 @@ import type { LabNode } from '../../core/model/node.ts';
 import { formatSubnet, parseAddress, parseDestination } from '../../core/net/cidr.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
-import type { LabExecutor } from '../lab-executor.ts';
+import type { LabExecutor } from '../../deploy/lab-executor.ts';
 
 /** The output of `ip -json route`. */
 const ROUTES_SCHEMA = z.array(

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
+import { parseTypedRoutes } from '../../../src/app/library/typed-routes.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
-import { parseTypedRoutes } from '../../../src/deploy/machines/typed-routes.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
 
 const LAB = `lab: routes
