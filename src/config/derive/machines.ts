@@ -37,6 +37,7 @@ const RECOVERY_MS = 90_000;
 /** The default hold time is 180 s in FRR, and 240 s in BIRD. */
 const BGP_RECOVERY_MS = 270_000;
 const BGP_PORT = 179;
+const HTTP_PORT = 80;
 /** The services whose ports are not meant for the clients. */
 const MANAGEMENT_UNIT =
   /^(systemd-.*|ssh|pcsd.*|corosync.*|heartbeat|conntrackd|frr|bird6?|exabgp|rpc.*|chrony|ntp.*|snmpd|.*exporter)$/;
@@ -206,6 +207,14 @@ function listUnmodelledServices({ findings = [] }: Lab, topology: Topology) {
   });
 }
 
+/** A table does not say what the user's servers speak. HTTP is only the default, unless the port or the health check confirms it. */
+function withAppDetection(service: VirtualService, { file }: Topology): VirtualService {
+  const { name, app, port, protocol, health, hasCustomServers } = service;
+  const isChecked = health?.probe.kind === 'http' && health.port === undefined;
+  const isKnown = app !== 'http' || port === HTTP_PORT || isChecked || file.services?.[name]?.app !== undefined;
+  return hasCustomServers && !isKnown ? { ...service, ...describeCustomApp(protocol, undefined) } : service;
+}
+
 /** Returns a lab whose services say what its files leave unknown, and which servers they must use. */
 export function withMachineFacts(resolved: Lab, context: DeriveContext): Lab {
   if (context.machines.length === 0) return resolved;
@@ -240,7 +249,10 @@ export function withMachineFacts(resolved: Lab, context: DeriveContext): Lab {
   const requiredServers = listServices(lab).length > 0 ? listRequiredServers(lab, context) : [];
   return {
     ...lab,
-    services: lab.services.map(withTimers).map(withSuspension),
+    services: lab.services
+      .map((service) => withAppDetection(service, context))
+      .map(withTimers)
+      .map(withSuspension),
     blackBoxServices: (lab.blackBoxServices ?? []).map(withTimers),
     ...(requiredServers.length > 0 && { requiredServers }),
     ...(timeouts && { timeouts }),

@@ -126,6 +126,8 @@ export interface Service {
   readonly app: App;
   /** Whether the user provides the servers, so that the content of responses is unknown. */
   readonly hasCustomServers?: true;
+  /** Set until the application protocol has been observed. `app` is a guess until then. */
+  readonly needsDetection?: true;
   readonly request?: ServiceRequest;
   /** The expected response. Custom servers must otherwise respond as they did when the test began. */
   readonly response?: { readonly status?: number; readonly contains?: string };
@@ -156,8 +158,6 @@ export interface BlackBoxService extends Service {
   readonly servers?: readonly string[];
   /** Set if it is not declared, but a port of the directors' programs. */
   readonly isDerived?: true;
-  /** Set until the application protocol has been observed. `app` is a guess until then. */
-  readonly needsDetection?: true;
   /** Set if a proxy should pass the request to the lab's web servers, whose responses name them. */
   readonly reachesStandIns?: true;
   /** The nodes to which the proxies' files send its requests. A director may be one of them. */

@@ -10,7 +10,7 @@ import type { App, Protocol } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNodeAddresses, getPrimaryClient, listServices } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import { type BlackBoxService, isVirtualService, type Service } from '../../core/model/service.ts';
+import { isVirtualService, type Service } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
@@ -98,7 +98,7 @@ async function listServedPorts(executor: LabExecutor, lab: Lab, vip: string): Pr
 }
 
 async function observeService<S extends Service>(executor: LabExecutor, lab: Lab, service: S): Promise<S> {
-  const { needsDetection, ...detected } = service as BlackBoxService;
+  const { needsDetection, ...detected } = service;
   if (!service.hasCustomServers || lab.startsUnconfigured || getServiceApp(service).oneWay) return service;
   const client = getPrimaryClient(lab, service).name;
   const send = async (app: App, timeoutMs: number, count = 1) => {

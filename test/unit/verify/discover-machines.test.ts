@@ -103,6 +103,14 @@ describe('a cluster manager that has no reader', () => {
     expect(discover({ lb1: { table, addresses: [VIP] }, ...SERVERS }).requiredServers).toEqual([{ node: 'rs2' }]);
   });
 
+  it.each([
+    [80, undefined],
+    [3306, true],
+  ])('detects the application of a virtual service on port %d: %s', (port, needsDetection) => {
+    const table = TABLE.map((rule) => rule.replaceAll(':80', `:${port}`));
+    expect(discover({ lb1: { table, addresses: [VIP] }, ...SERVERS }).services[0]?.needsDetection).toBe(needsDetection);
+  });
+
   it('expects the servers and timers of ldirectord.cf, whatever the table has', () => {
     const lb = { table: TABLE.slice(0, 2), units: { ldirectord: undefined }, files: LDIRECTORD_FILES };
     const lab = discover({ lb1: { ...lb, addresses: [VIP] }, lb2: lb, ...SERVERS });

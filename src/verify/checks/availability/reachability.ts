@@ -132,7 +132,7 @@ function listUntestedContent(recording: Recording, service: Service): readonly s
 
 /** Returns whether a server of an unknown protocol took every request in silence, which a working one may do. */
 function ignoresRequests(recording: Recording, service: Service, [batch]: Batches): boolean {
-  if (!batch || !(service as BlackBoxService).needsDetection || findBaseline(recording, service)) return false;
+  if (!batch || !service.needsDetection || findBaseline(recording, service)) return false;
   const ports = batch.requests.map(({ port }) => port);
   const packets = recording.packets(batch);
   const replies = packets.filter((p) => 'dstPort' in p && ports.includes(p.dstPort));
