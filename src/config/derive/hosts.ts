@@ -36,10 +36,11 @@ import { listAnycastVips } from './routing.ts';
  * Like a machine, the node comes up although a command fails. Exit code 127 says that the node lacks a program, which the
  * machine may have.
  */
-const BOOT_PRELUDE = [
-  'boot() { sh -c "$1" < /dev/null || { code=$?; echo "$1: exit code $code" >&2; [ $code != 127 ]; }; }',
-  'sysctl -qew net.ipv4.ip_forward=0 net.ipv6.conf.all.forwarding=0 net.ipv4.ip_nonlocal_bind=0 net.ipv6.ip_nonlocal_bind=0',
-];
+const BOOT_FUNCTION =
+  'boot() { sh -c "$1" < /dev/null || { code=$?; echo "$1: exit code $code" >&2; [ $code != 127 ]; }; }';
+/** Restores the kernel's defaults of what the lab turns on for other directors. */
+const RESET_COMMAND =
+  'sysctl -qew net.ipv4.ip_forward=0 net.ipv6.conf.all.forwarding=0 net.ipv4.ip_nonlocal_bind=0 net.ipv6.ip_nonlocal_bind=0';
 const TUNNEL_MODULES: Readonly<Record<string, string>> = { tunl0: 'ipip', ip6tnl0: 'ip6_tunnel' };
 
 /** Returns a file without the sysctls of the whole kernel, which a node may share. */
@@ -124,7 +125,7 @@ function renderBootScript(node: LabNode, host: Host, context: DeriveContext): st
     ...host.interfaces.flatMap((link) => listInterfaceCommands(link, node, context)),
     ...host.bootCommands.map(({ command }) => command),
   ];
-  return `${[...BOOT_PRELUDE, ...commands.map((command) => `boot ${quoteArgument(command)}`)].join('\n')}\n`;
+  return `${[BOOT_FUNCTION, ...commands.map((command) => `boot ${quoteArgument(command)}`)].join('\n')}\n`;
 }
 
 function listVips(context: DeriveContext): readonly string[] {
@@ -145,6 +146,7 @@ export function withHostFolder(node: LabNode, context: DeriveContext): LabNode {
   return {
     ...node,
     isMirrored: true,
+    preparation: [RESET_COMMAND],
     files: { ...Object.fromEntries(files.map((file) => [file.target, toUserFile(file)])), ...node.files },
     setup: {
       ...createFile(renderBootScript(node, host, context)),
