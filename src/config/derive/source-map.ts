@@ -150,6 +150,8 @@ function compareOtherFiles(lab: Lab, first: string, other: string, parsed: reado
     const [a, b] = [ours[path], theirs[path]].map((file) => (file?.path === STAND_IN_PATH ? undefined : file));
     const file = (b ?? a)?.path;
     if (file === undefined || parsed.includes(file) || getContent(a) === getContent(b)) return [];
+    // The statements of a saved file are read from the running node.
+    if (getNode(lab, other).isBlank && parsed.some((copy) => copy.endsWith(path))) return [];
     if (!a || !b) return { node: b ? other : first, file, line: 1, text: `is missing on ${b ? first : other}` };
     const [linesA = [], linesB = []] = [a, b].map((one) => anonymize(readFileText(one)).split('\n'));
     const line = (a.external ?? b.external) ? 1 : 1 + [...linesB, undefined].findIndex((text, i) => text !== linesA[i]);
