@@ -3,6 +3,9 @@ import type { Route } from './node.ts';
 import type { Listener } from './proxy.ts';
 import type { IpvsTimeouts } from './service.ts';
 
+/** The commands that restore a node after a test has rebooted it. They stay there, with their log, for the user to read. */
+export const RESTORE_FILE = '/lab/machine/after-reboot.sh';
+
 /** What was found on a running blank node. */
 export interface Machine {
   readonly node: string;

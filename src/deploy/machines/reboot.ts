@@ -3,6 +3,7 @@
 
 import * as z from 'zod';
 import { ObservationError } from '../../core/errors/observation-error.ts';
+import { RESTORE_FILE } from '../../core/model/machine.ts';
 import { minBootTimeoutMs } from '../../core/model/node.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
@@ -15,8 +16,6 @@ import { parseLinks } from './state.ts';
 import { readTypedState } from './unsaved.ts';
 
 const STATE_FILE = '/lab/machine/before-reboot';
-/** Stays in the node, for the user to read if a command has failed. */
-export const RESTORE_FILE = '/lab/machine/after-reboot.sh';
 const SECTIONS_SCHEMA = z.record(z.string(), z.array(z.string()));
 const STATE_SCHEMA = z.object({ bootId: z.string(), initial: SECTIONS_SCHEMA, state: SECTIONS_SCHEMA });
 /** The virtual devices that have no settings beyond those that `lab save` knows. */

@@ -1,7 +1,7 @@
 import type { Lab } from '../../../core/model/lab.ts';
+import { RESTORE_FILE } from '../../../core/model/machine.ts';
 import type { RebootStep } from '../../../core/model/step.ts';
 import { formatList } from '../../../core/text/format.ts';
-import { RESTORE_FILE } from '../../../deploy/machines/reboot.ts';
 import type { RebootOutcome } from '../../actions/reboot.ts';
 import type { Evaluation } from '../check.ts';
 
