@@ -4,6 +4,7 @@ import { getNode } from '../../core/model/lookup.ts';
 import { type Fault, KEEPALIVED, KERNEL_PROGRAM } from '../../core/model/step.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
 import { HOST_KERNEL, kernels } from '../../nodes/kernels/index.ts';
+import { ROUTING_PROGRAMS } from '../../programs/index.ts';
 import { type LabExecutor, ObservationError } from '../lab-executor.ts';
 import { getRunningKernels } from '../reconcile.ts';
 import { waitFor } from '../wait.ts';
@@ -67,6 +68,7 @@ export async function signalProgram(
   fault: Fault,
   action: 'kill' | 'stop' | 'hang',
 ): Promise<TimestampUs> {
+  if (fault.kind === 'kill') await changeRestarts(executor, fault, 'suspend');
   const pids = await listProcesses(executor, fault);
   const listeners = action === 'hang' ? await listListeners(executor, fault) : [];
   // The supervisor signals only the main process, so that this can end its children in order.
@@ -140,6 +142,25 @@ async function describeOtherListeners(executor: LabExecutor, fault: Fault, pids:
   return undefined;
 }
 
+const DAEMONS = [KEEPALIVED, ...ROUTING_PROGRAMS.map(({ name }) => name)];
+const RESTART_SCRIPTS = {
+  suspend: `[ "$(systemctl show --value --property Restart -- "$1")" != no ] || exit 0
+    mkdir -p "$(dirname "$2")"; printf '[Service]\\nRestart=no\\n' > "$2"; systemctl daemon-reload`,
+  resume: '[ -e "$2" ] || exit 0; rm "$2"; systemctl daemon-reload',
+} as const;
+
+/**
+ * Keeps systemd from restarting a killed keepalived or routing daemon, or lets it again. Otherwise a race between the restart
+ * and the peers' timers would decide whether there is a failover.
+ */
+async function changeRestarts(executor: LabExecutor, fault: Fault, action: keyof typeof RESTART_SCRIPTS) {
+  const { node, program = '' } = fault;
+  if (!getNode(executor.lab, node).isBlank || !DAEMONS.includes(program)) return;
+  // The drop-in with the last name wins.
+  const path = `/run/systemd/system/${program}.service.d/zz-lab.conf`;
+  await executor.run(node, shellCommand(RESTART_SCRIPTS[action], program, path));
+}
+
 /** What `svc start` prints when a program exits during start-up. */
 const EARLY_EXIT_MESSAGE = 'the service exited before it was ready';
 
@@ -161,6 +182,7 @@ export async function restartFaultTarget(
     await reconnectNode(executor, fault.node);
     return restartExitedNodes(executor, killed, bootTimeoutMs);
   }
+  if (fault.kind === 'kill') await changeRestarts(executor, fault, 'resume');
   const start = scriptCommand('restart-program', fault.program ?? '');
   const { startedAtUs, code, stderr } = await executor.tryRunTimed(fault.node, start);
   if (code !== 0 && !stderr.includes(EARLY_EXIT_MESSAGE))

@@ -49,7 +49,8 @@ it('reproduces the saved cluster, which survives every fault', async () => {
   for (const [node, priority] of Object.entries({ lb1: 150, lb2: 100 }))
     await type(
       node,
-      `echo '${renderConf(priority)}' > /etc/keepalived/keepalived.conf; systemctl enable --now keepalived`,
+      `echo '${renderConf(priority)}' > /etc/keepalived/keepalived.conf
+      printf '[Service]\\nRestart=always\\n' | systemctl edit --stdin keepalived; systemctl enable --now keepalived`,
     );
   await expect.poll(() => type('client', `curl -sm 1 ${VIP}`), { timeout: 30_000 }).toBe('rs2\n');
   expect(await runLab(['down', LAB])).toMatchObject({
