@@ -25,7 +25,7 @@ describe.skipIf(!HAS_ANSIBLE)('examples/ansible (needs ansible-core and rsync)',
     await runLabOk(['up', LAB], { cwd });
     await runOk('ansible-playbook', '-i', INVENTORY, 'site.yml');
     const { stdout } = await runLabOk(['test', LAB, '--strict', '--grep', 'lb1 on lan is cut|rebooted'], { cwd });
-    expect(stdout).toMatch(/lb2 takes over.*pass a rebooted director.*pass a rebooted server/s);
+    expect(stdout).toMatch(/lb2 takes over.*pass \S+ a rebooted director.*pass \S+ a rebooted server/s);
   });
 
   it('copies files with scp and rsync, and opens no port', async () => {
