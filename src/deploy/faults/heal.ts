@@ -15,6 +15,8 @@ const PENDING_COMMAND_TIMEOUT_MS = 20_000;
 export interface HealProgress {
   readonly text: string;
   readonly timeUs?: number;
+  /** Whether a part of the change could not be undone. */
+  readonly isPartial?: boolean;
 }
 
 /** Returns whether there may be something to heal: an injected fault, or a node or program that exited on its own. */
@@ -58,7 +60,9 @@ export async function undoLeftoverChanges(executor: LabExecutor, bootTimeoutMs: 
   if (leftovers.length > 0) {
     emit({ type: 'note', text: `undoing what an earlier test left in ${name}: ${list(leftovers)}` });
     await executor.waitForChangeCommands(PENDING_COMMAND_TIMEOUT_MS);
-    await undoEntries(executor, leftovers.toReversed(), bootTimeoutMs, () => undefined);
+    await undoEntries(executor, leftovers.toReversed(), bootTimeoutMs, ({ text, isPartial }) => {
+      if (isPartial) emit({ type: 'note', text });
+    });
   }
   if (others.length > 0)
     emit({
@@ -89,7 +93,8 @@ async function undoEntries(
   const undo = async (change: JournalEntry): Promise<void> => {
     if ('rebooted' in change) {
       const { unrestored = [] } = (await undoReboot(executor, change)) ?? {};
-      report({ text: `undone: ${change.what}${unrestored.length > 0 ? `, except for ${unrestored.join(', ')}` : ''}` });
+      const isPartial = unrestored.length > 0;
+      report({ isPartial, text: `undone: ${change.what}${isPartial ? `, except for ${unrestored.join(', ')}` : ''}` });
       return;
     }
     if (!('fault' in change)) {

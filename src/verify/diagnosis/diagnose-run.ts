@@ -83,6 +83,8 @@ export function diagnoseRun(
  */
 export function listStepSymptoms(incident: Incident): readonly Symptom[] {
   if (incident.failure.id === 'configuration.clean') return [];
+  // This check names its causes itself.
+  if (incident.failure.id === 'reboot.persists') return [];
   const symptoms = listSymptoms(incident);
   const events = [
     ...describeResponses(incident),

@@ -116,7 +116,7 @@ export class CauseSearch {
   addFailure(incident: Incident): void {
     const { lab, recording, failure, step } = incident;
     const faults = recording.faultsAt();
-    if (!step || this.#experiments.length > MAX_EXPERIMENTS) return;
+    if (!step || failure.id === 'reboot.persists' || this.#experiments.length > MAX_EXPERIMENTS) return;
     const symptoms = listSymptoms(incident);
     const traced = symptoms.flatMap(({ suspects }) => suspects);
     const index = lab.scenario.indexOf(step);

@@ -61,3 +61,9 @@ it.each([
 ])('has its service in lab %j', async ([command = '', ...options], pattern) =>
   expect((await runLabOk([command, LAB, ...options])).stdout).toMatch(pattern),
 );
+
+it('reboots the standby, since the VIP might not return to its holder', async () => {
+  await up();
+  const { stdout } = await runLabOk(['test', LAB, '--grep', 'rebooted']);
+  expect(stdout).toMatch(/rebooted director: lb2 lost .*pacemaker \(not enabled\)/);
+});

@@ -39,6 +39,7 @@ it('reports what did not last, brings it back, and passes', async () => {
 it('fails for that with --strict', async () => {
   const { code, stdout } = await runLab(['test', LAB, '--strict', '--grep', 'rebooted server']);
   expect(stdout).toMatch(/FAIL reboot\.persists.*rs lost nginx/s);
+  expect(stdout).not.toContain('No cause');
   expect(code).toBe(1);
 });
 
