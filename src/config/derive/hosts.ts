@@ -16,7 +16,7 @@ import {
 import type { LabNode } from '../../core/model/node.ts';
 import { KEEPALIVED } from '../../core/model/step.ts';
 import type { FileFinding } from '../../core/model/user-files.ts';
-import { formatSubnet } from '../../core/net/cidr.ts';
+import { formatSubnet, toNetworkCidr } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
 import { attempt } from '../../core/util/safe-read.ts';
 import { quoteArgument } from '../../core/util/shell.ts';
@@ -28,7 +28,7 @@ import { findMainFile } from '../../programs/common/syntax.ts';
 import { parseProgramFiles } from '../../programs/index.ts';
 import { findHostFile, type HostFile, listLines } from '../hosts/folder.ts';
 import type { Host } from '../hosts/host.ts';
-import { type HostInterface, type HostRoute, isLocalInterface } from '../hosts/network.ts';
+import { findVlanId, type HostInterface, type HostRoute, isLocalInterface } from '../hosts/network.ts';
 import type { DeriveContext } from './context.ts';
 import { listAnycastVips } from './routing.ts';
 
@@ -185,6 +185,25 @@ function isIncludedByName({ path }: HostFile, node: LabNode): boolean {
   return flattenTree(parseProgramFiles(KEEPALIVED, node)).some(({ location }) => resolve(location.file) === path);
 }
 
+/** The lab joins the interfaces of a subnet without their tags, which would repair a wrong one. */
+function reviewVlans({ hosts, notes }: DeriveContext): void {
+  const links = [...hosts].flatMap(([name, host]) => host.interfaces.map((link) => ({ ...link, name })));
+  const tagged = links.flatMap((link) => {
+    const id = findVlanId(link);
+    return id
+      ? link.addresses.map(({ address, prefix }) => ({ ...link, id, network: toNetworkCidr(address.text, prefix) }))
+      : [];
+  });
+  for (const { name, id, network, file } of tagged) {
+    const first = tagged.find((other) => other.network === network);
+    if (first && first.id !== id)
+      notes.omit(
+        { file: file.path, line: 1 },
+        `${name} has ${network} in VLAN ${id}, but ${first.name} in VLAN ${first.id}`,
+      );
+  }
+}
+
 /** Notes what the lab does otherwise than the mirrored machines, and returns what keeps it from testing them. */
 export function reviewHosts(lab: Lab, context: DeriveContext): readonly FileFinding[] {
   const { hosts, cluster, notes, accepted } = context;
@@ -194,6 +213,7 @@ export function reviewHosts(lab: Lab, context: DeriveContext): readonly FileFind
       undefined,
       `${formatList(standIns.flatMap(getNodeAddresses))}, which no folder has, by servers that the lab sets up`,
     );
+  reviewVlans(context);
   return [...hosts].flatMap(([name, host]) => {
     const node = getNode(lab, name);
     notes.assume(

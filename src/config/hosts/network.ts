@@ -31,6 +31,8 @@ export interface HostInterface {
   readonly addresses: readonly Subnet[];
   readonly routes: readonly HostRoute[];
   readonly mtu: string | undefined;
+  /** Only where a setting states it. See `findVlanId`. */
+  readonly vlanId: string | undefined;
   /** The shell commands that run before and after it comes up. */
   readonly before?: readonly string[];
   readonly after?: readonly string[];
@@ -90,6 +92,7 @@ function readIfupdown(host: HostFolder): readonly HostInterface[] {
           addresses: addresses.flatMap((text) => parseAssignment(text, read('netmask')[0])),
           routes: parseRoute(read('gateway')[0]),
           mtu: read('mtu')[0],
+          vlanId: read('vlan-id')[0],
           before: read('pre-up'),
           after: read('up|post-up'),
         };
@@ -102,14 +105,17 @@ function readNetworkd(host: HostFolder): readonly HostInterface[] {
   const all = selectHostFiles(host, /^\/etc\/systemd\/network\/[^/]+\.network$/).map((file) => {
     const { text } = file;
     const routes = ['Network', 'Route'].flatMap((name) => listSections(text, name));
+    const dev = listValues(text, 'Name')[0] ?? `the device of ${file.target}`;
+    const netdev = selectHostFiles(host, /\.netdev$/).find((one) => listValues(one.text, 'Name').includes(dev));
     return {
       file,
-      dev: listValues(text, 'Name')[0] ?? `the device of ${file.target}`,
+      dev,
       addresses: listValues(text, 'Address').flatMap((address) => parseAssignment(address)),
       routes: routes.flatMap((section) =>
         listValues(section, 'Gateway').flatMap((via) => parseRoute(via, listValues(section, 'Destination')[0])),
       ),
       mtu: listValues(text, 'MTUBytes')[0],
+      vlanId: netdev && listValues(netdev.text, 'Id')[0],
     };
   });
   return uniqueBy(all, ({ dev }) => dev);
@@ -137,6 +143,7 @@ function readNetplan(file: HostFile): readonly HostInterface[] {
         addresses: addresses.flatMap((text) => parseAssignment(text)),
         routes: [...['gateway4', 'gateway6'].flatMap((key) => parseRoute(String(get(key)))), ...routes],
         mtu: get('mtu')?.toString(),
+        vlanId: get('id')?.toString(),
       };
     }),
   );
@@ -156,7 +163,7 @@ function readIfcfg(file: HostFile, host: HostFolder): readonly HostInterface[] {
   const shared = findHostFile(host, '/etc/sysconfig/network')?.text ?? '';
   const gateways = read('DEFROUTE') === 'no' ? [] : listValues(`${shared}\n${file.text}`, 'GATEWAY0?|IPV6_DEFAULTGW');
   const routes = gateways.flatMap((via) => parseRoute(via));
-  return [{ file, dev: stripDeviceAlias(name), addresses, routes, mtu: read('MTU') }];
+  return [{ file, dev: stripDeviceAlias(name), addresses, routes, mtu: read('MTU'), vlanId: read('VLAN_ID') }];
 }
 
 /** See nm-settings-keyfile(5). */
@@ -172,6 +179,7 @@ function readKeyfile(file: HostFile): readonly HostInterface[] {
     addresses: addresses.flatMap((text) => parseAssignment(text)),
     routes: [...gateways.flatMap((via) => parseRoute(via)), ...routes.flatMap(([to, via]) => parseRoute(via, to))],
     mtu: read('mtu')[0],
+    vlanId: listValues(listSections(file.text, 'vlan').join(), 'id')[0],
   };
   return [link];
 }
@@ -185,6 +193,11 @@ export function readHostInterfaces(host: HostFolder): readonly HostInterface[] {
     ...selectHostFiles(host, ifcfg).flatMap((file) => readIfcfg(file, host)),
     ...selectHostFiles(host, /^\/etc\/NetworkManager\/system-connections\/.*\.nmconnection$/).flatMap(readKeyfile),
   ];
+}
+
+/** A name such as eth0.21 or vlan21 implies the ID (vlan-interfaces(5)). */
+export function findVlanId({ dev, vlanId }: HostInterface): string | undefined {
+  return vlanId ?? /(?:\.|^vlan)0*(\d+)$/.exec(dev)?.[1];
 }
 
 /** Returns whether an interface only holds addresses, and leads to no other machine. */

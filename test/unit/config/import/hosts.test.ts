@@ -87,6 +87,18 @@ describe('a folder for each host', () => {
     expect(() => load({ ...PROXY_HOSTS, [path]: text })).toThrow(message);
   });
 
+  it.each([
+    ['21', []],
+    ['12', [{ verdict: 'inconclusive', actual: expect.stringContaining('in VLAN 12, but lb in VLAN 21') }]],
+  ])('compares VLAN %s of a server with that of its director', (id, findings) => {
+    const lab = load({
+      'lb/etc/ha.d/ldirectord.cf': 'virtual=10.7.0.100:80\n\treal=10.7.0.21:80 gate\n',
+      'lb/etc/network/interfaces': formatInterface('eth0.21', '10.7.0.11/24'),
+      'web/etc/netplan/lan.yaml': `network: { vlans: { lan: { id: ${id}, link: eth0, addresses: [10.7.0.21/24] } } }`,
+    });
+    expect(lab.findings).toMatchObject(findings);
+  });
+
   it('supplies no gateway that a server has forgotten', () => {
     expect(getNode(load({ ...NAT_HOSTS, 'web2/etc/rc.local': '#!/bin/sh\n' }), 'web2').routes).toEqual([]);
     const lab = load({ ...DR_HOSTS, 'web1/etc/network/interfaces': formatInterface('ens4', '10.7.0.21/24') });
