@@ -74,12 +74,19 @@ async function waitForCarrier(executor: LabExecutor, node: string, iface: Interf
     throw new ObservationError(`${iface.name} on ${node} did not notice that its link is ${state}`);
 }
 
-/** With these sysctls, the kernel announces the change for each address of the device (ip-sysctl.rst). */
+/**
+ * With these sysctls, the kernel announces the change for each address of the device (ip-sysctl.rst). The NIC of User-Mode Linux
+ * must be down for it, which deletes its routes.
+ */
 const SET_MACS_SCRIPT = `while [ $# -gt 0 ]; do
-  keys="net/ipv4/conf/$1/arp_notify net/ipv6/conf/$1/ndisc_notify"
+  keys="net/ipv4/conf/$1/arp_notify net/ipv6/conf/$1/ndisc_notify net/ipv6/conf/$1/keep_addr_on_down"
   before=$(sysctl -e $keys)
   for key in $keys; do sysctl -qe "$key=1"; done
-  ip link set dev "$1" address "$2"
+  if ! ip link set dev "$1" address "$2" 2> /dev/null; then
+    for family in 4 6; do ip -$family route save table all dev "$1" > /run/routes$family; done
+    printf "link set dev $1 %s\\n" down "address $2" up | ip -batch -
+    for family in 4 6; do ip -$family route restore < /run/routes$family; done
+  fi
   echo "$before" | sysctl -qp -
   shift 2
 done`;

@@ -229,7 +229,9 @@ function* inspectAddresses(lab: Lab, node: LabNode, reference: NodeConfig, snaps
     const wanted = expected.find((row) => row.address === address);
     if (!wanted) {
       // VRRP moves a VIP between directors, but never puts it on lo.
-      const extra = rows.find(({ device }) => device === 'lo' || !(scope && node.driver && usesKernelStack));
+      const extra = rows.find(
+        ({ device }) => device === 'lo' || !(scope && node.driver && (usesKernelStack || node.kernelVips)),
+      );
       if (extra)
         yield ['duplicate-address', `${label} is configured on ${extra.device}`, { scope, ...correctByRemoval(extra) }];
     } else if (rows.length > 0) yield* compareAddress(node, { label, scope, wanted, rows });

@@ -357,6 +357,8 @@ function getRecoveryBudget(phase: Phase, service: Service, continues: boolean): 
       ? changing[0] && reconnectsDirector(phase) && getHealthRecoveryBudget(service)
       : getServiceRecoveryBudget(lab, service, fault),
     ...(continues ? [NEIGHBOUR_RETRY, ...trackers.map(getTrackerBudget)] : []),
+    // The way back is a move too, which loses the frames that are under way.
+    fault.kind === 'change-mac' && !continues && NEIGHBOUR_RETRY,
     isBondMember(lab, fault) && BOND_RECOVERY,
     premature && withReason('zebra does not wait for the session', getAdjacencyBudget(premature)),
     // A node that returns to a fabric can attract traffic before it has learned every route (RFC 3277 §1).

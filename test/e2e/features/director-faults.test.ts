@@ -51,3 +51,8 @@ it('expects routers to drop a director that loses its only VIP', options, async 
   expect(code, output).toBe(0);
   expect(output).toMatch(/^passed failover.nexthops/m);
 });
+
+it('follows a server and a router to another MAC address with kernel LVS', options, async () => {
+  const [report] = await testLabFiles([`${FIXTURES}/changed-mac.yaml`], folder);
+  expect(listProblems(report)).toEqual([]);
+});
