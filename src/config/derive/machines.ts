@@ -17,7 +17,7 @@ import {
   isVipManaged,
   listServices,
 } from '../../core/model/lookup.ts';
-import type { Machine } from '../../core/model/machine.ts';
+import { lacksKeepalivedUnit, type Machine } from '../../core/model/machine.ts';
 import type { LabNode, UserProgram } from '../../core/model/node.ts';
 import { isSocket, isWildcard, listensOn } from '../../core/model/proxy.ts';
 import { findServerNode } from '../../core/model/proxy-servers.ts';
@@ -312,7 +312,9 @@ export function listMachineGaps(lab: Lab, machines: readonly Machine[]): readonl
   const spared = servers.filter((name) => !faulted.includes(name));
   const unmanaged = listServices(lab).filter((service) => !isVipManaged(lab, service));
   const hasSecondBackup = unmanaged.some(({ unknownTimers }) => (unknownTimers?.balancers.length ?? 0) > 2);
+  const withoutUnit = lab.nodes.filter(lacksKeepalivedUnit).map(({ name }) => name);
   return [
+    withoutUnit.length > 0 && `faults and reloads of keepalived on ${formatList(withoutUnit)}: start it with systemctl`,
     disabled.length > 0 && `further reboots; not enabled: ${formatList(disabled)}`,
     servers.length === 0 && 'the servers behind the directors, if any: no other node has `kind: realserver`',
     spared.length > 0 &&

@@ -20,6 +20,7 @@ import {
   listRoutedDirectors,
   listServices,
 } from '../../core/model/lookup.ts';
+import { lacksKeepalivedUnit } from '../../core/model/machine.ts';
 import { dropsClientsWhenDrained, getSchedulableServers } from '../../core/model/scheduling.ts';
 import { isVirtualService, type VirtualService } from '../../core/model/service.ts';
 import type { SnatRule } from '../../core/model/snat.ts';
@@ -173,7 +174,9 @@ function buildReloadSteps(context: ScenarioContext): readonly FaultStep[] {
   const { lab, proxies } = context;
   if (listServices(lab).length === 0 && proxies.length === 0) return [];
   const directors = sampleDirectors(context);
-  const keepalived = [...directors, ...getDirectors(lab)].filter((node) => node.keepalived).slice(0, 1);
+  const keepalived = [...directors, ...getDirectors(lab)]
+    .filter((node) => node.keepalived && !lacksKeepalivedUnit(node))
+    .slice(0, 1);
   // A cluster manager may run its proxy on only one of them.
   const names = directors.map(({ name }) => name).filter((name) => !listUnknownPeers(lab).includes(name));
   const targets = [

@@ -1,7 +1,8 @@
 import type { Lab } from './lab.ts';
-import type { Route } from './node.ts';
+import type { LabNode, Route } from './node.ts';
 import type { Listener } from './proxy.ts';
 import type { IpvsTimeouts } from './service.ts';
+import { KEEPALIVED } from './step.ts';
 
 /** The commands that restore a node after a test has rebooted it. They stay there, with their log, for the user to read. */
 export const RESTORE_FILE = '/lab/machine/after-reboot.sh';
@@ -38,4 +39,9 @@ interface Unit {
 /** Returns whether a lab has blank nodes whose programs, and therefore whose services and steps, are not known yet. */
 export function hasUnreadNodes({ nodes }: Lab): boolean {
   return nodes.some(({ isBlank, programs }) => isBlank && !programs);
+}
+
+/** Returns whether a blank node has a keepalived.conf that systemd does not run. Faults reach programs only through systemd. */
+export function lacksKeepalivedUnit({ isBlank, keepalived, programs = [] }: LabNode): boolean {
+  return isBlank === true && keepalived !== undefined && !programs.some(({ name }) => name === KEEPALIVED);
 }

@@ -53,7 +53,9 @@ function listConfigArguments({ commands = [] }: Sections, program: string): read
   const paths = commands.flatMap((line) => {
     const [unit, executable = '', ...args] = line.trim().split(/[ =]+/);
     // nginx rewrites its command line to begin with "nginx:".
-    const isProgram = unit === `${program}.service` && [program, `${program}:`].includes(basename(executable));
+    const hasName = [program, `${program}:`].includes(basename(executable));
+    // What was started from a shell is in init.scope.
+    const isProgram = hasName && [`${program}.service`, 'init.scope'].includes(unit ?? '');
     const isScript = basename(executable) === 'perl' && args.some((arg) => basename(arg) === program);
     if (isScript) return args.filter((arg) => arg.endsWith('.cf') && arg !== getProgram(program).fileName);
     return isProgram ? args.filter((arg) => /\.(conf|cfg)$/.test(arg)) : [];

@@ -68,6 +68,14 @@ const LDIRECTORD_FILES = {
   '/etc/ha.d/ldirectord.cf': `checkinterval=3\nvirtual=${VIP}:80\n\treal=192.168.100.2:80 masq\n\treal=rs2:80 masq\n`,
 };
 
+it('does not reload a keepalived that was started from a shell, and says so', () => {
+  const inShell = (priority: number) => ({ ...runKeepalived(priority, '', { table: TABLE }), units: {} });
+  const { faults, caveats } = discover({ lb1: inShell(150), lb2: inShell(100), ...SERVERS });
+  expect(faults).toContain('cut:lb1');
+  expect(faults.join()).not.toContain('keepalived');
+  expect(caveats?.untested?.join()).toContain('keepalived on lb1 and lb2: start it with systemctl');
+});
+
 describe('a cluster manager that has no reader', () => {
   it('gets a limit, and the loss of each director, link and program, beginning with the active director', () => {
     const lb2 = { ...runHaproxy(), addresses: [VIP, '192.168.100.254%eth1'] };
