@@ -67,17 +67,30 @@ function compareSysctls(before: BootState, after: BootState): Differences {
   };
 }
 
-/** Lists the rules of a firewall. Neither empty tables nor the order in which tables were made have any effect. */
-function listFirewallRules(state: Sections): readonly string[] {
-  return listFirewallCommands(state)
-    .flatMap((command) => command.split('\n').slice(1, -1))
-    .filter((line) => !/^(\*|COMMIT|:\S+ ACCEPT)/.test(line))
-    .map((line) => line.replace(/ (initval|timeout) \w+/g, ''))
-    .sort();
+/** Returns the lines of a firewall by their chain. Only the order within a chain has an effect, and an empty table has none. */
+function groupFirewallRules(state: Sections): ReadonlyMap<string, readonly string[]> {
+  const groups = new Map<string, readonly string[]>();
+  for (const command of listFirewallCommands(state)) {
+    const [program, ...lines] = command
+      .replaceAll(/ (initval|timeout) \w+/g, '')
+      .split('\n')
+      .slice(0, -1);
+    let table = '';
+    let nftBlock: string | undefined;
+    for (const line of lines) {
+      if (/^(\*|table )/.test(line)) table = line;
+      if (line.endsWith('{')) nftBlock = line;
+      if (/^(\*|COMMIT|:\S+ ACCEPT|\s*\}?$)/.test(line)) continue;
+      const chain = nftBlock ?? /^-A \S+/.exec(line)?.[0];
+      const key = [program, table, chain ?? line].join();
+      groups.set(key, [...(groups.get(key) ?? []), line]);
+    }
+  }
+  return groups;
 }
 
 function compareFirewalls(before: Sections, after: Sections): Differences {
-  if (isDeepStrictEqual(listFirewallRules(before), listFirewallRules(after))) return NONE;
+  if (isDeepStrictEqual(groupFirewallRules(before), groupFirewallRules(after))) return NONE;
   const tables = (after['nft'] ?? []).flatMap((line) => /^table (\w+ [\w.-]+)/.exec(line)?.[1] ?? []);
   const deletions = subtract(tables, MANAGED_TABLES).map((table) => `nft delete table ${table}`);
   if (after['ipset']) deletions.push('ipset destroy');

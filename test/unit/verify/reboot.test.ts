@@ -6,6 +6,9 @@ import { evaluatePersistence, evaluateRestoration } from '../../../src/verify/ch
 
 const toBoot = (state: Sections) => ({ initial: state, state: { links: ['[]'], ...state } });
 const setSysctl = (line: string) => ({ sysctls: [`/proc/sys/net/ipv4/${line}`] });
+const [ACCEPT, DROP, OUTPUT] = ['-A INPUT -p tcp -j ACCEPT', '-A INPUT -j DROP', '-A OUTPUT -j DROP'];
+const toIptables = (...rules: string[]) => ({ iptables: ['*filter', ...rules, 'COMMIT'] });
+const toNft = (...rules: string[]) => ({ nft: ['table inet own {', '\tchain input {', ...rules, '\t}', '}'] });
 const NGINX = { units: ['nginx.service loaded active running'] };
 
 it.each<[string, Sections, Sections, string[]]>([
@@ -16,6 +19,10 @@ it.each<[string, Sections, Sections, string[]]>([
   ['a service that was only stopped', {}, NGINX, ['`systemctl stop nginx`']],
   ['a firewall that only the boot loads', {}, { iptables: ['*filter', ':INPUT DROP [0:0]'] }, ['the firewall rules']],
   ['an empty firewall', { iptables: ['*filter', ':INPUT ACCEPT [1:2]', 'COMMIT'] }, {}, []],
+  ['the order of iptables rules', toIptables(ACCEPT, DROP), toIptables(DROP, ACCEPT), ['the firewall rules']],
+  ['the order of nft rules', toNft('accept', 'drop'), toNft('drop', 'accept'), ['the firewall rules']],
+  ['the order of chains', toIptables(DROP, OUTPUT), toIptables(OUTPUT, DROP), []],
+  ['the order in a set', { ipset: ['add a ::1', 'add a ::2'] }, { ipset: ['add a ::2', 'add a ::1'] }, []],
   ['a table', { 'ipvs-table': ['-A -t 10.0.0.1:80 -s rr'] }, {}, ['the IPVS table']],
   ['a socket', { listeners: ['tcp LISTEN 0 1 *:80 *:*'] }, {}, ['tcp port 80']],
 ])('compares %s across a reboot', (_, before, after, lost) =>
