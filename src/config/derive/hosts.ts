@@ -16,7 +16,7 @@ import {
 import type { LabNode } from '../../core/model/node.ts';
 import { KEEPALIVED } from '../../core/model/step.ts';
 import type { FileFinding } from '../../core/model/user-files.ts';
-import { formatSubnet, toNetworkCidr } from '../../core/net/cidr.ts';
+import { formatSubnet, isLinkLocal, subnetContains, toNetworkCidr } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
 import { attempt } from '../../core/util/safe-read.ts';
 import { quoteArgument } from '../../core/util/shell.ts';
@@ -28,7 +28,7 @@ import { findMainFile } from '../../programs/common/syntax.ts';
 import { parseProgramFiles } from '../../programs/index.ts';
 import { findHostFile, type HostFile, listLines } from '../hosts/folder.ts';
 import type { Host } from '../hosts/host.ts';
-import { findVlanId, type HostInterface, type HostRoute, isLocalInterface } from '../hosts/network.ts';
+import { DEVICE_NAME, findVlanId, type HostInterface, type HostRoute, isLocalInterface } from '../hosts/network.ts';
 import type { DeriveContext } from './context.ts';
 import { listAnycastVips } from './routing.ts';
 
@@ -204,6 +204,49 @@ function reviewVlans({ hosts, notes }: DeriveContext): void {
   }
 }
 
+function listDefaultGateways({ interfaces }: Host) {
+  return interfaces.flatMap((link) =>
+    link.routes.filter(({ to, via }) => to === 'default' && !isLinkLocal(via)).map(({ via }) => ({ link, via })),
+  );
+}
+
+/** The lab builds its router to suit the files, so a mistyped gateway would work. */
+function noteDoubtfulGateways(name: string, host: Host, context: DeriveContext): void {
+  const links = host.interfaces.filter((link) => !isLocalInterface(link));
+  const isStatic = links.every(({ addresses }) => addresses.length > 0);
+  const routers = [...context.hosts.values()]
+    .flatMap(listDefaultGateways)
+    .map(({ via }) => via)
+    .filter(({ text }) => findNodeByAddress(context, text)?.kind === 'switch');
+  for (const { link, via } of listDefaultGateways(host).filter((gateway) => links.includes(gateway.link))) {
+    const omit = (reason: string) =>
+      context.notes.omit(
+        { file: link.file.path, line: 1 },
+        `the gateway ${via.text} of ${name} ${reason}`,
+        `address ${via.text}`,
+      );
+    const subnet = links.flatMap(({ addresses }) => addresses).find((own) => subnetContains(own, via));
+    if (!subnet && isStatic) omit('is in none of its subnets');
+    const first = subnet && routers.find((router) => subnetContains(subnet, router));
+    if (first && first.text !== via.text && routers.includes(via))
+      omit(`differs from another host's ${first.text}, and it is only lvslab's guess that both exist`);
+  }
+}
+
+/** The lab names an interface as keepalived.conf does, so a name that the machine does not have would work. */
+function noteRenamedDevices(node: LabNode, { interfaces }: Host, { cluster, notes }: DeriveContext): void {
+  const instances = cluster.directors.find(({ name }) => name === node.name)?.config.instances ?? [];
+  const named = interfaces.filter((link) => DEVICE_NAME.test(link.dev) && !isLocalInterface(link));
+  for (const { device, location } of instances) {
+    if (device === undefined || interfaces.some(({ dev }) => dev === device)) continue;
+    const actual = named.find(({ addresses }) =>
+      addresses.some(({ address }) => findSubnetLink(node, address.text)?.name === device),
+    );
+    if (actual)
+      notes.omit(location, `this instance uses ${device}, but ${node.name} has that network on ${actual.dev}`);
+  }
+}
+
 /** Notes what the lab does otherwise than the mirrored machines, and returns what keeps it from testing them. */
 export function reviewHosts(lab: Lab, context: DeriveContext): readonly FileFinding[] {
   const { hosts, cluster, notes, accepted } = context;
@@ -222,6 +265,8 @@ export function reviewHosts(lab: Lab, context: DeriveContext): readonly FileFind
     );
     if (node.routes.length > 0 && !hasRoutes(host) && !forgetsGateway(node, host, context))
       notes.assume(undefined, `${name} reaches the clients, although its files name no gateway`);
+    noteDoubtfulGateways(name, host, context);
+    noteRenamedDevices(node, host, context);
     const unapplied = listUnappliedFiles(host, node);
     if (unapplied.length > 0) notes.warn(undefined, `not applied on ${name}: ${unapplied.join(', ')}`);
     for (const { path, statement } of cluster.directors.find((director) => director.name === name)?.config.programs ??

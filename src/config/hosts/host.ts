@@ -13,7 +13,7 @@ import {
   readHostFolder,
   selectHostFiles,
 } from './folder.ts';
-import { type HostRoute, parseRoute, readHostInterfaces, readHostNames } from './network.ts';
+import { type HostRoute, listNetworkObstacles, parseRoute, readHostInterfaces, readHostNames } from './network.ts';
 
 const NETWORK_COMMAND =
   /\b(ip +(-\S+ +)*[alnr]\w* |ifconfig |route +add|sysctl |(ip6?|arp)tables|nft |ipvsadm|tc +qdisc)|\/proc\/sys\/net/;
@@ -22,6 +22,9 @@ const FIREWALL_FILE =
 /** The lab does the work of these services itself. */
 const STOCK_SERVICE =
   /\/(networking|network|procps|kmod|ipvsadm|nftables|netfilter-persistent|rc[.-]local|keepalived|haproxy|nginx|ldirectord|frr|bird)(\.service)?$/;
+/** The settings that can keep a unit from running, or from changing the network. */
+const UNIT_RESTRICTION =
+  /^(User=(?!root$)|(Condition\w+|Assert\w+|ExecCondition)=|(DynamicUser|PrivateNetwork|ProtectKernelTunables)=(yes|true))/;
 /** Files in these folders cannot replace a part of the node's system. */
 const OWN_FOLDER = /^\/(etc\/(keepalived|haproxy|ha\.d|iproute2)|usr\/local|usr\/share\/nginx|var\/www|opt|srv)\//;
 /** The node needs its own version of these. The reader of a program's files installs those that it loads. */
@@ -55,7 +58,7 @@ const UNSUPPORTED_FILES: readonly (readonly [path: RegExp, content: RegExp, desc
   ],
   [
     /^\/etc\/(netplan|systemd\/network|NetworkManager\/system-connections)\//,
-    /routing-?(policy|rule)|\btable ?[:=]|mode: *(ipip|gre)|^(Kind=(ipip|gre)|IP\w*Forward|IPMasquerade|IPv4ReversePathFilter)/im,
+    /routing-?(policy|rule)|\btable ?[:=]|\btype ?[:=] *(blackhole|unreachable|prohibit|local)|mode: *(ipip|gre)|^(Kind=(ipip|gre)|IP\w*Forward|IPMasquerade|IPv4ReversePathFilter)/im,
     'has network settings that lvslab does not read',
   ],
   [
@@ -117,7 +120,9 @@ function formatStartCommand({ target, text }: HostFile): string | undefined {
   return [
     'set -ae',
     ...listValues(text, 'Environment').map((pairs) => `export ${pairs}`),
-    ...listValues(text, 'EnvironmentFile').map((path) => path.replace(/^-?(.*)/, '[ ! -e $1 ] || . $1')),
+    ...listValues(text, 'EnvironmentFile').map((path) =>
+      path.startsWith('-') ? path.replace(/^-(.*)/, '[ ! -e $1 ] || . $1') : `. ${path}`,
+    ),
     // systemd passes a redirection or a pipe to the program as an argument.
     ...commands.map((line) =>
       escapeOperators(line)
@@ -179,17 +184,30 @@ function listScriptedRoutes(code: string): readonly HostRoute[] {
   );
 }
 
+/** Returns why the start command of a unit may do something else than systemd would. */
+function findUnitObstacle({ files }: HostFolder, unit: HostFile): string | undefined {
+  if (!formatStartCommand(unit)) return 'is no oneshot unit';
+  const dropIn = files.find(({ target }) => target.includes(`/${posix.basename(unit.target)}.d/`));
+  if (dropIn) return `the lab does not apply ${dropIn.target}`;
+  const setting = listLines(unit.text).find((line) => UNIT_RESTRICTION.test(line));
+  return setting && `the lab does not apply ${setting}`;
+}
+
 /** Returns why a test would not show what the machine does, by the path of the file that is the reason. */
 function findObstacles(
   folder: HostFolder,
   programs: ReadonlyMap<string, readonly HostFile[]>,
 ): ReadonlyMap<string, string> {
-  const obstacles = new Map<string, string>();
+  const obstacles = new Map(listNetworkObstacles(folder));
   for (const [path, content, description] of UNSUPPORTED_FILES)
     for (const file of selectHostFiles(folder, path))
       if (content.test(getCode(file))) obstacles.set(file.target, description);
-  for (const file of listEnabledServices(folder).filter((one) => !formatStartCommand(one)))
-    obstacles.set(file.target, 'changes the network, but is no oneshot unit');
+  for (const unit of listEnabledServices(folder).filter(({ target }) => target.endsWith('.service'))) {
+    const reason = findUnitObstacle(folder, unit);
+    if (reason) obstacles.set(unit.target, `changes the network, but ${reason}`);
+  }
+  for (const { target, text } of selectHostFiles(folder, FIREWALL_FILE).filter(getCode))
+    if (!FIREWALL_PROGRAM.recognizes(text)) obstacles.set(target, 'has no firewall rules that lvslab can read');
   for (const { target } of programs.get('ipvsadm')?.slice(1) ?? [])
     obstacles.set(target, 'is a second file of ipvsadm rules');
   for (const { target, text } of selectHostFiles(folder, /\.(conf|cfg?)$/)) {

@@ -19,12 +19,16 @@ import {
   selectHostFiles,
 } from './folder.ts';
 
+const NETPLAN_FILE = /^\/etc\/netplan\/[^/]+\.yaml$/;
+/** Does not match the `dev` of a file that selects its device by a pattern or a MAC address. */
+export const DEVICE_NAME = /^[A-Za-z][\w.-]{0,14}$/;
+
 export interface HostRoute {
   readonly to: string;
   readonly via: Address;
 }
 
-/** An interface that comes up at boot. A device can have several, one for each alias or address family. */
+/** A device can have several interfaces, one for each alias or address family. */
 export interface HostInterface {
   readonly file: HostFile;
   readonly dev: string;
@@ -33,6 +37,8 @@ export interface HostInterface {
   readonly mtu: string | undefined;
   /** Only where a setting states it. See `findVlanId`. */
   readonly vlanId: string | undefined;
+  /** Whether it stays down at boot. */
+  readonly isDisabled?: boolean;
   /** The shell commands that run before and after it comes up. */
   readonly before?: readonly string[];
   readonly after?: readonly string[];
@@ -84,7 +90,7 @@ function readIfupdown(host: HostFolder): readonly HostInterface[] {
       .flatMap((stanza) => {
         const read = (key: string) => readOptions(stanza, key);
         const [name = '', , method] = read('iface').join().split(/\s+/);
-        if (name !== 'lo' && !automatic.includes(name)) return [];
+        if (name === '') return [];
         const addresses = method === 'static' ? read('address') : [];
         return {
           file,
@@ -93,6 +99,7 @@ function readIfupdown(host: HostFolder): readonly HostInterface[] {
           routes: parseRoute(read('gateway')[0]),
           mtu: read('mtu')[0],
           vlanId: read('vlan-id')[0],
+          isDisabled: name !== 'lo' && !automatic.includes(name),
           before: read('pre-up'),
           after: read('up|post-up'),
         };
@@ -121,11 +128,14 @@ function readNetworkd(host: HostFolder): readonly HostInterface[] {
   return uniqueBy(all, ({ dev }) => dev);
 }
 
+/** Returns the value of the key `network`, or undefined if the file is invalid. */
+function parseNetplan({ text }: HostFile): unknown {
+  const document = attempt(() => parse(text, { logLevel: 'error' }));
+  return getValueAt(document, ['network']);
+}
+
 function readNetplan(file: HostFile): readonly HostInterface[] {
-  const network = getValueAt(
-    attempt(() => parse(file.text, { logLevel: 'error' })),
-    ['network'],
-  );
+  const network = parseNetplan(file);
   const toList = (value: unknown): readonly unknown[] => (Array.isArray(value) ? value : []);
   return ['ethernets', 'bonds', 'vlans', 'bridges', 'tunnels', 'dummy-devices'].flatMap((kind) =>
     listKeys(network, [kind]).map((id) => {
@@ -139,7 +149,7 @@ function readNetplan(file: HostFile): readonly HostInterface[] {
       );
       return {
         file,
-        dev: String(get('set-name') ?? get('match', 'name') ?? id),
+        dev: String(get('set-name') ?? get('match', 'name') ?? (get('match') ? `the device of ${id}` : id)),
         addresses: addresses.flatMap((text) => parseAssignment(text)),
         routes: [...['gateway4', 'gateway6'].flatMap((key) => parseRoute(String(get(key)))), ...routes],
         mtu: get('mtu')?.toString(),
@@ -153,7 +163,7 @@ function readNetplan(file: HostFile): readonly HostInterface[] {
 function readIfcfg(file: HostFile, host: HostFolder): readonly HostInterface[] {
   const read = (key: string) => listValues(file.text, key).at(-1);
   const name = read('DEVICE') ?? file.target.replace(/.*\/ifcfg-/, '');
-  if (read(name.includes(':') ? 'ONPARENT' : 'ONBOOT')?.toLowerCase() === 'no') return [];
+  const isDisabled = read(name.includes(':') ? 'ONPARENT' : 'ONBOOT')?.toLowerCase() === 'no';
   const suffixes = [...file.text.matchAll(/^IPADDR(\d*)=/gm)].map(([, suffix]) => suffix);
   const ipv6 = listValues(file.text, 'IPV6ADDR|IPV6ADDR_SECONDARIES').flatMap((list) => list.split(/\s+/));
   const addresses = [
@@ -163,13 +173,14 @@ function readIfcfg(file: HostFile, host: HostFolder): readonly HostInterface[] {
   const shared = findHostFile(host, '/etc/sysconfig/network')?.text ?? '';
   const gateways = read('DEFROUTE') === 'no' ? [] : listValues(`${shared}\n${file.text}`, 'GATEWAY0?|IPV6_DEFAULTGW');
   const routes = gateways.flatMap((via) => parseRoute(via));
-  return [{ file, dev: stripDeviceAlias(name), addresses, routes, mtu: read('MTU'), vlanId: read('VLAN_ID') }];
+  return [
+    { file, dev: stripDeviceAlias(name), addresses, routes, mtu: read('MTU'), vlanId: read('VLAN_ID'), isDisabled },
+  ];
 }
 
 /** See nm-settings-keyfile(5). */
 function readKeyfile(file: HostFile): readonly HostInterface[] {
   const read = (key: string) => listValues(file.text, key);
-  if (read('autoconnect').includes('false')) return [];
   const addresses = read(String.raw`address\d+`);
   const gateways = [...read('gateway'), ...addresses.map((text) => text.split(',')[1])];
   const routes = read(String.raw`route\d+`).map((text) => text.split(','));
@@ -180,16 +191,17 @@ function readKeyfile(file: HostFile): readonly HostInterface[] {
     routes: [...gateways.flatMap((via) => parseRoute(via)), ...routes.flatMap(([to, via]) => parseRoute(via, to))],
     mtu: read('mtu')[0],
     vlanId: listValues(listSections(file.text, 'vlan').join(), 'id')[0],
+    isDisabled: read('autoconnect').includes('false'),
   };
   return [link];
 }
 
-export function readHostInterfaces(host: HostFolder): readonly HostInterface[] {
+function readAllInterfaces(host: HostFolder): readonly HostInterface[] {
   const ifcfg = /^\/etc\/sysconfig\/network-scripts\/ifcfg-(?!.*(~|\.(bak|old|orig|rpm\w+))$)/;
   return [
     ...readIfupdown(host),
     ...readNetworkd(host),
-    ...selectHostFiles(host, /^\/etc\/netplan\/[^/]+\.yaml$/).flatMap(readNetplan),
+    ...selectHostFiles(host, NETPLAN_FILE).flatMap(readNetplan),
     ...selectHostFiles(host, ifcfg).flatMap((file) => readIfcfg(file, host)),
     ...selectHostFiles(host, /^\/etc\/NetworkManager\/system-connections\/.*\.nmconnection$/).flatMap(readKeyfile),
   ];
@@ -198,6 +210,24 @@ export function readHostInterfaces(host: HostFolder): readonly HostInterface[] {
 /** A name such as eth0.21 or vlan21 implies the ID (vlan-interfaces(5)). */
 export function findVlanId({ dev, vlanId }: HostInterface): string | undefined {
   return vlanId ?? /(?:\.|^vlan)0*(\d+)$/.exec(dev)?.[1];
+}
+
+/** Lists the interfaces that come up at boot. */
+export function readHostInterfaces(host: HostFolder): readonly HostInterface[] {
+  return readAllInterfaces(host).filter(({ isDisabled }) => !isDisabled);
+}
+
+/** Lists the files that leave a machine without a network, which the lab would give it anyway. */
+export function listNetworkObstacles(host: HostFolder): readonly (readonly [path: string, reason: string])[] {
+  const links = readAllInterfaces(host).filter((link) => !isLocalInterface(link));
+  const disabled = links.every(({ isDisabled }) => isDisabled) ? links : [];
+  const invalid = selectHostFiles(host, NETPLAN_FILE).filter(
+    (file) => listLines(file.text).length > 0 && parseNetplan(file) === undefined,
+  );
+  return [
+    ...disabled.map(({ file, dev }) => [file.target, `does not bring ${dev} up at boot`] as const),
+    ...invalid.map(({ target }) => [target, 'is not valid YAML with the key `network`'] as const),
+  ];
 }
 
 /** Returns whether an interface only holds addresses, and leads to no other machine. */

@@ -8,7 +8,7 @@ import type { ImportNotes } from '../../programs/common/notes.ts';
 import { PROXY_PROGRAMS, ROUTING_PROGRAMS, TABLE_MANAGERS } from '../../programs/index.ts';
 import { findHostFile } from '../hosts/folder.ts';
 import { type Host, readHost } from '../hosts/host.ts';
-import { isLocalInterface } from '../hosts/network.ts';
+import { DEVICE_NAME, isLocalInterface } from '../hosts/network.ts';
 import { NODE_NAME } from '../schema/primitives.ts';
 import { readRoutingFiles, separateRoutedVips } from './anycast.ts';
 import {
@@ -35,7 +35,6 @@ type HostPrograms = NamedHost & ReturnType<typeof readPrograms>;
 type AddressesByName = ReadonlyMap<string, Address>;
 
 const NO_ADDRESS = 'no file has the address of this host; add its network configuration, or its name to an etc/hosts';
-const DEVICE_NAME = /^[A-Za-z][\w.-]{0,14}$/;
 
 function stripDomain(name: string): string {
   return name.trim().replace(/\..*/s, '');

@@ -99,6 +99,29 @@ describe('a folder for each host', () => {
     expect(lab.findings).toMatchObject(findings);
   });
 
+  const unit = 'web2/etc/systemd/system/vip.service';
+  it.each([
+    ['web1/etc/network/interfaces', '10.7.0.1\n', '10.8.0.1\n', 'is in none of its subnets'],
+    ['web1/etc/network/interfaces', '10.7.0.1\n', '10.7.0.2\n', "differs from another host's 10.7.0.1"],
+    ['web1/etc/network/interfaces', 'auto ens4', '', 'does not bring ens4 up'],
+    ['web2/etc/sysconfig/network-scripts/ifcfg-eth0', /$/, 'ONBOOT=no', 'does not bring eth0 up'],
+    ['lb1/etc/netplan/10-lan.yaml', '] }', '', 'not valid YAML'],
+    ['lb2/etc/systemd/network/lan.network', 'ens3', 'ens9', 'uses ens3, but lb2 has that network on ens9'],
+    ['lb2/etc/systemd/network/lan.network', /$/, '[Route]\nType=blackhole', 'does not read'],
+    ['web2/etc/sysconfig/nftables.conf', /$/, 'include "/etc/nftables/main.nft"', 'no firewall rules'],
+    [unit, /$/, 'User=nobody', 'does not apply User=nobody'],
+    [`${unit}.d/off.conf`, /$/, '[Service]\nExecStart=', 'off.conf'],
+  ])('does not repair %s, with %j changed to %j', (path, before, after, message) => {
+    const text = (DR_HOSTS[path] ?? '').replace(before, after);
+    const lab = load({ ...DR_HOSTS, 'lb1/etc/hosts': '10.7.0.21 web1\n10.7.0.22 web2\n', [path]: text });
+    expect(lab.findings).toMatchObject([{ verdict: 'inconclusive', actual: expect.stringContaining(message) }]);
+  });
+
+  it('starts a unit without its EnvironmentFile only if that is optional', () => {
+    const lab = load({ ...DR_HOSTS, [unit]: `${DR_HOSTS[unit]}EnvironmentFile=/a\nEnvironmentFile=-/b\n` });
+    expect(readFileText(getNode(lab, 'web2').setup)).toContain('; . /a; [ ! -e /b ] || . /b;');
+  });
+
   it('supplies no gateway that a server has forgotten', () => {
     expect(getNode(load({ ...NAT_HOSTS, 'web2/etc/rc.local': '#!/bin/sh\n' }), 'web2').routes).toEqual([]);
     const lab = load({ ...DR_HOSTS, 'web1/etc/network/interfaces': formatInterface('ens4', '10.7.0.21/24') });
