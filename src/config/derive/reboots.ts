@@ -3,6 +3,7 @@
 import { getPreferredMasters, isVipManaged, listServices } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { RebootStep } from '../../core/model/step.ts';
+import { findMachineSupport } from '../../programs/drivers/index.ts';
 import { hasFixedMaster } from './expectations.ts';
 import type { ScenarioContext } from './parts.ts';
 
@@ -38,8 +39,10 @@ export function listRebootSteps(context: ScenarioContext): readonly RebootStep[]
   };
   const isServer = ({ name, kind }: LabNode) =>
     kind === 'realserver' || (kind === 'host' && servers.some(({ node }) => node === name));
+  if (machines.length > 0 && lab.nodes.some(findMachineSupport))
+    context.notes.warn(undefined, 'the reboot of a DPVS director: not all that is typed into DPVS can be restored');
   return [
-    ...createStep('rebooted director', ({ kind }) => kind === 'director'),
+    ...createStep('rebooted director', (node) => node.kind === 'director' && !findMachineSupport(node)),
     ...createStep('rebooted server', isServer),
   ];
 }

@@ -43,9 +43,7 @@ export async function listRebootObstacles(executor: LabExecutor, node: string, {
     return SIMPLE_DEVICES.includes(linkinfo?.info_kind ?? '') ? [] : `the device ${ifname}`;
   });
   const others = await executor.run(node, scriptCommand('volatile', 'list_obstacles'));
-  // Not all of its settings can be listed.
-  const dataPlane = state['data-plane'] ? ['the settings of its data plane'] : [];
-  return [...dataPlane, ...others.split('\n').filter(Boolean), ...listUnsupportedState(initial, state), ...devices];
+  return [...others.split('\n').filter(Boolean), ...listUnsupportedState(initial, state), ...devices];
 }
 
 /** Waits until systemd is neither stopping nor starting, and returns the ID of that boot. */
