@@ -13,7 +13,7 @@ describe.skipIf(drivers.dpvs.checkBuild() !== undefined)('a script with options'
     ['a VIP on a KNI device', '-b 10.7.0.22:80', 0, /rs2/],
     ['a server without a port', '-b 10.7.0.22', 1, /FAIL table\.servers/],
     ['six SNAT addresses', '-s 0', 0, /translates/],
-    ['no port pool on the last SNAT address', '-s 6', 1, /FAIL snat\.tcp/],
+    ['no port pool on the last SNAT address', '-s 6', 1, /113\.6\/24 on dpdk1 has no port pool/],
     ['SNAT for a tunnel', '-t', 0, /translates/],
   ])('with %s', async (_, args, code, pattern) => {
     const flags = ['--name', LAB, '--bail', '--grep', 'forwards|translates', ...(args ? ['--args', args] : [])];
