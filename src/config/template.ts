@@ -56,7 +56,7 @@ export const ROUTING_SETTINGS = {
   bgp: 'as: 65000, peer: 65100, hold: 3s',
 };
 
-export function isRouted(ha: LabTemplate['ha']): ha is keyof typeof ROUTING_SETTINGS {
+function isRouted(ha: LabTemplate['ha']): ha is keyof typeof ROUTING_SETTINGS {
   return ha in ROUTING_SETTINGS;
 }
 
