@@ -31,7 +31,12 @@ async function listProcesses(executor: LabExecutor, fault: Fault): Promise<reado
   const kernel = kernels[getRunningKernels(executor.running).get(fault.node) ?? HOST_KERNEL];
   const name = fault.program === KERNEL_PROGRAM ? kernel.processName : fault.program;
   if (name === undefined) return [];
-  return (await runBesideProgram(executor, fault, scriptCommand('program-pids', name))).stdout.match(/\d+/g) ?? [];
+  const readPids = async (command: readonly string[]) =>
+    (await runBesideProgram(executor, fault, command)).stdout.match(/\d+/g) ?? [];
+  const pids = await readPids(scriptCommand('program-pids', name));
+  if (pids.length > 0 || !getNode(executor.lab, fault.node).isBlank) return pids;
+  // A daemon that has forked twice leads no session, but stays in the control group of its unit.
+  return readPids(shellCommand('cat "/sys/fs/cgroup/system.slice/$1.service/cgroup.procs" || true', name));
 }
 
 /** Also signals the groups that the processes lead, which have any child that was forked after they were listed. */
