@@ -27,7 +27,7 @@ import { findFirewallConfounders, findUnloadableRules } from './firewall.ts';
 import { reviewHosts } from './hosts.ts';
 import { findAbsentServers, findFailedUnits, listMachineGaps, noteUnreadFiles, withMachineFacts } from './machines.ts';
 import { withMailServers } from './mail.ts';
-import { listBfdDependencies, noteServerSettings, withBfdPeers } from './nodes.ts';
+import { listBfdDependencies, noteServerSettings, noteTableManagerControl, withBfdPeers } from './nodes.ts';
 import { findRateLimitConfounders, findVersionFallbacks, reviewBackends } from './proxies.ts';
 import { findReloadConfounders, noteReloadedRoutes } from './reloads.ts';
 import { reviewResponses } from './responses.ts';
@@ -81,6 +81,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
   const local = planLocalServers(context);
   noteUndeclaredAddresses(resolved, context);
   noteServerSettings(resolved, context);
+  noteTableManagerControl(resolved, context);
   noteMachineSettings(resolved, context);
   noteUnservedAddresses(resolved, context);
   noteMissingTakeoverScripts(context);

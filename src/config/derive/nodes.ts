@@ -14,7 +14,7 @@ import { type Address, isLoopback } from '../../core/net/cidr.ts';
 import { listGroups } from '../../core/util/lists.ts';
 import { quoteArgument } from '../../core/util/shell.ts';
 import { RESPONDER, SMTP_GREETING } from '../../nodes/apps/responder.ts';
-import { createFile } from '../../nodes/base/node-config.ts';
+import { createFile, readCommandCode } from '../../nodes/base/node-config.ts';
 import { toUserFile } from '../../programs/common/config-folder.ts';
 import { type ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
 import { findLastStatement, listChildren, TUNNEL_DEVICE } from '../../programs/common/statements.ts';
@@ -294,5 +294,18 @@ export function noteServerSettings(lab: Lab, context: DeriveContext): void {
       if (modes[server.mode].forwardingPath.replySender === 'real-server')
         notes.assume(undefined, 'the real servers in DR or TUN mode have the VIP, and do not answer ARP for it');
     }
+  }
+}
+
+/** Without systemd, a node's `systemctl` cannot tell whether a Perl daemon runs, and so would not stop it. */
+export function noteTableManagerControl(lab: Lab, { cluster, notes }: DeriveContext): void {
+  for (const { name, config, derived } of cluster.directors) {
+    const node = getNode(lab, name);
+    if (!config.manager || node.isBlank || derived) continue;
+    const { program } = config.manager;
+    const control = new RegExp(`(systemctl |service |init\\.d/).*${program}`);
+    for (const { statement } of config.programs)
+      if (control.test(readCommandCode(node, statement.tokens.slice(1).join(' '))))
+        notes.omit(statement.location, `only a blank node can control ${program} as a service`);
   }
 }

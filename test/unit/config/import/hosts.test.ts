@@ -151,6 +151,15 @@ describe('ldirectord.cf', () => {
     expect(health && [health.probe.kind, getSilentServerBudget(health).ms]).toEqual([kind, 1000 * seconds]);
   });
 
+  it('cannot pass if a script controls its service', () => {
+    const { findings } = load({
+      ...PROXY_HOSTS,
+      'lb1/etc/ha.d/ldirectord.cf': formatVirtual(443),
+      'lb1/usr/local/bin/alive.sh': '#!/bin/sh\nsystemctl stop ldirectord\n',
+    });
+    expect(findings?.map(({ actual }) => actual).join()).toContain('only a blank node can control');
+  });
+
   it('checks nothing on a port whose protocol it does not know', () => {
     expect(loadFile(formatVirtual(8080)).services[0]).not.toHaveProperty('health');
   });
