@@ -71,6 +71,8 @@ function listInterfaceCommands(link: HostInterface, node: LabNode, context: Deri
     context.notes.warn(undefined, `${link.dev} of ${node.name}: it has no address in a network of the lab`);
     return [];
   }
+  if (!wired && /^(eth|en[ops]|em|bond)\d/.test(link.dev))
+    context.notes.omit({ file: link.file.path, line: 1 }, `no file connects ${link.dev} of ${node.name} to a network`);
   const dev = quoteArgument(wired?.name ?? link.dev);
   const module = TUNNEL_MODULES[dev];
   const creation = module ? `modprobe ${module}` : `ip link add ${dev} type dummy`;
@@ -247,6 +249,18 @@ function noteRenamedDevices(node: LabNode, { interfaces }: Host, { cluster, note
   }
 }
 
+/** Every node of the lab can resolve every name, which would repair the etc/hosts of one director. */
+function reviewServerNames({ hosts, cluster, notes }: DeriveContext): void {
+  const canResolve = (director: string, server: string) => hosts.get(director)?.names.some(([one]) => one === server);
+  for (const { name, proxy } of cluster.directors) {
+    for (const { host, location } of proxy?.backends.flatMap(({ servers }) => servers) ?? []) {
+      const peer = cluster.directors.find((other) => canResolve(other.name, host));
+      if (peer && location && hosts.has(name) && !canResolve(name, host))
+        notes.omit(location, `${host} is in the etc/hosts of ${peer.name}, but not in that of ${name}`);
+    }
+  }
+}
+
 /** Notes what the lab does otherwise than the mirrored machines, and returns what keeps it from testing them. */
 export function reviewHosts(lab: Lab, context: DeriveContext): readonly FileFinding[] {
   const { hosts, cluster, notes, accepted } = context;
@@ -257,6 +271,7 @@ export function reviewHosts(lab: Lab, context: DeriveContext): readonly FileFind
       `${formatList(standIns.flatMap(getNodeAddresses))}, which no folder has, by servers that the lab sets up`,
     );
   reviewVlans(context);
+  reviewServerNames(context);
   return [...hosts].flatMap(([name, host]) => {
     const node = getNode(lab, name);
     notes.assume(

@@ -301,7 +301,10 @@ export function findAbsentServers({ cluster, nodes, machines }: Topology): reado
 
 /** Lists what the default scenario cannot show about blank nodes. */
 export function listMachineGaps(lab: Lab, machines: readonly Machine[]): readonly string[] {
-  const rebooted = lab.scenario.flatMap((step) => (step.kind === 'reboot' ? step.nodes.slice(0, 1) : []));
+  // The holder of a sticky address is passed over.
+  const rebooted = lab.scenario.flatMap((step) =>
+    step.kind === 'reboot' && step.stickyAddresses.length === 0 ? step.nodes.slice(0, 1) : [],
+  );
   const disabled = machines
     .filter(({ node }) => !rebooted.includes(node))
     .flatMap(({ node, units }) =>

@@ -197,7 +197,7 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Clu
   const distinctMarks = uniqueBy(allMarks, (m) => `${m.mark} ${m.protocol} ${m.vip.text} ${m.port}`);
   // A rule that is missing from the facts may be the user's bug, so it gets no stand-in.
   const marks = request.facts === undefined && !firewalls[0] ? assumeFirewallMarks(own) : distinctMarks;
-  const sources = addRuleFiles(readSources(own, marks, notes));
+  const sources = addRuleFiles(readSources(own, marks, notes), notes);
   reportSplitDirector(sources, notes);
   const allProxies = selectFiles('proxy');
   const configs = sources.map(({ config }) => config);
@@ -223,13 +223,21 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Clu
 }
 
 /** Beside VRRP, the file of ipvsadm rules or of a table manager is no director. The closest ones run it, and one for each is assigned in order. */
-function addRuleFiles(sources: readonly DirectorSource[]): readonly DirectorSource[] {
+function addRuleFiles(sources: readonly DirectorSource[], notes: ImportNotes): readonly DirectorSource[] {
   if (sources.every(({ config }) => config.instances.length === 0)) return sources;
   const tables = sources.map(({ config }) => config).filter(({ rules, manager }) => rules ?? manager);
   const directors = sources.filter(({ config }) => !tables.includes(config));
-  return directors.map((source, i) => {
+  const assigned = directors.map((source, i) => {
     const near = tables.filter(({ file }) => selectNearFiles([file], source, directors).length > 0);
-    const table = near[near.length === directors.length ? i : 0];
+    return near[near.length === directors.length ? i : 0];
+  });
+  for (const { file } of tables.filter((table) => !assigned.includes(table)))
+    notes.addFileError(
+      file,
+      'no director would run this file, because each takes one file of services beside keepalived.conf; use blank nodes',
+    );
+  return directors.map((source, i) => {
+    const table = assigned[i];
     return table ? { ...source, config: addTableServices(source.config, table) } : source;
   });
 }

@@ -13,7 +13,7 @@ import { addDpvsToMachine } from './build.ts';
 import { DPVS_CONF, getWorkerCount, renderConfWith } from './conf.ts';
 import { parseDpvsAddresses, parseDpvsRoutes } from './network.ts';
 import { getBonds, getKniDevice } from './scope.ts';
-import { listStateCommands, readStateNetwork } from './state.ts';
+import { listDpvsCommands, readStateNetwork } from './state.ts';
 
 function listNics({ interfaces }: LabNode): readonly string[] {
   return interfaces.map((_, index) => formatGuestNic(index));
@@ -87,6 +87,6 @@ export const dpvsMachine: MachineSupport = {
     },
   }),
   readCommand: scriptCommand('dpvs-state'),
-  listCommands: listStateCommands,
+  listCommands: listDpvsCommands,
   readNetwork: readStateNetwork,
 };

@@ -156,7 +156,7 @@ function listAccessCommands(lines: readonly string[] | undefined, list: 'blklst'
 }
 
 /** Returns shell commands, each after those that it depends on. */
-export function listStateCommands(state: StateListings): readonly string[] {
+export function listDpvsCommands(state: StateListings): readonly string[] {
   const commands = [
     ...(state['dpvs-vlans'] ?? []).filter((line) => / id \d+$/.test(line)).map((line) => `dpip vlan add ${line}`),
     ...(state['dpvs-tunnels'] ?? []).map(formatTunnelCommand),

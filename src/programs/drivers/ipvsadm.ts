@@ -190,8 +190,9 @@ export type ServerCommandBuilder = (
 /** Builds the command that applies each rule, which has the arguments of one ipvsadm command, and prints all errors. */
 type RuleCommandBuilder = (rules: readonly string[]) => readonly string[];
 
-/** Runs a command, and fails if it prints a line that does not match $1. */
-const FAIL_ON_OTHER_ERRORS = 'harmless=$1; shift; ! "$@" 2>&1 | grep -Ev "$harmless" >&2';
+/** Runs a command, and fails if it fails silently, or prints a line that does not match $1. */
+const FAIL_ON_OTHER_ERRORS =
+  'harmless=$1; shift; errors=$("$@" 2>&1) || [ -n "$errors" ]; ! printf %s "$errors" | grep -Ev "$harmless" >&2';
 
 /**
  * Returns the methods of an admin interface that change real servers.

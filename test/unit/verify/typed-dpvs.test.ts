@@ -9,7 +9,7 @@ import { DRIVERS } from '../../../src/core/model/keywords.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
 import { parseSections } from '../../../src/deploy/machines/state.ts';
 import { findMissingRoutes } from '../../../src/programs/dpvs/machine.ts';
-import { listStateCommands } from '../../../src/programs/dpvs/state.ts';
+import { listDpvsCommands } from '../../../src/programs/dpvs/state.ts';
 import { loadTypedLab } from '../../support/machines.ts';
 
 /** What dpvs-state.sh has printed on DPVS 1.10.2. */
@@ -30,7 +30,7 @@ describe.each(DRIVERS)('the blank template for %s', (driver) => {
   });
 });
 
-it('turns the state of DPVS into commands', () => expect(listStateCommands(LISTINGS)).toMatchSnapshot());
+it('turns the state of DPVS into commands', () => expect(listDpvsCommands(LISTINGS)).toMatchSnapshot());
 
 describe('a typed DPVS director without addresses in the lab file', () => {
   const discover = () => {
@@ -43,7 +43,7 @@ nodes:
   rs1: { kind: realserver, lan: 192.168.100.2, manual: true }
   rs2: { kind: realserver, lan: 192.168.100.3, manual: true }
 `);
-    const sections = { ...LISTINGS, 'data-plane': listStateCommands(LISTINGS) };
+    const sections = { ...LISTINGS, 'data-plane': listDpvsCommands(LISTINGS) };
     return loadTypedLab(file, { lb: { units: { dpvs: undefined }, sections } });
   };
 

@@ -73,6 +73,11 @@ describe('a folder for each host', () => {
     ['lb1/etc/systemd/system/keepalived.service', '-> /dev/null'],
     ['web1/etc/cron.d/vip', '@reboot root /root/vip'],
     ['lb2/usr/local/bin/alive.sh', undefined],
+    ['lb2/etc/hosts', '10.7.0.12 lb2'],
+    [
+      'web1/etc/network/interfaces',
+      formatInterface('eth0', '10.7.0.21/24') + formatInterface('eth7:0', '10.7.0.100/32'),
+    ],
   ])('cannot pass with a change of %s', (path, text) => {
     expect(load({ ...PROXY_HOSTS, [path]: text }).findings).toContainEqual(
       expect.objectContaining({ verdict: 'inconclusive' }),
