@@ -25,6 +25,8 @@ const INEFFECTIVE_STATEMENTS = [
 /** Returns whether a warning of keepalived is about a line of a director's files that it ignores without effect. */
 function concernsIneffectiveStatement(node: LabNode, warning: string): boolean {
   if (/Warning - empty \w+ block$/.test(warning)) return true;
+  // The instance starts as a backup, as with an unknown state.
+  if (warning.includes('Initial state master is incompatible with AH')) return true;
   const [, path = KEEPALIVED_CONF, line] = /^\((?:(.+): )?Line (\d+)\) /.exec(warning) ?? [];
   const lines = readFileText(path === KEEPALIVED_CONF ? node.keepalived : node.files[path]).split('\n');
   const text = lines[Number(line) - 1];
