@@ -9,7 +9,7 @@ report() {
   [ -z "$("${@:2}" 2> /dev/null)" ] || echo "$1"
 }
 
-list_terminals() { ps -e -o tty= | grep pts; }
+list_terminals() { ps -e -o tty= | sed -n /pts/p; }
 list_mounts() { findmnt --list --noheadings --output TARGET | grep -vE '^/($|(dev|etc|fabric|lab|proc|run|sys|tmp)(/|$))'; }
 
 # Prints what nothing could bring back. It loads no kernel module.
