@@ -34,6 +34,7 @@ section lips list_lips
 section denied ipvsadm -B
 section allowed ipvsadm -W
 section ipsets dpip ipset list
+section links dpip link show
 section vlans list_vlans
 section tunnels dpip tunnel show
 section addresses list_addresses

@@ -155,11 +155,24 @@ function listAccessCommands(lines: readonly string[] | undefined, list: 'blklst'
   });
 }
 
+/** The settings of `dpip link set` that are off at the start, by their spelling in `dpip link show` of DPVS 1.10.2. */
+const LINK_FLAGS = { foward2kni: 'forward2kni', 'tc-egress': 'tc-egress', 'tc-ingress': 'tc-ingress' };
+
+function listLinkCommands(state: StateListings): readonly string[] {
+  const links = (state['dpvs-links'] ?? []).join('\n').matchAll(/^\d+: (\S+):.*\n(.*)/gm);
+  return [...links].flatMap(([, port, flags = '']) =>
+    Object.entries(LINK_FLAGS).flatMap(([flag, name]) =>
+      flags.includes(flag) ? `dpip link set ${port} ${name} on` : [],
+    ),
+  );
+}
+
 /** Returns shell commands, each after those that it depends on. */
 export function listDpvsCommands(state: StateListings): readonly string[] {
   const commands = [
     ...(state['dpvs-vlans'] ?? []).filter((line) => / id \d+$/.test(line)).map((line) => `dpip vlan add ${line}`),
     ...(state['dpvs-tunnels'] ?? []).map(formatTunnelCommand),
+    ...listLinkCommands(state),
     ...listOwnAddresses(state).map(formatAddressCommand),
     ...listRouteCommands(state),
     ...listNeighbourCommands(state),

@@ -26,6 +26,9 @@ describe.skipIf(drivers.dpvs.checkBuild() !== undefined)('a blank DPVS director'
   });
 
   it('guards what only DPVS has', async () => {
+    await type('lb', 'dpip link set dpdk0 forward2kni on');
+    expect(await runLab(['down', LAB])).toMatchObject({ code: 2, stderr: expect.stringContaining('forward2kni on') });
+    await type('lb', 'dpip link set dpdk0 forward2kni off');
     await type('lb', './dpip route add 10.59.1.0/24 dev dpdk0; ./dpip route add 10.59.0.0/24 dev dpdk1');
     expect(await runLab(['down', LAB])).toMatchObject({ code: 2, stderr: expect.stringContaining('lb (dpip route') });
   });
