@@ -130,6 +130,7 @@ static struct connection {
   int port;
   int upgraded; /* it has become a WebSocket or started its download */
   long long n, start_us, lag_us;
+  long long last_turn; /* the target's count of new connections when this one last had its turn, or 0 */
   struct buf response;
 } connections[MAX_CONNECTIONS];
 static int used_slots; /* connections beyond these have never been opened */
@@ -380,12 +381,25 @@ static long long expire_stream_datagrams(struct flow *f, long long now_us) {
   for (struct connection *c = connections; c < connections + used_slots; c++) \
     if (c->conn.fd >= 0 && c->target == (t) && c->kind != NEW)
 
+/*
+ * Held connections take turns, so that their requests are spread over the interval. Half of the turns come early: at a fixed
+ * period, a proxy that balances each request in rotation could give a connection the same server every time.
+ */
+static int has_turn(const struct connection *c) {
+  const struct target *t = c->target;
+  long long turns = HELD_INTERVAL_US > t->interval_us ? HELD_INTERVAL_US / t->interval_us : 1;
+  if (c->last_turn == 0) return (c->n + t->new_count) % turns == 0;
+  return t->new_count - c->last_turn >= turns - random() % 2;
+}
+
 static void send_due_requests(struct target *t, long long lag_us) {
   open_connection(t, NEW, lag_us, "");
   FOR_EACH_FLOW(f, t) if (f->is_streaming) send_stream_datagram(f, lag_us);
-  /* The connections take turns, so that their requests are spread over the interval. */
-  long long turns = HELD_INTERVAL_US > t->interval_us ? HELD_INTERVAL_US / t->interval_us : 1;
-  FOR_EACH_HELD(c, t) if (c->kind == HELD && c->state == RESTING && (c->n + t->new_count) % turns == 0) send_request(c);
+  FOR_EACH_HELD(c, t) {
+    if (c->kind != HELD || c->state != RESTING || !has_turn(c)) continue;
+    c->last_turn = t->new_count;
+    send_request(c);
+  }
   t->next_us = (lag_us > t->interval_us ? mono_us() : t->next_us) + t->interval_us;
 }
 
