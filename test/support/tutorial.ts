@@ -7,7 +7,7 @@ import { setUpLabSuite } from './docker.ts';
 const TIMEOUT_MS = 900_000;
 
 /** Starts a lab for the tests of a file, which type into it one after the other. */
-export function setUpTutorial(lab: string, segments: object, nodes: object, driver = 'ipvs') {
+export function setUpTutorial(lab: string, segments: object, nodes: object, driver?: string) {
   vi.setConfig({ testTimeout: TIMEOUT_MS, hookTimeout: TIMEOUT_MS });
   const folder = setUpLabSuite(lab, (name) => name === lab);
   const up = (changes: object = {}) =>

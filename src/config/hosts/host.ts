@@ -70,7 +70,7 @@ const UNSUPPORTED_FILES: readonly (readonly [path: RegExp, content: RegExp, desc
 ];
 
 /** A shell command that runs at boot, and the file that asks for it. */
-interface BootCommand {
+export interface BootCommand {
   readonly file: HostFile;
   readonly command: string;
 }

@@ -8,6 +8,7 @@ import { uniqueBy } from '../../core/util/lists.ts';
 import { stripShellComments } from '../../core/util/shell.ts';
 import { IMPORT_LIMITS } from '../common/files.ts';
 import type { ConfigLocation, ImportNotes } from '../common/notes.ts';
+import { resolvePortName } from '../common/port-names.ts';
 import { type ConfiguredAddress, readOption } from '../common/statements.ts';
 import { isKniCommand, listToolPaths, parseKniCommand, parseTunnelCommand, skipMachineSetup } from '../dpvs/script.ts';
 import { CUSTOM_BUILD_DRIVER } from '../drivers/index.ts';
@@ -264,45 +265,6 @@ function findUsageError(options: RuleOptions): string | undefined {
     return 'ipvsadm accepts -6 only after -f; an address in brackets does not need it';
   const methods = names.filter((name) => ['gatewaying', 'ipip', 'masquerading'].includes(name));
   return methods.length > 1 ? 'ipvsadm accepts only one of -g, -i and -m' : undefined;
-}
-
-/** The names in services(5) of ports that are commonly balanced. ipvsadm accepts them in place of numbers. */
-const PORTS: ReadonlyMap<string, number> = new Map(
-  Object.entries({
-    ftp: 21,
-    ssh: 22,
-    telnet: 23,
-    smtp: 25,
-    domain: 53,
-    http: 80,
-    www: 80,
-    pop3: 110,
-    ntp: 123,
-    imap: 143,
-    imap2: 143,
-    ldap: 389,
-    https: 443,
-    syslog: 514,
-    submission: 587,
-    ldaps: 636,
-    imaps: 993,
-    pop3s: 995,
-    radius: 1812,
-    nfs: 2049,
-    mysql: 3306,
-    sip: 5060,
-    postgres: 5432,
-    postgresql: 5432,
-    amqp: 5672,
-    redis: 6379,
-    'http-alt': 8080,
-    webcache: 8080,
-  }),
-);
-
-/** Turns `10.0.0.1:http` into `10.0.0.1:80`. Returns any other text unchanged. */
-export function resolvePortName(endpoint: string): string {
-  return endpoint.replace(/(?<=:)[\w-]+$/, (name) => String(PORTS.get(name) ?? name));
 }
 
 /** Returns the words after `dpip`, without flags, or undefined for another command. */

@@ -11,13 +11,17 @@ const READY_FILE = '/run/ldirectord.ready';
 /**
  * Only `-d` keeps it in the foreground without a change to its file. It then writes no PID file, which `ldirectord status` needs.
  * An instance that is given a path looks for another PID file, so it does not mistake itself for a running one.
+ * Its HTTPS check verifies the issuer of a certificate, which for the lab's servers is the lab.
  */
-const START_SCRIPT = [
-  `echo $$ > /run/${NAME}.${NAME}.pid`,
-  // Its HTTPS check verifies the issuer of a certificate, which for the lab's servers is the lab.
-  'export SSL_CERT_FILE=/lab/tls/cert.pem',
-  `exec ${NAME} -d ${CONF} start 2> >(exec sed -u -e '/^DEBUG/d' -e '/virtual server/w ${READY_FILE}')`,
-].join('; ');
+const START_COMMAND = shellCommand(
+  `echo $$ > /run/ldirectord.ldirectord.pid; \
+  export SSL_CERT_FILE=/lab/tls/cert.pem; \
+  log=/run/ldirectord.fifo; rm -f $log; mkfifo $log; \
+  sed -u -e '/^DEBUG/d' -e "/virtual server/w $2" < $log & \
+  exec ldirectord -d "$1" start 2> $log`,
+  CONF,
+  READY_FILE,
+);
 
 export const ldirectord: TableManager = {
   name: NAME,
@@ -36,7 +40,7 @@ export const ldirectord: TableManager = {
     // Every command reads the file first. This one does nothing else to an instance that is not running.
     checks: [{ program: NAME, file: CONF, command: [NAME, '-d', CONF, 'stop'] }],
     programs: {
-      [NAME]: { command: ['bash', '-c', START_SCRIPT], ready: [READY_FILE], after: [], configPaths: [CONF] },
+      [NAME]: { command: START_COMMAND, ready: [READY_FILE], after: [], configPaths: [CONF] },
     },
   }),
 };

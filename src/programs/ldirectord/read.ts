@@ -3,6 +3,7 @@
 import type { Mode } from '../../core/model/keywords.ts';
 import { modes } from '../../core/modes/index.ts';
 import { type Address, parseAddress, toAddress } from '../../core/net/cidr.ts';
+import { resolvePortName } from '../common/port-names.ts';
 import {
   type Block,
   type ConfigStatement,
@@ -13,7 +14,6 @@ import {
 } from '../common/statements.ts';
 import type { SourceFile } from '../common/syntax.ts';
 import { findModeByMethodName } from '../drivers/methods.ts';
-import { resolvePortName } from '../ipvs/read-rules.ts';
 import type { DirectorConfig, RealServerConfig, VirtualServerConfig } from '../keepalived/config-model.ts';
 import { createEmptyConfig } from '../keepalived/read-director.ts';
 import { type Endpoint, listMarkedEndpoints } from '../keepalived/read-endpoints.ts';

@@ -442,3 +442,8 @@ function describeBrokenShare(results: readonly CheckResult[]): string | undefine
   const total = worst?.metrics?.['connections'] ?? 0;
   return worst && `${formatPercentOf(countBroken(worst), total)} of ${total} connections break when ${worst.change}`;
 }
+
+/** Returns undefined if the output is not a terminal. */
+export function getTerminalColumns(): number | undefined {
+  return process.stdout.columns || undefined;
+}

@@ -9,6 +9,7 @@ import { inspectDeployment } from '../../../deploy/observe.ts';
 import { buildGraph } from '../../../report/graph/graph.ts';
 import { renderGraphSvg } from '../../../report/graph/svg.ts';
 import { renderGraphMermaid, renderGraphText } from '../../../report/graph/text.ts';
+import { getTerminalColumns } from '../../../report/terminal/format.ts';
 import { print } from '../../../report/terminal/print.ts';
 import { createDockerEngine } from '../../../runtime/engine/docker.ts';
 import { discoverMachines } from '../../../verify/actions/discover-machines.ts';
@@ -33,7 +34,7 @@ export const graphCommand = defineCommand({
     const graph = buildGraph(await findLabDefinition(lab, options));
     if (options.svg) print(renderGraphSvg(graph));
     else if (options.mermaid) print(renderGraphMermaid(graph));
-    else print(renderGraphText(graph, process.stdout.columns || undefined));
+    else print(renderGraphText(graph, getTerminalColumns()));
   },
 });
 
