@@ -11,7 +11,12 @@ export function setUpTutorial(lab: string, segments: object, nodes: object, driv
   vi.setConfig({ testTimeout: TIMEOUT_MS, hookTimeout: TIMEOUT_MS });
   const folder = setUpLabSuite(lab, (name) => name === lab);
   const up = (changes: object = {}) =>
-    runLab(['up', writeLab(folder, { lab, driver, segments, nodes, ...changes } as never), '--driver', driver]);
+    runLab([
+      'up',
+      writeLab(folder, { lab, driver, segments, nodes, ...changes } as never),
+      '--driver',
+      driver ?? 'ipvs',
+    ]);
   beforeAll(async () => void assertCliSuccess(['up'], await up()));
   afterAll(async () => void (await runLabOk(['down', lab, '--force'])));
   return {
