@@ -12,7 +12,8 @@ import { declareStepChecks, getStepHandler } from '../steps/plan.ts';
  * until those have been read.
  */
 export function grepLab(lab: Lab, pattern: RegExp): Lab | undefined {
-  if (hasUnreadNodes(lab)) return lab;
+  const hasOnlyExpectations = lab.scenario.length > 0 && lab.scenario.every(({ kind }) => kind === 'check');
+  if (hasUnreadNodes(lab) && !hasOnlyExpectations) return lab;
   const scenario = lab.scenario.filter((step) => {
     const title = `${lab.name} ${getStepHandler(step).title(lab, step)}`;
     const checks = declareStepChecks(lab, step).map(({ id, subject }) => `${title} ${id} ${subject}`);
