@@ -103,11 +103,11 @@ function withService(name: string, overrides: object, scenario: readonly unknown
 const STEPS: readonly (readonly [LabFile, readonly (readonly RegExp[])[]])[] = [
   [
     withService('undo-contract', { scheduler: 'mh' }, [{ contract: 'web' }]),
-    [[matchChange('netctl add'), REQUEST_COMMAND], [matchChange('ipvsadm -d')]],
+    [[matchChange('netctl add'), REQUEST_COMMAND], [matchChange('ipvsadm -R sh -d')]],
   ],
   [
     withService('undo-drain', { scheduler: 'fo', reals: { rs1: 200, rs2: 100 } }, [{ contract: 'web' }]),
-    [[matchChange('ipvsadm -e'), REQUEST_COMMAND]],
+    [[matchChange('ipvsadm -R sh -e'), REQUEST_COMMAND]],
   ],
   [
     { ...readCatalogueLabFile('persistence'), lab: 'undo-persistence', scenario: [{ persistence: 'alone' }] },
