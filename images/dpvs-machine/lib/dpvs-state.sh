@@ -11,7 +11,7 @@ section() {
 # The listing of all services has no protocols.
 list_lips() {
   while read -r action protocol endpoint _; do
-    [ "$action" = -A ] && [ "$protocol" != -H ] || continue
+    [[ $action = -A && $protocol != -H ]] || continue
     ipvsadm -G "$protocol" "$endpoint" | awk -v service="$protocol $endpoint" '/^ / { print service, $1 }'
   done <<< "$rules"
 }
