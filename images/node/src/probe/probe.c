@@ -58,7 +58,7 @@
 #define MAX_STREAM 1024
 #define MAX_FLOWS 1024
 #define MAX_RESPONSE (64 << 20)
-/* The interval of requests on an active held connection, unless new connections have a longer one. */
+/* The interval of requests on an active held connection, but at least two intervals of the new connections. */
 #define HELD_INTERVAL_US 200000
 /* In virtual time, output is collected for this long, unless it may be the response to a command. */
 #define FLUSH_INTERVAL_US 250000
@@ -387,7 +387,7 @@ static long long expire_stream_datagrams(struct flow *f, long long now_us) {
  */
 static int has_turn(const struct connection *c) {
   const struct target *t = c->target;
-  long long turns = HELD_INTERVAL_US > t->interval_us ? HELD_INTERVAL_US / t->interval_us : 1;
+  long long turns = HELD_INTERVAL_US > 2 * t->interval_us ? HELD_INTERVAL_US / t->interval_us : 2;
   if (c->last_turn == 0) return (c->n + t->new_count) % turns == 0;
   return t->new_count - c->last_turn >= turns - random() % 2;
 }
