@@ -21,11 +21,12 @@ COPY lib /usr/local/lib/lab
 COPY etc /etc
 # Debian 13 no longer reads /etc/sysctl.conf, which most tutorials edit. Each unit and generator costs up to a second on an
 # emulated CPU, so those for disks and consoles are masked, and D-Bus starts on demand.
-RUN lib=/usr/local/lib/lab && cd $lib && chmod 755 ./*.sh ./*.py && mkdir -p /lab/machine /etc/sysconfig \
+RUN lib=/usr/local/lib/lab && cd $lib && chmod 755 ./*.sh ./*.py && mkdir -p /lab/machine /etc/sysconfig/network-scripts \
  && ln -s /usr/local/bin/nodectl guest-init && ln -s "$lib/machine-init.sh" /usr/local/bin/guest-init \
  && for script in $lib/svc.sh $lib/yum.sh $lib/firewall-cmd.sh $lib/chkconfig.sh $lib/rpm.sh $lib/hostnamectl.sh; do \
       ln -s "$script" "/usr/local/bin/$(basename "$script" .sh)"; \
     done \
+ && ln -s "$lib/ifcfg.sh" /usr/local/sbin/ifup && ln -s "$lib/ifcfg.sh" /usr/local/sbin/ifdown \
  && ln -s "$lib/release-address.sh" /etc/network/if-pre-up.d/release-address \
  && mkdir /etc/rc.d && ln -s ../init.d ../rc.local /etc/rc.d && touch /etc/init.d/functions \
  && ln -s yum /usr/local/bin/dnf && ln -s yum /usr/local/bin/repoquery \
@@ -34,7 +35,7 @@ RUN lib=/usr/local/lib/lab && cd $lib && chmod 755 ./*.sh ./*.py && mkdir -p /la
  && ln -s ../sysctl.conf /etc/sysctl.d/99-sysctl.conf \
  && ln -s /lab/sysctl.conf /etc/sysctl.d/51-lab.conf && ln -s /lab/sysctl-links.conf /etc/sysctl.d/52-lab-links.conf \
  && useradd --create-home --shell /bin/bash lab && chmod 440 /etc/sudoers.d/lab \
- && systemctl enable lab-shutdown.service && systemctl disable firewalld ssh && rm /etc/systemd/system/timers.target.wants/* && systemctl set-default multi-user.target \
+ && systemctl enable lab-shutdown.service network.service && systemctl disable firewalld ssh && rm /etc/systemd/system/timers.target.wants/* && systemctl set-default multi-user.target \
  && systemctl mask getty.target ldconfig.service e2scrub_reap.service systemd-tmpfiles-clean.timer modprobe@.service systemd-journal-catalog-update.service \
     dev-hugepages.mount sys-kernel-debug.mount sys-kernel-tracing.mount sys-fs-fuse-connections.mount systemd-binfmt.service \
     dev-mqueue.mount kmod-static-nodes.service ifupdown-pre.service systemd-journal-flush.service systemd-random-seed.service \
