@@ -39,7 +39,7 @@ const GLOBAL_SYSCTLS = [
   '(?:netfilter.)?nf_conntrack_(?:max|buckets|expect_max)',
 ];
 /** As sysctl(8) or /proc/sys names one of them. */
-export const GLOBAL_SYSCTL = new RegExp(`\\bnet.(?:${GLOBAL_SYSCTLS.join('|')})\\b`.replaceAll('.', '[./]'));
+const GLOBAL_SYSCTL = new RegExp(`\\bnet.(?:${GLOBAL_SYSCTLS.join('|')})\\b`.replaceAll('.', '[./]'));
 const COMMENT_LINES = /^[ \t]*[#;].*/gm;
 
 /** Returns whether a node needs modules or features that not every kernel has. */

@@ -2,7 +2,6 @@
 
 import { realpathSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { GLOBAL_SYSCTL } from '../../cluster/provision/kernel-requirements.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   DEFAULT_MTU,
@@ -16,7 +15,14 @@ import {
 import type { LabNode } from '../../core/model/node.ts';
 import { KEEPALIVED } from '../../core/model/step.ts';
 import type { FileFinding } from '../../core/model/user-files.ts';
-import { formatSubnet, isLinkLocal, subnetContains, toNetworkCidr } from '../../core/net/cidr.ts';
+import {
+  formatSubnet,
+  isInNetwork,
+  isLinkLocal,
+  parseDestination,
+  subnetContains,
+  toNetworkCidr,
+} from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
 import { attempt } from '../../core/util/safe-read.ts';
 import { quoteArgument } from '../../core/util/shell.ts';
@@ -43,20 +49,38 @@ const RESET_COMMAND =
   'sysctl -qew net.ipv4.ip_forward=0 net.ipv6.conf.all.forwarding=0 net.ipv4.ip_nonlocal_bind=0 net.ipv6.ip_nonlocal_bind=0';
 const TUNNEL_MODULES: Readonly<Record<string, string>> = { tunl0: 'ipip', ip6tnl0: 'ip6_tunnel' };
 
-/** Returns a file without the sysctls of the whole kernel, which a node may share. */
-function keepNodeSysctls(file: HostFile, { notes }: DeriveContext): HostFile {
-  const skipped = listLines(file.text).filter((line) => !/^-?net[./]/.test(line) || GLOBAL_SYSCTL.test(line));
+/** Returns a file with only the sysctls of the network. The others are sized for the machine's hardware. */
+function keepNetworkSysctls(file: HostFile, { notes }: DeriveContext): HostFile {
+  const skipped = listLines(file.text).filter((line) => !/^-?net[./]/.test(line));
   const names = skipped.map((line) => line.replace(/\s*=.*/, ''));
-  if (names.length > 0) notes.warn(undefined, `the sysctls of the whole kernel: ${formatList(names)}`);
+  if (names.length > 0) notes.warn(undefined, `the sysctls outside \`net\`: ${formatList(names)}`);
   const text = file.text.replaceAll(/.+/g, (line) => (skipped.includes(line.trim()) ? '' : line));
   return { ...file, text, bytes: Buffer.from(text) };
 }
 
-function listRouteCommands({ to, via }: HostRoute, node: LabNode, context: DeriveContext): readonly string[] {
-  const isVip = listVips(context).includes(via.text);
-  if (isVip || findNodeByAddress(context, via.text)) return [`ip route replace ${quoteArgument(to)} via ${via.text}`];
-  context.notes.warn(undefined, `the route of ${node.name} to ${to}: no node of the lab has its gateway ${via.text}`);
+function listRouteCommands({ to, via }: HostRoute, file: HostFile, node: LabNode, context: DeriveContext) {
+  const vips = listVips(context);
+  if (vips.includes(via.text) || findNodeByAddress(context, via.text))
+    return [`ip route replace ${quoteArgument(to)} via ${via.text}`];
+  const text = `the route of ${node.name} to ${to}: no node of the lab has its gateway ${via.text}`;
+  if (to !== 'default' && carriesLabTraffic({ to, via }, node, context))
+    context.notes.omit({ file: file.path, line: 1 }, text, `address ${via.text}`);
+  else context.notes.warn(undefined, text);
   return [];
+}
+
+/** Returns whether a route leads to another node, and is more specific than any subnet that the two share. */
+function carriesLabTraffic({ to, via }: HostRoute, node: LabNode, { nodes }: DeriveContext): boolean {
+  const destination = parseDestination(to, via.family);
+  if (!destination) return false;
+  const nearer = getLinks(node)
+    .flatMap(({ addresses }) => addresses)
+    .filter(({ prefix }) => prefix >= destination.prefix)
+    .map(({ address, prefix }) => toNetworkCidr(address, prefix));
+  return nodes
+    .flatMap(getNodeAddresses)
+    .filter((address) => isInNetwork(address, formatSubnet(destination)))
+    .some((address) => !nearer.some((network) => isInNetwork(address, network)));
 }
 
 /** Returns the command that configures an interface. As in ifup(8), the first failure ends it. */
@@ -89,7 +113,7 @@ function listInterfaceCommands(link: HostInterface, node: LabNode, context: Deri
     ...(wired || dev === 'lo' ? [] : [`{ ip link show ${dev} > /dev/null 2>&1 || ${creation}; }`]),
     `ip link set ${dev} up${Number(mtu) < DEFAULT_MTU ? ` mtu ${Number(mtu)}` : ''}`,
     ...added.map((subnet) => `ip address replace ${formatSubnet(subnet)} dev ${dev}`),
-    ...routes.flatMap((route) => listRouteCommands(route, node, context)),
+    ...routes.flatMap((route) => listRouteCommands(route, link.file, node, context)),
     ...after.map(toHook),
   ];
   return [commands.join(' && ')];
@@ -144,7 +168,7 @@ function listVips(context: DeriveContext): readonly string[] {
 export function withHostFolder(node: LabNode, context: DeriveContext): LabNode {
   const host = context.hosts.get(node.name);
   if (!host) return node;
-  const files = [...host.copied, ...host.sysctlFiles.map((file) => keepNodeSysctls(file, context))];
+  const files = [...host.copied, ...host.sysctlFiles.map((file) => keepNetworkSysctls(file, context))];
   return {
     ...node,
     isMirrored: true,
@@ -187,23 +211,36 @@ function isIncludedByName({ path }: HostFile, node: LabNode): boolean {
   return flattenTree(parseProgramFiles(KEEPALIVED, node)).some(({ location }) => resolve(location.file) === path);
 }
 
-/** The lab joins the interfaces of a subnet without their tags, which would repair a wrong one. */
-function reviewVlans({ hosts, notes }: DeriveContext): void {
-  const links = [...hosts].flatMap(([name, host]) => host.interfaces.map((link) => ({ ...link, name })));
-  const tagged = links.flatMap((link) => {
-    const id = findVlanId(link);
-    return id
-      ? link.addresses.map(({ address, prefix }) => ({ ...link, id, network: toNetworkCidr(address.text, prefix) }))
-      : [];
-  });
-  for (const { name, id, network, file } of tagged) {
-    const first = tagged.find((other) => other.network === network);
-    if (first && first.id !== id)
-      notes.omit(
-        { file: file.path, line: 1 },
-        `${name} has ${network} in VLAN ${id}, but ${first.name} in VLAN ${first.id}`,
-      );
+/** The lab joins the interfaces of a subnet without their tags and jumbo frames, which would repair a mismatch. */
+function reviewLinkSettings({ hosts, notes }: DeriveContext): void {
+  const members = [...hosts].flatMap(([name, { interfaces }]) =>
+    interfaces
+      .filter((link) => !isLocalInterface(link))
+      .flatMap((link) =>
+        link.addresses.map(({ address, prefix }) => ({ name, link, network: toNetworkCidr(address.text, prefix) })),
+      ),
+  );
+  for (const describe of [describeVlan, describeJumboFrames]) {
+    const described = members.filter(({ link }) => describe(link) !== undefined);
+    for (const { name, link, network } of described) {
+      const first = described.find((other) => other.network === network);
+      if (first && describe(first.link) !== describe(link))
+        notes.omit(
+          { file: link.file.path, line: 1 },
+          `${name} has ${network} ${describe(link)}, but ${first.name} ${describe(first.link)}`,
+        );
+    }
   }
+}
+
+/** Undefined for an untagged interface, whose VLAN only the switch knows. */
+function describeVlan(link: HostInterface): string | undefined {
+  const id = findVlanId(link);
+  return id ? `in VLAN ${id}` : undefined;
+}
+
+function describeJumboFrames({ mtu }: HostInterface): string {
+  return Number(mtu) > DEFAULT_MTU ? `with an MTU of ${mtu}` : 'without jumbo frames';
 }
 
 function listDefaultGateways({ interfaces }: Host) {
@@ -270,7 +307,7 @@ export function reviewHosts(lab: Lab, context: DeriveContext): readonly FileFind
       undefined,
       `${formatList(standIns.flatMap(getNodeAddresses))}, which no folder has, by servers that the lab sets up`,
     );
-  reviewVlans(context);
+  reviewLinkSettings(context);
   reviewServerNames(context);
   return [...hosts].flatMap(([name, host]) => {
     const node = getNode(lab, name);

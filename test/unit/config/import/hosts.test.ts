@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { getSilentServerBudget } from '../../../../src/cluster/faults/server-effects.ts';
 import { buildNodeConfig } from '../../../../src/cluster/provision/build-node-config.ts';
+import { listKernelFeatures } from '../../../../src/cluster/provision/kernel-requirements.ts';
 import { listHostFolders } from '../../../../src/config/hosts/folder.ts';
 import { importLab } from '../../../../src/config/import/render-lab.ts';
 import { readLab } from '../../../../src/config/read.ts';
@@ -104,10 +105,22 @@ describe('a folder for each host', () => {
     expect(lab.findings).toMatchObject(findings);
   });
 
+  it('gives a host a kernel of its own for a sysctl that nodes would share', () => {
+    const lab = load({ ...DR_HOSTS, 'web1/etc/sysctl.d/ct.conf': 'net.netfilter.nf_conntrack_max = 1\n' });
+    expect(listKernelFeatures(lab, getNode(lab, 'web1'))).toContain('global-sysctls');
+  });
+
   const unit = 'web2/etc/systemd/system/vip.service';
   it.each([
     ['web1/etc/network/interfaces', '10.7.0.1\n', '10.8.0.1\n', 'is in none of its subnets'],
     ['web1/etc/network/interfaces', '10.7.0.1\n', '10.7.0.2\n', "differs from another host's 10.7.0.1"],
+    ['web1/etc/network/interfaces', /$/, '  mtu 9000', 'with an MTU of 9000, but lb1 without jumbo frames'],
+    [
+      'lb2/etc/systemd/network/lan.network',
+      /$/,
+      '[Route]\nDestination=10.7.0.20/30\nGateway=10.9.0.9',
+      'has its gateway',
+    ],
     ['web1/etc/network/interfaces', 'auto ens4', '', 'does not bring ens4 up'],
     ['web2/etc/sysconfig/network-scripts/ifcfg-eth0', /$/, 'ONBOOT=no', 'does not bring eth0 up'],
     ['lb1/etc/netplan/10-lan.yaml', '] }', '', 'not valid YAML'],
