@@ -23,6 +23,7 @@ import type { Recording } from '../recording/recording.ts';
 import type { Action } from './action.ts';
 import { findFailbackAdvert } from './faults.ts';
 import { testHeldConnections } from './held-connections.ts';
+import { forgetFormerMasters } from './neighbours.ts';
 import { createRestartWaitAction } from './prepare-fault.ts';
 import { createSettleAction, readChange } from './settle.ts';
 
@@ -200,18 +201,35 @@ function isOutageOver(recording: Recording, phase: Phase, damage: Damage): boole
   const deadlineUs = getDeadlineUs(phase, damage, observed);
   if (!mustRecover(damage)) return lastUs >= deadlineUs || recording.nowUs > deadlineUs + 1000 * OVERTIME_MS;
   if (recording.nowUs >= deadlineUs) return true;
+  return isRecovered(damage, observed);
+}
+
+function isRecovered(damage: Damage, observed: OutageObservation): boolean {
   return hasRecovered(observed.outage.attempts, observed.settledUs) && !explainIncompleteRecovery(damage, observed);
+}
+
+async function waitForOutages(testbed: Testbed, phase: Phase, damages: readonly Damage[]): Promise<void> {
+  const deadlinesUs = damages.map((damage) =>
+    getDeadlineUs(phase, damage, observeOutage(testbed.recording, phase, damage, Infinity)),
+  );
+  const timeoutMs = (Math.max(0, ...deadlinesUs) - testbed.recording.nowUs) / 1000 + OVERTIME_MS;
+  await testbed.waitUntil((recording) => damages.every((damage) => isOutageOver(recording, phase, damage)), timeoutMs);
+}
+
+/** Makes the clients resolve the VIPs again, but only once they get responses, because it could otherwise end an outage. */
+export function createResolveAction(phase: Phase, damages: readonly Damage[]): Action {
+  const run = async (testbed: Testbed) => {
+    await waitForOutages(testbed, phase, damages);
+    const responds = (damage: Damage) => isRecovered(damage, observeOutage(testbed.recording, phase, damage, Infinity));
+    if (damages.every(responds)) await forgetFormerMasters(testbed);
+  };
+  return { name: 'resolve the VIPs again', run };
 }
 
 /** Waits until every series has recovered or run out of time, tests the held connections, and ends the outage. */
 export function createOutageEndAction(phase: Phase, damages: readonly Damage[]): Action<OutageEnd> {
   const run = async (testbed: Testbed) => {
-    const deadlinesUs = damages.map((damage) =>
-      getDeadlineUs(phase, damage, observeOutage(testbed.recording, phase, damage, Infinity)),
-    );
-    const timeoutMs = (Math.max(0, ...deadlinesUs) - testbed.recording.nowUs) / 1000 + OVERTIME_MS;
-    const isOver = (recording: Recording) => damages.every((damage) => isOutageOver(recording, phase, damage));
-    await testbed.waitUntil(isOver, timeoutMs);
+    await waitForOutages(testbed, phase, damages);
     const { recording } = testbed;
     const { startUs } = readChange(recording, phase);
     // The probes can be ahead of the capture, and their latest requests may be those that ended the wait.

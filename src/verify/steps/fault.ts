@@ -16,9 +16,8 @@ import { createSweepAction, createWorstMomentAction, findDetectionTimer } from '
 import { createChangeAction } from '../actions/faults.ts';
 import { createHoldAction, createShutdownWaitAction } from '../actions/held-connections.ts';
 import { createOpenAction, createPeerSyncAction, createWakeAction } from '../actions/moved-connections.ts';
-import { forgetFormerMasters } from '../actions/neighbours.ts';
 import type { OutageEnd } from '../actions/outage.ts';
-import { createOutageEndAction, createPinningAction } from '../actions/outage.ts';
+import { createOutageEndAction, createPinningAction, createResolveAction } from '../actions/outage.ts';
 import {
   createAdvertWaitAction,
   createHandOverAction,
@@ -223,7 +222,7 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
       waitingFor: 'the lab to settle',
       actions: [
         createSettleAction(phase),
-        ...planSilentFailback(phase),
+        ...planSilentFailback(plan),
         ...(readPinning ? [readPinning] : []),
         ...(reloadsProxy(fault) ? [createShutdownWaitAction(phase)] : []),
         end,
@@ -258,13 +257,14 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
  * A master behind KNI does not notice a cut link, and so may not announce its return. DPVS on the backup keeps forwarding without
  * the VIP, so the traffic moves only when the clients resolve it again. That belongs to this phase, not to the checks after it.
  */
-function planSilentFailback({ lab, fault, heals, failovers }: Phase): readonly Action[] {
+function planSilentFailback({ phase, damages }: PhasePlan): readonly Action[] {
+  const { lab, fault, heals, failovers } = phase;
   if (!heals || !faultDefinitions[fault.kind].maySkipGarpOnRecovery(fault, lab)) return [];
   const isSilent = failovers.some(
     ({ from, failsBack, vrrp }) => failsBack && from.isBlank && isBehindKni(from) && vrrp.garpRefreshMs === 0,
   );
   // A limit in the user's scenario is measured with the clients' own timers.
-  return isSilent && lab.hasDerivedScenario ? [{ name: 'resolve the VIPs again', run: forgetFormerMasters }] : [];
+  return isSilent && lab.hasDerivedScenario ? [createResolveAction(phase, damages)] : [];
 }
 
 /** Plans the count of the connections that move between routed directors, and the wait for their sync daemons. */
