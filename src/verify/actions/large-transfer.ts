@@ -149,8 +149,7 @@ async function sendOverMissedPaths(testbed: Testbed, service: VirtualService, ea
   const batches: RequestBatch[] = [];
   const reach = (sent: readonly RequestBatch[], options: RequestOptions, expectedStatus?: number) => {
     const send = async (serverCount: number, description: string) => {
-      const minCount = Math.max(serverCount, REQUESTS_PER_DIRECTOR) / Math.min(...shares.values());
-      const count = limitRequestCount(service, Math.ceil(minCount));
+      const count = Math.ceil(Math.max(serverCount, REQUESTS_PER_DIRECTOR) / Math.min(...shares.values()));
       const batch = await withExtraClientAddresses(
         testbed,
         service,

@@ -116,9 +116,10 @@ export async function reachMissedServers(
         `with only ${formatList(group.map(getRealServerName))} in service on ${place}`,
       );
       const traffic = readTraffic(testbed.recording, service, sent);
-      // The requests for a sole server were its own, even if the capture does not show them arrive.
-      const remaining =
-        group.length > 1 ? findUnusedPaths(traffic, missed) : missed.filter(({ server }) => !group.includes(server));
+      const unused = findUnusedPaths(traffic, missed);
+      // If a sole server's requests take no new path, they have failed or the capture cannot show them arrive.
+      const isExhausted = group.length === 1 && unused.length === missed.length;
+      const remaining = isExhausted ? missed.filter(({ server }) => !group.includes(server)) : unused;
       // Some schedulers give all of a client's requests to one server, so a large group would waste most of them.
       const reachedCount = group.filter((server) => wasServerReached(traffic, server)).length;
       maxGroupSize = remaining.length < missed.length ? 2 * reachedCount + 1 : 1;
