@@ -1,6 +1,7 @@
 // Compares a blank node before and after a reboot.
 
 import { isDeepStrictEqual } from 'node:util';
+import { FIRST_EPHEMERAL_PORT } from '../../core/net/ports.ts';
 import { quoteArgument } from '../../core/util/shell.ts';
 import {
   AUTOMATIC_SYSCTL,
@@ -35,7 +36,6 @@ const NONE: Differences = { lost: [], commands: [] };
 const SIZE_SYSCTL = /mem|max|thresh/;
 /** Merely looking at the table loads the module, with these. */
 const DEFAULT_IPVS_TIMEOUTS = 'ipvsadm --set 900 120 300';
-const FIRST_EPHEMERAL_PORT = 32768;
 
 function describeCommands(commands: readonly string[]): Differences {
   const shorten = (command: string) =>

@@ -10,13 +10,14 @@ import type { Lab } from '../../core/model/lab.ts';
 import { hasAddress, listServices } from '../../core/model/lookup.ts';
 import { hasUnreadNodes, type Machine } from '../../core/model/machine.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import { FIRST_EPHEMERAL_PORT } from '../../core/net/ports.ts';
 import { mapStrings } from '../../core/text/escape.ts';
 import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import { parseContents, parseLinks, parseUnits, readMachine, type Sections } from '../../deploy/machines/state.ts';
 import { waitFor } from '../../deploy/wait.ts';
 import { findMachineSupport } from '../../programs/drivers/index.ts';
 import { findTableManager, getProgram, listInstalledFiles } from '../../programs/index.ts';
-import { FIRST_EPHEMERAL_PORT, parseListeners } from '../analysis/sockets.ts';
+import { parseListeners } from '../analysis/sockets.ts';
 
 /** Covers a Pacemaker cluster that has just started. */
 const STARTUP_TIMEOUT_MS = 90_000;

@@ -12,10 +12,11 @@ import { getNodeAddresses, getPrimaryClient, listServices } from '../../core/mod
 import type { LabNode } from '../../core/model/node.ts';
 import { isVirtualService, type Service } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
+import { FIRST_EPHEMERAL_PORT } from '../../core/net/ports.ts';
 import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { parseRequests } from '../analysis/requests.ts';
-import { FIRST_EPHEMERAL_PORT, parseListeners } from '../analysis/sockets.ts';
+import { parseListeners } from '../analysis/sockets.ts';
 import { maxStartupMs } from '../prediction/budget.ts';
 import { discoverMachines } from './discover-machines.ts';
 import { discoverMasquerading } from './discover-masquerading.ts';

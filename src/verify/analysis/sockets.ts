@@ -6,8 +6,6 @@ import { ROUTING_PROGRAMS } from '../../programs/index.ts';
 const INFRASTRUCTURE = new RegExp(
   `"(${['keepalived|zebra|mgmtd|staticd|ospf6?d|bgpd|bfdd|nodectl|guest-init', ...ROUTING_PROGRAMS.flatMap((p) => p.process ?? [])].join('|')})"`,
 );
-/** Linux gives ports from here on to sockets that only send (ip_local_port_range in ip(7)). */
-export const FIRST_EPHEMERAL_PORT = 32_768;
 
 /** Parses the output of `ss -Hlntup`. `*` is an IPv6 socket that also accepts IPv4. */
 export function parseListeners(output: string, vip: string) {
