@@ -84,6 +84,11 @@ function readPrograms(host: NamedHost, marks: MachineFacts['marks'], request: Im
   const source = readBalancerFiles({ ...request, ...access, files }, machine, notes);
   if (source.config.driver)
     notes.addFileError(source.config.file, "DPVS does not boot from a host's folder; give its files as arguments");
+  for (const mark of source.config.marks)
+    notes.addFileError(
+      source.config.file,
+      `no host has a rule that sets fwmark ${mark}; add the firewall file or script that does`,
+    );
   // A web server is behind a proxy on the same machine.
   proxies.sort((a, b) => Number(a.backends.length === 0) - Number(b.backends.length === 0));
   const director: DirectorSource = { ...source, proxy: proxies[0], routing };
