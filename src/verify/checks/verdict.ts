@@ -3,6 +3,7 @@ import type { CheckResult } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { Service } from '../../core/model/service.ts';
 import { formatMs } from '../../core/net/duration.ts';
+import { describeLockout } from '../analysis/lockouts.ts';
 import { explainByStall, getProbedNodes, type TimingFailure } from '../analysis/stalls.ts';
 import { minFailureDetectionMs, SCHEDULING_MARGIN_MS } from '../prediction/budget.ts';
 import {
@@ -60,7 +61,8 @@ export function evaluateStage(
     else {
       const { explainedBy, ...evaluation } = evaluateCheck(check, recording);
       const cause = explainedBy && describeBlocker(explainedBy, prior.concat(outcomes));
-      outcomes.push({ id, subject, expected, ...(cause ? { verdict: 'blocked', actual: cause } : evaluation) });
+      if (cause) outcomes.push({ id, subject, expected, verdict: 'blocked', actual: cause });
+      else outcomes.push(applyLockout({ id, subject, expected, ...evaluation }, recording));
     }
   }
   return outcomes;
@@ -68,6 +70,18 @@ export function evaluateStage(
 
 /** The checks that judge the user's files without sending traffic. */
 const FILE_CHECKS = /^(files|script|configuration)\./;
+
+/** Makes a failure inconclusive if a server has locked out the lab's clients. */
+function applyLockout(outcome: Outcome, recording: Recording): Outcome {
+  const confounder = outcome.verdict === 'failed' && !FILE_CHECKS.test(outcome.id) && describeLockout(recording);
+  if (!confounder) return outcome;
+  return {
+    ...outcome,
+    verdict: 'inconclusive',
+    actual: `${outcome.actual}; this may be due to ${confounder}`,
+    confounder,
+  };
+}
 
 /** Makes a failure inconclusive if a guess or a stand-in may have caused it, or has caused an earlier one in its step. */
 export function applyConfounders(
