@@ -41,8 +41,9 @@ it.for([
   },
   {
     port: 3306,
-    start:
-      "sed -i /^bind-address/d /etc/mysql/mariadb.conf.d/*; systemctl restart mariadb; mariadb -e 'CREATE USER app'",
+    // MariaDB counts the errors only of clients whose name it has resolved.
+    start: `echo 10.53.0.9 app >> /etc/hosts; sed -i /^bind-address/d /etc/mysql/mariadb.conf.d/*; systemctl restart mariadb
+      mariadb -e 'CREATE USER app; SET GLOBAL max_connect_errors = 20'`,
     setting: 'max_connect_errors',
     cure: "mariadb -e 'SET GLOBAL max_connect_errors = 1000000'",
   },
