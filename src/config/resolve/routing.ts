@@ -16,7 +16,6 @@ import type { LabNode } from '../../core/model/node.ts';
 import { findAddressOwners } from '../../core/model/routing.ts';
 import { isFabric } from '../../core/model/routing-graph.ts';
 import {
-  type Adjacency,
   type Bfd,
   type BgpDomain,
   type BgpSession,
@@ -24,7 +23,6 @@ import {
   isBgp,
   type MemberTimers,
   type OspfDomain,
-  type RoutingDomain,
   type StaticDomain,
 } from '../../core/model/routing-protocols.ts';
 import type { Service } from '../../core/model/service.ts';
@@ -50,6 +48,7 @@ import {
   withTransitTimers,
 } from './fabric.ts';
 import { listEarlierEntries, type Resolver, requireAddress } from './resolver.ts';
+import { rankByCost, readCosts, readSelectionCosts, withBackupUplinks } from './route-costs.ts';
 
 /** An OSPF or BGP domain as written in the lab file. */
 type RawDomain = RawEntry<'ospf' | 'bgp'>;
@@ -373,51 +372,6 @@ function listDomainNodes({ nodes }: Resolver, { members, routers }: Pick<DomainB
   return nodes.filter(({ name }) => members.includes(name) || routers.includes(name));
 }
 
-function listUplinkCosts(speaker: Speaker, switches: readonly LabNode[], protocol: RoutingProtocol, vip: string) {
-  return findNeighbours(speaker, switches, getAddressFamily(vip)).flatMap(({ address, link }) => {
-    const cost = speaker.hints.getRouteCost(protocol, vip, address);
-    return cost === undefined ? [] : { cost, segment: link && getLinkSegment(speaker.node, link) };
-  });
-}
-
-/** Marks the uplinks on which a director's file makes its route less preferred. */
-function withBackupUplinks({ nodes }: Resolver, domain: BgpDomain, vip: string): BgpDomain {
-  const costs = readCosts(nodes, 'bgp', vip);
-  const adjacencies = domain.adjacencies.map((link): Adjacency => {
-    const [routers = [], directors = []] = link.nodes.map((name) => nodes.filter((node) => node.name === name));
-    const uplinks = listSpeakers(directors).flatMap((speaker) => listUplinkCosts(speaker, routers, 'bgp', vip));
-    const isBackup = uplinks.some(
-      ({ segment, cost }) => segment === link.segment && cost > Number(costs[link.nodes[1]]),
-    );
-    return isBackup ? { ...link, isBackup } : link;
-  });
-  return { ...domain, adjacencies };
-}
-
-/** Returns the costs of the routes to a VIP that the directors' files announce. */
-function readCosts(
-  nodes: readonly LabNode[],
-  protocol: RoutingProtocol,
-  vip: string,
-): Record<string, number | undefined> {
-  const switches = nodes.filter((n) => n.kind === 'switch');
-  const costs = listSpeakers(getDirectors({ nodes })).map((speaker) => {
-    const uplinkCosts = listUplinkCosts(speaker, switches, protocol, vip).map(({ cost }) => cost);
-    return [
-      speaker.node.name,
-      uplinkCosts.length > 0 ? Math.min(...uplinkCosts) : speaker.hints.getRouteCost(protocol, vip),
-    ];
-  });
-  return Object.fromEntries(costs);
-}
-
-/** Ranks directors by cost. One without a cost is no standby, so that it must be a next hop. */
-function rankByCost(costs: Readonly<Record<string, number | undefined>>): Pick<RoutingDomain, 'standbyRanks'> {
-  const levels = [...new Set(Object.values(costs))].filter((cost) => cost !== undefined).sort((a, b) => a - b);
-  const ranks = Object.entries(costs).map(([name, cost]) => [name, levels.indexOf(cost ?? NaN)] as const);
-  return levels.length > 1 ? { standbyRanks: Object.fromEntries(ranks.filter(([, rank]) => rank > 0)) } : {};
-}
-
 /**
  * Returns the protocol by which a VIP must reach the routers: the one by which a file seems to announce it. If there is
  * no other way to the VIP, it is any in which the directors have a neighbour, and the test shows what that has learned.
@@ -454,7 +408,7 @@ function deriveDomains(resolver: Resolver, services: Services, protocol: Routing
       atRoutingFile(resolver, outsider.name).reject(message);
       if (on.length === 0) continue;
     }
-    const key = JSON.stringify([family, rankByCost(readCosts(nodes, protocol, vip))]);
+    const key = JSON.stringify([family, rankByCost(readSelectionCosts(nodes, protocol, vip))]);
     groups.set(key, { on, addresses: [...(groups.get(key)?.addresses ?? []), name] });
   }
   return [...groups.values()];
@@ -543,7 +497,7 @@ function addStandbys<D extends BgpDomain | OspfDomain>(scope: Resolver, stated: 
       atRoutingFile(scope, node.name).reject(message);
     }
   }
-  const costs = readCosts(scope.nodes, protocol, vip);
+  const costs = readSelectionCosts(scope.nodes, protocol, vip);
   const derived = rankByCost(Object.fromEntries(domain.members.map((name) => [name, name in costs ? costs[name] : 0])));
   const listStandbys = ({ standbyRanks = {} }: typeof derived) => Object.keys(standbyRanks).sort().join();
   const isAllGenerated = domain.members.every((name) => !(name in costs));

@@ -44,7 +44,7 @@ const routingKeys: object = Object.fromEntries(
   ROUTING_PROGRAMS.map(({ name, fileName }) => [
     name,
     pathSchema(
-      `Your ${fileName}, used unchanged on a director or switch. It defines the timers and standbys of \`bgp\` and \`ospf\`, or the whole section`,
+      `Your ${fileName}, used unchanged on a director${name === 'frr' ? ' or switch' : ''}. It defines the timers and standbys of \`bgp\` and \`ospf\`, or the whole section`,
     ).optional(),
   ]),
 );

@@ -111,6 +111,8 @@ export interface RoutingHints {
   getBandwidthMbps?(vip: string): number | undefined;
   /** Returns a number that is lower for the director whose route is preferred. Undefined if nothing announces the VIP. */
   getRouteCost(protocol: RoutingProtocol, vip: string, neighbour?: string): number | undefined;
+  /** Returns what the policy of a router adds to the cost of a BGP neighbour's route. */
+  getImportCost?(vip: string, neighbour: string): number;
 }
 
 /** Orders routes by local preference, AS path length, and MED or OSPF metric (RFC 4271 §9.1). */

@@ -14,6 +14,7 @@ import {
   announcesVip,
   type FrrConfig,
   getBandwidthMbps,
+  getImportCost,
   getRouteCost,
   readBfd,
   readBgpStartDelayMs,
@@ -83,6 +84,7 @@ export function readFrrHints(tree: Block): RoutingHints {
       ) &&
       announcements.filter((one) => announcesVip(one, vip)).every(({ line }) => line.startsWith('redistribute static')),
     getBandwidthMbps: (vip) => getBandwidthMbps(config, vip),
+    getImportCost: (vip, neighbour) => getImportCost(config, vip, neighbour),
     getRouteCost(protocol, vip, neighbour) {
       const family = getAddressFamily(vip);
       if (protocol === 'ospf') return getRouteCost(config, family === 4 ? 'ospfd' : 'ospf6d', vip);

@@ -138,8 +138,8 @@ function readNeighbours(all: Block, bgp: Block, localAs?: number) {
     const [keepalive = isDatacenter ? 3 : 60, hold = isDatacenter ? 9 : 180] = timers;
     const [restartMode] = matchLast(inherited, /^(?:bgp )?(graceful-restart(?:-\w+)?)$/);
     const restartTimeMs = 1000 * matchNumber(bgp, /^bgp graceful-restart restart-time (\d+)/, 120);
-    const readRouteMap = (family: 4 | 6) =>
-      matchLast(selectOwn(selectBgpFamily(bgp, family)), /^route-map (\S+) out/)[0];
+    const readRouteMap = (family: 4 | 6, direction: 'in' | 'out') =>
+      matchLast(selectOwn(selectBgpFamily(bgp, family)), new RegExp(`^route-map (\\S+) ${direction}`))[0];
     const address = parseAddress(name)?.text ?? name;
     const [source = ''] = matchLast(own, /^update-source (\S+)/);
     const isSameFamily = (other: string) => getAddressFamily(other) === getAddressFamily(address);
@@ -165,7 +165,8 @@ function readNeighbours(all: Block, bgp: Block, localAs?: number) {
       isRestartHelper: restartMode !== 'graceful-restart-disable',
       bfd: readBfd(all, own, address),
       prefixListOut: matchAll(own, /^prefix-list (\S+) out/),
-      routeMapOut: { 4: readRouteMap(4), 6: readRouteMap(6) },
+      routeMapIn: { 4: readRouteMap(4, 'in'), 6: readRouteMap(6, 'in') },
+      routeMapOut: { 4: readRouteMap(4, 'out'), 6: readRouteMap(6, 'out') },
     };
   });
 }
@@ -300,6 +301,13 @@ export function getRouteCost(config: FrrConfig, daemon: RoutingDaemon, vip: stri
   const localPreference = matchNumber(actions, /^set local-preference (\d+)/, 100);
   const metric = matchNumber(actions, /^set metric (\d+)/, announcement.metric);
   return toRouteCost({ localPreference, prepends, metric });
+}
+
+/** Returns what the local preference that is given to a neighbour's route to a VIP adds to its cost. */
+export function getImportCost({ neighbours, statements }: FrrConfig, vip: string, neighbour: string): number {
+  const routeMap = neighbours.find(({ address }) => address === neighbour)?.routeMapIn[getAddressFamily(vip)];
+  const localPreference = matchNumber(findRouteMapEntry(statements, routeMap, vip), /^set local-preference (\d+)/, 100);
+  return toRouteCost({ localPreference, prepends: 0, metric: 0 });
 }
 
 export function getBandwidthMbps(

@@ -180,6 +180,12 @@ describe("a user's frr.conf", () => {
     );
   });
 
+  const preferringLb2 = `router bgp 64513
+ neighbor 172.20.0.2 remote-as 64512
+ neighbor 172.20.0.6 remote-as 64512
+ neighbor 172.20.0.6 route-map IN in
+route-map IN permit 10
+ set local-preference 200`;
   const onlyFor = (prefix: string) =>
     `ip prefix-list L permit ${prefix}\n${set('metric 9')}\n match ip address prefix-list L\nroute-map OUT permit 20`;
   it.each<[string, Design, string]>([
@@ -187,6 +193,7 @@ describe("a user's frr.conf", () => {
     ['a higher MED', bgpPair(set('metric 5'), ''), 'lb2'],
     ['a longer path', bgpPair(set('metric 5'), set('as-path prepend 64512')), 'lb1'],
     ['a higher local preference', bgpPair('', set('local-preference 200')), 'lb2'],
+    ["the switch's local preference", { ...bgpPair('', set('metric 5')), switch: preferringLb2 }, 'lb2'],
     ['a MED for the VIP', bgpPair('', onlyFor('198.51.100.0/24 le 32')), 'lb1'],
     ['a MED for another prefix', bgpPair('', onlyFor('198.51.100.0/24')), 'lb1 lb2'],
     ['a director that announces nothing', { ...bgpPair(), lb2: bgp('172.20.0.5', set('metric 9'), '') }, 'lb1 lb2'],

@@ -1,0 +1,76 @@
+// Which directors and uplinks the routing files prefer.
+
+import { getAddressFamily, getDirectors, getLinkSegment } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import type { Adjacency, BgpDomain, RoutingDomain } from '../../core/model/routing-protocols.ts';
+import { groupBy } from '../../core/util/lists.ts';
+import type { RoutingProtocol } from '../../programs/common/routing-hints.ts';
+import { findNeighbours, listSpeakers, type Speaker } from './fabric.ts';
+import type { Resolver } from './resolver.ts';
+
+function listUplinkCosts(speaker: Speaker, switches: readonly LabNode[], protocol: RoutingProtocol, vip: string) {
+  return findNeighbours(speaker, switches, getAddressFamily(vip)).flatMap(({ address, link }) => {
+    const cost = speaker.hints.getRouteCost(protocol, vip, address);
+    return cost === undefined ? [] : { cost, segment: link && getLinkSegment(speaker.node, link) };
+  });
+}
+
+/** Marks the uplinks on which a director's file makes its route less preferred. */
+export function withBackupUplinks({ nodes }: Resolver, domain: BgpDomain, vip: string): BgpDomain {
+  const costs = readCosts(nodes, 'bgp', vip);
+  const adjacencies = domain.adjacencies.map((link): Adjacency => {
+    const [routers = [], directors = []] = link.nodes.map((name) => nodes.filter((node) => node.name === name));
+    const uplinks = listSpeakers(directors).flatMap((speaker) => listUplinkCosts(speaker, routers, 'bgp', vip));
+    const isBackup = uplinks.some(
+      ({ segment, cost }) => segment === link.segment && cost > Number(costs[link.nodes[1]]),
+    );
+    return isBackup ? { ...link, isBackup } : link;
+  });
+  return { ...domain, adjacencies };
+}
+
+/** Returns the costs of the routes to a VIP that the directors' files announce. */
+export function readCosts(
+  nodes: readonly LabNode[],
+  protocol: RoutingProtocol,
+  vip: string,
+): Record<string, number | undefined> {
+  const switches = nodes.filter((n) => n.kind === 'switch');
+  const costs = listSpeakers(getDirectors({ nodes })).map((speaker) => {
+    const uplinkCosts = listUplinkCosts(speaker, switches, protocol, vip).map(({ cost }) => cost);
+    return [
+      speaker.node.name,
+      uplinkCosts.length > 0 ? Math.min(...uplinkCosts) : speaker.hints.getRouteCost(protocol, vip),
+    ];
+  });
+  return Object.fromEntries(costs);
+}
+
+/** Ranks directors by cost. One without a cost is no standby, so that it must be a next hop. */
+export function rankByCost(costs: Readonly<Record<string, number | undefined>>): Pick<RoutingDomain, 'standbyRanks'> {
+  const levels = [...new Set(Object.values(costs))].filter((cost) => cost !== undefined).sort((a, b) => a - b);
+  const ranks = Object.entries(costs).map(([name, cost]) => [name, levels.indexOf(cost ?? NaN)] as const);
+  return levels.length > 1 ? { standbyRanks: Object.fromEntries(ranks.filter(([, rank]) => rank > 0)) } : {};
+}
+
+/** Returns the costs by which the routers choose among the directors. A local preference counts only within one AS. */
+export function readSelectionCosts(nodes: readonly LabNode[], protocol: RoutingProtocol, vip: string) {
+  const costs = readCosts(nodes, protocol, vip);
+  const routers = listSpeakers(nodes.filter(({ kind }) => kind === 'switch'));
+  const sessions = getDirectors({ nodes }).flatMap((director) =>
+    routers.flatMap((router) =>
+      findNeighbours(router, [director], getAddressFamily(vip)).map(({ address, localAs }) => ({
+        director: director.name,
+        localAs,
+        cost: router.hints.getImportCost?.(vip, address) ?? 0,
+      })),
+    ),
+  );
+  const isOneAs = new Set(sessions.map(({ localAs }) => localAs)).size === 1;
+  if (protocol !== 'bgp' || !isOneAs || sessions.every(({ cost }) => cost === 0)) return costs;
+  for (const [director, own] of groupBy(sessions, (session) => session.director)) {
+    const announced = director in costs ? costs[director] : 0;
+    if (announced !== undefined) costs[director] = announced + Math.min(...own.map(({ cost }) => cost));
+  }
+  return costs;
+}
