@@ -56,6 +56,15 @@ function inspect(name: string, state: Partial<InspectedNode>, declared: Partial<
 }
 const getState = (name: string) => buildState(getNode(lab, name));
 
+it.each([
+  ['net.ipv6.conf.all.forwarding', 'passed'],
+  ['net.ipv4.ip_forward', 'failed'],
+])('nodes.config of an IPv4 lab whose frr.conf turns off %s has %s', (sysctl, verdict) => {
+  const routing = { program: 'frr', file: USER_FILE };
+  const sysctls = { ...getState('lb1').sysctls, [sysctl]: '0' };
+  expect(inspect('lb1', { sysctls }, { routing, sysctls: { [sysctl]: '1' } }).verdict).toBe(verdict);
+});
+
 it('nodes.config compares links and addresses', () => {
   const change = (name: string, fields: Partial<LinkState>) =>
     inspect(name, { links: getState(name).links.map((link) => ({ ...link, ...fields })) });

@@ -2,6 +2,7 @@ import { getNetworkStack } from '../../../cluster/provision/files.ts';
 import { isUnmodifiedNode } from '../../../core/model/customization.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import {
+  getAddressFamily,
   getInterfaceMtu,
   getNodeAddresses,
   getNodeVrrpInstances,
@@ -11,6 +12,7 @@ import {
 } from '../../../core/model/lookup.ts';
 import { type Device, findRouteClaim, type Interface, type LabNode, type Route } from '../../../core/model/node.ts';
 import type { Step } from '../../../core/model/step.ts';
+import { IPV4_FORWARDING_SYSCTLS } from '../../../nodes/base/node-config.ts';
 import {
   createInspectAction,
   getExpectedConfig,
@@ -62,6 +64,7 @@ function findDifferences(lab: Lab, node: LabNode, state: InspectedNode, labAddre
   const findState = ({ name }: Link) => state.links.find((s) => s.ifname === name);
   const interfaces = node.interfaces.filter((i) => kernelStack.links.includes(i));
   const allowed = getAllowedAddresses(lab, node);
+  const unusedSysctls = node.routing ? listUnusedForwardingSysctls(lab) : [];
   const normalize = (value: string | number = '') => String(value).trim().replaceAll(/\s+/g, ' ');
   const problems = [
     ...interfaces.flatMap((i) => describeInterfaceProblems(node, i, findState(i))),
@@ -83,11 +86,21 @@ function findDifferences(lab: Lab, node: LabNode, state: InspectedNode, labAddre
     ...state.balancerDifferences,
     ...state.programs.split('\n').flatMap(describeProgramProblems),
     ...Object.entries(getExpectedConfig(lab, node).sysctls)
+      .filter(([name]) => !unusedSysctls.includes(name))
       .filter(([name, value]) => normalize(state.sysctls[name]) !== normalize(value))
       .map(([name, value]) => `${name} is ${normalize(state.sysctls[name]) || 'missing'}, expected ${value}`),
     ...state.changedFiles.map((path) => `${path} has changed`),
   ];
   return problems.map((w) => `${node.name}: ${w}`);
+}
+
+/** Many a saved frr.conf turns off the forwarding of the address family that its network does not use. */
+function listUnusedForwardingSysctls(lab: Lab): readonly string[] {
+  const families = lab.nodes.flatMap(getNodeAddresses).map(getAddressFamily);
+  return [
+    ...(families.includes(4) ? [] : IPV4_FORWARDING_SYSCTLS),
+    ...(families.includes(6) ? [] : ['net.ipv6.conf.all.forwarding']),
+  ];
 }
 
 /**
