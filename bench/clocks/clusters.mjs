@@ -83,7 +83,9 @@ function defineBgp(bfd, silence, oneWay, intervalMs) {
  */
 export const CLUSTERS = {
   vrrp: {
-    lab: createLab({ vip: '10.20.0.100', vrrp: { VI: { ...VRRP, addresses: ['web'] } } }),
+    // Without the delay, the backup is master for about 200 ms after a short fault, and chance decides whether it gets a
+    // retransmission and resets that connection.
+    lab: createLab({ vip: '10.20.0.100', vrrp: { VI: { ...VRRP, preempt: '10s', addresses: ['web'] } } }),
     programs: ['keepalived'],
     intervalMs: 1000,
     figures: { ...whenSilent(MASTER_DOWN), 'stop:lb1': SKEW, 'stop:lb1/keepalived': SKEW },
