@@ -60,7 +60,7 @@ const PAIR = ['lb1/keepalived.conf', 'lb2/keepalived.conf'];
 const MISTAKES: Record<string, readonly [nodes: readonly string[], text: RegExp, ...args: string[]]> = {
   'backup-tracker-port': [
     ['lb1', 'lb2'],
-    /port 8440 .*tracker chk on lb2 connects to it.*8404/,
+    /port 8440: the tracker chk on lb2 connects to it.*8404/,
     ...PAIR,
     'haproxy.cfg',
     '--grep',
