@@ -29,7 +29,8 @@ describe.each(CLUSTERS)('the $kind over IPv$family', (choice) => {
       id.endsWith('.outage') ? `${id} ${metrics?.['budgetMs']}` : [],
     );
     const causes = diagnoses.map(({ cause, nodes }) => `${cause} on ${nodes}`);
-    return { summary: { code, limits, causes }, output: stdout + stderr };
+    const unprotected = results.filter(({ verdict }) => verdict === 'unprotected').map(({ id }) => id);
+    return { summary: { code, limits, causes, unprotected }, output: stdout + stderr };
   }
 
   async function compareForms(scenario: readonly object[], expected: object) {
@@ -45,7 +46,9 @@ describe.each(CLUSTERS)('the $kind over IPv$family', (choice) => {
     await runLabOk(['up', cluster.write(folder, 'typed')]);
     for (const [node, commands] of Object.entries(cluster.commands))
       await runLabOk(['exec', typedLab, node, '--', 'bash', '-ec', commands]);
-    await compareForms([{ fault: 'stop:rs1/nginx' }, { fault: 'cut:lb1' }], { code: 0 });
+    // BGP announces the VIP whether or not the health checks have restored a server.
+    const unprotected = choice.kind === 'ecmp' ? ['heal.outage'] : [];
+    await compareForms([{ fault: 'stop:rs1/nginx' }, { fault: 'cut:lb1' }], { code: 0, unprotected });
   });
 
   it('gets the same diagnosis if a server loses the VIP', () =>

@@ -56,7 +56,11 @@ export function evaluateEarlyReturn(recovery: Recovery, result: Evaluation): Eva
     if (outageMs > damage.budget.ms - getAdjacencyBudget(fabric).ms)
       return { ...failure, actual: `${result.actual}, although zebra waited for the session` };
   }
-  if (!phase.step.hazard || outageMs > damage.budget.ms + maxEmptyTableMs(recovery)) return result;
+  const { hazard, outage, flow, failback: statedFailback } = phase.step;
+  // A written step that states nothing about a routed director gets the verdict of the default test, whatever its luck.
+  const isUnstated = !failback && (outage ?? flow ?? statedFailback) === undefined;
+  const isJudgedByRisk = hazard !== undefined || (isUnstated && result.verdict !== 'inconclusive');
+  if (!isJudgedByRisk || outageMs > damage.budget.ms + maxEmptyTableMs(recovery)) return result;
   const isAtRisk = failback
     ? failback.probability >= PROBABILITY.possible || result.verdict === 'failed'
     : mayAnnounceEarly(recovery);
