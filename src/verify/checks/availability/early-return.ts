@@ -3,12 +3,14 @@
 
 import { noticesSilence } from '../../../cluster/faults/definitions.ts';
 import { isOfStandby } from '../../../cluster/faults/failovers.ts';
+import type { Budget } from '../../../core/model/budget.ts';
 import { findSubnetLink, getNode, getServiceVrrpInstances } from '../../../core/model/lookup.ts';
 import { isFabric } from '../../../core/model/routing-graph.ts';
 import { getSchedulableServers } from '../../../core/model/scheduling.ts';
 import { isVirtualService, type RealServer, type VirtualService } from '../../../core/model/service.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { findFailbackAdvert } from '../../actions/faults.ts';
+import type { OutageObservation } from '../../actions/outage.ts';
 import { readChange } from '../../actions/settle.ts';
 import { getEgressSegment } from '../../analysis/directors.ts';
 import { resolveNextHops } from '../../analysis/routes.ts';
@@ -17,11 +19,12 @@ import { getAdjacencyBudget, maxHealthSettleMs } from '../../prediction/budget.t
 import { type Damage, NEIGHBOUR_RETRY } from '../../prediction/damage.ts';
 import type { Phase } from '../../prediction/phases.ts';
 import { findPrematureRouting } from '../../prediction/phases.ts';
+import type { ProbeSample } from '../../recording/entries.ts';
 import type { Recording } from '../../recording/recording.ts';
 import type { Evaluation } from '../check.ts';
 import { markUnprotected } from '../unprotected.ts';
 
-interface Recovery {
+interface Recovery extends Pick<OutageObservation, 'outage'> {
   readonly recording: Recording;
   readonly phase: Phase;
   readonly damage: Damage;
@@ -33,9 +36,13 @@ const PROBABILITY = { possible: 0.001, usual: 0.5 };
 const REASON = 'a director that returns can get traffic before its health checks have restored a server';
 const PREMATURE_REASON = 'FRR can use a link that returns before the node behind it has learned its routes again';
 
-/** Adds the risk of an early return to the result of a recovery. */
-export function evaluateEarlyReturn(recovery: Recovery, result: Evaluation): Evaluation {
+/**
+ * Evaluates a phase, and adds the risk of an early return if it is a recovery.
+ * @param evaluate Compares what the series saw with the damage that is permitted.
+ */
+export function evaluateEarlyReturn(recovery: Recovery, evaluate: (damage: Damage) => Evaluation): Evaluation {
   const { phase, damage } = recovery;
+  const result = evaluate(damage);
   if (!phase.heals || !damage.budget) return result;
   const failback = measureFailback(recovery, damage.budget.ms);
   const minProbability = phase.step.hazard ? PROBABILITY.usual : PROBABILITY.possible;
@@ -59,12 +66,45 @@ export function evaluateEarlyReturn(recovery: Recovery, result: Evaluation): Eva
   const { hazard, outage, flow, failback: statedFailback } = phase.step;
   // A written step that states nothing about a routed director gets the verdict of the default test, whatever its luck.
   const isUnstated = !failback && (outage ?? flow ?? statedFailback) === undefined;
-  const isJudgedByRisk = hazard !== undefined || (isUnstated && result.verdict !== 'inconclusive');
-  if (!isJudgedByRisk || outageMs > damage.budget.ms + maxEmptyTableMs(recovery)) return result;
+  if (hazard === undefined && !isUnstated) return result;
+  const hasOtherCause = result.verdict === 'failed' && evaluate(permitEarlyLosses(recovery)).verdict === 'failed';
+  if (hasOtherCause || result.verdict === 'inconclusive') return result;
   const isAtRisk = failback
     ? failback.probability >= PROBABILITY.possible || result.verdict === 'failed'
     : mayAnnounceEarly(recovery);
   return isAtRisk ? markUnprotected({ ...result, verdict: 'failed' }, REASON, phase) : result;
+}
+
+/** Extends the budgets by the time in which a returning director is seen to lose requests for lack of a server. */
+function permitEarlyLosses(recovery: Recovery): Damage {
+  const { damage, outage } = recovery;
+  const lost = outage.lost.filter((request) => isLostWithoutServer(recovery, request));
+  const [first, last] = [lost.at(0), lost.at(-1)];
+  if (!first || !last) return damage;
+  const earlyMs = Math.min((last.at - first.at) / 1000 + outage.intervalMs, maxEmptyTableMs(recovery));
+  const extend = (budget: Budget | undefined) => budget && { ...budget, ms: budget.ms + earlyMs };
+  return { ...damage, budget: extend(damage.budget), streamBudget: extend(damage.streamBudget) };
+}
+
+function isLostWithoutServer({ recording, phase, damage: { service } }: Recovery, { at, why }: ProbeSample): boolean {
+  // A proxy has no table. Without a server, it accepts the connection, and then sends an error or closes it.
+  if (!isVirtualService(service)) return /^(status 50[23]|closed|reset)/.test(why ?? '');
+  // A hash can choose a server of weight 0, and then drops the request (ipvsadm(8), sh-fallback).
+  const minServers = ['sh', 'mh'].includes(service.scheduler) ? getSchedulableServers(service).length : 1;
+  return [phase.fault.node, ...listLostDirectors(phase.withdrawals)].some((director) => {
+    // A table has changed at some time between two readings.
+    const latest = recording
+      .entries('table')
+      .findLast(({ node, timeUs, sinceUs = timeUs }) => node === director && sinceUs <= at);
+    const countServers = (timeUs: number) => listServersInService(recording, service, [director], timeUs).length;
+    return Math.min(countServers(at), countServers(latest?.timeUs ?? at)) < minServers;
+  });
+}
+
+function listLostDirectors(withdrawals: Phase['withdrawals']): readonly string[] {
+  return withdrawals.flatMap(({ domain, remaining }) =>
+    domain.members.filter((name) => !remaining.members.includes(name)),
+  );
 }
 
 /** No session comes up and delivers a route in this time. */
@@ -97,9 +137,7 @@ function isEmptiedByCut({ lab, fault }: Phase, service: VirtualService): boolean
 /** Returns whether a director has lost its servers with the routes that it learns from a fabric. */
 function isEmptiedByFabric({ lab, fault, withdrawals }: Phase, service: VirtualService): boolean {
   if (!noticesSilence(service) || ['drain', 'withdraw'].includes(fault.kind)) return false;
-  const lost = withdrawals
-    .filter(({ domain }) => isFabric(domain))
-    .flatMap(({ domain, remaining }) => domain.members.filter((name) => !remaining.members.includes(name)));
+  const lost = listLostDirectors(withdrawals.filter(({ domain }) => isFabric(domain)));
   return lost.some((name) => service.realServers.every(({ address }) => !findSubnetLink(getNode(lab, name), address)));
 }
 

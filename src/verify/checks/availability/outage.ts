@@ -120,7 +120,9 @@ export function buildOutageCheck(phase: Phase, damage: Damage, end: ActionRef<Ou
     const seen = { ...observed, held, recording, phase, damage };
     const { outage, stream } = seen;
     if (outage.attempts.length === 0) throw new ObservationError(`the probe on ${client} sent no request`);
-    const outcome = evaluateEarlyReturn(seen, evaluateDelays(seen, evaluateOutage(seen)));
+    const outcome = evaluateEarlyReturn(seen, (permitted) =>
+      evaluateDelays(seen, evaluateOutage({ ...seen, damage: permitted })),
+    );
     const untested = listUntested(seen);
     const extras = measureSideEffects(seen);
     const lostPorts = new Set(outage.lost.slice(0, MAX_CITED_REQUESTS).map((s) => s.port));
@@ -289,7 +291,7 @@ function evaluateFlows(seen: ObservedDamage, result: Evaluation): Evaluation {
   const gap = held.metrics.flowsBroken === 0 ? explainUntestedSurvival(seen) : undefined;
   if (gap) return { verdict: 'inconclusive', actual: `${result.actual}, but ${gap}` };
   if ((held.metrics.flowsBroken === 0) === (flow === 'survives'))
-    return result.verdict === 'inconclusive' ? result : { ...result, verdict: 'passed' };
+    return result.verdict === 'measured' ? { ...result, verdict: 'passed' } : result;
   // A stall breaks a connection only if it is long enough for a peer to declare the node dead.
   const delayMs = minFailureDetectionMs(recording.lab, service);
   const timing = { ...getProbedPeriod(seen), delayMs, needsSingleStall: true };

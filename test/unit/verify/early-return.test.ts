@@ -1,0 +1,44 @@
+import { describe, expect, it } from 'vitest';
+import { labFromYaml } from '../../support/lab-fixtures.ts';
+import { type PhaseOptions, runPhase } from '../../support/phases.ts';
+import { heldEntry, loseRequests, weightsEntry } from '../../support/probe-samples.ts';
+
+const lab = labFromYaml(`lab: x
+segments: { wan: 10.0.1.0/24, lan: 10.0.0.0/26 }
+nodes:
+  client: { kind: client, wan: 10.0.1.9, routes: { default: 10.0.1.1 } }
+  gw: { kind: switch, wan: 10.0.1.1, lan: 10.0.0.62 }
+  lb: { kind: director, lan: 10.0.0.1, routes: { default: 10.0.0.62 } }
+  lb2: { kind: director, lan: 10.0.0.4, routes: { default: 10.0.0.62 } }
+  rs1: { kind: realserver, lan: 10.0.0.2, routes: { default: 10.0.0.62 } }
+  rs2: { kind: realserver, lan: 10.0.0.3, routes: { default: 10.0.0.62 } }
+services:
+  web: { vip: 10.0.0.100, port: 80, mode: dr, reals: { rs1: 1, rs2: 1 }, health: { tcp: 1s, interval: 5s } }
+bgp: { wan: { on: [lan], as: 65001, peer: 65000, hold: 3s, addresses: [web] } }
+scenario: [fault: cut:lb]
+`);
+
+/** Restores the link at 1 s. lb has no server from 0.5 s until `restoredMs`. */
+async function restoreLink(restoredMs: number, { entries = [], ...options }: PhaseOptions) {
+  const tables = [weightsEntry(500, [null, null]), weightsEntry(restoredMs, [1, 1])];
+  const { outage } = await runPhase(lab, { phase: 1, settledMs: 6000, entries: [...tables, ...entries], ...options });
+  return outage.verdict;
+}
+
+describe('a routed director that returns', () => {
+  it.each([
+    [4000, 'unprotected'],
+    [2500, 'failed'],
+    [1500, 'failed'],
+  ])('with losses from 2 to 4 s and a server from %d ms is %s', async (restoredMs, verdict) =>
+    expect(await restoreLink(restoredMs, { edits: [loseRequests(2000, 4000)] })).toBe(verdict),
+  );
+
+  it('is unprotected even if it was lucky, and its open connections survive', async () => {
+    const entries = Array.from({ length: 30 }, (_, i) => heldEntry(0, 500 * i));
+    expect(await restoreLink(1500, { entries, damage: { flow: 'survives' } })).toBe('unprotected');
+  });
+
+  it('is inconclusive if the probe ended early', async () =>
+    expect(await restoreLink(1500, { untilMs: 3000 })).toBe('inconclusive'));
+});
