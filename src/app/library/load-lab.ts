@@ -30,6 +30,19 @@ export function applyBuildOverrides(options: Omit<LabOptions, 'driver'>): void {
     if (options[name] !== undefined) process.env[getBuildVariable(name)] = options[name];
 }
 
+/** Returns the options that a running lab remembers. */
+export function getOverrides(options: LabOptions & Pick<LabOverrides, 'servers'>) {
+  // `--qemu` implies `--kernel qemu`.
+  const kernel = options.kernel ?? (options.qemu === undefined ? undefined : CUSTOMIZABLE_KERNEL);
+  const { driver, dpvsPorts, servers } = options;
+  return {
+    ...(kernel && { kernel }),
+    ...(driver && { driver }),
+    ...(dpvsPorts && { dpvsPorts }),
+    ...(servers && { servers }),
+  };
+}
+
 /** @throws Failure if the name cannot be part of container names. The lab file schema has the same rule. */
 export function validateLabName(name: string): void {
   if (!/^[a-z][a-z0-9-]{0,40}$/.test(name))
@@ -72,15 +85,9 @@ export function loadLab(
   if (!result.ok) throw createInvalidLabFailure(result.error, file);
   const warnings = printWarnings ? summarizeLintWarnings(argument, lintLab(result.value)) : '';
   if (warnings !== '') printError(warnings);
-  // `--qemu` implies `--kernel qemu`.
-  const kernel = options.kernel ?? (options.qemu === undefined ? undefined : CUSTOMIZABLE_KERNEL);
-  const { driver, dpvsPorts, servers, allowOutside = false } = options;
-  const overrides = {
-    ...(kernel && { kernel }),
-    ...(driver && { driver }),
-    ...(dpvsPorts && { dpvsPorts }),
-    ...(servers && { servers }),
-  };
+  const overrides = getOverrides(options);
+  const { kernel } = overrides;
+  const { allowOutside = false } = options;
   const buildFlags = [...BUILD_NAMES, CUSTOMIZABLE_KERNEL].flatMap((name) =>
     process.env[getBuildVariable(name)] ? `--${name}` : [],
   );

@@ -103,12 +103,9 @@ export function planEdit(
   unfinished: readonly string[] = [],
 ): EditPlan | undefined {
   const getKernel = (node: LabNode) => requireDefined(nodeKernels.get(node.name), `kernel of ${node.name}`);
-  const hasOtherImage = (node: LabNode) => {
-    const tag = running.nodes.get(node.name)?.labels[LABEL.image];
-    return tag !== undefined && tag !== getImageTag(getNodeImage(lab, node, getKernel(node)));
-  };
+  const hasOtherSoftware = (node: LabNode) => hasOtherImage(running, lab, node, getKernel(node));
   const changes = diffLabs(running.lab, lab);
-  if (changes.length === 0 && !lab.nodes.some(hasOtherImage)) return undefined;
+  if (changes.length === 0 && !lab.nodes.some(hasOtherSoftware)) return undefined;
 
   const edits = lab.nodes.flatMap((node): NodeEdit | [] => {
     const recreate = (cause: string): NodeEdit => ({ action: 'recreate', node: node.name, cause });
@@ -118,7 +115,7 @@ export function planEdit(
     if (!previous || unfinished.includes(node.name)) return recreate('its start or last edit was interrupted');
     if (!container.running) return recreate('it is not running');
     if (container.labels[LABEL.kernel] !== getKernel(node)) return recreate('its kernel has changed');
-    if (hasOtherImage(node)) return recreate('its software has changed');
+    if (hasOtherSoftware(node)) return recreate('its software has changed');
     const before = renderNode(running.lab, previous, getKernel(node));
     const after = renderNode(lab, node, getKernel(node));
     const update = planNodeUpdate(before, after);
@@ -129,6 +126,12 @@ export function planEdit(
   const removed = [...running.nodes.keys()].filter((name) => !nodeKernels.has(name));
   const removals = removed.map((node): NodeEdit => ({ action: 'remove', node }));
   return { lab, kernels: nodeKernels, changes, nodes: [...edits, ...removals] };
+}
+
+/** Returns whether a node runs another image than it would get now. */
+export function hasOtherImage(running: RunningLab, lab: Lab, node: LabNode, kernel: KernelName): boolean {
+  const tag = running.nodes.get(node.name)?.labels[LABEL.image];
+  return tag !== undefined && tag !== getImageTag(getNodeImage(lab, node, kernel));
 }
 
 type RenderedNode = ReturnType<typeof renderNode>;

@@ -75,6 +75,19 @@ describe('a custom keepalived build', () => {
     await runLabOk(['down', 'custom-keepalived']);
   });
 
+  it('is tested in a running lab only if that was started with it', async () => {
+    const file = writeTestLab('custom-keepalived');
+    const flags = ['--keepalived', writeBinary('rebuilt', program)];
+    await runLabOk(['up', file, ...flags]);
+    await runLabOk(['test', file, ...flags, '--grep', 'forwards traffic']);
+    writeBinary('rebuilt', Buffer.concat([program, Buffer.from('again')]));
+    for (const other of [flags, ['--kernel', 'qemu']]) {
+      const { code, stderr } = await runLab(['test', file, ...other]);
+      expect([code, stderr]).toEqual([2, expect.stringContaining(`was not started with this ${other[0]}`)]);
+    }
+    await runLabOk(['down', 'custom-keepalived']);
+  });
+
   it('skips the lab if the build does not exist', async () => {
     const { code, stderr } = await runLab([
       'test',

@@ -71,7 +71,6 @@ describe('two concurrent lab test commands', () => {
       [0, expect.stringContaining('1 passed'), expect.anything()],
     ]);
     expect(outcomes.filter((o) => o.stdout.includes('is being tested by process'))).toHaveLength(1);
-    if (state === 'runs') expect(outcomes[0]?.stdout).toContain('is already running, ignoring --driver');
     expect(await listLabContainerNames(NAME)).toEqual(state === 'runs' ? ALL_CONTAINERS : []);
   });
 });

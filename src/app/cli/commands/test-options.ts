@@ -1,16 +1,20 @@
 import { isLabPath } from '../../../config/read.ts';
-import { commandError } from '../../../core/errors/failure.ts';
+import { commandError, usageError } from '../../../core/errors/failure.ts';
 import { DRIVER_CHOICES } from '../../../core/model/keywords.ts';
 import type { Lab } from '../../../core/model/lab.ts';
+import { getNode } from '../../../core/model/lookup.ts';
+import { hasOtherImage } from '../../../deploy/edit/plan-edit.ts';
 import { listNodesStoppedByTest } from '../../../deploy/faults/heal.ts';
 import { LabExecutor } from '../../../deploy/lab-executor.ts';
 import { acquireLabLock } from '../../../deploy/lab-lock.ts';
-import { isLabRunning } from '../../../deploy/lab-state.ts';
+import { isLabRunning, type RunningLab } from '../../../deploy/lab-state.ts';
 import { formatUpCommand } from '../../../deploy/observe.ts';
+import { getRunningKernels } from '../../../deploy/reconcile.ts';
+import { getBuildVariable } from '../../../nodes/images/custom-build.ts';
 import { DEFAULT_DRIVER } from '../../../programs/drivers/index.ts';
 import { parseShard, type Shard } from '../../../report/shards.ts';
 import { observeLab } from '../../../verify/scenario/observe-lab.ts';
-import { BUILD_OPTIONS, type LabOptions, loadLab } from '../../library/load-lab.ts';
+import { applyBuildOverrides, BUILD_OPTIONS, getOverrides, type LabOptions, loadLab } from '../../library/load-lab.ts';
 import { reloadRunningLab } from '../../library/update-lab.ts';
 import { commonFlags, flag, groupFlags, type ParsedValues } from '../define-command.ts';
 import { parseAxis } from '../matrix.ts';
@@ -133,15 +137,34 @@ export function skipsAbsentDrivers({ all, bundled, strict, matrix, driver }: Tes
   return Boolean(all || bundled) && !strict && !matrix && (driver ?? DEFAULT_DRIVER) === DEFAULT_DRIVER;
 }
 
-/** Options that only take effect when a lab starts. */
-const STARTUP_FLAGS = ['kernel', 'driver', 'dpvsPorts', ...BUILD_OPTIONS] as const;
+/** @throws Failure if a flag or its environment variable asks for other software than a running lab has. */
+function requireSameSoftware(running: RunningLab, options: LabOptions): void {
+  const { name, lab } = running;
+  const started = { driver: DEFAULT_DRIVER, ...lab.origin?.overrides };
+  const requested = getOverrides(options);
+  const choices = (['kernel', 'driver', 'dpvsPorts'] as const).filter(
+    (key) => requested[key] && requested[key] !== started[key],
+  );
+  applyBuildOverrides(options);
+  const builds = BUILD_OPTIONS.filter((key) => process.env[getBuildVariable(key)] !== undefined);
+  const hasOtherBuild =
+    builds.length > 0 &&
+    [...getRunningKernels(running)].some(([node, kernel]) => hasOtherImage(running, lab, getNode(lab, node), kernel));
+  const flags = [...choices, ...(hasOtherBuild ? builds : [])].map(toFlagName);
+  if (flags.length > 0)
+    throw usageError(
+      'stale-lab',
+      `the running lab "${name}" was not started with this ${flags.join(' and ')}`,
+      `nothing was tested; run \`lab down ${name}\` first, or start a copy with --name`,
+    );
+}
 
 /**
  * Loads a lab from its files, and returns whether it is already running.
- * @throws Failure if the running lab differs from the files in more than its scenario.
+ * @throws Failure if the running lab differs from the files in more than its scenario, or from the flags.
  */
 export async function findLab(
-  { engine, emit, note, signal }: CommandSession,
+  { engine, emit, signal }: CommandSession,
   argument: string,
   options: LabOptions & Pick<TestCommandOptions, 'timeout' | 'watch'> & { readonly printWarnings?: boolean },
 ): Promise<{ lab: Lab; alreadyRunning: boolean }> {
@@ -166,11 +189,7 @@ export async function findLab(
         `run \`${formatUpCommand(running)}\` to restart them`,
       );
   }
-  const ignoredFlags = STARTUP_FLAGS.filter((key) => options[key] !== undefined).map(toFlagName);
-  if (ignoredFlags.length > 0 && !options.watch)
-    note(
-      `${name} is already running, ignoring ${ignoredFlags.join(' and ')}; run \`lab down ${name}\` first, or start a copy with --name`,
-    );
+  if (!options.watch) requireSameSoftware(running, options);
   const lab = reloadRunningLab(running.lab, emit, { argument: argument === name ? undefined : argument, allowOutside });
   return { lab, alreadyRunning: true };
 }
