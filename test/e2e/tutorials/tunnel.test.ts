@@ -33,6 +33,20 @@ it('applies ifcfg files', async () => {
 });
 
 it.for([
+  ['10.54.0.0/24', '10.54.0.0/24 via 10.53.0.9'],
+  ['10.55.0.0/24', 'ADDRESS0=10.55.0.0\nNETMASK0=255.255.255.0\nGATEWAY0=10.53.0.9'],
+])('applies the route to %s and the rule beside an ifcfg file, and names other keys', async ([prefix, routes]) => {
+  const output = await type(
+    'lb',
+    `cd /etc/sysconfig/network-scripts; echo ZONE=dmz > ifcfg-eth0; echo '${routes}' > route-eth0
+    echo from 10.56.0.1 table 7 > rule-eth0; ifup eth0 2>&1; ip route; ip rule; rm ./*-eth0`,
+  );
+  expect(output).toContain('does not apply ZONE');
+  expect(output).toContain(`${prefix} via 10.53.0.9`);
+  expect(output.match(/from 10.56.0.1 lookup 7/g)).toHaveLength(1);
+});
+
+it.for([
   {
     port: 22,
     start: 'systemctl start ssh',
