@@ -73,7 +73,9 @@ export function buildRoutingConfig(lab: Lab, node: LabNode): NodeConfig {
   });
   const anycast = source === 'addresses' ? listAnycastCommands(lab, node) : [];
   const ip = [...loopbacks, ...listBlackholeCommands(lab, node), ...anycast];
-  const balances = isRouter || (node.kind === 'switch' && node.routes.some(({ gateways }) => gateways));
+  // The routing domain of blank directors is not known yet when their router starts.
+  const mayHaveEcmp = routing !== undefined || node.routes.some(({ gateways }) => gateways);
+  const balances = isRouter || (node.kind === 'switch' && mayHaveEcmp);
   const sysctls = [...[4, 6].map(renderEcmpSysctls), renderHashSeed(lab, node)];
   const files = balances ? { '/etc/sysctl-optional.conf': sysctls.join('') } : {};
   return mergeNodeConfigs([own ?? generated, { ip, files }]);

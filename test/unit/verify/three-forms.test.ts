@@ -1,9 +1,11 @@
 /** A cluster gets the same test as a lab file, as its own files, and typed into blank nodes. */
+
 import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { loadLab } from '../../../src/app/library/load-lab.ts';
+import { buildNodeConfig } from '../../../src/cluster/provision/build-node-config.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { listStepFaults } from '../../../src/core/model/step.ts';
 import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
@@ -45,6 +47,7 @@ describe.each(CLUSTERS)('the $kind over IPv$family', (choice) => {
     return {
       declared: loadLab(cluster.write(folder, 'declared', keys)),
       files: loadLab(cluster.write(folder, 'files', keys)),
+      blank: loadLab(cluster.write(folder, 'typed', keys)),
       typed: loadTypedLab(cluster.write(folder, 'typed', keys), states),
     };
   }
@@ -60,6 +63,13 @@ describe.each(CLUSTERS)('the $kind over IPv$family', (choice) => {
     }
     expect(listLimits(typed)).toEqual(listLimits(files));
     expect(listLimits(files)).toEqual(listLimits(declared));
+  });
+
+  it('expects the files that the other nodes were started with when typed', () => {
+    const listFiles = (lab: Lab) =>
+      lab.nodes.filter(({ isBlank }) => !isBlank).map((node) => buildNodeConfig(lab, node).files);
+    const { typed, blank } = loadForms({});
+    expect(listFiles(typed)).toEqual(listFiles(blank));
   });
 
   it('has the same default faults and promises when declared', () => {
