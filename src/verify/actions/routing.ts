@@ -1,6 +1,6 @@
 import * as z from 'zod';
 import { listNodePrograms } from '../../cluster/faults/enumerate.ts';
-import { ObservationError } from '../../core/errors/observation-error.ts';
+import { ignoreObservationError, ObservationError } from '../../core/errors/observation-error.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { findNodeByAddress, getAddressFamily, getDomainVips, getNode } from '../../core/model/lookup.ts';
 import { isFabric, listNeighbours } from '../../core/model/routing-graph.ts';
@@ -195,10 +195,32 @@ export function listSessionActions(domain: RoutingDomain, routeTimeoutMs?: numbe
 /** How long a script may take to announce a VIP once every session is up. */
 const ANNOUNCEMENT_TIMEOUT_MS = 60_000;
 
+const PEER_POLL_MS = 10_000;
+
+/** Waits until the routes are complete, or every director has a session with each of its routers. */
+async function waitForBgpPeers(testbed: Testbed, domain: RoutingDomain, timeoutMs: number): Promise<void> {
+  const hasAllPeers = async (router: string) => {
+    const sessions = (await readBgpNeighbours(testbed, router).catch(ignoreObservationError)) ?? [];
+    const isEstablished = (director: string) => {
+      const own = sessions.filter(({ name }) => findPeerName(testbed.lab, name) === director);
+      return own.length > 0 && own.every(({ bgpState }) => bgpState === 'Established');
+    };
+    return listNeighbours(domain, router).every(({ node }) => isEstablished(node));
+  };
+  for (let waitedMs = 0; waitedMs < timeoutMs; waitedMs += PEER_POLL_MS) {
+    if (await testbed.waitUntil((recording) => hasConverged(recording, domain), PEER_POLL_MS)) return;
+    if ((await Promise.all(domain.routers.map(hasAllPeers))).every(Boolean)) return;
+  }
+}
+
 /** Waits for a domain whose sessions may just have started. */
 export async function waitForDomain(testbed: Testbed, domain: RoutingDomain, timeoutMs: number): Promise<void> {
-  if (!isFabric(domain)) return waitForRoutingSessions(testbed, domain, timeoutMs);
-  await waitForFabric(testbed, domain, timeoutMs);
+  // After a fault, a router can still have a session that its peer has forgotten.
+  const isFirstStart = testbed.recording.entries('fault').length === 0;
+  if (isFabric(domain)) await waitForFabric(testbed, domain, timeoutMs);
+  else if (isBgp(domain) && isFirstStart && listStandbys(domain).length === 0 && timeoutMs > ANNOUNCEMENT_TIMEOUT_MS)
+    await waitForBgpPeers(testbed, domain, timeoutMs);
+  else return waitForRoutingSessions(testbed, domain, timeoutMs);
   const delaysMs = [domain, ...(domain.transitTimers ?? [])].map(
     (timers) => ('startDelayMs' in timers && timers.startDelayMs) || 0,
   );

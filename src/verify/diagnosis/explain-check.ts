@@ -9,7 +9,7 @@ import {
 } from '../../core/model/lookup.ts';
 import type { HostAddress } from '../../core/model/node.ts';
 import { listShortestHops } from '../../core/model/routing-graph.ts';
-import { listNextHops } from '../../core/model/routing-protocols.ts';
+import { isBgp, listNextHops } from '../../core/model/routing-protocols.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { formatList } from '../../core/text/format.ts';
 import { listGroups } from '../../core/util/lists.ts';
@@ -369,13 +369,17 @@ function explainSharedRouterId({ lab, failure }: Incident): readonly Suspect[] {
 function explainMissingNextHop(incident: Incident, mentionedNodes: readonly string[]): readonly Suspect[] {
   const absent = incident.directors.filter((node) => !mentionedNodes.includes(node));
   const suspects = incident.findSuspects(absent, 'program', 'link', 'routing');
+  const domain = getRoutingDomains(incident.lab).find(({ name }) => name === incident.failure.subject);
+  if (suspects[0] || !domain) return suspects;
+  const routes = getVipRoutes(incident.recording, domain);
   // A router with its own file may reject a route that it has learned.
   const hasOwnRouter = incident.lab.nodes.some(({ kind, routing }) => kind === 'switch' && routing);
-  const domain = getRoutingDomains(incident.lab).find(({ name }) => name === incident.failure.subject);
-  if (suspects[0] || hasOwnRouter || !domain) return suspects;
-  const routes = getVipRoutes(incident.recording, domain);
-  const unused = listNextHops(domain).filter((name) => routes.some((r) => r.missing.includes(name)));
-  return incident.findSilentDaemons(unused);
+  const mayBeRejected = (name: string, vip: string) =>
+    hasOwnRouter &&
+    readRoutingHints(getNode(incident.lab, name))?.getRouteCost(isBgp(domain) ? 'bgp' : 'ospf', vip) !== undefined;
+  const isSilent = (name: string) =>
+    routes.some(({ missing, vip }) => missing.includes(name) && !mayBeRejected(name, vip));
+  return incident.findSilentDaemons(listNextHops(domain).filter(isSilent));
 }
 
 /** Finds a router whose own file keeps it from using more than one director. */

@@ -1,5 +1,5 @@
 /** A cluster gets the same verdicts and the same diagnosis as a lab file, as its own files, and typed into blank nodes. */
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it, vi } from 'vitest';
 import type { Report } from '../../../src/verify/results/history.ts';
@@ -53,4 +53,14 @@ describe.each(CLUSTERS)('the $kind over IPv$family', (choice) => {
 
   it('gets the same diagnosis if a server loses the VIP', () =>
     compareForms([removeVip], { code: 1, causes: ['address on rs2'] }));
+});
+
+it('names a director that announces a mistyped prefix', async () => {
+  const file = describeCluster({ kind: 'ecmp', family: 4 }).write(folder, 'files', {
+    scenario: [{ contract: 'tcp80' }],
+  });
+  const frr = join(folder, 'files/lb2/etc/frr/frr.conf');
+  writeFileSync(frr, readFileSync(frr, 'utf8').replace('.100/32', '.10/32').replace('connect 1', 'connect 120'));
+  const { code, stdout } = await runLab(['test', file]);
+  expect([code, stdout]).toEqual([1, expect.stringContaining('On lb2, FRR announces no route to the VIP')]);
 });
