@@ -29,6 +29,7 @@ RUN lib=/usr/local/lib/lab && cd $lib && chmod 755 ./*.sh ./*.py && mkdir -p /la
  && ln -s "$lib/ifcfg.sh" /usr/local/sbin/ifup && ln -s "$lib/ifcfg.sh" /usr/local/sbin/ifdown \
  && ln -s "$lib/release-address.sh" /etc/network/if-pre-up.d/release-address \
  && mkdir /etc/rc.d && ln -s ../init.d ../rc.local /etc/rc.d && touch /etc/init.d/functions \
+ && ln -s ssh.service /usr/lib/systemd/system/sshd.service \
  && ln -s yum /usr/local/bin/dnf && ln -s yum /usr/local/bin/repoquery \
  && ln -sf "$lib/policy-rc.sh" /usr/sbin/policy-rc.d \
  && printf '#net.ipv4.ip_forward=1\n#net.ipv6.conf.all.forwarding=1\n' > /etc/sysctl.conf \

@@ -52,7 +52,7 @@ while [ $# -gt 0 ]; do
   esac
 done
 
-add_red_hat_paths() {
+apply_red_hat_defaults() {
   # pcs refuses a node that is in Debian's example cluster.
   if [[ " ${packages[*]} " = *' pacemaker '* && $(dpkg --verify corosync) != *corosync.conf* ]]; then
     rm /etc/corosync/corosync.conf
@@ -61,6 +61,11 @@ add_red_hat_paths() {
     systemctl disable --quiet --now ipvsadm
     cp /usr/local/lib/lab/ipvsadm.service /etc/systemd/system
     systemctl daemon-reload
+  fi
+  # Debian has enabled the preinstalled keepalived, which would hide a forgotten `systemctl enable`.
+  if [[ " ${packages[*]} " = *' keepalived '* ]] && [ ! -e /lab/machine/yum-keepalived ]; then
+    touch /lab/machine/yum-keepalived
+    systemctl is-active --quiet keepalived || systemctl disable --quiet keepalived
   fi
   if [ -d /etc/apache2/sites-enabled ] && [ ! -e /etc/httpd ]; then
     mkdir -p /etc/httpd/conf
@@ -83,7 +88,7 @@ case $action in
     # Like dnf, refresh package lists that are older than two days.
     [ -n "$(find /var/lib/apt/lists/partial -maxdepth 0 -mtime -2)" ] || apt-get update
     /usr/local/lib/lab/install-disabled.sh "${options[@]}" "${packages[@]}"
-    add_red_hat_paths
+    apply_red_hat_defaults
     ;;
   remove | erase) apt-get remove "${options[@]}" "${packages[@]}" ;;
   update | upgrade) apt-get update && apt-get upgrade "${options[@]}" ;;

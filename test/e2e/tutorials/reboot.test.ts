@@ -62,3 +62,9 @@ it('spares a node that it could not restore, and says so', async () => {
   expect(stdout).toContain('not rebooted: rs would not get back network namespaces');
   expect(await readBootId()).toBe(bootId);
 });
+
+it('does not enable a keepalived that was installed with yum', async () => {
+  const install = 'yum install -y keepalived >&2; systemctl is-enabled keepalived || true';
+  expect(await type('lb', install)).toBe('disabled\n');
+  expect(await type('lb', `systemctl enable keepalived; ${install}`)).toBe('enabled\n');
+});

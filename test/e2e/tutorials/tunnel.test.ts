@@ -49,7 +49,7 @@ it.for([
 it.for([
   {
     port: 22,
-    start: 'systemctl start ssh',
+    start: 'systemctl start sshd',
     setting: 'PerSourcePenalties no',
     cure: "printf 'PerSourcePenalties no\\nMaxStartups 200\\n' > /etc/ssh/sshd_config.d/lab.conf; systemctl restart ssh",
   },
