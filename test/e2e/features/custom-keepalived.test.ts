@@ -83,7 +83,7 @@ describe('a custom keepalived build', () => {
     writeBinary('rebuilt', Buffer.concat([program, Buffer.from('again')]));
     for (const other of [flags, ['--kernel', 'qemu']]) {
       const { code, stderr } = await runLab(['test', file, ...other]);
-      expect([code, stderr]).toEqual([2, expect.stringContaining(`was not started with this ${other[0]}`)]);
+      expect([code, stderr]).toEqual([2, expect.stringContaining(`was started with another ${other[0]}`)]);
     }
     await runLabOk(['down', 'custom-keepalived']);
   });

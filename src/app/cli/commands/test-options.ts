@@ -2,7 +2,7 @@ import { isLabPath } from '../../../config/read.ts';
 import { commandError, usageError } from '../../../core/errors/failure.ts';
 import { DRIVER_CHOICES } from '../../../core/model/keywords.ts';
 import type { Lab } from '../../../core/model/lab.ts';
-import { getNode } from '../../../core/model/lookup.ts';
+import { getDirectors, getNode } from '../../../core/model/lookup.ts';
 import { hasOtherImage } from '../../../deploy/edit/plan-edit.ts';
 import { listNodesStoppedByTest } from '../../../deploy/faults/heal.ts';
 import { LabExecutor } from '../../../deploy/lab-executor.ts';
@@ -140,22 +140,28 @@ export function skipsAbsentDrivers({ all, bundled, strict, matrix, driver }: Tes
 /** @throws Failure if a flag or its environment variable asks for other software than a running lab has. */
 function requireSameSoftware(running: RunningLab, options: LabOptions): void {
   const { name, lab } = running;
-  const started = { driver: DEFAULT_DRIVER, ...lab.origin?.overrides };
+  const kernels = getRunningKernels(running);
+  const directors = getDirectors(lab);
+  const actual = {
+    kernel: directors.map((node) => kernels.get(node.name)),
+    driver: directors.flatMap(({ driver }) => driver ?? []),
+    dpvsPorts: directors.flatMap(({ ports }) => ports ?? []),
+  };
   const requested = getOverrides(options);
-  const choices = (['kernel', 'driver', 'dpvsPorts'] as const).filter(
-    (key) => requested[key] && requested[key] !== started[key],
-  );
+  const choices = (['kernel', 'driver', 'dpvsPorts'] as const)
+    .filter((key) => requested[key] && requested[key] !== lab.origin?.overrides[key])
+    .filter((key) => actual[key].some((value) => value !== requested[key]));
   applyBuildOverrides(options);
   const builds = BUILD_OPTIONS.filter((key) => process.env[getBuildVariable(key)] !== undefined);
   const hasOtherBuild =
-    builds.length > 0 &&
-    [...getRunningKernels(running)].some(([node, kernel]) => hasOtherImage(running, lab, getNode(lab, node), kernel));
-  const flags = [...choices, ...(hasOtherBuild ? builds : [])].map(toFlagName);
+    builds.length > 0 && [...kernels].some(([node, kernel]) => hasOtherImage(running, lab, getNode(lab, node), kernel));
+  const buildFlags = new Set([...builds.map(toFlagName), ...(lab.origin?.buildFlags ?? [])]);
+  const flags = [...choices.map(toFlagName), ...(hasOtherBuild ? buildFlags : [])];
   if (flags.length > 0)
     throw usageError(
       'stale-lab',
-      `the running lab "${name}" was not started with this ${flags.join(' and ')}`,
-      `nothing was tested; run \`lab down ${name}\` first, or start a copy with --name`,
+      `the running lab "${name}" was started with another ${flags.join(' or ')}`,
+      `nothing was tested; pass the same as then, run \`lab down ${name}\` first, or start a copy with --name`,
     );
 }
 
