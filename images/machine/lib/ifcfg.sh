@@ -31,7 +31,7 @@ device=${label%:*}
 # Usage: apply route|rule COMMAND. Each line of such a file has the arguments of `ip`, unless it is a variable.
 apply() {
   for family in '' 6; do
-    grep -svE '^\s*(#|$)|=' "${file%/*}/$1$family-$label" | sed 's/\s*$//' | xargs -rL1 ip "-${family:-4}" "$1" "$2"
+    grep -sv '^[^#]*=' "${file%/*}/$1$family-$label" | sed -E 's/\s*(#.*)?$//' | xargs -rL1 ip "-${family:-4}" "$1" "$2"
   done
 }
 if [ "$action" = ifdown ]; then
@@ -42,7 +42,10 @@ if [ "$action" = ifdown ]; then
 fi
 [ "$device" != tunl0 ] || modprobe ipip
 ip link set "$device" up ${MTU:+mtu "$MTU"}
-[ "${ARP-}" != no ] || ip link set "$device" arp off
+case $label=${ARP-} in
+  "$device=no") ip link set "$device" arp off ;;
+  "$device=yes") ip link set "$device" arp on ;;
+esac
 for suffix in '' $(sed -n 's/^IPADDR\([0-9]\+\)=.*/\1/p' "$file"); do
   address=$(printenv "IPADDR$suffix") || continue
   if ! mask=$(printenv "PREFIX$suffix" || printenv "NETMASK$suffix"); then
@@ -59,6 +62,7 @@ for gateway in ${GATEWAY-} ${IPV6_DEFAULTGW-}; do
 done
 routes=${file%/*}/route-$label
 for suffix in $(grep -soE '^ADDRESS[0-9]+' "$routes" | tr -d '[:upper:]'); do
+  unset "GATEWAY$suffix" "NETMASK$suffix"
   # shellcheck disable=SC1090
   . "$routes"
   gateway=$(printenv "GATEWAY$suffix") || true

@@ -33,7 +33,7 @@ it('applies ifcfg files', async () => {
 });
 
 it.for([
-  ['10.54.0.0/24', '10.54.0.0/24 via 10.53.0.9'],
+  ['10.54.0.0/24', '# routes\n10.54.0.0/24 via 10.53.0.9 # office'],
   ['10.55.0.0/24', 'ADDRESS0=10.55.0.0\nNETMASK0=255.255.255.0\nGATEWAY0=10.53.0.9'],
 ])('applies the route to %s and the rule beside an ifcfg file, and names other keys', async ([prefix, routes]) => {
   const output = await type(
