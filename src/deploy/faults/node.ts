@@ -166,7 +166,8 @@ export function configureFrr(executor: LabExecutor, node: string, lines: readonl
 export async function findRoutingObstacle(executor: LabExecutor, { node }: Fault, activeFaults: readonly Fault[]) {
   if (activeFaults.some((f) => f.kind === 'withdraw' && f.node === node)) return `${node} has withdrawn its VIPs`;
   const status = await executor.run(node, ['svc', 'status']);
-  const daemons = getAnnouncingDomains(executor.lab, node).map(getRoutingDaemon);
+  // On a blank node, FRR's daemons are one unit.
+  const daemons = ['frr', ...getAnnouncingDomains(executor.lab, node).map(getRoutingDaemon)];
   return daemons.some((daemon) => status.includes(`${daemon} running`))
     ? undefined
     : `no routing daemon is running on ${node}`;

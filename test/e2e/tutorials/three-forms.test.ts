@@ -48,7 +48,11 @@ describe.each(CLUSTERS)('the $kind over IPv$family', (choice) => {
       await runLabOk(['exec', typedLab, node, '--', 'bash', '-ec', commands]);
     // BGP announces the VIP whether or not the health checks have restored a server.
     const unprotected = choice.kind === 'ecmp' ? ['heal.outage'] : [];
-    await compareForms([{ fault: 'stop:rs1/nginx' }, { fault: 'cut:lb1' }], { code: 0, unprotected });
+    const faults = ['stop:rs1/nginx', ...(choice.kind === 'ecmp' ? ['drain:lb1'] : []), 'cut:lb1'];
+    await compareForms(
+      faults.map((fault) => ({ fault })),
+      { code: 0, unprotected },
+    );
   });
 
   it('gets the same diagnosis if a server loses the VIP', () =>
