@@ -40,7 +40,9 @@ const DEFAULT_IPVS_TIMEOUTS = 'ipvsadm --set 900 120 300';
 function describeCommands(commands: readonly string[]): Differences {
   const shorten = (command: string) =>
     command.replace(/ (broadcast|scope) \S+| << .*/gs, '').replace(' append ', ' add ');
-  return { lost: commands.map((command) => `\`${shorten(command)}\``), commands };
+  const describe = (command: string) =>
+    command.startsWith('vtysh ') ? "FRR's running configuration" : `\`${shorten(command)}\``;
+  return { lost: commands.map(describe), commands };
 }
 
 function compareSysctls(before: BootState, after: BootState): Differences {

@@ -7,6 +7,7 @@ import { JITTER_MS, masterDownIntervalMs } from '../../core/model/vrrp.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { groupBy } from '../../core/util/lists.ts';
+import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import { LabExecutor } from '../../deploy/lab-executor.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
@@ -14,7 +15,7 @@ import { getServiceApp, speaksHttp } from '../../nodes/apps/index.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { readContainerLog } from '../../runtime/engine/streams.ts';
 import { findStartupEndIndex } from '../analysis/logs.ts';
-import { getExpectedStatus, getRequestTimeoutMs, parseRequests } from '../analysis/requests.ts';
+import { getExpectedStatus, getRequestTimeoutMs, parseRequests, REQUEST_SCHEMA } from '../analysis/requests.ts';
 import { formatStatus } from '../analysis/responses.ts';
 import { maxStartupMs } from '../prediction/budget.ts';
 import { discoverServices } from './discover-services.ts';
@@ -61,7 +62,7 @@ export async function waitForFirstResponses(
     const content =
       response && (speaksHttp(service) || service.app === 'dns')
         ? `${formatStatus(service, response.status)}${response.server && ` from ${response.server}`}`
-        : output.trim().replaceAll('\r', ' / ');
+        : (parseJsonWithSchema(REQUEST_SCHEMA, output)?.answer ?? output).trim().replaceAll(/[\r\n]+/g, ' / ');
     const problem = response?.status
       ? `responded${at} with ${content}`
       : `did not respond${at} within ${formatMs(maxStartupMs(lab, service))}`;

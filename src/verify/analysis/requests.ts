@@ -52,7 +52,7 @@ export interface RequestOptions {
 }
 
 /** A line of output of the `request` program. */
-const REQUEST_SCHEMA = z.strictObject({
+export const REQUEST_SCHEMA = z.strictObject({
   /** The HTTP status, 200 for a response in another protocol, or 0 if there was no complete response. */
   status: z.int().nonnegative(),
   /** The client's port and address. */
