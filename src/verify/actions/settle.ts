@@ -105,6 +105,10 @@ export function createSettleAction(phase: Phase): Action<readonly string[]> {
     await testbed.waitUntil(isSettled, timeoutMs);
     for (const withdrawal of heals ? [] : phase.withdrawals)
       if (isFabric(withdrawal.domain)) await waitForLostSessions(testbed, withdrawal);
+    if (heals && resumesDpdk(phase)) {
+      await waitForBonds(testbed, getNode(lab, fault.node), LACP_SLOW_PERIOD_MS + SCHEDULING_MARGIN_MS);
+      await testbed.waitUntil(isSettled, timeoutMs);
+    }
     await waitForAddressMoves(testbed);
     await waitForServerState(testbed, phase);
     await useUpStaleConnections(testbed, phase);
@@ -125,6 +129,15 @@ export function createSettleAction(phase: Phase): Action<readonly string[]> {
     return waitForBonds(testbed, getNode(lab, fault.node), BOND_RECOVERY.ms + SCHEDULING_MARGIN_MS);
   };
   return { name: `wait for transitions (${phase.key})`, run };
+}
+
+/** The interval of the LACPDUs that DPDK asks for (IEEE 802.1AX, Slow_Periodic_Time). */
+const LACP_SLOW_PERIOD_MS = 30_000;
+
+/** A DPDK bond that resumes can act on an LACPDU from the time of its pause, and then sends nothing until the next one. */
+function resumesDpdk({ lab, fault }: Phase): boolean {
+  const { ports, devices } = getNode(lab, fault.node);
+  return ports !== undefined && devices.length > 0 && (fault.kind === 'hang' || fault.kind === 'pause');
 }
 
 /** How often health checkers are read while one of them has no final result. */
