@@ -123,7 +123,8 @@ async function observeService<S extends Service>(executor: LabExecutor, lab: Lab
       const responses = [first, ...others.filter(({ status }) => status > 0)];
       const latencyMs = Math.round(Math.max(...responses.map(({ ms }) => ms)));
       const responseBytes = Math.max(...responses.map(({ bytes }) => bytes));
-      return { ...detected, app, responseBytes, ...(latencyMs >= MIN_LATENCY_MS && { latencyMs }) } as S;
+      const needsLatency = latencyMs >= MIN_LATENCY_MS || app === 'banner';
+      return { ...detected, app, responseBytes, ...(needsLatency && { latencyMs }) } as S;
     }
     return undefined;
   };

@@ -159,9 +159,14 @@ export function getRequestTimeoutMs({ latencyMs = 0 }: Pick<Service, 'latencyMs'
   return Math.min(MAX_TIMEOUT_MS, usualMs + 3 * latencyMs);
 }
 
-/** Returns how far apart requests must be, so that the capture keeps up with a large page. */
-export function minRequestIntervalMs({ responseBytes = 0 }: Service): number {
-  return responseBytes / CAPTURED_BYTES_PER_MS;
+/** sshd starts a process before each greeting. The probe may keep such a server busy for this share of the time. */
+const MAX_GREETING_LOAD = 0.2;
+const MAX_GREETING_INTERVAL_MS = 500;
+
+/** Returns how far apart requests must be, so that the capture keeps up with a large page, and a server with its greetings. */
+export function minRequestIntervalMs({ app, responseBytes = 0, latencyMs = 0 }: Service): number {
+  const greetingIntervalMs = app === 'banner' ? Math.min(latencyMs / MAX_GREETING_LOAD, MAX_GREETING_INTERVAL_MS) : 0;
+  return Math.max(responseBytes / CAPTURED_BYTES_PER_MS, greetingIntervalMs);
 }
 
 /** Returns how many of `count` sequential requests to send, so that a slow service is not kept busy for minutes. */

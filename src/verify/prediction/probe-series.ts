@@ -188,7 +188,10 @@ export const describeSamplingGaps = memoize((lab: Lab): readonly string[] => {
   const sampled = new Set(lab.scenario.flatMap((step) => listSampledServices(lab, step))).size;
   const total = listServices(lab).length;
   const limitedMs = Math.max(0, ...all.map((series) => getRateLimitedIntervalMs(all, series)));
+  const pacedMs = Math.max(0, ...listServices(lab).map(minRequestIntervalMs));
   return [
+    pacedMs > BACKGROUND_INTERVAL_MS &&
+      `outages that are shorter than ${formatMs(pacedMs)}: a slow greeting or a large page limits the rate of requests`,
     limitedMs > PROBE_INTERVAL_MS &&
       `outages that are shorter than ${formatMs(limitedMs)}, and the rate limit itself: clients stay below it`,
     gapMs > BACKGROUND_INTERVAL_MS &&

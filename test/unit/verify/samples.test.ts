@@ -49,6 +49,19 @@ describe('a series', () => {
       2, 3,
     ]));
 
+  it.each([
+    ['banner', 3, 25],
+    ['banner', 60, 300],
+    ['banner', 250, 500],
+    ['http', 250, 25],
+  ] as const)('of %s with a latency of %d ms is probed every %d ms', (app, latencyMs, intervalMs) => {
+    const all = listProbeSeries(probedLab('contract: web')).map(({ service, client }) => ({
+      service: { ...service, app, latencyMs },
+      client,
+    }));
+    expect(all.map((series) => getProbeIntervalMs(all, all, series))).toEqual([intervalMs]);
+  });
+
   it('is probed at full rate only while it is the first urgent one of its client', () => {
     const all = listProbeSeries(probedLab('contract: web', { hasSecondSeries: true }));
     expect(all.map(({ service, client }) => `${service.name} ${client}`)).toEqual([
