@@ -37,6 +37,8 @@ const CANDIDATES: Readonly<Record<Protocol, readonly (readonly [App, number])[]>
     ['banner', 300],
     ['https', SLOW_RESPONSE_MS],
     ['http', SLOW_RESPONSE_MS],
+    // A slow greeting would pass for the response to a raw request.
+    ['banner', 1000],
     ['raw', 1000],
   ],
   udp: [
