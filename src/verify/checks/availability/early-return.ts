@@ -90,7 +90,8 @@ function isLostWithoutServer({ recording, phase, damage: { service } }: Recovery
   // A proxy has no table. Without a server, it drops a datagram, or accepts a connection and then sends an error or closes it.
   if (!isVirtualService(service)) return service.protocol === 'udp' || /^(status 50[23]|closed|reset)/.test(why ?? '');
   // A hash can choose a server of weight 0, and then drops the request (ipvsadm(8), sh-fallback).
-  const minServers = ['sh', 'mh'].includes(service.scheduler) ? getSchedulableServers(service).length : 1;
+  const mayChooseFailed = service.health?.inhibit && ['sh', 'mh'].includes(service.scheduler);
+  const minServers = mayChooseFailed ? getSchedulableServers(service).length : 1;
   return [phase.fault.node, ...listLostDirectors(phase.withdrawals)].some((director) => {
     // A table has changed at some time between two readings.
     const latest = recording
