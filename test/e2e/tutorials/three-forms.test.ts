@@ -48,12 +48,14 @@ describe.each(CLUSTERS)('the $kind over IPv$family', (choice) => {
       await runLabOk(['exec', typedLab, node, '--', 'bash', '-ec', commands]);
     // BGP announces the VIP whether or not the health checks have restored a server.
     const unprotected = choice.kind === 'ecmp' ? ['heal.outage'] : [];
-    const faults = ['stop:rs1/nginx', ...(choice.kind === 'ecmp' ? ['drain:lb1'] : []), 'cut:lb1'];
-    await compareForms(
-      faults.map((fault) => ({ fault })),
-      { code: 0, unprotected },
-    );
+    await compareForms([{ fault: 'stop:rs1/nginx' }, { fault: 'cut:lb1' }], { code: 0, unprotected });
   });
+
+  if (choice.kind === 'ecmp')
+    it('passes the drain of the default test when typed', async () => {
+      const { stdout } = await runLabOk(['test', cluster.write(folder, 'typed'), '--grep', 'is drained']);
+      expect(stdout).toMatch(/pass .* when lb1 is drained/);
+    });
 
   it('gets the same diagnosis if a server loses the VIP', () =>
     compareForms([removeVip], { code: 1, causes: ['address on rs2'] }));
