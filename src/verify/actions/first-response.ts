@@ -1,6 +1,12 @@
 import type { EventSink } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getPreferredMasters, getPrimaryClient, listServices, requireDefined } from '../../core/model/lookup.ts';
+import {
+  getPreferredMasters,
+  getPrimaryClient,
+  getVrrpMemberNames,
+  listServices,
+  requireDefined,
+} from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
 import { KEEPALIVED } from '../../core/model/step.ts';
 import { JITTER_MS, masterDownIntervalMs } from '../../core/model/vrrp.ts';
@@ -48,10 +54,17 @@ export async function waitForFirstResponses(
   const failed: string[] = [];
   const services = listServices(lab).filter((s) => !getServiceApp(s).oneWay);
   if (services.length === 0) return [];
-  const members = hasElection ? lab.vrrp.flatMap((vrrp) => vrrp.members.map((m) => m.node)) : [];
-  for (const { id } of [...new Set(members)].flatMap((name) => running.nodes.get(name) ?? [])) {
-    const findStartupEnd = async () =>
-      findStartupEndIndex(KEEPALIVED, (await readContainerLog(engine, id, { timestamps: false })).split(/\r?\n/));
+  const members = lab.vrrp.flatMap(getVrrpMemberNames);
+  const starting = hasElection
+    ? lab.nodes.filter(({ kind, name }) => kind === 'director' || members.includes(name))
+    : [];
+  for (const { name } of starting) {
+    const container = running.nodes.get(name);
+    if (!container) continue;
+    const findStartupEnd = async () => {
+      const log = await readContainerLog(engine, container.id, { timestamps: false });
+      return findStartupEndIndex(KEEPALIVED, log.split(/\r?\n/), members.includes(name));
+    };
     await engine.clock.pollUntil(findStartupEnd, { timeoutMs: KEEPALIVED_START_TIMEOUT_MS, intervalMs: 100, signal });
   }
   const electedMs = engine.clock.nowMs() + (hasElection ? maxStartupPreemptionMs(lab) : 0);
