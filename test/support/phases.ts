@@ -69,6 +69,8 @@ export interface PhaseOptions {
   readonly leadMs?: number;
   /** The last time for which there are requests. */
   readonly untilMs?: number;
+  /** The time between requests, a multiple of 25 ms. */
+  readonly intervalMs?: number;
 }
 
 const TICK_MS = 50;
@@ -86,6 +88,7 @@ export async function runPhase(lab: Lab, options: PhaseOptions = {}) {
     silent = [],
     packets = [],
     untilMs = 20_000,
+    intervalMs = 25,
   } = options;
   const phases = getPhases(lab);
   const phase = requireDefined(phases[index], 'phase');
@@ -104,9 +107,9 @@ export async function runPhase(lab: Lab, options: PhaseOptions = {}) {
     ...recordChange(phase, 1000, nowMs),
     actionEntry(createRestartWaitAction(phase), undefined, nowMs),
     ...damages.flatMap(({ service, client }, i) =>
-      buildSamples(untilMs, ...(i === 0 ? edits : [])).map((s) =>
-        sampleEntry(s, { service: service.name, node: client }),
-      ),
+      buildSamples(untilMs, ...(i === 0 ? edits : []))
+        .filter(({ at }) => at % (1000 * intervalMs) === 0)
+        .map((s, index) => sampleEntry({ ...s, n: index + 1 }, { service: service.name, node: client })),
     ),
     ...(options.entries ?? []),
   ];

@@ -58,6 +58,18 @@ describe('an outage', () => {
   );
 
   it.each([
+    [0, 0, 'inconclusive'],
+    [0, 1, 'failed'],
+    [600, 1, 'inconclusive'],
+    [1000, 1, 'passed'],
+  ])('with a stated limit of %d ms, a request every 500 ms and %d lost is %s', async (ms, lostCount, verdict) => {
+    const options = { intervalMs: 500 };
+    const losses = lose(1000, 1000 + 500 * lostCount);
+    const result = await run({ budget: { ...budget, ms, exact: true } }, [losses], options);
+    expect(result).toMatchObject({ verdict, actual: expect.stringContaining('± 500 ms') });
+  });
+
+  it.each([
     [{ ok: false, why: 'status', status: 503 }, 'status 503 ×1'],
     [{ status: 200, server: 'lb' }, 'status 200 from lb, which is not one of its servers ×1'],
   ])('includes the response %j', async (fields, text) =>

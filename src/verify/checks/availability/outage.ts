@@ -30,7 +30,7 @@ import { readChange } from '../../actions/settle.ts';
 import { schedulesBySource } from '../../analysis/client-addresses.ts';
 import { findAddressClaims, getActiveDirectors } from '../../analysis/directors.ts';
 import { createFaultPathTest } from '../../analysis/fault-path.ts';
-import { formatFirstItems, formatTally } from '../../analysis/requests.ts';
+import { formatFirstItems, formatTally, minRequestIntervalMs } from '../../analysis/requests.ts';
 import {
   describeSeries,
   hasRecovered,
@@ -467,12 +467,13 @@ function evaluateRecoveredOutage(seen: ObservedDamage): Evaluation {
   const limit = { nodes, maxMs: budget.ms, errorMs: errorMs + earlyLossMs, exact: budget.exact ?? budget.ms === 0 };
   const duration = evaluateDuration(recording, { ...outage, ...limit });
   const result = { actual, value, metrics: { ...duration.metrics, ...metrics } };
-  const isCoarse = outage.intervalMs > MAX_EXACT_INTERVAL_MS && budget.exact && budget.ms > 0;
-  if (isCoarse && Math.abs(outageMs - budget.ms) < outage.intervalMs) {
-    const advice = 'select fewer services to probe them faster';
+  const hasForbiddenLoss = budget.ms === 0 && outage.lost.length > 0;
+  const isCoarse = budget.exact && outage.intervalMs > MAX_EXACT_INTERVAL_MS;
+  if (isCoarse && !hasForbiddenLoss && Math.abs(outageMs - budget.ms) < outage.intervalMs) {
+    const advice = explainSlowProbe(service);
     return { ...result, verdict: 'inconclusive', actual: `${actual} is too close to the limit; ${advice}` };
   }
-  if (duration.verdict === 'failed' || (budget.ms === 0 && outage.lost[0])) {
+  if (duration.verdict === 'failed' || hasForbiddenLoss) {
     const timing = findLateLossTiming(seen, budget) ?? duration.timing;
     return { ...result, verdict: 'failed', actual: `${actual} (${tallyFailures(outage.lost)})`, timing };
   }
@@ -493,6 +494,14 @@ function evaluateRecoveredOutage(seen: ObservedDamage): Evaluation {
   const maxMs = (streamBudget ?? budget).ms;
   const { verdict, timing } = evaluateDuration(recording, { ...stream.gap, ...limit, maxMs });
   return { ...result, verdict, timing };
+}
+
+function explainSlowProbe(service: Service): string {
+  if (service.requestPauseMs) return 'its rate limit allows no faster probe';
+  const isPaced = minRequestIntervalMs(service) > MAX_EXACT_INTERVAL_MS;
+  return isPaced
+    ? 'its slow greeting or large page allows no faster probe'
+    : 'select fewer services to probe them faster';
 }
 
 /** Extends a derived budget if the capture shows that the yielding director announced the addresses last. */
