@@ -1,7 +1,10 @@
 import { describe, expect, it } from 'vitest';
+import { getService } from '../../../src/core/model/lookup.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
 import { type PhaseOptions, runPhase } from '../../support/phases.ts';
-import { heldEntry, loseRequests, weightsEntry } from '../../support/probe-samples.ts';
+import { buildSamples, heldEntry, loseRequests, weightsEntry } from '../../support/probe-samples.ts';
+import { udpPacket } from '../../support/recording.ts';
+import { getHopMacs } from '../../support/scheduling.ts';
 
 const lab = labFromYaml(`lab: x
 segments: { wan: 10.0.1.0/24, lan: 10.0.0.0/26 }
@@ -42,3 +45,20 @@ describe('a routed director that returns', () => {
   it('is inconclusive if the probe ended early', async () =>
     expect(await restoreLink(1500, { untilMs: 3000 })).toBe('inconclusive'));
 });
+
+it.each([
+  ['lb', 'unprotected'],
+  ['lb2', 'failed'],
+])(
+  'the return of the UDP proxy lb, with datagrams that are lost on their way through %s, is %s',
+  async (node, verdict) => {
+    const proxyLab = { ...lab, proxyTimers: { timeoutMs: 1000, removalMs: 0, recoveryMs: 10_000 } };
+    const { mode: _, ...proxied } = { ...getService(lab, 'web'), protocol: 'udp' as const };
+    const packets = buildSamples(6000).map(({ at, port = 0 }) =>
+      udpPacket(at / 1000, { ...getHopMacs(lab, 'gw', node), dst: '10.0.0.100', dstPort: 80, srcPort: port }),
+    );
+    const options = { phase: 1, settledMs: 6000, edits: [loseRequests(2000, 4000)], packets };
+    const { outage } = await runPhase(proxyLab, { ...options, damage: { service: proxied } });
+    expect(outage.verdict).toBe(verdict);
+  },
+);

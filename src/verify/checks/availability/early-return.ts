@@ -13,6 +13,7 @@ import { findFailbackAdvert } from '../../actions/faults.ts';
 import type { OutageObservation } from '../../actions/outage.ts';
 import { readChange } from '../../actions/settle.ts';
 import { getEgressSegment } from '../../analysis/directors.ts';
+import { createFaultPathTest } from '../../analysis/fault-path.ts';
 import { resolveNextHops } from '../../analysis/routes.ts';
 import { listServersInService } from '../../analysis/tables.ts';
 import { getAdjacencyBudget, maxHealthSettleMs } from '../../prediction/budget.ts';
@@ -78,7 +79,10 @@ export function evaluateEarlyReturn(recovery: Recovery, evaluate: (damage: Damag
 /** Extends the budgets by the time in which a returning director is seen to lose requests for lack of a server. */
 function permitEarlyLosses(recovery: Recovery): Damage {
   const { damage, outage } = recovery;
-  const lost = outage.lost.filter((request) => isLostWithoutServer(recovery, request));
+  const { service } = damage;
+  const lost = isVirtualService(service)
+    ? outage.lost.filter((request) => isLostWithoutServer(recovery, service, request))
+    : listProxyRejections(recovery);
   const [first, last] = [lost.at(0), lost.at(-1)];
   if (!first || !last) return damage;
   const earlyMs = Math.min((last.at - first.at) / 1000 + outage.intervalMs, maxEmptyTableMs(recovery));
@@ -86,9 +90,16 @@ function permitEarlyLosses(recovery: Recovery): Damage {
   return { ...damage, budget: extend(damage.budget), streamBudget: extend(damage.streamBudget) };
 }
 
-function isLostWithoutServer({ recording, phase, damage: { service } }: Recovery, { at, why }: ProbeSample): boolean {
-  // A proxy has no table. Without a server, it drops a datagram, or accepts a connection and then sends an error or closes it.
-  if (!isVirtualService(service)) return service.protocol === 'udp' || /^(status 50[23]|closed|reset)/.test(why ?? '');
+/** A proxy has no table. Without a server, it accepts a connection and then sends an error or closes it, or it drops a datagram. */
+function listProxyRejections({ recording, phase, damage, outage }: Recovery): readonly ProbeSample[] {
+  if (damage.service.protocol !== 'udp')
+    return outage.lost.filter(({ why = '' }) => /^(status 50[23]|closed|reset)/.test(why));
+  const { startUs } = readChange(recording, phase);
+  const isOnPath = createFaultPathTest(recording, damage, phase.fault, { startUs });
+  return outage.lost.filter((request) => isOnPath([request]));
+}
+
+function isLostWithoutServer({ recording, phase }: Recovery, service: VirtualService, { at }: ProbeSample): boolean {
   // A hash can choose a server of weight 0, and then drops the request (ipvsadm(8), sh-fallback).
   const mayChooseFailed = service.health?.inhibit && ['sh', 'mh'].includes(service.scheduler);
   const minServers = mayChooseFailed ? getSchedulableServers(service).length : 1;
