@@ -280,6 +280,8 @@ export function planExpiryChecks(lab: Lab, service: VirtualService): readonly St
 /** How long `--dest-check default` keeps a server out after its first failure (DEST_INHIBIT_DURATION_MIN in DPVS). */
 const INHIBIT_MS = 5000;
 const CYCLES = 3;
+/** A worker only reports a failure to the main core, and uses the server until that replies (dp_vs_dest_detected_dead). */
+const INHIBIT_DELAY_MS = 100;
 
 /**
  * Plans the checks of passive health checking: one real server stops listening and starts again. The scheduler must be
@@ -293,7 +295,9 @@ export function planPassiveHealthChecks(lab: Lab, service: VirtualService): read
   const fault = parseFault(`stop:${server.node}/${findServerProgram(lab, service, server.node)}`, lab);
   if (!fault.ok || others.every((r) => r.node === server.node)) return [];
   const name = getRealServerName(server);
-  const whileStopped = createBatchAction(`send requests without ${name}`, service, { count });
+  // The batch must end before DPVS tries the server again.
+  const requestPauseMs = Math.min(INHIBIT_DELAY_MS, Math.floor(INHIBIT_MS / 2 / count));
+  const whileStopped = createBatchAction(`send requests without ${name}`, { ...service, requestPauseMs }, { count });
   const afterStart = createBatchAction(`send requests until ${name} responds`, service, { count });
   // Each worker reports its own failure, and servers that share the node fail too.
   const maxFailures =
