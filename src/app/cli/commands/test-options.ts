@@ -1,3 +1,4 @@
+import { hasKernelRequirements } from '../../../cluster/provision/kernel-requirements.ts';
 import { isLabPath } from '../../../config/read.ts';
 import { commandError, usageError } from '../../../core/errors/failure.ts';
 import { DRIVER_CHOICES } from '../../../core/model/keywords.ts';
@@ -142,8 +143,10 @@ function requireSameSoftware(running: RunningLab, options: LabOptions): void {
   const { name, lab } = running;
   const kernels = getRunningKernels(running);
   const directors = getDirectors(lab);
+  const unpinned = lab.nodes.filter(({ kernel }) => kernel === 'auto' || kernel === lab.origin?.overrides.kernel);
+  const kernelUsers = [...directors, ...unpinned.filter((node) => hasKernelRequirements(lab, node))];
   const actual = {
-    kernel: directors.map((node) => kernels.get(node.name)),
+    kernel: kernelUsers.map((node) => kernels.get(node.name)),
     driver: directors.flatMap(({ driver }) => driver ?? []),
     dpvsPorts: directors.flatMap(({ ports }) => ports ?? []),
   };
