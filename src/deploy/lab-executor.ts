@@ -99,6 +99,11 @@ export class LabExecutor {
     return new LabExecutor(this.engine, this.running, signal, this.#options, true);
   }
 
+  /** Returns an executor for the same containers, with a more complete model of the lab. */
+  withLab(lab: Lab): LabExecutor {
+    return new LabExecutor(this.engine, { ...this.running, lab }, this.signal, this.#options);
+  }
+
   get clock(): Clock {
     return this.engine.clock;
   }
@@ -168,8 +173,8 @@ export class LabExecutor {
    * Runs a command in the fabric, the container that holds the lab's bridges.
    * @throws ObservationError if the command fails.
    */
-  async runInFabric(command: readonly string[]): Promise<string> {
-    const result = await this.#exec(this.running.fabric.id, 'fabric', command, ['--tether']);
+  async runInFabric(command: readonly string[], input?: Buffer): Promise<string> {
+    const result = await this.#exec(this.running.fabric.id, 'fabric', command, input ? [] : ['--tether'], input);
     return assertSuccess('fabric', command, result).stdout;
   }
 

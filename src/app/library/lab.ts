@@ -8,7 +8,6 @@ import { INTERRUPTED, usageError } from '../../core/errors/failure.ts';
 import type { Event } from '../../core/events.ts';
 import type { Lab as LabModel } from '../../core/model/lab.ts';
 import { DEFAULT_BOOT_TIMEOUT_MS } from '../../core/model/node.ts';
-import { injectPersistentFault } from '../../deploy/faults/active.ts';
 import { healAll } from '../../deploy/faults/heal.ts';
 import { LabExecutor } from '../../deploy/lab-executor.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
@@ -18,13 +17,14 @@ import { inspectDeployment, requireRunningLab, requireRunningNode } from '../../
 import { drivers } from '../../programs/drivers/index.ts';
 import { createDockerEngine } from '../../runtime/engine/docker.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
-import { discoverServices } from '../../verify/actions/discover-services.ts';
+import { discoverExpectedServices } from '../../verify/actions/discover-services.ts';
 import { waitForFirstResponses } from '../../verify/actions/first-response.ts';
 import { findUntestedFailure, type Report } from '../../verify/results/history.ts';
 import { observeLab } from '../../verify/scenario/observe-lab.ts';
 import { testLab } from '../../verify/scenario/test-lab.ts';
 import { buildTcpdumpCommand, waitForCaptureStart } from './capture.ts';
 import { EventChannel } from './channel.ts';
+import { injectRequestedFault } from './inject-fault.ts';
 import { applyBuildOverrides, loadLab } from './load-lab.ts';
 import { buildMeasurementStep, summarizeMeasurement, validateMeasurement } from './measurement.ts';
 import type {
@@ -131,7 +131,7 @@ export class Lab implements AsyncDisposable {
   async fault(fault: string): Promise<Date> {
     const executor = await this.#createExecutor();
     const parsedFault = parseFaultOrThrow(executor.lab, fault);
-    const timeUs = await injectPersistentFault(executor, parsedFault);
+    const timeUs = await injectRequestedFault(executor, parsedFault);
     const [text] = faultDefinitions[parsedFault.kind].describe(parsedFault);
     this.#context.events.send({ type: 'fault', lab: this.name, text, timeUs });
     return new Date(timeUs / 1000);
@@ -152,7 +152,7 @@ export class Lab implements AsyncDisposable {
 
   /** Injects and heals a fault `runs` times, and measures the impact on clients. */
   async outage(options: OutageOptions): Promise<OutageResult> {
-    const lab = await discoverServices(await this.#createExecutor());
+    const lab = await discoverExpectedServices(await this.#createExecutor());
     return measureOutage(lab, options, (model) => this.#runTest(model, options));
   }
 

@@ -6,7 +6,6 @@ import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
 import { getDirectors, getRealServerName } from '../../core/model/lookup.ts';
 import { DEFAULT_BOOT_TIMEOUT_MS } from '../../core/model/node.ts';
 import { createCommandChange } from '../../deploy/changes.ts';
-import { injectPersistentFault } from '../../deploy/faults/active.ts';
 import { healAll } from '../../deploy/faults/heal.ts';
 import { LabExecutor } from '../../deploy/lab-executor.ts';
 import { takeDown } from '../../deploy/lifecycle.ts';
@@ -15,6 +14,7 @@ import { inspectDeployment, requireNodeContainer, requireRunningLab } from '../.
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { forEachLine } from '../../runtime/engine/streams.ts';
 import { waitForFirstResponses } from '../../verify/actions/first-response.ts';
+import { injectRequestedFault } from '../library/inject-fault.ts';
 import { loadLab } from '../library/load-lab.ts';
 import { startLab } from '../library/update-lab.ts';
 import type { LabFiles } from './lab-files.ts';
@@ -49,14 +49,14 @@ export const uiActions: ActionHandlers = {
   fault: async ({ lab, fault: text }, { engine, signal, watchers }) => {
     const executor = new LabExecutor(engine, await requireRunningLab(engine, lab), signal);
     const fault = parseFaultOrThrow(executor.lab, text);
-    const timeUs = await injectPersistentFault(executor, fault);
+    const timeUs = await injectRequestedFault(executor, fault);
     watchers.get(lab)?.addMarker('fault', text, timeUs);
     return faultDefinitions[fault.kind].describe(fault)[0];
   },
 
   heal: async ({ lab, fault: text }, { engine, signal, watchers }) => {
     const executor = new LabExecutor(engine, await requireRunningLab(engine, lab), signal);
-    const parsed = text === undefined ? undefined : parseFault(text, executor.lab);
+    const parsed = text === undefined ? undefined : parseFault(text, executor.lab, { defersRoles: true });
     const descriptions: string[] = [];
     // Other changes, such as a weight, cannot be healed individually, so they heal everything.
     await healAll(executor, parsed?.ok ? parsed.value : undefined, DEFAULT_BOOT_TIMEOUT_MS, (healed) => {

@@ -1,6 +1,7 @@
 import { usageError } from '../../core/errors/failure.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode } from '../../core/model/lookup.ts';
+import { hasUnreadNodes } from '../../core/model/machine.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { type Fault, type FaultKind, KERNEL_PROGRAM, runsCustomCommand } from '../../core/model/step.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
@@ -30,11 +31,11 @@ export function validateFaultProgram(lab: Lab, { kind, node: name, program }: Fa
 }
 
 /**
- * Parses a fault specification and validates it against the lab.
+ * Parses a fault specification and validates it against the lab, as far as its blank nodes have been read.
  * @throws Failure if it is invalid.
  */
 export function parseFaultOrThrow(lab: Lab, text: string): Fault {
-  const parsed = parseFault(text, lab);
+  const parsed = parseFault(text, lab, { defersRoles: hasUnreadNodes(lab) });
   const problem = parsed.ok ? validateFaultProgram(lab, parsed.value) : parsed.error;
   if (parsed.ok && problem === undefined) return parsed.value;
   throw usageError('invalid-fault', `${problem}`, '`lab fault` lists every kind of fault');

@@ -33,14 +33,18 @@ function formatAmountSyntax(amount: FaultDefinition['amount']): string {
 
 type FaultedLab = Pick<Lab, 'nodes' | 'services' | 'ospf' | 'bgp'>;
 
+/** The roles that a node gets from the configuration of the directors. */
+const CONFIGURED_ROLES: readonly FaultTargetKind[] = ['server', 'routing director', 'server or routing director'];
+
 const FAULT_PATTERN =
   /^([a-z-]+):([a-z0-9-]+)(?:\+([a-z0-9-]+))?(?:\/([\w.-]+))?(?:@([a-z0-9-]+(?:\+[a-z0-9-]+)*))?(?:=(\S+))?$/;
 
 /**
  * Parses a fault such as `kill:lb1` or `loss:lb1@lan=10%` and validates it against the lab. Returns an error message on
  * failure.
+ * @param defersRoles Whether to accept any node in a role that only a running blank director can confirm.
  */
-export function parseFault(text: string, lab: FaultedLab): Result<Fault, string> {
+export function parseFault(text: string, lab: FaultedLab, { defersRoles = false } = {}): Result<Fault, string> {
   const { nodes } = lab;
   const [, kind = '', name = '', other, program, segment, amount] = FAULT_PATTERN.exec(text) ?? [];
   if (kind === '') return fail(`invalid fault "${text}"; expected a form such as ${formatFaultSyntax('kill')}`);
@@ -66,7 +70,9 @@ export function parseFault(text: string, lab: FaultedLab): Result<Fault, string>
   if (unattached)
     return fail(`"${name}" has no interface on segment "${unattached}"${didYouMean(unattached, nodeSegments)}`);
   const effectiveAmount = amount ?? definition.amount?.defaultValue;
-  const mismatch = describeWrongRole(definition, node, lab) ?? describeWrongAmount(faultKind, effectiveAmount);
+  const isDeferred = defersRoles && needsDiscovery(faultKind, lab);
+  const wrongRole = isDeferred ? undefined : describeWrongRole(definition, node, lab);
+  const mismatch = wrongRole ?? describeWrongAmount(faultKind, effectiveAmount);
   if (mismatch !== undefined) return fail(mismatch);
   const fault: Fault = {
     text,
@@ -81,8 +87,14 @@ export function parseFault(text: string, lab: FaultedLab): Result<Fault, string>
     return fail(
       `${faultKind} cannot affect the programs of "${name}" because it is a custom container; act on the container directly`,
     );
-  const problem = definition.validate?.(fault, lab);
+  const problem = isDeferred ? undefined : definition.validate?.(fault, lab);
   return problem === undefined ? ok(fault) : fail(problem);
+}
+
+/** Returns whether a kind of fault acts on services or routes that were typed into a blank director. */
+export function needsDiscovery(kind: FaultKind, { nodes }: FaultedLab): boolean {
+  const hasBlankDirector = nodes.some((node) => node.kind === 'director' && node.isBlank);
+  return hasBlankDirector && CONFIGURED_ROLES.includes(faultDefinitions[kind].targetKind);
 }
 
 function describeWrongRole(

@@ -223,7 +223,7 @@ type RawOptions = Exclude<RawStep<'fault'>, string>;
 function resolveFaultStep(scope: Resolver, raw: RawStep<'fault'>): FaultStep | undefined {
   const options: RawOptions = typeof raw === 'string' ? { inject: raw } : raw;
   const resolveFault = (text: string, keys: YamlPath) => {
-    const parsed = parseFault(text, scope.lab);
+    const parsed = parseFault(text, scope.lab, { defersRoles: true });
     if (!parsed.ok && !scope.isIncomplete('nodes')) scope.reject(keys, parsed.error);
     return parsed.ok ? [parsed.value] : [];
   };

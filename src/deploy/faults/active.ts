@@ -5,6 +5,7 @@ import type { Fault } from '../../core/model/step.ts';
 import { formatList } from '../../core/text/format.ts';
 import { createUndoFailure, type JournalEntry, readJournal, UNDO_TIMEOUT_MS } from '../changes.ts';
 import { type LabExecutor, ObservationError } from '../lab-executor.ts';
+import { withBaseline } from './baseline.ts';
 import { faultInjectors } from './injectors.ts';
 import type { ReloadInjection } from './reload.ts';
 
@@ -64,7 +65,8 @@ function applyFault(executor: LabExecutor, fault: Fault): Promise<Injection> {
 
 /** Heals a fault, even one injected by another process or before an abort. */
 export async function healFault(executor: LabExecutor, fault: Fault, bootTimeoutMs: number): Promise<TimestampUs> {
-  const [timeUs = 0] = await executor.changes.undo([toUndoableChange(fault, bootTimeoutMs)], bootTimeoutMs);
+  const { changes } = await withBaseline(executor, fault);
+  const [timeUs = 0] = await changes.undo([toUndoableChange(fault, bootTimeoutMs)], bootTimeoutMs);
   return timeUs;
 }
 
@@ -72,7 +74,7 @@ export async function healFault(executor: LabExecutor, fault: Fault, bootTimeout
 export async function reinjectFaults(executor: LabExecutor, node: string): Promise<readonly Fault[]> {
   const activeFaults = await listActiveFaults(executor);
   const nodeFaults = activeFaults.filter((f) => f.node === node && !faultDefinitions[f.kind].isOneShot);
-  for (const fault of nodeFaults) await applyFault(executor, fault);
+  for (const fault of nodeFaults) await applyFault(await withBaseline(executor, fault), fault);
   return nodeFaults;
 }
 
@@ -94,7 +96,7 @@ function toUndoableChange(fault: Fault, bootTimeoutMs: number) {
 
 export function parseJournalFaults(executor: LabExecutor, changes: readonly JournalEntry[]): readonly Fault[] {
   return changes.flatMap((change) => {
-    const fault = 'fault' in change ? parseFault(change.fault, executor.lab) : undefined;
+    const fault = 'fault' in change ? parseFault(change.fault, executor.lab, { defersRoles: true }) : undefined;
     return fault?.ok ? [fault.value] : [];
   });
 }

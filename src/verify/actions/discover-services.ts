@@ -1,3 +1,5 @@
+import { needsDiscovery } from '../../cluster/faults/parse.ts';
+import { usageError } from '../../core/errors/failure.ts';
 import { ignoreObservationError } from '../../core/errors/observation-error.ts';
 import type { ListeningPort } from '../../core/model/derived-services.ts';
 import {
@@ -9,10 +11,12 @@ import {
 import type { App, Protocol } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNodeAddresses, getPrimaryClient, listServices } from '../../core/model/lookup.ts';
+import { hasUnreadNodes } from '../../core/model/machine.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { isVirtualService, type Service } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { FIRST_EPHEMERAL_PORT } from '../../core/net/ports.ts';
+import { listActiveFaults } from '../../deploy/faults/active.ts';
 import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { parseRequests } from '../analysis/requests.ts';
@@ -68,6 +72,19 @@ export async function discoverServices(executor: LabExecutor, declared = executo
     ...(others && { blackBoxServices: others }),
     ...(untestedServices[0] && { untestedServices }),
   });
+}
+
+/**
+ * Like `discoverServices`, for a test, which expects what it discovers.
+ * @throws Failure if the effect of an active fault would pass for what was typed into the directors.
+ */
+export async function discoverExpectedServices(executor: LabExecutor, declared = executor.lab): Promise<Lab> {
+  const { name, lab } = executor.running;
+  const activeFaults = hasUnreadNodes(lab) ? await listActiveFaults(executor) : [];
+  const fault = activeFaults.find(({ kind }) => needsDiscovery(kind, lab));
+  if (!fault) return discoverServices(executor, declared);
+  const message = `cannot read the configuration of "${name}" while ${fault.text} is active`;
+  throw usageError('invalid-fault', message, `run \`lab heal ${name}\` first`);
 }
 
 /** Lists the ports that the directors serve on VRRP addresses beside the declared services, such as `tcp 10.0.0.100:8080`. */

@@ -1,8 +1,10 @@
 import { readFileSync } from 'node:fs';
+import { parseFault } from '../../cluster/faults/parse.ts';
 import { getStepPath, parseLabSource } from '../../config/source.ts';
-import { commandError, Failure } from '../../core/errors/failure.ts';
+import { commandError, Failure, usageError } from '../../core/errors/failure.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { hasUnreadNodes } from '../../core/model/machine.ts';
+import { listStepFaults } from '../../core/model/step.ts';
 import { attempt } from '../../core/util/safe-read.ts';
 import { declareStepChecks, getStepHandler } from '../steps/plan.ts';
 
@@ -24,7 +26,7 @@ export function grepLab(lab: Lab, pattern: RegExp): Lab | undefined {
 
 /**
  * Returns a lab whose blank nodes have been read, with the steps that match the pattern.
- * @throws Failure if none does, or if the nodes have a problem that leaves no step to report it.
+ * @throws Failure if none does, if a fault does not apply to the cluster, or if the nodes have a problem that leaves no step to report it.
  */
 export function selectDiscoveredSteps(lab: Lab, pattern: RegExp | undefined): Lab {
   const { findings = [], scenario } = lab;
@@ -35,6 +37,16 @@ export function selectDiscoveredSteps(lab: Lab, pattern: RegExp | undefined): La
   }
   const selected = pattern && scenario.length > 0 ? grepLab(lab, pattern) : lab;
   if (!selected) throw createNoMatchFailure(pattern?.source ?? '', 1);
+  const writtenFaults = lab.hasDerivedScenario ? [] : selected.scenario.flatMap(listStepFaults);
+  for (const { text } of writtenFaults) {
+    const parsed = parseFault(text, lab);
+    if (!parsed.ok)
+      throw usageError(
+        'invalid-fault',
+        `cannot inject ${text}: ${parsed.error}`,
+        'configure the directors first, or change the scenario',
+      );
+  }
   return selected;
 }
 

@@ -22,6 +22,7 @@ import { createRedactingSink } from '../../core/net/pcap.ts';
 import { mapStrings, toPrintableJson } from '../../core/text/escape.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { ABORT_GRACE_MS, createUndoFailure, UNDO_TIMEOUT_MS } from '../../deploy/changes.ts';
+import { saveBaseline } from '../../deploy/faults/baseline.ts';
 import { undoLeftoverChanges } from '../../deploy/faults/heal.ts';
 import { UnsupportedLabError } from '../../deploy/kernels/choose-kernels.ts';
 import { LabExecutor } from '../../deploy/lab-executor.ts';
@@ -40,7 +41,7 @@ import { readContainerLog } from '../../runtime/engine/streams.ts';
 import { startPacketCapture } from '../../runtime/fabric/capture.ts';
 import { GuestFailure } from '../../runtime/virtual/guest.ts';
 import type { VirtualEngine } from '../../runtime/virtual/virtual-engine.ts';
-import { discoverServices } from '../actions/discover-services.ts';
+import { discoverExpectedServices } from '../actions/discover-services.ts';
 import { forgetFormerMasters } from '../actions/neighbours.ts';
 import { computeCoverage } from '../analysis/coverage.ts';
 import { Testbed } from '../collect/testbed.ts';
@@ -448,7 +449,8 @@ class LabTest {
   async #completeScenario(running: RunningLab): Promise<void> {
     const { grep, strict } = this.#run;
     const executor = new LabExecutor(this.#engine, running, this.#signal);
-    this.#lab = await discoverServices(executor, this.#lab);
+    this.#lab = await discoverExpectedServices(executor, this.#lab);
+    if (hasUnreadNodes(running.lab)) await saveBaseline(executor, 'test', this.#lab);
     collectLabSecrets(this.#lab, this.#evidence.redactor);
     if (hasUnreadNodes(this.#run.lab)) this.#lab = selectDiscoveredSteps(this.#lab, grep);
     if (strict) this.#lab = { ...this.#lab, isStrict: true };

@@ -48,13 +48,24 @@ describe.each(CLUSTERS)('the $kind over IPv$family', (choice) => {
       await runLabOk(['exec', typedLab, node, '--', 'bash', '-ec', commands]);
     // BGP announces the VIP whether or not the health checks have restored a server.
     const unprotected = choice.kind === 'ecmp' ? ['heal.outage'] : [];
-    await compareForms([{ fault: 'stop:rs1/nginx' }, { fault: 'cut:lb1' }], { code: 0, unprotected });
+    const faults = ['stop:rs1/nginx', ...(choice.kind === 'ecmp' ? ['drain:lb1'] : []), 'cut:lb1'];
+    await compareForms(
+      faults.map((fault) => ({ fault })),
+      { code: 0, unprotected },
+    );
   });
 
   if (choice.kind === 'ecmp')
-    it('passes the drain of the default test when typed', async () => {
-      const { stdout } = await runLabOk(['test', cluster.write(folder, 'typed'), '--grep', 'is drained']);
-      expect(stdout).toMatch(/pass .* when lb1 is drained/);
+    it('has its typed configuration again after a withdrawal and a drain', async () => {
+      const readConfig = async () =>
+        (await runLabOk(['exec', typedLab, 'lb1', '--', 'vtysh', '-c', 'show run'])).stdout;
+      const typed = await readConfig();
+      for (const fault of ['withdraw:lb1', 'drain:lb1']) {
+        await runLabOk(['fault', typedLab, fault]);
+        expect(await readConfig()).not.toBe(typed);
+        await runLabOk(['heal', typedLab]);
+        expect(await readConfig()).toBe(typed);
+      }
     });
 
   it('gets the same diagnosis if a server loses the VIP', () =>

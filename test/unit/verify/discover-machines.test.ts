@@ -11,6 +11,7 @@ import { listStepFaults } from '../../../src/core/model/step.ts';
 import { toProgramLogLine } from '../../../src/nodes/base/journal.ts';
 import { parseKeepalivedLogLine } from '../../../src/programs/keepalived/log.ts';
 import { selectDiscoveredSteps } from '../../../src/verify/scenario/select-steps.ts';
+import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
 import { loadTypedLab, type MachineState } from '../../support/machines.ts';
 
 const VIP = '10.0.0.100';
@@ -243,6 +244,32 @@ nodes:
 it('is inconclusive about a firewall mark', () => {
   const lab = discover({ lb1: { table: ['-A -f 7 -s rr', '-a -f 7 -r 192.168.100.2:0 -g -w 1'] } });
   expect(() => selectDiscoveredSteps(lab, undefined)).toThrow('-f 7');
+});
+
+describe('a written fault that needs a role', () => {
+  const select = (fault: string) => {
+    const states = { lb1: { table: TABLE.slice(0, 2) }, ...SERVERS };
+    const template = renderBlankTemplate({ name: 'typed', arm: 'two', ha: 'none' });
+    return selectDiscoveredSteps(discover(states, `${template}scenario: [fault: ${fault}]\n`), undefined);
+  };
+
+  it('applies to a typed cluster', () => expect(select('drain:rs1')).toMatchObject({ faults: ['drain:rs1'] }));
+
+  it.each(['drain:lb1', 'withdraw:lb1', 'unhealthy:rs1'])(
+    'such as %s has checks to skip if the lab cannot start',
+    (fault) => {
+      const lab = loadLab(writeLabFile(`${TEMPLATE}scenario: [fault: ${fault}]\n`));
+      expect(lab.scenario.flatMap((step) => declareStepChecks(lab, step))).not.toEqual([]);
+    },
+  );
+
+  it.each([
+    ['drain:rs2', '"rs2" is not a real server'],
+    ['unhealthy:rs1', '"rs1" has no health check'],
+    ['withdraw:lb1', '"lb1" does not announce any VIP'],
+  ])('such as %s is an error if the cluster lacks it', (fault, message) =>
+    expect(() => select(fault)).toThrow(`cannot inject ${fault}: ${message}`),
+  );
 });
 
 it('is inconclusive without the lab file', () => {

@@ -15,7 +15,7 @@ import { TRIALS_FILE } from '../../../report/read.ts';
 import { writeSummaryFile } from '../../../report/summary.ts';
 import { fitToTerminal } from '../../../report/terminal/format.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
-import { discoverServices } from '../../../verify/actions/discover-services.ts';
+import { discoverExpectedServices } from '../../../verify/actions/discover-services.ts';
 import type { Report } from '../../../verify/results/history.ts';
 import { describeImpact, type Trial } from '../../../verify/results/statistics.ts';
 import { createSeed } from '../../../verify/scenario/choose-clock.ts';
@@ -57,7 +57,7 @@ export const exploreCommand = defineCommand({
       // A copy of a blank node would lack what was typed into it, so the faults take turns in the running lab.
       const alreadyRunning = hasUnreadNodes(loaded);
       const observed = alreadyRunning
-        ? await discoverServices(new LabExecutor(engine, await requireRunningLab(engine, loaded.name), signal))
+        ? await discoverExpectedServices(new LabExecutor(engine, await requireRunningLab(engine, loaded.name), signal))
         : await observeLab(engine, loaded, { emit, signal, bootTimeoutMs: options.timeout });
       const lab = { ...observed, scenario: [] };
       await ensureLabImages(engine, lab, emit);

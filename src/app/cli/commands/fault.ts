@@ -4,11 +4,11 @@ import { formatFaultSyntax } from '../../../cluster/faults/parse.ts';
 import type { Fault } from '../../../core/model/step.ts';
 import { formatColumns } from '../../../core/text/format.ts';
 import { describeJournalEntry, readJournal } from '../../../deploy/changes.ts';
-import { injectPersistentFault } from '../../../deploy/faults/active.ts';
 import { healAll } from '../../../deploy/faults/heal.ts';
 import { LabExecutor } from '../../../deploy/lab-executor.ts';
 import { requireRunningLab } from '../../../deploy/observe.ts';
 import { print } from '../../../report/terminal/print.ts';
+import { injectRequestedFault } from '../../library/inject-fault.ts';
 import { commonArguments, commonFlags, defineCommand, positional } from '../define-command.ts';
 import { readLabName } from '../select.ts';
 import { withSession } from '../session.ts';
@@ -37,7 +37,7 @@ export const faultCommand = defineCommand({
       return print(formatColumns(FAULT_KINDS.map((kind) => [formatFaultSyntax(kind), faultDefinitions[kind].summary])));
     await withLabAndFault(lab, text, async (executor, fault) => {
       if (fault) {
-        const injectedAtUs = await injectPersistentFault(executor, fault);
+        const injectedAtUs = await injectRequestedFault(executor, fault);
         return print(`${formatTime(injectedAtUs)} ${faultDefinitions[fault.kind].describe(fault)[0]}`);
       }
       const active = await readJournal(executor);

@@ -10,7 +10,7 @@ import { requireRunningLab } from '../../../deploy/observe.ts';
 import { getReportsExitCode } from '../../../report/read.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import { printFindings } from '../../../report/terminal/verdict.ts';
-import { discoverServices } from '../../../verify/actions/discover-services.ts';
+import { discoverExpectedServices } from '../../../verify/actions/discover-services.ts';
 import { findDetectionTimer } from '../../../verify/actions/fault-timing.ts';
 import { listPhases } from '../../../verify/prediction/phases.ts';
 import { PROBE_INTERVAL_MS } from '../../../verify/recording/entries.ts';
@@ -54,7 +54,7 @@ export async function runMeasurement(
     // Only running blank nodes show their services.
     const needsRunningLab = hasUnreadNodes(declared) && listServices(declared).length === 0;
     const running = (alreadyRunning || needsRunningLab) && (await requireRunningLab(engine, declared.name));
-    const lab = running ? await discoverServices(new LabExecutor(engine, running, signal), declared) : declared;
+    const lab = running ? await discoverExpectedServices(new LabExecutor(engine, running, signal), declared) : declared;
     const { scenario, summarize } = plan(lab);
     const run = { lab: { ...lab, scenario }, argument, alreadyRunning, ...getRunSettings(options) };
     const { report, failure } = await withReportFolder(options.report, emit, (folder) =>
