@@ -23,7 +23,7 @@ export default class DurationReporter {
 
   onTestModuleEnd({ id, moduleId }) {
     const file = relative(this.#config.root, moduleId);
-    const [, area] = /^test\/(?:e2e\/)?([^/]+)/.exec(file);
+    const [, area] = /^(?:test\/)?(?:e2e\/|release\/)?([^/]+)/.exec(file);
     const endMs = Date.now();
     this.#spans.push({ area, file, startMs: this.#startsMs.get(id) ?? endMs, endMs });
   }

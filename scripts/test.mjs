@@ -3,10 +3,9 @@
 //
 //   npm test [-- VITEST_OPTION...]                      the fast tier
 //   npm run test:full [-- AREA... VITEST_OPTION...]     everything, or the given areas
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { readdirSync } from 'node:fs';
 import { formatDurations } from './durations.mjs';
+import { runVitest } from './run-vitest.mjs';
 import { logStep, runOrExit, setup } from './setup.mjs';
 
 /** The vitest file filters of each area. Every folder of test/e2e is an area. */
@@ -38,44 +37,12 @@ async function runStaticCheck(script) {
   return ok ? { passed: 1 } : { failed: 1 };
 }
 
-function readJsonIfPresent(file) {
-  return existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : undefined;
-}
-
-/** Returns the counts, and the span of each test file. */
-async function runVitest(args) {
-  logStep('tests');
-  const folder = mkdtempSync(join(tmpdir(), 'lvslab-vitest-'));
-  const resultsFile = join(folder, 'results.json');
-  const durationsFile = join(folder, 'durations.json');
-  const reporters = ['--reporter=verbose', '--reporter=json', '--reporter=./scripts/durations.mjs'];
-  const outputFiles = [`--outputFile.json=${resultsFile}`, `--outputFile.durations=${durationsFile}`];
-  const { ok } = await run`node_modules/.bin/vitest run ${reporters} ${outputFiles} ${args}`;
-  const results = readJsonIfPresent(resultsFile);
-  const spans = readJsonIfPresent(durationsFile) ?? [];
-  rmSync(folder, { recursive: true, force: true });
-  return { count: results ? countResults(results, ok) : { failed: 1 }, spans };
-}
-
-function countResults(results, ok) {
-  const failedHooks = results.testResults.filter(
-    (suite) => suite.status === 'failed' && suite.assertionResults.every((test) => test.status !== 'failed'),
-  );
-  return {
-    passed: results.numPassedTests,
-    // An unhandled error or a failed global teardown shows only in the exit code.
-    failed: Math.max(results.numFailedTests + failedHooks.length, ok ? 0 : 1),
-    skipped: results.numPendingTests + results.numTodoTests,
-  };
-}
-
 const { areas, vitestOptions } = parseArguments(process.argv.slice(2));
 const setupStartMs = Date.now();
 await setup();
 // Imported late because they need the npm packages that setup() installs.
 const { $ } = await import('zx');
 const { installOptionalTools } = await import('./engine.mjs');
-const run = $({ stdio: 'inherit', nothrow: true });
 await installOptionalTools(logStep, [...TEST_TOOLS, ...(areas.includes('tutorials') ? ['ansible-core', 'rsync'] : [])]);
 if (areas.includes('podman')) await installOptionalTools(logStep, ['podman', 'uidmap']);
 
@@ -90,6 +57,7 @@ const stages = [
   { area: 'setup and images', startMs: setupStartMs, endMs: staticStartMs },
   { area: 'types and lint', startMs: staticStartMs, endMs: Date.now() },
 ];
+logStep('tests');
 const tests = await runVitest([...areas.flatMap((area) => AREAS.get(area)), ...vitestOptions]);
 counts.push(tests.count);
 if (isFullTier) process.stdout.write(formatDurations([...stages, ...tests.spans]));

@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import type { TestProject } from 'vitest/node';
 import { LABEL } from '../../src/core/model/docker-labels.ts';
 import { docker } from './docker.ts';
+import { failRunOnError } from './teardown.ts';
 
 declare module 'vitest' {
   interface ProvidedContext {
@@ -29,15 +30,15 @@ async function listCustomImages(): Promise<readonly string[]> {
   return (await docker.listImages({ filters: { reference: ['lvslab/keepalived', 'lvslab/frr'] } })).map((i) => i.Id);
 }
 
-/** Global setup for tests that use the engine. The returned teardown throws if the tests changed the host. */
+/** Global setup for tests that use the engine. The returned teardown fails the run if the tests changed the host. */
 export default async function guardHostState(project: TestProject): Promise<() => Promise<void>> {
   const containers = await docker.listContainers({ all: true, filters: { label: [LABEL.lab] } });
   project.provide('existingLabs', [...new Set(containers.map(({ Labels }) => Labels[LABEL.lab] ?? ''))]);
   const before = await snapshotHostState();
   const images = await listCustomImages();
-  return async () => {
+  return failRunOnError(async () => {
     for (const id of await listCustomImages())
       if (!images.includes(id)) await docker.getImage(id).remove({ force: true });
     deepEqual(await snapshotHostState(), before, 'the tests changed the state of the host');
-  };
+  });
 }
