@@ -4,6 +4,7 @@ import { createNoNodeFailure } from '../core/model/lookup.ts';
 import { pluralize } from '../core/text/format.ts';
 import { didYouMean } from '../core/text/suggest.ts';
 import { groupBy } from '../core/util/lists.ts';
+import { quoteArgument } from '../core/util/shell.ts';
 import type { Container, Engine } from '../runtime/engine/engine.ts';
 import { APPLICATION_KIND, getFabricId, HELPER_KIND, isFabric, tryUnpackLab } from '../runtime/engine/labels.ts';
 import type { LabDeployment, RunningLab, UnfinishedNodes } from './lab-state.ts';
@@ -17,7 +18,7 @@ export interface DeploymentProblem {
 /** Returns the `lab up` command line that reproduces a running lab. */
 export function formatUpCommand({ name, lab }: Pick<LabDeployment, 'name' | 'lab'>): string {
   const file = lab?.from ?? lab?.lab ?? name;
-  return `lab up ${/[^\w./-]/.test(file) ? JSON.stringify(file) : file}${lab && lab.lab !== name ? ` --name ${name}` : ''}`;
+  return `lab up ${quoteArgument(file)}${lab && lab.lab !== name ? ` --name ${name}` : ''}`;
 }
 
 /** Lists the problems of a deployed lab, most severe first, based on its containers and any interrupted start-up. */

@@ -33,12 +33,14 @@ export function listNodeAliases(node: LabNode): readonly string[] {
 
 /** Renders a file for `ssh -F`. `folder` is that of `writeSshPrograms`. */
 export function renderSshConfig({ name, nodes }: Lab, folder: string): string {
-  const formatPath = (file: string) => `"${join(folder.replaceAll('%', '%%'), file)}"`;
+  const getPath = (file: string) => join(folder.replaceAll('%', '%%'), file);
+  // ssh splits most settings itself, but passes ProxyCommand to the user's shell.
+  const formatPath = (file: string) => `"${getPath(file).replaceAll(/["\\]/g, '\\$&')}"`;
   const sharesConnections = Buffer.byteLength(folder) <= MAX_SOCKET_FOLDER_BYTES;
   const renderHost = (node: LabNode) => `Host ${listNodeAliases(node).join(' ')}
   HostName ${node.name}
   User root
-  ProxyCommand ${formatPath('proxy')} ${node.name} '%r'
+  ProxyCommand ${quoteArgument(getPath('proxy'))} ${node.name} '%r'
   IdentityFile ${formatPath('key')}
   IdentitiesOnly yes
   StrictHostKeyChecking no
@@ -67,8 +69,8 @@ export function writeSshPrograms(lab: Lab, folder: string): void {
     ssh: SSH_SCRIPT,
     scp: 'exec scp -S "$folder/ssh" "$@"',
     sftp: 'exec sftp -S "$folder/ssh" "$@"',
-    // The last --rsh counts.
-    rsync: `exec rsync "$@" --rsh "'$folder/ssh'"`,
+    // The last --rsh counts. rsync splits it without a shell, and takes a doubled quote for a literal one.
+    rsync: `exec rsync "$@" --rsh ${quoteArgument(`'${folder.replaceAll("'", "''")}/ssh'`)}`,
   };
   for (const [name, script] of Object.entries(scripts))
     writeRestricted(join(folder, name), `#!/usr/bin/env bash\nfolder=${quoteArgument(folder)}\n${script}\n`, 0o700);

@@ -9,6 +9,7 @@ import type { VirtualService } from '../../core/model/service.ts';
 import type { Expectation, FaultStep } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { formatEndpoint, isLoopback } from '../../core/net/cidr.ts';
+import { quoteArgument } from '../../core/util/shell.ts';
 import { matchesLabService } from '../../programs/keepalived/custom-configs.ts';
 import { listTakeoverPrograms } from '../import/cluster.ts';
 import { MARGIN_MS, maxMasterChangeMs } from '../resolve/step.ts';
@@ -95,7 +96,7 @@ export function listNotifications(vrrp: VrrpInstance, { lab, cluster, plans, not
       `the failover of what ${unmatched.path} does: ${director} runs no script when it becomes master`,
     );
   const expectEntry = (text: string, title: string, node = director) =>
-    expectCommand(node, `grep -F '${text.replaceAll("'", String.raw`'\''`)}' ${NOTIFICATION_LOG}`, title, 3000);
+    expectCommand(node, `grep -F ${quoteArgument(text)} ${NOTIFICATION_LOG}`, title, 3000);
   const paths = programs
     .flatMap(({ path }) => getStandInPath(path) ?? [])
     .filter((path) => plans.get(director)?.missingScripts.includes(path));

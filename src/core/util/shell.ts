@@ -41,11 +41,12 @@ export function stripShellComments(code: string): string {
 
 export const NODE_SCRIPTS_FOLDER = '/usr/local/lib/lab';
 
-/** Quotes a word for bash, if it needs that. */
+/**
+ * Quotes a word for any POSIX shell, if it needs that (POSIX sh, 2.2.2). A line break stays in the result, because dash
+ * has no `$'...'`.
+ */
 export function quoteArgument(text: string): string {
-  return /^[\w./:@%=-]+$/.test(text)
-    ? text
-    : `$'${text.replaceAll(/['\\]/g, '\\$&').replaceAll('\n', '\\n').replaceAll('\r', '\\r')}'`;
+  return /^[\w./:@%=+-]+$/.test(text) ? text : `'${text.replaceAll("'", String.raw`'\''`)}'`;
 }
 
 /** Returns the command with which a script's interpreter checks its syntax, without the path. Undefined if the lab lacks that interpreter. */

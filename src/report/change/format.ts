@@ -1,6 +1,7 @@
 import { type CheckResult, countResults } from '../../core/events.ts';
 import { escapeToSingleLine } from '../../core/text/escape.ts';
 import { pluralize } from '../../core/text/format.ts';
+import { quoteArgument } from '../../core/util/shell.ts';
 import { formatFirstItems } from '../../verify/analysis/requests.ts';
 import type { Report } from '../../verify/results/history.ts';
 import { escapeMarkdown, ICONS } from '../summary.ts';
@@ -42,11 +43,10 @@ export function buildChangeReport(
 
 function listDetails(entry: ChangeEntry): readonly string[] {
   const { details = [], lines = [], names: [name] = [] } = entry;
-  const quoted = name && (/^[\w@+=:./-]+$/.test(name) ? name : `'${name.replaceAll("'", String.raw`'\''`)}'`);
   return [
     ...details,
     ...(lines[0] ? [`see ${formatFirstItems(lines, 3)}`] : []),
-    ...(quoted && isProblem(entry) ? [`if that is intended, add --accept ${quoted}`] : []),
+    ...(name && isProblem(entry) ? [`if that is intended, add --accept ${quoteArgument(name)}`] : []),
   ];
 }
 

@@ -71,7 +71,7 @@ export function getTransferOptions(
     ...(postBytes ? [] : ['--header Connection:close']),
     ...(service.hasCustomServers ? ['--globoff', '--path-as-is', '--user-agent lvslab'] : []),
     ...(host ? [`--connect-to ::${endpoint}`] : []),
-    `--url ${JSON.stringify(`${scheme}://${host ? `${host}:${port}` : endpoint}${path ?? getServiceRequest(service).path}`)}`,
+    `--url ${quote(`${scheme}://${host ? `${host}:${port}` : endpoint}${path ?? getServiceRequest(service).path}`)}`,
   ];
 }
 
@@ -93,7 +93,7 @@ export function formatCurlCommand(service: Service, options: CurlOptions): strin
     ...(options.sources ?? []).map((source) => `--interface ${source}`),
     ...(options.postBytes ? ['--data-binary @-'] : []),
     ...(options.headerBytes ? [`--header X-Lab-Padding:$(printf %0${options.headerBytes}d 0)`] : []),
-    ...getTransferOptions(service, options, (text) => `'${text.replaceAll("'", String.raw`'\''`)}'`),
+    ...getTransferOptions(service, options, quoteArgument),
   ].join(' ');
 }
 

@@ -15,6 +15,7 @@ import { parseAddress, parseDestination, subnetContains } from '../../core/net/c
 import { formatList } from '../../core/text/format.ts';
 import { maskCredentials } from '../../core/text/secrets.ts';
 import { groupBy } from '../../core/util/lists.ts';
+import { quoteArgument } from '../../core/util/shell.ts';
 import { type NodeConfig, readFileText } from '../../nodes/base/node-config.ts';
 import type { KernelNetworkScope } from '../../programs/drivers/driver.ts';
 import { findMachineSupport, getDriver } from '../../programs/drivers/index.ts';
@@ -457,6 +458,11 @@ export function compareOwnSysctls(lab: Lab, node: string, snapshots: readonly No
   });
 }
 
+/** iptables-save puts a text in double quotes, but does not escape it as a shell needs (xtables_save_string). */
+function quoteSavedRule(rule: string): string {
+  return rule.replaceAll(/"((?:\\.|[^"\\])*)"/g, (_, text: string) => quoteArgument(text.replaceAll(/\\(.)/g, '$1')));
+}
+
 /** IANA's numbers, for nodes without /etc/protocols. */
 const PROTOCOL_NUMBERS: Readonly<Record<string, number>> = { vrrp: 112, ah: 51, ospf: 89 };
 
@@ -522,7 +528,7 @@ function* inspectIptables(lab: Lab, { output }: NodeSnapshot): Settings {
     else [chain, position] = [line.split(' ')[2] ?? '', line.split(' ')[2] === chain ? position + 1 : 1];
     if (!Number(packets)) continue;
     // A rule without a target keeps its position.
-    const replace = (rule: string) => `${command} -R ${name} ${position} ${rule}`;
+    const replace = (rule: string) => `${command} -R ${name} ${position} ${quoteSavedRule(rule)}`;
     const rule = `${match}-j ${target}`;
     const keywords = [name, target.replace(/ .*/, '')];
     const details = correct('remove that rule', replace(match), replace(rule), ...keywords);
@@ -575,9 +581,8 @@ function* inspectNftablesRule(
   { table, chain, rule, handle, action }: NftablesRule,
   usedPorts: readonly number[],
 ): Settings {
-  const quote = (text: string) => `'${text.replaceAll("'", '')}'`;
   const set = (text: string) =>
-    `nft ${quote(handle ? `replace rule ${table} ${chain} handle ${handle} ${text}` : `chain ${table} ${chain} { ${text}; }`)}`;
+    `nft ${quoteArgument(handle ? `replace rule ${table} ${chain} handle ${handle} ${text}` : `chain ${table} ${chain} { ${text}; }`)}`;
   const [apply, undo] = handle ? [set('counter'), set(rule)] : [set('policy accept'), set('policy drop')];
   const details = correct(handle ? 'remove that rule' : `set the policy of ${chain} to accept`, apply, undo, action);
   const text = `nftables has the rule "${rule}"`;

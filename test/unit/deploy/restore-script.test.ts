@@ -82,7 +82,7 @@ it.each<[string, Sections, readonly string[]]>([
     { frr: ['router bgp 1', ' bgp router-id 10.0.0.1'], 'frr-file': ['router bgp 1'] },
     ["vtysh --no-fork -f /dev/stdin << 'END'\nrouter bgp 1\n bgp router-id 10.0.0.1\nEND"],
   ],
-  ['a deleted folder', toFiles([], ['/etc/a b', '/etc/a b/c']), ["rm -rf $'/etc/a b'"]],
+  ['a deleted folder', toFiles([], ['/etc/a b', '/etc/a b/c']), ["rm -rf '/etc/a b'"]],
 ])('restores %s', (_, changes, commands) => {
   expect(listStateCommands(INITIAL, { ...INITIAL, ...changes })).toEqual(commands);
 });

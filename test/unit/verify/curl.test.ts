@@ -43,13 +43,13 @@ it('sends the Host and path of a request to the VIP', () =>
       { ...web, hasCustomServers: true, request: { host: 'shop.test', path: '/up' } },
       { count: 1, timeoutMs: 500 },
     ),
-  ).toContain('--connect-to ::10.0.0.100:80 --url "http://shop.test:80/up"'));
+  ).toContain('--connect-to ::10.0.0.100:80 --url http://shop.test:80/up'));
 
 it('formats a request for the shell', () =>
   expect(
     formatCurlCommand({ ...web, vip: 'fd00::1', app: 'https' }, { count: 1, timeoutMs: 500, sources: ['fd00::9'] }),
   ).toBe(
-    'curl -sS --fail-with-body --interface fd00::9 --max-time 0.5 --insecure --http1.1 --header Connection:close --url "https://[fd00::1]:80/json"',
+    "curl -sS --fail-with-body --interface fd00::9 --max-time 0.5 --insecure --http1.1 --header Connection:close --url 'https://[fd00::1]:80/json'",
   ));
 
 it('names another port in the Host header of a request without curl', () =>

@@ -2,6 +2,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { homedir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { commandError } from '../../../core/errors/failure.ts';
+import { quoteArgument } from '../../../core/util/shell.ts';
 import { print, printRaw } from '../../../report/terminal/print.ts';
 import { type CompletionShell, completionScripts, SHELLS } from '../completion/completion-scripts.ts';
 import { type CliCommand, defineCommand, flag } from '../define-command.ts';
@@ -63,9 +64,8 @@ function install(shell: CompletionShell, { script, rcFile }: InstallPaths, rcTex
   writeFileSync(script, completionScripts[shell]);
   const isInstalled = rcText.includes(BEGIN_MARKER);
   const separator = rcText === '' || rcText.endsWith('\n') ? '' : '\n';
-  const quotedScript = `'${script.replaceAll("'", `'\\''`)}'`;
   if (rcFile !== undefined && !isInstalled)
-    writeFileSync(rcFile, `${rcText}${separator}${BEGIN_MARKER}\n. ${quotedScript}\n${END_MARKER}\n`);
+    writeFileSync(rcFile, `${rcText}${separator}${BEGIN_MARKER}\n. ${quoteArgument(script)}\n${END_MARKER}\n`);
   return [
     `installed ${shell} completion in ${script}`,
     ...(rcFile === undefined ? [] : [isInstalled ? `${rcFile} already loads it` : `updated ${rcFile} to load it`]),

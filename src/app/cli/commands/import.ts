@@ -18,6 +18,7 @@ import { formatList, pluralize } from '../../../core/text/format.ts';
 import { uniqueBy } from '../../../core/util/lists.ts';
 import { createFileExistsFailure, ensureFolder, getDerivedModes } from '../../../core/util/safe-files.ts';
 import { isFile } from '../../../core/util/safe-read.ts';
+import { quoteArgument } from '../../../core/util/shell.ts';
 import { tryReadConfigText } from '../../../programs/common/files.ts';
 import { formatImportWarning } from '../../../programs/common/notes.ts';
 import { formatLintWarnings } from '../../../report/terminal/lint-warnings.ts';
@@ -96,7 +97,8 @@ export const importCommand = defineCommand({
     const lintWarnings = lintLab(loaded);
     if (lintWarnings.length > 0) print(`\n${formatLintWarnings(lintWarnings)}`);
     const flag = allowOutside ? ' --allow-outside' : '';
-    print(`\n  lab up ${file}${flag}     start the lab\n  lab test ${file}${flag}   test the lab`);
+    const labArguments = `${quoteArgument(file)}${flag}`;
+    print(`\n  lab up ${labArguments}     start the lab\n  lab test ${labArguments}   test the lab`);
   },
 });
 

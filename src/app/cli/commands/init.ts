@@ -22,6 +22,7 @@ import { commandError } from '../../../core/errors/failure.ts';
 import { DRIVERS } from '../../../core/model/keywords.ts';
 import { formatColumns } from '../../../core/text/format.ts';
 import { createFileExistsFailure, DEFAULT_MODES, ensureFolder, PRIVATE_MODES } from '../../../core/util/safe-files.ts';
+import { quoteArgument } from '../../../core/util/shell.ts';
 import { print } from '../../../report/terminal/print.ts';
 import { INVENTORY_COPY, importInventory, linkVariableFolders } from '../../ansible/import-inventory.ts';
 import { validateLabName } from '../../library/load-lab.ts';
@@ -120,7 +121,7 @@ async function runInit(name: string, dir: string | undefined, files: LabFiles): 
     });
   const created = readLab(file);
   if (!created.ok) throw new Error(`the new lab is invalid: ${created.error.map(formatDiagnostic).join('\n')}`);
-  const labArgument = dir === undefined ? name : file;
+  const labArgument = dir === undefined ? name : quoteArgument(file);
   const blankNode = created.value.nodes.find(({ isBlank }) => isBlank);
   const hints = formatColumns([
     [`  lab up ${labArgument}`, 'start the lab'],

@@ -1,6 +1,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { commandError } from '../../../core/errors/failure.ts';
+import { quoteArgument } from '../../../core/util/shell.ts';
 import { LabExecutor } from '../../../deploy/lab-executor.ts';
 import { requireRunningLab } from '../../../deploy/observe.ts';
 import { print } from '../../../report/terminal/print.ts';
@@ -23,7 +24,7 @@ export const saveCommand = defineCommand({
       await saveLab(new LabExecutor(engine, await requireRunningLab(engine, name), signal), resolve(dir), note);
     });
     const file = join(dir, 'lab.yaml');
-    print(`wrote ${file}\n  lab down ${name}; lab up ${file}   start it again`);
+    print(`wrote ${file}\n  lab down ${name}; lab up ${quoteArgument(file)}   start it again`);
   },
 });
 

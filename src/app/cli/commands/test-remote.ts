@@ -4,6 +4,7 @@ import { commandError, EXIT_CODES, getErrorMessage, INTERRUPTED } from '../../..
 import { pluralize } from '../../../core/text/format.ts';
 import { getStateFolder, withTemporaryFolder } from '../../../core/util/folders.ts';
 import { ensureFolder, PRIVATE_MODES, writeRestricted } from '../../../core/util/safe-files.ts';
+import { quoteArgument } from '../../../core/util/shell.ts';
 import { toDisplayPath } from '../../../programs/common/notes.ts';
 import {
   assertEmptyFolder,
@@ -65,9 +66,9 @@ function printJob({ settings, input, paths }: JobPlan): number {
   printError(`the Secret in ${secretFile} has these files:`);
   for (const path of paths) printError(`  ${toDisplayPath(path)}`);
   printError(
-    `start the job with \`kubectl create -f ${secretFile} -f job.yaml\`, then run \`lab test --attach ${settings.id}\``,
+    `start the job with \`kubectl create -f ${quoteArgument(secretFile)} -f job.yaml\`, then run \`lab test --attach ${settings.id}\``,
   );
-  printError(`without --attach, the Secret stays until you run \`kubectl delete -f ${secretFile}\``);
+  printError(`without --attach, the Secret stays until you run \`kubectl delete -f ${quoteArgument(secretFile)}\``);
   return EXIT_CODES.ok;
 }
 

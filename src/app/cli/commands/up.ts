@@ -1,6 +1,7 @@
 import { relative } from 'node:path';
 import { EXIT_CODES } from '../../../core/errors/failure.ts';
 import type { EventSink } from '../../../core/events.ts';
+import { quoteArgument } from '../../../core/util/shell.ts';
 import { describeJournalEntry, readJournal } from '../../../deploy/changes.ts';
 import { describeNodeEdit } from '../../../deploy/edit/plan-edit.ts';
 import { LabExecutor } from '../../../deploy/lab-executor.ts';
@@ -51,7 +52,8 @@ export const upCommand = defineCommand({
       const { outcome, running, hasElection } = await startOrUpdateLab(engine, lab, upOptions);
       if (lab.nodes.some(({ isBlank }) => isBlank)) {
         const { inventory, sshConfig } = writeAccessFiles(lab, note);
-        note(`for Ansible, use -i ${relative('', inventory)}; for ssh and scp, -F ${relative('', sshConfig)}`);
+        const formatPath = (path: string) => quoteArgument(relative('', path));
+        note(`for Ansible, use -i ${formatPath(inventory)}; for ssh and scp, -F ${formatPath(sshConfig)}`);
       }
       const changes = outcome === 'unchanged' ? await readJournal(new LabExecutor(engine, running, signal)) : [];
       const inEffect = changes.map(describeJournalEntry).join(', ');

@@ -23,7 +23,7 @@ const importSteps = (conf: string) => listImportedSteps(importFixture({ 'k.conf'
 
 describe('an instance without VIPs', () => {
   const renderElection = (lines: string) => renderPair((p) => renderInstance(p, lines, 'FRONT', ''));
-  const NOTIFIED = { run: { node: 'lb2', command: "grep -F '/opt/move.sh' /tmp/notifications" } };
+  const NOTIFIED = { run: { node: 'lb2', command: 'grep -F /opt/move.sh /tmp/notifications' } };
   const listTakeoverChecks = (files: Readonly<Record<string, string>>) =>
     findFaultStep(importFixture(files), 'kill:lb1')?.during;
 
