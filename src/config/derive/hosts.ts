@@ -39,11 +39,16 @@ import type { DeriveContext } from './context.ts';
 import { listAnycastVips } from './routing.ts';
 
 /**
- * Like a machine, the node comes up although a command fails. Exit code 127 says that the node lacks a program, which the
- * machine may have.
+ * `run FILE COMMAND` runs what a file of the machine asks for, and logs a failure. Exit code 127 ends the boot, because it
+ * says that the node lacks a program, which the machine may have.
  */
-const BOOT_FUNCTION =
-  'boot() { sh -c "$1" < /dev/null || { code=$?; echo "$1: exit code $code" >&2; [ $code != 127 ]; }; }';
+const RUN_FUNCTION = `run() {
+  /bin/sh -c "$2" < /dev/null && return
+  code=$?
+  echo "boot: \\\`$2\\\` from $1 exited with code $code" >&2
+  [ $code != 127 ] || exit $code
+  return $code
+}`;
 /** Restores the kernel's defaults of what the lab turns on for other directors. */
 const RESET_COMMAND =
   'sysctl -qew net.ipv4.ip_forward=0 net.ipv6.conf.all.forwarding=0 net.ipv4.ip_nonlocal_bind=0 net.ipv6.ip_nonlocal_bind=0';
@@ -83,9 +88,24 @@ function carriesLabTraffic({ to, via }: HostRoute, node: LabNode, { nodes }: Der
     .some((address) => !nearer.some((network) => isInNetwork(address, network)));
 }
 
+function formatRun(source: string, command: string): string {
+  return `run ${quoteArgument(source)} ${quoteArgument(command)}`;
+}
+
+/** `dev` is the interface's name in the lab. ifup ignores the failure of a command that starts with `-` (doit in execute.c). */
+function listHookCommands({ file, hooks }: HostInterface, dev: string, phase: 'pre-up' | 'post-up'): readonly string[] {
+  if (!hooks) return [];
+  const variables = { IFACE: `${dev}${hooks.alias}`, PHASE: phase, ...hooks.variables };
+  const assignments = Object.entries(variables).map(([name, value]) => `${name}=${quoteArgument(value)}`);
+  return (phase === 'pre-up' ? hooks.before : hooks.after).map((command) => {
+    const line = command.startsWith('-') ? `/bin/sh -c ${quoteArgument(command.slice(1))} || true` : command;
+    return `${assignments.join(' ')} ${formatRun(file.target, line)}`;
+  });
+}
+
 /** Returns the command that configures an interface. As in ifup(8), the first failure ends it. */
 function listInterfaceCommands(link: HostInterface, node: LabNode, context: DeriveContext): readonly string[] {
-  const { addresses, routes, mtu, before = [], after = [] } = link;
+  const { addresses, routes, mtu } = link;
   const wired = getLinks(node).find(
     (own) =>
       own.name === link.dev ||
@@ -97,7 +117,8 @@ function listInterfaceCommands(link: HostInterface, node: LabNode, context: Deri
   }
   if (!wired && /^(eth|en[ops]|em|bond)\d/.test(link.dev))
     context.notes.omit({ file: link.file.path, line: 1 }, `no file connects ${link.dev} of ${node.name} to a network`);
-  const dev = quoteArgument(wired?.name ?? link.dev);
+  const name = wired?.name ?? link.dev;
+  const dev = quoteArgument(name);
   const module = TUNNEL_MODULES[dev];
   const creation = module ? `modprobe ${module}` : `ip link add ${dev} type dummy`;
   const added = addresses.filter(({ address }) => !hasAddress(node, address.text));
@@ -107,16 +128,18 @@ function listInterfaceCommands(link: HostInterface, node: LabNode, context: Deri
     if (own && own.prefix !== prefix) context.notes.omit({ file: link.file.path, line: 1 }, text);
   }
   if (Number(mtu) > DEFAULT_MTU) context.notes.warn(undefined, `an MTU of ${mtu}: the lab's links have ${DEFAULT_MTU}`);
-  const toHook = (command: string) => `IFACE=${dev} sh -c ${quoteArgument(command)}`;
   const commands = [
-    ...before.map(toHook),
-    ...(wired || dev === 'lo' ? [] : [`{ ip link show ${dev} > /dev/null 2>&1 || ${creation}; }`]),
+    ...(wired || dev === 'lo' ? [] : [`ip link show ${dev} > /dev/null 2>&1 || ${creation}`]),
     `ip link set ${dev} up${Number(mtu) < DEFAULT_MTU ? ` mtu ${Number(mtu)}` : ''}`,
     ...added.map((subnet) => `ip address replace ${formatSubnet(subnet)} dev ${dev}`),
     ...routes.flatMap((route) => listRouteCommands(route, link.file, node, context)),
-    ...after.map(toHook),
   ];
-  return [commands.join(' && ')];
+  const steps = [
+    ...listHookCommands(link, name, 'pre-up'),
+    ...commands.map((command) => formatRun(link.file.target, command)),
+    ...listHookCommands(link, name, 'post-up'),
+  ];
+  return [steps.join(' &&\n  ')];
 }
 
 /** A machine reads its sysctls before its interfaces have addresses, so those still follow `default`. */
@@ -142,16 +165,16 @@ function forgetsGateway({ kind }: LabNode, host: Host, context: DeriveContext): 
 }
 
 function renderBootScript(node: LabNode, host: Host, context: DeriveContext): string {
-  const sysctls = host.sysctlFiles.map(({ target }) => `sysctl -qep ${quoteArgument(target)}`);
   const replacesRoute = host.scriptedRoutes.some(({ via }) => via.family === 4 && findSubnetLink(node, via.text));
+  const preparation = replacesRoute || forgetsGateway(node, host, context) ? ['ip route flush exact 0.0.0.0/0'] : [];
   const commands = [
-    ...listInheritedSysctls(node, host),
-    ...sysctls,
-    ...(replacesRoute || forgetsGateway(node, host, context) ? ['ip route flush exact 0.0.0.0/0'] : []),
+    ...[...listInheritedSysctls(node, host), ...preparation].map((command) => formatRun('lvslab', command)),
+    ...host.sysctlFiles.map(({ target }) => formatRun(target, `sysctl -qep ${quoteArgument(target)}`)),
     ...host.interfaces.flatMap((link) => listInterfaceCommands(link, node, context)),
-    ...host.bootCommands.map(({ command }) => command),
+    ...host.bootCommands.map(({ file, command }) => formatRun(file.target, command)),
   ];
-  return `${[BOOT_FUNCTION, ...commands.map((command) => `boot ${quoteArgument(command)}`)].join('\n')}\n`;
+  // Like a machine, the node comes up although a command fails.
+  return `${[RUN_FUNCTION, ...commands.map((command) => `${command} || true`)].join('\n')}\n`;
 }
 
 function listVips(context: DeriveContext): readonly string[] {

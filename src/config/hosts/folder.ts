@@ -74,11 +74,15 @@ export function listLines(text: string): readonly string[] {
   return lines.map((line) => line.trim()).filter((line) => /^[^#;]/.test(line));
 }
 
-/** Lists the values of the `KEY=VALUE` lines whose key matches a regular expression, without quotes around them. */
-export function listValues(text: string, key: string): readonly string[] {
+/** Lists the values of the `KEY=VALUE` lines whose key matches a regular expression. */
+export function listRawValues(text: string, key: string): readonly string[] {
   const pattern = new RegExp(`^(?:${key})\\s*=(.*)`);
-  const values = listLines(text).flatMap((line) => pattern.exec(line)?.[1]?.trim() ?? []);
-  return values.map((value) => value.replace(/^(["'])([^"']*)\1$/, '$2')).filter((value) => value !== '');
+  return listLines(text).flatMap((line) => pattern.exec(line)?.[1]?.trim() || []);
+}
+
+/** Lists those values without quotes around them. */
+export function listValues(text: string, key: string): readonly string[] {
+  return listRawValues(text, key).flatMap((value) => value.replace(/^(["'])([^"']*)\1$/, '$2') || []);
 }
 
 /** Lists the bodies of the sections of an INI file that have a name. */

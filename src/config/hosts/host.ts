@@ -14,6 +14,7 @@ import {
   selectHostFiles,
 } from './folder.ts';
 import { type HostRoute, listNetworkObstacles, parseRoute, readHostInterfaces, readHostNames } from './network.ts';
+import { formatUnitScript } from './unit.ts';
 
 const NETWORK_COMMAND =
   /\b(ip +(-\S+ +)*[alnr]\w* |ifconfig |route +add|sysctl |(ip6?|arp)tables|nft |ipvsadm|tc +qdisc)|\/proc\/sys\/net/;
@@ -116,24 +117,7 @@ function listEnabledServices(folder: HostFolder): readonly HostFile[] {
 function formatStartCommand({ target, text }: HostFile): string | undefined {
   if (!target.endsWith('.service')) return `${quoteArgument(target)} start`;
   if (!/^(Type=oneshot|RemainAfterExit=(yes|true))/m.test(text)) return undefined;
-  const commands = ['ExecStartPre', 'ExecStart', 'ExecStartPost'].flatMap((key) => listValues(text, key));
-  return [
-    'set -ae',
-    ...listValues(text, 'Environment').map((pairs) => `export ${pairs}`),
-    ...listValues(text, 'EnvironmentFile').map((path) =>
-      path.startsWith('-') ? path.replace(/^-(.*)/, '[ ! -e $1 ] || . $1') : `. ${path}`,
-    ),
-    // systemd passes a redirection or a pipe to the program as an argument.
-    ...commands.map((line) =>
-      escapeOperators(line)
-        .replace(/^[+!]/, '')
-        .replace(/^-(.*)/, '$1 || true'),
-    ),
-  ].join('; ');
-}
-
-function escapeOperators(command: string): string {
-  return command.replaceAll(/'[^']*'|"[^"]*"|[<>|&]/g, (part) => (part.length === 1 ? `\\${part}` : part));
+  return formatUnitScript(text);
 }
 
 function listBootCommands(folder: HostFolder): readonly BootCommand[] {
@@ -236,7 +220,7 @@ export function readHost(path: string) {
   const interfaces = readHostInterfaces(folder);
   const bootCommands = listBootCommands(folder);
   const commands = [
-    ...interfaces.flatMap(({ before = [], after = [] }) => [...before, ...after]),
+    ...interfaces.flatMap(({ hooks }) => (hooks ? [...hooks.before, ...hooks.after] : [])),
     ...bootCommands.map(({ command }) => command),
   ];
   const started = listNamedFiles(folder, commands);

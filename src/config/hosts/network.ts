@@ -2,7 +2,14 @@
 
 import { posix } from 'node:path';
 import { parse } from 'yaml';
-import { type Address, describeSpecialAddress, getHostPrefix, parseAddress, type Subnet } from '../../core/net/cidr.ts';
+import {
+  type Address,
+  describeSpecialAddress,
+  formatNetmask,
+  getHostPrefix,
+  parseAddress,
+  type Subnet,
+} from '../../core/net/cidr.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { attempt } from '../../core/util/safe-read.ts';
 import { stripDeviceAlias } from '../../programs/common/statements.ts';
@@ -14,6 +21,7 @@ import {
   type HostFile,
   type HostFolder,
   listLines,
+  listRawValues,
   listSections,
   listValues,
   selectHostFiles,
@@ -39,9 +47,17 @@ export interface HostInterface {
   readonly vlanId: string | undefined;
   /** Whether it stays down at boot. */
   readonly isDisabled?: boolean;
-  /** The shell commands that run before and after it comes up. */
-  readonly before?: readonly string[];
-  readonly after?: readonly string[];
+  readonly hooks?: InterfaceHooks;
+}
+
+/** The shell commands that ifup(8) runs before and after an interface comes up. */
+interface InterfaceHooks {
+  readonly before: readonly string[];
+  readonly after: readonly string[];
+  /** Such as `:0`, or empty. */
+  readonly alias: string;
+  /** Their environment, apart from IFACE and PHASE. */
+  readonly variables: Readonly<Record<string, string>>;
 }
 
 /** Parses `ADDRESS[/PREFIX]`. `mask` is a netmask or a prefix length. */
@@ -76,32 +92,56 @@ function listIfupdownFiles(host: HostFolder): readonly HostFile[] {
   return [main ?? [], included].flat();
 }
 
+/** Returns an IF_ variable for each option of a stanza but its commands (interfaces(5), Environment variables). */
+function readOptionVariables(stanza: string, addresses: readonly Subnet[]): Readonly<Record<string, string>> {
+  const variables: Record<string, string> = {};
+  for (const [, option = '', value = ''] of stanza.matchAll(/^([\w-]+)[ \t]+(.*)/gm)) {
+    if (/^(iface|auto|allow-.*|source.*|(pre-|post-)?(up|down))$/.test(option)) continue;
+    const name = `IF_${option.toUpperCase().replaceAll('-', '_')}`;
+    variables[name] = name in variables ? `${variables[name]}\n${value}` : value;
+  }
+  const [subnet] = addresses;
+  if (!subnet) return variables;
+  const { address, prefix } = subnet;
+  const netmask = address.family === 4 ? formatNetmask(prefix, 4) : String(prefix);
+  return { ...variables, IF_ADDRESS: address.text, IF_NETMASK: netmask };
+}
+
 /** See interfaces(5). */
 function readIfupdown(host: HostFolder): readonly HostInterface[] {
   const files = listIfupdownFiles(host);
-  const readOptions = (text: string, key: string) => listValues(text.replaceAll(/^([ \t]*[\w-]+)[ \t]+/gm, '$1='), key);
+  const readOptions = (text: string, key: string) =>
+    listRawValues(text.replaceAll(/^([ \t]*[\w-]+)[ \t]+/gm, '$1='), key);
   const automatic = files
     .flatMap(({ text }) => readOptions(text, 'auto|allow-auto|allow-hotplug'))
     .flatMap((names) => names.split(/\s+/));
   return files.flatMap((file) =>
-    listLines(file.text)
+    // ifup continues no comment, and puts no space between the lines that it joins.
+    listLines(file.text.replaceAll(/^[ \t]*#.*|\\\r?\n/gm, ''))
       .join('\n')
       .split(/^(?=iface\s)/m)
       .flatMap((stanza) => {
         const read = (key: string) => readOptions(stanza, key);
-        const [name = '', , method] = read('iface').join().split(/\s+/);
+        const [name = '', family = '', method = ''] = read('iface').join().split(/\s+/);
         if (name === '') return [];
-        const addresses = method === 'static' ? read('address') : [];
+        const assignments = method === 'static' ? read('address') : [];
+        const addresses = assignments.flatMap((text) => parseAssignment(text, read('netmask')[0]));
+        const dev = stripDeviceAlias(name);
+        const variables = { LOGICAL: name, ADDRFAM: family, METHOD: method, MODE: 'start', VERBOSITY: '0' };
         return {
           file,
-          dev: stripDeviceAlias(name),
-          addresses: addresses.flatMap((text) => parseAssignment(text, read('netmask')[0])),
+          dev,
+          addresses,
           routes: parseRoute(read('gateway')[0]),
           mtu: read('mtu')[0],
           vlanId: read('vlan-id')[0],
           isDisabled: name !== 'lo' && !automatic.includes(name),
-          before: read('pre-up'),
-          after: read('up|post-up'),
+          hooks: {
+            before: read('pre-up'),
+            after: read('up|post-up'),
+            alias: name.slice(dev.length),
+            variables: { ...variables, ...readOptionVariables(stanza, addresses) },
+          },
         };
       }),
   );

@@ -4,6 +4,7 @@ import { listIfObserved } from '../../core/errors/observation-error.ts';
 import { getNodeAddresses, getRoutingDomains, listUnpooledNodes } from '../../core/model/lookup.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { listGroups, uniqueBy } from '../../core/util/lists.ts';
+import { listBootFailures } from '../analysis/boot.ts';
 import { getCurrentMasters } from '../analysis/directors.ts';
 import { formatFirstItems } from '../analysis/requests.ts';
 import { formatStatus } from '../analysis/responses.ts';
@@ -55,7 +56,10 @@ export function describeEvents(incident: Incident): readonly string[] {
     ({ text, timeUs }, i) =>
       `${formatMs((timeUs - (transitions[i - 1]?.timeUs ?? faultChangeUs)) / 1000)} later ${text}`,
   );
+  const hosts = recording.lab.nodes.filter(({ isMirrored }) => isMirrored);
+  const bootFailures = hosts.flatMap(({ name }) => listIfObserved(() => listBootFailures(recording, name)));
   return [
+    ...bootFailures.slice(0, MAX_QUOTED),
     ...quoteLogs(ALERT),
     ...quoteLogs(CHECKER_MESSAGE),
     ...(clauses[0] ? [[change?.text, ...clauses].join('; ')] : []),

@@ -64,7 +64,8 @@ export function listNodeTexts({ sourceMap }: Lab, node: LabNode): readonly NodeT
     (/\.(conf|cfg|sh)$/.test(path) || readFileText(file).startsWith('#!') || detectProgram(readFileText(file)));
   const files = Object.entries({
     ...Object.fromEntries(Object.entries(listOwnFiles(node)).filter(isQuotable)),
-    setup,
+    // The lab has written the script that boots a mirrored host.
+    setup: node.isMirrored ? undefined : setup,
     dpvsConf,
   }).flatMap(([path, file]) => {
     if (!file || file.path === STAND_IN_PATH || isDerivedConfig(readFileText(file))) return [];

@@ -16,6 +16,8 @@ const folder = setUpLabSuite('hosts', (lab) => lab.startsWith('hosts-'));
 const env = { XDG_STATE_HOME: join(folder, 'state') };
 const TIMEOUT = { timeout: 600_000 };
 
+const VIP_HOOK = `auto lo\niface lo inet loopback\n  up ip address add 10.7.0.100/32 dev "$IFACE" label 'lo:vip'\n`;
+
 async function runTest(name: string, files: Files, ...args: string[]) {
   const cwd = writeFiles(join(folder, `hosts-${name}`), files);
   const { code, stdout, stderr } = await runLab(['test', ...args, '--bail'], { cwd, env });
@@ -23,7 +25,7 @@ async function runTest(name: string, files: Files, ...args: string[]) {
 }
 
 it.each([
-  ['dr', DR_HOSTS, 0, /PASSED/],
+  ['dr', { ...DR_HOSTS, 'web1/etc/network/interfaces.d/vip': VIP_HOOK }, 0, /PASSED/],
   ['nat', NAT_HOSTS, 0, /PASSED/],
   ['proxy', PROXY_HOSTS, 0, /PASSED/],
   ['two-roles', TWO_ROLE_HOSTS, 0, /a director and server/],

@@ -7,6 +7,7 @@ import type { Fault } from '../../../core/model/step.ts';
 import { KEEPALIVED } from '../../../core/model/step.ts';
 import type { FileFinding } from '../../../core/model/user-files.ts';
 import { formatMs } from '../../../core/net/duration.ts';
+import { formatList } from '../../../core/text/format.ts';
 import { formatBuild } from '../../../nodes/images/custom-build.ts';
 import {
   type ConfiguredTable,
@@ -20,6 +21,7 @@ import type { Action } from '../../actions/action.ts';
 import { createChangeAction, createUpgradeActions } from '../../actions/faults.ts';
 import { createReadConfigurationAction } from '../../actions/node-state.ts';
 import { type DirectorCheckers, readCheckerStates } from '../../actions/readiness.ts';
+import { listBootFailures } from '../../analysis/boot.ts';
 import { getConfigLog } from '../../analysis/logs.ts';
 import { findServiceChanges, getTableHistory } from '../../analysis/tables.ts';
 import { maxHealthSettleMs } from '../../prediction/budget.ts';
@@ -31,7 +33,28 @@ import { evaluateReloadedTable } from './reloaded-table.ts';
 
 /** Checks that the user's configuration files were loaded without warnings. */
 export function buildConfigurationChecks(lab: Lab, subject: string): readonly Check[] {
-  return [...buildKeepalivedChecks(getDirectors(lab), subject, lab.isStrict), ...buildDataPlaneChecks(lab)];
+  return [
+    ...buildBootChecks(lab),
+    ...buildKeepalivedChecks(getDirectors(lab), subject, lab.isStrict),
+    ...buildDataPlaneChecks(lab),
+  ];
+}
+
+/** A failed command is only a warning, because it may need hardware or a service that the machine has and the node lacks. */
+function buildBootChecks(lab: Lab): readonly Check[] {
+  const nodes = lab.nodes.filter(({ isMirrored }) => isMirrored).map(({ name }) => name);
+  if (nodes.length === 0) return [];
+  const evaluate = (recording: Recording): Evaluation => {
+    const failures = nodes.flatMap((node) => {
+      recording.requireCollector('log', node);
+      return listBootFailures(recording, node);
+    });
+    if (failures.length === 0) return { verdict: 'passed', actual: 'no command failed' };
+    const actual = failures.join('; ');
+    return { verdict: 'measured', value: `warning: ${actual}`, actual };
+  };
+  const expected = `the boot commands succeed on ${formatList(nodes)}`;
+  return [{ id: 'configuration.clean', subject: 'boot', expected, evaluate }];
 }
 
 /** A director is up only after its data plane has read its configuration, so there is nothing to wait for. */

@@ -11,6 +11,8 @@ import { readLab } from '../../../../src/config/read.ts';
 import type { Lab } from '../../../../src/core/model/lab.ts';
 import { getNode, getNodeAddresses } from '../../../../src/core/model/lookup.ts';
 import { readFileText } from '../../../../src/nodes/base/node-config.ts';
+import { buildConfigurationChecks } from '../../../../src/verify/checks/configuration/configuration.ts';
+import { listNodeTexts } from '../../../../src/verify/diagnosis/line-changes.ts';
 import {
   DR_HOSTS,
   type Files,
@@ -20,6 +22,8 @@ import {
   TWO_ROLE_HOSTS,
   writeFiles,
 } from '../../../support/host-folders.ts';
+import { buildRecording, logEntry } from '../../../support/recording.ts';
+import { runInShell } from '../../../support/shells.ts';
 
 function load(files: Files, edit = (yaml: string) => yaml): Lab {
   const folder = writeFiles(mkdtempSync(join(tmpdir(), 'hosts-')), files);
@@ -153,6 +157,62 @@ describe('a folder for each host', () => {
 
   it("reads no root outside the lab's folder", () => {
     expect(() => load(DR_HOSTS, (yaml) => yaml.replace('root: ./web1', 'root: /etc'))).toThrow('outside');
+  });
+});
+
+describe('the boot of a host', () => {
+  const INTERFACES = 'web1/etc/network/interfaces.d/vip';
+  const loadHooks = (...options: string[]) =>
+    load({ ...DR_HOSTS, [INTERFACES]: formatInterface('lo:0', '10.7.0.100/32', ...options) });
+  /** As images/node/lib/init.sh runs it. */
+  const boot = (lab: Lab, node = 'web1') =>
+    runInShell(['bash', '-Eeu'], readFileText(getNode(lab, node).setup), ['record'], ['ip', 'sysctl']);
+
+  it.each([
+    ['up record addr add 198.51.100.7/32 dev lo', [['addr', 'add', '198.51.100.7/32', 'dev', 'lo']]],
+    [`up record "it's" '$a "b" \\ \`c\` * ! %' ''`, [["it's", '$a "b" \\ `c` * ! %', '']]],
+    ['post-up echo a b | xargs record # c', [['a', 'b']]],
+    ['up false || record a=b', [['a=b']]],
+    ['up record a\\\nb \\\n  c', [['ab', 'c']]],
+    ['# a comment \\\nup record a', [['a']]],
+    ['up -false\nup record a', [['a']]],
+    ['up record $PHASE\npre-up record $PHASE', [['pre-up'], ['post-up']]],
+    ['up record $IFACE $LOGICAL $ADDRFAM $METHOD $MODE', [['lo:0', 'lo:0', 'inet', 'static', 'start']]],
+    ['my-key a b\nup record $IF_ADDRESS $IF_NETMASK "$IF_MY_KEY"', [['10.7.0.100', '255.255.255.255', 'a b']]],
+  ])('runs %j as ifup does', (options, calls) => {
+    expect(boot(loadHooks(options))).toEqual({ status: 0, stderr: '', calls });
+  });
+
+  it('ends an interface at a failed command, and warns about that', () => {
+    const lab = loadHooks('up exit 3', 'up record a');
+    const { status, calls, stderr } = boot(lab);
+    expect({ status, calls }).toEqual({ status: 0, calls: [] });
+    const recording = buildRecording(lab, { entries: [logEntry('web1', stderr.trim())] });
+    expect(buildConfigurationChecks(lab, 'web')[0]?.evaluate(recording)).toMatchObject({
+      verdict: 'measured',
+      value: 'warning: web1 booted, but `exit 3` from /etc/network/interfaces.d/vip exited with code 3',
+    });
+  });
+
+  it.each(['up no-such-program a', 'up "record a"'])('fails at %j, which needs a missing program', (option) => {
+    expect(boot(loadHooks(option))).toMatchObject({ status: 127, calls: [] });
+  });
+
+  it("is not quoted as a file of the user's", () => {
+    const lab = loadHooks('up record a');
+    expect(listNodeTexts(lab, getNode(lab, 'web1')).map(({ path }) => path)).toEqual(['/etc/sysctl.d/lvs.conf']);
+  });
+
+  it.each([
+    ['ExecStart=record a|b > * `c` (d) e;f #g ""', [['a|b', '>', '*', '`c`', '(d)', 'e;f', '#g', '']]],
+    [String.raw`ExecStart=record "it's \"a\"" 'b\nc\\' 5%% $$d`, [[`it's "a"`, 'b\nc\\', '5%', '$d']]],
+    ['ExecStart=sh -c "for i in 1 2; do record 10.0.0.$i; done"', [['10.0.0.1'], ['10.0.0.2']]],
+    [`Environment="A=b *"\nExecStart=record $A \${A} '\${A}!'`, [['b', '*', 'b *', 'b *!']]],
+    ['ExecStart=-false\nExecStart=record a ; record \\;', [['a'], [';']]],
+  ])('runs %j as systemd does', (settings, calls) => {
+    const unit = `[Service]\nType=oneshot\nExecStartPre=ip link show\n${settings}\n`;
+    const lab = load({ ...DR_HOSTS, 'web2/etc/systemd/system/vip.service': unit });
+    expect(boot(lab, 'web2')).toEqual({ status: 0, stderr: '', calls });
   });
 });
 
