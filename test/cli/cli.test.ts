@@ -11,7 +11,7 @@ const NO_ENGINE = { env: { DOCKER_HOST: 'tcp://127.0.0.1:1' } };
 
 describe('lab', () => {
   it.each([
-    [[], /^ {2}[a-z]/gm, 'bisect'],
+    [[], /^ {2}[a-z]/gm, 'checklist'],
     [['test'], /^ {2}-/gm, '--shard'],
   ])('%j --help has at most 14 entries, and --help-all has the rest', async (command, entry, rare) => {
     const { stdout } = await runLab([...command, '--help']);

@@ -32,7 +32,6 @@ const SUMMARIES = {
     measure: 'Measure the impact of a fault on clients over repeated runs',
     load: 'Send HTTP load through a VIP, alone or during a fault, and report its rate, errors and latency',
     checklist: "Run DPVS's release checklist against a build",
-    bisect: 'Find the commit of a program that broke a check',
     task: 'Run one task of `lab test --on kubernetes` (called by its pods)',
   },
   'Read results': {
@@ -112,7 +111,6 @@ const LOADERS: Readonly<Record<CommandPath, () => Promise<CliCommand>>> = {
   measure: async () => (await import('./commands/measure.ts')).measureCommand,
   load: async () => (await import('./commands/load.ts')).loadCommand,
   checklist: async () => (await import('./commands/checklist.ts')).checklistCommand,
-  bisect: async () => (await import('./commands/bisect.ts')).bisectCommand,
   task: async () => (await import('./commands/task.ts')).taskCommand,
   'report open': async () => (await import('./commands/report.ts')).reportOpenCommand,
   'report merge': async () => (await import('./commands/report.ts')).reportMergeCommand,

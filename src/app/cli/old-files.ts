@@ -1,5 +1,6 @@
 // Finds the old version of the files that `lab test --since` is given.
 
+import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import {
   chmodSync,
@@ -23,7 +24,6 @@ import { listUserFiles } from '../../core/model/lab-secrets.ts';
 import { isFile, tryStat } from '../../core/util/safe-read.ts';
 import { toDisplayPath } from '../../programs/common/notes.ts';
 import type { FilePair } from '../../verify/change/lines.ts';
-import { runGit } from './git.ts';
 
 /** A folder with the old version of another. */
 export class OldFiles {
@@ -138,6 +138,13 @@ export class OldFiles {
   /** Writes the paths of a checkout as git does: `HEAD:haproxy.cfg`. */
   readonly describePaths = (text: string): string =>
     this.#temporary ? text.replaceAll(`${this.#roots.old}/`, `${this.#since}:`) : text;
+}
+
+function runGit(folder: string, args: readonly string[], env: NodeJS.ProcessEnv = {}) {
+  return spawnSync('git', ['-C', folder, ...args], {
+    encoding: 'utf8',
+    env: { ...process.env, LC_ALL: 'C', GIT_PAGER: 'cat', ...env },
+  });
 }
 
 function listAncestors(path: string): readonly string[] {

@@ -7,20 +7,13 @@ import {
 } from '../../cluster/provision/kernel-requirements.ts';
 import { withRoutingDaemon } from '../../cluster/provision/routing.ts';
 import { Failure } from '../../core/errors/failure.ts';
-import { KERNELS, type KernelChoice, type KernelName } from '../../core/model/keywords.ts';
+import type { KernelChoice, KernelName } from '../../core/model/keywords.ts';
 import type { CustomBuilds, Lab } from '../../core/model/lab.ts';
 import { getByName, getNode } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { KEEPALIVED } from '../../core/model/step.ts';
 import { DiskCache } from '../../core/util/disk-cache.ts';
-import {
-  addMachine,
-  getImageTag,
-  type Image,
-  insertBelowCustomFiles,
-  isCustomImage,
-  NODE_IMAGE,
-} from '../../nodes/images/images.ts';
+import { addMachine, getImageTag, type Image, insertBelowCustomFiles, NODE_IMAGE } from '../../nodes/images/images.ts';
 import { HOST_KERNEL, kernels, PASSTHROUGH_KERNEL } from '../../nodes/kernels/index.ts';
 import { buildKernelProbeTarget, type KernelAvailability, type KernelProbeTarget } from '../../nodes/kernels/kernel.ts';
 import { addBuild, type Build, resolveBuild, toBuild, validateBuild } from '../../programs/builds.ts';
@@ -216,27 +209,6 @@ function withMachine(image: Image, lab: Lab, node: LabNode): Image {
   const machine = insertBelowCustomFiles(image, addMachine);
   const balancer = findMachineSupport(node)?.addToImage(machine) ?? machine;
   return withPackages(balancer, packages.length > 0 ? { ...node, packages } : node);
-}
-
-/** Returns the tags of a lab's images that contain user-supplied files, for all kernels. */
-export function getCustomImageTags(lab: Lab): ReadonlySet<string> {
-  return new Set(getCustomImages(lab).map(getImageTag));
-}
-
-/** Returns whether a lab uses a custom build, even one that does not exist yet. */
-export function usesCustomBuild(lab: Lab): boolean {
-  try {
-    return getCustomImages(lab).length > 0;
-  } catch (error) {
-    if (error instanceof UnsupportedLabError) return true;
-    throw error;
-  }
-}
-
-function getCustomImages(lab: Lab): readonly Image[] {
-  const withAncestors = (image?: Image): readonly Image[] => (image ? [image, ...withAncestors(image.parent)] : []);
-  const nodeImages = lab.nodes.flatMap((node) => KERNELS.map((kernel) => getNodeImage(lab, node, kernel)));
-  return [...nodeImages, ...getUpgradeImages(lab)].flatMap(withAncestors).filter(isCustomImage);
 }
 
 /**

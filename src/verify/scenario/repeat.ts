@@ -38,7 +38,7 @@ export function hasRunFailed({ report, failure }: TestOutcome): boolean {
  * Tests a lab, retrying up to `maxRetries` times if nothing failed but a stall made a check inconclusive. Retries run
  * alone, since other labs may have caused the stall. Returns the last outcome; earlier reports move to `attempt-N`.
  */
-export async function testUntilConclusive(
+async function testUntilConclusive(
   engine: Engine,
   run: TestRun,
   maxRetries: number,
