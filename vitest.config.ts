@@ -5,7 +5,7 @@ import { LongFilesFirst } from './test/support/sequencer.ts';
 /** End-to-end tests that need the engine to themselves: they test labs in parallel, or compare all its images. */
 const EXCLUSIVE = [
   'test/e2e/catalogue/{labs,matrix}.test.ts',
-  'test/e2e/clock/{explore,parts}.test.ts',
+  'test/e2e/clock/parts.test.ts',
   'test/e2e/registry/*.test.ts',
 ];
 

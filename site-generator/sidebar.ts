@@ -19,7 +19,6 @@ const SECTIONS: readonly { title: string; folder?: string; names: readonly strin
       'live',
       'load',
       'virtual-time',
-      'explore',
       'ci',
     ],
   },

@@ -31,8 +31,7 @@ type LabEvent =
       readonly ms: number;
       readonly interrupted: boolean;
       readonly virtualTime?: VirtualTime;
-    }
-  | { readonly type: 'progress'; readonly done: number; readonly total: number; readonly text: string };
+    };
 
 /** The place of a step in its scenario, counted from 1, and an estimate of the real time until the scenario ends. */
 export interface StepProgress {

@@ -6,7 +6,6 @@ import { countResults, VERDICTS } from '../core/events.ts';
 import { SOURCE_ITEM_KINDS } from '../core/model/coverage.ts';
 import { listRegularFiles } from '../core/util/safe-files.ts';
 import { getWorstRunVerdict, type Report } from '../verify/results/history.ts';
-import type { Trial } from '../verify/results/statistics.ts';
 import { CHANGE_FILE, CHANGE_SCHEMA, type ChangeReport } from './change/entries.ts';
 
 /** How many folder levels to search for reports. */
@@ -186,27 +185,6 @@ function readJson<T>(path: string, schema: z.ZodType<T>, writer: string): T {
     const reason = error instanceof z.ZodError ? `not in the format written by ${writer}` : 'not valid JSON';
     throw createNoReportFailure(path, reason);
   }
-}
-
-export const TRIALS_FILE = 'exploration.json';
-const trialsSchema = z.array(
-  z.object({
-    faults: z.array(z.string()),
-    verdict: z.enum(['passed', 'failed', 'inconclusive']),
-    outage: z.union([z.number(), z.enum(['until-healed', 'unknown'])]),
-    finding: z.string(),
-    step: z.string(),
-    folder: z.string(),
-  }),
-);
-
-/**
- * Reads the results of `lab explore` from a report folder, if it has any.
- * @throws Failure if they are invalid.
- */
-export function readTrials(folder: string): readonly Trial[] | undefined {
-  const path = join(folder, TRIALS_FILE);
-  return existsSync(path) ? readJson(path, trialsSchema, '`lab explore`') : undefined;
 }
 
 /**

@@ -55,6 +55,7 @@ const EXPECTED: Record<string, readonly [code: number, result: RegExp, diagnosis
   'fault-without-service': [3, /^inconclusive fault.ready .*no service of 10.30.0.100/m],
   'hash-hides-server': [0, /(^passed fault.outage web: [^\n]*first break.*){2}/ms],
   'health-page-lacks-text': [1, /^failed health.result web: lb: HTTP_GET of rs2 \S+ fails$/m, /10.30.0.3:80/],
+  'hung-proxy': [0, /^unprotected fault.impact web: .*no tracker moved the traffic away from the hung haproxy/m],
   'idle-connection': [1, /^passed service.idle web.*^failed service.idle web: 0 of 4 idle/ms, /idle for 4.00 s/],
   'killed-keepalived-keeps-vip': [1, /^failed vip.arp web: lb\d and lb\d replied/m],
   'large-page': [0, /^passed failover.outage web/m],
@@ -114,6 +115,7 @@ const EXPECTED: Record<string, readonly [code: number, result: RegExp, diagnosis
   'unhealthy-backend-closed': [1, /^passed fault.outage .*^failed fault.impact [^\n]*0 of 1 open/ms, /still serves/],
   'unhealthy-server-inhibited': [0, /^passed fault.outage web: .*1 of 1 open connections survived/m],
   'unhealthy-server-removed': [1, /^failed fault.outage web: .*0 of 1 open/m, /still serves/],
+  'untracked-link': [1, /^failed fault.impact web: the service did not recover/m, /has reacted to cut:lb1@lan/],
   'vip-without-vrrp': [1, /^failed fault.outage 10.52.0.100:80/m, /without a gratuitous ARP/],
 };
 

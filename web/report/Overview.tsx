@@ -18,7 +18,6 @@ import {
   getOutageRows,
   searchChecks,
 } from './selectors.ts';
-import { Trials } from './Trials.tsx';
 
 const MAX_SEARCH_RESULTS = 50;
 
@@ -47,10 +46,9 @@ export function Overview({ data, filter }: { data: PageData; filter: CheckFilter
         started={startTimes[0] ?? ''}
         durationMs={Math.max(0, ...endTimesMs) - Date.parse(startTimes[0] ?? '')}
       />
-      {(hasMultipleLabs && !data.trials ? labs : []).map(({ name, diagnoses }) => (
+      {(hasMultipleLabs ? labs : []).map(({ name, diagnoses }) => (
         <Diagnoses diagnoses={diagnoses.slice(0, 1)} lab={{ name, href: `#${toFragment({ lab: name })}` }} />
       ))}
-      {data.trials && <Trials trials={data.trials} labs={labs} />}
       {data.truncationNotice !== undefined && <p class="notice">{data.truncationNotice}</p>}
       {hasMultipleLabs && <LabsOverview data={data} filter={filter} />}
     </>

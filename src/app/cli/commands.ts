@@ -28,7 +28,6 @@ const SUMMARIES = {
   },
   'Test and measure': {
     test: 'Test labs, your configuration files, or a change to them',
-    explore: 'Try every single fault, then pairs, and show what takes the cluster down',
     measure: 'Measure the impact of a fault on clients over repeated runs',
     load: 'Send HTTP load through a VIP, alone or during a fault, and report its rate, errors and latency',
     checklist: "Run DPVS's release checklist against a build",
@@ -107,7 +106,6 @@ const LOADERS: Readonly<Record<CommandPath, () => Promise<CliCommand>>> = {
   fault: async () => (await import('./commands/fault.ts')).faultCommand,
   heal: async () => (await import('./commands/fault.ts')).healCommand,
   test: async () => (await import('./commands/test.ts')).testCommand,
-  explore: async () => (await import('./commands/explore.ts')).exploreCommand,
   measure: async () => (await import('./commands/measure.ts')).measureCommand,
   load: async () => (await import('./commands/load.ts')).loadCommand,
   checklist: async () => (await import('./commands/checklist.ts')).checklistCommand,

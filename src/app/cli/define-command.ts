@@ -205,11 +205,6 @@ export const commonArguments = {
   ),
   requiredRunningLab: positional('<lab>', 'Name of a running lab', 'running lab'),
   runningLab: positional('[lab]', 'Name or folder of a running lab (default: that of ./lab.yaml)', 'running lab'),
-  labOrFiles: positional(
-    '[lab...]',
-    'Lab name (a folder in labs/), lab file, or the configuration files of one cluster (default: ./lab.yaml)',
-    'lab',
-  ),
 };
 
 type Flags = Readonly<Record<string, Flag<unknown>>>;

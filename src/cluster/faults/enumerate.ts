@@ -76,18 +76,6 @@ export function formatNodeLoss({ name, isBlank }: LabNode): string {
   return `${isBlank ? 'cut' : 'kill'}:${name}`;
 }
 
-/** Lists every way to lose one node, link or program other than a client's: killed, hung or cut. */
-export function listSingleFaults(lab: Lab): readonly Fault[] {
-  const listTexts = (node: LabNode) => [
-    `kill:${node.name}`,
-    `pause:${node.name}`,
-    ...new Set(node.interfaces.map(({ segment }) => `cut:${node.name}@${segment}`)),
-    ...listNodePrograms(lab, node).flatMap((name) => [`kill:${node.name}/${name}`, `hang:${node.name}/${name}`]),
-  ];
-  const texts = lab.nodes.filter(({ kind }) => kind !== 'client').flatMap(listTexts);
-  return texts.map((text) => findFault(lab, text)).filter((fault) => fault !== undefined);
-}
-
 /** Lists the possible fault targets on a node. */
 function listTargets(lab: Lab, node: LabNode): readonly string[] {
   const segments = [...new Set(node.interfaces.map((i) => i.segment))];

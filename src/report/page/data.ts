@@ -3,7 +3,6 @@ import type { Coverage, SourceFile } from '../../core/model/coverage.ts';
 import type { LoadSecond } from '../../core/model/step.ts';
 import type { CaveatList } from '../../core/model/user-files.ts';
 import type { Report, RunVerdict } from '../../verify/results/history.ts';
-import type { Trial } from '../../verify/results/statistics.ts';
 import type { ChangeReport, ChangeSection } from '../change/entries.ts';
 import type { GraphPath } from '../graph/graph.ts';
 
@@ -12,9 +11,7 @@ export interface PageData {
   /** ISO 8601 timestamp. */
   readonly generatedAt: string;
   readonly labs: readonly LabPage[];
-  /** Set if `lab explore` ran the labs. */
-  readonly trials?: readonly Trial[];
-  /** Set if `lab test --since` ran them. */
+  /** Set if `lab test --since` ran the labs. */
   readonly change?: ChangePage;
   /** Explains what was omitted to keep the page small, if anything. */
   readonly truncationNotice?: string;

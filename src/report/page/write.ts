@@ -5,7 +5,7 @@ import { Failure } from '../../core/errors/failure.ts';
 import { escapeUnprintable, mapStrings } from '../../core/text/escape.ts';
 import { PACKAGE_ROOT } from '../../core/util/folders.ts';
 import { compareStrings } from '../../core/util/lists.ts';
-import { createNoReportFailure, findResultsFiles, readChange, readStoredReports, readTrials } from '../read.ts';
+import { createNoReportFailure, findResultsFiles, readChange, readStoredReports } from '../read.ts';
 import { writeSummaryFile } from '../summary.ts';
 import { buildChangePage } from './change.ts';
 import type { PageData } from './data.ts';
@@ -50,11 +50,10 @@ export function buildPageData(folder: string, generatedAt: string, limits: PageL
     };
   });
   const sorted = distinct.sort((a, b) => compareStrings(a.name, b.name));
-  const trials = readTrials(folder);
   // A later plain test may have used the same folder.
   const change = labs.some((lab) => lab.folder === 'new') && readChange(folder);
   return mapStrings(
-    { generatedAt, labs: sorted, ...(trials && { trials }), ...(change && { change: buildChangePage(change, labs) }) },
+    { generatedAt, labs: sorted, ...(change && { change: buildChangePage(change, labs) }) },
     escapeUnprintable,
   );
 }

@@ -39,7 +39,6 @@ function writeLines(stream: NodeJS.WriteStream, lines: readonly string[]): void 
 export const silentDisplay: Display = { emit: () => undefined, close: () => undefined };
 
 const REFRESH_MS = 100;
-const BAR_WIDTH = 30;
 
 /** The state of a node, a running check or a wait. */
 interface Activity {
@@ -63,7 +62,6 @@ function createLiveDisplay(
   const nodes = new Map<string, Activity>();
   let checks: readonly Activity[] = [];
   let waiting: Activity | undefined;
-  let progress: { readonly done: number; readonly total: number } | undefined;
   let estimate = '';
   let timer: NodeJS.Timeout | undefined;
 
@@ -84,11 +82,6 @@ function createLiveDisplay(
     if (waiting) lines.push(`  … ${formatActivity(waiting)}`);
     for (const check of checks) lines.push(`  · ${formatActivity(check)}`);
     if (estimate !== '') lines.push(estimate);
-    if (progress) {
-      const { done, total } = progress;
-      const filled = Math.round((BAR_WIDTH * done) / total);
-      lines.push(`${'█'.repeat(filled)}${style.dim('░'.repeat(BAR_WIDTH - filled))} ${done}/${total}`);
-    }
     const maxLines = Math.max(1, (stream.rows || 24) - 2);
     if (lines.length > maxLines) lines.splice(maxLines - 1, Infinity, `  … and ${lines.length - maxLines + 1} more`);
     if (lines.length > 0) liveArea(lines.join('\n'));
@@ -107,7 +100,6 @@ function createLiveDisplay(
     if (['step-end', 'summary', 'retry', 'lab'].includes(event.type)) estimate = '';
     if (event.type === 'wait') waiting = { text: event.text, startedAtMs: nowMs };
     if (['check', 'summary', 'retry'].includes(event.type)) waiting = undefined;
-    if (event.type === 'progress') progress = event.done < event.total ? event : undefined;
     if (['step', 'summary', 'retry'].includes(event.type)) checks = [];
     if (event.type === 'checking')
       checks = [...checks, { text: `${event.id} ${event.subject}`, startedAtMs: nowMs, timeoutMs: event.timeoutMs }];

@@ -327,8 +327,6 @@ export class EventFormatter {
         this.#shownCauses.clear();
         if (this.#options.omitsSummary) return this.#endStep(false);
         return [...this.#endStep(false), formatRunSummary({ ...event, lab: style.bold(event.lab) })];
-      case 'progress':
-        return event.done > 0 ? [`[${event.done}/${event.total}] ${event.text}`] : [];
       default:
         return unreachable(event);
     }

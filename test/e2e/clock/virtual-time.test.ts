@@ -11,7 +11,7 @@ const folder = setUpLabSuite('clock', (lab) => lab.startsWith('clock-'));
 
 /** Writes a Full-NAT pair that sends an advert every 500 ms. */
 function writePair(name: string, scenario: readonly unknown[]): string {
-  const file = parse(readFileSync('test/fixtures/explore/untracked-link/lab.yaml', 'utf8')) as LabFile;
+  const file = parse(readFileSync('test/fixtures/verdicts/untracked-link/lab.yaml', 'utf8')) as LabFile;
   return writeLab(folder, { ...file, lab: `clock-${name}`, scenario: [...scenario] });
 }
 

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { loadLab } from '../../../src/app/library/load-lab.ts';
-import { listSingleFaults } from '../../../src/cluster/faults/enumerate.ts';
+import { findFault } from '../../../src/cluster/faults/enumerate.ts';
 import { withMachines } from '../../../src/config/read.ts';
 import { renderBlankTemplate } from '../../../src/config/template.ts';
 import { listServices } from '../../../src/core/model/lookup.ts';
@@ -194,10 +194,10 @@ describe('a typed keepalived pair', () => {
     expect(lab).not.toHaveProperty('startsUnconfigured');
   });
 
-  it('is explored without a reboot', () => {
-    const texts = listSingleFaults(discover(pair({ table: TABLE }))).map(({ text }) => text);
-    expect(texts).toEqual(expect.arrayContaining(['pause:lb1', 'hang:lb1/keepalived', 'kill:rs1/nginx']));
-    expect(texts).not.toContain('kill:lb1');
+  it('gets no fault that reboots it', () => {
+    const lab = discover(pair({ table: TABLE }));
+    const harmless = ['pause:lb1', 'hang:lb1/keepalived', 'kill:rs1/nginx'];
+    expect([...harmless, 'kill:lb1'].filter((text) => findFault(lab, text))).toEqual(harmless);
   });
 
   it('fails if keepalived has failed, or a server is no node', () => {

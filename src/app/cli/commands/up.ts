@@ -13,13 +13,19 @@ import { writeAccessFiles } from '../../ansible/inventory.ts';
 import { listForwardTargets } from '../../library/forward-target.ts';
 import { type LabOptions, loadLab } from '../../library/load-lab.ts';
 import { findEdit, startOrUpdateLab, withRunningOverrides } from '../../library/update-lab.ts';
-import { commonArguments, commonFlags, defineCommand, flag } from '../define-command.ts';
+import { commonFlags, defineCommand, flag, positional } from '../define-command.ts';
 import { withSession } from '../session.ts';
 import { importSingleLab } from './import.ts';
 
 /** `lab up`: starts a lab or its missing parts, or applies the changes to its files. */
 export const upCommand = defineCommand({
-  arguments: { lab: commonArguments.labOrFiles },
+  arguments: {
+    lab: positional(
+      '[lab...]',
+      'Lab name (a folder in labs/), lab file, or the configuration files of one cluster (default: ./lab.yaml)',
+      'lab',
+    ),
+  },
   flags: {
     ...commonFlags.lab(),
     allowOutside: commonFlags.allowOutside(),
