@@ -15,7 +15,6 @@ const SECTIONS: readonly { title: string; folder?: string; names: readonly strin
       'writing',
       'edit',
       'report',
-      'coverage',
       'live',
       'load',
       'virtual-time',

@@ -1,5 +1,5 @@
 // Changes or deletes one line of a backup's files, and compares the default test with what curl sees.
-// Exits with code 1 if a mutant that behaves differently passes with its line shown as exercised, or if less than 90 % of
+// Exits with code 1 if a mutant that behaves differently passes without a listed difference, or if less than 90 % of
 // those that behave differently are rejected.
 //
 // Usage: npm run bench -- backup-mutants [--seed N] [--from INDEX] [--count N] [--out FOLDER] [--all] [--list]
@@ -60,13 +60,8 @@ async function run(cwd, pair, mutant, original) {
 async function testFiles(lab, cwd, files) {
   const test = await lab('test', ...files, '--name', LAB_NAME, '--bail', '--report', 'report').nothrow();
   writeFileSync(join(cwd, 'test.log'), test.text());
-  const { coverage } = readJson(join(cwd, 'report/results.json')) ?? {};
-  return { verdict: VERDICTS[test.exitCode], coverage };
-}
-
-function isExercised({ coverage }, { file, line }) {
-  const items = coverage?.items.filter((item) => item.file === `lb2/${file}` && item.line === line) ?? [];
-  return items.length > 0 && items.every((item) => item.isExercised);
+  const differences = readJson(join(cwd, 'report/lab.json'))?.sourceMap?.differences ?? [];
+  return { verdict: VERDICTS[test.exitCode], isListed: differences.length > 0 };
 }
 
 function describe({ pair, file, line, before, after }) {
@@ -82,10 +77,8 @@ async function testMutants(mutants, out) {
       throw new Error(`the original files do not work; see ${join(out, pair.name)}`);
     const result = await run(join(out, `${options.seed}-${index}`), pair, mutant, original);
     const differs = result.seen.join() !== original.seen.join();
-    // A line that differs is never shown as exercised, so the claim of the original's test counts too.
-    const isClaimed = isExercised(result, mutant) || isExercised(original, mutant);
-    rows.push({ ...result, differs, isClaimed });
-    echo`${index} ${result.verdict}, ${differs ? 'differs' : 'same'}${isClaimed ? ', exercised' : ''}: ${describe(mutant)}`;
+    rows.push({ ...result, differs });
+    echo`${index} ${result.verdict}, ${differs ? 'differs' : 'same'}: ${describe(mutant)}`;
   }
   return rows;
 }
@@ -94,13 +87,12 @@ function summarize(rows) {
   const tally = (some) => Object.values(VERDICTS).map((v) => `${some.filter((row) => row.verdict === v).length} ${v}`);
   const [different, same] = [true, false].map((value) => rows.filter(({ differs }) => differs === value));
   const passed = rows.filter(({ verdict }) => verdict === 'passed');
-  const falseClaims = passed.filter(({ differs, isClaimed }) => differs && isClaimed);
+  const unnoticed = passed.filter(({ differs, isListed }) => differs && !isListed);
   const rejected = different.filter(({ verdict }) => verdict === 'failed' || verdict === 'refused');
   echo`${different.length} behave differently: ${tally(different).join(', ')}`;
   echo`${same.length} look the same to the witness: ${tally(same).join(', ')}`;
-  echo`${falseClaims.length} behave differently and pass with their line shown as exercised`;
-  echo`${passed.filter(({ coverage }) => !coverage?.differences[0]).length} pass without a listed difference`;
-  if (falseClaims[0] || rejected.length < 0.9 * different.length) process.exitCode = 1;
+  echo`${unnoticed.length} behave differently and pass without a listed difference`;
+  if (unnoticed[0] || rejected.length < 0.9 * different.length) process.exitCode = 1;
 }
 
 const sample = [...generateMutants(options.seed).entries()].slice(Number(options.from)).slice(0, Number(options.count));

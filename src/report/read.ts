@@ -3,7 +3,6 @@ import { dirname, join } from 'node:path';
 import * as z from 'zod';
 import { EXIT_CODES, type Failure, usageError } from '../core/errors/failure.ts';
 import { countResults, VERDICTS } from '../core/events.ts';
-import { SOURCE_ITEM_KINDS } from '../core/model/coverage.ts';
 import { listRegularFiles } from '../core/util/safe-files.ts';
 import { getWorstRunVerdict, type Report } from '../verify/results/history.ts';
 import { CHANGE_FILE, CHANGE_SCHEMA, type ChangeReport } from './change/entries.ts';
@@ -35,14 +34,6 @@ const resultSchema = z.looseObject({
   series: z.array(loadSecondSchema).optional(),
   frames: z.array(frameSchema).optional(),
 });
-const sourceLineSchema = z.object({ node: z.string(), file: z.string(), line: z.int() });
-const coverageSchema = z.object({
-  items: z.array(
-    sourceLineSchema.extend({ kind: z.enum(SOURCE_ITEM_KINDS), isExercised: z.boolean(), detail: z.string() }),
-  ),
-  differences: z.array(sourceLineSchema.extend({ text: z.string() })),
-});
-
 const diagnosisSchema = z.object({
   cause: z.string(),
   nodes: z.array(z.string()),
@@ -89,7 +80,6 @@ const attemptSchema = z.looseObject({
   results: z.array(resultSchema),
   diagnoses: z.array(diagnosisSchema).default([]),
   caveats: z.partialRecord(z.enum(['assumed', 'addresses', 'replaced', 'untested']), z.array(z.string())).optional(),
-  coverage: coverageSchema.optional(),
   cell: z.string().optional(),
   run: z.int().min(1).optional(),
   history: historySchema.optional(),

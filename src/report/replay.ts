@@ -5,7 +5,7 @@ import { diagnoseRun } from '../verify/diagnosis/diagnose-run.ts';
 import { createReplayFailure, loadSavedRun } from '../verify/recording/saved-run.ts';
 import { SAVED_LAB_FILE } from '../verify/results/evidence.ts';
 import { getRunVerdict, type Report } from '../verify/results/history.ts';
-import { replayCoverage, replayRun } from '../verify/scenario/replay.ts';
+import { replayRun } from '../verify/scenario/replay.ts';
 import { declareStepChecks } from '../verify/steps/plan.ts';
 import { listFolders, readReports } from './read.ts';
 
@@ -43,10 +43,8 @@ function replayReport(folder: string, saved: Report): Report {
   const run = loadSavedRun(folder);
   try {
     const results = replayRun(run);
-    const coverage = replayCoverage(run, results);
     const report = {
       ...saved,
-      ...(coverage && { coverage }),
       results,
       counts: countResults(results),
       diagnoses: diagnoseRun(run, results),

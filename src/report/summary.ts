@@ -9,7 +9,7 @@ import { listDiagnosisDetails, listResultDetails } from '../verify/results/repor
 import { findResultsFiles } from './read.ts';
 import { formatProtectionGaps } from './terminal/faults.ts';
 import { formatCounts, formatPassedLabs, summarizeLabs, type TestedLab } from './terminal/format.ts';
-import { formatCaveats, formatCoverage } from './terminal/verdict.ts';
+import { formatCaveats } from './terminal/verdict.ts';
 
 /** GitHub limits a step summary to 1 MiB. */
 const MAX_LINE_LENGTH = 400;
@@ -60,11 +60,7 @@ function formatParagraph(lines: readonly string[]): string {
 }
 
 function formatLabCaveats(report: Report): readonly string[] {
-  const lines = [
-    ...formatProtectionGaps(report),
-    ...formatCoverage(report),
-    ...formatCaveats(report.lab, report.caveats),
-  ].slice(1, MAX_CHECKS);
+  const lines = [...formatProtectionGaps(report), ...formatCaveats(report.lab, report.caveats)].slice(1, MAX_CHECKS);
   return lines.length > 0 ? [formatParagraph(lines)] : [];
 }
 

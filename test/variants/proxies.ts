@@ -269,7 +269,7 @@ scenario:
     title: 'a host name may lead to a backend that has another name on the backup',
     files: renderHostPair(/api/g, 'app'),
     code: 0,
-    output: /`backend app` differs from line.*Coverage of \S+ 7 of 20 exercised/s,
+    output: /`backend app` differs from line/,
   },
   {
     title: 'a rule fails if it reads the request in TCP mode without waiting for it',

@@ -166,11 +166,18 @@ describe.skipIf(browserPath === undefined)(`in a browser (needs ${BROWSER_NAMES.
     await close();
   });
 
+  it("shows the user's files in the Source tab", async () => {
+    const { page, close } = await openVariant('imported/quorum-passes');
+    await page.getByRole('tab', { name: 'Source' }).click();
+    await page.locator('.source-code', { hasText: 'virtual_server' }).first().waitFor();
+    await close();
+  });
+
   it('puts the cursor on the outage that failed, and shows the lines of its step in the Source tab', async () => {
     const files = [{ path: 'a.conf', lines: Array.from({ length: 200 }, (_, i) => `line ${i + 1}`) }];
     const { page, close } = await openVariant('outage/backup-return', (lab) => ({
       ...lab,
-      sources: { files, coverage: { items: [], differences: [] } },
+      sources: { files, differences: [] },
       steps: lab.steps.map((step) => ({ ...step, sourceLines: ['a.conf:150'] })),
     }));
     const outageX = Number(await page.locator('.bar-outage-failed rect').getAttribute('x'));

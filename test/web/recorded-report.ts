@@ -2,7 +2,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { diagnoseRun } from '../../src/verify/diagnosis/diagnose-run.ts';
 import { loadSavedRun } from '../../src/verify/recording/saved-run.ts';
-import { replayCoverage, replayRun } from '../../src/verify/scenario/replay.ts';
+import { replayRun } from '../../src/verify/scenario/replay.ts';
 import { extractArchive } from '../support/archive.ts';
 import { getRecordingPath } from '../support/variant.ts';
 
@@ -19,7 +19,6 @@ export function writeVariantReport(variant: string, folder: string): void {
     software: [],
     results,
     diagnoses: diagnoseRun(run, results),
-    coverage: replayCoverage(run, results),
   };
   writeFileSync(join(folder, 'results.json'), JSON.stringify(report));
 }

@@ -31,20 +31,15 @@ async function expandAll({ document, waitForRender }: JsdomPage): Promise<void> 
   expect(document.querySelectorAll('.step > .checks')).toHaveLength(document.querySelectorAll('.step').length);
 }
 
-it('marks the exercised, missed and differing lines in the Source tab', async () => {
-  const item = { node: 'lb2', file: 'a.cfg', line: 1, kind: 'server', isExercised: true, detail: 'why' } as const;
-  const items = [item, { ...item, line: 2, isExercised: false }];
-  const coverage = { items, differences: [{ ...item, line: 3, text: 'is missing on lb1' }] };
-  const sources = { files: [{ path: 'a.cfg', lines: ['<b>', 'two', 'three', 'four'] }], coverage };
+it('shows the files in the Source tab, and marks the lines that differ', async () => {
+  const differences = [{ node: 'lb2', file: 'a.cfg', line: 3, text: 'is missing on lb1' }];
+  const sources = { files: [{ path: 'a.cfg', lines: ['<b>', 'two', 'three', 'four'] }], differences };
   const page = await open({ ...data, labs: singleLabData.labs.map((lab) => ({ ...lab, sources })) });
   await page.waitForRender();
   page.document.querySelector<HTMLElement>('[role=tab]:last-child')?.click();
   await page.waitForRender();
-  expect(['exercised', 'missed', 'partial'].map((state) => getTexts(page, `.source-${state} td`))).toEqual([
-    ['<b>', '✓ server on lb2'],
-    ['two', '✗ server on lb2: why'],
-    ['three', '≠ is missing on lb1'],
-  ]);
+  expect(getTexts(page, '.source-code')).toEqual(['<b>', 'two', 'three', 'four']);
+  expect(getTexts(page, '.source-differs td')).toEqual(['three', '≠ is missing on lb1']);
 });
 
 describe('multi-lab report', () => {

@@ -1,17 +1,14 @@
 import { useLayoutEffect, useRef } from 'preact/hooks';
-import { type Coverage, type CoverageItem, formatExercised, type SourceFile } from '../../src/core/model/coverage.ts';
-import { groupBy } from '../../src/core/util/lists.ts';
+import type { SourceFile, SourceMap } from '../../src/core/model/source-map.ts';
 import { Scroll } from '../components/Scroll.tsx';
 
-interface SourceViewProps {
-  readonly files: readonly SourceFile[];
-  readonly coverage: Coverage;
+interface SourceViewProps extends Pick<SourceMap, 'files' | 'differences'> {
   /** The lines of the selected step, as `FILE:LINE`. The parent element scrolls to the first. */
   readonly selectedLines?: readonly string[] | undefined;
 }
 
-/** Shows the user's files, and beside each statement the directors on which it was exercised. */
-export function SourceView({ files, coverage, selectedLines }: SourceViewProps) {
+/** Shows the user's files, and marks the statements in which the directors differ. */
+export function SourceView({ files, differences, selectedLines }: SourceViewProps) {
   const root = useRef<HTMLDivElement>(null);
   useLayoutEffect(() => {
     const pane = root.current?.parentElement;
@@ -19,50 +16,38 @@ export function SourceView({ files, coverage, selectedLines }: SourceViewProps) 
     if (pane && row)
       pane.scrollTop += row.getBoundingClientRect().top - pane.getBoundingClientRect().top - pane.clientHeight / 3;
   }, [selectedLines]);
-  const unshown = coverage.differences.filter(({ file }) => !files.some(({ path }) => path === file));
+  const unshown = differences.filter(({ file }) => !files.some(({ path }) => path === file));
   return (
     <div class="sources" ref={root}>
-      <p class="muted">{formatExercised(coverage.items)}. Unmarked lines, such as timers, are not measured.</p>
       {unshown.map(({ file, line, text }) => (
         <p class="notice">
           {file}:{line} {text}
         </p>
       ))}
       {files.map((file) => (
-        <FileView file={file} coverage={coverage} selectedLines={selectedLines} />
+        <FileView file={file} differences={differences} selectedLines={selectedLines} />
       ))}
     </div>
   );
 }
 
-function getLineClass(items: readonly CoverageItem[], differs: boolean): string | undefined {
-  if (differs || new Set(items.map(({ isExercised }) => isExercised)).size > 1) return 'source-partial';
-  return items[0] && (items[0].isExercised ? 'source-exercised' : 'source-missed');
-}
-
 function FileView({
   file: { path, lines },
-  coverage,
+  differences,
   selectedLines,
 }: Omit<SourceViewProps, 'files'> & { file: SourceFile }) {
-  const own = coverage.items.filter(({ file }) => file === path);
-  const itemsByLine = groupBy(own, ({ line }) => line);
   const rows = lines.map((code, i) => {
-    const items = itemsByLine.get(i + 1) ?? [];
-    const differences = coverage.differences.filter(({ file, line }) => file === path && line === i + 1);
+    const own = differences.filter(({ file, line }) => file === path && line === i + 1);
     return (
       <tr
-        class={getLineClass(items, differences.length > 0)}
+        class={own.length > 0 ? 'source-differs' : undefined}
         aria-current={selectedLines?.includes(`${path}:${i + 1}`) || undefined}
       >
         <th scope="row">{i + 1}</th>
         <td class="source-code">{code}</td>
         <td>
-          {differences.map(({ text }) => (
+          {own.map(({ text }) => (
             <span>≠ {text}</span>
-          ))}
-          {items.map(({ kind, node, isExercised, detail }) => (
-            <span title={detail}>{isExercised ? `✓ ${kind} on ${node}` : `✗ ${kind} on ${node}: ${detail}`}</span>
           ))}
         </td>
       </tr>
@@ -70,9 +55,7 @@ function FileView({
   });
   return (
     <details open>
-      <summary>
-        {path} {own[0] && <span class="muted">{formatExercised(own)}</span>}
-      </summary>
+      <summary>{path}</summary>
       <Scroll label={path}>
         <table class="source">
           <tbody>{rows}</tbody>

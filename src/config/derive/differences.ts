@@ -1,9 +1,9 @@
 // Compares the statements of two directors.
 
-import type { SourceDifference } from '../../core/model/coverage.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, getNode, getNodeAddresses, isDirector } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import type { SourceDifference } from '../../core/model/source-map.ts';
 import type { FileFinding, StandIn } from '../../core/model/user-files.ts';
 import { substituteNames } from '../../core/text/output-diff.ts';
 import { groupBy, listGroups } from '../../core/util/lists.ts';

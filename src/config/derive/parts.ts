@@ -166,7 +166,7 @@ export function getServerKind(roles: readonly ServerRole[]): string {
   return [...new Set(kinds)].sort().join();
 }
 
-/** Returns the roles of each sampled server. The coverage shows the health checks that the sample leaves out. */
+/** Returns the roles of each sampled server. */
 export function sampleServers(roles: readonly ServerRole[]): readonly (readonly [ServerRole, ...ServerRole[]])[] {
   const byService = [...groupBy(roles, ({ service }) => service).values()];
   const ranked = byService.flatMap((own) => own.map((role, index) => ({ role, index })));

@@ -162,7 +162,7 @@ function isBehindLoopback(backend: string, { hints }: DerivedProxy): boolean {
 
 /**
  * Finds the backends to which no service of the lab leads, and those to which one of the rules leads only in an error.
- * A rule whose request gets another response, such as a redirect, only lacks coverage.
+ * A rule whose request gets another response, such as a redirect, is only listed as not tested.
  */
 export function reviewBackends(entries: readonly Definition[], context: DeriveContext): readonly FileFinding[] {
   return context.proxies.flatMap((proxy) => {
@@ -183,7 +183,11 @@ export function reviewBackends(entries: readonly Definition[], context: DeriveCo
         const actual = `on ${proxy.node}, ${flawed.text} without passing through it: ${flawed.flaw}`;
         return { id: 'proxy.rule', subject, verdict: 'failed', actual };
       }
-      if (reached.includes(name) && !miss) return [];
+      if (reached.includes(name) && !miss) {
+        for (const { text } of misses.filter(({ backend }) => backend === name))
+          context.notes.warn(undefined, `a rule for ${subject}: ${text}`);
+        return [];
+      }
       if (proxy.backends.some((backend) => backend.name === name && backend.isIndirect)) {
         const text = `the failure of ${subject}: it gets requests, but clients do not see its responses`;
         context.notes.warn(undefined, text);

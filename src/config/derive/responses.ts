@@ -1,7 +1,7 @@
 // Judges how the proxies have responded to the host names and paths that their files name.
 
 import { isDeepStrictEqual } from 'node:util';
-import type { ListenerHint, NamedResponse, ObservedListener, RouteHint } from '../../core/model/proxy.ts';
+import type { NamedResponse, ObservedListener } from '../../core/model/proxy.ts';
 import { findListenerHints, getRequestKey, isAnswered } from '../../core/model/proxy.ts';
 import { formatServerEndpoint, listCounterparts } from '../../core/model/proxy-servers.ts';
 import type { FileFinding } from '../../core/model/user-files.ts';
@@ -26,28 +26,6 @@ export function describeResponse({ status, isLoop, redirect, backends = [] }: Pa
   if (isLoop) return 'a redirect to itself';
   const source = backends[0] ? ` from backend ${formatList(backends)}` : '';
   return status ? `status ${status}${redirect ? ` to ${maskCredentials(redirect)}` : ''}${source}` : 'no response';
-}
-
-/** Returns why a rule has not been seen to work for every request that it names, or undefined if it has. */
-export function explainUnfollowedRule(rule: RouteHint, hint: ListenerHint, proxy: DerivedProxy): string | undefined {
-  const listeners = proxy.listeners.filter(({ port }) => port === hint.port);
-  const seen = listeners.flatMap((listener) =>
-    [
-      ...(listener.responses ?? []),
-      ...listener.routes.map((route) => ({ ...route, status: 200 })),
-      ...(listener.missedRules ?? []).map((miss) => ({ backends: [] as string[], ...miss })),
-    ].filter(({ vip }) => findListenerHints(proxy.hints, { ...listener, address: vip }).includes(hint)),
-  );
-  const hasSameEffect = (later: RouteHint) =>
-    later.backend === rule.backend && isDeepStrictEqual(later.requests, rule.requests);
-  if (hint.rules.slice(hint.rules.indexOf(rule) + 1).some(hasSameEffect))
-    return 'a later rule gives its requests the same response';
-  const byRequest = groupBy(seen, ({ request }) => getRequestKey(request));
-  const backend = proxy.backends.find(({ name }) => name === rule.backend)?.name;
-  const responses = rule.requests.map((request) => byRequest.get(getRequestKey(request))?.[0]);
-  const miss = responses.find((one) => one && !(backend ? one.backends.includes(backend) : isAnswered(one)));
-  if (miss) return `${describeRequest(miss, hint.port)} gets ${describeResponse(miss)}`;
-  return responses[0] && responses.every(Boolean) ? undefined : 'not every request that it names was sent';
 }
 
 /** Returns false for a response that the lab may have caused. */

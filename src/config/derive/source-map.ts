@@ -1,33 +1,26 @@
-// Maps the statements of the user's files to what a test must show of them.
+// Maps the statements of the user's files to the parts of the lab that they define.
 
-import type { SourceDifference, SourceItem, SourceMap, SourceSection } from '../../core/model/coverage.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { findNodeByAddress, getNode, listServices } from '../../core/model/lookup.ts';
+import { findNodeByAddress, getNode } from '../../core/model/lookup.ts';
 import type { UserFile } from '../../core/model/node.ts';
 import { findListenerHints, getRequestKey, type ListenerHint } from '../../core/model/proxy.ts';
 import { findServerNode, formatServerEndpoint } from '../../core/model/proxy-servers.ts';
+import type { SourceDifference, SourceItem, SourceMap, SourceSection } from '../../core/model/source-map.ts';
 import { maskCredentials, Redactor } from '../../core/text/secrets.ts';
-import { groupBy, uniqueBy } from '../../core/util/lists.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
 import { readFileText, STAND_IN_PATH } from '../../nodes/base/node-config.ts';
 import { tryReadConfigText } from '../../programs/common/files.ts';
 import { parseLines } from '../../programs/common/lines.ts';
 import { type ConfigLocation, toDisplayPath } from '../../programs/common/notes.ts';
 import { type Block, flattenTree } from '../../programs/common/statements.ts';
-import { listTrackerMessages } from '../../programs/keepalived/log.ts';
-import { getTrackerKey } from '../../programs/keepalived/read-vrrp.ts';
 import type { ImportedDirector } from '../import/cluster.ts';
 import type { DeriveContext, DerivedProxy } from './context.ts';
 import { compareDirectors, createAnonymizer } from './differences.ts';
-import { explainUnfollowedRule } from './responses.ts';
 
 type Item = Omit<SourceItem, 'node'>;
 
 /** The report has all of them. */
 const MAX_LISTED_DIFFERENCES = 10;
-
-function createItem(kind: Item['kind'], location: ConfigLocation, criterion: Item['criterion']): Item {
-  return { kind, ...location, criterion };
-}
 
 function listVirtualServerItems({ config }: ImportedDirector, lab: Lab): readonly Item[] {
   return config.services.flatMap(({ location, vip, port, protocol, realServers, sorry }) => {
@@ -35,43 +28,19 @@ function listVirtualServerItems({ config }: ImportedDirector, lab: Lab): readonl
       s.vip === vip.text && s.protocol === protocol && (s.port === port || port === 0) ? s.name : [],
     );
     const findServer = (address: string) => findNodeByAddress(lab, address)?.name ?? address;
-    const servers = [...realServers.map(({ address, statement }) => ({ address, ...statement })), sorry ?? []].flat();
-    return [
-      createItem('service', location, { kind: 'response', services }),
-      ...servers.map((r) =>
-        createItem('server', r.location, { kind: 'response', services, server: findServer(r.address.text) }),
-      ),
-      ...realServers.flatMap(({ address, checkers }) => {
-        const criterion = checkers[1]
-          ? 'no fault makes only one of the checks of a server fail'
-          : ({ kind: 'removal', services, server: findServer(address.text) } as const);
-        return checkers.map(({ statement }) => createItem('check', statement.location, criterion));
-      }),
-    ];
+    const items: Item[] = [{ kind: 'service', ...location, services }];
+    for (const { address, statement, checkers } of realServers) {
+      const server = findServer(address.text);
+      items.push({ kind: 'server', ...statement.location, services, server });
+      for (const checker of checkers) items.push({ kind: 'check', ...checker.statement.location, services, server });
+    }
+    if (sorry) items.push({ kind: 'server', ...sorry.location, services, server: findServer(sorry.address.text) });
+    return items;
   });
 }
 
-function listVrrpItems({ name: node, config }: ImportedDirector): readonly Item[] {
-  return config.instances.flatMap(({ name: instance, location, tracked, trackedBfd }) => [
-    createItem('instance', location, { kind: 'master', instance }),
-    ...[...tracked, ...trackedBfd.map((s) => ({ ...s, kind: 'bfd', name: s.tokens[0] ?? '' }) as const)].map((item) => {
-      // keepalived does not log the change of a file.
-      const causes =
-        item.kind === 'file'
-          ? [`write:${node}=${config.trackers.get(getTrackerKey(item))?.target}`]
-          : listTrackerMessages(item.kind, item.name);
-      return createItem('tracker', item.location, { kind: 'handover', instance, causes });
-    }),
-  ]);
-}
-
-/** Lists the lines of a routing daemon that announce a VIP. */
-function listAnnouncementItems({ routing }: ImportedDirector, lab: Lab): readonly Item[] {
-  return flattenTree(routing?.tree ?? []).flatMap(({ tokens: [keyword, prefix = ''], location }) => {
-    const services = listServices(lab).flatMap(({ vip, name }) => (prefix.startsWith(`${vip}/`) ? name : []));
-    const isAnnouncement = services[0] && (keyword === 'network' || keyword === 'route');
-    return isAnnouncement ? createItem('route', location, { kind: 'response', services }) : [];
-  });
+function listVrrpItems({ config }: ImportedDirector): readonly Item[] {
+  return config.instances.map(({ location }) => ({ kind: 'instance', ...location, services: [] }));
 }
 
 function listProxyItems(proxy: DerivedProxy, lab: Lab): readonly Item[] {
@@ -84,24 +53,21 @@ function listProxyItems(proxy: DerivedProxy, lab: Lab): readonly Item[] {
         .map(({ name }) => ({ ...route, port, protocol, name })),
     ),
   );
-  const listListenerItems = (hint: ListenerHint) => {
+  const listListenerItems = (hint: ListenerHint): readonly Item[] => {
     const named = new Set(hint.rules.flatMap(({ requests }) => requests.map(getRequestKey)));
     const services = routes.flatMap(({ port, protocol, vip, request, name }) => {
       // Of several virtual hosts, one does not stand for another.
       const hosts = port === hint.port ? findListenerHints(hints, { port, protocol, address: vip }) : [];
       return hosts.includes(hint) && (!hosts[1] || named.has(getRequestKey(request))) ? name : [];
     });
-    const response = { kind: 'response', services } as const;
-    return [
-      createItem('service', hint.location, response),
-      ...hint.rules.flatMap((rule) =>
-        rule.location ? createItem('route', rule.location, explainUnfollowedRule(rule, hint, proxy) ?? response) : [],
-      ),
-    ];
+    const rules = hint.rules.flatMap(({ location }): Item | [] =>
+      location ? { kind: 'route', ...location, services } : [],
+    );
+    return [{ kind: 'service', ...hint.location, services }, ...rules];
   };
   const servers = hints.backends.flatMap((backend) =>
-    backend.servers.flatMap((own) => {
-      const { location, failureMessage: text } = own;
+    backend.servers.flatMap((own): Item | [] => {
+      if (!own.location) return [];
       const server = findServerNode(lab, own, node)?.name ?? own.host;
       // A response names only the node, which may have several servers of this backend.
       const isShared = backend.servers.some((other) => other.host === own.host && other.port !== own.port);
@@ -109,12 +75,7 @@ function listProxyItems(proxy: DerivedProxy, lab: Lab): readonly Item[] {
         .filter((route) => route.protocol === own.protocol && route.backends.includes(backend.name))
         .filter((route) => !isShared || route.servers.includes(formatServerEndpoint(lab, own)))
         .map(({ name }) => name);
-      if (!location) return [];
-      const check = text ? ({ kind: 'log', text, server } as const) : ({ kind: 'bypass', services, server } as const);
-      return [
-        createItem('server', location, { kind: 'response', services, server }),
-        ...(text || backend.servers[1] ? [createItem('check', location, check)] : []),
-      ];
+      return { kind: 'server', ...own.location, services, server };
     }),
   );
   return [...hints.listeners.flatMap(listListenerItems), ...servers];
@@ -211,19 +172,12 @@ export function buildSourceMap(lab: Lab, context: DeriveContext): SourceMap {
   const place = (node: string, ...lists: (readonly Item[])[]) =>
     lists.flat().map((item) => withDisplayPath({ node, ...item }));
   const all = [
-    ...given.flatMap((d) =>
-      place(d.name, listVrrpItems(d), listVirtualServerItems(d, lab), listAnnouncementItems(d, lab)),
-    ),
+    ...given.flatMap((d) => place(d.name, listVrrpItems(d), listVirtualServerItems(d, lab))),
     ...context.proxies
       .filter(({ node }) => !directors.some(({ name, derived }) => derived && name === node))
       .flatMap((proxy) => place(proxy.node, listProxyItems(proxy, lab))),
   ];
-  // A passing test has not noticed that a statement differs, so it cannot vouch for it.
-  const getLineKey = ({ node, file, line }: SourceItem | SourceDifference) => `${node} ${file}:${line}`;
-  const differing = groupBy(differences, getLineKey);
-  const items = uniqueBy(all, JSON.stringify).map((item) =>
-    differing.has(getLineKey(item)) ? { ...item, criterion: 'the directors differ here' } : item,
-  );
+  const items = uniqueBy(all, JSON.stringify);
   const sections = uniqueBy(listSections(trees.flat()), ({ file, line }) => `${file}:${line}`).map(withDisplayPath);
   const map = { files, items, sections, differences };
   noteDifferences(map, context);

@@ -1,5 +1,4 @@
 import type { RolloutService, Snapshot, Versions } from './change.ts';
-import type { SourceMap } from './coverage.ts';
 import type { ClockChoice, DriverName, KernelChoice, LintRuleId, PortBackend } from './keywords.ts';
 import type { LabNode } from './node.ts';
 import type { ProxyObservation, ProxyRejection, UserProxy } from './proxy.ts';
@@ -7,6 +6,7 @@ import type { ObservedRoute } from './route-walk.ts';
 import type { BgpDomain, OspfDomain, StaticDomain } from './routing-protocols.ts';
 import type { BlackBoxService, IpvsTimeouts, Service, VirtualService } from './service.ts';
 import type { SnatRule } from './snat.ts';
+import type { SourceMap } from './source-map.ts';
 import type { Step } from './step.ts';
 import type { Caveats, Confounder, FileFinding, ProxyTimers, ScriptObservation, UserScript } from './user-files.ts';
 import type { VrrpInstance } from './vrrp.ts';

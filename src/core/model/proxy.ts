@@ -59,8 +59,6 @@ export interface ListenerHint extends Listener {
 
 export interface BackendServer {
   readonly location?: Location;
-  /** What the proxy logs when the health check takes it out of service. Absent if it has none. */
-  readonly failureMessage?: string;
   /** Its name in the proxy's statistics. */
   readonly name?: string;
   /** An address, a host name or the path of a Unix socket. */

@@ -72,10 +72,9 @@ function readBackend(section: Section, clientPorts: readonly number[], pools: re
     // A port with a sign is relative to that of the client's connection (§4.2, server).
     const [, absolute = endpoint, offset = 0] = /^(.*:)([+-]\d+)$/.exec(endpoint) ?? [];
     const { host, port } = parseEndpoint(absolute);
-    const check = options.includes('check') && { failureMessage: `Server ${section.name}/${name} is DOWN` };
     const isBackup = options.includes('backup') && !options.includes('disabled');
     const cookie = readSessionCookie(section, options);
-    const server = { location, ...check, name, host, ...cookie, ...(isBackup && { isBackup }) };
+    const server = { location, name, host, ...cookie, ...(isBackup && { isBackup }) };
     if (host.startsWith('/')) return [{ ...server, port: 0, protocol: 'tcp' }];
     if (/[@$]/.test(host) || /^(0\.0\.0\.0|\*)?$/.test(host)) return [];
     const leader = tracked.find(({ follower }) => follower === name);

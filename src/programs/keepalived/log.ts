@@ -153,13 +153,3 @@ export function parseKeepalivedLogLine(line: string): LogEvent | undefined {
   if (message) return { kind: 'overloaded', message, delayMs: 1000 * Number(seconds) };
   return matchLogPatterns(EVENTS, readMessage(line));
 }
-
-/** Lists the messages, or their beginnings, with which keepalived 2.3 reports that a tracked item has failed. */
-export function listTrackerMessages(kind: 'script' | 'process' | 'interface' | 'bfd', name: string): readonly string[] {
-  return {
-    script: [`VRRP_Script(${name}) failed`, `VRRP_Script(${name}) timed_out`],
-    process: [`Quorum lost for tracked process ${name}`],
-    interface: [`Netlink reports ${name} down`],
-    bfd: [`Tracked BFD instance ${name} is DOWN`],
-  }[kind];
-}

@@ -1,5 +1,5 @@
 import type { CheckResult, Verdict } from '../../core/events.ts';
-import type { Coverage, SourceFile } from '../../core/model/coverage.ts';
+import type { SourceMap } from '../../core/model/source-map.ts';
 import type { LoadSecond } from '../../core/model/step.ts';
 import type { CaveatList } from '../../core/model/user-files.ts';
 import type { Report, RunVerdict } from '../../verify/results/history.ts';
@@ -34,7 +34,7 @@ export interface LabPage
   readonly verdict: RunVerdict;
   /** What the verdict depends on, and what it does not cover. */
   readonly caveats?: readonly CaveatList[];
-  readonly sources?: { readonly files: readonly SourceFile[]; readonly coverage: Coverage };
+  readonly sources?: Pick<SourceMap, 'files' | 'differences'>;
   /** Number of runs of this lab on the page, if more than one. Each run has a distinct name. */
   readonly runs?: number;
   /** Describes the lab's result history. Only set if the result changed between runs. */

@@ -111,6 +111,7 @@ export function toCheckViewModel(key: string, result: CheckResult): CheckViewMod
 export function buildLabPage(folder: string, prefix: string, report: Report, limits: PageLimits): LabPage {
   const labFile = join(folder, SAVED_LAB_FILE);
   const lab = existsSync(labFile) ? parseJsonWithSchema(SAVED_LAB_SCHEMA, readFileSync(labFile, 'utf8')) : undefined;
+  const sourceMap = lab?.sourceMap;
   const files = listReportFiles(folder, prefix, limits.maxFileBytes);
   // A missing or damaged recording must not prevent the page from showing the results.
   const entries = parseRecording(attempt(() => readReportData(folder, RECORDING_FILE)?.toString()) ?? '');
@@ -137,7 +138,7 @@ export function buildLabPage(folder: string, prefix: string, report: Report, lim
     verdict: getRunVerdict(report),
     diagnoses: report.diagnoses,
     ...(report.caveats && { caveats: listCaveats(report.caveats) }),
-    ...(report.coverage && { sources: { files: lab?.sourceMap?.files ?? [], coverage: report.coverage } }),
+    ...(sourceMap?.files[0] && { sources: { files: sourceMap.files, differences: sourceMap.differences } }),
     counts: report.counts,
     ...(report.history?.flaky && { flaky: describeFlakiness(report.history) }),
     engine: { version: report.engine.version, kernel: report.engine.kernel },
@@ -149,7 +150,7 @@ export function buildLabPage(folder: string, prefix: string, report: Report, lim
     steps: groupByStep(report.results).map(({ title, checks }) => ({
       title,
       checks: checks.map(toCheckPage),
-      sourceLines: findSourceLines(lab?.sourceMap, report, title, faults),
+      sourceLines: findSourceLines(sourceMap, report, title, faults),
       ...(run?.locateStep(checks) ?? { outages: [] }),
     })),
     ...(diagram && { diagram }),

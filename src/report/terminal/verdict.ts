@@ -1,9 +1,7 @@
 import { EXIT_CODES } from '../../core/errors/failure.ts';
 import type { Diagnosis } from '../../core/events.ts';
-import { formatExercised } from '../../core/model/coverage.ts';
 import { type Caveats, listCaveats } from '../../core/model/user-files.ts';
 import { escapeToSingleLine } from '../../core/text/escape.ts';
-import { formatList, pluralize } from '../../core/text/format.ts';
 import { groupBy, sum, uniqueBy } from '../../core/util/lists.ts';
 import { getWorstRunVerdict, type Report } from '../../verify/results/history.ts';
 import { listDiagnosisDetails } from '../../verify/results/report.ts';
@@ -71,23 +69,14 @@ export function formatDiagnoses(reports: readonly Pick<Report, 'lab' | 'diagnose
   return [...detailsByHeading].flatMap(([heading, details]) => ['', heading, ...details].map(escapeToSingleLine));
 }
 
-/** Formats how much of the user's files a run has exercised, as a blank line and one more. */
-export function formatCoverage({ lab, coverage }: Pick<Report, 'lab' | 'coverage'>): readonly string[] {
-  if (!coverage) return [];
-  const missed = coverage.items.filter(({ isExercised }) => !isExercised);
-  const counts = [...groupBy(missed, ({ kind }) => kind)].map(([kind, own]) => pluralize(own.length, kind));
-  const rest = counts[0] ? `; see the report's Source tab for ${formatList(counts)}` : '';
-  return ['', `Coverage of ${lab}: ${formatExercised(coverage.items)}${rest}`];
-}
-
-/** Prints each lab's caveats and coverage, then the diagnoses. */
+/** Prints each lab's caveats, then the diagnoses. */
 export function printFindings(reports: readonly Report[], { verbose }: FormatOptions): void {
   const printLines = (lines: readonly string[]) => {
     for (const line of lines) print(fitToTerminal(line));
   };
   for (const [lab, report] of new Map(reports.map((r) => [r.lab, r]))) {
     const { caveats } = report;
-    printLines([...(verbose ? formatCaveats(lab, caveats) : []), ...formatCoverage(report)]);
+    if (verbose) printLines(formatCaveats(lab, caveats));
     const summary = !verbose && summarizeCaveats(lab, caveats);
     if (summary) printStyled(fitToTerminal(summary), caveats?.untested?.[0] ? 'yellow' : 'dim');
     if (summary && getWorstRunVerdict([report]) !== 'failed') printLines(listConditions(caveats));

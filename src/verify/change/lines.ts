@@ -45,12 +45,11 @@ function findScope(lab: Lab, file: string, { number }: Line) {
   const section = sections.find((one) => one.file === file && one.line <= number && number <= one.lastLine);
   if (!section) return { section: undefined, services: [], servers: [] };
   const own = items.filter((item) => item.file === file && section.line <= item.line && item.line <= section.lastLine);
-  const criteria = own.flatMap(({ criterion, line }) => (typeof criterion === 'string' ? [] : { ...criterion, line }));
-  const names = criteria.flatMap((criterion) => ('services' in criterion ? criterion.services : []));
+  const names = own.flatMap(({ services }) => services);
   return {
     section: section.title,
     services: listServices(lab).flatMap((service) => (names.includes(service.name) ? getRequestLabel(service) : [])),
-    servers: criteria.flatMap((one) => (one.line === number && 'server' in one && one.server) || []),
+    servers: own.filter(({ line }) => line === number).flatMap(({ server }) => server ?? []),
   };
 }
 

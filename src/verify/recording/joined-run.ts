@@ -19,8 +19,6 @@ const LOG_TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d/gm;
  * moved behind those of the previous one.
  */
 export class JoinedRun {
-  /** The entries so far, other than the samples, which are most of them. */
-  readonly entries: RecordingEntry[] = [];
   readonly #evidence: Evidence;
   readonly #guests: VirtualTime[] = [];
   readonly #frameCounts = new Map<string, number>();
@@ -84,7 +82,6 @@ export class JoinedRun {
   #record(entries: readonly RecordingEntry[]): void {
     this.#evidence.append(RECORDING_FILE, entries.map((entry) => `${toPrintableJson(entry)}\n`).join(''));
     this.#entryCount += entries.length;
-    for (const entry of entries) if (entry.kind !== 'sample') this.entries.push(entry);
   }
 
   #appendCapture(folder: string, segment: string, count: number): void {

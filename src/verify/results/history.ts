@@ -1,6 +1,5 @@
 import { type Failure, type FailureCategory, usageError } from '../../core/errors/failure.ts';
 import type { CheckResult, Counts, Diagnosis, Verdict, VirtualTime } from '../../core/events.ts';
-import type { Coverage } from '../../core/model/coverage.ts';
 import type { Caveats } from '../../core/model/user-files.ts';
 
 /** The machine-readable result of a test run (results.json). */
@@ -44,8 +43,6 @@ export interface Report {
   /** The causes of a failed run, the most likely one first. */
   readonly diagnoses: readonly Diagnosis[];
   readonly caveats?: Caveats;
-  /** Present if the lab is derived from the user's files. */
-  readonly coverage?: Coverage;
   /** One message per earlier attempt that was retried because a stall made it inconclusive. */
   readonly retryReasons: readonly string[];
   /** The reports of those attempts, if any. Their evidence is in the subfolders `attempt-1`, `attempt-2` and so on. */

@@ -1,7 +1,4 @@
 import type { CheckResult } from '../../core/events.ts';
-import type { Coverage } from '../../core/model/coverage.ts';
-import { PacketStore } from '../../core/net/packet-store.ts';
-import { computeCoverage } from '../analysis/coverage.ts';
 import { applyConfounders, evaluateStage, toCheckResult } from '../checks/verdict.ts';
 import { EntryLog, Recording } from '../recording/recording.ts';
 import type { SavedRun } from '../recording/saved-run.ts';
@@ -26,15 +23,4 @@ export function replayRun({ lab, entries, capture }: SavedRun): readonly CheckRe
       results.push(applyConfounders(toCheckResult(outcome, plan.title, entry, stalls), lab, results));
   }
   return [...earlierParts.flat(), ...results];
-}
-
-/** Computes the coverage of a finished run from the results of `replayRun`. */
-export function replayCoverage(
-  { lab, entries }: Omit<SavedRun, 'capture'>,
-  results: readonly CheckResult[],
-): Coverage | undefined {
-  const log = new EntryLog();
-  // Unlike a check, the coverage is about all guests.
-  for (const entry of entries) if (entry.kind !== 'guest') log.append(entry);
-  return computeCoverage(new Recording(lab, log, new PacketStore(), { startUs: 0, timeUs: Infinity }), results);
 }

@@ -12,7 +12,6 @@ import {
   type EventSink,
   type VirtualTime,
 } from '../../core/events.ts';
-import type { Coverage } from '../../core/model/coverage.ts';
 import type { ClockChoice } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
@@ -43,7 +42,6 @@ import { GuestFailure } from '../../runtime/virtual/guest.ts';
 import type { VirtualEngine } from '../../runtime/virtual/virtual-engine.ts';
 import { discoverExpectedServices } from '../actions/discover-services.ts';
 import { forgetFormerMasters } from '../actions/neighbours.ts';
-import { computeCoverage } from '../analysis/coverage.ts';
 import { Testbed } from '../collect/testbed.ts';
 import { diagnoseRun, diagnoseStartFailure } from '../diagnosis/diagnose-run.ts';
 import { RECORDING_FILE } from '../recording/entries.ts';
@@ -58,13 +56,11 @@ import {
   SAVED_LAB_FILE,
 } from '../results/evidence.ts';
 import { buildRunHistory, getRunVerdict, type Report } from '../results/history.ts';
-import { formatLcov, LCOV_FILE } from '../results/lcov.ts';
 import { redactDiagnosis, redactEvent, redactResult } from '../results/redact.ts';
 import { formatJunit } from '../results/report.ts';
 import { type ClockOptions, chooseClock, createSeed } from './choose-clock.ts';
 import { describeEnvironment } from './environment.ts';
 import { trackProgress } from './progress.ts';
-import { replayCoverage } from './replay.ts';
 import { type PartContext, runInWorker, runParts } from './run-parts.ts';
 import { causesBail, runScenario, skipScenario } from './run-scenario.ts';
 import { selectDiscoveredSteps } from './select-steps.ts';
@@ -208,7 +204,6 @@ class LabTest {
   /** Set if this test created the lab. */
   #createdFabricId: string | undefined;
   #releaseLock: (() => void) | undefined;
-  #coverage: Coverage | undefined;
   /** The error that ended the test early. */
   #failure: unknown;
 
@@ -391,8 +386,6 @@ class LabTest {
     joined.end();
     this.#lab = this.#parts[0]?.lab ?? this.#lab;
     this.#saveLab();
-    if (this.#failure !== undefined) return;
-    this.#coverage = replayCoverage({ lab: redactLab(this.#lab), entries: joined.entries }, this.#results);
   }
 
   #runPart(part: number, report: string, context: PartContext): Promise<PartOutcome> {
@@ -462,14 +455,14 @@ class LabTest {
     if (this.#virtual) signals.push(this.#virtual.guest.ended);
     await setLabCpuWeight(this.#engine, running, TESTED_LAB_CPU_WEIGHT);
     try {
-      this.#coverage = await withCombinedSignal(signals, (signal) => this.#runOnTestbed(running, hadLeftovers, signal));
+      await withCombinedSignal(signals, (signal) => this.#runOnTestbed(running, hadLeftovers, signal));
     } finally {
       if (this.#keepsRunning) await setLabCpuWeight(this.#engine, running, 1);
     }
   }
 
   /** Records the scenario. If the lab keeps running, it notes the changes that could not be undone. */
-  async #runOnTestbed(running: RunningLab, hadLeftovers: boolean, signal: AbortSignal): Promise<Coverage | undefined> {
+  async #runOnTestbed(running: RunningLab, hadLeftovers: boolean, signal: AbortSignal): Promise<void> {
     const { bootTimeoutMs, bail } = this.#run;
     const [engine, evidence, emit, labRemoved] = [this.#engine, this.#evidence, this.#record, this.#labRemoved.signal];
     const segments = running.lab.segments.map((s) => s.name);
@@ -482,7 +475,6 @@ class LabTest {
       if (this.#createdFabricId === undefined) testbed.record({ kind: 'attach', timeUs: await testbed.sync() });
       if (hadLeftovers) await forgetFormerMasters(testbed);
       await runScenario(testbed, bail, this.#results, { ...this.#run, keepsRunning: this.#keepsRunning });
-      return computeCoverage(testbed.recording, this.#results);
     } finally {
       const { activeDescriptions } = testbed.changes;
       if (this.#keepsRunning && activeDescriptions.length > 0) {
@@ -531,7 +523,6 @@ class LabTest {
       // An interrupted run keeps these, because reading its packets again can take long.
       diagnoses: uniqueBy(this.#stepDiagnoses, ({ summary }) => summary),
       ...(caveats && { caveats: mapStrings(caveats, redactor.redact) }),
-      ...(this.#coverage && { coverage: mapStrings(this.#coverage, redactor.redact) }),
       retryReasons: earlierAttempts.map(describeStalledChecks),
       ...(earlierAttempts.length > 0 && { attempts: earlierAttempts }),
       cleanupFailures: this.#leftoverChanges,
@@ -602,7 +593,6 @@ class LabTest {
     this.#record({ type: 'summary', lab, counts, ms, interrupted, ...(virtualTime && { virtualTime }) });
     evidence.write('results.json', toPrintableJson(report, 2));
     evidence.write('junit.xml', formatJunit([report]));
-    if (report.coverage) evidence.write(LCOV_FILE, formatLcov(report.coverage));
     this.#record({ type: 'note', text: `report: ${evidence.folder}` });
     evidence.close();
     const hadProblem = !['passed', 'skipped'].includes(getRunVerdict(report)) || report.attempts || evidence.writeError;

@@ -59,7 +59,6 @@ describe('a scenario in parts', { timeout: 300_000 }, () => {
     expect(steps).toEqual([1, 2, 3]);
     expect(report.results.filter(({ verdict }) => verdict === 'failed').map(({ id }) => id)).toContain('expect.master');
     expect(report.diagnoses).not.toEqual([]);
-    expect(report.coverage?.items.map(({ detail }) => detail)).toContain(report.results.at(-1)?.step);
     expect(replayReports(folder).map((replayed) => replayed.report)).toEqual(readReports(folder));
     const page = buildLabPage(folder, '', report, { maxFileBytes: 0, maxSamples: 1000 });
     const startsMs = page.steps.map(({ period }) => period?.startMs ?? 0);

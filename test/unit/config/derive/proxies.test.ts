@@ -204,14 +204,12 @@ describe('an observation', () => {
     [{ status: 403 }, undefined],
   ])('names a rule whose request got %j, although its backend is reached', (response, verdict) => {
     const missedRules = [{ vip: route.vip, request: { host: 'shop' }, backend: 'app', ...response }];
-    const { findings = [], sourceMap } = observe(
+    const { findings = [], caveats } = observe(
       { listeners: [{ ...listener, missedRules }] },
       'use_backend app if { hdr(host) shop }',
     );
     expect(findings[0]?.verdict).toBe(verdict);
-    expect(findings[0]?.actual ?? sourceMap?.items.find(({ kind }) => kind === 'route')?.criterion).toContain(
-      'GET shop:80/ gets',
-    );
+    expect(findings[0]?.actual ?? caveats?.untested?.join()).toContain('GET shop:80/ gets');
   });
 
   it('gives the node the files and names that were missing, which the verdict lists', () => {

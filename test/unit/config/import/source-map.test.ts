@@ -60,12 +60,6 @@ describe('the differences between directors', () => {
     });
     expect(findings?.map(({ verdict }) => verdict)).toEqual(verdicts);
   });
-
-  it('cannot be exercised', () => {
-    const lab = importPair({ 'haproxy.cfg': CFG }, { 'haproxy.cfg': CFG.replace('check', 'check fall 9') });
-    const blocked = lab.sourceMap?.items.filter(({ criterion }) => typeof criterion === 'string');
-    expect(blocked?.map(({ node, kind, line }) => `${node} ${kind} ${line}`)).toEqual(['lb2 server 9', 'lb2 check 9']);
-  });
 });
 
 it('has a request for every host name and path of a rule', () => {

@@ -1,0 +1,41 @@
+// The user's files, and the parts of the lab that their statements define.
+
+/** A line of one of the user's files, as one node runs it. Lines start at 1. */
+interface SourceLine {
+  readonly node: string;
+  readonly file: string;
+  readonly line: number;
+}
+
+/** A statement that defines a part of the cluster. */
+export interface SourceItem extends SourceLine {
+  readonly kind: 'service' | 'route' | 'server' | 'check' | 'instance';
+  /** The names of the services that depend on it. */
+  readonly services: readonly string[];
+  /** The node of a server, or of the server that a health check watches. */
+  readonly server?: string;
+}
+
+/** A statement that another director does not have in the same form. */
+export interface SourceDifference extends SourceLine {
+  readonly text: string;
+}
+
+export interface SourceFile {
+  readonly path: string;
+  /** Without secrets. */
+  readonly lines: readonly string[];
+}
+
+/** A block whose statements apply only to its own services, such as `backend api`. */
+export interface SourceSection extends Omit<SourceLine, 'node'> {
+  readonly title: string;
+  readonly lastLine: number;
+}
+
+export interface SourceMap {
+  readonly files: readonly SourceFile[];
+  readonly items: readonly SourceItem[];
+  readonly sections?: readonly SourceSection[];
+  readonly differences: readonly SourceDifference[];
+}
