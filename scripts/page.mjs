@@ -21,7 +21,7 @@ async function bundle(entry, options) {
 }
 
 /** Builds a page with inline script and styles, and a Content Security Policy that blocks everything else. */
-async function buildPage(folder, { title, body, head = '', styles, extraDirectives = [] }) {
+async function buildPage(folder, { title, body, head = '', extraDirectives = [] }) {
   const { version } = JSON.parse(readFileSync('package.json', 'utf8'));
   const script = await bundle(`web/${folder}/main.tsx`, {
     format: 'iife',
@@ -35,7 +35,7 @@ async function buildPage(folder, { title, body, head = '', styles, extraDirectiv
   const policy = [
     "default-src 'none'",
     `script-src ${hash(script)}`,
-    `style-src ${styles ?? hash(style)}`,
+    `style-src ${hash(style)}`,
     ...extraDirectives,
     "base-uri 'none'",
     "form-action 'none'",
@@ -76,8 +76,6 @@ export function buildLivePage() {
     body: `<noscript>This page requires JavaScript.</noscript>
 <div id="app"></div>`,
     head: '<link rel="icon" href="data:,">\n', // prevents a favicon request
-    // The terminal and editor inject styles. The policy still prevents styles from loading resources.
-    styles: "'unsafe-inline'",
     extraDirectives: ["connect-src 'self'", 'img-src data:'],
   });
 }

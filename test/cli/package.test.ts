@@ -124,7 +124,7 @@ describe('the package', () => {
     const read = (file: string) => readFileSync(join(installed, 'dist', file), 'utf8');
     expect(read('report.html')).toMatch(/^preact .*\n\nThe MIT License/m);
     const names = (JSON.parse(read('bundled-packages.json')) as { name: string }[]).map(({ name }) => name);
-    expect(names).toEqual(expect.arrayContaining(['preact', '@xterm/xterm']));
+    expect(names).toContain('preact');
     expect(names).not.toContain('dockerode');
   });
 

@@ -20,7 +20,7 @@ it('lab ui survives resets, malformed requests and malformed frames', async () =
     `${authorized}\r\n`,
     `${handshake}\xff\xff\xff\xff`,
     `${handshake}\x81\x84\0\0\0\0null`,
-    `GET /file/%/.. HTTP/1.1\r\nHost: ${url.host}\r\nAuthorization: Bearer ${token}\r\n\r\n`,
+    `GET /%/.. HTTP/1.1\r\nHost: ${url.host}\r\n\r\n`,
     `GET / HTTP/1.1\r\nHost: ${url.host}\r\n\r\n`,
     'CONNECT a:1 HTTP/1.1\r\n\r\n',
     '\0\xff\r\n\r\n',
@@ -54,7 +54,7 @@ it('the browser receives the token through a private file', async () => {
 it.each([
   ['/', 'document', undefined],
   ['/', 'iframe', 403],
-  ['/file/capture/1', 'document', 403],
+  ['/live', 'document', 403],
 ])('a cross-site request for %s as %s is refused with %s', (path, destination, status) => {
   const headers = { host: '127.0.0.1:1', 'sec-fetch-site': 'cross-site', 'sec-fetch-dest': destination };
   expect(checkRequestAccess({ method: 'GET', path, headers, isWebSocket: false }, 1, 'token')?.status).toBe(status);

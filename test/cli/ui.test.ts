@@ -59,8 +59,9 @@ describe('lab ui', () => {
     expect(headers).toMatchObject({ 'cache-control': 'no-store', 'x-frame-options': 'DENY' });
     expect(body).toContain("default-src 'none'");
     expect(body).toContain("connect-src 'self'");
+    expect(body).not.toContain('unsafe-inline');
     const licences = /\/\*[\s\S]*?\*\//g;
-    const namespaceUrls = /http:\/\/www\.w3\.org\/[\w/]+|https:\/\/json-schema\.org\/[\w/-]+/g;
+    const namespaceUrls = /http:\/\/www\.w3\.org\/[\w/]+/g;
     expect(body.replaceAll(licences, '').replaceAll(namespaceUrls, '')).not.toMatch(/https?:\/\//);
     expect(body).not.toContain(token);
   });
@@ -68,16 +69,17 @@ describe('lab ui', () => {
   it('rejects other hosts, other origins and requests without the token', async () => {
     expect((await get('/', { host: 'evil.example' })).status).toBe(403);
     expect((await get('/', { origin: 'http://evil.example' })).status).toBe(403);
-    expect((await get('/live')).status).toBe(401);
-    expect((await get('/live', { authorization: `Bearer ${token}` })).status).toBe(404);
-    expect((await get('/file/report/mine/report.html')).status).toBe(401);
-    expect((await get('/file/report/../../etc/passwd', { authorization: `Bearer ${token}` })).status).toBe(404);
     const sameOrigin = { origin: `http://127.0.0.1:${port}` };
     expect(await openSocket(['lvslab', token], { origin: 'http://evil.example' })).toBe(403);
     expect(await openSocket(['lvslab', token], { ...sameOrigin, host: `evil.example:${port}` })).toBe(403);
     expect(await openSocket(['lvslab', token], {})).toBe(403);
     expect(await openSocket(['lvslab', 'x'.repeat(32)], sameOrigin)).toBe(401);
     expect(await openSocket(['lvslab'], sameOrigin)).toBe(401);
+  });
+
+  it.each(['/live', '/live.html', '/../../etc/passwd'])('does not serve %s, even with the token', async (path) => {
+    expect((await get(path)).status).toBe(404);
+    expect((await get(path, { authorization: `Bearer ${token}` })).status).toBe(404);
   });
 
   it('reports an unreachable engine and invalid requests to the page', async () => {

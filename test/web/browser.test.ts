@@ -214,7 +214,6 @@ describe.skipIf(browserPath === undefined)(`in a browser (needs ${BROWSER_NAMES.
       source: '',
       picture: buildDiagram(lab),
       faults: listAllFaults(lab),
-      segments: [],
       instancesByVip: {},
     };
     const moment = { nodes: [], masters: [], tables: [], activeChanges: [] };

@@ -7,12 +7,12 @@ import { VerdictMark } from './VerdictMark.tsx';
 export interface CheckListProps {
   readonly checks: readonly CheckViewModel[];
   /** Whether a check must be visible, for example because a link points to it. */
-  readonly isRequested?: (check: CheckViewModel) => boolean;
+  readonly isRequested: (check: CheckViewModel) => boolean;
   readonly renderCheck: (check: CheckViewModel) => ComponentChild;
 }
 
 /** Lists checks, problems first. Blocked checks share one expandable row at the end, and so do passed ones if there is a problem. */
-export function CheckList({ checks, isRequested = () => false, renderCheck }: CheckListProps) {
+export function CheckList({ checks, isRequested, renderCheck }: CheckListProps) {
   const hasProblem = checks.some(({ verdict }) => verdict === 'failed' || verdict === 'inconclusive');
   const folded: readonly Verdict[] = hasProblem ? ['blocked', 'passed'] : ['blocked'];
   return (

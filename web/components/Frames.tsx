@@ -4,14 +4,12 @@ import { VerdictMark } from './VerdictMark.tsx';
 
 export interface FramesProps {
   readonly frames: readonly FrameViewModel[];
-  /** Name of the check or lab that the frames belong to. */
+  /** Name of the check that the frames belong to. */
   readonly name: string;
-  /** Replaces the default caption and hides the segment column, so it should name the segment. */
-  readonly caption?: string;
 }
 
 /** A packet table that highlights unexpected frames. */
-export function Frames({ frames, name, caption }: FramesProps) {
+export function Frames({ frames, name }: FramesProps) {
   if (frames.length === 0) return null;
   const unexpectedCount = frames.filter((frame) => frame.isUnexpected).length;
   const hasTunnels = frames.some((frame) => frame.outer);
@@ -21,8 +19,7 @@ export function Frames({ frames, name, caption }: FramesProps) {
       <Scroll label={`Frames of ${name}`}>
         <table>
           <caption>
-            {caption ??
-              (frames.length === 1 ? 'The frame used as evidence' : `${frames.length} of the frames used as evidence`)}
+            {frames.length === 1 ? 'The frame used as evidence' : `${frames.length} of the frames used as evidence`}
             {unexpectedCount > 0 && <strong class="text-failed">, {unexpectedCount} unexpected</strong>}
           </caption>
           <thead>
@@ -37,7 +34,7 @@ export function Frames({ frames, name, caption }: FramesProps) {
               <th scope="col">Source → destination</th>
               <th scope="col">Info</th>
               {hasClients && <th scope="col">Client address</th>}
-              {caption === undefined && <th scope="col">Segment</th>}
+              <th scope="col">Segment</th>
               <th scope="col" class="number">
                 Time
               </th>
@@ -67,7 +64,7 @@ export function Frames({ frames, name, caption }: FramesProps) {
                   <strong>{frame.protocol}</strong> {frame.info}
                 </td>
                 {hasClients && <td>{frame.client ?? '–'}</td>}
-                {caption === undefined && <td>{frame.segment}</td>}
+                <td>{frame.segment}</td>
                 <td class="number">+{frame.offsetMs.toFixed(1)} ms</td>
               </tr>
             ))}

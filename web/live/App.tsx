@@ -2,12 +2,8 @@ import { useCallback, useEffect, useReducer, useRef, useState } from 'preact/hoo
 import type { PageMessage } from '../../src/app/live/messages.ts';
 import { Logo } from '../components/Logo.tsx';
 import { connectToLiveServer, type LiveConnection } from './connection.ts';
-import { Dock } from './Dock.tsx';
-import { download } from './download.ts';
 import { LiveLab } from './LiveLab.tsx';
-import type { PageActions } from './page-props.ts';
 import { StartPage } from './StartPage.tsx';
-import { type OpenShell, Terminals } from './shells.ts';
 import { reducePageState } from './state.ts';
 
 /** Parses the URL fragment `#TOKEN/LAB`. */
@@ -22,9 +18,6 @@ export function LiveApp() {
   const [state, dispatch] = useReducer(reducePageState, {});
   const [isConnected, setConnected] = useState<boolean>();
   const connection = useRef<LiveConnection>(undefined);
-  const [terminals] = useState(() => new Terminals());
-  const [shells, setShells] = useState<readonly OpenShell[]>([]);
-  const lastShellId = useRef(0);
 
   useEffect(() => {
     const onHashChange = () => setLocation(parseLocation());
@@ -33,17 +26,12 @@ export function LiveApp() {
   }, []);
   useEffect(() => {
     const onMessage = (message: PageMessage) => {
-      if ('shell' in message) terminals.dispatch(message);
-      else if (message.type === 'navigate') location.hash = `${token}/${message.lab}`;
+      if (message.type === 'navigate') location.hash = `${token}/${message.lab}`;
       else dispatch(message);
     };
-    const onConnectionChange = (connected: boolean) => {
-      setConnected(connected);
-      if (!connected) terminals.notifyDisconnected();
-    };
-    connection.current = connectToLiveServer(token, onMessage, onConnectionChange);
+    connection.current = connectToLiveServer(token, onMessage, setConnected);
     return () => connection.current?.close();
-  }, [token, terminals]);
+  }, [token]);
   useEffect(() => {
     document.title = `${lab ?? 'Labs'} – lvslab`;
     if (lab === undefined || !isConnected) return;
@@ -55,14 +43,8 @@ export function LiveApp() {
     isConnected === false
       ? 'disconnected: check that `lab ui` is running and that this URL is correct'
       : state.labs?.problem;
-  const send = useCallback<LiveConnection['send']>((request) => connection.current?.send(request) ?? -1, []);
+  const send = useCallback<LiveConnection['send']>((request) => connection.current?.send(request), []);
   const available = state.labs?.available ?? [];
-  const page: PageActions = {
-    send,
-    download: (path, name) => void download(token, path, name, dispatch),
-    openShell: (node) => lab !== undefined && setShells([...shells, { shell: ++lastShellId.current, lab, node }]),
-    closeFile: () => lab !== undefined && dispatch({ type: 'close-file', lab }),
-  };
   return (
     <>
       <header class="top">
@@ -82,17 +64,9 @@ export function LiveApp() {
           <StartPage deployed={state.labs?.labs ?? []} available={available} token={token} send={send} />
         )}
         {lab !== undefined && state.lab?.name === lab && (
-          <LiveLab key={lab} lab={state.lab} hasLabFile={available.some(({ name }) => name === lab)} page={page} />
+          <LiveLab key={lab} lab={state.lab} hasLabFile={available.some(({ name }) => name === lab)} send={send} />
         )}
       </main>
-      {shells.length > 0 && (
-        <Dock
-          shells={shells}
-          terminals={terminals}
-          send={send}
-          onClose={(shell) => setShells(shells.filter((s) => s.shell !== shell))}
-        />
-      )}
     </>
   );
 }

@@ -5,29 +5,25 @@ import { ServiceTables } from '../components/ServiceTables.tsx';
 import { Tabs } from '../components/Tabs.tsx';
 import { TimelineView } from '../components/TimelineView.tsx';
 import { Topology } from '../components/Topology.tsx';
-import { CapturePanel } from './Capture.tsx';
-import { Editor } from './Editor.tsx';
+import type { LiveConnection } from './connection.ts';
 import { Faults } from './Faults.tsx';
 import { Log } from './Log.tsx';
-import type { PageActions } from './page-props.ts';
 import type { LabViewState } from './state.ts';
 import { TargetMenu } from './TargetMenu.tsx';
-import { TestPanel } from './TestPanel.tsx';
 import { Weight } from './Weight.tsx';
 
-const TABS = ['Tables', 'Test', 'Packets', 'Node log'] as const;
+const TABS = ['Tables', 'Node log'] as const;
 
 export interface LiveLabProps {
   readonly lab: LabViewState;
-  /** Whether the lab's file can be edited and started from this page. */
+  /** Whether the lab's file can be started from this page. */
   readonly hasLabFile: boolean;
-  readonly page: PageActions;
+  readonly send: LiveConnection['send'];
 }
 
-/** The live view of a lab: topology, client traffic, service tables, faults, events, tests and the file editor. */
-export function LiveLab({ lab, hasLabFile, page }: LiveLabProps) {
-  const { name, info, state, timeline, log, test, output, packets, file, validation } = lab;
-  const { send } = page;
+/** The live view of a lab: topology, client traffic, service tables, faults and events. */
+export function LiveLab({ lab, hasLabFile, send }: LiveLabProps) {
+  const { name, info, state, timeline, log, output } = lab;
   const [tab, setTab] = useState<(typeof TABS)[number]>('Tables');
   const [target, setTarget] = useState<FaultTarget>();
   const [cursorMs, setCursorMs] = useState(0);
@@ -43,17 +39,7 @@ export function LiveLab({ lab, hasLabFile, page }: LiveLabProps) {
           <span class={isRunning || isDown || !state ? 'muted' : 'state-bad'}>
             {isDown ? 'not running' : (state?.status ?? 'loading')}
           </span>
-          {hasLabFile && (
-            <button
-              type="button"
-              class="button"
-              disabled={file !== undefined}
-              onClick={() => send({ type: 'edit', lab: name })}
-            >
-              Edit file
-            </button>
-          )}
-          {hasLabFile && isDown && !file && (
+          {hasLabFile && isDown && (
             <button type="button" class="button" onClick={() => send({ type: 'up', lab: name })}>
               Start
             </button>
@@ -65,23 +51,10 @@ export function LiveLab({ lab, hasLabFile, page }: LiveLabProps) {
           )}
         </span>
       </div>
-      {timeline && isRunning && !file && (
-        <TimelineView timeline={timeline} cursorMs={cursorMs} onSelect={setCursorMs} />
-      )}
+      {timeline && isRunning && <TimelineView timeline={timeline} cursorMs={cursorMs} onSelect={setCursorMs} />}
       <div class="columns">
         <div class="column">
-          {file && (
-            <Editor
-              key={file.path}
-              lab={name}
-              file={file}
-              validation={validation}
-              canStart={isDown}
-              send={send}
-              onClose={page.closeFile}
-            />
-          )}
-          {!file && !isDown && info && state && (
+          {!isDown && info && state && (
             <Topology
               diagram={hideAbsentVips(info, state)}
               name={name}
@@ -92,36 +65,24 @@ export function LiveLab({ lab, hasLabFile, page }: LiveLabProps) {
               onSelect={setTarget}
             />
           )}
-          {!file && (
-            <Tabs label="Tools" names={TABS} selected={tab} onSelect={setTab}>
-              {tab === 'Tables' && (
-                <ServiceTables
-                  tables={state?.tables ?? []}
-                  renderWeight={(director, service, { node, weight }) => (
-                    <Weight
-                      key={weight}
-                      label={`Weight of ${node} in ${service} on ${director}`}
-                      weight={String(weight)}
-                      onChange={(newWeight) =>
-                        send({ type: 'weight', lab: name, service, real: node, weight: newWeight })
-                      }
-                    />
-                  )}
-                />
-              )}
-              {tab === 'Test' && <TestPanel lab={name} test={test} enabled={isRunning} page={page} />}
-              {tab === 'Packets' && (
-                <CapturePanel
-                  lab={name}
-                  segments={info?.segments ?? []}
-                  packets={packets}
-                  enabled={isRunning}
-                  page={page}
-                />
-              )}
-              {tab === 'Node log' && <NodeLog output={output} />}
-            </Tabs>
-          )}
+          <Tabs label="Details" names={TABS} selected={tab} onSelect={setTab}>
+            {tab === 'Tables' && (
+              <ServiceTables
+                tables={state?.tables ?? []}
+                renderWeight={(director, service, { node, weight }) => (
+                  <Weight
+                    key={weight}
+                    label={`Weight of ${node} in ${service} on ${director}`}
+                    weight={String(weight)}
+                    onChange={(newWeight) =>
+                      send({ type: 'weight', lab: name, service, real: node, weight: newWeight })
+                    }
+                  />
+                )}
+              />
+            )}
+            {tab === 'Node log' && <NodeLog output={output} />}
+          </Tabs>
         </div>
         <div class="column">
           {!isDown && info && state && (
@@ -130,10 +91,9 @@ export function LiveLab({ lab, hasLabFile, page }: LiveLabProps) {
                 <TargetMenu
                   lab={name}
                   target={target}
-                  isRunning={state.nodes.some((node) => node.name === target.node && node.state === 'running')}
                   faults={info.faults}
                   active={state.activeChanges}
-                  page={page}
+                  send={send}
                   onLogs={() => {
                     send({ type: 'logs', lab: name, node: target.node });
                     setTab('Node log');

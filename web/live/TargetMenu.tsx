@@ -1,6 +1,6 @@
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import { type FaultTarget, isFaultOn } from '../components/moment.ts';
-import type { PageActions } from './page-props.ts';
+import type { LiveConnection } from './connection.ts';
 
 /** What most tests begin with: a dead machine, a stopped program, a broken or bad link, and a server out of service. */
 const COMMON_FAULT = /^(kill:[^/]+$|(stop|cut|loss|delay|drain):)/;
@@ -8,17 +8,16 @@ const COMMON_FAULT = /^(kill:[^/]+$|(stop|cut|loss|delay|drain):)/;
 export interface TargetMenuProps {
   readonly lab: string;
   readonly target: FaultTarget;
-  readonly isRunning: boolean;
   /** All faults that can be injected into the lab. */
   readonly faults: readonly string[];
   readonly active: readonly string[];
-  readonly page: PageActions;
+  readonly send: LiveConnection['send'];
   readonly onLogs: () => void;
   readonly onClose: () => void;
 }
 
-/** The faults of the selected node or link, and a node's shell and log. It takes the focus, and returns it on Escape. */
-export function TargetMenu({ lab, target, isRunning, faults, active, page, onLogs, onClose }: TargetMenuProps) {
+/** The faults of the selected node or link, and a node's log. It takes the focus, and returns it on Escape. */
+export function TargetMenu({ lab, target, faults, active, send, onLogs, onClose }: TargetMenuProps) {
   const { node, segment } = target;
   const heading = useRef<HTMLHeadingElement>(null);
   const opener = useRef<Element | null>(null);
@@ -40,7 +39,7 @@ export function TargetMenu({ lab, target, isRunning, faults, active, page, onLog
           type="button"
           class="button"
           aria-pressed={active.includes(fault)}
-          onClick={() => page.send({ type: active.includes(fault) ? 'heal' : 'fault', lab, fault })}
+          onClick={() => send({ type: active.includes(fault) ? 'heal' : 'fault', lab, fault })}
         >
           {fault}
         </button>
@@ -55,14 +54,9 @@ export function TargetMenu({ lab, target, isRunning, faults, active, page, onLog
         </h2>
         <span class="buttons">
           {segment === undefined && (
-            <>
-              <button type="button" class="button" disabled={!isRunning} onClick={() => page.openShell(node)}>
-                Shell<span class="visually-hidden"> in {node}</span>
-              </button>
-              <button type="button" class="button" onClick={onLogs}>
-                Logs<span class="visually-hidden"> of {node}</span>
-              </button>
-            </>
+            <button type="button" class="button" onClick={onLogs}>
+              Logs<span class="visually-hidden"> of {node}</span>
+            </button>
           )}
           <button type="button" class="button" aria-label="Close the menu" onClick={close}>
             ×

@@ -1,14 +1,12 @@
-import type { PageMessage, ShellRequest, UiRequest } from '../../src/app/live/messages.ts';
+import type { PageMessage, UiRequest } from '../../src/app/live/messages.ts';
 
-/** A request before the connection assigns its ID. Shell requests use the shell ID instead. */
-type OutgoingRequest =
-  | (UiRequest extends infer A ? (A extends UiRequest ? Omit<A, 'id'> : never) : never)
-  | ShellRequest;
+/** A request before the connection assigns its ID. */
+type OutgoingRequest<Request = UiRequest> = Request extends UiRequest ? Omit<Request, 'id'> : never;
 
 /** The connection to the server. */
 export interface LiveConnection {
-  /** Sends a request and returns its ID. Requests sent while disconnected are dropped. */
-  send(request: OutgoingRequest): number;
+  /** Sends a request. Requests sent while disconnected are dropped. */
+  send(request: OutgoingRequest): void;
   close(): void;
 }
 
@@ -35,10 +33,7 @@ export function connectToLiveServer(
   openSocket();
   return {
     send: (request) => {
-      const id = nextRequestId++;
-      const payload = 'shell' in request ? request : { ...request, id };
-      if (socket?.readyState === WebSocket.OPEN) socket.send(JSON.stringify(payload));
-      return id;
+      if (socket?.readyState === WebSocket.OPEN) socket.send(JSON.stringify({ ...request, id: nextRequestId++ }));
     },
     close: () => {
       clearTimeout(timer);

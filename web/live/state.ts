@@ -1,13 +1,5 @@
-import type {
-  EditorDiagnostic,
-  FileView,
-  LiveState,
-  LogEntry,
-  PageMessage,
-  StaticLabInfo,
-  TestView,
-} from '../../src/app/live/messages.ts';
-import type { FrameViewModel, Timeline } from '../../src/report/page/data.ts';
+import type { LiveState, LogEntry, PageMessage, StaticLabInfo } from '../../src/app/live/messages.ts';
+import type { Timeline } from '../../src/report/page/data.ts';
 
 /** Client-side state of the selected lab. */
 export interface LabViewState {
@@ -16,12 +8,7 @@ export interface LabViewState {
   readonly state?: LiveState;
   readonly timeline?: Timeline;
   readonly log: readonly LogEntry[];
-  readonly test?: TestView;
-  readonly packets?: { readonly frames: readonly FrameViewModel[]; readonly isRunning: boolean; readonly file: string };
   readonly output?: { readonly node: string; readonly text: string };
-  readonly file?: FileView;
-  /** The latest validation result and the ID of the request that produced it. */
-  readonly validation?: { readonly requestId: number; readonly diagnostics: readonly EditorDiagnostic[] };
 }
 
 export interface LivePageState {
@@ -32,13 +19,11 @@ export interface LivePageState {
 }
 
 const MAX_LOG_ENTRIES = 300;
-const MAX_PACKETS = 100;
 
 /** Server messages and user actions that change the page state. */
 export type LivePageAction =
-  | Exclude<PageMessage, { type: 'shell' | 'shell-exited' | 'navigate' }>
-  | { readonly type: 'select'; readonly lab: string }
-  | { readonly type: 'close-file'; readonly lab: string };
+  | Exclude<PageMessage, { type: 'navigate' }>
+  | { readonly type: 'select'; readonly lab: string };
 
 export function reducePageState(state: LivePageState, message: LivePageAction): LivePageState {
   switch (message.type) {
@@ -66,23 +51,8 @@ function reduceLabState(
       return { ...lab, timeline: message.timeline };
     case 'log':
       return { ...lab, log: sortByTime([...lab.log, ...message.entries]).slice(-MAX_LOG_ENTRIES) };
-    case 'test':
-      return { ...lab, test: message.test };
-    case 'packets': {
-      const previousFrames = lab.packets?.isRunning || !message.isRunning ? (lab.packets?.frames ?? []) : []; // a new capture starts empty
-      const frames = [...previousFrames, ...message.frames].slice(-MAX_PACKETS);
-      return { ...lab, packets: { frames, isRunning: message.isRunning, file: message.file } };
-    }
     case 'output':
       return { ...lab, output: message };
-    case 'file':
-      return { ...lab, file: message.file };
-    case 'diagnostics':
-      return { ...lab, validation: message };
-    case 'close-file': {
-      const { file: _, validation: __, ...rest } = lab;
-      return rest;
-    }
   }
 }
 

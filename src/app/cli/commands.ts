@@ -16,7 +16,7 @@ const SUMMARIES = {
     save: 'Write what you have typed into blank nodes to a lab folder',
     ls: 'List running labs, or the bundled ones',
     inspect: 'Show node state, addresses, service tables, VRRP masters and active faults',
-    ui: 'Watch labs, inject faults and run tests in a browser',
+    ui: 'Watch labs and inject faults in a browser',
     logs: 'Show node logs',
     exec: 'Run a command in a node',
     shell: 'Open a shell in a node',

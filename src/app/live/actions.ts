@@ -1,11 +1,11 @@
 import { faultDefinitions } from '../../cluster/faults/definitions.ts';
 import { parseFaultOrThrow } from '../../cluster/faults/enumerate.ts';
-import { parseFault } from '../../cluster/faults/parse.ts';
 import type { EventSink } from '../../core/events.ts';
 import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
 import { getDirectors, getRealServerName } from '../../core/model/lookup.ts';
 import { DEFAULT_BOOT_TIMEOUT_MS } from '../../core/model/node.ts';
 import { createCommandChange } from '../../deploy/changes.ts';
+import { listActiveFaults } from '../../deploy/faults/active.ts';
 import { healAll } from '../../deploy/faults/heal.ts';
 import { LabExecutor } from '../../deploy/lab-executor.ts';
 import { takeDown } from '../../deploy/lifecycle.ts';
@@ -17,6 +17,7 @@ import { waitForFirstResponses } from '../../verify/actions/first-response.ts';
 import { injectRequestedFault } from '../library/inject-fault.ts';
 import { loadLab } from '../library/load-lab.ts';
 import { startLab } from '../library/update-lab.ts';
+import { requireAllowedFault } from './allowed-faults.ts';
 import type { LabFiles } from './lab-files.ts';
 import type { PageMessage, UiRequest } from './messages.ts';
 import type { LabWatcher } from './watcher.ts';
@@ -26,7 +27,7 @@ const MAX_LOG_LINES = 300;
 export interface ActionContext {
   readonly engine: Engine;
   readonly signal: AbortSignal;
-  /** The labs that the UI may start and edit. */
+  /** The labs that the UI may start. */
   readonly files: LabFiles;
   /** The watchers of the labs that are being viewed. */
   readonly watchers: ReadonlyMap<string, LabWatcher>;
@@ -38,7 +39,7 @@ export interface ActionContext {
 
 /** One handler per request type. Each returns a status message, or throws a Failure or an observation error. */
 type ActionHandlers = {
-  readonly [K in Exclude<UiRequest['type'], 'watch' | 'test' | 'stop-test' | 'capture' | 'stop-capture'>]: Action<K>;
+  readonly [K in Exclude<UiRequest['type'], 'watch'>]: Action<K>;
 };
 type Action<K extends UiRequest['type']> = (
   request: Extract<UiRequest, { type: K }>,
@@ -49,6 +50,8 @@ export const uiActions: ActionHandlers = {
   fault: async ({ lab, fault: text }, { engine, signal, watchers }) => {
     const executor = new LabExecutor(engine, await requireRunningLab(engine, lab), signal);
     const fault = parseFaultOrThrow(executor.lab, text);
+    // Only the watcher knows the programs of blank nodes.
+    requireAllowedFault(watchers.get(lab)?.lab ?? executor.lab, fault);
     const timeUs = await injectRequestedFault(executor, fault);
     watchers.get(lab)?.addMarker('fault', text, timeUs);
     return faultDefinitions[fault.kind].describe(fault)[0];
@@ -56,10 +59,11 @@ export const uiActions: ActionHandlers = {
 
   heal: async ({ lab, fault: text }, { engine, signal, watchers }) => {
     const executor = new LabExecutor(engine, await requireRunningLab(engine, lab), signal);
-    const parsed = text === undefined ? undefined : parseFault(text, executor.lab, { defersRoles: true });
+    // Healing a fault that was never injected would start any program that the page names.
+    const fault = (await listActiveFaults(executor)).find((active) => active.text === text);
+    if (text !== undefined && !fault) return `${text} is not active`;
     const descriptions: string[] = [];
-    // Other changes, such as a weight, cannot be healed individually, so they heal everything.
-    await healAll(executor, parsed?.ok ? parsed.value : undefined, DEFAULT_BOOT_TIMEOUT_MS, (healed) => {
+    await healAll(executor, fault, DEFAULT_BOOT_TIMEOUT_MS, (healed) => {
       descriptions.push(healed.text);
       if (text !== undefined && healed.timeUs !== undefined) watchers.get(lab)?.addMarker('heal', text, healed.timeUs);
     });
@@ -115,22 +119,6 @@ export const uiActions: ActionHandlers = {
     await new Promise((resolve) => stream.once('close', resolve).once('end', resolve));
     send({ type: 'output', lab, node, text: collectLabSecrets(running.lab).redact(lines.join('\n')) });
     return `last ${lines.length} log lines of ${node}`;
-  },
-
-  edit: async ({ lab }, { files, send }) => {
-    send({ type: 'file', lab, file: files.read(lab) });
-    return '';
-  },
-
-  check: async ({ lab, id, text }, { files, send }) => {
-    send({ type: 'diagnostics', lab, requestId: id, diagnostics: files.check(lab, text) });
-    return '';
-  },
-
-  save: async ({ id, lab, text, version, start }, context) => {
-    const file = context.files.save(lab, text, version);
-    context.send({ type: 'file', lab, file });
-    return start ? uiActions.up({ type: 'up', id, lab }, context) : `saved ${file.path}`;
   },
 };
 

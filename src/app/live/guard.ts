@@ -6,9 +6,6 @@ import type { IncomingHttpHeaders } from 'node:http';
  */
 export const WEBSOCKET_PROTOCOL = 'lvslab';
 
-/** For example `/file/report/NAME/report.html` or `/file/capture/ID`. */
-export const DOWNLOAD_PATH_PREFIX = '/file/';
-
 /** The parts of a request that access control uses. */
 export interface GuardedRequest {
   readonly method: string;
@@ -24,7 +21,7 @@ export interface RequestRejection {
 
 /**
  * Returns a rejection, or undefined if the request is allowed. Host must be this server's address (to prevent DNS
- * rebinding) and Origin must match it. Everything except the page itself requires the token: the page contains no lab
+ * rebinding) and Origin must match it. The WebSocket requires the token, but the page does not: it contains no lab
  * data, and browsers never send the URL fragment that holds the token.
  */
 export function checkRequestAccess(
@@ -43,22 +40,15 @@ export function checkRequestAccess(
   const opensPage = !isWebSocket && path === '/' && headers['sec-fetch-dest'] === 'document';
   if (!opensPage && site !== undefined && site !== 'same-origin' && site !== 'none')
     return { status: 403, reason: 'cross-site requests are not allowed' };
-  if (!isWebSocket && path === '/')
-    return method === 'GET' ? undefined : { status: 405, reason: 'only GET is allowed' };
-  if (!tokensMatch(isWebSocket ? getWebSocketToken(headers) : getBearerToken(headers), token))
+  if (path !== (isWebSocket ? '/live' : '/')) return { status: 404, reason: 'not found' };
+  if (isWebSocket && !tokensMatch(getWebSocketToken(headers), token))
     return { status: 401, reason: 'the token is missing or invalid; open the URL that `lab ui` printed' };
-  const isKnownPath = isWebSocket ? path === '/live' : path.startsWith(DOWNLOAD_PATH_PREFIX);
-  if (!isKnownPath) return { status: 404, reason: 'not found' };
   return method === 'GET' ? undefined : { status: 405, reason: 'only GET is allowed' };
 }
 
 function getWebSocketToken(headers: IncomingHttpHeaders): string {
   const protocols = (headers['sec-websocket-protocol'] ?? '').split(',').map((word) => word.trim());
   return protocols[0] === WEBSOCKET_PROTOCOL && protocols.length === 2 ? (protocols[1] ?? '') : '';
-}
-
-function getBearerToken(headers: IncomingHttpHeaders): string {
-  return /^Bearer (\S+)$/.exec(headers.authorization ?? '')?.[1] ?? '';
 }
 
 /** Compares in constant time. */

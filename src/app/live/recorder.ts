@@ -147,16 +147,13 @@ export class LiveRecorder extends Recorder {
     else if (entry.kind === 'route') this.#callbacks.onActivity();
   }
 
-  /** Adapts to the lab's current containers. The probe stops if there is a `disabledReason`, or a test counts packets. */
-  async update(running: RunningLab, disabledReason: string | undefined): Promise<void> {
+  /** Adapts to the lab's current containers. The probe runs only if `probe` is set. */
+  async update(running: RunningLab, probe: boolean): Promise<void> {
     // The monitor of a director that has just started gets its time again.
     for (const name of this.#missingSinceMs.keys())
       if (!this.#containers.get(name)?.running) this.#missingSinceMs.set(name, performance.now());
     this.#containers = running.nodes;
-    const isTested = async () => (await this.engine.listCommands(running.fabric.id)).some(isFullCaptureCommand);
-    const reason =
-      disabledReason ?? ((await isTested()) ? 'probing is paused while a test captures all traffic' : undefined);
-    await this.probe.update(running, reason);
+    await this.probe.update(running, await this.#explainDisabledProbe(running, probe));
     await this.startCollector('journal', FABRIC, FOLLOW_JOURNAL_COMMAND, () => void this.#readJournal());
     await this.#readJournal();
   }
@@ -189,6 +186,13 @@ export class LiveRecorder extends Recorder {
         this.#absentVips.set(director.name, absentVips);
         this.#callbacks.onChange();
       });
+  }
+
+  async #explainDisabledProbe({ fabric }: RunningLab, probe: boolean): Promise<string | undefined> {
+    if (!probe) return 'probing is disabled (--no-probe)';
+    // A test would count the packets of the probe.
+    const isTested = (await this.engine.listCommands(fabric.id)).some(isFullCaptureCommand);
+    return isTested ? 'probing is paused while a test captures all traffic' : undefined;
   }
 
   /** Returns the lab's current state. `exited` has the IDs of containers that have exited since the last `update`. */

@@ -1,15 +1,13 @@
 import { randomBytes } from 'node:crypto';
 import { createServer, type IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
-import { pipeline } from 'node:stream/promises';
 import { WebSocketServer } from 'ws';
-import { LAB_FILE_LIMITS } from '../../config/source.ts';
 import { checkRequestAccess, WEBSOCKET_PROTOCOL } from './guard.ts';
 import type { UiHub } from './hub.ts';
 import { listenOnLoopback } from './listen.ts';
 
-/** Large enough for a lab file as JSON, even if every character is an escaped quote. */
-const MAX_REQUEST_BYTES = 2 * LAB_FILE_LIMITS.bytes + 1024;
+/** Every valid request is far smaller. */
+const MAX_REQUEST_BYTES = 4096;
 /** A page with more unread data than this is disconnected. It reconnects when it wakes up. */
 const MAX_BUFFERED_BYTES = 8 * 1024 * 1024;
 
@@ -32,17 +30,10 @@ export async function startUiServer(hub: UiHub, html: string, port: number) {
     checkRequestAccess({ method, path, headers, isWebSocket }, boundPort, token);
   const server = createServer((request, response) => {
     const rejection = check(request, false);
-    const path = request.url ?? '';
-    const file = rejection || path === '/' ? undefined : hub.openDownload(path);
     const writeHead = (status: number, type: string) =>
       response.writeHead(status, { ...HEADERS, 'Content-Type': type });
-    if (file) {
-      writeHead(200, 'application/octet-stream');
-      pipeline(file, response).catch(() => response.destroy()); // the client disconnected or the file was removed
-    } else if (rejection || path !== '/') {
-      const { status, reason } = rejection ?? { status: 404, reason: 'this file is no longer available' };
-      writeHead(status, 'text/plain; charset=utf-8').end(`${reason}\n`);
-    } else writeHead(200, 'text/html; charset=utf-8').end(html);
+    if (rejection) writeHead(rejection.status, 'text/plain; charset=utf-8').end(`${rejection.reason}\n`);
+    else writeHead(200, 'text/html; charset=utf-8').end(html);
   });
   const sockets = new WebSocketServer({
     noServer: true,

@@ -29,8 +29,8 @@ const DUPLICATE_MARKER_WINDOW_MS = 5000;
 
 export interface LabWatcherOptions {
   readonly send: (message: PageMessage) => void;
-  /** Returns why the lab must not be probed, if that is so. */
-  readonly explainDisabledProbe: () => string | undefined;
+  /** Whether to probe the lab. */
+  readonly probe: boolean;
   /** Polling is skipped while this returns true. */
   readonly isPaused: () => boolean;
 }
@@ -75,6 +75,11 @@ export class LabWatcher {
       this.pollNow();
     };
     this.#subscribe = createSubscriber(engine, `${LABEL.lab}=${name}`, onEvent, this.#abortController.signal);
+  }
+
+  /** The running lab, with what was found on its blank nodes. */
+  get lab(): Lab | undefined {
+    return this.#recorder?.lab;
   }
 
   /** Returns the messages that bring a new viewer up to date. */
@@ -133,7 +138,7 @@ export class LabWatcher {
       const deployment = await inspectDeployment(this.#engine, this.#name);
       if (isLabRunning(deployment)) {
         const recorder = await this.#attach(deployment);
-        await recorder.update(deployment, this.#options.explainDisabledProbe());
+        await recorder.update(deployment, this.#options.probe);
         this.#running = deployment;
       } else await this.#showStoppedLab(deployment);
       this.#exits = this.#exits.filter((exit) => !knownExits.includes(exit));
@@ -183,7 +188,6 @@ export class LabWatcher {
       source: lab.source,
       picture: buildDiagram(lab),
       faults: listAllFaults(lab),
-      segments: lab.segments.map((s) => s.name),
       instancesByVip: mapVipsToInstances(lab),
     };
     this.#options.send({ type: 'lab-info', lab: this.#name, info: this.#labInfo });

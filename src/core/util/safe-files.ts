@@ -72,7 +72,7 @@ export const DEFAULT_MODES: OutputModes = { file: 0o666, folder: 0o777 };
  * Returns the mode for a copy of a file. The copy may have another owner and group, so it loses the setuid, setgid and sticky
  * bits, and keeps for its group and others only what the original allowed both.
  */
-export function getCopyMode(originalMode: number): number {
+function getCopyMode(originalMode: number): number {
   const shared = (originalMode >> 3) & originalMode & 0o7;
   return (originalMode & 0o700) | (shared << 3) | shared;
 }

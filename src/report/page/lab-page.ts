@@ -100,13 +100,6 @@ export interface PageLimits {
   readonly maxSamples: number;
 }
 
-/** Describes a result without a report folder, so it has no frames, and its evidence has no links. */
-export function toCheckViewModel(key: string, result: CheckResult): CheckViewModel {
-  const { id, subject, verdict, expected, actual, value, reproduce, metrics = {} } = result;
-  const evidence = result.evidence.map((name) => ({ name, detail: '' }));
-  return { key, id, subject, verdict, expected, actual, value, reproduce, metrics, evidence, frames: [] };
-}
-
 /** Builds the page data for one lab. `prefix` is the path of its folder relative to the page. */
 export function buildLabPage(folder: string, prefix: string, report: Report, limits: PageLimits): LabPage {
   const labFile = join(folder, SAVED_LAB_FILE);
@@ -123,7 +116,15 @@ export function buildLabPage(folder: string, prefix: string, report: Report, lim
   const diagram = lab?.nodes[0] && buildDiagram(withObservedRoutes(lab, entries));
   const run = diagram && buildTrace({ lab, entries, packets }, diagram, report.results, limits.maxSamples);
   const toCheckPage = ({ key, result }: KeyedResult): CheckViewModel => ({
-    ...toCheckViewModel(key, result),
+    key,
+    id: result.id,
+    subject: result.subject,
+    verdict: result.verdict,
+    expected: result.expected,
+    actual: result.actual,
+    value: result.value,
+    reproduce: result.reproduce,
+    metrics: result.metrics ?? {},
     evidence: [...new Set(result.evidence)].map((reference) => parseEvidenceReference(reference, files)),
     frames: captures?.decode(result.frames ?? []) ?? [],
     timeMs: run?.locateCheck(result),

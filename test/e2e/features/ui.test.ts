@@ -1,12 +1,9 @@
-/** Tests `lab ui` in a real browser. */
-import { execFileSync } from 'node:child_process';
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { join } from 'node:path';
 import axe from 'axe-core';
 import { type Browser, chromium, type Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { PcapReader } from '../../../src/core/net/pcap.ts';
 import { readFnatLabFile, runLab, runLabOk, spawnLab, writeLab } from '../../support/cli.ts';
 import { listLabContainerNames, setUpLabSuite } from '../../support/docker.ts';
 
@@ -53,11 +50,10 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
   let browser: Browser;
   let ui: ReturnType<typeof spawnLab>;
   let address = '';
-  let file = '';
 
   beforeAll(async () => {
     await proxy.start();
-    file = writeLab(folder, { ...readFnatLabFile(), lab: LAB, scenario: [{ contract: 'web' }] });
+    const file = writeLab(folder, { ...readFnatLabFile(), lab: LAB, scenario: [{ contract: 'web' }] });
     await runLabOk(['up', file]);
     ui = spawnLab(['ui', file, '--no-open'], { env: { DOCKER_HOST: `unix://${proxy.path}` } });
     address = await new Promise<string>((resolve) =>
@@ -97,13 +93,6 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
       const state = await page.locator('.live-status').innerText();
       throw new Error(`no event ${text}; ${state}; ${(await page.locator('.log').innerText()).replaceAll('\n', ' ')}`);
     });
-  };
-
-  /** Clicks a button, and returns the file that the browser saves. */
-  const clickAndDownload = async (page: Page, name: string) => {
-    const download = page.waitForEvent('download');
-    await page.getByRole('button', { name, exact: true }).click();
-    return readFileSync(await (await download).path());
   };
 
   const locateInTopology = (page: Page, label: RegExp) => page.locator('.topology').getByRole('group', { name: label });
@@ -196,30 +185,17 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
   }, async () => {
     const { page, close } = await openLabPage();
     await waitForLogEvent(page, 'is master of VI_1');
-    await selectNode(page, 'rs1');
-    await page.getByRole('button', { name: 'Shell in rs1' }).click();
-    const terminal = page.locator('.terminal:not([hidden]) .xterm-rows');
-    await terminal.filter({ hasText: 'root@rs1' }).waitFor();
-    await page.keyboard.type('svc stop nginx\n');
+    await runLabOk(['exec', LAB, 'rs1', '--', 'svc', 'stop', 'nginx']);
     await waitForLogEvent(page, /lb1 (changed the weight of rs1 in web from \d+ to 0|removed rs1 from web)/);
-    await page.keyboard.type('svc start nginx\n');
+    await runLabOk(['exec', LAB, 'rs1', '--', 'svc', 'start', 'nginx']);
     await waitForLogEvent(page, /lb1 (changed the weight of rs1 in web from 0 to 100|added rs1 to web)/);
     await close();
   });
 
-  it('opens node shells, escapes HTML in their output and closes them with the page', {
-    timeout: 300_000,
-  }, async () => {
+  it('escapes HTML in the log of a node', { timeout: 300_000 }, async () => {
     const { page, close } = await openLabPage();
-    const terminal = page.locator('.terminal:not([hidden]) .xterm-rows');
     await selectNode(page, 'rs1');
-    await page.getByRole('button', { name: 'Shell in rs1' }).click();
-    await terminal.filter({ hasText: 'root@rs1' }).waitFor();
-    await page.keyboard.type("echo '<i id=owned>' $((6 * 7)) | tee /proc/1/fd/1; sleep 1234\n");
-    await terminal.filter({ hasText: '<i id=owned> 42' }).waitFor();
-    await page.keyboard.press('Control+c');
-    await page.keyboard.type('echo $?; sleep 4321\n');
-    await terminal.filter({ hasText: '130' }).waitFor();
+    await runLabOk(['exec', LAB, 'rs1', '--', 'sh', '-c', "echo '<i id=owned> 42' > /proc/1/fd/1"]);
     // The button shows a snapshot, and the engine logs lines with a short delay, so poll.
     const readLogs = async () => {
       await page.getByRole('button', { name: 'Logs of rs1' }).click();
@@ -227,72 +203,15 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     };
     await expect.poll(readLogs, { timeout: UI_TIMEOUT_MS, interval: 500 }).toContain('<i id=owned> 42');
     expect(await page.locator('#owned').count()).toBe(0);
-
-    await selectNode(page, 'client');
-    await page.getByRole('button', { name: 'Shell in client' }).click();
-    await terminal.filter({ hasText: 'root@client' }).waitFor();
-    await page.keyboard.type('exit 3\n');
-    await terminal.filter({ hasText: 'the shell exited with code 3' }).waitFor();
-    const isSleepRunning = async () =>
-      (await runLab(['exec', LAB, 'rs1', '--', 'pgrep', '-fx', 'sleep 4321'])).code === 0;
-    expect(await isSleepRunning()).toBe(true);
-    await close();
-    await expect.poll(isSleepRunning, { timeout: UI_TIMEOUT_MS }).toBe(false);
-  });
-
-  it('offers completions and hover help in the lab file editor', { timeout: 300_000 }, async () => {
-    const { page, close } = await openLabPage();
-    await page.getByRole('button', { name: 'Edit file' }).click();
-    await page.getByRole('textbox', { name: `Lab file of ${LAB}` }).click();
-    await page.keyboard.press('Control+Home');
-    await page.keyboard.press('Enter');
-    await page.keyboard.press('ArrowUp');
-    await page.keyboard.type('driv');
-    await page.getByRole('option', { name: 'driver' }).click();
-    await page.keyboard.type('i');
-    await page.getByRole('option', { name: 'ipvs' }).click();
-    // Validation redraws the line, so it must have finished before the pointer rests on it.
-    await page.getByText('valid', { exact: true }).waitFor();
-    await page.locator('.cm-lintRange-error').first().waitFor({ state: 'detached' });
-    await page.locator('.cm-line', { hasText: 'driver: ipvs' }).getByText('driver').hover();
-    await page.locator('.hint', { hasText: 'Load balancer that the directors run' }).waitFor();
     await close();
   });
 
-  it('shows errors inline and saves the lab file', { timeout: 300_000 }, async () => {
+  it('refuses a fault that would write a file', { timeout: 300_000 }, async () => {
     const { page, close } = await openLabPage();
-    await page.getByRole('button', { name: 'Edit file' }).click();
-    const editor = page.getByRole('textbox', { name: `Lab file of ${LAB}` });
-    await editor.click();
-    await page.keyboard.press('Control+Home');
-    await page.keyboard.type('nonsense: 1\n');
-    await page.getByRole('button', { name: 'line 1 unknown key "nonsense"' }).waitFor();
-    await page.locator('.cm-lintRange-error').filter({ hasText: 'nonsense' }).waitFor();
-    await page.keyboard.press('Control+Home');
-    await page.keyboard.type('# ');
-    await page.getByText('valid', { exact: true }).waitFor();
-    await page.keyboard.press('Control+s');
-    await page
-      .getByRole('status')
-      .filter({ hasText: `saved ${file}` })
-      .waitFor();
-    expect(readFileSync(file, 'utf8')).toMatch(/^# nonsense: 1\n/);
-    await close();
-  });
-
-  it('shows decoded packets live', { timeout: 300_000 }, async () => {
-    const { page, close } = await openLabPage();
-    await page.getByRole('tab', { name: 'Packets' }).click();
-    await page.getByLabel('Packet filter').fill('tcp[tcpflags] & tcp-syn != 0 and host 192.168.100.2');
-    await page.getByRole('button', { name: 'Capture', exact: true }).click();
-    await page.locator('.packets td').filter({ hasText: 'SYN ACK' }).first().waitFor();
-    await page.getByRole('button', { name: 'Stop capture' }).click();
-    await page.getByRole('button', { name: 'Stop capture' }).and(page.locator(':disabled')).waitFor();
-    const frames = new PcapReader().push(await clickAndDownload(page, 'Download'));
-    expect(frames.length).toBeGreaterThan(0);
-    await page.getByLabel('Packet filter').fill('no such filter');
-    await page.getByRole('button', { name: 'Capture', exact: true }).click();
-    await page.getByRole('status').filter({ hasText: 'cannot capture on segment lan' }).waitFor();
+    await page.getByLabel('Fault to inject').fill('write:lb1=/run/owned:text');
+    await page.getByRole('button', { name: 'Inject' }).click();
+    await page.getByRole('status').filter({ hasText: 'the page may not inject' }).waitFor();
+    await runLabOk(['exec', LAB, 'lb1', '--', 'test', '!', '-e', '/run/owned']);
     await close();
   });
 
@@ -314,21 +233,6 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
       await close();
     },
   );
-
-  it('runs the test and shows check results as they arrive', { timeout: 600_000 }, async () => {
-    const { page, close } = await openLabPage();
-    await waitForLogEvent(page, 'is master of VI_1');
-    await page.getByRole('tab', { name: 'Test' }).click();
-    await page.getByRole('button', { name: 'Run test' }).click();
-    await page.locator('.check').first().waitFor();
-    await page.getByRole('heading', { name: /\d+ passed, \d+ failed/ }).waitFor({ timeout: 300_000 });
-    const report = await clickAndDownload(page, 'Report');
-    expect(report.toString()).toContain('<title>lvslab test report');
-    const archivePath = join(folder, 'report.tar.gz');
-    writeFileSync(archivePath, await clickAndDownload(page, 'Report with captures'));
-    expect(execFileSync('tar', ['-tzf', archivePath]).toString().split('\n')).toContain(`${LAB}/lan.pcap`);
-    await close();
-  });
 
   it('probes and draws the VIP of a proxy pair that declares no service', { timeout: 600_000 }, async () => {
     const director = {
@@ -380,8 +284,7 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     await waitForLogEvent(page, 'the lab was removed');
     await expect.poll(() => listLabContainerNames(LAB), { timeout: UI_TIMEOUT_MS }).toEqual([]);
 
-    await page.getByRole('button', { name: 'Edit file' }).click();
-    await page.getByRole('button', { name: 'Start', exact: true }).last().click();
+    await page.getByRole('button', { name: 'Start', exact: true }).click();
     await waitForLogEvent(page, `${LAB} is up`);
     await close();
   });

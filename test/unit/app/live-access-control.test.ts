@@ -33,20 +33,9 @@ describe('HTTP access', () => {
     expect(requestPage({}, { method: 'POST' })).toMatchObject({ status: 405 });
   });
 
-  it('requires the token for every other path', () => {
-    expect(requestPage({}, { path: '/live' })).toMatchObject({ status: 401 });
-    expect(requestPage({}, { path: '/x' })).toMatchObject({ status: 401 });
-    expect(requestPage({ authorization: 'Bearer wrong' }, { path: '/x' })).toMatchObject({ status: 401 });
-    expect(requestPage({ authorization: `Bearer ${TOKEN}` }, { path: '/x' })).toMatchObject({ status: 404 });
-  });
-
-  it('serves files read-only and only with the token', () => {
-    const path = '/file/report/mine/report.html';
-    const authorization = `Bearer ${TOKEN}`;
-    expect(requestPage({}, { path })).toMatchObject({ status: 401 });
-    expect(requestPage({ authorization }, { path })).toBeUndefined();
-    expect(requestPage({ authorization }, { path, method: 'POST' })).toMatchObject({ status: 405 });
-    expect(requestPage({ authorization, origin: 'http://evil.example' }, { path })).toMatchObject({ status: 403 });
+  it.each(['/live', '/x'])('serves nothing at %s, even with the token', (path) => {
+    expect(requestPage({}, { path })).toMatchObject({ status: 404 });
+    expect(requestPage({ 'sec-websocket-protocol': `lvslab, ${TOKEN}` }, { path })).toMatchObject({ status: 404 });
   });
 });
 

@@ -85,7 +85,7 @@ async function watchLab(lab: Lab = fnatLab(), exited: readonly string[] = []) {
   watcher = new LabWatcher(engine as never, lab.name, {
     send: (message) => messages.push(message),
     isPaused: () => false,
-    explainDisabledProbe: () => undefined,
+    probe: true,
   });
   await advanceTime(100);
   const listRunning = (name: string) => programs.filter((p) => p.command[0] === name && !p.stdin.writableEnded);

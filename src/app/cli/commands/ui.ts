@@ -11,14 +11,14 @@ import { withSession } from '../session.ts';
 
 /** `lab ui`: serves the live UI until interrupted. */
 export const uiCommand = defineCommand({
-  arguments: { labs: positional('[lab...]', 'Labs outside labs/ that the UI may start and edit', 'lab') },
+  arguments: { labs: positional('[lab...]', 'Labs outside labs/ that the UI may start', 'lab') },
   flags: {
     ...commonFlags.server(),
     probe: flag('--no-probe', 'Do not send probe requests to the lab being viewed'),
   },
   notes: [
-    'The UI listens on the loopback address. The part of the URL after # is an access token, required for every request',
-    'except those for the static page. Press Ctrl-C to stop; labs keep running and faults stay active.',
+    'The UI listens on the loopback address. The part of the URL after # is an access token, without which the page shows',
+    'no lab. Press Ctrl-C to stop; labs keep running and faults stay active.',
   ],
   examples: ['lab ui', 'lab ui ./mine', 'lab ui --port 8080 --no-open'],
   async run({ labs }, { port = 0, open, probe }) {
