@@ -41,35 +41,54 @@ function findWarnings(incident: Incident): readonly Suspect[] {
   return incident.suspects.filter(({ rule }) => rule && PREDICTING_RULES[rule]?.(incident));
 }
 
+/** A failed check of a finished run, and the start of its step. */
+interface StepIncident {
+  readonly start: RecordingEntry<'step'>;
+  readonly incident: Incident;
+}
+
+/**
+ * Yields the failed checks of a run. `results` must be in the order in which they were reported. The recording of an incident
+ * grows when the next one is requested, so use each before that.
+ */
+export function* listIncidents(
+  { lab, entries, capture }: SavedRun,
+  results: readonly CheckResult[],
+): Generator<StepIncident> {
+  const log = new EntryLog();
+  const pending = [...results];
+  let start: RecordingEntry<'step'> | undefined;
+  for (const [index, entry] of entries.entries()) {
+    log.append(entry);
+    if (entry.kind === 'step') start = entry;
+    if (entry.kind !== 'checkpoint' || !start) continue;
+    for (const failure of pending.splice(0, entry.checks.length).filter(({ verdict }) => verdict === 'failed')) {
+      const recording = new Recording(lab, log, capture, entry);
+      yield { start, incident: new Incident(recording, failure, findSnapshots(entries, index)) };
+    }
+  }
+}
+
 /**
  * Names the causes of a run's failures: one for the first step that failed, and one for each later step that failed
  * because of a different node and setting. Warnings about a configuration follow, and an unknown cause comes last.
  * `results` must be in the order in which they were reported.
  */
-export function diagnoseRun(
-  { lab, entries, capture }: SavedRun,
-  results: readonly CheckResult[],
-): readonly Diagnosis[] {
-  const log = new EntryLog();
-  const pending = [...results];
-  const steps: { index: number; symptoms: Symptom[] }[] = [];
+export function diagnoseRun(run: SavedRun, results: readonly CheckResult[]): readonly Diagnosis[] {
   // Each part of a scenario has its own search.
-  const searches = entries.filter((entry) => entry.kind === 'action').filter(({ name }) => name === SEARCH_ACTION_NAME);
+  const actions = run.entries.filter((entry) => entry.kind === 'action');
+  const searches = actions.filter(({ name }) => name === SEARCH_ACTION_NAME);
   const findSearch = (step: number) =>
     searches.map(({ value }) => value as SearchResult | undefined).find((found) => found?.step === step);
+  const symptomsByStep = new Map<RecordingEntry<'step'>, readonly Symptom[]>();
   const warnings = new Map<string, Diagnosis>();
-  for (const [index, entry] of entries.entries()) {
-    log.append(entry);
-    if (entry.kind === 'step') steps.push({ index: entry.step, symptoms: [] });
-    if (entry.kind !== 'checkpoint') continue;
-    for (const failure of pending.splice(0, entry.checks.length).filter(({ verdict }) => verdict === 'failed')) {
-      const incident = new Incident(new Recording(lab, log, capture, entry), failure, findSnapshots(entries, index));
-      if (failure.id === 'configuration.clean') warnings.set(failure.actual, diagnoseWarnings(incident));
-      steps.at(-1)?.symptoms.push(...listStepSymptoms(incident));
-    }
+  for (const { start, incident } of listIncidents(run, results)) {
+    const { id, actual } = incident.failure;
+    if (id === 'configuration.clean') warnings.set(actual, diagnoseWarnings(incident));
+    symptomsByStep.set(start, [...(symptomsByStep.get(start) ?? []), ...listStepSymptoms(incident)]);
   }
-  const diagnoses = steps
-    .flatMap(({ index, symptoms }) => toDiagnosis(symptoms, findSearch(index)) ?? [])
+  const diagnoses = [...symptomsByStep]
+    .flatMap(([{ step }, symptoms]) => toDiagnosis(symptoms, findSearch(step)) ?? [])
     .sort((a, b) => Number(!a.confirmation) - Number(!b.confirmation));
   const distinct = diagnoses.filter((diagnosis, i) => diagnoses.slice(0, i).every((other) => addsTo(other, diagnosis)));
   return [...distinct, ...warnings.values()].sort(

@@ -503,8 +503,7 @@ class LabTest {
     const { redactor } = this.#evidence;
     const lab = this.#lab;
     const virtualTime = this.#virtualTime;
-    const untested = new Set([...(lab.caveats?.untested ?? []), ...this.#results.flatMap((r) => r.untested ?? [])]);
-    const caveats = untested.size > 0 ? { ...lab.caveats, untested: [...untested] } : lab.caveats;
+    const caveats = collectCaveats(lab, this.#results);
     return {
       lab: lab.name,
       file: argument,
@@ -598,6 +597,12 @@ class LabTest {
     const hadProblem = !['passed', 'skipped'].includes(getRunVerdict(report)) || report.attempts || evidence.writeError;
     if (this.#run.compressEvidence && !hadProblem) await evidence.compress(this.#recordingFiles);
   }
+}
+
+/** Returns the caveats of a lab, with what its checks could not cover. */
+export function collectCaveats({ caveats }: Lab, results: readonly CheckResult[]): Lab['caveats'] {
+  const untested = new Set([...(caveats?.untested ?? []), ...results.flatMap((result) => result.untested ?? [])]);
+  return untested.size > 0 ? { ...caveats, untested: [...untested] } : caveats;
 }
 
 function createClockMismatch({ id, subject, actual }: CheckResult, seed: number): Failure {
