@@ -1,12 +1,13 @@
 import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
-import { LongFilesFirst } from './test/support/sequencer.ts';
 
 /** End-to-end tests that need the engine to themselves: they test labs in parallel, or compare all its images. */
 const EXCLUSIVE = [
   'test/e2e/catalogue/{labs,matrix}.test.ts',
   'test/e2e/clock/parts.test.ts',
-  'test/e2e/registry/*.test.ts',
+  'test/e2e/negative/variants.test.ts',
+  'test/release/fuzz/templates.test.ts',
+  'test/release/registry/*.test.ts',
 ];
 
 /** Labs in real time mostly wait, so three keep two cores busy. With more, their nodes stall. */
@@ -21,7 +22,6 @@ export default defineConfig({
     // A hook may test a whole lab on a busy machine.
     hookTimeout: 300_000,
     globalSetup: ['test/support/temp-dir.ts'],
-    sequence: { sequencer: LongFilesFirst },
     coverage: { include: ['src/**/*.ts'], reporter: ['text-summary', 'html', 'lcovonly'] },
     projects: [
       {
@@ -42,17 +42,23 @@ export default defineConfig({
       },
       {
         extends: true,
-        test: { name: 'replay', include: ['test/replay/*.test.ts'], maxWorkers: cpus, sequence: { groupOrder: 0 } },
+        test: {
+          name: 'replay',
+          include: ['test/replay/*.test.ts'],
+          isolate: false,
+          maxWorkers: cpus,
+          sequence: { groupOrder: 0 },
+        },
       },
       {
         extends: true,
         test: {
           name: 'e2e',
-          include: ['test/e2e/**/*.test.ts'],
+          include: ['test/{e2e,release}/**/*.test.ts'],
           exclude: EXCLUSIVE,
           globalSetup: ['test/support/host-state.ts'],
-          // Each file runs one lab at a time. Recording needs a quieter machine, because a stall stays in the recording.
-          maxWorkers: process.env['LAB_RECORD_VARIANTS'] ? 2 : MAX_LABS,
+          // Each file runs one lab at a time.
+          maxWorkers: MAX_LABS,
           maxConcurrency: 1,
           env: { LAB_JOBS: '1' },
           sequence: { groupOrder: 2 },
@@ -65,6 +71,7 @@ export default defineConfig({
           include: EXCLUSIVE,
           globalSetup: ['test/support/host-state.ts'],
           fileParallelism: false,
+          maxConcurrency: MAX_LABS,
           // The catalogue covers the most features, so a regression shows early in a full run.
           sequence: { groupOrder: 1 },
         },

@@ -108,7 +108,7 @@ async function testLab(lab, folder) {
 }
 
 /** Each negative test breaks a lab in a way that a check must detect. */
-const NEGATIVE_TEST_FILES = ['test/e2e/negative/', 'test/e2e/dpvs/negative.test.ts'];
+const NEGATIVE_TEST_FILES = ['test/e2e/negative/', 'test/release/known-behaviour/dpvs-limits.test.ts'];
 
 /** Runs every live negative test once, with the same concurrency as the test suite. */
 async function runNegativeTests(_, folder) {

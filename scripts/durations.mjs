@@ -5,8 +5,8 @@ import { relative } from 'node:path';
 const SLOWEST_FILES = 15;
 
 /**
- * Saves a span for each test file to `outputFile.durations`. The times of vitest's JSON reporter leave out imports and hooks,
- * in which many files run their labs.
+ * Prints the time of each test file as it ends, and saves the spans to `outputFile.durations`. The times of vitest's own
+ * reporters leave out imports and hooks, in which many files run their labs.
  */
 export default class DurationReporter {
   #config;
@@ -25,7 +25,9 @@ export default class DurationReporter {
     const file = relative(this.#config.root, moduleId);
     const [, area] = /^(?:test\/)?(?:e2e\/|release\/)?([^/]+)/.exec(file);
     const endMs = Date.now();
-    this.#spans.push({ area, file, startMs: this.#startsMs.get(id) ?? endMs, endMs });
+    const startMs = this.#startsMs.get(id) ?? endMs;
+    this.#spans.push({ area, file, startMs, endMs });
+    process.stdout.write(`» ${file} took ${((endMs - startMs) / 1000).toFixed(1)} s\n`);
   }
 
   onTestRunEnd() {

@@ -1,32 +1,51 @@
-// Sets up the machine, runs one test tier and prints `N passed, N failed, N skipped`. Before that line, the full
-// tier prints where its time went.
+// Sets up the machine, runs one test tier and prints `N passed, N failed, N skipped`. Before that line, the longer
+// tiers print where their time went.
 //
-//   npm test [-- VITEST_OPTION...]                      the fast tier
-//   npm run test:full [-- AREA... VITEST_OPTION...]     everything, or the given areas
+//   npm test [-- VITEST_OPTION...]
+//   npm run test:full [-- AREA... VITEST_OPTION...]       by default, all areas
+//   npm run test:release -- AREA... [VITEST_OPTION...]
 import { readdirSync } from 'node:fs';
 import { formatDurations } from './durations.mjs';
 import { runVitest } from './run-vitest.mjs';
 import { logStep, runOrExit, setup } from './setup.mjs';
 
-/** The vitest file filters of each area. Every folder of test/e2e is an area. */
-const AREAS = new Map([
-  ['fast', ['test/unit/', 'test/cli/', 'test/web/', '.smoke.test.ts']],
-  ['replay', ['test/replay/']],
-  ...readdirSync('test/e2e').map((area) => [area, [`test/e2e/${area}/`]]),
-]);
+const FAST_FILTERS = ['test/unit/', 'test/cli/', 'test/web/', '.smoke.test.ts'];
+const STATIC_CHECKS = ['types', 'lint', 'lint:imports', 'lint:unused'];
 
-/** Debian packages for the browser, Compose and shell completion tests, which are skipped without them. */
-const TEST_TOOLS = ['chromium', 'docker-compose', 'fish', 'zsh'];
+/** Makes an area of each subfolder. */
+function listAreas(folder) {
+  return Object.fromEntries(readdirSync(folder).map((area) => [area, [`${folder}/${area}/`]]));
+}
 
-function parseArguments(args) {
+/** The vitest file filters of each area, by tier. */
+const TIERS = {
+  fast: { fast: FAST_FILTERS },
+  full: { fast: FAST_FILTERS, replay: ['test/replay/'], ...listAreas('test/e2e') },
+  release: listAreas('test/release'),
+};
+
+/** Debian packages without which some tests are skipped: those that every run installs, and those of an area. */
+const COMMON_TOOLS = ['chromium', 'docker-compose', 'fish', 'zsh'];
+const AREA_TOOLS = {
+  tutorials: ['ansible-core', 'rsync'],
+  machines: ['ansible-core', 'rsync'],
+  podman: ['podman', 'uidmap'],
+};
+
+function exitWithUsageError(message) {
+  logStep(message);
+  process.exit(2);
+}
+
+function parseArguments([tier, ...args]) {
   const firstOption = args.findIndex((arg) => arg.startsWith('-'));
   const areas = firstOption < 0 ? args : args.slice(0, firstOption);
-  const unknown = areas.find((area) => !AREAS.has(area));
-  if (unknown !== undefined) {
-    logStep(`unknown test area "${unknown}"; expected one of: ${[...AREAS.keys()].join(', ')}`);
-    process.exit(2);
-  }
-  return { areas: areas.length > 0 ? areas : [...AREAS.keys()], vitestOptions: args.slice(areas.length) };
+  const known = Object.keys(TIERS[tier]);
+  const unknown = areas.find((area) => !known.includes(area));
+  if (unknown !== undefined) exitWithUsageError(`unknown test area "${unknown}"; expected one of: ${known.join(', ')}`);
+  if (tier === 'release' && areas.length === 0)
+    exitWithUsageError(`name an area, as in \`npm run test:release -- podman\`: ${known.join(', ')}`);
+  return { tier, areas: areas.length > 0 ? areas : known, vitestOptions: args.slice(areas.length) };
 }
 
 /** Runs an npm script and counts it as one test. Its output is printed at the end, since several run at once. */
@@ -37,30 +56,31 @@ async function runStaticCheck(script) {
   return ok ? { passed: 1 } : { failed: 1 };
 }
 
-const { areas, vitestOptions } = parseArguments(process.argv.slice(2));
+const { tier, areas, vitestOptions } = parseArguments(process.argv.slice(2));
 const setupStartMs = Date.now();
 await setup();
 // Imported late because they need the npm packages that setup() installs.
 const { $ } = await import('zx');
 const { installOptionalTools } = await import('./engine.mjs');
-await installOptionalTools(logStep, [...TEST_TOOLS, ...(areas.includes('tutorials') ? ['ansible-core', 'rsync'] : [])]);
-if (areas.includes('podman')) await installOptionalTools(logStep, ['podman', 'uidmap']);
+await installOptionalTools(logStep, [...COMMON_TOOLS, ...areas.flatMap((area) => AREA_TOOLS[area] ?? [])]);
 
-const isFullTier = areas.some((area) => !['fast', 'replay'].includes(area));
+const needsAllImages = areas.some((area) => !['fast', 'replay'].includes(area));
 // Otherwise the first test that needs one of these images would spend its time limit building it.
-if (isFullTier) runOrExit(process.execPath, ['bin/lab', 'images', 'build', '--all']);
+if (needsAllImages) runOrExit(process.execPath, ['bin/lab', 'images', 'build', '--all']);
 
-const staticChecks = areas.includes('fast') ? ['types', 'lint', 'lint:imports', 'lint:unused'] : [];
 const staticStartMs = Date.now();
-const counts = await Promise.all(staticChecks.map(runStaticCheck));
+const counts = await Promise.all(areas.includes('fast') ? STATIC_CHECKS.map(runStaticCheck) : []);
 const stages = [
   { area: 'setup and images', startMs: setupStartMs, endMs: staticStartMs },
   { area: 'types and lint', startMs: staticStartMs, endMs: Date.now() },
 ];
 logStep('tests');
-const tests = await runVitest([...areas.flatMap((area) => AREAS.get(area)), ...vitestOptions]);
+const tests = await runVitest([...areas.flatMap((area) => TIERS[tier][area]), ...vitestOptions]);
 counts.push(tests.count);
-if (isFullTier) process.stdout.write(formatDurations([...stages, ...tests.spans]));
+if (tier !== 'fast') process.stdout.write(formatDurations([...stages, ...tests.spans]));
+
 const sum = (outcome) => counts.reduce((total, count) => total + (count[outcome] ?? 0), 0);
+const hasOnlySkipped = sum('passed') === 0 && sum('failed') === 0;
+if (hasOnlySkipped) logStep('no test ran: the filter matches none, or this machine lacks what they need');
 process.stdout.write(`${sum('passed')} passed, ${sum('failed')} failed, ${sum('skipped')} skipped\n`);
-process.exitCode = sum('failed') > 0 ? 1 : 0;
+process.exitCode = sum('failed') > 0 || hasOnlySkipped ? 1 : 0;

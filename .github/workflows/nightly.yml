@@ -6,12 +6,21 @@ on:
 jobs:
   full:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
-    # The tier is bound by CPU time, and a slow runner would not finish all of it.
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      - run: sudo env "PATH=$PATH" npm run test:full
+  release:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
     strategy:
       fail-fast: false
       matrix:
-        shard: [1, 2, 3]
+        # The area checklist needs a DPVS build, which a runner does not have.
+        area: [builds, fuzz, known-behaviour, kubernetes, lifecycle, machines, podman, registry]
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
@@ -20,7 +29,7 @@ jobs:
       # The Kubernetes tests install their cluster from conda-forge.
       - uses: mamba-org/setup-micromamba@v2
       # The Kubernetes tests create network namespaces, which needs root.
-      - run: sudo env "PATH=$PATH" CI=true npm run test:full -- --shard=${{ matrix.shard }}/3
+      - run: sudo env "PATH=$PATH" npm run test:release -- ${{ matrix.area }}
   package:
     runs-on: ubuntu-24.04
     timeout-minutes: 20

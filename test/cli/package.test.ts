@@ -56,7 +56,7 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 describe('the package', () => {
   it('contains only the required files', () => {
-    // The manual is slow to build, so test/e2e/features/manual.test.ts checks it.
+    // The manual is slow to build, so test/release/builds/manual.test.ts checks it.
     expect(
       readdirSync(installed)
         .filter((name) => name !== 'site')

@@ -1,15 +1,15 @@
 /**
- * Stores a recorded run as one small file. To adapt recordings to a change of the model, pass each of `listArchives()` through
- * `readArchive` and `writeArchive`.
+ * Stores recorded runs as one small file.
  *
- * The file is compressed with Brotli. It has three lines of JSON (the header, the body and the body's integers), and then the
- * bytes of the frames. Times, counters and sequence numbers are stored as differences, which halves its size.
+ * The file is compressed with Brotli. Its first line is a header in JSON. Each run follows as two lines of JSON (its body, and
+ * the body's integers) and the bytes of its frames. Times, counters and sequence numbers are stored as differences, which
+ * halves the size.
  */
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { brotliCompressSync, brotliDecompressSync, constants } from 'node:zlib';
 import type { Lab } from '../../src/core/model/lab.ts';
-import type { Caveats } from '../../src/core/model/user-files.ts';
+import { requireDefined } from '../../src/core/model/lookup.ts';
 import { PacketStore } from '../../src/core/net/packet-store.ts';
 import { parsePacket } from '../../src/core/net/parse-packet.ts';
 import { encodePcap, type Frame } from '../../src/core/net/pcap.ts';
@@ -24,17 +24,17 @@ export const ARCHIVE_EXTENSION = '.br';
 /** The two highest qualities take ten times as long, and save less than a tenth. */
 const BROTLI_PARAMS = { [constants.BROTLI_PARAM_QUALITY]: 9, [constants.BROTLI_PARAM_LGWIN]: 24 };
 
-interface Header {
-  readonly lab: Lab;
-  /** Only in the recording of a variant: the digest of its input, and the caveats of its report. */
-  readonly variant?: { readonly digest: string; readonly caveats: Caveats | undefined } | undefined;
-}
-
-export interface Archive extends Header {
+/** What was recorded during a scenario. */
+export interface ArchivedRun {
   /** Without the entry `end`. */
   readonly entries: readonly RecordingEntry[];
   /** By segment. The checksums of IPv4 and TCP, which no check reads, are not stored. */
   readonly frames: Readonly<Record<string, readonly Frame[]>>;
+}
+
+export interface Archive<Header> {
+  readonly header: Header;
+  readonly runs: readonly ArchivedRun[];
 }
 
 interface Body {
@@ -42,46 +42,62 @@ interface Body {
   readonly frames: Record<string, (Omit<Frame, 'bytes'> & { readonly length: number })[]>;
 }
 
-/** Lists the paths of the archives in some folders, by default of all. */
-export function listArchives(folders = [RECORDINGS_FOLDER, VARIANT_RECORDINGS_FOLDER]): readonly string[] {
-  return folders
-    .flatMap((folder) => readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((name) => join(folder, name)))
-    .filter((path) => path.endsWith(ARCHIVE_EXTENSION));
+/** Lists the paths of the archives in a folder and its subfolders. */
+export function listArchives(folder: string): readonly string[] {
+  const names = readdirSync(folder, { recursive: true, encoding: 'utf8' });
+  return names.filter((name) => name.endsWith(ARCHIVE_EXTENSION)).map((name) => join(folder, name));
 }
 
 /** @param editText Applied to the JSON text, for example to remove paths. It must change only strings. */
-export function writeArchive(path: string, archive: Archive, editText = (text: string) => text): void {
-  const { lab, variant, entries, frames } = archive;
-  const body: Body = { entries, frames: {} };
-  const copies: Buffer[] = [];
-  for (const [segment, list] of Object.entries(frames)) {
-    body.frames[segment] = list.map(({ bytes, ...frame }) => ({ ...frame, length: bytes.length }));
-    for (const { bytes } of list) copies.push(Buffer.from(bytes));
-  }
-  convertTcpHeaders(copies, 'to differences');
-  const text = editText([JSON.stringify({ lab, variant }), ...stringifyInColumns(body), ''].join('\n'));
+export function writeArchive(
+  path: string,
+  { header, runs }: Archive<unknown>,
+  editText = (text: string) => text,
+): void {
+  const toLine = (json: string) => Buffer.from(`${editText(json)}\n`);
+  const chunks = runs.flatMap(({ entries, frames }) => {
+    const body: Body = { entries, frames: {} };
+    for (const [segment, list] of Object.entries(frames))
+      body.frames[segment] = list.map(({ bytes, ...frame }) => ({ ...frame, length: bytes.length }));
+    const copies = Object.values(frames).flatMap((list) => list.map(({ bytes }) => Buffer.from(bytes)));
+    convertTcpHeaders(copies, 'to differences');
+    return [...stringifyInColumns(body).map(toLine), Buffer.concat(copies)];
+  });
+  const data = Buffer.concat([toLine(JSON.stringify(header)), ...chunks]);
   mkdirSync(dirname(path), { recursive: true });
-  writeFileSync(path, brotliCompressSync(Buffer.concat([Buffer.from(text), ...copies]), { params: BROTLI_PARAMS }));
+  writeFileSync(path, brotliCompressSync(data, { params: BROTLI_PARAMS }));
 }
 
-export function readArchive(path: string): Archive {
-  const reader = openArchive(path);
-  const header = JSON.parse(reader.readLine()) as Header;
-  const body = parseColumns(reader.readLine(), reader.readLine()) as Body;
-  const frames: Record<string, Frame[]> = {};
-  for (const [segment, list] of Object.entries(body.frames))
-    frames[segment] = list.map(({ length, ...frame }) => ({ ...frame, bytes: reader.readBytes(length) }));
-  const allBytes = Object.values(frames).flatMap((list) => list.map(({ bytes }) => bytes));
-  convertTcpHeaders(allBytes, 'from differences');
-  return { ...header, entries: body.entries, frames };
+export function readArchive<Header>(path: string): Archive<Header> {
+  const data = brotliDecompressSync(readFileSync(path));
+  let offset = 0;
+  const readBytes = (length: number) => {
+    offset += length;
+    return data.subarray(offset - length, offset);
+  };
+  const readLine = () => readBytes(data.indexOf('\n', offset) + 1 - offset).toString();
+
+  const header = JSON.parse(readLine()) as Header;
+  const runs: ArchivedRun[] = [];
+  while (offset < data.length) {
+    const body = parseColumns(readLine(), readLine()) as Body;
+    const frames: Record<string, Frame[]> = {};
+    for (const [segment, list] of Object.entries(body.frames))
+      frames[segment] = list.map(({ length, ...frame }) => ({ ...frame, bytes: readBytes(length) }));
+    const allBytes = Object.values(frames).flatMap((list) => list.map(({ bytes }) => bytes));
+    convertTcpHeaders(allBytes, 'from differences');
+    runs.push({ entries: body.entries, frames });
+  }
+  return { header, runs };
 }
 
-/** Much faster than `readArchive`. */
-export function readArchiveHeader(path: string): Header {
-  return JSON.parse(openArchive(path).readLine()) as Header;
+/** Reads an archive that has one run and its lab. */
+export function readExample(path: string): ArchivedRun & { readonly lab: Lab } {
+  const { header, runs } = readArchive<{ lab: Lab }>(path);
+  return { lab: header.lab, ...requireDefined(runs[0], 'run') };
 }
 
-export function toSavedRun({ lab, entries, frames }: Archive): SavedRun {
+export function toSavedRun({ lab, entries, frames }: ArchivedRun & { readonly lab: Lab }): SavedRun {
   const capture = new PacketStore();
   for (const [segment, list] of Object.entries(frames)) {
     const packets = list.map((frame, index) => parsePacket(frame, segment, index + 1));
@@ -92,26 +108,15 @@ export function toSavedRun({ lab, entries, frames }: Archive): SavedRun {
   return { lab, entries: [...entries, { kind: 'end', timeUs, entries: entries.length, frames: counts }], capture };
 }
 
-/** Writes the lab, the recording and the captures of an archive as the files of a report folder. */
-export function extractArchive(path: string, folder: string): void {
-  const archive = readArchive(path);
-  const lines = toSavedRun(archive).entries.map((entry) => `${JSON.stringify(entry)}\n`);
+/** Writes the lab, the recording and the captures of such an archive as the files of a report folder. */
+export function extractExample(path: string, folder: string): void {
+  const example = readExample(path);
+  const lines = toSavedRun(example).entries.map((entry) => `${JSON.stringify(entry)}\n`);
   mkdirSync(folder, { recursive: true });
-  writeFileSync(join(folder, SAVED_LAB_FILE), JSON.stringify(archive.lab));
+  writeFileSync(join(folder, SAVED_LAB_FILE), JSON.stringify(example.lab));
   writeFileSync(join(folder, RECORDING_FILE), lines.join(''));
-  for (const [segment, list] of Object.entries(archive.frames))
+  for (const [segment, list] of Object.entries(example.frames))
     writeFileSync(join(folder, getPcapFileName(segment)), encodePcap(list));
-}
-
-function openArchive(path: string) {
-  const data = brotliDecompressSync(readFileSync(path));
-  let offset = 0;
-  const readBytes = (length: number) => {
-    offset += length;
-    return data.subarray(offset - length, offset);
-  };
-  const readLine = () => readBytes(data.indexOf('\n', offset) + 1 - offset).toString();
-  return { readBytes, readLine };
 }
 
 /** Replaces each integer with 0. The second text lists them by key, each as the difference from the one before. */

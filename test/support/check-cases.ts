@@ -1,4 +1,4 @@
-/** Table-driven tests of evaluators. The table states each verdict, and a snapshot holds the rest of each result. */
+/** Table-driven tests of evaluators. The table states each verdict, and a snapshot holds the rest of each result, without its wording. */
 import { expect } from 'vitest';
 import type { Lab } from '../../src/core/model/lab.ts';
 import { requireDefined } from '../../src/core/model/lookup.ts';
@@ -39,18 +39,24 @@ export function getPlannedCheck(lab: Lab, id: string): Check {
 }
 
 export function describePlannedCheck({ id, subject, expected, waitMs, requires = [] }: Check): string {
+  // A planned check has its limits only in its description.
+  const limits = expected.match(/\b[\d.]+ (ms|s)\b/g) ?? [];
   const notes = [
+    ...limits,
     ...(waitMs ? [`waits ${Math.round(waitMs)} ms`] : []),
     ...requires.map((r) => `needs ${r.id}${r.subject === subject ? '' : ` ${r.subject}`}`),
   ];
-  return `${id} ${subject}: ${expected}${notes.length > 0 ? ` [${notes.join(', ')}]` : ''}`;
+  return `${id} ${subject}${notes.length > 0 ? ` [${notes.join(', ')}]` : ''}`;
 }
 
-function describeEvaluation({ verdict, actual, frames, evidence = [], ...rest }: Evaluation): string {
+/** The fields that are written for people. */
+const TEXT_FIELDS = ['actual', 'expected', 'value', 'gap', 'change', 'untested', 'reproduce'];
+
+function describeEvaluation({ verdict, frames, evidence = [], ...rest }: Evaluation): string {
   const fields = Object.entries({ ...rest, unexpected: frames?.filter((f) => f.unexpected).length || undefined })
-    .filter(([, value]) => value !== undefined)
+    .filter(([key, value]) => value !== undefined && !TEXT_FIELDS.includes(key))
     .map(([key, value]) => `${key}=${JSON.stringify(value).replaceAll('"', '')}`);
-  return [`${verdict}: ${actual}`, ...evidence, ...fields.sort()].join(' | ');
+  return [verdict, ...evidence, ...fields.sort()].join(' | ');
 }
 
 /** Takes named evaluations, grouped by the verdict that they must have. */

@@ -1,4 +1,4 @@
-/** The labs from `lab init` that the full tier tests. */
+/** The labs from `lab init` that the tests run. */
 import {
   type LabTemplate,
   TEMPLATE_ARMS,

@@ -74,7 +74,7 @@ export function writeBrokenLab(folder: string, testCase: BrokenLab, name = 'brok
 
 export const NEGATIVE_TEST_TIMEOUT_MS = 300_000;
 
-export interface LabTestOutput extends Omit<Outcome, 'stdout'> {
+export interface LabTestOutput extends Omit<Outcome, 'stdout' | 'stderr'> {
   /** The report folder. */
   readonly report: string;
 }

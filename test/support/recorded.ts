@@ -16,19 +16,18 @@ import { getPcapFileName } from '../../src/verify/results/evidence.ts';
 import { replayRun } from '../../src/verify/scenario/replay.ts';
 import {
   ARCHIVE_EXTENSION,
-  type Archive,
+  type ArchivedRun,
   listArchives,
   RECORDINGS_FOLDER,
-  readArchive,
+  readExample,
   toSavedRun,
   writeArchive,
 } from './archive.ts';
+import { formatVerdict } from './verdicts.ts';
 
 /** Smaller amounts of unneeded data stay, since ignoring them is part of what a check must do. */
 const MIN_REMOVED_PACKETS = 200;
 const MIN_REMOVED_ENTRY_BYTES = 20_000;
-/** Each try replays the whole run. */
-const MAX_TRIED_GROUPS = 12;
 /** What a recording costs apart from its packets, in packets. */
 const BASE_COST = 500;
 
@@ -37,14 +36,19 @@ export function getResultsPath(archivePath: string): string {
   return `${archivePath.slice(0, -ARCHIVE_EXTENSION.length)}.snap`;
 }
 
-export function readRecordedResults(): readonly CheckResult[] {
-  return listArchives([RECORDINGS_FOLDER])
-    .flatMap((path) => readFileSync(getResultsPath(path), 'utf8').match(/.+/g) ?? [])
-    .map((line) => JSON.parse(line) as CheckResult);
+/** Lists the ID and verdict of every result in test/recorded. */
+export function readRecordedResults(): readonly Pick<CheckResult, 'id' | 'verdict'>[] {
+  const lines = listArchives(RECORDINGS_FOLDER).flatMap(
+    (path) => readFileSync(getResultsPath(path), 'utf8').match(/.+/g) ?? [],
+  );
+  return lines.map((line) => {
+    const [verdict, id = ''] = line.split(' ');
+    return { id, verdict: verdict as Verdict };
+  });
 }
 
 export function formatResults(results: readonly CheckResult[]): string {
-  return results.map((result) => `${JSON.stringify(result)}\n`).join('');
+  return results.map((result) => `${formatVerdict(result)}\n`).join('');
 }
 
 /** Names what a result is an example of, such as `vrrp.master failed`. */
@@ -144,7 +148,7 @@ function trimRun({ folder, stepUs }: Candidate, wanted: readonly string[]): Save
     return { lab: run.lab, entries: remaining, capture };
   };
   const isReproduced = (selected: readonly LocatedResult[]) =>
-    formatResults(replayRun(buildRun(selected))) === formatResults(selected.map((check) => check.result));
+    JSON.stringify(replayRun(buildRun(selected))) === JSON.stringify(selected.map((check) => check.result));
   const tryRemove = (items: readonly (RecordingEntry | Packet)[]) => {
     for (const item of items) removed.add(item);
     if (isReproduced(needed)) return true;
@@ -164,51 +168,29 @@ function trimRun({ folder, stepUs }: Candidate, wanted: readonly string[]): Save
   return buildRun(checks.filter((check) => isReproduced([check])));
 }
 
-/** Returns a run without those of its largest groups of packets that `isEquivalent` allows to remove. */
-export function removeUnneededPackets(run: SavedRun, isEquivalent: (trimmed: SavedRun) => boolean): SavedRun {
-  let trimmed = run;
-  // Most packets belong to the probe, whose samples are recorded too, and checks read them only in a few periods.
-  const boundariesUs = run.entries.flatMap(({ kind, timeUs }) =>
-    ['checkpoint', 'fault'].includes(kind) ? timeUs : [],
-  );
-  const getPeriod = ({ kind, timeUs }: Packet) => `${kind} ${boundariesUs.findIndex((endUs) => timeUs <= endUs)}`;
-  for (const getGroup of [getPeriod, getPacketGroup]) {
-    const groups = groupBy(trimmed.capture.packetsSince(0), getGroup).filter(
-      ({ length }) => length >= MIN_REMOVED_PACKETS,
-    );
-    for (const group of groups.sort((a, b) => b.length - a.length).slice(0, MAX_TRIED_GROUPS)) {
-      const removed = new Set(group);
-      const capture = new PacketStore();
-      for (const packet of trimmed.capture.packetsSince(0)) if (!removed.has(packet)) capture.add(packet);
-      if (isEquivalent({ ...run, capture })) trimmed = { ...run, capture };
-    }
-  }
-  return trimmed;
-}
-
 function getPacketGroup(packet: Packet): string {
   return `${packet.segment} ${packet.kind} ${packet.kind === 'tcp' && [packet.syn, packet.payload.length > 0]}`;
 }
 
 /** Writes a trimmed run and its results, which it returns as a replay of the archive gives them. */
 function writeRecording(path: string, source: string, run: SavedRun): readonly CheckResult[] {
-  writeArchive(path, toArchive(run, source), (text) =>
+  writeArchive(path, { header: { lab: run.lab }, runs: [toArchivedRun(run, source)] }, (text) =>
     text.replaceAll(`${process.cwd()}/`, '').replaceAll(new RegExp(`${tmpdir()}(/lvslab-[\\w-]+)+/`, 'g'), ''),
   );
-  const results = replayRun(toSavedRun(readArchive(path)));
+  const results = replayRun(toSavedRun(readExample(path)));
   writeFileSync(getResultsPath(path), formatResults(results));
   return results;
 }
 
 /** The frames of the trimmed run come from the report in `source`. */
-export function toArchive({ lab, entries, capture }: SavedRun, source: string): Archive {
+function toArchivedRun({ lab, entries, capture }: SavedRun, source: string): ArchivedRun {
   const frames: Record<string, readonly Frame[]> = {};
   for (const { name } of lab.segments) {
     const packets = capture.packetsSince(0).filter(({ segment }) => segment === name);
     const numbers = new Set(packets.map(({ frameNumber }) => frameNumber));
     frames[name] = [...readReportFrames(source, getPcapFileName(name))].filter((_, index) => numbers.has(index + 1));
   }
-  return { lab, entries: entries.filter(({ kind }) => kind !== 'end'), frames };
+  return { entries: entries.filter(({ kind }) => kind !== 'end'), frames };
 }
 
 function groupBy<T>(items: readonly T[], getKey: (item: T) => unknown): T[][] {

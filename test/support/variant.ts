@@ -1,43 +1,32 @@
 /** Runs variants live, records them and replays them. See "Variants" in CONTRIBUTING.md. */
-import { createHash } from 'node:crypto';
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { existsSync, lstatSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { type CheckResult, countResults, type Diagnosis, type Event } from '../../src/core/events.ts';
-import type { Caveats } from '../../src/core/model/user-files.ts';
-import { getReportsExitCode, readReports } from '../../src/report/read.ts';
-import { EventFormatter, sanitizeEvent } from '../../src/report/terminal/format.ts';
-import { createStyle } from '../../src/report/terminal/print.ts';
-import { formatCaveats, formatDiagnoses } from '../../src/report/terminal/verdict.ts';
-import { diagnoseRun } from '../../src/verify/diagnosis/diagnose-run.ts';
-import { loadSavedRun, type SavedRun } from '../../src/verify/recording/saved-run.ts';
-import type { Report } from '../../src/verify/results/history.ts';
-import { replayRun } from '../../src/verify/scenario/replay.ts';
-import {
-  ARCHIVE_EXTENSION,
-  readArchive,
-  readArchiveHeader,
-  toSavedRun,
-  VARIANT_RECORDINGS_FOLDER,
-  writeArchive,
-} from './archive.ts';
-import { CLOCK_FLAGS, formatOutput, keepReport, runLab, runLabOk } from './cli.ts';
-import { getWorstVerdict, removeUnneededPackets, toArchive, toExample } from './recorded.ts';
-
-const MAX_RECORDING_BYTES = 500e3;
+import type { CheckResult, Diagnosis } from '../../src/core/events.ts';
+import { readReports } from '../../src/report/read.ts';
+import { replayReports } from '../../src/report/replay.ts';
+import { ARCHIVE_EXTENSION, VARIANT_RECORDINGS_FOLDER } from './archive.ts';
+import { assertCliSuccess, CLOCK_FLAGS, type CliResult, formatOutput, keepReport, runLab, runLabOk } from './cli.ts';
+import { getWorstVerdict, toExample } from './recorded.ts';
+import { runLabInProcess } from './replay/in-process.ts';
+import { recordObservations } from './replay/record.ts';
+import { hash, type Recording, readRecording, writeRecording } from './replay/recording.ts';
+import { replayCommand } from './replay/replay.ts';
+import { keepReadFrames, removeLargeGroups } from './replay/trim.ts';
+import { formatVerdict } from './verdicts.ts';
 
 /** A lab, usually broken in one way, and what its test must report. */
 export interface Variant {
   readonly title: string;
-  /** The full tier runs it live, so it has no recording. */
+  /** Set if it tests how a lab is started or driven, which a replay does not repeat. It then has no recording. */
   readonly live?: boolean | undefined;
   /** The IDs of checks that must get their worst verdict. */
   readonly fails?: readonly string[] | undefined;
   readonly needsDpvs?: boolean | undefined;
   /** Writes all files of the lab to an empty folder. Returns the arguments of `lab test`, which runs in that folder. */
   write(folder: string): readonly string[] | Promise<readonly string[]>;
-  /** Commands to run in the started lab before its test. */
+  /** Commands to run in the started lab before its test. The first argument of the test must then be the lab. */
   readonly changes?: readonly (readonly [node: string, ...command: string[]])[];
   /** Asserts everything apart from `fails`. */
   verify(outcome: Outcome): void;
@@ -46,12 +35,22 @@ export interface Variant {
 /** What `lab test` reports, live or in a replay. */
 export interface Outcome {
   readonly code: number | null;
+  /** With `--since`, those of all runs. */
   readonly results: readonly CheckResult[];
   readonly diagnoses: readonly Diagnosis[];
   /** What `lab test --verbose` prints. */
   readonly stdout: string;
-  /** A line `VERDICT ID SUBJECT: ACTUAL` for each result. A live run adds stderr and the ends of the nodes' logs. */
+  readonly stderr: string;
+  /** stderr, and a line `VERDICT ID SUBJECT: ACTUAL` for each result. A live run adds the ends of the nodes' logs. */
   readonly output: string;
+}
+
+/** Returns a `verify` that asserts the exit code, and patterns for what the command prints. */
+export function expectOutput(exitCode: number, ...patterns: readonly RegExp[]): Variant['verify'] {
+  return ({ code, stdout, stderr }) => {
+    for (const pattern of patterns) expect(stderr + stdout).toMatch(pattern);
+    expect(code, stderr + stdout).toBe(exitCode);
+  };
 }
 
 export interface NamedVariant extends Variant {
@@ -62,30 +61,25 @@ export interface NamedVariant extends Variant {
 /** A variant whose files are written. */
 export interface PreparedVariant extends NamedVariant {
   readonly folder: string;
+  readonly labName: string;
   readonly args: readonly string[];
   /** Of the files, arguments and changes. */
   readonly digest: string;
-  /** Whether it has a recording with this digest. */
-  readonly isRecorded: boolean;
 }
 
-/** Writes the files of each variant to a subfolder of `parent`. */
-export async function prepareVariants(variants: readonly NamedVariant[], parent: string): Promise<PreparedVariant[]> {
-  const prepared: PreparedVariant[] = [];
-  for (const variant of variants) {
-    const folder = join(parent, variant.name);
-    mkdirSync(folder, { recursive: true });
-    const args = await variant.write(folder);
-    // An imported lab file names the schema by its path in this checkout.
-    const input = JSON.stringify([args, variant.changes, readFiles(folder)]);
-    const digest = hash(input.replaceAll(folder, '').replaceAll(process.cwd(), ''));
-    prepared.push({ ...variant, folder, args, digest, isRecorded: readRecordedDigest(variant) === digest });
-  }
-  return prepared;
+export function getLabName({ name }: NamedVariant): string {
+  return `variant-${hash(name).slice(0, 8)}`;
 }
 
-function hash(text: string): string {
-  return createHash('sha256').update(text).digest('hex');
+/** Writes the files of a variant to a subfolder of `parent`. */
+export async function prepareVariant(variant: NamedVariant, parent: string): Promise<PreparedVariant> {
+  const folder = join(parent, variant.name);
+  mkdirSync(folder, { recursive: true });
+  const args = await variant.write(folder);
+  // An imported lab file names the schema by its path in this checkout.
+  const input = JSON.stringify([args, variant.changes, readFiles(folder)]);
+  const digest = hash(input.replaceAll(folder, '').replaceAll(process.cwd(), ''));
+  return { ...variant, folder, labName: getLabName(variant), args, digest };
 }
 
 function readFiles(folder: string): readonly (readonly [name: string, isExecutable: boolean, content: string])[] {
@@ -93,21 +87,27 @@ function readFiles(folder: string): readonly (readonly [name: string, isExecutab
     .sort()
     .flatMap((name) => {
       const path = join(folder, name);
-      const stats = statSync(path);
+      const stats = lstatSync(path);
       return stats.isFile() && !name.endsWith('.md')
         ? [[name, (stats.mode & 0o100) > 0, readFileSync(path, 'latin1')] as const]
         : [];
     });
 }
 
-/** Returns the path of the archive of a variant, such as `imported/weight-fails`. */
+/** Returns the path of the recording of a variant, such as `imported/weight-fails`. */
 export function getRecordingPath(name: string): string {
   return join(VARIANT_RECORDINGS_FOLDER, name + ARCHIVE_EXTENSION);
 }
 
-function readRecordedDigest({ name }: NamedVariant): string | undefined {
+export function hasRecording({ name }: NamedVariant): boolean {
+  return existsSync(getRecordingPath(name));
+}
+
+/** Returns undefined if a variant has no recording, or its files have changed since. */
+export function findRecording({ name, digest }: PreparedVariant): Recording | undefined {
   const path = getRecordingPath(name);
-  return existsSync(path) ? readArchiveHeader(path).variant?.digest : undefined;
+  const recording = existsSync(path) ? readRecording(path) : undefined;
+  return recording?.digest === digest ? recording : undefined;
 }
 
 function verifyOutcome(variant: Variant, outcome: Outcome): void {
@@ -116,94 +116,94 @@ function verifyOutcome(variant: Variant, outcome: Outcome): void {
   variant.verify(outcome);
 }
 
-function listVerdicts({ results }: Outcome): readonly string[] {
-  return results.map(({ id, subject, verdict }) => `${verdict} ${id} ${subject}`);
+function getTestArguments({ args, labName }: PreparedVariant): readonly string[] {
+  return ['test', ...CLOCK_FLAGS, ...args, '--name', labName, '--verbose'];
 }
 
-/** Tests the variant's lab under a name that starts with `prefix`, and verifies the outcome. Returns the report folder. */
-export async function testLive(variant: PreparedVariant, prefix: string): Promise<string> {
-  const { folder: cwd, args, changes } = variant;
-  const name = `${prefix}${hash(variant.name).slice(0, 8)}`;
-  const folder = `${cwd}.report`;
-  const test = (target: readonly string[]) =>
-    runLab(['test', ...CLOCK_FLAGS, ...target, '--verbose', '--report', folder], { cwd });
+function getReportFolder({ folder }: PreparedVariant): string {
+  return `${folder}.report`;
+}
+
+/** Tests a variant in a real lab with `run`, which runs the CLI, and verifies the outcome. */
+async function testInLab(
+  variant: PreparedVariant,
+  run: (args: readonly string[]) => Promise<CliResult>,
+): Promise<Outcome> {
+  const { args, labName, changes } = variant;
+  const folder = getReportFolder(variant);
+  const test = () => run([...getTestArguments(variant), '--report', folder]);
   const testAfterChanges = async () => {
-    await runLabOk(['up', ...args, '--name', name], { cwd });
-    for (const [node, ...command] of changes ?? []) await runLabOk(['exec', name, node, '--', ...command]);
-    return test([name]);
+    const up = ['up', args[0] ?? '', '--name', labName];
+    assertCliSuccess(up, await run(up));
+    for (const [node, ...command] of changes ?? []) await runLabOk(['exec', labName, node, '--', ...command]);
+    return test();
   };
   const { code, stdout, stderr } = await (changes
-    ? testAfterChanges().finally(() => runLabOk(['down', name]))
-    : test([...args, '--name', name]));
+    ? testAfterChanges().finally(() => runLabOk(['down', labName, '--force']))
+    : test());
   keepReport(folder, variant.name.replace('/', '-'));
-  const [report] = existsSync(join(folder, 'results.json')) ? readReports(folder) : [];
-  const { results = [], diagnoses = [], caveats } = report ?? {};
-  const live = { code, results, diagnoses, stdout, output: formatOutput(results, stderr, folder) };
-  verifyOutcome(variant, live);
-  if (variant.fails?.[0]) {
-    const replayed = replay(loadSavedRun(folder), caveats);
-    expect(listVerdicts(replayed)).toEqual(listVerdicts(live));
-    verifyOutcome(variant, replayed);
-  }
-  return folder;
+  const reports = existsSync(join(folder, 'results.json')) ? readReports(folder) : [];
+  const { results = [], diagnoses = [] } = reports[0] ?? {};
+  const outcome = { code, results, diagnoses, stdout, stderr, output: formatOutput(results, stderr, folder) };
+  verifyOutcome(variant, outcome);
+  return outcome;
 }
 
-/** Evaluates the variant's recording, and verifies the outcome. */
-export function testRecorded(variant: NamedVariant): void {
-  const archive = readArchive(getRecordingPath(variant.name));
-  verifyOutcome(variant, replay(toSavedRun(archive), archive.variant?.caveats));
+/** Tests a variant with the built CLI. If a check must fail, `lab report replay` must fail it too. */
+export async function testLive(variant: PreparedVariant): Promise<void> {
+  await testInLab(variant, (args) => runLab(args, { cwd: variant.folder }));
+  if (variant.fails?.[0]) expect(replayReports(getReportFolder(variant))).toMatchObject([{ differences: [] }]);
 }
 
-function replay(run: SavedRun, caveats: Caveats | undefined): Outcome {
-  const lab = run.lab.name;
-  const results = replayRun(run);
-  const diagnoses = diagnoseRun(run, results);
-  const pending = [...results];
-  const events = run.entries.flatMap((entry): Event[] => {
-    if (entry.kind === 'step') return [{ type: 'step', lab, title: pending[0]?.step ?? '' }];
-    if (entry.kind === 'fault') return [{ type: 'fault', lab, text: entry.text, timeUs: entry.timeUs }];
-    if (entry.kind !== 'checkpoint') return [];
-    return pending.splice(0, entry.checks.length).map((result) => ({ type: 'check', lab, result }));
-  });
-  const formatter = new EventFormatter(createStyle({}), { verbose: true });
-  const lines = events.flatMap((event) => formatter.format(sanitizeEvent(event)));
-  const stdout = [...lines, ...formatCaveats(lab, caveats), ...formatDiagnoses([{ lab, diagnoses }]), ''].join('\n');
-  const code = getReportsExitCode([{ counts: countResults(results), interrupted: false } as Report]);
-  return { code, results, diagnoses, stdout, output: formatOutput(results) };
+/** Replays a variant, and verifies the outcome. */
+export async function testRecorded(variant: PreparedVariant, recording: Recording): Promise<Outcome> {
+  const { code, stdout, stderr, reports } = await replayCommand(getTestArguments(variant), variant.folder, recording);
+  const results = reports.flatMap((report) => report.results);
+  const diagnoses = reports.flatMap((report) => report.diagnoses);
+  const outcome = { code, results, diagnoses, stdout, stderr, output: formatOutput(results, stderr) };
+  verifyOutcome(variant, outcome);
+  return outcome;
+}
+
+/** Returns what trimming a recording must not change: the verdicts, the messages of failures, and the diagnoses. */
+function summarize({ results, diagnoses }: Outcome): string {
+  const failures = results.filter(({ verdict }) => verdict !== 'passed').map(({ actual }) => actual);
+  return JSON.stringify([results.map(formatVerdict), failures, diagnoses]);
 }
 
 /**
- * Saves the report of a live run as the variant's recording, without the packets that no verdict, failure message,
- * diagnosis or assertion depends on.
- * @throws Error if the recording is large, or does not pass the variant's assertions. The variant then has no recording.
+ * Tests a variant in a real lab, and saves its recording.
+ * @throws Error if it does not pass its assertions, or if its replay differs.
  */
-export function recordVariant(variant: PreparedVariant, report: string): void {
-  const path = getRecordingPath(variant.name);
-  const caveats = readReports(report)[0]?.caveats;
-  const summarize = (run: SavedRun) => {
-    const outcome = replay(run, caveats);
-    verifyOutcome(variant, outcome);
-    const failures = outcome.results.flatMap(({ verdict, actual }) => (verdict === 'passed' ? [] : actual));
-    return JSON.stringify([listVerdicts(outcome), failures, outcome.diagnoses]);
-  };
+export async function recordVariant(variant: PreparedVariant): Promise<Recording> {
+  const cache = join(tmpdir(), `lvslab-cache-${process.pid}`);
+  // An observation that comes from the cache would not be recorded.
+  for (const name of ['proxies', 'rules', 'scripts'])
+    rmSync(join(cache, 'lvslab', name), { recursive: true, force: true });
+  const run = (args: readonly string[]) => runLabInProcess(args, variant.folder, { XDG_CACHE_HOME: cache });
+  const { result: live, observations } = await recordObservations(() => testInLab(variant, run));
+  return saveRecording(variant, { ...observations, digest: variant.digest }, live);
+}
+
+async function saveRecording(variant: PreparedVariant, complete: Recording, live: Outcome): Promise<Recording> {
+  const [replayed, read] = await keepReadFrames(complete, () => testRecorded(variant, complete));
+  const listFindings = ({ code, results, diagnoses }: Outcome) => [
+    code,
+    results.map(formatVerdict),
+    diagnoses.map(({ cause, nodes, fix }) => [cause, nodes, fix !== '']),
+  ];
+  // The runs of `--since` have no common report.
+  if (complete.runs.length === 1) expect(listFindings(replayed)).toEqual(listFindings(live));
+
+  const expected = summarize(replayed);
+  const isEquivalent = (trimmed: Recording) =>
+    testRecorded(variant, trimmed).then(
+      (outcome) => summarize(outcome) === expected,
+      () => false,
+    );
   const removePaths = (text: string) =>
     [variant.folder, tmpdir(), process.cwd()].reduce((rest, folder) => rest.replaceAll(folder, '.'), text);
-  try {
-    const run = loadSavedRun(report);
-    const expected = summarize(run);
-    const isEquivalent = (trimmed: SavedRun) => {
-      try {
-        return summarize(trimmed) === expected;
-      } catch {
-        return false;
-      }
-    };
-    const archive = toArchive(removeUnneededPackets(run, isEquivalent), report);
-    writeArchive(path, { ...archive, variant: { digest: variant.digest, caveats } }, removePaths);
-    expect(statSync(path).size, 'size of the recording').toBeLessThan(MAX_RECORDING_BYTES);
-    testRecorded(variant);
-  } catch (cause) {
-    rmSync(path, { force: true });
-    throw new Error('the variant passes live, but cannot be recorded; give it `live: true`', { cause });
-  }
+  const path = getRecordingPath(variant.name);
+  writeRecording(path, await removeLargeGroups(read, isEquivalent), removePaths);
+  return readRecording(path);
 }

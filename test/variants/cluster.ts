@@ -119,49 +119,43 @@ const EXPECTED: Record<string, readonly [code: number, result: RegExp, diagnosis
   'vip-without-vrrp': [1, /^failed fault.outage 10.52.0.100:80/m, /without a gratuitous ARP/],
 };
 
-/** The labs that run live, each with the check that needs it. Those without one test how a step drives the lab. */
-const LIVE: Readonly<Record<string, readonly string[]>> = {
+/** The checks that fail in no other variant. */
+const FAILING_CHECKS: Readonly<Record<string, readonly string[]>> = {
   'backup-fails-later': ['cluster.stable'],
   'backup-in-fault': ['vrrp.standby'],
   'backup-wrong-certificate': ['service.certificate'],
   'close-not-forwarded': ['traffic.closes'],
-  'drain-by-command': [],
   'drain-leaves-traffic': ['fault.connections'],
-  'ecmp-mh-fallback-restart': [],
   'ecmp-mh-order': ['scheduler.table'],
-  'ecmp-resilient-group': [],
-  'ecmp-sync-by-script': [],
-  'ecmp-hash-hides-director': [],
-  'ecmp-persistence': [],
-  'ecmp-rr-with-sloppy-tcp': [],
-  'ecmp-without-sloppy-tcp': [],
-  'failback-before-proxy': [],
   'fault-not-silent': ['fault.silence'],
   'fault-without-effect': ['fault.effect'],
   'fault-without-service': ['fault.ready'],
-  'hash-hides-server': [],
   'idle-connection': ['service.idle'],
-  'limit-and-phase': [],
-  'one-path-drops-uploads': [],
-  'power-off-bgp': [],
-  'proxy-maintenance': [],
-  'rare-server-drops-downloads': [],
-  'reload-hard-stop': [],
-  'scenario-keeps-services': [],
-  'source-hash-hides-server': [],
-  'spare-server-closed': [],
-  'stick-table-hides-server': [],
   'sync-group-missing': ['vrrp.sync'],
-  'udp-one-flow': [],
-  'unhealthy-backend-closed': [],
-  'unhealthy-server-inhibited': [],
 };
+
+/** These test how a step drives the lab, which a replay does not repeat. */
+const LIVE = [
+  'drain-by-command',
+  'ecmp-hash-hides-director',
+  'ecmp-resilient-group',
+  'hash-hides-server',
+  'limit-and-phase',
+  'masquerade-by-nft',
+  'one-path-drops-uploads',
+  'power-off-bgp',
+  'proxy-maintenance',
+  'source-hash-hides-server',
+  'spare-server-closed',
+  'stick-table-hides-server',
+  'udp-one-flow',
+];
 
 export const CLUSTER_VARIANTS = readdirSync(FIXTURES).map(
   (name): Variant => ({
     title: name,
-    live: name in LIVE,
-    fails: LIVE[name],
+    live: LIVE.includes(name),
+    fails: FAILING_CHECKS[name],
     write(folder) {
       cpSync(join(FIXTURES, name), folder, { recursive: true });
       return [folder];

@@ -103,26 +103,14 @@ const MISTAKES: Record<string, readonly [nodes: readonly string[], text: RegExp,
   vrf: [['lb'], /VRF red has eth0 and eth1.*out of the VRF/],
 };
 
+/** With conntrack, the lab looks for masquerading in a capture of its own, which is not recorded. */
+const LIVE = ['flowtable'];
+
 export const DIAGNOSIS_VARIANTS: readonly Variant[] = [
   ...Object.entries(MISTAKES).map(
     ([title, [nodes, text, ...args]]): Variant => ({
       title,
-      // A replay does not run the search, and the recordings of long runs are large.
-      live: [
-        'haproxy-two-on-backup',
-        'flowtable',
-        'backup-tracker-port',
-        'drop-packet',
-        'udp-backup-protocol',
-        'haproxy-no-check',
-        'three-nopreempt-v6',
-        'frr-standby-prefix-list',
-        'output-mark',
-        'same-router-id',
-        'server-without-port',
-        'stateful-forward',
-        'sync-ids-differ',
-      ].includes(title),
+      live: LIVE.includes(title),
       write(folder) {
         cpSync(join('test/fixtures/diagnosis', title), folder, { recursive: true });
         return [...(args[0] ? args : [folder]), '--bail'];
@@ -135,7 +123,6 @@ export const DIAGNOSIS_VARIANTS: readonly Variant[] = [
   ),
   {
     title: 'a wrong health check port is reported once, and blocks what depends on it',
-    live: true,
     fails: ['health.result'],
     write: (folder) => [
       writeBrokenLab(folder, {

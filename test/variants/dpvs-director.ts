@@ -67,7 +67,6 @@ const NEGATIVE_TESTS: readonly DpvsNegativeTest[] = [
     caughtBy: 'table.forward',
     actual: /192\.168\.100\.2:80 Masq/,
     alsoFails: ['fnat.toa'],
-    live: true,
   },
   {
     broken: 'the client is on the deny list',

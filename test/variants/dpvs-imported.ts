@@ -37,8 +37,9 @@ const renderFixedSnatPair = (last: string) =>
   renderPair('snat-fixed.conf', (backup) => backup.replace('113.7', '113.8').replace('10.7.0.31', last));
 
 export const DPVS_IMPORTED_VARIANTS: readonly Variant[] = [
-  { ...toVariant('keepalived.conf passes', { 'keepalived.conf': read('keepalived.conf') }), live: true },
-  ...['snat.conf', 'snat-pair.conf', 'rules.sh'].map((file) => toVariant(`${file} passes`, { [file]: read(file) })),
+  ...['keepalived.conf', 'snat.conf', 'snat-pair.conf', 'rules.sh'].map((file) =>
+    toVariant(`${file} passes`, { [file]: read(file) }),
+  ),
   omitLines('a service has no group of LIPs', 'keepalived.conf', /.*laddr_group_name.*/, /service\.responds/),
   omitLines('a service has no LIP', 'rules.sh', /.* -Pt .*/, /service\.responds/),
   omitLines('an address has no port pool', 'rules.sh', / sapool/, /snat\.tcp/),

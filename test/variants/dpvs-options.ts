@@ -33,7 +33,6 @@ function writeFeaturesLab(folder: string, setup: string, services: readonly stri
 export const DPVS_OPTION_VARIANTS: readonly Variant[] = [
   {
     title: 'each service that lacks an option fails its contract',
-    live: true,
     fails: DEFECTS.map(([, , check]) => check),
     needsDpvs: true,
     write: (folder) =>
@@ -52,7 +51,6 @@ export const DPVS_OPTION_VARIANTS: readonly Variant[] = [
   },
   {
     title: 'passive.up fails if a real server stays out',
-    live: true,
     fails: ['passive.up'],
     needsDpvs: true,
     write: (folder) => writeFeaturesLab(folder, edit(87, '--dest-check 1,1,3s,600-3600s'), ['passive']),

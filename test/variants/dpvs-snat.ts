@@ -23,7 +23,6 @@ const NEGATIVE_TESTS: readonly SnatNegativeTest[] = [
     breakCommand: `ipvsadm -E ${TCP_MATCH} -s wlc`,
     caughtBy: 'table.snat',
     actual: /oif=dpdk0 wlc →/,
-    live: true,
   },
   {
     broken: 'the director also translates another network',

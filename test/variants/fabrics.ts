@@ -180,7 +180,7 @@ const CASES: readonly Case[] = [
 export const FABRIC_VARIANTS = CASES.map(
   ({ title, files, faults, ...expected }): Variant => ({
     title,
-    live: true,
+
     write(folder) {
       writeOwnFiles(folder, files);
       return ['./lab.yaml', '--bail', '--grep', faults ? `correctly|${faults}` : 'correctly'];

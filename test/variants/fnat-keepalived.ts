@@ -45,7 +45,6 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
     actual: /to 192\.168\.100\.200 via client/,
     node: 'rs1',
     setup: 'ip route add 192.168.100.200/32 via 192.168.100.146',
-    live: true,
   },
   {
     broken: 'rs1 drops its replies',
@@ -62,7 +61,6 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
     actual: /lb1: 192\.168\.100\.2:80 50/,
     node: 'lb1',
     conf: [/weight 100/, 'weight 50'],
-    live: true,
   },
   {
     broken: 'lb2 uses the wrong scheduler',
@@ -103,7 +101,6 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
     actual: /^(?!.*lb1 \(192\.168\.100\.11\))/,
     node: 'lb1',
     setup: 'tc filter del dev eth0 egress prio 1',
-    live: true,
   },
   {
     broken: 'rs1 does not respond to health checks from lb1',
@@ -128,7 +125,6 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
     actual: /lb2 uses ID 124/,
     node: 'lb2',
     conf: [/virtual_router_id 123/, 'virtual_router_id 124'],
-    live: true,
   },
   {
     broken: 'the backup has the higher priority',
@@ -137,7 +133,6 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
     actual: /lb2 \(priority 150\)/,
     node: 'lb2',
     conf: [/priority 80/, 'priority 150'],
-    live: true,
   },
   {
     broken: 'lb2 removes a dead server too late',
@@ -148,7 +143,6 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
     conf: [/retry 2/g, 'retry 60'],
     // Run the contract first to wait for the initial health checks, which keepalived does not retry on failure.
     scenario: [{ contract: 'web' }, ...HEALTH],
-    live: true,
   },
   {
     broken: 'lb1 drops a dead server from its table',
@@ -167,7 +161,6 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
     node: 'lb2',
     alsoFails: ['failover.garp', 'failover.outage'],
     scenario: [{ run: { on: 'lb2', command: 'svc stop keepalived' }, probe: false }, ...FAILOVER],
-    live: true,
   },
   {
     broken: 'the old master does not preempt',
@@ -178,7 +171,6 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
     conf: [/state MASTER/, 'state BACKUP\n    nopreempt'],
     alsoFails: ['return.garp'],
     scenario: FAILOVER,
-    live: true,
   },
   {
     broken: 'nginx on rs1 fails to restart',
@@ -191,7 +183,6 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
 printf '#!/bin/sh\\n[ "$1" != -t ] || exec nginx.real "$@"\\n[ ! -e /tmp/ran ] || exit 1\\ntouch /tmp/ran\\nexec nginx.real "$@"\\n' > /usr/sbin/nginx
 chmod 755 /usr/sbin/nginx`,
     scenario: HEALTH,
-    live: true,
   },
   {
     broken: 'the old master comes back without the service',
@@ -202,7 +193,6 @@ chmod 755 /usr/sbin/nginx`,
     setup: `if [ -e /booted ]; then sed -i '/^virtual_server/,$d' /etc/keepalived/keepalived.conf; fi
 touch /booted`,
     scenario: FAILOVER,
-    live: true,
   },
 ];
 

@@ -20,7 +20,6 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     node: 'lb',
     setup: 'true',
     scenario: [{ contract: 'site80' }],
-    live: true,
   },
   {
     lab: 'fwmark',
@@ -32,7 +31,6 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     conf: [/ *persistence_timeout 60\n/, ''],
     alsoFails: ['table.persistence'],
     scenario: [{ contract: 'site80' }],
-    live: true,
   },
   {
     lab: 'all-ports',
@@ -44,7 +42,6 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     conf: [/virtual_server 10\.20\.0\.100 0/, 'virtual_server 10.20.0.100 8080'],
     alsoFails: ['service.responds'],
     scenario: [{ contract: 'all' }],
-    live: true,
   },
   {
     lab: 'all-ports',
@@ -56,7 +53,6 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     conf: [/ *ops\n/, ''],
     alsoFails: ['table.flags'],
     scenario: [{ contract: 'log' }],
-    live: true,
   },
   {
     lab: 'hybrid',
@@ -67,7 +63,6 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     node: 'lb',
     conf: [/lvs_method DR/, 'lvs_method TUN'],
     alsoFails: ['table.forward'],
-    live: true,
   },
   {
     lab: 'hybrid',
@@ -77,7 +72,6 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     actual: /^no replies|from gw/,
     node: 'lb',
     sysctls: { 'net.ipv4.ip_forward': 0 },
-    live: true,
   },
   // NAT
   {
@@ -109,7 +103,6 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
 tc qdisc add dev eth0 clsact
 tc filter add dev eth0 egress protocol ip flower ip_proto tcp dst_ip 10.140.18.32/30 dst_port 80 ct_state -trk action ct commit nat src addr 10.140.31.49 pipe action ok
 tc filter add dev eth0 ingress protocol ip flower ip_proto tcp dst_ip 10.140.31.49 src_port 80 ct_state -trk action ct nat pipe action ok`,
-    live: true,
   },
   {
     lab: 'nat-one-arm',
@@ -129,7 +122,6 @@ tc filter add dev eth0 ingress protocol ip flower ip_proto tcp dst_ip 10.140.31.
     node: 'rs1',
     setup: `nft 'add table inet long; add chain inet long out { type filter hook output priority 0; }
 add rule inet long out meta length > 1000 drop'`,
-    live: true,
   },
   {
     lab: 'dr-keepalived-persistent',
@@ -178,7 +170,6 @@ add rule inet long in meta length > 1000 numgen inc mod 40 0 drop'`,
     actual: /^no replies/,
     node: 'lb',
     sysctls: { 'net.ipv4.ip_forward': 0 },
-    live: true,
   },
   {
     lab: 'fnat-two-arm',
@@ -189,7 +180,6 @@ add rule inet long in meta length > 1000 numgen inc mod 40 0 drop'`,
     node: 'lb',
     setup: `tc filter del dev eth1 egress prio 2
 tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80 ct_state -trk action ct commit nat src addr 192.168.100.200 port 2000-2002 pipe action ok`,
-    live: true,
   },
   {
     lab: 'fnat-ipv6',
@@ -199,7 +189,6 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     actual: /2407::201: no reply/,
     node: 'lb',
     setup: 'ip addr del 2407::201/128 dev eth1',
-    live: true,
   },
   {
     lab: 'dr-ospf',
@@ -210,7 +199,6 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     node: 'two',
     routes: {},
     scenario: [{ contract: 'mh' }],
-    live: true,
   },
   // Comparison with documented output
   {
@@ -232,7 +220,6 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
         },
       },
     ],
-    live: true,
   },
   {
     lab: 'dr-host-route',
@@ -253,7 +240,6 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     actual: /rs1 received requests but did not reply/,
     node: 'rs1',
     setup: 'ip addr del 192.168.100.254/32 dev lo',
-    live: true,
   },
   {
     lab: 'dr-one-arm',
@@ -272,7 +258,6 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     actual: /lb does not forward replies from rs[12]/,
     node: 'lb',
     sysctls: { 'net.ipv4.conf.eth1.accept_local': 0 },
-    live: true,
   },
   {
     lab: 'dr-gateway',
@@ -291,7 +276,6 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     actual: /forwarded again: .* lb1 to lb2, then lb2 to lb1/,
     node: 'lb2',
     conf: [/ *notify ".*"\n/, ''],
-    live: true,
   },
   {
     lab: 'dr-gateway',
@@ -301,7 +285,6 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     actual: /via rs2/,
     node: 'rs1',
     setup: 'ip route replace default via 10.30.0.3',
-    live: true,
   },
   {
     lab: 'dr-one-arm',
@@ -350,7 +333,6 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     node: 'lb',
     conf: [/type gre csum/, 'type gre'],
     scenario: [{ contract: 'gre6' }],
-    live: true,
   },
   {
     lab: 'tun-one-arm',
@@ -387,7 +369,6 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     actual: /no path MTU reported to the client/,
     node: 'lb',
     sysctls: { 'net.ipv4.vs.pmtu_disc': 0 },
-    live: true,
   },
   {
     lab: 'tun-one-arm',
@@ -406,7 +387,6 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     actual: /no outer header/,
     node: 'lb',
     conf: [/lb_kind TUN/, 'lb_kind DR'],
-    live: true,
   },
   {
     lab: 'tun-one-arm',
@@ -427,7 +407,6 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     node: 'lb',
     sysctls: { 'net.ipv4.ip_forward': 0 },
     scenario: [{ contract: 'out1' }],
-    live: true,
   },
   {
     lab: 'snat',
@@ -448,7 +427,6 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     node: 'lb',
     setup: 'tc qdisc del dev eth0 clsact; grep -v icmp /lab/tc.batch | tc -batch -',
     scenario: [{ contract: 'out1' }],
-    live: true,
   },
   {
     lab: 'snat',
@@ -459,7 +437,6 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     node: 'lb',
     setup: 'tc qdisc del dev eth0 clsact; grep -v "ip_proto udp" /lab/tc.batch | tc -batch -',
     scenario: [{ contract: 'out1' }],
-    live: true,
   },
   {
     lab: 'snat',
@@ -470,7 +447,6 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     node: 'lb',
     setup: 'tc filter del dev eth0 ingress',
     scenario: [{ contract: 'out1' }],
-    live: true,
   },
   {
     lab: 'snat',
@@ -481,7 +457,6 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     node: 'www',
     setup: 'iptables -A INPUT -p tcp -j DROP',
     scenario: [{ contract: 'out1' }],
-    live: true,
   },
   // Reachability of every real server
   {
@@ -519,7 +494,6 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     actual: /ICMP redirect from lb \(10\.140\.[\d.]+\) to /,
     node: 'lb',
     sysctls: { 'net.ipv4.conf.all.send_redirects': 1, 'net.ipv4.conf.eth0.send_redirects': 1 },
-    live: true,
   },
   {
     lab: 'dr-two-arm',
@@ -547,7 +521,6 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     node: 'lb',
     setup:
       'modprobe -q -a sch_ingress cls_u32 act_gact || true\ntc qdisc replace dev eth0 clsact\ntc filter add dev eth0 ingress protocol ip u32 match ip protocol 1 0xff action drop',
-    live: true,
   },
   {
     lab: 'pmtu',
@@ -558,7 +531,6 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     node: 'rs1',
     setup: 'ip link set eth0 mtu 1500',
     scenario: [{ run: { on: 'near', command: 'ping -M do -c 1 -W 1 -s 8972 10.20.0.2' } }],
-    live: true,
   },
   {
     lab: 'dr-one-arm',
@@ -569,7 +541,6 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     node: 'rs1',
     setup:
       'nft "add table ip t; add chain ip t in { type filter hook input priority 0; }; add rule ip t in tcp flags syn numgen inc mod 4 0 drop"',
-    live: true,
   },
   // SCTP
   {
@@ -635,13 +606,11 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
       /virtual_server /,
       'vrrp_script no {\n    script "/etc/hostname"\n    interval 1\n}\nvrrp_instance NO {\n    interface eth0\n    virtual_router_id 9\n    priority 9\n    track_script {\n        no\n    }\n    virtual_ipaddress {\n        192.168.100.9/32\n    }\n}\nvirtual_server ',
     ],
-    live: true,
   },
   // Health check requests
   {
     lab: 'applications',
     broken: 'the health check omits the virtual host',
-    live: true,
     diagnosis: { setting: /virtualhost/ },
     caughtBy: 'health.check',
     actual: /lb \(10\.20\.0\.1\) to 10\.20\.0\.[23]:80, \/healthz \(Host: 10\.20\.0\.[23]/,
@@ -678,7 +647,6 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     actual: /lb has tcp 192\.168\.100\.254:8080, which is not in the lab file/,
     node: 'lb',
     setup: 'ipvsadm -A -t 192.168.100.254:8080 -s rr',
-    live: true,
   },
   {
     lab: 'dr-one-arm',
@@ -707,7 +675,6 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     actual: /10\.140\.18\.33:80 upper 9, lower 3\/4 of upper/,
     node: 'lb',
     conf: [/weight 1\n/, 'weight 1\n        uthreshold 9\n'],
-    live: true,
   },
   {
     lab: 'applications',
@@ -738,7 +705,6 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     node: 'lb',
     conf: [/ *sh-fallback\n/, ''],
     scenario: [{ contract: 'sticky' }],
-    live: true,
   },
   {
     lab: 'nat-one-arm',
@@ -748,7 +714,6 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     actual: /^tcp 60 s, tcpfin 120 s, udp 300 s on lb/,
     node: 'lb',
     conf: [/global_defs {/, 'global_defs {\n    lvs_timeouts tcp 60'],
-    live: true,
   },
   {
     lab: 'nat-one-arm',
@@ -785,7 +750,6 @@ ip link set dpdk0.100 up`,
     node: 'lb',
     setup: 'ip link set eth1 nomaster',
     scenario: [{ fault: { inject: 'cut:lb@dpdk0', service: 'web' } }],
-    live: true,
   },
   {
     lab: 'fnat-bond',
@@ -804,7 +768,6 @@ ip link set dpdk0.100 up`,
     node: 'lb',
     setup: `(while ! grep -A1 'Slave Interface: eth0' /proc/net/bonding/bond1 | grep -q 'MII Status: down'; do sleep 0.05; done; ipvsadm -C) > /dev/null 2>&1 &`,
     scenario: [{ fault: { inject: 'cut:lb@dpdk0+dpdk1', service: 'web', outage: 'until-healed' } }],
-    live: true,
   },
   {
     lab: 'arp-problem',
@@ -815,7 +778,6 @@ ip link set dpdk0.100 up`,
     node: 'pc',
     sysctls: { 'net.ipv4.conf.all.arp_ignore': 1 },
     scenario: [{ arp: { address: '192.168.18.1', from: 'client', replies: 3 } }],
-    live: true,
   },
   {
     lab: 'arp-problem',
@@ -845,7 +807,6 @@ ip link set dpdk0.100 up`,
     node: 'lb',
     conf: [/persistence_timeout 3\n/, ''],
     scenario: [{ persistence: 'alone' }],
-    live: true,
   },
   {
     lab: 'persistence',
@@ -856,7 +817,6 @@ ip link set dpdk0.100 up`,
     node: 'lb',
     conf: [/ *persistence_granularity.*\n/, ''],
     scenario: [{ persistence: 'grouped' }],
-    live: true,
   },
   {
     lab: 'persistence',
@@ -867,7 +827,6 @@ ip link set dpdk0.100 up`,
     node: 'lb',
     conf: [/persistence_timeout 3\n/, 'persistence_timeout 30\n'],
     scenario: [{ persistence: 'alone' }],
-    live: true,
   },
   {
     lab: 'persistence',
@@ -878,7 +837,6 @@ ip link set dpdk0.100 up`,
     node: 'lb',
     conf: [/real_server 192\.168\.100\.3 80 \{[^}]*\}\n/, ''],
     scenario: [{ persistence: 'alone' }],
-    live: true,
   },
 ];
 
@@ -916,7 +874,6 @@ function readSchedulersLab(): { readonly file: LabFile; readonly conf: string } 
 const SCHEDULER_VARIANTS: readonly Variant[] = [
   {
     title: 'a replaced scheduler fails its own check and the table check',
-    live: true,
     fails: ['table.scheduler', ...Object.keys(REPLACEMENTS).map((name) => `scheduler.${name}`)],
     write(folder) {
       const { file, conf } = readSchedulersLab();
@@ -937,7 +894,6 @@ const SCHEDULER_VARIANTS: readonly Variant[] = [
   },
   {
     title: 'service.servers finds an unresponsive server, and traffic to one with weight 0',
-    live: true,
     fails: ['service.servers'],
     write(folder) {
       const { file, conf } = readSchedulersLab();
@@ -983,7 +939,6 @@ function changeByHand(
 ): Variant {
   return {
     title: `${lab}: ${Object.keys(messages).join(' and ')} report manual changes`,
-    live: true,
     fails: Object.keys(messages),
     write: (folder) => [writeBrokenLab(folder, { lab })],
     changes,

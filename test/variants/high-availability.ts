@@ -39,7 +39,6 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     node: 'lb',
     setup: onReload(`ipvsadm -d ${SERVER_ARGS}; sleep 1.5; ipvsadm -a ${SERVER_ARGS} -g -w 1`),
     scenario: [{ fault: { inject: 'reload:lb/keepalived', with: './new.conf' } }],
-    live: true,
   },
   {
     lab: 'reload',
@@ -109,7 +108,6 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     actual: /every 2\.00 s/,
     node: ['lb1', 'lb2'],
     conf: [/advert_int 1/, 'advert_int 2'],
-    live: true,
   },
   {
     lab: 'dr-keepalived',
@@ -184,7 +182,6 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
       { run: { on: 'lb1', command: 'touch /tmp/down' } },
       { check: { master: 'lb2', instance: 'SCRIPT' } },
     ],
-    live: true,
   },
   {
     lab: 'nat-keepalived',
@@ -247,7 +244,6 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     node: 'lb',
     conf: [/connect_port 443/g, 'connect_port 444'],
     scenario: [{ check: { weight: 1, real: 'rs1', service: 'tls', for: '5s' } }],
-    live: true,
   },
   {
     lab: 'health-checks',
@@ -262,7 +258,6 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
       { run: { on: 'rs2', command: 'svc stop nginx' }, probe: false },
       { check: { responds: 'quorate', by: 'sorry', within: '6s' } },
     ],
-    live: true,
   },
   {
     lab: 'dr-keepalived',
@@ -285,7 +280,6 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     // The kill can come a whole interval after the last BFD packet, so one interval must outlast the check.
     setup: "sed -i 's/receive-interval 600/receive-interval 3600/' /etc/frr/*.conf",
     scenario: [{ fault: 'kill:lb1' }],
-    live: true,
   },
   // OSPF
   {
@@ -296,7 +290,6 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     actual: /123\.1\.2\.3 to lb1, lb3/,
     node: 'lb2',
     setup: editOspfdConf('s/area 0.0.0.0/area 0.0.0.1/'),
-    live: true,
   },
   {
     lab: 'fnat-ospf-bfd',
@@ -333,7 +326,6 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     actual: /^lb\d ×\d+; the routes give lb1 \d\d%/,
     node: 'switch',
     sysctls: { 'net.ipv4.fib_multipath_hash_fields': 2 },
-    live: true,
   },
   {
     lab: 'dr-bgp',
@@ -343,7 +335,6 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     actual: /^lb\d ×\d+; the routes give lb1 \d\d%/,
     node: 'switch',
     sysctls: { 'net.ipv4.fib_multipath_hash_fields': 2 },
-    live: true,
   },
   {
     lab: 'vrrp',
@@ -354,7 +345,6 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     node: 'lb1',
     conf: [/lvs_sync_daemon .*/, ''],
     scenario: [{ fault: { inject: 'kill:lb1', service: 'sticky', sticky: true } }],
-    live: true,
   },
   {
     lab: 'long-connections',
@@ -363,12 +353,10 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     caughtBy: 'fault.impact',
     actual: /0 of 4 open connections survived/,
     scenario: [{ fault: { inject: 'kill:rs1', outage: 'partial', flows: 8, flow: 'survives' } }],
-    live: true,
   },
   {
     lab: 'dr-ospf',
     broken: 'sloppy_tcp is off on the other directors',
-    live: true,
     diagnosis: { setting: /sloppy_tcp/ },
     caughtBy: 'fault.outage',
     actual: /\d+ of \d+ open connections survived.*first break: reset/,

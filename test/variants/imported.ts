@@ -373,24 +373,8 @@ const BROKEN: readonly Case[] = [
   ],
 ];
 
-/** Four that test what precedes a recording, a sample of the stand-ins, three that need a particular kernel, and two whose recordings are too large. */
-const LIVE = [
-  'quorum-script',
-  'bird1',
-  'computed-rules',
-  'shell-syntax',
-  'namespace-lvs',
-  'script',
-  'sudo',
-  'single',
-  'twos',
-  'strict',
-  'mixed-checks',
-  'many-backends',
-  'many-services',
-  'state-file',
-  'overwritten-mark',
-];
+/** Importing the first needs an engine, and the recordings of the others would take megabytes. */
+const LIVE = ['computed-rules', 'many-backends', 'mixed-checks'];
 
 function toVariant([name, files, expected]: Case, expectedCode: number): Variant {
   return {

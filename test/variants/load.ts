@@ -52,7 +52,6 @@ const DROP_UNDER_LOAD = {
 export const LOAD_VARIANTS: readonly Variant[] = [
   {
     title: 'fails if the VIP turns into a black hole, for which wrk itself reports no error',
-    live: true,
     fails: ['load.requests'],
     write: (folder) => [writeLoadLab(folder, [DROP_UNDER_LOAD, { load: { service: 'web', duration: '7s' } }])],
     verify: expectFailedRun({ 'load.requests': /^failed: .*no response ×8/, 'service.responds': /^failed/m }),
@@ -95,7 +94,6 @@ export const LOAD_VARIANTS: readonly Variant[] = [
   },
   {
     title: 'fails an upgrade that changes nothing',
-    live: true,
     fails: ['upgrade.version'],
     write: (folder) => [writeLoadLab(folder, [{ upgrade: { node: 'lb2', keepalived: 'image' } }])],
     verify: expectFailedRun({ 'upgrade.version': /^failed: lb2 already ran/ }),

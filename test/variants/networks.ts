@@ -59,7 +59,6 @@ const CASES: readonly NetworkCase[] = [
     ],
     output: /^failed vip.assigned .* assigned to lb2; the active director is lb1/m,
     diagnosis: /still delivers 10.60.0.100 to lb2/,
-    live: true,
     fails: ['vip.assigned'],
   },
   {
@@ -68,7 +67,6 @@ const CASES: readonly NetworkCase[] = [
     step: 'contract: VI',
     edits: [['assign.sh', /^floating-ip/m, 'if $&']],
     output: /^failed script.works .*its interpreter rejects it/m,
-    live: true,
     fails: ['script.works'],
   },
   {

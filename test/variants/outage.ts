@@ -119,8 +119,8 @@ function writePair(folder: string, { scenario, confs, advert }: Case): string {
   return writeLab(folder, lab as LabFile, confs ? { 'lb1.conf': confs[0], 'lb2.conf': confs[1] } : {});
 }
 
-/** The last two test how a broken probe is noticed, which no replay repeats. */
-const LIVE = ['between-steps', 'probe-ends', 'probe-hangs'];
+/** These test how a broken probe is noticed, which no replay repeats. */
+const LIVE = ['probe-ends', 'probe-hangs'];
 
 export const OUTAGE_VARIANTS = Object.entries(CASES).map(([name, testCase]): Variant => {
   const [id, verdict, actual] = testCase.result;

@@ -1,7 +1,7 @@
 /** Tests the user's files directly, with their real proxies and scripts. */
 import { expect } from 'vitest';
 import { renderInstance, renderPair, renderTrackingPair, renderVirtualServer } from '../support/keepalived-configs.ts';
-import { type Files, HAPROXY_CFG, importOwnFiles, writeOwnFiles } from '../support/own-files.ts';
+import { type Files, HAPROXY_CFG, writeOwnFiles } from '../support/own-files.ts';
 import type { Variant } from '../support/variant.ts';
 
 interface Case extends Pick<Variant, 'title' | 'live'> {
@@ -18,11 +18,9 @@ const trackScript = (text: string): Files => ({
   'check.sh': `#!/bin/sh\n${text}\n`,
 });
 
-/** Scripts are observed in the nodes, which a replay does not repeat. So those that are only observed run live. */
 const SCRIPT_CASES: readonly Case[] = [
   {
     title: 'a script gets the process and the host that it looks for, and the VIP follows each',
-    live: true,
     files: trackScript('pgrep -x varnishd > /dev/null || exit 2\nping -c 1 -W 1 10.40.0.1 > /dev/null'),
     steps: 'loses|cannot restart',
     code: 0,
@@ -30,7 +28,6 @@ const SCRIPT_CASES: readonly Case[] = [
   },
   {
     title: 'a script runs under a wrapper, and gets the client certificate that it presents',
-    live: true,
     files: {
       ...trackScript(
         'curl -sm 2 --cacert /etc/app/ca.pem --cert /etc/app/client.crt --key /etc/app/client.key https://localhost:6443/',
@@ -43,7 +40,6 @@ const SCRIPT_CASES: readonly Case[] = [
   },
   {
     title: 'a script may accept either of two hosts',
-    live: true,
     files: trackScript('ping -c 1 -W 1 10.40.0.1 || ping -c 1 -W 1 10.40.0.2'),
     code: 0,
     stdout: /fails without 10\.40\.0\.1\n/,
@@ -57,21 +53,18 @@ const SCRIPT_CASES: readonly Case[] = [
   },
   {
     title: 'a script works if it looks for a port that is not there',
-    live: true,
     files: trackScript('[ -e /run/healthy ] || curl -fsm 1 localhost:9000'),
     code: 0,
     stdout: 'fails without /run/healthy\n',
   },
   {
     title: 'a script gets a file with content',
-    live: true,
     files: trackScript('[ -s /run/healthy ]'),
     code: 0,
     stdout: 'fails without /run/healthy\n',
   },
   {
     title: 'the failure of a stand-in that cannot tell the servers apart is inconclusive',
-    live: true,
     files: {
       'a.conf': renderVirtualServer().replaceAll(
         /(real_server \S+ 80 \{)[^}]*/g,
@@ -84,7 +77,6 @@ const SCRIPT_CASES: readonly Case[] = [
   },
   {
     title: 'a VIP on lo follows the VRRP address to which it is routed',
-    live: true,
     files: {
       'a.conf':
         renderInstance(100, '', 'FRONT', '10.40.0.1/24\n    198.18.5.1/32 dev lo') +
@@ -95,7 +87,6 @@ const SCRIPT_CASES: readonly Case[] = [
   },
   {
     title: 'a director loads its firewall rules',
-    live: true,
     files: {
       'a.conf': renderVirtualServer(),
       'iptables.conf': '*filter\n-A INPUT -p tcp --dport 80 -j REJECT\nCOMMIT\n',
@@ -105,7 +96,6 @@ const SCRIPT_CASES: readonly Case[] = [
   },
   {
     title: 'a script works if it looks for a command line that is not there',
-    live: true,
     files: renderTrackingPair('/usr/bin/pgrep -f varnishd'),
     code: 0,
     stdout: 'fails without varnishd\n',
@@ -120,14 +110,12 @@ const SCRIPT_CASES: readonly Case[] = [
     ] as const
   ).map(([defect, script, stdout]) => ({
     title: `a script fails if it ${defect}`,
-    live: true,
     files: trackScript(script),
     code: 1,
     stdout,
   })),
   {
     title: 'a command fails if it needs a shell',
-    live: true,
     files: renderTrackingPair('/usr/bin/curl -f http://localhost:8000/ || exit 1'),
     code: 1,
     stdout: 'without a shell, so it gets `|| exit 1` as arguments',
@@ -143,7 +131,6 @@ const SCRIPT_CASES: readonly Case[] = [
   },
   {
     title: 'a script is inconclusive if the lab cannot make it succeed',
-    live: true,
     files: trackScript('varnishadm ping'),
     code: 3,
     stdout: /varnishadm does not exist.*`packages`.*untested/,
@@ -171,7 +158,6 @@ const FIFO_SCRIPT = 'global_defs {\n  vrrp_notify_fifo /run/states\n  vrrp_notif
 const OWN_RUN_CASES: readonly Case[] = [
   {
     title: 'keepalived passes a script its FIFO',
-    live: true,
     files: {
       ...renderPair((p) => FIFO_SCRIPT + renderInstance(p, 'notify_fault /opt/fault.sh')),
       'follow.sh': '#!/bin/sh\nwhile read -r line; do echo "$line" > /run/state; done < "$1"\n',
@@ -182,21 +168,18 @@ const OWN_RUN_CASES: readonly Case[] = [
   },
   {
     title: 'keepalived passes a script the priority, and ignores its last condition',
-    live: true,
     files: notifyScript('notify', '[ "$4" -gt 0 ] && [ "$3" = MASTER ] && mail -s "$2" root'),
     code: 0,
     stdout: /keepalived runs it.*mail, by a script/s,
   },
   {
     title: 'keepalived cuts a slow notify_stop short',
-    live: true,
     files: notifyScript('notify_stop', 'sleep 3\ntouch /run/stopped'),
     code: 1,
     stdout: 'ended its notify_stop after 1 s',
   },
   {
     title: 'keepalived runs a script as a user who lacks the rights',
-    live: true,
     files: {
       ...renderPair((p) => renderInstance(p, 'notify_master /etc/keepalived/role.sh nobody')),
       'role.sh': '#!/bin/sh\nip address add 10.40.0.99/32 dev lo\n',
@@ -206,7 +189,6 @@ const OWN_RUN_CASES: readonly Case[] = [
   },
   {
     title: 'keepalived takes an exit code for a weight',
-    live: true,
     files: {
       'a.conf': renderVirtualServer().replaceAll(
         /(real_server (\S+) 80 \{)[^}]*/g,
@@ -232,7 +214,6 @@ const FIREWALL_CASES: readonly Case[] = [
   },
   {
     title: 'the firewall has the rules that a script computes',
-    live: true,
     files: {
       'a.conf': renderVirtualServer(),
       'firewall.conf':
@@ -267,7 +248,6 @@ const renderListener = (port: number, lines: string) =>
 const PROXY_CASES: readonly Case[] = [
   {
     title: 'a proxy fails a strict test if its tracker does not notice that it hangs',
-    live: true,
     files: { ...renderTrackingPair('/usr/bin/killall -0 haproxy'), 'haproxy.cfg': HAPROXY_CFG },
     steps: 'haproxy on lb1 hangs',
     flags: ['--strict'],
@@ -337,10 +317,9 @@ const PAGE_SERVICE = renderVirtualServer().replaceAll(
 );
 
 const KEEPALIVED_CASES: readonly Case[] = [
-  { title: 'statements without effect pass', live: true, files: OBSOLETE, code: 0, stdout: 'lvs_id' },
+  { title: 'statements without effect pass', files: OBSOLETE, code: 0, stdout: 'lvs_id' },
   {
     title: 'statements without effect fail with --strict',
-    live: true,
     files: OBSOLETE,
     flags: ['--strict'],
     code: 1,
@@ -348,7 +327,6 @@ const KEEPALIVED_CASES: readonly Case[] = [
   },
   {
     title: 'keepalived gets a BFD peer, and a page for its health check',
-    live: true,
     files: renderPair((p) => renderBfd() + renderInstance(p, 'track_bfd {\n    UPLINK\n  }') + PAGE_SERVICE),
     steps: 'partitioned',
     code: 0,
@@ -375,10 +353,8 @@ export const OWN_FILE_VARIANTS = [
   ({ title, live, files, steps = 'no other step', flags = [], ...expected }): Variant => ({
     title,
     live,
-    async write(folder) {
+    write(folder) {
       const configs = writeOwnFiles(folder, files);
-      // `lab test` imports them itself. This copy outdates the recording when the importer's result changes.
-      if (!live) await importOwnFiles(folder, configs);
       return [...configs, '--bail', '--grep', `correctly|${steps}`, ...flags];
     },
     verify({ code, stdout }) {

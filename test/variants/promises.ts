@@ -247,7 +247,7 @@ export const PROMISE_VARIANTS = CASES.map(
   ({ title, fails, files, steps, accept, flags = [], ...expected }): Variant => ({
     title,
     fails,
-    live: true,
+
     async write(folder) {
       const lab = await importOwnFiles(folder, writeOwnFiles(folder, files));
       if (accept) appendFileSync(join(lab, 'lab.yaml'), `accept: [${accept}]\n`);

@@ -3,8 +3,7 @@ import { renderInstance, renderPair, renderTrackingPair, renderVirtualServer } f
 import { type Files, HAPROXY_CFG, writeOwnFiles } from '../support/own-files.ts';
 import type { Variant } from '../support/variant.ts';
 
-interface Case {
-  readonly title: string;
+interface Case extends Pick<Variant, 'title' | 'live'> {
   readonly files: Files;
   /** A pattern for the steps to run besides the contracts. */
   readonly steps?: string;
@@ -220,6 +219,7 @@ scenario:
   },
   {
     title: 'a proxy gets its files and names, and requests pass both of its stages',
+    live: true,
     files: haproxy(TWO_STAGES),
     steps: 'on rs2 is stopped',
     code: 0,
@@ -628,9 +628,10 @@ scenario:
 ];
 
 export const PROXY_VARIANTS = CASES.map(
-  ({ title, files, steps = 'no other step', flags = [], fails, ...expected }): Variant => ({
+  ({ title, live, files, steps = 'no other step', flags = [], fails, ...expected }): Variant => ({
     title,
-    live: true,
+    live,
+
     fails,
     async write(folder) {
       const configs = writeOwnFiles(folder, files);

@@ -2,7 +2,8 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect } from 'vitest';
 import { writeBrokenLab } from '../support/negative.ts';
-import type { Variant } from '../support/variant.ts';
+import { describeCluster } from '../support/three-forms.ts';
+import { expectOutput, type Variant } from '../support/variant.ts';
 
 interface RoutingCase extends Pick<Variant, 'live' | 'fails'> {
   readonly broken: string;
@@ -22,14 +23,12 @@ const CASES: readonly RoutingCase[] = [
     lab: { lab: 'ecmp-weighted' },
     edits: [['lb1.conf', / set extcommunity.*\n/, '']],
     output: /^failed bgp.nexthops .*the same weight, despite no bandwidth from lb1/m,
-    live: true,
   },
   {
     broken: 'a director on unnumbered links sends from its VIP',
     lab: { lab: 'leaf-spine' },
     edits: [['lab.yaml', /loopbacks:\s*(\[ ?10.22.0.12 ?\],|- 10.22.0.12)/, '']],
     output: /^passed bgp.nexthops .*via spine1 or spine2 → leaf2 or leaf3 to lb1, lb2.*^failed service.responds/ms,
-    live: true,
   },
   {
     broken: 'the frr.conf of a standby announces nothing',
@@ -59,17 +58,17 @@ const CASES: readonly RoutingCase[] = [
   },
   {
     broken: 'FRR does not know a statement',
+    live: true,
     lab: STANDBY,
     edits: [['lb2.conf', /router-id/, 'routerid']],
     output: /line 14: % Unknown command.*bgp routerid/,
-    live: true,
   },
   {
     broken: 'bgpd rejects a well-formed statement',
+    live: true,
     lab: STANDBY,
     edits: [['lb2.conf', /timers 1 3/, '$&\n neighbor 172.20.0.9 timers 1 3']],
     output: /line 17: .*neighbor 172.20.0.9 timers/,
-    live: true,
   },
   {
     broken: 'the switch is no helper for graceful restart',
@@ -90,7 +89,6 @@ const CASES: readonly RoutingCase[] = [
       scenario: [{ fault: { inject: 'drain:lb1', flow: 'survives' } }],
     },
     output: /^failed fault.connections .*reset/m,
-    live: true,
   },
   {
     broken: 'a static gateway without BFD dies',
@@ -101,14 +99,12 @@ const CASES: readonly RoutingCase[] = [
     broken: 'a static route lacks a gateway',
     lab: { lab: 'dr-static', node: 'switch', setup: 'ip route replace 198.51.100.7 via 172.20.0.2' },
     output: /^failed static.nexthops .* to lb1$/m,
-    live: true,
     fails: ['static.nexthops'],
   },
   {
     broken: 'the switch hashes on the destination address only',
     lab: { lab: 'dr-static', node: 'switch', sysctls: { 'net.ipv4.fib_multipath_hash_fields': 2 } },
     output: /^failed static.spread /m,
-    live: true,
     fails: ['static.spread'],
   },
   {
@@ -119,7 +115,6 @@ const CASES: readonly RoutingCase[] = [
       setup: "sed -i 's/receive-interval 600/receive-interval 900/' /etc/frr/frr.conf",
     },
     output: /^failed static.bfd .*interval 900 ms/m,
-    live: true,
     fails: ['static.bfd'],
   },
   {
@@ -130,7 +125,7 @@ const CASES: readonly RoutingCase[] = [
   },
 ];
 
-export const ROUTING_VARIANTS = CASES.map(
+const BROKEN_LABS = CASES.map(
   ({ broken, lab, edits = [], output: expected, ...rest }): Variant => ({
     ...rest,
     title: broken,
@@ -148,3 +143,17 @@ export const ROUTING_VARIANTS = CASES.map(
     },
   }),
 );
+
+const MISTYPED_PREFIX: Variant = {
+  title: 'a director announces a mistyped prefix',
+  write(folder) {
+    const cluster = describeCluster({ kind: 'ecmp', family: 4 });
+    const file = cluster.write(folder, 'files', { scenario: [{ contract: 'tcp80' }] });
+    const frr = join(folder, 'files/lb2/etc/frr/frr.conf');
+    writeFileSync(frr, readFileSync(frr, 'utf8').replace('.100/32', '.10/32').replace('connect 1', 'connect 120'));
+    return [file];
+  },
+  verify: expectOutput(1, /On lb2, FRR announces no route to the VIP/),
+};
+
+export const ROUTING_VARIANTS = [...BROKEN_LABS, MISTYPED_PREFIX];

@@ -14,7 +14,6 @@ const IPVS_TESTS: readonly NegativeTest[] = [
     actual: /198\.51\.100\.7 to lb2/,
     alsoFails: ['bgp.nexthops'],
     scenario: [{ fault: { inject: 'withdraw:lb1', during: [runOn('lb1', DROP_BGP)] } }, { contract: 'web' }],
-    live: true,
   },
   {
     lab: 'reload',
@@ -32,7 +31,6 @@ const IPVS_TESTS: readonly NegativeTest[] = [
         },
       },
     ],
-    live: true,
   },
   {
     lab: 'fnat-keepalived',
@@ -62,7 +60,6 @@ const DPVS_TESTS: readonly NegativeTest[] = [
     caughtBy: 'scheduler.conhash',
     actual: /128 changed servers/,
     scenario: [runOn('lb', 'ipvsadm -E -t 10.0.0.100:8004 -s rr'), { contract: 'conhash' }],
-    live: true,
   },
   {
     lab: 'udp-uoa',
@@ -74,7 +71,6 @@ const DPVS_TESTS: readonly NegativeTest[] = [
       runOn('lb', 'rs1="-u 10.0.0.100:6001 -r 192.168.100.2:6001"; ipvsadm -d $rs1 && ipvsadm -a $rs1 -m -w 1'),
       { contract: 'aware' },
     ],
-    live: true,
   },
 ];
 

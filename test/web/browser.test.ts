@@ -17,7 +17,7 @@ import type { LabPage } from '../../src/report/page/data.ts';
 import { buildDiagram } from '../../src/report/page/diagram.ts';
 import { buildPageData, renderPageHtml } from '../../src/report/page/write.ts';
 import { fnatLab } from '../support/lab-fixtures.ts';
-import { writeVariantReport } from './recorded-report.ts';
+import { writeRecordedReport } from './recorded-report.ts';
 
 const BROWSER_NAMES = ['chromium', 'chromium-browser', 'google-chrome'];
 const candidatePaths = (process.env['PATH'] ?? '')
@@ -118,11 +118,11 @@ describe.skipIf(browserPath === undefined)(`in a browser (needs ${BROWSER_NAMES.
     await close();
   });
 
-  /** Opens the report of a recorded variant on a laptop's screen. */
-  async function openVariant(variant: string, edit = (lab: LabPage) => lab) {
-    const path = join(folder, variant, 'report.html');
-    writeVariantReport(variant, join(folder, variant));
-    const data = buildPageData(join(folder, variant), '', { maxFileBytes: 0, maxSamples: 80_000 });
+  /** Opens the report of a recorded run on a laptop's screen. */
+  async function openRecorded(name: string, edit = (lab: LabPage) => lab) {
+    const path = join(folder, name, 'report.html');
+    writeRecordedReport(name, join(folder, name));
+    const data = buildPageData(join(folder, name), '', { maxFileBytes: 0, maxSamples: 80_000 });
     writeFileSync(path, renderPageHtml({ ...data, labs: data.labs.map(edit) }, await buildReportTemplate()));
     return open('', 'light', 1440, path);
   }
@@ -139,7 +139,7 @@ describe.skipIf(browserPath === undefined)(`in a browser (needs ${BROWSER_NAMES.
       );
 
   it('opens a long run at its failure, and moves the cursor to a clicked step or check', async () => {
-    const { page, close } = await openVariant('imported/stranded-fails');
+    const { page, close } = await openRecorded('stranded-fails');
     for (const selector of [
       'h1',
       '.failure',
@@ -167,7 +167,7 @@ describe.skipIf(browserPath === undefined)(`in a browser (needs ${BROWSER_NAMES.
   });
 
   it("shows the user's files in the Source tab", async () => {
-    const { page, close } = await openVariant('imported/quorum-passes');
+    const { page, close } = await openRecorded('quorum-passes');
     await page.getByRole('tab', { name: 'Source' }).click();
     await page.locator('.source-code', { hasText: 'virtual_server' }).first().waitFor();
     await close();
@@ -175,7 +175,7 @@ describe.skipIf(browserPath === undefined)(`in a browser (needs ${BROWSER_NAMES.
 
   it('puts the cursor on the outage that failed, and shows the lines of its step in the Source tab', async () => {
     const files = [{ path: 'a.conf', lines: Array.from({ length: 200 }, (_, i) => `line ${i + 1}`) }];
-    const { page, close } = await openVariant('outage/backup-return', (lab) => ({
+    const { page, close } = await openRecorded('backup-return', (lab) => ({
       ...lab,
       sources: { files, differences: [] },
       steps: lab.steps.map((step) => ({ ...step, sourceLines: ['a.conf:150'] })),

@@ -3,12 +3,11 @@ import { join } from 'node:path';
 import { diagnoseRun } from '../../src/verify/diagnosis/diagnose-run.ts';
 import { loadSavedRun } from '../../src/verify/recording/saved-run.ts';
 import { replayRun } from '../../src/verify/scenario/replay.ts';
-import { extractArchive } from '../support/archive.ts';
-import { getRecordingPath } from '../support/variant.ts';
+import { ARCHIVE_EXTENSION, extractExample } from '../support/archive.ts';
 
-/** Turns a recorded variant, such as `imported/weight-fails`, into a report folder. */
-export function writeVariantReport(variant: string, folder: string): void {
-  extractArchive(getRecordingPath(variant), folder);
+/** Turns an archive of test/web/recorded, such as `stranded-fails`, into a report folder. */
+export function writeRecordedReport(name: string, folder: string): void {
+  extractExample(join('test/web/recorded', name + ARCHIVE_EXTENSION), folder);
   const run = loadSavedRun(folder);
   const results = replayRun(run);
   const report = {

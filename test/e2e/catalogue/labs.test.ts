@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
+import { drivers } from '../../../src/programs/drivers/index.ts';
 import type { Report } from '../../../src/verify/results/history.ts';
 import { expectDeclaredChecks } from '../../support/catalogue.ts';
 import { CLOCK_FLAGS, copyBundledLab, listProblems, runLab } from '../../support/cli.ts';
@@ -8,8 +9,8 @@ import { setUpLabSuite } from '../../support/docker.ts';
 import { getCatalogueLab, listDpvsOnlyLabs } from '../../support/loaded-once.ts';
 
 const PREFIX = 'catalogue-';
-// The others are in ../dpvs.
-const labs = readdirSync('labs').filter((name) => !listDpvsOnlyLabs().includes(name));
+const hasDpvs = drivers.dpvs.checkBuild() === undefined;
+const labs = readdirSync('labs').filter((name) => hasDpvs || !listDpvsOnlyLabs().includes(name));
 const project = setUpLabSuite('labs', (lab) => lab.startsWith(PREFIX));
 const folder = join(project, 'report');
 let reports: Report[] = [];
@@ -27,7 +28,8 @@ beforeAll(async () => {
 const findReport = (name: string) => reports.find(({ lab }) => lab === PREFIX + name);
 
 describe('lab test --all', () => {
-  it.for(labs)('%s', (name) => {
+  it.for(readdirSync('labs'))('%s', (name, { skip }) => {
+    skip(!labs.includes(name), 'needs DPVS');
     expect(listProblems(findReport(name)), outcome.stderr).toEqual([]);
     expectDeclaredChecks(getCatalogueLab(name), findReport(name));
   });

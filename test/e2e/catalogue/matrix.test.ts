@@ -1,38 +1,32 @@
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { beforeAll, describe, expect, it } from 'vitest';
-import { type LabTemplate, renderTemplate } from '../../../src/config/template.ts';
+import { describe, expect, it } from 'vitest';
+import { listLabNames } from '../../../src/config/discovery.ts';
+import { renderTemplate } from '../../../src/config/template.ts';
+import type { Lab } from '../../../src/core/model/lab.ts';
 import { drivers } from '../../../src/programs/drivers/index.ts';
-import { expectDeclaredChecks } from '../../support/catalogue.ts';
-import { listProblems, type TestedLab, testLabFiles } from '../../support/cli.ts';
+import { listProblems, testLabFiles } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
+import { getCatalogueLab } from '../../support/loaded-once.ts';
 import { createTemplate, FAILOVER_MATRIX, MATRIX_PREFIX, MODE_MATRIX } from '../../support/matrices.ts';
+import { defineTemplateTests, writeTemplate } from '../../support/template-tests.ts';
 
 const folder = setUpLabSuite('matrix', (lab) => lab.startsWith(MATRIX_PREFIX));
 const hasDpvs = drivers.dpvs.checkBuild() === undefined;
-const canRun = ({ driver }: LabTemplate) => driver !== 'dpvs' || hasDpvs;
 
-function writeTemplate(template: LabTemplate): string {
-  const path = join(folder, `${template.name}.yaml`);
-  writeFileSync(path, renderTemplate(template));
-  return path;
+/** Lists the combinations of mode, protocol and failover that a lab has. */
+function listCombinations({ services, vrrp, ospf, bgp = [] }: Lab): readonly string[] {
+  const failover = [vrrp, ospf, bgp].map((domains) => domains.length > 0).join();
+  return services.map(({ mode, protocol }) => `${mode} ${protocol} ${failover}`);
 }
 
-describe('a lab from `lab init`', () => {
-  const templates = [...MODE_MATRIX, ...FAILOVER_MATRIX];
-  let reports: readonly TestedLab[] = [];
-
-  beforeAll(async () => {
-    reports = await testLabFiles(templates.filter(canRun).map(writeTemplate), folder);
-  }, 1_200_000);
-
-  it.for(templates)('$name passes', (template, { skip }) => {
-    skip(!canRun(template));
-    const report = reports.find(({ lab }) => lab === template.name);
-    expect(listProblems(report)).toEqual([]);
-    expectDeclaredChecks(labFromYaml(renderTemplate(template)), report);
+// test/release/fuzz runs the others.
+describe('a lab from `lab init` that is unlike any bundled one', () => {
+  const bundled = new Set(listLabNames().map(getCatalogueLab).flatMap(listCombinations));
+  const templates = [...MODE_MATRIX, ...FAILOVER_MATRIX].filter((template) => {
+    const combinations = listCombinations(labFromYaml(renderTemplate(template)));
+    return template.driver === 'ipvs' && combinations.some((combination) => !bundled.has(combination));
   });
+  defineTemplateTests(folder, templates);
 });
 
 it.skipIf(!hasDpvs)('DPVS fails over on virtio', { timeout: 900_000 }, async () => {
@@ -44,6 +38,6 @@ it.skipIf(!hasDpvs)('DPVS fails over on virtio', { timeout: 900_000 }, async () 
     family: '6',
     protocol: 'tcp',
   });
-  const [report] = await testLabFiles([writeTemplate(template), '--dpvs-ports', 'virtio'], folder);
+  const [report] = await testLabFiles([writeTemplate(folder, template), '--dpvs-ports', 'virtio'], folder);
   expect(listProblems(report)).toEqual([]);
 });

@@ -1,37 +1,19 @@
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { type Edit, editFiles, writeVersion } from '../../support/change.ts';
-import { CLOCK_FLAGS, ONE_AT_A_TIME, runLab, runLabOk } from '../../support/cli.ts';
+import {
+  type Edit,
+  editFiles,
+  INCLUDING_HAPROXY,
+  INCLUDING_KEEPALIVED,
+  SAVED_STATE,
+  writeVersion,
+} from '../../support/change.ts';
+import { CLOCK_FLAGS, runLab, runLabOk } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 import type { Files } from '../../support/own-files.ts';
 
 const LAB = 'same-state';
 const folder = setUpLabSuite(LAB, (lab) => lab.startsWith(LAB));
-
-const KEEPALIVED: Files = {
-  'keepalived.conf': `virtual_server 10.0.0.100 80 {
-    lb_algo wrr
-    lb_kind DR
-    protocol TCP
-    include /etc/keepalived/servers.conf
-}
-`,
-  'servers.conf': 'real_server 10.0.0.21 80 {\n    weight 1\n}\n',
-};
-const HAPROXY: Files = {
-  'haproxy.cfg': `global
-defaults
-    mode http
-    timeout connect 1s
-    timeout client 1m
-    timeout server 1m
-listen web
-    bind :80
-    http-response set-header X-Site %[str(site),map(/etc/haproxy/names.map)]
-    server web1 10.0.0.21:8080
-`,
-  'names.map': 'site before\n',
-};
 
 interface Case {
   readonly files: Files;
@@ -40,34 +22,29 @@ interface Case {
   readonly command: string;
   readonly before: string;
   readonly after: string;
-  /** How `--since` reports the difference between two fresh starts. */
-  readonly difference: RegExp;
 }
 
 const CASES: Readonly<Record<string, Case>> = {
   'keepalived.conf': {
-    files: KEEPALIVED,
+    files: INCLUDING_KEEPALIVED,
     edit: ['wrr', 'wlc'],
     command: 'ipvsadm -Sn',
     before: '-s wrr',
     after: '-s wlc',
-    difference: /virtual service .*wlc/,
   },
   'a file that keepalived includes': {
-    files: KEEPALIVED,
+    files: INCLUDING_KEEPALIVED,
     edit: ['weight 1', 'weight 3'],
     command: 'ipvsadm -Sn',
     before: '-w 1',
     after: '-w 3',
-    difference: /real server .*weight 3/,
   },
   'a map of HAProxy': {
-    files: HAPROXY,
+    files: INCLUDING_HAPROXY,
     edit: ['before', 'after'],
     command: 'curl -sI 127.0.0.1',
     before: 'x-site: before',
     after: 'x-site: after',
-    difference: /the response has "x-site/,
   },
 };
 
@@ -96,7 +73,7 @@ function writeReloadLab(path: string, files: Files, newFiles: Files, options: ob
   return writeLabFolder(path, files, [{ fault }]);
 }
 
-describe.each(Object.entries(CASES))('an edit of %s', (title, { files, edit, command, before, after, difference }) => {
+describe.each(Object.entries(CASES))('an edit of %s', (title, { files, edit, command, before, after }) => {
   const parent = join(folder, String(Object.keys(CASES).indexOf(title)));
   const newFiles = editFiles(files, edit);
 
@@ -114,32 +91,44 @@ describe.each(Object.entries(CASES))('an edit of %s', (title, { files, edit, com
     const expectations = { during: expectState(after), healed: expectState(before) };
     await runLabOk(['test', ...CLOCK_FLAGS, writeReloadLab(join(parent, 'fault'), files, newFiles, expectations)]);
   });
-
-  it('is applied by a rollout', { timeout: 300_000 }, async () => {
-    writeLabFolder(join(parent, 'old'), files);
-    const file = writeLabFolder(join(parent, 'new'), newFiles);
-    const { stdout } = await runLabOk(['test', file, '--since', join(parent, 'old'), ...ONE_AT_A_TIME]);
-    expect(stdout).toMatch(difference);
-    expect(stdout).toMatch(/pass update lb1: reload .*\n.*pass compare.*\n.*pass roll back lb1.*\n.*pass compare/);
-  });
 });
 
 it('passes a reload that moves a service into a new included file', async () => {
-  const service = KEEPALIVED['keepalived.conf'] ?? '';
-  const newFiles = { ...KEEPALIVED, 'keepalived.conf': 'include conf.d/*.conf\n', 'conf.d/web.conf': service };
-  await runLabOk(['test', ...CLOCK_FLAGS, writeReloadLab(join(folder, 'moved'), KEEPALIVED, newFiles)]);
+  const service = INCLUDING_KEEPALIVED['keepalived.conf'] ?? '';
+  const newFiles = {
+    ...INCLUDING_KEEPALIVED,
+    'keepalived.conf': 'include conf.d/*.conf\n',
+    'conf.d/web.conf': service,
+  };
+  await runLabOk(['test', ...CLOCK_FLAGS, writeReloadLab(join(folder, 'moved'), INCLUDING_KEEPALIVED, newFiles)]);
 });
 
 it.each([
   ['refuses', 'instance other\n', /keepalived did not reload: it logged "Cannot change/],
   ['rejects', 'vrrp_instance VI {\n    interface eth0\n}\n', /keepalived rejects it: .*router id must be set/],
 ])('fails a reload that keepalived %s, although the table stays right', async (name, text, message) => {
-  const newFiles = editFiles(KEEPALIVED, ['virtual_server', `${text}$&`]);
+  const newFiles = editFiles(INCLUDING_KEEPALIVED, ['virtual_server', `${text}$&`]);
   const { code, stdout } = await runLab([
     'test',
     ...CLOCK_FLAGS,
-    writeReloadLab(join(folder, name), KEEPALIVED, newFiles),
+    writeReloadLab(join(folder, name), INCLUDING_KEEPALIVED, newFiles),
   ]);
   expect(stdout).toMatch(message);
   expect(code).toBe(1);
+});
+
+it('`lab up` notices that a saved server state overrides an edit', async ({ onTestFinished }) => {
+  const files = editFiles(
+    SAVED_STATE,
+    ['scenario:', '  rs: { kind: realserver, lan: 10.0.0.21, serve: [8080/tcp, 8081/tcp] }\n$&'],
+    [/.*10.0.0.22.*\n/g, ''],
+  );
+  const up = (version: Files) => runLabOk(['up', ...writeVersion(join(folder, 'up'), version), '--name', LAB]);
+  const exec = (node: string, command: string) => runLabOk(['exec', LAB, node, '--', 'sh', '-c', command]);
+  onTestFinished(async () => void (await runLab(['down', LAB])));
+  await up(files);
+  await exec('lb1', 'echo show servers state | nc -NU /run/admin > /run/state');
+  const { stderr } = await up(editFiles(files, [':8080', ':8081']));
+  expect(stderr).toContain('server 10.0.0.21:8081 of backend web is missing');
+  expect((await exec('client', 'curl -s 10.0.0.11')).stdout).toContain('10.0.0.21:8081');
 });

@@ -3,7 +3,7 @@ import { DRIVERS } from '../../../src/core/model/keywords.ts';
 import { drivers } from '../../../src/programs/drivers/index.ts';
 import { listProblems, runLab, runLabOk, testLabFiles } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
-import { NEGATIVE_TEST_TIMEOUT_MS, runAndCollectChecks, writeBrokenLab } from '../../support/negative.ts';
+import { NEGATIVE_TEST_TIMEOUT_MS } from '../../support/negative.ts';
 
 const FIXTURES = 'test/fixtures/director-faults';
 const VIP = '10.41.0.100';
@@ -42,15 +42,6 @@ for (const driver of DRIVERS)
       await expect.poll(() => read('lb1', 'ipvsadm -Sn | grep -c "^-a" || true'), POLLING).toMatch(/^3\s*$/);
     });
   });
-
-it('expects routers to drop a director that loses its only VIP', options, async () => {
-  const scenario = [{ fault: 'delete-vip:lb1=198.51.100.7' }];
-  const { code, output } = await runAndCollectChecks(
-    writeBrokenLab(folder, { lab: 'dr-bgp', scenario }, 'director-bgp'),
-  );
-  expect(code, output).toBe(0);
-  expect(output).toMatch(/^passed failover.nexthops/m);
-});
 
 it('follows a server and a router to another MAC address with kernel LVS', options, async () => {
   const [report] = await testLabFiles([`${FIXTURES}/changed-mac.yaml`], folder);

@@ -20,7 +20,7 @@ function findShellScripts(folders: readonly string[]): readonly string[] {
     .filter((file) => file.endsWith('.sh'));
 }
 
-const projectScripts = findShellScripts(['images', 'test/e2e', 'test/fuzz', 'scripts', 'bench']);
+const projectScripts = findShellScripts(['images', 'test/release', 'test/fuzz', 'scripts', 'bench']);
 /** Lab setup scripts have no shebang and are run by bash. */
 const labScripts = findShellScripts(['labs']);
 

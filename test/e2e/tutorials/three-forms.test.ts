@@ -1,18 +1,19 @@
 /** A cluster gets the same verdicts and the same diagnosis as a lab file, as its own files, and typed into blank nodes. */
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it, vi } from 'vitest';
 import type { Report } from '../../../src/verify/results/history.ts';
 import { runLab, runLabOk } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
-import { CLUSTERS, describeCluster, type Form } from '../../support/three-forms.ts';
+import { describeCluster, type Form } from '../../support/three-forms.ts';
 
 vi.setConfig({ testTimeout: 600_000 });
-const folder = setUpLabSuite('forms', (name) => /^(pair|ecmp)[46]-/.test(name));
+const folder = setUpLabSuite('forms', (name) => name.startsWith('ecmp4-'));
 
-describe.each(CLUSTERS)('the $kind over IPv$family', (choice) => {
-  const cluster = describeCluster(choice);
-  const typedLab = `${choice.kind}${choice.family}-typed`;
+// test/unit/verify/three-forms.test.ts compares the models of this cluster and three others.
+describe('routed directors over IPv4', () => {
+  const cluster = describeCluster({ kind: 'ecmp', family: 4 });
+  const typedLab = 'ecmp4-typed';
   const removeVip = { run: { on: 'rs2', command: `ip address del ${cluster.hostRoute} dev lo` } };
   afterAll(async () => void (await runLab(['down', typedLab, '--force'])));
 
@@ -47,37 +48,25 @@ describe.each(CLUSTERS)('the $kind over IPv$family', (choice) => {
     for (const [node, commands] of Object.entries(cluster.commands))
       await runLabOk(['exec', typedLab, node, '--', 'bash', '-ec', commands]);
     // BGP announces the VIP whether or not the health checks have restored a server.
-    const unprotected = choice.kind === 'ecmp' ? ['heal.outage'] : [];
-    const faults = ['stop:rs1/nginx', ...(choice.kind === 'ecmp' ? ['drain:lb1'] : []), 'cut:lb1'];
+    const unprotected = ['heal.outage'];
+    const faults = ['stop:rs1/nginx', 'drain:lb1', 'cut:lb1'];
     await compareForms(
       faults.map((fault) => ({ fault })),
       { code: 0, unprotected },
     );
   });
 
-  if (choice.kind === 'ecmp')
-    it('has its typed configuration again after a withdrawal and a drain', async () => {
-      const readConfig = async () =>
-        (await runLabOk(['exec', typedLab, 'lb1', '--', 'vtysh', '-c', 'show run'])).stdout;
-      const typed = await readConfig();
-      for (const fault of ['withdraw:lb1', 'drain:lb1']) {
-        await runLabOk(['fault', typedLab, fault]);
-        expect(await readConfig()).not.toBe(typed);
-        await runLabOk(['heal', typedLab]);
-        expect(await readConfig()).toBe(typed);
-      }
-    });
+  it('has its typed configuration again after a withdrawal and a drain', async () => {
+    const readConfig = async () => (await runLabOk(['exec', typedLab, 'lb1', '--', 'vtysh', '-c', 'show run'])).stdout;
+    const typed = await readConfig();
+    for (const fault of ['withdraw:lb1', 'drain:lb1']) {
+      await runLabOk(['fault', typedLab, fault]);
+      expect(await readConfig()).not.toBe(typed);
+      await runLabOk(['heal', typedLab]);
+      expect(await readConfig()).toBe(typed);
+    }
+  });
 
   it('gets the same diagnosis if a server loses the VIP', () =>
     compareForms([removeVip], { code: 1, causes: ['address on rs2'] }));
-});
-
-it('names a director that announces a mistyped prefix', async () => {
-  const file = describeCluster({ kind: 'ecmp', family: 4 }).write(folder, 'files', {
-    scenario: [{ contract: 'tcp80' }],
-  });
-  const frr = join(folder, 'files/lb2/etc/frr/frr.conf');
-  writeFileSync(frr, readFileSync(frr, 'utf8').replace('.100/32', '.10/32').replace('connect 1', 'connect 120'));
-  const { code, stdout } = await runLab(['test', file]);
-  expect([code, stdout]).toEqual([1, expect.stringContaining('On lb2, FRR announces no route to the VIP')]);
 });

@@ -1,4 +1,6 @@
 import { execSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import type { CheckResult } from '../../../src/core/events.ts';
 import { runLab, runLabOk, writeLab } from '../../support/cli.ts';
@@ -24,13 +26,6 @@ function buildLab(name: string, service: object, rs2: object = {}) {
   };
 }
 
-it('reaches every server of a source-hashed HTTPS service over IPv6', options, async () => {
-  const file = buildLab('curl-https', { app: 'https', port: 443, scheduler: 'sh' });
-  const { code, results, output } = await runAndCollectChecks(writeLab(folder, file));
-  expect(code, output).toBe(0);
-  expect(results.find((r) => r.id === 'service.servers')?.actual).toContain('extra client addresses: 32 of 32');
-});
-
 it('fails on a truncated body, with a curl command that reproduces it', options, async () => {
   const file = buildLab(
     'curl-truncated',
@@ -50,4 +45,12 @@ it('fails on a truncated body, with a curl command that reproduces it', options,
   expect(responds?.actual).toMatch(/^0 of 3 requests succeeded, incomplete response ×3; curl: \(18\)/);
   expect(results.find((r) => r.id === 'service.integrity')?.verdict).toBe('blocked');
   expect(() => execSync(`bin/${responds?.reproduce}`, { stdio: 'pipe' })).toThrow('curl: (18)');
+});
+
+it('keeps large output of a command out of the recording', options, async () => {
+  const scenario = [{ run: { on: 'rs2', command: 'seq 100000', matches: '^10{5}$' } }];
+  const path = writeLab(folder, { ...buildLab('curl-output', {}), scenario });
+  const { code, output, report } = await runAndCollectChecks(path);
+  expect(code, output).toBe(0);
+  expect(readFileSync(join(report, 'recording.ndjson'), 'utf8')).not.toMatch(/\b99998\b/);
 });

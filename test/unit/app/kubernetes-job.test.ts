@@ -1,4 +1,4 @@
-/** Tests jobs against a fake Kubernetes cluster. test/e2e/kubernetes has a real one. */
+/** Tests jobs against a fake Kubernetes cluster. test/release/kubernetes has a real one. */
 
 import { type IJob, Job } from 'kubernetes-models/batch/v1';
 import { type IPod, Pod, Secret } from 'kubernetes-models/v1';

@@ -47,6 +47,6 @@ it('links only to rules, steps and tests that exist', () => {
 it.each([
   ['no-such-rule', 'lint.md#no-such-rule'],
   ['no-such-step', '../test/fixtures/known-behaviour/ipvs.yaml'],
-  ['no such test', '../test/e2e/verdicts/state.test.ts'],
+  ['no such test', '../test/variants/state.ts'],
   ['script', '../findings/no-such-script.sh'],
 ])('rejects the link [%s](%s)', (text, target) => expect(isValidLink(text, target)).toBe(false));

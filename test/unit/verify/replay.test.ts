@@ -1,10 +1,10 @@
-import { mkdtempSync, readFileSync } from 'node:fs';
+import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { loadSavedRun } from '../../../src/verify/recording/saved-run.ts';
 import { replayRun } from '../../../src/verify/scenario/replay.ts';
-import { ARCHIVE_EXTENSION, extractArchive, listArchives, RECORDINGS_FOLDER } from '../../support/archive.ts';
+import { ARCHIVE_EXTENSION, extractExample, listArchives, RECORDINGS_FOLDER } from '../../support/archive.ts';
 import { listCheckIds } from '../../support/check-ids.ts';
 import { getArchivedRun } from '../../support/loaded-once.ts';
 import {
@@ -15,27 +15,24 @@ import {
   toExample,
 } from '../../support/recorded.ts';
 
-const paths = listArchives([RECORDINGS_FOLDER]);
+const paths = listArchives(RECORDINGS_FOLDER);
 
 describe('recordings of real runs', () => {
-  it.each(paths)('%s gives the stored results', (path) =>
-    expect(formatResults(replayRun(getArchivedRun(path)))).toMatchFileSnapshot(resolve(getResultsPath(path))),
-  );
+  it.each(paths)('%s gives the stored results', async (path) => {
+    const results = replayRun(getArchivedRun(path));
+    await expect(formatResults(results)).toMatchFileSnapshot(resolve(getResultsPath(path)));
+    expect(results.flatMap(({ evidence }) => evidence).join('\n')).not.toContain('frame.number in {}');
+  });
 
   it.each(['fault.sticky-passed', 'scheduler.mh-failed', 'failover.master-failed', 'dr.return-passed'])(
     '%s gives the same results if its packets are read step by step',
     (name) => {
       const path = join(RECORDINGS_FOLDER, name + ARCHIVE_EXTENSION);
       const folder = mkdtempSync(join(tmpdir(), 'lvslab-steps-'));
-      extractArchive(path, folder);
+      extractExample(path, folder);
       expect(replayRun(loadSavedRun(folder, 0))).toEqual(replayRun(getArchivedRun(path)));
     },
   );
-
-  it('cite frames by number', () =>
-    expect(paths.filter((path) => readFileSync(getResultsPath(path), 'utf8').includes('frame.number in {}'))).toEqual(
-      [],
-    ));
 
   it('have a pass and a failure for every check ID', () => {
     const examples = new Set(readRecordedResults().map(toExample));

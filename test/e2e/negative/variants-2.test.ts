@@ -1,4 +1,0 @@
-import { defineLiveVariants } from '../../support/live-variants.ts';
-import { selectShard } from '../../variants/index.ts';
-
-await defineLiveVariants('variant2', selectShard(2));

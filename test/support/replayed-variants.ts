@@ -1,0 +1,42 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFailed } from 'vitest';
+import { listVariants, type VariantGroup } from '../variants/index.ts';
+import { useFakeDpvsBuild } from './fake-dpvs-build.ts';
+import {
+  findRecording,
+  getRecordingPath,
+  hasRecording,
+  type NamedVariant,
+  prepareVariant,
+  recordVariant,
+  testRecorded,
+} from './variant.ts';
+import { formatRunVerdicts } from './verdicts.ts';
+
+/** `missing` or `all`. Set by scripts/record-variants.mjs. */
+const RECORDING_MODE = process.env['LAB_RECORD_VARIANTS'];
+/** Recording may have to build an image, and to boot QEMU. */
+const TIMEOUT_MS = RECORDING_MODE ? 900_000 : 120_000;
+
+/** Defines a test for each variant of a group that has a recording, or is about to get one. */
+export function defineReplays(group: VariantGroup): void {
+  if (!RECORDING_MODE) useFakeDpvsBuild();
+  const parent = mkdtempSync(join(tmpdir(), 'lvslab-replay-'));
+  const isReplayed = (variant: NamedVariant) => (RECORDING_MODE ? !variant.live : hasRecording(variant));
+  for (const variant of listVariants(group).filter(isReplayed))
+    it(variant.name, { timeout: TIMEOUT_MS }, () => replayVariant(variant, parent));
+}
+
+async function replayVariant(named: NamedVariant, parent: string): Promise<void> {
+  const variant = await prepareVariant(named, parent);
+  let recording = RECORDING_MODE === 'all' ? undefined : findRecording(variant);
+  if (RECORDING_MODE && !recording) {
+    onTestFailed(() => rmSync(getRecordingPath(variant.name), { force: true }));
+    recording = await recordVariant(variant);
+  }
+  if (!recording) throw new Error('its files have changed since its recording; run `node scripts/record-variants.mjs`');
+  const { code, results } = await testRecorded(variant, recording);
+  expect(formatRunVerdicts(code, results)).toMatchSnapshot();
+}

@@ -1,0 +1,66 @@
+/** Clusters that have a folder for each host, and ldirectord. */
+import { expect } from 'vitest';
+import { DR_HOSTS, type Files, NAT_HOSTS, PROXY_HOSTS, TWO_ROLE_HOSTS, writeFiles } from '../support/host-folders.ts';
+import { expectOutput, type Variant } from '../support/variant.ts';
+
+const VIP_HOOK = `auto lo\niface lo inet loopback\n  up ip address add 10.7.0.100/32 dev "$IFACE" label 'lo:vip'\n`;
+
+function testFolders(title: string, files: Files, code: number, pattern: RegExp): Variant {
+  return {
+    title,
+    write(folder) {
+      writeFiles(folder, files);
+      return ['.', '--bail', '--grep', 'forwards traffic|when lb1 is killed|after lb is killed'];
+    },
+    verify: expectOutput(code, pattern),
+  };
+}
+
+function testLdirectord(line: string, verify: Variant['verify']): Variant {
+  const servers = ['real=10.7.0.21:80 gate', 'real=10.7.0.22:80 gate'];
+  const service = ['virtual=10.7.0.100:80', ...servers, 'checktype=connect', line];
+  return {
+    title: `ldirectord with ${line}`,
+    write(folder) {
+      writeFiles(folder, { 'ldirectord.cf': `checkinterval=1\n${service.join('\n\t')}\n` });
+      return ['ldirectord.cf', '--bail'];
+    },
+    verify,
+  };
+}
+
+export const HOST_VARIANTS: readonly Variant[] = [
+  // This tests what the nodes do with their files at boot, which a replay does not repeat.
+  {
+    live: true,
+    ...testFolders(
+      'an up command adds the VIP',
+      { ...DR_HOSTS, 'web1/etc/network/interfaces.d/vip': VIP_HOOK },
+      0,
+      /PASSED/,
+    ),
+  },
+  testFolders('NAT passes', NAT_HOSTS, 0, /PASSED/),
+  testFolders('a proxy passes', PROXY_HOSTS, 0, /PASSED/),
+  testFolders('a host has two roles', TWO_ROLE_HOSTS, 0, /a director and server/),
+  testFolders(
+    'a server lacks the VIP',
+    { ...DR_HOSTS, 'web1/etc/network/interfaces.d/vip': undefined },
+    1,
+    /Diagnosis.*web1/,
+  ),
+  testFolders('a server replies to ARP', { ...DR_HOSTS, 'web2/etc/sysctl.conf': undefined }, 1, /Diagnosis.*web2/),
+  testFolders(
+    'a director does not forward',
+    { ...NAT_HOSTS, 'lb/etc/sysctl.d/forward.conf': undefined },
+    1,
+    /Diagnosis.*forward/,
+  ),
+  testLdirectord('scheduler=rr', ({ code, results, output }) => {
+    const outage = results.find(({ id, step }) => id === 'fault.outage' && step.includes('when rs1 is killed'));
+    expect(outage?.metrics?.['budgetMs'], output).toBe(6000);
+    expect(code, output).toBe(0);
+  }),
+  { live: true, ...testLdirectord('schedular=rr', expectOutput(1, /ldirectord.cf:6 has `schedular=rr`/)) },
+  testLdirectord('checkport=22', expectOutput(1, /FAIL health.removed/)),
+];
