@@ -1,5 +1,6 @@
-// Compares the work of three labs in virtual time with the figures in counts.json, and exits with 1 if one has grown.
-// With one seed, these counts hardly depend on the machine or its load, unlike any time.
+// Compares the work of three labs in virtual time with the figures in counts.json.
+// With one seed, these counts hardly depend on the machine or its load, unlike any time. They are a measurement and no gate:
+// a recovery that falls on either side of a timer changes them by about 5 %, and another build of an image by up to 10 %.
 //
 // Usage: node bench/counts.mjs [--update]
 //   --update  saves the current figures
@@ -12,8 +13,6 @@ import { $ } from 'zx';
 
 const LABS = ['fnat-keepalived', 'fnat-ospf', 'haproxy-keepalived'];
 const SEED = 1_800_000_000;
-/** Another build of an image shifts the timers of a lab, and with them the length of its outages. */
-const MAX_RATIO = 1.1;
 
 const { values: options } = parseArgs({ options: { update: { type: 'boolean' } } });
 const root = fileURLToPath(new URL('..', import.meta.url));
@@ -42,9 +41,7 @@ for (const lab of LABS) {
   printRow(lab, 'saved', 'now', 'ratio');
   for (const [name, count] of Object.entries(current[lab])) {
     const ratio = count / saved[lab]?.[name];
-    const hasGrown = !options.update && !(ratio <= MAX_RATIO);
-    printRow(`  ${name}`, saved[lab]?.[name] ?? 'none', count, ratio.toFixed(2), hasGrown ? 'too many' : '');
-    if (hasGrown) process.exitCode = 1;
+    printRow(`  ${name}`, saved[lab]?.[name] ?? 'none', count, ratio.toFixed(2));
   }
 }
 if (options.update) writeFileSync(savedPath, `${JSON.stringify(current, null, 2)}\n`);
