@@ -80,7 +80,7 @@ counts.push(tests.count);
 if (tier !== 'fast') process.stdout.write(formatDurations([...stages, ...tests.spans]));
 
 const sum = (outcome) => counts.reduce((total, count) => total + (count[outcome] ?? 0), 0);
-const hasOnlySkipped = sum('passed') === 0 && sum('failed') === 0;
+const hasOnlySkipped = tests.count.passed === 0 && tests.count.failed === 0;
 if (hasOnlySkipped) logStep('no test ran: the filter matches none, or this machine lacks what they need');
 process.stdout.write(`${sum('passed')} passed, ${sum('failed')} failed, ${sum('skipped')} skipped\n`);
 process.exitCode = sum('failed') > 0 || hasOnlySkipped ? 1 : 0;

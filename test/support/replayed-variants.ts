@@ -1,12 +1,11 @@
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, it, onTestFailed } from 'vitest';
+import { expect, it } from 'vitest';
 import { listVariants, type VariantGroup } from '../variants/index.ts';
 import { useFakeDpvsBuild } from './fake-dpvs-build.ts';
 import {
   findRecording,
-  getRecordingPath,
   hasRecording,
   type NamedVariant,
   prepareVariant,
@@ -22,6 +21,7 @@ const TIMEOUT_MS = RECORDING_MODE ? 900_000 : 120_000;
 
 /** Defines a test for each variant of a group that has a recording, or is about to get one. */
 export function defineReplays(group: VariantGroup): void {
+  // A replay needs no DPVS, but the lab's images are named after the build.
   if (!RECORDING_MODE) useFakeDpvsBuild();
   const parent = mkdtempSync(join(tmpdir(), 'lvslab-replay-'));
   const isReplayed = (variant: NamedVariant) => (RECORDING_MODE ? !variant.live : hasRecording(variant));
@@ -32,11 +32,7 @@ export function defineReplays(group: VariantGroup): void {
 async function replayVariant(named: NamedVariant, parent: string): Promise<void> {
   const variant = await prepareVariant(named, parent);
   let recording = RECORDING_MODE === 'all' ? undefined : findRecording(variant);
-  if (RECORDING_MODE && !recording) {
-    onTestFailed(() => rmSync(getRecordingPath(variant.name), { force: true }));
-    recording = await recordVariant(variant);
-  }
+  if (RECORDING_MODE) recording ??= await recordVariant(variant);
   if (!recording) throw new Error('its files have changed since its recording; run `node scripts/record-variants.mjs`');
-  const { code, results } = await testRecorded(variant, recording);
-  expect(formatRunVerdicts(code, results)).toMatchSnapshot();
+  expect(formatRunVerdicts(await testRecorded(variant, recording))).toMatchSnapshot();
 }

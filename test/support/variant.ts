@@ -1,5 +1,5 @@
 /** Runs variants live, records them and replays them. See "Variants" in CONTRIBUTING.md. */
-import { existsSync, lstatSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { cpSync, existsSync, lstatSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'vitest';
@@ -11,7 +11,7 @@ import { assertCliSuccess, CLOCK_FLAGS, type CliResult, formatOutput, keepReport
 import { getWorstVerdict, toExample } from './recorded.ts';
 import { runLabInProcess } from './replay/in-process.ts';
 import { recordObservations } from './replay/record.ts';
-import { hash, type Recording, readRecording, writeRecording } from './replay/recording.ts';
+import { hash, readRecording, type VariantRecording, writeRecording } from './replay/recording.ts';
 import { replayCommand } from './replay/replay.ts';
 import { keepReadFrames, removeLargeGroups } from './replay/trim.ts';
 import { formatVerdict } from './verdicts.ts';
@@ -35,7 +35,7 @@ export interface Variant {
 /** What `lab test` reports, live or in a replay. */
 export interface Outcome {
   readonly code: number | null;
-  /** With `--since`, those of all runs. */
+  /** Variants with `--since` have several runs, and must not rely on the results or the diagnoses. */
   readonly results: readonly CheckResult[];
   readonly diagnoses: readonly Diagnosis[];
   /** What `lab test --verbose` prints. */
@@ -104,7 +104,7 @@ export function hasRecording({ name }: NamedVariant): boolean {
 }
 
 /** Returns undefined if a variant has no recording, or its files have changed since. */
-export function findRecording({ name, digest }: PreparedVariant): Recording | undefined {
+export function findRecording({ name, digest }: PreparedVariant): VariantRecording | undefined {
   const path = getRecordingPath(name);
   const recording = existsSync(path) ? readRecording(path) : undefined;
   return recording?.digest === digest ? recording : undefined;
@@ -151,16 +151,16 @@ async function testInLab(
 
 /** Tests a variant with the built CLI. If a check must fail, `lab report replay` must fail it too. */
 export async function testLive(variant: PreparedVariant): Promise<void> {
-  await testInLab(variant, (args) => runLab(args, { cwd: variant.folder }));
+  await testInLab(variant, (args) => runLab(args, { cwd: variant.folder, env: { LAB_JOBS: '1' } }));
   if (variant.fails?.[0]) expect(replayReports(getReportFolder(variant))).toMatchObject([{ differences: [] }]);
 }
 
 /** Replays a variant, and verifies the outcome. */
-export async function testRecorded(variant: PreparedVariant, recording: Recording): Promise<Outcome> {
-  const { code, stdout, stderr, reports } = await replayCommand(getTestArguments(variant), variant.folder, recording);
+export async function testRecorded(variant: PreparedVariant, recording: VariantRecording) {
+  const { reports, ...command } = await replayCommand(getTestArguments(variant), variant.folder, recording);
   const results = reports.flatMap((report) => report.results);
   const diagnoses = reports.flatMap((report) => report.diagnoses);
-  const outcome = { code, results, diagnoses, stdout, stderr, output: formatOutput(results, stderr) };
+  const outcome = { ...command, results, diagnoses, output: formatOutput(results, command.stderr) };
   verifyOutcome(variant, outcome);
   return outcome;
 }
@@ -175,7 +175,7 @@ function summarize({ results, diagnoses }: Outcome): string {
  * Tests a variant in a real lab, and saves its recording.
  * @throws Error if it does not pass its assertions, or if its replay differs.
  */
-export async function recordVariant(variant: PreparedVariant): Promise<Recording> {
+export async function recordVariant(variant: PreparedVariant): Promise<VariantRecording> {
   const cache = join(tmpdir(), `lvslab-cache-${process.pid}`);
   // An observation that comes from the cache would not be recorded.
   for (const name of ['proxies', 'rules', 'scripts'])
@@ -185,25 +185,33 @@ export async function recordVariant(variant: PreparedVariant): Promise<Recording
   return saveRecording(variant, { ...observations, digest: variant.digest }, live);
 }
 
-async function saveRecording(variant: PreparedVariant, complete: Recording, live: Outcome): Promise<Recording> {
+async function saveRecording(
+  variant: PreparedVariant,
+  complete: VariantRecording,
+  live: Outcome,
+): Promise<VariantRecording> {
   const [replayed, read] = await keepReadFrames(complete, () => testRecorded(variant, complete));
-  const listFindings = ({ code, results, diagnoses }: Outcome) => [
-    code,
+  const listFindings = ({ results, diagnoses }: Outcome) => [
     results.map(formatVerdict),
     diagnoses.map(({ cause, nodes, fix }) => [cause, nodes, fix !== '']),
   ];
+  expect(replayed.code).toBe(live.code);
   // The runs of `--since` have no common report.
   if (complete.runs.length === 1) expect(listFindings(replayed)).toEqual(listFindings(live));
 
   const expected = summarize(replayed);
-  const isEquivalent = (trimmed: Recording) =>
+  const isEquivalent = (trimmed: VariantRecording) =>
     testRecorded(variant, trimmed).then(
       (outcome) => summarize(outcome) === expected,
       () => false,
     );
   const removePaths = (text: string) =>
     [variant.folder, tmpdir(), process.cwd()].reduce((rest, folder) => rest.replaceAll(folder, '.'), text);
-  const path = getRecordingPath(variant.name);
-  writeRecording(path, await removeLargeGroups(read, isEquivalent), removePaths);
-  return readRecording(path);
+  // An earlier recording stays until this one has passed in the form in which it is stored.
+  const draft = variant.folder + ARCHIVE_EXTENSION;
+  writeRecording(draft, await removeLargeGroups(read, isEquivalent), removePaths);
+  const stored = readRecording(draft);
+  await testRecorded(variant, stored);
+  cpSync(draft, getRecordingPath(variant.name));
+  return stored;
 }

@@ -1,5 +1,5 @@
 /** Formats results for snapshots. They have no message, so that a new wording cannot hide a changed verdict. */
-import type { CheckResult } from '../../src/core/events.ts';
+import type { CheckResult, Diagnosis } from '../../src/core/events.ts';
 
 /** Formats a result as `failed failover.outage web (limit 3690 ms)`. */
 export function formatVerdict({ verdict, id, subject, metrics }: CheckResult): string {
@@ -8,11 +8,23 @@ export function formatVerdict({ verdict, id, subject, metrics }: CheckResult): s
   return `${verdict} ${id} ${subject}${limit}`;
 }
 
+interface ReplayedRun {
+  readonly code: number | null;
+  readonly results: readonly CheckResult[];
+  readonly diagnoses: readonly Diagnosis[];
+  readonly unrecordedCheckCount: number;
+}
+
+function formatCause({ cause, nodes, fix }: Diagnosis): string {
+  return `cause ${cause} on ${nodes.join(', ') || 'no node'}${fix === '' ? '' : ', with a fix'}`;
+}
+
 /** Formats a whole run. Blocked checks, and passed ones without a limit, are only counted. */
-export function formatRunVerdicts(exitCode: number | null, results: readonly CheckResult[]): string {
+export function formatRunVerdicts({ code, results, diagnoses, unrecordedCheckCount }: ReplayedRun): string {
   const blocked = results.filter(({ verdict }) => verdict === 'blocked');
   const passed = results.filter(({ verdict, metrics }) => verdict === 'passed' && metrics?.['budgetMs'] === undefined);
   const listed = results.filter((result) => !blocked.includes(result) && !passed.includes(result));
-  const summary = `exit code ${exitCode}; ${passed.length} more passed, ${blocked.length} blocked`;
-  return [...listed.map(formatVerdict), summary].join('\n');
+  const unrecorded = unrecordedCheckCount === 0 ? '' : `, ${unrecordedCheckCount} not recorded`;
+  const summary = `exit code ${code}; ${passed.length} more passed, ${blocked.length} blocked${unrecorded}`;
+  return [...listed.map(formatVerdict), ...diagnoses.map(formatCause), summary].join('\n');
 }

@@ -22,13 +22,13 @@ import * as snapshots from '../../../src/verify/scenario/snapshot-nodes.ts';
 import * as tests from '../../../src/verify/scenario/test-lab.ts';
 import * as trials from '../../../src/verify/scenario/trials.ts';
 import { removeSpies } from './in-process.ts';
-import { describeCommand, describeTrial, listSteps, type RecordedRun, type Recording } from './recording.ts';
+import { describeCommand, describeTrial, listSteps, type RecordedRun, type VariantRecording } from './recording.ts';
 import { type Tape, TapeRecorder } from './tape.ts';
 
 /** What `work` has returned, and what was observed meanwhile. */
 interface Recorded<T> {
   readonly result: T;
-  readonly observations: Omit<Recording, 'digest'>;
+  readonly observations: Omit<VariantRecording, 'digest'>;
 }
 
 /** Records the commands that `work` runs with `runLabInProcess`. */

@@ -26,7 +26,7 @@ export interface RecordedRun extends ArchivedRun {
   readonly snapshot?: string | undefined;
 }
 
-export interface Recording {
+export interface VariantRecording {
   /** Of the files and arguments that were tested. */
   readonly digest: string;
   /** The commands in containers of their own, which expand scripts of ipvsadm commands. */
@@ -36,15 +36,15 @@ export interface Recording {
   readonly runs: readonly RecordedRun[];
 }
 
-type Header = Omit<Recording, 'runs'> & { readonly runs: readonly Omit<RecordedRun, keyof ArchivedRun>[] };
+type Header = Omit<VariantRecording, 'runs'> & { readonly runs: readonly Omit<RecordedRun, keyof ArchivedRun>[] };
 
 /** @param editText See `writeArchive`. */
-export function writeRecording(path: string, recording: Recording, editText?: (text: string) => string): void {
+export function writeRecording(path: string, recording: VariantRecording, editText?: (text: string) => string): void {
   const header: Header = { ...recording, runs: recording.runs.map(({ entries: _, frames: __, ...rest }) => rest) };
   writeArchive(path, { header, runs: recording.runs }, editText);
 }
 
-export function readRecording(path: string): Recording {
+export function readRecording(path: string): VariantRecording {
   const { header, runs } = readArchive<Header>(path);
   return { ...header, runs: header.runs.map((run, i) => ({ ...run, ...(runs[i] as ArchivedRun) })) };
 }

@@ -39,22 +39,29 @@ import * as snapshots from '../../../src/verify/scenario/snapshot-nodes.ts';
 import { splitScenario } from '../../../src/verify/scenario/split-scenario.ts';
 import * as tests from '../../../src/verify/scenario/test-lab.ts';
 import * as trials from '../../../src/verify/scenario/trials.ts';
+import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
 import { toSavedRun } from '../archive.ts';
 import type { CliResult } from '../cli.ts';
 import { removeSpies, runLabInProcess } from './in-process.ts';
-import { describeCommand, describeTrial, listSteps, type RecordedRun, type Recording } from './recording.ts';
+import { describeCommand, describeTrial, listSteps, type RecordedRun, type VariantRecording } from './recording.ts';
 import { ReplayClock, type Tape, TapePlayer } from './tape.ts';
 
 /** What the command has printed, and the report of each of its runs. */
 export interface Replayed extends CliResult {
   readonly reports: readonly Report[];
+  /** How many checks the recorded steps have gained since. They cannot be evaluated. */
+  readonly unrecordedCheckCount: number;
 }
 
 /**
  * Runs the CLI with the observations of a recording.
  * @throws Error if lvslab now asks a lab for something that the recording does not have.
  */
-export async function replayCommand(args: readonly string[], cwd: string, recording: Recording): Promise<Replayed> {
+export async function replayCommand(
+  args: readonly string[],
+  cwd: string,
+  recording: VariantRecording,
+): Promise<Replayed> {
   const replay = new Replay(recording);
   vi.spyOn(docker, 'createDockerEngine').mockReturnValue(replay.engine);
   vi.spyOn(lifecycle, 'ensureLabImages').mockResolvedValue();
@@ -68,8 +75,9 @@ export async function replayCommand(args: readonly string[], cwd: string, record
   const cache = mkdtempSync(join(tmpdir(), 'lvslab-cache-'));
   try {
     const result = await runLabInProcess(args, cwd, { XDG_CACHE_HOME: cache });
-    expect(replay.mismatches, `the recording does not fit; record it again\n${result.stderr}`).toEqual([]);
-    return { ...result, reports: replay.reports };
+    const advice = 'the recording does not fit; run `node scripts/record-variants.mjs NAME`';
+    expect([...replay.mismatches, ...replay.listUnusedLabs()], `${advice}\n${result.stderr}`).toEqual([]);
+    return { ...result, reports: replay.reports, unrecordedCheckCount: replay.unrecordedCheckCount };
   } finally {
     removeSpies();
     rmSync(cache, { recursive: true });
@@ -81,12 +89,13 @@ class Replay {
   readonly reports: Report[] = [];
   /** Kept apart from the errors that are thrown, because the CLI turns those into an exit code. */
   readonly mismatches: string[] = [];
+  unrecordedCheckCount = 0;
   readonly #clock = new ReplayClock();
   readonly #copies: Tape[];
   readonly #runs: RecordedRun[];
   #commands = new TapePlayer([], this.#clock);
 
-  constructor({ traces, copies, runs }: Recording) {
+  constructor({ traces, copies, runs }: VariantRecording) {
     this.#copies = [...copies];
     this.#runs = [...runs];
     const tracePlayer = new TapePlayer(traces, this.#clock);
@@ -104,6 +113,10 @@ class Replay {
       close() {},
     };
     this.engine = engine as Engine;
+  }
+
+  listUnusedLabs(): readonly string[] {
+    return [...this.#copies.map(() => 'a copy was not started'), ...this.#runs.map(() => 'a run was not made')];
   }
 
   /** Takes the place of starting a copy of the lab in which proxies or scripts are observed. */
@@ -168,6 +181,7 @@ class Replay {
     const keys = saved.entries.flatMap((entry) => (entry.kind === 'checkpoint' ? entry.checks : []));
     const unplanned = keys.find((key, i) => !key.startsWith(`${results[i]?.id} `));
     if (unplanned !== undefined) throw this.#createMismatch(`the check ${unplanned} is no longer planned`);
+    this.unrecordedCheckCount += countPlannedChecks(saved) - results.length;
     emitResults(saved, results, emit);
     const entries = await this.#searchCauses({ ...saved, lab }, results, run, recorded);
     // The live run takes its diagnosis from the report too, whose lab lacks the content of most files.
@@ -210,6 +224,12 @@ class Replay {
     this.mismatches.push(text);
     return new Error(text);
   }
+}
+
+/** Counts the checks of the steps that were recorded. `--bail` leaves out the others. */
+function countPlannedChecks({ lab, entries }: SavedRun): number {
+  const steps = lab.scenario.filter((_, i) => entries.some((entry) => entry.kind === 'step' && entry.step === i));
+  return steps.flatMap((step) => declareStepChecks(lab, step)).length;
 }
 
 /** Emits the steps, faults and results in the order of the live run. */

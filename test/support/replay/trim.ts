@@ -4,14 +4,17 @@ import { PacketStore } from '../../../src/core/net/packet-store.ts';
 import { parsePacket } from '../../../src/core/net/parse-packet.ts';
 import type { Frame } from '../../../src/core/net/pcap.ts';
 import { groupBy, sum } from '../../../src/core/util/lists.ts';
-import type { RecordedRun, Recording } from './recording.ts';
+import type { RecordedRun, VariantRecording } from './recording.ts';
 
 /** A smaller group of frames does not pay for the replay that shows whether it is needed. */
 const MIN_GROUP_SHARE = 0.1;
 /** About 100 KB in an archive. */
 const SMALL_RECORDING_BYTES = 4e6;
 
-function filterFrames(recording: Recording, keeps: (frame: Frame, segment: string) => boolean): Recording {
+function filterFrames(
+  recording: VariantRecording,
+  keeps: (frame: Frame, segment: string) => boolean,
+): VariantRecording {
   const runs = recording.runs.map((run) => {
     const segments = Object.entries(run.frames).map(([name, list]) => [name, list.filter((f) => keeps(f, name))]);
     return { ...run, frames: Object.fromEntries(segments) };
@@ -20,7 +23,10 @@ function filterFrames(recording: Recording, keeps: (frame: Frame, segment: strin
 }
 
 /** Runs `replay`. Returns its result, and the recording with only the frames that it has read. */
-export async function keepReadFrames<T>(recording: Recording, replay: () => Promise<T>): Promise<[T, Recording]> {
+export async function keepReadFrames<T>(
+  recording: VariantRecording,
+  replay: () => Promise<T>,
+): Promise<[T, VariantRecording]> {
   const readTimesUs = new Set<number>();
   const { packetsSince } = PacketStore.prototype;
   const spy = vi.spyOn(PacketStore.prototype, 'packetsSince').mockImplementation(function (this: PacketStore, ...args) {
@@ -50,11 +56,14 @@ function groupFrames(run: RecordedRun): readonly (readonly Frame[])[] {
   return [...groupBy(listFrames(run), getGroup).values()];
 }
 
-/** Returns a recording without those of its largest groups of frames that `isEquivalent` allows to remove. */
+/**
+ * Returns a large recording without those of its largest groups of frames that `isEquivalent` allows to remove. A check that passed
+ * because none of them was wrong then no longer sees them.
+ */
 export async function removeLargeGroups(
-  recording: Recording,
-  isEquivalent: (trimmed: Recording) => Promise<boolean>,
-): Promise<Recording> {
+  recording: VariantRecording,
+  isEquivalent: (trimmed: VariantRecording) => Promise<boolean>,
+): Promise<VariantRecording> {
   const totalBytes = countBytes(recording.runs.flatMap(listFrames));
   if (totalBytes < SMALL_RECORDING_BYTES) return recording;
   const groups = recording.runs.flatMap(groupFrames);

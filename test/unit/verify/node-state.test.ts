@@ -8,13 +8,7 @@ import { buildConfigurationChecks } from '../../../src/verify/checks/configurati
 import { getStepsBeforeContract, planNodeStateCheck } from '../../../src/verify/checks/configuration/node-state.ts';
 import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';
 import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
-import {
-  describePlannedCheck,
-  evaluateFirstCheck,
-  expectVerdicts,
-  USER_FILE,
-  withNode,
-} from '../../support/check-cases.ts';
+import { evaluateFirstCheck, expectVerdicts, USER_FILE, withNode } from '../../support/check-cases.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
 import { buildRecording, collectorEntry, logEntry } from '../../support/recording.ts';
 import { twoServerLab } from '../../support/state-fixtures.ts';
@@ -164,8 +158,9 @@ it('configuration.clean', () => {
       'collector exited': run(9000, begin, end, collectorEntry('log', 'lb2', 'exited')),
     },
   });
-  expect(describePlannedCheck(check)).toBe(
-    'configuration.clean web: keepalived loads ./custom on lb1 and ./custom on lb2 without warnings [waits 4000 ms]',
-  );
+  expect(check).toMatchObject({
+    expected: 'keepalived loads ./custom on lb1 and ./custom on lb2 without warnings',
+    waitMs: 4000,
+  });
   expect(buildConfigurationChecks(lab, 'web')).toEqual([]);
 });
