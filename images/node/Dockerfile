@@ -1,7 +1,7 @@
 # The image for all lab nodes and the fabric. See README.md.
 ARG BASE=lvslab/base:trixie
 
-# Toolchain for the programs in src/, also used by test/e2e/fuzz/c-parsers.test.ts.
+# Toolchain for the programs in src/, also used by test/release/fuzz/c-parsers.test.ts.
 FROM ${BASE} AS compiler
 ARG BUILD
 LABEL lvslab.build=${BUILD}
