@@ -1,5 +1,9 @@
 import { expect, it } from 'vitest';
+import { getService } from '../../../src/core/model/lookup.ts';
+import type { LabExecutor } from '../../../src/deploy/lab-executor.ts';
+import { discoverServices } from '../../../src/verify/actions/discover-services.ts';
 import { parseListeners } from '../../../src/verify/analysis/sockets.ts';
+import { labFromYaml } from '../../support/lab-fixtures.ts';
 
 const [VIP, VIP6] = ['10.0.0.100', 'fd00::100'];
 const line = (protocol: string, local: string, program = 'haproxy') =>
@@ -28,3 +32,31 @@ it('lists neither routing daemons nor other output', () =>
       VIP,
     ),
   ).toMatchObject([{ protocol: 'udp', port: 53, servesVip: true }]));
+
+const lab = labFromYaml(`lab: x
+segments: { lan: 10.0.0.0/24 }
+nodes:
+  client: { kind: client, lan: 10.0.0.9 }
+  lb: { kind: director, lan: 10.0.0.1 }
+  rs1: { kind: realserver, lan: 10.0.0.2 }
+services:
+  ssh: { vip: 10.0.0.100, port: 22, mode: dr, reals: { rs1: 1 } }
+`);
+
+/** Discovers a server that greets after `greetingMs`, whatever it is sent, and speaks neither TLS nor HTTP. */
+async function discoverGreeter(greetingMs: number) {
+  const run = async (_: string, command: readonly string[]) => {
+    const timeoutMs = Number(command[command.indexOf('-t') + 1]);
+    const responds = command.includes('-c') || (!command.includes('-g') && timeoutMs >= greetingMs);
+    const request = { port: 40_000, source: '10.0.0.9', bytes: 20, unsent: 0, server: '', digest: 0, hasText: false };
+    return JSON.stringify({ ...request, status: responds ? 200 : 0, ms: Math.min(greetingMs, timeoutMs), answer: '' });
+  };
+  const clock = { pollUntil: (poll: () => Promise<unknown>) => poll() };
+  const service = { ...getService(lab, 'ssh'), hasCustomServers: true, needsDetection: true } as const;
+  const executor = { lab: { ...lab, services: [service] }, run, clock } as unknown as LabExecutor;
+  return getService(await discoverServices(executor), 'ssh');
+}
+
+it.each([60, 600])('takes a greeting after %d ms for a banner, and keeps its latency', async (latencyMs) =>
+  expect(await discoverGreeter(latencyMs)).toMatchObject({ app: 'banner', latencyMs }),
+);

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { getService } from '../../../src/core/model/lookup.ts';
+import { getService, requireDefined } from '../../../src/core/model/lookup.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
 import { type PhaseOptions, runPhase } from '../../support/phases.ts';
 import { buildSamples, heldEntry, loseRequests, weightsEntry } from '../../support/probe-samples.ts';
@@ -35,6 +35,28 @@ describe('a routed director that returns', () => {
     [1500, 'failed'],
   ])('with losses from 2 to 4 s and a server from %d ms is %s', async (restoredMs, verdict) =>
     expect(await restoreLink(restoredMs, { edits: [loseRequests(2000, 4000)] })).toBe(verdict),
+  );
+
+  it.each([
+    ['sh', true, 'unprotected'],
+    ['sh', false, 'failed'],
+    ['mh', true, 'unprotected'],
+    ['mh', false, 'failed'],
+  ] as const)(
+    'with %s, inhibit: %s, and losses while one of two servers is back is %s',
+    async (scheduler, inhibit, verdict) => {
+      const web = getService(lab, 'web');
+      const service = { ...web, scheduler, health: { ...requireDefined(web.health, 'health'), inhibit } };
+      const failed = inhibit ? 0 : null;
+      const entries = [
+        weightsEntry(500, [failed, failed], { scheduler }),
+        weightsEntry(1500, [1, failed], { scheduler }),
+        weightsEntry(4000, [1, 1], { scheduler }),
+      ];
+      const options = { phase: 1, settledMs: 6000, entries, edits: [loseRequests(2000, 4000)] };
+      const { outage } = await runPhase({ ...lab, services: [service] }, options);
+      expect(outage.verdict).toBe(verdict);
+    },
   );
 
   it('is unprotected even if it was lucky, and its open connections survive', async () => {
