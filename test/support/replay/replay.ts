@@ -87,7 +87,7 @@ export async function replayCommand(
 class Replay {
   readonly engine: Engine;
   readonly reports: Report[] = [];
-  /** Kept apart from the errors that are thrown, because the CLI turns those into an exit code. */
+  /** Stored separately from the errors that are thrown, because the CLI turns those into an exit code. */
   readonly mismatches: string[] = [];
   unrecordedCheckCount = 0;
   readonly #clock = new ReplayClock();
