@@ -5,6 +5,11 @@ import { expectOutput, type Variant } from '../support/variant.ts';
 
 const VIP_HOOK = `auto lo\niface lo inet loopback\n  up ip address add 10.7.0.100/32 dev "$IFACE" label 'lo:vip'\n`;
 
+function addInterfaceOption(option: string): Files {
+  const path = 'web1/etc/network/interfaces';
+  return { ...DR_HOSTS, [path]: `${DR_HOSTS[path]}  ${option}\n` };
+}
+
 function testFolders(title: string, files: Files, code: number, pattern: RegExp): Variant {
   return {
     title,
@@ -30,14 +35,23 @@ function testLdirectord(line: string, verify: Variant['verify']): Variant {
 }
 
 export const HOST_VARIANTS: readonly Variant[] = [
-  // This tests what the nodes do with their files at boot, which a replay does not repeat.
+  // The first two test what the nodes do with their files at boot, which a replay does not repeat.
   {
     live: true,
     ...testFolders(
       'an up command adds the VIP',
-      { ...DR_HOSTS, 'web1/etc/network/interfaces.d/vip': VIP_HOOK },
+      { ...addInterfaceOption('pre-up ip link show "$IFACE"'), 'web1/etc/network/interfaces.d/vip': VIP_HOOK },
       0,
       /PASSED/,
+    ),
+  },
+  {
+    live: true,
+    ...testFolders(
+      'a pre-up command needs the address of its interface',
+      addInterfaceOption('pre-up ip route add 10.9.0.0/16 via 10.7.0.1'),
+      3,
+      /`ip route add 10.9.0.0\/16 via 10.7.0.1` from \S+ exited with code 2/,
     ),
   },
   testFolders('NAT passes', NAT_HOSTS, 0, /PASSED/),

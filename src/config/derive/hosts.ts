@@ -39,15 +39,30 @@ import type { DeriveContext } from './context.ts';
 import { listAnycastVips } from './routing.ts';
 
 /**
- * `run FILE COMMAND` runs what a file of the machine asks for, and logs a failure. Exit code 127 ends the boot, because it
- * says that the node lacks a program, which the machine may have.
+ * `run FILE COMMAND [LABEL]` runs what a file of the machine asks for, and logs a failure. Exit code 127 ends the boot,
+ * because it says that the node lacks a program, which the machine may have.
+ *
+ * `without_addresses DEVICE COMMAND...` hides the addresses and routes that the lab has given to an interface.
  */
-const RUN_FUNCTION = `run() {
+const FUNCTIONS = `run() {
   /bin/sh -c "$2" < /dev/null && return
   code=$?
-  echo "boot: \\\`$2\\\` from $1 exited with code $code" >&2
+  echo "boot: \\\`\${3:-$2}\\\` from $1 exited with code $code" >&2
   [ $code != 127 ] || exit $code
   return $code
+}
+without_addresses() {
+  local dev=$1 saved status=0
+  shift
+  saved=$(mktemp -d)
+  ip address save dev "$dev" scope global > "$saved/addresses"
+  for family in 4 6; do ip -$family route save table all dev "$dev" > "$saved/routes$family"; done
+  ip address flush dev "$dev" scope global
+  "$@" || status=$?
+  ip address restore < "$saved/addresses" > /dev/null
+  for family in 4 6; do ip -$family route restore < "$saved/routes$family"; done
+  rm -r "$saved"
+  return $status
 }`;
 /** Restores the kernel's defaults of what the lab turns on for other directors. */
 const RESET_COMMAND =
@@ -88,18 +103,23 @@ function carriesLabTraffic({ to, via }: HostRoute, node: LabNode, { nodes }: Der
     .some((address) => !nearer.some((network) => isInNetwork(address, network)));
 }
 
-function formatRun(source: string, command: string): string {
-  return `run ${quoteArgument(source)} ${quoteArgument(command)}`;
+function formatRun(source: string, command: string, label?: string): string {
+  return ['run', source, command, ...(label === undefined ? [] : [label])].map(quoteArgument).join(' ');
 }
 
 /** `dev` is the interface's name in the lab. ifup ignores the failure of a command that starts with `-` (doit in execute.c). */
-function listHookCommands({ file, hooks }: HostInterface, dev: string, phase: 'pre-up' | 'post-up'): readonly string[] {
+function listHookCommands(
+  { file, hooks }: HostInterface,
+  dev: string,
+  phase: 'pre-up' | 'post-up',
+  wrapper = '',
+): readonly string[] {
   if (!hooks) return [];
   const variables = { IFACE: `${dev}${hooks.alias}`, PHASE: phase, ...hooks.variables };
   const assignments = Object.entries(variables).map(([name, value]) => `${name}=${quoteArgument(value)}`);
   return (phase === 'pre-up' ? hooks.before : hooks.after).map((command) => {
     const line = command.startsWith('-') ? `/bin/sh -c ${quoteArgument(command.slice(1))} || true` : command;
-    return `${assignments.join(' ')} ${formatRun(file.target, line)}`;
+    return `${assignments.join(' ')} ${wrapper}${formatRun(file.target, line)}`;
   });
 }
 
@@ -134,8 +154,11 @@ function listInterfaceCommands(link: HostInterface, node: LabNode, context: Deri
     ...added.map((subnet) => `ip address replace ${formatSubnet(subnet)} dev ${dev}`),
     ...routes.flatMap((route) => listRouteCommands(route, link.file, node, context)),
   ];
+  // On the machine, an interface has no address before its first stanza, so a route through it cannot be added yet.
+  const firstStanza = context.hosts.get(node.name)?.interfaces.find((other) => other.dev === link.dev);
+  const isUnconfigured = wired !== undefined && link === firstStanza;
   const steps = [
-    ...listHookCommands(link, name, 'pre-up'),
+    ...listHookCommands(link, name, 'pre-up', isUnconfigured ? `without_addresses ${dev} ` : ''),
     ...commands.map((command) => formatRun(link.file.target, command)),
     ...listHookCommands(link, name, 'post-up'),
   ];
@@ -171,10 +194,14 @@ function renderBootScript(node: LabNode, host: Host, context: DeriveContext): st
     ...[...listInheritedSysctls(node, host), ...preparation].map((command) => formatRun('lvslab', command)),
     ...host.sysctlFiles.map(({ target }) => formatRun(target, `sysctl -qep ${quoteArgument(target)}`)),
     ...host.interfaces.flatMap((link) => listInterfaceCommands(link, node, context)),
-    ...host.bootCommands.map(({ file, command }) => formatRun(file.target, command)),
+    ...host.bootCommands
+      .filter(({ steps }) => steps.length > 0)
+      .map(({ file, steps }) =>
+        steps.map(({ script, label }) => formatRun(file.target, script, label)).join(' &&\n  '),
+      ),
   ];
   // Like a machine, the node comes up although a command fails.
-  return `${[RUN_FUNCTION, ...commands.map((command) => `${command} || true`)].join('\n')}\n`;
+  return `${[FUNCTIONS, ...commands.map((command) => `${command} || true`)].join('\n')}\n`;
 }
 
 function listVips(context: DeriveContext): readonly string[] {

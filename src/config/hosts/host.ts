@@ -2,7 +2,6 @@
 
 import { posix } from 'node:path';
 import { uniqueBy } from '../../core/util/lists.ts';
-import { quoteArgument } from '../../core/util/shell.ts';
 import { detectProgram, FIREWALL_PROGRAM, getProgram, listInstalledFiles } from '../../programs/index.ts';
 import {
   findHostFile,
@@ -14,7 +13,14 @@ import {
   selectHostFiles,
 } from './folder.ts';
 import { type HostRoute, listNetworkObstacles, parseRoute, readHostInterfaces, readHostNames } from './network.ts';
-import { formatUnitScript } from './unit.ts';
+import {
+  type BootStep,
+  findUnitObstacle,
+  formatProgramCall,
+  instantiateUnit,
+  isOneshotUnit,
+  listUnitSteps,
+} from './unit.ts';
 
 const NETWORK_COMMAND =
   /\b(ip +(-\S+ +)*[alnr]\w* |ifconfig |route +add|sysctl |(ip6?|arp)tables|nft |ipvsadm|tc +qdisc)|\/proc\/sys\/net/;
@@ -23,9 +29,6 @@ const FIREWALL_FILE =
 /** The lab does the work of these services itself. */
 const STOCK_SERVICE =
   /\/(networking|network|procps|kmod|ipvsadm|nftables|netfilter-persistent|rc[.-]local|keepalived|haproxy|nginx|ldirectord|frr|bird)(\.service)?$/;
-/** The settings that can keep a unit from running, or from changing the network. */
-const UNIT_RESTRICTION =
-  /^(User=(?!root$)|(Condition\w+|Assert\w+|ExecCondition)=|(DynamicUser|PrivateNetwork|ProtectKernelTunables)=(yes|true))/;
 /** Files in these folders cannot replace a part of the node's system. */
 const OWN_FOLDER = /^\/(etc\/(keepalived|haproxy|ha\.d|iproute2)|usr\/local|usr\/share\/nginx|var\/www|opt|srv)\//;
 /** The node needs its own version of these. The reader of a program's files installs those that it loads. */
@@ -70,10 +73,10 @@ const UNSUPPORTED_FILES: readonly (readonly [path: RegExp, content: RegExp, desc
   [/^\/(etc|var\/spool)\/cron/, /^@reboot/m, 'has a job that runs at boot'],
 ];
 
-/** A shell command that runs at boot, and the file that asks for it. */
+/** The commands that a file asks for at boot. The first that fails ends them. */
 export interface BootCommand {
   readonly file: HostFile;
-  readonly command: string;
+  readonly steps: readonly BootStep[];
 }
 
 export type Host = ReturnType<typeof readHost>;
@@ -108,16 +111,11 @@ function changesNetwork(folder: HostFolder, file: HostFile): boolean {
 function listEnabledServices(folder: HostFolder): readonly HostFile[] {
   const paths = [...folder.links.keys(), ...folder.files.map(({ target }) => target)];
   const enabled = paths.flatMap((path) => /\.target\.wants\/(.*)|\/rc[235S]\.d\/S\d+(.*)/.exec(path)?.slice(1) ?? []);
+  const names = [...new Set(enabled)].filter((name) => name !== undefined);
   return selectHostFiles(folder, /\/systemd\/system\/[^/]+\.service$|^\/etc\/(rc\.d\/)?init\.d\//)
-    .filter(({ target }) => enabled.includes(posix.basename(target)) && !STOCK_SERVICE.test(target))
+    .filter(({ target }) => !STOCK_SERVICE.test(target))
+    .flatMap((file) => names.flatMap((name) => instantiateUnit(file, name) ?? []))
     .filter((file) => changesNetwork(folder, file));
-}
-
-/** Returns undefined for a unit that may keep running. */
-function formatStartCommand({ target, text }: HostFile): string | undefined {
-  if (!target.endsWith('.service')) return `${quoteArgument(target)} start`;
-  if (!/^(Type=oneshot|RemainAfterExit=(yes|true))/m.test(text)) return undefined;
-  return formatUnitScript(text);
 }
 
 function listBootCommands(folder: HostFolder): readonly BootCommand[] {
@@ -125,13 +123,22 @@ function listBootCommands(folder: HostFolder): readonly BootCommand[] {
   const loadsRules = !defaults || listValues(defaults.text, 'AUTO').at(-1) === 'true';
   const rules = loadsRules ? selectHostFiles(folder, /^\/etc\/(ipvsadm\.rules|sysconfig\/ipvsadm)$/) : [];
   const local = selectHostFiles(folder, /^\/etc\/(rc\.d\/)?rc\.local$/).filter(({ mode }) => mode & 0o100);
+  const restoreRules = (file: HostFile) => ({
+    file,
+    steps: [{ label: 'ipvsadm --restore', script: `grep -v '^#' ${file.target} | ipvsadm --restore` }],
+  });
+  const runScript = (file: HostFile, ...args: readonly string[]) => ({
+    file,
+    steps: [{ label: [file.target, ...args].join(' '), script: formatProgramCall(folder, file.target, args) }],
+  });
+  const startService = (file: HostFile) => {
+    if (!file.target.endsWith('.service')) return runScript(file, 'start');
+    return isOneshotUnit(file) ? { file, steps: listUnitSteps(folder, file) } : [];
+  };
   return [
-    ...rules.filter(getCode).map((file) => ({ file, command: `grep -v '^#' ${file.target} | ipvsadm --restore` })),
-    ...listEnabledServices(folder).flatMap((file) => {
-      const command = formatStartCommand(file);
-      return command ? { file, command } : [];
-    }),
-    ...uniqueBy(local, ({ path }) => path).map((file) => ({ file, command: file.target })),
+    ...rules.filter(getCode).map(restoreRules),
+    ...listEnabledServices(folder).flatMap(startService),
+    ...uniqueBy(local, ({ path }) => path).map((file) => runScript(file)),
   ];
 }
 
@@ -166,15 +173,6 @@ function listScriptedRoutes(code: string): readonly HostRoute[] {
   return [...matches].flatMap(([, variable, gateway]) =>
     parseRoute(variable ? listValues(code, variable)[0] : gateway),
   );
-}
-
-/** Returns why the start command of a unit may do something else than systemd would. */
-function findUnitObstacle({ files }: HostFolder, unit: HostFile): string | undefined {
-  if (!formatStartCommand(unit)) return 'is no oneshot unit';
-  const dropIn = files.find(({ target }) => target.includes(`/${posix.basename(unit.target)}.d/`));
-  if (dropIn) return `the lab does not apply ${dropIn.target}`;
-  const setting = listLines(unit.text).find((line) => UNIT_RESTRICTION.test(line));
-  return setting && `the lab does not apply ${setting}`;
 }
 
 /** Returns why a test would not show what the machine does, by the path of the file that is the reason. */
@@ -221,7 +219,7 @@ export function readHost(path: string) {
   const bootCommands = listBootCommands(folder);
   const commands = [
     ...interfaces.flatMap(({ hooks }) => (hooks ? [...hooks.before, ...hooks.after] : [])),
-    ...bootCommands.map(({ command }) => command),
+    ...bootCommands.flatMap(({ steps }) => steps.map(({ script }) => script)),
   ];
   const started = listNamedFiles(folder, commands);
   const bootCode = [...commands, ...started.map(getCode)].join('\n');

@@ -1,11 +1,30 @@
-// Translates the commands of a systemd unit for /bin/sh. systemd runs them without a shell, and has its own quoting.
+// Translates a systemd unit for /bin/sh. systemd runs its commands without a shell, and has its own quoting.
 
+import { posix } from 'node:path';
 import { quoteArgument } from '../../core/util/shell.ts';
-import { listRawValues, listValues } from './folder.ts';
+import {
+  findHostFile,
+  type HostFile,
+  type HostFolder,
+  listLines,
+  listRawValues,
+  listSections,
+  listValues,
+} from './folder.ts';
 
 const WORD = /(?:"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|\\.|\S)+/g;
 const QUOTED_PART = /\\.|(["'])((?:\\.|[^\\])*?)\1/g;
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', s: ' ', t: '\t' };
+/** The settings of `[Service]` that the lab applies, or that cannot change what the commands do. */
+const SUPPORTED_SETTING =
+  /^((Type|RemainAfterExit|Exec(Start|Stop|Reload)\w*|Environment(File)?|WorkingDirectory|Standard(Output|Error)|Syslog\w+|Timeout\w+|Restart\w*|KillMode)\s*=|(User|Group)=root$)/;
+
+/** One command of the boot. */
+export interface BootStep {
+  /** As the user wrote it, for messages. */
+  readonly label: string;
+  readonly script: string;
+}
 
 /** Removes the quotes and escapes of a word (systemd.syntax(7), Quoting). An unknown escape stays. */
 function unquoteWord(word: string): string {
@@ -16,9 +35,10 @@ function unquoteWord(word: string): string {
 }
 
 /** Only `${NAME}`, and `$NAME` as a word of its own, are variables (systemd.service(5), Command lines). */
-function translateWord(word: string): string {
+function translateWord(word: string, expandsVariables: boolean): string {
   if (word === ';' || word === '\\;') return word;
   const text = unquoteWord(word);
+  if (!expandsVariables) return quoteArgument(text);
   if (/^\$\w+$/.test(text)) return text;
   const parts = text.split(/(\$\$|\$\{\w+\})/).filter((part) => part !== '');
   const translatePart = (part: string) =>
@@ -26,24 +46,92 @@ function translateWord(word: string): string {
   return parts.map(translatePart).join('') || "''";
 }
 
-function translateCommand(line: string): string {
-  const [prefixes = ''] = /^[-+!]*/.exec(line) ?? [];
-  const words = line.slice(prefixes.length).match(WORD) ?? [];
-  const command = words.map(translateWord).join(' ');
+/** A shell runs a script that has no `#!` line, but systemd ends with status 203/EXEC (systemd.exec(5)). */
+export function formatProgramCall(folder: HostFolder, program: string, args: readonly string[]): string {
+  const text = findHostFile(folder, program)?.text;
+  const lacksInterpreter = text !== undefined && !text.startsWith('#!') && !text.startsWith('\x7fELF');
+  return lacksInterpreter ? '(exit 203)' : [quoteArgument(program), ...args].join(' ');
+}
+
+/** The prefixes are those of systemd.service(5), "Special executable prefixes". */
+function translateCommand(folder: HostFolder, line: string): string {
+  const [prefixes = ''] = /^[-+!:@]*/.exec(line) ?? [];
+  const [program = '', ...words] = line.slice(prefixes.length).match(WORD) ?? [];
+  const args = words.slice(prefixes.includes('@') ? 1 : 0).map((word) => translateWord(word, !prefixes.includes(':')));
+  const command = formatProgramCall(folder, unquoteWord(program), args);
   return prefixes.includes('-') ? `${command} || true` : command;
 }
 
-/** Returns the shell commands that start a oneshot unit. */
-export function formatUnitScript(text: string): string {
-  const assignments = listRawValues(text, 'Environment').flatMap((line) => line.match(WORD) ?? []);
-  const commands = ['ExecStartPre', 'ExecStart', 'ExecStartPost'].flatMap((key) => listRawValues(text, key));
+/** An EnvironmentFile is no script: an unquoted value is the whole rest of its line (systemd.exec(5)). */
+function parseEnvironmentFile(text: string): readonly string[] {
+  return listLines(text).flatMap((line) => {
+    const [, name, value = ''] = /^([A-Za-z_]\w*)\s*=\s*(.*)/.exec(line) ?? [];
+    return name ? `${name}=${value.replace(/^(["'])(.*)\1$/, '$2')}` : [];
+  });
+}
+
+/** Returns the shell commands that set up the environment and the working directory of a unit's commands. */
+function listPreparations(folder: HostFolder, text: string): readonly string[] {
+  const formatOptional = (value: string, command: string) =>
+    value.startsWith('-')
+      ? `${command} ${quoteArgument(value.slice(1))} || true`
+      : `${command} ${quoteArgument(value)}`;
+  const environmentFiles = listValues(text, 'EnvironmentFile');
+  const assignments = [
+    ...listRawValues(text, 'Environment').flatMap((line) => (line.match(WORD) ?? []).map(unquoteWord)),
+    ...environmentFiles.flatMap((path) =>
+      parseEnvironmentFile(findHostFile(folder, path.replace(/^-/, ''))?.text ?? ''),
+    ),
+  ];
   return [
-    'set -aef',
-    ...assignments.map((word) => `export ${quoteArgument(unquoteWord(word))}`),
-    ...listValues(text, 'EnvironmentFile').map((value) => {
-      const path = quoteArgument(value.replace(/^-/, ''));
-      return value.startsWith('-') ? `[ ! -e ${path} ] || . ${path}` : `. ${path}`;
-    }),
-    ...commands.map(translateCommand),
-  ].join('; ');
+    'set -ef',
+    ...environmentFiles.map((path) => formatOptional(path, 'test -e')),
+    ...assignments.map((assignment) => `export ${quoteArgument(assignment)}`),
+    formatOptional(listValues(text, 'WorkingDirectory').at(-1) ?? '/', 'cd'),
+  ];
+}
+
+function remainsAfterExit({ text }: HostFile): boolean {
+  return /^(yes|true|on|1)$/.test(listValues(text, 'RemainAfterExit').at(-1) ?? '');
+}
+
+/** Returns false for a unit that may keep running. */
+export function isOneshotUnit(unit: HostFile): boolean {
+  return listValues(unit.text, 'Type').at(-1) === 'oneshot' || remainsAfterExit(unit);
+}
+
+/** Lists the commands of a oneshot unit. Without RemainAfterExit, systemd stops it as soon as it has started. */
+export function listUnitSteps(folder: HostFolder, unit: HostFile): readonly BootStep[] {
+  const stopKeys = remainsAfterExit(unit) ? [] : ['ExecStop', 'ExecStopPost'];
+  const preparations = listPreparations(folder, unit.text);
+  return ['ExecStartPre', 'ExecStart', 'ExecStartPost', ...stopKeys].flatMap((key) =>
+    listRawValues(unit.text, key).map((line) => ({
+      label: `${key}=${line}`,
+      script: [...preparations, translateCommand(folder, line)].join('; '),
+    })),
+  );
+}
+
+/** Returns the unit that systemd starts for an enabled name, if that is the file's own or an instance of the template. */
+export function instantiateUnit(file: HostFile, enabledName: string): HostFile | undefined {
+  const fileName = posix.basename(file.target);
+  const instance = /@(.+)\.service$/.exec(enabledName)?.[1];
+  if (instance === undefined) return fileName === enabledName ? file : undefined;
+  if (![enabledName, enabledName.replace(`@${instance}.`, '@.')].includes(fileName)) return undefined;
+  const specifiers: Readonly<Record<string, string>> = { '%i': instance, '%I': instance.replaceAll('-', '/') };
+  return { ...file, text: file.text.replaceAll(/%./g, (specifier) => specifiers[specifier] ?? specifier) };
+}
+
+/** Returns why the steps of a unit may do something else than systemd would. */
+export function findUnitObstacle({ files }: HostFolder, unit: HostFile): string | undefined {
+  if (!isOneshotUnit(unit)) return 'is no oneshot unit';
+  const removeInstance = (path: string) => path.replace(/@[^/]*\.service/, '@.service');
+  const dropInFolder = `/${removeInstance(posix.basename(unit.target))}.d/`;
+  const dropIn = files.find(({ target }) => removeInstance(target).includes(dropInFolder));
+  if (dropIn) return `the lab does not apply ${dropIn.target}`;
+  const conditions = listLines(unit.text).filter((line) => /^(Condition|Assert)\w+=/.test(line));
+  const settings = listSections(unit.text, 'Service').flatMap((section) => listLines(section).slice(1));
+  const hasSpecifier = (line: string) => /%[A-Za-z]/.test(line.replaceAll('%%', ''));
+  const unsupported = conditions[0] ?? settings.find((line) => !SUPPORTED_SETTING.test(line) || hasSpecifier(line));
+  return unsupported && `the lab does not apply ${unsupported}`;
 }

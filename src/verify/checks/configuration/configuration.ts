@@ -40,7 +40,10 @@ export function buildConfigurationChecks(lab: Lab, subject: string): readonly Ch
   ];
 }
 
-/** A failed command is only a warning, because it may need hardware or a service that the machine has and the node lacks. */
+/**
+ * A command may fail only because it needs hardware or a service that the node lacks. The machine then also runs the
+ * commands after it, which the lab has not tested.
+ */
 function buildBootChecks(lab: Lab): readonly Check[] {
   const nodes = lab.nodes.filter(({ isMirrored }) => isMirrored).map(({ name }) => name);
   if (nodes.length === 0) return [];
@@ -50,8 +53,8 @@ function buildBootChecks(lab: Lab): readonly Check[] {
       return listBootFailures(recording, node);
     });
     if (failures.length === 0) return { verdict: 'passed', actual: 'no command failed' };
-    const actual = failures.join('; ');
-    return { verdict: 'measured', value: `warning: ${actual}`, actual };
+    const advice = 'if it also fails on the machine, correct it; otherwise add `|| true` or the prefix `-`';
+    return { verdict: 'inconclusive', actual: `${failures.join('; ')}: ${advice}` };
   };
   const expected = `the boot commands succeed on ${formatList(nodes)}`;
   return [{ id: 'configuration.clean', subject: 'boot', expected, evaluate }];

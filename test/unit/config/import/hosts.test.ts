@@ -137,16 +137,13 @@ describe('a folder for each host', () => {
     ['lb2/etc/systemd/network/lan.network', /$/, '[Route]\nType=blackhole', 'does not read'],
     ['web2/etc/sysconfig/nftables.conf', /$/, 'include "/etc/nftables/main.nft"', 'no firewall rules'],
     [unit, /$/, 'User=nobody', 'does not apply User=nobody'],
+    [unit, /$/, 'RootDirectory=/srv', 'does not apply RootDirectory=/srv'],
+    [unit, /$/, 'ExecStartPost=touch %t/vip', 'does not apply ExecStartPost=touch %t/vip'],
     [`${unit}.d/off.conf`, /$/, '[Service]\nExecStart=', 'off.conf'],
   ])('does not repair %s, with %j changed to %j', (path, before, after, message) => {
     const text = (DR_HOSTS[path] ?? '').replace(before, after);
     const lab = load({ ...DR_HOSTS, 'lb1/etc/hosts': '10.7.0.21 web1\n10.7.0.22 web2\n', [path]: text });
     expect(lab.findings).toMatchObject([{ verdict: 'inconclusive', actual: expect.stringContaining(message) }]);
-  });
-
-  it('starts a unit without its EnvironmentFile only if that is optional', () => {
-    const lab = load({ ...DR_HOSTS, [unit]: `${DR_HOSTS[unit]}EnvironmentFile=/a\nEnvironmentFile=-/b\n` });
-    expect(readFileText(getNode(lab, 'web2').setup)).toContain('; . /a; [ ! -e /b ] || . /b;');
   });
 
   it('supplies no gateway that a server has forgotten', () => {
@@ -162,6 +159,7 @@ describe('a folder for each host', () => {
 
 describe('the boot of a host', () => {
   const INTERFACES = 'web1/etc/network/interfaces.d/vip';
+  const UNIT = 'web2/etc/systemd/system/vip.service';
   const loadHooks = (...options: string[]) =>
     load({ ...DR_HOSTS, [INTERFACES]: formatInterface('lo:0', '10.7.0.100/32', ...options) });
   /** As images/node/lib/init.sh runs it. */
@@ -183,14 +181,14 @@ describe('the boot of a host', () => {
     expect(boot(loadHooks(options))).toEqual({ status: 0, stderr: '', calls });
   });
 
-  it('ends an interface at a failed command, and warns about that', () => {
+  it('ends an interface at a failed command, which is inconclusive', () => {
     const lab = loadHooks('up exit 3', 'up record a');
     const { status, calls, stderr } = boot(lab);
     expect({ status, calls }).toEqual({ status: 0, calls: [] });
     const recording = buildRecording(lab, { entries: [logEntry('web1', stderr.trim())] });
     expect(buildConfigurationChecks(lab, 'web')[0]?.evaluate(recording)).toMatchObject({
-      verdict: 'measured',
-      value: 'warning: web1 booted, but `exit 3` from /etc/network/interfaces.d/vip exited with code 3',
+      verdict: 'inconclusive',
+      actual: expect.stringContaining('`exit 3` from /etc/network/interfaces.d/vip exited with code 3'),
     });
   });
 
@@ -209,10 +207,37 @@ describe('the boot of a host', () => {
     ['ExecStart=sh -c "for i in 1 2; do record 10.0.0.$i; done"', [['10.0.0.1'], ['10.0.0.2']]],
     [`Environment="A=b *"\nExecStart=record $A \${A} '\${A}!'`, [['b', '*', 'b *', 'b *!']]],
     ['ExecStart=-false\nExecStart=record a ; record \\;', [['a'], [';']]],
+    ['Environment=A=b\nExecStart=:record $A', [['$A']]],
+    ['ExecStart=@record name a', [['a']]],
+    ['ExecStart=record a\nExecStop=record b', [['a'], ['b']]],
+    ['RemainAfterExit=yes\nExecStart=record a\nExecStop=record b', [['a']]],
+    ['WorkingDirectory=/usr\nExecStart=sh -c "record $$PWD"', [['/usr']]],
+    ['EnvironmentFile=-/no-such-file\nExecStart=record a', [['a']]],
+    [`EnvironmentFile=-/etc/default/vip\nExecStart=record \${A} \${B} \${C}`, [['dev lo # c', '$A b', '']]],
   ])('runs %j as systemd does', (settings, calls) => {
     const unit = `[Service]\nType=oneshot\nExecStartPre=ip link show\n${settings}\n`;
-    const lab = load({ ...DR_HOSTS, 'web2/etc/systemd/system/vip.service': unit });
+    const lab = load({ ...DR_HOSTS, [UNIT]: unit, 'web2/etc/default/vip': 'A=dev lo # c\nB="$A b"\nexport C=d\n' });
     expect(boot(lab, 'web2')).toEqual({ status: 0, stderr: '', calls });
+  });
+
+  it.each([
+    ['EnvironmentFile=/no-such-file\nExecStart=record a', '`ExecStart=record a` from', 1],
+    ['ExecStart=/opt/vip.sh\nExecStart=record a', '`ExecStart=/opt/vip.sh` from', 203],
+  ])('does not start a unit with %j', (settings, label, code) => {
+    const unit = `[Unit]\nDescription=ip address add\n[Service]\nType=oneshot\n${settings}\n`;
+    const { calls, stderr } = boot(load({ ...DR_HOSTS, [UNIT]: unit, 'web2/opt/vip.sh': 'record b\n' }), 'web2');
+    expect(calls).toEqual([]);
+    expect(stderr).toBe(`boot: ${label} /etc/systemd/system/vip.service exited with code ${code}\n`);
+  });
+
+  it('starts each enabled instance of a template', () => {
+    const lab = load({
+      ...DR_HOSTS,
+      'web1/etc/systemd/system/vip@.service': '[Service]\nType=oneshot\nExecStart=ip link show\nExecStart=record %i\n',
+      'web1/etc/systemd/system/multi-user.target.wants/vip@a.service': '-> ../vip@.service',
+      'web1/etc/systemd/system/multi-user.target.wants/vip@b.service': '-> ../vip@.service',
+    });
+    expect(boot(lab).calls).toEqual([['a'], ['b']]);
   });
 });
 
