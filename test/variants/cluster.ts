@@ -8,7 +8,8 @@ const FIXTURES = 'test/fixtures/verdicts';
 
 /** The exit code of each lab, a result that it must report, and its diagnosis. */
 const EXPECTED: Record<string, readonly [code: number, result: RegExp, diagnosis?: RegExp]> = {
-  'adverts-on-other-link': [0, /^passed failover.master VI/m],
+  // Without the heartbeat link, both directors are masters.
+  'adverts-on-other-link': [1, /^passed failover.master VI.*^failed vrrp.standby VI: .*lb2 is in the MASTER state/ms],
   'anycast-one-next-hop': [1, /^failed bgp.nexthops .* to dns\d$/m, /bgp bestpath as-path multipath-relax/],
   'backup-fails-later': [
     1,

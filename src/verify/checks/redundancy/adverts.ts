@@ -205,7 +205,11 @@ export function buildStandbyCheck(vrrp: VrrpInstance, { faults, isAsDeclared, de
     );
     const unready = states.flatMap(({ node, state }) => (state === 'BACKUP' ? [] : node));
     const isElected = masters.length === 1 && eligible.includes(masters.join());
-    const summary = `${formatList(masters) || 'no director'} ${masters.length > 1 ? 'are masters' : 'is master'}`;
+    // A master whose link has no carrier sends nothing, so silence does not show that there is no master.
+    const summary =
+      masters.length === 0
+        ? 'no director sends adverts'
+        : `${formatList(masters)} ${masters.length > 1 ? 'are masters' : 'is master'}`;
     return {
       verdict: passIf(isElected && !unready[0]),
       ...(unready[0] && { about: { nodes: unready } }),
