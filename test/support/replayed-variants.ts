@@ -2,6 +2,7 @@ import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
+import { drivers } from '../../src/programs/drivers/index.ts';
 import { listVariants, type VariantGroup } from '../variants/index.ts';
 import { useFakeDpvsBuild } from './fake-dpvs-build.ts';
 import {
@@ -25,8 +26,11 @@ export function defineReplays(group: VariantGroup): void {
   if (!RECORDING_MODE) useFakeDpvsBuild();
   const parent = mkdtempSync(join(tmpdir(), 'lvslab-replay-'));
   const isReplayed = (variant: NamedVariant) => (RECORDING_MODE ? !variant.live : hasRecording(variant));
-  for (const variant of listVariants(group).filter(isReplayed))
-    it(variant.name, { timeout: TIMEOUT_MS }, () => replayVariant(variant, parent));
+  const lacksDpvs = RECORDING_MODE !== undefined && drivers.dpvs.checkBuild() !== undefined;
+  for (const variant of listVariants(group).filter(isReplayed)) {
+    const options = { timeout: TIMEOUT_MS, skip: variant.needsDpvs === true && lacksDpvs };
+    it(variant.name, options, () => replayVariant(variant, parent));
+  }
 }
 
 async function replayVariant(named: NamedVariant, parent: string): Promise<void> {
