@@ -85,6 +85,10 @@ const CASES: Record<string, Case> = {
     scenario: [{ fault: 'stop:lb2/keepalived' }],
     result: ['heal.outage', 'failed', /connections lost/],
   },
+  'fault-during-recovery': {
+    scenario: [{ fault: { inject: 'kill:lb2', during_recovery: { inject: 'kill:lb1', after: '2s' } } }],
+    result: ['fault.impact', 'measured', /first loss after 2\.\d+ s/],
+  },
   'between-steps': {
     scenario: [{ contract: 'web' }, { run: { on: 'rs2', command: 'svc stop nginx; sleep 1; svc start nginx' } }],
     result: ['service.available', 'failed', /web: \d+ of \d+ requests lost/],
@@ -119,8 +123,8 @@ function writePair(folder: string, { scenario, confs, advert }: Case): string {
   return writeLab(folder, lab as LabFile, confs ? { 'lb1.conf': confs[0], 'lb2.conf': confs[1] } : {});
 }
 
-/** These test how a broken probe is noticed, which no replay repeats. */
-const LIVE = ['probe-ends', 'probe-hangs'];
+/** These test how a broken probe is noticed, and when a second fault is injected, which no replay repeats. */
+const LIVE = ['probe-ends', 'probe-hangs', 'fault-during-recovery'];
 
 export const OUTAGE_VARIANTS = Object.entries(CASES).map(([name, testCase]): Variant => {
   const [id, verdict, actual] = testCase.result;

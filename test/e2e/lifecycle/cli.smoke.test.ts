@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -88,6 +89,13 @@ describe('a running lab', () => {
     await new Promise<void>((resolve) => waiting.child.stdout?.once('data', () => resolve()));
     waiting.child.kill('SIGINT');
     expect(await waiting.done).toMatchObject({ code: 130, stdout: 'ready\n' });
+  });
+
+  it('gives a shell the size of the terminal, and returns its exit code', () => {
+    const command = 'stty rows 33 cols 101; bin/lab shell slice client';
+    const input = 'until [ "$(stty size)" = "33 101" ]; do sleep 0.1; done; exit 7\n';
+    const { status, stdout } = spawnSync('script', ['-qec', command, '/dev/null'], { input, timeout: 60_000 });
+    expect(status, String(stdout)).toBe(7);
   });
 
   it('is shown by inspect, ls and logs', async () => {
