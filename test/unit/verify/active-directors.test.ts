@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { createFaultStep } from '../../../src/config/derive/scenario.ts';
 import { requireDefined } from '../../../src/core/model/lookup.ts';
 import type { FaultStep } from '../../../src/core/model/step.ts';
+import { createChangeAction } from '../../../src/verify/actions/faults.ts';
 import {
   createOpenAction,
   createPeerSyncAction,
@@ -11,7 +12,9 @@ import { buildMovedConnectionsCheck } from '../../../src/verify/checks/availabil
 import { evaluateHashTables, isStarvation } from '../../../src/verify/checks/scheduling/hash-tables.ts';
 import { planSchedulerChecks } from '../../../src/verify/checks/scheduling/scheduler.ts';
 import { listPhases } from '../../../src/verify/prediction/phases.ts';
+import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
 import { getCatalogueLab } from '../../support/loaded-once.ts';
+import { heldEntry } from '../../support/probe-samples.ts';
 import { actionEntry, buildRecording } from '../../support/recording.ts';
 
 const { syncSegment: _, ...declared } = getCatalogueLab('dr-bgp-sync');
@@ -24,7 +27,7 @@ function evaluate(
   fault: string,
   options: Partial<FaultStep>,
   groups: readonly Group[],
-  { syncs = false, heals = false, idleMs = 1 } = {},
+  { syncs = false, heals = false, idleMs = 1, held = [] as readonly RecordingEntry[] } = {},
 ) {
   const step = requireDefined(createFaultStep(lab, fault, options)[0], 'step');
   const phase = requireDefined(listPhases(lab, step)[Number(heals)], 'phase');
@@ -35,6 +38,8 @@ function evaluate(
   const entries = [
     actionEntry(createOpenAction(phase, service), before),
     actionEntry(createPeerSyncAction(phase), [{ director: 'lb1', hasSloppyTcp: false, syncDaemons }]),
+    actionEntry(createChangeAction(phase), { startUs: 0, endUs: 0 }),
+    ...held,
     actionEntry(createWakeAction(phase, service), after, idleMs),
   ];
   return buildMovedConnectionsCheck(phase, service).evaluate(buildRecording(lab, { entries }));
@@ -42,6 +47,7 @@ function evaluate(
 
 describe('the count of moved connections', () => {
   const LOST = { hazard: 'lost director' } as const;
+  const BREAKS = { flow: 'breaks' } as const;
   const RESETS: readonly Group[] = [
     [60, 'lb1', 'lb2', 'reset'],
     [40, 'lb2', 'lb3', 'reset'],
@@ -77,6 +83,17 @@ describe('the count of moved connections', () => {
       {},
     ],
     ['inconclusive', 'none used the director', 'kill:lb1', { flow: 'survives' }, [[200, 'lb2', 'lb2']], {}],
+    ['passed', 'only idle ones break, as the step requires', 'kill:lb1', BREAKS, RESETS, {}],
+    ['failed', 'none breaks, although the step requires it', 'kill:lb1', BREAKS, [[200, 'lb1', 'lb2']], {}],
+    [
+      'measured',
+      'only an active one breaks',
+      'kill:lb1',
+      BREAKS,
+      [[200, 'lb1', 'lb2']],
+      { held: [heldEntry(0, 5, 'reset')] },
+    ],
+    ['inconclusive', 'none could have broken', 'kill:lb1', BREAKS, [[200, 'lb2', 'lb2']], {}],
     ['inconclusive', 'too few opened', 'kill:lb1', { flow: 'survives' }, [[199, 'lb1', 'lb2']], {}],
     ['inconclusive', 'they may have expired', 'kill:lb1', { flow: 'survives' }, RESETS, { idleMs: 900_000 }],
   ])('is %s if %s', (verdict, _title, ...args) => expect(evaluate(...args).verdict).toBe(verdict));

@@ -1,6 +1,12 @@
 import { faultDefinitions } from '../../../cluster/faults/definitions.ts';
 import { listEcmpRoutesVia } from '../../../cluster/provision/static-routes.ts';
-import { getDirectors, getNode, isDirector, listRoutedDirectors } from '../../../core/model/lookup.ts';
+import {
+  getDirectors,
+  getNode,
+  getPrimaryClient,
+  isDirector,
+  listRoutedDirectors,
+} from '../../../core/model/lookup.ts';
 import { DETERMINISTIC_SCHEDULERS } from '../../../core/model/scheduling.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
 import { formatMs } from '../../../core/net/duration.ts';
@@ -13,7 +19,9 @@ import {
   createWakeAction,
   type PeerState,
 } from '../../actions/moved-connections.ts';
+import { readChange } from '../../actions/settle.ts';
 import { formatTally } from '../../analysis/requests.ts';
+import { measureHeldConnections, readSeries } from '../../analysis/samples.ts';
 import { minFailureDetectionMs } from '../../prediction/budget.ts';
 import { canChangeDirector, getStatedFlow } from '../../prediction/damage.ts';
 import { IDLE_CONNECTION_COUNT } from '../../prediction/moved-connections.ts';
@@ -149,6 +157,21 @@ function evaluateSurvival(observed: Observation, result: Evaluation, doubt: stri
   return markUnprotected({ ...result, verdict: 'failed' }, describeTakeoverGap(observed), phase);
 }
 
+function hasBrokenHeldConnection(recording: Recording, { phase, service }: Observation): boolean {
+  const series = { service, client: getPrimaryClient(phase.lab, service).name };
+  const { samples } = readSeries(recording, series, { startUs: recording.stepStartUs, endUs: Infinity });
+  const held = measureHeldConnections(samples, readChange(recording, phase).startUs);
+  return held !== undefined && held.metrics.flowsBroken > 0;
+}
+
+/** Judges `flow: breaks` if none of the connections that the probe holds has broken. */
+function evaluateBreak(observed: Observation, result: Evaluation, doubt: string | undefined): Evaluation {
+  if (doubt) return addReason(result, 'inconclusive', doubt);
+  if (countConnections(observed).broken > 0) return { ...result, verdict: 'passed' };
+  if (isExercised(observed)) return { ...result, verdict: 'failed' };
+  return addReason(result, 'inconclusive', `none went through ${observed.phase.fault.node}`);
+}
+
 function findDoubt({ phase: { lab }, service, connections }: Observation, idleMs: number): string | undefined {
   if (connections.length < IDLE_CONNECTION_COUNT)
     return `only ${connections.length} of ${IDLE_CONNECTION_COUNT} connections could be opened and followed`;
@@ -165,6 +188,7 @@ function findDoubt({ phase: { lab }, service, connections }: Observation, idleMs
 export function buildMovedConnectionsCheck(phase: Phase, service: VirtualService): Check {
   const { lab, step, fault, heals } = phase;
   const mustEmpty = fault.kind === 'drain' && !heals && isDirector(lab, fault.node);
+  const flow = getStatedFlow(phase);
   const evaluate = (recording: Recording): Evaluation => {
     const opened = recording.result(createOpenAction(phase, service));
     const woken = recording.result(createWakeAction(phase, service));
@@ -180,7 +204,10 @@ export function buildMovedConnectionsCheck(phase: Phase, service: VirtualService
       const gap = findDrainGap(phase);
       return gap ? markUnprotected(failure, gap.reason, phase) : failure;
     }
-    const result = evaluateSurvival(observed, measured, findDoubt(observed, (woken.startUs - opened.startUs) / 1000));
+    const doubt = findDoubt(observed, (woken.startUs - opened.startUs) / 1000);
+    if (flow === 'breaks' && !hasBrokenHeldConnection(recording, observed))
+      return evaluateBreak(observed, measured, doubt);
+    const result = evaluateSurvival(observed, measured, doubt);
     if (result.verdict !== 'failed') return result;
     // A stall breaks a connection only if it is long enough for a router to declare a director dead.
     const period = { startUs: opened.startUs, endUs: woken.endUs, nodes: lab.nodes.map(({ name }) => name) };
@@ -188,7 +215,8 @@ export function buildMovedConnectionsCheck(phase: Phase, service: VirtualService
     return { ...result, timing };
   };
   const expected = [
-    `${IDLE_CONNECTION_COUNT} idle connections ${getStatedFlow(phase) === 'survives' ? 'all survive' : 'may move or break'}`,
+    `${IDLE_CONNECTION_COUNT} idle connections ${flow === 'survives' ? 'all survive' : 'may move or break'}`,
+    ...(flow === 'breaks' ? ['an idle or active connection breaks'] : []),
     ...(step.hazard && isDirector(lab, fault.node) ? ['sync daemons keep those that move'] : []),
     ...(mustEmpty ? [`none stays on ${fault.node}`] : []),
   ].join('; ');

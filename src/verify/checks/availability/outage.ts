@@ -5,7 +5,13 @@ import { ObservationError } from '../../../core/errors/observation-error.ts';
 import type { Budget } from '../../../core/model/budget.ts';
 import { findFloatingAddress } from '../../../core/model/cloud.ts';
 import type { Lab } from '../../../core/model/lab.ts';
-import { getDirectors, getNode, getNodeMacs, getServiceVrrpInstances } from '../../../core/model/lookup.ts';
+import {
+  getDirectors,
+  getNode,
+  getNodeMacs,
+  getPrimaryClient,
+  getServiceVrrpInstances,
+} from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import { isVirtualService, type Service } from '../../../core/model/service.ts';
 import { type FaultStep, listStepFaults, type StepOf } from '../../../core/model/step.ts';
@@ -288,6 +294,10 @@ function evaluateFlows(seen: ObservedDamage, result: Evaluation): Evaluation {
       ? { verdict: 'inconclusive', actual: `${result.actual}, but no connection to ${service.name} could be held open` }
       : result;
   if (!flow) return result;
+  // A sync daemon may send the active connections again just in time, so that only the idle ones break.
+  const isDecidedLater =
+    hasIdleConnectionsCheck(seen) && damage.client === getPrimaryClient(recording.lab, service).name;
+  if (flow === 'breaks' && held.metrics.flowsBroken === 0 && isDecidedLater) return result;
   const gap = held.metrics.flowsBroken === 0 ? explainUntestedSurvival(seen) : undefined;
   if (gap) return { verdict: 'inconclusive', actual: `${result.actual}, but ${gap}` };
   if ((held.metrics.flowsBroken === 0) === (flow === 'survives'))
@@ -296,6 +306,11 @@ function evaluateFlows(seen: ObservedDamage, result: Evaluation): Evaluation {
   const delayMs = minFailureDetectionMs(recording.lab, service);
   const timing = { ...getProbedPeriod(seen), delayMs, needsSingleStall: true };
   return { ...result, verdict: 'failed', timing: flow === 'survives' ? timing : undefined };
+}
+
+/** Returns whether `fault.connections` also judges the phase, with many more connections. */
+function hasIdleConnectionsCheck({ recording, phase, damage: { service } }: ObservedDamage): boolean {
+  return isVirtualService(service) && recording.results(createOpenAction(phase, service)).length > 0;
 }
 
 /** Names a setting because of which the loss of a director costs more connections than its users expect. */
@@ -326,10 +341,7 @@ function explainUntestedSurvival(seen: ObservedDamage): string | undefined {
     failovers.some(
       ({ vrrp, failsBack }) => failsBack && getServiceVrrpInstances(seen.phase.lab, service).includes(vrrp),
     ) || withdrawals.some((w) => w.domain.services.includes(service.name) && !isOfStandby(w));
-  // `fault.connections` answers this with many more connections.
-  const isCounted =
-    isVirtualService(service) && seen.recording.results(createOpenAction(seen.phase, service)).length > 0;
-  const isMissed = heals && takesTrafficBack && hasNoSurvivor && !isCounted;
+  const isMissed = heals && takesTrafficBack && hasNoSurvivor && !hasIdleConnectionsCheck(seen);
   return isMissed ? `none moved to ${fault.node}; set \`flows\` to hold more` : undefined;
 }
 
