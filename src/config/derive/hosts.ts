@@ -35,6 +35,7 @@ import { parseProgramFiles } from '../../programs/index.ts';
 import { findHostFile, type HostFile, listLines } from '../hosts/folder.ts';
 import type { Host } from '../hosts/host.ts';
 import { DEVICE_NAME, findVlanId, type HostInterface, type HostRoute, isLocalInterface } from '../hosts/network.ts';
+import { ignoreFailure } from '../hosts/unit.ts';
 import type { DeriveContext } from './context.ts';
 import { listAnycastVips } from './routing.ts';
 
@@ -59,8 +60,8 @@ without_addresses() {
   for family in 4 6; do ip -$family route save table all dev "$dev" > "$saved/routes$family"; done
   ip address flush dev "$dev" scope global
   "$@" || status=$?
-  ip address restore < "$saved/addresses" > /dev/null
-  for family in 4 6; do ip -$family route restore < "$saved/routes$family"; done
+  run lvslab "ip link set '$dev' up && ip address restore < $saved/addresses > /dev/null &&
+    ip -4 route restore < $saved/routes4 && ip -6 route restore < $saved/routes6" "ip address restore dev $dev"
   rm -r "$saved"
   return $status
 }`;
@@ -118,8 +119,8 @@ function listHookCommands(
   const variables = { IFACE: `${dev}${hooks.alias}`, PHASE: phase, ...hooks.variables };
   const assignments = Object.entries(variables).map(([name, value]) => `${name}=${quoteArgument(value)}`);
   return (phase === 'pre-up' ? hooks.before : hooks.after).map((command) => {
-    const line = command.startsWith('-') ? `/bin/sh -c ${quoteArgument(command.slice(1))} || true` : command;
-    return `${assignments.join(' ')} ${wrapper}${formatRun(file.target, line)}`;
+    const script = command.startsWith('-') ? ignoreFailure(`/bin/sh -c ${quoteArgument(command.slice(1))}`) : command;
+    return `${assignments.join(' ')} ${wrapper}${formatRun(file.target, script, command)}`;
   });
 }
 

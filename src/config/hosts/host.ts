@@ -107,7 +107,14 @@ function changesNetwork(folder: HostFolder, file: HostFile): boolean {
   return [file, ...listNamedFiles(folder, [getCode(file)])].some((one) => NETWORK_COMMAND.test(getCode(one)));
 }
 
-/** Lists the user's enabled units and init scripts that change the network. */
+/** Only running a command shows what it does, so the text decides only for daemons and the distribution's services. */
+function mustStart(folder: HostFolder, file: HostFile): boolean {
+  const isOwnOneshotUnit =
+    file.target.startsWith('/etc/systemd/') && !folder.links.has(file.target) && isOneshotUnit(file);
+  return isOwnOneshotUnit || changesNetwork(folder, file);
+}
+
+/** Lists the enabled units and init scripts that may change the network. */
 function listEnabledServices(folder: HostFolder): readonly HostFile[] {
   const paths = [...folder.links.keys(), ...folder.files.map(({ target }) => target)];
   const enabled = paths.flatMap((path) => /\.target\.wants\/(.*)|\/rc[235S]\.d\/S\d+(.*)/.exec(path)?.slice(1) ?? []);
@@ -115,7 +122,7 @@ function listEnabledServices(folder: HostFolder): readonly HostFile[] {
   return selectHostFiles(folder, /\/systemd\/system\/[^/]+\.service$|^\/etc\/(rc\.d\/)?init\.d\//)
     .filter(({ target }) => !STOCK_SERVICE.test(target))
     .flatMap((file) => names.flatMap((name) => instantiateUnit(file, name) ?? []))
-    .filter((file) => changesNetwork(folder, file));
+    .filter((file) => mustStart(folder, file));
 }
 
 function listBootCommands(folder: HostFolder): readonly BootCommand[] {
@@ -186,7 +193,7 @@ function findObstacles(
       if (content.test(getCode(file))) obstacles.set(file.target, description);
   for (const unit of listEnabledServices(folder).filter(({ target }) => target.endsWith('.service'))) {
     const reason = findUnitObstacle(folder, unit);
-    if (reason) obstacles.set(unit.target, `changes the network, but ${reason}`);
+    if (reason) obstacles.set(unit.target, `may change the network, but ${reason}`);
   }
   for (const { target, text } of selectHostFiles(folder, FIREWALL_FILE).filter(getCode))
     if (!FIREWALL_PROGRAM.recognizes(text)) obstacles.set(target, 'has no firewall rules that lvslab can read');

@@ -15,9 +15,13 @@ import {
 const WORD = /(?:"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|\\.|\S)+/g;
 const QUOTED_PART = /\\.|(["'])((?:\\.|[^\\])*?)\1/g;
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', s: ' ', t: '\t' };
+/** Where systemd looks for a program without a path (systemd.service(5), Command lines). */
+const SEARCH_PATH = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin'];
 /** The settings of `[Service]` that the lab applies, or that cannot change what the commands do. */
 const SUPPORTED_SETTING =
   /^((Type|RemainAfterExit|Exec(Start|Stop|Reload)\w*|Environment(File)?|WorkingDirectory|Standard(Output|Error)|Syslog\w+|Timeout\w+|Restart\w*|KillMode)\s*=|(User|Group)=root$)/;
+/** An empty value resets the earlier ones, and the name of an environment file may be a pattern (systemd.exec(5)). */
+const UNSUPPORTED_VALUE = /^(Exec|Environment)\w*\s*=$|^EnvironmentFile\s*=.*[*?[]/;
 
 /** One command of the boot. */
 export interface BootStep {
@@ -48,9 +52,15 @@ function translateWord(word: string, expandsVariables: boolean): string {
 
 /** A shell runs a script that has no `#!` line, but systemd ends with status 203/EXEC (systemd.exec(5)). */
 export function formatProgramCall(folder: HostFolder, program: string, args: readonly string[]): string {
-  const text = findHostFile(folder, program)?.text;
+  const paths = program.includes('/') ? [program] : SEARCH_PATH.map((directory) => `${directory}/${program}`);
+  const text = paths.flatMap((path) => findHostFile(folder, path) ?? []).at(0)?.text;
   const lacksInterpreter = text !== undefined && !text.startsWith('#!') && !text.startsWith('\x7fELF');
   return lacksInterpreter ? '(exit 203)' : [quoteArgument(program), ...args].join(' ');
+}
+
+/** Lets a command fail, unless its program is missing (127): the machine may have it, and then behaves differently. */
+export function ignoreFailure(command: string): string {
+  return `${command} || [ $? != 127 ] || exit 127`;
 }
 
 /** The prefixes are those of systemd.service(5), "Special executable prefixes". */
@@ -59,7 +69,7 @@ function translateCommand(folder: HostFolder, line: string): string {
   const [program = '', ...words] = line.slice(prefixes.length).match(WORD) ?? [];
   const args = words.slice(prefixes.includes('@') ? 1 : 0).map((word) => translateWord(word, !prefixes.includes(':')));
   const command = formatProgramCall(folder, unquoteWord(program), args);
-  return prefixes.includes('-') ? `${command} || true` : command;
+  return prefixes.includes('-') ? ignoreFailure(command) : command;
 }
 
 /** An EnvironmentFile is no script: an unquoted value is the whole rest of its line (systemd.exec(5)). */
@@ -132,6 +142,8 @@ export function findUnitObstacle({ files }: HostFolder, unit: HostFile): string 
   const conditions = listLines(unit.text).filter((line) => /^(Condition|Assert)\w+=/.test(line));
   const settings = listSections(unit.text, 'Service').flatMap((section) => listLines(section).slice(1));
   const hasSpecifier = (line: string) => /%[A-Za-z]/.test(line.replaceAll('%%', ''));
-  const unsupported = conditions[0] ?? settings.find((line) => !SUPPORTED_SETTING.test(line) || hasSpecifier(line));
+  const isApplied = (line: string) =>
+    SUPPORTED_SETTING.test(line) && !UNSUPPORTED_VALUE.test(line) && !hasSpecifier(line);
+  const unsupported = conditions[0] ?? settings.find((line) => !isApplied(line));
   return unsupported && `the lab does not apply ${unsupported}`;
 }

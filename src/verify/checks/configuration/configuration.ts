@@ -53,7 +53,8 @@ function buildBootChecks(lab: Lab): readonly Check[] {
       return listBootFailures(recording, node);
     });
     if (failures.length === 0) return { verdict: 'passed', actual: 'no command failed' };
-    const advice = 'if it also fails on the machine, correct it; otherwise add `|| true` or the prefix `-`';
+    const advice =
+      'if it also fails on the machine, correct it; if it does not affect the service, remove it from the copy';
     return { verdict: 'inconclusive', actual: `${failures.join('; ')}: ${advice}` };
   };
   const expected = `the boot commands succeed on ${formatList(nodes)}`;

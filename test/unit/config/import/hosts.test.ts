@@ -139,6 +139,8 @@ describe('a folder for each host', () => {
     [unit, /$/, 'User=nobody', 'does not apply User=nobody'],
     [unit, /$/, 'RootDirectory=/srv', 'does not apply RootDirectory=/srv'],
     [unit, /$/, 'ExecStartPost=touch %t/vip', 'does not apply ExecStartPost=touch %t/vip'],
+    [unit, /$/, 'ExecStart=', 'does not apply ExecStart='],
+    [unit, /$/, 'EnvironmentFile=-/etc/default/vip*', 'does not apply EnvironmentFile=-/etc/default/vip*'],
     [`${unit}.d/off.conf`, /$/, '[Service]\nExecStart=', 'off.conf'],
   ])('does not repair %s, with %j changed to %j', (path, before, after, message) => {
     const text = (DR_HOSTS[path] ?? '').replace(before, after);
@@ -192,9 +194,12 @@ describe('the boot of a host', () => {
     });
   });
 
-  it.each(['up no-such-program a', 'up "record a"'])('fails at %j, which needs a missing program', (option) => {
-    expect(boot(loadHooks(option))).toMatchObject({ status: 127, calls: [] });
-  });
+  it.each(['up no-such-program a', 'up -no-such-program a', 'up "record a"'])(
+    'fails at %j, which needs a missing program',
+    (option) => {
+      expect(boot(loadHooks(option))).toMatchObject({ status: 127, calls: [] });
+    },
+  );
 
   it("is not quoted as a file of the user's", () => {
     const lab = loadHooks('up record a');
@@ -215,17 +220,21 @@ describe('the boot of a host', () => {
     ['EnvironmentFile=-/no-such-file\nExecStart=record a', [['a']]],
     [`EnvironmentFile=-/etc/default/vip\nExecStart=record \${A} \${B} \${C}`, [['dev lo # c', '$A b', '']]],
   ])('runs %j as systemd does', (settings, calls) => {
-    const unit = `[Service]\nType=oneshot\nExecStartPre=ip link show\n${settings}\n`;
+    const unit = `[Service]\nType=oneshot\n${settings}\n`;
     const lab = load({ ...DR_HOSTS, [UNIT]: unit, 'web2/etc/default/vip': 'A=dev lo # c\nB="$A b"\nexport C=d\n' });
     expect(boot(lab, 'web2')).toEqual({ status: 0, stderr: '', calls });
   });
 
   it.each([
     ['EnvironmentFile=/no-such-file\nExecStart=record a', '`ExecStart=record a` from', 1],
-    ['ExecStart=/opt/vip.sh\nExecStart=record a', '`ExecStart=/opt/vip.sh` from', 203],
+    ['ExecStart=/usr/local/bin/plain\nExecStart=record a', '`ExecStart=/usr/local/bin/plain` from', 203],
+    ['ExecStart=plain\nExecStart=record a', '`ExecStart=plain` from', 203],
   ])('does not start a unit with %j', (settings, label, code) => {
-    const unit = `[Unit]\nDescription=ip address add\n[Service]\nType=oneshot\n${settings}\n`;
-    const { calls, stderr } = boot(load({ ...DR_HOSTS, [UNIT]: unit, 'web2/opt/vip.sh': 'record b\n' }), 'web2');
+    const unit = `[Service]\nType=oneshot\n${settings}\n`;
+    const { calls, stderr } = boot(
+      load({ ...DR_HOSTS, [UNIT]: unit, 'web2/usr/local/bin/plain': 'record b\n' }),
+      'web2',
+    );
     expect(calls).toEqual([]);
     expect(stderr).toBe(`boot: ${label} /etc/systemd/system/vip.service exited with code ${code}\n`);
   });
@@ -233,7 +242,7 @@ describe('the boot of a host', () => {
   it('starts each enabled instance of a template', () => {
     const lab = load({
       ...DR_HOSTS,
-      'web1/etc/systemd/system/vip@.service': '[Service]\nType=oneshot\nExecStart=ip link show\nExecStart=record %i\n',
+      'web1/etc/systemd/system/vip@.service': '[Service]\nType=oneshot\nExecStart=record %i\n',
       'web1/etc/systemd/system/multi-user.target.wants/vip@a.service': '-> ../vip@.service',
       'web1/etc/systemd/system/multi-user.target.wants/vip@b.service': '-> ../vip@.service',
     });
