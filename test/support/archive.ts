@@ -133,14 +133,24 @@ function stringifyInColumns(value: unknown): [skeleton: string, columns: string]
   return [skeleton, JSON.stringify([...columns])];
 }
 
+/** Walks the parsed value, because a reviver makes JSON.parse several times slower. */
 function parseColumns(skeleton: string, columnsText: string): unknown {
-  const columns = new Map((JSON.parse(columnsText) as [string, number[]][]).map(([key, list]) => [key, list.values()]));
-  const previous = new Map<string, number>();
-  return JSON.parse(skeleton, (key, item) => {
-    if (item !== 0) return item;
-    previous.set(key, (previous.get(key) ?? 0) + (columns.get(key)?.next().value ?? Number.NaN));
-    return previous.get(key);
-  });
+  const lists = JSON.parse(columnsText) as [string, number[]][];
+  const columns = new Map(lists.map(([key, differences]) => [key, { differences, index: 0, value: 0 }]));
+  const readNext = (key: string) => {
+    const column = requireDefined(columns.get(key), 'column');
+    column.value += column.differences[column.index++] ?? Number.NaN;
+    return column.value;
+  };
+  const restoreIntegers = (parent: Record<string, unknown>) => {
+    for (const key of Object.keys(parent)) {
+      const item = parent[key];
+      if (item === 0) parent[key] = readNext(key);
+      else if (typeof item === 'object' && item !== null) restoreIntegers(item as Record<string, unknown>);
+    }
+    return parent;
+  };
+  return restoreIntegers(JSON.parse(skeleton));
 }
 
 /** Offsets in an untagged Ethernet frame with an IPv4 header without options, and a TCP header that starts with timestamps. */
@@ -171,10 +181,15 @@ function isPlainTcp(frame: Buffer): boolean {
 
 /** Converts the fields that change from packet to packet in place, so that all connections look alike. */
 function convertTcpHeaders(frames: readonly Buffer[], direction: 'to differences' | 'from differences'): void {
-  const previous = new Map<string, number>();
+  // The latest value of each field, by pair of addresses or of ports.
+  const sourcePorts = new Map<string, number>();
+  const destinationPorts = new Map<string, number>();
+  const ids = new Map<number, number>();
+  const sequences = new Map<number, number>();
+  const timestamps = new Map<number, number>();
   /** Returns the field's true value. */
-  const convert = (frame: Buffer, offset: number, length: 2 | 4, key: string) => {
-    const modulus = 256 ** length;
+  const convert = <Key>(frame: Buffer, offset: number, length: 2 | 4, previous: Map<Key, number>, key: Key) => {
+    const modulus = length === 2 ? 2 ** 16 : 2 ** 32;
     const stored = frame.readUIntBE(offset, length);
     const base = previous.get(key) ?? 0;
     const converted = (direction === 'to differences' ? stored - base + modulus : stored + base) % modulus;
@@ -186,16 +201,16 @@ function convertTcpHeaders(frames: readonly Buffer[], direction: 'to differences
   for (const frame of frames.filter(isPlainTcp)) {
     frame.writeUInt16BE(0, OFFSETS.ipChecksum);
     frame.writeUInt16BE(0, OFFSETS.tcpChecksum);
-    const addresses = frame.toString('hex', OFFSETS.addresses, OFFSETS.sourcePort);
-    const source = convert(frame, OFFSETS.sourcePort, 2, `source ${addresses}`);
-    const destination = convert(frame, OFFSETS.destinationPort, 2, `destination ${addresses}`);
-    const flow = `${source} ${destination}`;
-    const reverseFlow = `${destination} ${source}`;
-    convert(frame, OFFSETS.ipId, 2, `id ${flow}`);
-    convert(frame, OFFSETS.sequence, 4, `sequence ${flow}`);
-    convert(frame, OFFSETS.acknowledgment, 4, `sequence ${reverseFlow}`);
+    const addresses = frame.toString('latin1', OFFSETS.addresses, OFFSETS.sourcePort);
+    const source = convert(frame, OFFSETS.sourcePort, 2, sourcePorts, addresses);
+    const destination = convert(frame, OFFSETS.destinationPort, 2, destinationPorts, addresses);
+    const flow = (source << 16) | destination;
+    const reverseFlow = (destination << 16) | source;
+    convert(frame, OFFSETS.ipId, 2, ids, flow);
+    convert(frame, OFFSETS.sequence, 4, sequences, flow);
+    convert(frame, OFFSETS.acknowledgment, 4, sequences, reverseFlow);
     if (frame.length < OFFSETS.end || frame.readUInt32BE(OFFSETS.options) !== TIMESTAMPS_OPTION) continue;
-    convert(frame, OFFSETS.timestamp, 4, `timestamp ${flow}`);
-    convert(frame, OFFSETS.timestampEcho, 4, `timestamp ${reverseFlow}`);
+    convert(frame, OFFSETS.timestamp, 4, timestamps, flow);
+    convert(frame, OFFSETS.timestampEcho, 4, timestamps, reverseFlow);
   }
 }
