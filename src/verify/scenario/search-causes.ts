@@ -355,7 +355,7 @@ export class CauseSearch {
 }
 
 /** Combines the cure of the directors with that of the requests, which have still failed after it. */
-function addSecondCure(first: Cure, second: Cure | undefined): Cure {
+export function addSecondCure(first: Cure, second: Cure | undefined): Cure {
   if (!second) return { ...first, doubt: 'requests still fail' };
   const candidates = [...first.candidates, ...second.candidates];
   return { ...first, candidates, effect: `${first.effect}; ${second.effect}`, doubt: second.doubt };

@@ -12,11 +12,12 @@ import { listNearestDirectors, withoutNode } from '../../../src/core/model/routi
 import { buildGraph } from '../../../src/report/graph/graph.ts';
 import { getVipRoutes } from '../../../src/verify/analysis/routes.ts';
 import { getWithdrawalBudget } from '../../../src/verify/prediction/budget.ts';
+import { reroutesHealthChecks } from '../../../src/verify/prediction/phases.ts';
 import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
 import { FABRIC_VIP, ONE_SPINE, renderFabric, TWO_SPINES } from '../../support/fabrics.ts';
-import { writeTempFiles } from '../../support/import-fixtures.ts';
+import { findFaultStep, writeTempFiles } from '../../support/import-fixtures.ts';
 import type { Files } from '../../support/own-files.ts';
-import { getFault } from '../../support/phases.ts';
+import { getFault, getPhases } from '../../support/phases.ts';
 import { buildRecording } from '../../support/recording.ts';
 
 function load(files: Files): Lab {
@@ -170,4 +171,27 @@ describe('lab init --fabric', () => {
   ] as const)('rejects %j with %s', (options, size, message) =>
     expect(validateFabricTemplate({ ...template, ...options }, size)).toMatch(message),
   );
+});
+
+describe('the health checks in a fabric', () => {
+  const render = (mode: 'dr' | 'tun') =>
+    renderFabricTemplate({ ...DEFAULT_TEMPLATE, name: 'mine', ha: 'bgp', mode }, '2x4');
+
+  it.each([
+    ['tun', true],
+    ['dr', false],
+  ] as const)('in %s mode are rerouted when a spine fails: %s', (mode, isRerouted) => {
+    const [phase] = getPhases(load({ 'lab.yaml': render(mode) }), 'kill:spine1');
+    expect(reroutesHealthChecks(phase)).toBe(isRerouted);
+  });
+
+  it('do not notice that a server on their own link has lost its gateway', () => {
+    const yaml = render('dr')
+      .replace(/(leaf3: \{.*) \}/, '$1, back: 10.0.4.1 }')
+      .replace(/^ {2}lan: .*/m, '$&\n  back: 10.0.4.0/24')
+      .replace(/(lb(\d): \{.*) \}/g, '$1, back: 10.0.4.1$2 }')
+      .replace(/rs2: \{ kind.*/, 'rs2: { kind: realserver, back: 10.0.4.102, routes: { default: 10.0.4.1 } }');
+    const step = findFaultStep({ lab: load({ 'lab.yaml': yaml }) }, 'kill:leaf3');
+    expect(step?.gaps).toMatchObject({ web: { reason: 'no health check notices that a server has lost its gateway' } });
+  });
 });

@@ -2,7 +2,8 @@ import { expect, it } from 'vitest';
 import { getService } from '../../../src/core/model/lookup.ts';
 import { planLoad } from '../../../src/verify/checks/availability/load.ts';
 import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
-import { fnatLab } from '../../support/lab-fixtures.ts';
+import { getPlannedCheck } from '../../support/check-cases.ts';
+import { fnatLab, labFromYaml } from '../../support/lab-fixtures.ts';
 import { actionEntry, buildRecording } from '../../support/recording.ts';
 
 const lab = fnatLab();
@@ -66,4 +67,25 @@ it('is inconclusive if wrk ended early', () => {
 it('does not trust the times that the client reports', () => {
   const forged: RecordingEntry = { kind: 'load', timeUs: 2e6, connection: 1, requests: [[-1e18, 1e18, 200]] };
   expect(evaluate([forged])?.series).toHaveLength(5);
+});
+
+it.each([
+  ['load: web', 'load.requests'],
+  ['idle: { service: web, for: 1s, flow: survives }', 'service.idle'],
+])('does not pass the step { %s } if it has no service to use', (step, id) => {
+  const lab = labFromYaml(`lab: x
+segments: { lan: 10.0.0.0/24 }
+nodes:
+  client: { kind: client, lan: 10.0.0.9 }
+  lb: { kind: director, lan: 10.0.0.1 }
+  rs: { kind: realserver, lan: 10.0.0.2 }
+services:
+  web: { vip: 10.0.0.100, port: 80, mode: dr, reals: { rs: 1 } }
+scenario: [{ ${step} }]
+`);
+  const empty = { ...lab, services: [] };
+  expect(getPlannedCheck(empty, id).evaluate(buildRecording(empty))).toEqual({
+    verdict: 'inconclusive',
+    actual: 'no suitable service responds on any VIP',
+  });
 });

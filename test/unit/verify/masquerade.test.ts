@@ -3,6 +3,7 @@ import { readLab } from '../../../src/config/read.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode, getPrimaryClient } from '../../../src/core/model/lookup.ts';
 import type { VirtualService } from '../../../src/core/model/service.ts';
+import type { VrrpInstance } from '../../../src/core/model/vrrp.ts';
 import { listTranslatedSources } from '../../../src/verify/actions/discover-masquerading.ts';
 import type { TransportPacket } from '../../../src/verify/analysis/hops.ts';
 import { type Traffic, traceService } from '../../../src/verify/analysis/traffic.ts';
@@ -108,6 +109,15 @@ describe('the sources that a running lab shows', () => {
     listTranslatedSources(LAB, undeclared, connection(...args));
   it("have the director's address if it masquerades", () => expect(observe(0, '10.20.0.1')).toEqual(['10.20.0.1']));
   it("are empty if the client's address arrives", () => expect(observe(0, '10.21.0.48')).toEqual([]));
+  it('are found if the client sends to a virtual MAC', () => {
+    const [instance] = loadBundledLab('vrrp-vmac').vrrp as [VrrpInstance];
+    const members = instance.members.slice(0, 1).map((member) => ({ ...member, node: 'lb' }));
+    const lab = { ...LAB, vrrp: [{ ...instance, segment: 'wan', members }] };
+    const packets = connection(0, '10.20.0.1').map((p) =>
+      p.segment === 'wan' ? { ...p, dstMac: '00:00:5e:00:01:01' } : p,
+    );
+    expect(listTranslatedSources(lab, undeclared, packets)).toEqual(['10.20.0.1']);
+  });
   it('are unknown after only a health check', () =>
     expect(observe(0, '10.20.0.1', { isHealthCheck: true })).toBeUndefined());
 });

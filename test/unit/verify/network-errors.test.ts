@@ -74,6 +74,14 @@ describe('traffic.errors', () => {
     });
   });
 
+  it('permits a proxy to reset only the connections that it has opened', () => {
+    const proxied = { ...lab, proxies: [{ node: 'a' }] } as unknown as Lab;
+    const reset = reply(2, { rst: true, src: '10.0.0.2', srcPort: 8080 });
+    const incoming = sent(1, { syn: true, dst: '10.0.0.2', dstPort: 8080 });
+    expect(run([reset], proxied).verdict).toBe('passed');
+    expect(run([incoming, reset], proxied).verdict).toBe('failed');
+  });
+
   it('reports resets that interrupt a connection', () => {
     const reset = reply(5, { rst: true });
     const close = (timeMs: number, port = 40_000) => [

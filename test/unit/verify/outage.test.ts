@@ -1,9 +1,14 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import type { CheckResult } from '../../../src/core/events.ts';
 import { requireDefined } from '../../../src/core/model/lookup.ts';
+import { createChangeAction } from '../../../src/verify/actions/faults.ts';
 import { createHoldAction } from '../../../src/verify/actions/held-connections.ts';
+import { createResolveAction } from '../../../src/verify/actions/outage.ts';
+import { createSettleAction } from '../../../src/verify/actions/settle.ts';
 import { explainByStall } from '../../../src/verify/analysis/stalls.ts';
+import type { Testbed } from '../../../src/verify/collect/testbed.ts';
 import type { Damage } from '../../../src/verify/prediction/damage.ts';
+import { predictDamage } from '../../../src/verify/prediction/damage.ts';
 import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
 import { summarizeOutages } from '../../../src/verify/results/statistics.ts';
 import type { PhaseOptions } from '../../support/phases.ts';
@@ -19,7 +24,7 @@ import {
   sampleEntry,
   weightsEntry,
 } from '../../support/probe-samples.ts';
-import { actionEntry, arpPacket, stallEntry, tcpPacket, vrrpPacket } from '../../support/recording.ts';
+import { actionEntry, arpPacket, buildRecording, stallEntry, tcpPacket, vrrpPacket } from '../../support/recording.ts';
 import { getHopMacs } from '../../support/scheduling.ts';
 
 const budget = { ms: 1000, description: 'timers' };
@@ -543,4 +548,25 @@ it('a recovery is not blamed for an outage that the previous phase has reported'
   });
   const later = await heal(lose(1500, 2000));
   expect([later.verdict, later.explainedBy]).toEqual(['failed', undefined]);
+});
+
+it.each([
+  [2000, true],
+  [20_000, false],
+])('at 10 s, with an outage until %i ms, makes the clients resolve the VIPs again: %s', async (endMs, isFlushed) => {
+  const lab = faultLab('kill:rs1');
+  const [, phase] = getPhases(lab);
+  const samples = buildSamples(10_000, lose(1000, endMs)).map((sample) => sampleEntry(sample));
+  const change = actionEntry(createChangeAction(phase), { startUs: 1e6, endUs: 1e6 }, 1000);
+  const settled = actionEntry(createSettleAction(phase), [], 1000, 2000);
+  const run = vi.fn(async () => '');
+  const testbed = {
+    lab,
+    recording: buildRecording(lab, { entries: [change, settled, ...samples] }),
+    waitUntil: async () => true,
+    watchNodes: async () => undefined,
+    run,
+  } as unknown as Testbed;
+  await createResolveAction(phase, predictDamage(phase)).run(testbed);
+  expect(run.mock.calls.length > 0).toBe(isFlushed);
 });

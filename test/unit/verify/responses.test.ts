@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Lab } from '../../../src/core/model/lab.ts';
+import type { Lab, RequiredServer } from '../../../src/core/model/lab.ts';
 import { getAnyService } from '../../../src/core/model/lookup.ts';
 import type { BlackBoxService } from '../../../src/core/model/service.ts';
 import type { RequestResult } from '../../../src/verify/analysis/requests.ts';
@@ -15,6 +15,8 @@ import {
   planOtherClientsCheck,
   planProxiedServersCheck,
 } from '../../../src/verify/checks/availability/reachability.ts';
+import { planServerUseCheck } from '../../../src/verify/checks/availability/server-use.ts';
+import type { Testbed } from '../../../src/verify/collect/testbed.ts';
 import { createHealthyState } from '../../../src/verify/prediction/state.ts';
 import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
 import { evaluateFirstCheck } from '../../support/check-cases.ts';
@@ -22,7 +24,7 @@ import { labFromYaml } from '../../support/lab-fixtures.ts';
 import { getFault } from '../../support/phases.ts';
 import { weightsEntry } from '../../support/probe-samples.ts';
 import { buildRecording, tcpPacket } from '../../support/recording.ts';
-import { buildServedBatch } from '../../support/scheduling.ts';
+import { buildRequestLine, buildServedBatch, getHopMacs } from '../../support/scheduling.ts';
 
 const DR = 'mode: dr, reals: { a: 1 }';
 
@@ -234,4 +236,39 @@ it.each([
   const batches = results.map((ok) => buildServedBatch('a', { ok, status: ok ? 200 : 0 }));
   const stage = planOtherClientsCheck(getWeb(lab), createHealthyState(lab));
   expect(evaluateFirstCheck(lab, stage, [batches]).verdict).toBe(verdict);
+});
+
+it('tries further addresses of a pinned client until one is served', async () => {
+  const lab = createLab(`${DR}, scheduler: sh`);
+  const statuses = [0, 0, 200, 200];
+  const testbed = {
+    lab,
+    recording: buildRecording(lab),
+    changes: { activeDescriptions: [], withChanges: (_apply: unknown, _undo: unknown, work: () => unknown) => work() },
+    sync: async () => 0,
+    run: async () => JSON.stringify(buildRequestLine({ status: statuses.shift(), answer: '{"server":"a"}' })),
+  } as unknown as Testbed;
+  const stage = planOtherClientsCheck(getWeb(lab), createHealthyState(lab));
+  const batches = await stage.actions?.[0]?.run(testbed);
+  expect(batches).toHaveLength(3);
+  expect(evaluateFirstCheck(lab, stage, [batches]).verdict).toBe('passed');
+});
+
+it.each<[RequiredServer, string, string]>([
+  [{ node: 'a', port: 80 }, 'passed', 'no server is missed'],
+  [{ node: 'a', port: 81 }, 'failed', 'no request reached port 81 of a;'],
+  [{ node: 'b' }, 'failed', 'no request reached b;'],
+  [{ node: 'b', mayBeIdle: true }, 'inconclusive', 'no request reached b;'],
+])('judges the required server %j if requests reach only port 80 of a', (server, verdict, actual) => {
+  const lab = { ...createLab(DR), requiredServers: [server] };
+  const request = { syn: false, payload: Buffer.from('hello') };
+  const packets = [
+    tcpPacket(1, { ...getHopMacs(lab, 'client', 'lb'), ...request }),
+    tcpPacket(2, { ...getHopMacs(lab, 'lb', 'a'), ...request }),
+  ];
+  const stage = planServerUseCheck(lab, createHealthyState(lab));
+  expect(evaluateFirstCheck(lab, stage, [undefined], packets)).toMatchObject({
+    verdict,
+    actual: expect.stringContaining(actual),
+  });
 });

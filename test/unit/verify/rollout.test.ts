@@ -1,12 +1,17 @@
 import { describe, expect, it } from 'vitest';
 import { loadLab } from '../../../src/app/library/load-lab.ts';
+import { withSharedStandIns } from '../../../src/cluster/versions.ts';
 import { getRequestLabel, mapVersions, type Snapshot } from '../../../src/core/model/change.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
+import { getNode, requireDefined } from '../../../src/core/model/lookup.ts';
 import { listRolloutStages } from '../../../src/report/change/rollout.ts';
+import type { ChangedLine } from '../../../src/verify/change/lines.ts';
 import { buildRolloutLab } from '../../../src/verify/change/rollout.ts';
 import type { KeyedResult, VersionRun } from '../../../src/verify/change/runs.ts';
 import { planComparison } from '../../../src/verify/change/scenarios.ts';
 import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
+import { importFixture } from '../../support/import-fixtures.ts';
+import { renderInstance, renderManyServices, renderVirtualServer } from '../../support/keepalived-configs.ts';
 
 function createRun(lab: Lab, results: readonly object[] = []): VersionRun {
   return { lab, results, report: {} } as unknown as VersionRun;
@@ -97,4 +102,42 @@ describe('the report of a rollout', () => {
     expect(getNames({ lost: 5, outageMs: 100 })).toEqual(['restart']);
     expect(getNames({ lost: 5 })).toEqual(['rollout']);
   });
+});
+
+describe('the nodes of a rollout', () => {
+  it('load only the firewall rules of their own version', () => {
+    const conf = renderInstance(100) + renderVirtualServer();
+    const old = importFixture({ 'k.conf': conf, rules: '*filter\n-A INPUT -j ACCEPT\nCOMMIT\n' }).lab;
+    const current = importFixture({ 'k.conf': conf, rules: 'add table ip t\n' }).lab;
+    const labs = withSharedStandIns({ old, new: current });
+    const listLoaders = (lab: Lab) =>
+      getNode(lab, 'lb1')
+        .preparation?.join('\n')
+        .match(/iptables-restore|nft/g);
+    expect(listLoaders(labs.old)).toEqual(['iptables-restore']);
+    expect(listLoaders(labs.new)).toEqual(['nft']);
+  });
+
+  it('serve a page with the texts that both versions look for', () => {
+    const importExpecting = (text: string) => {
+      const check = `HTTP_GET {\n url {\n path /health\n regex ${text}\n }`;
+      return importFixture({ 'k.conf': renderVirtualServer().replaceAll('TCP_CHECK {', check) }).lab;
+    };
+    const labs = withSharedStandIns({ old: importExpecting('alive'), new: importExpecting('ready') });
+    for (const lab of [labs.old, labs.new])
+      expect(getNode(lab, 'rs1').pages).toMatchObject([{ content: expect.stringMatching(/alive\s+ready/) }]);
+  });
+});
+
+it('tests only the service and the server that a line of a large lab affects', () => {
+  const { lab } = importFixture(renderManyServices(9));
+  const service = requireDefined(lab.services[4], 'service');
+  const server = requireDefined(service.realServers[1], 'server').node;
+  const line = { services: [getRequestLabel(service)], servers: [server] } as unknown as ChangedLine;
+  const planned = planComparison({ old: lab, new: lab }, [line]).new;
+  expect(planned.scenario).toMatchObject([
+    { kind: 'change' },
+    { kind: 'contract', service: service.name },
+    { kind: 'fault', faults: [{ kind: 'stop', node: server }], services: [service.name] },
+  ]);
 });

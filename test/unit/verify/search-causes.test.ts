@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { minimize } from '../../../src/verify/scenario/search-causes.ts';
+import { addSecondCure, minimize } from '../../../src/verify/scenario/search-causes.ts';
+import type { Candidate } from '../../../src/verify/scenario/trials.ts';
 
 const CANDIDATES = [0, 1, 2, 3, 4, 5, 6];
 
@@ -13,3 +14,13 @@ it('finds exactly the corrections that are needed together', () =>
 
 it('prefers the likelier of two corrections that each suffice', async () =>
   expect(await minimize(CANDIDATES, async (tried) => tried.includes(2) || tried.includes(5))).toEqual([2]));
+
+it('calls the cure of the directors a fix only if a second one cures the requests', () => {
+  const [address, route] = [{ text: 'add the address' }, { text: 'add the route' }] as [Candidate, Candidate];
+  const first = { candidates: [address], effect: 'one master remains' };
+  expect(addSecondCure(first, undefined).doubt).toBe('requests still fail');
+  expect(addSecondCure(first, { candidates: [route], effect: 'requests succeed' })).toEqual({
+    candidates: [address, route],
+    effect: 'one master remains; requests succeed',
+  });
+});

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { getNode } from '../../../src/core/model/lookup.ts';
-import type { VirtualService } from '../../../src/core/model/service.ts';
+import type { BlackBoxService, VirtualService } from '../../../src/core/model/service.ts';
 import type { Packet, TcpPacket } from '../../../src/core/net/packet.ts';
 import {
   findClientReplies,
@@ -10,7 +10,7 @@ import {
   traceService,
 } from '../../../src/verify/analysis/traffic.ts';
 import { withNode } from '../../support/check-cases.ts';
-import { buildRecording, tcpPacket } from '../../support/recording.ts';
+import { buildRecording, tcpPacket, udpPacket } from '../../support/recording.ts';
 import { buildPool, buildServedBatch, getHopMacs } from '../../support/scheduling.ts';
 
 const { lab, service: web } = buildPool('scheduler: rr', 'a: 1, b: 1');
@@ -115,4 +115,23 @@ it.each([
       .map(getSourceEndpoint);
   expect(findSources({ ...web, masquerades: true })).toEqual(endpoints);
   expect(findSources(web)).toEqual([]);
+});
+
+it('follows one-way datagrams through a proxy by their text', () => {
+  const relay: BlackBoxService = {
+    name: 'log',
+    vip: DIRECTOR,
+    port: 514,
+    protocol: 'udp',
+    app: 'syslog',
+    servers: ['a'],
+  };
+  const datagram = (dst: string, text: string) => udpPacket(1, { dst, payload: Buffer.from(text) });
+  const packets = [datagram(DIRECTOR, 'first'), datagram(SERVER, 'first\n'), datagram(DIRECTOR, 'second')];
+  const requests = ['first', 'second'].flatMap((message) => buildServedBatch('c', { message }).requests);
+  const batch = { client: 'client', startUs: 0, requests };
+  expect(readRequests(buildRecording(lab, { packets }), relay, batch)).toMatchObject([
+    { ok: true, server: 'a' },
+    { ok: false, status: 0 },
+  ]);
 });
