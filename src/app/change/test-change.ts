@@ -126,7 +126,7 @@ async function testRollout(
 }
 
 /** @throws The failure itself, unless the new files are to blame. */
-function describeStartFailure(failure: unknown): ChangeEntry {
+export function describeStartFailure(failure: unknown): ChangeEntry {
   if (!(failure instanceof Failure) || failure.kind !== 'failed') throw failure;
   const details = failure.message.split('\n').slice(0, MAX_START_FAILURE_LINES);
   if (failure.hint) details.push(failure.hint);

@@ -1,14 +1,17 @@
 import { describe, expect, it } from 'vitest';
+import { describeStartFailure } from '../../../src/app/change/test-change.ts';
 import { loadLab } from '../../../src/app/library/load-lab.ts';
+import { Failure } from '../../../src/core/errors/failure.ts';
 import type { ObservedResponse, Snapshot } from '../../../src/core/model/change.ts';
 import { compareBehaviour } from '../../../src/report/change/behaviour.ts';
 import { compareChecks, compareOutages } from '../../../src/report/change/checks.ts';
 import type { ChangeEntry } from '../../../src/report/change/entries.ts';
 import { buildChangeReport, formatChangeSummary } from '../../../src/report/change/format.ts';
-import { findUnappliedChanges } from '../../../src/verify/analysis/snapshots.ts';
+import { compareNodeSettings, findUnappliedChanges } from '../../../src/verify/analysis/snapshots.ts';
 import { findLinesBehind, listChangedLines } from '../../../src/verify/change/lines.ts';
 import type { KeyedResult, VersionRun } from '../../../src/verify/change/runs.ts';
 import { createFailoverStep, getStepKey } from '../../../src/verify/change/scenarios.ts';
+import { getPhases } from '../../support/phases.ts';
 
 const lab = loadLab('fnat-keepalived', {});
 const labs = { old: lab, new: lab };
@@ -66,6 +69,29 @@ describe('snapshots', () => {
     ]);
   });
 
+  it('reports another owner of a VIP only if the priorities decide it', () => {
+    const address = lab.vrrp[0]?.addresses[0]?.address ?? '';
+    const old = snapshot(served, { owners: { [address]: ['lb1'] } });
+    const current = snapshot(served, { owners: { [address]: ['lb2'] } });
+    const compareOwners = (preempt: boolean) => {
+      const variant = { ...lab, vrrp: lab.vrrp.map((instance) => ({ ...instance, preempt })) };
+      return compareBehaviour({ old: variant, new: variant }, { old, new: current }, []);
+    };
+    expect(compareOwners(true)).toMatchObject([{ kind: 'changed', text: expect.stringContaining('on lb1 → on lb2') }]);
+    expect(compareOwners(false)).toEqual([]);
+  });
+
+  it('ignores a setting that has only moved along with the VIP', () => {
+    const withRoute = (master: string, backup: string, route: string) =>
+      snapshot(served, { owners: { '192.0.2.1': [master] }, settings: { [master]: { route }, [backup]: {} } });
+    const before = withRoute('lb1', 'lb2', 'via a');
+    expect(compareNodeSettings(before, withRoute('lb2', 'lb1', 'via a'))).toEqual([]);
+    expect(compareNodeSettings(before, withRoute('lb2', 'lb1', 'via b'))).toMatchObject([
+      { nodes: ['lb1'], before: 'via a' },
+      { nodes: ['lb2'], after: 'via b' },
+    ]);
+  });
+
   it('finds a setting that a reload has not applied', () => {
     const withWeight = (weight: number) => snapshot(served, { settings: { lb1: { server: `weight ${weight}` } } });
     expect(findUnappliedChanges(withWeight(2), withWeight(2))).toEqual([]);
@@ -101,6 +127,32 @@ describe('checks', () => {
     expect(listKinds(compareChecks({ old, new: current }, []))).toEqual([kind]);
   });
 
+  describe('that only the new version has', () => {
+    const failing = (fields: Partial<KeyedResult>) =>
+      ({ lab, results: [{ ...run('failed').results[0], ...fields }] }) as unknown as VersionRun;
+
+    it.each([
+      ['kill:rs1', 'kill:rs2', 'note'],
+      ['kill:rs1', 'kill:lb1', 'failed'],
+      ['kill:lb2', 'kill:lb1', 'failed'],
+    ])('after an old failure in %s, judges one in %s as %s', (oldFault, newFault, kind) => {
+      const failingIn = (fault: string) => failing({ definition: getPhases(lab, fault)[0].step, stepKey: fault });
+      const entries = compareChecks({ old: failingIn(oldFault), new: failingIn(newFault) }, []);
+      expect(listKinds(entries)).toEqual([kind]);
+    });
+
+    it.each([
+      ['table.servers', 'rs1 is missing', 'note'],
+      ['table.servers', 'rs2 is missing', 'failed'],
+      ['service.responds', 'rs1 is missing', 'failed'],
+    ])('judges %s of another service with "%s" as %s', (id, actual, kind) => {
+      const contract = { id, definition: { kind: 'contract', service: 'web' } } as const;
+      const old = failing({ ...contract, actual: 'rs1 is missing' });
+      const current = failing({ ...contract, subject: 'api', actual });
+      expect(listKinds(compareChecks({ old, new: current }, []))).toEqual([kind]);
+    });
+  });
+
   it('fails if connections no longer survive, although no check requires it', () => {
     const breaking = (flowsBroken: number, flowsSurvived = 2 - flowsBroken) =>
       run('passed', { outageMs: 3000, flows: 2, flowsBroken, flowsSurvived });
@@ -119,4 +171,14 @@ it('accepts only the named failure', () => {
   expect(partial.verdict).toBe('failed');
   expect(formatChangeSummary(partial)).toMatch(/add --accept \/b\n.*--accept \/c matches nothing/s);
   expect(buildChangeReport('HEAD', entries, ['/a', '/b']).verdict).toBe('passed');
+});
+
+it('blames the new version for a failed start, but not for a failure of the machine', () => {
+  const rejected = new Failure('failed', 'start-failed', 'keepalived has exited', 'see its log');
+  expect(describeStartFailure(rejected)).toMatchObject({
+    kind: 'failed',
+    details: ['keepalived has exited', 'see its log'],
+  });
+  const unreachable = new Failure('environment', 'no-engine', 'no engine');
+  expect(() => describeStartFailure(unreachable)).toThrow(unreachable);
 });

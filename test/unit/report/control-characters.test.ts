@@ -1,6 +1,8 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { PassThrough } from 'node:stream';
+import { finished } from 'node:stream/promises';
 import { describe, expect, it, vi } from 'vitest';
 import { formatDiagnostic } from '../../../src/core/errors/diagnostic.ts';
 import type { CheckResult, Event } from '../../../src/core/events.ts';
@@ -10,7 +12,7 @@ import { buildGraph, type Graph } from '../../../src/report/graph/graph.ts';
 import { renderGraphMermaid, renderGraphText } from '../../../src/report/graph/text.ts';
 import { createDisplay } from '../../../src/report/terminal/display.ts';
 import { formatLabsSummary } from '../../../src/report/terminal/format.ts';
-import { print, printError, printJson } from '../../../src/report/terminal/print.ts';
+import { createSanitizedStream, print, printError, printJson } from '../../../src/report/terminal/print.ts';
 import { Evidence } from '../../../src/verify/results/evidence.ts';
 import type { Report } from '../../../src/verify/results/history.ts';
 import { fnatLab } from '../../support/lab-fixtures.ts';
@@ -229,4 +231,15 @@ describe('source code', () => {
     expect(others.filter((f) => terminalWrite.test(readFileSync(f, 'utf8')))).toEqual([]);
     expect(terminalWrite.test(readFileSync('src/report/terminal/print.ts', 'utf8'))).toBe(true);
   });
+});
+
+it('escapes a stream to a terminal, even if its chunks split a character', async () => {
+  const terminal = Object.assign(new PassThrough(), { isTTY: true });
+  const stdout = vi.spyOn(process, 'stdout', 'get').mockReturnValue(terminal as unknown as typeof process.stdout);
+  const stream = createSanitizedStream('stdout');
+  stdout.mockRestore();
+  const bytes = Buffer.from('\u009b\u001b[2J\n');
+  stream.write(bytes.subarray(0, 1));
+  await finished(stream.end(bytes.subarray(1)));
+  expect(String(terminal.read())).toBe('\\x9b\\x1b[2J\n');
 });
