@@ -42,6 +42,7 @@ describe('a pair of proxies', () => {
 
   it.each([
     renderTable('peers p') + PEERS,
+    `${renderTable('peers p')}peers p\n  peer a a.example.org:1024\n  peer b b.example.org:1024\n`,
     `${renderHaproxy('', 'stick on src table p/t')}${PEERS}  table t type ip size 1k\n`,
     renderHaproxy('', 'balance source'),
     renderNginx('', 'ip_hash;'),
@@ -290,4 +291,14 @@ it.each([
   const locations = `location / { proxy_pass http://10.40.0.21; }\nlocation @spare { proxy_pass http://10.40.0.22; }`;
   const { lab } = importFixture({ 'nginx.conf': `server {\nlisten 80;\nerror_page ${page};\n${locations}\n}\n` });
   expect(lab.blackBoxServices?.[0]?.backends).toEqual(backends);
+});
+
+it('gives a further file to the proxy whose main file is closest', () => {
+  const { lab } = importFixture({
+    'a/haproxy.cfg': renderHaproxy(),
+    'b/haproxy.cfg': renderHaproxy(),
+    'b/conf.d/spare.cfg': 'backend spare\n  server c 10.40.0.23:8080 check\n',
+  });
+  const hasFile = (node: LabNode) => Object.keys(node.files).some((path) => path.endsWith('spare.cfg'));
+  expect(getDirectors(lab).map(hasFile)).toEqual([false, true]);
 });

@@ -1,10 +1,12 @@
 import { spawnSync } from 'node:child_process';
 import { expect, it } from 'vitest';
 import { getNode } from '../../../../src/core/model/lookup.ts';
-import { explainRefusal, SCRIPT_RUNNER } from '../../../../src/programs/netfilter/load.ts';
+import { netfilter } from '../../../../src/programs/netfilter/index.ts';
+import { buildLoadCommand, explainRefusal, SCRIPT_RUNNER } from '../../../../src/programs/netfilter/load.ts';
 import { detectFirewallFormat } from '../../../../src/programs/netfilter/read.ts';
 import { importFixture, readNodeFile, writeTempFiles } from '../../../support/import-fixtures.ts';
 import { renderInstance, renderVirtualServer } from '../../../support/keepalived-configs.ts';
+import { runInShell } from '../../../support/shells.ts';
 
 const CONF = renderInstance(100) + renderVirtualServer();
 const renderDump = (rule = '') => `*filter\n:INPUT DROP [0:0]\n-A INPUT -i lo -j ACCEPT\n${rule}\nCOMMIT\n`;
@@ -104,4 +106,51 @@ it('does not blame its own guess for a rule about a device that keepalived creat
   const conf = CONF.replace('virtual_router_id', 'use_vmac\n$&');
   const { lab } = importFixture({ 'k.conf': conf, 'rules.v4': renderDump('-A INPUT -i vrrp+ -j ACCEPT') });
   expect(lab.confounders).toBeUndefined();
+});
+
+it('blames its own address for a VRRP rule only on a backup that it has derived', () => {
+  const files = {
+    'k.conf': CONF.replace('priority', 'unicast_src_ip 10.40.0.11\nunicast_peer {\n10.40.0.12\n}\n$&'),
+    'facts/lb1.txt': '2: eth0: <UP> mtu 1500\n    inet 10.40.0.11/24 scope global eth0\n',
+    'rules.v4': renderDump('-A INPUT -s 10.40.0.12 -p vrrp -j ACCEPT'),
+  };
+  const { lab } = importFixture(files, { confs: ['k.conf', 'rules.v4'], facts: true });
+  expect(lab.confounders).toMatchObject([{ text: expect.stringContaining("the address of lb1 is the lab's choice") }]);
+});
+
+it.each([
+  ['ipset', 'ipset', [['restore', '-exist']]],
+  ['ip6tables', 'ip6tables-restore', [['--noflush']]],
+  [
+    'ip6tables -S',
+    'ip6tables',
+    [
+      ['-P', 'INPUT', 'DROP'],
+      ['-N', 'web'],
+    ],
+  ],
+] as const)('loads the format %s with %s', (format, program, calls) => {
+  const folder = writeTempFiles({ rules: '-P INPUT DROP\n-N web\n' });
+  const command = buildLoadCommand(format, `${folder}/rules`);
+  expect(runInShell(['bash'], command, [program])).toMatchObject({ status: 0, calls });
+});
+
+it('takes only the firewall rules from a script that also runs ipvsadm', () => {
+  const command = buildLoadCommand('ipvsadm script', 'rules');
+  expect(runInShell(['sh'], command, ['bash']).calls).toEqual([expect.arrayContaining(['rules', 'ipvsadm', 'ip'])]);
+});
+
+it("lists a node's rules without counters, defaults and the tables of other programs", () => {
+  const output = [
+    '*filter\n:INPUT DROP [12:345]\n:OUTPUT ACCEPT [0:0]\n-A INPUT -p vrrp -j ACCEPT\nCOMMIT',
+    '# Warning: table ip filter is managed by iptables-nft, do not touch!',
+    'table ip filter {\n\tchain INPUT {\n\t\tip protocol vrrp accept\n\t}\n}',
+    'table ip keepalived {\n\tchain in {\n\t\tip daddr @vips drop\n\t}\n}',
+    'table inet own {\n\tchain input {\n\t\ttype filter hook input priority 0; policy accept;\n\t\ttcp dport 23 drop\n\t}\n}',
+  ].join('\n');
+  expect(Object.keys(netfilter.settings?.parse(output) ?? {})).toEqual([
+    'firewall rule ":INPUT DROP"',
+    'firewall rule "-A INPUT -p vrrp -j ACCEPT"',
+    'firewall rule "tcp dport 23 drop"',
+  ]);
 });

@@ -22,6 +22,7 @@ import {
   TWO_ROLE_HOSTS,
   writeFiles,
 } from '../../../support/host-folders.ts';
+import { renderInstance } from '../../../support/keepalived-configs.ts';
 import { buildRecording, logEntry } from '../../../support/recording.ts';
 import { runInShell } from '../../../support/shells.ts';
 
@@ -277,6 +278,25 @@ describe('ldirectord.cf', () => {
     expect(findings?.map(({ actual }) => actual).join()).toContain('only a blank node can control');
   });
 
+  it('passes the service and the server to an external check', () => {
+    const lab = load({
+      'lb/etc/ha.d/ldirectord.cf': formatVirtual(80, 'checktype=external', 'checkcommand=/usr/local/bin/check'),
+      'lb/usr/local/bin/check': '#!/bin/sh\nnc -z "$3" "$4"\n',
+    });
+    expect(lab.services[0]?.health?.probe).toMatchObject({
+      script: '/usr/local/bin/check 10.7.0.100 {port} {address} {port}',
+    });
+  });
+
+  it('brings its check script to a director that also runs keepalived', () => {
+    const lab = load({
+      'lb/etc/keepalived/keepalived.conf': renderInstance(100, '', 'VI', '10.7.0.100/24'),
+      'lb/etc/ha.d/ldirectord.cf': formatVirtual(80, 'checktype=external', 'checkcommand=/usr/local/bin/check'),
+      'lb/usr/local/bin/check': '#!/bin/sh\nnc -z "$3" "$4"\n',
+    });
+    expect(getNode(lab, 'lb').files).toHaveProperty(['/usr/local/bin/check']);
+  });
+
   it('checks nothing on a port whose protocol it does not know', () => {
     expect(loadFile(formatVirtual(8080)).services[0]).not.toHaveProperty('health');
   });
@@ -284,4 +304,31 @@ describe('ldirectord.cf', () => {
   it.each([formatVirtual(3306), '\n\treal=web3:80 gate', '\nexecute=other.cf'])('cannot pass with %j', (text) => {
     expect(loadFile(formatVirtual(80) + text).findings).toMatchObject([{ verdict: 'inconclusive' }]);
   });
+});
+
+it('restores the saved rules of ipvsadm unless AUTO is off', () => {
+  const rules = '-A -t 10.7.0.100:81 -s rr\n-a -t 10.7.0.100:81 -r 10.7.0.21:81 -g -w 1\n';
+  const listPorts = (auto: string) => {
+    const lab = load({
+      'lb/etc/keepalived/keepalived.conf': renderInstance(100, '', 'VI', '10.7.0.100/24'),
+      'lb/etc/default/ipvsadm': `AUTO="${auto}"\n`,
+      'lb/etc/ipvsadm.rules': rules,
+    });
+    return lab.services.map(({ port }) => port);
+  };
+  expect(listPorts('true')).toEqual([81]);
+  expect(listPorts('false')).toEqual([]);
+});
+
+it.each([
+  ['sites-enabled/*', true],
+  ['conf.d/*.conf', false],
+])('with `include %s`, runs an nginx site that has an absolute link: %s', (pattern, isRun) => {
+  const lab = load({
+    ...PROXY_HOSTS,
+    'web1/etc/nginx/nginx.conf': `events {}\nhttp {\n  include /etc/nginx/${pattern};\n  server {\n    listen 81;\n  }\n}\n`,
+    'web1/etc/nginx/sites-enabled/shop': '-> /etc/nginx/sites-available/shop',
+  });
+  const texts = Object.values(getNode(lab, 'web1').files).map(readFileText);
+  expect(texts.join().includes('root /var/www/shop')).toBe(isRun);
 });

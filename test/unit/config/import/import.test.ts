@@ -1,5 +1,7 @@
 import { describe, expect, it } from 'vitest';
+import { getDirectors } from '../../../../src/core/model/lookup.ts';
 import { findHazardStep, importFixture, readNodeFile, tryImportFixture } from '../../../support/import-fixtures.ts';
+import { renderInstance, renderVirtualServer } from '../../../support/keepalived-configs.ts';
 
 /** Builds the configuration for one of a pair of two-arm directors with a floating gateway. */
 const clusterConf = (state: string, priority: number, extraLines = '') => `
@@ -857,4 +859,15 @@ it('imports and validates 300 services', () => {
   );
   const { lab } = importFixture({ 'k.conf': services.join('') });
   expect(lab.services).toHaveLength(300);
+});
+
+it("gives the only director the facts that are not a real server's", () => {
+  const renderFacts = (address: string) => `2: eth0: <UP> mtu 1500\n    inet ${address}/24 scope global eth0\n`;
+  const files = {
+    'k.conf': renderInstance(100) + renderVirtualServer(),
+    'facts/alpha.txt': renderFacts('10.40.0.21'),
+    'facts/beta.txt': renderFacts('10.40.0.77'),
+  };
+  const { lab } = importFixture(files, { confs: ['k.conf'], facts: true });
+  expect(getDirectors(lab)[0]?.interfaces[0]?.addresses).toEqual([{ address: '10.40.0.77', prefix: 24 }]);
 });

@@ -275,3 +275,23 @@ describe('directors whose routing files differ', () => {
     expect(readRouterConf(lab).match(/(?<=hello-interval )\d+/g)).toEqual(['1', '2']);
   });
 });
+
+it.each([
+  ['198.51.100.0/24', false],
+  [`${VIP}/32`, true],
+])('with `network %s`, takes the address of a status page for that of the director: %s', (network, isOwn) => {
+  const status = 'listen stats\n bind 198.51.100.54:8404\n stats enable\n';
+  const { lab } = importFixture({
+    'haproxy.cfg': renderProxy(`${VIP}:80`) + status,
+    'frr.conf': renderBgp('10.8.0.1', `network ${network}`),
+  });
+  expect(listAddresses(lab, 'lb1').includes('198.51.100.54')).toBe(isOwn);
+});
+
+it('takes the OSPF network that has no VIP for the uplink', () => {
+  const { lab } = importFixture({
+    'haproxy.cfg': renderProxy(`${VIP}:80`),
+    'frr.conf': 'router ospf\n network 198.51.100.0/24 area 0\n network 10.8.0.0/24 area 0\n',
+  });
+  expect(lab.segments.flatMap(({ subnets }) => subnets)).toContain('10.8.0.0/24');
+});
