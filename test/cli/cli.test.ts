@@ -73,6 +73,14 @@ describe('lab', () => {
     expect((await runLab(['graph'], { cwd })).stdout).toContain(`${name}: lab init`);
   });
 
+  it('init --blank writes unconfigured nodes, and takes no option that would configure them', async () => {
+    const dir = join(folder, 'blank');
+    const rejected = await runLab(['init', 'blank', '--blank', '--mode', 'nat', '--dir', dir], NO_ENGINE);
+    expect(rejected).toMatchObject({ code: 2, stderr: expect.stringContaining('--blank can only be combined with') });
+    await runLab(['init', 'blank', '--blank', '--dir', dir], NO_ENGINE);
+    expect(readFileSync(join(dir, 'lab.yaml'), 'utf8')).toMatch(/kind: director.*manual: true/);
+  });
+
   it('suggests the lab key for a keyword of keepalived.conf', async () => {
     const file = join(folder, 'keyword.yaml');
     writeFileSync(file, readFileSync('labs/dr-one-arm/lab.yaml', 'utf8').replace('scheduler:', 'lb_algo:'));

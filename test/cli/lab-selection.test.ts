@@ -48,6 +48,16 @@ describe('lab test', () => {
     expect([code, stderr]).toEqual([2, expect.stringMatching(expectedMessage)]);
   });
 
+  it('--driver both selects each lab with the drivers that support it', async () => {
+    const dir = join(folder, 'drivers');
+    await runLabTest(['dr-one-arm', 'all-ports', '--driver', 'both', '--shard', '5/5', '--report', dir]);
+    expect(JSON.parse(readFileSync(join(dir, 'shard.json'), 'utf8')).all).toEqual([
+      'all-ports',
+      'dr-one-arm',
+      'dr-one-arm-dpvs',
+    ]);
+  });
+
   it('reports an empty shard, records it and exits with 0', async () => {
     const dir = join(folder, 'shard');
     const { code, stdout } = await runLabTest(['vrrp', 'dr-one-arm', '--shard', '3/3', '--report', dir]);

@@ -1,8 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
 import { LABEL } from '../../../src/core/model/docker-labels.ts';
-import { setLinkState } from '../../../src/deploy/faults/links.ts';
+import { addServerFilter, setLinkState } from '../../../src/deploy/faults/links.ts';
 import type { LabExecutor } from '../../../src/deploy/lab-executor.ts';
+import { oneServerLab } from '../../support/lab-fixtures.ts';
+import { getFault } from '../../support/phases.ts';
 
 const parsed = readLab('labs/dr-keepalived/lab.yaml');
 if (!parsed.ok) throw new Error('labs/dr-keepalived is invalid');
@@ -41,4 +43,13 @@ describe('a link', () => {
     expect(setLinkState(fakeExecutor('uml', DOWN, '1'), links, 'down')).rejects.toThrow(
       'on c2 did not notice that its link is down',
     ));
+});
+
+it('quotes both tools if neither can filter the ports of a server', async () => {
+  const pool = oneServerLab('scheduler: rr');
+  const tryRunTimed = async () => ({ code: 1, stderr: '\nnot supported\nusage: ...\n' });
+  const executor = { lab: pool, tryRunTimed } as unknown as LabExecutor;
+  await expect(addServerFilter(executor, getFault(pool, 'close:rs=80'), 'reset')).rejects.toThrow(
+    'supports neither (nft: not supported; tc: not supported)',
+  );
 });

@@ -2,10 +2,12 @@ import { describe, expect, it } from 'vitest';
 import { stringify } from 'yaml';
 import { LABEL } from '../../../src/core/model/docker-labels.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
-import { describeNodeEdit, diffNetworkFile, planEdit } from '../../../src/deploy/edit/plan-edit.ts';
+import { describeNodeEdit, diffNetworkFile, planEdit, planRolloutEdit } from '../../../src/deploy/edit/plan-edit.ts';
 import { getNodeImage } from '../../../src/deploy/kernels/choose-kernels.ts';
 import { getImageTag } from '../../../src/nodes/images/images.ts';
 import type { Container } from '../../../src/runtime/engine/engine.ts';
+import { importFixture } from '../../support/import-fixtures.ts';
+import { renderVirtualServer } from '../../support/keepalived-configs.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
 
 const NODES = {
@@ -138,5 +140,17 @@ describe('diffNetworkFile', () => {
     ['10.0.0.1/24', undefined],
   ])('deletes %s only if it is a host address', (address, expected) => {
     expect(diffNetworkFile(`addr replace ${address} dev lo\n`, '')).toEqual(expected);
+  });
+});
+
+it('rolls out nftables rules in one transaction that deletes the old tables', () => {
+  const importRules = (table: string) => {
+    const rules = `table inet ${table} {\n\tchain input {\n\t}\n}\n`;
+    return importFixture({ 'k.conf': renderVirtualServer(), 'rules.nft': rules }).lab;
+  };
+  const transaction = '{ echo delete table inet old; cat /etc/firewall/1.rules; } | nft -I /etc/firewall/ -f -';
+  expect(planRolloutEdit(importRules('old'), importRules('new'), 'lb1')).toMatchObject({
+    action: 'update',
+    firewall: [expect.stringContaining(transaction)],
   });
 });

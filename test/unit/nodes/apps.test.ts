@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { buildServersConfig } from '../../../src/cluster/provision/build-node-config.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
-import { getNode } from '../../../src/core/model/lookup.ts';
-import { serverDefinitions } from '../../../src/nodes/apps/index.ts';
+import { getNode, getService } from '../../../src/core/model/lookup.ts';
+import { getServiceApp, serverDefinitions } from '../../../src/nodes/apps/index.ts';
 import { collectLabErrors, NO_FILES } from '../../support/lab-fixtures.ts';
 import { resolveLab } from '../../support/resolve-lab.ts';
 
@@ -157,4 +157,15 @@ describe('apps', () => {
     const names = serverDefinitions.flatMap((s) => s.program ?? []);
     expect(new Set(names).size).toBe(names.length);
   });
+});
+
+it('runs the mail sink on the port of its service', () => {
+  const programs = resolvePrograms('port: 2525, app: smtp');
+  expect(programs['msmtpd']?.command).toContain('--port=2525');
+});
+
+it('polls an HTTPS service without verifying its certificate', () => {
+  const service = getService(buildTestLab(['port: 443, app: https']), 's0');
+  const command = getServiceApp(service).buildDemoCommand?.(service) ?? [];
+  expect(command).toEqual(expect.arrayContaining([expect.stringMatching(/curl .*-k /), 'https://10.0.0.100:443']));
 });

@@ -2,10 +2,13 @@ import { describe, expect, it } from 'vitest';
 import { buildRoutingConfig } from '../../../src/cluster/provision/routing.ts';
 import { readLab } from '../../../src/config/read.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
+import { bird } from '../../../src/programs/bird/index.ts';
+import { frr } from '../../../src/programs/frr/index.ts';
 import { createBfdAction } from '../../../src/verify/actions/routing.ts';
 import { planRoutingChecks } from '../../../src/verify/checks/redundancy/routes.ts';
 import type { Testbed } from '../../../src/verify/collect/testbed.ts';
 import { actionEntry, buildRecording } from '../../support/recording.ts';
+import { parseText } from '../../support/syntax.ts';
 
 describe('BFD with BGP', () => {
   const parsed = readLab('labs/dr-bgp/lab.yaml');
@@ -51,4 +54,13 @@ describe('BFD with BGP', () => {
       actual: expect.stringContaining('lb1: interval 2.40 s, multiplier 2'),
     });
   });
+});
+
+it.each([
+  ['FRR', frr, 'bfd\n peer 10.0.0.1\n  receive-interval 200\n  transmit-interval 200\n  detect-multiplier 4\n'],
+  ['BIRD', bird, 'protocol bfd { interface "*" { interval 200 ms; multiplier 4; }; neighbor 10.0.0.1; }'],
+])('finds the timers of a session that %s has without a routing protocol', (_, program, text) => {
+  const hints = program.read(parseText(program, text));
+  expect(hints.findBfdPeer('10.0.0.1')).toMatchObject({ multiplier: 4 });
+  expect(hints.findBfdPeer('10.0.0.2')).toBeUndefined();
 });

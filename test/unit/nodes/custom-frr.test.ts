@@ -8,6 +8,7 @@ import { getNode } from '../../../src/core/model/lookup.ts';
 import { getLabImages, getNodeImage } from '../../../src/deploy/kernels/choose-kernels.ts';
 import { getImageTag, LIBRARY_CHECK_FILES, NODE_IMAGE } from '../../../src/nodes/images/images.ts';
 import { getCustomFrrChecks } from '../../../src/programs/frr/builds.ts';
+import { FRR_GENERATED_FILES } from '../../../src/programs/frr/generated-files.ts';
 import { readBundledLab } from '../../support/lab-fixtures.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-own-'));
@@ -106,4 +107,17 @@ describe('a custom FRR', () => {
     const result = readLab('labs/fnat-ospf/lab.yaml');
     expect(() => result.ok && getLabImages(result.value)).toThrow(/FRR is not available/);
   });
+});
+
+it('tells a changed value in a generated file from a missing line', () => {
+  const path = '/etc/frr/bgpd.conf';
+  const comparison = {
+    node: getNode(readBundledLab('dr-bgp'), 'lb1'),
+    generate: () => ({ [path]: 'router bgp 65001\n timers bgp 1 3\n network 10.0.0.1/32\n' }),
+  } as unknown as Parameters<typeof FRR_GENERATED_FILES.compare>[1];
+  const output = `${path}:router bgp 65001\n${path}: timers bgp 60 180\n`;
+  expect(FRR_GENERATED_FILES.compare(output, comparison).map(({ text }) => text)).toEqual([
+    `${path} has "timers bgp 60 180" instead of "timers bgp 1 3"`,
+    `${path} is missing "network 10.0.0.1/32"`,
+  ]);
 });

@@ -1,9 +1,12 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
+import { pinsClientsToDeadServers } from '../../../src/cluster/faults/server-effects.ts';
 import { DRIVERS, MODES, PROTOCOLS, SCHEDULERS } from '../../../src/core/model/keywords.ts';
-import { getDirectors } from '../../../src/core/model/lookup.ts';
+import { getDirectors, getNode, getService } from '../../../src/core/model/lookup.ts';
+import { DPVS_DIALECT } from '../../../src/programs/dpvs/services.ts';
 import type { Driver } from '../../../src/programs/drivers/driver.ts';
 import { drivers, getLabDrivers } from '../../../src/programs/drivers/index.ts';
-import { collectLabErrors, fnatLab } from '../../support/lab-fixtures.ts';
+import { renderKeepalivedConf } from '../../../src/programs/keepalived/conf.ts';
+import { collectLabErrors, fnatLab, labFromYaml } from '../../support/lab-fixtures.ts';
 
 const LAB = `lab: x
 segments: { lan: 10.0.0.0/24 }
@@ -97,5 +100,31 @@ describe('unsupported driver features', () => {
       .replace('lips: [10.0.0.200]', 'lips: ["2001::200"]')
       .replace('lan: 10.0.0.1,', 'lan: [10.0.0.1, "2001::1"],');
     expect(errorsWith({ mixedFamilyError: undefined }, ipv6LipLab)).toBe('');
+  });
+});
+
+describe('DPVS', () => {
+  const createLab = (keys: string) => labFromYaml(`driver: dpvs\n${LAB.replace('reals: { rs: 1 }', keys)}`);
+
+  it('keeps persistent clients on a server that a health check has inhibited', () => {
+    const lab = createLab('reals: { rs: 1 }, persistence: 60s, health: { tcp: 1s, interval: 1s, inhibit: true }');
+    expect(pinsClientsToDeadServers(lab, getService(lab, 'web'))).toBe(true);
+  });
+
+  it('names the method of a real server that has its own mode', () => {
+    const text = LAB.replace(', lips: [10.0.0.200]', '')
+      .replace('mode: fnat', 'mode: dr, health: { tcp: 1s, interval: 1s }')
+      .replace('rs: 1', 'rs: { weight: 1, mode: tun }');
+    const lab = labFromYaml(`driver: dpvs\n${text}`);
+    expect(renderKeepalivedConf(lab, getNode(lab, 'lb'), DPVS_DIALECT)).toContain('lvs_method TUN');
+  });
+
+  it('lists its connections without its templates', async () => {
+    const run = vi.fn(async () => '[1]tcp  90s  TCP_EST 10.0.0.9:40000 10.0.0.100:80 10.0.0.200:1025 10.0.0.2:80\n');
+    const admin = drivers.dpvs.createAdmin(run, getNode(createLab('reals: { rs: 1 }'), 'lb'));
+    expect(await admin.listConnections()).toEqual([
+      { client: '10.0.0.9', clientPort: 40_000, address: '10.0.0.100', port: 80 },
+    ]);
+    expect(run).toHaveBeenCalledWith(['ipvsadm', '-lnc']);
   });
 });
