@@ -99,7 +99,8 @@ export interface TableContext {
 }
 
 /** A daemon other than keepalived that checks the real servers and fills the kernel's table. A node's key of its name has its file. */
-export interface TableManager extends Omit<DirectorProgram, keyof Syntax>, Syntax {
+export interface TableManager extends DirectorProgram {
+  readonly path: string;
   /** Where else a machine may have its file. */
   readonly otherPaths: readonly string[];
   readonly packages: readonly string[];

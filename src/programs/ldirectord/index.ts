@@ -1,7 +1,6 @@
 import { shellCommand } from '../../core/util/shell.ts';
 import { createCommandReloader } from '../common/reloader.ts';
 import type { TableManager } from '../program.ts';
-import { parseLdirectordConf } from './parser.ts';
 import { readLdirectordConfig } from './read.ts';
 
 const NAME = 'ldirectord';
@@ -30,7 +29,6 @@ export const ldirectord: TableManager = {
   recognizes: (text) => /^virtual6?[ \t]*=/m.test(text) && !text.startsWith('#!'),
   path: CONF,
   otherPaths: ['/etc/ha.d/conf/ldirectord.cf', '/etc/ldirectord.cf'],
-  parse: (files) => [...files.find(CONF).values()].flatMap(parseLdirectordConf),
   readTable: readLdirectordConfig,
   // Debian's package lacks the dependencies for its start, for the names of protocols and for HTTP over IPv6.
   packages: [NAME, 'perl-doc', 'netbase', 'libnet-inet6glue-perl'],
