@@ -35,7 +35,7 @@ function testLdirectord(line: string, verify: Variant['verify']): Variant {
 }
 
 export const HOST_VARIANTS: readonly Variant[] = [
-  // The first two test what the nodes do with their files at boot, which a replay does not repeat.
+  // The first three test what the nodes do with their files at boot, which a replay does not repeat.
   {
     live: true,
     ...testFolders(
@@ -52,6 +52,15 @@ export const HOST_VARIANTS: readonly Variant[] = [
       addInterfaceOption('pre-up ip route add 10.9.0.0/16 via 10.7.0.1'),
       3,
       /`ip route add 10.9.0.0\/16 via 10.7.0.1` from \S+ exited with code 2/,
+    ),
+  },
+  {
+    live: true,
+    ...testFolders(
+      'a pre-up command changes a MAC address',
+      addInterfaceOption('pre-up ip link set "$IFACE" down && ip link set "$IFACE" address 02:00:00:00:07:21'),
+      3,
+      /web1 booted, but a command changed the MAC address of ens4, which the lab has undone: /,
     ),
   },
   testFolders('NAT passes', NAT_HOSTS, 0, /PASSED/),

@@ -33,8 +33,9 @@ import { flattenTree } from '../../programs/common/statements.ts';
 import { findMainFile } from '../../programs/common/syntax.ts';
 import { parseProgramFiles } from '../../programs/index.ts';
 import { findHostFile, type HostFile, listLines } from '../hosts/folder.ts';
-import type { Host } from '../hosts/host.ts';
+import type { BootCommand, Host } from '../hosts/host.ts';
 import { DEVICE_NAME, findVlanId, type HostInterface, type HostRoute, isLocalInterface } from '../hosts/network.ts';
+import { precedesNetwork } from '../hosts/services.ts';
 import { ignoreFailure } from '../hosts/unit.ts';
 import type { DeriveContext } from './context.ts';
 import { listAnycastVips } from './routing.ts';
@@ -44,6 +45,8 @@ import { listAnycastVips } from './routing.ts';
  * because it says that the node lacks a program, which the machine may have.
  *
  * `without_addresses DEVICE COMMAND...` hides the addresses and routes that the lab has given to an interface.
+ *
+ * `keep_mac DEVICE MAC` logs and undoes a change of the address by which a capture identifies the node.
  */
 const FUNCTIONS = `run() {
   /bin/sh -c "$2" < /dev/null && return
@@ -64,6 +67,13 @@ without_addresses() {
     ip -4 route restore < $saved/routes4 && ip -6 route restore < $saved/routes6" "ip address restore dev $dev"
   rm -r "$saved"
   return $status
+}
+keep_mac() {
+  local mac
+  read -r _ _ mac _ <<< "$(ip -brief link show dev "$1" 2> /dev/null)"
+  [ "\${mac:-$2}" != "$2" ] || return 0
+  echo "boot: a command changed the MAC address of $1, which the lab has undone" >&2
+  ip link set dev "$1" address "$2"
 }`;
 /** Restores the kernel's defaults of what the lab turns on for other directors. */
 const RESET_COMMAND =
@@ -191,15 +201,16 @@ function forgetsGateway({ kind }: LabNode, host: Host, context: DeriveContext): 
 function renderBootScript(node: LabNode, host: Host, context: DeriveContext): string {
   const replacesRoute = host.scriptedRoutes.some(({ via }) => via.family === 4 && findSubnetLink(node, via.text));
   const preparation = replacesRoute || forgetsGateway(node, host, context) ? ['ip route flush exact 0.0.0.0/0'] : [];
+  const formatCommand = ({ file, steps }: BootCommand) =>
+    steps.map(({ script, label }) => formatRun(file.target, script, label)).join(' &&\n  ');
+  const bootCommands = host.bootCommands.filter(({ steps }) => steps.length > 0);
   const commands = [
     ...[...listInheritedSysctls(node, host), ...preparation].map((command) => formatRun('lvslab', command)),
     ...host.sysctlFiles.map(({ target }) => formatRun(target, `sysctl -qep ${quoteArgument(target)}`)),
+    ...bootCommands.filter(({ file }) => precedesNetwork(file)).map(formatCommand),
     ...host.interfaces.flatMap((link) => listInterfaceCommands(link, node, context)),
-    ...host.bootCommands
-      .filter(({ steps }) => steps.length > 0)
-      .map(({ file, steps }) =>
-        steps.map(({ script, label }) => formatRun(file.target, script, label)).join(' &&\n  '),
-      ),
+    ...bootCommands.filter(({ file }) => !precedesNetwork(file)).map(formatCommand),
+    ...node.interfaces.map(({ name, mac }) => `keep_mac ${quoteArgument(name)} ${mac}`),
   ];
   // Like a machine, the node comes up although a command fails.
   return `${[FUNCTIONS, ...commands.map((command) => `${command} || true`)].join('\n')}\n`;

@@ -2,6 +2,7 @@
 
 import { posix } from 'node:path';
 import { uniqueBy } from '../../core/util/lists.ts';
+import { selectFiles } from '../../programs/common/syntax.ts';
 import { detectProgram, FIREWALL_PROGRAM, getProgram, listInstalledFiles } from '../../programs/index.ts';
 import {
   findHostFile,
@@ -13,22 +14,13 @@ import {
   selectHostFiles,
 } from './folder.ts';
 import { type HostRoute, listNetworkObstacles, parseRoute, readHostInterfaces, readHostNames } from './network.ts';
-import {
-  type BootStep,
-  findUnitObstacle,
-  formatProgramCall,
-  instantiateUnit,
-  isOneshotUnit,
-  listUnitSteps,
-} from './unit.ts';
+import { findDependencyObstacle, listStartedServices, STOCK_SERVICE } from './services.ts';
+import { type BootStep, findUnitObstacle, formatProgramCall, isOneshotUnit, listUnitSteps } from './unit.ts';
 
 const NETWORK_COMMAND =
   /\b(ip +(-\S+ +)*[alnr]\w* |ifconfig |route +add|sysctl |(ip6?|arp)tables|nft |ipvsadm|tc +qdisc)|\/proc\/sys\/net/;
 const FIREWALL_FILE =
   /^\/etc\/(nftables\.conf|iptables\/(rules\.v[46]|ipsets)|sysconfig\/(ip6?tables|ipset|nftables\.conf))$/;
-/** The lab does the work of these services itself. */
-const STOCK_SERVICE =
-  /\/(networking|network|procps|kmod|ipvsadm|nftables|netfilter-persistent|rc[.-]local|keepalived|haproxy|nginx|ldirectord|frr|bird)(\.service)?$/;
 /** Files in these folders cannot replace a part of the node's system. */
 const OWN_FOLDER = /^\/(etc\/(keepalived|haproxy|ha\.d|iproute2)|usr\/local|usr\/share\/nginx|var\/www|opt|srv)\//;
 /** The node needs its own version of these. The reader of a program's files installs those that it loads. */
@@ -85,12 +77,26 @@ function getCode({ text }: HostFile): string {
   return listLines(text).join('\n');
 }
 
-/** Lists the files that these texts name, by their path or their folder, and those that they name in turn. */
+/** Lists the files that a shell may reach with the patterns in a text, in which a variable can stand for anything. */
+function listMatchedFiles({ files }: HostFolder, text: string): readonly HostFile[] {
+  const paths = text.replaceAll(/\$\{\w+\}|\$\w+/g, '*').match(/(?<![\w*])\/[\w./@+*?[\]-]+/g) ?? [];
+  // `/$name` and `/etc/$name` would match too much.
+  const patterns = paths.filter((path) => /^\/\w+\/[\w.].*[*?[]/.test(path));
+  const byTarget = Object.fromEntries(files.map((file) => [file.target, file]));
+  return patterns.flatMap((pattern) => selectFiles(byTarget, pattern).map(([, file]) => file));
+}
+
+/** Lists the files that these texts name, by their path, their folder or a pattern, and those that they name in turn. */
 function listNamedFiles(folder: HostFolder, texts: readonly string[]): readonly HostFile[] {
   const found = new Set<HostFile>();
   const search = (text: string) => {
     const words = new Set(text.match(/[\w./@+-]+/g));
-    const isNamed = ({ target }: HostFile) => {
+    const matched = listMatchedFiles(folder, text);
+    const unquoted = text.replaceAll(/["'\\]/g, '');
+    const isNamed = (file: HostFile) => {
+      const { target } = file;
+      if (matched.includes(file)) return true;
+      if (target.includes(' ')) return unquoted.includes(target);
       const parent = posix.dirname(target);
       if (/\/s?bin$/.test(parent)) return words.has(target) || words.has(posix.basename(target));
       return [target, parent, `${parent}/`].some((path) => words.has(path) && /.\/./.test(path));
@@ -116,13 +122,7 @@ function mustStart(folder: HostFolder, file: HostFile): boolean {
 
 /** Lists the enabled units and init scripts that may change the network. */
 function listEnabledServices(folder: HostFolder): readonly HostFile[] {
-  const paths = [...folder.links.keys(), ...folder.files.map(({ target }) => target)];
-  const enabled = paths.flatMap((path) => /\.target\.wants\/(.*)|\/rc[235S]\.d\/S\d+(.*)/.exec(path)?.slice(1) ?? []);
-  const names = [...new Set(enabled)].filter((name) => name !== undefined);
-  return selectHostFiles(folder, /\/systemd\/system\/[^/]+\.service$|^\/etc\/(rc\.d\/)?init\.d\//)
-    .filter(({ target }) => !STOCK_SERVICE.test(target))
-    .flatMap((file) => names.flatMap((name) => instantiateUnit(file, name) ?? []))
-    .filter((file) => mustStart(folder, file));
+  return listStartedServices(folder).filter((service) => mustStart(folder, service));
 }
 
 function listBootCommands(folder: HostFolder): readonly BootCommand[] {
@@ -192,7 +192,7 @@ function findObstacles(
     for (const file of selectHostFiles(folder, path))
       if (content.test(getCode(file))) obstacles.set(file.target, description);
   for (const unit of listEnabledServices(folder).filter(({ target }) => target.endsWith('.service'))) {
-    const reason = findUnitObstacle(folder, unit);
+    const reason = findUnitObstacle(folder, unit) ?? findDependencyObstacle(folder, unit);
     if (reason) obstacles.set(unit.target, `may change the network, but ${reason}`);
   }
   for (const { target, text } of selectHostFiles(folder, FIREWALL_FILE).filter(getCode))

@@ -10,7 +10,7 @@ import {
   parseAddress,
   type Subnet,
 } from '../../core/net/cidr.ts';
-import { uniqueBy } from '../../core/util/lists.ts';
+import { listGroups, uniqueBy } from '../../core/util/lists.ts';
 import { attempt } from '../../core/util/safe-read.ts';
 import { stripDeviceAlias } from '../../programs/common/statements.ts';
 import { selectFiles } from '../../programs/common/syntax.ts';
@@ -79,17 +79,32 @@ export function parseRoute(gateway: string | undefined, to = 'default'): readonl
   return via ? [{ to: to.endsWith('/0') ? 'default' : to, via }] : [];
 }
 
-/** Without a main file, the machine has Debian's, which includes that folder. */
-function listIfupdownFiles(host: HostFolder): readonly HostFile[] {
-  const main = findHostFile(host, '/etc/network/interfaces');
+/** A part of a file between two `source` lines, without comments and continuation lines. */
+interface IfupdownSection {
+  readonly file: HostFile;
+  readonly text: string;
+}
+
+/** Returns the text in the order in which ifup reads it. Without a main file, the machine has Debian's. */
+function listIfupdownSections(host: HostFolder): readonly IfupdownSection[] {
   const byTarget = Object.fromEntries(host.files.map((file) => [file.target, file]));
-  const included = listLines(main?.text ?? 'source interfaces.d/*').flatMap((line) => {
-    const [, isFolder, path] = /^source(-directory)?\s+(\S+)/.exec(line) ?? [];
-    if (path === undefined) return [];
-    const matches = selectFiles(byTarget, posix.resolve('/etc/network', path, isFolder ? '*' : ''));
-    return matches.filter(([target]) => !isFolder || /\/[\w-]+$/.test(target)).map(([, file]) => file);
-  });
-  return [main ?? [], included].flat();
+  const visited = new Set<HostFile>();
+  const readSource = (line: string, folder: string): readonly IfupdownSection[] => {
+    const [, isFolder, path = ''] = /^source(-directory)?\s+(\S+)/.exec(line) ?? [];
+    const matches = selectFiles(byTarget, posix.resolve(folder, path, isFolder ? '*' : ''));
+    return matches.filter(([target]) => !isFolder || /\/[\w-]+$/.test(target)).flatMap(([, file]) => readFile(file));
+  };
+  const readFile = (file: HostFile): readonly IfupdownSection[] => {
+    if (visited.has(file)) return [];
+    visited.add(file);
+    // ifup continues no comment, and puts no space between the lines that it joins.
+    const code = listLines(file.text.replaceAll(/^[ \t]*#.*|\\\r?\n/gm, '')).join('\n');
+    // The odd parts are the `source` lines.
+    const parts = code.split(/^(source(?:-directory)?[ \t].*)/m);
+    return parts.flatMap((text, i) => (i % 2 === 1 ? readSource(text, posix.dirname(file.target)) : { file, text }));
+  };
+  const main = findHostFile(host, '/etc/network/interfaces');
+  return main ? readFile(main) : readSource('source interfaces.d/*', '/etc/network');
 }
 
 /** Returns an IF_ variable for each option of a stanza but its commands (interfaces(5), Environment variables). */
@@ -109,42 +124,41 @@ function readOptionVariables(stanza: string, addresses: readonly Subnet[]): Read
 
 /** See interfaces(5). */
 function readIfupdown(host: HostFolder): readonly HostInterface[] {
-  const files = listIfupdownFiles(host);
+  const sections = listIfupdownSections(host);
   const readOptions = (text: string, key: string) =>
     listRawValues(text.replaceAll(/^([ \t]*[\w-]+)[ \t]+/gm, '$1='), key);
-  const automatic = files
+  const automatic = sections
     .flatMap(({ text }) => readOptions(text, 'auto|allow-auto|allow-hotplug'))
     .flatMap((names) => names.split(/\s+/));
-  return files.flatMap((file) =>
-    // ifup continues no comment, and puts no space between the lines that it joins.
-    listLines(file.text.replaceAll(/^[ \t]*#.*|\\\r?\n/gm, ''))
-      .join('\n')
-      .split(/^(?=iface\s)/m)
-      .flatMap((stanza) => {
-        const read = (key: string) => readOptions(stanza, key);
-        const [name = '', family = '', method = ''] = read('iface').join().split(/\s+/);
-        if (name === '') return [];
-        const assignments = method === 'static' ? read('address') : [];
-        const addresses = assignments.flatMap((text) => parseAssignment(text, read('netmask')[0]));
-        const dev = stripDeviceAlias(name);
-        const variables = { LOGICAL: name, ADDRFAM: family, METHOD: method, MODE: 'start', VERBOSITY: '0' };
-        return {
-          file,
-          dev,
-          addresses,
-          routes: parseRoute(read('gateway')[0]),
-          mtu: read('mtu')[0],
-          vlanId: read('vlan-id')[0],
-          isDisabled: name !== 'lo' && !automatic.includes(name),
-          hooks: {
-            before: read('pre-up'),
-            after: read('up|post-up'),
-            alias: name.slice(dev.length),
-            variables: { ...variables, ...readOptionVariables(stanza, addresses) },
-          },
-        };
-      }),
+  const interfaces = sections.flatMap(({ file, text }) =>
+    text.split(/^(?=iface\s)/m).flatMap((stanza) => {
+      const read = (key: string) => readOptions(stanza, key);
+      const [name = '', family = '', method = ''] = read('iface').join().split(/\s+/);
+      if (name === '') return [];
+      const assignments = method === 'static' ? read('address') : [];
+      const addresses = assignments.flatMap((text) => parseAssignment(text, read('netmask')[0]));
+      const dev = stripDeviceAlias(name);
+      const variables = { LOGICAL: name, ADDRFAM: family, METHOD: method, MODE: 'start', VERBOSITY: '0' };
+      return {
+        file,
+        dev,
+        addresses,
+        routes: parseRoute(read('gateway')[0]),
+        mtu: read('mtu')[0],
+        vlanId: read('vlan-id')[0],
+        isDisabled: name !== 'lo' && !automatic.includes(name),
+        hooks: {
+          before: read('pre-up'),
+          after: read('up|post-up'),
+          alias: name.slice(dev.length),
+          variables: { ...variables, ...readOptionVariables(stanza, addresses) },
+        },
+      };
+    }),
   );
+  // `ifup -a` follows the order of the `auto` lines, after the loopback interface.
+  const getPosition = ({ dev, hooks }: (typeof interfaces)[number]) => automatic.indexOf(dev + hooks.alias);
+  return interfaces.toSorted((a, b) => getPosition(a) - getPosition(b));
 }
 
 /** See systemd.network(5). Only the first file that matches a device applies. */
@@ -257,14 +271,19 @@ export function readHostInterfaces(host: HostFolder): readonly HostInterface[] {
   return readAllInterfaces(host).filter(({ isDisabled }) => !isDisabled);
 }
 
-/** Lists the files that leave a machine without a network, which the lab would give it anyway. */
+/** Lists the files that leave a machine without a part of its network, which the lab would give it anyway. */
 export function listNetworkObstacles(host: HostFolder): readonly (readonly [path: string, reason: string])[] {
   const links = readAllInterfaces(host).filter((link) => !isLocalInterface(link));
   const disabled = links.every(({ isDisabled }) => isDisabled) ? links : [];
   const invalid = selectHostFiles(host, NETPLAN_FILE).filter(
     (file) => listLines(file.text).length > 0 && parseNetplan(file) === undefined,
   );
+  // ifup adds a gateway with `ip route add`, which fails if there is one with the same metric.
+  const gateways = readIfupdown(host).filter(({ routes, isDisabled }) => routes.length > 0 && !isDisabled);
+  const getRouteKey = ({ routes, hooks }: HostInterface) => `${routes[0]?.via.family} ${hooks?.variables['IF_METRIC']}`;
+  const repeated = listGroups(gateways, getRouteKey).flatMap((group) => group.slice(1));
   return [
+    ...repeated.map(({ file, dev }) => [file.target, `has a second gateway, at which ifup fails for ${dev}`] as const),
     ...disabled.map(({ file, dev }) => [file.target, `does not bring ${dev} up at boot`] as const),
     ...invalid.map(({ target }) => [target, 'is not valid YAML with the key `network`'] as const),
   ];

@@ -23,6 +23,8 @@ const SUPPORTED_SETTING =
 /** An empty value resets the earlier ones, and the name of an environment file may be a pattern (systemd.exec(5)). */
 const UNSUPPORTED_VALUE = /^(Exec|Environment)\w*\s*=$|^EnvironmentFile\s*=.*[*?[]/;
 
+type Environment = ReadonlyMap<string, string>;
+
 /** One command of the boot. */
 export interface BootStep {
   /** As the user wrote it, for messages. */
@@ -38,12 +40,20 @@ function unquoteWord(word: string): string {
     .replaceAll('%%', '%');
 }
 
+function splitWords(text: string): readonly string[] {
+  return (text.match(WORD) ?? []).map(unquoteWord);
+}
+
 /** Only `${NAME}`, and `$NAME` as a word of its own, are variables (systemd.service(5), Command lines). */
-function translateWord(word: string, expandsVariables: boolean): string {
+function translateWord(word: string, environment: Environment | undefined): string {
   if (word === ';' || word === '\\;') return word;
   const text = unquoteWord(word);
-  if (!expandsVariables) return quoteArgument(text);
-  if (/^\$\w+$/.test(text)) return text;
+  if (!environment) return quoteArgument(text);
+  if (/^\$\w+$/.test(text)) {
+    // Unlike a shell, systemd respects the quotes in the value.
+    const value = environment.get(text.slice(1));
+    return value === undefined ? text : splitWords(value).map(quoteArgument).join(' ');
+  }
   const parts = text.split(/(\$\$|\$\{\w+\})/).filter((part) => part !== '');
   const translatePart = (part: string) =>
     /^\$\{\w+\}$/.test(part) ? `"${part}"` : quoteArgument(part.replace('$$', '$'));
@@ -64,10 +74,11 @@ export function ignoreFailure(command: string): string {
 }
 
 /** The prefixes are those of systemd.service(5), "Special executable prefixes". */
-function translateCommand(folder: HostFolder, line: string): string {
+function translateCommand(folder: HostFolder, line: string, environment: Environment): string {
   const [prefixes = ''] = /^[-+!:@]*/.exec(line) ?? [];
   const [program = '', ...words] = line.slice(prefixes.length).match(WORD) ?? [];
-  const args = words.slice(prefixes.includes('@') ? 1 : 0).map((word) => translateWord(word, !prefixes.includes(':')));
+  const variables = prefixes.includes(':') ? undefined : environment;
+  const args = words.slice(prefixes.includes('@') ? 1 : 0).map((word) => translateWord(word, variables));
   const command = formatProgramCall(folder, unquoteWord(program), args);
   return prefixes.includes('-') ? ignoreFailure(command) : command;
 }
@@ -80,23 +91,32 @@ function parseEnvironmentFile(text: string): readonly string[] {
   });
 }
 
+function readEnvironment(folder: HostFolder, text: string): Environment {
+  const files = listValues(text, 'EnvironmentFile').flatMap(
+    (path) => findHostFile(folder, path.replace(/^-/, '')) ?? [],
+  );
+  const assignments = [
+    ...listRawValues(text, 'Environment').flatMap(splitWords),
+    ...files.flatMap((file) => parseEnvironmentFile(file.text)),
+  ];
+  const environment = new Map<string, string>();
+  for (const assignment of assignments) {
+    const [, name, value = ''] = /^(\w+)=(.*)/s.exec(assignment) ?? [];
+    if (name) environment.set(name, value);
+  }
+  return environment;
+}
+
 /** Returns the shell commands that set up the environment and the working directory of a unit's commands. */
-function listPreparations(folder: HostFolder, text: string): readonly string[] {
+function listPreparations(text: string, environment: Environment): readonly string[] {
   const formatOptional = (value: string, command: string) =>
     value.startsWith('-')
       ? `${command} ${quoteArgument(value.slice(1))} || true`
       : `${command} ${quoteArgument(value)}`;
-  const environmentFiles = listValues(text, 'EnvironmentFile');
-  const assignments = [
-    ...listRawValues(text, 'Environment').flatMap((line) => (line.match(WORD) ?? []).map(unquoteWord)),
-    ...environmentFiles.flatMap((path) =>
-      parseEnvironmentFile(findHostFile(folder, path.replace(/^-/, ''))?.text ?? ''),
-    ),
-  ];
   return [
     'set -ef',
-    ...environmentFiles.map((path) => formatOptional(path, 'test -e')),
-    ...assignments.map((assignment) => `export ${quoteArgument(assignment)}`),
+    ...listValues(text, 'EnvironmentFile').map((path) => formatOptional(path, 'test -e')),
+    ...[...environment].map(([name, value]) => `export ${quoteArgument(`${name}=${value}`)}`),
     formatOptional(listValues(text, 'WorkingDirectory').at(-1) ?? '/', 'cd'),
   ];
 }
@@ -113,23 +133,14 @@ export function isOneshotUnit(unit: HostFile): boolean {
 /** Lists the commands of a oneshot unit. Without RemainAfterExit, systemd stops it as soon as it has started. */
 export function listUnitSteps(folder: HostFolder, unit: HostFile): readonly BootStep[] {
   const stopKeys = remainsAfterExit(unit) ? [] : ['ExecStop', 'ExecStopPost'];
-  const preparations = listPreparations(folder, unit.text);
+  const environment = readEnvironment(folder, unit.text);
+  const preparations = listPreparations(unit.text, environment);
   return ['ExecStartPre', 'ExecStart', 'ExecStartPost', ...stopKeys].flatMap((key) =>
     listRawValues(unit.text, key).map((line) => ({
       label: `${key}=${line}`,
-      script: [...preparations, translateCommand(folder, line)].join('; '),
+      script: [...preparations, translateCommand(folder, line, environment)].join('; '),
     })),
   );
-}
-
-/** Returns the unit that systemd starts for an enabled name, if that is the file's own or an instance of the template. */
-export function instantiateUnit(file: HostFile, enabledName: string): HostFile | undefined {
-  const fileName = posix.basename(file.target);
-  const instance = /@(.+)\.service$/.exec(enabledName)?.[1];
-  if (instance === undefined) return fileName === enabledName ? file : undefined;
-  if (![enabledName, enabledName.replace(`@${instance}.`, '@.')].includes(fileName)) return undefined;
-  const specifiers: Readonly<Record<string, string>> = { '%i': instance, '%I': instance.replaceAll('-', '/') };
-  return { ...file, text: file.text.replaceAll(/%./g, (specifier) => specifiers[specifier] ?? specifier) };
 }
 
 /** Returns why the steps of a unit may do something else than systemd would. */

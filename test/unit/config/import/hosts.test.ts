@@ -142,6 +142,9 @@ describe('a folder for each host', () => {
     [unit, /$/, 'ExecStartPost=touch %t/vip', 'does not apply ExecStartPost=touch %t/vip'],
     [unit, /$/, 'ExecStart=', 'does not apply ExecStart='],
     [unit, /$/, 'EnvironmentFile=-/etc/default/vip*', 'does not apply EnvironmentFile=-/etc/default/vip*'],
+    [unit, /$/, '[Unit]\nAfter=network.target keepalived.service', 'does not apply After='],
+    [unit, /$/, '[Unit]\nConflicts=nginx.service', 'does not apply Conflicts='],
+    ['web1/etc/network/interfaces.d/vip', /$/, '  gateway 10.7.0.1', 'has a second gateway'],
     [`${unit}.d/off.conf`, /$/, '[Service]\nExecStart=', 'off.conf'],
   ])('does not repair %s, with %j changed to %j', (path, before, after, message) => {
     const text = (DR_HOSTS[path] ?? '').replace(before, after);
@@ -213,6 +216,7 @@ describe('the boot of a host', () => {
     ['ExecStart=sh -c "for i in 1 2; do record 10.0.0.$i; done"', [['10.0.0.1'], ['10.0.0.2']]],
     [`Environment="A=b *"\nExecStart=record $A \${A} '\${A}!'`, [['b', '*', 'b *', 'b *!']]],
     ['ExecStart=-false\nExecStart=record a ; record \\;', [['a'], [';']]],
+    [`Environment="A=-c 'b c'"\nExecStart=record $A`, [['-c', 'b c']]],
     ['Environment=A=b\nExecStart=:record $A', [['$A']]],
     ['ExecStart=@record name a', [['a']]],
     ['ExecStart=record a\nExecStop=record b', [['a'], ['b']]],
@@ -238,6 +242,57 @@ describe('the boot of a host', () => {
     );
     expect(calls).toEqual([]);
     expect(stderr).toBe(`boot: ${label} /etc/systemd/system/vip.service exited with code ${code}\n`);
+  });
+
+  const formatUnit = (name: string, dependency: string): Files => ({
+    [`web1/etc/systemd/system/${name}.service`]: `[Unit]\n${dependency}\n[Service]\nType=oneshot\nExecStart=record ${name}\n`,
+  });
+  const enable = (name: string): Files => ({
+    [`web1/etc/systemd/system/multi-user.target.wants/${name}.service`]: `-> ../${name}.service`,
+  });
+
+  it.each([
+    ['After=b.service', '', ['up', 'b', 'a']],
+    ['', 'Before=network.target a.service', ['up', 'b', 'a']],
+    ['', 'Before=network-pre.target', ['b', 'up', 'a']],
+    ['Requires=c.service\nAfter=c.service', '', ['up', 'c', 'a', 'b']],
+  ])('orders units with %j and %j', (first, second, order) => {
+    const lab = load({
+      ...DR_HOSTS,
+      [INTERFACES]: formatInterface('lo:0', '10.7.0.100/32', 'up record up'),
+      ...formatUnit('a', first),
+      ...formatUnit('b', second),
+      ...formatUnit('c', ''),
+      ...enable('a'),
+      ...enable('b'),
+    });
+    expect(boot(lab).calls.flat()).toEqual(order);
+  });
+
+  it('cannot pass if a unit requires a masked one', () => {
+    const mask = { 'web1/etc/systemd/system/b.service': '-> /dev/null' };
+    const lab = load({ ...DR_HOSTS, ...formatUnit('a', 'Requires=b.service'), ...enable('a'), ...mask });
+    expect(lab.findings).toMatchObject([{ verdict: 'inconclusive', actual: expect.stringContaining('is masked') }]);
+  });
+
+  it('follows nested sources in place, and brings interfaces up in the order of `auto`', () => {
+    const formatAlias = (name: string) => `iface lo:${name} inet manual\n  up record ${name}\n`;
+    const lab = load({
+      ...DR_HOSTS,
+      'web1/etc/network/interfaces.d/all': `auto lo:a\nsource ../more/*\nauto lo:c\n${formatAlias('c')}${formatAlias('a')}`,
+      'web1/etc/network/more/b': `auto lo:b\n${formatAlias('b')}source ../interfaces.d/all\n`,
+    });
+    expect(boot(lab).calls.flat()).toEqual(['a', 'b', 'c']);
+  });
+
+  it.each([
+    ['/etc/ports-a.list', 'cat /etc/ports*.list'],
+    ['/etc/ports-lo.list', 'cat "/etc/ports-$IFACE.list"'],
+    ['/etc/my scripts/add vip.sh', '"/etc/my scripts/add vip.sh" a'],
+  ])('has %s for `%s`', (path, command) => {
+    const hooks = formatInterface('lo:0', '10.7.0.100/32', `up ${command}`);
+    const lab = load({ ...DR_HOSTS, [INTERFACES]: hooks, [`web1${path}`]: '80\n' });
+    expect(getNode(lab, 'web1').files).toHaveProperty([path]);
   });
 
   it('starts each enabled instance of a template', () => {

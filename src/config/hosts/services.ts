@@ -1,0 +1,77 @@
+// Which units and init scripts a machine starts, and in which order (systemd.unit(5)).
+
+import { posix } from 'node:path';
+import { type HostFile, type HostFolder, listLines, listValues, selectHostFiles } from './folder.ts';
+
+/** The lab does the work of these services itself. */
+export const STOCK_SERVICE =
+  /\/(networking|network|procps|kmod|ipvsadm|nftables|netfilter-persistent|rc[.-]local|keepalived|haproxy|nginx|ldirectord|frr|bird)(\.service)?$/;
+const SERVICE_FILE = /\/systemd\/system\/[^/]+\.service$|^\/etc\/(rc\.d\/)?init\.d\//;
+const ENABLING_LINK = /\.(?:wants|requires)\/(.*)|\/rc[235S]\.d\/S\d+(.*)/;
+/** The lab loads the firewall and the sysctls first, starts rc.local and the programs last, and stops nothing. */
+const UNSUPPORTED_DEPENDENCIES = [
+  /^Before=.*\b(nftables|netfilter-persistent|systemd-sysctl)\.service/,
+  /^After=.*\b(keepalived|ldirectord|frr|bird|rc-local)\.service/,
+  /^Conflicts=.*\.service/,
+];
+
+/** A unit, an instance of a template or an init script. */
+export interface HostService extends HostFile {
+  readonly name: string;
+}
+
+function listDependencies({ text }: HostFile, key: string): readonly string[] {
+  return listValues(text, key).flatMap((names) => names.split(/\s+/));
+}
+
+/** Returns the service that has a name, if that is the file's own or an instance of the template. */
+function instantiateService(file: HostFile, name: string): HostService | undefined {
+  const fileName = posix.basename(file.target);
+  const instance = /@(.+)\.service$/.exec(name)?.[1];
+  if (instance === undefined) return fileName === name ? { ...file, name } : undefined;
+  if (![name, name.replace(`@${instance}.`, '@.')].includes(fileName)) return undefined;
+  const specifiers: Readonly<Record<string, string>> = { '%i': instance, '%I': instance.replaceAll('-', '/') };
+  return { ...file, name, text: file.text.replaceAll(/%./g, (specifier) => specifiers[specifier] ?? specifier) };
+}
+
+function sortByDependencies(services: readonly HostService[]): readonly HostService[] {
+  const mustPrecede = (first: HostService, second: HostService) =>
+    listDependencies(second, 'After').includes(first.name) || listDependencies(first, 'Before').includes(second.name);
+  const visited = new Set<HostService>();
+  const visit = (service: HostService): readonly HostService[] => {
+    if (visited.has(service)) return [];
+    visited.add(service);
+    return [...services.filter((other) => mustPrecede(other, service)).flatMap(visit), service];
+  };
+  return services.flatMap(visit);
+}
+
+/** Lists the user's services that are enabled, and those that they pull in, in the order of their start. */
+export function listStartedServices(folder: HostFolder): readonly HostService[] {
+  const files = selectHostFiles(folder, SERVICE_FILE).filter(({ target }) => !STOCK_SERVICE.test(target));
+  const paths = [...folder.links.keys(), ...folder.files.map(({ target }) => target)];
+  const names = new Set(paths.flatMap((path) => ENABLING_LINK.exec(path)?.slice(1).filter(Boolean) ?? []));
+  const services: HostService[] = [];
+  // The loop also visits the names that it adds.
+  for (const name of names) {
+    const service = files.flatMap((file) => instantiateService(file, name) ?? []).at(0);
+    if (!service) continue;
+    services.push(service);
+    for (const dependency of listDependencies(service, 'Wants|Requires|BindsTo')) names.add(dependency);
+  }
+  return sortByDependencies(services);
+}
+
+/** Returns whether a unit starts before the interfaces are configured (systemd.special(7), network-pre.target). */
+export function precedesNetwork(unit: HostFile): boolean {
+  return listDependencies(unit, 'Before').some((name) => /^(network-pre\.target|networking\.service)$/.test(name));
+}
+
+/** Returns why systemd would start a unit at another time than the lab, or not at all. */
+export function findDependencyObstacle({ links }: HostFolder, unit: HostFile): string | undefined {
+  const isMasked = (name: string) => links.get(`/etc/systemd/system/${name}`) === '/dev/null';
+  const masked = listDependencies(unit, 'Requires|Requisite|BindsTo').find(isMasked);
+  if (masked) return `requires ${masked}, which is masked`;
+  const unsupported = listLines(unit.text).find((line) => UNSUPPORTED_DEPENDENCIES.some((one) => one.test(line)));
+  return unsupported && `the lab does not apply ${unsupported}`;
+}
