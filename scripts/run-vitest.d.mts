@@ -9,5 +9,9 @@ export interface TestCounts {
 
 export function runVitest(
   args: readonly string[],
-  options?: { readonly stdio?: StdioOptions; readonly env?: Readonly<Record<string, string>> },
+  options?: {
+    readonly stdio?: StdioOptions;
+    readonly env?: Readonly<Record<string, string>>;
+    readonly isBackground?: boolean;
+  },
 ): Promise<{ readonly count: TestCounts; readonly spans: readonly Span[] }>;

@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { constants, setPriority, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
@@ -29,8 +29,8 @@ function countResults(results, exitCode) {
   };
 }
 
-/** Returns the counts, and the span of each test file. */
-export async function runVitest(args, { stdio = 'inherit', env = {} } = {}) {
+/** Returns the counts, and the span of each test file. A run in the background gets only the CPU time that others leave. */
+export async function runVitest(args, { stdio = 'inherit', env = {}, isBackground = false } = {}) {
   const folder = mkdtempSync(join(tmpdir(), 'lvslab-vitest-'));
   const resultsFile = join(folder, 'results.json');
   const durationsFile = join(folder, 'durations.json');
@@ -38,6 +38,7 @@ export async function runVitest(args, { stdio = 'inherit', env = {} } = {}) {
   const outputFiles = [`--outputFile.json=${resultsFile}`, `--outputFile.durations=${durationsFile}`];
   const options = { stdio, env: { ...process.env, ...STRICT_ENV, ...env } };
   const child = spawn(process.execPath, [VITEST, 'run', ...reporters, ...outputFiles, ...args], options);
+  if (isBackground) setPriority(child.pid, constants.priority.PRIORITY_LOW);
   const [exitCode] = await once(child, 'close');
 
   const results = readJsonIfPresent(resultsFile);

@@ -75,12 +75,17 @@ const stages = [
   { area: 'types and lint', startMs: staticStartMs, endMs: Date.now() },
 ];
 logStep('tests');
-const tests = await runVitest([...areas.flatMap((area) => TIERS[tier][area]), ...vitestOptions]);
-counts.push(tests.count);
-if (tier !== 'fast') process.stdout.write(formatDurations([...stages, ...tests.spans]));
+// Replays only compute, so they can use the CPU time that is left while labs wait for their timers.
+const replayAreas = areas.filter((area) => area === 'replay');
+const otherAreas = areas.filter((area) => area !== 'replay');
+const runAreas = (names, options) =>
+  names.length > 0 ? [runVitest([...names.flatMap((area) => TIERS[tier][area]), ...vitestOptions], options)] : [];
+const runs = await Promise.all([...runAreas(otherAreas), ...runAreas(replayAreas, { isBackground: true })]);
+counts.push(...runs.map(({ count }) => count));
+if (tier !== 'fast') process.stdout.write(formatDurations([...stages, ...runs.flatMap(({ spans }) => spans)]));
 
 const sum = (outcome) => counts.reduce((total, count) => total + (count[outcome] ?? 0), 0);
-const hasOnlySkipped = tests.count.passed === 0 && tests.count.failed === 0;
+const hasOnlySkipped = runs.every(({ count }) => count.passed === 0 && count.failed === 0);
 if (hasOnlySkipped) logStep('no test ran: the filter matches none, or this machine lacks what they need');
 process.stdout.write(`${sum('passed')} passed, ${sum('failed')} failed, ${sum('skipped')} skipped\n`);
 process.exitCode = sum('failed') > 0 || hasOnlySkipped ? 1 : 0;

@@ -17,8 +17,8 @@ import { formatRunVerdicts } from './verdicts.ts';
 
 /** `missing` or `all`. Set by scripts/record-variants.mjs. */
 const RECORDING_MODE = process.env['LAB_RECORD_VARIANTS'];
-/** Recording may have to build an image, and to boot QEMU. */
-const TIMEOUT_MS = RECORDING_MODE ? 900_000 : 120_000;
+/** Recording may have to build an image and boot QEMU. In the full tier, a replay gets only the CPU time that labs leave. */
+const TIMEOUT_MS = 900_000;
 
 /** Defines a test for each variant of a group that has a recording, or is about to get one. */
 export function defineReplays(group: VariantGroup): void {
