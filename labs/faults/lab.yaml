@@ -46,7 +46,9 @@ scenario:
   - fault: { inject: "pause:rs1" }
   - fault: { inject: 'drop-ingress:lb1@lan', outage: until-healed }
   - fault: { inject: 'drop-egress:lb1' }
-  - fault: { inject: 'cpu-limit:lb1=3%' }
+  # The probes need about 12% of a slow CPU on lb1. With less, it is overloaded for as long as the limit lasts.
+  - fault: { inject: 'cpu-limit:lb1=25%' }
+  - fault: { inject: 'cpu-limit:lb1=3%', outage: partial }
   - fault: { inject: 'loss:lb1=20%', outage: partial }
   - fault: { inject: 'duplicate:rs2=50%', service: stream }
   - fault: { inject: 'delay:lb1=50ms' }
