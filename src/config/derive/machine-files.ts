@@ -53,7 +53,6 @@ export function withMachine(node: LabNode, machine: Machine, director?: Director
   ];
   return {
     ...node,
-    ...(machine.isCopy && { isCopy: true }),
     programs: listMachinePrograms(machine),
     files: { ...node.files, ...Object.fromEntries(includedFiles) },
     ...(main && { keepalived: main.file }),

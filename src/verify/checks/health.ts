@@ -49,7 +49,6 @@ import {
   isEchoRequest,
 } from '../analysis/traffic.ts';
 import {
-  getCheckDurationBudget,
   getServerRecoveryBudget,
   maxHealthSettleMs,
   maxRecoveryAfterPartitionMs,
@@ -408,7 +407,7 @@ export function buildHealthTimingCheck(
   );
   const isRefusing = faultDefinitions[fault.kind].getServerEffect(fault) === 'refusing';
   const recovery = isRefusing
-    ? addBudgets(getServerRecoveryBudget(health), getCheckDurationBudget(health, service))
+    ? getServerRecoveryBudget(health)
     : addBudgets(NEIGHBOUR_RETRY, createBudget('health check', maxRecoveryAfterPartitionMs(health)));
   const minMs = minRemovalMs(health) + minSilentAttemptMs(phase, service, health);
   const limits = heals ? { minMs: 0, maxMs: recovery.ms } : { minMs, maxMs: removal.ms };

@@ -360,9 +360,7 @@ export function createProbeStartAction(lab: Lab, { phase, damages }: Omit<PhaseP
       ...damages.filter((d) => !d.isSelected && hasOutageCheck(d)),
     ];
     const addedLatencyMs = getAddedLatencyMs(heals ? [phase, ...active] : active);
-    testbed.pace.beginPhase(damages.flatMap(({ budget }) => budget?.ms ?? []));
-    const isExact = Boolean(step.sweeps) || damages.some(({ budget }) => budget?.exact);
-    await testbed.probes.setRates({ series: listProbeSeries(lab, step), urgent, addedLatencyMs, isExact });
+    await testbed.probes.setRates({ series: listProbeSeries(lab, step), urgent, addedLatencyMs });
   };
   return { name: 'start the fast probes', run };
 }
