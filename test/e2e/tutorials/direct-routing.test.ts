@@ -60,7 +60,7 @@ it('reproduces the saved cluster, which survives a fault of each part', async ()
   const lab = await Lab.running(LAB);
   await expect(lab.down().finally(() => lab[Symbol.asyncDispose]())).rejects.toThrow('unsaved work on lb1');
   await saveAndRestart();
-  // test/release/machines runs every step of the default test.
+  // One step for each kind of part: the whole default test of blank nodes takes minutes in real time.
   await expectStepsToPass(
     'forwards|lb1 on lan is cut|nginx on rs2 is stopped|rebooted server',
     /pass dr\.source/,
