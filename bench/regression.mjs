@@ -14,6 +14,10 @@
 //   services   the contracts of a lab with 300 services
 //   firewall   nat-masquerade, which needs iptables, without a flag
 //   blank      `lab up` of one blank node, then `apt install haproxy`
+//   typed      the whole test of a keepalived pair that was typed into blank nodes, without the typing
+//   pacemaker  the same for a Pacemaker pair
+//   hold-9     a lost director behind three switches, with a BGP hold time of 9 s
+//   hold-180   the same with FRR's default of 180 s
 //   images     building the node image; it removes all of lvslab's images first
 import { spawn } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -21,8 +25,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { $ } from 'zx';
+import { writeBgpChain } from './common/bgp-chain.mjs';
 import { writeProxyPair } from './common/proxy-pair.mjs';
 import { buildCommit, root, run } from './common/trees.mjs';
+import { TYPED_CLUSTERS, TYPED_SEGMENTS } from './common/typed-clusters.mjs';
 
 const SERVICE_COUNT = 300;
 /** The lab that a workload may leave running. */
@@ -79,6 +85,16 @@ function writeBlankLab(folder) {
   const nodes = '{ lb: { kind: director, lan: 10.0.0.1, manual: true } }';
   writeFileSync(file, `lab: ${KEPT_LAB}\nsegments: { lan: 10.0.0.0/24 }\nnodes: ${nodes}\n`);
   return file;
+}
+
+/** Starts a lab in a tree and types a cluster into it. Returns the command that tests it. */
+async function typeCluster(tree, folder, { nodes, commands }) {
+  const file = join(folder, 'lab.yaml');
+  writeFileSync(file, JSON.stringify({ lab: KEPT_LAB, segments: TYPED_SEGMENTS, nodes }));
+  await run(tree, process.execPath, 'bin/lab', 'up', file);
+  for (const [node, text] of commands)
+    await run(tree, process.execPath, 'bin/lab', 'exec', KEPT_LAB, node, '--', 'bash', '-ec', text);
+  return [['test', KEPT_LAB]];
 }
 
 function writeKeepalivedPair(folder) {
@@ -149,7 +165,8 @@ async function measure({ tree, clock }, buildCommands) {
   const before = readMachineCounters();
   for (const args of commands) runs.push(await runLab(tree, clock ? [...args, '--clock', clock] : args, env));
   const after = readMachineCounters();
-  if (commands.some(([command]) => command === 'up')) await runLab(tree, ['down', KEPT_LAB, '--force'], env);
+  if (commands.some(([command, lab]) => command === 'up' || lab === KEPT_LAB))
+    await runLab(tree, ['down', KEPT_LAB, '--force'], env);
   const figures = {
     'wall time (s)': after.timeSeconds - before.timeSeconds,
     'CPU time (s)': after.cpuSeconds - before.cpuSeconds,
@@ -197,6 +214,10 @@ function defineWorkloads(trees, folder) {
       ['up', writeBlankLab(folder)],
       ['exec', KEPT_LAB, 'lb', '--', 'apt', 'install', '-y', 'haproxy'],
     ],
+    typed: (tree) => typeCluster(tree, createFolder(), TYPED_CLUSTERS.keepalived),
+    pacemaker: (tree) => typeCluster(tree, createFolder(), TYPED_CLUSTERS.pacemaker),
+    'hold-9': test(writeBgpChain(createFolder(), 9), '--grep', 'when lb1 is killed', '--bail'),
+    'hold-180': test(writeBgpChain(createFolder(), 180), '--grep', 'when lb1 is killed', '--bail'),
     images: async () => {
       await removeImages();
       return [['images', 'build']];

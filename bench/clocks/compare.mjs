@@ -17,13 +17,13 @@ const KNOWN_DIFFERENCES = [
   {
     row: / (stop:\w+|stop:lb1\/haproxy|restart-network:lb1|delete-vip:.*)$/,
     aspects: ['failures'],
-    reason: 'the steps of the fault take no virtual time',
+    reason: 'the steps of the fault take longer on a slower kernel',
   },
   {
     row: /^(bgp|bgp-bfd|ospf) (stop|restart-network):lb1$/,
     aspects: ['failures', 'outage'],
     maxOutageMs: 2000,
-    reason: 'the steps of the fault take no virtual time',
+    reason: 'the steps of the fault take longer on a slower kernel',
   },
   { row: / (kill|disable):rs1\/nginx$/, aspects: ['breaks'], reason: 'a request in flight turns a close into a reset' },
   {

@@ -3,7 +3,7 @@
 //
 // Usage: node bench/clocks/main.mjs [--clusters NAME,...] [--faults PATTERN] [--kernels NAME,...] [--all] [--jobs N]
 // Each fault and cluster run in virtual time and on one kernel, chosen so that every fault and every cluster meet every kernel.
-// --all runs them on every kernel. The reports of the differences are kept.
+// --all runs them on every kernel. The reports of the differences are kept. The rows `work:NAME` compare the cost of work.
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,6 +14,7 @@ import { $ } from 'zx';
 import { buildLabFile, CLUSTERS, listFaults } from './clusters.mjs';
 import { DELAYING_FAULT, findDifferences, findKnownDifference } from './compare.mjs';
 import { findUnprovenFault, observeFault } from './observe.mjs';
+import { buildWorkLab, MAX_GAP_RATIO, measureGaps, WORKLOADS } from './work.mjs';
 
 const { values: options } = parseArgs({
   options: {
@@ -114,9 +115,36 @@ async function compare(row) {
   return verdict;
 }
 
+/** Returns the gap that each workload causes on a platform, in milliseconds. */
+async function measureWork(names, platform) {
+  const lab = mkdtempSync(join(folder, 'work-'));
+  writeFileSync(join(lab, 'lab.yaml'), stringify(buildWorkLab(names, platform)));
+  const clock = platform === 'virtual' ? platform : 'real';
+  // Every step fails, because requests are lost.
+  await runLab('test', lab, '--clock', clock, '--name', `clocks-${process.pid}-work`, '--report', join(lab, 'report'));
+  return measureGaps(join(lab, 'report'));
+}
+
+/** Prints a line for each workload, and returns the verdicts. The host's kernel has the speed of a real machine. */
+async function compareWork() {
+  const names = Object.keys(WORKLOADS).filter((name) => new RegExp(options.faults).test(`work:${name}`));
+  if (names.length === 0) return [];
+  const [virtualMs, hostMs] = [await measureWork(names, 'virtual'), await measureWork(names, 'host')];
+  const umlMs = options.kernels.includes('uml') ? await measureWork(names, 'uml') : undefined;
+  return names.map((name, i) => {
+    const ratio = virtualMs[i] / hostMs[i];
+    const verdict = ratio <= MAX_GAP_RATIO && ratio >= 1 / MAX_GAP_RATIO ? 'same' : 'different';
+    const gaps = Object.entries({ virtual: virtualMs, host: hostMs, ...(umlMs && { uml: umlMs }) });
+    const cells = gaps.map(([platform, gapsMs]) => `${platform}: ${Math.round(gapsMs[i])} ms`);
+    print([`${verdict.padEnd(9)} work:${name}`, ...cells, `${ratio.toFixed(2)} × the host`].join(' | '));
+    return verdict;
+  });
+}
+
 const rows = [];
 for (const [clusterIndex, cluster] of options.clusters.split(',').entries()) {
   if (!CLUSTERS[cluster]) throw new Error(`--clusters: expected ${Object.keys(CLUSTERS).join(', ')}, not "${cluster}"`);
+  if (!listFaults(cluster).some((fault) => new RegExp(options.faults).test(fault))) continue;
   const usable = await listKernels(cluster);
   if (usable.length === 0) throw new Error(`none of the kernels ${options.kernels} can run ${cluster}`);
   for (const [faultIndex, fault] of listFaults(cluster).entries()) {
@@ -133,6 +161,7 @@ const work = async () => {
   }
 };
 await Promise.all(Array.from({ length: Number(options.jobs) }, work));
+for (const verdict of await compareWork()) counts[verdict]++;
 print(
   `${counts.same} agree, ${counts.known} differ as documented, ${counts.different} differ, ${counts.skipped} cannot be compared`,
 );

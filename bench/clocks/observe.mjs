@@ -53,6 +53,14 @@ export function observeFault(report) {
   };
 }
 
+/** Returns the requests on new connections for each step of a report, in order. */
+export function readRequests(report) {
+  const entries = readEntries(report);
+  const startsUs = entries.flatMap(({ kind, timeUs }) => (kind === 'step' ? timeUs : []));
+  const requests = entries.flatMap(({ sample }) => (sample?.kind === 'new' ? sample : [])).sort((a, b) => a.at - b.at);
+  return startsUs.map((startUs, i) => requests.filter(({ at }) => at >= startUs && at < (startsUs[i + 1] ?? Infinity)));
+}
+
 /** Returns why lvslab could not prove the fault of a report, or undefined. */
 export function findUnprovenFault(report) {
   const { results } = JSON.parse(readFileSync(join(report, 'results.json'), 'utf8'));

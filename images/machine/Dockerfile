@@ -21,7 +21,7 @@ COPY lib /usr/local/lib/lab
 COPY etc /etc
 # Debian 13 no longer reads /etc/sysctl.conf, which most tutorials edit. Each unit and generator costs up to a second on an
 # emulated CPU, so those for disks and consoles are masked, and D-Bus starts on demand.
-RUN lib=/usr/local/lib/lab && cd $lib && chmod 755 ./*.sh ./*.py && mkdir -p /lab/machine /etc/sysconfig/network-scripts \
+RUN lib=/usr/local/lib/lab && cd $lib && chmod 755 ./*.sh ./*.py && mkdir -p /lab/machine/guest-upper /etc/sysconfig/network-scripts \
  && ln -s /usr/local/bin/nodectl guest-init && ln -s "$lib/machine-init.sh" /usr/local/bin/guest-init \
  && for script in $lib/svc.sh $lib/yum.sh $lib/firewall-cmd.sh $lib/chkconfig.sh $lib/rpm.sh $lib/hostnamectl.sh; do \
       ln -s "$script" "/usr/local/bin/$(basename "$script" .sh)"; \

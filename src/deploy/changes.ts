@@ -17,7 +17,6 @@ export interface CommandRunner {
 const OWNER = { byTest: z.literal(true).optional() };
 const ENTRY_SCHEMA = z.union([
   z.strictObject({ fault: z.string(), ...OWNER }),
-  z.strictObject({ what: z.string(), rebooted: z.string(), settleMs: z.number(), ...OWNER }),
   z.strictObject({
     what: z.string(),
     node: z.string(),
@@ -28,12 +27,11 @@ const ENTRY_SCHEMA = z.union([
 ]);
 
 /**
- * A temporary change to a running lab, with enough information to undo it: a fault specification, a reboot, or a
+ * A temporary change to a running lab, with enough information to undo it: a fault specification, or a
  * description and an undo command for a node. The command must be safe to run even if the change is not in effect.
  * Its `programs` must then read their files again.
  */
 export type JournalEntry = z.infer<typeof ENTRY_SCHEMA>;
-export type RebootEntry = Extract<JournalEntry, { rebooted: string }>;
 
 export function describeJournalEntry(change: JournalEntry): string {
   return 'fault' in change ? change.fault : change.what;

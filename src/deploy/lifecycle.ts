@@ -16,12 +16,12 @@ import { acquireLabLock, type LockedLabState } from './lab-lock.ts';
 import type { KernelsByNode, LabDeployment, RunningLab } from './lab-state.ts';
 import { requireSavedWork } from './machines/unsaved.ts';
 import { formatUpCommand, inspectDeployment, requireRunningLab } from './observe.ts';
-import { ConcurrentCreationError, PlanRunner } from './plan-runner.ts';
+import { ConcurrentCreationError, type ExecuteOptions, PlanRunner } from './plan-runner.ts';
 import { type DeploymentPlan, diffLabs, getStartedNodes, planRemoval, reconcile } from './reconcile.ts';
 import { requireProxiesStart } from './start-failure.ts';
 import { waitFor } from './wait.ts';
 
-export interface DeployOptions {
+export interface DeployOptions extends Pick<ExecuteOptions, 'snapshots'> {
   readonly emit: EventSink;
   readonly signal?: AbortSignal | undefined;
   readonly recreate: boolean;

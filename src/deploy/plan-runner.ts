@@ -35,6 +35,8 @@ import {
 import { getNodeImage } from './kernels/choose-kernels.ts';
 import { describeCurrentProcess, LabLock } from './lab-lock.ts';
 import type { KernelsByNode, LabDeployment } from './lab-state.ts';
+import { uploadFiles } from './machines/copy.ts';
+import type { Snapshots } from './machines/snapshot.ts';
 import type { DeploymentPlan, PlanOperation } from './reconcile.ts';
 import {
   CONTAINER_EXITED,
@@ -52,6 +54,8 @@ export interface ExecuteOptions {
   readonly bootTimeoutMs: number;
   /** Images to use instead of those that the lab defines, by node. */
   readonly imageTags?: ReadonlyMap<string, string | undefined>;
+  /** The nodes whose files the new ones get. */
+  readonly snapshots?: Snapshots | undefined;
 }
 
 /** The folder of the fabric's socket, in the fabric and in every node. */
@@ -128,11 +132,7 @@ export class PlanRunner {
       case 'create':
         return this.#createNode(getNode(this.#lab, op.target), op.kernel);
       case 'start':
-        this.#reportProgress(op.target, 'starting');
-        return this.#engine.start(this.#getContainerId(op.target)).catch(async (error: unknown) => {
-          await this.#assertApplicationRuns(op.target);
-          throw error;
-        });
+        return this.#startNode(op.target);
       case 'kill':
         await this.#engine.kill(this.#getContainerId(op.target));
         return this.#engine.waitForExit(
@@ -204,8 +204,19 @@ export class PlanRunner {
     this.#reportProgress(node.name, 'created');
   }
 
+  async #startNode(name: string): Promise<void> {
+    this.#reportProgress(name, 'starting');
+    await this.#engine.start(this.#getContainerId(name)).catch(async (error: unknown) => {
+      await this.#assertApplicationRuns(name);
+      throw error;
+    });
+    const snapshot = this.#options.snapshots?.get(name);
+    if (snapshot) await uploadFiles(this.#engine, this.#getContainerId(name), snapshot);
+  }
+
   async #startMirror(names: readonly string[]): Promise<void> {
-    if (!names.some((name) => getNode(this.#lab, name).isBlank)) return;
+    // A guest with virtual time has no way out.
+    if (this.#engine.clock.isVirtual || !names.some((name) => getNode(this.#lab, name).isBlank)) return;
     const spec = buildMirrorSpec(this.#lab, this.#getContainerId());
     // An earlier start may have created it.
     await this.#create(spec).catch(ignoreHttpStatus(409));
@@ -214,7 +225,7 @@ export class PlanRunner {
 
   #getEntrypoint(node: LabNode): readonly string[] {
     // A guest with virtual time has the default sysctls already.
-    if (this.#engine.clock.isVirtual) return [];
+    if (this.#engine.clock.isVirtual) return node.isBlank ? scriptCommand('container-init') : [];
     return node.container ? scriptCommand('shared-network') : scriptCommand('private-network');
   }
 

@@ -2,8 +2,10 @@ import { getKernelRequirements, listKernelFeatures } from '../cluster/provision/
 import type { EventSink } from '../core/events.ts';
 import { LABEL } from '../core/model/docker-labels.ts';
 import type { Lab } from '../core/model/lab.ts';
+import { hasTypedWork } from '../core/model/machine.ts';
 import type { LabNode } from '../core/model/node.ts';
 import { KERNEL_PROGRAM, listStepFaults, type Step } from '../core/model/step.ts';
+import { sum } from '../core/util/lists.ts';
 import { getImageTag, NODE_IMAGE } from '../nodes/images/images.ts';
 import {
   CUSTOMIZABLE_KERNEL,
@@ -28,7 +30,7 @@ import {
 import { ensureLabImages } from './lifecycle.ts';
 
 /** The guest's memory is allocated on demand. */
-const GUEST_MEMORY_MB = { base: 512, perNode: 128 };
+const GUEST_MEMORY_MB = { base: 512, perNode: 128, perBlankNode: 384 };
 
 /** A program has asked for something that the guest's kernel lacks. */
 export class MissingFeatureFailure extends GuestFailure {
@@ -65,7 +67,7 @@ export function explainRealTimeNeed(lab: Lab): string | undefined {
 
 function explainNode(lab: Lab, node: LabNode): string | undefined {
   if (node.container) return `${node.name} runs in a container of yours`;
-  if (node.isBlank) return `${node.name} is a blank node, which has a kernel of its own`;
+  if (hasTypedWork(node)) return `${node.name} is a blank node, which has a kernel of its own`;
   if ((node.driver && !getDriver(node).supportsGuestKernels) || requiredHugePagesMb(node))
     return `${node.name} runs ${node.driver}, which never sleeps`;
   if (node.kernel === CUSTOMIZABLE_KERNEL) return `${node.name} has a kernel of its own (${node.kernel})`;
@@ -76,10 +78,10 @@ function explainNode(lab: Lab, node: LabNode): string | undefined {
 }
 
 function explainStep(step: Step): string | undefined {
-  if ('load' in step && step.load) return 'a step sends load, and work takes almost no virtual time';
+  if ('load' in step && step.load) return 'a step sends load, and virtual time does not measure throughput';
   const faults = step.kind === 'fault' ? listStepFaults(step) : [];
   const cpuLimit = faults.find(({ kind }) => kind === 'cpu-limit');
-  if (cpuLimit) return `${cpuLimit.text} limits CPU time, and work takes almost no virtual time`;
+  if (cpuLimit) return `${cpuLimit.text} limits CPU time, and all nodes share one CPU`;
   const kernel = faults.find(({ program }) => program === KERNEL_PROGRAM);
   return kernel && `${kernel.text} needs a node with a kernel of its own`;
 }
@@ -98,13 +100,14 @@ export function withSharedKernel(lab: Lab): Lab {
 /**
  * Boots a guest with virtual time that has the images of a lab, which it builds if necessary. The guest ends with a
  * MissingFeatureFailure as soon as a node asks for something that its kernel lacks.
+ * @param options.filesBytes The memory for the files that its nodes will get.
  * @throws UnsupportedLabError if the lab or the engine needs real time.
  */
 export async function startLabGuest(
   engine: Engine,
   lab: Lab,
   emit: EventSink,
-  options: Pick<GuestOptions, 'seed' | 'timeoutMs'>,
+  options: Pick<GuestOptions, 'seed' | 'timeoutMs'> & { readonly filesBytes?: number },
 ): Promise<VirtualEngine> {
   const reason = explainRealTimeNeed(lab) ?? (await explainEngineLimit(engine));
   if (reason)
@@ -120,12 +123,13 @@ export async function startLabGuest(
     throw new GuestFailure('needs-real-time', 'the kernel of virtual time lacks the modules for iptables and nftables');
   const base = getImageTag(NODE_IMAGE);
   const others = [...new Set(getLabImages(lab).map(getImageTag))].filter((tag) => tag !== base);
+  const nodesMb = lab.nodes.map(({ isBlank }) => (isBlank ? GUEST_MEMORY_MB.perBlankNode : GUEST_MEMORY_MB.perNode));
   const virtual = await startVirtualEngine(engine, {
     ...options,
     name: lab.name,
     images: [base, ...others],
     kernelImage: getImageTag(kernelImage),
-    memoryMb: GUEST_MEMORY_MB.base + GUEST_MEMORY_MB.perNode * lab.nodes.length,
+    memoryMb: GUEST_MEMORY_MB.base + sum(nodesMb) + Math.ceil((options.filesBytes ?? 0) / 2 ** 20),
   });
   virtual.guest.onMissingFeature = ({ container, program, feature }) => {
     const labels = virtual.findLabels(container);

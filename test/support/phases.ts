@@ -121,6 +121,7 @@ export async function runPhase(lab: Lab, options: PhaseOptions = {}) {
     });
   const probes = {
     wake: () => undefined,
+    wasCoarse: () => false,
     /** Gives up on the held connections whose last response is older than the timeout. */
     expire: (series: ProbeSeries, timeoutMs: number) => {
       const held = listHeldConnections(readSeries(record(), series, { startUs: 0, endUs: Infinity }).samples);

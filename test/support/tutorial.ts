@@ -19,11 +19,6 @@ export function setUpTutorial(lab: string, segments: object, nodes: object, driv
     ]);
   beforeAll(async () => void assertCliSuccess(['up'], await up()));
   afterAll(async () => void (await runLabOk(['down', lab, '--force'])));
-  const expectTest = async (flags: readonly string[], code: number, patterns: readonly RegExp[]) => {
-    const result = await runLab(['test', lab, '--verbose', '--bail', ...flags]);
-    for (const pattern of patterns) expect(result.stdout).toMatch(pattern);
-    expect(result.code, result.stdout + result.stderr).toBe(code);
-  };
   return {
     up,
     /** Returns the output of commands that must succeed. */
@@ -35,9 +30,10 @@ export function setUpTutorial(lab: string, segments: object, nodes: object, driv
       await runLabOk(['down', lab]);
       await runLabOk(['up', join(folder, 'saved')]);
     },
-    /** Runs the whole default test. */
-    expectVerdict: (code: number, ...patterns: readonly RegExp[]) => expectTest([], code, patterns),
-    /** Runs the steps that match `grep`. */
-    expectStepsToPass: (grep: string, ...patterns: readonly RegExp[]) => expectTest(['--grep', grep], 0, patterns),
+    async expectVerdict(code: number, ...patterns: readonly RegExp[]) {
+      const result = await runLab(['test', lab, '--verbose', '--bail']);
+      for (const pattern of patterns) expect(result.stdout).toMatch(pattern);
+      expect(result.code, result.stdout + result.stderr).toBe(code);
+    },
   };
 }

@@ -1,8 +1,6 @@
 #!/bin/sh
 # PID 1 of a blank node's kernel. Lets lvslab's init set up the network as an ordinary process, and then becomes systemd.
 export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
-# A reboot must not overwrite what the user has made of the lab's files.
-[ ! -e /lab/booted ] || rm -rf /lab/files
 trap 'exec /usr/lib/systemd/systemd' USR1
 setsid /usr/local/lib/lab/guest-init &
 wait

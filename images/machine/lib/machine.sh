@@ -1,15 +1,19 @@
 #!/bin/bash
 # The setup script of a blank node. Starts systemd. At the first boot, it runs the node's `restore` script, which calls
-# start_systemd.
+# start_systemd. A copy only boots, because lvslab compares that with the original.
 set -eu
 state=/lab/machine
+# Each process is expensive on an emulated CPU.
+if [ -e /lab/guest ] && [ ! -e $state/disk ]; then poll_seconds=2; else poll_seconds=0.2; fi
 
 start_systemd() {
-  [ ! -d /run/systemd/system ] || return 0
+  [ ! -S /run/systemd/private ] || return 0
   [ ! -e /etc/static-hostname ] || cat /etc/static-hostname > /etc/hostname
   kill -s USR1 1
   # The node's boot timeout ends these waits.
-  until [ -S /run/systemd/private ]; do sleep 2; done
+  until [ -S /run/systemd/private ] && [ -d /run/log/journal ]; do sleep $poll_seconds; done
+  # The time of a log line is when it is read, so the journal is followed while the services start.
+  (exec -a svc nodectl start journal)
   systemctl is-system-running --quiet --wait || true
   rm -f /run/lab/restoring
 }
@@ -28,8 +32,14 @@ if [ -e $state/disk ]; then
 fi
 
 mkdir -p /run/lab/units
+if [ -d /lab/copy ]; then
+  "${0%/*}/forget-modules.sh"
+  start_systemd
+  exit
+fi
+
 # The oldest child of lvslab's init is its agent, which has the management link.
-ln -s "/proc/$(pgrep -oP "$(pgrep -xP 1 guest-init)")/ns/net" /run/lab/management
+[ ! -e /lab/guest ] || ln -s "/proc/$(pgrep -oP "$(pgrep -xP 1 guest-init)")/ns/net" /run/lab/management
 # What the user has typed is the difference from this. Some defaults depend on the memory, which varies from boot to boot.
 /usr/lib/systemd/systemd-sysctl || true
 "${0%/*}/read-machine.sh" network > $state/initial-network

@@ -21,7 +21,8 @@ trap '[ $? -eq 0 ] || exit "${failure_code-1}"' EXIT
 [ -s /etc/hosts ] || printf '127.0.0.1 localhost\n127.0.1.1 %s\n::1 localhost ip6-localhost ip6-loopback\n' "$(uname -n)" > /etc/hosts
 
 # The user's files are put in place in the node's kernel: a guest has its own /run, /tmp and /dev/shm. Existing
-# folders stay unchanged, and links to folders (/var/run) are followed.
+# folders stay unchanged, and links to folders (/var/run) are followed. A blank node keeps what the user has made of them.
+if [ -d /lab/machine ] && { [ -e /lab/booted ] || [ -d /lab/copy ]; }; then rm -rf /lab/files; fi
 if [ -d /lab/files ]; then
   step files 10
   cd /lab/files
@@ -30,6 +31,11 @@ if [ -d /lab/files ]; then
   tar -c --null -T /lab/files.list -f /lab/files.tar
   tar -x --no-same-owner -C / -f /lab/files.tar
   cd /
+fi
+
+if [ -d /lab/copy ]; then
+  step copy
+  "$lib/copy.sh" unpack
 fi
 
 # Load the required kernel modules; the file has one command per line.
@@ -54,6 +60,8 @@ if [ -s /lab/tc.batch ]; then
   step filters
   tc -batch /lab/tc.batch
 fi
+
+[ ! -e /lab/copy/early.sh ] || "$lib/copy.sh" run early
 
 if [ -e /lab/environment ]; then
   while IFS= read -r variable; do export "${variable?}"; done < /lab/environment

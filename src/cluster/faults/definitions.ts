@@ -280,6 +280,16 @@ export const faultDefinitions = {
     isHarmlessOnBackup: true,
     staysMaster: () => false,
   }),
+  crash: define({
+    targetKind: 'program',
+    isOneShot: true,
+    summary: 'send SIGKILL to a service of a blank node, and leave its restart to systemd',
+    validate: ({ node }, lab) =>
+      getNode(lab, node).isBlank
+        ? undefined
+        : `nothing restarts a program on "${node}", which is not a blank node; use kill`,
+    describe: (f) => [`${describeFaultTarget(f)} crashes`, `${describeFaultTarget(f)} runs again`],
+  }),
   'remove-dependency': define({
     targetKind: 'director',
     amount: {

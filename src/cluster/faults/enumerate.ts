@@ -1,7 +1,7 @@
 import { usageError } from '../../core/errors/failure.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode } from '../../core/model/lookup.ts';
-import { hasUnreadNodes } from '../../core/model/machine.ts';
+import { hasTypedWork, hasUnreadNodes } from '../../core/model/machine.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { type Fault, type FaultKind, KERNEL_PROGRAM, runsCustomCommand } from '../../core/model/step.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
@@ -65,15 +65,15 @@ export function listAllFaults(lab: Lab): readonly string[] {
 
 /** Returns whether a fault restarts a blank node or its data plane, which discards what has only been typed into it. */
 function losesTypedWork(lab: Lab, fault: Fault): boolean {
-  if (!getNode(lab, fault.node).isBlank) return false;
+  if (!hasTypedWork(getNode(lab, fault.node))) return false;
   const { getNodeEffect, healsByRestart } = faultDefinitions[fault.kind];
   const endsDataPlane = fault.kind !== 'hang' && getTargetedDataPlane(lab, fault) !== undefined;
   return getNodeEffect(fault) === 'exited' || endsDataPlane || healsByRestart?.(fault, lab) === true;
 }
 
 /** Returns the fault that takes a whole node away without warning, and loses no typed work. */
-export function formatNodeLoss({ name, isBlank }: LabNode): string {
-  return `${isBlank ? 'cut' : 'kill'}:${name}`;
+export function formatNodeLoss(node: LabNode): string {
+  return `${hasTypedWork(node) ? 'cut' : 'kill'}:${node.name}`;
 }
 
 /** Lists the possible fault targets on a node. */

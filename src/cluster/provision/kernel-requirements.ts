@@ -83,8 +83,8 @@ export function getKernelRequirements(lab: Lab, node: LabNode): readonly KernelR
   return uniqueBy(requirements, ({ need }) => need);
 }
 
-function findGlobalSysctl({ sysctls, setup, keepalived, files, programs = [] }: LabNode): string | undefined {
-  const userFiles = [setup, keepalived, ...Object.values(files)];
+function findGlobalSysctl({ sysctls, setup, restore, keepalived, files, programs = [] }: LabNode): string | undefined {
+  const userFiles = [setup, restore, keepalived, ...Object.values(files)];
   const texts = userFiles.map((file) => readFileText(file).replace(COMMENT_LINES, ''));
   const commands = programs.map(({ command }) => command);
   return GLOBAL_SYSCTL.exec([...Object.keys(sysctls), ...texts, ...commands].join('\n'))?.[0];

@@ -1,7 +1,7 @@
 // A blank DPVS director needs no address in the lab file, so its place in the network is read from what was typed into it.
 
 import { findSubnetLink, getLinkSegment, getLinks, getNodeAddresses, type Link } from '../../core/model/lookup.ts';
-import type { LabNode } from '../../core/model/node.ts';
+import type { HostAddress, LabNode } from '../../core/model/node.ts';
 import { formatSubnet, getHostRange, isInNetwork, type Subnet, toAddress } from '../../core/net/cidr.ts';
 import { findMachineSupport } from '../../programs/drivers/index.ts';
 import { listServers } from '../import/cluster.ts';
@@ -62,15 +62,16 @@ function readDataPlane(node: LabNode, topology: Topology, segments: Segments, ta
       .flat()
       .filter((subnet) => selectInSubnet(selectOnLink(onPorts, link), subnet).length > 0);
   };
-  const listOwn = (link: Link, subnet: Subnet): readonly string[] => {
+  const listOwn = (link: Link, subnet: Subnet): readonly HostAddress[] => {
+    const { prefix } = subnet;
     const isLowerLink = node.devices.some((device) => 'over' in device && device.over.includes(link.name));
-    if (!isLowerLink && selectInSubnet(known, subnet).length === 0) return takeAddress(subnet, taken);
-    return [...new Set(selectInSubnet(selectOnLink(typed, link), subnet).map(({ address }) => address))];
+    if (!isLowerLink && selectInSubnet(known, subnet).length === 0)
+      return takeAddress(subnet, taken).map((address) => ({ address, prefix, isPlaceholder: true }));
+    const own = new Set(selectInSubnet(selectOnLink(typed, link), subnet).map(({ address }) => address));
+    return [...own].map((address) => ({ address, prefix }));
   };
   const withAddresses = <L extends Link>(link: L): L => {
-    const added = listSubnets(link).flatMap((subnet) =>
-      listOwn(link, subnet).map((address) => ({ address, prefix: subnet.prefix })),
-    );
+    const added = listSubnets(link).flatMap((subnet) => listOwn(link, subnet));
     return { ...link, addresses: [...link.addresses, ...added] };
   };
   const links = { interfaces: node.interfaces.map(withAddresses), devices: node.devices.map(withAddresses) };

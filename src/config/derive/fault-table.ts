@@ -7,6 +7,7 @@ import { listAnnouncements } from '../../cluster/provision/routing.ts';
 import { MAX_SEPARATE_SERVERS } from '../../cluster/server-pools.ts';
 import type { Hazard } from '../../core/model/hazard.ts';
 import { getDirectors, getNode, getRoutingDomains, isDirector } from '../../core/model/lookup.ts';
+import { findRestartDelayMs, hasTypedWork } from '../../core/model/machine.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { listNearestDirectors, losesGateway } from '../../core/model/routing-graph.ts';
 import { listNextHops } from '../../core/model/routing-protocols.ts';
@@ -67,10 +68,11 @@ export function listDrainedDirectors({ lab }: ScenarioContext): readonly LabNode
   return active.filter((node) => isDrainedByRoutes(lab, node) && isKnown(node) && !isServer(node)).slice(0, 1);
 }
 
-function listLinkFaults({ name, interfaces, isBlank }: LabNode): readonly FaultRow[] {
+function listLinkFaults(node: LabNode): readonly FaultRow[] {
+  const { name, interfaces } = node;
   const segments = [...new Set(interfaces.map(({ segment }) => segment))];
-  // The loss of a blank node is the cut of all its links.
-  if (isBlank && segments.length === 1) return [];
+  // The loss of such a node is the cut of all its links.
+  if (hasTypedWork(node) && segments.length === 1) return [];
   return segments.map((segment) => createRow('cut link', `cut:${name}@${segment}`));
 }
 
@@ -94,9 +96,12 @@ function listProgramFaults(node: LabNode, context: ScenarioContext): readonly Fa
       context.notes.warn(undefined, `a stopped or killed ${program}: ${reason}`);
       return hang;
     }
+    const toKillRow = (kind: string) => createRow(`killed ${program}`, `${kind}:${target}`);
+    const restarts = node.isCopy && findRestartDelayMs(node, program) !== undefined;
+    if (!listServingPrograms(node, context).includes(program))
+      return [stop, toKillRow(restarts ? 'crash' : 'kill'), hang];
     // A tracker may start a proxy again. The stop shows that, and the kill what happens if it cannot.
-    const kill = listServingPrograms(node, context).includes(program) ? 'disable' : 'kill';
-    return [stop, createRow(`killed ${program}`, `${kill}:${target}`), hang];
+    return [stop, ...(restarts ? [toKillRow('crash')] : []), toKillRow('disable'), hang];
   });
 }
 

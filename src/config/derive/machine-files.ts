@@ -53,6 +53,7 @@ export function withMachine(node: LabNode, machine: Machine, director?: Director
   ];
   return {
     ...node,
+    ...(machine.isCopy && { isCopy: true }),
     programs: listMachinePrograms(machine),
     files: { ...node.files, ...Object.fromEntries(includedFiles) },
     ...(main && { keepalived: main.file }),

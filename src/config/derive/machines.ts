@@ -53,7 +53,12 @@ export function listMachinePrograms(machine: Machine): readonly UserProgram[] {
   const listPorts = (name: string) => sockets.filter(({ unit }) => unit === name).map((s) => `${s.protocol}:${s.port}`);
   return machine.units
     .filter(({ isRunning }) => isRunning)
-    .map(({ name }) => ({ name, command: `systemctl start ${name}`, ready: [...new Set(listPorts(name))] }))
+    .map(({ name, restartDelayMs }) => ({
+      name,
+      command: `systemctl start ${name}`,
+      ready: [...new Set(listPorts(name))],
+      ...(restartDelayMs !== undefined && { restartDelayMs }),
+    }))
     .filter(({ name, ready }) => ready.length > 0 || BALANCER_UNIT.test(name));
 }
 
@@ -301,15 +306,10 @@ export function findAbsentServers({ cluster, nodes, machines }: Topology): reado
 
 /** Lists what the default scenario cannot show about blank nodes. */
 export function listMachineGaps(lab: Lab, machines: readonly Machine[]): readonly string[] {
-  // The holder of a sticky address is passed over.
-  const rebooted = lab.scenario.flatMap((step) =>
-    step.kind === 'reboot' && step.stickyAddresses.length === 0 ? step.nodes.slice(0, 1) : [],
+  const disabled = machines.flatMap(({ node, units }) =>
+    units.filter(({ isRunning, isEnabled }) => isRunning && !isEnabled).map(({ name }) => `${name} on ${node}`),
   );
-  const disabled = machines
-    .filter(({ node }) => !rebooted.includes(node))
-    .flatMap(({ node, units }) =>
-      units.filter(({ isRunning, isEnabled }) => isRunning && !isEnabled).map(({ name }) => `${name} on ${node}`),
-    );
+  const notEnabled = disabled.length > 0 ? `; not enabled: ${formatList(disabled)}` : '';
   const faulted = lab.scenario.flatMap((step) => (step.kind === 'fault' ? step.faults.map(({ node }) => node) : []));
   const servers = lab.nodes.filter(({ kind }) => kind === 'realserver').map(({ name }) => name);
   const spared = servers.filter((name) => !faulted.includes(name));
@@ -318,7 +318,8 @@ export function listMachineGaps(lab: Lab, machines: readonly Machine[]): readonl
   const withoutUnit = lab.nodes.filter(lacksKeepalivedUnit).map(({ name }) => name);
   return [
     withoutUnit.length > 0 && `faults and reloads of keepalived on ${formatList(withoutUnit)}: start it with systemctl`,
-    disabled.length > 0 && `further reboots; not enabled: ${formatList(disabled)}`,
+    machines.some(({ isCopy }) => !isCopy) &&
+      `power-offs and reboots of blank nodes, which only a copy takes${notEnabled}`,
     servers.length === 0 && 'the servers behind the directors, if any: no other node has `kind: realserver`',
     spared.length > 0 &&
       `the failure of ${formatList(spared)}: lvslab found no service of its own there, or an alike server is tested`,

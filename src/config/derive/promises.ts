@@ -63,6 +63,8 @@ function findGap(
   const [fault] = step.faults;
   const roles = context.servers.filter((role) => role.service.name === service.name);
   const failed = roles.filter((role) => listStepFaults(step).some((one) => disables(one, role)));
+  if (fault.kind === 'crash')
+    return { reason: `systemd's restart of ${fault.program} did not end the outage`, breaksPromise: true };
   if (row.service) return failed.length > 0 ? describeFallbackGap(roles, failed) : undefined;
   if (getNode(context.lab, fault.node).kind === 'switch') return findSwitchGap(fault, service, roles, context);
   if (yieldsWithoutQuorum(fault, service, context))

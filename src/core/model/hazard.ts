@@ -1,5 +1,4 @@
 const SERVER_HAZARDS = ['lost server', 'closed port', 'hung server', 'all servers down'] as const;
-export const REBOOT_HAZARDS = ['rebooted director', 'rebooted server'] as const;
 const PART_HAZARDS = [
   'lost director',
   'drained director',
@@ -8,7 +7,9 @@ const PART_HAZARDS = [
   'lost switch',
   'cut switch link',
   ...SERVER_HAZARDS,
-  ...REBOOT_HAZARDS,
+  'rebooted director',
+  'rebooted server',
+  'rebooted switch',
 ] as const;
 
 /** The name of a fault of the default scenario, by which a lab file accepts its harm. */

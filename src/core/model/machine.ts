@@ -4,12 +4,11 @@ import type { Listener } from './proxy.ts';
 import type { IpvsTimeouts } from './service.ts';
 import { KEEPALIVED } from './step.ts';
 
-/** The commands that restore a node after a test has rebooted it. They stay there, with their log, for the user to read. */
-export const RESTORE_FILE = '/lab/machine/after-reboot.sh';
-
 /** What was found on a running blank node. */
 export interface Machine {
   readonly node: string;
+  /** Set if a copy of it is tested. */
+  readonly isCopy?: true;
   /** The local copy of each program's main file, by the program's name. `ipvsadm` has the rules of the kernel's table. */
   readonly files: Readonly<Record<string, string>>;
   /** The files that a program was started with, other than the one at its `usualPath`. */
@@ -34,11 +33,23 @@ interface Unit {
   readonly isRunning: boolean;
   readonly hasFailed: boolean;
   readonly isEnabled: boolean;
+  /** Undefined unless systemd restarts it after SIGKILL. */
+  readonly restartDelayMs?: number | undefined;
 }
 
 /** Returns whether a lab has blank nodes whose programs, and therefore whose services and steps, are not known yet. */
 export function hasUnreadNodes({ nodes }: Lab): boolean {
   return nodes.some(({ isBlank, programs }) => isBlank && !programs);
+}
+
+/** Returns whether a power-off would discard what the user has typed into a node. */
+export function hasTypedWork({ isBlank, isCopy }: LabNode): boolean {
+  return isBlank === true && !isCopy;
+}
+
+/** Returns how long systemd waits before it restarts a node's killed program. Undefined if it does not. */
+export function findRestartDelayMs({ programs = [] }: LabNode, program: string | undefined): number | undefined {
+  return programs.find(({ name }) => name === program)?.restartDelayMs;
 }
 
 /** Returns whether a blank node has a keepalived.conf that systemd does not run. Faults reach programs only through systemd. */

@@ -65,6 +65,8 @@ export interface LabNode {
   readonly manual: boolean;
   /** Set if it is a Debian machine with systemd, which the user configures in a shell (images/machine). */
   readonly isBlank?: true;
+  /** Set if it is the copy of a blank node in virtual time, so that a fault cannot harm the user's work. */
+  readonly isCopy?: true;
   /** Set if its files and its `setup` come from a folder that mirrors a machine. */
   readonly isMirrored?: true;
   /** The script that restores a blank node's saved state at its first boot. */
@@ -129,6 +131,8 @@ export interface UserProgram {
   readonly configPaths?: readonly string[];
   /** A command that validates those files. Its words have no spaces. */
   readonly check?: string;
+  /** How long systemd waits before it restarts the killed program. Absent if it does not. */
+  readonly restartDelayMs?: number;
 }
 
 /** A response. If several match a request, the first applies. */
@@ -178,6 +182,8 @@ export type StandInPort = Speech & {
 export interface HostAddress {
   readonly address: string;
   readonly prefix: number;
+  /** Set if no node has it. It only tells the model which subnet its link is on. */
+  readonly isPlaceholder?: true;
 }
 
 export interface Interface {

@@ -97,14 +97,11 @@ export type Step = StepBase &
       }
   );
 
-/** Reboots one blank node. Only the default scenario has this step. */
+/** Reports what the copies of some blank nodes have lost in their first boot. Only the default scenario has this step. */
 export interface RebootStep {
   readonly kind: 'reboot';
   readonly hazard: Extract<Hazard, `rebooted ${string}`>;
-  /** The candidates, the best first. */
   readonly nodes: readonly string[];
-  /** The addresses that may stay with the node that takes them over. Their holder could not be restored. */
-  readonly stickyAddresses: readonly string[];
   readonly isAccepted: boolean;
 }
 

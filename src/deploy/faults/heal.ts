@@ -4,7 +4,6 @@ import type { Fault } from '../../core/model/step.ts';
 import { createUndoFailure, describeJournalEntry, type JournalEntry, readJournal } from '../changes.ts';
 import { refreshPrograms } from '../edit/try-files.ts';
 import { type LabExecutor, ObservationError } from '../lab-executor.ts';
-import { undoReboot } from '../machines/reboot.ts';
 import { healFault, parseJournalFaults, reinjectFaults } from './active.ts';
 import { describeExitAfterRestart } from './program.ts';
 
@@ -15,8 +14,6 @@ const PENDING_COMMAND_TIMEOUT_MS = 20_000;
 export interface HealProgress {
   readonly text: string;
   readonly timeUs?: number;
-  /** Whether a part of the change could not be undone. */
-  readonly isPartial?: boolean;
 }
 
 /** Returns whether there may be something to heal: an injected fault, or a node or program that exited on its own. */
@@ -60,9 +57,7 @@ export async function undoLeftoverChanges(executor: LabExecutor, bootTimeoutMs: 
   if (leftovers.length > 0) {
     emit({ type: 'note', text: `undoing what an earlier test left in ${name}: ${list(leftovers)}` });
     await executor.waitForChangeCommands(PENDING_COMMAND_TIMEOUT_MS);
-    await undoEntries(executor, leftovers.toReversed(), bootTimeoutMs, ({ text, isPartial }) => {
-      if (isPartial) emit({ type: 'note', text });
-    });
+    await undoEntries(executor, leftovers.toReversed(), bootTimeoutMs, () => undefined);
   }
   if (others.length > 0)
     emit({
@@ -91,12 +86,6 @@ async function undoEntries(
   report: (progress: HealProgress) => void,
 ): Promise<void> {
   const undo = async (change: JournalEntry): Promise<void> => {
-    if ('rebooted' in change) {
-      const { unrestored = [] } = (await undoReboot(executor, change)) ?? {};
-      const isPartial = unrestored.length > 0;
-      report({ isPartial, text: `undone: ${change.what}${isPartial ? `, except for ${unrestored.join(', ')}` : ''}` });
-      return;
-    }
     if (!('fault' in change)) {
       const runUndo = async (undoExecutor: LabExecutor) => {
         const startUs = await undoExecutor.runTimed(change.node, change.command);

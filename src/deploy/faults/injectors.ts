@@ -59,7 +59,14 @@ import {
   stopNode,
   updateServerWeight,
 } from './node.ts';
-import { findProgramObstacle, restartFaultTarget, resumeProgram, reviveKeepalived, signalProgram } from './program.ts';
+import {
+  crashProgram,
+  findProgramObstacle,
+  restartFaultTarget,
+  resumeProgram,
+  reviveKeepalived,
+  signalProgram,
+} from './program.ts';
 import { findReloadObstacle, healReload, injectReload, type ReloadInjection } from './reload.ts';
 import { buildHealthCheckDropRules, changeProxyServers } from './servers.ts';
 
@@ -145,6 +152,16 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
       const script = 'rm -f "/run/disabled-$1"; [ ! -e "/usr/sbin/$1" ] || chmod a+x "/usr/sbin/$1"';
       await executor.run(fault.node, shellCommand(script, fault.program ?? ''));
       const timeUs = await restartFaultTarget(executor, fault, others, bootTimeoutMs);
+      await reviveKeepalived(executor, fault, others);
+      return timeUs;
+    },
+  },
+  crash: {
+    findObstacle: findProgramObstacle,
+    inject: crashProgram,
+    async heal(executor, fault, others) {
+      // The unit may have reached its start limit, or have no Restart=.
+      const timeUs = await executor.runTimed(fault.node, ['svc', 'start', fault.program ?? '']);
       await reviveKeepalived(executor, fault, others);
       return timeUs;
     },

@@ -2,6 +2,7 @@ import { getAnnouncingDomains, type TimestampUs } from '../../cluster/faults/fau
 import { listAnnouncements } from '../../cluster/provision/routing.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, getNode, getRealServerName } from '../../core/model/lookup.ts';
+import { hasTypedWork } from '../../core/model/machine.ts';
 import { getRoutingDaemon } from '../../core/model/routing-protocols.ts';
 import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import type { Fault } from '../../core/model/step.ts';
@@ -13,6 +14,7 @@ import { hasHttpStatus } from '../../runtime/engine/engine-error.ts';
 import { getFabricPorts } from '../../runtime/fabric/wiring.ts';
 import { type LabExecutor, ObservationError } from '../lab-executor.ts';
 import { acquireLabLock } from '../lab-lock.ts';
+import { retypeAfterBoot } from '../machines/copy.ts';
 import { PlanRunner } from '../plan-runner.ts';
 import { getRunningKernels, getStartedNodes, reconcile } from '../reconcile.ts';
 import { waitFor } from '../wait.ts';
@@ -96,8 +98,10 @@ export async function reconnectNode(executor: LabExecutor, node: string): Promis
 /** Ends a node's container and removes its links. Returns the time just before. */
 export async function powerOff(executor: LabExecutor, node: string): Promise<TimestampUs> {
   const timeUs = await executor.nowUs();
-  if (getNode(executor.lab, node).isBlank) await flushFiles(executor, node);
-  await terminateInit(executor, node);
+  const { isCopy } = getNode(executor.lab, node);
+  if (hasTypedWork(getNode(executor.lab, node))) await flushFiles(executor, node);
+  // The first process of a copy is systemd, which SIGTERM does not end.
+  await (isCopy ? executor.engine.kill(executor.getContainerId(node)) : terminateInit(executor, node));
   // A socket that is still closing keeps the node's network namespace alive, and its links with it.
   await deleteLinks(executor, node);
   return timeUs;
@@ -150,6 +154,8 @@ export async function restartExitedNodes(executor: LabExecutor, kept: readonly s
     await lock?.begin(getStartedNodes(plan));
     await new PlanRunner(engine, { ...lab, nodes }, kernels, running, options).run(plan);
     await lock?.commit();
+    if (nodes.some(({ isCopy }) => isCopy))
+      await Promise.all(getStartedNodes(plan).map((node) => retypeAfterBoot(executor, node)));
   } finally {
     lock?.release();
   }

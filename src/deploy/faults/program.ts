@@ -100,6 +100,18 @@ export async function signalProgram(
   return stoppedAtUs ?? signalledAtUs;
 }
 
+/**
+ * Kills every process of a program, and lets systemd do what its unit says.
+ * @throws ObservationError if one of them stays.
+ */
+export async function crashProgram(executor: LabExecutor, fault: Fault): Promise<TimestampUs> {
+  const pids = await listProcesses(executor, fault);
+  const signalledAtUs = await sendSignals(executor, fault, SIGNALS.kill, pids);
+  const haveExited = async () => (await listLiveStates(executor, fault, pids)).length === 0;
+  if (await waitFor(executor, haveExited, { timeoutMs: SIGNAL_TIMEOUT_MS, intervalMs: 20 })) return signalledAtUs;
+  throw new ObservationError(`${fault.text} had no effect: ${describeFaultTarget(fault)} did not react to its signal`);
+}
+
 /** Returns the state codes (ps(1)) of those processes that have not exited. */
 async function listLiveStates(
   executor: LabExecutor,
@@ -155,8 +167,8 @@ const RESTART_SCRIPTS = {
 } as const;
 
 /**
- * Keeps systemd from restarting a killed keepalived or routing daemon, or lets it again. Otherwise a race between the restart
- * and the peers' timers would decide whether there is a failover.
+ * Keeps systemd from restarting a killed keepalived or routing daemon, or lets it again. `kill` lasts until it is healed, and
+ * `crash` is the fault that includes the restart.
  */
 async function changeRestarts(executor: LabExecutor, fault: Fault, action: keyof typeof RESTART_SCRIPTS) {
   const { node, program = '' } = fault;

@@ -10,11 +10,12 @@ import { Failure } from '../../core/errors/failure.ts';
 import type { KernelChoice, KernelName } from '../../core/model/keywords.ts';
 import type { CustomBuilds, Lab } from '../../core/model/lab.ts';
 import { getByName, getNode } from '../../core/model/lookup.ts';
+import { hasTypedWork } from '../../core/model/machine.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { KEEPALIVED } from '../../core/model/step.ts';
 import { DiskCache } from '../../core/util/disk-cache.ts';
 import { addMachine, getImageTag, type Image, insertBelowCustomFiles, NODE_IMAGE } from '../../nodes/images/images.ts';
-import { HOST_KERNEL, kernels, PASSTHROUGH_KERNEL } from '../../nodes/kernels/index.ts';
+import { GUEST_KERNEL, HOST_KERNEL, kernels, PASSTHROUGH_KERNEL } from '../../nodes/kernels/index.ts';
 import { buildKernelProbeTarget, type KernelAvailability, type KernelProbeTarget } from '../../nodes/kernels/kernel.ts';
 import { addBuild, type Build, resolveBuild, toBuild, validateBuild } from '../../programs/builds.ts';
 import type { Driver } from '../../programs/drivers/driver.ts';
@@ -130,7 +131,9 @@ export function getRequestedKernel(lab: Lab, node: LabNode): KernelChoice {
 export function getLabImages(lab: Lab): readonly Image[] {
   const images = getLabDrivers(lab).map(getDriverImage);
   // A blank node's image is built on that of its kernel.
-  const nodeImages = lab.nodes.flatMap((node) => (node.isBlank ? [] : getNodeImage(lab, node, HOST_KERNEL)));
+  const nodeImages = lab.nodes
+    .filter((node) => !hasTypedWork(node))
+    .map((node) => getNodeImage(lab, node, HOST_KERNEL));
   const upgradeImages = getUpgradeImages(lab);
   const newVersionImages = lab.change?.labs ? getLabImages(lab.change.labs.new) : [];
   return [NODE_IMAGE, ...images, ...nodeImages, ...upgradeImages, ...newVersionImages];
@@ -193,7 +196,8 @@ function getDriverImage(driver: Driver): Image {
  */
 export function getNodeImage(lab: Lab, node: LabNode, kernel: KernelName): Image {
   const target = { image: () => getRequiredDriver(node).image(), features: listKernelFeatures(lab, node) };
-  const base = getImageWithKernel(kernel, target, lab.builds);
+  // A copy has the image of its original.
+  const base = getImageWithKernel(node.isCopy ? GUEST_KERNEL : kernel, target, lab.builds);
   return PROGRAM_BUILDS.reduce(
     (parent, builds) => withBuild(parent, builds, resolveBuild(builds, lab, node), node),
     node.isBlank

@@ -54,7 +54,7 @@ export function isOptionalFeature(lab: Lab, request: FeatureRequest): boolean {
   // DPVS's keepalived subscribes to them whether or not it tracks a process.
   if (node && findMachineSupport(node) && feature === 'process events' && request.program === KEEPALIVED)
     return !listKernelFeatures(lab, node).includes('processes');
-  if (node?.isBlank) return SYSTEM_FEATURE.test(feature);
+  if (node ? node.isBlank : lab.nodes.some(({ isBlank }) => isBlank)) return SYSTEM_FEATURE.test(feature);
   if (!node || !mayFilterIgmp(lab, request)) return false;
   // A setup script or a fault can replace the generated file.
   const hasOwnConf = getMainPath(KEEPALIVED) in listOwnFiles(node);

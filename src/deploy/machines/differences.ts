@@ -1,72 +1,91 @@
-// Compares a blank node before and after a reboot.
+// Compares a node with its copy: which commands the copy still needs, and what differs that no command can make.
 
 import { isDeepStrictEqual } from 'node:util';
 import { FIRST_EPHEMERAL_PORT } from '../../core/net/ports.ts';
 import { quoteArgument } from '../../core/util/shell.ts';
+import { isManagedCommand, type ManagedState } from '../../programs/managed-state.ts';
 import {
   AUTOMATIC_SYSCTL,
+  DEVICE_MODULES,
+  FOREIGN_PROTOCOL,
   formatHereDocument,
   listDaemonCommands,
   listFirewallCommands,
+  listFrrStatements,
   listIpvsCommands,
   listLinkCommands,
   listModuleCommands,
   listObjectCommands,
+  listOwnLinks,
   MANAGED_TABLES,
   parseSysctls,
   subtract,
 } from './restore-script.ts';
-import { parseLinks, parseUnits, type Sections } from './state.ts';
+import { parseLinks, parseUnits, type Sections, type TypedState } from './state.ts';
 
-/** A node's state, and its network when it booted. */
-export interface BootState {
-  readonly initial: Sections;
-  readonly state: Sections;
+/** The node of which a copy is made. */
+export interface Original extends TypedState {
+  /** Any other node may run on another kernel, with other devices and defaults. */
+  readonly isBlank: boolean;
+  readonly managed: ManagedState;
 }
 
-export interface Differences {
-  /** Each thing that did not last, in words or as the command that had made it. */
+/**
+ * In the order in which a node needs them. A `loader` is a service that sets up the network and exits, and a `manager` is a daemon
+ * that adds addresses and starts other services.
+ */
+export const STAGES = ['settings', 'loaders', 'network', 'programs', 'managers'] as const;
+export type Stage = (typeof STAGES)[number];
+
+/** Something that was typed into the original. */
+export interface Change {
+  readonly stage: Stage;
+  /** What the copy lacks, in words or as the command that had made it. */
   readonly lost: readonly string[];
-  /** The commands that bring them back. */
   readonly commands: readonly string[];
 }
 
-const NONE: Differences = { lost: [], commands: [] };
-/** Their defaults follow from the free memory, which varies from boot to boot. */
-const SIZE_SYSCTL = /mem|max|thresh/;
+const MANAGER_UNITS = ['keepalived', 'corosync', 'pacemaker', 'heartbeat', 'ldirectord'];
+/** Their defaults follow from the memory, and some differ between network namespaces. */
+const SIZE_SYSCTL = /mem|max|thresh|buckets|entries|lfactor/;
+/** The sysctls that decide where packets go, and that every node begins with alike. */
+const FORWARDING_SYSCTL =
+  /^net\/ipv4\/(ip_forward|ip_nonlocal_bind|conf\/(?!default)[^/]+\/(arp_(ignore|announce|filter)|rp_filter|accept_local|proxy_arp))$/;
 /** Merely looking at the table loads the module, with these. */
 const DEFAULT_IPVS_TIMEOUTS = 'ipvsadm --set 900 120 300';
+/** Matches the creation of a device that has settings beyond those of `listLinkCommands`. */
+const COMPLEX_DEVICE = /^ip link add .* type (?!(dummy|vlan|macvlan|ipip|gre|gretap|sit|ip6tnl|ip6gre)\b)/;
 
-function describeCommands(commands: readonly string[]): Differences {
-  const shorten = (command: string) =>
-    command.replace(/ (broadcast|scope) \S+| << .*/gs, '').replace(' append ', ' add ');
-  const describe = (command: string) =>
-    command.startsWith('vtysh ') ? "FRR's running configuration" : `\`${shorten(command)}\``;
-  return { lost: commands.map(describe), commands };
+function toChange(stage: Stage, command: string): Change {
+  const shortened = command.replace(/ (broadcast|scope) \S+| << .*/gs, '').replace(' append ', ' add ');
+  const lost = command.startsWith('vtysh ') ? "FRR's running configuration" : `\`${shortened}\``;
+  return { stage, lost: [lost], commands: [command] };
 }
 
-function compareSysctls(before: BootState, after: BootState): Differences {
-  const [values, oldDefaults, newDefaults] = [
-    parseSysctls(after.state),
-    parseSysctls(before.initial),
-    parseSysctls(after.initial),
-  ];
-  const isDefaultSize = (key: string, value: string) =>
-    SIZE_SYSCTL.test(key) && value === oldDefaults.get(key) && values.get(key) === newDefaults.get(key);
-  const changed = [...parseSysctls(before.state)].filter(
-    ([key, value]) => value !== values.get(key) && !AUTOMATIC_SYSCTL.test(key) && !isDefaultSize(key, value),
-  );
-  const hasLostForwarding = changed.some(([key]) => key === 'net/ipv4/ip_forward');
-  // Those of a lost device or module go without saying, and so do those that ip_forward sets.
-  const isImplied = (key: string) =>
-    !values.has(key) || (hasLostForwarding && /^net\/ipv4\/conf\/(.+\/forwarding|all\/accept_redirects)$/.test(key));
-  return {
-    lost: changed.flatMap(([key, value]) => (isImplied(key) ? [] : `${key.replaceAll('/', '.')} = ${value}`)),
-    commands: formatHereDocument(
-      'sysctl --quiet --ignore --load=-',
-      changed.map(([key, value]) => `${key} = ${value}`),
-    ),
+function compareSysctls({ state, initial, isBlank }: Original, copy: Sections): readonly Change[] {
+  const [values, defaults] = [parseSysctls(copy), parseSysctls(initial)];
+  const isCompared = (key: string, value: string) => {
+    if (!isBlank) return FORWARDING_SYSCTL.test(key);
+    const isDefaultSize = SIZE_SYSCTL.test(key) && value === (defaults.get(key) ?? value);
+    return !isDefaultSize && !AUTOMATIC_SYSCTL.test(key);
   };
+  // One of a missing device or module is compared once the copy has that.
+  const changed = [...parseSysctls(state)].filter(
+    ([key, value]) => values.has(key) && value !== values.get(key) && isCompared(key, value),
+  );
+  if (changed.length === 0) return [];
+
+  const hasLostForwarding = changed.some(([key]) => key === 'net/ipv4/ip_forward');
+  const isImplied = (key: string) =>
+    hasLostForwarding && /^net\/ipv4\/conf\/(.+\/forwarding|all\/accept_redirects)$/.test(key);
+  const lateModules = (copy['late-modules'] ?? []).map((line) => line.split(' '));
+  const describe = ([key, value]: [string, string]) => {
+    const [module] = lateModules.find(([, folder]) => key.startsWith(`${folder}/`)) ?? [];
+    return `${key.replaceAll('/', '.')} = ${value}${module ? ` (${module} is not in modules-load.d)` : ''}`;
+  };
+  const lines = changed.map(([key, value]) => `${key} = ${value}`);
+  const commands = formatHereDocument('sysctl --quiet --ignore --load=-', lines);
+  return [{ stage: 'settings', lost: changed.filter(([key]) => !isImplied(key)).map(describe), commands }];
 }
 
 /** Returns the lines of a firewall by their chain. Only the order within a chain has an effect, and an empty table has none. */
@@ -91,71 +110,168 @@ function groupFirewallRules(state: Sections): ReadonlyMap<string, readonly strin
   return groups;
 }
 
-function compareFirewalls(before: Sections, after: Sections): Differences {
-  if (isDeepStrictEqual(groupFirewallRules(before), groupFirewallRules(after))) return NONE;
-  const tables = (after['nft'] ?? []).flatMap((line) => /^table (\w+ [\w.-]+)/.exec(line)?.[1] ?? []);
-  const deletions = subtract(tables, MANAGED_TABLES).map((table) => `nft delete table ${table}`);
-  if (after['ipset']) deletions.push('ipset destroy');
-  return { lost: ['the firewall rules'], commands: [...deletions, ...listFirewallCommands(before)] };
+function listNftTables({ nft = [] }: Sections): readonly string[] {
+  return nft.flatMap((line) => /^table (\w+ [\w.-]+)/.exec(line)?.[1] ?? []);
 }
 
-function compareTables(before: Sections, after: Sections): Differences {
-  const listRules = (state: Sections) => listIpvsCommands({ 'ipvs-table': state['ipvs-table'] ?? [] });
-  if (isDeepStrictEqual(listRules(before).toSorted(), listRules(after).toSorted())) return NONE;
-  return { lost: ['the IPVS table'], commands: ['ipvsadm --clear', ...listRules(before)] };
+function compareFirewalls(original: Sections, copy: Sections): readonly Change[] {
+  if (isDeepStrictEqual(groupFirewallRules(original), groupFirewallRules(copy))) return [];
+  const tables = new Set([...listNftTables(original), ...listNftTables(copy)]);
+  const deletions = subtract([...tables], MANAGED_TABLES).map((table) => `nft delete table ${table}`);
+  if (original['ipset'] ?? copy['ipset']) deletions.push('ipset destroy');
+  const commands = [...deletions, ...listFirewallCommands(original)];
+  return [{ stage: 'network', lost: ['the firewall rules'], commands }];
+}
+
+function listTableCommands(state: Sections): readonly string[] {
+  return listIpvsCommands({ 'ipvs-table': state['ipvs-table'] ?? [] });
 }
 
 function listIpvsSettings(state: Sections): readonly string[] {
   return subtract(listIpvsCommands({ ...state, 'ipvs-table': [] }), [DEFAULT_IPVS_TIMEOUTS]);
 }
 
-function compareUnits(before: Sections, after: Sections): Differences {
-  const listActive = (state: Sections) => parseUnits(state).filter((unit) => unit.state === 'active');
-  const listMissing = (one: Sections, other: Sections) =>
-    listActive(one).filter(({ name }) => !listActive(other).some((unit) => unit.name === name));
-  const stopped = listMissing(before, after);
-  const started = listMissing(after, before).filter(({ subState }) => subState === 'running');
-  return {
-    lost: [
-      ...stopped.map(({ name, isEnabled }) => `${name} (${isEnabled ? 'did not start' : 'not enabled'})`),
-      ...started.map(({ name }) => `\`systemctl stop ${name}\``),
-    ],
-    commands: [
-      ...started.map(({ name }) => `systemctl stop ${quoteArgument(name)}`),
-      ...stopped.map(({ name }) => `svc start ${quoteArgument(name)}`),
-    ],
-  };
+function compareTables({ state, managed }: Original, copy: Sections): readonly Change[] {
+  const listTyped = (one: Sections) => listTableCommands(one).filter((command) => !isManagedCommand(managed, command));
+  const [expected, actual] = [listTyped(state), listTyped(copy)];
+  if (isDeepStrictEqual(expected.toSorted(), actual.toSorted())) return [];
+  const deletions = actual.flatMap((command) => /^ipvsadm -A (\S+ \S+( -6)?)/.exec(command)?.[1] ?? []);
+  const commands = [...deletions.map((service) => `ipvsadm -D ${service}`), ...expected];
+  return [{ stage: 'network', lost: ['the IPVS table'], commands }];
 }
 
-/** Lists the sockets and the addresses that programs have made. */
-function listProgramEffects(state: Sections): readonly string[] {
-  const sockets = (state['listeners'] ?? []).flatMap((line) => {
+function listActiveUnits(state: Sections) {
+  return parseUnits(state).filter((unit) => unit.state === 'active');
+}
+
+/** Lists the daemons of a node that add addresses and start other services. */
+export function listManagers(state: Sections): readonly string[] {
+  return MANAGER_UNITS.filter((name) => listActiveUnits(state).some((unit) => unit.name === name));
+}
+
+function compareUnits(original: Sections, copy: Sections): readonly Change[] {
+  const listMissing = (one: Sections, other: Sections) =>
+    listActiveUnits(one).filter(({ name }) => !listActiveUnits(other).some((unit) => unit.name === name));
+  const starts = listMissing(original, copy).map(({ name, subState, isEnabled }): Change => {
+    const isLoader = subState === 'exited' || name === 'firewalld';
+    const ownStage = isLoader ? 'loaders' : 'programs';
+    return {
+      stage: MANAGER_UNITS.includes(name) ? 'managers' : ownStage,
+      lost: [`${name} (${isEnabled ? 'did not start' : 'not enabled'})`],
+      commands: [`svc start ${quoteArgument(name)}`],
+    };
+  });
+  const stops = listMissing(copy, original)
+    .filter(({ subState }) => subState === 'running')
+    .map(({ name }) => toChange('programs', `systemctl stop ${quoteArgument(name)}`));
+  return [...stops, ...starts];
+}
+
+/** Lists what was typed into the original, and is missing from its copy. */
+export function listChanges(original: Original, copy: Sections): readonly Change[] {
+  const { state, managed, isBlank } = original;
+  const listMissing = (list: (one: Sections) => readonly string[]) => subtract(list(state), list(copy));
+  const toChanges = (stage: Stage, commands: readonly string[]) =>
+    commands.filter((command) => !isManagedCommand(managed, command)).map((command) => toChange(stage, command));
+  const listMachineCommands = (one: Sections) => [
+    ...(one['hostname'] ?? []).map((name) => `hostname ${quoteArgument(name)}`),
+    ...listModuleCommands(one),
+    ...listLinkCommands(one).filter((command) => !COMPLEX_DEVICE.test(command)),
+  ];
+  const { deletions, additions } = listObjectCommands(copy, state);
+  return [
+    ...toChanges('settings', isBlank ? listMissing(listMachineCommands) : []),
+    ...compareSysctls(original, copy),
+    ...toChanges('network', [...deletions, ...additions, ...listMissing(listIpvsSettings)]),
+    ...compareFirewalls(state, copy),
+    ...compareTables(original, copy),
+    ...compareUnits(state, copy),
+    ...toChanges('programs', listMissing(listDaemonCommands)),
+  ];
+}
+
+/** Lists the addresses that a node's daemons have added. */
+export function listManagedAddresses(managed: ManagedState, state: Sections): readonly string[] {
+  return parseLinks(state)
+    .filter(({ ifname }) => ifname !== 'lo')
+    .flatMap((link) => link.addr_info)
+    .flatMap(({ local }) => (managed.addresses.includes(local) ? local : []))
+    .sort();
+}
+
+function listSockets({ listeners = [] }: Sections): readonly string[] {
+  return listeners.flatMap((line) => {
     const [protocol, , , , local = ''] = line.split(/\s+/);
     const port = Number(local.split(':').at(-1));
-    return port < FIRST_EPHEMERAL_PORT ? `${protocol} port ${port}` : [];
+    return port < FIRST_EPHEMERAL_PORT ? `a socket on ${protocol} ${local}` : [];
   });
-  const addresses = parseLinks(state)
-    .flatMap((link) => link.addr_info)
-    .filter(({ protocol, scope }) => protocol !== undefined && scope === 'global');
-  return [...new Set(sockets), ...addresses.map(({ local }) => `the address ${local}`)];
 }
 
-export function compareBoots(before: BootState, after: BootState): Differences {
-  const listLost = (list: (state: Sections) => readonly string[]) => subtract(list(before.state), list(after.state));
-  const { deletions, additions } = listObjectCommands(after.state, before.state);
-  const network = [
-    describeCommands([...listLost(listModuleCommands), ...deletions, ...listLost(listLinkCommands)]),
-    compareSysctls(before, after),
-    describeCommands(additions),
-    compareFirewalls(before.state, after.state),
-    compareTables(before.state, after.state),
-    describeCommands(listLost(listIpvsSettings)),
+/** The IDs of next hops, and their order, differ from run to run. */
+function listLearntRoutes({ routes4 = [], routes6 = [] }: Sections): readonly string[] {
+  const learnt = [...routes4, ...routes6].filter((line) => FOREIGN_PROTOCOL.test(line) && !/ proto kernel/.test(line));
+  return learnt.map((line) => {
+    const gateways = [...line.matchAll(/ via (?:inet6 )?(\S+)/g)].map(([, gateway]) => ` via ${gateway}`);
+    return `the route ${/^(\S+ )?\S*[.:]\S*|^\S+/.exec(line.replace(/ via .*/, ''))?.[0]}${gateways.sort().join('')}`;
+  });
+}
+
+function listManagedRules(state: Sections): readonly string[] {
+  const tables = `${state['nft']?.join('\n')}\n`.match(/^table .*?^\}$/gms) ?? [];
+  return tables
+    .filter((table) => MANAGED_TABLES.some((name) => table.startsWith(`table ${name} `)))
+    .flatMap((table) => table.split('\n').map((line) => `the firewall rule \`${line.trim()}\``));
+}
+
+function listDevices(state: Sections): readonly string[] {
+  return listOwnLinks(state).flatMap(({ ifname, address, linkinfo }) => {
+    if (DEVICE_MODULES[ifname]) return [];
+    // Only an interface of the lab has a fixed address.
+    const isInterface = [undefined, 'veth'].includes(linkinfo?.info_kind);
+    return isInterface ? `${ifname} with the MAC address ${address}` : `the device ${ifname}`;
+  });
+}
+
+/** Lists what follows from a node's programs, and what no command of `listChanges` can make. */
+function listEffects({ managed, isBlank }: Original, state: Sections): readonly string[] {
+  // A default qdisc has no handle, and the lab adds those for filters.
+  const qdiscs = (state['qdiscs'] ?? []).filter((line) => !/^qdisc (\S+ 0:|clsact|ingress) /.test(line));
+  return [
+    ...(isBlank ? [...listDevices(state), ...(state['others'] ?? [])] : []),
+    ...qdiscs.map((line) => `the ${line.replace(/ \w+: (dev \S+) .*/, ' on $1')}`),
+    ...(state['namespaces'] ?? []).map((line) => `the network namespace ${line.split(' ')[0]}`),
+    ...listManagedAddresses(managed, state).map((address) => `the address ${address}`),
+    ...[...listTableCommands(state), ...listIpvsSettings(state)].map((command) => `\`${command}\``),
+    ...listSockets(state),
+    ...listFrrStatements(state['frr']).map((line) => `FRR's \`${line}\``),
+    ...listLearntRoutes(state),
+    ...listManagedRules(state),
   ];
-  const programs = [compareUnits(before.state, after.state), describeCommands(listLost(listDaemonCommands))];
-  // A program that is missing explains much of the rest.
-  const causes = [...programs, ...network].flatMap(({ lost }) => lost);
-  return {
-    lost: causes.length > 0 ? causes : listLost(listProgramEffects),
-    commands: [...network, ...programs].flatMap(({ commands }) => commands),
-  };
+}
+
+/** Lists the sysctls that the user has changed, and that the copy cannot have because they belong to the whole kernel. */
+export function listGlobalSysctls({ state, initial }: Original, copy: Sections) {
+  const [values, defaults] = [parseSysctls(copy), parseSysctls(initial)];
+  return [...parseSysctls(state)].flatMap(([key, value]) => {
+    const defaultValue = defaults.get(key) ?? value;
+    if (values.has(key) || value === defaultValue || AUTOMATIC_SYSCTL.test(key)) return [];
+    const defaultNumbers = defaultValue.split(/\s+/).map(Number);
+    const isRaised = value.split(/\s+/).every((word, i) => Number(word) >= Number(defaultNumbers[i]));
+    return { name: key.replaceAll('/', '.'), isRaised };
+  });
+}
+
+/** Describes the first difference between a node and its copy, such as "lacks the address 10.0.0.100". Undefined if there is none. */
+export function describeDifference(original: Original, copy: Sections): string | undefined {
+  const [expected, actual] = [listEffects(original, original.state), listEffects(original, copy)];
+  // The copy keeps the default of a raised limit, which can only make its test harder.
+  const lowered = listGlobalSysctls(original, copy).filter(({ isRaised }) => !isRaised);
+  const [missing] = [
+    ...listChanges(original, copy).flatMap(({ lost }) => lost),
+    ...subtract(expected, actual),
+    ...lowered.map(({ name }) => `its own ${name}`),
+  ];
+  const [extra] = subtract(actual, expected);
+  if (missing !== undefined) return `lacks ${missing}`;
+  return extra && `has ${extra}`;
 }

@@ -1,12 +1,21 @@
-// Writes the commands that take a new blank node to a saved state. The network is restored before systemd starts, so a
-// daemon finds its addresses and table entries as it would after a crash, and adopts or removes them.
+// Writes the commands that take a new blank node to a saved state. The network is restored before systemd starts. What a
+// daemon manages is left to that daemon, so that an edit of its files takes effect.
 
 import { posix } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import { quoteArgument } from '../../core/util/shell.ts';
-import { type MachineLink, parseFileChanges, parseLinks, parseUnits, type Sections } from './state.ts';
+import { isManagedCommand } from '../../programs/managed-state.ts';
+import {
+  type MachineLink,
+  parseFileChanges,
+  parseLinks,
+  parseManagedState,
+  parseUnits,
+  type Sections,
+} from './state.ts';
 
 /** The devices that a module creates by itself. */
-const DEVICE_MODULES: Readonly<Record<string, string>> = {
+export const DEVICE_MODULES: Readonly<Record<string, string>> = {
   tunl0: 'ipip',
   gre0: 'ip_gre',
   gretap0: 'ip_gre',
@@ -22,7 +31,10 @@ const VIRTUAL_MAC_PREFIX = '00:00:5e:00:0';
 /** The tables of nftables that their daemons create again. */
 export const MANAGED_TABLES = ['inet firewalld', 'ip keepalived', 'ip6 keepalived'];
 /** Matches a route or rule of the kernel or of a daemon. */
-const FOREIGN_PROTOCOL = / proto (?!static|boot)/;
+export const FOREIGN_PROTOCOL = / proto (?!static|boot)/;
+
+/** Before Linux 5.18, the kernel does not mark the addresses that it adds. */
+const KERNEL_ADDRESS = /^(::1|fe80::.*ff:fe.*)$/;
 
 /** The kernel and systemd set these. A logger of netfilter registers itself, and cannot be chosen before its module is loaded. */
 export const AUTOMATIC_SYSCTL = /^net\/(ipv4\/tcp_fastopen_key|unix\/max_dgram_qlen|netfilter\/nf_log\/\d+)$/;
@@ -39,7 +51,7 @@ export function subtract(lines: readonly string[], others: readonly string[]): r
   return lines.filter((line) => !others.includes(line));
 }
 
-function listOwnLinks(state: Sections): readonly MachineLink[] {
+export function listOwnLinks(state: Sections): readonly MachineLink[] {
   return parseLinks(state).filter(({ address }) => !address?.startsWith(VIRTUAL_MAC_PREFIX));
 }
 
@@ -64,7 +76,9 @@ function listAddresses(state: Sections): readonly string[] {
     addresses.flatMap(({ local, address: peer, prefixlen, broadcast, scope, label = ifname, protocol }) => {
       const options = [broadcast && `broadcast ${broadcast}`, `scope ${scope}`, label !== ifname && `label ${label}`];
       const address = `${local}${peer ? ` peer ${peer}` : ''}/${prefixlen}`;
-      return protocol ? [] : `${address} dev ${ifname} ${options.filter(Boolean).join(' ')}`;
+      return protocol || KERNEL_ADDRESS.test(local)
+        ? []
+        : `${address} dev ${ifname} ${options.filter(Boolean).join(' ')}`;
     }),
   );
 }
@@ -133,7 +147,10 @@ export function listIpvsCommands(state: Sections): readonly string[] {
 
 /** Protocol helpers are the only modules that nothing loads on demand. */
 export function listModuleCommands({ modules = [] }: Sections): readonly string[] {
-  return modules.flatMap((line) => /^(\w+_(t?ftp|sip)|br_netfilter)\b/.exec(line)?.[0].replace(/^/, 'modprobe ') ?? []);
+  const names = modules.flatMap(
+    (line) => /^(\w+_(t?ftp|sip)|br_netfilter)\b/.exec(line.replaceAll('-', '_'))?.[0] ?? [],
+  );
+  return [...new Set(names)].map((name) => `modprobe ${name}`);
 }
 
 type Lister = (sections: Sections) => readonly string[];
@@ -161,16 +178,18 @@ export function listObjectCommands(from: Sections, to: Sections) {
 function listNetworkCommands(initial: Sections, state: Sections): readonly string[] {
   const listNew = (list: Lister) => subtract(list(state), list(initial));
   const { deletions, additions } = listObjectCommands(initial, state);
+  const managed = parseManagedState(state);
+  const omitManaged = (commands: readonly string[] = []) => commands.filter((one) => !isManagedCommand(managed, one));
   return [
     ...listModuleCommands(state),
     ...deletions,
     ...listNew(listLinkCommands),
     ...listSysctlCommands(initial, state),
-    ...additions,
+    ...omitManaged(additions),
     ...listFirewallCommands(state),
-    ...listNew(listIpvsCommands),
+    ...omitManaged(listNew(listIpvsCommands)),
     // images/dpvs-machine/lib/dpvs-ready.sh runs them.
-    ...formatHereDocument('cat > /run/dpvs.restore', state['data-plane']),
+    ...formatHereDocument('cat > /run/dpvs.restore', omitManaged(state['data-plane'])),
   ];
 }
 
@@ -236,15 +255,15 @@ export function listDaemonCommands(state: Sections): readonly string[] {
   return [...commands, ...firewalld, ...listFrrCommands(state)];
 }
 
+/** Returns the lines of FRR's configuration that have an effect. */
+export function listFrrStatements(lines: readonly string[] = []): readonly string[] {
+  return lines.map((line) => line.trim()).filter((line) => !FRR_HEADER.test(line) && !FRR_FILLER.test(line));
+}
+
 /** FRR loads frr.conf by itself, so its running configuration is needed only if the two differ. */
-function listFrrCommands(state: Sections): readonly string[] {
-  const routing = (state['frr'] ?? []).filter((line) => !FRR_HEADER.test(line));
-  const normalize = (lines: readonly string[] = []) =>
-    lines
-      .map((line) => line.trim())
-      .filter((line) => !FRR_HEADER.test(line) && !FRR_FILLER.test(line))
-      .join('\n');
-  if (normalize(routing) === normalize(state['frr-file'])) return [];
+function listFrrCommands({ frr = [], 'frr-file': file }: Sections): readonly string[] {
+  if (isDeepStrictEqual(listFrrStatements(frr), listFrrStatements(file))) return [];
+  const routing = frr.filter((line) => !FRR_HEADER.test(line));
   // By default, vtysh reads the file in one process for each daemon, and only one of them would get the input.
   return formatHereDocument('vtysh --no-fork -f /dev/stdin', routing);
 }

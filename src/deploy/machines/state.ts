@@ -1,4 +1,4 @@
-// Reads the state of a blank node through images/machine/lib/read-machine.sh.
+// Reads the state of a node through images/node/lib/read-machine.sh.
 
 import { posix } from 'node:path';
 import * as z from 'zod';
@@ -7,10 +7,19 @@ import { getNode } from '../../core/model/lookup.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import { findMachineSupport } from '../../programs/drivers/index.ts';
+import { findManagedState, MANAGER_PATHS, type ManagedState } from '../../programs/managed-state.ts';
 import type { LabExecutor } from '../lab-executor.ts';
 
 /** The lines that each command has printed, by the name of its section. */
 export type Sections = Readonly<Record<string, readonly string[]>>;
+
+type StatePart = 'network' | 'programs' | 'read_history' | 'others' | 'files' | 'services';
+
+/** A node's state, and its network when it booted. */
+export interface TypedState {
+  readonly initial: Sections;
+  readonly state: Sections;
+}
 
 export function parseSections(output: string): Sections {
   const sections = output.split(/^@@ /m).map((text) => text.split('\n').filter((line) => line.trim() !== ''));
@@ -19,13 +28,13 @@ export function parseSections(output: string): Sections {
 
 /**
  * The section `data-plane` has the commands that set up a load balancer outside the kernel as it is now.
- * @param folders For `services`, the folders whose files it returns.
+ * @param folders For `services` and `read_history`, the folders whose files it returns.
  * @throws ObservationError if the node is not running.
  */
 export async function readMachine(
   executor: LabExecutor,
   node: string,
-  part: 'network' | 'programs' | 'files' | 'services',
+  part: StatePart,
   folders: readonly string[] = [],
 ): Promise<Sections> {
   const options = { outsideGuest: part === 'files' };
@@ -34,6 +43,18 @@ export async function readMachine(
   if (!support || !['network', 'services'].includes(part)) return parseSections(stdout);
   const listings = parseSections(await executor.run(node, support.readCommand));
   return { ...parseSections(stdout), ...listings, 'data-plane': support.listCommands(listings) };
+}
+
+/** Reads several parts at once. */
+export async function readParts(executor: LabExecutor, node: string, parts: readonly StatePart[]): Promise<Sections> {
+  const read = (part: StatePart) => readMachine(executor, node, part, part === 'read_history' ? MANAGER_PATHS : []);
+  return Object.assign({}, ...(await Promise.all(parts.map(read))));
+}
+
+/** Reads the network that a blank node had when it booted. */
+export async function readInitialNetwork(executor: LabExecutor, node: string): Promise<Sections> {
+  const command = ['cat', '/lab/machine/initial-network'];
+  return parseSections((await executor.runTimedWithOutput(node, command, { outsideGuest: true })).stdout);
 }
 
 function parseSection<T>(schema: z.ZodType<T>, sections: Sections, name: string): T {
@@ -104,6 +125,21 @@ export function parseContents({ contents = [] }: Sections): ReadonlyMap<string, 
     if (PATH_SCHEMA.safeParse(path).success) files.set(path, Buffer.from(base64, 'base64'));
   }
   return files;
+}
+
+export function parseProcesses({ processes = [] }: Sections) {
+  return processes.map((line) => {
+    const [pid, unit = '', name = ''] = line.trim().split(/ +/);
+    return { pid, unit: /(.*)\.service$/.exec(unit)?.[1], name };
+  });
+}
+
+/** Returns what the daemons of a node manage, given the parts `programs` and `read_history`. */
+export function parseManagedState(state: Sections): ManagedState {
+  const [hostname = ''] = state['hostname'] ?? [];
+  const files = [...parseContents(state)].map(([path, bytes]) => [path, bytes.toString()] as const);
+  const processes = parseProcesses(state).map(({ name }) => name);
+  return findManagedState(hostname, processes, Object.fromEntries(files));
 }
 
 /** The services that every node has, or that start on demand. */

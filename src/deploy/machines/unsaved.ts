@@ -6,12 +6,11 @@ import { getNode } from '../../core/model/lookup.ts';
 import { formatList } from '../../core/text/format.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
-import { readJournal } from '../changes.ts';
 import { getMirrorName } from '../containers.ts';
 import { LabExecutor } from '../lab-executor.ts';
 import { isLabRunning, type LabDeployment } from '../lab-state.ts';
 import { listStateCommands, listUnsupportedState } from './restore-script.ts';
-import { parseFileChanges, parseSections, parseUnits, readMachine, type Sections } from './state.ts';
+import { parseFileChanges, parseUnits, readInitialNetwork, readParts, type TypedState } from './state.ts';
 
 /** Has the script that the node was last saved to or restored from, and the time of that. */
 const SAVED_FILE = '/lab/machine/saved';
@@ -19,22 +18,13 @@ const SAVED_FILE = '/lab/machine/saved';
 const DAEMON_STATE = /^\/var\/lib\/(?!pacemaker\/cib\/cib\.xml$)/;
 const READ_TIMEOUT_MS = 120_000;
 
-async function readFile(executor: LabExecutor, node: string, path: string): Promise<string> {
-  return (await executor.runTimedWithOutput(node, ['cat', path], { outsideGuest: true })).stdout;
-}
-
 /**
- * Reads the state of a blank node, and its network when it booted.
+ * Reads all that `lab save` needs from a blank node.
  * @throws ObservationError if the node is not running.
  */
-export async function readTypedState(
-  executor: LabExecutor,
-  node: string,
-  names: readonly ('network' | 'programs' | 'files')[] = ['network', 'programs', 'files'],
-) {
-  const parts = names.map((part) => readMachine(executor, node, part));
-  const state: Sections = Object.assign({}, ...(await Promise.all(parts)));
-  return { state, initial: parseSections(await readFile(executor, node, '/lab/machine/initial-network')) };
+export async function readTypedState(executor: LabExecutor, node: string): Promise<TypedState> {
+  const state = await readParts(executor, node, ['network', 'programs', 'read_history', 'files']);
+  return { state, initial: await readInitialNetwork(executor, node) };
 }
 
 export async function markSaved(executor: LabExecutor, node: string, script: string): Promise<void> {
@@ -43,10 +33,9 @@ export async function markSaved(executor: LabExecutor, node: string, script: str
 
 /** Lists the packages, files and settings of a node that are newer than its last save. */
 async function listUnsavedWork(executor: LabExecutor, node: string): Promise<readonly string[]> {
-  const isRebooting = (await readJournal(executor)).some((entry) => 'rebooted' in entry && entry.rebooted === node);
-  if (isRebooting) return ['what it had before a test rebooted it; `lab heal` brings that back'];
   const { initial, state } = await readTypedState(executor, node);
-  const saved = (await readFile(executor, node, SAVED_FILE)).split('\n');
+  const { stdout } = await executor.runTimedWithOutput(node, ['cat', SAVED_FILE], { outsideGuest: true });
+  const saved = stdout.split('\n');
   const files = parseFileChanges(state).changed.filter(
     ({ isUnsaved, type, path }) => isUnsaved && type !== 'folder' && !DAEMON_STATE.test(path),
   );

@@ -150,10 +150,13 @@ export const FORWARDING_SYSCTLS: Readonly<Record<string, string>> = {
 
 /**
  * Returns the `ip -batch` line that adds an address: for IPv6 without duplicate address detection, which takes a
- * second.
+ * second. An IPv4 subnet gets its broadcast address, which `ip` omits by default.
  */
 export function buildAddressCommand(address: string, prefix: number, device: string): string {
-  return `addr replace ${address}/${prefix} dev ${device}${address.includes(':') ? ' nodad' : ''}`;
+  if (address.includes(':')) return `addr replace ${address}/${prefix} dev ${device} nodad`;
+  // A /31 has none (RFC 3021 §2.2).
+  const hasBroadcast = prefix < 31 && device !== 'lo';
+  return `addr replace ${address}/${prefix} dev ${device}${hasBroadcast ? ' broadcast +' : ''}`;
 }
 
 /**

@@ -17,3 +17,6 @@ export const CUSTOMIZABLE_KERNEL: KernelName = KERNELS.find((name) => kernels[na
 
 /** The kernel for nodes that do not need a guest kernel. */
 export const HOST_KERNEL: KernelName = KERNELS.find((name) => !kernels[name].isGuest) ?? KERNELS[0];
+
+/** The guest kernel that `auto` prefers. */
+export const GUEST_KERNEL: KernelName = KERNELS.find((name) => kernels[name].isGuest) ?? KERNELS[0];

@@ -117,7 +117,11 @@ function createAdmin(run: RunInNode, node: LabNode): BalancerAdmin {
     listTemplates: () => list('--persistent-conn'),
     listAddresses: async () => {
       const [kernel = '', dpvs = ''] = await readSections(scriptCommand('dpvs-addresses'));
-      const toAssigned = ({ port, address }: PortAddress) => ({ interface: getLinkNameForPort(node, port), address });
+      const toAssigned = ({ port, address }: PortAddress) => ({
+        interface: getLinkNameForPort(node, port),
+        port,
+        address,
+      });
       return [...parseIpAddrOutput(kernel), ...parseDpvsAddresses(dpvs).map(toAssigned)];
     },
     findDifferences: async (lab) => {

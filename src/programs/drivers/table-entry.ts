@@ -79,6 +79,8 @@ export interface TableConnection {
 /** An address on a node's interface, in CIDR notation (`192.168.100.254/32`). */
 export interface AssignedAddress {
   readonly interface: string;
+  /** The data plane's name for that interface, if the address is there and not in the kernel. */
+  readonly port?: string;
   readonly address: string;
 }
 

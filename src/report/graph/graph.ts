@@ -79,7 +79,7 @@ function getSegmentLabels(lab: Lab, node: LabNode, segment: string): readonly st
 
 function getLinkLabels(lab: Lab, node: LabNode, { name, addresses }: Link): readonly string[] {
   return [
-    ...addresses.map((a) => a.address),
+    ...addresses.flatMap(({ address, isPlaceholder }) => (isPlaceholder ? [] : address)),
     ...getLinkVips(lab, node, name).map((vip) => `VIP ${vip}`),
     ...node.lips.filter((l) => l.interface === name).map((l) => `LIP ${l.address}`),
   ];

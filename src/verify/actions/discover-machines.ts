@@ -12,8 +12,16 @@ import { hasUnreadNodes, type Machine } from '../../core/model/machine.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { FIRST_EPHEMERAL_PORT } from '../../core/net/ports.ts';
 import { mapStrings } from '../../core/text/escape.ts';
+import { sum } from '../../core/util/lists.ts';
 import type { LabExecutor } from '../../deploy/lab-executor.ts';
-import { parseContents, parseLinks, parseUnits, readMachine, type Sections } from '../../deploy/machines/state.ts';
+import {
+  parseContents,
+  parseLinks,
+  parseProcesses,
+  parseUnits,
+  readMachine,
+  type Sections,
+} from '../../deploy/machines/state.ts';
 import { waitFor } from '../../deploy/wait.ts';
 import { findMachineSupport } from '../../programs/drivers/index.ts';
 import { findTableManager, getProgram, listInstalledFiles } from '../../programs/index.ts';
@@ -22,13 +30,6 @@ import { parseListeners } from '../analysis/sockets.ts';
 /** Covers a Pacemaker cluster that has just started. */
 const STARTUP_TIMEOUT_MS = 90_000;
 const LOCAL_ADDRESS = /^(127\.|::1$|fe80:)/;
-
-function parseProcesses({ processes = [] }: Sections) {
-  return processes.map((line) => {
-    const [pid, unit = '', name = ''] = line.trim().split(/ +/);
-    return { pid, unit: /(.*)\.service$/.exec(unit)?.[1], name };
-  });
-}
 
 function parseSockets(state: Sections): Machine['sockets'] {
   const processes = parseProcesses(state);
@@ -47,6 +48,16 @@ function parseTimeouts(state: Sections): Machine['timeouts'] {
   const seconds = state['ipvs-timeouts']?.join(' ').match(/\d+/g) ?? [];
   const [tcpMs, finMs, udpMs] = seconds.map((text) => 1000 * Number(text));
   return tcpMs && finMs && udpMs ? { tcpMs, finMs, udpMs } : undefined;
+}
+
+/** The units of systemd.time(7) in which systemctl prints such a delay. */
+const TIME_UNITS_MS: Readonly<Record<string, number>> = { us: 0.001, ms: 1, s: 1000, min: 60_000, h: 3_600_000 };
+
+/** Returns how long systemd waits before it restarts a killed service. Undefined if it does not. */
+function parseRestartDelayMs({ restarts = [] }: Sections, unit: string): number | undefined {
+  const [, ...delay] = restarts.find((line) => line.startsWith(`${unit}.service `))?.split(' ') ?? [];
+  const toMs = (text: string) => Number.parseFloat(text) * (TIME_UNITS_MS[text.replace(/^[\d.]+/, '')] ?? 0);
+  return delay.length > 0 ? sum(delay.map(toMs)) : undefined;
 }
 
 /** Lists the configuration files on the command lines of a program's service. */
@@ -105,6 +116,7 @@ function toMachine(node: LabNode, state: Sections, folder: string): Machine {
   addresses.push(...(dataPlane?.addresses ?? []));
   return {
     node: node.name,
+    ...(node.isCopy && { isCopy: true }),
     files: copyFiles(state, join(folder, node.name)),
     unreadFiles: listUnreadFiles(state),
     addresses: addresses.filter(({ address }) => !LOCAL_ADDRESS.test(address) && !hasAddress(node, address)),
@@ -115,6 +127,7 @@ function toMachine(node: LabNode, state: Sections, folder: string): Machine {
       isRunning: subState === 'running',
       hasFailed: activeState === 'failed',
       isEnabled,
+      restartDelayMs: parseRestartDelayMs(state, name),
     })),
     processes: parseProcesses(state).map(({ name }) => name),
     hasFirewall: (state['nft'] ?? []).length > 0,

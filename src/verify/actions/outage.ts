@@ -213,7 +213,14 @@ async function waitForOutages(testbed: Testbed, phase: Phase, damages: readonly 
     getDeadlineUs(phase, damage, observeOutage(testbed.recording, phase, damage, Infinity)),
   );
   const timeoutMs = (Math.max(0, ...deadlinesUs) - testbed.recording.nowUs) / 1000 + OVERTIME_MS;
-  await testbed.waitUntil((recording) => damages.every((damage) => isOutageOver(recording, phase, damage)), timeoutMs);
+  const isOver = (recording: Recording) => {
+    if (!damages.every((damage) => isOutageOver(recording, phase, damage))) return false;
+    // A few slow requests can all have missed the failed part, so the full rate has to confirm them.
+    if (!testbed.probes.wasCoarse(WATCH_MS)) return true;
+    testbed.pace.markEvent();
+    return false;
+  };
+  await testbed.waitUntil(isOver, timeoutMs);
 }
 
 /** Makes the clients resolve the VIPs again, but only once they get responses, because it could otherwise end an outage. */

@@ -49,6 +49,7 @@ import {
   isEchoRequest,
 } from '../analysis/traffic.ts';
 import {
+  getCheckDurationBudget,
   getServerRecoveryBudget,
   maxHealthSettleMs,
   maxRecoveryAfterPartitionMs,
@@ -407,7 +408,7 @@ export function buildHealthTimingCheck(
   );
   const isRefusing = faultDefinitions[fault.kind].getServerEffect(fault) === 'refusing';
   const recovery = isRefusing
-    ? getServerRecoveryBudget(health)
+    ? addBudgets(getServerRecoveryBudget(health), getCheckDurationBudget(health, service))
     : addBudgets(NEIGHBOUR_RETRY, createBudget('health check', maxRecoveryAfterPartitionMs(health)));
   const minMs = minRemovalMs(health) + minSilentAttemptMs(phase, service, health);
   const limits = heals ? { minMs: 0, maxMs: recovery.ms } : { minMs, maxMs: removal.ms };

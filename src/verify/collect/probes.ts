@@ -7,12 +7,15 @@ import { getProbeIntervalMs, getStalledIntervalMs, isSameSeries, listAllSeries }
 import { PROBE_INTERVAL_MS, PROBE_TIMEOUT_MS, type ProbeSample, parseProbeSample } from '../recording/entries.ts';
 import type { Recording } from '../recording/recording.ts';
 import { IdleConnections } from './idle-connections.ts';
+import { HEALTHY_INTERVAL_MS } from './pace.ts';
 import type { Recorder } from './recorder.ts';
 
 /** The name of the collector that a client runs for all of its services. */
 const COLLECTOR = 'probe';
 /** How long a probe may take to confirm a `sync`, beyond the timeouts of its requests. */
 const SYNC_MARGIN_MS = 3000;
+/** A series counts as working once this many requests in a row have succeeded. */
+const MIN_HEALTHY_REQUESTS = 8;
 
 /** Builds the command of a probe for these services. See images/node/src/probe/probe.c. */
 function buildProbeCommand(services: readonly Service[]): readonly string[] {
@@ -34,6 +37,10 @@ function formatRateCommand(target: number, service: Service, intervalMs: number,
   return `rate ${target} ${[intervalMs, ...timeoutsMs].map(Math.ceil).join(' ')}\n`;
 }
 
+function toKey({ client, service }: ProbeSeries): string {
+  return `${client} ${service.name}`;
+}
+
 function listClients(series: readonly ProbeSeries[]): readonly string[] {
   return [...new Set(series.map(({ client }) => client))];
 }
@@ -44,6 +51,8 @@ interface ProbeRates {
   /** Those for which a transition is pending. */
   readonly urgent?: readonly ProbeSeries[];
   readonly addedLatencyMs?: number;
+  /** Set if even the shortest outage must be measured, so that a series that works keeps its rate. */
+  readonly isExact?: boolean;
 }
 
 /** A connection that a program other than the probe holds, because the probe does not speak its protocol. */
@@ -61,15 +70,23 @@ export class Probes {
   readonly #synced = new Map<string, number>();
   readonly #changedDirectors = new Set<string>();
   readonly #idleConnections = new Map<string, IdleConnections>();
+  /** For each series that is failing, how many requests have succeeded since its last loss. */
+  readonly #failing = new Map<string, number>();
+  readonly #onOutage: () => void;
   #rates: ProbeRates | undefined;
   #pausedSinceUs: number | undefined;
   #minIntervalMs = 0;
+  #quietIntervalMs = 0;
+  /** Until when a series was last probed more slowly than one that works. */
+  #coarseUntilMs = -Infinity;
   #syncCount = 0;
   #sessions: Session[] = [];
   #sessionCount = 0;
 
-  constructor(recorder: Recorder) {
+  /** @param onOutage Called when a series that was working loses a request. */
+  constructor(recorder: Recorder, onOutage = () => {}) {
     this.#recorder = recorder;
+    this.#onOutage = onOutage;
   }
 
   /** Starts the probes that are not running, and sets how often they send requests. */
@@ -86,6 +103,22 @@ export class Probes {
     if (Math.max(intervalMs, this.#minIntervalMs) <= PROBE_INTERVAL_MS) return;
     this.#minIntervalMs = intervalMs;
     this.#sendRates();
+  }
+
+  /** Like `setMinInterval`, but a series that works is slowed down only to `HEALTHY_INTERVAL_MS`. */
+  setQuietInterval(intervalMs: number): void {
+    if (this.#isCoarse) this.#coarseUntilMs = this.#recorder.clock.nowMs();
+    this.#quietIntervalMs = intervalMs;
+    this.#sendRates();
+  }
+
+  /** Returns whether a series may have been probed slowly in the last `periodMs`, so that its successes prove little. */
+  wasCoarse(periodMs: number): boolean {
+    return this.#isCoarse || this.#recorder.clock.nowMs() < this.#coarseUntilMs + periodMs;
+  }
+
+  get #isCoarse(): boolean {
+    return this.#quietIntervalMs > HEALTHY_INTERVAL_MS && this.#failing.size > 0;
   }
 
   /** Stops or resumes the requests. Once paused, no request on a new connection is under way. */
@@ -182,7 +215,7 @@ export class Probes {
   }
 
   getIdleConnections(series: ProbeSeries): IdleConnections {
-    const key = `${series.client} ${series.service.name}`;
+    const key = toKey(series);
     const connections =
       this.#idleConnections.get(key) ??
       new IdleConnections(this.#recorder, series, buildProbeCommand([series.service]));
@@ -222,8 +255,30 @@ export class Probes {
     await this.#recorder.startCollector(COLLECTOR, client, command, onLine, { readsInput: true });
   }
 
-  #record({ service, client }: ProbeSeries, sample: ProbeSample): void {
+  #record(series: ProbeSeries, sample: ProbeSample): void {
+    const { service, client } = series;
     this.#recorder.record({ kind: 'sample', timeUs: sample.end, service: service.name, node: client, sample });
+    if (sample.kind === 'new') this.#trackHealth(toKey(series), sample.ok);
+  }
+
+  #trackHealth(key: string, hasSucceeded: boolean): void {
+    const successes = this.#failing.get(key);
+    if (!hasSucceeded) {
+      if (successes === undefined) this.#onOutage();
+      this.#failing.set(key, 0);
+    } else if (successes !== undefined) {
+      this.#failing.set(key, successes + 1);
+      if (successes + 1 < MIN_HEALTHY_REQUESTS) return;
+      const wasCoarse = this.#isCoarse;
+      this.#failing.delete(key);
+      if (wasCoarse) this.#sendRates();
+    }
+  }
+
+  #getMinIntervalMs(series: ProbeSeries): number {
+    const maxHealthyMs = this.#rates?.isExact ? 0 : HEALTHY_INTERVAL_MS;
+    const maxMs = this.#failing.has(toKey(series)) ? Infinity : maxHealthyMs;
+    return Math.max(this.#minIntervalMs, Math.min(this.#quietIntervalMs, maxMs));
   }
 
   #recordSession(session: Session, sample: ProbeSample): void {
@@ -242,14 +297,14 @@ export class Probes {
 
   #sendRates(): void {
     const { series = [], urgent = [], addedLatencyMs } = this.#rates ?? {};
-    const probed = new Set(this.isPaused ? [] : series.map(({ client, service }) => `${client} ${service.name}`));
+    const probed = new Set(this.isPaused ? [] : series.map(toKey));
     const { lab, recording } = this.#recorder;
     const step = recording.stepAt();
     for (const client of listClients(listAllSeries(lab))) {
       const lines = this.#listTargets(client).map((target, i) => {
-        const intervalMs = probed.has(`${client} ${target.service.name}`)
+        const intervalMs = probed.has(toKey(target))
           ? Math.max(
-              this.#minIntervalMs,
+              this.#getMinIntervalMs(target),
               getProbeIntervalMs(series, urgent, target),
               getStalledIntervalMs(lab, step, target.service),
             )

@@ -10,9 +10,11 @@ import type { Engine } from '../../runtime/engine/engine.ts';
 import { readContainerLog } from '../../runtime/engine/streams.ts';
 import { getTableIntervalMs } from '../prediction/probe-series.ts';
 import { WATCH_MS } from '../prediction/transitions.ts';
+import type { RecordingEntry } from '../recording/entries.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Evidence } from '../results/evidence.ts';
 import { createHeartbeatCollector, createLogCollector, createMonitors } from './monitors.ts';
+import { HEALTHY_INTERVAL_MS, Pace } from './pace.ts';
 import { Probes } from './probes.ts';
 import { Recorder, type RecorderOptions } from './recorder.ts';
 
@@ -43,19 +45,49 @@ export class Testbed extends Recorder {
   readonly evidence: Evidence;
   readonly emit: EventSink;
   readonly bootTimeoutMs: number;
-  readonly probes = new Probes(this);
+  readonly pace = new Pace(this.clock, (intervalMs) => this.#setQuietInterval(intervalMs));
+  readonly probes = new Probes(this, () => this.pace.markEvent());
   readonly #logs = this.lab.nodes.map(({ name }) => createLogCollector(this, name));
   readonly #heartbeats = (this.clock.isVirtual ? [] : this.lab.nodes).map(({ name }) =>
     createHeartbeatCollector(this, name),
   );
   readonly #monitors = createMonitors(this, { minIntervalMs: getTableIntervalMs(this.lab) });
   #followsContract = false;
+  /** The least time between two readings of a monitor: while nothing happens, and during a long sleep. */
+  readonly #readingIntervalsMs = { quiet: 0, sleep: 0 };
 
   constructor(engine: Engine, running: RunningLab, signal: AbortSignal, options: TestbedOptions) {
     super(engine, running, signal, options);
     this.evidence = options.evidence;
     this.emit = options.emit;
     this.bootTimeoutMs = options.bootTimeoutMs;
+    if (this.clock.isVirtual) this.pace.start();
+  }
+
+  override record(entry: RecordingEntry): void {
+    super.record(entry);
+    this.pace.observe(entry);
+  }
+
+  override async release(): Promise<void> {
+    this.pace.stop();
+    await super.release();
+  }
+
+  #setQuietInterval(intervalMs: number): void {
+    this.probes.setQuietInterval(intervalMs);
+    this.#setReadingInterval('quiet', Math.min(intervalMs, HEALTHY_INTERVAL_MS));
+  }
+
+  #setSleepInterval(intervalMs: number): void {
+    this.probes.setMinInterval(intervalMs);
+    this.#setReadingInterval('sleep', intervalMs);
+  }
+
+  #setReadingInterval(reason: 'quiet' | 'sleep', intervalMs: number): void {
+    this.#readingIntervalsMs[reason] = intervalMs;
+    const { quiet, sleep } = this.#readingIntervalsMs;
+    for (const monitor of this.#monitors) monitor.setMinInterval(Math.max(quiet, sleep));
   }
 
   /** Requests leave the tables as they were, so between those of many services the monitors' own polling is enough. */
@@ -129,14 +161,11 @@ export class Testbed extends Recorder {
   async sleep(durationMs: number): Promise<void> {
     if (!this.clock.isVirtual || durationMs <= MAX_WATCHED_SLEEP_MS) return this.clock.sleep(durationMs, this.signal);
     const intervalMs = Math.min(durationMs / READINGS_PER_SLEEP, WATCH_MS);
-    const setMinInterval = (ms: number) => {
-      for (const collector of [this.probes, ...this.#monitors]) collector.setMinInterval(ms);
-    };
     // Whatever began the wait may still have effects.
     await this.clock.sleep(WATCH_MS, this.signal);
-    setMinInterval(intervalMs);
+    this.#setSleepInterval(intervalMs);
     await this.clock.sleep(durationMs - WATCH_MS, this.signal);
-    setMinInterval(0);
+    this.#setSleepInterval(0);
     this.record({ kind: 'slowdown', timeUs: await this.sync(), durationMs, intervalMs });
   }
 

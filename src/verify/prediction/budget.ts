@@ -82,6 +82,21 @@ export function getServerRecoveryBudget(health: HealthCheck): Budget {
   );
 }
 
+/** A side of a TLS handshake can wait for a delayed acknowledgement, for up to TCP_DELACK_MAX (Linux, include/net/tcp.h). */
+const TLS_HANDSHAKE_MS = 200;
+
+/**
+ * Returns how long the checks that restore a server take themselves, if that is measurable. keepalived starts an interval only
+ * when a check has ended.
+ */
+export function getCheckDurationBudget(health: HealthCheck, { latencyMs = 0 }: Service): Budget | undefined {
+  const pages = countCheckedPages(health);
+  if (pages === 0 || mayRunUntilTimeout(health)) return undefined;
+  const handshakeMs = health.probe.kind === 'ssl' ? TLS_HANDSHAKE_MS : 0;
+  const durationMs = Math.min(latencyMs + handshakeMs, health.timeoutMs);
+  return durationMs > 0 ? multiplyBudget(pages + 1, createBudget('check', durationMs)) : undefined;
+}
+
 /**
  * Returns how long servers can stay out of the table after connectivity is restored: the rest of the health check in
  * progress, plus the normal recovery time.

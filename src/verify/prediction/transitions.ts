@@ -19,6 +19,7 @@ import {
   listServices,
   parseRealServerKey,
 } from '../../core/model/lookup.ts';
+import { findRestartDelayMs } from '../../core/model/machine.ts';
 import { isFabric, listDirectorsWithBackupUplink } from '../../core/model/routing-graph.ts';
 import { listNextHops, listStandbys, type RoutingDomain } from '../../core/model/routing-protocols.ts';
 import {
@@ -40,6 +41,7 @@ import {
   getTrackerBudget,
   getWithdrawalBudget,
   maxStartupElectionMs,
+  maxStartupMs,
 } from './budget.ts';
 import { interruptsHealthChecks, listFaultNodes, listTrackedInstances, type Phase } from './phases.ts';
 
@@ -220,6 +222,7 @@ export function getObservationMs(phase: Phase): number {
     return Math.max(WATCH_MS, ...budgets.map(({ ms }) => ms));
   }
   if (losslessReason) return heals ? 0 : WATCH_MS;
+  if (fault.kind === 'crash') return heals ? 0 : maxRestartMs(lab, fault);
   const elections = lab.vrrp
     .filter((v) => (!isHarmlessOnBackup || isErratic) && getVrrpMemberNames(v).includes(fault.node))
     .filter((v) => !failovers.some((f) => f.vrrp === v))
@@ -239,11 +242,19 @@ export function getObservationMs(phase: Phase): number {
   return Math.max(isPredicted || heals ? 0 : WATCH_MS, ...unseen, ...elections, ...lastChecks, ...timeouts);
 }
 
+/** Returns how long a program that systemd restarts can take to have its addresses, routes and servers again. */
+function maxRestartMs(lab: Lab, { node, program }: Fault): number {
+  const startupsMs = listServices(lab).map((service) => maxStartupMs(lab, service));
+  const electionsMs = lab.vrrp.map(maxStartupElectionMs);
+  return (findRestartDelayMs(getNode(lab, node), program) ?? 0) + Math.max(0, ...startupsMs, ...electionsMs);
+}
+
 /** Returns how long after its fault something can still end the harm to an unprotected service. The result is certain then. */
 export function maxReactionMs({ lab, step, fault }: Phase, service: Service): number {
   const { health } = isVirtualService(service) ? service : {};
   const proxyMs = lab.proxyTimers?.timeoutMs ?? (isVirtualService(service) ? 0 : PROXY_CYCLE_MS.withFailedServer);
   const detectionMs = health ? getSilentServerBudget(health).ms : proxyMs;
+  if (fault.kind === 'crash') return maxRestartMs(lab, fault);
   const isUnknown = service.unknownTimers?.checksServers || Number(service.unknownTimers?.balancers.length) > 1;
   if (isUnknown) return service.unknownTimers?.recoveryMs ?? 0;
   if (step.hazard === 'hung server' && health?.probe.kind === 'tcp') return 0;

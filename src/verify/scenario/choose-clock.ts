@@ -26,6 +26,18 @@ function isBusy(lab: Lab): boolean {
 }
 
 /**
+ * Returns the clock that the options or the lab file ask for.
+ * @throws Failure if the options contradict each other.
+ */
+export function getRequestedClock(lab: Lab, options: ClockOptions): ClockChoice {
+  const requested = options.clock ?? (options.seed === undefined ? 'auto' : 'virtual');
+  if (requested === 'real' && options.seed !== undefined)
+    throw usageError('seed-in-real-time', 'a seed cannot repeat a run in real time', 'use `--clock virtual`');
+  // `auto` leaves the choice to a lab file that makes one.
+  return requested === 'auto' ? (lab.clock ?? requested) : requested;
+}
+
+/**
  * Returns the clock with which a test starts. `auto` is virtual time, and real time if the guest turns out to be unable to
  * run the lab.
  * @param isShared Whether the lab is running already, or must keep running. Nothing can reach a lab in virtual time.
@@ -37,12 +49,9 @@ export async function chooseClock(
   options: ClockOptions,
   isShared: boolean,
 ): Promise<ClockChoice> {
-  const requested = options.clock ?? (options.seed === undefined ? 'auto' : 'virtual');
-  // `auto` leaves the choice to a lab file that makes one.
-  const clock = requested === 'auto' ? (lab.clock ?? requested) : requested;
-  if (requested === 'real' && options.seed !== undefined)
-    throw usageError('seed-in-real-time', 'a seed cannot repeat a run in real time', 'use `--clock virtual`');
-  if (requested === 'virtual' && isShared)
+  const clock = getRequestedClock(lab, options);
+  const requiresVirtual = options.clock === 'virtual' || (options.clock === undefined && options.seed !== undefined);
+  if (requiresVirtual && isShared)
     throw usageError(
       'virtual-lab-shared',
       `a lab in virtual time exists only during its test, so ${lab.name} can neither be running before nor be kept`,

@@ -9,13 +9,11 @@ import { getTimerCycleMs, WATCH_MS } from '../prediction/transitions.ts';
 /** The real time that it takes to check one service, and that a second of waiting takes in virtual time. */
 const SERVICE_MS = 300;
 const VIRTUAL_SECOND_MS = 100;
-const REBOOT_MS = 30_000;
 /** Until a run has lasted this long, its own pace counts for less than these figures. */
 const WARMUP_MS = 10_000;
 
 export function estimateStepMs(lab: Lab, step: Step, isVirtual: boolean): number {
   const toRealMs = (waitMs: number) => (isVirtual ? (waitMs / 1000) * VIRTUAL_SECOND_MS : waitMs);
-  if (step.kind === 'reboot') return REBOOT_MS;
   if (step.kind !== 'fault') return SERVICE_MS + toRealMs(step.kind === 'idle' ? step.durationMs : 0);
   // Until the health checks have noticed a server, the probes run at their full rate, which slows virtual time down.
   const hitsDirector = getDirectors(lab).some(({ name }) => name === step.faults[0].node);

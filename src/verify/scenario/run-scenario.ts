@@ -90,6 +90,7 @@ async function runStage(
 
   await testbed.refresh({ afterAction: actions.length > 0 });
   const waitStartUs = testbed.recording.nowUs;
+  testbed.pace.expect(checks.map(({ waitMs = 0 }) => waitMs));
   const isUndecided = ({ verdict, final }: Outcome, i: number) =>
     ['failed', 'inconclusive', 'unprotected'].includes(verdict) &&
     !final &&

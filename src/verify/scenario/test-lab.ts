@@ -19,7 +19,8 @@ import { hasUnreadNodes } from '../../core/model/machine.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { createRedactingSink } from '../../core/net/pcap.ts';
 import { mapStrings, toPrintableJson } from '../../core/text/escape.ts';
-import { uniqueBy } from '../../core/util/lists.ts';
+import type { Redactor } from '../../core/text/secrets.ts';
+import { sum, uniqueBy } from '../../core/util/lists.ts';
 import { ABORT_GRACE_MS, createUndoFailure, UNDO_TIMEOUT_MS } from '../../deploy/changes.ts';
 import { saveBaseline } from '../../deploy/faults/baseline.ts';
 import { undoLeftoverChanges } from '../../deploy/faults/heal.ts';
@@ -58,7 +59,8 @@ import {
 import { buildRunHistory, getRunVerdict, type Report } from '../results/history.ts';
 import { redactDiagnosis, redactEvent, redactResult } from '../results/redact.ts';
 import { formatJunit } from '../results/report.ts';
-import { type ClockOptions, chooseClock, createSeed } from './choose-clock.ts';
+import { type ClockOptions, chooseClock, createSeed, getRequestedClock } from './choose-clock.ts';
+import { completeCopy, copyLab, type LabCopy } from './copy-lab.ts';
 import { describeEnvironment } from './environment.ts';
 import { trackProgress } from './progress.ts';
 import { type PartContext, runInWorker, runParts } from './run-parts.ts';
@@ -127,12 +129,8 @@ export async function testLab(
   signal: AbortSignal,
   earlierAttempts: readonly Report[] = [],
 ): Promise<TestOutcome> {
-  const { alreadyRunning, keep } = requested;
-  // Commands on a lab that stays up may name any node.
-  const lab = alreadyRunning || keep ? requested.lab : withServerPools(requested.lab);
-  const clock = await chooseClock(host, lab, requested, alreadyRunning || keep);
   const report = requested.report ?? mkdtempSync(join(tmpdir(), 'lvslab-'));
-  let run: PlannedRun = { ...requested, lab, clock, report, earlierAttempts };
+  let run = await planRun(host, { ...requested, report, earlierAttempts }, emit, signal);
   for (;;) {
     const test = new LabTest(host, run, emit, signal);
     await test.run();
@@ -140,6 +138,41 @@ export async function testLab(
     if (!restart) return test.finish();
     run = await test.abandon(restart);
   }
+}
+
+/** Chooses the clock of a test. A lab with blank nodes is tested as a copy if it can be, and otherwise in real time. */
+async function planRun(
+  host: Engine,
+  run: Omit<PlannedRun, 'clock'>,
+  emit: EventSink,
+  signal: AbortSignal,
+): Promise<PlannedRun> {
+  const { alreadyRunning, keep } = run;
+  const clock = getRequestedClock(run.lab, run);
+  const mustStartItself =
+    (keep && !alreadyRunning) || run.lab.change || run.cellFailure || run.skipReason !== undefined;
+  if (!hasUnreadNodes(run.lab) || clock === 'real' || mustStartItself) {
+    // Commands on a lab that stays up may name any node.
+    const lab = alreadyRunning || keep ? run.lab : withServerPools(run.lab);
+    return { ...run, lab, clock: await chooseClock(host, lab, run, alreadyRunning || keep) };
+  }
+  const defaultSeed = run.seed ?? run.defaultSeed ?? createSeed();
+  try {
+    const copy = await copyLab(host, run.lab, { ...run, seed: defaultSeed, emit, signal });
+    const lab = selectDiscoveredSteps(copy.discovered, run.grep);
+    const original = { lab: run.lab, alreadyRunning, keep };
+    return { ...run, lab, clock, defaultSeed, copy, original, alreadyRunning: false, keep: false };
+  } catch (error) {
+    if (!(error instanceof GuestFailure) || clock !== 'auto') return { ...run, clock: 'real', planFailure: error };
+    const realTimeReason = toRealTimeReason(error, collectLabSecrets(run.lab));
+    emit({ type: 'note', text: `${run.lab.name}: ${realTimeReason}; testing the lab itself, in real time` });
+    return { ...run, clock: 'real', realTimeReason };
+  }
+}
+
+function toRealTimeReason(failure: unknown, redactor: Redactor): string {
+  const [reason = ''] = redactor.redact(getErrorMessage(failure)).split('\n');
+  return reason;
 }
 
 /** Runs one part of a scenario in a guest of its own. It leaves its evidence in `run.report`, but writes no report. */
@@ -174,6 +207,11 @@ interface PlannedRun extends TestRun, Pick<Report, 'realTimeReason'> {
   readonly virtualFailure?: Failure | undefined;
   /** Set to run only this part of the scenario, counted from 0. */
   readonly part?: number;
+  /** Set if the lab is a copy. `original` then has what a test of the lab itself would need. */
+  readonly copy?: LabCopy | undefined;
+  readonly original?: Pick<TestRun, 'lab' | 'alreadyRunning' | 'keep'> | undefined;
+  /** The error that has ended the test before it began. */
+  readonly planFailure?: unknown;
 }
 
 /**
@@ -226,16 +264,19 @@ class LabTest {
   /** Starts the lab if needed, and runs its scenario. An error is kept for the report. */
   async run(): Promise<void> {
     await this.#catchFailure(async () => {
-      const { cellFailure, skipReason, bootTimeoutMs, clock, lab } = this.#run;
-      if (cellFailure) throw cellFailure;
+      const { cellFailure, skipReason, bootTimeoutMs, clock, lab, copy, planFailure } = this.#run;
+      if (cellFailure ?? planFailure) throw cellFailure ?? planFailure;
       if (skipReason !== undefined) return;
       requireProxiesStart(this.#lab);
       const { partStarts } = this.#lab;
       if (partStarts && this.#run.part === undefined) return this.#runParts(partStarts.length);
-      const guestOptions = { seed: this.#seed, timeoutMs: bootTimeoutMs };
-      if (clock !== 'real') this.#virtual = await startLabGuest(this.#host, lab, this.#record, guestOptions);
+      const archivesBytes = [...(copy?.snapshots.values() ?? [])].map(({ archive }) => archive.length);
+      const guestOptions = { seed: this.#seed, timeoutMs: bootTimeoutMs, filesBytes: 2 * sum(archivesBytes) };
+      if (clock !== 'real')
+        this.#virtual = await startLabGuest(this.#host, copy?.declared ?? lab, this.#record, guestOptions);
       const { running, hadLeftovers } = await this.#prepareLab(await this.#startAndLockLab());
       this.#watchForRemoval(running);
+      await this.#completeCopy(running);
       await this.#completeScenario(running);
       await this.#runScenario(running, hadLeftovers);
     });
@@ -267,9 +308,9 @@ class LabTest {
     this.#evidence.close();
     await this.#catchFailure(() => this.#virtual?.shutDown());
     const { redactor } = this.#evidence;
-    const [reason = ''] = redactor.redact(getErrorMessage(this.#failure)).split('\n');
+    const reason = toRealTimeReason(this.#failure, redactor);
     this.#emit({ type: 'retry', lab: this.#lab.name, reason, ...(!staysVirtual && { inRealTime: true }) });
-    const next = { ...this.#run, lab: suitableLab };
+    const next = { ...this.#run, lab: suitableLab, ...this.#run.original, copy: undefined, original: undefined };
     // With the same seed, what failed before the request fails again.
     if (staysVirtual) return { ...next, defaultSeed: this.#seed };
     const failed = this.#results.find(({ verdict }) => verdict === 'failed');
@@ -398,12 +439,13 @@ class LabTest {
 
   /** Starts the lab again if it is removed while another test holds the lock. */
   async #startAndLockLab(): Promise<RunningLab> {
-    const { alreadyRunning, bootTimeoutMs } = this.#run;
+    const { alreadyRunning, bootTimeoutMs, copy } = this.#run;
     const options = { emit: this.#record, signal: this.#signal, recreate: false, bootTimeoutMs };
+    const lab = copy ? withSharedKernel(copy.declared) : this.#lab;
     for (;;) {
       if (alreadyRunning && !this.#running) this.#running = await requireRunningLab(this.#engine, this.#lab.name);
       else {
-        const { running, outcome } = await bringUp(this.#engine, this.#lab, options);
+        const { running, outcome } = await bringUp(this.#engine, lab, { ...options, snapshots: copy?.snapshots });
         this.#running = running;
         if (outcome === 'created') this.#createdFabricId = running.fabric.id;
       }
@@ -436,6 +478,15 @@ class LabTest {
       () => this.#labRemoved.abort(createTakenDownFailure(this.#lab.name, 'tested')),
       () => undefined,
     );
+  }
+
+  async #completeCopy(running: RunningLab): Promise<void> {
+    const { copy, part = 0 } = this.#run;
+    if (!copy) return;
+    this.#record({ type: 'wait', lab: running.name, text: 'the copy to reach the state of the original' });
+    await completeCopy(new LabExecutor(this.#engine, running, this.#signal), copy);
+    const text = `testing a copy of ${running.name}, with the same addresses, routes, rules, tables, listeners and responses`;
+    if (part === 0) this.#record({ type: 'note', text });
   }
 
   /** Adds the services and steps that only the running lab can show. */

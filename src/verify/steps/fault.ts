@@ -360,7 +360,9 @@ export function createProbeStartAction(lab: Lab, { phase, damages }: Omit<PhaseP
       ...damages.filter((d) => !d.isSelected && hasOutageCheck(d)),
     ];
     const addedLatencyMs = getAddedLatencyMs(heals ? [phase, ...active] : active);
-    await testbed.probes.setRates({ series: listProbeSeries(lab, step), urgent, addedLatencyMs });
+    testbed.pace.beginPhase(damages.flatMap(({ budget }) => budget?.ms ?? []));
+    const isExact = Boolean(step.sweeps) || damages.some(({ budget }) => budget?.exact);
+    await testbed.probes.setRates({ series: listProbeSeries(lab, step), urgent, addedLatencyMs, isExact });
   };
   return { name: 'start the fast probes', run };
 }

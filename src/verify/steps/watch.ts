@@ -355,7 +355,7 @@ export function withClusterChecks(lab: Lab, step: Step, ownStages: readonly Stag
     ...planUnwatchedWait(lab, step, index),
     ...baseline.map((stage) => ({ ...stage, isFirstRunOnly: true })),
   ];
-  if (['fault', 'change', 'reboot'].includes(step.kind)) return [...before, ...ownStages];
+  if (['fault', 'change'].includes(step.kind)) return [...before, ...ownStages];
   const lastCommand = lab.scenario.findLastIndex(isCommand);
   const mayHaveChanged = (service: Service) =>
     lastCommand >= 0 &&

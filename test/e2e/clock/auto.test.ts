@@ -143,14 +143,22 @@ describe('a change of 150 ms that nothing logs, long after the last event', () =
     ['service.available', `ip addr del ${VIP}/32 dev eth0`, `ip addr add ${VIP}/32 dev eth0`],
     ['cluster.stable', `ipvsadm -e ${server} -w 0`, `ipvsadm -e ${server} -w 1`],
   ])('fails %s at every moment', async (id, change, undo) => {
-    const scenario = [4, 4.13, 4.26].map((seconds) => ({
-      run: { on: 'lb', command: `sleep ${seconds}; ${change}; sleep 0.15; ${undo}; sleep 1` },
+    const scenario = [4, 20.13, 50.26].map((seconds) => ({
+      run: { on: 'lb', command: `sleep ${seconds}; ${change}; sleep 0.15; ${undo}; sleep 1`, within: '60s' },
     }));
     const { stderr, report } = await testLab(writeDirector('brief', scenario));
     const verdicts = report.results.flatMap((result) => (result.id === id ? result.verdict : []));
     expect(verdicts, stderr).toEqual(['failed', 'failed', 'failed']);
     expect(report.virtualTime).toBeDefined();
   });
+});
+
+it('shows the time that a script takes between two of its commands', async () => {
+  const work = 'for i in $(seq 100); do ip address > /dev/null; done';
+  const command = `ip addr del ${VIP}/32 dev eth0; ${work}; ip addr add ${VIP}/32 dev eth0; sleep 2`;
+  const { stderr, report } = await testLab(writeDirector('work', [{ run: { on: 'lb', command } }]));
+  expect(report.results.find(({ id }) => id === 'service.available')?.verdict, stderr).toBe('failed');
+  expect(report.virtualTime).toBeDefined();
 });
 
 it('names the cause of a failed step at once, and keeps it when the run is interrupted', async () => {

@@ -49,6 +49,13 @@ it('measures the best and worst case that RFC 5798 allows', async () => {
   expect(Math.abs(min - (masterDownMs - 490))).toBeLessThanOrEqual(uncertaintyMs);
 });
 
+it("does not let one node's work expire the timers of another", async () => {
+  const work = 'for job in $(seq 60); do for i in $(seq 10); do ip address > /dev/null; done & done; wait';
+  const path = writePair('busy', [{ run: { on: 'rs1', command: work, within: '60s' } }]);
+  const [report] = await testLabFiles([path, '--clock', 'virtual'], folder);
+  expect(listProblems(report)).toEqual([]);
+});
+
 it('drops frames in the fabric of the guest', async () => {
   const faults = [
     { inject: 'drop-egress:lb1@wan' },

@@ -29,7 +29,7 @@ virtual_server ${VIP} 80 {
   ${renderServer('10.45.0.22', 'TUN')}
 }`;
 
-const { type, saveAndRestart, expectVerdict, expectStepsToPass } = setUpTutorial(
+const { type, saveAndRestart, expectVerdict } = setUpTutorial(
   LAB,
   { lan: '10.45.0.0/24' },
   {
@@ -41,7 +41,7 @@ const { type, saveAndRestart, expectVerdict, expectStepsToPass } = setUpTutorial
   },
 );
 
-it('reproduces the saved cluster, which survives a fault of each part', async () => {
+it('reproduces the saved cluster, which survives every fault', async () => {
   const server = `hostname > /var/www/html/index.html
     printf 'net.ipv4.conf.all.arp_%s\\n' ignore=1 announce=2 >> /etc/sysctl.conf; sysctl -p`;
   await type('rs1', `sudo apt install -y nginx; ${server}; ifconfig lo:0 ${VIP} netmask 255.255.255.255`);
@@ -60,14 +60,14 @@ it('reproduces the saved cluster, which survives a fault of each part', async ()
   const lab = await Lab.running(LAB);
   await expect(lab.down().finally(() => lab[Symbol.asyncDispose]())).rejects.toThrow('unsaved work on lb1');
   await saveAndRestart();
-  // One step for each kind of part: the whole default test of blank nodes takes minutes in real time.
-  await expectStepsToPass(
-    'forwards|lb1 on lan is cut|nginx on rs2 is stopped|rebooted server',
+  await expectVerdict(
+    0,
     /pass dr\.source/,
     /pass tun\./,
     /nginx on rs2 is stopped/,
-    /lb1 on lan is cut/,
-    /rebooted server: rs2 lost nginx \(not enabled\).*ip address add 10.45.0.100\/32 dev tunl0/,
+    /lb1 is killed: lb2 takes over/,
+    /keepalived on lb1 crashes/,
+    /rs2 lost .*ip address add 10.45.0.100\/32 dev tunl0.*nginx \(not enabled\)/,
   );
 });
 

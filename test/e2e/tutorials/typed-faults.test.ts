@@ -56,8 +56,8 @@ it('rejects a node that the typed table does not have', async () => {
   expect([code, stderr]).toEqual([2, expect.stringContaining('"client" is not a real server')]);
 });
 
-it('undoes the drain of a killed test before the next one reads the table', async () => {
-  const { child, done } = spawnLab(['test', file]);
+it('undoes the drain of a killed test in real time before the next one reads the table', async () => {
+  const { child, done } = spawnLab(['test', file, '--clock', 'real']);
   try {
     await type(`timeout 60 sh -c 'until ipvsadm -S -n | grep -q -- "-w 0"; do sleep 0.2; done'`);
   } finally {

@@ -62,8 +62,9 @@ it.each([
   expect((await runLabOk([command, LAB, ...options])).stdout).toMatch(pattern),
 );
 
-it('reboots the standby, since the VIP might not return to its holder', async () => {
+it('reports the services that are not enabled, but not the VIP', async () => {
   await up();
   const { stdout } = await runLabOk(['test', LAB, '--grep', 'rebooted']);
-  expect(stdout).toMatch(/rebooted director: lb2 lost .*pacemaker \(not enabled\)/);
+  expect(stdout).toMatch(/rebooted director: lb1 and lb2 lost .*pacemaker \(not enabled\)/);
+  expect(stdout).not.toContain('ip address add');
 });

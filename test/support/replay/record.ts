@@ -6,6 +6,7 @@ import { getImportFolder } from '../../../src/config/discovery.ts';
 import type { EventSink } from '../../../src/core/events.ts';
 import { SNAPSHOT_FILE } from '../../../src/core/model/change.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
+import { hasUnreadNodes } from '../../../src/core/model/machine.ts';
 import { realClock } from '../../../src/core/util/clock.ts';
 import type { RunningLab } from '../../../src/deploy/lab-state.ts';
 import * as lifecycle from '../../../src/deploy/lifecycle.ts';
@@ -13,6 +14,7 @@ import { isStartFailure } from '../../../src/deploy/start-failure.ts';
 import * as page from '../../../src/report/page/write.ts';
 import * as docker from '../../../src/runtime/engine/docker.ts';
 import type { Engine } from '../../../src/runtime/engine/engine.ts';
+import * as machines from '../../../src/verify/actions/discover-machines.ts';
 import * as discovery from '../../../src/verify/actions/discover-services.ts';
 import { RECORDING_FILE } from '../../../src/verify/recording/entries.ts';
 import { parseRecording, readReportFrames } from '../../../src/verify/recording/saved-run.ts';
@@ -98,12 +100,23 @@ function recordCopies(): readonly Tape[] {
 
 function recordRuns(): readonly RecordedRun[] {
   const runs: RecordedRun[] = [];
+  let original: Tape | undefined;
   let discoveries: Tape[] = [];
   let experiments = new TapeRecorder(realClock);
   const startAttempt = () => {
+    original = undefined;
     discoveries = [];
     experiments = new TapeRecorder(realClock);
   };
+
+  const { discoverMachines } = machines;
+  vi.spyOn(machines, 'discoverMachines').mockImplementation((executor, lab = executor.lab, waitsForStart) => {
+    const isOriginal = hasUnreadNodes(lab) && lab.nodes.some(({ isCopy }) => isCopy);
+    if (!isOriginal) return discoverMachines(executor, lab, waitsForStart);
+    const { tape, stop } = recordCommands(executor.engine, executor.running);
+    original = tape;
+    return discoverMachines(executor, lab, waitsForStart).finally(stop);
+  });
 
   const { discoverExpectedServices } = discovery;
   vi.spyOn(discovery, 'discoverExpectedServices').mockImplementation((executor, lab) => {
@@ -136,6 +149,7 @@ function recordRuns(): readonly RecordedRun[] {
       importedName: run.argument.startsWith(getImportFolder()) ? run.lab.lab : undefined,
       isVirtual: outcome.report.virtualTime !== undefined,
       alreadyRunning: run.alreadyRunning,
+      original: outcome.report.virtualTime && original,
       // Every part of a scenario reads its own guest. The report has the lab of the first.
       discovery: discoveries[0] ?? [],
       experiments: experiments.tape,

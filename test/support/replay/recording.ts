@@ -16,6 +16,8 @@ export interface RecordedRun extends ArchivedRun {
   readonly importedName?: string | undefined;
   readonly isVirtual: boolean;
   readonly alreadyRunning: boolean;
+  /** If the lab is a copy, the commands that read the blank nodes of its original. */
+  readonly original?: Tape | undefined;
   /** The commands that read the running lab before its first step. */
   readonly discovery: Tape;
   /** The result of `listSteps`. The entries refer to steps by their index. */

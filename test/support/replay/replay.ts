@@ -23,6 +23,7 @@ import { requireProxiesStart } from '../../../src/deploy/start-failure.ts';
 import { withSharedKernel } from '../../../src/deploy/virtual-lab.ts';
 import * as docker from '../../../src/runtime/engine/docker.ts';
 import type { Engine } from '../../../src/runtime/engine/engine.ts';
+import { discoverMachines } from '../../../src/verify/actions/discover-machines.ts';
 import { discoverExpectedServices } from '../../../src/verify/actions/discover-services.ts';
 import type { Testbed } from '../../../src/verify/collect/testbed.ts';
 import { diagnoseRun, diagnoseStartFailure, listIncidents } from '../../../src/verify/diagnosis/diagnose-run.ts';
@@ -32,6 +33,7 @@ import type { SavedRun } from '../../../src/verify/recording/saved-run.ts';
 import { redactLab } from '../../../src/verify/results/evidence.ts';
 import type { Report } from '../../../src/verify/results/history.ts';
 import { redactDiagnosis } from '../../../src/verify/results/redact.ts';
+import { toCopy } from '../../../src/verify/scenario/copy-lab.ts';
 import { replayRun } from '../../../src/verify/scenario/replay.ts';
 import { CauseSearch } from '../../../src/verify/scenario/search-causes.ts';
 import { selectDiscoveredSteps } from '../../../src/verify/scenario/select-steps.ts';
@@ -164,11 +166,17 @@ class Replay {
   async #completeLab(run: tests.TestRun, recorded: RecordedRun, signal: AbortSignal): Promise<Lab> {
     const named = { ...run.lab, lab: recorded.importedName ?? run.lab.lab };
     const pooled = recorded.alreadyRunning ? named : withServerPools(named);
-    const started = recorded.isVirtual ? splitScenario(withSharedKernel(pooled)) : pooled;
+    const planned = recorded.original ? await this.#readOriginal(run, recorded.original, signal) : pooled;
+    const started = recorded.isVirtual ? splitScenario(withSharedKernel(planned)) : planned;
     const executor = new LabExecutor(this.engine, this.#start(started, recorded.discovery), signal);
     const discovered = await discoverExpectedServices(executor, started);
-    const selected = hasUnreadNodes(run.lab) ? selectDiscoveredSteps(discovered, run.grep) : discovered;
+    const selected = hasUnreadNodes(planned) ? selectDiscoveredSteps(discovered, run.grep) : discovered;
     return run.strict ? { ...selected, isStrict: true } : selected;
+  }
+
+  async #readOriginal({ lab, grep }: tests.TestRun, commands: Tape, signal: AbortSignal): Promise<Lab> {
+    const executor = new LabExecutor(this.engine, this.#start(lab, commands), signal);
+    return selectDiscoveredSteps(await discoverMachines(executor, toCopy(lab), true), grep);
   }
 
   async #judge(lab: Lab, run: tests.TestRun, recorded: RecordedRun, emit: EventSink) {

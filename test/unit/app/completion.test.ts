@@ -74,6 +74,7 @@ describe('completions from a lab', () => {
     }
     // No path can be suggested, and this lab does not announce its VIPs.
     expect(Object.keys(faultDefinitions).filter((kind) => !kinds.includes(`${kind}:`))).toEqual([
+      'crash',
       'write',
       'withdraw',
       'close',

@@ -17,7 +17,7 @@ describe('custom container as a node', () => {
   const files = buildNodeFiles(customServerLab, getNode(customServerLab, 'rs1'), kernels.host);
 
   it("gets lab interfaces alongside the engine's, and the VIP that its mode requires", () => {
-    expect(files['/lab/ip.batch']).toContain('addr replace 192.168.100.2/24 dev lab0\n');
+    expect(files['/lab/ip.batch']).toContain('addr replace 192.168.100.2/24 dev lab0 broadcast +\n');
     expect(files['/lab/ip.batch']).toContain('addr replace 192.168.100.254/32 dev lo\n');
     expect(files['/lab/sysctl.conf']).not.toContain('disable_ipv6');
   });

@@ -89,7 +89,7 @@ describe('keepalived and OSPF with virtio ports', () => {
     expect(files['/lab/modules']).toBe('modprobe -a vhost_net tun\n');
     expect(files['/lab/ip.batch']).toBe('');
     expect(files['/lab/late-ip.batch']).toBe(
-      'link set dev dpdk0.kni up\naddr replace 192.168.100.11/24 dev dpdk0.kni\n',
+      'link set dev dpdk0.kni up\naddr replace 192.168.100.11/24 dev dpdk0.kni broadcast +\n',
     );
     expect(files['/lab/dpvs.commands']).toBe(`sysctl -q -p /lab/late-sysctl.conf
 ip -batch /lab/late-ip.batch

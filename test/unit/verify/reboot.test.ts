@@ -1,10 +1,14 @@
 import { describe, expect, it } from 'vitest';
 import type { RebootStep } from '../../../src/core/model/step.ts';
-import { compareBoots } from '../../../src/deploy/machines/differences.ts';
-import type { Sections } from '../../../src/deploy/machines/state.ts';
-import { evaluatePersistence, evaluateRestoration } from '../../../src/verify/checks/configuration/reboot.ts';
+import { describeDifference, listChanges, type Original } from '../../../src/deploy/machines/differences.ts';
+import { renderRestoreScript } from '../../../src/deploy/machines/restore-script.ts';
+import { parseManagedState, type Sections } from '../../../src/deploy/machines/state.ts';
+import { evaluatePersistence } from '../../../src/verify/checks/configuration/reboot.ts';
 
-const toBoot = (state: Sections) => ({ initial: state, state: { links: ['[]'], ...state } });
+const toState = (state: Sections): Sections => ({ links: ['[]'], ...state });
+function toOriginal(state: Sections, initial = state): Original {
+  return { isBlank: true, initial, state: toState(state), managed: parseManagedState(state) };
+}
 const setSysctl = (line: string) => ({ sysctls: [`/proc/sys/net/ipv4/${line}`] });
 const [ACCEPT, DROP, OUTPUT] = ['-A INPUT -p tcp -j ACCEPT', '-A INPUT -j DROP', '-A OUTPUT -j DROP'];
 const toIptables = (...rules: string[]) => ({ iptables: ['*filter', ...rules, 'COMMIT'] });
@@ -24,44 +28,127 @@ it.each<[string, Sections, Sections, string[]]>([
   ['the order of chains', toIptables(DROP, OUTPUT), toIptables(OUTPUT, DROP), []],
   ['the order in a set', { ipset: ['add a ::1', 'add a ::2'] }, { ipset: ['add a ::2', 'add a ::1'] }, []],
   ['a table', { 'ipvs-table': ['-A -t 10.0.0.1:80 -s rr'] }, {}, ['the IPVS table']],
-  ['a socket', { listeners: ['tcp LISTEN 0 1 *:80 *:*'] }, {}, ['tcp port 80']],
+  ['a protocol helper', { modules: ['ip_vs_ftp 16384 0'] }, { modules: ['ip_vs'] }, ['`modprobe ip_vs_ftp`']],
+  ['a helper that the boot loads', { modules: ['ip_vs_ftp 16384 0'] }, { modules: ['-q', 'ip-vs-ftp'] }, []],
+  [
+    'the sysctl of a module that is loaded too late',
+    setSysctl('vs/conntrack:1'),
+    { ...setSysctl('vs/conntrack:0'), 'late-modules': ['ip_vs net/ipv4/vs'] },
+    ['net.ipv4.vs.conntrack = 1 (ip_vs is not in modules-load.d)'],
+  ],
+  [
+    'a sysctl that was never applied',
+    setSysctl('ip_forward:0'),
+    setSysctl('ip_forward:1'),
+    ['net.ipv4.ip_forward = 0'],
+  ],
 ])('compares %s across a reboot', (_, before, after, lost) =>
-  expect(compareBoots(toBoot(before), toBoot(after)).lost).toEqual(lost),
+  expect(listChanges(toOriginal(before), toState(after)).flatMap((change) => change.lost)).toEqual(lost),
 );
 
-describe('the verdict of a reboot', () => {
-  const step: RebootStep = {
-    kind: 'reboot',
-    hazard: 'rebooted server',
-    nodes: ['a', 'b'],
-    stickyAddresses: [],
-    isAccepted: false,
-  };
-  const toOutcome = (lost: string[], unrestored: string[] = []) => ({
-    reboot: { node: 'a', lost, unrestored },
-    reasons: [],
+const encode = (path: string, text: string) => `${path}\t${Buffer.from(text).toString('base64')}`;
+const toLinks = (ifname: string, local: string) => [
+  JSON.stringify([{ ifname, flags: [], mtu: 1500, addr_info: [{ local, prefixlen: 32, scope: 'global' }] }]),
+];
+const KEEPALIVED_CONF = `vrrp_instance a {
+  virtual_ipaddress {
+    10.0.0.100
+  }
+}
+@lb1 virtual_server 10.0.0.100 80 {
+  protocol TCP
+  real_server 10.0.0.2 80 {
+  }
+}`;
+const KEEPALIVED = {
+  hostname: ['lb1'],
+  processes: ['7 keepalived.service keepalived'],
+  contents: [encode('/etc/keepalived/keepalived.conf', KEEPALIVED_CONF)],
+};
+const toTable = (service: string) => [`-A ${service} -s rr`, `-a ${service} -r 10.0.0.2:80 -g -w 1`];
+const toRoute = (...hops: string[]) => ({
+  routes4: [
+    `10.9.0.0/24 nhid ${hops[0]} proto bgp metric 20 ${hops.map((host) => `\\\tnexthop via 10.0.0.${host} dev eth0`).join('')}`,
+  ],
+});
+
+it.each<[string, Sections, Sections, string | undefined]>([
+  ['a socket', { listeners: ['tcp LISTEN 0 1 *:80 *:*'] }, {}, 'lacks a socket on tcp *:80'],
+  ['another socket', {}, { listeners: ['tcp LISTEN 0 1 *:81 *:*'] }, 'has a socket on tcp *:81'],
+  ['a queue', { qdiscs: ['qdisc netem 8001: dev eth0 root refcnt 2'] }, {}, 'lacks the qdisc netem on dev eth0'],
+  ['a mount', { others: ['a mounted file system'] }, {}, 'lacks a mounted file system'],
+  ['a next hop', toRoute('1', '2'), toRoute('1'), 'lacks the route 10.9.0.0/24 via 10.0.0.1 via 10.0.0.2'],
+  ['the order of next hops', toRoute('1', '2'), toRoute('2', '1'), undefined],
+  [
+    "a rule of firewalld's",
+    {},
+    { nft: ['table inet firewalld {', '\ttcp dport 80 accept', '}'] },
+    'has the firewall rule `table inet firewalld {`',
+  ],
+  [
+    "keepalived's table",
+    { ...KEEPALIVED, 'ipvs-table': toTable('-t 10.0.0.100:80') },
+    KEEPALIVED,
+    'lacks `ipvsadm -A -t 10.0.0.100:80 -s rr`',
+  ],
+])('tells a copy from its original by %s', (_, original, copy, difference) =>
+  expect(describeDifference(toOriginal(original), toState(copy))).toBe(difference),
+);
+
+it.each([
+  ['200', undefined],
+  ['50', 'lacks its own net.ipv4.tcp_max_orphans'],
+])('copies a node whose sysctl of the whole kernel went from 100 to %s only if it was raised', (value, difference) => {
+  const original = toOriginal(setSysctl(`tcp_max_orphans:${value}`), setSysctl('tcp_max_orphans:100'));
+  expect(describeDifference(original, toState({}))).toBe(difference);
+});
+
+describe('a saved node', () => {
+  const save = (state: Sections) =>
+    renderRestoreScript(toState({}), toState({ files: ['{"changed":[],"deleted":[]}'], ...state }));
+  const table = [...toTable('-t 10.0.0.100:80'), ...toTable('-u 10.0.0.100:80')];
+
+  it("leaves keepalived's services to it, and keeps the typed ones", () => {
+    const script = save({ ...KEEPALIVED, 'ipvs-table': table });
+    expect(script).not.toContain('-t 10.0.0.100:80');
+    expect(script).toContain('ipvsadm -a -u 10.0.0.100:80');
   });
 
-  it('passes if all lasts, and names the other nodes', () =>
-    expect(evaluatePersistence({}, step, toOutcome([]))).toMatchObject({
-      verdict: 'passed',
-      untested: ['a reboot of b: only a is rebooted'],
-    }));
+  it('keeps the table if keepalived does not run', () =>
+    expect(save({ ...KEEPALIVED, processes: [], 'ipvs-table': table })).toContain('ipvsadm -A -t 10.0.0.100:80'));
+
+  it("leaves keepalived's VIP and LIP in DPVS to it", () => {
+    const commands = [
+      'dpip addr add 10.0.0.100/32 dev dpdk0',
+      'dpip addr add 10.0.0.7/24 dev dpdk0',
+      'ipvsadm --add-laddr -t 10.0.0.100:80 -z 10.0.0.200 -F dpdk0',
+    ];
+    expect(save({ ...KEEPALIVED, 'data-plane': commands }).match(/^(dpip|ipvsadm).*/gm)).toEqual([commands[1]]);
+  });
+
+  it.each([
+    ['pacemakerd', '/var/lib/pacemaker/cib/cib.xml', '<nvpair id="a" name="ip" value="10.0.0.100"/>'],
+    ['heartbeat', '/etc/ha.d/haresources', 'lb1 IPaddr2::10.0.0.100/24/eth0 ldirectord'],
+  ])('leaves its VIP to %s, unless it is on lo', (name, path, text) => {
+    const state = { processes: [`7 - ${name}`], contents: [encode(path, text)] };
+    expect(save({ ...state, links: toLinks('eth0', '10.0.0.100') })).not.toContain('10.0.0.100');
+    expect(save({ ...state, links: toLinks('lo', '10.0.0.100') })).toContain('10.0.0.100');
+  });
+});
+
+describe('the verdict of a reboot', () => {
+  const step: RebootStep = { kind: 'reboot', hazard: 'rebooted server', nodes: ['a', 'b'], isAccepted: false };
+  const toResults = (...losses: string[][]) => losses.map((lost) => ({ lost, untested: [] }));
+
+  it('passes if all lasts', () => expect(evaluatePersistence({}, step, toResults([], [])).verdict).toBe('passed'));
+
+  it('names the nodes with the same losses together', () =>
+    expect(evaluatePersistence({}, step, toResults(['x'], ['x'])).actual).toBe('a and b lost x'));
 
   it('fails for a loss only with --strict, unless it is accepted', () => {
-    const outcome = toOutcome(['x']);
-    expect(evaluatePersistence({}, step, outcome)).toMatchObject({ verdict: 'unprotected', gap: 'a lost x' });
-    expect(evaluatePersistence({ isStrict: true }, step, outcome).verdict).toBe('failed');
-    expect(evaluatePersistence({ isStrict: true }, { ...step, isAccepted: true }, outcome).verdict).toBe('unprotected');
-  });
-
-  it('is no pass without a reboot', () => {
-    expect(evaluatePersistence({}, step, { reasons: ['x'] }).verdict).toBe('measured');
-    expect(evaluatePersistence({ isStrict: true }, step, { reasons: ['x'] }).verdict).toBe('inconclusive');
-  });
-
-  it('is inconclusive if something did not come back', () => {
-    expect(evaluateRestoration(toOutcome(['x'])).verdict).toBe('passed');
-    expect(evaluateRestoration(toOutcome(['x'], ['x'])).verdict).toBe('inconclusive');
+    const results = toResults([], ['x']);
+    expect(evaluatePersistence({}, step, results)).toMatchObject({ verdict: 'unprotected', gap: 'b lost x' });
+    expect(evaluatePersistence({ isStrict: true }, step, results).verdict).toBe('failed');
+    expect(evaluatePersistence({ isStrict: true }, { ...step, isAccepted: true }, results).verdict).toBe('unprotected');
   });
 });

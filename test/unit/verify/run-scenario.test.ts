@@ -41,6 +41,7 @@ async function run(stages: Stage[], { captureError = '', steps = 1, bail = false
       return buildRecording(lab, { entries, nowMs });
     },
     probes: { isPaused: false, setPaused: (isPaused: boolean) => pauses.push(isPaused) },
+    pace: { expect: vi.fn() },
     emit: vi.fn(),
     beginStep: vi.fn(),
     requireKernelFeatures: vi.fn(),

@@ -70,7 +70,7 @@ nodes:
     const lab = discover();
     const faults = ['stop:lb/dpvs', 'kill:lb/dpvs', 'flush:lb', 'hang:lb/dpvs'];
     expect(faults.filter((text) => findFault(lab, text))).toEqual(['hang:lb/dpvs']);
-    expect(lab.scenario.flatMap((step) => (step.kind === 'reboot' ? step.nodes : []))).toEqual(['rs1', 'rs2']);
-    expect(lab.caveats?.untested?.join()).toContain('the reboot of a DPVS director');
+    expect(lab.scenario.map(({ kind }) => kind)).not.toContain('reboot');
+    expect(lab.caveats?.untested?.join()).toContain('power-offs and reboots of blank nodes');
   });
 });

@@ -58,6 +58,7 @@ enum event {
 #define MAX_BATCH_BYTES (1 << 20)
 #define MAX_CLOCK_ERROR_US 1000000
 
+#define UPPER_LAYER "lab/machine/guest-upper"
 #define NAMESPACES (CLONE_NEWNS | CLONE_NEWNET | CLONE_NEWUTS | CLONE_NEWIPC)
 #define REQUIRE(call) require((long)(call), #call)
 
@@ -138,6 +139,8 @@ static void enter_container(char **words) {
   snprintf(text, sizeof text, "/run/%s/volume", volume);
   mkdir("fabric", 0755);
   REQUIRE(mount(text, "fabric", NULL, MS_BIND, NULL));
+  /* A blank node can list what has changed on it, as on a kernel of its own. See images/machine. */
+  if (access(UPPER_LAYER, F_OK) == 0) REQUIRE(mount("../upper", UPPER_LAYER, NULL, MS_BIND, NULL));
   /* A node's modprobe must load the same builds as the kernel's. */
   REQUIRE(mount("/usr/lib/modules", "usr/lib/modules", NULL, MS_BIND, NULL));
   REQUIRE(mount("/dev", "dev", NULL, MS_BIND | MS_REC, NULL));

@@ -28,6 +28,11 @@
 /* Work must take time, or a loop that waits for the clock would never end. */
 #define CLOCK_READING_NS 4096
 #define SYSTEM_CALL_NS 1024
+/*
+ * A program's instructions cannot be counted, but the time that it takes to start and to work grows with the pages that it
+ * touches. `npm run bench -- work` compares the result with real time.
+ */
+#define PAGE_FAULT_NS 16384
 /* The CPU time after which a kernel that makes no calls is taken to be waiting for the timer. No seed repeats that. */
 #define SPIN_NS (SECOND_NS / 10)
 #define SPIN_POLL_US 25000
@@ -97,6 +102,7 @@ long intercept_syscall(long number, long a, long b, long c, long d, long e, long
   if (number == SYS_futex && b == FUTEX_WAIT && trap->has_stopped) {
     work.system_calls += trap->signal == SIGSYS;
     work.page_faults += trap->signal == SIGSEGV;
+    if (trap->signal == SIGSEGV) advance_to(now_ns + PAGE_FAULT_NS);
   }
   return result;
 }

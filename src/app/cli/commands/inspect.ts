@@ -20,7 +20,7 @@ import {
 } from '../../../deploy/observe.ts';
 import { includesAddress, parseIpAddrOutput, SHOW_ADDRESSES_COMMAND } from '../../../nodes/base/devices.ts';
 import { getDriver } from '../../../programs/drivers/index.ts';
-import { formatTableEntryKey, type ServiceTable } from '../../../programs/drivers/table-entry.ts';
+import { type AssignedAddress, formatTableEntryKey, type ServiceTable } from '../../../programs/drivers/table-entry.ts';
 import { getRoutingProgram } from '../../../programs/index.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import { CommandLimitError, type Container, type Engine } from '../../../runtime/engine/engine.ts';
@@ -61,7 +61,7 @@ interface NodeView {
   readonly kernel: string;
   readonly state: string;
   /** The addresses currently assigned, as reported by the node's kernel. */
-  readonly addresses: readonly { readonly interface: string; readonly address: string }[];
+  readonly addresses: readonly AssignedAddress[];
   /** One status line per program. */
   readonly programs: readonly string[];
   readonly memoryMb: number;
@@ -250,7 +250,7 @@ async function inspectNode(
 
 function formatNodes(nodes: readonly NodeView[]): string {
   const rows = nodes.map(({ name, kind, kernel, state, memoryMb, addresses, programs }) => {
-    const assigned = addresses.map((a) => `${a.interface} ${a.address}`);
+    const assigned = addresses.map((a) => `${a.port ?? a.interface} ${a.address}`);
     return [name, kind, kernel, state, `${memoryMb} MB`, assigned.join(', '), programs.join(', ')];
   });
   return formatColumns([['NODE', 'KIND', 'KERNEL', 'STATE', 'MEMORY', 'ADDRESSES', 'PROGRAMS'], ...rows]);

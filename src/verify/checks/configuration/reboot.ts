@@ -1,36 +1,29 @@
 import type { Lab } from '../../../core/model/lab.ts';
-import { RESTORE_FILE } from '../../../core/model/machine.ts';
 import type { RebootStep } from '../../../core/model/step.ts';
 import { formatList } from '../../../core/text/format.ts';
-import type { RebootOutcome } from '../../actions/reboot.ts';
+import { groupBy } from '../../../core/util/lists.ts';
+import type { RebootResult } from '../../../deploy/machines/copy.ts';
 import type { Evaluation } from '../check.ts';
 
-/** Nothing promises that typed commands last, so their loss fails only with `--strict`. */
+/**
+ * Nothing promises that typed commands last, so their loss fails only with `--strict`.
+ * @param results Those of the step's nodes, in the same order.
+ */
 export function evaluatePersistence(
   { isStrict }: Pick<Lab, 'isStrict'>,
   { nodes, isAccepted }: RebootStep,
-  { reboot, reasons }: RebootOutcome,
+  results: readonly RebootResult[],
 ): Evaluation {
-  const others = nodes.filter((node) => node !== reboot?.node);
-  const reason = reasons.join('; ') || `only ${reboot?.node} is rebooted`;
-  const untested = others.length > 0 ? [`a reboot of ${formatList(others)}: ${reason}`] : [];
-  if (!reboot) {
-    const actual = `not rebooted: ${reason}`;
-    return { verdict: isStrict && !isAccepted ? 'inconclusive' : 'measured', actual, value: actual, untested };
-  }
-  const { node, lost } = reboot;
-  if (lost.length === 0) return { verdict: 'passed', actual: `${node} came back as it was`, untested };
-  const actual = `${node} lost ${formatList(lost)}`;
+  const sysctls = [...new Set(results.flatMap((result) => result.untested))];
+  const untested =
+    sysctls.length > 0 ? [`${formatList(sysctls)}: a copy shares the kernel, and keeps its default`] : [];
+  const describeLosses = (node: string) => formatList(results[nodes.indexOf(node)]?.lost ?? []);
+  const losers = nodes.filter((_, i) => results[i]?.lost.length);
+  if (losers.length === 0) return { verdict: 'passed', actual: `${formatList(nodes)} lost nothing`, untested };
+  const actual = [...groupBy(losers, describeLosses)]
+    .map(([losses, alike]) => `${formatList(alike)} lost ${losses}`)
+    .join('; ');
   const verdict = isStrict && !isAccepted ? 'failed' : 'unprotected';
-  return { verdict, actual, value: `${node} does not`, gap: actual, untested };
-}
-
-export function evaluateRestoration({ reboot }: RebootOutcome): Evaluation {
-  if (!reboot) return { verdict: 'measured', actual: 'no node was rebooted' };
-  const { node, unrestored } = reboot;
-  if (unrestored.length === 0) return { verdict: 'passed', actual: `${node} is as it was before the reboot` };
-  return {
-    verdict: 'inconclusive',
-    actual: `${node} still lacks ${formatList(unrestored)}; look there for an edit that was never loaded, and at ${RESTORE_FILE}.log`,
-  };
+  const value = `${formatList(losers)} ${losers.length > 1 ? 'do' : 'does'} not`;
+  return { verdict, actual, value, gap: actual, untested };
 }

@@ -1,7 +1,8 @@
 #!/bin/bash
-# Usage: read-machine.sh network|programs|files|list_packages|services [FOLDER...]
-# Prints a part of a blank node's state, in sections that begin with a line `@@ NAME`. See src/deploy/machines/state.ts.
-# It loads no kernel module. `files` is started outside the guest, where it is much faster than under QEMU.
+# Usage: read-machine.sh network|programs|read_history|others|files|list_packages|services [FOLDER...]
+# Prints a part of a node's state, in sections that begin with a line `@@ NAME`. See src/deploy/machines/state.ts.
+# It loads no kernel module. `files` and `services` need a blank node.
+# `files` is started outside the guest, where it is much faster than under QEMU.
 set -eu
 state=/lab/machine
 
@@ -10,9 +11,19 @@ section() {
   "${@:2}"
 }
 
+# A kernel that a node shares with the host may have it built in.
+has_nftables() {
+  [ -d /sys/module/nf_tables ] || { [ ! -e /lab/guest ] && [ -z "${LAB_VIRTUAL_TIME-}" ] && nft list tables &> /dev/null; }
+}
+
 read_sysctls() {
   # Some cannot be read until they are set.
   find /proc/sys/net -type f -perm -600 -exec grep -s '' {} + || true
+}
+
+# In a guest with virtual time, those that this node has asked for. See images/machine/lib/log-modprobe.sh.
+list_modules() {
+  if [ -n "${LAB_VIRTUAL_TIME-}" ]; then cat /run/lab/modules; else cat /proc/modules; fi 2> /dev/null || true
 }
 
 network() {
@@ -25,14 +36,15 @@ network() {
   section namespaces ip netns
   section qdiscs tc qdisc
   section sysctls read_sysctls
-  section modules cat /proc/modules
+  section modules list_modules
+  [ ! -e /run/lab/late-modules ] || section late-modules cat /run/lab/late-modules
   if [ -e /proc/net/ip_vs ]; then
     section ipvs-table ipvsadm -Sn
     section ipvs-timeouts ipvsadm -L --timeout
     section ipvs-daemons ipvsadm -L --daemon
   fi
   if [ -d /sys/module/ip_set ] && command -v ipset > /dev/null; then section ipset ipset save; fi
-  [ -d /sys/module/nf_tables ] || return 0
+  has_nftables || return 0
   for tool in iptables ip6tables; do section $tool $tool-save; done
   if nft list tables arp | grep -q .; then section arptables arptables-save; fi
   section nft nft --stateless list ruleset
@@ -43,7 +55,7 @@ list_daemons() {
   # One whose shell is still open counts if it listens.
   pids=$(ps -e -o pid=,ppid=,unit=,comm= | awk -v sockets="$(ss -Hlntup | xargs)" '
     { name[$1] = $4 }
-    $3 != "init.scope" || $4 ~ /^(guest-init|guest-watch|timeout)$/ { next }
+    $3 != "init.scope" || $4 ~ /^(guest-init|guest-watch|nodectl|timeout)$/ { next }
     $2 == 1 || name[$2] == "bash" && index(sockets, "pid=" $1 ",") { print $1 }')
   for pid in $pids; do
     printf '%s\t%s\n' "$(readlink "/proc/$pid/cwd")" "$(tr '\0\n' '\t\r' < "/proc/$pid/cmdline")"
@@ -58,10 +70,20 @@ encode_files() {
   done
 }
 
+# Prints `UNIT DELAY` for each running service that systemd restarts after SIGKILL (systemd.service(5), Restart=).
+list_restarts() {
+  units=(/sys/fs/cgroup/system.slice/*.service)
+  systemctl show --property Id,Restart,RestartUSec -- "${units[@]##*/}" | awk -v RS= -F '[=\n]' '{
+    for (i = 1; i < NF; i += 2) unit[$i] = $(i + 1)
+    if (unit["Restart"] ~ /^(always|on-failure|on-abnormal|on-abort)$/) print unit["Id"], unit["RestartUSec"]
+  }'
+}
+
 services() {
   section links ip -json -details address
   section units systemctl list-units --type=service --all --plain --no-legend --full
   section enabled find /etc/systemd/system/*.target.wants /etc/rc3.d -type l -printf '%f\n'
+  section restarts list_restarts
   section processes ps -e -o pid=,unit:99=,comm=
   section listeners ss -Hlntup
   section commands ps -e -ww -o unit:99=,args=
@@ -74,18 +96,53 @@ services() {
 }
 
 programs() {
-  section links ip -json -details address
-  section status svc status
-  section units systemctl list-units --type=service --all --plain --no-legend --full
-  section enabled find /etc/systemd/system/*.target.wants /etc/rc3.d -type l -printf '%f\n'
-  # A unit that has never run, such as keepalived without its file, was not stopped by anyone.
-  section stopped journalctl --quiet --output cat --output-fields UNIT JOB_TYPE=stop
+  section hostname uname -n
   section processes ps -e -o pid=,unit:99=,comm=
   section listeners ss -Hlntup
-  [ ! -e /run/lab/firewalld ] || section firewalld cat /run/lab/firewalld
-  section daemons list_daemons
   [ ! -f /etc/frr/frr.conf ] || section frr-file cat /etc/frr/frr.conf
   [ ! -s /run/frr/zebra.pid ] || section frr vtysh -c 'show running-config'
+  [ -d /run/systemd/system ] || return 0
+  section units systemctl list-units --type=service --all --plain --no-legend --full
+  section enabled find /etc/systemd/system/*.target.wants /etc/rc3.d -type l -printf '%f\n'
+  [ ! -e /run/lab/firewalld ] || section firewalld cat /run/lab/firewalld
+  section daemons list_daemons
+}
+
+# Prints the configuration files that have changed since their program last read them.
+list_unloaded_files() {
+  for name in keepalived haproxy nginx bird; do
+    # HAProxy and nginx start new workers at a reload. The others log it.
+    pid=$(pgrep -nx $name) || continue
+    started=$(awk -v now="$EPOCHREALTIME" 'NR == 1 { up = $1 } NR == 2 { printf "%.2f", now - up + $22 / 100 + 0.05 }' /proc/uptime "/proc/$pid/stat") || continue
+    reloaded=$(journalctl --quiet --unit $name --grep '(?i)reload|reconfigur' --lines 1 --output short-unix | cut -d ' ' -f 1)
+    find -L /etc/$name -type f \( -name '*.conf' -o -name '*.cfg' -o -path '*/sites-enabled/*' \) \
+      -newerct "@$started" -newerct "@${reloaded:-0}" 2> /dev/null || true
+  done
+}
+
+# What is needed only once, from the original of a copy or of a saved lab.
+read_history() {
+  # A unit that has never run, such as keepalived without its file, was not stopped by anyone.
+  section stopped journalctl --quiet --output cat --output-fields UNIT JOB_TYPE=stop
+  section unloaded-files list_unloaded_files
+  section contents encode_files "$@"
+}
+
+# report TEXT COMMAND...: prints the text if the command prints anything.
+report() {
+  [ -z "$("${@:2}" 2> /dev/null)" ] || echo "$1"
+}
+
+list_mounts() { findmnt --list --noheadings --output TARGET | grep -vE '^/($|(dev|etc|fabric|lab|proc|run|sys|tmp|usr/lib/modules)(/|$))'; }
+
+# Names the kinds of state that no other section has.
+others() {
+  echo '@@ others'
+  report 'a mounted file system' list_mounts
+  report 'a unit of systemd-run' find /run/systemd/transient -name '*.service'
+  report 'rules of iptables-legacy' cat /proc/net/{ip,ip6,arp}_tables_names
+  [ ! -d /sys/module/fou ] || report 'a FOU port' ip fou show
+  [ ! -d /sys/module/xfrm_user ] || report 'an IPsec policy' ip xfrm policy
 }
 
 # Prints the packages that were asked for, and those that are only there because they were recommended.

@@ -1,0 +1,121 @@
+// Finds the virtual services and addresses that a running daemon creates from its files. They are not the user's typed work.
+
+import { KEEPALIVED } from '../core/model/step.ts';
+import { formatEndpoint, parseAddress } from '../core/net/cidr.ts';
+import { ImportNotes } from './common/notes.ts';
+import { flattenTree, listChildren, readAddressBlock } from './common/statements.ts';
+import { toProgramFiles } from './common/syntax.ts';
+import { PROTOCOL_OPTIONS } from './drivers/ipvsadm.ts';
+import type { TableEntryKey } from './drivers/table-entry.ts';
+import { parseConfiguredTable } from './keepalived/configured-table.ts';
+import { KEEPALIVED_SYNTAX } from './keepalived/syntax.ts';
+import { ldirectord } from './ldirectord/index.ts';
+
+export interface ManagedState {
+  /** The words by which a command of ipvsadm selects one of them, such as `-t 10.0.0.100:80` or `--start-daemon`. */
+  readonly ipvsadmSelectors: readonly string[];
+  readonly addresses: readonly string[];
+}
+
+/** The text of a node's files, by their paths. */
+type Files = Readonly<Record<string, string>>;
+
+interface Manager {
+  /** The start of the name of one of its processes. */
+  readonly process: string;
+  /** Its files, or their folder. */
+  readonly paths: readonly string[];
+  read(files: Files, hostname: string): Partial<ManagedState>;
+}
+
+/** The settings of the table that a keyword of keepalived.conf makes. */
+const KEEPALIVED_SETTINGS: Readonly<Record<string, string>> = {
+  lvs_sync_daemon: '--start-daemon',
+  lvs_timeouts: '--set',
+};
+
+function toSelector({ protocol, address, port }: TableEntryKey): string {
+  const options: Readonly<Record<string, string>> = PROTOCOL_OPTIONS;
+  return protocol === 'fwm' ? `-f ${address}` : `${options[protocol]} ${formatEndpoint(address, port)}`;
+}
+
+function readKeepalived(files: Files, name: string): ManagedState {
+  const toUserFile = ([path, text]: [string, string]) =>
+    [path, { path, base64: Buffer.from(text).toString('base64'), mode: 0o644 }] as const;
+  const node = { name, files: Object.fromEntries(Object.entries(files).map(toUserFile)) };
+  const { services } = parseConfiguredTable(node, files[KEEPALIVED_SYNTAX.path] ?? '');
+  const statements = flattenTree(KEEPALIVED_SYNTAX.parse(toProgramFiles(node, files)));
+  const addresses = listChildren(statements, 'virtual_ipaddress', 'virtual_ipaddress_excluded', 'static_ipaddress');
+  return {
+    ipvsadmSelectors: [
+      ...services.map(toSelector),
+      ...statements.flatMap(({ tokens: [keyword = ''] }) => KEEPALIVED_SETTINGS[keyword] ?? []),
+    ],
+    addresses: readAddressBlock(addresses, new ImportNotes()).map(({ address }) => address.text),
+  };
+}
+
+/** Returns the first group of each match in some files. */
+function findAll(files: Files, paths: readonly string[], pattern: RegExp): readonly string[] {
+  return paths.flatMap((path) => [...(files[path] ?? '').matchAll(pattern)].map(([, text = '']) => text));
+}
+
+function toAddresses(texts: readonly string[]): readonly string[] {
+  return texts.flatMap((text) => parseAddress(text)?.text ?? []);
+}
+
+const LDIRECTORD_PATHS = [ldirectord.path, ...ldirectord.otherPaths];
+const PACEMAKER_PATHS = ['/var/lib/pacemaker/cib/cib.xml'];
+const HEARTBEAT_PATHS = ['/etc/ha.d/haresources'];
+
+const MANAGERS: readonly Manager[] = [
+  { process: KEEPALIVED, paths: ['/etc/keepalived'], read: readKeepalived },
+  {
+    process: ldirectord.name,
+    paths: LDIRECTORD_PATHS,
+    read: (files) => ({
+      ipvsadmSelectors: findAll(files, LDIRECTORD_PATHS, /^virtual6?\s*=\s*(\S+)/gm).flatMap((service) =>
+        ['-t', '-u', '-f'].map((option) => `${option} ${service}`),
+      ),
+    }),
+  },
+  {
+    process: 'pacemakerd',
+    paths: PACEMAKER_PATHS,
+    // The parameter of the agents IPaddr, IPaddr2 and IPv6addr.
+    read: (files) => ({
+      addresses: toAddresses(
+        findAll(files, PACEMAKER_PATHS, /<nvpair(?=[^>]* name="(?:ip|ipv6addr)")[^>]* value="([^"/]+)/g),
+      ),
+    }),
+  },
+  {
+    process: 'heartbeat',
+    paths: HEARTBEAT_PATHS,
+    read: (files) => ({
+      addresses: toAddresses(findAll(files, HEARTBEAT_PATHS, /(?<!#.*)(?:\s|IPaddr2?::)(\d+(?:\.\d+){3})/g)),
+    }),
+  },
+];
+
+/** The files and folders that `findManagedState` needs. */
+export const MANAGER_PATHS: readonly string[] = MANAGERS.flatMap(({ paths }) => paths);
+
+/** @param processes The names of the processes that run on the node. */
+export function findManagedState(hostname: string, processes: readonly string[], files: Files): ManagedState {
+  const running = MANAGERS.filter(({ process }) => processes.includes(process));
+  const states = running.map(({ read }) => read(files, hostname));
+  return {
+    ipvsadmSelectors: states.flatMap(({ ipvsadmSelectors = [] }) => ipvsadmSelectors),
+    addresses: states.flatMap(({ addresses = [] }) => addresses),
+  };
+}
+
+/** Returns whether a command of `ip`, `dpip` or `ipvsadm` changes something that a daemon manages. */
+export function isManagedCommand({ ipvsadmSelectors, addresses }: ManagedState, command: string): boolean {
+  const words = `${command.replaceAll("'", '')} `;
+  if (words.startsWith('ipvsadm ')) return ipvsadmSelectors.some((selector) => words.includes(` ${selector} `));
+  // A real server has the VIP on lo, even if it is also a director.
+  const [, address = ''] = /^(?:ip address|dpip addr) \w+ ([^/ ]+)\S* dev (?!lo )/.exec(words) ?? [];
+  return addresses.includes(address);
+}

@@ -1,0 +1,79 @@
+/** Tests copies of a NAT director and its server, into which everything was only typed. */
+import { expect, it } from 'vitest';
+import { runLab, runLabOk, spawnLab } from '../../support/cli.ts';
+import { setUpTutorial } from '../../support/tutorial.ts';
+
+const LAB = 'typed-copy';
+const VIP = '10.52.0.100';
+const { type, expectVerdict } = setUpTutorial(
+  LAB,
+  { wan: '10.52.0.0/24', lan: '10.52.1.0/24' },
+  {
+    client: { kind: 'client', wan: '10.52.0.9' },
+    lb: { kind: 'director', wan: '10.52.0.1', lan: '10.52.1.1', manual: true },
+    rs: { kind: 'realserver', lan: '10.52.1.21', manual: true },
+  },
+);
+
+const READ_STATE = `cat /proc/sys/kernel/random/boot_id; ip address; ip route; ipvsadm -Sn; iptables -S; pgrep -x nginx || true
+  find /etc /root /tmp /var/www -printf '%p %C@\\n' | md5sum`;
+const readNodes = () => Promise.all(['lb', 'rs'].map((node) => type(node, READ_STATE)));
+
+it('names a forgotten gateway, although the server has a default route', async () => {
+  await type('rs', 'echo typed | tee /tmp/note > /var/www/html/index.html; systemctl start nginx');
+  await type(
+    'lb',
+    `sysctl net.ipv4.ip_forward=1; ip address add ${VIP}/24 dev eth0; iptables -A INPUT -p tcp --dport 23 -j DROP
+    ipvsadm -A -t ${VIP}:80 -s rr; ipvsadm -a -t ${VIP}:80 -r 10.52.1.21 -m`,
+  );
+  await expectVerdict(1, /testing a copy/, /Diagnosis.*no route to 10\.52\.0\.9/s);
+});
+
+it('reports what a reboot loses, including a module, and fails for that with --strict', async () => {
+  await type('rs', 'ip route add default via 10.52.1.1');
+  await type('lb', 'modprobe ip_vs_ftp; echo net.ipv4.vs.expire_nodest_conn=1 >> /etc/sysctl.conf; sysctl -p');
+  const { code, stdout } = await runLab(['test', LAB, '--strict', '--grep', 'rebooted']);
+  const losses = [
+    '`modprobe ip_vs_ftp`',
+    'net.ipv4.ip_forward = 1',
+    'net.ipv4.vs.expire_nodest_conn = 1 (ip_vs is not in modules-load.d)',
+    `\`ip address add ${VIP}/24 dev eth0\``,
+    'the firewall rules',
+    'the IPVS table',
+    '`ip route add default via 10.52.1.1 dev eth0`',
+    'nginx (not enabled)',
+  ];
+  for (const loss of losses) expect(stdout).toContain(loss);
+  expect(stdout).toMatch(/FAIL reboot\.persists/);
+  expect(stdout).not.toContain('No cause');
+  expect(code).toBe(1);
+});
+
+it('powers the copies off, and leaves the nodes as they were, also if it is killed', async () => {
+  await type('lb', 'echo ip_vs_ftp > /etc/modules-load.d/ipvs.conf');
+  const before = await readNodes();
+  const { child, done } = spawnLab(['test', LAB]);
+  await new Promise((resolve) => child.stdout?.on('data', (chunk) => /testing a copy/.test(chunk) && resolve(true)));
+  child.kill('SIGKILL');
+  await done;
+  const { stdout } = await runLabOk(['test', LAB, '--grep', 'lb is killed|rebooted director']);
+  expect(stdout).toMatch(/lb is killed.*lb lost net\.ipv4\.ip_forward/s);
+  expect(stdout).not.toMatch(/ip_vs_ftp|expire_nodest_conn/);
+  expect(await readNodes()).toEqual(before);
+});
+
+it.each([
+  ['the copy of rs lacks the network namespace own', 'ip netns add own', 'ip netns del own'],
+  ['rs has not loaded /etc/nginx/nginx.conf', 'echo >> /etc/nginx/nginx.conf', 'systemctl reload nginx'],
+])('tests the lab itself if %s', async (reason, change, undo) => {
+  await type('rs', change);
+  const { stdout } = await runLabOk(['test', LAB, '--grep', 'forwards']);
+  await type('rs', undo);
+  expect(stdout).toMatch(new RegExp(`cannot test a copy: ${reason}.* in real time`));
+});
+
+it('does not enable a keepalived that was installed with yum', async () => {
+  const install = 'yum install -y keepalived >&2; systemctl is-enabled keepalived || true';
+  expect(await type('lb', install)).toBe('disabled\n');
+  expect(await type('lb', `systemctl enable keepalived; ${install}`)).toBe('enabled\n');
+});
