@@ -186,6 +186,16 @@ const CHANGES: Readonly<Record<string, Change>> = {
     code: 0,
     output: [/pass update lb1: reload frr \(0 of/],
   },
+  'FRR withdraws a route at every reload, if the file spells a line differently': {
+    files: editFiles(
+      readChangeFixture('frr'),
+      [/ +neighbor .* route-map .*\n/, ''],
+      ['address-family ipv4 unicast', 'no bgp ebgp-requires-policy\n address-family ipv4'],
+    ),
+    edits: [[/ neighbor (\S+) timers/, ' neighbor $1 description router\n$&']],
+    code: 1,
+    output: [/FAIL .*: reload frr/, /removes and adds `address-family ipv4` .* `address-family ipv4 unicast`/],
+  },
   'another version restarts the node': {
     live: true,
     files: PROXY,

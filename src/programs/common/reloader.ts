@@ -66,6 +66,8 @@ export interface Reloader {
   waitForLoad?(program: RunningProgram, cause: LoadCause, earlierLog: readonly string[]): Promise<string | undefined>;
   /** Reads the program's state once, and compares it with the new version. */
   findUnapplied?(program: RunningProgram, versions: Versions<NodeVersion>): Promise<Unapplied>;
+  /** Asks a program that has loaded its files which settings every reload removes and adds again. Describes each. */
+  listRewrites?(program: RunningProgram): Promise<readonly string[]>;
   /** Says why a reload may leave a node in another state than a fresh start with the new files, if it may. */
   explainInexact?(versions: Versions<Pick<NodeVersion, 'node' | 'files'>>): string | undefined;
   /** Describes what a reload is known to get wrong about these files, in a way that its state does not show. */

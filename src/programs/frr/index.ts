@@ -1,11 +1,10 @@
-import { createCommandReloader } from '../common/reloader.ts';
 import { flattenTree, formatStatement, hasMatch, selectMatches } from '../common/statements.ts';
 import type { RoutingProgram } from '../program.ts';
 import { FRR_BUILDS } from './builds.ts';
-import { FRR_CONF } from './domain.ts';
 import { buildFrrConfig } from './frr-conf.ts';
 import { FRR_GENERATED_FILES } from './generated-files.ts';
 import { readFrrHints } from './hints.ts';
+import { FRR_RELOADER } from './reloader.ts';
 import { FRR_SYNTAX } from './syntax.ts';
 
 export const frr: RoutingProgram = {
@@ -14,7 +13,7 @@ export const frr: RoutingProgram = {
   role: 'router',
   fileName: 'frr.conf',
   recognizes: (text) => /^(frr (version|defaults)|router (bgp|ospf6?))\b/m.test(text),
-  reloader: createCommandReloader('zebra', ['/usr/lib/frr/frr-reload.py', '--reload', '--stdout', FRR_CONF]),
+  reloader: FRR_RELOADER,
   inspectCommand: ['vtysh', '-c', 'show bgp summary', '-c', 'show ip ospf neighbor'],
   read: readFrrHints,
   findMultipathLimit(tree, pathCount, systemCount) {

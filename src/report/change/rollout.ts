@@ -66,7 +66,7 @@ function describeStep(results: StepResults): ChangeEntry {
     section: 'rollout',
     kind: failures.length > 0 ? 'failed' : 'inconclusive',
     text,
-    details: describeProblems(problems),
+    details: [...describeProblems(problems), ...listRemarks(results)],
     names: isRollback ? ['rollback', name] : [name],
   };
 }
@@ -80,11 +80,18 @@ function describeProblems(problems: readonly KeyedResult[]): readonly string[] {
     .map((result) => (getOutageMs(result) === undefined ? result.actual : `${result.subject}: ${result.actual}`));
 }
 
+/** Lists what a reload does beyond applying the change, without failing a check. */
+function listRemarks(results: StepResults): readonly string[] {
+  return results.flatMap(({ id, verdict, actual }) =>
+    id === 'rollout.applied' && verdict === 'measured' ? actual : [],
+  );
+}
+
 function describePassedStep(results: StepResults): ChangeEntry {
   const [first] = results;
-  const remark = results.find(({ id, verdict }) => id === 'rollout.applied' && verdict === 'measured');
-  if (remark) return { section: 'rollout', kind: 'changed', text: first.step, details: [remark.actual] };
   const text = getStage(first) === 'compare' ? first.step : `${first.step} (${describeCost(results)})`;
+  const details = listRemarks(results);
+  if (details.length > 0) return { section: 'rollout', kind: 'changed', text, details };
   return { section: 'rollout', kind: 'passed', text };
 }
 

@@ -13,10 +13,10 @@ import { type NodeUpdate, planRolloutEdit } from '../../deploy/edit/plan-edit.ts
 import { applyUpdate } from '../../deploy/edit/update-node.ts';
 import { stopNode } from '../../deploy/faults/node.ts';
 import { getRunningKernels } from '../../deploy/reconcile.ts';
-import { restartPrograms } from '../../deploy/reload.ts';
+import { openProgram, restartPrograms } from '../../deploy/reload.ts';
 import { withSharedKernel } from '../../deploy/virtual-lab.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
-import { PROXY_PROGRAMS } from '../../programs/index.ts';
+import { getReloader, PROXY_PROGRAMS } from '../../programs/index.ts';
 import { hasRecovered, readSeries } from '../analysis/samples.ts';
 import { findUnappliedChanges, type SettingDifference } from '../analysis/snapshots.ts';
 import type { Testbed } from '../collect/testbed.ts';
@@ -160,6 +160,15 @@ function maxShutdownMs(lab: Lab, { node, programs }: NodeUpdate): number {
 export interface Installation extends TimeRange {
   /** Why programs had to be restarted. */
   readonly refusals: readonly string[];
+  /** The settings that the reload has removed and added again, although they had not changed. */
+  readonly rewrites?: readonly string[];
+}
+
+async function listRewrites(testbed: Testbed, { node, programs }: NodeUpdate): Promise<readonly string[]> {
+  const lists = programs.map(({ name: program }) =>
+    getReloader(program).listRewrites?.(openProgram(testbed, { node, program })),
+  );
+  return (await Promise.all(lists)).flatMap((rewrites = []) => rewrites);
 }
 
 /** Installs a version on a node, and waits for the effects. */
@@ -182,7 +191,7 @@ export async function install(testbed: Testbed, version: Version, node: string):
     !edit.firewall && others.length === 0 && PROXY_PROGRAMS.some(({ name }) => name === first?.name);
   const reactionMs = reloadsOnlyProxy ? 0 : maxReactionMs(testbed, refusals.length > 0);
   await waitForEffects(testbed, Math.max(reactionMs, maxShutdownMs(labs[version === 'new' ? 'old' : 'new'], edit)));
-  return { startUs, endUs, refusals };
+  return { startUs, endUs, refusals, rewrites: await listRewrites(testbed, edit) };
 }
 
 async function compareWithFreshStart(testbed: Testbed, version: Version): Promise<readonly SettingDifference[]> {

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { createCommandReloader, type RunningProgram } from '../../../src/programs/common/reloader.ts';
+import { describeRewrittenLines } from '../../../src/programs/frr/reloader.ts';
 
 it.each([
   [0, { startedAtUs: 5 }],
@@ -9,3 +10,26 @@ it.each([
   const reloader = createCommandReloader('bird', ['birdc', 'configure']);
   expect(await reloader.reload({ tryRun } as unknown as RunningProgram)).toEqual(request);
 });
+
+function formatPlan(deletions: string, additions: string): string {
+  return `\nLines To Delete\n===============\n${deletions}\n\nLines To Add\n============\n${additions}\n`;
+}
+
+it.each([
+  [
+    'router bgp 1\n address-family ipv4 unicast\n  no network 192.0.2.7/32\n exit\nexit',
+    'router bgp 1\n address-family ipv4\n exit\nexit\nrouter bgp 1\n address-family ipv4\n  network 192.0.2.7/32\n exit\nexit',
+    [/adds `address-family ipv4` .* `address-family ipv4 unicast`/],
+  ],
+  [
+    'router bgp 1\n no neighbor 192.0.2.1 bfd\nexit',
+    'router bgp 1\n neighbor 192.0.2.1 activate\nexit\nrouter bgp 1\n neighbor 192.0.2.1 bfd 3 300 300\nexit',
+    [/adds `neighbor 192.0.2.1 bfd 3 300 300` .* `neighbor 192.0.2.1 bfd`/],
+  ],
+  ['no log syslog', 'log syslog debugging', []],
+  ['', 'router bgp 1\n neighbor 192.0.2.1 activate\nexit', []],
+])('names what every reload of FRR rewrites if it deletes %j', (deletions, additions, patterns) =>
+  expect(describeRewrittenLines(formatPlan(deletions, additions))).toEqual(
+    patterns.map((pattern) => expect.stringMatching(pattern)),
+  ),
+);

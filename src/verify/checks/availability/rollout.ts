@@ -35,8 +35,11 @@ export function buildOwnerCheck(lab: Lab, subject: string): Check {
 
 export function buildReloadCheck(node: string, install: Action<Installation>): Check {
   const evaluate = (recording: Recording): Evaluation => {
-    const { refusals } = recording.result(install).value;
-    return { verdict: passIf(!refusals[0]), actual: refusals.join('; ') || 'applied' };
+    const { refusals, rewrites = [] } = recording.result(install).value;
+    if (refusals.length > 0) return { verdict: 'failed', actual: refusals.join('; ') };
+    // The traffic shows whether they do harm.
+    if (rewrites.length > 0) return { verdict: 'measured', actual: formatFirstItems(rewrites, 3) };
+    return { verdict: 'passed', actual: 'applied' };
   };
   return { id: 'rollout.applied', subject: node, expected: 'its programs read the files', evaluate };
 }
