@@ -71,9 +71,12 @@ export function evaluateStage(
 /** The checks that judge the user's files without sending traffic. */
 const FILE_CHECKS = /^(files|script|configuration)\./;
 
-/** Makes a failure inconclusive if a server has locked out the lab's clients. */
+/** Makes a result inconclusive if a server has locked out the lab's clients. */
 function applyLockout(outcome: Outcome, recording: Recording): Outcome {
-  const confounder = outcome.verdict === 'failed' && !FILE_CHECKS.test(outcome.id) && describeLockout(recording);
+  const hasFailed = outcome.verdict === 'failed' && !FILE_CHECKS.test(outcome.id);
+  // If the lockout began before the test, its message has been taken for the service's usual response.
+  const mayBeMisled = outcome.verdict === 'passed' && outcome.id === 'service.responds';
+  const confounder = (hasFailed || mayBeMisled) && describeLockout(recording);
   if (!confounder) return outcome;
   return {
     ...outcome,
