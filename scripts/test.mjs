@@ -28,7 +28,7 @@ const TIERS = {
 const COMMON_TOOLS = ['chromium', 'docker-compose', 'fish', 'zsh'];
 const AREA_TOOLS = {
   tutorials: ['ansible-core', 'rsync'],
-  machines: ['ansible-core', 'rsync'],
+  copies: ['ansible-core', 'rsync'],
   podman: ['podman', 'uidmap'],
 };
 

@@ -20,7 +20,7 @@ jobs:
       fail-fast: false
       matrix:
         # The area checklist needs a DPVS build, which a runner does not have.
-        area: [builds, fuzz, known-behaviour, kubernetes, lifecycle, machines, podman, registry]
+        area: [builds, copies, fuzz, known-behaviour, kubernetes, lifecycle, machines, podman, registry]
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4

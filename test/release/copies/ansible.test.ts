@@ -2,6 +2,7 @@
 import { cpSync } from 'node:fs';
 import { afterAll, describe, expect, it } from 'vitest';
 import { HAS_ANSIBLE, runTool } from '../../support/ansible.ts';
+import { defineClockComparison } from '../../support/both-clocks.ts';
 import { runLab, runLabOk } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 
@@ -36,4 +37,11 @@ describe.skipIf(!HAS_ANSIBLE)('examples/ansible (needs ansible-core and rsync)',
 
   it('supports the reboot module', async () =>
     expect(await runOk('ansible', '-i', INVENTORY, 'lb2*', '-bm', 'reboot')).toContain('"rebooted": true'));
+
+  defineClockComparison({
+    lab: LAB,
+    nodes: ['lb1', 'lb2', 'web1', 'web2'],
+    minCommonFaults: 8,
+    mistake: { node: 'web2', commands: 'ip address flush dev lo to 192.0.2.0/24', steps: 'forwards' },
+  });
 });

@@ -1,5 +1,6 @@
 /** Types a Pacemaker pair into two web servers. lvslab has no reader for it, so it is judged by what the client sees. */
 import { expect, it } from 'vitest';
+import { defineClockComparison } from '../../support/both-clocks.ts';
 import { runLabOk } from '../../support/cli.ts';
 import { setUpTutorial } from '../../support/tutorial.ts';
 
@@ -35,6 +36,9 @@ quorum {
 const RESOURCE = `<primitive id="vip" class="ocf" provider="heartbeat" type="IPaddr2">
   <instance_attributes id="vip-options"><nvpair id="vip-ip" name="ip" value="10.49.0.100"/></instance_attributes>
 </primitive>`;
+const SERVER = `<clone id="servers"><primitive id="nginx" class="systemd" type="nginx">
+  <operations><op id="nginx-monitor" name="monitor" interval="5s"/></operations>
+</primitive></clone>`;
 const PREFERENCE = '<rsc_location id="prefer-lb1" rsc="vip" node="lb1" score="100"/>';
 
 it('measures a failover, and shows the limit for unknown timers', async () => {
@@ -67,4 +71,14 @@ it('reports the services that are not enabled, but not the VIP', async () => {
   const { stdout } = await runLabOk(['test', LAB, '--grep', 'rebooted']);
   expect(stdout).toMatch(/rebooted director: lb1 and lb2 lost .*pacemaker \(not enabled\)/);
   expect(stdout).not.toContain('ip address add');
+});
+
+it('lets Pacemaker restart nginx, without which a stop of nginx would fail the test', () =>
+  type('lb1', `cibadmin --create --scope resources --xml-text '${SERVER}'; crm_resource --wait`));
+
+defineClockComparison({
+  lab: LAB,
+  nodes: Object.keys(ADDRESSES),
+  minCommonFaults: 2,
+  mistake: { node: 'lb2', commands: 'iptables -A INPUT -p tcp --dport 80 -j DROP', steps: 'lb1 on lan is cut' },
 });

@@ -1,0 +1,26 @@
+/** Types keepalived and FRR into two active directors behind a router. */
+import { afterAll, it, vi } from 'vitest';
+import { defineClockComparison } from '../../support/both-clocks.ts';
+import { runLab, runLabOk } from '../../support/cli.ts';
+import { setUpLabSuite } from '../../support/docker.ts';
+import { describeCluster } from '../../support/three-forms.ts';
+
+const LAB = 'copied-frr';
+const cluster = describeCluster({ kind: 'ecmp', family: 4 });
+const folder = setUpLabSuite(LAB, (name) => name === LAB);
+vi.setConfig({ testTimeout: 900_000 });
+afterAll(async () => void (await runLab(['down', LAB, '--force'])));
+
+it('has both next hops once it is typed', async () => {
+  const type = (node: string, commands: string) => runLabOk(['exec', LAB, node, '--', 'bash', '-ec', commands]);
+  await runLabOk(['up', cluster.write(folder, 'typed', { lab: LAB })]);
+  for (const [node, commands] of Object.entries(cluster.commands)) await type(node, commands);
+  await type('router', `timeout 30 sh -c 'until ip route show ${cluster.vip} | grep -q nexthop; do sleep 1; done'`);
+});
+
+defineClockComparison({
+  lab: LAB,
+  nodes: Object.keys(cluster.commands),
+  minCommonFaults: 6,
+  mistake: { node: 'lb2', commands: `ip route add blackhole 10.51.0.21`, steps: 'forwards' },
+});
