@@ -25,7 +25,7 @@ export function estimateLabMemoryMb(lab: Lab): number {
   const maxKernelMb = Math.max(...Object.values(kernels).map((k) => k.estimatedMemoryMb));
   const nodeMemoryMb = (n: LabNode) => {
     const kernel = getRequestedKernel(lab, n);
-    const kernelMb = kernel === 'auto' ? maxKernelMb : kernels[kernel].estimatedMemoryMb;
+    const kernelMb = kernel === 'auto' || n.isCopy ? maxKernelMb : kernels[kernel].estimatedMemoryMb;
     return kernelMb + (n.driver ? getDriver(n).needs.memoryMb : 0);
   };
   return lab.nodes.reduce((sum, n) => sum + nodeMemoryMb(n), kernels[HOST_KERNEL].estimatedMemoryMb);

@@ -1,7 +1,7 @@
 // Finds the virtual services and addresses that a running daemon creates from its files. They are not the user's typed work.
 
 import { KEEPALIVED } from '../core/model/step.ts';
-import { formatEndpoint, parseAddress } from '../core/net/cidr.ts';
+import { formatEndpoint, getHostPrefix, parseAddress } from '../core/net/cidr.ts';
 import { ImportNotes } from './common/notes.ts';
 import { flattenTree, listChildren, readAddressBlock } from './common/statements.ts';
 import { toProgramFiles } from './common/syntax.ts';
@@ -14,6 +14,7 @@ import { ldirectord } from './ldirectord/index.ts';
 export interface ManagedState {
   /** The words by which a command of ipvsadm selects one of them, such as `-t 10.0.0.100:80` or `--start-daemon`. */
   readonly ipvsadmSelectors: readonly string[];
+  /** With their prefix length, if the files show it. */
   readonly addresses: readonly string[];
 }
 
@@ -51,7 +52,9 @@ function readKeepalived(files: Files, name: string): ManagedState {
       ...services.map(toSelector),
       ...statements.flatMap(({ tokens: [keyword = ''] }) => KEEPALIVED_SETTINGS[keyword] ?? []),
     ],
-    addresses: readAddressBlock(addresses, new ImportNotes()).map(({ address }) => address.text),
+    addresses: readAddressBlock(addresses, new ImportNotes()).map(
+      ({ address, prefix }) => `${address.text}/${prefix ?? getHostPrefix(address.family)}`,
+    ),
   };
 }
 
@@ -111,11 +114,17 @@ export function findManagedState(hostname: string, processes: readonly string[],
   };
 }
 
+/** @param cidr An address with its prefix length. With another length than the daemon's, it is another address to the kernel. */
+export function isManagedAddress({ addresses }: ManagedState, cidr: string): boolean {
+  return addresses.includes(cidr) || addresses.includes(cidr.replace(/\/.*/, ''));
+}
+
 /** Returns whether a command of `ip`, `dpip` or `ipvsadm` changes something that a daemon manages. */
-export function isManagedCommand({ ipvsadmSelectors, addresses }: ManagedState, command: string): boolean {
+export function isManagedCommand(managed: ManagedState, command: string): boolean {
+  const { ipvsadmSelectors } = managed;
   const words = `${command.replaceAll("'", '')} `;
   if (words.startsWith('ipvsadm ')) return ipvsadmSelectors.some((selector) => words.includes(` ${selector} `));
   // A real server has the VIP on lo, even if it is also a director.
-  const [, address = ''] = /^(?:ip address|dpip addr) \w+ ([^/ ]+)\S* dev (?!lo )/.exec(words) ?? [];
-  return addresses.includes(address);
+  const [, cidr = ''] = /^(?:ip address|dpip addr) \w+ (\S+) dev (?!lo )/.exec(words) ?? [];
+  return isManagedAddress(managed, cidr);
 }

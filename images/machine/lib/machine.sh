@@ -41,8 +41,10 @@ fi
 # The oldest child of lvslab's init is its agent, which has the management link.
 [ ! -e /lab/guest ] || ln -s "/proc/$(pgrep -oP "$(pgrep -xP 1 guest-init)")/ns/net" /run/lab/management
 # What the user has typed is the difference from this. Some defaults depend on the memory, which varies from boot to boot.
+/usr/lib/systemd/systemd-sysctl /usr/lib/sysctl.d/*.conf || true
+"${0%/*}/read-machine.sh" defaults > $state/initial-network
 /usr/lib/systemd/systemd-sysctl || true
-"${0%/*}/read-machine.sh" network > $state/initial-network
+"${0%/*}/read-machine.sh" network >> $state/initial-network
 if [ -e $state/saved ]; then
   start_systemd
 else

@@ -26,6 +26,8 @@ unpack() {
   cd /
   # A blank node has kept its disk. The lab sets up any other node again.
   if [ -e /lab/booted ] && [ -d /lab/machine ]; then
+    # Its temporary files return only with the typed commands.
+    [ -e $folder/early.sh ] || return 0
     set -- tmp run
   elif [ -s $folder/removed ]; then
     xargs --null rm -rf -- < $folder/removed

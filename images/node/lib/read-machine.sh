@@ -1,5 +1,5 @@
 #!/bin/bash
-# Usage: read-machine.sh network|programs|read_history|others|files|list_packages|services [FOLDER...]
+# Usage: read-machine.sh defaults|network|programs|read_history|others|files|list_packages|services [FOLDER...]
 # Prints a part of a node's state, in sections that begin with a line `@@ NAME`. See src/deploy/machines/state.ts.
 # It loads no kernel module. `files` and `services` need a blank node.
 # `files` is started outside the guest, where it is much faster than under QEMU.
@@ -25,6 +25,8 @@ read_sysctls() {
 list_modules() {
   if [ -n "${LAB_VIRTUAL_TIME-}" ]; then cat /run/lab/modules; else cat /proc/modules; fi 2> /dev/null || true
 }
+
+defaults() { section default-sysctls read_sysctls; }
 
 network() {
   section links ip -json -details address
@@ -108,16 +110,25 @@ programs() {
   section daemons list_daemons
 }
 
-# Prints the configuration files that have changed since their program last read them.
+# Prints the configuration files that have changed since their program last read them, and the folders that have lost one.
 list_unloaded_files() {
-  for name in keepalived haproxy nginx bird; do
-    # HAProxy and nginx start new workers at a reload. The others log it.
-    pid=$(pgrep -nx $name) || continue
+  # In virtual time, nobody can have edited one, and the files of an image may be from the future.
+  [ -z "${LAB_VIRTUAL_TIME-}" ] || return 0
+  for name in keepalived haproxy nginx apache2 bird corosync; do
+    main=$(pgrep -ox $name) || continue
+    # Servers start new workers at a reload. The others log it.
+    pid=$(pgrep -oxP "$main" $name) || pid=$main
     started=$(awk -v now="$EPOCHREALTIME" 'NR == 1 { up = $1 } NR == 2 { printf "%.2f", now - up + $22 / 100 + 0.05 }' /proc/uptime "/proc/$pid/stat") || continue
     reloaded=$(journalctl --quiet --unit $name --grep '(?i)reload|reconfigur' --lines 1 --output short-unix | cut -d ' ' -f 1)
-    find -L /etc/$name -type f \( -name '*.conf' -o -name '*.cfg' -o -path '*/sites-enabled/*' \) \
+    find -L /etc/$name -regextype posix-extended -regex '.*(\.(conf|cfg|map|lst|pem|crt|key)|/conf\.d|-enabled(/[^.].*)?)' \
       -newerct "@$started" -newerct "@${reloaded:-0}" 2> /dev/null || true
   done
+}
+
+# Prints the programs that a configuration file names, and that are in a folder which a boot empties.
+list_volatile_scripts() {
+  grep -rIohE '/(tmp|run|var/run)/[[:alnum:]._/-]+' /etc/{keepalived,haproxy,systemd/system,cron.d,crontab,rc.local} 2> /dev/null |
+    sort -u | xargs -rI {} find {} -maxdepth 0 -type f \( -executable -o -name '*.sh' \) 2> /dev/null || true
 }
 
 # What is needed only once, from the original of a copy or of a saved lab.
@@ -125,6 +136,7 @@ read_history() {
   # A unit that has never run, such as keepalived without its file, was not stopped by anyone.
   section stopped journalctl --quiet --output cat --output-fields UNIT JOB_TYPE=stop
   section unloaded-files list_unloaded_files
+  section volatile-scripts list_volatile_scripts
   section contents encode_files "$@"
 }
 
@@ -135,14 +147,54 @@ report() {
 
 list_mounts() { findmnt --list --noheadings --output TARGET | grep -vE '^/($|(dev|etc|fabric|lab|proc|run|sys|tmp|usr/lib/modules)(/|$))'; }
 
-# Names the kinds of state that no other section has.
+list_tc_filters() {
+  for device in $(tc qdisc | awk '$2 == "clsact" || $2 == "ingress" { print $5 }'); do
+    for direction in ingress egress; do tc filter show dev "$device" $direction; done
+  done
+}
+
+list_own_triggers() {
+  for file in /etc/systemd/system/*.{timer,path}; do
+    if [ -f "$file" ] && systemctl is-active --quiet "${file##*/}"; then echo "the active unit ${file##*/}"; fi
+  done
+}
+
+list_outdated_units() {
+  units=(/sys/fs/cgroup/system.slice/*.service)
+  systemctl show --value --property NeedDaemonReload -- "${units[@]##*/}" | grep -x yes
+}
+
+list_vrrp_faults() {
+  journalctl --quiet --unit keepalived --invocation 0 --output cat --grep 'Entering \w+ STATE' 2> /dev/null |
+    awk '{ state[$1] = $3 } END { for (name in state) if (state[name] == "FAULT") print "a VRRP instance " name " in the FAULT state" }'
+}
+
+# The 18th field of `show stat` is the status (HAProxy's management guide, section 9.1).
+list_disabled_servers() {
+  for socket in $(ss -Hlxp | awk '/"haproxy"/ { sub(/\.[0-9]+\.tmp$/, "", $5); print $5 }'); do
+    socat -t 1 - "UNIX-CONNECT:$socket" <<< 'show stat' 2> /dev/null |
+      awk -F , '$18 ~ /^(MAINT|DRAIN|STOP|PAUSED)$/ { print $1 "/" $2 " in the state " $18 " of HAProxy" }'
+  done
+}
+
+list_pacemaker_attributes() { cibadmin --query --scope status | grep -E 'name="(fail-count-[^"]*" value="[^0]|standby" value="(on|true))'; }
+
+# Names the state that no other section has, and that no command repeats in a copy.
 others() {
   echo '@@ others'
   report 'a mounted file system' list_mounts
   report 'a unit of systemd-run' find /run/systemd/transient -name '*.service'
+  report 'an edited unit that systemd has not loaded' list_outdated_units
   report 'rules of iptables-legacy' cat /proc/net/{ip,ip6,arp}_tables_names
+  report 'a tc filter' list_tc_filters
   [ ! -d /sys/module/fou ] || report 'a FOU port' ip fou show
   [ ! -d /sys/module/xfrm_user ] || report 'an IPsec policy' ip xfrm policy
+  list_own_triggers
+  processes=$(ps -e -o stat=,comm=)
+  awk '$1 ~ /^T/ { print "a stopped " $2 " process" }' <<< "$processes"
+  [[ $processes != *' keepalived'* ]] || list_vrrp_faults
+  [[ $processes != *' haproxy'* ]] || list_disabled_servers
+  [[ $processes != *' pacemakerd'* ]] || report "a fail count or a standby in Pacemaker's status" list_pacemaker_attributes
 }
 
 # Prints the packages that were asked for, and those that are only there because they were recommended.

@@ -98,10 +98,9 @@ function listProgramFaults(node: LabNode, context: ScenarioContext): readonly Fa
     }
     const toKillRow = (kind: string) => createRow(`killed ${program}`, `${kind}:${target}`);
     const restarts = node.isCopy && findRestartDelayMs(node, program) !== undefined;
-    if (!listServingPrograms(node, context).includes(program))
-      return [stop, toKillRow(restarts ? 'crash' : 'kill'), hang];
     // A tracker may start a proxy again. The stop shows that, and the kill what happens if it cannot.
-    return [stop, ...(restarts ? [toKillRow('crash')] : []), toKillRow('disable'), hang];
+    const kill = listServingPrograms(node, context).includes(program) ? 'disable' : 'kill';
+    return [stop, ...(restarts ? [toKillRow('crash')] : []), toKillRow(kill), hang];
   });
 }
 

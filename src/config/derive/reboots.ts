@@ -1,15 +1,15 @@
 // The last steps of the default scenario. Only a blank node can differ after a reboot: the lab sets up any other again.
 
-import { listServices } from '../../core/model/lookup.ts';
+import { getNode, listServices } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { RebootStep } from '../../core/model/step.ts';
 import type { ScenarioContext } from './parts.ts';
 
-/** Lists a step for the directors, one for the servers and one for the switches, as far as they are copies. */
-export function listRebootSteps({ lab, file, servers }: ScenarioContext): readonly RebootStep[] {
+/** Lists a step for the directors, one for the servers and one for the switches, as far as they are blank. */
+export function listRebootSteps({ lab, machines, file, servers }: ScenarioContext): readonly RebootStep[] {
   if (listServices(lab).length + lab.vrrp.length === 0) return [];
   const createStep = (hazard: RebootStep['hazard'], matches: (node: LabNode) => boolean): readonly RebootStep[] => {
-    const nodes = lab.nodes.filter((node) => node.isCopy && matches(node)).map(({ name }) => name);
+    const nodes = machines.map(({ node }) => node).filter((name) => matches(getNode(lab, name)));
     const isAccepted = file.accept?.includes(hazard) === true;
     return nodes.length > 0 ? [{ kind: 'reboot', hazard, nodes, isAccepted }] : [];
   };

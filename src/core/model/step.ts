@@ -97,7 +97,7 @@ export type Step = StepBase &
       }
   );
 
-/** Reports what the copies of some blank nodes have lost in their first boot. Only the default scenario has this step. */
+/** Reports what some blank nodes lose in a reboot, which is the first boot of their copies. Only the default scenario has this step. */
 export interface RebootStep {
   readonly kind: 'reboot';
   readonly hazard: Extract<Hazard, `rebooted ${string}`>;

@@ -81,14 +81,14 @@ class NodeCopy {
 
   /** Reads the node, and returns what it lacks. */
   async readChanges(): Promise<readonly Change[]> {
-    const others = this.#original.isBlank ? (['others'] as const) : [];
-    this.#state = await readParts(this.#executor, this.name, ['network', 'programs', ...others]);
+    this.#state = await readParts(this.#executor, this.name, ['network', 'programs']);
     return listChanges(this.#original, this.#state);
   }
 
-  /** As of the last reading. */
-  get difference(): string | undefined {
-    return describeDifference(this.#original, this.#state);
+  /** Completes the last reading, and describes how the node differs from its original. */
+  async findDifference(): Promise<string | undefined> {
+    const others = this.#original.isBlank ? await readParts(this.#executor, this.name, ['others']) : {};
+    return describeDifference(this.#original, { ...this.#state, ...others });
   }
 
   async type(changes: readonly Change[]): Promise<void> {
@@ -112,10 +112,11 @@ class NodeCopy {
 
   /** Leaves in the node what its boot has lost, and with `retypes`, the commands for its later boots. */
   async save(retypes: boolean): Promise<void> {
-    const lost = [...new Set(this.#typed.flatMap((change) => change.lost))];
+    const volatileScripts = this.#original.state['volatile-scripts'] ?? [];
+    const lost = [...new Set(this.#typed.flatMap((change) => change.lost)), ...volatileScripts];
     const untested = listGlobalSysctls(this.#original, this.#state).map(({ name }) => name);
     if (this.#original.isBlank) await this.#write('reboot.json', JSON.stringify({ lost, untested }));
-    if (!retypes || this.#typed.length === 0) return;
+    if (!retypes) return;
     // An enabled server must not pass its health check before it has the VIP. The boot may undo these, so they run again after it.
     await this.#write('early.sh', renderScript(this.#typed, ['settings', 'network']));
     await this.#write('late.sh', renderScript(this.#typed));
@@ -167,10 +168,12 @@ async function waitUntilSame(executor: LabExecutor, copies: readonly NodeCopy[],
     const changes = await Promise.all(different.map((copy) => copy.readChanges()));
     // The commands so far can have brought a device or a module that has settings of its own.
     if (delayMs === POLL_INTERVAL_MS) await Promise.all(different.map((copy, i) => copy.type(changes[i] ?? [])));
-    different = different.filter(({ difference }) => difference !== undefined);
+    const differences = await Promise.all(different.map((copy) => copy.findDifference()));
+    different = different.filter((_, i) => differences[i] !== undefined);
     const [first] = different;
     if (!first) return;
-    if (clock.nowMs() >= deadlineMs) throw createNoCopyFailure(`the copy of ${first.name} ${first.difference}`);
+    if (clock.nowMs() >= deadlineMs)
+      throw createNoCopyFailure(`the copy of ${first.name} ${differences.find(Boolean)}`);
     await clock.sleep(Math.min(delayMs, deadlineMs - clock.nowMs()), signal);
   }
 }

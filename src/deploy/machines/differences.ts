@@ -3,10 +3,11 @@
 import { isDeepStrictEqual } from 'node:util';
 import { FIRST_EPHEMERAL_PORT } from '../../core/net/ports.ts';
 import { quoteArgument } from '../../core/util/shell.ts';
-import { isManagedCommand, type ManagedState } from '../../programs/managed-state.ts';
+import { isManagedAddress, isManagedCommand, type ManagedState } from '../../programs/managed-state.ts';
 import {
   AUTOMATIC_SYSCTL,
   DEVICE_MODULES,
+  FIREWALLD_TABLE,
   FOREIGN_PROTOCOL,
   formatHereDocument,
   listDaemonCommands,
@@ -48,9 +49,12 @@ export interface Change {
 const MANAGER_UNITS = ['keepalived', 'corosync', 'pacemaker', 'heartbeat', 'ldirectord'];
 /** Their defaults follow from the memory, and some differ between network namespaces. */
 const SIZE_SYSCTL = /mem|max|thresh|buckets|entries|lfactor/;
+const CONNTRACK_MAX = 'net/netfilter/nf_conntrack_max';
 /** The sysctls that decide where packets go, and that every node begins with alike. */
 const FORWARDING_SYSCTL =
   /^net\/ipv4\/(ip_forward|ip_nonlocal_bind|conf\/(?!default)[^/]+\/(arp_(ignore|announce|filter)|rp_filter|accept_local|proxy_arp))$/;
+/** These follow from the devices, of which some exist only in one kernel. */
+const LOCAL_ROUTE = / table local |^(fe80::\/64|::1) /;
 /** Merely looking at the table loads the module, with these. */
 const DEFAULT_IPVS_TIMEOUTS = 'ipvsadm --set 900 120 300';
 /** Matches the creation of a device that has settings beyond those of `listLinkCommands`. */
@@ -62,8 +66,18 @@ function toChange(stage: Stage, command: string): Change {
   return { stage, lost: [lost], commands: [command] };
 }
 
-function compareSysctls({ state, initial, isBlank }: Original, copy: Sections): readonly Change[] {
-  const [values, defaults] = [parseSysctls(copy), parseSysctls(initial)];
+/** Returns the sysctls that the original had before it read its own files. Those of a later module are unknown. */
+function parseDefaultSysctls({ state, initial }: Original): ReadonlyMap<string, string> {
+  const defaults = new Map(parseSysctls({ sysctls: initial['default-sysctls'] ?? [] }));
+  // The kernel's nf_conntrack-sysctl.rst: the table has room for one connection in each bucket.
+  const buckets = parseSysctls(state).get('net/netfilter/nf_conntrack_buckets');
+  if (buckets !== undefined && !defaults.has(CONNTRACK_MAX)) defaults.set(CONNTRACK_MAX, buckets);
+  return defaults;
+}
+
+function compareSysctls(original: Original, copy: Sections): readonly Change[] {
+  const { state, isBlank } = original;
+  const [values, defaults] = [parseSysctls(copy), parseDefaultSysctls(original)];
   const isCompared = (key: string, value: string) => {
     if (!isBlank) return FORWARDING_SYSCTL.test(key);
     const isDefaultSize = SIZE_SYSCTL.test(key) && value === (defaults.get(key) ?? value);
@@ -178,6 +192,9 @@ export function listChanges(original: Original, copy: Sections): readonly Change
     ...listModuleCommands(one),
     ...listLinkCommands(one).filter((command) => !COMPLEX_DEVICE.test(command)),
   ];
+  // What was typed into firewalld may have been made permanent since.
+  const hasSameZones = isDeepStrictEqual(listNftRules(state, [FIREWALLD_TABLE]), listNftRules(copy, [FIREWALLD_TABLE]));
+  const listProgramCommands = (one: Sections) => listDaemonCommands(hasSameZones ? { ...one, firewalld: [] } : one);
   const { deletions, additions } = listObjectCommands(copy, state);
   return [
     ...toChanges('settings', isBlank ? listMissing(listMachineCommands) : []),
@@ -186,7 +203,7 @@ export function listChanges(original: Original, copy: Sections): readonly Change
     ...compareFirewalls(state, copy),
     ...compareTables(original, copy),
     ...compareUnits(state, copy),
-    ...toChanges('programs', listMissing(listDaemonCommands)),
+    ...toChanges('programs', listMissing(listProgramCommands)),
   ];
 }
 
@@ -195,7 +212,8 @@ export function listManagedAddresses(managed: ManagedState, state: Sections): re
   return parseLinks(state)
     .filter(({ ifname }) => ifname !== 'lo')
     .flatMap((link) => link.addr_info)
-    .flatMap(({ local }) => (managed.addresses.includes(local) ? local : []))
+    .map(({ local, prefixlen }) => `${local}/${prefixlen}`)
+    .filter((cidr) => isManagedAddress(managed, cidr))
     .sort();
 }
 
@@ -207,19 +225,19 @@ function listSockets({ listeners = [] }: Sections): readonly string[] {
   });
 }
 
-/** The IDs of next hops, and their order, differ from run to run. */
-function listLearntRoutes({ routes4 = [], routes6 = [] }: Sections): readonly string[] {
-  const learnt = [...routes4, ...routes6].filter((line) => FOREIGN_PROTOCOL.test(line) && !/ proto kernel/.test(line));
-  return learnt.map((line) => {
+/** Lists the routes of daemons and of the kernel. The IDs of next hops, and their order, differ from run to run. */
+function listAutomaticRoutes({ routes4 = [], routes6 = [] }: Sections): readonly string[] {
+  const routes = [...routes4, ...routes6].filter((line) => FOREIGN_PROTOCOL.test(line) && !LOCAL_ROUTE.test(line));
+  return routes.map((line) => {
     const gateways = [...line.matchAll(/ via (?:inet6 )?(\S+)/g)].map(([, gateway]) => ` via ${gateway}`);
     return `the route ${/^(\S+ )?\S*[.:]\S*|^\S+/.exec(line.replace(/ via .*/, ''))?.[0]}${gateways.sort().join('')}`;
   });
 }
 
-function listManagedRules(state: Sections): readonly string[] {
+function listNftRules(state: Sections, tableNames: readonly string[]): readonly string[] {
   const tables = `${state['nft']?.join('\n')}\n`.match(/^table .*?^\}$/gms) ?? [];
   return tables
-    .filter((table) => MANAGED_TABLES.some((name) => table.startsWith(`table ${name} `)))
+    .filter((table) => tableNames.some((name) => table.startsWith(`table ${name} `)))
     .flatMap((table) => table.split('\n').map((line) => `the firewall rule \`${line.trim()}\``));
 }
 
@@ -234,7 +252,7 @@ function listDevices(state: Sections): readonly string[] {
 
 /** Lists what follows from a node's programs, and what no command of `listChanges` can make. */
 function listEffects({ managed, isBlank }: Original, state: Sections): readonly string[] {
-  // A default qdisc has no handle, and the lab adds those for filters.
+  // A default qdisc has no handle. The other two do nothing without a filter, which `others` would name.
   const qdiscs = (state['qdiscs'] ?? []).filter((line) => !/^qdisc (\S+ 0:|clsact|ingress) /.test(line));
   return [
     ...(isBlank ? [...listDevices(state), ...(state['others'] ?? [])] : []),
@@ -244,15 +262,15 @@ function listEffects({ managed, isBlank }: Original, state: Sections): readonly 
     ...[...listTableCommands(state), ...listIpvsSettings(state)].map((command) => `\`${command}\``),
     ...listSockets(state),
     ...listFrrStatements(state['frr']).map((line) => `FRR's \`${line}\``),
-    ...listLearntRoutes(state),
-    ...listManagedRules(state),
+    ...listAutomaticRoutes(state),
+    ...listNftRules(state, MANAGED_TABLES),
   ];
 }
 
 /** Lists the sysctls that the user has changed, and that the copy cannot have because they belong to the whole kernel. */
-export function listGlobalSysctls({ state, initial }: Original, copy: Sections) {
-  const [values, defaults] = [parseSysctls(copy), parseSysctls(initial)];
-  return [...parseSysctls(state)].flatMap(([key, value]) => {
+export function listGlobalSysctls(original: Original, copy: Sections) {
+  const [values, defaults] = [parseSysctls(copy), parseDefaultSysctls(original)];
+  return [...parseSysctls(original.state)].flatMap(([key, value]) => {
     const defaultValue = defaults.get(key) ?? value;
     if (values.has(key) || value === defaultValue || AUTOMATIC_SYSCTL.test(key)) return [];
     const defaultNumbers = defaultValue.split(/\s+/).map(Number);

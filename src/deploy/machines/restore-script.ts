@@ -28,8 +28,9 @@ export const DEVICE_MODULES: Readonly<Record<string, string>> = {
 const DEVICE_OPTIONS = ['id', 'mode', 'miimon', 'local', 'remote', 'ikey', 'okey', 'table', 'stp_state'];
 /** RFC 5798, section 7.3. keepalived creates these devices again. */
 const VIRTUAL_MAC_PREFIX = '00:00:5e:00:0';
+export const FIREWALLD_TABLE = 'inet firewalld';
 /** The tables of nftables that their daemons create again. */
-export const MANAGED_TABLES = ['inet firewalld', 'ip keepalived', 'ip6 keepalived'];
+export const MANAGED_TABLES = [FIREWALLD_TABLE, 'ip keepalived', 'ip6 keepalived'];
 /** Matches a route or rule of the kernel or of a daemon. */
 export const FOREIGN_PROTOCOL = / proto (?!static|boot)/;
 
@@ -145,10 +146,10 @@ export function listIpvsCommands(state: Sections): readonly string[] {
   ];
 }
 
-/** Protocol helpers are the only modules that nothing loads on demand. */
+/** These are the only modules that nothing loads on demand. A rule that needs a helper of conntrack loads it. */
 export function listModuleCommands({ modules = [] }: Sections): readonly string[] {
   const names = modules.flatMap(
-    (line) => /^(\w+_(t?ftp|sip)|br_netfilter)\b/.exec(line.replaceAll('-', '_'))?.[0] ?? [],
+    (line) => /^(ip_vs_ftp|nf_nat_(t?ftp|sip)|br_netfilter)\b/.exec(line.replaceAll('-', '_'))?.[0] ?? [],
   );
   return [...new Set(names)].map((name) => `modprobe ${name}`);
 }

@@ -77,15 +77,14 @@ async function snapshotNode(executor: LabExecutor, node: LabNode): Promise<NodeS
   return { isBlank, state, initial, managed: parseManagedState(state), ...(await readFiles(executor, node)) };
 }
 
-/** In a shared kernel, the protocol helper of one director would work for all. */
+/** In a shared kernel, the protocol helper of one node would work for every director. */
 function requireSameHelpers({ lab }: LabExecutor, snapshots: Snapshots): void {
   const directors = getDirectors(lab).filter(({ isBlank }) => isBlank);
   const listHelpers = (name: string) => listModuleCommands(snapshots.get(name)?.state ?? {});
-  const all = directors.flatMap(({ name }) => listHelpers(name));
+  const all = lab.nodes.flatMap(({ name, isBlank }) => (isBlank ? listHelpers(name) : []));
   for (const { name } of directors) {
     const [missing] = subtract(all, listHelpers(name));
-    if (missing)
-      throw createNoCopyFailure(`the directors would share a kernel, but ${name} has not run \`${missing}\``);
+    if (missing) throw createNoCopyFailure(`the nodes would share a kernel, but ${name} has not run \`${missing}\``);
   }
 }
 

@@ -45,10 +45,14 @@ export async function readMachine(
   return { ...parseSections(stdout), ...listings, 'data-plane': support.listCommands(listings) };
 }
 
-/** Reads several parts at once. */
+/** Reads several parts, one at a time: a node has one CPU, and its tracked scripts must not time out. */
 export async function readParts(executor: LabExecutor, node: string, parts: readonly StatePart[]): Promise<Sections> {
-  const read = (part: StatePart) => readMachine(executor, node, part, part === 'read_history' ? MANAGER_PATHS : []);
-  return Object.assign({}, ...(await Promise.all(parts.map(read))));
+  const sections = {};
+  for (const part of parts) {
+    const folders = part === 'read_history' ? MANAGER_PATHS : [];
+    Object.assign(sections, await readMachine(executor, node, part, folders));
+  }
+  return sections;
 }
 
 /** Reads the network that a blank node had when it booted. */

@@ -52,6 +52,7 @@ interface ServiceResponses {
 
 interface CopyOptions {
   readonly alreadyRunning: boolean;
+  readonly keep: boolean;
   readonly bootTimeoutMs: number;
   readonly seed: number;
   readonly emit: EventSink;
@@ -66,8 +67,10 @@ export function toCopy(lab: Lab): Lab {
   return { ...lab, nodes: lab.nodes.map((node) => (node.isBlank ? { ...node, isCopy: true } : node)) };
 }
 
-/** Returns why a lab cannot be copied, as far as its file shows that. */
-function explainUncopyable(lab: Lab): string | undefined {
+/** Returns why a lab cannot be copied, as far as its file and the options show that. */
+function explainUncopyable(lab: Lab, { alreadyRunning, keep }: CopyOptions): string | undefined {
+  if (keep && !alreadyRunning) return '--keep would have nothing to keep';
+  if (lab.change) return '--since changes the nodes while they run';
   const onHost = lab.nodes.find(({ kernel }) => kernel === HOST_KERNEL);
   if (onHost) return `${onHost.name} has \`kernel: host\``;
   // They may install packages, and a guest has no way out.
@@ -149,17 +152,18 @@ async function readSavedLab(host: Engine, declared: Lab, options: CopyOptions): 
  */
 export async function copyLab(host: Engine, lab: Lab, options: CopyOptions): Promise<LabCopy> {
   const declared = toCopy(lab);
-  const reason = explainUncopyable(declared) ?? (await explainEngineLimit(host));
+  const reason = explainUncopyable(declared, options) ?? (await explainEngineLimit(host));
   if (reason) throw createNoCopyFailure(reason);
   options.emit({ type: 'wait', lab: lab.name, text: 'a copy of the nodes' });
-  try {
-    return await (options.alreadyRunning ? readRunningLab : readSavedLab)(host, declared, options);
-  } catch (error) {
-    // Only real time can blame the lab for these.
-    const lacksFeature = error instanceof Failure && error.reason === 'kernel-feature-missing';
-    const isUnreadable = error instanceof ObservationError || isStartFailure(error) || lacksFeature;
-    throw isUnreadable && error instanceof Error ? createNoCopyFailure(error.message) : error;
-  }
+  const read = options.alreadyRunning ? readRunningLab : readSavedLab;
+  return read(host, declared, options).catch(blameCopy);
+}
+
+/** Throws an error again, as a reason to test the lab itself if only that can show whether the lab has caused it. */
+function blameCopy(error: unknown): never {
+  const lacksFeature = error instanceof Failure && error.reason === 'kernel-feature-missing';
+  const isUnreadable = error instanceof ObservationError || isStartFailure(error) || lacksFeature;
+  throw isUnreadable && error instanceof Error ? createNoCopyFailure(error.message) : error;
 }
 
 function getStartupTimes(lab: Lab): StartupTimes {
@@ -181,7 +185,7 @@ function getStartupTimes(lab: Lab): StartupTimes {
 export async function completeCopy(executor: LabExecutor, { discovered, snapshots, responses }: LabCopy) {
   const times = getStartupTimes(discovered);
   // In the user's own scenario, a power-off loses what it would lose in real time.
-  await completeCopies(executor, snapshots, times, discovered.hasDerivedScenario === true);
+  await completeCopies(executor, snapshots, times, discovered.hasDerivedScenario === true).catch(blameCopy);
   for (const { service, description } of responses) {
     let actual = '';
     const isSame = async () => {

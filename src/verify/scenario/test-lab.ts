@@ -149,9 +149,8 @@ async function planRun(
 ): Promise<PlannedRun> {
   const { alreadyRunning, keep } = run;
   const clock = getRequestedClock(run.lab, run);
-  const mustStartItself =
-    (keep && !alreadyRunning) || run.lab.change || run.cellFailure || run.skipReason !== undefined;
-  if (!hasUnreadNodes(run.lab) || clock === 'real' || mustStartItself) {
+  const isSkipped = run.cellFailure !== undefined || run.skipReason !== undefined;
+  if (!hasUnreadNodes(run.lab) || clock === 'real' || isSkipped) {
     // Commands on a lab that stays up may name any node.
     const lab = alreadyRunning || keep ? run.lab : withServerPools(run.lab);
     return { ...run, lab, clock: await chooseClock(host, lab, run, alreadyRunning || keep) };

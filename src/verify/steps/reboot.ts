@@ -1,4 +1,5 @@
 import type { Lab } from '../../core/model/lab.ts';
+import { getNode } from '../../core/model/lookup.ts';
 import type { RebootStep } from '../../core/model/step.ts';
 import { type RebootResult, readRebootResult } from '../../deploy/machines/copy.ts';
 import type { Action } from '../actions/action.ts';
@@ -11,13 +12,14 @@ function planReboot(lab: Lab, step: RebootStep): readonly Stage[] {
     name: 'read what the boot has lost',
     run: (testbed) => Promise.all(step.nodes.map((node) => readRebootResult(testbed, node))),
   };
+  const areCopies = step.nodes.every((node) => getNode(lab, node).isCopy);
   const check: Check = {
     id: 'reboot.persists',
     subject: step.hazard,
     expected: 'each node boots with the network settings, tables and programs that it had',
-    evaluate: (recording) => evaluatePersistence(lab, step, recording.result(read).value),
+    evaluate: (recording) => evaluatePersistence(lab, step, areCopies ? recording.result(read).value : undefined),
   };
-  return [{ actions: [read], checks: [check] }];
+  return [{ actions: areCopies ? [read] : [], checks: [check] }];
 }
 
 /** Reports what did not last when the copies of blank nodes booted. The faults measure what a reboot costs the clients. */

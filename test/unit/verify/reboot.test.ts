@@ -7,12 +7,19 @@ import { evaluatePersistence } from '../../../src/verify/checks/configuration/re
 
 const toState = (state: Sections): Sections => ({ links: ['[]'], ...state });
 function toOriginal(state: Sections, initial = state): Original {
-  return { isBlank: true, initial, state: toState(state), managed: parseManagedState(state) };
+  return {
+    isBlank: true,
+    initial: { 'default-sysctls': initial['sysctls'] ?? [] },
+    state: toState(state),
+    managed: parseManagedState(state),
+  };
 }
 const setSysctl = (line: string) => ({ sysctls: [`/proc/sys/net/ipv4/${line}`] });
 const [ACCEPT, DROP, OUTPUT] = ['-A INPUT -p tcp -j ACCEPT', '-A INPUT -j DROP', '-A OUTPUT -j DROP'];
 const toIptables = (...rules: string[]) => ({ iptables: ['*filter', ...rules, 'COMMIT'] });
 const toNft = (...rules: string[]) => ({ nft: ['table inet own {', '\tchain input {', ...rules, '\t}', '}'] });
+const toZone = (...rules: string[]) => ({ nft: ['table inet firewalld {', ...rules, '}'] });
+const OPEN_PORT = 'firewall-cmd --add-port=80/tcp';
 const NGINX = { units: ['nginx.service loaded active running'] };
 
 it.each<[string, Sections, Sections, string[]]>([
@@ -27,6 +34,9 @@ it.each<[string, Sections, Sections, string[]]>([
   ['the order of nft rules', toNft('accept', 'drop'), toNft('drop', 'accept'), ['the firewall rules']],
   ['the order of chains', toIptables(DROP, OUTPUT), toIptables(OUTPUT, DROP), []],
   ['the order in a set', { ipset: ['add a ::1', 'add a ::2'] }, { ipset: ['add a ::2', 'add a ::1'] }, []],
+  ['a helper that a rule loads', { modules: ['nf_conntrack_ftp 16384 1'] }, {}, []],
+  ['a rule of firewalld', { ...toZone('tcp dport 80 accept'), firewalld: [OPEN_PORT] }, toZone(), [`\`${OPEN_PORT}\``]],
+  ['a rule that was made permanent', { ...toZone('accept'), firewalld: [OPEN_PORT] }, toZone('accept'), []],
   ['a table', { 'ipvs-table': ['-A -t 10.0.0.1:80 -s rr'] }, {}, ['the IPVS table']],
   ['a protocol helper', { modules: ['ip_vs_ftp 16384 0'] }, { modules: ['ip_vs'] }, ['`modprobe ip_vs_ftp`']],
   ['a helper that the boot loads', { modules: ['ip_vs_ftp 16384 0'] }, { modules: ['-q', 'ip-vs-ftp'] }, []],
@@ -47,8 +57,8 @@ it.each<[string, Sections, Sections, string[]]>([
 );
 
 const encode = (path: string, text: string) => `${path}\t${Buffer.from(text).toString('base64')}`;
-const toLinks = (ifname: string, local: string) => [
-  JSON.stringify([{ ifname, flags: [], mtu: 1500, addr_info: [{ local, prefixlen: 32, scope: 'global' }] }]),
+const toLinks = (ifname: string, local: string, prefixlen = 32) => [
+  JSON.stringify([{ ifname, flags: [], mtu: 1500, addr_info: [{ local, prefixlen, scope: 'global' }] }]),
 ];
 const KEEPALIVED_CONF = `vrrp_instance a {
   virtual_ipaddress {
@@ -78,6 +88,7 @@ it.each<[string, Sections, Sections, string | undefined]>([
   ['a queue', { qdiscs: ['qdisc netem 8001: dev eth0 root refcnt 2'] }, {}, 'lacks the qdisc netem on dev eth0'],
   ['a mount', { others: ['a mounted file system'] }, {}, 'lacks a mounted file system'],
   ['a next hop', toRoute('1', '2'), toRoute('1'), 'lacks the route 10.9.0.0/24 via 10.0.0.1 via 10.0.0.2'],
+  ['a connected route', {}, { routes4: ['10.0.0.0/24 dev eth0 proto kernel'] }, 'has the route 10.0.0.0/24'],
   ['the order of next hops', toRoute('1', '2'), toRoute('2', '1'), undefined],
   [
     "a rule of firewalld's",
@@ -103,6 +114,12 @@ it.each([
   expect(describeDifference(original, toState({}))).toBe(difference);
 });
 
+it('does not copy a node with a smaller table of conntrack, although the module was loaded late', () => {
+  const sysctls = ['buckets:4096', 'max:10'].map((line) => `/proc/sys/net/netfilter/nf_conntrack_${line}`);
+  const difference = describeDifference(toOriginal({ sysctls }, {}), toState({}));
+  expect(difference).toBe('lacks its own net.netfilter.nf_conntrack_max');
+});
+
 describe('a saved node', () => {
   const save = (state: Sections) =>
     renderRestoreScript(toState({}), toState({ files: ['{"changed":[],"deleted":[]}'], ...state }));
@@ -112,6 +129,11 @@ describe('a saved node', () => {
     const script = save({ ...KEEPALIVED, 'ipvs-table': table });
     expect(script).not.toContain('-t 10.0.0.100:80');
     expect(script).toContain('ipvsadm -a -u 10.0.0.100:80');
+  });
+
+  it("keeps a typed address that has another prefix length than keepalived's VIP", () => {
+    expect(save({ ...KEEPALIVED, links: toLinks('eth0', '10.0.0.100') })).not.toContain('10.0.0.100');
+    expect(save({ ...KEEPALIVED, links: toLinks('eth0', '10.0.0.100', 24) })).toContain('10.0.0.100/24');
   });
 
   it('keeps the table if keepalived does not run', () =>
@@ -144,6 +166,9 @@ describe('the verdict of a reboot', () => {
 
   it('names the nodes with the same losses together', () =>
     expect(evaluatePersistence({}, step, toResults(['x'], ['x'])).actual).toBe('a and b lost x'));
+
+  it('cannot pass with --strict if the nodes themselves are tested', () =>
+    expect(evaluatePersistence({ isStrict: true }, step, undefined).verdict).toBe('inconclusive'));
 
   it('fails for a loss only with --strict, unless it is accepted', () => {
     const results = toResults([], ['x']);

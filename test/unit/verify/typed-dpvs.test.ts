@@ -70,7 +70,6 @@ nodes:
     const lab = discover();
     const faults = ['stop:lb/dpvs', 'kill:lb/dpvs', 'flush:lb', 'hang:lb/dpvs'];
     expect(faults.filter((text) => findFault(lab, text))).toEqual(['hang:lb/dpvs']);
-    expect(lab.scenario.map(({ kind }) => kind)).not.toContain('reboot');
     expect(lab.caveats?.untested?.join()).toContain('power-offs and reboots of blank nodes');
   });
 });

@@ -30,7 +30,7 @@
 #define SYSTEM_CALL_NS 1024
 /*
  * A program's instructions cannot be counted, but the time that it takes to start and to work grows with the pages that it
- * touches. `npm run bench -- work` compares the result with real time.
+ * touches. `npm run bench -- clocks` compares the result with real time.
  */
 #define PAGE_FAULT_NS 16384
 /* The CPU time after which a kernel that makes no calls is taken to be waiting for the timer. No seed repeats that. */

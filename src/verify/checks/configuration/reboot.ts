@@ -7,13 +7,18 @@ import type { Evaluation } from '../check.ts';
 
 /**
  * Nothing promises that typed commands last, so their loss fails only with `--strict`.
- * @param results Those of the step's nodes, in the same order.
+ * @param results Those of the step's nodes, in the same order. Undefined if the nodes themselves are tested.
  */
 export function evaluatePersistence(
   { isStrict }: Pick<Lab, 'isStrict'>,
   { nodes, isAccepted }: RebootStep,
-  results: readonly RebootResult[],
+  results: readonly RebootResult[] | undefined,
 ): Evaluation {
+  const isRequired = isStrict && !isAccepted;
+  if (!results) {
+    const actual = 'not tested, because only a copy is rebooted';
+    return { verdict: isRequired ? 'inconclusive' : 'measured', actual, value: actual };
+  }
   const sysctls = [...new Set(results.flatMap((result) => result.untested))];
   const untested =
     sysctls.length > 0 ? [`${formatList(sysctls)}: a copy shares the kernel, and keeps its default`] : [];
@@ -23,7 +28,7 @@ export function evaluatePersistence(
   const actual = [...groupBy(losers, describeLosses)]
     .map(([losses, alike]) => `${formatList(alike)} lost ${losses}`)
     .join('; ');
-  const verdict = isStrict && !isAccepted ? 'failed' : 'unprotected';
+  const verdict = isRequired ? 'failed' : 'unprotected';
   const value = `${formatList(losers)} ${losers.length > 1 ? 'do' : 'does'} not`;
   return { verdict, actual, value, gap: actual, untested };
 }
