@@ -37,6 +37,14 @@ interface Unit {
   readonly restartDelayMs?: number | undefined;
 }
 
+/** What the first boot of a copy has shown. */
+export interface RebootResult {
+  /** What the node no longer had after it. */
+  readonly lost: readonly string[];
+  /** The sysctls that a copy cannot have. */
+  readonly untested: readonly string[];
+}
+
 /** Returns whether a lab has blank nodes whose programs, and therefore whose services and steps, are not known yet. */
 export function hasUnreadNodes({ nodes }: Lab): boolean {
   return nodes.some(({ isBlank, programs }) => isBlank && !programs);

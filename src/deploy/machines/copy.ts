@@ -3,6 +3,7 @@
 
 import * as z from 'zod';
 import { ObservationError } from '../../core/errors/observation-error.ts';
+import type { RebootResult } from '../../core/model/machine.ts';
 import { groupBy } from '../../core/util/lists.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
@@ -28,13 +29,7 @@ const FOLDER = '/lab/copy';
 const CHUNK_BYTES = 2 * 2 ** 20;
 const POLL_INTERVAL_MS = 1000;
 
-const REBOOT_SCHEMA = z.object({
-  /** What the node no longer had after its boot. */
-  lost: z.array(z.string()),
-  /** The sysctls that a copy cannot have. */
-  untested: z.array(z.string()),
-});
-export type RebootResult = z.infer<typeof REBOOT_SCHEMA>;
+const REBOOT_SCHEMA = z.object({ lost: z.array(z.string()), untested: z.array(z.string()) });
 
 /** How long the programs of a lab can take to reach their state after a start. */
 export interface StartupTimes {

@@ -1,7 +1,8 @@
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode } from '../../core/model/lookup.ts';
+import type { RebootResult } from '../../core/model/machine.ts';
 import type { RebootStep } from '../../core/model/step.ts';
-import { type RebootResult, readRebootResult } from '../../deploy/machines/copy.ts';
+import { readRebootResult } from '../../deploy/machines/copy.ts';
 import type { Action } from '../actions/action.ts';
 import type { Check, Stage } from '../checks/check.ts';
 import { evaluatePersistence } from '../checks/configuration/reboot.ts';

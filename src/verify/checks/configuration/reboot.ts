@@ -1,8 +1,8 @@
 import type { Lab } from '../../../core/model/lab.ts';
+import type { RebootResult } from '../../../core/model/machine.ts';
 import type { RebootStep } from '../../../core/model/step.ts';
 import { formatList } from '../../../core/text/format.ts';
 import { groupBy } from '../../../core/util/lists.ts';
-import type { RebootResult } from '../../../deploy/machines/copy.ts';
 import type { Evaluation } from '../check.ts';
 
 /**
