@@ -187,6 +187,8 @@ const CHANGES: Readonly<Record<string, Change>> = {
     output: [/pass update lb1: reload frr \(0 of/],
   },
   'FRR withdraws a route at every reload, if the file spells a line differently': {
+    // The gap exists only if the clock charges for work, which a replay would not test.
+    live: true,
     files: editFiles(
       readChangeFixture('frr'),
       [/ +neighbor .* route-map .*\n/, ''],
