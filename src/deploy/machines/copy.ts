@@ -22,7 +22,7 @@ import {
 } from './differences.ts';
 import { subtract } from './restore-script.ts';
 import { createNoCopyFailure, type NodeSnapshot, type Snapshots } from './snapshot.ts';
-import { readParts, type Sections } from './state.ts';
+import { readParts, readRuntimeFiles, type Sections } from './state.ts';
 
 const FOLDER = '/lab/copy';
 /** The guest moves the rest of its input in memory for every write, so a large one is sent in pieces. */
@@ -82,8 +82,11 @@ class NodeCopy {
 
   /** Completes the last reading, and describes how the node differs from its original. */
   async findDifference(): Promise<string | undefined> {
-    const others = this.#original.isBlank ? await readParts(this.#executor, this.name, ['others']) : {};
-    return describeDifference(this.#original, { ...this.#state, ...others });
+    if (!this.#original.isBlank) return describeDifference(this.#original, this.#state);
+    const others = await readParts(this.#executor, this.name, ['others']);
+    const hasRuntimeFiles = Boolean(this.#original.state['runtime-files']?.length);
+    const runtimeFiles = hasRuntimeFiles ? await readRuntimeFiles(this.#executor, this.name) : {};
+    return describeDifference(this.#original, { ...this.#state, ...others, ...runtimeFiles });
   }
 
   async type(changes: readonly Change[]): Promise<void> {

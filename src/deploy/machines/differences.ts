@@ -287,6 +287,7 @@ export function describeDifference(original: Original, copy: Sections): string |
   const [missing] = [
     ...listChanges(original, copy).flatMap(({ lost }) => lost),
     ...subtract(expected, actual),
+    ...subtract(original.state['runtime-files'] ?? [], copy['runtime-files'] ?? []),
     ...lowered.map(({ name }) => `its own ${name}`),
   ];
   const [extra] = subtract(actual, expected);

@@ -10,7 +10,7 @@ import { GuestFailure } from '../../runtime/virtual/guest.ts';
 import type { LabExecutor } from '../lab-executor.ts';
 import type { Original } from './differences.ts';
 import { listModuleCommands, subtract } from './restore-script.ts';
-import { parseManagedState, parseUnits, readInitialNetwork, readParts } from './state.ts';
+import { parseManagedState, parseUnits, readInitialNetwork, readParts, readRuntimeFiles } from './state.ts';
 
 /** The state and the files of a node. It can be sent to another thread. */
 export interface NodeSnapshot extends Original {
@@ -74,7 +74,9 @@ async function snapshotNode(executor: LabExecutor, node: LabNode): Promise<NodeS
   const state = await readParts(executor, name, ['network', 'programs', ...machineParts]);
   requireRestartable(name, { state });
   const initial = isBlank ? await readInitialNetwork(executor, name) : {};
-  return { isBlank, state, initial, managed: parseManagedState(state), ...(await readFiles(executor, node)) };
+  const runtimeFiles = isBlank ? await readRuntimeFiles(executor, name) : {};
+  const files = await readFiles(executor, node);
+  return { isBlank, state: { ...state, ...runtimeFiles }, initial, managed: parseManagedState(state), ...files };
 }
 
 /** In a shared kernel, the protocol helper of one node would work for every director. */

@@ -55,6 +55,20 @@ export async function readParts(executor: LabExecutor, node: string, parts: read
   return sections;
 }
 
+/** The files of the system and of the lab, and those whose names change with every start, such as libqb's for Pacemaker. */
+const AUTOMATIC_FILE =
+  /^\/run\/(credentials|lab|lock|log|mount|network|sudo|systemd|udev|user)\/|^\/dev\/shm\/qb-|[./](pid|lock)$/;
+
+/**
+ * Lists the files in /dev/shm and in the subfolders of /run. A copy does not get them, because a daemon would take its old
+ * ones for a running instance. It must create them itself.
+ */
+export async function readRuntimeFiles(executor: LabExecutor, node: string): Promise<Sections> {
+  const command = ['find', '/run', '/dev/shm', '-ignore_readdir_race', '-type', 'f', '-path', '/*/*/*'];
+  const paths = (await executor.run(node, command)).split('\n');
+  return { 'runtime-files': paths.filter((path) => path !== '' && !AUTOMATIC_FILE.test(path)) };
+}
+
 /** Reads the network that a blank node had when it booted. */
 export async function readInitialNetwork(executor: LabExecutor, node: string): Promise<Sections> {
   const command = ['cat', '/lab/machine/initial-network'];

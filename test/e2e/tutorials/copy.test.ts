@@ -65,6 +65,7 @@ it('powers the copies off, and leaves the nodes as they were, also if it is kill
 it.each([
   ['the copy of rs lacks the network namespace own', 'ip netns add own', 'ip netns del own'],
   ['the copy of rs lacks a stopped cron process', 'pkill -STOP -x cron', 'pkill -CONT -x cron'],
+  ['the copy of rs lacks /run/own/drained', 'mkdir /run/own; touch /run/own/drained', 'rm -r /run/own'],
   ['rs has not loaded /etc/nginx/nginx.conf', 'echo >> /etc/nginx/nginx.conf', 'systemctl reload nginx'],
 ])('tests the lab itself if %s', async (reason, change, undo) => {
   await type('rs', change);
