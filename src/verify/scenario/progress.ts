@@ -9,6 +9,8 @@ import { getTimerCycleMs, WATCH_MS } from '../prediction/transitions.ts';
 /** The real time that it takes to check one service, and that a second of waiting takes in virtual time. */
 const SERVICE_MS = 300;
 const VIRTUAL_SECOND_MS = 100;
+/** Copies of blank nodes run systemd and its journal, and boot after each power-off. */
+const SYSTEMD_SLOWDOWN = 2;
 /** Until a run has lasted this long, its own pace counts for less than these figures. */
 const WARMUP_MS = 10_000;
 
@@ -20,7 +22,8 @@ export function estimateStepMs(lab: Lab, step: Step, isVirtual: boolean): number
   const slowdown = isVirtual && !hitsDirector ? 2 : 1;
   const phaseMs =
     toRealMs(WATCH_MS + slowdown * getTimerCycleMs(lab)) + SERVICE_MS * Math.sqrt(listServices(lab).length);
-  return step.repeat * listPhases(lab, step).length * phaseMs;
+  const systemdSlowdown = lab.nodes.some(({ isCopy }) => isCopy) ? SYSTEMD_SLOWDOWN : 1;
+  return step.repeat * listPhases(lab, step).length * phaseMs * systemdSlowdown;
 }
 
 /**
