@@ -10,7 +10,7 @@ interface TypedCluster {
   /** How many faults the two tests have in common, at least. */
   readonly minCommonFaults: number;
   /** Commands that break the cluster, and a `--grep` pattern for the steps that must notice. */
-  readonly mistake: { readonly node: string; readonly commands: string; readonly steps: string };
+  readonly misconfiguration: { readonly node: string; readonly commands: string; readonly steps: string };
 }
 
 /** Long enough to read the nodes, boot the copies and reach the first faults. */
@@ -37,7 +37,7 @@ function summarizeFaults({ results }: Report): ReadonlyMap<string, string> {
 }
 
 /** Defines the tests for a cluster that has been typed by the time they run. The last one breaks it. */
-export function defineClockComparison({ lab, nodes, minCommonFaults, mistake }: TypedCluster): void {
+export function defineClockComparison({ lab, nodes, minCommonFaults, misconfiguration }: TypedCluster): void {
   const exec = async (node: string, commands: string) =>
     (await runLabOk(['exec', lab, node, '--', 'bash', '-ec', commands])).stdout;
 
@@ -62,10 +62,10 @@ export function defineClockComparison({ lab, nodes, minCommonFaults, mistake }: 
     expect(common.length).toBeGreaterThanOrEqual(minCommonFaults);
   });
 
-  it('fails on both clocks once it has a mistake', async () => {
-    await exec(mistake.node, mistake.commands);
+  it('fails on both clocks once it has a misconfiguration', async () => {
+    await exec(misconfiguration.node, misconfiguration.commands);
     for (const clock of ['virtual', 'real'] as const) {
-      const { code, report } = await testOnClock(lab, clock, '--bail', '--grep', mistake.steps);
+      const { code, report } = await testOnClock(lab, clock, '--bail', '--grep', misconfiguration.steps);
       expect(code, `${clock}: ${listProblems(report).join('\n')}`).toBe(1);
     }
   });

@@ -42,6 +42,6 @@ describe.skipIf(!HAS_ANSIBLE)('examples/ansible (needs ansible-core and rsync)',
     lab: LAB,
     nodes: ['lb1', 'lb2', 'web1', 'web2'],
     minCommonFaults: 8,
-    mistake: { node: 'web2', commands: 'ip address flush dev lo to 192.0.2.0/24', steps: 'forwards' },
+    misconfiguration: { node: 'web2', commands: 'ip address flush dev lo to 192.0.2.0/24', steps: 'forwards' },
   });
 });

@@ -30,5 +30,5 @@ defineClockComparison({
   lab: LAB,
   nodes: DIRECTORS,
   minCommonFaults: 4,
-  mistake: { node: 'lb2', commands: 'firewall-cmd --remove-service=http', steps: 'lb1 on lan is cut' },
+  misconfiguration: { node: 'lb2', commands: 'firewall-cmd --remove-service=http', steps: 'lb1 on lan is cut' },
 });

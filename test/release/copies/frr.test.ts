@@ -22,5 +22,5 @@ defineClockComparison({
   lab: LAB,
   nodes: Object.keys(cluster.commands),
   minCommonFaults: 6,
-  mistake: { node: 'lb2', commands: `ip route add blackhole 10.51.0.21`, steps: 'forwards' },
+  misconfiguration: { node: 'lb2', commands: `ip route add blackhole 10.51.0.21`, steps: 'forwards' },
 });

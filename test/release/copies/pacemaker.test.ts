@@ -80,5 +80,9 @@ defineClockComparison({
   lab: LAB,
   nodes: Object.keys(ADDRESSES),
   minCommonFaults: 2,
-  mistake: { node: 'lb2', commands: 'iptables -A INPUT -p tcp --dport 80 -j DROP', steps: 'lb1 on lan is cut' },
+  misconfiguration: {
+    node: 'lb2',
+    commands: 'iptables -A INPUT -p tcp --dport 80 -j DROP',
+    steps: 'lb1 on lan is cut',
+  },
 });
