@@ -196,7 +196,10 @@ const CHANGES: Readonly<Record<string, Change>> = {
     ),
     edits: [[/ neighbor (\S+) timers/, ' neighbor $1 description router\n$&']],
     code: 1,
-    output: [/FAIL .*: reload frr/, /removes and adds `address-family ipv4` .* `address-family ipv4 unicast`/],
+    output: [
+      /as a next hop for \S+ at a reload of the unchanged file/,
+      /removes and adds `address-family ipv4` .* `address-family ipv4 unicast`/,
+    ],
   },
   'another version restarts the node': {
     live: true,

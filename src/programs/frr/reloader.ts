@@ -12,7 +12,7 @@ function parsePlanSection(output: string, heading: string): readonly string[] {
   return commands.map((command) => command.trim().replace(/^no /, '')).filter((line) => !HARMLESS_LINE.test(line));
 }
 
-function countSharedWords(line: string, other: string): number {
+function countCommonTokens(line: string, other: string): number {
   const words = other.split(' ');
   return line.split(' ').filter((word) => words.includes(word)).length;
 }
@@ -31,7 +31,7 @@ export function describeRewrittenLines(plan: string): readonly string[] {
     const [keyword] = running.split(' ');
     const [written] = onlyAdded
       .filter((line) => line.startsWith(`${keyword} `))
-      .toSorted((a, b) => countSharedWords(running, b) - countSharedWords(running, a));
+      .toSorted((a, b) => countCommonTokens(running, b) - countCommonTokens(running, a));
     if (written === undefined) return [];
     return `frr-reload.py removes and adds \`${written}\` at every reload; write it as FRR does: \`${running}\``;
   });

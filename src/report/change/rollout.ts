@@ -66,7 +66,7 @@ function describeStep(results: StepResults): ChangeEntry {
     section: 'rollout',
     kind: failures.length > 0 ? 'failed' : 'inconclusive',
     text,
-    details: [...describeProblems(problems), ...listRemarks(results)],
+    details: describeProblems(problems),
     names: isRollback ? ['rollback', name] : [name],
   };
 }

@@ -19,6 +19,7 @@ import { readFileText } from '../../nodes/base/node-config.ts';
 import { getReloader, PROXY_PROGRAMS } from '../../programs/index.ts';
 import { hasRecovered, readSeries } from '../analysis/samples.ts';
 import { findUnappliedChanges, type SettingDifference } from '../analysis/snapshots.ts';
+import { readTransitions } from '../analysis/transitions.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { maxElectionMs, maxFailureDetectionMs, maxStartupMs } from '../prediction/budget.ts';
 import { listProbeSeries } from '../prediction/probe-series.ts';
@@ -160,15 +161,27 @@ function maxShutdownMs(lab: Lab, { node, programs }: NodeUpdate): number {
 export interface Installation extends TimeRange {
   /** Why programs had to be restarted. */
   readonly refusals: readonly string[];
-  /** The settings that the reload has removed and added again, although they had not changed. */
-  readonly rewrites?: readonly string[];
+  /** How a reload of the unchanged files withdraws a route, and which of their lines cause that. */
+  readonly withdrawals?: readonly string[];
 }
 
-async function listRewrites(testbed: Testbed, { node, programs }: NodeUpdate): Promise<readonly string[]> {
-  const lists = programs.map(({ name: program }) =>
-    getReloader(program).listRewrites?.(openProgram(testbed, { node, program })),
-  );
-  return (await Promise.all(lists)).flatMap((rewrites = []) => rewrites);
+/**
+ * Reloads each program again whose reloader removes and adds unchanged lines. The routers show whether that withdraws a route,
+ * even if no request happens to be lost.
+ */
+async function findWithdrawals(testbed: Testbed, { node, programs }: NodeUpdate): Promise<readonly string[]> {
+  const withdrawals: string[] = [];
+  for (const { name } of programs) {
+    const [reloader, program] = [getReloader(name), openProgram(testbed, { node, program: name })];
+    const rewrites = (await reloader.listRewrites?.(program)) ?? [];
+    if (rewrites.length === 0) continue;
+    const { startedAtUs } = await reloader.reload(program);
+    await waitForEffects(testbed, WATCH_MS);
+    const transitions = readTransitions(testbed.recording, startedAtUs);
+    const withdrawal = transitions.find(({ signal, isUp }) => signal === 'nexthop' && !isUp);
+    if (withdrawal) withdrawals.push(`${withdrawal.text} at a reload of the unchanged file`, ...rewrites);
+  }
+  return withdrawals;
 }
 
 /** Installs a version on a node, and waits for the effects. */
@@ -191,7 +204,7 @@ export async function install(testbed: Testbed, version: Version, node: string):
     !edit.firewall && others.length === 0 && PROXY_PROGRAMS.some(({ name }) => name === first?.name);
   const reactionMs = reloadsOnlyProxy ? 0 : maxReactionMs(testbed, refusals.length > 0);
   await waitForEffects(testbed, Math.max(reactionMs, maxShutdownMs(labs[version === 'new' ? 'old' : 'new'], edit)));
-  return { startUs, endUs, refusals, rewrites: await listRewrites(testbed, edit) };
+  return { startUs, endUs, refusals, withdrawals: await findWithdrawals(testbed, edit) };
 }
 
 async function compareWithFreshStart(testbed: Testbed, version: Version): Promise<readonly SettingDifference[]> {

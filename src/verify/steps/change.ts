@@ -1,7 +1,7 @@
 import { listRolloutOrder } from '../../cluster/versions.ts';
 import { SNAPSHOT_FILE, type Version } from '../../core/model/change.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { parseRealServerKey, requireDefined } from '../../core/model/lookup.ts';
+import { getNode, parseRealServerKey, requireDefined } from '../../core/model/lookup.ts';
 import { isVirtualService } from '../../core/model/service.ts';
 import type { ChangeStep, Fault } from '../../core/model/step.ts';
 import { toPrintableJson } from '../../core/text/escape.ts';
@@ -29,6 +29,7 @@ import {
   buildNoTrafficCheck,
   buildOwnerCheck,
   buildReloadCheck,
+  buildWithdrawalCheck,
 } from '../checks/availability/rollout.ts';
 import type { Stage } from '../checks/check.ts';
 import type { Testbed } from '../collect/testbed.ts';
@@ -170,10 +171,14 @@ function planStep(lab: Lab, step: ChangeStep): readonly Stage[] {
     case 'install': {
       const { version, node } = step;
       const { change, stages } = planUpdate(lab, version, node, (testbed) => install(testbed, version, node));
+      const routeChecks = getNode(lab, node).routing ? [buildWithdrawalCheck(node, change)] : [];
       return [
         { actions: step === lab.scenario[0] ? [chooseMasterAction] : [] },
         ...stages,
-        { actions: [readOwnersAction], checks: [buildReloadCheck(node, change), buildOwnerCheck(lab, node)] },
+        {
+          actions: [readOwnersAction],
+          checks: [buildReloadCheck(node, change), buildOwnerCheck(lab, node), ...routeChecks],
+        },
       ];
     }
     case 'failover':

@@ -35,13 +35,20 @@ export function buildOwnerCheck(lab: Lab, subject: string): Check {
 
 export function buildReloadCheck(node: string, install: Action<Installation>): Check {
   const evaluate = (recording: Recording): Evaluation => {
-    const { refusals, rewrites = [] } = recording.result(install).value;
+    const { refusals } = recording.result(install).value;
     if (refusals.length > 0) return { verdict: 'failed', actual: refusals.join('; ') };
-    // The traffic shows whether they do harm.
-    if (rewrites.length > 0) return { verdict: 'measured', actual: formatFirstItems(rewrites, 3) };
     return { verdict: 'passed', actual: 'applied' };
   };
   return { id: 'rollout.applied', subject: node, expected: 'its programs read the files', evaluate };
+}
+
+export function buildWithdrawalCheck(node: string, install: Action<Installation>): Check {
+  const evaluate = (recording: Recording): Evaluation => {
+    const { withdrawals = [] } = recording.result(install).value;
+    if (withdrawals.length > 0) return { verdict: 'failed', actual: withdrawals.join('; ') };
+    return { verdict: 'passed', actual: 'no route is withdrawn' };
+  };
+  return { id: 'rollout.routes', subject: node, expected: 'a reload of unchanged lines keeps the routes', evaluate };
 }
 
 export function buildFreshStartCheck(version: Version, repair: Action<Repair>): Check {
