@@ -38,7 +38,9 @@ export async function readMachine(
   folders: readonly string[] = [],
 ): Promise<Sections> {
   const options = { outsideGuest: part === 'files' };
-  const { stdout } = await executor.runTimedWithOutput(node, scriptCommand('read-machine', part, ...folders), options);
+  // vtysh would add its commands to the user's history.
+  const command = ['env', 'VTYSH_HISTFILE=/dev/null', ...scriptCommand('read-machine', part, ...folders)];
+  const { stdout } = await executor.runTimedWithOutput(node, command, options);
   const support = findMachineSupport(getNode(executor.lab, node));
   if (!support || !['network', 'services'].includes(part)) return parseSections(stdout);
   const listings = parseSections(await executor.run(node, support.readCommand));
