@@ -25,7 +25,7 @@ describe.skipIf(!HAS_ANSIBLE)('examples/ansible (needs ansible-core and rsync)',
     await runLabOk(['init', LAB, '--blank', '--inventory', 'hosts.ini'], { cwd });
     await runLabOk(['up', LAB], { cwd });
     await runOk('ansible-playbook', '-i', INVENTORY, 'site.yml');
-    const { stdout } = await runLabOk(['test', LAB, '--strict', '--grep', 'lb1 is killed|rebooted'], { cwd });
+    const { stdout } = await runLabOk(['test', LAB, '--strict', '--grep', 'when lb1 is killed|rebooted'], { cwd });
     expect(stdout).toMatch(/lb2 takes over.*pass \S+ a rebooted director.*pass \S+ a rebooted server/s);
   });
 

@@ -82,7 +82,7 @@ defineClockComparison({
   minCommonFaults: 2,
   misconfiguration: {
     node: 'lb2',
-    commands: 'iptables -A INPUT -p tcp --dport 80 -j DROP',
+    commands: 'crm_resource --cleanup; iptables -A INPUT -p tcp --dport 80 -j DROP',
     steps: 'lb1 on lan is cut',
   },
 });
