@@ -161,6 +161,14 @@ function withStandIn(lab: Lab, standIn: StandIn): Lab {
       return onDirectors(() => ({ preparation: [`mkdir -p ${standIn.path}`] }));
     case 'program':
       return onDirectors(() => buildProgram(standIn.path));
+    case 'tracker': {
+      const replace = (node: LabNode) => {
+        const proxy = lab.proxies?.find((one) => one.node === node.name)?.program;
+        const text = `#!/bin/sh\n[ ! -e ${standIn.flagFile} ]${proxy ? ` && pidof -q ${proxy}` : ''}\n`;
+        return { ...node, files: { ...node.files, [standIn.path]: createFile(text, 0o755) } };
+      };
+      return { ...lab, nodes: lab.nodes.map((node) => (standIn.path in node.files ? replace(node) : node)) };
+    }
   }
 }
 
@@ -182,6 +190,8 @@ export function describeStandIn(standIn: StandIn): string {
       return `${standIn.path}, by a test certificate and its key`;
     case 'folder':
       return `${standIn.path}, by an empty folder`;
+    case 'tracker':
+      return `${standIn.path}, by a script that fails on demand`;
     case 'program':
       return `${standIn.path}, by ${SCRIPTS_BY_PROGRAM.has(posix.basename(standIn.path)) ? 'a script' : "the lab's program of that name"}`;
   }

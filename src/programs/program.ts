@@ -151,6 +151,8 @@ export interface ProxyProgram extends Omit<ProgramBase, keyof Syntax>, Syntax {
 
 /** A routing daemon. A node's key of its name has the main file. */
 export interface RoutingProgram extends Omit<ProgramBase, keyof Syntax>, Syntax {
+  /** The version that the lab chooses for a file that fits several. Absent if Debian has only one. */
+  readonly defaultVersion?: string;
   readonly role: 'router';
   /** Present if the node image lacks it. */
   addToImage?(parent: Image, hints: RoutingHints): Image;

@@ -7,16 +7,16 @@ import type { Fault, FaultStep } from '../../src/core/model/step.ts';
 import type { Packet } from '../../src/core/net/packet.ts';
 import type { Action } from '../../src/verify/actions/action.ts';
 import { createChangeAction } from '../../src/verify/actions/faults.ts';
-import { createOutageEndAction } from '../../src/verify/actions/outage.ts';
+import { createOutageEndAction, createPinningAction } from '../../src/verify/actions/outage.ts';
 import { createRestartWaitAction } from '../../src/verify/actions/prepare-fault.ts';
 import { createSettleAction } from '../../src/verify/actions/settle.ts';
 import type { ProbeSeries } from '../../src/verify/analysis/samples.ts';
 import { listHeldConnections, readSeries } from '../../src/verify/analysis/samples.ts';
-import { buildOutageCheck, findDamagePeriod, hasOutageCheck } from '../../src/verify/checks/availability/outage.ts';
+import { buildOutageCheck, findOutagePeriod, hasOutageCheck } from '../../src/verify/checks/availability/outage.ts';
 import { evaluateCheck } from '../../src/verify/checks/verdict.ts';
 import type { Testbed } from '../../src/verify/collect/testbed.ts';
-import type { Damage } from '../../src/verify/prediction/damage.ts';
-import { predictDamage } from '../../src/verify/prediction/damage.ts';
+import type { SeriesAllowance } from '../../src/verify/prediction/allowances.ts';
+import { planAllowances } from '../../src/verify/prediction/allowances.ts';
 import type { Phase } from '../../src/verify/prediction/phases.ts';
 import { listPhases } from '../../src/verify/prediction/phases.ts';
 import type { RecordingEntry } from '../../src/verify/recording/entries.ts';
@@ -55,7 +55,7 @@ export interface PhaseOptions {
   /** Replaces the wait for the transitions. */
   readonly settledMs?: number;
   /** Replaces parts of the predicted damage, in the wait and in `outage`. */
-  readonly damage?: Partial<Damage>;
+  readonly allowance?: Partial<SeriesAllowance>;
   /** Apply to the requests of the first series. */
   readonly edits?: readonly SampleEdit[];
   readonly entries?: readonly RecordingEntry[];
@@ -92,13 +92,17 @@ export async function runPhase(lab: Lab, options: PhaseOptions = {}) {
   } = options;
   const phases = getPhases(lab);
   const phase = requireDefined(phases[index], 'phase');
-  const damages = predictDamage(phase).map((damage) => ({ ...damage, ...options.damage }));
+  const allowances = planAllowances(phase).map((allowance) => ({ ...allowance, ...options.allowance }));
   const recordChange = (changed: Phase, startMs: number, endMs = startMs): RecordingEntry[] => [
     { kind: 'fault', timeUs: 1000 * startMs, spec: changed.fault.text, text: '', healed: changed.heals },
     actionEntry(createChangeAction(changed), { startUs: 1000 * startMs, endUs: 1000 * endMs }, startMs, endMs),
   ];
   let nowMs = 1000 + changeMs;
+  const pinning = createPinningAction(phase);
+  // expire_quiescent_template has its default value on every director.
+  const pinningDirectors = getDirectors(lab).map(({ name }) => name);
   const entries = [
+    ...(pinning ? [actionEntry(pinning, pinningDirectors, 0)] : []),
     ...getDirectors(lab).map(({ name }) =>
       weightsEntry(0, [1, 1], { node: name, protocol: lab.services[0]?.protocol }),
     ),
@@ -106,7 +110,7 @@ export async function runPhase(lab: Lab, options: PhaseOptions = {}) {
     ...(phase.interrupted ? recordChange(phase.interrupted, 1000) : []),
     ...recordChange(phase, 1000, nowMs),
     actionEntry(createRestartWaitAction(phase), undefined, nowMs),
-    ...damages.flatMap(({ service, client }, i) =>
+    ...allowances.flatMap(({ service, client }, i) =>
       buildSamples(untilMs, ...(i === 0 ? edits : []))
         .filter(({ at }) => at % (1000 * intervalMs) === 0)
         .map((s, index) => sampleEntry({ ...s, n: index + 1 }, { service: service.name, node: client })),
@@ -157,7 +161,7 @@ export async function runPhase(lab: Lab, options: PhaseOptions = {}) {
   const settle = createSettleAction(phase);
   nowMs = settledMs ?? nowMs;
   await run(settledMs === undefined ? settle : { ...settle, run: async () => [] });
-  const end = createOutageEndAction(phase, damages.filter(hasOutageCheck));
+  const end = createOutageEndAction(phase, allowances.filter(hasOutageCheck));
   const endMs = (await run(end)).timeUs / 1000;
   nowMs = endMs + CYCLE_MS;
   entries.push(actionEntry('wait for one cycle of the timers', undefined, endMs, nowMs));
@@ -167,13 +171,13 @@ export async function runPhase(lab: Lab, options: PhaseOptions = {}) {
     ...(options.laterEntries ?? []),
   );
   const recording = record();
-  const damage = requireDefined(damages[0], 'series');
+  const allowance = requireDefined(allowances[0], 'series');
   return {
     /** When the wait for the end of the outage ended. */
     endMs,
     /** The result of the first series. */
-    outage: evaluateCheck(buildOutageCheck(phase, damage, end), recording),
-    findDamagePeriod: () => findDamagePeriod(recording, phase, damage, end),
+    outage: evaluateCheck(buildOutageCheck(phase, allowance, end), recording),
+    findOutagePeriod: () => findOutagePeriod(recording, phase, allowance, end),
     /** Evaluates the first planned check of the phase that has this ID, or this ID and subject. */
     evaluate: (key: string) => {
       const check = listPhaseChecks(lab)[index]?.find(({ id, subject }) => [id, `${id} ${subject}`].includes(key));

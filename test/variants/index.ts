@@ -22,6 +22,7 @@ import { OWN_FILE_VARIANTS } from './own-files.ts';
 import { PROMISE_VARIANTS } from './promises.ts';
 import { PROXY_VARIANTS } from './proxies.ts';
 import { ROUTING_VARIANTS } from './routing.ts';
+import { RUNNING_CLUSTER_VARIANTS } from './running-cluster.ts';
 import { RUNTIME_CHANGE_VARIANTS } from './runtime-changes.ts';
 import { SAMPLE_VARIANTS } from './sample.ts';
 import { STATE_VARIANTS } from './state.ts';
@@ -52,6 +53,7 @@ const GROUPS = {
   promises: PROMISE_VARIANTS,
   proxies: PROXY_VARIANTS,
   routing: ROUTING_VARIANTS,
+  'running-cluster': RUNNING_CLUSTER_VARIANTS,
   'runtime-changes': RUNTIME_CHANGE_VARIANTS,
   state: STATE_VARIANTS,
   unwatched: UNWATCHED_VARIANTS,

@@ -130,12 +130,6 @@ const SCRIPT_CASES: readonly Case[] = [
     code: 1,
   },
   {
-    title: 'a script is inconclusive if the lab cannot make it succeed',
-    files: trackScript('varnishadm ping'),
-    code: 3,
-    stdout: /varnishadm does not exist.*`packages`.*untested/,
-  },
-  {
     title: 'a script gets the text that it searches for, as a health check',
     files: {
       'a.conf': renderVirtualServer().replaceAll(

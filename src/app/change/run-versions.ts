@@ -19,7 +19,8 @@ import { chooseClock } from '../../verify/scenario/choose-clock.ts';
 import { observeLab } from '../../verify/scenario/observe-lab.ts';
 import type { TestRun } from '../../verify/scenario/test-lab.ts';
 
-export interface RunOptions extends Pick<TestRun, 'argument' | 'strict' | 'bootTimeoutMs' | 'clock' | 'seed'> {
+export interface RunOptions
+  extends Pick<TestRun, 'argument' | 'strict' | 'maxOutageMs' | 'bootTimeoutMs' | 'clock' | 'seed'> {
   readonly engine: Engine;
   readonly emit: EventSink;
   readonly signal: AbortSignal;

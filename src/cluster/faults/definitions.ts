@@ -25,7 +25,7 @@ import { parseDuration } from '../../core/net/duration.ts';
 import type { DataPlane } from '../../programs/drivers/driver.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import { runsFrr } from '../../programs/frr/domain.ts';
-import { findTableManager } from '../../programs/index.ts';
+import { findProgramByProcess, findTableManager } from '../../programs/index.ts';
 import { hasKernelRequirements } from '../provision/kernel-requirements.ts';
 import {
   type AdvertEffect,
@@ -499,7 +499,8 @@ export const faultDefinitions = {
   reload: define({
     targetKind: 'program',
     validate({ node, program }, lab) {
-      const { kind, programs = [], tableManager } = getNode(lab, node);
+      const { kind, programs = [], tableManager, routing } = getNode(lab, node);
+      if (routing && findProgramByProcess(program ?? '')?.name === routing.program) return undefined;
       const canReload =
         program === KEEPALIVED ? kind === 'director' : programs.some((p) => p.name === program && p.configPaths);
       if (canReload || program === tableManager?.program) return undefined;
@@ -508,7 +509,9 @@ export const faultDefinitions = {
     isOneShot: true,
     summary:
       'reload keepalived or a program; in a scenario, `with: FILE` gives keepalived or a proxy another configuration',
-    describe({ node, program, configFile }) {
+    describe({ node, program: process = '', configFile }) {
+      const known = findProgramByProcess(process);
+      const program = known?.role === 'router' ? known.title : process;
       if (!configFile) return [`${program} on ${node} is reloaded`, `${program} on ${node} is reloaded again`];
       const reloaded = `${program} on ${node} is reloaded with`;
       return [`${reloaded} ${configFile.path}`, `${reloaded} its original configuration`];
@@ -595,8 +598,13 @@ export function listSilentSegments(lab: Pick<Lab, 'nodes'>, fault: Fault): reado
   return faultDefinitions[fault.kind].getSilentSegments(fault, getNode(lab, fault.node));
 }
 
-export function reloadsProxy({ kind, program }: Fault): boolean {
-  return kind === 'reload' && program !== KEEPALIVED && !findTableManager(program);
+export function reloadsRoutingDaemon({ kind, program = '' }: Fault): boolean {
+  return kind === 'reload' && findProgramByProcess(program)?.role === 'router';
+}
+
+export function reloadsProxy(fault: Fault): boolean {
+  const { kind, program } = fault;
+  return kind === 'reload' && program !== KEEPALIVED && !findTableManager(program) && !reloadsRoutingDaemon(fault);
 }
 
 /** UDP_CHECK treats silence as success (udp_check_thread in keepalived's check/check_udp.c). */

@@ -74,6 +74,21 @@ function findUnrequestedServices(lab: Lab, { file }: DeriveContext): readonly Fi
   return [{ id: 'files.tested', subject: 'scenario', verdict: 'inconclusive', actual }];
 }
 
+/** Finds the statements that will harm clients, although no step can show that. */
+function findRisks({ cluster, proxies, notes, accepted }: DeriveContext): readonly FileFinding[] {
+  const risks = [
+    ...cluster.risks,
+    ...proxies.flatMap(({ config }) => config.risks ?? []),
+    ...cluster.directors.flatMap(({ routing, derived }) => (derived ? [] : (routing?.hints.risks ?? []))),
+  ];
+  return risks.flatMap(({ location, text }): FileFinding | [] => {
+    const subject = formatConfigLocation(location);
+    return accepted.includes(subject)
+      ? []
+      : { id: 'files.safe', subject, verdict: 'unprotected', actual: notes.redact(text) };
+  });
+}
+
 export function completeLab(resolved: Lab, entries: readonly Definition[], context: DeriveContext): Lab {
   const { cluster, notes, accepted, source, plans } = context;
   const collect = <K extends 'scripts' | 'standIns' | 'dependencies' | 'findings'>(key: K) =>
@@ -117,6 +132,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     ...findUnrequestedServices(resolved, context),
     ...findUnloadableRules(context),
     ...reviewRouting(resolved, context),
+    ...findRisks(context),
     ...obstacles,
     ...untestable,
   ];

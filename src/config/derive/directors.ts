@@ -243,7 +243,7 @@ export function readDirectors(
   };
   const firewalls = new Map(nodes.map(({ name }) => [name, readFirewall(name)]));
   const hasErrors = errors.length + notes.diagnostics.count > 0;
-  const cluster = hasErrors ? undefined : buildCluster(sources, facts, notes, stages);
+  const cluster = hasErrors ? undefined : buildCluster(sources, facts, notes, stages, machines.length > 0);
   for (const { config } of sources.filter(isEmptyDirector))
     notes.omit({ file: config.file, line: 1 }, 'this file has no supported virtual_server or vrrp_instance');
   return { errors, hosts, inputs, firewalls, reloads, tables, cluster: cluster && withDeclaredNames(cluster, file) };

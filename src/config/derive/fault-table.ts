@@ -135,26 +135,36 @@ export function listSwitchFaults({ lab, servers }: ScenarioContext): readonly Fa
 }
 
 /** Closes the ports of every sampled server. One of each kind is also powered off, and hangs. */
-export function listServerFaults({ lab, servers }: ScenarioContext): readonly FaultRow[] {
+export function listServerFaults({ lab, servers, notes }: ScenarioContext): readonly FaultRow[] {
   const sample = sampleServers(servers);
+  // Only the script itself could notice these faults.
+  const needsScript = ({ missingScript, checkTarget }: ServerRole) =>
+    missingScript !== undefined && checkTarget === 'agent';
+  for (const { missingScript } of sample.flat().filter(needsScript))
+    notes.warn(undefined, `a closed port and a hung server: give ${missingScript}, which checks the servers`);
+  const checked = sample.flat().filter((role) => !needsScript(role));
   const hosts = sample.filter(([{ node }]) => !isDirector(lab, node));
   const withoutProgram = hosts.filter((roles) => roles.some(({ program }) => program === undefined));
   const lost = [...uniqueBy(hosts, getServerKind), ...withoutProgram];
-  const hung = uniqueBy(sample.flat(), ({ service, checkTarget, checkKey }) =>
+  const hung = uniqueBy(checked, ({ service, checkTarget, checkKey }) =>
     [service.protocol, checkTarget === 'service' && checkKey].join(),
   );
   const rows = [
-    ...sample.flat().flatMap((role) => formatPortClosure(role).map((fault) => createRow('closed port', fault))),
+    ...checked.flatMap((role) => formatPortClosure(role, servers).map((fault) => createRow('closed port', fault))),
     ...lost.map(([{ node }]) => createRow('lost server', formatNodeLoss(getNode(lab, node)))),
     ...hung.flatMap(({ node, program }) => (program ? createRow('hung server', `hang:${node}/${program}`) : [])),
   ];
   return uniqueBy(rows, ({ faults }) => faults.join());
 }
 
-/** One stand-in has all TCP ports of a server, so its stop would also fail a health check of another port. */
-function formatPortClosure({ node, service, port, program, checkTarget }: ServerRole): readonly string[] {
+/** One stand-in has all TCP ports of a node, so its stop would also close that of a health check, or of another server. */
+function formatPortClosure(
+  { node, service, port, program, checkTarget }: ServerRole,
+  all: readonly ServerRole[],
+): readonly string[] {
   const checksElsewhere = checkTarget === 'other' || checkTarget === 'agent';
-  if (checksElsewhere && service.protocol === 'tcp') return [`close:${node}=${port}`];
+  const hasSibling = all.some((other) => other.service === service && other.node === node && other.port !== port);
+  if ((checksElsewhere || hasSibling) && service.protocol === 'tcp') return [`close:${node}=${port}`];
   return program ? [`stop:${node}/${program}`] : [];
 }
 

@@ -20,11 +20,13 @@ import { getSchedulableServers } from '../../core/model/scheduling.ts';
 import type { BlackBoxService, RealServer, Service, VirtualService } from '../../core/model/service.ts';
 import { KEEPALIVED } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
-import { groupBy } from '../../core/util/lists.ts';
+import { groupBy, listGroups } from '../../core/util/lists.ts';
+import { getScriptPath } from '../../programs/common/statements.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import { getProxyProgram } from '../../programs/index.ts';
 import type { DeriveContext } from './context.ts';
 import { listRedundantNextHops } from './routing.ts';
+import { hasStandIn } from './scripts.ts';
 import { type Checker, checksApplication } from './services.ts';
 import { listUnknownPeers } from './unknown-timers.ts';
 
@@ -49,6 +51,8 @@ export interface ServerRole {
   readonly checkTarget: CheckTarget;
   /** Equal for the servers whose health checks work in the same way. */
   readonly checkKey: string;
+  /** The script of its health check, if a stand-in runs in its place. */
+  readonly missingScript?: string | undefined;
   /** Whether its health check needs a response, and not only a connection. */
   readonly needsResponse: boolean;
   /** Whether a proxy keeps it as a backup, and whether each of its backends has one. */
@@ -71,8 +75,8 @@ export function listServerRoles(lab: Lab, context: DeriveContext): readonly Serv
     getSchedulableServers(service).map((server) => describeRealServer(lab, service, server, context)),
   );
   const backends = (lab.blackBoxServices ?? []).flatMap((service) =>
-    (service.backends ?? service.servers ?? []).map((node) =>
-      describeBackend(lab, service, getNode(lab, node), context),
+    (service.backends ?? service.servers ?? []).flatMap((node) =>
+      describeBackendPorts(lab, service, getNode(lab, node), context),
     ),
   );
   return [...realServers, ...backends];
@@ -112,7 +116,9 @@ function describeRealServer(lab: Lab, service: VirtualService, server: RealServe
   // Each server's script has arguments of its own.
   const checkKey = checkers.map(({ kind, target }) => (kind === 'misc' ? target : kind)).join();
   const needsResponse = ['http', 'ssl', 'dns'].includes(service.health?.probe.kind ?? '');
-  return { node, service, port, program, checkTarget: findTarget(), checkKey, needsResponse };
+  const scripts = checkers.flatMap(({ kind, target }) => (kind === 'misc' ? getScriptPath(target) : []));
+  const missingScript = scripts.find((path) => [...context.plans.values()].some((plan) => hasStandIn(plan, path)));
+  return { node, service, port, program, checkTarget: findTarget(), checkKey, needsResponse, missingScript };
 }
 
 /** Lists the backends through which a proxy passes the requests of a service. */
@@ -126,14 +132,34 @@ function listRoutedBackends(proxy: DeriveContext['proxies'][number], service: Se
   return proxy.backends.filter(({ name }) => names.includes(name));
 }
 
-function describeBackend(lab: Lab, service: BlackBoxService, node: LabNode, { proxies }: DeriveContext): ServerRole {
-  const entries = proxies.flatMap((proxy) =>
+/** Lists the servers of a service's backends that are on a node. */
+function listBackendEntries(lab: Lab, service: BlackBoxService, node: LabNode, { proxies }: DeriveContext) {
+  return proxies.flatMap((proxy) =>
     listRoutedBackends(proxy, service).flatMap((backend) =>
       backend.servers
         .filter((server) => findServerNode(lab, server, proxy.node)?.name === node.name)
         .map((server) => ({ proxy, backend, server })),
     ),
   );
+}
+
+/** Returns a role for each port of a node if one backend has several of them, or else one for the node. */
+function describeBackendPorts(lab: Lab, service: BlackBoxService, node: LabNode, context: DeriveContext) {
+  const entries = listBackendEntries(lab, service, node, context);
+  const hasSibling = ({ backend, server }: BackendEntry) =>
+    entries.some((other) => other.backend === backend && other.server.port !== server.port);
+  const groups = entries.some(hasSibling) ? listGroups(entries, ({ server }) => server.port) : [entries];
+  return groups.map((own) => describeBackend(lab, service, node, own));
+}
+
+type BackendEntry = ReturnType<typeof listBackendEntries>[number];
+
+function describeBackend(
+  lab: Lab,
+  service: BlackBoxService,
+  node: LabNode,
+  entries: readonly BackendEntry[],
+): ServerRole {
   const findTarget = (): CheckTarget => {
     if (!service.backends) return 'unknown';
     if (entries.every(({ proxy }) => !getProxyProgram(proxy.program).state)) return 'requests';

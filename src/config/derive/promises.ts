@@ -42,7 +42,9 @@ export function withPromises(step: FaultStep, row: FaultRow, context: ScenarioCo
   const isAccepted = file.accept?.includes(hazard) === true;
   const gaps = listServices(lab).flatMap((service) => {
     const gap = isAccepted ? ACCEPTED_GAP : findGap(step, row, service, context);
-    return gap ? [[service.name, gap] as const] : [];
+    if (!gap) return [];
+    // Without a health check, the losses only pause until the proxy tries the server again.
+    return [[service.name, hazard === 'lost server' ? { ...gap, permitsNoLoss: true as const } : gap] as const];
   });
   const leavesVips = fault.program === KEEPALIVED && fault.kind !== 'stop' && predictFailovers(lab, fault).length > 0;
   return {

@@ -25,10 +25,12 @@ import {
   listensOn,
   listFallbacks,
   MAX_REQUIRED_SERVERS,
+  type MissedRule,
   type ObservedBackend,
   type ObservedListener,
   type ProxyObservation,
   type Route,
+  type RouteRequest,
   type UserProxy,
 } from '../../core/model/proxy.ts';
 import {
@@ -47,7 +49,7 @@ import { groupBy, listGroups, uniqueBy } from '../../core/util/lists.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import { createFile } from '../../nodes/base/node-config.ts';
 import { toUserFile } from '../../programs/common/config-folder.ts';
-import { toDisplayPath } from '../../programs/common/notes.ts';
+import { formatConfigLocation, toDisplayPath } from '../../programs/common/notes.ts';
 import { listBoundAddresses } from '../import/anycast.ts';
 import { withNames } from '../import/cluster.ts';
 import type { RawEntry } from '../schema/lab.ts';
@@ -160,6 +162,29 @@ function isBehindLoopback(backend: string, { hints }: DerivedProxy): boolean {
   return addresses.length > 0 && addresses.every((address) => address && isLoopback(address));
 }
 
+/** Names the earlier rule that has taken the request of a rule, if it takes all of them. */
+function describeShadow(miss: MissedRule & { readonly port: number }, { hints }: DerivedProxy): string | undefined {
+  const rules = findListenerHints(hints, { protocol: 'tcp', address: miss.vip, port: miss.port }).flatMap(
+    (hint) => hint.rules,
+  );
+  const index = rules.findIndex(({ backend }) => backend === miss.backend);
+  const readsSameFields = (request: RouteRequest) => Object.keys(request).every((field) => field in miss.request);
+  // Only one request was tried. A rule that takes it takes the others too if it compares in the same way.
+  const inexactMethods = (rules[index]?.methods ?? ['unknown']).filter((method) => method !== 'str');
+  const takesAll = (methods: readonly string[]) =>
+    inexactMethods.every((method) => method !== 'reg' && methods.every((own) => own === method));
+  const earlier = rules
+    .slice(0, Math.max(0, index))
+    .find(
+      ({ backend = '', isExact, methods = [], requests }) =>
+        isExact && takesAll(methods) && miss.backends?.includes(backend) && requests.every(readsSameFields),
+    );
+  const location = rules[index]?.location;
+  if (!earlier?.location || !location) return undefined;
+  const rule = `\`use_backend ${earlier.backend}\` (${formatConfigLocation(earlier.location)})`;
+  return `${rule} takes the requests of the rule in line ${location.line}; put that one first`;
+}
+
 /**
  * Finds the backends to which no service of the lab leads, and those to which one of the rules leads only in an error.
  * A rule whose request gets another response, such as a redirect, is only listed as not tested.
@@ -168,7 +193,11 @@ export function reviewBackends(entries: readonly Definition[], context: DeriveCo
   return context.proxies.flatMap((proxy) => {
     const reached = listReachedBackends(proxy, entries, context);
     const misses = proxy.listeners.flatMap(({ port, missedRules = [] }) =>
-      missedRules.map((rule) => ({ ...rule, text: `${describeRequest(rule, port)} gets ${describeResponse(rule)}` })),
+      missedRules.map((rule) => ({
+        ...rule,
+        port,
+        text: `${describeRequest(rule, port)} gets ${describeResponse(rule)}`,
+      })),
     );
     const absent = misses.flatMap(({ backend: name }) =>
       proxy.backends.some((backend) => backend.name === name) ? [] : { name, obstacle: undefined, servers: [] },
@@ -183,6 +212,8 @@ export function reviewBackends(entries: readonly Definition[], context: DeriveCo
         const actual = `on ${proxy.node}, ${flawed.text} without passing through it: ${flawed.flaw}`;
         return { id: 'proxy.rule', subject, verdict: 'failed', actual };
       }
+      const shadow = miss && !obstacle && !reached.includes(name) ? describeShadow(miss, proxy) : undefined;
+      if (shadow) return { id: 'proxy.rule', subject, verdict: 'failed', actual: `${miss?.text}: ${shadow}` };
       if (reached.includes(name) && !miss) {
         for (const { text } of misses.filter(({ backend }) => backend === name))
           context.notes.warn(undefined, `a rule for ${subject}: ${text}`);

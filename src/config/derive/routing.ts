@@ -170,6 +170,8 @@ export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFi
   const [announced, unannounced] = [listVips(true), listVips(false)];
   if (first.hints.version)
     notes.assume(undefined, `the directors run ${title} ${first.hints.version}, because their files have its syntax`);
+  else if (first.program.defaultVersion)
+    notes.assume(undefined, `the directors run ${title} ${first.program.defaultVersion}`);
   const assumed = announced.filter((vip) =>
     getDirectors(lab).some((node) => !node.isBlank && ![node.claimedVips, listLoopbackVips(node)].flat().includes(vip)),
   );

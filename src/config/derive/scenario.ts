@@ -30,8 +30,9 @@ import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { isInNetwork } from '../../core/net/cidr.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { listGroups, uniqueBy } from '../../core/util/lists.ts';
+import { readFileText } from '../../nodes/base/node-config.ts';
 import { splitEndpoint } from '../../programs/common/proxy-config.ts';
-import { getProxyProgram } from '../../programs/index.ts';
+import { getProxyProgram, getRoutingProgram } from '../../programs/index.ts';
 import type { ImportedDirector } from '../import/cluster.ts';
 import { hasUnmanagedVip } from '../import/obstacles.ts';
 import type { DeriveContext } from './context.ts';
@@ -169,7 +170,7 @@ function buildUnmanagedVipSteps({ cluster, lab }: ScenarioContext): readonly Ste
   });
 }
 
-/** Reloads keepalived on one director, and the table manager and the proxy on each that can have traffic. */
+/** Reloads keepalived on one director, the table manager and the proxy on each that can have traffic, and the routing daemons. */
 function buildReloadSteps(context: ScenarioContext): readonly FaultStep[] {
   const { lab, proxies } = context;
   if (listServices(lab).length === 0 && proxies.length === 0) return [];
@@ -186,7 +187,15 @@ function buildReloadSteps(context: ScenarioContext): readonly FaultStep[] {
     ),
     ...proxies.filter(({ node }) => names.includes(node)).map(({ node, program }) => `${node}/${program}`),
   ];
-  return targets.flatMap((target) => createFaultStep(lab, `reload:${target}`));
+  return [...targets, ...listRoutingDaemons(lab)].flatMap((target) => createFaultStep(lab, `reload:${target}`));
+}
+
+/** Lists the routing daemons that run the user's files, as `NODE/PROGRAM`. Files that differ only in their numbers count once. */
+function listRoutingDaemons({ nodes }: Lab): readonly string[] {
+  // On a blank node, a reload would discard what was only typed into vtysh.
+  const daemons = nodes.flatMap(({ name, routing, isBlank }) => (routing && !isBlank ? { name, ...routing } : []));
+  const distinct = uniqueBy(daemons, ({ file }) => readFileText(file).replaceAll(/\d+/g, ''));
+  return distinct.map(({ name, program }) => `${name}/${getRoutingProgram(program).reloader?.process ?? program}`);
 }
 
 /** Makes one real server fail its health checks while it keeps serving, which shows what happens to its connections. */

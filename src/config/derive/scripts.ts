@@ -150,11 +150,12 @@ function listCalls({ name, config }: ImportedDirector, cluster: Cluster): readon
     if (role === 'tracker') {
       const instances = tracker ? listTrackingInstances(tracker, name, cluster) : [];
       if (!tracker || instances.length === 0) return [];
-      const isReversed = config.instances
+      const uses = config.instances
         .flatMap(({ tracked }) => tracked)
-        .filter((item) => getTrackerKey(item) === getTrackerKey(tracker))
-        .every((item) => isTrackedInReverse(item, config.trackers));
-      return { ...call, tracker, instances, isReversed };
+        .filter((item) => getTrackerKey(item) === getTrackerKey(tracker));
+      const isReversed = uses.every((item) => isTrackedInReverse(item, config.trackers));
+      const isRequired = uses.every((item) => !(item.weight ?? tracker.weight));
+      return { ...call, tracker, instances, isReversed, isRequired };
     }
     const isCaller = (checker: CheckerConfig) => checker.statement.block?.includes(statement);
     const checked = servers.filter(({ checkers }) => checkers.some(isCaller));
@@ -323,7 +324,7 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
         ...config.programs.flatMap((program) => adaptProgramPath(program, node, context)),
       ],
     },
-    scripts: observed.map(({ role, name, keyword, argv, instances, weighedServer, isReversed }) => ({
+    scripts: observed.map(({ role, name, keyword, argv, instances, weighedServer, isReversed, isRequired }) => ({
       node: node.name,
       role,
       name,
@@ -332,6 +333,7 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
       instances,
       ...(weighedServer && { weighedServer }),
       ...(isReversed && { isReversed }),
+      ...(isRequired && { isRequired }),
     })),
     standIns: [...watched.standIns, ...absent.map(({ path }): StandIn => ({ kind: 'program', path }))],
     dependencies: [

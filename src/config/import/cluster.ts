@@ -51,17 +51,20 @@ export type Cluster = Readonly<ReturnType<typeof buildCluster>>;
 /**
  * Combines the files of the directors. Adds an error to `notes` for whatever makes them unusable together. `vips` has the
  * addresses of the shared instances, and `services` have their names in the lab.
+ * @param isRunning Set if the directors already run with these files, so that their responses can decide.
  */
 export function buildCluster(
   sources: readonly DirectorSource[],
   machines: readonly MachineFacts[],
   notes: ImportNotes,
   stages: readonly ProxyStage[],
+  isRunning = false,
 ) {
   const given = sources.filter(({ derived }) => !derived);
   for (const { config } of given) reportMissingLips(config, notes);
   reportSharedSources(given, notes);
-  reportSharedLips(given, notes);
+  const risks = findSharedLips(given);
+  if (!isRunning) for (const { location, text } of risks) notes.addError(location, text);
   const directors = buildImportedDirectors(sources, machines);
   const configs = directors.map(({ config }) => config);
   const sharedInstances = groupVrrpInstances(directors, notes);
@@ -71,7 +74,7 @@ export function buildCluster(
   const ownServers = directors.flatMap(({ name, config }) =>
     listOwnServers(config, configs).map((local) => ({ ...local, director: name })),
   );
-  return { directors, sharedInstances, vips, services, ownServers, machines, stages };
+  return { directors, sharedInstances, vips, services, ownServers, machines, stages, risks };
 }
 
 /** Reads the files of a proxy. Returns undefined if one is unreadable, which `notes` then says. */
@@ -179,18 +182,20 @@ function reportSharedSources(sources: readonly DirectorSource[], notes: ImportNo
     }
 }
 
-/** Rejects a LIP that two directors have. The backup would answer ARP requests for it too (DPVS tutorial, keepalived). */
-function reportSharedLips(sources: readonly DirectorSource[], notes: ImportNotes): void {
-  const owners = new Map<string, DirectorConfig>();
-  for (const { config } of sources.filter((source) => source.config.driver))
-    for (const { lips, location } of config.services) {
-      for (const { text } of lips) owners.set(text, owners.get(text) ?? config);
-      const lip = lips.find(({ text }) => owners.get(text) !== config);
-      const owner = lip && owners.get(lip.text);
-      if (!owner) continue;
+/** Finds the LIPs that two directors have. The backup would answer ARP requests for them too (DPVS tutorial, keepalived). */
+function findSharedLips(sources: readonly DirectorSource[]) {
+  const configs = sources.map(({ config }) => config).filter(({ driver }) => driver);
+  const findOwner = (lip: string) =>
+    configs.find(({ services }) => services.some(({ lips }) => lips.some(({ text }) => text === lip)));
+  return configs.flatMap((config) =>
+    config.services.flatMap(({ lips, location }) => {
+      const lip = lips.find(({ text }) => findOwner(text) !== config);
+      const owner = lip && findOwner(lip.text);
+      if (!owner) return [];
       const text = `${lip.text} is also a LIP of the director in ${toDisplayPath(owner.file)}, so replies can reach the backup; give each director its own LIPs`;
-      notes.addError(location, text);
-    }
+      return { location, text };
+    }),
+  );
 }
 
 /** Counts the health checks and the sorry server of a service. */

@@ -70,10 +70,13 @@ export function withLinkAddresses(node: LabNode): LabNode {
   return { ...node, interfaces: node.interfaces.map(complete), devices: node.devices.map(complete) };
 }
 
+export function listFileLoopbacks(node: LabNode): readonly string[] {
+  return listFileAddresses(node, (name) => LOOPBACK.test(name)).map(({ address }) => address);
+}
+
 /** Adds the loopback addresses of a node's routing file, other than the VIPs. */
 export function withLoopbacks(node: LabNode, vips: readonly string[]): LabNode {
-  const addresses = listFileAddresses(node, (name) => LOOPBACK.test(name)).map(({ address }) => address);
-  const own = addresses.filter((address) => !vips.includes(address));
+  const own = listFileLoopbacks(node).filter((address) => !vips.includes(address));
   return own.length > 0 ? { ...node, loopbacks: [...new Set([...(node.loopbacks ?? []), ...own])] } : node;
 }
 

@@ -62,6 +62,7 @@ export function resolveModel(
     scenario,
     ...(raw.syncdaemon && { syncSegment: raw.syncdaemon }),
     ...(raw.clock && { clock: raw.clock }),
+    ...(raw.max_outage !== undefined && { maxOutageMs: raw.max_outage }),
     ...resolveCaveats(raw, nodes),
     ...(builds && { builds }),
     ...(raw.lint_ignore && { lintSuppressions: Object.fromEntries(Object.entries(raw.lint_ignore)) }),

@@ -10,6 +10,7 @@ import {
   getNodeAddresses,
   hasAddress,
   isPointToPoint,
+  listLoopbackVips,
   listServices,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
@@ -39,6 +40,7 @@ import { hasGuesses } from '../source.ts';
 import {
   findNeighbours,
   isOnSegments,
+  listFileLoopbacks,
   listOspfLinks,
   listPeeringSegments,
   listSpeakers,
@@ -51,7 +53,10 @@ import { listEarlierEntries, type Resolver, requireAddress } from './resolver.ts
 import { rankByCost, readCosts, readSelectionCosts, withBackupUplinks } from './route-costs.ts';
 
 /** An OSPF or BGP domain as written in the lab file. */
-type RawDomain = RawEntry<'ospf' | 'bgp'>;
+type RawDomain = RawEntry<'ospf' | 'bgp'> & {
+  /** The directors on its segments that have other VIPs instead. Only a derived entry has them. */
+  readonly outsiders?: readonly string[];
+};
 type Services = readonly Service[];
 
 /** Resolves the BFD settings of a domain or a route, if any. */
@@ -98,7 +103,8 @@ function resolveDomain(scope: Resolver, name: string, raw: RawDomain, earlier: [
   });
   const findAttached = (kind: LabNode['kind']) =>
     scope.nodes.filter((n) => n.kind === kind && isOnSegments(n, on)).map((n) => n.name);
-  const [members, routers] = [findAttached('director'), findAttached('switch')];
+  const members = findAttached('director').filter((director) => !raw.outsiders?.includes(director));
+  const routers = findAttached('switch');
   if (on.length === 0) scope.rejectKey('no segment has only switches and directors; name the links in `on`');
   else if (!scope.isIncomplete('nodes')) {
     if (members.length === 0) scope.reject('on', 'no director is on these segments');
@@ -394,10 +400,27 @@ function chooseProtocol(resolver: Resolver, vip: string): RoutingProtocol | unde
   return announced ?? (hasRoute || isOnLink ? undefined : connected[0]) ?? (hasRoute ? undefined : announcing[0]);
 }
 
+/** Lists the directors whose files give them other VIPs than this one. Any other director must announce it. */
+function listOutsiders({ nodes, lab }: Resolver, protocol: RoutingProtocol, vip: string): readonly string[] {
+  if (lab.services.some((service) => service.vip === vip)) return [];
+  const vips = listServices(lab).map((service) => service.vip);
+  const costs = readCosts(nodes, protocol, vip);
+  const listOwnVips = (node: LabNode) =>
+    [...listLoopbackVips(node), ...listFileLoopbacks(node)].filter((address) => vips.includes(address));
+  const directors = getDirectors({ nodes });
+  const owners = directors.filter((node) => listOwnVips(node).includes(vip));
+  const hasOtherVip = (node: LabNode) =>
+    listOwnVips(node).some((own) => owners.every((owner) => !listOwnVips(owner).includes(own)));
+  const outsiders = directors.filter(
+    (node) => !owners.includes(node) && costs[node.name] === undefined && hasOtherVip(node),
+  );
+  return owners.length > 0 ? outsiders.map(({ name }) => name) : [];
+}
+
 /** Returns lab-file entries for the services of a protocol. Services with different standbys get different entries. */
 function deriveDomains(resolver: Resolver, services: Services, protocol: RoutingProtocol) {
   const { nodes } = resolver;
-  const groups = new Map<string, { on: string[]; addresses: string[] }>();
+  const groups = new Map<string, { on: string[]; addresses: string[]; outsiders: readonly string[] }>();
   for (const { name, vip } of nodes.some(({ routing }) => routing) ? services : []) {
     if (chooseProtocol(resolver, vip) !== protocol) continue;
     const family = getAddressFamily(vip);
@@ -408,8 +431,9 @@ function deriveDomains(resolver: Resolver, services: Services, protocol: Routing
       atRoutingFile(resolver, outsider.name).reject(message);
       if (on.length === 0) continue;
     }
-    const key = JSON.stringify([family, rankByCost(readSelectionCosts(nodes, protocol, vip))]);
-    groups.set(key, { on, addresses: [...(groups.get(key)?.addresses ?? []), name] });
+    const outsiders = listOutsiders(resolver, protocol, vip);
+    const key = JSON.stringify([family, outsiders, rankByCost(readSelectionCosts(nodes, protocol, vip))]);
+    groups.set(key, { on, outsiders, addresses: [...(groups.get(key)?.addresses ?? []), name] });
   }
   return [...groups.values()];
 }

@@ -20,6 +20,7 @@ import {
   recordSchema,
   stringSchema,
   subnetSchema,
+  timerSchema,
   unionSchema,
 } from './primitives.ts';
 import { bgpSchema, ospfSchema } from './routing.ts';
@@ -163,6 +164,7 @@ export const labFileSchema = mappingSchema('a lab: lab, segments, nodes', {
   )
     .describe('The faults of the default scenario whose harm is shown, but does not fail the test')
     .optional(),
+  max_outage: timerSchema('The longest outage that a fault may cause in the worst case').optional(),
   vrrp: recordSchema('VRRP instances by name', identifierSchema('An instance'), vrrpSchema)
     .describe('VRRP instances that fail VIPs over between directors')
     .optional(),

@@ -90,5 +90,9 @@ export function describeCustomApp(
 
 /** Returns whether one of a node's `programs` listens on a port, so that lvslab runs no server there. */
 export function hasOwnServer(node: LabNode, protocol: Protocol, port: number): boolean {
-  return listProgramPorts(node).some((own) => own.protocol === protocol && own.port === port);
+  const ports = listProgramPorts(node);
+  // On a node that the user sets up, programs that name no port may listen on any.
+  const mayHaveAny =
+    node.manual && !node.isBlank && ports.length === 0 && (node.programs ?? []).some(({ isStandIn }) => !isStandIn);
+  return mayHaveAny || ports.some((own) => own.protocol === protocol && own.port === port);
 }

@@ -31,6 +31,8 @@ export interface ProtectionGap {
   readonly reason: string;
   /** Set if its health check must still remove the server. */
   readonly removesServer?: true;
+  /** Set if any loss is harm, because it can return for as long as the fault lasts. */
+  readonly permitsNoLoss?: true;
   /** Set if the files promise to close the gap, so that lasting harm is a failure. Otherwise it is unprotected. */
   readonly breaksPromise?: true;
 }

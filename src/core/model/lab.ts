@@ -73,6 +73,8 @@ export interface Lab {
   readonly proxyTimers?: ProxyTimers;
   /** Set if a warning about a statement without effect fails the test. */
   readonly isStrict?: true;
+  /** The longest outage that a promised fault may cause in the worst case. */
+  readonly maxOutageMs?: number;
   /** The clock of its tests, unless the command line chooses one. Defaults to `auto`. */
   readonly clock?: ClockChoice;
   readonly change?: ChangeTest;

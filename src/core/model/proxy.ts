@@ -29,6 +29,10 @@ export interface RouteHint {
   readonly location?: Location | undefined;
   /** Requests that may match the rule, the likeliest first. They have every host name and path that it names. */
   readonly requests: readonly RouteRequest[];
+  /** Set if its condition reads only what `requests` set, so that it takes every such request from any client. */
+  readonly isExact?: boolean;
+  /** How its condition compares its patterns, such as `str` for the whole text or `beg` for its beginning. */
+  readonly methods?: readonly string[];
   /** A mistake in the files that explains it if none of them does, with its fix. */
   readonly flaw?: string | undefined;
 }
@@ -161,7 +165,10 @@ export interface Route {
 }
 
 /** A request that was meant to follow a rule to a backend, and did not. */
-export interface MissedRule extends Pick<Route, 'vip' | 'request'>, Pick<RouteHint, 'flaw'> {
+export interface MissedRule
+  extends Pick<Route, 'vip' | 'request'>,
+    Partial<Pick<Route, 'backends'>>,
+    Pick<RouteHint, 'flaw'> {
   readonly backend: string;
   /** 0 without a response. */
   readonly status: number;

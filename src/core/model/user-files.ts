@@ -15,6 +15,8 @@ export interface UserScript {
   readonly weighedServer?: WeighedServer;
   /** Set if it is tracked with `reverse`, so that it exits with an error on a healthy director. */
   readonly isReversed?: boolean;
+  /** Set if it has no weight, so that a director on which it fails cannot become master. */
+  readonly isRequired?: boolean;
   /** The VRRP instances that track it. */
   readonly instances: readonly string[];
 }
@@ -39,6 +41,8 @@ export type StandIn =
   /** The lab's certificate and its key, in one file. */
   | { readonly kind: 'certificate'; readonly path: string }
   | { readonly kind: 'folder'; readonly path: string }
+  /** Replaces a tracked script that cannot run in the lab. It fails while `flagFile` exists, and without the proxy. */
+  | { readonly kind: 'tracker'; readonly path: string; readonly flagFile: string }
   /** A program, by its name or by a path that Debian does not use. */
   | { readonly kind: 'program'; readonly path: string };
 
@@ -53,10 +57,10 @@ export interface Dependency {
 
 /** A verdict on a part of the user's files that is reached before the scenario begins. */
 export interface FileFinding {
-  readonly id: 'files.match' | 'files.tested' | 'program.running' | 'proxy.rule' | 'script.works';
+  readonly id: 'files.match' | 'files.safe' | 'files.tested' | 'program.running' | 'proxy.rule' | 'script.works';
   /** What `untested` calls it, such as `tcp 10.0.0.100:80` or `script /etc/keepalived/check.sh`. */
   readonly subject: string;
-  readonly verdict: 'passed' | 'failed' | 'inconclusive';
+  readonly verdict: 'passed' | 'failed' | 'inconclusive' | 'unprotected';
   readonly actual: string;
   /** The node whose files are at fault, if that is known. */
   readonly node?: string;

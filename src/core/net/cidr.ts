@@ -80,6 +80,15 @@ export function formatNetmask(bits: number, family: 4 | 6): string {
   return family === 6 ? String(bits) : formatAddress((BigInt(2 ** bits) - 1n) << BigInt(32 - bits), 4);
 }
 
+/** Converts a netmask to a prefix length. IPv6 masks are already written as a length. */
+export function toPrefixLength(mask: string | undefined): number | undefined {
+  if (mask === undefined) return undefined;
+  const netmask = parseAddress(mask);
+  if (netmask) return netmask.value.toString(2).replaceAll('0', '').length;
+  const bits = Number(mask);
+  return Number.isInteger(bits) ? bits : undefined;
+}
+
 /** Returns the network of a host's address, as text: `10.0.0.0/16` for 10.0.3.1 with prefix 16. */
 export function toNetworkCidr(address: string, prefix: number): string {
   const subnet = parseSubnet(`${address}/${prefix}`);

@@ -1,3 +1,4 @@
+import { reloadsRoutingDaemon } from '../../cluster/faults/definitions.ts';
 import { describeFaultTarget, type TimestampUs } from '../../cluster/faults/fault.ts';
 import { ignoreObservationError, ObservationError } from '../../core/errors/observation-error.ts';
 import type { Lab } from '../../core/model/lab.ts';
@@ -62,7 +63,9 @@ export async function injectReload(executor: LabExecutor, fault: Fault): Promise
   const target = getTarget(fault);
   if (!fault.configFile) {
     const { startUs, endUs, hasReacted, problem } = await reloadProgram(executor, target);
-    if (!hasReacted) throw new ObservationError(`cannot reload ${describeFaultTarget(fault)}: ${problem}`);
+    // The command of a routing daemon can fail after it has applied some lines.
+    if (!hasReacted && !reloadsRoutingDaemon(fault))
+      throw new ObservationError(`cannot reload ${describeFaultTarget(fault)}: ${problem}`);
     return { startUs, endUs, problem };
   }
   const update = planFileUpdate(lab, target.node, getFaultFiles(lab, fault), [target.program]);

@@ -60,6 +60,7 @@ export function readBirdHints(statements: Block): RoutingHints {
   return {
     obstacle: findObstacle(all.flatMap(({ block }) => block)) ?? findMissingInclude(statements) ?? disabled,
     version,
+    risks: version === undefined ? findReservedNames(statements) : [],
     unmatched: [],
     routerId,
     addresses: [],
@@ -120,6 +121,17 @@ function detectVersion(statements: Block, protocols: readonly Protocol[]): strin
   const needsChannel = find(options, /^(im|ex)port /) ?? protocols.find(({ kind }) => /^(bgp|static)$/.test(kind));
   if (needsChannel && !find(options, /^ipv[46]\b/)) return '1';
   return find(statements, /^threads?\b/) && '3';
+}
+
+/** Names that BIRD 2.17 accepts, and that are keywords in 3.1.8. 3.4.0 only warns of them. */
+const RESERVED_NAMES = ['external', 'gateway', 'internal', 'peer', 'primary', 'router', 'secondary', 'transit'];
+
+function findReservedNames(statements: Block): readonly LineRemark[] {
+  return findStatements(statements, 'protocol', 'template', 'filter').flatMap(({ tokens, location }) => {
+    const name = tokens[tokens[0] === 'filter' ? 1 : 2] ?? '';
+    const text = `the lab runs BIRD 2, but BIRD 3.1, which is Debian 13's bird3, refuses the name \`${name}\``;
+    return RESERVED_NAMES.includes(name) ? { location, text } : [];
+  });
 }
 
 function findMissingInclude(tree: Block): LineRemark | undefined {

@@ -11,6 +11,8 @@ import { BIRD_CONF, parseBirdConf } from './parser.ts';
 /** The socket on which birdc expects BIRD. */
 const CONTROL_SOCKET = '/run/bird/bird.ctl';
 
+const DEFAULT_VERSION = '2';
+
 const BIRD_1 = {
   program: 'bird',
   version: '1.6',
@@ -23,12 +25,13 @@ export const bird: RoutingProgram = {
   name: 'bird',
   title: 'BIRD',
   role: 'router',
+  defaultVersion: DEFAULT_VERSION,
   fileName: 'bird.conf',
   recognizes: (text) =>
     /^\s*(router id [^\n;]+;|(protocol|template) (bgp|ospf|device|kernel|direct|static)\b[\w\s'-]*\{)/m.test(text),
   path: BIRD_CONF,
   parse: parseBirdConf,
-  addToImage: (parent, { version = '2' }) =>
+  addToImage: (parent, { version = DEFAULT_VERSION }) =>
     version === '1' ? addDebianVersion(parent, BIRD_1) : addPackages(parent, [`bird${version}`]),
   process: 'bird',
   reloader: createCommandReloader('bird', shellCommand('birdc configure | tee /dev/stderr | grep -q ^Reconfig')),

@@ -45,6 +45,8 @@ export interface ProxyConfig extends ProxyHints {
   /** The HTTP status with which it rejects a client that exceeds a rate limit, if it has one. */
   readonly rateLimitStatus: number | undefined;
   readonly timers: ProxyTimers;
+  /** Statements that harm clients in a way that no step shows. */
+  readonly risks?: ProxyConfig['remarks'];
   /** Where the proxy reads its files otherwise than their author may expect. */
   readonly remarks: readonly { readonly location: ConfigLocation; readonly text: string }[];
 }

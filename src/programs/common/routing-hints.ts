@@ -74,6 +74,8 @@ export interface LineRemark {
 }
 
 export interface RoutingHints {
+  /** Lines that work in the lab's version of the daemon, and not in another. */
+  readonly risks?: readonly LineRemark[];
   /** Why no lab can run the file. */
   readonly obstacle: LineRemark | undefined;
   /** The keywords that need a counterpart on the neighbour, which a generated configuration lacks. */

@@ -1,7 +1,8 @@
+import { addPackages } from '../../nodes/images/images.ts';
 import { flattenTree, formatStatement, hasMatch, selectMatches } from '../common/statements.ts';
 import type { RoutingProgram } from '../program.ts';
 import { FRR_BUILDS } from './builds.ts';
-import { buildFrrConfig } from './frr-conf.ts';
+import { buildFrrConfig, FRR_RELOAD_PACKAGE } from './frr-conf.ts';
 import { FRR_GENERATED_FILES } from './generated-files.ts';
 import { readFrrHints } from './hints.ts';
 import { FRR_RELOADER } from './reloader.ts';
@@ -13,6 +14,7 @@ export const frr: RoutingProgram = {
   role: 'router',
   fileName: 'frr.conf',
   recognizes: (text) => /^(frr (version|defaults)|router (bgp|ospf6?))\b/m.test(text),
+  addToImage: (parent) => addPackages(parent, [FRR_RELOAD_PACKAGE]),
   reloader: FRR_RELOADER,
   inspectCommand: ['vtysh', '-c', 'show bgp summary', '-c', 'show ip ospf neighbor'],
   read: readFrrHints,

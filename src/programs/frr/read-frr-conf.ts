@@ -3,7 +3,7 @@
 
 import { getAddressFamily } from '../../core/model/lookup.ts';
 import type { RoutingDaemon, VipAnnouncement } from '../../core/model/routing-protocols.ts';
-import { isInNetwork, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
+import { isInNetwork, parseAddress, parseSubnet, toPrefixLength } from '../../core/net/cidr.ts';
 import { type BfdTimers, toRouteCost } from '../common/routing-hints.ts';
 import {
   type Block,
@@ -243,6 +243,12 @@ function readOptions(line: string, defaultMetric: number) {
   };
 }
 
+/** Reads `network A.B.C.D/M` or `network A.B.C.D mask A.B.C.D`. */
+function readBgpNetwork(line: string): string | undefined {
+  const [, network, mask] = /^network (\S+)(?: mask (\S+))?/.exec(line) ?? [];
+  return mask ? `${network}/${toPrefixLength(mask)}` : network;
+}
+
 /** @param router The head of the block that `bgp` is from. */
 function readBgpAnnouncements(bgp: Block, router: string, family: 4 | 6): readonly FrrAnnouncement[] {
   const lines = selectBgpFamily(bgp, family).map(formatStatement);
@@ -250,7 +256,7 @@ function readBgpAnnouncements(bgp: Block, router: string, family: 4 | 6): readon
     .filter((line) => REDISTRIBUTE.test(line) || line.startsWith('network '))
     .map((line) => ({
       daemon: 'bgpd',
-      prefix: /^network (\S+)/.exec(line)?.[1] ?? OSPF[family].everything,
+      prefix: readBgpNetwork(line) ?? OSPF[family].everything,
       parentBlocks: [router, `address-family ipv${family} unicast`],
       line,
       ...readOptions(line, 0),

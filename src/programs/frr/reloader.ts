@@ -17,22 +17,30 @@ function countCommonTokens(line: string, other: string): number {
   return line.split(' ').filter((word) => words.includes(word)).length;
 }
 
+/** Returns the line with the same keyword that has the most tokens in common with `line`. */
+function findMostSimilar(line: string, others: readonly string[]): string | undefined {
+  const [keyword] = line.split(' ');
+  return others
+    .filter((other) => other.startsWith(`${keyword} `))
+    .toSorted((a, b) => countCommonTokens(line, b) - countCommonTokens(line, a))[0];
+}
+
 /**
  * frr-reload.py compares the text of the file with that of the running configuration. So it removes and adds every line that FRR
  * prints differently.
  * @param plan The output of `frr-reload.py --test` for a file that is already loaded.
+ * @param file The text of that file. The plan has some of its lines in yet another form.
  */
-export function describeRewrittenLines(plan: string): readonly string[] {
+export function describeRewrittenLines(plan: string, file: string): readonly string[] {
+  const fileLines = file.split('\n').map((line) => line.trim());
   const deleted = parsePlanSection(plan, 'Delete');
   const added = parsePlanSection(plan, 'Add');
   const onlyDeleted = new Set(deleted.filter((line) => !added.includes(line)));
   const onlyAdded = added.filter((line) => !deleted.includes(line));
   return [...onlyDeleted].flatMap((running) => {
-    const [keyword] = running.split(' ');
-    const [written] = onlyAdded
-      .filter((line) => line.startsWith(`${keyword} `))
-      .toSorted((a, b) => countCommonTokens(running, b) - countCommonTokens(running, a));
-    if (written === undefined) return [];
+    const planned = findMostSimilar(running, onlyAdded);
+    if (planned === undefined) return [];
+    const written = fileLines.includes(planned) ? planned : (findMostSimilar(planned, fileLines) ?? planned);
     return `frr-reload.py removes and adds \`${written}\` at every reload; write it as FRR does: \`${running}\``;
   });
 }
@@ -40,7 +48,8 @@ export function describeRewrittenLines(plan: string): readonly string[] {
 export const FRR_RELOADER: Reloader = {
   ...createCommandReloader('zebra', [RELOAD_SCRIPT, '--reload', '--stdout', FRR_CONF]),
   async listRewrites(program) {
-    const { stdout } = await program.tryRun([RELOAD_SCRIPT, '--test', FRR_CONF]);
-    return describeRewrittenLines(stdout);
+    const plan = await program.tryRun([RELOAD_SCRIPT, '--test', FRR_CONF]);
+    const file = await program.tryRun(['cat', FRR_CONF]);
+    return describeRewrittenLines(plan.stdout, file.stdout);
   },
 };

@@ -1,8 +1,9 @@
 // Reads hints from HAProxy's files. Section numbers refer to its configuration manual for 3.0.
 
 import { basename, posix } from 'node:path';
-import type { Backend, BackendServer, ListenerHint, RouteHint } from '../../core/model/proxy.ts';
+import type { Backend, BackendServer, ListenerHint, RouteHint, RouteRequest } from '../../core/model/proxy.ts';
 import type { ProxyTimers } from '../../core/model/user-files.ts';
+import { formatMs } from '../../core/net/duration.ts';
 import type { ConfigFolder, LocalFile } from '../common/config-folder.ts';
 import {
   combineRequests,
@@ -22,6 +23,7 @@ import {
   isHttpMode,
   listSections,
   listServers,
+  matchStatements,
   parseEndpoint,
   parseSections,
   type Section,
@@ -196,6 +198,36 @@ function readTimers(backends: readonly Section[]): ProxyTimers {
   return { removalMs, timeoutMs: 2 * removalMs + checkTimeoutMs, recoveryMs, firstFailureMs };
 }
 
+/** An application's own pings usually keep a connection open for at least this long. */
+const MIN_TUNNEL_TIMEOUT_MS = 10 * 60_000;
+
+/** Without `timeout tunnel`, an upgraded connection has the shorter of the client's and the server's timeout (§4.2). */
+function findIdleTunnels(
+  frontend: Section,
+  pools: readonly Section[],
+  rules: readonly RouteHint[],
+): ProxyConfig['remarks'] {
+  const isUpgrade = ({ headers = {} }: RouteRequest) => /upgrade|websocket/i.test(JSON.stringify(headers));
+  const readTimeout = (section: Section, name: string) => {
+    const statement = matchStatements(section, new RegExp(`^timeout ${name} `)).at(-1);
+    return statement
+      ? { name, location: statement.location, ms: parseProxyDurationMs(statement.tokens[2], 1) || Infinity }
+      : [];
+  };
+  const used = pools.filter(({ name }) =>
+    rules.some(({ backend, requests }) => backend === name && requests.some(isUpgrade)),
+  );
+  return used.flatMap((backend) => {
+    if (!isHttpMode(frontend) || findLines(backend, /^timeout tunnel /).length > 0) return [];
+    const [first] = [readTimeout(frontend, 'client'), readTimeout(backend, 'server')]
+      .flat()
+      .sort((a, b) => a.ms - b.ms);
+    if (!first || first.ms >= MIN_TUNNEL_TIMEOUT_MS) return [];
+    const text = `\`timeout ${first.name}\` closes an idle WebSocket of backend ${backend.name} after ${formatMs(first.ms)}, because it has no \`timeout tunnel\``;
+    return { location: first.location, text };
+  });
+}
+
 /** Reads HAProxy's files, in the order in which it gets them with `-f`. */
 export function readHaproxyConfig(
   given: readonly LocalFile[],
@@ -281,5 +313,6 @@ export function readHaproxyConfig(
     rateLimitStatus: readRateLimitStatus(sections),
     timers: readTimers(pools),
     remarks: pools.flatMap(({ own, inherited }) => readHealthCheck(own, inherited).remark ?? []),
+    risks: frontends.flatMap((frontend) => findIdleTunnels(frontend, pools, readRules(frontend, names, readList))),
   };
 }

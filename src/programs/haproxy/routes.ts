@@ -87,12 +87,31 @@ function findFlaw(section: Section, condition: readonly string[]): string | unde
   return `${section.kind} ${section.name} is in TCP mode and does not wait for the data that the rule reads; add \`mode http\`, or \`tcp-request inspect-delay\` and a \`tcp-request content accept\` rule`;
 }
 
+/** Returns the ACLs of a condition, each as a criterion with its flags and patterns. A negated or unknown one is empty. */
+function listAcls(section: Section, condition: readonly string[]): readonly (readonly string[])[] {
+  return [...condition.join(' ').matchAll(/\{ (.*?) \}|(\S+)/g)].flatMap(([, inline, name]) => {
+    if (inline !== undefined) return [inline.split(' ')];
+    if (name === '||' || name === 'or') return [];
+    const named = findLines(section, /^acl /).flatMap(([, own, ...acl]) => (own === name ? [acl] : []));
+    return named.length > 0 ? named : [[]];
+  });
+}
+
+/** Returns how an ACL compares its patterns, such as `beg` (§7.1.3). */
+function getMatchMethod([criterion = '', ...words]: readonly string[]): string {
+  return getValue(words, '-m') ?? /^[\w.]+_(beg|end|sub|dir|dom|reg)\b/.exec(criterion)?.[1] ?? 'str';
+}
+
 /** Reads the rules of a frontend. The last is for a request that meets no condition. */
 export function readRules(section: Section, backends: readonly string[], readList: ListReader): readonly RouteHint[] {
   const rules = findStatements(section.own, 'use_backend').flatMap(({ tokens, location }): RouteHint | RouteHint[] => {
     const [, backend = '', keyword, ...condition] = tokens;
     const requests = keyword === 'if' ? guessConditionRequests(section, condition, readList) : [{}];
-    if (!backend.includes('%[')) return { backend, location, requests, flaw: findFlaw(section, condition) };
+    const acls = listAcls(section, condition);
+    const isExact = keyword !== 'unless' && acls.every(([criterion = '']) => CONTENT_CRITERION.test(criterion));
+    const methods = acls.map(getMatchMethod);
+    if (!backend.includes('%['))
+      return { backend, location, requests, isExact, methods, flaw: findFlaw(section, condition) };
     return readDynamicRules(backend, backends, readList).map((rule) => ({
       ...rule,
       location,

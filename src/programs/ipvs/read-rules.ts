@@ -2,7 +2,13 @@ import { type ParseArgsConfig, parseArgs } from 'node:util';
 import { formatKniName } from '../../core/model/dpvs.ts';
 import { requireDefined } from '../../core/model/lookup.ts';
 import { modes } from '../../core/modes/index.ts';
-import { type Address, describeSpecialAddress, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
+import {
+  type Address,
+  describeSpecialAddress,
+  parseAddress,
+  parseSubnet,
+  toPrefixLength,
+} from '../../core/net/cidr.ts';
 import { pluralize } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { stripShellComments } from '../../core/util/shell.ts';
@@ -28,7 +34,6 @@ import {
   parseTunnelOptions,
   readHashFlags,
   toConnectionLimit,
-  toPrefixLength,
 } from '../keepalived/read-service.ts';
 import { readScriptSetup } from './script-setup.ts';
 
@@ -120,7 +125,7 @@ function normalizeRuleLines(text: string): readonly ScriptLine[] {
     }
     const [, address, method, weight] = SERVER.exec(`${command} `) ?? [];
     const mode = findModeByMethodName(method ?? '');
-    const option = mode ? getForwardingMethod(modes[mode].forwardingPath).longOption : '';
+    const option = mode ? getForwardingMethod(modes[mode].forwardingPath).longOption : `--listed-method=${method}`;
     if (address !== undefined) return [{ line, text: `-a ${service} -r ${address} ${option} -w ${weight}` }];
     return [{ line, text: command }];
   });
@@ -222,6 +227,8 @@ const OPTIONS = {
   'l-threshold': value('y'),
   'tun-type': { type: 'string' },
   'tun-port': { type: 'string' },
+  /** Not one of ipvsadm's: a method in its listing that none of its options sets, such as `Local`. */
+  'listed-method': { type: 'string' },
 } as const satisfies ParseArgsConfig['options'];
 
 /** The options of one ipvsadm command, by long name. An option without a value is the empty string. */
@@ -627,6 +634,7 @@ function readServices(
       persistenceEngine: options.pe === undefined ? undefined : { name: options.pe, location },
       ops: 'ops' in options,
       ...readDpvsOptions(entry, ipsets),
+      ...findUnknownMethod(entry),
       lips: readLips(entry).map(({ address }) => address),
       realServers,
       intervalMs: 0,
@@ -634,6 +642,17 @@ function readServices(
       omega: false,
     };
   });
+}
+
+/** Another method in its place could make a service work that does not. */
+function findUnknownMethod({ servers }: TableEntry): Pick<VirtualServerConfig, 'importBlocker'> | undefined {
+  const rule = [...servers.values()].find(({ options }) => options['listed-method'] !== undefined);
+  if (!rule) return undefined;
+  const method = rule.options['listed-method'];
+  const effect = method === 'Local' ? ', with which the director never forwards to another machine' : '';
+  return {
+    importBlocker: { location: rule.location, text: `ipvsadm cannot set the forwarding method ${method}${effect}` },
+  };
 }
 
 function readRealServer(rule: Rule, servicePort: number, notes: ImportNotes): RealServerConfig {

@@ -3,7 +3,7 @@ import { type Mode, SCHEDULERS, type Scheduler } from '../../core/model/keywords
 import { requireDefined } from '../../core/model/lookup.ts';
 import type { ConnectionLimit } from '../../core/model/service.ts';
 import { modes } from '../../core/modes/index.ts';
-import { isLoopback, parseAddress } from '../../core/net/cidr.ts';
+import { isLoopback, parseAddress, toPrefixLength } from '../../core/net/cidr.ts';
 import { GUE_PORT, TUNNEL_KINDS } from '../../core/net/packet.ts';
 import { findClosestMatch } from '../../core/text/suggest.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
@@ -297,13 +297,4 @@ function readRealServer(statement: ConfigStatement, inherited: InheritedSettings
     inhibit: findLastStatement(block, 'inhibit_on_failure') ? isKeywordEnabled(block, 'inhibit_on_failure') : inhibit,
     checkers: readCheckers(block, checks, addresses, notes),
   };
-}
-
-/** Converts a netmask to a prefix length. IPv6 masks are already written as a length. */
-export function toPrefixLength(mask: string | undefined): number | undefined {
-  if (mask === undefined) return undefined;
-  const netmask = parseAddress(mask);
-  if (netmask) return netmask.value.toString(2).replaceAll('0', '').length;
-  const bits = Number(mask);
-  return Number.isInteger(bits) ? bits : undefined;
 }

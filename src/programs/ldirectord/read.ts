@@ -2,7 +2,7 @@
 
 import type { Mode } from '../../core/model/keywords.ts';
 import { modes } from '../../core/modes/index.ts';
-import { type Address, parseAddress, toAddress } from '../../core/net/cidr.ts';
+import { type Address, parseAddress, toAddress, toPrefixLength } from '../../core/net/cidr.ts';
 import { resolvePortName } from '../common/port-names.ts';
 import {
   type Block,
@@ -17,7 +17,7 @@ import { findModeByMethodName } from '../drivers/methods.ts';
 import type { DirectorConfig, RealServerConfig, VirtualServerConfig } from '../keepalived/config-model.ts';
 import { createEmptyConfig } from '../keepalived/read-director.ts';
 import { type Endpoint, listMarkedEndpoints } from '../keepalived/read-endpoints.ts';
-import { readHashFlags, toConnectionLimit, toPrefixLength } from '../keepalived/read-service.ts';
+import { readHashFlags, toConnectionLimit } from '../keepalived/read-service.ts';
 import type { TableContext } from '../program.ts';
 import { maxRoundMs, readCheckers, readIntervalMs, type ServiceScope } from './checks.ts';
 import { parseLdirectordConf } from './parser.ts';

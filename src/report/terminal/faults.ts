@@ -52,15 +52,20 @@ function listMetrics(results: readonly CheckResult[], name: string): readonly nu
 function formatOutage(results: readonly CheckResult[], lastingText: string): string {
   const decided = results.filter(({ verdict }) => verdict !== 'inconclusive');
   if (decided.some(({ metrics }) => metrics?.['outageMs'] === undefined)) return lastingText;
+  const worstCasesMs = listMetrics(results, 'worstCaseMs');
+  if (worstCasesMs.length > 0) return `up to ${formatMs(Math.max(...worstCasesMs))}`;
   const timesMs = [...listMetrics(results, 'outageMs'), ...listMetrics(results, 'streamGapMs')];
   if (timesMs.length === 0) return '-';
   const longestMs = Math.max(...timesMs);
-  return longestMs > 0 ? formatMs(longestMs) : 'none';
+  if (longestMs > 0) return formatMs(longestMs);
+  return listMetrics(results, 'missedTargets').length > 0 ? 'not measured' : 'none';
 }
 
 function formatLostConnections(results: readonly CheckResult[]): string {
   const counts = [...listMetrics(results, 'flowsBroken'), ...listMetrics(results, 'broken')];
-  return counts.length > 0 ? String(sum(counts)) : '-';
+  if (counts.length === 0) return '-';
+  const hanging = sum(listMetrics(results, 'flowsHanging'));
+  return hanging > 0 ? `${sum(counts)} (${hanging} hanging)` : String(sum(counts));
 }
 
 /** Formats each gap in the protection that has caused harm, with the names by which a lab file accepts it, as lines. */

@@ -3,10 +3,18 @@
 import { mayEnableSloppyTcp } from '../../cluster/provision/sloppy-tcp.ts';
 import { SOURCE_ADDRESS_COUNT } from '../../core/model/client-addresses.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getDirectors, getNode, getPrimaryClient, parseRealServerKey } from '../../core/model/lookup.ts';
+import {
+  getAddressFamily,
+  getDirectors,
+  getNode,
+  getPrimaryClient,
+  parseRealServerKey,
+} from '../../core/model/lookup.ts';
 import { type BlackBoxService, isVirtualService, type Service } from '../../core/model/service.ts';
 import type { Fault, FaultStep } from '../../core/model/step.ts';
 import { groupBy, sum } from '../../core/util/lists.ts';
+import { shellCommand } from '../../core/util/shell.ts';
+import { createCommandChange } from '../../deploy/changes.ts';
 import { canHoldIdleConnections, getServiceApp } from '../../nodes/apps/index.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { parseProxyDurationMs } from '../../programs/common/proxy-config.ts';
@@ -19,7 +27,7 @@ import { isHeld, listHeldConnections, type ProbeSeries, readSeries } from '../an
 import { listServersInService } from '../analysis/tables.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { SCHEDULING_MARGIN_MS } from '../prediction/budget.ts';
-import type { Phase } from '../prediction/phases.ts';
+import { isGraceful, type Phase } from '../prediction/phases.ts';
 import { listProbeSeries } from '../prediction/probe-series.ts';
 import { WATCH_MS } from '../prediction/transitions.ts';
 import type { ProbeSample } from '../recording/entries.ts';
@@ -112,7 +120,7 @@ interface HeldPaths {
   /** The servers, and the target of the fault, that none could be made to reach. */
   readonly missed: readonly string[];
   readonly reachesTarget: boolean;
-  /** Set if only other addresses of the client reach the target, so that the probe's new requests avoid it. */
+  /** Set if only other addresses of the client reach the target, and the probe's new requests could not be moved to one. */
   readonly isHiddenFromProbe?: true;
 }
 
@@ -131,9 +139,17 @@ export function createHoldAction(phase: Phase, all: readonly ProbeSeries[] = [])
       return { service, client, servers, ...counts };
     });
     await holdConnectionsOpen(testbed, wanted);
+    const isTarget = (name: string) => name === phase.fault.node;
+    // These may reach the target only from the client's own address, and a move applies to all services of a VIP.
+    const pinned = wanted.filter(
+      (series) => series.servers.some(isTarget) && listRecentResponders(testbed.recording, series).every(isTarget),
+    );
     const paths: HeldPaths[] = [];
     for (const { servers, service, client } of wanted) {
-      const reach = await holdToMissedNodes(testbed, phase, { service, client }, servers, startUs);
+      const mayMove = !pinned.some(
+        (other) => other.service !== service && other.client === client && other.service.vip === service.vip,
+      );
+      const reach = await holdToMissedNodes(testbed, phase, { service, client, servers, mayMove }, startUs);
       paths.push({ service: service.name, client, ...reach });
     }
     return paths;
@@ -155,8 +171,7 @@ function maySurviveByChance({ lab, step, fault }: Phase, { service }: ProbeSerie
 async function holdToMissedNodes(
   testbed: Testbed,
   phase: Phase,
-  series: ProbeSeries,
-  servers: readonly string[],
+  { servers, mayMove, ...series }: ProbeSeries & { readonly servers: readonly string[]; readonly mayMove: boolean },
   startUs: number,
 ): Promise<Omit<HeldPaths, 'service' | 'client'>> {
   const { fault, step } = phase;
@@ -217,15 +232,57 @@ async function holdToMissedNodes(
   if (mayVaryByPort || maySurviveByChance(phase, series)) await trySources(Array(SOURCE_ADDRESS_COUNT).fill(''));
   const isJudged = (step.flow ?? step.failback?.flow) !== undefined || service.protocol === 'udp';
   const probeMissesTarget = missesTarget();
-  // The table of a virtual service shows how long a dead real server gets requests, whoever sends them.
-  const needsTarget = forwarder !== undefined || (step.outage !== undefined && !isVirtualService(service));
-  // A router or a proxy may hash only the addresses.
-  const needsAddresses = isJudged ? listMissed(sought).length > 0 : needsTarget && probeMissesTarget;
+  const isFailure = !phase.heals && !isGraceful(fault);
+  const needsTarget = isFailure || forwarder !== undefined || (step.outage !== undefined && !isVirtualService(service));
+  // A router, a scheduler or a proxy may hash only the addresses.
+  const needsAddresses = (isJudged && listMissed(sought).length > 0) || (needsTarget && probeMissesTarget);
   if (needsAddresses && client === getPrimaryClient(testbed.lab, service).name)
     await trySources([...(await addClientAddresses(testbed, service))]);
   const reachesTarget = nodes.some(isTarget) && !missesTarget();
-  const isHiddenFromProbe = needsTarget && probeMissesTarget && reachesTarget;
-  return { missed: listMissed(nodes), reachesTarget, ...(isHiddenFromProbe && { isHiddenFromProbe }) };
+  const paths = { missed: listMissed(nodes), reachesTarget };
+  if (!needsTarget || !probeMissesTarget || !reachesTarget) return paths;
+  const [port] = [...reached].find(([, names]) => names.some(isTarget)) ?? [];
+  const source = findSourceAddress(testbed.recording, service, port, startUs);
+  const isMoved = isFailure && mayMove && source !== undefined && (await moveProbe(testbed, series, source));
+  return isMoved ? paths : { ...paths, isHiddenFromProbe: true };
+}
+
+/** Returns the address from which the client has opened the connection with this source port. */
+function findSourceAddress(recording: Recording, { vip }: Service, port: number | undefined, startUs: number) {
+  const request = recording.packets({ startUs }).find((p) => 'srcPort' in p && p.dst === vip && p.srcPort === port);
+  return request && 'srcPort' in request ? request.src : undefined;
+}
+
+/** Marks the routes of `moveProbe`. No routing daemon uses this number (/etc/iproute2/rt_protos). */
+const ROUTE_PROTOCOL = '77';
+
+function createProbeMove({ client, service: { vip } }: ProbeSeries) {
+  const undo = ['ip', `-${getAddressFamily(vip)}`, 'route', 'flush', vip, 'proto', ROUTE_PROTOCOL];
+  return createCommandChange(`the source address of ${client} for ${vip}`, client, undo);
+}
+
+function isProbeMoved({ changes }: Testbed, series: ProbeSeries): boolean {
+  return changes.activeDescriptions.includes(createProbeMove(series).change.what);
+}
+
+/**
+ * Makes a client's new connections to a VIP come from another of its addresses, so that the probe uses the part that fails.
+ * @returns False if another service on that VIP has already chosen one.
+ */
+async function moveProbe(testbed: Testbed, series: ProbeSeries, source: string): Promise<boolean> {
+  if (isProbeMoved(testbed, series)) return false;
+  const { client, service } = series;
+  // IPv6 has no order among routes with the same metric.
+  const metric = getAddressFamily(service.vip) === 6 ? '1' : '0';
+  const script = `ip route prepend "$1" $(ip -oneline route get "$1" from "$2" | grep -oE ' (via( inet6)?|dev) [^ ]+') src "$2" metric "$3" proto ${ROUTE_PROTOCOL}`;
+  const command = shellCommand(script, service.vip, source, metric);
+  await testbed.changes.apply([createProbeMove(series)], (executor) => executor.run(client, command));
+  return true;
+}
+
+/** Returns the probes of these series to their clients' own addresses. */
+export async function restoreProbes(testbed: Testbed, all: readonly ProbeSeries[]): Promise<void> {
+  for (const series of all) if (isProbeMoved(testbed, series)) await testbed.changes.undo([createProbeMove(series)]);
 }
 
 /** Opens a connection from each source. Returns whether all have opened. */

@@ -143,7 +143,7 @@ export function buildRequestCommand(service: Service, options: RequestOptions): 
     '-t',
     String(timeoutMs),
     ...(options.sources ?? []).flatMap((s) => ['-s', s]),
-    ...(isHttp ? ['-g', options.path ?? path, '-H', host] : []),
+    ...(isHttp ? ['-g', options.path ?? path, '-H', options.host ?? host] : []),
     ...(message && service.hasCustomServers ? ['-m', message] : []),
     ...(service.response?.contains ? ['-x', service.response.contains] : []),
     ...(options.postBytes === undefined ? [] : ['-b', String(options.postBytes)]),

@@ -19,7 +19,7 @@ import { readFileText } from '../../nodes/base/node-config.ts';
 import { getReloader, PROXY_PROGRAMS } from '../../programs/index.ts';
 import { hasRecovered, readSeries } from '../analysis/samples.ts';
 import { findUnappliedChanges, type SettingDifference } from '../analysis/snapshots.ts';
-import { readTransitions } from '../analysis/transitions.ts';
+import { findWithdrawal } from '../analysis/transitions.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { maxElectionMs, maxFailureDetectionMs, maxStartupMs } from '../prediction/budget.ts';
 import { listProbeSeries } from '../prediction/probe-series.ts';
@@ -177,8 +177,7 @@ async function findWithdrawals(testbed: Testbed, { node, programs }: NodeUpdate)
     if (rewrites.length === 0) continue;
     const { startedAtUs } = await reloader.reload(program);
     await waitForEffects(testbed, WATCH_MS);
-    const transitions = readTransitions(testbed.recording, startedAtUs);
-    const withdrawal = transitions.find(({ signal, isUp }) => signal === 'nexthop' && !isUp);
+    const withdrawal = findWithdrawal(testbed.recording, startedAtUs);
     if (withdrawal) withdrawals.push(`${withdrawal.text} at a reload of the unchanged file`, ...rewrites);
   }
   return withdrawals;

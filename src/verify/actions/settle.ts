@@ -14,6 +14,7 @@ import {
   type TransitionPattern,
 } from '../analysis/transitions.ts';
 import type { Testbed } from '../collect/testbed.ts';
+import { BOND_RECOVERY, NEIGHBOUR_RETRY, planAllowances } from '../prediction/allowances.ts';
 import {
   getAdjacencyBudget,
   getPropagationBudget,
@@ -22,7 +23,6 @@ import {
   maxHealthSettleMs,
   SCHEDULING_MARGIN_MS,
 } from '../prediction/budget.ts';
-import { BOND_RECOVERY, NEIGHBOUR_RETRY, predictDamage } from '../prediction/damage.ts';
 import { interruptsHealthChecks, listFaultNodes, listTrackedInstances, type Phase } from '../prediction/phases.ts';
 import {
   getObservationMs,
@@ -112,7 +112,7 @@ export function createSettleAction(phase: Phase): Action<readonly string[]> {
     await waitForAddressMoves(testbed);
     await waitForServerState(testbed, phase);
     await useUpStaleConnections(testbed, phase);
-    const recovering = predictDamage(phase).filter(({ lasting }) => !lasting);
+    const recovering = planAllowances(phase).filter(({ laterLosses }) => !laterLosses);
     await waitForUnknownTimers(testbed, heals ? MIN_UPTIME_MS.afterStart : MIN_UPTIME_MS.afterFault, recovering);
     // The first health checks of a new master, or the last ones of an isolated one, can still change where traffic goes.
     const checked = lab.services.filter((s) => interruptsHealthChecks(phase) || (s.suspends && phase.failovers[0]));

@@ -34,6 +34,8 @@ export interface RequestOptions {
   readonly sources?: readonly string[];
   /** Destination port. Defaults to the service's port. */
   readonly port?: number;
+  /** Replaces the service's Host header. */
+  readonly host?: string;
   /** Path of an HTTP request. */
   readonly path?: string;
   /** Replaces the service's message or DNS name. Empty for the default. */

@@ -51,6 +51,11 @@ export function readTransitions(recording: Recording, startUs: number): readonly
   ].sort((a, b) => a.timeUs - b.timeUs);
 }
 
+/** Returns the first loss of a next hop after `startUs`. */
+export function findWithdrawal(recording: Recording, startUs: number): Transition | undefined {
+  return readTransitions(recording, startUs).find(({ signal, isUp }) => signal === 'nexthop' && !isUp);
+}
+
 /** A master's term ends when its last advert expires, or earlier if another director then advertises alone. */
 export function readMasterTransitions(recording: Recording, vrrp: VrrpInstance, startUs: number): Transition[] {
   const periods = findMasterPeriods(recording, vrrp, startUs - 1000 * advertLifetimeMs(vrrp));

@@ -48,6 +48,7 @@ import {
   isEchoReply,
   isEchoRequest,
 } from '../analysis/traffic.ts';
+import { NEIGHBOUR_RETRY } from '../prediction/allowances.ts';
 import {
   getCheckDurationBudget,
   getServerRecoveryBudget,
@@ -55,7 +56,6 @@ import {
   maxRecoveryAfterPartitionMs,
   SCHEDULING_MARGIN_MS,
 } from '../prediction/budget.ts';
-import { NEIGHBOUR_RETRY } from '../prediction/damage.ts';
 import { listFaultNodes, type Phase } from '../prediction/phases.ts';
 import { type ServerRemoval, withQueuedChecks } from '../prediction/transitions.ts';
 import type { ActionResult, Recording } from '../recording/recording.ts';

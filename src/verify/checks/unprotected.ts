@@ -4,9 +4,13 @@ import type { Phase } from '../prediction/phases.ts';
 import type { Check, Evaluation } from './check.ts';
 
 /** Turns a failure into harm that nothing promised to prevent. It stays a failure with `--strict`, unless it is accepted. */
-export function markUnprotected(result: Evaluation, reason: string, { lab, step }: Phase): Evaluation {
+export function markUnprotected(
+  result: Evaluation,
+  reason: string,
+  { lab, step }: Pick<Phase, 'lab'> & Partial<Phase>,
+): Evaluation {
   if (result.verdict !== 'failed') return result;
-  const verdict = lab.isStrict && !step.isAccepted ? 'failed' : 'unprotected';
+  const verdict = lab.isStrict && !step?.isAccepted ? 'failed' : 'unprotected';
   return { ...result, verdict, actual: `${result.actual}; ${reason}`, gap: reason };
 }
 

@@ -176,6 +176,7 @@ export function describeFailedCheck({ lab, failure: { id, subject, actual, expec
 /** Words the state of the cluster that a failed check has seen. */
 function describeWrongState({ lab, failure: { id, subject, actual }, fault, service }: Incident): string | undefined {
   if (id === 'files.match') return `The files disagree about ${subject}: ${actual}.`;
+  if (id === 'proxy.rule' || id === 'fault.routes') return `${actual}.`;
   if (id === 'vip.unique') {
     const words = actual.split(' ');
     const isManaged = lab.vrrp.some(({ addresses }) => addresses.some(({ address }) => words.includes(address)));

@@ -23,7 +23,7 @@ import type { ServiceTable } from '../../programs/drivers/table-entry.ts';
 import { getRoutingProgram } from '../../programs/index.ts';
 import { getConfigLog } from '../analysis/logs.ts';
 import { isNextHop } from '../analysis/routes.ts';
-import { getOutageBudget } from '../prediction/damage.ts';
+import { getOutageBudget } from '../prediction/allowances.ts';
 import { listPhases, type Phase } from '../prediction/phases.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Cause, Suspect } from './causes.ts';

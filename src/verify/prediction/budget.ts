@@ -13,7 +13,6 @@ import {
   getSilentServerBudget,
   leavesServerUnaffected,
   maxServerRemovalMs,
-  pinsClientsToDeadServers,
 } from '../../cluster/faults/server-effects.ts';
 import type { Budget } from '../../core/model/budget.ts';
 import {
@@ -389,18 +388,6 @@ export function getHandoverBudget(lab: Lab, fault: Fault, instances: readonly Vr
   return addBudgets(advert, refreshed);
 }
 
-/** Time after which a master repeats its gratuitous ARP (keepalived.conf(5), garp_master_delay). */
-const GARP_DELAY_MS = 5000;
-
-/**
- * Extends a budget for the case where the yielding director announced the addresses last. Clients then send to it until
- * the new master repeats its announcement.
- */
-export function extendForAnnouncementRace(budget: Budget, yielding: string): Budget {
-  const description = `garp_master_delay ${formatMs(GARP_DELAY_MS)}, because ${yielding} announced the addresses after the new master did`;
-  return addBudgets(budget, { ms: GARP_DELAY_MS, description });
-}
-
 /** How much longer than its budget the runner waits for an event. Never part of a limit. */
 export const SCHEDULING_MARGIN_MS = 1000;
 
@@ -462,12 +449,6 @@ export function getServiceRecoveryBudget(lab: Lab, service: Service, fault: Faul
   const routes = needsAdjacency ? [getAdjacencyBudget(domain), getPropagationBudget(domain)] : [];
   const parts = [getMasterlessBudget(lab, service, fault), getHealthRecoveryBudget(service), ...routes];
   return parts.some(Boolean) ? addBudgets(...parts) : undefined;
-}
-
-/** Returns the allowed outage for clients of the affected real server, or undefined if there is no limit. */
-export function getServerOutageBudget(lab: Lab, service: VirtualService, fault: Fault): Budget | undefined {
-  const removal = getFailureDetectionBudget(lab, service, fault);
-  return removal && removal.ms > 0 && pinsClientsToDeadServers(lab, service) ? undefined : removal;
 }
 
 /** Returns how long the health check may take to remove a real server that a fault affects. Undefined if it never does. */

@@ -17,7 +17,7 @@ import { walkDomain } from '../../core/model/routing-graph.ts';
 import { isVirtualService, type VirtualService } from '../../core/model/service.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
-import { type Damage, mayBlockLipPorts } from './damage.ts';
+import { mayBlockLipPorts, type SeriesAllowance } from './allowances.ts';
 import type { Phase } from './phases.ts';
 
 export const IDLE_CONNECTION_COUNT = 200;
@@ -63,12 +63,16 @@ function canHoldMany(lab: Lab, service: VirtualService): boolean {
 }
 
 /** Lists the services whose connections a phase counts: one for each way of forwarding and scheduling. */
-export function listCountedServices(lab: Lab, phase: Phase, damages: readonly Damage[]): readonly VirtualService[] {
+export function listCountedServices(
+  lab: Lab,
+  phase: Phase,
+  allowances: readonly SeriesAllowance[],
+): readonly VirtualService[] {
   const { step, fault, heals, interrupted } = phase;
   if (step.hazard && !COUNTED_HAZARDS.includes(step.hazard)) return [];
   if (interrupted || step.load || faultDefinitions[fault.kind].isErratic) return [];
-  const services = damages
-    .filter(({ isSelected, continues, lasting }) => isSelected && !continues && lasting !== 'down')
+  const services = allowances
+    .filter(({ isSelected, continues, afterwards }) => isSelected && !continues && afterwards !== 'none')
     .filter(({ service, client }) => client === getPrimaryClient(lab, service).name)
     .map(({ service }) => service)
     .filter(isVirtualService)

@@ -82,6 +82,11 @@ export function withoutDisabledParts(lab: Lab, { fault, withdrawals }: Phase): L
   };
 }
 
+/** Returns whether a fault is a maintenance, after which the node still serves its open connections. */
+export function isGraceful({ kind }: Fault): boolean {
+  return ['reload', 'drain', 'unhealthy'].includes(kind);
+}
+
 /** Returns the nodes that a fault acts on. */
 export function listFaultNodes({ node, other }: Fault): readonly string[] {
   return other === undefined ? [node] : [node, other];

@@ -26,7 +26,7 @@ const MAX_TABLE_INTERVAL_MS = 500;
 /** How far apart the requests to one of many services may be, unless all together would exceed the full rate. */
 const MAX_SHARED_INTERVAL_MS = 2000;
 
-/** Returns why the probes leave a service out, if they do. A step insists on one with a low connection limit by naming it, or by limiting its damage. */
+/** Returns why the probes leave a service out, if they do. A step insists on one with a low connection limit by naming it, or by limiting its outage. */
 export function explainUnprobedService(lab: Lab, service: Service, step?: Step): string | undefined {
   if (lab.change?.rollout?.services.every(({ name }) => name !== service.name)) return 'only one version serves it';
   if (getServiceApp(service).oneWay && service.hasCustomServers)

@@ -7,7 +7,7 @@ import { requireDefined } from '../../core/model/lookup.ts';
 import { type BlackBoxService, getRealServers, type Service } from '../../core/model/service.ts';
 import type { Fault, FaultStep } from '../../core/model/step.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
-import type { Damage } from './damage.ts';
+import type { SeriesAllowance } from './allowances.ts';
 import { listPhases, type Phase } from './phases.ts';
 import { listProbeSeries } from './probe-series.ts';
 
@@ -58,25 +58,28 @@ export function listRolloutPhases(lab: Lab, fault: Fault): readonly [change: Pha
   return [requireDefined(change, 'phase'), requireDefined(undo, 'phase')];
 }
 
-function listUnlimitedDamage({ lab, step }: Phase): readonly Damage[] {
+function listUnlimitedAllowances({ lab, step }: Phase): readonly SeriesAllowance[] {
   return listProbeSeries(lab).map((series) => ({
     ...series,
+    afterwards: 'all',
     continues: false,
     isSelected: step.services?.includes(series.service.name) === true,
   }));
 }
 
-export function predictUpdateDamage(phase: Phase): readonly Damage[] {
-  const budget = { ms: 0, description: 'an update must not interrupt the service' };
-  return listUnlimitedDamage(phase).map((damage) => ({ ...damage, budget }));
+export function planUpdateAllowances(phase: Phase): readonly SeriesAllowance[] {
+  const limit = { ms: 0, description: 'an update must not interrupt the service' };
+  return listUnlimitedAllowances(phase).map((allowance) => ({ ...allowance, limit }));
 }
 
 /** Leaves out the services that do not survive a failover anyway, until the master is back. */
-export function predictMixedFailoverDamage(phase: Phase): readonly Damage[] {
-  const getSurvivor = ({ service }: Damage) => getRolloutService(phase.lab, service).survives;
-  const all = listUnlimitedDamage(phase);
-  if (phase.heals) return all.map((damage) => ({ ...damage, continues: getSurvivor(damage) === 'nothing' }));
+export function planMixedFailoverAllowances(phase: Phase): readonly SeriesAllowance[] {
+  const getSurvivor = ({ service }: SeriesAllowance) => getRolloutService(phase.lab, service).survives;
+  const all = listUnlimitedAllowances(phase);
+  if (phase.heals) return all.map((allowance) => ({ ...allowance, continues: getSurvivor(allowance) === 'nothing' }));
   return all
-    .filter((damage) => getSurvivor(damage) !== 'nothing')
-    .map((damage) => (getSurvivor(damage) === 'connections' ? { ...damage, flow: 'survives' } : damage));
+    .filter((allowance) => getSurvivor(allowance) !== 'nothing')
+    .map((allowance) =>
+      getSurvivor(allowance) === 'connections' ? { ...allowance, connections: 'survives' } : allowance,
+    );
 }

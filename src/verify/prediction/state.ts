@@ -2,8 +2,7 @@ import { isNodeResponsive } from '../../cluster/faults/server-effects.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { type Fault, listStepFaults } from '../../core/model/step.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
-import type { Damage } from './damage.ts';
-import { predictLastingDamage } from './damage.ts';
+import { findLastingAllowance, type SeriesAllowance } from './allowances.ts';
 import { describePhase, getAddedLatencyMs, type Phase, withoutDisabledParts } from './phases.ts';
 import { isSameSeries, listAllSeries, listSampledServices } from './probe-series.ts';
 
@@ -45,10 +44,11 @@ export function createHealthyState(lab: Lab, isAsDeclared = true): State {
 }
 
 /** Returns the state after a phase, given the one before its step. */
-export function predictState(initial: State, phase: Phase, damage: readonly Damage[]): State {
+export function predictState(initial: State, phase: Phase, allowances: readonly SeriesAllowance[]): State {
   const faults = phase.active.flatMap(({ fault, step }) => [fault, ...(step.simultaneousFaults ?? [])]);
-  const isCovered = (series: ProbeSeries) => damage.some((d) => isSameSeries(d, series));
-  const isDegraded = (series: ProbeSeries) => phase.active.some((p) => predictLastingDamage(p, series));
+  const isCovered = (series: ProbeSeries) => allowances.some((d) => isSameSeries(d, series));
+  const isDegraded = (series: ProbeSeries) => findLastingAllowance(phase.active, series) !== undefined;
+  const degraded = allowances.filter(({ laterLosses }) => laterLosses);
   const stopped = faults.flatMap((fault) => (isNodeResponsive(fault) ? [] : fault.node));
   const keepsServers = !faults.some(({ configFile }) => configFile) && !changesTables(phase);
   return {
@@ -61,10 +61,10 @@ export function predictState(initial: State, phase: Phase, damage: readonly Dama
     description: ` ${describePhase(phase)}`,
     addedLatencyMs: getAddedLatencyMs(phase.active),
     degraded: [
-      ...damage.filter(({ lasting }) => lasting),
+      ...degraded,
       // A service that is not probed also follows the others.
       ...listAllSeries(initial.lab).filter(
-        (s) => !isCovered(s) && (stopped.includes(s.client) || damage.some((d) => d.lasting) || isDegraded(s)),
+        (s) => !isCovered(s) && (stopped.includes(s.client) || degraded.length > 0 || isDegraded(s)),
       ),
     ],
     hasSplitBrain: faults.length > 0 && phase.step.expectsSplitBrain === true,

@@ -16,6 +16,7 @@ import {
   getPreferredMasters,
   getRoutingDomains,
   getVrrpMemberNames,
+  isDirector,
   listServices,
   parseRealServerKey,
 } from '../../core/model/lookup.ts';
@@ -29,7 +30,7 @@ import {
   type Service,
   type VirtualService,
 } from '../../core/model/service.ts';
-import { type Expectation, type Fault, getServiceOutage } from '../../core/model/step.ts';
+import { type Expectation, type Fault, getServiceOutage, listStepFaults } from '../../core/model/step.ts';
 import { masterDownIntervalMs } from '../../core/model/vrrp.ts';
 import { parseDuration } from '../../core/net/duration.ts';
 import { ANY_NEXT_HOP, type TransitionPattern } from '../analysis/transitions.ts';
@@ -91,11 +92,37 @@ function listDetours({ domain, from }: Withdrawal): readonly string[] {
   return [...detours, ...listDirectorsWithBackupUplink(domain)];
 }
 
+/** Returns the transitions of everything that depends on one of the failed nodes, for a fault whose course nothing promises. */
+function listDependentTransitions(lab: Lab, node: string, failed: readonly string[]): readonly TransitionPattern[] {
+  // A router may be on any path.
+  if (getNode(lab, node).kind === 'switch') return [{}];
+  const used = lab.services.filter(({ realServers }) => realServers.some((server) => server.node === node));
+  // The lab does not know what a tracker watches, or what a quorum command does.
+  const runsCommands = used.some(({ quorum }) => quorum);
+  const instances = lab.vrrp.filter(
+    (vrrp) => runsCommands || vrrp.trackerDelayMs !== undefined || getVrrpMemberNames(vrrp).includes(node),
+  );
+  const losesAllServers = ({ realServers }: VirtualService) => realServers.every((s) => failed.includes(s.node));
+  const services = lab.services.filter(
+    (service) =>
+      service.unknownTimers !== undefined ||
+      (service.suspends && instances.length > 0) ||
+      (used.includes(service) && (losesAllServers(service) || service.quorum)),
+  );
+  return [
+    { director: node },
+    { server: node },
+    ...instances.map(({ name }) => ({ signal: 'master', subject: name }) as const),
+    ...services.map(permitAnyWeight),
+    ...(runsCommands || isDirector(lab, node) ? [{ signal: 'nexthop' } as const] : []),
+  ];
+}
+
 /** Returns the transitions that can occur for as long as a fault is active, or until the lab has settled without it. */
 export function listLastingTransitions(phase: Phase): readonly TransitionPattern[] {
   const { lab, fault, step } = phase;
-  // Any tracker or script may react to the loss of a service. The recovery must restore everything.
-  if (step.gaps) return [{}];
+  const failed = listStepFaults(step).map(({ node }) => node);
+  if (step.gaps) return failed.flatMap((node) => listDependentTransitions(lab, node, failed));
   const removals = predictServerRemovals(phase);
   const isErratic = faultDefinitions[fault.kind].isErratic === true;
   return listFaultNodes(fault).flatMap((node): readonly TransitionPattern[] => {

@@ -1,6 +1,8 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { CheckResult, EventSink } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
+import { listServices } from '../../core/model/lookup.ts';
+import type { Service } from '../../core/model/service.ts';
 import type { Action } from '../actions/action.ts';
 import { applyConfounders, describeBlocker, evaluateStage, type Outcome, toCheckResult } from '../checks/verdict.ts';
 import { getEvaluationDelayMs, type Testbed } from '../collect/testbed.ts';
@@ -18,7 +20,7 @@ const MIN_REPEAT_MS = 100;
 
 /**
  * Runs a scenario step by step. Appends to `results` as it goes, so that they survive an interrupt. With `bail`, stops
- * after the first step that has a failure. Of a scenario that has parts, it runs only `options.part`.
+ * after the first step that has a failed or inconclusive check. Of a scenario that has parts, it runs only `options.part`.
  */
 export async function runScenario(
   testbed: Testbed,
@@ -32,6 +34,10 @@ export async function runScenario(
   const ended = new Set<number>();
   const [start, end] = lab.partStarts?.slice(options.part) ?? [];
   for (const [index, step] of [...lab.scenario.entries()].slice(start, end)) {
+    if (step.kind === 'fault' && isHopeless(lab, index, results)) {
+      emit({ type: 'note', text: `no service of ${lab.name} responds, so its faults are not injected` });
+      break;
+    }
     const { title, repetitions, stages } = planStep(lab, step);
     const symptoms: Symptom[] = [];
     const diagnose = (failure: CheckResult) => {
@@ -66,8 +72,22 @@ export async function runScenario(
   await testbed.changes.undoAll('step');
 }
 
-export function causesBail({ verdict, confounder }: CheckResult): boolean {
-  return verdict === 'failed' || confounder !== undefined;
+export function causesBail({ verdict }: CheckResult): boolean {
+  return verdict === 'failed' || verdict === 'inconclusive';
+}
+
+/** Returns whether no service responds, and no step from `index` on has a command that could change that. */
+function isHopeless(lab: Lab, index: number, results: readonly CheckResult[]): boolean {
+  // The runs of `--since` are compared step by step.
+  if (lab.change) return false;
+  const hasCommand = lab.scenario.slice(index).some((step) => step.kind === 'check' && step.expect.kind === 'run');
+  if (hasCommand && !lab.hasDerivedScenario) return false;
+  const isDown = ({ name }: Service) => {
+    const own = results.filter(({ id, subject }) => id === 'service.responds' && subject === name);
+    return own.length > 0 && own.every(({ verdict }) => verdict !== 'passed');
+  };
+  const services = listServices(lab);
+  return services.length > 0 && services.every(isDown);
 }
 
 async function runStage(

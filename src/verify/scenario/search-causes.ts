@@ -37,8 +37,8 @@ import {
   type RankedChange,
   rankLineChanges,
 } from '../diagnosis/rank-lines.ts';
+import { getOutageBudget } from '../prediction/allowances.ts';
 import { getAdjacencyBudget } from '../prediction/budget.ts';
-import { getOutageBudget } from '../prediction/damage.ts';
 import { listFaultNodes, listPhases } from '../prediction/phases.ts';
 import { getTimerCycleMs } from '../prediction/transitions.ts';
 import { snapshotNode } from './snapshot-nodes.ts';

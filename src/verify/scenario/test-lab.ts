@@ -83,12 +83,14 @@ export interface TestRun extends ClockOptions {
   /** The report folder. Defaults to a temporary one. */
   readonly report?: string | undefined;
   readonly keep: boolean;
-  /** Whether the test ends after the first step in which a check fails. */
+  /** Whether the test ends after the first step in which a check fails or is inconclusive. */
   readonly bail: boolean;
   /** Selects among the steps that are found on blank nodes. The caller selects all others. */
   readonly grep?: RegExp | undefined;
   /** Whether a statement that keepalived ignores without effect fails the test. */
   readonly strict?: boolean | undefined;
+  /** Replaces the lab file's `max_outage`. */
+  readonly maxOutageMs?: number | undefined;
   readonly bootTimeoutMs: number;
   /** How many parts of the scenario may run at once. Defaults to $LAB_JOBS, or the number of CPUs. */
   readonly jobs?: number | undefined;
@@ -490,13 +492,13 @@ class LabTest {
 
   /** Adds the services and steps that only the running lab can show. */
   async #completeScenario(running: RunningLab): Promise<void> {
-    const { grep, strict } = this.#run;
+    const { grep } = this.#run;
     const executor = new LabExecutor(this.#engine, running, this.#signal);
     this.#lab = await discoverExpectedServices(executor, this.#lab);
     if (hasUnreadNodes(running.lab)) await saveBaseline(executor, 'test', this.#lab);
     collectLabSecrets(this.#lab, this.#evidence.redactor);
     if (hasUnreadNodes(this.#run.lab)) this.#lab = selectDiscoveredSteps(this.#lab, grep);
-    if (strict) this.#lab = { ...this.#lab, isStrict: true };
+    this.#lab = withRunLimits(this.#lab, this.#run);
     this.#saveLab();
   }
 
@@ -647,6 +649,11 @@ class LabTest {
     const hadProblem = !['passed', 'skipped'].includes(getRunVerdict(report)) || report.attempts || evidence.writeError;
     if (this.#run.compressEvidence && !hadProblem) await evidence.compress(this.#recordingFiles);
   }
+}
+
+/** Returns a lab with the demands that the command line adds. */
+export function withRunLimits(lab: Lab, { strict, maxOutageMs }: TestRun): Lab {
+  return { ...lab, ...(strict && { isStrict: true }), ...(maxOutageMs !== undefined && { maxOutageMs }) };
 }
 
 /** Returns the caveats of a lab, with what its checks could not cover. */

@@ -5,6 +5,7 @@ import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { isDeepStrictEqual } from 'node:util';
+import { distance } from 'fastest-levenshtein';
 import { listNodePrograms, parseFaultOrThrow } from '../../cluster/faults/enumerate.ts';
 import { withServerPools } from '../../cluster/server-pools.ts';
 import { findListeningProgram, getPortProgram, withStandIns } from '../../cluster/stand-ins.ts';
@@ -12,7 +13,7 @@ import { withScriptObservation } from '../../config/derive/scenario.ts';
 import { getErrorMessage } from '../../core/errors/failure.ts';
 import type { EventSink } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { findNodeByAddress, getNode } from '../../core/model/lookup.ts';
+import { findNodeByAddress, findVrrpInstanceByAddress, getNode } from '../../core/model/lookup.ts';
 import { type Fault, KEEPALIVED } from '../../core/model/step.ts';
 import type { FileFinding, ScriptObservation, StandIn, UserScript } from '../../core/model/user-files.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
@@ -73,7 +74,7 @@ interface ScriptResult {
 export async function observeScripts(engine: Engine, lab: Lab, options: ObserveOptions): Promise<Lab> {
   if (!lab.scripts || lab.scriptObservation) return lab;
   const key = await getObservationKey(engine, lab);
-  const observation = OBSERVATIONS.read(key) ?? (await runRehearsals(engine, lab, options));
+  const observation = OBSERVATIONS.read(key) ?? (await observeOrReplace(engine, lab, options));
   // Any other result may be due to the machine.
   if (observation.findings.every(({ verdict }) => verdict === 'passed')) OBSERVATIONS.write(key, observation);
   return withScriptObservation(lab, observation);
@@ -90,7 +91,71 @@ async function getObservationKey(engine: Engine, lab: Lab): Promise<unknown> {
   return [copy, lab.scripts, getLabImages(lab).map(getImageTag), await Promise.all(images), id, kernel, code];
 }
 
-async function runRehearsals(engine: Engine, lab: Lab, options: ObserveOptions): Promise<ScriptObservation> {
+/** A tracked script that needs a program which the lab lacks. */
+interface UnrunnableTracker {
+  readonly script: UserScript;
+  readonly program: string;
+}
+
+/** Observes the scripts. A tracked one that cannot run gets a stand-in, so that giving it never tests less than leaving it out. */
+async function observeOrReplace(engine: Engine, lab: Lab, options: ObserveOptions): Promise<ScriptObservation> {
+  const { unrunnable = [], ...first } = await runRehearsals(engine, lab, options);
+  if (unrunnable.length === 0 || first.findings.some(({ verdict }) => verdict === 'failed')) return first;
+  const trackers = uniqueBy(unrunnable, ({ script }) => script.name).map(({ script: { name, instances }, program }) => {
+    const flagFile = `/run/failing-${basename(name).replaceAll(/\W/g, '_')}`;
+    return {
+      standIn: { kind: 'tracker', path: name, flagFile } as const,
+      dependency: { instances, fault: `write:NODE=${flagFile}` },
+      untested: `script ${name}: ${program} does not exist; add it with \`packages\` or \`files\` on the directors`,
+    };
+  });
+  const standIns = trackers.map(({ standIn }) => standIn);
+  const scripts = (lab.scripts ?? []).filter(({ name }) => !standIns.some(({ path }) => path === name));
+  const nothing: RehearsalResult = { standIns: [], dependencies: [], findings: [] };
+  const replaced = { ...withStandIns(lab, standIns), scripts };
+  const { unrunnable: _, ...rest } = scripts.length > 0 ? await runRehearsals(engine, replaced, options) : nothing;
+  return {
+    ...rest,
+    standIns: [...standIns, ...rest.standIns],
+    dependencies: [...trackers.map(({ dependency }) => dependency), ...rest.dependencies],
+    untested: [...trackers.map(({ untested }) => untested), ...(rest.untested ?? [])],
+  };
+}
+
+/** Lists the trackers that fail for lack of a program. One that misspells a command of its director is the user's mistake. */
+async function listUnrunnableTrackers(
+  { executor, lab }: Rehearsal,
+  results: readonly ScriptResult[],
+): Promise<readonly UnrunnableTracker[]> {
+  const unrunnable: UnrunnableTracker[] = [];
+  for (const { script, run, defect } of results) {
+    const uses = results.filter((other) => other.script.name === script.name);
+    const isOnlyTracked = uses.every((use) => use.script.role === 'tracker' && !use.script.isReversed);
+    // If it succeeds on another director, the lab lacks nothing.
+    const failsEverywhere = uses.every((use) => !use.run.succeeded);
+    const isOwnFile = script.name in getNode(lab, script.node).files;
+    if (!isOnlyTracked || !failsEverywhere || !isOwnFile || defect) continue;
+    const [program] = listMissingPrograms(run, readSource(lab, script, run));
+    if (program !== undefined && !(await isMisspelled(executor, script.node, program)))
+      unrunnable.push({ script, program });
+  }
+  return unrunnable;
+}
+
+/** A shorter name is often one letter away from an unrelated command, as `ncat` is from `cat`. */
+const MIN_MISSPELLED_LENGTH = 5;
+
+async function isMisspelled(executor: LabExecutor, node: string, program: string): Promise<boolean> {
+  const isOnPath = /^((\/usr)?\/s?bin\/)?[^/]+$/.test(program);
+  const name = basename(program);
+  if (!isOnPath || name.length < MIN_MISSPELLED_LENGTH) return false;
+  const commands = await executor.run(node, ['bash', '-c', 'compgen -c']);
+  return commands.split('\n').some((command) => distance(name, command) === 1);
+}
+
+type RehearsalResult = ScriptObservation & { readonly unrunnable?: readonly UnrunnableTracker[] };
+
+async function runRehearsals(engine: Engine, lab: Lab, options: ObserveOptions): Promise<RehearsalResult> {
   const { scripts = [] } = lab;
   const name = `${lab.name.slice(0, 33)}-scripts`;
   const { signal = new AbortController().signal, bootTimeoutMs } = options;
@@ -122,6 +187,7 @@ async function runRehearsals(engine: Engine, lab: Lab, options: ObserveOptions):
             role === 'tracker' ? selectDependencies(effects).map(({ fault }) => ({ instances, fault })) : [],
           ),
           weights: listWeights(results, ownRuns),
+          unrunnable: await listUnrunnableTrackers(rehearsal, results),
           untested: [
             ...results
               .filter(({ effects }) => effects.some(({ outcome }) => outcome === 'redundant'))
@@ -431,6 +497,29 @@ function compareWithPeers({ script, run }: ScriptResult, results: readonly Scrip
   return `it succeeds on ${peer.script.node} but exits with ${run.exitCode} on ${script.node}; compare their scripts, and their listeners on port ${port}`;
 }
 
+/** Describes a failing script that asks a VIP which its director can have only once the script succeeds. */
+function describeDeadlock({ script, run }: ScriptResult, lab: Lab): string | undefined {
+  const isOwnVip = (address: string) => script.instances.includes(findVrrpInstanceByAddress(lab, address)?.name ?? '');
+  const vip = run.contacts.at(-1)?.address;
+  if (!script.isRequired || script.isReversed || vip === undefined || !isOwnVip(vip)) return undefined;
+  const match = run.commands.find(
+    ({ argv, exitCode }) => basename(argv[0] ?? '') === 'grep' && argv.includes(vip) && exitCode === 0,
+  );
+  const remark = match ? `; \`${match.argv.join(' ')}\` also matches another address, so add -w` : '';
+  return `it fails on ${script.node} because it asks the VIP ${vip}, which no director can have until it succeeds${remark}`;
+}
+
+/** Describes a script that starts the proxy without the service manager. The lab could neither stop nor inspect that one. */
+function describeOwnStart({ script, run }: ScriptResult, lab: Lab): string | undefined {
+  const proxy = lab.proxies?.find(({ node }) => node === script.node)?.program;
+  const isControl = (word: string) => /^-(c|s|t|T|v+|V|sf|st)$/.test(word);
+  const start = run.commands.find(({ argv }) => basename(argv[0] ?? '') === proxy && !argv.some(isControl));
+  if (!start || script.role !== 'notify') return undefined;
+  const [path] = start.argv.filter((word) => run.missingPaths.includes(word));
+  const missing = path === undefined ? '' : `, and has not put your file at ${path}`;
+  return `it runs \`${start.argv.join(' ')}\`, but the lab starts ${proxy} as a service${missing}; test these files on blank nodes, or use \`systemctl start ${proxy}\``;
+}
+
 /** What the last round has shown. */
 interface Evidence {
   readonly results: readonly ScriptResult[];
@@ -450,7 +539,10 @@ function judgeScripts(evidence: Evidence): readonly FileFinding[] {
     if (!judgement) return [];
     const [verdict, description] = judgement;
     const text = script.isReversed ? `with \`reverse\`, exit code 0 counts as failure: ${description}` : description;
-    const isFatal = (!run.succeeded && script.role !== 'notify') || hasVaryingWeight(result, evidence.ownRuns);
+    const isFatal =
+      (!run.succeeded && script.role !== 'notify') ||
+      hasVaryingWeight(result, evidence.ownRuns) ||
+      describeOwnStart(result, evidence.lab) !== undefined;
     return {
       id: 'script.works',
       subject,
@@ -498,6 +590,8 @@ function judgeScript(result: ScriptResult, evidence: Evidence): Judgement | unde
   const { script, run, defect } = result;
   const { ownRuns, lab } = evidence;
   if (defect) return ['failed', `on ${script.node}, ${defect}`];
+  const ownStart = describeOwnStart(result, lab);
+  if (ownStart) return ['inconclusive', ownStart];
   // The exit code of these does not show that a program is missing.
   const hidesErrors = script.role === 'notify' || script.weighedServer !== undefined || script.isReversed;
   if (hidesErrors && listMissingPrograms(run, readSource(lab, script, run)).length > 0)
@@ -529,6 +623,8 @@ function judgeTest(result: ScriptResult, { results, ownRuns, succeededAtFirst, l
   if (run.succeeded) return judgeEffects(result, results);
   const difference = run.exitCode ? compareWithPeers(result, results, lab) : undefined;
   if (difference) return ['failed', difference];
+  const deadlock = describeDeadlock(result, lab);
+  if (deadlock) return ['failed', deadlock];
   // A reversed script may look for something that a healthy director lacks.
   return succeededAtFirst.has(script) && !script.isReversed
     ? ['failed', `on ${script.node}, it succeeds while what it looks for is missing, and fails once that exists`]

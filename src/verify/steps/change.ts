@@ -23,7 +23,7 @@ import { closeWindow, createSettleAction, readChange } from '../actions/settle.t
 import { takeSnapshot } from '../actions/snapshot.ts';
 import { isHeld, type ProbeSeries, readSeries } from '../analysis/samples.ts';
 import type { WindowRules } from '../checks/availability/invariants.ts';
-import { buildOutageCheck, getDamageStartUs } from '../checks/availability/outage.ts';
+import { buildOutageCheck, getPhaseStartUs } from '../checks/availability/outage.ts';
 import {
   buildFreshStartCheck,
   buildNoTrafficCheck,
@@ -33,14 +33,14 @@ import {
 } from '../checks/availability/rollout.ts';
 import type { Stage } from '../checks/check.ts';
 import type { Testbed } from '../collect/testbed.ts';
-import type { Damage } from '../prediction/damage.ts';
+import type { SeriesAllowance } from '../prediction/allowances.ts';
 import type { Phase } from '../prediction/phases.ts';
 import { listProbeSeries } from '../prediction/probe-series.ts';
 import {
   getRolloutService,
   listRolloutPhases,
-  predictMixedFailoverDamage,
-  predictUpdateDamage,
+  planMixedFailoverAllowances,
+  planUpdateAllowances,
 } from '../prediction/rollout.ts';
 import { WATCH_MS } from '../prediction/transitions.ts';
 import type { ProbeSample } from '../recording/entries.ts';
@@ -67,7 +67,7 @@ const snapshotAction: Action = {
 /** A phase of a rollout. */
 interface RolloutPhase {
   readonly phase: Phase;
-  readonly damages: readonly Damage[];
+  readonly allowances: readonly SeriesAllowance[];
   /** These make the change, and wait for the timers of both versions. */
   readonly actions: readonly Action[];
   /** Returns whether a held connection or a UDP flow may fail like this. */
@@ -75,18 +75,18 @@ interface RolloutPhase {
 }
 
 /** Plans the checks that a fault has too. Any transition may happen until the services have recovered, and none afterwards. */
-function planPhase(lab: Lab, { phase, damages, actions, mayBreak }: RolloutPhase): readonly Stage[] {
-  const end = createOutageEndAction(phase, damages);
+function planPhase(lab: Lab, { phase, allowances, actions, mayBreak }: RolloutPhase): readonly Stage[] {
+  const end = createOutageEndAction(phase, allowances);
   const readPinning = createPinningAction(phase);
-  const selected = damages.filter(({ isSelected }) => isSelected);
-  const plan = { phase, damages: selected, end };
-  const rules: WindowRules<Damage> = {
-    series: damages,
-    getExcuse(recording, damage) {
-      const startUs = getDamageStartUs(recording, phase, damage);
+  const selected = allowances.filter(({ isSelected }) => isSelected);
+  const plan = { phase, allowances: selected, end };
+  const rules: WindowRules<SeriesAllowance> = {
+    series: allowances,
+    getExcuse(recording, allowance) {
+      const startUs = getPhaseStartUs(recording, phase, allowance);
       const endUs = recording.result(end).value.timeUs;
       const isInOutage = (sample: ProbeSample) => sample.end >= startUs && sample.at < endUs;
-      return (sample) => (sample.kind === 'new' ? isInOutage(sample) : mayBreak(recording, damage, sample));
+      return (sample) => (sample.kind === 'new' ? isInOutage(sample) : mayBreak(recording, allowance, sample));
     },
     findUnexpected(recording, transitions) {
       const { startUs } = readChange(recording, phase);
@@ -109,7 +109,9 @@ function planPhase(lab: Lab, { phase, damages, actions, mayBreak }: RolloutPhase
         end,
         createSlowDownAction(lab, plan),
       ],
-      checks: hasTraffic ? damages.map((damage) => buildOutageCheck(phase, damage, end)) : [buildNoTrafficCheck(lab)],
+      checks: hasTraffic
+        ? allowances.map((allowance) => buildOutageCheck(phase, allowance, end))
+        : [buildNoTrafficCheck(lab)],
     },
     planWindowEnd(lab, rules, { held: selected }),
   ];
@@ -131,7 +133,7 @@ function planUpdate<T extends TimeRange>(
     // A rollback removes the real servers that the change has added, and with them their connections.
     return version === 'old' && leadsToAddedServer(recording, series, sample);
   };
-  const stages = planPhase(lab, { phase, damages: predictUpdateDamage(phase), actions: [change], mayBreak });
+  const stages = planPhase(lab, { phase, allowances: planUpdateAllowances(phase), actions: [change], mayBreak });
   return { change, stages: [...stages, { actions: [releaseAction] }] };
 }
 
@@ -156,7 +158,7 @@ function planMixedFailover(lab: Lab, fault: Fault): readonly Stage[] {
   };
   // The check of the outage judges the connections that must survive.
   const plan = (phase: Phase, actions: readonly Action[]) =>
-    planPhase(lab, { phase, damages: predictMixedFailoverDamage(phase), actions, mayBreak: () => true });
+    planPhase(lab, { phase, allowances: planMixedFailoverAllowances(phase), actions, mayBreak: () => true });
   return [
     ...plan(kill, [createSyncAction(kill), createChangeAction(kill), waitForTakeover]),
     ...plan(restart, [createChangeAction(restart), createRestartWaitAction(restart), waitForReturn]),

@@ -11,9 +11,10 @@ import type { StepOf } from '../../core/model/step.ts';
 import { modes } from '../../core/modes/index.ts';
 import { sendToEveryPort, sendToMissedServers } from '../actions/reach-servers.ts';
 import { createSnatReadyAction, createSnatTrafficAction } from '../actions/traffic.ts';
+import { planHostPortCheck } from '../checks/availability/reachability.ts';
 import { type Stage, withPrerequisites } from '../checks/check.ts';
 import { buildConfigurationChecks } from '../checks/configuration/configuration.ts';
-import { planNodeStateCheck } from '../checks/configuration/node-state.ts';
+import { planNodeStateCheck, planProgramCheck } from '../checks/configuration/node-state.ts';
 import { buildSnatTableChecks, buildTableChecks, planTableEntryChecks } from '../checks/configuration/table.ts';
 import { buildSynproxyChecks, planAccessChecks, planExpiryChecks, planPassiveHealthChecks } from '../checks/dpvs.ts';
 import { planIsolatedModeChecks } from '../checks/forwarding/mode.ts';
@@ -48,16 +49,20 @@ export const contractStepHandler: StepHandler<StepOf<'contract'>> = {
     const service = getAnyService(lab, step.service);
     if (listSampledContracts(lab).includes(service.name)) return planSampledContract(lab, service);
     const vrrpChecks = getServiceVrrpInstances(lab, service).flatMap((vrrp) => buildVrrpChecks(lab, vrrp));
-    const configuration = { checks: buildConfigurationChecks(lab, service.name) };
+    const configuration = [
+      { checks: buildConfigurationChecks(lab, service.name) },
+      ...planProgramCheck(lab, service.name),
+    ];
     const state = createHealthyState(lab);
     const domain = findRoutingDomain(lab, service.name);
     const routing = domain ? [planRoutingChecks(lab, domain)] : [];
     if (!isVirtualService(service))
       return [
-        configuration,
+        ...configuration,
         { checks: vrrpChecks },
         ...routing,
         ...planSteadyState(lab, [service], state),
+        ...planHostPortCheck(lab, service),
         ...planProxyPersistenceCheck(lab, service),
       ];
     const health = getHealthPrerequisites(lab, service);
@@ -65,7 +70,7 @@ export const contractStepHandler: StepHandler<StepOf<'contract'>> = {
     const tableChecks = buildTableChecks(lab, service, tableTimeoutMs(service.health));
     const withLips = splitServiceByMode(service).filter(({ mode }) => modes[mode].needsLips);
     return [
-      configuration,
+      ...configuration,
       planNodeStateCheck(lab, service.name),
       ...routing,
       ...planHealthResults(lab, service),

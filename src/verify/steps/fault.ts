@@ -14,7 +14,7 @@ import type { Action } from '../actions/action.ts';
 import { createServerBaselineAction } from '../actions/baseline.ts';
 import { createSweepAction, createWorstMomentAction, findDetectionTimer } from '../actions/fault-timing.ts';
 import { createChangeAction } from '../actions/faults.ts';
-import { createHoldAction, createShutdownWaitAction } from '../actions/held-connections.ts';
+import { createHoldAction, createShutdownWaitAction, restoreProbes } from '../actions/held-connections.ts';
 import { createOpenAction, createPeerSyncAction, createWakeAction } from '../actions/moved-connections.ts';
 import type { OutageEnd } from '../actions/outage.ts';
 import { createOutageEndAction, createPinningAction, createResolveAction } from '../actions/outage.ts';
@@ -32,21 +32,22 @@ import type { ProbeSeries } from '../analysis/samples.ts';
 import type { Transition } from '../analysis/transitions.ts';
 import { matchesAny } from '../analysis/transitions.ts';
 import { planExpectation } from '../checks/availability/expectations.ts';
+import { isLostWhileMoving } from '../checks/availability/impact.ts';
 import type { WindowRules } from '../checks/availability/invariants.ts';
 import { planLoad } from '../checks/availability/load.ts';
 import { buildMovedConnectionsCheck } from '../checks/availability/moved-connections.ts';
 import {
   buildOutageCheck,
-  findDamagePeriod,
-  getDamageStartUs,
+  findOutagePeriod,
   getOutageCheckKey,
+  getPhaseStartUs,
   hasOutageCheck,
-  isLostWhileMoving,
 } from '../checks/availability/outage.ts';
 import { planHashedClientsCheck, planOtherClientsCheck } from '../checks/availability/reachability.ts';
 import type { Check, Evaluation, Prerequisite, Stage } from '../checks/check.ts';
 import { withPrerequisites, withProbesPaused } from '../checks/check.ts';
 import { planReloadChecks, planUpgrade } from '../checks/configuration/configuration.ts';
+import { planRoutingReload } from '../checks/configuration/routing-reload.ts';
 import { buildTableChecks } from '../checks/configuration/table.ts';
 import { buildEffectCheck, buildSilenceChecks } from '../checks/fault-effect.ts';
 import { buildHealthTimingCheck, getHealthPrerequisites } from '../checks/health.ts';
@@ -62,9 +63,9 @@ import { planAffinityCheck } from '../checks/scheduling/persistence.ts';
 import { planProxyAffinityCheck } from '../checks/scheduling/proxy-affinity.ts';
 import { findDrainGap, withProtectionGap } from '../checks/unprotected.ts';
 import type { Testbed } from '../collect/testbed.ts';
+import type { SeriesAllowance } from '../prediction/allowances.ts';
+import { getStatedFlow, mayBlockLipPorts, planAllowances, selectsSeries } from '../prediction/allowances.ts';
 import { getRouteRecoveryBudget, SCHEDULING_MARGIN_MS, tableTimeoutMs } from '../prediction/budget.ts';
-import type { Damage } from '../prediction/damage.ts';
-import { getStatedFlow, mayBlockLipPorts, predictDamage, selectsSeries } from '../prediction/damage.ts';
 import { listCountedServices } from '../prediction/moved-connections.ts';
 import type { Phase } from '../prediction/phases.ts';
 import { getAddedLatencyMs, listPhases } from '../prediction/phases.ts';
@@ -91,14 +92,16 @@ import { isAsDeclared, listUntested, planWindowEnd, releaseAction } from './watc
 /** Injects faults and heals them. After each change, the same checks cover every client and service. */
 function planFaultStep(lab: Lab, step: FaultStep): readonly Stage[] {
   const phases = listPhases(lab, step).map((phase) => {
-    const damages = predictDamage(phase);
-    return { phase, damages, end: createOutageEndAction(phase, damages.filter(hasOutageCheck)) };
+    const allowances = planAllowances(phase);
+    return { phase, allowances, end: createOutageEndAction(phase, allowances.filter(hasOutageCheck)) };
   });
   const selected = listProbeSeries(lab, step).filter((series) => selectsSeries(step, series));
   const [loaded] = selected;
   const listOutages = (recording: Recording) =>
-    phases.flatMap(({ phase, damages, end }) =>
-      damages.flatMap((d) => (loaded && isSameSeries(d, loaded) && findDamagePeriod(recording, phase, d, end)) || []),
+    phases.flatMap(({ phase, allowances, end }) =>
+      allowances.flatMap(
+        (d) => (loaded && isSameSeries(d, loaded) && findOutagePeriod(recording, phase, d, end)) || [],
+      ),
     );
   const load = step.load && loaded && planLoad(loaded.service, loaded.client, step.load, listOutages);
   const upgrade = step.upgrade === undefined ? undefined : planUpgrade(lab, step.faults[0], step.upgrade);
@@ -143,33 +146,33 @@ function planReadyCheck(lab: Lab, step: FaultStep, selected: readonly ProbeSerie
 
 export interface PhasePlan {
   readonly phase: Phase;
-  readonly damages: readonly Damage[];
+  readonly allowances: readonly SeriesAllowance[];
   readonly end: Action<OutageEnd>;
 }
 
 function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): readonly Stage[] {
-  const { phase, damages, end } = plan;
+  const { phase, allowances, end } = plan;
   const { step, fault, heals, failovers, withdrawals, interrupted } = phase;
   const isDeclared = isAsDeclared(lab, step);
-  const state = predictState(createHealthyState(lab, isDeclared), phase, damages);
+  const state = predictState(createHealthyState(lab, isDeclared), phase, allowances);
   const reload = planReloadChecks(phase);
+  const routingReload = planRoutingReload(phase);
   const isDeepest = !heals && phase.active.length === step.faults.length && !interrupted;
   const candidates = listServices(lab).filter((s) => step.stickyServices?.includes(s.name) ?? isSelected(step, s));
   const sticky = step.expectsSameServer && isDeepest ? listStickyServices(candidates) : [];
   const affinity = sticky.map((service) =>
     isVirtualService(service) ? planAffinityCheck(phase, service) : planProxyAffinityCheck(phase, service),
   );
-  const listOutageKeys = (plans: readonly PhasePlan[], matches: (damage: Damage) => boolean) =>
+  const listOutageKeys = (plans: readonly PhasePlan[], matches: (allowance: SeriesAllowance) => boolean) =>
     plans.flatMap((p) =>
-      p.damages.filter((d) => hasOutageCheck(d) && matches(d)).map((d) => getOutageCheckKey(p.phase, d)),
+      p.allowances.filter((d) => hasOutageCheck(d) && matches(d)).map((d) => getOutageCheckKey(p.phase, d)),
     );
-  const outages = damages.filter(hasOutageCheck).map((damage): Check => {
-    const gap = heals ? undefined : step.gaps?.[damage.service.name];
-    const check = withProtectionGap(buildOutageCheck(phase, damage, end), phase, gap);
+  const outages = allowances.filter(hasOutageCheck).map((allowance): Check => {
+    const check = withProtectionGap(buildOutageCheck(phase, allowance, end), phase, allowance.gap);
     // If the service never recovered, this would only measure the same outage again.
     const explainedBy = [
-      ...listOutageKeys(earlier.slice(-1), (d) => isSameSeries(d, damage)),
-      { id: 'service.responds', subject: damage.service.name },
+      ...listOutageKeys(earlier.slice(-1), (d) => isSameSeries(d, allowance)),
+      { id: 'service.responds', subject: allowance.service.name },
     ];
     return { ...check, evaluate: (recording) => explainIfFailed(check.evaluate(recording), explainedBy) };
   });
@@ -205,11 +208,15 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
   const listCauses = (series: ProbeSeries) =>
     listOutageKeys([...earlier.slice(-1), plan], (d) => isSameSeries(d, series));
   const activeFaults = phase.active.map((p) => p.fault);
-  const pinned = new Set(damages.filter(({ lasting }) => lasting === 'pinned').map(({ service }) => service));
-  const isDecided = damages.length > 0 && damages.every(({ lasting }) => lasting === 'unprotected');
+  const pinned = new Set(
+    allowances
+      .filter(({ afterwards, laterLosses }) => afterwards === 'any' && laterLosses === 'any')
+      .map(({ service }) => service),
+  );
+  const isDecided = allowances.length > 0 && allowances.every(({ gap }) => gap);
   const settled = {
     ignoredTransitions: phase.active.flatMap(listLastingTransitions),
-    held: damages.filter((d) => d.isSelected && !d.lasting),
+    held: allowances.filter((d) => d.isSelected && !d.laterLosses),
   };
   const readPinning = createPinningAction(phase);
   const consequences: readonly Stage[] = [
@@ -228,11 +235,11 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
         end,
         createSlowDownAction(lab, plan),
       ],
-      checks: [...buildTrackerChecks(phase), ...outages],
+      checks: [...buildTrackerChecks(phase), ...routingReload.checks, ...outages],
     },
     ...moves.after,
     ...[...pinned].map((service) => planOtherClientsCheck(service, state)),
-    ...damages.flatMap((damage) => planHashedClientsCheck(phase, damage)),
+    ...allowances.flatMap((allowance) => planHashedClientsCheck(phase, allowance)),
     planUniqueAddressCheck(lab, phase),
     ...reload.after,
     { checks: restartsDirector && state.isAsDeclared ? buildRestartedTableChecks(lab) : [] },
@@ -246,6 +253,7 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
   ];
   return [
     ...reload.before,
+    { actions: routingReload.actions },
     ...(affinity[0] ? withProbesPaused([{ actions: affinity.map(({ before }) => before) }]) : []),
     ...withPrerequisites(change.requires, moves.before),
     change,
@@ -257,19 +265,19 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
  * A master behind KNI does not notice a cut link, and so may not announce its return. DPVS on the backup keeps forwarding without
  * the VIP, so the traffic moves only when the clients resolve it again. That belongs to this phase, not to the checks after it.
  */
-function planSilentFailback({ phase, damages }: PhasePlan): readonly Action[] {
+function planSilentFailback({ phase, allowances }: PhasePlan): readonly Action[] {
   const { lab, fault, heals, failovers } = phase;
   if (!heals || !faultDefinitions[fault.kind].maySkipGarpOnRecovery(fault, lab)) return [];
   const isSilent = failovers.some(
     ({ from, failsBack, vrrp }) => failsBack && from.isBlank && isBehindKni(from) && vrrp.garpRefreshMs === 0,
   );
   // A limit in the user's scenario is measured with the clients' own timers.
-  return isSilent && lab.hasDerivedScenario ? [createResolveAction(phase, damages)] : [];
+  return isSilent && lab.hasDerivedScenario ? [createResolveAction(phase, allowances)] : [];
 }
 
 /** Plans the count of the connections that move between routed directors, and the wait for their sync daemons. */
-function planMovedConnections(lab: Lab, { phase, damages }: PhasePlan) {
-  const counted = listCountedServices(lab, phase, damages);
+function planMovedConnections(lab: Lab, { phase, allowances }: PhasePlan) {
+  const counted = listCountedServices(lab, phase, allowances);
   const rerouted = phase.withdrawals.flatMap(({ domain }) => domain.services);
   const surviving =
     getStatedFlow(phase) === 'survives' ? lab.services.filter(({ name }) => rerouted.includes(name)) : [];
@@ -303,7 +311,7 @@ function describeWait({ fault, heals, failovers }: Phase): string {
   return failovers[0] ? `${describeSuccessors(failovers)} to take over` : `the effect of ${fault.text}`;
 }
 
-function planChange({ phase, damages }: PhasePlan): readonly Action[] {
+function planChange({ phase, allowances }: PhasePlan): readonly Action[] {
   const { heals, interrupted, step } = phase;
   const change = createChangeAction(phase);
   const delaysMs = phase.failovers.filter(({ failsBack }) => failsBack).map(minPreemptionMs);
@@ -324,7 +332,8 @@ function planChange({ phase, damages }: PhasePlan): readonly Action[] {
   if (interrupted) return [createChangeAction(interrupted), pause, change];
   const sync = createSyncAction(phase);
   const timer = step.sweeps && findDetectionTimer(phase);
-  const isLimited = damages.some(({ budget }) => budget?.exact) && !faultDefinitions[phase.fault.kind].losslessReason;
+  const hasMaximum = phase.lab.maxOutageMs !== undefined || allowances.some(({ limit }) => limit?.exact);
+  const isLimited = hasMaximum && !faultDefinitions[phase.fault.kind].losslessReason;
   const preparations = [
     sync,
     ...(timer ? [createSweepAction(step, timer)] : []),
@@ -341,27 +350,28 @@ function planChange({ phase, damages }: PhasePlan): readonly Action[] {
 /** More series than this hold connections only if the step says what must happen to them. */
 const MAX_HOLDING_SERIES = 16;
 
-function listHoldingSeries(lab: Lab, { phase, damages }: PhasePlan): readonly ProbeSeries[] {
+function listHoldingSeries(lab: Lab, { phase, allowances }: PhasePlan): readonly ProbeSeries[] {
   const { step } = phase;
   const sampled = listSampledServices(lab, step);
-  return damages
+  return allowances
     .filter((d) => d.isSelected && !d.continues && !sampled.includes(d.service.name))
     .filter(({ service }) => !mayBlockLipPorts(phase, service))
     .slice(0, step.flow ? undefined : MAX_HOLDING_SERIES);
 }
 
-/** Begins a phase: speeds up the probes of the series that may see damage. */
-export function createProbeStartAction(lab: Lab, { phase, damages }: Omit<PhasePlan, 'end'>): Action {
+/** Begins a phase: speeds up the probes of the series that may lose requests. */
+export function createProbeStartAction(lab: Lab, { phase, allowances }: Omit<PhasePlan, 'end'>): Action {
   const { step, active, heals } = phase;
   const run = async (testbed: Testbed) => {
     await testbed.beginPhase();
     const urgent = [
-      ...damages.filter((d) => d.isSelected),
-      ...damages.filter((d) => !d.isSelected && hasOutageCheck(d)),
+      ...allowances.filter((d) => d.isSelected),
+      ...allowances.filter((d) => !d.isSelected && hasOutageCheck(d)),
     ];
     const addedLatencyMs = getAddedLatencyMs(heals ? [phase, ...active] : active);
-    testbed.pace.beginPhase(damages.flatMap(({ budget }) => budget?.ms ?? []));
-    const isExact = Boolean(step.sweeps) || damages.some(({ budget }) => budget?.exact);
+    testbed.pace.beginPhase(allowances.flatMap(({ limit }) => limit?.ms ?? []));
+    const hasUsersLimit = lab.maxOutageMs !== undefined || allowances.some(({ limit }) => limit?.exact);
+    const isExact = Boolean(step.sweeps) || hasUsersLimit;
     await testbed.probes.setRates({ series: listProbeSeries(lab, step), urgent, addedLatencyMs, isExact });
   };
   return { name: 'start the fast probes', run };
@@ -370,22 +380,26 @@ export function createProbeStartAction(lab: Lab, { phase, damages }: Omit<PhaseP
 /** Also restarts the probe of a client that a fault had stopped. */
 export function createSlowDownAction(lab: Lab, { phase: { step, active } }: PhasePlan): Action {
   const rates = { series: listProbeSeries(lab, step), addedLatencyMs: getAddedLatencyMs(active) };
-  return { name: 'slow down the probes', run: (testbed) => testbed.probes.setRates(rates) };
+  const run = async (testbed: Testbed) => {
+    await restoreProbes(testbed, rates.series);
+    await testbed.probes.setRates(rates);
+  };
+  return { name: 'slow down the probes', run };
 }
 
 function getPhaseRules(
   lab: Lab,
-  { phase, damages, end }: PhasePlan,
+  { phase, allowances, end }: PhasePlan,
   state: State,
   explainedBy: (series: ProbeSeries) => readonly Prerequisite[],
-): WindowRules<Damage> {
-  const getExcuse: WindowRules<Damage>['getExcuse'] = (recording, damage) => {
-    const startUs = getDamageStartUs(recording, phase, damage);
+): WindowRules<SeriesAllowance> {
+  const getExcuse: WindowRules<SeriesAllowance>['getExcuse'] = (recording, allowance) => {
+    const startUs = getPhaseStartUs(recording, phase, allowance);
     const endUs = recording.result(end).value.timeUs;
     return (sample) => {
-      if (sample.at < endUs) return hasOutageCheck(damage) && sample.end >= startUs;
-      if (damage.lasting !== 'moving') return damage.lasting !== undefined;
-      return sample.kind !== 'new' || isLostWhileMoving(recording, damage.service, sample);
+      if (sample.at < endUs) return hasOutageCheck(allowance) && sample.end >= startUs;
+      if (allowance.laterLosses !== 'while moving') return allowance.laterLosses === 'any';
+      return sample.kind !== 'new' || isLostWhileMoving(recording, allowance.service, sample);
     };
   };
   const lasting = phase.active.flatMap(listLastingTransitions);
@@ -410,7 +424,7 @@ function getPhaseRules(
     ];
   };
   const isDown = (series: ProbeSeries) =>
-    damages.some((d) => isSameSeries(d, series) && (d.lasting === 'down' || d.lasting === 'unprotected'));
+    allowances.some((d) => isSameSeries(d, series) && (d.afterwards === 'none' || d.gap));
   const degraded = [...new Set(state.degraded.filter((series) => !isDown(series)).map((s) => s.service.name))];
   const paths = `the packet path and full-size packets of ${formatFirstItems(degraded, 5)}${state.description}`;
   const untested = [
@@ -421,7 +435,7 @@ function getPhaseRules(
     ...(mayFailBackLater(phase) ? [`a later failback to ${phase.fault.node}: lvslab cannot read the timers`] : []),
     ...(phase.heals && !phase.active[0] ? listUntested(lab, phase.step) : []),
   ];
-  return { series: damages, getExcuse, explainedBy, findUnexpected, description: state.description, untested };
+  return { series: allowances, getExcuse, explainedBy, findUnexpected, description: state.description, untested };
 }
 
 /** Returns whether a node has returned to a cluster that no known protocol controls. */
@@ -440,8 +454,8 @@ function describeFaultStep(lab: Lab, step: FaultStep): string {
       : `${faults[0].node} is upgraded to keepalived ${formatBuild(upgrade)}`;
   const description = `${change}${load ? ' under load' : ''}${interruption ? `, and ${describe(interruption.fault)} during the recovery` : ''}`;
   const deepest = requireDefined(listPhases(lab, step)[faults.length - 1], 'phase');
-  const damages = predictDamage(deepest).filter((d) => d.isSelected);
-  const [first, second] = new Set(damages.map(({ service }) => service.name));
+  const allowances = planAllowances(deepest).filter((d) => d.isSelected);
+  const [first, second] = new Set(allowances.map(({ service }) => service.name));
   const subject = second
     ? (step.vip ?? (step.services ? formatList(step.services) : 'the cluster'))
     : (first ?? 'the cluster');
@@ -449,11 +463,11 @@ function describeFaultStep(lab: Lab, step: FaultStep): string {
   const isPlural = second && step.services;
   const takeover = deepest.failovers[0] ? `: ${describeSuccessors(deepest.failovers)} takes over` : '';
   const hasRequests = listServices(lab)[0] || step.during.some(({ kind }) => kind === 'run' || kind === 'responds');
-  if (!damages[0]) return `${description}${hasRequests ? '' : ', without any request'}${takeover}${suffix}`;
+  if (!allowances[0]) return `${description}${hasRequests ? '' : ', without any request'}${takeover}${suffix}`;
   if (step.gaps) return `${subject} ${isPlural ? 'recover' : 'recovers'} after ${description}${suffix}`;
-  if (damages.every(({ lasting }) => lasting === 'down'))
+  if (allowances.every(({ afterwards }) => afterwards === 'none'))
     return `${subject} ${isPlural ? 'go' : 'goes'} down when ${description}, then ${isPlural ? 'recover' : 'recovers'}${suffix}`;
-  if (damages.some(({ lasting }) => lasting && ['down', 'some', 'pinned'].includes(lasting)))
+  if (allowances.some(({ afterwards, laterLosses }) => laterLosses === 'any' && !['all', 'most'].includes(afterwards)))
     return `${subject} ${isPlural ? 'are' : 'is'} degraded when ${description}, then ${isPlural ? 'recover' : 'recovers'}${suffix}`;
   return `${subject} ${isPlural ? 'stay' : 'stays'} available when ${description}${takeover}${suffix}`;
 }

@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { toPrefixLength } from '../../../src/programs/keepalived/read-service.ts';
+import { toPrefixLength } from '../../../src/core/net/cidr.ts';
 import { runLabOk, writeLab } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 import { IPVSADM_RULES, toIpvsadmScript } from '../../support/ipvsadm-rules.ts';

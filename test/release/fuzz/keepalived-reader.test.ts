@@ -3,11 +3,11 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { toPrefixLength } from '../../../src/core/net/cidr.ts';
 import { ImportNotes } from '../../../src/programs/common/notes.ts';
 import type { DirectorConfig } from '../../../src/programs/keepalived/config-model.ts';
 import { preprocessConfig } from '../../../src/programs/keepalived/preprocessor.ts';
 import { readDirectorConfig } from '../../../src/programs/keepalived/read-director.ts';
-import { toPrefixLength } from '../../../src/programs/keepalived/read-service.ts';
 import { runLabOk, writeLab } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 

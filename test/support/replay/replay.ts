@@ -171,7 +171,7 @@ class Replay {
     const executor = new LabExecutor(this.engine, this.#start(started, recorded.discovery), signal);
     const discovered = await discoverExpectedServices(executor, started);
     const selected = hasUnreadNodes(planned) ? selectDiscoveredSteps(discovered, run.grep) : discovered;
-    return run.strict ? { ...selected, isStrict: true } : selected;
+    return tests.withRunLimits(selected, run);
   }
 
   async #readOriginal({ lab, grep }: tests.TestRun, commands: Tape, signal: AbortSignal): Promise<Lab> {

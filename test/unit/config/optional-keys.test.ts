@@ -517,6 +517,7 @@ const MODEL_CASES: Readonly<Record<string, KeyCase>> = {
   source: ['lab', '', 'source: here\n'],
   kernel: ['lab', '', 'kernel: host\n'],
   clock: ['lab', '', 'clock: virtual\n'],
+  max_outage: ['lab', '', 'max_outage: 10s\n'],
   untested: ['lab', '', 'untested: [fwm 9]\n'],
   'nodes.*.kernel': ['rs', '', ', kernel: uml'],
   builds: ['lab', '', 'builds: { frr: ./frr }\n'],

@@ -20,8 +20,8 @@ import {
   hasAnnouncementRace,
   splitBrainDurationMs,
 } from '../../../src/verify/analysis/vrrp-sender.ts';
-import { extendForAnnouncementRace, getUdpFlowBudget } from '../../../src/verify/prediction/budget.ts';
-import { getOutageBudget, predictDamage } from '../../../src/verify/prediction/damage.ts';
+import { getOutageBudget, planAllowances } from '../../../src/verify/prediction/allowances.ts';
+import { getUdpFlowBudget } from '../../../src/verify/prediction/budget.ts';
 import { buildHistogram, computeDistribution } from '../../../src/verify/results/statistics.ts';
 import { fnatLab } from '../../support/lab-fixtures.ts';
 import { getPhases } from '../../support/phases.ts';
@@ -229,7 +229,7 @@ describe('outage budget', () => {
     ['flush:lb1', 1000],
     ['flush:lb2', 0],
   ])('allows for a failback when DPVS restarts to heal %s: %d ms', (text, expectedMs) => {
-    const getHealMs = (testLab: Lab) => Number(predictDamage(getPhases(testLab, text)[1])[0]?.budget?.ms);
+    const getHealMs = (testLab: Lab) => Number(planAllowances(getPhases(testLab, text)[1])[0]?.limit?.ms);
     expect(getHealMs(dpvsLab) - getHealMs(lab)).toBe(expectedMs);
   });
   it('is unbounded if keepalived does not repair the director', () => {
@@ -320,18 +320,13 @@ describe('VRRP master history', () => {
     ]);
     expect(splitBrainDurationMs(findMasterIntervals(lab, vrrp, packets))).toBe(0);
   });
-  it('extends the budget if the old master sent the last gratuitous ARP', () => {
+  it('finds that the old master sent the last gratuitous ARP', () => {
     const [lb1, lb2] = ['lb1', 'lb2'].map((n) => getNode(lab, n)) as [LabNode, LabNode];
     const garp = (node: string, timeMs: number): Packet =>
       ({ ...advert(node, timeMs), kind: 'arp', sender: '192.168.100.254', target: '192.168.100.254' }) as Packet;
     expect(hasAnnouncementRace(vrrp, lb2, lb1, [garp('lb2', 1), garp('lb1', 2), garp('lb1', 3)])).toBe(false);
     expect(hasAnnouncementRace(vrrp, lb2, lb1, [garp('lb2', 1), garp('lb1', 2), garp('lb2', 3)])).toBe(true);
     expect(hasAnnouncementRace(vrrp, lb2, lb1, [garp('lb2', 1)])).toBe(false);
-    expect(extendForAnnouncementRace({ ms: 1000, description: 'one advert' }, 'lb2')).toEqual({
-      ms: 6000,
-      description:
-        'one advert + garp_master_delay 5.00 s, because lb2 announced the addresses after the new master did',
-    });
   });
   it('measures how long there were two masters', () => {
     const packets = [0, 1000, 2000].flatMap((timeMs) => [advert('lb1', timeMs), advert('lb2', timeMs + 500, 80)]);

@@ -69,11 +69,20 @@ describe('the hints of haproxy.cfg', () => {
     ['use_backend app if { src 10.0.0.1 }', {}],
   ])('guess a request for %j', (rules, request) => {
     const [listener] = read('haproxy', renderHaproxy(rules), { 'hosts.map': 'a.example.org app\n' }).listeners;
-    expect(listener?.rules[0]).toEqual({
+    expect(listener?.rules[0]).toMatchObject({
       backend: 'app',
       location: expect.anything(),
       requests: expect.arrayContaining([request]),
     });
+  });
+
+  it.each([
+    ['{ path_beg /api } || { hdr(host) api }', true],
+    ['{ path_beg /api } !{ path /api/old }', false],
+    ['{ path_beg /api } { src 10.0.0.1 }', false],
+  ])('say whether `%s` takes every request that fits the guess', (condition, isExact) => {
+    const [listener] = read('haproxy', renderHaproxy(`use_backend app if ${condition}`)).listeners;
+    expect(listener?.rules[0]?.isExact).toBe(isExact);
   });
 
   it('mention the requests that get past a rule', () =>

@@ -29,7 +29,15 @@ it.each([
   ['no log syslog', 'log syslog debugging', []],
   ['', 'router bgp 1\n neighbor 192.0.2.1 activate\nexit', []],
 ])('names what every reload of FRR rewrites if it deletes %j', (deletions, additions, patterns) =>
-  expect(describeRewrittenLines(formatPlan(deletions, additions))).toEqual(
+  expect(describeRewrittenLines(formatPlan(deletions, additions), additions)).toEqual(
     patterns.map((pattern) => expect.stringMatching(pattern)),
   ),
 );
+
+it('names a line as the file has it, although the plan has changed it', () => {
+  const written = 'network 192.0.2.7 mask 255.255.255.255';
+  const plan = formatPlan('no network 192.0.2.7/32', 'network 192.0.0.0/8  mask 255.255.255.255');
+  expect(describeRewrittenLines(plan, `router bgp 1\n  network 192.0.2.8/32\n  ${written}\n`)).toEqual([
+    expect.stringContaining(written),
+  ]);
+});

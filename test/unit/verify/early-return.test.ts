@@ -61,7 +61,7 @@ describe('a routed director that returns', () => {
 
   it('is unprotected even if it was lucky, and its open connections survive', async () => {
     const entries = Array.from({ length: 30 }, (_, i) => heldEntry(0, 500 * i));
-    expect(await restoreLink(1500, { entries, damage: { flow: 'survives' } })).toBe('unprotected');
+    expect(await restoreLink(1500, { entries, allowance: { connections: 'survives' } })).toBe('unprotected');
   });
 
   it('is inconclusive if the probe ended early', async () =>
@@ -80,7 +80,7 @@ it.each([
       udpPacket(at / 1000, { ...getHopMacs(lab, 'gw', node), dst: '10.0.0.100', dstPort: 80, srcPort: port }),
     );
     const options = { phase: 1, settledMs: 6000, edits: [loseRequests(2000, 4000)], packets };
-    const { outage } = await runPhase(proxyLab, { ...options, damage: { service: proxied } });
+    const { outage } = await runPhase(proxyLab, { ...options, allowance: { service: proxied } });
     expect(outage.verdict).toBe(verdict);
   },
 );

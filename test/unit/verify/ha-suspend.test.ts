@@ -10,7 +10,7 @@ import { renderKeepalivedConf } from '../../../src/programs/keepalived/conf.ts';
 import { getServerWeights } from '../../../src/verify/analysis/tables.ts';
 import { buildTableChecks } from '../../../src/verify/checks/configuration/table.ts';
 import { buildHealthTrafficChecks } from '../../../src/verify/checks/health.ts';
-import { getOutageBudget } from '../../../src/verify/prediction/damage.ts';
+import { getOutageBudget } from '../../../src/verify/prediction/allowances.ts';
 import { planStep } from '../../../src/verify/steps/plan.ts';
 import { collectLabErrors, labFromYaml } from '../../support/lab-fixtures.ts';
 import { getPhases } from '../../support/phases.ts';

@@ -4,7 +4,7 @@ import { getNode, getNodeMacs, getService } from '../../../src/core/model/lookup
 import type { Packet } from '../../../src/core/net/packet.ts';
 import type { RequestResult } from '../../../src/verify/analysis/requests.ts';
 import { readRequests } from '../../../src/verify/analysis/traffic.ts';
-import { getOutageBudget } from '../../../src/verify/prediction/damage.ts';
+import { getOutageBudget } from '../../../src/verify/prediction/allowances.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
 import { getPhases } from '../../support/phases.ts';
 import { buildRecording } from '../../support/recording.ts';
@@ -44,11 +44,10 @@ it('a UDP health check detects a stopped program but not a powered-off machine',
   expect(faultBudgetMs(lab, 'stop:db1/answer')).toBe(2000 + 2 * 1000);
 });
 
-it('the outage is unbounded for persistent clients of a dead real server that stays in the table', () => {
+it('persistence does not change the limit for a dead real server, since the kernel is asked whether it pins clients', () => {
   const inhibitingCheck = '{ tcp: 1s, interval: 1s, inhibit: true }';
   expect(budgetMs('kill:db1', inhibitingCheck)).toBe(2000 + 2 * 1000);
-  expect(budgetMs('kill:db1', `${inhibitingCheck}, persistence: 60s`)).toBeUndefined();
-  expect(budgetMs('stop:db1/mariadbd', `${inhibitingCheck}, persistence: 60s`)).toBeUndefined();
+  expect(budgetMs('kill:db1', `${inhibitingCheck}, persistence: 60s`)).toBe(2000 + 2 * 1000);
 });
 
 it('identifies the real server from captured packets when the response does not name it', () => {

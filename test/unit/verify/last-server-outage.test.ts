@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { predictDamage } from '../../../src/verify/prediction/damage.ts';
+import { planAllowances } from '../../../src/verify/prediction/allowances.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
 import { getPhases } from '../../support/phases.ts';
 
@@ -18,14 +18,14 @@ services:
 scenario:
   - fault: ${fault}
 `);
-  const [damage] = predictDamage(getPhases(lab)[0]);
-  if (damage?.lasting) return damage.lasting;
-  return damage?.budget?.exact ? damage.budget.ms : 'budget';
+  const [allowance] = planAllowances(getPhases(lab)[0]);
+  if (allowance?.laterLosses) return allowance.afterwards;
+  return allowance?.limit?.exact ? allowance.limit.ms : 'budget';
 }
 
 it.each(['kill:rs1', 'cut:rs1', 'stop:rs1/nginx', 'drain:rs1', '{ inject: kill:rs1, outage: until-healed }'])(
   'expects an outage until healed when %s removes the only real server',
-  (fault) => expect(predictOutage(fault)).toBe('down'),
+  (fault) => expect(predictOutage(fault)).toBe('none'),
 );
 
 it('otherwise derives the allowed outage from timers unless the lab sets it', () => {

@@ -12,7 +12,7 @@ import {
   isFromAny,
 } from '../../../src/verify/checks/forwarding/mode.ts';
 import { buildHealthTrafficChecks } from '../../../src/verify/checks/health.ts';
-import { getOutageBudget } from '../../../src/verify/prediction/damage.ts';
+import { getOutageBudget } from '../../../src/verify/prediction/allowances.ts';
 import { collectLabErrors } from '../../support/lab-fixtures.ts';
 import { getPhases } from '../../support/phases.ts';
 import { buildRecording } from '../../support/recording.ts';

@@ -7,8 +7,8 @@ import { createResolveAction } from '../../../src/verify/actions/outage.ts';
 import { createSettleAction } from '../../../src/verify/actions/settle.ts';
 import { explainByStall } from '../../../src/verify/analysis/stalls.ts';
 import type { Testbed } from '../../../src/verify/collect/testbed.ts';
-import type { Damage } from '../../../src/verify/prediction/damage.ts';
-import { predictDamage } from '../../../src/verify/prediction/damage.ts';
+import type { SeriesAllowance } from '../../../src/verify/prediction/allowances.ts';
+import { planAllowances } from '../../../src/verify/prediction/allowances.ts';
 import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
 import { summarizeOutages } from '../../../src/verify/results/statistics.ts';
 import type { PhaseOptions } from '../../support/phases.ts';
@@ -27,21 +27,26 @@ import {
 import { actionEntry, arpPacket, buildRecording, stallEntry, tcpPacket, vrrpPacket } from '../../support/recording.ts';
 import { getHopMacs } from '../../support/scheduling.ts';
 
-const budget = { ms: 1000, description: 'timers' };
+const limit = { ms: 1000, description: 'timers' };
 const HEALTH = 'health: { tcp: 1s, interval: 1s, retry: 1, retry_delay: 1s }';
 const TO_VIP = { src: '10.0.0.9', dst: '10.0.0.100', dstPort: 80 };
 const INTACT = lose(0, 0);
 
 /** Runs a change at 1 s whose timers expire at 2 s. */
-async function run(damage: Partial<Damage>, edits: SampleEdit[] = [], options: PhaseOptions = {}, step = 'cut:lb') {
-  const { outage, endMs } = await runPhase(faultLab(step), { settledMs: 2000, damage, edits, ...options });
+async function run(
+  allowance: Partial<SeriesAllowance>,
+  edits: SampleEdit[] = [],
+  options: PhaseOptions = {},
+  step = 'cut:lb',
+) {
+  const { outage, endMs } = await runPhase(faultLab(step), { settledMs: 2000, allowance, edits, ...options });
   return { ...outage, endMs };
 }
 
 describe('an outage', () => {
   it('spans from the first loss to the first success after the last loss', async () => {
     const packets = [1000, 1025, 1025, 3000].map((ms) => tcpPacket(ms, { srcPort: 10_000 + ms / 25 }));
-    expect(await run({ budget }, [lose(0, 100), lose(1000, 1500), lose(1600, 2000)], { packets })).toMatchObject({
+    expect(await run({ limit }, [lose(0, 100), lose(1000, 1500), lose(1600, 2000)], { packets })).toMatchObject({
       verdict: 'passed',
       value: 'outage 1.00 s',
       actual: 'outage 1.00 s ± 25 ms, recovered after 1.00 s, 36 of 72 connections lost, first loss after 0 ms, 1 flap',
@@ -51,15 +56,15 @@ describe('an outage', () => {
   });
 
   it.each([
-    [budget, 2050, 'passed'],
-    [budget, 2075, 'failed'],
-    [{ ...budget, exact: true }, 2000, 'passed'],
-    [{ ...budget, exact: true }, 2025, 'failed'],
-    [{ ...budget, ms: 0 }, 1000, 'passed'],
-    [{ ...budget, ms: 0 }, 1025, 'failed'],
+    [limit, 2050, 'passed'],
+    [limit, 2075, 'failed'],
+    [{ ...limit, exact: true }, 2000, 'passed'],
+    [{ ...limit, exact: true }, 2025, 'failed'],
+    [{ ...limit, ms: 0 }, 1000, 'passed'],
+    [{ ...limit, ms: 0 }, 1025, 'failed'],
     [undefined, 3000, 'measured'],
-  ] as const)('with budget %j and losses until %d ms is %s', async (budget, endMs, verdict) =>
-    expect(await run({ budget }, [lose(1000, endMs)])).toMatchObject({ verdict }),
+  ] as const)('with limit %j and losses until %d ms is %s', async (limit, endMs, verdict) =>
+    expect(await run({ limit }, [lose(1000, endMs)])).toMatchObject({ verdict }),
   );
 
   it.each([
@@ -70,7 +75,7 @@ describe('an outage', () => {
   ])('with a stated limit of %d ms, a request every 500 ms and %d lost is %s', async (ms, lostCount, verdict) => {
     const options = { intervalMs: 500 };
     const losses = lose(1000, 1000 + 500 * lostCount);
-    const result = await run({ budget: { ...budget, ms, exact: true } }, [losses], options);
+    const result = await run({ limit: { ...limit, ms, exact: true } }, [losses], options);
     expect(result).toMatchObject({ verdict, actual: expect.stringContaining('± 500 ms') });
   });
 
@@ -78,20 +83,20 @@ describe('an outage', () => {
     [{ ok: false, why: 'status', status: 503 }, 'status 503 ×1'],
     [{ status: 200, server: 'lb' }, 'status 200 from lb, which is not one of its servers ×1'],
   ])('includes the response %j', async (fields, text) =>
-    expect(await run({ budget: { ...budget, ms: 0 } }, [editRequest(1200, fields)])).toMatchObject({
+    expect(await run({ limit: { ...limit, ms: 0 } }, [editRequest(1200, fields)])).toMatchObject({
       verdict: 'failed',
       actual: expect.stringContaining(text),
     }),
   );
 
-  /** Evaluates a budget of 0 ms with requests that fail at 1200 and 1250 ms, and route changes within time ranges. */
+  /** Evaluates a limit of 0 ms with requests that fail at 1200 and 1250 ms, and route changes within time ranges. */
   function runRouteChanges(why: string, rangesMs: string[], step?: string) {
     const edits = [1200, 1250].map((ms) => editRequest(ms, { ok: false, why, end: 1000 * ms + 500 }));
     const entries = rangesMs.map((range): RecordingEntry => {
       const [sinceUs = 0, timeUs = 0] = range.split('-').map((ms) => 1000 * Number(ms));
       return { kind: 'route', sinceUs, timeUs, node: 'gw', destination: '10.0.0.100', nextHops: [] };
     });
-    return run({ budget: { ...budget, ms: 0 } }, edits, { entries }, step);
+    return run({ limit: { ...limit, ms: 0 } }, edits, { entries }, step);
   }
 
   it('does not include a request that a route change resets, but reports it', async () =>
@@ -110,15 +115,15 @@ describe('an outage', () => {
     expect(await runRouteChanges('reset', ['1190-1260'])).toMatchObject({ metrics: { lost: 1 } }));
 
   it('reports the time since the change', async () =>
-    expect(await run({ budget }, [lose(1200, 1700)])).toMatchObject({ metrics: { outageMs: 500, recoveryMs: 700 } }));
+    expect(await run({ limit }, [lose(1200, 1700)])).toMatchObject({ metrics: { outageMs: 500, recoveryMs: 700 } }));
 
   it.each([
     ['the timers have expired', INTACT, 2050, 'passed'],
     ['no request is open', lose(1000, 2000), 2800, 'passed'],
-    ['5 s after the budget', lose(1000), 7000, 'failed'],
+    ['5 s after the limit', lose(1000), 7000, 'failed'],
     ['then, even between recurring losses', lose(1000, Infinity, 500), 7000, 'failed'],
   ])('is watched until %s', async (_, edit, endMs, verdict) =>
-    expect(await run({ budget }, [edit])).toMatchObject({ endMs, verdict }),
+    expect(await run({ limit }, [edit])).toMatchObject({ endMs, verdict }),
   );
 
   it('has no duration if the service does not recover', async () => {
@@ -129,8 +134,8 @@ describe('an outage', () => {
   });
 
   it('can be explained by a stall as long as the overrun, or as the timeout of a later loss', async () => {
-    expect((await run({ budget }, [lose(1000, 2500)])).timing).toMatchObject({ startUs: 1e6, delayMs: 450 });
-    expect((await run({ budget }, [lose(1000, 1500), lose(5000, 5050)], { settledMs: 9000 })).timing).toMatchObject({
+    expect((await run({ limit }, [lose(1000, 2500)])).timing).toMatchObject({ startUs: 1e6, delayMs: 450 });
+    expect((await run({ limit }, [lose(1000, 1500), lose(5000, 5050)], { settledMs: 9000 })).timing).toMatchObject({
       startUs: 5e6,
       delayMs: 800,
     });
@@ -139,13 +144,13 @@ describe('an outage', () => {
     [6000, 'lb stalled for 900 ms'],
     [6025, undefined],
   ])('from 5000 to %d ms, after losses during a stall, is explained by: %s', async (endMs, explanation) => {
-    const { timing } = await run({ budget }, [lose(1000, 1150), lose(5000, endMs)], { settledMs: 9000 });
+    const { timing } = await run({ limit }, [lose(1000, 1150), lose(5000, endMs)], { settledMs: 9000 });
     expect(explainByStall(requireDefined(timing, 'timing'), [stallEntry('lb', 1000, 1900)])).toBe(explanation);
   });
 
   it('disturbs other requests only around its losses, and not at all if it must be lossless', async () => {
     const findPeriod = async (step: string) =>
-      (await runPhase(faultLab(step), { edits: [lose(1000, 1500)] })).findDamagePeriod();
+      (await runPhase(faultLab(step), { edits: [lose(1000, 1500)] })).findOutagePeriod();
     expect(await findPeriod('cut:lb')).toEqual({ startUs: 200_000, endUs: 3_075_000 });
     expect(await findPeriod('reload:lb/keepalived')).toBeUndefined();
   });
@@ -159,7 +164,7 @@ describe('the probe', () => {
     ['the service was not observed for long enough', { untilMs: 1500 }],
     ['the probe on client hung for 900 ms', { edits: [pause(900_000)] }],
   ])('proves nothing if %s', async (actual, options) =>
-    expect(await run({ budget }, [], options)).toMatchObject({
+    expect(await run({ limit }, [], options)).toMatchObject({
       verdict: 'inconclusive',
       actual: expect.stringContaining(actual),
     }),
@@ -168,10 +173,10 @@ describe('the probe', () => {
     [125_000, 'passed'],
     [125_001, 'inconclusive'],
   ])('must not pause for longer than an exact limit: %d µs is %s', async (lag, verdict) =>
-    expect(await run({ budget: { ...budget, ms: 100, exact: true } }, [pause(lag)])).toMatchObject({ verdict }),
+    expect(await run({ limit: { ...limit, ms: 100, exact: true } }, [pause(lag)])).toMatchObject({ verdict }),
   );
   it('does not disprove an outage by pausing', async () =>
-    expect(await run({ budget }, [lose(1000, 2500), pause(900_000)])).toMatchObject({ verdict: 'failed' }));
+    expect(await run({ limit }, [lose(1000, 2500), pause(900_000)])).toMatchObject({ verdict: 'failed' }));
 });
 
 describe('open connections', () => {
@@ -199,7 +204,7 @@ describe('open connections', () => {
     ['survives', [], 'inconclusive', 'no connection to web could be held open'],
     ['breaks', [heldEntry(0, 500, 'reset')], 'inconclusive', 'no connection to web could be held open'],
   ] as const)('are judged by "flow: %s" (%#)', async (flow, entries, verdict, text) =>
-    expect(await run({ flow }, [], { entries, packets })).toMatchObject({
+    expect(await run({}, [], { entries, packets }, `cut:lb, flow: ${flow}`)).toMatchObject({
       verdict,
       actual: expect.stringContaining(text),
     }),
@@ -272,18 +277,18 @@ describe('open connections', () => {
   );
 
   it('do not make up for the outage of new connections', async () => {
-    const damage = { budget, flow: 'survives' } as const;
-    expect(await run(damage, [lose(1000, 2500)], { entries: alive(0) })).toMatchObject({ verdict: 'failed' });
+    const allowance = { limit, connections: 'survives' } as const;
+    expect(await run(allowance, [lose(1000, 2500)], { entries: alive(0) })).toMatchObject({ verdict: 'failed' });
     const entries = alive(0);
-    expect(await run(damage, [], { entries, untilMs: 1500 })).toMatchObject({ verdict: 'inconclusive' });
+    expect(await run(allowance, [], { entries, untilMs: 1500 })).toMatchObject({ verdict: 'inconclusive' });
   });
 
   it('can break, but not survive, because of one long stall', async () => {
-    expect(await run({ flow: 'survives' }, [], { entries: [...reset, heldEntry(0, 2000)] })).toMatchObject({
+    expect(await run({ connections: 'survives' }, [], { entries: [...reset, heldEntry(0, 2000)] })).toMatchObject({
       verdict: 'failed',
       timing: { startUs: 1e6, needsSingleStall: true },
     });
-    expect(await run({ flow: 'breaks' }, [], { entries: alive(0) })).toMatchObject({ timing: undefined });
+    expect(await run({ connections: 'breaks' }, [], { entries: alive(0) })).toMatchObject({ timing: undefined });
   });
 
   it('count if they were open at the change', async () => {
@@ -306,15 +311,15 @@ describe('open connections', () => {
 });
 
 describe('a UDP flow', () => {
-  const runStream = (edits: SampleEdit[], damage: Partial<Damage> = {}) => {
+  const runStream = (edits: SampleEdit[], allowance: Partial<SeriesAllowance> = {}) => {
     const entries = buildSamples(20_000, () => ({ kind: 'stream', port: 1 }), ...edits).map((s) => sampleEntry(s));
-    return run({ budget, ...damage }, [], { entries });
+    return run({ limit, ...allowance }, [], { entries });
   };
   it.each<[string, SampleEdit[], string, string]>([
     ['two gaps', [lose(1000, 1500), lose(1600, 1700)], 'passed', 'longest gap 500 ms'],
     ['duplicates', [(ms) => (ms <= 1000 ? { kind: 'again' } : {})], 'passed', '1 duplicate responses'],
     [
-      'a gap within the budget',
+      'a gap within the limit',
       [lose(1000, 2000)],
       'passed',
       '40 of 72 streamed datagrams lost, 0 duplicate responses, longest gap 1.00 s',
@@ -329,7 +334,7 @@ describe('a UDP flow', () => {
     [10_000, Infinity, { verdict: 'failed', endMs: 16_000 }],
     [300_000, Infinity, { verdict: 'measured', actual: expect.stringContaining('has not resumed yet') }],
   ])('that may take %d ms to expire and is lost until %d ms', async (ms, endMs, result) =>
-    expect(await runStream([lose(1000, endMs)], { streamBudget: { ...budget, ms } })).toMatchObject(result),
+    expect(await runStream([lose(1000, endMs)], { udpLimit: { ...limit, ms } })).toMatchObject(result),
   );
 });
 
@@ -337,24 +342,24 @@ it('fails if one of two UDP flows stays down', async () => {
   const entries = [INTACT, lose(1000)].flatMap((edit, port) =>
     buildSamples(20_000, () => ({ kind: 'stream', port }), edit).map((s) => sampleEntry(s)),
   );
-  expect(await run({ budget }, [], { entries })).toMatchObject({
+  expect(await run({ limit }, [], { entries })).toMatchObject({
     verdict: 'failed',
     actual: expect.stringContaining('in 2 flows'),
   });
 });
 
 it.each([
-  [{ ...budget, ms: 300, exact: true }, 'failed'],
-  [{ ...budget, ms: 700, exact: true }, 'passed'],
-  [budget, 'passed'],
-] as const)('judges a response that is 600 ms late by the budget %j', async (budget, verdict) =>
-  expect(await run({ budget }, [editRequest(1200, { end: 1_802_000 })])).toMatchObject({
+  [{ ...limit, ms: 300, exact: true }, 'failed'],
+  [{ ...limit, ms: 700, exact: true }, 'passed'],
+  [limit, 'passed'],
+] as const)('judges a response that is 600 ms late by the limit %j', async (limit, verdict) =>
+  expect(await run({ limit }, [editRequest(1200, { end: 1_802_000 })])).toMatchObject({
     verdict,
     value: 'outage 0 ms, responses up to 600 ms late',
   }),
 );
 
-describe('lasting damage', () => {
+describe('an outage that lasts', () => {
   const refuseFrom3900: SampleEdit = (ms) => (ms >= 3900 ? { ok: false, why: 'refused' } : {});
   /** rs1 gets one request in twenty, and serves none after 1 s. */
   const loseMinorityServer: SampleEdit = (ms) => (ms % 500 === 0 ? lose(1000)(ms) : { server: 'rs2' });
@@ -388,7 +393,9 @@ describe('lasting damage', () => {
     [800, 'passed'],
     [500, 'failed'],
   ])('that pauses 500 ms into a change of %d ms has %s', async (changeMs, verdict) =>
-    expect(await run({ lasting: 'down' }, [lose(1000, 1500), lose(1700)], { changeMs })).toMatchObject({ verdict }),
+    expect(
+      await run({ afterwards: 'none', laterLosses: 'any' }, [lose(1000, 1500), lose(1700)], { changeMs }),
+    ).toMatchObject({ verdict }),
   );
 
   it.each([
@@ -404,7 +411,7 @@ describe('lasting damage', () => {
 });
 
 it('counts the requests that ended the wait under an erratic fault, although the capture lags behind them', async () =>
-  expect(await run({ lasting: 'erratic', budget: undefined }, [], { leadMs: 100 })).toMatchObject({
+  expect(await run({ laterLosses: 'any', limit: undefined }, [], { leadMs: 100 })).toMatchObject({
     verdict: 'measured',
   }));
 
@@ -489,7 +496,7 @@ describe('with a backup', () => {
 
   it.each([
     ['', [], 'failed'],
-    ['', [garp('lb', 1500), garp('lb2', 2010)], 'passed'],
+    ['', [garp('lb', 1500), garp('lb2', 2010)], 'measured'],
     ['', [garp('lb2', 1500), garp('lb2', 2010)], 'failed'],
     ['outage: 1ms', [garp('lb', 1500), garp('lb2', 2010)], 'failed'],
   ])('a split brain with "%s" may lose a request only as the VIP moves (%#)', async (keys, packets, verdict) =>
@@ -516,12 +523,15 @@ describe('with a backup', () => {
   });
 
   it.each([
-    ['the old master announces last', [garp('lb', 1600), garp('lb2', 1601)], '', 6000],
-    ['the new master announces last', [garp('lb2', 1600), garp('lb', 1601)], '', 1000],
-    ['the race precedes the heal', [garp('lb', 900), garp('lb2', 901)], '', 1000],
-    ['there is no failback', [garp('lb', 1600), garp('lb2', 1601)], 'preempt: false', 0],
-  ])('the budget of a failback is adjusted if %s', async (_, packets, vrrp, budgetMs) =>
-    expect(await runPair('kill:lb', { phase: 1, packets }, vrrp)).toMatchObject({ metrics: { budgetMs } }),
+    ['the old master announces last', [garp('lb', 1600), garp('lb2', 1601)], 6000, 'unprotected'],
+    ['it does, but the outage outlasts garp_master_delay', [garp('lb', 1600), garp('lb2', 1601)], 8000, 'failed'],
+    ['the new master announces last', [garp('lb2', 1600), garp('lb', 1601)], 6000, 'failed'],
+    ['the race precedes the heal', [garp('lb', 900), garp('lb2', 901)], 6000, 'failed'],
+  ])('a long failback keeps its limit if %s', async (_, packets, endMs, verdict) =>
+    expect(await runPair('kill:lb', { phase: 1, packets, edits: [lose(1600, endMs)] })).toMatchObject({
+      verdict,
+      metrics: { budgetMs: 1000 },
+    }),
   );
 });
 
@@ -567,6 +577,44 @@ it.each([
     watchNodes: async () => undefined,
     run,
   } as unknown as Testbed;
-  await createResolveAction(phase, predictDamage(phase)).run(testbed);
+  await createResolveAction(phase, planAllowances(phase)).run(testbed);
   expect(run.mock.calls.length > 0).toBe(isFlushed);
+});
+
+it.each([
+  [undefined, 30_000, 'passed'],
+  [undefined, 30_001, 'unprotected'],
+  [60_000, 60_000, 'passed'],
+  [2000, 2001, 'failed'],
+])(
+  'with a maximum of %s ms, timers that allow %d ms are %s, however short the outage was',
+  async (maxOutageMs, ms, verdict) => {
+    const lab = { ...faultLab('cut:lb'), ...(maxOutageMs && { maxOutageMs }) };
+    const options = { settledMs: 2000, allowance: { limit: { ...limit, ms } }, edits: [lose(1000, 1500)] };
+    expect((await runPhase(lab, options)).outage).toMatchObject({ verdict });
+  },
+);
+
+it.each([
+  [{ reason: 'nothing protects it' }, false],
+  [{ reason: 'it was not restarted', breaksPromise: true }, true],
+] as const)('with the gap %j, an outage beyond the maximum fails: %s', async (gap, fails) => {
+  const lab = { ...faultLab('cut:lb'), maxOutageMs: 200 };
+  const options = { settledMs: 2000, allowance: { limit: undefined, gap }, edits: [lose(1000, 1500)] };
+  const { outage } = await runPhase(lab, options);
+  expect(outage.verdict === 'failed').toBe(fails);
+});
+
+it.each([
+  [[0, 1], 'passed'],
+  [[0, 5], 'failed'],
+])('during an unprotected fault of rs1, a change of the weights to %j has %s', async (weights, verdict) => {
+  const lab = faultLab('kill:rs1', { service: HEALTH });
+  const step = { ...getPhases(lab)[0].step, gaps: { web: { reason: 'nothing protects it' } } };
+  const collector = { kind: 'collector', name: 'table', node: 'lb', state: 'started', timeUs: 0 } as const;
+  const { evaluate } = await runPhase(
+    { ...lab, scenario: [step] },
+    { entries: [collector, weightsEntry(1500, weights)] },
+  );
+  expect(evaluate('cluster.stable')).toMatchObject({ verdict });
 });

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { predictDamage } from '../../../src/verify/prediction/damage.ts';
+import { planAllowances } from '../../../src/verify/prediction/allowances.ts';
 import { describePhase } from '../../../src/verify/prediction/phases.ts';
 import { createHealthyState, predictState } from '../../../src/verify/prediction/state.ts';
 import { getPhases } from '../../support/phases.ts';
@@ -62,7 +62,7 @@ it.each([
 ])('predicts the state during %s, and a healthy one afterwards', (step, expected) => {
   const lab = createLab(step);
   const healthy = createHealthyState(lab);
-  const [during, after] = getPhases(lab).map((phase) => predictState(healthy, phase, predictDamage(phase)));
+  const [during, after] = getPhases(lab).map((phase) => predictState(healthy, phase, planAllowances(phase)));
   expect(during).toMatchObject(expected);
   expect({ ...after, description: '', keepsServers: false, isRecovered: false }).toEqual(healthy);
 });

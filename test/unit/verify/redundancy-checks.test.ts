@@ -20,6 +20,7 @@ import { buildWithdrawalCheck, planRoutingChecks } from '../../../src/verify/che
 import { planEcmpCheck } from '../../../src/verify/checks/redundancy/spread.ts';
 import { buildTransitionChecks } from '../../../src/verify/checks/redundancy/transitions.ts';
 import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';
+import { getOutageBudget, planAllowances } from '../../../src/verify/prediction/allowances.ts';
 import {
   getHandoverBudget,
   getRouteRecoveryBudget,
@@ -28,7 +29,6 @@ import {
   getWithdrawalBudget,
   maxFailureDetectionMs,
 } from '../../../src/verify/prediction/budget.ts';
-import { getOutageBudget, predictDamage } from '../../../src/verify/prediction/damage.ts';
 import { createHealthyState } from '../../../src/verify/prediction/state.ts';
 import {
   describePlannedCheck,
@@ -344,8 +344,8 @@ describe('budgets', () => {
     ['dr-localnode', 'kill:lb1'],
     ['dr-bgp', 'kill:lb1'],
   ])('in %s, %s must not take down a service', (name, text) => {
-    const damages = predictDamage(getPhases(getCatalogueLab(name), text)[0]);
-    expect(new Set(damages.map(({ lasting }) => lasting))).toEqual(new Set([undefined]));
+    const allowances = planAllowances(getPhases(getCatalogueLab(name), text)[0]);
+    expect(new Set(allowances.map(({ laterLosses }) => laterLosses))).toEqual(new Set([undefined]));
   });
 
   it('of a service follow only its own instances', () => {

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { getRoutingDomains, getService, requireDefined } from '../../../src/core/model/lookup.ts';
 import { planRoutingChecks } from '../../../src/verify/checks/redundancy/routes.ts';
 import { buildTransitionChecks } from '../../../src/verify/checks/redundancy/transitions.ts';
-import { getOutageBudget } from '../../../src/verify/prediction/damage.ts';
+import { getOutageBudget } from '../../../src/verify/prediction/allowances.ts';
 import { evaluateFirstCheck, expectVerdicts } from '../../support/check-cases.ts';
 import { getCatalogueLab } from '../../support/loaded-once.ts';
 import { getPhases } from '../../support/phases.ts';

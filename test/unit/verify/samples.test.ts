@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getService } from '../../../src/core/model/lookup.ts';
 import { hasRecovered, readSeries } from '../../../src/verify/analysis/samples.ts';
-import { findProbePause } from '../../../src/verify/checks/availability/outage.ts';
+import { findProbePause } from '../../../src/verify/checks/availability/doubts.ts';
 import { getLossTiming } from '../../../src/verify/checks/verdict.ts';
 import { getProbeIntervalMs, listProbeSeries } from '../../../src/verify/prediction/probe-series.ts';
 import type { ProbeSample } from '../../../src/verify/recording/entries.ts';
@@ -79,7 +79,7 @@ describe('a probe', () => {
 
   it.each([
     [800_000, undefined],
-    [900_000, { verdict: 'inconclusive', timing: { startUs: 1.1e6, endUs: 2e6, nodes: ['client'], delayMs: 100 } }],
+    [900_000, { timing: { startUs: 1.1e6, endUs: 2e6, nodes: ['client'], delayMs: 100 } }],
   ])('hangs if it is late (%d µs)', (lag, pause) =>
     expect({ pause: findProbePause('client', [buildSample(2000, { lag })]) }).toMatchObject({ pause }),
   );

@@ -84,9 +84,9 @@ describe.each(CLUSTERS)('the $kind over IPv$family', (choice) => {
   it('has the same default scenario when typed, except that no node is powered off', () => {
     const { files, typed } = loadForms({});
     const listFaults = (lab: Lab) => [...new Set(lab.scenario.flatMap(listStepFaults).map(({ text }) => text))];
-    // On a blank node, FRR's daemons are one unit, whose watchdog restarts them.
+    // On a blank node, FRR's daemons are one unit, whose watchdog restarts them. A reload would discard what was typed.
     const expected = listFaults(files)
-      .filter((text) => !text.endsWith('/bgpd'))
+      .filter((text) => !/\/bgpd$|^reload:lb\d\/zebra$/.test(text))
       .map((text) =>
         text
           .replace('responder', 'nginx')

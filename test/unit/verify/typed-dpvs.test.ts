@@ -32,6 +32,25 @@ describe.each(DRIVERS)('the blank template for %s', (driver) => {
 
 it('turns the state of DPVS into commands', () => expect(listDpvsCommands(LISTINGS)).toMatchSnapshot());
 
+it('tests a pair that shares its LIPs, and warns of them', () => {
+  const file = writeLabFile(`lab: typed
+driver: dpvs
+segments: { lan: 192.168.100.0/24, wan: [10.0.0.0/16, "fd00::/64"] }
+nodes:
+  client: { kind: client, wan: [10.0.0.48, "fd00::5"] }
+  lb1: { kind: director, lan: none, wan: none, manual: true }
+  lb2: { kind: director, lan: none, wan: none, manual: true }
+  rs1: { kind: realserver, lan: 192.168.100.2, manual: true }
+  rs2: { kind: realserver, lan: 192.168.100.3, manual: true }
+`);
+  const director = { units: { dpvs: undefined }, sections: { ...LISTINGS, 'data-plane': listDpvsCommands(LISTINGS) } };
+  const lab = loadTypedLab(file, { lb1: director, lb2: director });
+  expect(lab.findings).toContainEqual(
+    expect.objectContaining({ verdict: 'unprotected', actual: expect.stringContaining('is also a LIP') }),
+  );
+  expect(lab.scenario.filter(({ kind }) => kind === 'contract')).toHaveLength(2);
+});
+
 describe('a typed DPVS director without addresses in the lab file', () => {
   const discover = () => {
     const file = writeLabFile(`lab: typed

@@ -63,11 +63,15 @@ export const testFlags = {
   ...groupFlags('Run', {
     watch: flag('--watch', 'Apply the changes and test again whenever a file of the lab is saved'),
     keep: commonFlags.keep(),
-    bail: flag('--bail', 'Stop testing a lab after the first step with a failed check'),
+    bail: flag('--bail', 'Stop testing a lab after the first step with a failed or inconclusive check'),
     strict: flag(
       '--strict',
       'Fail on unprotected faults, ignored statements and any loss at a reload, and do not skip labs that need DPVS',
     ),
+    maxOutage: flag(
+      '--max-outage <time>',
+      'Fail if a fault that the files promise to survive can cause a longer outage',
+    ).duration(),
     jobs: commonFlags.jobs('labs, or parts of a long test, to run'),
     ...commonFlags.clock(),
     timeout: commonFlags.timeout(),
@@ -123,8 +127,9 @@ export const testFlags = {
 export type TestCommandOptions = ParsedValues<typeof testFlags>;
 
 /** Returns the settings that apply to each lab's test. */
-export function getRunSettings({ keep = false, bail = false, timeout, clock, seed, strict, grep }: TestCommandOptions) {
-  return { keep, bail, strict, grep, bootTimeoutMs: timeout, clock, seed };
+export function getRunSettings(options: TestCommandOptions) {
+  const { keep = false, bail = false, timeout, clock, seed, strict, maxOutage, grep } = options;
+  return { keep, bail, strict, maxOutageMs: maxOutage, grep, bootTimeoutMs: timeout, clock, seed };
 }
 
 export function getRepeatPolicy({ repeat, retries = 0, report }: TestCommandOptions) {

@@ -20,7 +20,7 @@ import { type ProbeSample, RECORDING_FILE, type RecordingEntry } from '../../rec
 import type { Recording } from '../../recording/recording.ts';
 import { type Check, type Evaluation, type Prerequisite, passIf } from '../check.ts';
 import { getLossTiming } from '../verdict.ts';
-import { findProbePause } from './outage.ts';
+import { findProbePause } from './doubts.ts';
 
 /** What one window of the run permits. Anything else that was recorded in it is a failure. */
 export interface WindowRules<S extends ProbeSeries = ProbeSeries> {
@@ -89,7 +89,7 @@ function buildAvailabilityCheck<S extends ProbeSeries>(subject: string, rules: W
     const hung = series.find(({ client }) => silent.includes(client));
     if (hung) throw new ObservationError(`the probe on ${hung.client} ended or hung`);
     const [pause] = results.flatMap(({ client, samples }) => findProbePause(client, samples) ?? []);
-    if (pause) return pause;
+    if (pause) return { verdict: 'inconclusive', actual: pause.text, timing: pause.timing };
     const hasResponse = results.some(({ samples }) => samples.some(({ ok }) => ok));
     if (!hasResponse) return { verdict: 'measured', actual: 'no response yet', metrics };
     return { verdict: 'passed', actual: value, value, metrics };

@@ -22,8 +22,8 @@ import {
 import { readChange } from '../../actions/settle.ts';
 import { formatTally } from '../../analysis/requests.ts';
 import { measureHeldConnections, readSeries } from '../../analysis/samples.ts';
+import { canChangeDirector, getStatedFlow } from '../../prediction/allowances.ts';
 import { minFailureDetectionMs } from '../../prediction/budget.ts';
-import { canChangeDirector, getStatedFlow } from '../../prediction/damage.ts';
 import { IDLE_CONNECTION_COUNT } from '../../prediction/moved-connections.ts';
 import type { Phase } from '../../prediction/phases.ts';
 import { RECORDING_FILE } from '../../recording/entries.ts';

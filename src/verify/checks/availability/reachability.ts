@@ -1,5 +1,6 @@
 import { losesQuorum } from '../../../cluster/faults/server-effects.ts';
 import { SOURCE_ADDRESS_COUNT } from '../../../core/model/client-addresses.ts';
+import type { Lab } from '../../../core/model/lab.ts';
 import { getDirectors, getNode, getPrimaryClient, getRealServerName } from '../../../core/model/lookup.ts';
 import { getSchedulableServers } from '../../../core/model/scheduling.ts';
 import {
@@ -10,7 +11,7 @@ import {
   type VirtualService,
 } from '../../../core/model/service.ts';
 import { formatList } from '../../../core/text/format.ts';
-import { getServiceApp, speaksHttp } from '../../../nodes/apps/index.ts';
+import { getServiceApp, getServiceRequest, speaksHttp } from '../../../nodes/apps/index.ts';
 import type { Action } from '../../actions/action.ts';
 import { createServerBaselineAction, findCertificateProblems } from '../../actions/baseline.ts';
 import { createBatchAction, holdConnections, sendBatch, withExtraClientAddresses } from '../../actions/requests.ts';
@@ -32,15 +33,15 @@ import {
   isServiceRequest,
   wasServerReached,
 } from '../../analysis/traffic.ts';
+import type { SeriesAllowance } from '../../prediction/allowances.ts';
 import { maxServerReturnMs } from '../../prediction/budget.ts';
-import type { Damage } from '../../prediction/damage.ts';
 import { describePhase, listFaultNodes, type Phase } from '../../prediction/phases.ts';
 import type { State } from '../../prediction/state.ts';
 import { maxReactionMs } from '../../prediction/transitions.ts';
 import { PROBE_TIMEOUT_MS } from '../../recording/entries.ts';
-import type { ActionRef, Recording } from '../../recording/recording.ts';
+import type { ActionRef, ActionResult, Recording } from '../../recording/recording.ts';
 import { type Check, type Evaluation, type GetTraffic, passIf, planCheck, type Stage } from '../check.ts';
-import { withProtectionGap } from '../unprotected.ts';
+import { markUnprotected, withProtectionGap } from '../unprotected.ts';
 
 type Batches = readonly RequestBatch[];
 
@@ -270,6 +271,23 @@ export function planClientsCheck(service: Service, [first, ...others]: readonly 
   return [{ actions, checks: [{ id: 'service.clients', subject: service.name, expected, evaluate }] }];
 }
 
+/** Checks that a proxy routes a host name that has the default port like one without. They are equivalent (RFC 9110 §4.2.3). */
+export function planHostPortCheck(lab: Lab, service: BlackBoxService): readonly Stage[] {
+  const name = service.request?.host;
+  const hidesPort = speaksHttp(service) && getServiceRequest(service).host === name;
+  if (!lab.proxies || !hidesPort || !service.reachesStandIns) return [];
+  const host = `${name}:${service.port}`;
+  const send = createBatchAction('send requests whose host has a port', service, { host, count: 2 });
+  const evaluate = ({ value }: ActionResult<RequestBatch>, recording: Recording) => {
+    const reason = `\`Host: ${host}\` does not reach the backend of ${name}; in HAProxy, match \`hdr(host),field(1,:)\``;
+    return markUnprotected(evaluateResponses(recording, service, [value]), reason, { lab });
+  };
+  const expected = `a request with \`Host: ${host}\` gets the same response`;
+  const requires = [{ id: 'service.responds', subject: service.name, mustPass: true } as const];
+  const stage = planCheck(send, { id: 'service.host', subject: service.name, expected }, evaluate);
+  return [{ ...stage, requires, pausesProbes: true }];
+}
+
 /** A hash gives all of this many clients one of two servers about once in a million runs. */
 const PINNED_CLIENT_COUNT = 20;
 
@@ -297,10 +315,10 @@ export function planOtherClientsCheck(service: Service, { description }: State):
 }
 
 /** Checks other client addresses of an unprotected service, because a proxy may keep the probe away from the failed server. */
-export function planHashedClientsCheck(phase: Phase, { service, client, lasting }: Damage): readonly Stage[] {
+export function planHashedClientsCheck(phase: Phase, { service, client, gap }: SeriesAllowance): readonly Stage[] {
   const { affinity, backends } = service as BlackBoxService;
   const isPrimary = client === getPrimaryClient(phase.lab, service).name;
-  if (lasting !== 'unprotected' || !isPrimary || !affinity || !backends?.includes(phase.fault.node)) return [];
+  if (!gap || !isPrimary || !affinity || !backends?.includes(phase.fault.node)) return [];
   const send: Action<RequestBatch> = {
     name: `send requests to ${service.name} from other addresses`,
     async run(testbed) {
@@ -315,7 +333,7 @@ export function planHashedClientsCheck(phase: Phase, { service, client, lasting 
   const expected = `the service responds to every client address ${describePhase(phase)}`;
   const evaluate = (recording: Recording) => evaluateResponses(recording, service, [recording.result(send).value]);
   const check = { id: 'service.clients', subject: service.name, expected, evaluate };
-  return [{ actions: [send], checks: [withProtectionGap(check, phase, phase.step.gaps?.[service.name])] }];
+  return [{ actions: [send], checks: [withProtectionGap(check, phase, gap)] }];
 }
 
 /** Checks that the certificate of a TLS service is as acceptable as it was at the start. Its issuer is not verified. */

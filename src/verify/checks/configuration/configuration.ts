@@ -28,6 +28,7 @@ import { maxHealthSettleMs } from '../../prediction/budget.ts';
 import type { Phase } from '../../prediction/phases.ts';
 import type { Recording } from '../../recording/recording.ts';
 import type { Check, Evaluation, Stage } from '../check.ts';
+import { markUnprotected } from '../unprotected.ts';
 import { describeRefusedReload, planProxyReload } from './proxy-reload.ts';
 import { evaluateReloadedTable } from './reloaded-table.ts';
 
@@ -132,15 +133,19 @@ export function buildKeepalivedChecks(
 
 const FINDING_EXPECTATIONS: Readonly<Record<FileFinding['id'], string>> = {
   'files.match': "the directors' files agree with each other and with the lab file",
+  'files.safe': 'the statement does not harm clients outside the lab',
   'files.tested': 'the lab can test it, or `untested` in the lab file names it',
   'program.running': 'systemd does not report the program as failed',
   'proxy.rule': 'a request that meets the condition of a rule reaches its backend',
   'script.works': 'the script succeeds with everything that it looks for, and a tracked one fails without any of it',
 };
 
-export function buildFindingCheck({ id, subject, verdict, actual, node }: FileFinding): Check {
+export function buildFindingCheck(lab: Lab, { id, subject, verdict, actual, node }: FileFinding): Check {
   const about = { nodes: [node ?? []].flat(), messages: [actual] };
-  const evaluate = (): Evaluation => ({ verdict, actual, ...(verdict === 'failed' && { about }) });
+  const evaluate = (): Evaluation =>
+    verdict === 'unprotected'
+      ? markUnprotected({ verdict: 'failed', actual: 'no step shows this' }, actual, { lab })
+      : { verdict, actual, ...(verdict === 'failed' && { about }) };
   return { id, subject, expected: FINDING_EXPECTATIONS[id], evaluate };
 }
 

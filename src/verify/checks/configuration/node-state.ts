@@ -11,7 +11,8 @@ import {
   requireDefined,
 } from '../../../core/model/lookup.ts';
 import { type Device, findRouteClaim, type Interface, type LabNode, type Route } from '../../../core/model/node.ts';
-import type { Step } from '../../../core/model/step.ts';
+import { runsCustomCommand, type Step } from '../../../core/model/step.ts';
+import { formatList } from '../../../core/text/format.ts';
 import { IPV4_FORWARDING_SYSCTLS } from '../../../nodes/base/node-config.ts';
 import {
   createInspectAction,
@@ -19,8 +20,9 @@ import {
   type InspectedNode,
   type LinkState,
 } from '../../actions/node-state.ts';
-import type { Recording } from '../../recording/recording.ts';
-import { type Evaluation, passIf, type Stage } from '../check.ts';
+import { createEndedProgramsAction } from '../../actions/programs.ts';
+import type { ActionResult, Recording } from '../../recording/recording.ts';
+import { type Evaluation, passIf, planCheck, type Stage } from '../check.ts';
 
 /** Time allowed for an address or process to move between directors. */
 const SETTLE_TIMEOUT_MS = 2000;
@@ -56,6 +58,24 @@ export function planNodeStateCheck(lab: Lab, subject: string): Stage {
   const expected = `links, addresses, routes, sysctls, programs and configuration files match the lab file on ${nodes.map((n) => n.name).join(', ') || '0 nodes'}${customized.length > 0 ? `; skipped ${customized.join(', ')} (configured by a custom script)` : ''}`;
   const check = { id: 'nodes.config', subject, expected, waitMs: SETTLE_TIMEOUT_MS, evaluate };
   return { actions: [inspect], checks: [check] };
+}
+
+/** Checks that the programs of the lab file run on the nodes that `planNodeStateCheck` leaves to their setup scripts. */
+export function planProgramCheck(lab: Lab, subject: string): readonly Stage[] {
+  const earlierSteps = getStepsBeforeContract(lab, subject);
+  const programs = lab.nodes
+    .filter((node) => !node.isBlank && !isUnmodifiedNode(node, []) && !runsCustomCommand(node, earlierSteps))
+    .flatMap((node) => (node.programs ?? []).map((program) => ({ node: node.name, ...program })))
+    // A script of the user's may stop and start a proxy.
+    .filter(({ isStandIn, check }) => !isStandIn && check === undefined);
+  if (programs.length === 0) return [];
+  const findEnded = createEndedProgramsAction(programs.map(({ node, name }) => ({ node, program: name })));
+  const check = { id: 'program.running', subject, expected: 'the programs of the lab file are running' };
+  const evaluate = ({ value: ended }: ActionResult<readonly string[]>): Evaluation =>
+    ended.length > 0
+      ? { verdict: 'failed', actual: `${formatList(ended)} has ended; see the log of that node` }
+      : { verdict: 'passed', actual: 'all are running' };
+  return [planCheck(findEnded, check, evaluate)];
 }
 
 /** Describes how a node's state differs from the lab file. */

@@ -10,7 +10,7 @@ import { getNode } from '../../../../src/core/model/lookup.ts';
 import { kernels } from '../../../../src/nodes/kernels/index.ts';
 import { buildFindingCheck, buildKeepalivedChecks } from '../../../../src/verify/checks/configuration/configuration.ts';
 import { buildHealthTrafficChecks } from '../../../../src/verify/checks/health.ts';
-import { predictDamage } from '../../../../src/verify/prediction/damage.ts';
+import { planAllowances } from '../../../../src/verify/prediction/allowances.ts';
 import {
   findHazardStep,
   importFixture,
@@ -34,7 +34,7 @@ const append = (text: string) => ({ edit: (yaml: string) => `${yaml}${text}\n` }
 /** Lists the verdict of each finding's check, with its ID and subject. */
 const listVerdicts = (lab: Lab) =>
   (lab.findings ?? [])
-    .map(buildFindingCheck)
+    .map((finding) => buildFindingCheck(lab, finding))
     .map(({ id, subject, evaluate }) => `${evaluate(buildRecording(lab, {})).verdict} ${id} ${subject}`);
 
 describe('an edit of keepalived.conf alone', () => {
@@ -463,7 +463,7 @@ it('lets a backup that is also a backend lose requests, unless only its keepaliv
     ...renderPair((p) => renderInstance(p, unicast(p === 150 ? 11 : 12))),
     'haproxy.cfg': proxy,
   });
-  const getBudgetMs = (fault: string) => getPhases(lab, fault).flatMap(predictDamage)[0]?.budget?.ms;
+  const getBudgetMs = (fault: string) => getPhases(lab, fault).flatMap(planAllowances)[0]?.limit?.ms;
   expect(['stop:lb2/backend', 'stop:lb2/keepalived'].map(getBudgetMs)).toEqual([undefined, 0]);
 });
 

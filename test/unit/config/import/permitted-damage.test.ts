@@ -66,14 +66,15 @@ describe('stopping a real server', () => {
     expect(findFaultStep({ lab }, 'stop:rs1/responder')?.gaps).toEqual(gaps);
   });
 
-  it.each(['MISC_CHECK {\nmisc_path /opt/gone.sh\n}', 'TCP_CHECK {\nconnect_port 80\n}'])(
-    'kills its host if another service has %j, and excuses neither',
-    (check) => {
-      const { lab } = importFixture({ 'k.conf': renderService(80) + withCheck(check) });
-      expect(findFaultStep({ lab }, 'kill:rs1')).not.toHaveProperty('gaps');
-      expect(listImportedSteps({ lab })).toContain('close:rs1=81');
-    },
-  );
+  it.each([
+    // Only the missing script could notice the closed port.
+    ['MISC_CHECK {\nmisc_path /opt/gone.sh\n}', false],
+    ['TCP_CHECK {\nconnect_port 80\n}', true],
+  ])('kills its host if another service has %j, and excuses neither', (check, closesPort) => {
+    const { lab } = importFixture({ 'k.conf': renderService(80) + withCheck(check) });
+    expect(findFaultStep({ lab }, 'kill:rs1')).not.toHaveProperty('gaps');
+    expect(listImportedSteps({ lab }).includes('close:rs1=81')).toBe(closesPort);
+  });
 });
 
 describe('a lab without virtual servers', () => {

@@ -75,6 +75,7 @@ describe('a tracker', () => {
         name: 'alive',
         argv,
         instances: ['FRONT'],
+        isRequired: true,
       })),
     );
   });

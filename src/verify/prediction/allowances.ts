@@ -1,4 +1,4 @@
-// The damage that a phase permits for each client and service. Everything else that the probes record is a failure.
+// The allowance of each client and service in a phase. Everything else that the probes record is a failure.
 
 import { faultDefinitions, reloadsProxy } from '../../cluster/faults/definitions.ts';
 import {
@@ -15,8 +15,10 @@ import {
   leavesServerUnaffected,
   listDisabledServers,
 } from '../../cluster/faults/server-effects.ts';
-import { addBudgets, type Budget, createBudget, getLongerBudget, withReason } from '../../core/model/budget.ts';
+import type { Allowance } from '../../core/model/allowance.ts';
+import { addBudgets, type Budget, createBudget, getLongerBudget } from '../../core/model/budget.ts';
 import { getAddressMoveBudget } from '../../core/model/cloud.ts';
+import type { ProtectionGap } from '../../core/model/hazard.ts';
 import type { FlowOutcome } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
@@ -50,13 +52,12 @@ import { modes } from '../../core/modes/index.ts';
 import { schedulesBySource } from '../analysis/client-addresses.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
 import {
-  getAdjacencyBudget,
+  getFailureDetectionBudget,
   getFirstHealthCheckBudget,
   getHandoverBudget,
   getHealthRecoveryBudget,
   getInitialUpdateBudget,
   getPropagationBudget,
-  getServerOutageBudget,
   getServiceRecoveryBudget,
   getTakeoverBudget,
   getTrackerBudget,
@@ -65,7 +66,6 @@ import {
   getWithdrawalBudget,
 } from './budget.ts';
 import {
-  findPrematureRouting,
   isBackup,
   listFaultNodes,
   listTrackedInstances,
@@ -77,29 +77,32 @@ import {
 import { listProbeSeries } from './probe-series.ts';
 import { listExpectedTransitions, predictServerRemovals, withQueuedChecks } from './transitions.ts';
 
-/**
- * Damage that continues while a fault is active:
- * - `down`: no request succeeds.
- * - `most`, `some`: at least that many do. `pinned`: none may, because the client may be tied to the failed server.
- * - `erratic`: the service recovers, but can lose requests again.
- * - `moving`: two masters take the VIP from each other, and the requests that are open at that moment are lost.
- * - `unprotected`: any, because nothing promises to prevent it. The service may also recover.
- */
-type LastingDamage = 'unprotected' | 'down' | 'most' | 'some' | 'pinned' | 'erratic' | 'moving';
+/** What a fault may do to a series for as long as it is active. */
+interface LastingAllowance extends Pick<Allowance, 'afterwards'> {
+  /** The requests that may fail once the outage is over: any, or those that are open as the VIP moves between two masters. */
+  readonly laterLosses?: 'any' | 'while moving' | undefined;
+}
 
-export interface Damage extends ProbeSeries {
-  /** The longest outage. Without it, the service must recover but the duration is only measured. */
-  readonly budget?: Budget | undefined;
-  /** The budget for a single UDP flow, if it is longer. */
-  readonly streamBudget?: Budget | undefined;
-  readonly lasting?: LastingDamage | undefined;
-  /** Whether damage lasted until this phase, so that the outage began before it. */
+export interface SeriesAllowance extends Allowance, LastingAllowance, ProbeSeries {
+  /** Set if nothing promises to keep the allowance while the fault is active. */
+  readonly gap?: ProtectionGap | undefined;
+  /** Whether losses were allowed until this phase, so that the outage began before it. */
   readonly continues: boolean;
-  /** What must happen to held connections. Without it, they may break. */
-  readonly flow?: FlowOutcome | undefined;
   /** Whether the step selects the series, so that it holds connections and its outage is always reported. */
   readonly isSelected: boolean;
 }
+
+/** Of overlapping faults, the first of these that any has applies. */
+const LASTING = {
+  down: { afterwards: 'none', laterLosses: 'any' },
+  /** The client may be tied to the failed server. */
+  pinned: { afterwards: 'any', laterLosses: 'any' },
+  partial: { afterwards: 'some', laterLosses: 'any' },
+  lossy: { afterwards: 'most', laterLosses: 'any' },
+  /** The service recovers, but can lose requests again. */
+  erratic: { afterwards: 'all', laterLosses: 'any' },
+  splitBrain: { afterwards: 'all', laterLosses: 'while moving' },
+} as const satisfies Record<string, LastingAllowance>;
 
 /** A neighbour that stopped responding is asked for again once a second (arp(7), retrans_time_ms). */
 export const NEIGHBOUR_RETRY = createBudget('neighbour discovery', 1000);
@@ -108,50 +111,60 @@ const BOND_FAILOVER: Budget = { ms: 3000, description: 'LACP timeout 3 × 1.00 s
 /** Time allowed for a restored link of a bond to get carrier, negotiate with its peer and carry traffic. */
 export const BOND_RECOVERY: Budget = { ms: 6000, description: 'carrier and link negotiation' };
 
-/** Returns the damage that a phase permits for every series, except those of a client that cannot run its probe. */
-export function predictDamage(phase: Phase): readonly Damage[] {
-  const { lab, step, heals, active, interrupted } = phase;
-  const stopped = [phase, ...active].flatMap(({ fault }) => (isNodeResponsive(fault) ? [] : fault.node));
-  // A recovery, interrupted or not, follows the state in which its fault was still active.
+/** Returns the allowance of every series in a phase, except those of a client that cannot run its probe. */
+export function planAllowances(phase: Phase): readonly SeriesAllowance[] {
+  const stopped = [phase, ...phase.active].flatMap(({ fault }) => (isNodeResponsive(fault) ? [] : fault.node));
+  const running = listProbeSeries(phase.lab, phase.step).filter(({ client }) => !stopped.includes(client));
+  return running.map((series) => planAllowance(phase, series));
+}
+
+/** Lists the injections that are active when a phase begins. A recovery, interrupted or not, begins with its own. */
+function listEarlierPhases(phase: Phase): readonly Phase[] {
+  const { heals, active, interrupted } = phase;
   const healing = heals ? phase : interrupted;
   const remaining = heals ? active : active.slice(0, -1);
-  const earlier = healing ? [...remaining, { ...healing, heals: false, active: [...remaining, healing] }] : remaining;
-  const findLasting = (phases: readonly Phase[], series: ProbeSeries) => {
-    const all = phases.map((p) => predictLastingDamage(p, series));
-    return (['unprotected', 'down', 'pinned', 'some', 'most', 'erratic', 'moving'] as const).find((kind) =>
-      all.includes(kind),
-    );
+  return healing ? [...remaining, { ...healing, heals: false, active: [...remaining, healing] }] : remaining;
+}
+
+/** Returns what these injections may do to a series for as long as they are active. Undefined if it must work. */
+export function findLastingAllowance(phases: readonly Phase[], series: ProbeSeries): LastingAllowance | undefined {
+  const all = phases.map((phase) => predictLastingAllowance(phase, series));
+  return Object.values(LASTING).find((lasting) => all.includes(lasting));
+}
+
+function planAllowance(phase: Phase, series: ProbeSeries): SeriesAllowance {
+  const { lab, step, fault, heals, active } = phase;
+  const { service } = series;
+  const isSelected = selectsSeries(step, series);
+  const continues = findLastingAllowance(listEarlierPhases(phase), series) !== undefined;
+  const lasting = findLastingAllowance(active, series);
+  const base = { ...series, afterwards: 'all', ...lasting, continues, isSelected } as const;
+  const gap = step.gaps?.[service.name];
+  if (gap && heals) return base;
+  if (gap) return { ...base, gap, limit: gap.permitsNoLoss && createZeroBudget('the server is off') };
+
+  const limit = planLimit(phase, series, continues);
+  const isHarmless = limit?.ms === 0 && !lasting && !continues && !mayBreakConnections(phase, service);
+  const mustSurvive = !step.flow && (isHarmless || isSynchronized(phase, service));
+  return {
+    ...base,
+    // Nothing ends a split brain.
+    ...(lasting === LASTING.splitBrain && !limit && { afterwards: 'any' }),
+    limit,
+    udpLimit: limit && !limit.exact && !heals ? getUdpFlowBudget(lab, service, fault, limit) : undefined,
+    connections: (isSelected ? getStatedFlow(phase) : undefined) ?? (mustSurvive ? 'survives' : undefined),
   };
-  return listProbeSeries(lab, step)
-    .filter(({ client }) => !stopped.includes(client))
-    .map((series): Damage => {
-      const isSelected = selectsSeries(step, series);
-      const outage =
-        (heals ? getOutageLimit({ ...step, ...step.failback }, series) : undefined) ?? getOutageLimit(step, series);
-      const continues = findLasting(earlier, series) !== undefined;
-      const lasting = findLasting(active, series);
-      if (step.gaps?.[series.service.name]) return { ...series, lasting, continues, isSelected };
-      const predicted = predictBudget(phase, series, continues);
-      // The step's limit is for the fault and a failback. It does not loosen a recovery that has neither.
-      const isLosslessRecovery = heals && predicted?.ms === 0 && step.failback?.outage === undefined;
-      const budget =
-        typeof outage === 'number' && !isLosslessRecovery
-          ? { ms: outage, description: 'set in the lab file', exact: true as const }
-          : predicted;
-      const stated = getStatedFlow(phase);
-      const isHarmless = budget?.ms === 0 && !lasting && !continues && !mayBreakConnections(phase, series.service);
-      const mustSurvive = isHarmless || isSynchronized(phase, series.service);
-      return {
-        ...series,
-        budget,
-        streamBudget:
-          budget && !budget.exact && !heals ? getUdpFlowBudget(lab, series.service, phase.fault, budget) : undefined,
-        lasting,
-        continues,
-        flow: (isSelected ? stated : undefined) ?? (mustSurvive && !step.flow ? 'survives' : undefined),
-        isSelected,
-      };
-    });
+}
+
+/** Returns the limit that the step states, or else the one that follows from the timers. */
+function planLimit(phase: Phase, series: ProbeSeries, continues: boolean): Budget | undefined {
+  const { step, heals } = phase;
+  const predicted = predictBudget(phase, series, continues);
+  // The step's limit is for the fault and a failback. It does not loosen a recovery that has neither.
+  if (heals && predicted?.ms === 0 && step.failback?.outage === undefined) return predicted;
+  const failbackOutage = heals ? getOutageLimit({ ...step, ...step.failback }, series) : undefined;
+  const stated = failbackOutage ?? getOutageLimit(step, series);
+  return typeof stated === 'number' ? { ms: stated, description: 'set in the lab file', exact: true } : predicted;
 }
 
 /** Returns what the step says must happen to connections. A failback need not break anything, unless the step says so. */
@@ -218,29 +231,29 @@ function mayBreakConnections({ lab, fault, withdrawals }: Phase, service: Servic
 }
 
 /** `phase` is one that injects a fault. `until-healed` applies once all faults of the step are active. */
-export function predictLastingDamage(phase: Phase, series: ProbeSeries): LastingDamage | undefined {
+function predictLastingAllowance(phase: Phase, series: ProbeSeries): LastingAllowance | undefined {
   const { lab, step, fault } = phase;
   const service = getAnyService(lab, series.service.name);
-  if (step.gaps?.[service.name]) return 'unprotected';
+  if (step.gaps?.[service.name]) return LASTING.erratic;
   const outage = getOutageLimit(step, series);
   const isInterruption = fault === step.interruption?.fault;
   const isDeepest = phase.active.length === step.faults.length && !isInterruption;
   const expectsDown = step.during.some((e) => e.kind === 'unreachable' && e.service === service.name);
-  if (isDeepest && (outage === 'until-healed' || expectsDown)) return 'down';
+  if (isDeepest && (outage === 'until-healed' || expectsDown)) return LASTING.down;
   // Of overlapping faults, those that the cluster is configured to survive do not explain lasting losses.
   const { isErratic } = faultDefinitions[fault.kind];
   const isSurvivable = !isDeepest && !isInterruption && !!getOutageBudget(phase, service) && !isErratic;
   if (outage === 'partial' && !(isSurvivable && getNode(lab, fault.node).kind === 'director'))
     return isVirtualService(service) && schedulesBySource(service) && affectsOnlyRealServer(lab, service, fault)
-      ? 'pinned'
-      : 'some';
+      ? LASTING.pinned
+      : LASTING.partial;
   if (!isOnPath(lab, fault, { ...series, service })) return undefined;
   const hasLimit = typeof outage === 'number';
-  if (!hasLimit && selectsSeries(step, series) && disablesLastServer(lab, service, fault)) return 'down';
+  if (!hasLimit && selectsSeries(step, series) && disablesLastServer(lab, service, fault)) return LASTING.down;
   if (getServiceVrrpInstances(lab, service).some((vrrp) => findSplitBrainInstances(lab, fault).includes(vrrp)))
-    return 'moving';
+    return LASTING.splitBrain;
   if (!isErratic || getOutageBudget(phase, service)?.ms === 0) return undefined;
-  return fault.kind === 'loss' && !hasLimit ? 'most' : 'erratic';
+  return fault.kind === 'loss' && !hasLimit ? LASTING.lossy : LASTING.erratic;
 }
 
 /** Returns whether a client's requests may depend on what a fault acts on. */
@@ -299,7 +312,7 @@ export function getOutageBudget(phase: Phase, service: Service): Budget | undefi
   const isServer = getRealServers(service).some((r) => r.node === fault.node);
   if (isVirtualService(service) && isServer && !isBondMember(lab, fault)) {
     // If a director is also a real server, both failures must be detected.
-    const removal = getServerOutageBudget(lab, withQueuedChecks(service, phase), fault);
+    const removal = getFailureDetectionBudget(lab, withQueuedChecks(service, phase), fault);
     if (!leavesServerUnaffected(lab, service, fault)) return removal && [...budgets, removal].reduce(getLongerBudget);
   }
   if (budgets[0]) return budgets.reduce(getLongerBudget);
@@ -350,7 +363,6 @@ function getRecoveryBudget(phase: Phase, service: Service, continues: boolean): 
   const handover = getHandoverBudget(lab, fault, changing);
   // A restarted director uses the real servers that other faults have disabled until its first health check.
   const staleServers = getNode(lab, fault.node).kind === 'director' ? active.flatMap(predictServerRemovals) : [];
-  const premature = findPrematureRouting(phase);
   const restartsSessions = !['drain', 'withdraw'].includes(fault.kind);
   const parts = [
     isBounded
@@ -360,7 +372,6 @@ function getRecoveryBudget(phase: Phase, service: Service, continues: boolean): 
     // The way back is a move too, which loses the frames that are under way.
     fault.kind === 'change-mac' && !continues && NEIGHBOUR_RETRY,
     isBondMember(lab, fault) && BOND_RECOVERY,
-    premature && withReason('zebra does not wait for the session', getAdjacencyBudget(premature)),
     // A node that returns to a fabric can attract traffic before it has learned every route (RFC 3277 §1).
     ...phase.withdrawals.map(({ domain }) => isFabric(domain) && restartsSessions && getInitialUpdateBudget(domain)),
     ...(changing[0] ? [handover, getAddressMoveBudget(lab, [service.vip]), getFirstHealthCheckBudget(service)] : []),
@@ -383,4 +394,9 @@ function disablesLastServer(lab: Lab, service: Service, fault: Fault): boolean {
   if (!isVirtualService(service) || service.sorry) return false;
   const disabled = listDisabledServers(lab, service, fault);
   return disabled.length > 0 && service.realServers.every((r) => r.weight === 0 || disabled.includes(r));
+}
+
+/** Returns whether the cluster must recover from a phase by itself, whether or not its timers are known. */
+export function isPromised({ afterwards, gap, continues }: SeriesAllowance): boolean {
+  return afterwards === 'all' && !continues && (!gap || gap.breaksPromise === true);
 }

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { predictDamage } from '../../../src/verify/prediction/damage.ts';
+import { planAllowances } from '../../../src/verify/prediction/allowances.ts';
 import { getPhases, listPhaseChecks } from '../../support/phases.ts';
 import { faultLab } from '../../support/probe-samples.ts';
 
@@ -39,11 +39,14 @@ it.each<[fault: string, service: string, vrrp?: string]>([
   ).toMatchSnapshot();
 });
 
-/** Describes the damage of each series, with a line for each phase. */
-function describeDamage(...args: Parameters<typeof faultLab>): string[] {
+/** Describes the allowance of each series, with a line for each phase. */
+function describeAllowances(...args: Parameters<typeof faultLab>): string[] {
   return getPhases(faultLab(...args)).map((phase) =>
-    predictDamage(phase)
-      .map(({ lasting, budget, flow }) => [lasting ?? budget?.ms ?? 'unbounded', flow ?? []].flat().join(' '))
+    planAllowances(phase)
+      .map(({ afterwards, limit, connections }) => {
+        const outage = afterwards === 'all' ? (limit?.ms ?? 'unbounded') : afterwards;
+        return [outage, connections ?? []].flat().join(' ');
+      })
       .join(', '),
   );
 }
@@ -55,9 +58,9 @@ it.each([
   ['outage: 2s, flow: survives, failback: { outage: 5s }', '2000 survives', '5000 survives'],
   ['outage: 2s, flow: survives, failback: { flow: breaks }', '2000 survives', '2000 breaks'],
   ['outage: 2s, failback: { outage: 0s }', '2000', '0 survives'],
-  ['outage: until-healed, failback: { outage: 5s }', 'down', '5000'],
+  ['outage: until-healed, failback: { outage: 5s }', 'none', '5000'],
 ])('limits a failover with { %s } to %s, and its failback to %s', (keys, ...expected) =>
-  expect(describeDamage(`kill:lb, ${keys}`, { vrrp: '' })).toEqual(expected),
+  expect(describeAllowances(`kill:lb, ${keys}`, { vrrp: '' })).toEqual(expected),
 );
 
 // The series are web from client and other, then api from both.
@@ -65,31 +68,31 @@ it.each([
   ['kill:lb, outage: { web: 1s, api: partial }', '1000, 1000, some, some'],
   ['kill:lb, outage: { api: 9s }', '3500, 3500, 9000, 9000'],
   ['kill:lb, service: api, outage: 9s, flow: survives', '3500, 3500, 9000 survives, 9000 survives'],
-  ['kill:lb, vip: 10.0.0.100, clients: other, outage: until-healed', '3500, down, 3500, 3500'],
-  ['kill:lb, during: [unreachable: api]', '3500, 3500, down, down'],
+  ['kill:lb, vip: 10.0.0.100, clients: other, outage: until-healed', '3500, none, 3500, 3500'],
+  ['kill:lb, during: [unreachable: api]', '3500, 3500, none, none'],
   ['kill:lb2', '0 survives, 0 survives, 0 survives, 0 survives'],
   ['kill:rs1', '5000, 5000, 0 survives, 0 survives'],
-  ['kill:rs2', '5000, 5000, down, down'],
+  ['kill:rs2', '5000, 5000, none, none'],
   ['loss:other', '0 survives, most, 0 survives, most'],
   ['kill:other', '0 survives, 0 survives'],
-])('permits each series its own damage during %s', (step, expected) =>
-  expect(describeDamage(step, { service: HEALTH, vrrp: '', hasSecondSeries: true })[0]).toBe(expected),
+])('permits each series its own outage during %s', (step, expected) =>
+  expect(describeAllowances(step, { service: HEALTH, vrrp: '', hasSecondSeries: true })[0]).toBe(expected),
 );
 
 it.each([
-  ['[kill:rs1, kill:rs2]', ['5000', 'down', '5000', '0']],
-  ['[kill:lb, kill:lb2], outage: until-healed', ['3500', 'down', '8500', '1000']],
+  ['[kill:rs1, kill:rs2]', ['5000', 'none', '5000', '0']],
+  ['[kill:lb, kill:lb2], outage: until-healed', ['3500', 'none', '8500', '1000']],
   ['[kill:rs1, kill:lb]', ['5000', '3500', '6000', '0']],
   ['kill:lb, during_recovery: { inject: kill:lb2 }', ['3500', 'unbounded', '0 survives']],
 ])('follows the overlapping faults of %s', (step, expected) =>
-  expect(describeDamage(step, { service: HEALTH, vrrp: '' })).toEqual(expected),
+  expect(describeAllowances(step, { service: HEALTH, vrrp: '' })).toEqual(expected),
 );
 
 it.each([
   ['drop-ingress:lb', 'some'],
-  ['stop:lb/nginx', 'pinned'],
-])('after %s on a director that is also a real server of an sh service, the damage is %s', (fault, expected) =>
+  ['stop:lb/nginx', 'any'],
+])('after %s on a director that is also a real server of an sh service, the allowance is %s', (fault, expected) =>
   expect(
-    describeDamage(`${fault}, outage: partial`, { reals: 'lb: 1, rs1: 1, rs2: 1', service: 'scheduler: sh' })[0],
+    describeAllowances(`${fault}, outage: partial`, { reals: 'lb: 1, rs1: 1, rs2: 1', service: 'scheduler: sh' })[0],
   ).toBe(expected),
 );

@@ -1,0 +1,298 @@
+// Known ways in which a cluster loses traffic although nothing in its files is wrong. Their harm is unprotected.
+
+import { noticesSilence } from '../../../cluster/faults/definitions.ts';
+import { isOfStandby } from '../../../cluster/faults/failovers.ts';
+import { mayEnableSloppyTcp } from '../../../cluster/provision/sloppy-tcp.ts';
+import { findFloatingAddress } from '../../../core/model/cloud.ts';
+import { findSubnetLink, getDirectors, getNode, getServiceVrrpInstances } from '../../../core/model/lookup.ts';
+import { isFabric } from '../../../core/model/routing-graph.ts';
+import { getSchedulableServers } from '../../../core/model/scheduling.ts';
+import { isVirtualService, type RealServer, type VirtualService } from '../../../core/model/service.ts';
+import { formatMs } from '../../../core/net/duration.ts';
+import { getDriver } from '../../../programs/drivers/index.ts';
+import { findFailbackAdvert } from '../../actions/faults.ts';
+import type { OutageObservation } from '../../actions/outage.ts';
+import { readChange } from '../../actions/settle.ts';
+import { getEgressSegment } from '../../analysis/directors.ts';
+import { createFaultPathTest } from '../../analysis/fault-path.ts';
+import { resolveNextHops } from '../../analysis/routes.ts';
+import { measureOutage, measureStream } from '../../analysis/samples.ts';
+import { listServersInService } from '../../analysis/tables.ts';
+import { hasAnnouncementRace } from '../../analysis/vrrp-sender.ts';
+import { mayBlockLipPorts, NEIGHBOUR_RETRY } from '../../prediction/allowances.ts';
+import { getAdjacencyBudget, maxHealthSettleMs } from '../../prediction/budget.ts';
+import { findPrematureRouting, type Phase } from '../../prediction/phases.ts';
+import type { ProbeSample } from '../../recording/entries.ts';
+import type { TimeRange } from '../../recording/recording.ts';
+import type { Evaluation } from '../check.ts';
+import { markUnprotected } from '../unprotected.ts';
+import type { Survival } from './impact.ts';
+
+interface Weakness {
+  readonly reason: string;
+  /** Set if it is reported even when the allowance was kept. */
+  readonly isAlwaysReported?: boolean;
+  /** The time in which it explains lost requests. */
+  readonly period?: TimeRange | undefined;
+}
+
+/** The probabilities of an early failback from which it is reported, and from which it fails the default scenario. */
+const PROBABILITY = { possible: 0.001, usual: 0.5 };
+
+/** Time after which a master repeats its gratuitous ARP (keepalived.conf(5), garp_master_delay). */
+const GARP_DELAY_MS = 5000;
+
+/**
+ * Evaluates an outage. If it keeps its allowance apart from the losses that a weakness explains, it is unprotected.
+ * @param evaluate Compares an observation with the allowance.
+ */
+export function evaluateWithWeaknesses(
+  seen: OutageObservation,
+  held: Survival,
+  evaluate: (seen: OutageObservation) => Evaluation,
+): Evaluation {
+  const { phase } = seen;
+  const result = evaluate(seen);
+  const failback = measureFailback(seen);
+  // keepalived starts each checker at a random moment (keepalived.conf(5), warmup), so the verdict follows from the timers.
+  if (failback && failback.probability >= (phase.step.hazard ? PROBABILITY.usual : PROBABILITY.possible)) {
+    const { text, emptyTableMs } = failback;
+    const actual = `${text}; this time: ${result.value}`;
+    const metrics = { ...result.metrics, emptyTableMs };
+    return {
+      ...result,
+      verdict: 'failed',
+      value: `outage up to ${formatMs(emptyTableMs)}`,
+      actual,
+      metrics,
+      timing: undefined,
+    };
+  }
+  if (result.verdict === 'inconclusive') return result;
+
+  const weaknesses = [
+    findEarlyReturn(seen, failback?.probability),
+    findPrematureLink(seen),
+    findAnnouncementRace(seen),
+    findConnectionWeakness(seen, held),
+    held?.isHanging ? describeHangingConnections(seen) : undefined,
+  ].filter((weakness) => weakness !== undefined);
+  const hasFailed = result.verdict === 'failed';
+  const explaining = weaknesses.filter(({ period }) => period);
+  const reported = hasFailed ? explaining[0] : weaknesses.find(({ isAlwaysReported }) => isAlwaysReported);
+  if (!reported) return result;
+  const rest = hasFailed ? evaluate(withoutLosses(seen, explaining)) : result;
+  if (rest.verdict === 'failed') return result;
+  if (rest.verdict === 'inconclusive') return { ...rest, actual: `${rest.actual}; ${reported.reason}` };
+  return markUnprotected({ ...result, verdict: 'failed' }, reported.reason, phase);
+}
+
+/** Returns an observation in which the requests and datagrams that these weaknesses explain have succeeded. */
+function withoutLosses(seen: OutageObservation, weaknesses: readonly Weakness[]): OutageObservation {
+  const periods = weaknesses.flatMap(({ period }) => period ?? []);
+  const restore = (sample: ProbeSample) =>
+    periods.some(({ startUs, endUs }) => startUs <= sample.at && sample.at <= endUs) ? { ...sample, ok: true } : sample;
+  const outage = measureOutage(seen.requests.map(restore), seen.startUs);
+  return { ...seen, outage, stream: measureStream(seen.samples.map(restore), seen.startUs) };
+}
+
+/** Returns the period that begins with the first of some lost requests, and lasts for at most `maxMs`. */
+function getLossPeriod(
+  { outage }: OutageObservation,
+  lost: readonly ProbeSample[],
+  maxMs: number,
+): TimeRange | undefined {
+  const [first, last] = [lost.at(0), lost.at(-1)];
+  if (!first || !last) return undefined;
+  // Datagrams are sent between the requests.
+  const marginUs = 1000 * outage.intervalMs - 1;
+  return { startUs: first.at - marginUs, endUs: Math.min(last.at + marginUs, first.at + 1000 * maxMs) };
+}
+
+/** @param probability That a VRRP failback comes before the first health check. Undefined for a routed director. */
+function findEarlyReturn(seen: OutageObservation, probability: number | undefined): Weakness | undefined {
+  const { phase, allowance, outage } = seen;
+  const { hazard, outage: statedOutage, flow, failback } = phase.step;
+  const isRouted = probability === undefined;
+  // A written step that states nothing about a routed director gets the verdict of the default test, whatever its luck.
+  const isUnstated = isRouted && (statedOutage ?? flow ?? failback) === undefined;
+  if (!phase.heals || !allowance.limit || !(hazard || isUnstated)) return undefined;
+  if (isRouted && !mayAnnounceEarly(seen)) return undefined;
+  const { service } = allowance;
+  const lost = isVirtualService(service)
+    ? outage.lost.filter((request) => isLostWithoutServer(seen, service, request))
+    : listProxyRejections(seen);
+  return {
+    reason: 'a director that returns can get traffic before its health checks have restored a server',
+    isAlwaysReported: isRouted || probability >= PROBABILITY.possible,
+    period: getLossPeriod(seen, lost, maxEmptyTableMs(seen)),
+  };
+}
+
+function findPrematureLink(seen: OutageObservation): Weakness | undefined {
+  const fabric = findPrematureRouting(seen.phase);
+  const { lost } = seen.outage;
+  if (!fabric || seen.allowance.limit?.exact || lost.length === 0 || !wasLinkUsedAtOnce(seen)) return undefined;
+  return {
+    reason: 'FRR can use a link that returns before the node behind it has learned its routes again',
+    isAlwaysReported: true,
+    period: getLossPeriod(seen, lost, getAdjacencyBudget(fabric).ms),
+  };
+}
+
+/** Clients send to a director that has yielded until the new master repeats its announcement. */
+function findAnnouncementRace(seen: OutageObservation): Weakness | undefined {
+  const { recording, phase, allowance, outage } = seen;
+  const { service, limit } = allowance;
+  if (!phase.heals || limit?.exact || findFloatingAddress(phase.lab, service.vip)) return undefined;
+  const packets = recording.packets({ startUs: readChange(recording, phase).startUs }, 'control');
+  const race = phase.failovers
+    .filter(({ failsBack, vrrp }) => failsBack && getServiceVrrpInstances(phase.lab, service).includes(vrrp))
+    .find(({ vrrp, from, to }) => hasAnnouncementRace(vrrp, to, from, packets));
+  if (!race) return undefined;
+  return {
+    reason: `${race.to.name} announced the addresses after the new master did, which repeats that only after garp_master_delay`,
+    period: getLossPeriod(seen, outage.lost, GARP_DELAY_MS),
+  };
+}
+
+/** Finds a setting because of which the loss of a director costs more connections than its users expect. */
+function findConnectionWeakness(
+  { phase, allowance: { service } }: OutageObservation,
+  held: Survival,
+): Weakness | undefined {
+  const { lab, step, heals, withdrawals } = phase;
+  if (step.hazard !== 'lost director' || heals || !isVirtualService(service)) return undefined;
+  if (mayBlockLipPorts(phase, service)) {
+    const reason =
+      'open connections break, and with synproxy each can make a later one time out; the test therefore holds none';
+    return { reason, isAlwaysReported: true };
+  }
+  // Behind ECMP, a hash is chosen so that another director can take a connection over (ipvs-sysctl.rst, sloppy_tcp).
+  const hashes = withdrawals.length > 0 && ['mh', 'sh'].includes(service.scheduler);
+  if (!hashes || !held?.metrics.flowsBroken || getDirectors(lab).every(mayEnableSloppyTcp)) return undefined;
+  const reason = `${service.scheduler} keeps the connections that move to another director only with net.ipv4.vs.sloppy_tcp=1`;
+  return { reason, isAlwaysReported: true };
+}
+
+function describeHangingConnections({ phase, allowance: { service } }: OutageObservation): Weakness {
+  const usesKernel = getDirectors(phase.lab).some((node) => !getDriver(node).dataPlane);
+  const setting = 'set net.ipv4.vs.expire_nodest_conn=1';
+  let advice = '';
+  if (!isVirtualService(service)) {
+    if (phase.lab.proxies?.some(({ program }) => program === 'haproxy'))
+      advice = '; add `on-marked-down shutdown-sessions` to the servers';
+  } else if (service.health?.inhibit)
+    advice = `, because it keeps its entry with weight 0; remove \`inhibit_on_failure\` or \`quiescent=yes\`${usesKernel ? `, and ${setting}` : ''}`;
+  else if (usesKernel) advice = `; ${setting}`;
+  return { reason: `open connections to a dead server hang, and get no reset${advice}`, isAlwaysReported: true };
+}
+
+/** A proxy has no table. Without a server, it accepts a connection and then sends an error or closes it, or it drops a datagram. */
+function listProxyRejections({ recording, phase, allowance, outage }: OutageObservation): readonly ProbeSample[] {
+  if (allowance.service.protocol !== 'udp')
+    return outage.lost.filter(({ why = '' }) => /^(status 50[23]|closed|reset)/.test(why));
+  const { startUs } = readChange(recording, phase);
+  const isOnPath = createFaultPathTest(recording, allowance, phase.fault, { startUs });
+  return outage.lost.filter((request) => isOnPath([request]));
+}
+
+function isLostWithoutServer(
+  { recording, phase }: OutageObservation,
+  service: VirtualService,
+  { at }: ProbeSample,
+): boolean {
+  // A hash can choose a server of weight 0, and then drops the request (ipvsadm(8), sh-fallback).
+  const mayChooseFailed = service.health?.inhibit && ['sh', 'mh'].includes(service.scheduler);
+  const minServers = mayChooseFailed ? getSchedulableServers(service).length : 1;
+  return [phase.fault.node, ...listLostDirectors(phase.withdrawals)].some((director) => {
+    // A table has changed at some time between two readings.
+    const latest = recording
+      .entries('table')
+      .findLast(({ node, timeUs, sinceUs = timeUs }) => node === director && sinceUs <= at);
+    const countServers = (timeUs: number) => listServersInService(recording, service, [director], timeUs).length;
+    return Math.min(countServers(at), countServers(latest?.timeUs ?? at)) < minServers;
+  });
+}
+
+function listLostDirectors(withdrawals: Phase['withdrawals']): readonly string[] {
+  return withdrawals.flatMap(({ domain, remaining }) =>
+    domain.members.filter((name) => !remaining.members.includes(name)),
+  );
+}
+
+/** No session comes up and delivers a route in this time. */
+const MIN_SESSION_US = 500_000;
+
+function wasLinkUsedAtOnce({ recording, phase }: OutageObservation): boolean {
+  const { startUs, endUs } = readChange(recording, phase);
+  const routes = recording
+    .entries('route')
+    .filter(({ timeUs }) => timeUs >= startUs && timeUs <= endUs + MIN_SESSION_US);
+  return routes
+    .flatMap((route) => resolveNextHops(recording.lab, route))
+    .some(({ segment }) => phase.fault.segments.includes(segment));
+}
+
+function maxEmptyTableMs({ phase, allowance: { service } }: OutageObservation): number {
+  const { timeoutMs = 0, recoveryMs = 0 } = phase.lab.proxyTimers ?? {};
+  const health = isVirtualService(service) ? service.health : undefined;
+  return NEIGHBOUR_RETRY.ms + (health ? maxHealthSettleMs(health) : timeoutMs + recoveryMs);
+}
+
+/** Returns whether a cut link has made a director remove all real servers of a service. */
+function isEmptiedByCut({ lab, fault }: Phase, service: VirtualService): boolean {
+  const director = getNode(lab, fault.node);
+  const isCutOff = ({ node, address }: RealServer) =>
+    node !== fault.node && fault.segments.includes(getEgressSegment(director, address));
+  return noticesSilence(service) && getSchedulableServers(service).every(isCutOff);
+}
+
+/** Returns whether a director has lost its servers with the routes that it learns from a fabric. */
+function isEmptiedByFabric({ lab, fault, withdrawals }: Phase, service: VirtualService): boolean {
+  if (!noticesSilence(service) || ['drain', 'withdraw'].includes(fault.kind)) return false;
+  const lost = listLostDirectors(withdrawals.filter(({ domain }) => isFabric(domain)));
+  return lost.some((name) => service.realServers.every(({ address }) => !findSubnetLink(getNode(lab, name), address)));
+}
+
+/** Returns whether a director returns without servers, and announces the VIP regardless. */
+function mayAnnounceEarly({ phase, allowance: { service } }: OutageObservation): boolean {
+  const { lab, step, fault, withdrawals } = phase;
+  const returns = withdrawals.some((one) => one.domain.services.includes(service.name) && !isOfStandby(one));
+  if (!returns) return false;
+  if (!isVirtualService(service)) return fault.kind === 'cut' && lab.proxyTimers !== undefined;
+  const isLost = withdrawals.some(
+    ({ remaining }) => ![...remaining.members, ...remaining.routers].includes(fault.node),
+  );
+  const startsEmpty = step.hazard === 'lost director' && service.alpha === true;
+  // The first service that has its quorum announces the VIP for all.
+  const isAlone = lab.services.filter(({ vip }) => vip === service.vip).length === 1;
+  const waitsForQuorum = service.quorum?.up !== undefined && isAlone;
+  return (
+    !waitsForQuorum && (startsEmpty || isEmptiedByFabric(phase, service) || (isLost && isEmptiedByCut(phase, service)))
+  );
+}
+
+/** Returns how likely a failback after a cut link is to find an empty table for longer than the limit, if it can. */
+function measureFailback({ recording, phase, allowance }: OutageObservation) {
+  const { lab, fault, heals, failovers } = phase;
+  if (!heals || !allowance.limit) return undefined;
+  const service = lab.services.find(({ name }) => name === allowance.service.name);
+  if (!service?.health || service.sorry || service.suspends || !isEmptiedByCut(phase, service)) return undefined;
+  const failover = failovers.find((f) => f.failsBack && getServiceVrrpInstances(lab, service).includes(f.vrrp));
+  // A script may hold the failback until the table is filled.
+  if (!failover || failover.syncGroup.some(({ trackerDelayMs }) => trackerDelayMs)) return undefined;
+  const advert = findFailbackAdvert(recording, fault, failover.vrrp);
+  const change = readChange(recording, phase);
+  const { intervalMs, probe } = service.health;
+  // A script may not need the link.
+  const remaining = listServersInService(recording, service, [fault.node], change.startUs);
+  if (!advert || (['misc', 'custom'].includes(probe.kind) && remaining.length > 0)) return undefined;
+  const failbackMs = (advert.timeUs - change.value.startUs) / 1000;
+  const emptyTableMs = intervalMs - failbackMs;
+  return {
+    emptyTableMs,
+    probability: Math.max(0, (emptyTableMs - allowance.limit.ms) / intervalMs) ** getSchedulableServers(service).length,
+    text: `${fault.node} is master after ${formatMs(failbackMs)}, but its health checks can take ${formatMs(intervalMs)} to restore a real server`,
+  };
+}

@@ -1,0 +1,111 @@
+// An outage can be within its timers and still be far too long.
+
+import type { Lab } from '../../../core/model/lab.ts';
+import { getNode } from '../../../core/model/lookup.ts';
+import type { SourceItem } from '../../../core/model/source-map.ts';
+import { formatMs } from '../../../core/net/duration.ts';
+import type { OutageObservation } from '../../actions/outage.ts';
+import { getProbedNodes } from '../../analysis/stalls.ts';
+import { findWithdrawal } from '../../analysis/transitions.ts';
+import { isPromised } from '../../prediction/allowances.ts';
+import { WATCH_MS } from '../../prediction/transitions.ts';
+import type { Evaluation } from '../check.ts';
+import { markUnprotected } from '../unprotected.ts';
+
+/** Without `max_outage`, a longer worst case is a warning. */
+const DEFAULT_MAX_OUTAGE_MS = 30_000;
+
+/** The settings that decide how soon a mechanism notices a failure. */
+const TIMERS = {
+  routing: {
+    advice: 'set shorter `timers`, or use BFD',
+    patterns: [
+      /^\s*(timers bgp|neighbor \S+ timers \d|hold time|dead )|dead-interval/,
+      /^\s*(router|protocol) (bgp|ospf)/,
+    ],
+  },
+  vrrp: { advice: 'set a shorter `advert_int`, or faster trackers', patterns: [/\badvert_int\b/] },
+  health: {
+    advice: 'check the servers more often, or with fewer retries',
+    patterns: [/\b(delay_loop|checkinterval|inter)\b/],
+  },
+};
+
+/** Returns `FILE:LINE` of the first statement that sets the timers, from the start of a block to that of the next one. */
+function findLine(
+  { sourceMap }: Lab,
+  patterns: readonly RegExp[],
+  block: Pick<SourceItem, 'file' | 'line'> & Partial<SourceItem>,
+) {
+  const { files = [], items = [] } = sourceMap ?? {};
+  const file = files.find(({ path }) => block.file === path || block.file.endsWith(`/${path}`));
+  if (!file) return undefined;
+  const later = items.filter(({ kind, file, line }) => kind === block.kind && file === block.file && line > block.line);
+  const lines = file.lines.slice(block.line - 1, Math.min(...later.map(({ line }) => line - 1)));
+  const offsets = patterns.map((pattern) => lines.findIndex((text) => pattern.test(text)));
+  return `${file.path}:${block.line + (offsets.find((offset) => offset >= 0) ?? 0)}`;
+}
+
+/** Says how to shorten the outage of a phase, and in which line. */
+function describeRemedy({ phase, allowance }: OutageObservation): string {
+  const { lab, fault, withdrawals, failovers } = phase;
+  const items = lab.sourceMap?.items ?? [];
+  const describe = ({ advice, patterns }: typeof TIMERS.vrrp, block: Parameters<typeof findLine>[2] | undefined) => {
+    const line = block && findLine(lab, patterns, block);
+    return line ? `${advice} (${line})` : advice;
+  };
+  if (withdrawals.length > 0) {
+    const file = getNode(lab, fault.node).routing?.file.path;
+    return describe(TIMERS.routing, file === undefined ? undefined : { file, line: 1 });
+  }
+  if (failovers.length > 0)
+    return describe(
+      TIMERS.vrrp,
+      items.find(({ kind }) => kind === 'instance'),
+    );
+  const service = items.find(({ kind, services }) => kind === 'service' && services.includes(allowance.service.name));
+  return describe(TIMERS.health, service);
+}
+
+/** Returns whether requests succeeded again while the routers still had the failed next hop. */
+function hasEndedBeforeWithdrawal({ recording, phase, outage, startUs }: OutageObservation): boolean {
+  if (phase.withdrawals.length === 0 || outage.lost.length === 0) return false;
+  const { timeUs = Infinity } = findWithdrawal(recording, startUs) ?? {};
+  return timeUs > outage.endUs + 1000 * WATCH_MS;
+}
+
+/**
+ * Compares the longest outage that a promised fault can cause with `max_outage`. That is the limit which follows from the timers,
+ * or else the measured outage.
+ */
+export function evaluateWorstCase(seen: OutageObservation, result: Evaluation): Evaluation {
+  const { recording, phase, allowance, outage } = seen;
+  const { maxOutageMs } = phase.lab;
+  const { limit, service, client } = allowance;
+  const outageMs = result.metrics?.['outageMs'];
+  if (!isPromised(allowance) || outageMs === undefined || result.verdict === 'failed') return result;
+  const isUsersLimit = limit?.exact === true && phase.step.hazard === undefined;
+  if (maxOutageMs === undefined && (isUsersLimit || result.verdict === 'inconclusive')) return result;
+
+  const timers = limit && !isUsersLimit && !phase.heals && !service.unknownTimers ? limit : undefined;
+  const worstCaseMs = Math.max(outageMs, timers?.ms ?? 0);
+  const maxMs = maxOutageMs ?? DEFAULT_MAX_OUTAGE_MS;
+  if (worstCaseMs <= maxMs) return result;
+  const cause = timers ? ` (${timers.description})` : '';
+  const remark = hasEndedBeforeWithdrawal(seen)
+    ? `, and ended after ${formatMs(outageMs)} only because the lab's Linux router gave up on ARP`
+    : '';
+  const reason = `the outage can last for ${formatMs(worstCaseMs)}${cause}${remark}; ${describeRemedy(seen)}`;
+  // A stall can lengthen a measured outage, but not the timers.
+  const nodes = getProbedNodes(recording, service, client);
+  const timing = { startUs: outage.startUs, endUs: outage.endUs, nodes, delayMs: outageMs - maxMs };
+  const failure = {
+    ...result,
+    verdict: 'failed',
+    value: `outage up to ${formatMs(worstCaseMs)}`,
+    metrics: { ...result.metrics, worstCaseMs },
+    timing: timers && timers.ms > maxMs ? undefined : timing,
+  } as const;
+  if (maxOutageMs === undefined) return markUnprotected(failure, reason, phase);
+  return { ...failure, actual: `${failure.actual}; the maximum is ${formatMs(maxOutageMs)}, but ${reason}` };
+}

@@ -1,0 +1,218 @@
+/** Clusters whose files mislead: only the running programs, or a client that uses the failed part, show the right verdict. */
+import { renderTrackingPair, renderVirtualServer } from '../support/keepalived-configs.ts';
+import { type Files, HAPROXY_CFG, writeOwnFiles } from '../support/own-files.ts';
+import { expectOutput, type Variant } from '../support/variant.ts';
+
+interface Case extends Pick<Variant, 'title' | 'fails' | 'live'> {
+  readonly files: Files;
+  /** A pattern for the steps to run. */
+  readonly steps: string;
+  readonly flags?: readonly string[];
+  readonly code: number;
+  readonly output: readonly RegExp[];
+}
+
+const ROUTED_VIP = '203.0.113.5';
+const TWO_SERVERS = `${HAPROXY_CFG}  server b 10.40.0.22:80 check\n`;
+
+function renderFrontend(...rules: readonly string[]): Files {
+  const defaults = HAPROXY_CFG.replace(/listen.*/s, '');
+  const names = [...new Set(rules.map((rule) => rule.split(' ')[0]))];
+  const backends = names.map((name, i) => `backend ${name}\n  server a 10.40.0.2${i + 1}:80 check\n`);
+  const lines = rules.map((rule) => `  use_backend ${rule}\n`);
+  return { 'haproxy.cfg': `${defaults}frontend www\n  bind :80\n${lines.join('')}${backends.join('')}` };
+}
+
+function renderBgpDirector(host: number, ...lines: readonly string[]): string {
+  const session = ['no bgp ebgp-requires-policy', 'neighbor 10.40.0.1 remote-as 65000'];
+  return ['router bgp 65001', `bgp router-id 10.40.0.${host}`, ...session, ...lines, ''].join('\n');
+}
+
+function renderBgpPair(...lines: readonly string[]): Files {
+  return { 'lb1/frr.conf': renderBgpDirector(11, ...lines), 'lb2/frr.conf': renderBgpDirector(12, ...lines) };
+}
+
+/** Two directors that have the same router, and a VIP each. */
+function renderSeparateVips(): Files {
+  const renderDirector = (host: number, vip: string) =>
+    `interface lo\n ip address ${vip}/32\n${renderBgpDirector(host, 'address-family ipv4 unicast', `network ${vip}/32`)}`;
+  return { 'lb1/frr.conf': renderDirector(11, ROUTED_VIP), 'lb2/frr.conf': renderDirector(12, '203.0.113.6') };
+}
+
+function renderTrackedProxy(script: string): Files {
+  return { ...renderTrackingPair('/opt/ready.sh'), 'haproxy.cfg': TWO_SERVERS, 'ready.sh': `#!/bin/sh\n${script}\n` };
+}
+
+/** A lab whose real server is set up by hand, and has a program that ends after its first connection. */
+function renderEndingProgram(): Files {
+  const lab = `lab: ended-program
+segments: { lan: 10.40.0.0/24 }
+nodes:
+  client: { kind: client, lan: 10.40.0.48 }
+  lb: { kind: director, lan: 10.40.0.11 }
+  rs1:
+    kind: realserver
+    lan: 10.40.0.21
+    manual: true
+    setup: ./setup.sh
+    programs: { agent: { command: nc -l 9000, ready: 'tcp:9000' } }
+services:
+  web: { vip: 10.40.0.100, port: 80, mode: dr, reals: { rs1: 1 } }
+scenario:
+  - contract: web
+  - run: { on: client, command: nc -z 10.40.0.21 9000; sleep 1 }
+  - contract: web
+`;
+  const setup =
+    'sysctl -w net.ipv4.conf.all.arp_ignore=1 net.ipv4.conf.all.arp_announce=2\nip address add 10.40.0.100/32 dev lo';
+  return { 'lab.yaml': lab, 'setup.sh': `#!/bin/sh\n${setup}\n` };
+}
+
+const CASES: readonly Case[] = [
+  {
+    title: 'the probe follows a persistent client to each failed server',
+    live: true,
+    files: { 'a.conf': renderVirtualServer('persistence_timeout 600\n  delay_loop 4') },
+    steps: 'when responder on rs. is stopped',
+    code: 0,
+    output: [/stop:rs1\/responder +[\d.]+ m?s/, /stop:rs2\/responder +[\d.]+ m?s/],
+  },
+  {
+    title: 'open connections hang after their server has left the table',
+    files: { 'a.conf': renderVirtualServer() },
+    steps: 'when rs1 is killed',
+    code: 0,
+    output: [/1 hanging/, /lost server \(tcp80\): open connections to a dead server hang.*expire_nodest_conn=1/],
+  },
+  {
+    title: 'expire_nodest_conn resets them',
+    files: {
+      'a.conf': `global_defs {\n  startup_script /opt/tune.sh\n}\n${renderVirtualServer()}`,
+      'tune.sh': '#!/bin/sh\nsysctl -w net.ipv4.vs.expire_nodest_conn=1\n',
+    },
+    steps: 'when rs1 is killed',
+    flags: ['--strict'],
+    code: 0,
+    output: [/first break: reset/],
+  },
+  {
+    title: 'a long hold time is a warning that names its line',
+    files: renderBgpPair('neighbor 10.40.0.1 timers 11 33', 'address-family ipv4 unicast', `network ${ROUTED_VIP}/32`),
+    steps: 'when lb1 is killed',
+    code: 0,
+    output: [/kill:lb1 +up to 33\.11 s/, /the outage can last for 33\.11 s \(hold time.*use BFD \(lb1\/frr\.conf:5\)/],
+  },
+  {
+    title: 'a worst case beyond --max-outage fails',
+    files: { 'a.conf': renderVirtualServer('delay_loop 4') },
+    steps: 'when responder on rs1 is stopped',
+    flags: ['--max-outage', '4500ms'],
+    code: 1,
+    output: [/the maximum is 4\.50 s, but the outage can last for 5\.00 s .*\(a\.conf:\d\)/],
+  },
+  {
+    title: 'a reload of FRR withdraws a network that has a mask',
+    fails: ['fault.routes'],
+    files: renderBgpPair('address-family ipv4 unicast', `network ${ROUTED_VIP} mask 255.255.255.255`),
+    steps: 'FRR on lb1 is reloaded',
+    code: 1,
+    output: [/Diagnosis.*removed lb1 as a next hop.*`network 203\.0\.113\.5 mask 255\.255\.255\.255`/],
+  },
+  {
+    title: 'each VIP has the directors that announce it',
+    files: renderSeparateVips(),
+    steps: 'correctly',
+    code: 0,
+    output: [/anycast1 responds correctly.*anycast2 responds correctly/s],
+  },
+  {
+    title: 'a rule takes the requests of a later one',
+    files: renderFrontend('shop if { path_beg /shop }', 'cart if { path_beg /shop/cart }'),
+    steps: 'port80 responds',
+    code: 1,
+    output: [/Diagnosis.*`use_backend shop` \(haproxy\.cfg:8\) takes the requests of the rule in line 9/],
+  },
+  {
+    title: 'a rule for one path does not take all requests of a later one for its prefix',
+    live: true,
+    files: renderFrontend('home if { path /shop }', 'shop if { path_beg /shop }'),
+    steps: 'port80 responds',
+    code: 3,
+    output: [/backend shop/],
+  },
+  {
+    title: 'a host name with its default port reaches no backend',
+    fails: ['service.host'],
+    files: renderFrontend('shop if { hdr(host) -i shop.example.org }'),
+    steps: 'correctly',
+    flags: ['--strict'],
+    code: 1,
+    output: [/`Host: shop\.example\.org:80` does not reach the backend/],
+  },
+  {
+    title: 'an idle WebSocket has the timeout of the client',
+    fails: ['files.safe'],
+    files: renderFrontend('live if { hdr(upgrade) -i websocket }'),
+    steps: 'correctly',
+    flags: ['--strict'],
+    code: 1,
+    output: [/`timeout client` closes an idle WebSocket of backend live after 60\.00 s/],
+  },
+  {
+    title: 'two servers on one host fail one at a time',
+    files: { 'haproxy.cfg': `${HAPROXY_CFG}  server b 10.40.0.21:81 check\n`.replaceAll('check', 'check inter 500') },
+    steps: 'when port 81 of rs1 is closed$',
+    flags: ['--strict'],
+    code: 0,
+    output: [/close:rs1=81 .* passed/],
+  },
+  {
+    title: 'a tracker that lacks a program gets a stand-in',
+    files: renderTrackedProxy('/opt/etcd/etcdctl endpoint health | grep -q healthy'),
+    steps: 'is written',
+    code: 0,
+    output: [/failing-ready_sh is written on lb1/, /script \/opt\/ready\.sh: \/opt\/etcd\/etcdctl does not exist/],
+  },
+  {
+    title: 'a tracker that misspells a command gets none',
+    live: true,
+    files: renderTrackedProxy('pidoff haproxy'),
+    steps: 'correctly',
+    code: 3,
+    output: [/pidoff does not exist/],
+  },
+  {
+    title: 'a tracker that asks its own VIP can never succeed',
+    files: renderTrackedProxy('curl -fsm 1 http://10.40.0.100/'),
+    steps: 'correctly|when lb1 is killed',
+    code: 1,
+    output: [/asks the VIP 10\.40\.0\.100, which no director can have until it succeeds/],
+  },
+  {
+    title: 'a program of the lab file ends',
+    fails: ['program.running'],
+    files: renderEndingProgram(),
+    steps: '.',
+    code: 1,
+    output: [/agent on rs1 has ended/],
+  },
+  {
+    title: 'no fault is injected once no service responds',
+    live: true,
+    files: { 'haproxy.cfg': `${TWO_SERVERS}  tcp-request content reject\n` },
+    steps: '.',
+    code: 1,
+    output: [/no service of \S+ responds, so its faults are not injected/],
+  },
+];
+
+export const RUNNING_CLUSTER_VARIANTS = CASES.map(
+  ({ files, steps, flags = [], code, output, ...rest }): Variant => ({
+    ...rest,
+    write(folder) {
+      const configs = writeOwnFiles(folder, files);
+      return [...('lab.yaml' in files ? ['.'] : configs), '--grep', steps, ...flags];
+    },
+    verify: expectOutput(code, ...output),
+  }),
+);
