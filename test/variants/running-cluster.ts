@@ -68,6 +68,19 @@ scenario:
   return { 'lab.yaml': lab, 'setup.sh': `#!/bin/sh\n${setup}\n` };
 }
 
+const SERVER_WITHOUT_VIP_LAB = `lab: server-without-vip
+segments: { lan: 10.40.0.0/24 }
+nodes:
+  client: { kind: client, lan: 10.40.0.48 }
+  lb: { kind: director, lan: 10.40.0.11 }
+  rs1: { kind: realserver, lan: 10.40.0.21, manual: true }
+services:
+  web: { vip: 10.40.0.100, port: 80, mode: dr, reals: { rs1: 1 } }
+scenario:
+  - contract: web
+  - fault: { inject: 'cut:lb', outage: until-healed }
+`;
+
 const CASES: readonly Case[] = [
   {
     title: 'the probe follows a persistent client to each failed server',
@@ -199,7 +212,7 @@ const CASES: readonly Case[] = [
   {
     title: 'no fault is injected once no service responds',
     live: true,
-    files: { 'haproxy.cfg': `${TWO_SERVERS}  tcp-request content reject\n` },
+    files: { 'lab.yaml': SERVER_WITHOUT_VIP_LAB },
     steps: '.',
     code: 1,
     output: [/no service of \S+ responds, so its faults are not injected/],
