@@ -149,7 +149,7 @@ async function isMisspelled(executor: LabExecutor, node: string, program: string
   const isOnPath = /^((\/usr)?\/s?bin\/)?[^/]+$/.test(program);
   const name = basename(program);
   if (!isOnPath || name.length < MIN_MISSPELLED_LENGTH) return false;
-  const commands = await executor.run(node, ['bash', '-c', 'compgen -c']);
+  const commands = await executor.run(node, ['ls', '/usr/bin', '/usr/sbin']);
   return commands.split('\n').some((command) => distance(name, command) === 1);
 }
 
