@@ -122,7 +122,7 @@ async function observeOrReplace(engine: Engine, lab: Lab, options: ObserveOption
   };
 }
 
-/** Lists the trackers that fail for lack of a program. One that misspells a command of its director is the user's mistake. */
+/** Lists the trackers that fail for lack of a program. One that misspells a command of its director is left out. */
 async function listUnrunnableTrackers(
   { executor, lab }: Rehearsal,
   results: readonly ScriptResult[],
