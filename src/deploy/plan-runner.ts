@@ -22,13 +22,7 @@ import { DOCTOR_HINT, hasHttpStatus, ignoreHttpStatus } from '../runtime/engine/
 import { APPLICATION_KIND, getApplicationName, getContainerName, packLab } from '../runtime/engine/labels.ts';
 import { readContainerLog } from '../runtime/engine/streams.ts';
 import { configureCloud } from '../runtime/fabric/cloud.ts';
-import {
-  buildWiringInput,
-  FABRIC_READY_COMMAND,
-  LINKS_SEPARATOR,
-  verifyWiring,
-  WIRING_COMMAND,
-} from '../runtime/fabric/wiring.ts';
+import { buildWiringInput, LINKS_SEPARATOR, verifyWiring, WIRING_COMMAND } from '../runtime/fabric/wiring.ts';
 import { forEachContainer, getNodeConcurrency } from './concurrency.ts';
 import {
   APPLICATION_REQUIREMENTS,
@@ -147,7 +141,6 @@ export class PlanRunner {
         );
       case 'lock':
         await this.#engine.start(this.#getContainerId());
-        if (this.#engine.clock.isVirtual) await this.#engine.exec(this.#getContainerId(), FABRIC_READY_COMMAND);
         this.lock = await LabLock.acquireAsCreator(this.#engine, this.#getContainerId());
         // If this restart is interrupted, the next one must not take the lab for a new one, and remove it.
         if (!this.createdIds[0]) await this.lock.begin(this.#lab.nodes.map(({ name }) => name));

@@ -5,7 +5,6 @@ import { usageError } from '../../core/errors/failure.ts';
 import { getFabricPortName } from '../../core/model/dpvs.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
-import { shellCommand } from '../../core/util/shell.ts';
 import type { NodeFile } from '../../nodes/base/node-config.ts';
 
 /**
@@ -69,14 +68,6 @@ export function buildBridgeCommands(segment: string): readonly string[] {
 
 /** Creates all links of a lab (images/node/src/nodectl/connect.c). Reads the output of `buildWiringInput` on stdin. */
 export const WIRING_COMMAND: readonly string[] = ['nodectl', 'connect'];
-
-/**
- * Waits for up to 5 s until the fabric's first process listens on its abstract socket. In virtual time, a command can start
- * before that. The flag in /proc/net/unix is __SO_ACCEPTCON.
- */
-export const FABRIC_READY_COMMAND = shellCommand(
-  'tries=500; until grep -q " 00010000 .* @" /proc/net/unix; do [ $((tries -= 1)) -gt 0 ]; sleep 0.01; done',
-);
 
 /** The line after which the wiring command prints the links. */
 export const LINKS_SEPARATOR = '-- links';

@@ -175,12 +175,24 @@ static struct node *identify_node(struct job *job, int connection) {
   return NULL;
 }
 
-static int get_listening_socket(void) {
+#define BROKER_TIMEOUT_MS 5000
+#define BROKER_POLL_MS 10
+
+/* A command can start before the fabric's init process listens, most easily in virtual time. Returns whether it connected. */
+static int connect_to_broker(int broker) {
   struct sockaddr_un address;
   socklen_t len = get_broker_address(&address);
+  for (int waited_ms = 0; connect(broker, (struct sockaddr *)&address, len) < 0; waited_ms += BROKER_POLL_MS) {
+    if (errno != ECONNREFUSED || waited_ms >= BROKER_TIMEOUT_MS) return 0;
+    poll(NULL, 0, BROKER_POLL_MS);
+  }
+  return 1;
+}
+
+static int get_listening_socket(void) {
   char byte;
   int nodes = -1, broker = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  if (broker < 0 || connect(broker, (struct sockaddr *)&address, len) < 0 || recv_fd(broker, &byte, 1, &nodes, 0) != 1 || nodes < 0)
+  if (broker < 0 || !connect_to_broker(broker) || recv_fd(broker, &byte, 1, &nodes, 0) != 1 || nodes < 0)
     die("the fabric's init process did not respond");
   close(broker);
   fcntl(nodes, F_SETFL, O_NONBLOCK);
