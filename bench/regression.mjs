@@ -15,7 +15,7 @@
 //   firewall   nat-masquerade, which needs iptables, without a flag
 //   blank      `lab up` of one blank node, then `apt install haproxy`
 //   typed      the whole test of a keepalived pair that was typed into blank nodes, without the typing
-//   pacemaker  the same for a Pacemaker pair
+//   pacemaker  the same for a Pacemaker pair. It rightly exits with 1, because nothing watches its web server
 //   hold-9     a lost director behind three switches, with a BGP hold time of 9 s
 //   hold-180   the same with FRR's default of 180 s
 //   images     building the node image; it removes all of lvslab's images first

@@ -88,6 +88,11 @@ export class PacketCapture extends PacketStore {
     return this.#hasExited;
   }
 
+  /** Whether more than half of the packets that it can hold are buffered. */
+  get isFillingUp(): boolean {
+    return this.size > this.#maxPackets / 2;
+  }
+
   /** The number of frames that the sink has received for each segment. */
   get frameCounts(): Record<string, number> {
     return Object.fromEntries(this.#segments.map(({ name, frameCount }) => [name, frameCount]));

@@ -142,6 +142,10 @@ export class Probes {
     return this.#changedDirectors.size > 0;
   }
 
+  get isExact(): boolean {
+    return this.#rates?.isExact === true;
+  }
+
   get isPaused(): boolean {
     return this.#pausedSinceUs !== undefined;
   }
@@ -276,7 +280,7 @@ export class Probes {
   }
 
   #getMinIntervalMs(series: ProbeSeries): number {
-    const maxHealthyMs = this.#rates?.isExact ? 0 : HEALTHY_INTERVAL_MS;
+    const maxHealthyMs = this.isExact ? 0 : HEALTHY_INTERVAL_MS;
     const maxMs = this.#failing.has(toKey(series)) ? Infinity : maxHealthyMs;
     return Math.max(this.#minIntervalMs, Math.min(this.#quietIntervalMs, maxMs));
   }

@@ -24,6 +24,8 @@ const MAX_SEPARATE_TABLE_READS = 20;
 const MAX_WATCHED_SLEEP_MS = 30_000;
 /** How often each probe and monitor looks at a lab during a longer wait, but at least once in `WATCH_MS`. */
 const READINGS_PER_SLEEP = 300;
+/** The time between two requests during a fault whose wait would overflow the capture. */
+const THROTTLED_INTERVAL_MS = 1000;
 
 /**
  * Returns when to look at the recording again, in a wait that has lasted this long. That affects when the wait ends, but not
@@ -52,12 +54,15 @@ export class Testbed extends Recorder {
     createHeartbeatCollector(this, name),
   );
   readonly #monitors = createMonitors(this, { minIntervalMs: getTableIntervalMs(this.lab) });
+  readonly #capture: RecorderOptions['capture'];
   #followsContract = false;
+  #throttledSinceMs: number | undefined;
   /** The least time between two readings of a monitor: while nothing happens, and during a long sleep. */
   readonly #readingIntervalsMs = { quiet: 0, sleep: 0 };
 
   constructor(engine: Engine, running: RunningLab, signal: AbortSignal, options: TestbedOptions) {
     super(engine, running, signal, options);
+    this.#capture = options.capture;
     this.evidence = options.evidence;
     this.emit = options.emit;
     this.bootTimeoutMs = options.bootTimeoutMs;
@@ -77,6 +82,24 @@ export class Testbed extends Recorder {
   #setQuietInterval(intervalMs: number): void {
     this.probes.setQuietInterval(intervalMs);
     this.#setReadingInterval('quiet', Math.min(intervalMs, HEALTHY_INTERVAL_MS));
+    if (intervalMs === 0) this.#endThrottling();
+  }
+
+  /** Slows down even the services that work, until the next event or deadline. A healthy lab and a stated limit keep their rate. */
+  #throttleIfCaptureFills(): void {
+    const isQuiet = this.#readingIntervalsMs.quiet > 0;
+    if (!isQuiet || !this.#capture.isFillingUp || this.#throttledSinceMs !== undefined) return;
+    if (this.probes.isExact || this.recording.faultsAt().length === 0) return;
+    this.#throttledSinceMs = this.clock.nowMs();
+    this.probes.setMinInterval(THROTTLED_INTERVAL_MS);
+  }
+
+  #endThrottling(): void {
+    if (this.#throttledSinceMs === undefined) return;
+    const durationMs = this.clock.nowMs() - this.#throttledSinceMs;
+    this.#throttledSinceMs = undefined;
+    this.probes.setMinInterval(0);
+    this.record({ kind: 'slowdown', timeUs: this.recording.nowUs, durationMs, intervalMs: THROTTLED_INTERVAL_MS });
   }
 
   #setSleepInterval(intervalMs: number): void {
@@ -100,12 +123,14 @@ export class Testbed extends Recorder {
   /** Like `sync`, but also brings tables and routes up to date. Set `afterAction` if a command may have changed them. */
   async refresh({ afterAction = false } = {}): Promise<void> {
     await this.sync();
+    this.#endThrottling();
     if (this.#refreshesMonitors) await Promise.all(this.#monitors.map((monitor) => monitor.refresh(afterAction)));
   }
 
   /** A cheaper `refresh` for use during a wait. The latest table or route change may be missing, so nothing is final. */
   async advance(): Promise<void> {
     await this.sync();
+    this.#throttleIfCaptureFills();
     if (this.#refreshesMonitors) await Promise.all(this.#monitors.map((m) => m.isPrompt || m.refresh(false)));
   }
 
