@@ -149,6 +149,12 @@ describe('lab test --on kubernetes', () => {
     expect([code, stderr]).toEqual([2, expect.stringContaining(expectedMessage)]);
   });
 
+  it('asks for a saved lab in place of blank nodes', async () => {
+    await runLabOk(['init', 'typed', '--blank'], { cwd: folder, env });
+    const { code, stderr } = await runLab(['test', 'typed', '--on', 'kubernetes'], { cwd: folder, env });
+    expect([code, stderr]).toEqual([2, expect.stringContaining('run `lab save typed`')]);
+  });
+
   it.each([
     ['labs/web/note.txt', []],
     ['keepalived', ['--matrix', 'keepalived=image,./keepalived']],

@@ -13,6 +13,7 @@ import { pack } from 'tar-stream';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { realClock } from '../../../src/core/util/clock.ts';
 import {
+  addMachine,
   addPackages,
   BASE_TAG,
   CLI_IMAGE,
@@ -20,11 +21,12 @@ import {
   type Image,
   NODE_IMAGE,
 } from '../../../src/nodes/images/images.ts';
+import { UML_MODULES_IMAGE } from '../../../src/nodes/kernels/index.ts';
 import { readReports } from '../../../src/report/read.ts';
 import { createDockerEngine } from '../../../src/runtime/engine/docker.ts';
 import { ensureImages } from '../../../src/runtime/images/ensure-images.ts';
 import { pushImage } from '../../../src/runtime/images/registry.ts';
-import { type CliResult, ONE_AT_A_TIME, runLab, spawnLab } from '../../support/cli.ts';
+import { type CliResult, ONE_AT_A_TIME, runLab, runLabOk, spawnLab, writeLab } from '../../support/cli.ts';
 import { installFromConda } from '../../support/conda.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 import { LOOSE_FILES, VRRP_PASSWORD, writeOwnProject } from '../../support/own-project.ts';
@@ -123,7 +125,7 @@ async function prepareImages(): Promise<void> {
   };
   await Promise.all([
     // These pods cannot reach a Debian mirror to install HAProxy.
-    pushInOrder(NODE_IMAGE, addPackages(NODE_IMAGE, ['haproxy'])),
+    pushInOrder(NODE_IMAGE, addPackages(NODE_IMAGE, ['haproxy']), UML_MODULES_IMAGE, addMachine(UML_MODULES_IMAGE)),
     pushInOrder(CLI_IMAGE),
     saveSupportImage(),
   ]);
@@ -238,6 +240,27 @@ describe.skipIf(skipReason !== undefined)(`lab test --on kubernetes${skipReason 
     expect(job.outcome, job.output).toEqual(local.outcome);
     const runs = readReports(claim).map(({ lab, run }) => `${lab} ${run}`);
     expect(runs.sort()).toEqual(['own-web-1 1', 'own-web-1 2', 'own-web-2 1', 'own-web-2 2']);
+  }, 600_000);
+
+  it('tests a saved lab with blank nodes as a copy', async () => {
+    const lab = 'on-cluster-typed';
+    const nodes = {
+      client: { kind: 'client', lan: '10.53.0.9' },
+      lb: { kind: 'director', lan: '10.53.0.1', manual: true },
+    };
+    await runLabOk(['up', writeLab(folder, { lab, segments: { lan: '10.53.0.0/24' }, nodes } as never)]);
+    await runLabOk(['exec', lab, 'lb', '--', 'systemctl', 'start', 'nginx']);
+    await runLabOk(['save', lab, '--dir', join(cwd, 'saved')]);
+    await runLabOk(['down', lab]);
+    const args = ['test', './saved', '--seed', '7', '--repeat', '2', '--grep', 'correctly|lb is killed|rebooted'];
+    const [job, local] = await Promise.all([
+      runForVerdicts('typed-job', [...args, ...ON_CLUSTER, '--report']),
+      runForVerdicts('typed', [...args, '--report']),
+    ]);
+
+    expect(local.outcome.code, local.output).toBe(0);
+    expect(local.outcome.verdicts.join('\n')).toContain('reboot.persists rebooted director unprotected');
+    expect(job.outcome, job.output).toEqual(local.outcome);
   }, 600_000);
 
   it('removes the job and its Secret when cancelled', async () => {

@@ -4,6 +4,7 @@ import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { commandError, Failure } from '../../../core/errors/failure.ts';
 import type { Lab } from '../../../core/model/lab.ts';
+import { runsCustomCommand } from '../../../core/model/step.ts';
 import { getStateFolder } from '../../../core/util/folders.ts';
 import { recordAccesses } from '../../../core/util/safe-read.ts';
 import { estimateLabMemoryMb } from '../../../deploy/pool.ts';
@@ -129,9 +130,21 @@ function listLocalBuilds(options: TestCommandOptions): readonly string[] {
   return values.filter((value) => existsSync(value)).map((value) => resolve(value));
 }
 
+/** A task gets only files, so it would test empty nodes in place of those that run on this machine. */
+function assertNeedsNoTypedWork({ name, nodes, scenario }: Lab): void {
+  const blankNodes = nodes.filter(({ isBlank }) => isBlank);
+  const isConfigured = blankNodes.some((node) => node.restore !== undefined || runsCustomCommand(node, scenario));
+  if (blankNodes.length === 0 || isConfigured) return;
+  throw commandError(
+    `a pod cannot read what was typed into the blank nodes of "${name}"`,
+    `run \`lab save ${name}\`, and test the saved folder`,
+  );
+}
+
 /** Loads a lab as each of its tasks will. `name` is the one in the report. */
 function loadTasks(target: TestTarget, options: TestCommandOptions): readonly { name: string; lab: Lab }[] {
   const lab = loadLab(target.argument, target, { printWarnings: true });
+  assertNeedsNoTypedWork(lab);
   if (!options.matrix) return [{ name: lab.name, lab }];
   return expandMatrix(options.matrix, options).map((cell) => {
     const name = formatCellName(lab.name, cell);
