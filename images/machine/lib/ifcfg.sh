@@ -52,7 +52,7 @@ for suffix in '' $(sed -n 's/^IPADDR\([0-9]\+\)=.*/\1/p' "$file"); do
     echo "$action: $file: expected PREFIX$suffix or NETMASK$suffix for $address" >&2
     exit 1
   fi
-  ip address replace "$address/$mask" dev "$device" label "$label"
+  ip address replace "$address/$mask" broadcast "$(printenv "BROADCAST$suffix" || echo +)" dev "$device" label "$label"
 done
 for address in ${IPV6ADDR-} ${IPV6ADDR_SECONDARIES-}; do
   ip address replace "$address" dev "$device"

@@ -25,6 +25,11 @@ it('applies ifcfg files', async () => {
   expect(await type('lb', 'service network restart; ip address')).toContain(`${VIP}/32`);
 });
 
+it('gives an address its broadcast address', async () => {
+  const output = await type('rs', `${writeInterface('eth0:1', 'PREFIX=25')}; ifup eth0:1; ip address; ifdown eth0:1`);
+  expect(output).toContain(`${VIP}/25 brd 10.53.0.127`);
+});
+
 it.for([
   ['10.54.0.0/24', '# routes\n10.54.0.0/24 via 10.53.0.9 # office'],
   ['10.55.0.0/24', 'ADDRESS0=10.55.0.0\nNETMASK0=255.255.255.0\nGATEWAY0=10.53.0.9'],
