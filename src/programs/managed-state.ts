@@ -3,6 +3,7 @@
 import { KEEPALIVED } from '../core/model/step.ts';
 import { formatEndpoint, getHostPrefix, parseAddress } from '../core/net/cidr.ts';
 import { ImportNotes } from './common/notes.ts';
+import { resolvePortName } from './common/port-names.ts';
 import { flattenTree, listChildren, readAddressBlock } from './common/statements.ts';
 import { toProgramFiles } from './common/syntax.ts';
 import { PROTOCOL_OPTIONS } from './drivers/ipvsadm.ts';
@@ -78,7 +79,7 @@ const MANAGERS: readonly Manager[] = [
     paths: LDIRECTORD_PATHS,
     read: (files) => ({
       ipvsadmSelectors: findAll(files, LDIRECTORD_PATHS, /^virtual6?\s*=\s*(\S+)/gm).flatMap((service) =>
-        ['-t', '-u', '-f'].map((option) => `${option} ${service}`),
+        ['-t', '-u', '-f'].map((option) => `${option} ${resolvePortName(service)}`),
       ),
     }),
   },

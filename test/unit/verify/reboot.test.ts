@@ -148,6 +148,12 @@ describe('a saved node', () => {
     expect(save({ ...KEEPALIVED, 'data-plane': commands }).match(/^(dpip|ipvsadm).*/gm)).toEqual([commands[1]]);
   });
 
+  it.each(['80', 'http'])('leaves a service on the port %s to ldirectord', (port) => {
+    const contents = [encode('/etc/ldirectord.cf', `virtual=10.0.0.100:${port}`)];
+    const state = { processes: ['7 - ldirectord'], contents, 'ipvs-table': ['-A -t 10.0.0.100:80 -s rr'] };
+    expect(save(state)).not.toContain('ipvsadm');
+  });
+
   it.each([
     ['pacemakerd', '/var/lib/pacemaker/cib/cib.xml', '<nvpair id="a" name="ip" value="10.0.0.100"/>'],
     ['heartbeat', '/etc/ha.d/haresources', 'lb1 IPaddr2::10.0.0.100/24/eth0 ldirectord'],
