@@ -95,6 +95,7 @@ services() {
   [ -e /proc/net/ip_vs ] || return 0
   section ipvs-table ipvsadm -Sn
   section ipvs-timeouts ipvsadm -L --timeout
+  section ipvs-sysctls sysctl net.ipv4.vs
 }
 
 programs() {
@@ -110,18 +111,75 @@ programs() {
   section daemons list_daemons
 }
 
-# Prints the configuration files that have changed since their program last read them, and the folders that have lost one.
+# Prints the Unix time at which a process started. The kernel counts it in hundredths of a second (proc_pid_stat(5)).
+print_start_time() {
+  awk -v now="$EPOCHREALTIME" 'NR == 1 { uptime = $1 } NR == 2 { printf "%.2f\n", now - uptime + $22 / 100 + 0.05 }' /proc/uptime "/proc/$1/stat"
+}
+
+# print_load_time NAME PID: prints the Unix time at which a program last read its files with success.
+print_load_time() {
+  case $1 in
+    # These start new workers, and keep the old ones if a reload fails. The others log a reload.
+    haproxy | nginx) print_start_time "$(pgrep -nxP "$2" "$1" || echo "$2")" ;;
+    *)
+      print_start_time "$2"
+      journalctl --quiet --unit "$1" --grep '(?i)reload|reconfigur' --lines 1 --output short-unix | awk '!/[Ff]ail/ { print $1 }'
+      ;;
+  esac | sort -n | tail -n 1
+}
+
+# Prints those of the paths on stdin that have changed since a Unix time.
+select_newer() {
+  tr '\n' '\0' | find -L -files0-from - -maxdepth 0 -newerct "@$1" 2> /dev/null || true
+}
+
+# Prints the main PID of each service that has unit files or environment files in /etc, followed by these. Only a restart applies them.
+list_unit_files() {
+  units=(/sys/fs/cgroup/system.slice/*.service)
+  systemctl show --property MainPID,FragmentPath,DropInPaths,EnvironmentFiles -- "${units[@]##*/}" | awk -v RS= -F '[= \n]' '{
+    paths = ""
+    for (i = 1; i <= NF; i++) if ($i == "MainPID") pid = $(i + 1); else if ($i ~ /^\/etc\//) paths = paths " " $i
+    if (pid > 0 && paths) print pid paths
+  }'
+}
+
+# Prints the files that the words on stdin name, absolutely or from the working directory, and the folders that they are listed from.
+resolve_paths() {
+  set -o noglob
+  set -- $(cat)
+  set +o noglob
+  for word; do
+    case $word in /dev/* | /proc/* | /sys/* | /run/* | /var/run/* | *log | *.pid | \* | .* | /\*) continue ;; esac
+    [[ $word == /* ]] || word=$PWD/$word
+    if [[ $word == "$PWD"/?* && -d $word ]]; then word=${word%/}/*; fi
+    if [[ $word == "$PWD"/*/*\** ]]; then echo "${word%/*}"; fi
+    for path in $word; do [ ! -f "$path" ] || echo "$path"; done
+  done
+}
+
+# list_inputs NAME PID: prints the paths that a program may read when it starts: its configuration, and whatever that names.
+list_inputs() {
+  cd "/etc/$1"
+  paths=$({ echo "$1.conf"; tr '\0 =' '\n' < "/proc/$2/cmdline"; } | resolve_paths | sort -u) previous=
+  while [ "$paths" != "$previous" ]; do
+    previous=$paths
+    words=$(grep -E '\.(conf|cfg)$|(-enabled|\.d)/' <<< "$paths" | xargs -rd '\n' grep -shv '^\s*[#!]' | tr -cs '[:alnum:]._/@+*-' '\n' | sort -u)
+    paths=$({ echo "$paths"; resolve_paths <<< "$words"; } | sort -u)
+  done
+  echo "$paths"
+  if awk '!/^(#|127\.|::1)/ { for (i = 2; i <= NF; i++) print $i }' /etc/hosts | grep -qxF -e "${words-}"; then echo /etc/hosts; fi
+}
+
+# Prints the files that have changed since their program last read them, and the folders that have lost one.
 list_unloaded_files() {
   # In virtual time, nobody can have edited one, and the files of an image may be from the future.
   [ -z "${LAB_VIRTUAL_TIME-}" ] || return 0
-  for name in keepalived haproxy nginx apache2 bird corosync; do
+  for name in keepalived haproxy nginx apache2 bird corosync conntrackd; do
     main=$(pgrep -ox $name) || continue
-    # Servers start new workers at a reload. The others log it.
-    pid=$(pgrep -oxP "$main" $name) || pid=$main
-    started=$(awk -v now="$EPOCHREALTIME" 'NR == 1 { up = $1 } NR == 2 { printf "%.2f", now - up + $22 / 100 + 0.05 }' /proc/uptime "/proc/$pid/stat") || continue
-    reloaded=$(journalctl --quiet --unit $name --grep '(?i)reload|reconfigur' --lines 1 --output short-unix | cut -d ' ' -f 1)
-    find -L /etc/$name -regextype posix-extended -regex '.*(\.(conf|cfg|map|lst|pem|crt|key)|/conf\.d|-enabled(/[^.].*)?)' \
-      -newerct "@$started" -newerct "@${reloaded:-0}" 2> /dev/null || true
+    list_inputs $name "$main" 2> /dev/null | select_newer "$(print_load_time $name "$main")"
+  done
+  list_unit_files | while read -r pid paths; do
+    select_newer "$(print_start_time "$pid")" <<< "${paths// /$'\n'}"
   done
 }
 
@@ -169,11 +227,32 @@ list_vrrp_faults() {
     awk '{ state[$1] = $3 } END { for (name in state) if (state[name] == "FAULT") print "a VRRP instance " name " in the FAULT state" }'
 }
 
-# The 18th field of `show stat` is the status (HAProxy's management guide, section 9.1).
-list_disabled_servers() {
-  for socket in $(ss -Hlxp | awk '/"haproxy"/ { sub(/\.[0-9]+\.tmp$/, "", $5); print $5 }'); do
-    socat -t 1 - "UNIX-CONNECT:$socket" <<< 'show stat' 2> /dev/null |
-      awk -F , '$18 ~ /^(MAINT|DRAIN|STOP|PAUSED)$/ { print $1 "/" $2 " in the state " $18 " of HAProxy" }'
+# ask_haproxy SOCKET COMMAND: the master's socket passes a command to a worker only after a prefix (management guide, section 9.4).
+ask_haproxy() {
+  if [[ $1 == *master* ]]; then set -- "$1" "@1 $2"; fi
+  socat -t 1 - "UNIX-CONNECT:$1" <<< "$2" 2> /dev/null || true
+}
+
+# Prints what HAProxy's runtime API can change: the state, weight, limit and address of each server, and the patterns from files.
+list_haproxy_state() {
+  # The socket from which it logs has no path.
+  socket=$(ss -Hlxp | awk '/"haproxy"/ && $5 ~ /^\// { sub(/\.[0-9]+\.tmp$/, "", $5); print $5 }' | sort | head -n 1)
+  [ -n "$socket" ] || return 0
+  # The columns are those of the management guide, section 9.1. Type 2 is a server.
+  ask_haproxy "$socket" 'show stat' | awk -F , '
+    NR == 1 { for (i = 1; i <= NF; i++) column[$i] = i; next }
+    NF < 2 { next }
+    { name = "HAProxy with " $1 "/" $2; status = $column["status"] }
+    status ~ /^(MAINT|DRAIN|STOP|PAUSED)$/ { print name " in the state " status }
+    $column["type"] != 2 { next }
+    { print name " at " $column["addr"] }
+    !$column["check_rise"] { print name " unchecked" }
+    "uweight" in column { print name " at weight " $column["uweight"] }
+    $column["slim"] { print name " at maxconn " $column["slim"] }'
+  for kind in acl map; do
+    for file in $(ask_haproxy "$socket" "show $kind" | awk -F '[()]' '/^[0-9-]+ \(\// { print $2 }'); do
+      echo "HAProxy with the same entries of $file (checksum $(ask_haproxy "$socket" "show $kind $file" | cut -d ' ' -f 2- | cksum | cut -d ' ' -f 1))"
+    done
   done
 }
 
@@ -193,7 +272,7 @@ others() {
   processes=$(ps -e -o stat=,comm=)
   awk '$1 ~ /^T/ { print "a stopped " $2 " process" }' <<< "$processes"
   [[ $processes != *' keepalived'* ]] || list_vrrp_faults
-  [[ $processes != *' haproxy'* ]] || list_disabled_servers
+  [[ $processes != *' haproxy'* ]] || list_haproxy_state
   [[ $processes != *' pacemakerd'* ]] || report "a fail count or a standby in Pacemaker's status" list_pacemaker_attributes
 }
 
@@ -223,4 +302,6 @@ files() {
   section shadow cat /etc/shadow
 }
 
+# A node has one CPU, and the scripts that keepalived tracks must not time out.
+[ ! -e /lab/guest ] || renice --priority 10 $$ > /dev/null
 "$@"

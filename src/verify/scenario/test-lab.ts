@@ -158,16 +158,20 @@ async function planRun(
     return { ...run, lab, clock: await chooseClock(host, lab, run, alreadyRunning || keep) };
   }
   const defaultSeed = run.seed ?? run.defaultSeed ?? createSeed();
+  const startMs = performance.now();
   try {
     const copy = await copyLab(host, run.lab, { ...run, seed: defaultSeed, emit, signal });
     const lab = selectDiscoveredSteps(copy.discovered, run.grep);
     const original = { lab: run.lab, alreadyRunning, keep };
-    return { ...run, lab, clock, defaultSeed, copy, original, alreadyRunning: false, keep: false };
+    return { ...run, lab, clock, defaultSeed, startMs, copy, original, alreadyRunning: false, keep: false };
   } catch (error) {
     if (!(error instanceof GuestFailure) || clock !== 'auto') return { ...run, clock: 'real', planFailure: error };
     const realTimeReason = toRealTimeReason(error, collectLabSecrets(run.lab));
-    emit({ type: 'note', text: `${run.lab.name}: ${realTimeReason}; testing the lab itself, in real time` });
-    return { ...run, clock: 'real', realTimeReason };
+    emit({
+      type: 'note',
+      text: `${run.lab.name}: ${realTimeReason}; testing the lab itself, in real time, which restarts its programs`,
+    });
+    return { ...run, clock: 'real', startMs, realTimeReason };
   }
 }
 
@@ -208,6 +212,8 @@ interface PlannedRun extends TestRun, Pick<Report, 'realTimeReason'> {
   readonly virtualFailure?: Failure | undefined;
   /** Set to run only this part of the scenario, counted from 0. */
   readonly part?: number;
+  /** The value of `performance.now()` before the original nodes were read. */
+  readonly startMs?: number;
   /** Set if the lab is a copy. `original` then has what a test of the lab itself would need. */
   readonly copy?: LabCopy | undefined;
   readonly original?: Pick<TestRun, 'lab' | 'alreadyRunning' | 'keep'> | undefined;
@@ -227,7 +233,7 @@ class LabTest {
   readonly #seed: number;
   readonly #evidence: Evidence;
   readonly #recordingFiles: readonly string[];
-  readonly #startMs = performance.now();
+  readonly #startMs: number;
   readonly #started = new Date().toISOString();
   readonly #results: CheckResult[] = [];
   readonly #leftoverChanges: string[] = [];
@@ -251,6 +257,7 @@ class LabTest {
     this.#run = run;
     this.#emit = emit;
     this.#signal = signal;
+    this.#startMs = run.startMs ?? performance.now();
     this.#seed = run.seed ?? run.defaultSeed ?? createSeed();
     this.#lab = run.clock === 'real' ? run.lab : splitScenario(withSharedKernel(run.lab));
     this.#failedNodes = [this.#lab.proxyRejection?.node ?? []].flat();

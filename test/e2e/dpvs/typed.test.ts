@@ -47,4 +47,9 @@ describe.skipIf(drivers.dpvs.checkBuild() !== undefined)('a blank DPVS director'
     await saveAndRestart();
     await expectContract(0, /pass service\.synproxy/);
   });
+
+  it('is not rebooted, so --strict cannot pass it', async () => {
+    const { code, stdout } = await runLab(['test', LAB, '--strict', '--grep', 'rebooted']);
+    expect([code, stdout]).toEqual([3, expect.stringContaining('only a copy is rebooted')]);
+  });
 });
