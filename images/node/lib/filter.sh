@@ -23,7 +23,8 @@ add_nft_filter() {
     reset) rules="tcp dport { $ports } counter reject with tcp reset;" ;;
     silence) rules="tcp dport { $ports } ip length > $headers counter drop; tcp dport { $ports } ip6 length > $headers counter drop;" ;;
   esac
-  printf 'table inet %s { chain input { type filter hook input priority 0; %s }; }' "$name" "$rules" | nft -f -
+  # A server on a director gets its packets from IPVS, which translates their port at priority 99 (ip_vs_core.c).
+  printf 'table inet %s { chain input { type filter hook input priority 100; %s }; }' "$name" "$rules" | nft -f -
   nft list table inet "$name" | grep counter
 }
 

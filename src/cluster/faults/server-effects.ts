@@ -30,10 +30,16 @@ function closesPort({ node, amount }: Fault, { protocol }: VirtualService, serve
 }
 
 /** Returns whether a fault affects a real server, but not the load balancer if that runs on the same node. */
-export function affectsOnlyRealServer(lab: Lab, service: VirtualService, { kind, node, program }: Fault): boolean {
+export function affectsOnlyRealServer(lab: Lab, service: VirtualService, fault: Fault): boolean {
+  const { kind, node } = fault;
   if (!service.realServers.some((r) => r.node === node)) return false;
   if (getNode(lab, node).kind !== 'director' || faultDefinitions[kind].targetKind === 'server') return true;
-  return program !== undefined && program === findServerProgram(lab, service, node);
+  return targetsServerProgram(lab, service, fault);
+}
+
+/** Returns whether a fault hits only the program or the port of a server. A director on the same node keeps checking it. */
+export function targetsServerProgram(lab: Lab, service: VirtualService, { kind, node, program }: Fault): boolean {
+  return kind === 'close' || (program !== undefined && program === findServerProgram(lab, service, node));
 }
 
 /** Returns the real servers of a service that cannot serve new connections while a fault is active. */

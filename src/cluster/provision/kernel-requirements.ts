@@ -62,6 +62,7 @@ export function getKernelRequirements(lab: Lab, node: LabNode): readonly KernelR
   const twosService = lab.services.find((s) => s.scheduler === 'twos');
   if (twosService && node.kind === 'director') add('twos', `service ${twosService.name} uses it`);
   if (node.hasFirewall) add('netfilter', 'it loads firewall rules');
+  if (hasTranslatedLocalServer(lab, node)) add('netfilter', 'only nftables can close the port of its own real server');
   if (node.isBlank) add('netfilter', 'it is a blank node');
   for (const need of node.needs) add(need, 'the lab file requires it');
   for (const need of OPTIONAL_KERNEL_FEATURES) {
@@ -81,6 +82,14 @@ export function getKernelRequirements(lab: Lab, node: LabNode): readonly KernelR
     }
   if (commands.some((line) => ARPTABLES_COMMAND.test(line))) add('arptables', `${node.setup?.path} calls it`);
   return uniqueBy(requirements, ({ need }) => need);
+}
+
+/** A filter of traffic control would see only the port of the service. */
+function hasTranslatedLocalServer({ services }: Lab, { name, kind }: LabNode): boolean {
+  if (kind !== 'director') return false;
+  return services.some(({ port, realServers }) =>
+    realServers.some((server) => server.node === name && server.port !== port),
+  );
 }
 
 function findGlobalSysctl({ sysctls, setup, restore, keepalived, files, programs = [] }: LabNode): string | undefined {

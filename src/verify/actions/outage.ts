@@ -1,5 +1,10 @@
 import { faultDefinitions } from '../../cluster/faults/definitions.ts';
-import { isNodeResponsive, listDisabledServers, mayPinClients } from '../../cluster/faults/server-effects.ts';
+import {
+  isNodeResponsive,
+  listDisabledServers,
+  mayPinClients,
+  targetsServerProgram,
+} from '../../cluster/faults/server-effects.ts';
 import { getAnyService, getDirectors, getNode, getRealServerName } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { isVirtualService, type Service, type VirtualService } from '../../core/model/service.ts';
@@ -137,7 +142,8 @@ function readDeadServers(recording: Recording, phase: Phase, { name }: Service) 
   const isDrained = faultDefinitions[fault.kind].getServerEffect(fault) === 'draining';
   // These schedulers keep servers in reserve, so a weight does not imply traffic.
   if (!service || heals || isDrained || ['fo', 'ovf'].includes(service.scheduler)) return { untilUs: 0 };
-  const directors = getActiveDirectors(recording, service).filter((d) => d.name !== fault.node);
+  const keepsBalancing = ({ name }: LabNode) => name !== fault.node || targetsServerProgram(lab, service, fault);
+  const directors = getActiveDirectors(recording, service).filter(keepsBalancing);
   const weights = listDisabledServers(lab, service, fault).flatMap((r) =>
     getServerWeights(recording, service, getRealServerName(r), directors),
   );

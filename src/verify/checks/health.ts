@@ -1,5 +1,5 @@
 import { faultDefinitions } from '../../cluster/faults/definitions.ts';
-import { findServerProgram } from '../../cluster/faults/server-effects.ts';
+import { targetsServerProgram } from '../../cluster/faults/server-effects.ts';
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import { addBudgets, createBudget } from '../../core/model/budget.ts';
 import { DNS_TYPE_CODES } from '../../core/model/keywords.ts';
@@ -438,8 +438,7 @@ export function buildHealthTimingCheck(
   };
   const evaluate = (recording: Recording): Evaluation => {
     const keepsChecking = ({ name }: LabNode) =>
-      !affected.includes(name) ||
-      (name === fault.node && fault.program === findServerProgram(recording.lab, service, name));
+      !affected.includes(name) || (name === fault.node && targetsServerProgram(recording.lab, service, fault));
     const directors = getHealthCheckingDirectors(recording, service).filter(keepsChecking);
     const results = directors.map(({ name }) => evaluateDirector(recording, name));
     const [slowest] = results.toSorted((a, b) => (b.metrics?.['durationMs'] ?? 0) - (a.metrics?.['durationMs'] ?? 0));

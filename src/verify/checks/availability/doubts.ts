@@ -95,7 +95,9 @@ function findUnexercised({ recording, phase, allowance: { service, client } }: O
 export function hasMissedTarget(seen: OutageObservation): boolean {
   const { nodes, isHiddenFromProbe } = findUnexercised(seen);
   const { fault, heals } = seen.phase;
-  return !heals && !isGraceful(fault) && (isHiddenFromProbe || nodes.includes(fault.node));
+  // Responses name the node of their server, but not its port.
+  const usesOtherPort = fault.kind === 'close' && seen.outage.lost.length === 0 && seen.deadServers.untilUs > 0;
+  return !heals && !isGraceful(fault) && (isHiddenFromProbe || usesOtherPort || nodes.includes(fault.node));
 }
 
 /** The limit of a step says nothing if the probe's requests avoided the fault, which those of other clients do not. */
@@ -109,7 +111,7 @@ function findMissedTarget(seen: OutageObservation): Doubt | undefined {
   const isOnPath = createFaultPathTest(recording, allowance, phase.fault, { startUs });
   if (outage.lost.some((request) => isOnPath([request]))) return undefined;
   return {
-    text: `the address of ${allowance.client} is not hashed to ${phase.fault.node}, as others are; give it another one`,
+    text: `the address of ${allowance.client} is not hashed to ${phase.fault.node}, as others are; select ${allowance.service.name} in a step of its own`,
   };
 }
 
