@@ -39,8 +39,11 @@ function listVirtualServerItems({ config }: ImportedDirector, lab: Lab): readonl
   });
 }
 
-function listVrrpItems({ config }: ImportedDirector): readonly Item[] {
-  return config.instances.map(({ location }) => ({ kind: 'instance', ...location, services: [] }));
+function listVrrpItems({ config }: ImportedDirector, { cluster }: DeriveContext): readonly Item[] {
+  return config.instances.map((own) => {
+    const shared = cluster.sharedInstances.find(({ members }) => members.some(({ instance }) => instance === own));
+    return { kind: 'instance', ...own.location, services: [], ...(shared && { instance: shared.name }) };
+  });
 }
 
 function listProxyItems(proxy: DerivedProxy, lab: Lab): readonly Item[] {
@@ -172,7 +175,7 @@ export function buildSourceMap(lab: Lab, context: DeriveContext): SourceMap {
   const place = (node: string, ...lists: (readonly Item[])[]) =>
     lists.flat().map((item) => withDisplayPath({ node, ...item }));
   const all = [
-    ...given.flatMap((d) => place(d.name, listVrrpItems(d), listVirtualServerItems(d, lab))),
+    ...given.flatMap((d) => place(d.name, listVrrpItems(d, context), listVirtualServerItems(d, lab))),
     ...context.proxies
       .filter(({ node }) => !directors.some(({ name, derived }) => derived && name === node))
       .flatMap((proxy) => place(proxy.node, listProxyItems(proxy, lab))),

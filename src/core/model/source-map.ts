@@ -14,6 +14,8 @@ export interface SourceItem extends SourceLine {
   readonly services: readonly string[];
   /** The node of a server, or of the server that a health check watches. */
   readonly server?: string;
+  /** The name of a VRRP instance in the lab. */
+  readonly instance?: string;
 }
 
 /** A statement that another director does not have in the same form. */

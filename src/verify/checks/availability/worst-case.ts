@@ -1,7 +1,7 @@
 // An outage can be within its timers and still be far too long.
 
 import type { Lab } from '../../../core/model/lab.ts';
-import { getNode } from '../../../core/model/lookup.ts';
+import { getNode, getServiceVrrpInstances } from '../../../core/model/lookup.ts';
 import type { SourceItem } from '../../../core/model/source-map.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import type { OutageObservation } from '../../actions/outage.ts';
@@ -58,11 +58,11 @@ function describeRemedy({ phase, allowance }: OutageObservation): string {
     const file = getNode(lab, fault.node).routing?.file.path;
     return describe(TIMERS.routing, file === undefined ? undefined : { file, line: 1 });
   }
-  if (failovers.length > 0)
-    return describe(
-      TIMERS.vrrp,
-      items.find(({ kind }) => kind === 'instance'),
-    );
+  if (failovers.length > 0) {
+    const moving = getServiceVrrpInstances(lab, allowance.service).map(({ name }) => name);
+    const instances = items.filter(({ kind, instance }) => kind === 'instance' && moving.includes(instance ?? ''));
+    return describe(TIMERS.vrrp, instances.find(({ node }) => node === fault.node) ?? instances[0]);
+  }
   const service = items.find(({ kind, services }) => kind === 'service' && services.includes(allowance.service.name));
   return describe(TIMERS.health, service);
 }
