@@ -324,7 +324,12 @@ function explainMisroutedReply(incident: Incident): readonly Suspect[] {
   const { recording, failure } = incident;
   const timeUs = failure.frames?.find(({ unexpected }) => unexpected)?.timeUs;
   const [reply] = toHops(recording, timeUs ? recording.packets({ startUs: timeUs, endUs: timeUs }) : []);
-  return reply && 'dst' in reply.frame ? incident.findBadRoutes([reply.from], reply.frame.dst, () => true) : [];
+  if (!reply || !('dst' in reply.frame)) return [];
+  const { src, dst } = reply.frame;
+  const vip = incident.service?.vip;
+  if (!failure.id.endsWith('.bypass') || src === vip) return incident.findBadRoutes([reply.from], dst, () => true);
+  const text = `the server replies from ${src} instead of VIP ${vip}; it must bind the VIP`;
+  return [{ cause: 'reply-source', node: reply.from, text }];
 }
 
 function explainMissingOutage({ fault, target }: Incident): readonly Suspect[] {
