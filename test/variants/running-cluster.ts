@@ -1,5 +1,5 @@
 /** Clusters whose files mislead: only the running programs, or a client that uses the failed part, show the right verdict. */
-import { renderTrackingPair, renderVirtualServer } from '../support/keepalived-configs.ts';
+import { renderInstance, renderTrackingPair, renderVirtualServer } from '../support/keepalived-configs.ts';
 import { type Files, HAPROXY_CFG, writeOwnFiles } from '../support/own-files.ts';
 import { expectOutput, type Variant } from '../support/variant.ts';
 
@@ -80,6 +80,42 @@ scenario:
   - contract: web
   - fault: { inject: 'cut:lb', outage: until-healed }
 `;
+
+/** A director whose two real servers are other ports of itself. */
+function renderLocalServers(): Files {
+  const servers = ['10.40.0.100', '10.40.0.100'];
+  const conf = renderVirtualServer('lb_kind NAT\n  delay_loop 4\n  persistence_timeout 600', '10.40.0.100', servers)
+    .replace(/(real_server \S+) 80 /, '$1 8080 ')
+    .replace(/(real_server \S+) 80 /, '$1 8081 ');
+  return { 'a.conf': conf };
+}
+
+/** A proxy with a VIP on each of two networks, which admits only the clients of the first. */
+function renderAllowList(): Files {
+  const outside = renderInstance(100, 'interface eth1\n  virtual_router_id 41', 'OUTSIDE', '10.41.0.100/24');
+  const rule = '  tcp-request connection reject unless { src 10.40.0.0/24 }\n';
+  return { 'a.conf': renderInstance(100) + outside, 'haproxy.cfg': HAPROXY_CFG.replace(/bind .*/, 'bind :80') + rule };
+}
+
+/** A socket that is bound to every address replies from the one that the route chooses. */
+function renderWildcardServer(): Files {
+  const lab = `lab: wildcard-server
+segments: { lan: 10.40.0.0/24 }
+nodes:
+  client: { kind: client, lan: 10.40.0.48, routes: { ${ROUTED_VIP}/32: 10.40.0.11 } }
+  lb: { kind: director, lan: 10.40.0.11 }
+  rs1:
+    kind: realserver
+    lan: 10.40.0.21
+    manual: true
+    setup: ./setup.sh
+    packages: [socat]
+    programs: { peer: { command: 'socat SCTP4-LISTEN:2905,fork EXEC:cat' } }
+services:
+  m3ua: { vip: ${ROUTED_VIP}, port: 2905, protocol: sctp, mode: dr, reals: { rs1: 1 } }
+`;
+  return { 'lab.yaml': lab, 'setup.sh': `#!/bin/sh\nip address add ${ROUTED_VIP}/32 dev lo\n` };
+}
 
 const CASES: readonly Case[] = [
   {
@@ -185,6 +221,35 @@ const CASES: readonly Case[] = [
     steps: 'is written',
     code: 0,
     output: [/failing-ready_sh is written on lb1/, /script \/opt\/ready\.sh: \/opt\/etcd\/etcdctl does not exist/],
+  },
+  {
+    title: 'a stopped proxy is not tested if its tracker is missing',
+    files: { ...renderTrackingPair('/opt/ready.sh'), 'haproxy.cfg': TWO_SERVERS },
+    steps: 'haproxy on lb1 (is stopped|is killed|hangs)|is written',
+    code: 0,
+    output: [/\[1\/1\].*is written/, /a stopped, killed or hung proxy: only your own \/opt\/ready\.sh/],
+  },
+  {
+    title: 'a closed port of a server on the director refuses its clients',
+    live: true,
+    files: renderLocalServers(),
+    steps: 'when port 808. of lb1 is closed$',
+    code: 0,
+    output: [/pass health\.removed/, /close:lb1=8080 +not measured/, /close:lb1=8081 +[\d.]+ m?s/],
+  },
+  {
+    title: 'a client that a proxy rejects need not reach its other VIP',
+    files: renderAllowList(),
+    steps: 'port80 responds',
+    code: 3,
+    output: [/10\.41\.0\.100:80\/ gets no response/],
+  },
+  {
+    title: 'an SCTP server does not bind the VIP',
+    files: renderWildcardServer(),
+    steps: '.',
+    code: 1,
+    output: [/Diagnosis.*replies from 10\.40\.0\.21 instead of VIP 203\.0\.113\.5; it must bind the VIP/],
   },
   {
     title: 'a tracker that misspells a command gets none',

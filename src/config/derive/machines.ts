@@ -161,6 +161,32 @@ function findUnknownTimers(lab: Lab, service: Service, topology: Topology): Unkn
   };
 }
 
+/**
+ * Lists the real servers that the daemons' files leave out. A table, or a program without a reader, cannot show that: a health
+ * check may have removed the server.
+ */
+function listUnconfiguredServers(lab: Lab, { cluster, machines }: Topology): readonly string[] {
+  const tables = machines.map(({ files }) => files['ipvsadm']);
+  const virtualServers = cluster.directors.flatMap(({ config }) => config.services);
+  const backends = cluster.directors.flatMap(({ proxy }) => proxy?.backends ?? []);
+  const hosts = [
+    ...virtualServers.flatMap(listServers).map(({ address }) => address.text),
+    ...backends.flatMap(({ servers }) => servers).map(({ host }) => host),
+  ];
+  const isFromTable = virtualServers.some(({ location }) => tables.includes(location.file));
+  const hasUnknownServers = lab.blackBoxServices?.some((service) => service.backends === undefined);
+  const hasHostNames = hosts.some((host) => !parseAddress(host));
+  if (hosts.length === 0 || isFromTable || hasUnknownServers || hasHostNames) return [];
+  return lab.nodes
+    .filter((node) => node.kind === 'realserver' && !hosts.some((host) => hasAddress(node, host)))
+    .map(({ name }) => name);
+}
+
+function describeUnconfiguredServer(node: string): FileFinding {
+  const actual = `${node} gets no requests, because no director's file names it; add it, or give it \`kind: host\``;
+  return { id: 'files.safe', subject: node, verdict: 'unprotected', actual };
+}
+
 /** Lists the real servers that no virtual service uses, each with the ports that a proxy's files name. */
 function listRequiredServers(lab: Lab, topology: Topology): readonly RequiredServer[] {
   const balancers = listBalancers(topology).map(({ node }) => node);
@@ -251,9 +277,14 @@ export function withMachineFacts(resolved: Lab, context: DeriveContext): Lab {
     movesWithVip(lab, service, context) ? { ...service, suspends: 'table' } : service;
   const timeouts = lab.timeouts ?? listBalancers(context).find((machine) => machine.timeouts)?.timeouts;
   // Without a service, the scenario may be what configures the nodes.
-  const requiredServers = listServices(lab).length > 0 ? listRequiredServers(lab, context) : [];
+  const servers = listServices(lab).length > 0 ? listRequiredServers(lab, context) : [];
+  const unconfigured = listUnconfiguredServers(lab, context).filter((name) =>
+    servers.some(({ node }) => node === name),
+  );
+  const requiredServers = servers.filter(({ node }) => !unconfigured.includes(node));
   return {
     ...lab,
+    findings: [...(lab.findings ?? []), ...unconfigured.map(describeUnconfiguredServer)],
     services: lab.services
       .map((service) => withAppDetection(service, context))
       .map(withTimers)

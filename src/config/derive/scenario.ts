@@ -20,7 +20,7 @@ import {
   listRoutedDirectors,
   listServices,
 } from '../../core/model/lookup.ts';
-import { lacksKeepalivedUnit } from '../../core/model/machine.ts';
+import { hasTypedWork, lacksKeepalivedUnit } from '../../core/model/machine.ts';
 import { dropsClientsWhenDrained, getSchedulableServers } from '../../core/model/scheduling.ts';
 import { isVirtualService, type VirtualService } from '../../core/model/service.ts';
 import type { SnatRule } from '../../core/model/snat.ts';
@@ -30,9 +30,8 @@ import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { isInNetwork } from '../../core/net/cidr.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { listGroups, uniqueBy } from '../../core/util/lists.ts';
-import { readFileText } from '../../nodes/base/node-config.ts';
 import { splitEndpoint } from '../../programs/common/proxy-config.ts';
-import { getProxyProgram, getRoutingProgram } from '../../programs/index.ts';
+import { findProgramByProcess, getProxyProgram, getRoutingProgram } from '../../programs/index.ts';
 import type { ImportedDirector } from '../import/cluster.ts';
 import { hasUnmanagedVip } from '../import/obstacles.ts';
 import type { DeriveContext } from './context.ts';
@@ -133,7 +132,15 @@ function listFaultSteps(context: ScenarioContext): readonly FaultStep[] {
     ...buildProxyMaintenanceSteps(serverSteps, context),
   ];
   // The only server of a service is also all its servers.
-  return uniqueBy(steps, (step) => JSON.stringify([listStepFaults(step), step.master, step.during]));
+  const distinct = uniqueBy(steps, (step) => JSON.stringify([listStepFaults(step), step.master, step.during]));
+  return distinct.toSorted((a, b) => Number(mayDiscardTypedState(lab, a)) - Number(mayDiscardTypedState(lab, b)));
+}
+
+/** A restart or a reload can repair what is wrong only in a program's memory, so the other faults must come first. */
+function mayDiscardTypedState(lab: Lab, step: FaultStep): boolean {
+  return listStepFaults(step).some(
+    ({ node, program }) => program !== undefined && isDirector(lab, node) && hasTypedWork(getNode(lab, node)),
+  );
 }
 
 function createRowStep(row: FaultRow, context: ScenarioContext): readonly FaultStep[] {
@@ -190,12 +197,11 @@ function buildReloadSteps(context: ScenarioContext): readonly FaultStep[] {
   return [...targets, ...listRoutingDaemons(lab)].flatMap((target) => createFaultStep(lab, `reload:${target}`));
 }
 
-/** Lists the routing daemons that run the user's files, as `NODE/PROGRAM`. Files that differ only in their numbers count once. */
+/** Lists the routing daemons that run the user's files, as `NODE/PROGRAM`. */
 function listRoutingDaemons({ nodes }: Lab): readonly string[] {
   // On a blank node, a reload would discard what was only typed into vtysh.
   const daemons = nodes.flatMap(({ name, routing, isBlank }) => (routing && !isBlank ? { name, ...routing } : []));
-  const distinct = uniqueBy(daemons, ({ file }) => readFileText(file).replaceAll(/\d+/g, ''));
-  return distinct.map(({ name, program }) => `${name}/${getRoutingProgram(program).reloader?.process ?? program}`);
+  return daemons.map(({ name, program }) => `${name}/${getRoutingProgram(program).reloader?.process ?? program}`);
 }
 
 /** Makes one real server fail its health checks while it keeps serving, which shows what happens to its connections. */
@@ -348,9 +354,36 @@ function buildSnatTakeoverSteps(lab: Lab): readonly Step[] {
   });
 }
 
+/** Returns the script that decides the outcome of a step, if the lab has only a stand-in for it. */
+function findDecidingStandIn(lab: Lab, step: Step, dependencies: readonly Dependency[]): string | undefined {
+  if (step.kind !== 'fault' || step.faults.length > 1) return undefined;
+  const [{ kind, node, program = '' }] = step.faults;
+  const hitsProxy = findProgramByProcess(program)?.role === 'proxy';
+  if (!hitsProxy || kind === 'reload') return undefined;
+  const standIns = dependencies.filter((one) => one.replacedScript !== undefined && (one.node ?? node) === node);
+  const instances = groupByPossibleMaster(lab).get(node) ?? [];
+  const scripts = instances.map(({ name }) => standIns.find((one) => one.instances.includes(name))?.replacedScript);
+  // An instance that does not track the script stays with a dead proxy, whatever the script does.
+  return scripts.includes(undefined) ? undefined : scripts[0];
+}
+
+/** Lists as not tested the faults that only a tracker's stand-in would notice. */
+function omitStandInSteps(lab: Lab, dependencies: readonly Dependency[]): Lab {
+  const scripts = lab.scenario.map((step) => findDecidingStandIn(lab, step, dependencies));
+  const texts = [...new Set(scripts)]
+    .filter((script) => script !== undefined)
+    .map((script) => `a stopped, killed or hung proxy: only your own ${script} can show whether the VIP moves`);
+  return {
+    ...lab,
+    scenario: lab.scenario.filter((_, i) => scripts[i] === undefined),
+    caveats: { ...lab.caveats, untested: [...(lab.caveats?.untested ?? []), ...texts] },
+  };
+}
+
 /** Returns a lab whose derived scenario also takes each dependency away from each master, whose instances must then move. */
-export function withDependencySteps(lab: Lab, dependencies: readonly Dependency[]): Lab {
-  if (!lab.hasDerivedScenario) return lab;
+export function withDependencySteps(original: Lab, dependencies: readonly Dependency[]): Lab {
+  if (!original.hasDerivedScenario) return original;
+  const lab = omitStandInSteps(original, dependencies);
   const injected = lab.scenario.flatMap(listStepFaults).map(({ text }) => text);
   const assumed = new Set(lab.caveats?.assumed);
   // What belongs to another director means nothing to a master that has its own of that kind. A script counts as a stand-in.

@@ -338,8 +338,10 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
     standIns: [...watched.standIns, ...absent.map(({ path }): StandIn => ({ kind: 'program', path }))],
     dependencies: [
       ...watched.dependencies,
-      ...missing.flatMap(({ tracker, instances }) =>
-        tracker ? { instances, fault: `write:NODE=${getFlagFile(tracker)}`, node: node.name } : [],
+      ...missing.flatMap(({ tracker, instances, path }) =>
+        tracker
+          ? { instances, fault: `write:NODE=${getFlagFile(tracker)}`, node: node.name, replacedScript: path }
+          : [],
       ),
     ],
     findings: given.flatMap(({ name, defect }): FileFinding | [] => {

@@ -153,9 +153,9 @@ export function isFtp({ port, protocol }: Pick<VirtualService, 'port' | 'protoco
   return port === 21 && protocol === 'tcp';
 }
 
-/** Returns whether the lab file enables an IPVS sysctl (`net.ipv4.vs.*`, see ipvs-sysctl.rst). */
-export function isIpvsSysctlEnabled({ sysctls }: Pick<LabNode, 'sysctls'>, name: string): boolean {
-  return Object.entries(sysctls).some(
+/** Returns whether an IPVS sysctl (ipvs-sysctl.rst) is enabled in the kernel of a blank node, or else by the lab file. */
+export function isIpvsSysctlEnabled(node: Pick<LabNode, 'sysctls' | 'ipvsSysctls'>, name: string): boolean {
+  return Object.entries(node.ipvsSysctls ?? node.sysctls).some(
     ([key, value]) => key.replaceAll('/', '.') === `net.ipv4.vs.${name}` && Number(value) !== 0,
   );
 }
@@ -254,9 +254,14 @@ export function getServiceClients(lab: Pick<Lab, 'nodes'>, { vip }: Pick<Service
 }
 
 /** Returns the clients that cannot reach any VIP, which indicates a configuration error. */
-export function findUnusedClients(lab: Pick<Lab, 'nodes' | 'services' | 'blackBoxServices'>): readonly LabNode[] {
+export function findUnusedClients(
+  lab: Pick<Lab, 'nodes' | 'services' | 'blackBoxServices' | 'vrrp'>,
+): readonly LabNode[] {
+  // A proxy can listen on a VIP that has no service in the lab, because it admits none of the clients there.
+  const proxyVips = lab.blackBoxServices?.length ? lab.vrrp.flatMap(({ addresses }) => addresses) : [];
   const isUsed = (client: LabNode) =>
-    listServices(lab).some((service) => getServiceClients(lab, service).includes(client));
+    listServices(lab).some((service) => getServiceClients(lab, service).includes(client)) ||
+    proxyVips.some(({ address }) => findSubnetLink(client, address));
   return lab.nodes.filter((n) => n.kind === 'client' && !isUsed(n));
 }
 

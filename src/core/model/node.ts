@@ -67,6 +67,8 @@ export interface LabNode {
   readonly isBlank?: true;
   /** Set if it is the copy of a blank node in virtual time, so that a fault cannot harm the user's work. */
   readonly isCopy?: true;
+  /** The values of `net.ipv4.vs.*` that were read from a blank node. */
+  readonly ipvsSysctls?: Readonly<Record<string, string>>;
   /** Set if its files and its `setup` come from a folder that mirrors a machine. */
   readonly isMirrored?: true;
   /** The script that restores a blank node's saved state at its first boot. */

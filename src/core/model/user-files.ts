@@ -53,6 +53,8 @@ export interface Dependency {
   readonly fault: string;
   /** Set if each director may have its own, as with a BFD peer or the stand-in of a missing script. */
   readonly node?: string;
+  /** The path of the tracked script, if the fault only makes its stand-in fail. */
+  readonly replacedScript?: string;
 }
 
 /** A verdict on a part of the user's files that is reached before the scenario begins. */

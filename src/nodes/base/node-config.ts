@@ -176,6 +176,7 @@ export function withEnvironment({ environment }: LabNode, command: readonly stri
 
 /** Returns whether the lab file or one of the user's scripts turns on a sysctl of `net.ipv4.vs`. */
 export function enablesIpvsSysctl(node: LabNode, name: string): boolean {
+  if (node.ipvsSysctls) return isIpvsSysctlEnabled(node, name);
   const assignment = new RegExp(`vs[./]${name} *= *["']?1|echo +["']?1["']? *>.*/vs/${name}\\b`);
   const files = [node.setup, node.keepalived, ...Object.values(node.files)];
   return (

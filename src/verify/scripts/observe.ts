@@ -105,7 +105,7 @@ async function observeOrReplace(engine: Engine, lab: Lab, options: ObserveOption
     const flagFile = `/run/failing-${basename(name).replaceAll(/\W/g, '_')}`;
     return {
       standIn: { kind: 'tracker', path: name, flagFile } as const,
-      dependency: { instances, fault: `write:NODE=${flagFile}` },
+      dependency: { instances, fault: `write:NODE=${flagFile}`, replacedScript: name },
       untested: `script ${name}: ${program} does not exist; add it with \`packages\` or \`files\` on the directors`,
     };
   });

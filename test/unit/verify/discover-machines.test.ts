@@ -6,12 +6,14 @@ import { loadLab } from '../../../src/app/library/load-lab.ts';
 import { findFault } from '../../../src/cluster/faults/enumerate.ts';
 import { withMachines } from '../../../src/config/read.ts';
 import { renderBlankTemplate } from '../../../src/config/template.ts';
-import { listServices } from '../../../src/core/model/lookup.ts';
+import { getNode, listServices } from '../../../src/core/model/lookup.ts';
 import { listStepFaults } from '../../../src/core/model/step.ts';
 import { toProgramLogLine } from '../../../src/nodes/base/journal.ts';
+import { enablesIpvsSysctl } from '../../../src/nodes/base/node-config.ts';
 import { parseKeepalivedLogLine } from '../../../src/programs/keepalived/log.ts';
 import { selectDiscoveredSteps } from '../../../src/verify/scenario/select-steps.ts';
 import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
+import { renderVirtualServer } from '../../support/keepalived-configs.ts';
 import { loadTypedLab, type MachineState } from '../../support/machines.ts';
 
 const VIP = '10.0.0.100';
@@ -85,9 +87,10 @@ describe('a cluster manager that has no reader', () => {
     expect(lab.blackBoxServices?.[0]?.unknownTimers).toMatchObject({ recoveryMs: 90_000, balancers: ['lb2', 'lb1'] });
     expect(lab.faults).toEqual([
       ...['cut:lb2', 'cut:lb1', 'cut:lb2@wan', 'cut:lb2@lan', 'cut:lb1@wan', 'cut:lb1@lan'],
-      ...['stop:lb2/haproxy', 'stop:lb1/haproxy', 'isolate:lb2'],
-      ...['stop:rs1/nginx', 'stop:rs2/nginx', 'cut:rs1', 'hang:rs1/nginx'],
+      ...['isolate:lb2', 'stop:rs1/nginx', 'stop:rs2/nginx', 'cut:rs1', 'hang:rs1/nginx'],
       ...['cut:lb2 + stop:rs1/nginx', 'cut:lb2 + stop:rs2/nginx', 'stop:rs1/nginx + stop:rs2/nginx'],
+      // A restart would clear what is wrong only in a program's memory.
+      ...['stop:lb2/haproxy', 'stop:lb1/haproxy'],
     ]);
   });
 
@@ -156,6 +159,27 @@ describe('a typed keepalived pair', () => {
     const { services, vrrp } = discover({ ...pair({}), lb1: runKeepalived(150, '', { table: TABLE }) });
     expect(vrrp).toMatchObject([{ services: ['tcp80'] }]);
     expect(services[0]).not.toHaveProperty('suspends');
+  });
+
+  it.each([
+    ['keepalived', pair({}, renderVirtualServer('lb_kind NAT', VIP, ['192.168.100.2']))],
+    [
+      'HAProxy',
+      pair({
+        ...runHaproxy(),
+        files: { '/etc/haproxy/haproxy.cfg': 'listen web\nbind :80\nserver a 192.168.100.2:80\n' },
+      }),
+    ],
+  ])('only warns of a server that the file of %s leaves out', (_, states) => {
+    const { findings, requiredServers = [] } = discover(states);
+    expect(findings).toMatchObject([{ subject: 'rs2', verdict: 'unprotected' }]);
+    expect(requiredServers.map(({ node }) => node)).not.toContain('rs2');
+  });
+
+  it.each([0, 1])('believes a kernel that has expire_nodest_conn = %d', (value) => {
+    const sections = { 'ipvs-sysctls': [`net.ipv4.vs.expire_nodest_conn = ${value}`] };
+    const director = getNode(discover(pair({ table: TABLE, sections })), 'lb1');
+    expect(enablesIpvsSysctl(director, 'expire_nodest_conn')).toBe(value === 1);
   });
 
   it('gets no stand-in for a script or a mail server', () => {

@@ -93,7 +93,9 @@ describe.each(CLUSTERS)('the $kind over IPv$family', (choice) => {
           .replace(/^kill:(?=\w+$)|^cut:(?=\w+@)/, 'cut:')
           .replace('@lan', ''),
       );
-    expect(listFaults(typed)).toEqual([...new Set(expected)]);
+    const restarts = expected.filter((text) => text.endsWith('/keepalived'));
+    const others = expected.filter((text) => !restarts.includes(text));
+    expect(listFaults(typed)).toEqual([...new Set([...others, ...restarts])]);
     expect(typed.scenario[0]).toEqual({ kind: 'contract', service: 'tcp80' });
   });
 });
