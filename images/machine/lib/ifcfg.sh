@@ -18,8 +18,8 @@ if grep -HiE "^((VLAN|SLAVE|BONDING_MASTER)=[\"']?yes|BOOTPROTO=[\"']?dhcp|BRIDG
   echo "$action: lvslab applies only static addresses; create this device with \`ip link\` or in the lab file" >&2
   exit 1
 fi
-applied='DEVICE|ONBOOT|BOOTPROTO|MTU|(IPADDR|PREFIX|NETMASK)[0-9]*|GATEWAY|DEFROUTE|ARP|IPV6ADDR(_SECONDARIES)?|IPV6_DEFAULTGW'
-descriptive='NAME|TYPE|UUID|HWADDR|NETWORK|BROADCAST|USERCTL|NM_CONTROLLED|IPV6INIT'
+applied='DEVICE|ONBOOT|BOOTPROTO|MTU|(IPADDR|BROADCAST|PREFIX|NETMASK)[0-9]*|GATEWAY|DEFROUTE|ARP|IPV6ADDR(_SECONDARIES)?|IPV6_DEFAULTGW'
+descriptive='NAME|TYPE|UUID|HWADDR|NETWORK|USERCTL|NM_CONTROLLED|IPV6INIT'
 grep -oE '^[A-Za-z0-9_]+=' "$file" | grep -vE "^($applied|$descriptive)=" | while read -r key; do
   echo "$action: $file: lvslab does not apply ${key%=}" >&2
 done
@@ -52,7 +52,7 @@ for suffix in '' $(sed -n 's/^IPADDR\([0-9]\+\)=.*/\1/p' "$file"); do
     echo "$action: $file: expected PREFIX$suffix or NETMASK$suffix for $address" >&2
     exit 1
   fi
-  ip address replace "$address/$mask" broadcast "$(printenv "BROADCAST$suffix" || echo +)" dev "$device" label "$label"
+  ip address replace "$address/$mask" broadcast "$(printenv "BROADCAST$suffix" | grep . || echo +)" dev "$device" label "$label"
 done
 for address in ${IPV6ADDR-} ${IPV6ADDR_SECONDARIES-}; do
   ip address replace "$address" dev "$device"

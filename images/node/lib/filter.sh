@@ -23,8 +23,10 @@ add_nft_filter() {
     reset) rules="tcp dport { $ports } counter reject with tcp reset;" ;;
     silence) rules="tcp dport { $ports } ip length > $headers counter drop; tcp dport { $ports } ip6 length > $headers counter drop;" ;;
   esac
-  # A server on a director gets its packets from IPVS, which translates their port at priority 99 (ip_vs_core.c).
-  printf 'table inet %s { chain input { type filter hook input priority 100; %s }; }' "$name" "$rules" | nft -f -
+  # At priority 99, IPVS takes a packet away, or translates its port for a server on the director (ip_vs_core.c).
+  for priority in 0 100; do
+    echo "table inet $name { chain input$priority { type filter hook input priority $priority; $rules }; }"
+  done | nft -f -
   nft list table inet "$name" | grep counter
 }
 

@@ -119,10 +119,10 @@ print_start_time() {
 # print_load_time NAME PID: prints the Unix time at which a program last read its files with success.
 print_load_time() {
   case $1 in
-    # These start new workers, and keep the old ones if a reload fails. The others log a reload.
+    # These start new workers, and keep the old ones if a reload fails. Apache replaces even its oldest one, and the others log a reload.
     haproxy | nginx) print_start_time "$(pgrep -nxP "$2" "$1" || echo "$2")" ;;
     *)
-      print_start_time "$2"
+      print_start_time "$(pgrep -oxP "$2" "$1" || echo "$2")"
       journalctl --quiet --unit "$1" --grep '(?i)reload|reconfigur' --lines 1 --output short-unix | awk '!/[Ff]ail/ { print $1 }'
       ;;
   esac | sort -n | tail -n 1
@@ -149,7 +149,7 @@ resolve_paths() {
   set -- $(cat)
   set +o noglob
   for word; do
-    case $word in /dev/* | /proc/* | /sys/* | /run/* | /var/run/* | *log | *.pid | \* | .* | /\*) continue ;; esac
+    case $word in /dev/* | /proc/* | /sys/* | /run/* | /var/run/* | /var/lock/* | /var/log/* | *log | *.pid | \* | . | .. | .\** | /\*) continue ;; esac
     [[ $word == /* ]] || word=$PWD/$word
     if [[ $word == "$PWD"/?* && -d $word ]]; then word=${word%/}/*; fi
     if [[ $word == "$PWD"/*/*\** ]]; then echo "${word%/*}"; fi
@@ -157,13 +157,21 @@ resolve_paths() {
   done
 }
 
+# list_main_files NAME PID: prints a program's arguments, and the files in its folder that an include or a list could name.
+list_main_files() {
+  tr '\0 =' '\n' < "/proc/$2/cmdline"
+  find -L "/etc/$1" -regextype posix-extended -regex '.*\.(conf|map|lst|pem|crt|key)' || true
+}
+
 # list_inputs NAME PID: prints the paths that a program may read when it starts: its configuration, and whatever that names.
 list_inputs() {
   cd "/etc/$1"
-  paths=$({ echo "$1.conf"; tr '\0 =' '\n' < "/proc/$2/cmdline"; } | resolve_paths | sort -u) previous=
+  paths=$(list_main_files "$@" | resolve_paths | sort -u) previous=
   while [ "$paths" != "$previous" ]; do
     previous=$paths
-    words=$(grep -E '\.(conf|cfg)$|(-enabled|\.d)/' <<< "$paths" | xargs -rd '\n' grep -shv '^\s*[#!]' | tr -cs '[:alnum:]._/@+*-' '\n' | sort -u)
+    # keepalived watches the `file` of a track_file itself.
+    words=$(grep -E '\.(conf|cfg|inc|lst)$|(-enabled|\.d)/' <<< "$paths" | xargs -rd '\n' grep -shvE '^\s*([#!]|file\s)' |
+      tr -cs '[:alnum:]._/@+*-' '\n' | sort -u)
     paths=$({ echo "$paths"; resolve_paths <<< "$words"; } | sort -u)
   done
   echo "$paths"
@@ -234,10 +242,8 @@ ask_haproxy() {
 }
 
 # Prints what HAProxy's runtime API can change: the state, weight, limit and address of each server, and the patterns from files.
-list_haproxy_state() {
-  # The socket from which it logs has no path.
-  socket=$(ss -Hlxp | awk '/"haproxy"/ && $5 ~ /^\// { sub(/\.[0-9]+\.tmp$/, "", $5); print $5 }' | sort | head -n 1)
-  [ -n "$socket" ] || return 0
+describe_haproxy() {
+  socket=$1
   # The columns are those of the management guide, section 9.1. Type 2 is a server.
   ask_haproxy "$socket" 'show stat' | awk -F , '
     NR == 1 { for (i = 1; i <= NF; i++) column[$i] = i; next }
@@ -254,6 +260,13 @@ list_haproxy_state() {
       echo "HAProxy with the same entries of $file (checksum $(ask_haproxy "$socket" "show $kind $file" | cut -d ' ' -f 2- | cksum | cut -d ' ' -f 1))"
     done
   done
+}
+
+list_haproxy_state() {
+  # The socket from which it logs has no path.
+  for path in $(ss -Hlxp | awk '/"haproxy"/ && $5 ~ /^\// { sub(/\.[0-9]+\.tmp$/, "", $5); print $5 }'); do
+    describe_haproxy "$path"
+  done | sort -u
 }
 
 list_pacemaker_attributes() { cibadmin --query --scope status | grep -E 'name="(fail-count-[^"]*" value="[^0]|standby" value="(on|true))'; }
