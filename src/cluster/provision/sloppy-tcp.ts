@@ -7,7 +7,7 @@ import { readFileText } from '../../nodes/base/node-config.ts';
  * `net.ipv4.vs.sloppy_tcp`, or something of the user's that could set it.
  */
 export function mayEnableSloppyTcp(node: LabNode): boolean {
-  if (node.ipvsSysctls) return isIpvsSysctlEnabled(node, 'sloppy_tcp');
   const texts = [node.setup, node.keepalived, ...Object.values(node.files)].map(readFileText);
-  return node.isBlank || isIpvsSysctlEnabled(node, 'sloppy_tcp') || texts.some((text) => text.includes('sloppy_tcp'));
+  const isUnread = node.isBlank === true && !node.ipvsSysctls;
+  return isUnread || isIpvsSysctlEnabled(node, 'sloppy_tcp') || texts.some((text) => text.includes('sloppy_tcp'));
 }

@@ -55,7 +55,7 @@ export function withMachine(node: LabNode, machine: Machine, director?: Director
     ...node,
     ...(machine.isCopy && { isCopy: true }),
     programs: listMachinePrograms(machine),
-    ipvsSysctls: machine.ipvsSysctls,
+    ...(machine.ipvsSysctls && { ipvsSysctls: machine.ipvsSysctls }),
     files: { ...node.files, ...Object.fromEntries(includedFiles) },
     ...(main && { keepalived: main.file }),
     ...(routing && { routing: { program: routing.program.name, file: toUserFile(routing.file) } }),

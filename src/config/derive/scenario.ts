@@ -31,7 +31,7 @@ import { isInNetwork } from '../../core/net/cidr.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { listGroups, uniqueBy } from '../../core/util/lists.ts';
 import { splitEndpoint } from '../../programs/common/proxy-config.ts';
-import { findProgramByProcess, getProxyProgram, getRoutingProgram } from '../../programs/index.ts';
+import { getProxyProgram, getRoutingProgram } from '../../programs/index.ts';
 import type { ImportedDirector } from '../import/cluster.ts';
 import { hasUnmanagedVip } from '../import/obstacles.ts';
 import type { DeriveContext } from './context.ts';
@@ -355,12 +355,12 @@ function buildSnatTakeoverSteps(lab: Lab): readonly Step[] {
 }
 
 /** Returns the script that decides the outcome of a step, if the lab has only a stand-in for it. */
-function findDecidingStandIn(lab: Lab, step: Step, dependencies: readonly Dependency[]): string | undefined {
+function findDecidingStandIn(lab: Lab, step: Step): string | undefined {
   if (step.kind !== 'fault' || step.faults.length > 1) return undefined;
-  const [{ kind, node, program = '' }] = step.faults;
-  const hitsProxy = findProgramByProcess(program)?.role === 'proxy';
+  const [{ kind, node, program }] = step.faults;
+  const hitsProxy = getNode(lab, node).programs?.some(({ name, configPaths }) => name === program && configPaths);
   if (!hitsProxy || kind === 'reload') return undefined;
-  const standIns = dependencies.filter((one) => one.replacedScript !== undefined && (one.node ?? node) === node);
+  const standIns = (lab.replacedTrackers ?? []).filter((one) => (one.node ?? node) === node);
   const instances = groupByPossibleMaster(lab).get(node) ?? [];
   const scripts = instances.map(({ name }) => standIns.find((one) => one.instances.includes(name))?.replacedScript);
   // An instance that does not track the script stays with a dead proxy, whatever the script does.
@@ -368,22 +368,25 @@ function findDecidingStandIn(lab: Lab, step: Step, dependencies: readonly Depend
 }
 
 /** Lists as not tested the faults that only a tracker's stand-in would notice. */
-function omitStandInSteps(lab: Lab, dependencies: readonly Dependency[]): Lab {
-  const scripts = lab.scenario.map((step) => findDecidingStandIn(lab, step, dependencies));
-  const texts = [...new Set(scripts)]
+function omitStandInSteps(original: Lab, dependencies: readonly Dependency[]): Lab {
+  const replaced = dependencies.filter(({ replacedScript }) => replacedScript !== undefined);
+  const replacedTrackers = [...(original.replacedTrackers ?? []), ...replaced];
+  if (replacedTrackers.length === 0) return original;
+  const lab = { ...original, replacedTrackers };
+  const scripts = lab.scenario.map((step) => findDecidingStandIn(lab, step));
+  const texts = scripts
     .filter((script) => script !== undefined)
     .map((script) => `a stopped, killed or hung proxy: only your own ${script} can show whether the VIP moves`);
   return {
     ...lab,
     scenario: lab.scenario.filter((_, i) => scripts[i] === undefined),
-    caveats: { ...lab.caveats, untested: [...(lab.caveats?.untested ?? []), ...texts] },
+    caveats: { ...lab.caveats, untested: [...new Set([...(lab.caveats?.untested ?? []), ...texts])] },
   };
 }
 
 /** Returns a lab whose derived scenario also takes each dependency away from each master, whose instances must then move. */
-export function withDependencySteps(original: Lab, dependencies: readonly Dependency[]): Lab {
-  if (!original.hasDerivedScenario) return original;
-  const lab = omitStandInSteps(original, dependencies);
+export function withDependencySteps(lab: Lab, dependencies: readonly Dependency[]): Lab {
+  if (!lab.hasDerivedScenario) return lab;
   const injected = lab.scenario.flatMap(listStepFaults).map(({ text }) => text);
   const assumed = new Set(lab.caveats?.assumed);
   // What belongs to another director means nothing to a master that has its own of that kind. A script counts as a stand-in.
@@ -414,7 +417,7 @@ export function withDependencySteps(original: Lab, dependencies: readonly Depend
   );
   const end = lab.scenario.findIndex((step) => step.isUnprobed || step.kind === 'reboot');
   const scenario = lab.scenario.toSpliced(end < 0 ? lab.scenario.length : end, 0, ...steps);
-  return { ...lab, scenario, caveats: { ...lab.caveats, assumed: [...assumed] } };
+  return omitStandInSteps({ ...lab, scenario, caveats: { ...lab.caveats, assumed: [...assumed] } }, dependencies);
 }
 
 /** Returns a lab with what its scripts were seen to need, and with the steps that take it away. */

@@ -8,7 +8,15 @@ import type { BlackBoxService, IpvsTimeouts, Service, VirtualService } from './s
 import type { SnatRule } from './snat.ts';
 import type { SourceMap } from './source-map.ts';
 import type { Step } from './step.ts';
-import type { Caveats, Confounder, FileFinding, ProxyTimers, ScriptObservation, UserScript } from './user-files.ts';
+import type {
+  Caveats,
+  Confounder,
+  Dependency,
+  FileFinding,
+  ProxyTimers,
+  ScriptObservation,
+  UserScript,
+} from './user-files.ts';
 import type { VrrpInstance } from './vrrp.ts';
 
 /**
@@ -57,6 +65,8 @@ export interface Lab {
   readonly scenario: readonly Step[];
   /** Set if the scenario was derived from the directors' files, so that observed dependencies extend it. */
   readonly hasDerivedScenario?: true;
+  /** The tracked scripts in whose place a stand-in runs. */
+  readonly replacedTrackers?: readonly Dependency[];
   /** Set if each part of the scenario runs in a new copy of the lab: the indexes of their first steps, beginning with 0. */
   readonly partStarts?: readonly number[];
   /** The scripts whose dependencies are found by running them, before the lab starts. */

@@ -23,8 +23,8 @@ export interface Machine {
   /** The names of its processes. */
   readonly processes: readonly string[];
   readonly hasFirewall: boolean;
-  /** The values of `net.ipv4.vs.*` in its kernel, by name. */
-  readonly ipvsSysctls: Readonly<Record<string, string>>;
+  /** The values of `net.ipv4.vs.*` in its kernel, by name. Undefined if it has not loaded IPVS. */
+  readonly ipvsSysctls: Readonly<Record<string, string>> | undefined;
   /** Absent if the kernel has no IPVS table. */
   readonly timeouts: IpvsTimeouts | undefined;
 }

@@ -131,7 +131,7 @@ function toMachine(node: LabNode, state: Sections, folder: string): Machine {
     })),
     processes: parseProcesses(state).map(({ name }) => name),
     hasFirewall: (state['nft'] ?? []).length > 0,
-    ipvsSysctls: Object.fromEntries((state['ipvs-sysctls'] ?? []).map((line) => line.split(' = '))),
+    ipvsSysctls: state['ipvs-sysctls'] && Object.fromEntries(state['ipvs-sysctls'].map((line) => line.split(' = '))),
     timeouts: parseTimeouts(state),
   };
 }

@@ -4,6 +4,7 @@ import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { commandError, Failure } from '../../../core/errors/failure.ts';
 import type { Lab } from '../../../core/model/lab.ts';
+import type { LabNode } from '../../../core/model/node.ts';
 import { runsCustomCommand } from '../../../core/model/step.ts';
 import { getStateFolder } from '../../../core/util/folders.ts';
 import { recordAccesses } from '../../../core/util/safe-read.ts';
@@ -132,9 +133,10 @@ function listLocalBuilds(options: TestCommandOptions): readonly string[] {
 
 /** A task gets only files, so it would test empty nodes in place of those that run on this machine. */
 function assertNeedsNoTypedWork({ name, nodes, scenario }: Lab): void {
-  const blankNodes = nodes.filter(({ isBlank }) => isBlank);
-  const isConfigured = blankNodes.some((node) => node.restore !== undefined || runsCustomCommand(node, scenario));
-  if (blankNodes.length === 0 || isConfigured) return;
+  const directors = nodes.filter(({ isBlank, kind }) => isBlank && kind === 'director');
+  const isConfigured = (node: LabNode) =>
+    node.restore !== undefined || Object.keys(node.files).length > 0 || runsCustomCommand(node, scenario);
+  if (directors.length === 0 || directors.some(isConfigured)) return;
   throw commandError(
     `a pod cannot read what was typed into the blank nodes of "${name}"`,
     `run \`lab save ${name}\`, and test the saved folder`,

@@ -59,8 +59,9 @@ function describeRemedy({ phase, allowance }: OutageObservation): string {
     return describe(TIMERS.routing, file === undefined ? undefined : { file, line: 1 });
   }
   if (failovers.length > 0) {
-    const moving = getServiceVrrpInstances(lab, allowance.service).map(({ name }) => name);
-    const instances = items.filter(({ kind, instance }) => kind === 'instance' && moving.includes(instance ?? ''));
+    const moving = getServiceVrrpInstances(lab, allowance.service);
+    const [slowest] = moving.toSorted((a, b) => b.advertIntervalMs - a.advertIntervalMs);
+    const instances = items.filter(({ kind, instance }) => kind === 'instance' && instance === slowest?.name);
     return describe(TIMERS.vrrp, instances.find(({ node }) => node === fault.node) ?? instances[0]);
   }
   const service = items.find(({ kind, services }) => kind === 'service' && services.includes(allowance.service.name));
