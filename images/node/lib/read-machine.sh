@@ -130,6 +130,7 @@ print_load_time() {
 
 # Prints those of the paths on stdin that have changed since a Unix time.
 select_newer() {
+  # shellcheck disable=SC2185 # the paths come from -files0-from
   tr '\n' '\0' | find -L -files0-from - -maxdepth 0 -newerct "@$1" 2> /dev/null || true
 }
 
@@ -146,12 +147,13 @@ list_unit_files() {
 # Prints the files that the words on stdin name, absolutely or from the working directory, and the folders that they are listed from.
 resolve_paths() {
   set -o noglob
+  # shellcheck disable=SC2046 # `read` would make a system call for each byte
   set -- $(cat)
   set +o noglob
   for word; do
     case $word in /dev/* | /proc/* | /sys/* | /run/* | /var/run/* | /var/lock/* | /var/log/* | *log | *.pid | \* | . | .. | .\** | /\*) continue ;; esac
     [[ $word == /* ]] || word=$PWD/$word
-    if [[ $word == "$PWD"/?* && -d $word ]]; then word=${word%/}/*; fi
+    if [[ $word == "$PWD"/?* && -d $word ]]; then word="${word%/}/*"; fi
     if [[ $word == "$PWD"/*/*\** ]]; then echo "${word%/*}"; fi
     for path in $word; do [ ! -f "$path" ] || echo "$path"; done
   done
