@@ -27,6 +27,11 @@ export function describeCurrentProcess(): string {
   return `process ${process.pid} on ${hostname()}, since ${new Date().toISOString().replace(/\.\d+Z$/, 'Z')}`;
 }
 
+/** No other process can reach a lab in virtual time, and the length of a PID would change the timing of its guest. */
+function describeLockHolder(engine: Engine): string {
+  return engine.clock.isVirtual ? 'this test' : describeCurrentProcess();
+}
+
 /**
  * Checks whether the process identified by `describeCurrentProcess` is alive. Returns `unknown` if it is on another
  * machine. A timeout alone cannot tell, because a busy engine can be very slow.
@@ -55,7 +60,7 @@ export class LabLock {
 
   /** Requests the lock in a fabric. Read the outcome with `nextMessage`. */
   static async request(engine: Engine, fabric: string, turn: 'first' | 'next'): Promise<LabLock> {
-    return new LabLock(await engine.execStream(fabric, scriptCommand('lock-lab', describeCurrentProcess(), turn)));
+    return new LabLock(await engine.execStream(fabric, scriptCommand('lock-lab', describeLockHolder(engine), turn)));
   }
 
   /** Locks a lab whose fabric this process created. Throws if the fabric has exited. */
@@ -225,7 +230,7 @@ const RELEASE_WAIT_SECONDS = '2';
 async function tryLock(engine: Engine, fabric: string, timeoutArgs: readonly string[], signal: AbortSignal) {
   const lockProcess = await engine.execStream(fabric, ['flock', ...timeoutArgs, LOCK_FILE, 'tee', HOLDER_FILE]);
   lockProcess.stdin.on('error', () => undefined); // the container has exited, which also ends stdout
-  lockProcess.stdin.write(`${describeCurrentProcess()}\n`);
+  lockProcess.stdin.write(`${describeLockHolder(engine)}\n`);
   const lines = createInterface({ input: lockProcess.stdout })[Symbol.asyncIterator]();
   try {
     return (await raceWithAbort(lines.next(), signal)).done ? undefined : lockProcess;

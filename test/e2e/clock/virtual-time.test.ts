@@ -31,9 +31,11 @@ it('repeats a run from its seed', async () => {
     join(folder, 'second'),
   ]);
   const describe = ({ results }: Report) =>
-    results.map(({ id, verdict, metrics }) => `${verdict} ${id}: ${metrics?.['outageMs']?.toFixed(0)}`);
+    results.map(({ id, verdict, metrics }) => `${verdict} ${id}: ${metrics?.['outageMs']}`);
   expect(getRunVerdict(first)).toBe('passed');
-  expect(describe(JSON.parse(stdout) as Report)).toEqual(describe(first));
+  const second = JSON.parse(stdout) as Report;
+  expect(describe(second)).toEqual(describe(first));
+  expect(second.virtualTime).toEqual(first.virtualTime);
   expect(await listGuests('seed')).toEqual([]);
 });
 

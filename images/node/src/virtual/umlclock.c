@@ -42,6 +42,8 @@ long intercept_syscall(long number, long a, long b, long c, long d, long e, long
 int intercept_poll(struct pollfd *fds, nfds_t count, int timeout_ms) __asm__("poll");
 
 static long (*next_syscall)(long, ...);
+static typeof(sigaction) *next_sigaction;
+static void (*handle_timer)(int, siginfo_t *, void *);
 static _Atomic int64_t now_ns = SECOND_NS, due_ns, period_ns;
 static int64_t epoch_ns;
 static uint64_t random_state;
@@ -79,6 +81,7 @@ __attribute__((constructor)) static void start_clock(void) {
   sigset_t all, previous;
   pthread_t thread;
   next_syscall = (long (*)(long, ...))dlsym(RTLD_NEXT, "syscall");
+  next_sigaction = (typeof(sigaction) *)dlsym(RTLD_NEXT, "sigaction");
   kernel_pid = getpid();
   epoch_ns = SECOND_NS * read_setting("LAB_DATE") - now_ns;
   random_state = (uint64_t)read_setting("LAB_SEED");
@@ -119,6 +122,24 @@ int timer_settime(timer_t timer, int flags, const struct itimerspec *value, stru
   period_ns = to_ns(value->it_interval);
   due_ns = to_ns(value->it_value) ? now_ns + to_ns(value->it_value) : 0;
   return 0;
+}
+
+/*
+ * The kernel mixes the address at which the timer has interrupted it into its entropy (add_interrupt_randomness,
+ * drivers/char/random.c). That address is in the C library, which the host has placed at random.
+ */
+static void handle_timer_without_registers(int signal, siginfo_t *info, void *context) {
+  static ucontext_t empty_context;
+  (void)context;
+  handle_timer(signal, info, &empty_context);
+}
+
+int sigaction(int signal, const struct sigaction *action, struct sigaction *previous) {
+  if (signal != SIGALRM || !action || !(action->sa_flags & SA_SIGINFO)) return next_sigaction(signal, action, previous);
+  struct sigaction wrapped = *action;
+  handle_timer = action->sa_sigaction;
+  wrapped.sa_sigaction = handle_timer_without_registers;
+  return next_sigaction(signal, &wrapped, previous);
 }
 
 int signalfd(int fd, const sigset_t *signals, int flags) { return idle_fd = (int)next_syscall(SYS_signalfd4, fd, signals, _NSIG / 8, flags); }
