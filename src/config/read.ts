@@ -10,7 +10,7 @@ import type { Machine } from '../core/model/machine.ts';
 import type { LabNode } from '../core/model/node.ts';
 import type { ProxyObservation } from '../core/model/proxy.ts';
 import { runsCustomCommand } from '../core/model/step.ts';
-import type { FileFinding } from '../core/model/user-files.ts';
+import type { FileFinding, ScriptObservation } from '../core/model/user-files.ts';
 import { didYouMean } from '../core/text/suggest.ts';
 import { ensureFolder } from '../core/util/safe-files.ts';
 import { formatFileSize, isFile, locateCustomBuild, readFileSafely, tryStat } from '../core/util/safe-read.ts';
@@ -99,8 +99,20 @@ export function readLab(file: string, options: ReadOptions = {}): Result<Lab, re
  * @throws Failure if that leaves nothing that a lab can run.
  */
 export function withProxyObservations(lab: Lab, proxyObservations: readonly ProxyObservation[]): Lab {
+  return rereadLab(lab, { proxyObservations });
+}
+
+/** Likewise with what its scripts were seen to do and to need. */
+export function withObservedScripts(lab: Lab, observation: ScriptObservation): Lab {
+  const { traces: scriptTraces = [] } = observation;
+  const { proxyObservations } = lab;
+  const reread = scriptTraces.length > 0 ? rereadLab(lab, { proxyObservations, scriptTraces }) : lab;
+  return withScriptObservation(reread, observation);
+}
+
+function rereadLab(lab: Lab, observations: Pick<LabOverrides, 'proxyObservations' | 'scriptTraces'>): Lab {
   const { file, allowOutside, overrides } = requireDefined(lab.origin, 'origin');
-  const result = readLab(file, { ...overrides, name: lab.name, allowOutside, proxyObservations });
+  const result = readLab(file, { ...overrides, name: lab.name, allowOutside, ...observations });
   if (!result.ok)
     throw environmentError(
       'proxy-not-testable',
@@ -124,7 +136,14 @@ export function withMachines(lab: Lab, machines: readonly Machine[]): Lab {
   const { name, proxyObservations, scriptObservation } = lab;
   const load = (found: readonly Machine[]) =>
     isFile(file)
-      ? readLab(file, { ...overrides, name, allowOutside, proxyObservations, machines: found })
+      ? readLab(file, {
+          ...overrides,
+          name,
+          allowOutside,
+          proxyObservations,
+          scriptTraces: scriptObservation?.traces,
+          machines: found,
+        })
       : fail([{ file, message: 'the lab file is no longer there' }]);
   const result = load(machines);
   const errors = result.ok ? [] : result.error.map((error) => formatDiagnostic(error).split('\n')[0]);
@@ -141,7 +160,7 @@ export function withMachines(lab: Lab, machines: readonly Machine[]): Lab {
   const setsItselfUp = startsUnconfigured && lab.nodes.some((node) => runsCustomCommand(node, lab.scenario));
   const toRunningNode = (node: LabNode) =>
     node.isBlank ? { programs: [], ...getNode(observed, node.name), kernel: node.kernel } : node;
-  const { hasDerivedScenario: _, ...withoutDefault } = found;
+  const { hasDerivedScenario: _, maxServicesInFull: __, minUptimeMs: ___, ...withoutDefault } = found;
   return {
     ...(hasOwnScenario ? { ...withoutDefault, scenario: lab.scenario } : found),
     ...(setsItselfUp && { startsUnconfigured }),

@@ -1,5 +1,5 @@
 /** Clusters whose files mislead: only the running programs, or a client that uses the failed part, show the right verdict. */
-import { renderInstance, renderTrackingPair, renderVirtualServer } from '../support/keepalived-configs.ts';
+import { renderInstance, renderPair, renderTrackingPair, renderVirtualServer } from '../support/keepalived-configs.ts';
 import { type Files, HAPROXY_CFG, writeOwnFiles } from '../support/own-files.ts';
 import { expectOutput, type Variant } from '../support/variant.ts';
 
@@ -14,6 +14,13 @@ interface Case extends Pick<Variant, 'title' | 'fails' | 'live'> {
 
 const ROUTED_VIP = '203.0.113.5';
 const TWO_SERVERS = `${HAPROXY_CFG}  server b 10.40.0.22:80 check\n`;
+
+/** keepalived accepts this timeout, but a lab file does not. */
+const UNMODELLED_SERVICE = renderVirtualServer('persistence_timeout 2678400');
+const REQUESTING_TRACKERS = {
+  shell: '#!/bin/sh\nhost=127.0.0.1\nexec curl -sf -m 1 "http://$host/"\n',
+  Python: '#!/usr/bin/python3\nimport urllib.request\nurllib.request.urlopen("http://127.0.0.1/", timeout=1)\n',
+};
 
 function renderFrontend(...rules: readonly string[]): Files {
   const defaults = HAPROXY_CFG.replace(/listen.*/s, '');
@@ -274,6 +281,30 @@ const CASES: readonly Case[] = [
     code: 1,
     output: [/agent on rs1 has ended/],
   },
+  {
+    title: 'a service with a setting that the model rejects gets its contract and faults',
+    files: renderPair((priority) => renderInstance(priority) + UNMODELLED_SERVICE),
+    steps: 'correctly|when (lb1 is killed|responder on rs1 is stopped|keepalived on lb1 is reloaded)',
+    code: 0,
+    output: [/lb2 takes over/, /the table, the timers and the packet path of tcp 10\.40\.0\.100:80/],
+  },
+  {
+    title: 'such a service fails if its backup drops the VIP',
+    files: {
+      'a.conf': renderInstance(150) + UNMODELLED_SERVICE,
+      'b.conf': renderInstance(100, 'no_accept') + UNMODELLED_SERVICE,
+    },
+    steps: 'when lb1 is killed',
+    code: 1,
+    output: [/no_accept/],
+  },
+  ...Object.entries(REQUESTING_TRACKERS).map(([language, script]) => ({
+    title: `a tracker in ${language} that sends a request promises to notice a hung proxy`,
+    files: { ...renderTrackingPair('/opt/ready', 'weight -10'), 'haproxy.cfg': TWO_SERVERS, ready: script },
+    steps: 'haproxy on lb1 hangs',
+    code: 1,
+    output: [/priority to 140/],
+  })),
   {
     title: 'no fault is injected once no service responds',
     live: true,

@@ -3,9 +3,8 @@ import { basename, dirname, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { faultDefinitions } from '../../cluster/faults/definitions.ts';
 import { withContainers } from '../../config/containers.ts';
-import { withScriptObservation } from '../../config/derive/scenario.ts';
 import { listLabNames } from '../../config/discovery.ts';
-import { findLabFile, withProxyObservations } from '../../config/read.ts';
+import { findLabFile, withObservedScripts, withProxyObservations } from '../../config/read.ts';
 import { usageError } from '../../core/errors/failure.ts';
 import type { EventSink } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
@@ -68,7 +67,7 @@ export function reloadRunningLab(running: Lab, emit: EventSink, options: ReloadO
 function withAttachments(guessed: Lab, { nodes, labels, scriptObservation, proxyObservations }: Lab): Lab {
   let lab = guessed;
   if (proxyObservations && lab.proxies && !lab.proxyObservations) lab = withProxyObservations(lab, proxyObservations);
-  if (scriptObservation && lab.scripts && !lab.scriptObservation) lab = withScriptObservation(lab, scriptObservation);
+  if (scriptObservation && lab.scripts && !lab.scriptObservation) lab = withObservedScripts(lab, scriptObservation);
   const attached = nodes.filter(({ name }) => lab.nodes.some((node) => node.name === name));
   const containers = attached.flatMap((n) => (n.container && 'id' in n.container ? [[n.name, n.container.id]] : []));
   return { ...withContainers(lab, Object.fromEntries(containers)), ...(labels && { labels }) };

@@ -86,3 +86,8 @@ function listTargets(lab: Lab, node: LabNode): readonly string[] {
     ...lab.nodes.filter((n) => n.kind === 'director' && n !== node).map((n) => `${node.name}+${n.name}`),
   ];
 }
+
+/** Returns whether a fault takes a whole node away. */
+export function isNodeLoss(lab: Lab, { text, node }: Fault): boolean {
+  return text === formatNodeLoss(getNode(lab, node));
+}

@@ -25,9 +25,9 @@ import {
 } from '../../core/model/service.ts';
 import type { Fault } from '../../core/model/step.ts';
 import { getSyncGroup, skewTimeMs, type VrrpInstance, type VrrpMember } from '../../core/model/vrrp.ts';
-import { readCommandCode } from '../../nodes/base/node-config.ts';
 import type { DataPlane } from '../../programs/drivers/driver.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
+import { getCommandEffects } from '../script-effects.ts';
 import { faultDefinitions, getNodeDataPlane, getTargetedDataPlane } from './definitions.ts';
 import { isDrainedByRoutes, targetsEntireNode } from './fault.ts';
 
@@ -197,17 +197,11 @@ function findServicesLosingQuorum(lab: Lab, fault: Fault, domain: RoutingDomain)
       ? fault.segments.includes(findInterfaceTo(server.address)?.segment ?? '')
       : getNode(lab, server.node).kind === 'realserver';
   const isLost = ({ vip, realServers, health, quorum }: VirtualService) =>
-    health !== undefined && withdrawsVip(node, vip, quorum?.down) && realServers.every(isCutOff);
+    health !== undefined &&
+    getCommandEffects(node, quorum?.down).withdrawnAddresses.includes(vip) &&
+    realServers.every(isCutOff);
   const lost = services.filter(isVirtualService).filter(isLost);
   return services.every((s) => lost.some(({ vip }) => vip === s.vip)) ? lost : [];
-}
-
-/** Returns whether a `quorum_down` command is meant to withdraw a VIP. */
-function withdrawsVip(node: LabNode, vip: string, command = ''): boolean {
-  const code = readCommandCode(node, command);
-  // A script may have other uses, so it must name the VIP.
-  const deletesAddress = /\b(dp)?ip( -\S+)* a\w* (del|flush)/.test(command);
-  return deletesAddress || (code.includes(vip) && /\b(dp)?ip |vtysh|ifconfig/.test(code));
 }
 
 /** Returns whether every client of a fabric is still wired to a director. */

@@ -28,7 +28,7 @@ import { reviewHosts } from './hosts.ts';
 import { findAbsentServers, findFailedUnits, listMachineGaps, noteUnreadFiles, withMachineFacts } from './machines.ts';
 import { withMailServers } from './mail.ts';
 import { listBfdDependencies, noteServerSettings, noteTableManagerControl, withBfdPeers } from './nodes.ts';
-import { findRateLimitConfounders, findVersionFallbacks, reviewBackends } from './proxies.ts';
+import { findVersionFallbacks, reviewBackends } from './proxies.ts';
 import { findReloadConfounders, noteReloadedRoutes } from './reloads.ts';
 import { reviewResponses } from './responses.ts';
 import { findVipConfounders, reviewRouting } from './routing.ts';
@@ -147,6 +147,9 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     ...context,
     cluster: { ...cluster, directors: cluster.directors.filter(({ name }) => plans.has(name)) },
   };
+  const partial = entries.filter(({ rejection, obstacle }) => rejection && !obstacle);
+  for (const { location, subject, rejection } of partial)
+    notes.warn(location, `the table, the timers and the packet path of ${subject}: ${rejection}`);
   const described: Lab = {
     ...withMailServers(withBfdPeers(withStandIns(resolved, standIns), configured), configured),
     vrrp: resolved.vrrp.map((vrrp) =>
@@ -173,6 +176,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     }),
     findings: uniqueBy(findings, ({ id, subject }) => `${id} ${subject}`),
     ...(scripts[0] && { scripts }),
+    ...(partial.length > 0 && { outlinedServices: partial.map(({ name }) => name) }),
     ...(timers[0] && {
       proxyTimers: {
         removalMs: getLongestMs('removalMs'),
@@ -211,6 +215,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
   const acceptedTexts = accepted
     .filter((subject) => /^firewall$|^(script|instance|snat|backend|file|request) /.test(subject))
     .map((subject) => `${subject}: the lab file lists it as untested`);
+  const rateLimitStatus = context.proxies[0]?.config.rateLimitStatus;
   const confounders = [
     ...findFirewallConfounders(tested, context),
     ...findLinkConfounders(tested, context),
@@ -219,13 +224,17 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     ...findRouteConfounders(tested, context),
     ...findGatewayConfounders(tested, context),
     ...findMarkConfounders(tested, context),
-    ...findRateLimitConfounders(context),
+    ...partial.map(({ name, rejection }) => ({
+      scope: { service: name, checks: 'service.responds' },
+      text: `a setting that the lab cannot follow (${rejection})`,
+    })),
     ...findReloadConfounders(tested, context),
   ];
   return {
     ...tested,
     ...(sourceMap && { sourceMap }),
     ...(confounders[0] && { confounders }),
+    ...(rateLimitStatus && { rateLimitStatus }),
     caveats: {
       assumed: listCaveats(
         'assumed',

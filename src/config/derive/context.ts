@@ -37,6 +37,9 @@ export interface Definition<Section extends keyof Sections = keyof Sections>
   readonly value?: RawEntry<Section>;
   /** Why the lab cannot test it. */
   readonly obstacle?: string | undefined;
+  /** What its servers need. If the model rejects `value`, this takes its place, and `rejection` says why. */
+  readonly outline?: RawEntry<Section> | undefined;
+  readonly rejection?: string;
   /** See `SnatRule.otherAddresses`. */
   readonly otherAddresses?: readonly string[];
   /** Where its connections go next. */

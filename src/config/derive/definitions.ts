@@ -1,5 +1,5 @@
 // Builds the model from the definitions that a lab can test. What keepalived accepts and the model does not is no error
-// of the user's, so it becomes the obstacle of its definition.
+// of the user's, so its service is judged by its responses, or else it becomes the obstacle of its definition.
 
 import type { Diagnostic } from '../../core/errors/diagnostic.ts';
 import { fail, type Result } from '../../core/errors/result.ts';
@@ -27,10 +27,14 @@ export function resolveDefinitions(
 ): { result: LabResult; definitions: readonly Definition[] } {
   const limitErrors = new LabErrors(context.source, listOptional(candidates, context).map(getKey));
   validateSections(limitErrors, collectSections(candidates, context));
+  const outlined = withOutlines(candidates, limitErrors);
+  if (outlined) return resolveDefinitions(outlined, context, build);
   const withinLimits = withObstacles(candidates, limitErrors, context);
   const modelErrors = new LabErrors(context.source, listOptional(withinLimits, context).map(getKey));
   const result = buildTested(withinLimits, modelErrors, context, build);
   if (modelErrors.rejections.size === 0) return { result, definitions: withinLimits };
+  const reduced = withOutlines(withinLimits, modelErrors);
+  if (reduced) return resolveDefinitions(reduced, context, build);
   // The driver, and the nodes' LIPs, ports and pages, depend on what remains.
   const definitions = withObstacles(withinLimits, modelErrors, context);
   // Kernel LVS has other limits than DPVS. The driver can change only once, and only this way.
@@ -38,6 +42,19 @@ export function resolveDefinitions(
     needsDpvs(listTestedServers(withinLimits, context)) && !needsDpvs(listTestedServers(definitions, context));
   if (losesDpvs) return resolveDefinitions(definitions, context, build);
   return { result: buildTested(definitions, new LabErrors(context.source), context, build), definitions };
+}
+
+/** Replaces each rejected definition by its outline. Returns undefined if none has one. */
+function withOutlines(
+  definitions: readonly Definition[],
+  { rejections }: LabErrors,
+): readonly Definition[] | undefined {
+  const replaced = definitions.map((definition) => {
+    const rejection = rejections.get(getKey(definition));
+    const { outline } = definition;
+    return outline && rejection ? { ...definition, value: outline, outline: undefined, rejection } : definition;
+  });
+  return replaced.some((one, i) => one !== definitions[i]) ? replaced : undefined;
 }
 
 function getKey({ section, name }: Definition): string {

@@ -212,8 +212,10 @@ function deriveLab(original: DeclaredLab, errors: LabErrors, access: FileAccess,
       if (machine) return withTableManager(withMachine(withDataPlane(node), machine, director), director);
       // What blank directors use was not known when the other nodes started.
       if (isTyped && node.kind !== 'director') return node;
+      const scriptTraces = overrides.scriptTraces?.filter((trace) => trace.node === node.name) ?? [];
+      const traced = scriptTraces.length > 0 ? { ...node, scriptTraces } : node;
       return withFirewall(
-        withServerStandIns(withHostFolder(node, context), served, probePorts, buildBackend, context),
+        withServerStandIns(withHostFolder(traced, context), served, probePorts, buildBackend, context),
         context,
       );
     };

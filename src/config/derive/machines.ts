@@ -31,9 +31,8 @@ import { uniqueBy } from '../../core/util/lists.ts';
 import { CUSTOM_BUILD_DRIVER } from '../../programs/drivers/index.ts';
 import { listServers, listTakeoverPrograms, withNames } from '../import/cluster.ts';
 import type { DeriveContext, Topology } from './context.ts';
+import { UNKNOWN_RECOVERY_MS } from './unknown-timers.ts';
 
-/** Covers a health check or a Pacemaker monitor that runs once a minute, and the dead interval of OSPF. */
-const RECOVERY_MS = 90_000;
 /** The default hold time is 180 s in FRR, and 240 s in BIRD. */
 const BGP_RECOVERY_MS = 270_000;
 const BGP_PORT = 179;
@@ -155,7 +154,7 @@ function findUnknownTimers(lab: Lab, service: Service, topology: Topology): Unkn
   if (balancers.length === 0 || !(hasUnknownFailover || checksServers || hasUnknownTable)) return undefined;
   const usesBgp = balancers.some(({ sockets }) => sockets.some(({ port }) => port === BGP_PORT));
   return {
-    recoveryMs: usesBgp ? BGP_RECOVERY_MS : RECOVERY_MS,
+    recoveryMs: usesBgp ? BGP_RECOVERY_MS : UNKNOWN_RECOVERY_MS,
     balancers: listActiveFirst(lab, service, balancers),
     checksServers,
   };

@@ -1,6 +1,7 @@
 // A director runs its files unchanged, so the lab adds stand-ins for what they refer to: users, devices, ports, pages and peers.
 
 import { posix, resolve } from 'node:path';
+import { getCommandEffects } from '../../cluster/script-effects.ts';
 import { extendNode, extendNodes, SAFE_NAME, SAFE_PATH, withStandIns } from '../../cluster/stand-ins.ts';
 import { hasOwnServer } from '../../core/model/derived-services.ts';
 import { parseKniName } from '../../core/model/dpvs.ts';
@@ -14,7 +15,7 @@ import { type Address, isLoopback } from '../../core/net/cidr.ts';
 import { listGroups } from '../../core/util/lists.ts';
 import { quoteArgument } from '../../core/util/shell.ts';
 import { RESPONDER, SMTP_GREETING } from '../../nodes/apps/responder.ts';
-import { createFile, readCommandCode } from '../../nodes/base/node-config.ts';
+import { createFile } from '../../nodes/base/node-config.ts';
 import { toUserFile } from '../../programs/common/config-folder.ts';
 import { type ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
 import { findLastStatement, listChildren, TUNNEL_DEVICE } from '../../programs/common/statements.ts';
@@ -303,9 +304,8 @@ export function noteTableManagerControl(lab: Lab, { cluster, notes }: DeriveCont
     const node = getNode(lab, name);
     if (!config.manager || node.isBlank || derived) continue;
     const { program } = config.manager;
-    const control = new RegExp(`(systemctl |service |init\\.d/).*${program}`);
     for (const { statement } of config.programs)
-      if (control.test(readCommandCode(node, statement.tokens.slice(1).join(' '))))
+      if (getCommandEffects(node, statement.tokens[1]).controlledPrograms.includes(program))
         notes.omit(statement.location, `only a blank node can control ${program} as a service`);
   }
 }

@@ -2,7 +2,9 @@
 
 import { listStrandedServers, predictFailovers, predictWithdrawals } from '../../cluster/faults/failovers.ts';
 import { getSilentServerBudget } from '../../cluster/faults/server-effects.ts';
+import { getCommandEffects } from '../../cluster/script-effects.ts';
 import { getAddressMoveBudget } from '../../core/model/cloud.ts';
+import type { Hazard, Waiver } from '../../core/model/hazard.ts';
 import { ACCEPTED_GAP, isServerHazard, type ProtectionGap, STALE_ADDRESS_REASON } from '../../core/model/hazard.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { findRoutingDomain, findSubnetLink, getNode, getNodeAddresses, listServices } from '../../core/model/lookup.ts';
@@ -12,7 +14,6 @@ import { getRealServers, isVirtualService, type Service } from '../../core/model
 import { type Fault, type FaultStep, KEEPALIVED, listStepFaults } from '../../core/model/step.ts';
 import type { FileFinding } from '../../core/model/user-files.ts';
 import { formatMs } from '../../core/net/duration.ts';
-import { readCommandCode } from '../../nodes/base/node-config.ts';
 import type { Cluster } from '../import/cluster.ts';
 import { maxMasterChangeMs } from '../resolve/step.ts';
 import { isGuessedLink } from './context.ts';
@@ -50,10 +51,22 @@ export function withPromises(step: FaultStep, row: FaultRow, context: ScenarioCo
   return {
     ...step,
     hazard,
+    waivers: [...(step.waivers ?? []), ...listWaivers(hazard, fault, lab)],
     ...(isAccepted ? { isAccepted } : listExpectations(fault, row, context)),
     ...(gaps.length > 0 && { gaps: Object.fromEntries(gaps) }),
+    ...(isServerHazard(hazard) && { targetsServers: true }),
     ...(leavesVips && { expectsSplitBrain: true }),
   };
+}
+
+function listWaivers(hazard: Hazard, { node }: Fault, lab: Lab): readonly Waiver[] {
+  const waivers: Waiver[] = ['rare race', 'synproxy connections', 'address removal'];
+  // The other faults would only repeat the figures of these.
+  if (hazard === 'lost director' || hazard === 'lost server') return waivers;
+  waivers.push('hash comparison');
+  if (hazard !== 'drained director') waivers.push('connection count');
+  else if (!getNode(lab, node).drain) waivers.push('honoured drain');
+  return waivers;
 }
 
 function findGap(
@@ -123,9 +136,6 @@ function describeFallbackGap(roles: readonly ServerRole[], failed: readonly Serv
     : { reason: 'no sorry or backup server took over' };
 }
 
-/** The commands with which a director stops announcing a VIP. */
-const WITHDRAWS_ROUTE = /\b(dp)?ip( -\S+)* [ar]\w* (del|flush)|\bbirdc\w* .*disable|\bvtysh .*\bno |\bstop (bird|frr)/;
-
 /** Returns whether `quorum_down` is meant to hand a service to another director, in a way whose duration is not predicted. */
 function yieldsWithoutQuorum(fault: Fault, service: Service, { lab, cluster }: ScenarioContext): boolean {
   if (!isVirtualService(service) || !listRedundantDirectors(lab).includes(fault.node)) return false;
@@ -133,9 +143,9 @@ function yieldsWithoutQuorum(fault: Fault, service: Service, { lab, cluster }: S
   const runsCommand = fault.kind === 'isolate' || (stopsKeepalived && service.omega);
   const isPredicted = predictWithdrawals(lab, fault).length + predictFailovers(lab, fault).length > 0;
   if (!runsCommand || isPredicted) return false;
-  const code = readCommandCode(getNode(lab, fault.node), service.quorum?.down);
-  if (findRoutingDomain(lab, service.name)) return WITHDRAWS_ROUTE.test(code);
-  return listTrackers(cluster, fault.node).some(({ kind, target }) => kind === 'file' && code.includes(target));
+  const { withdraws, paths } = getCommandEffects(getNode(lab, fault.node), service.quorum?.down);
+  if (findRoutingDomain(lab, service.name)) return withdraws;
+  return listTrackers(cluster, fault.node).some(({ kind, target }) => kind === 'file' && paths.includes(target));
 }
 
 function listTrackers({ directors }: Cluster, node: string) {
@@ -187,8 +197,7 @@ function findDirectorGap(fault: Fault, { hazard }: FaultRow, context: ScenarioCo
 function tracksLocalRequest(node: string, { lab, cluster }: ScenarioContext): boolean {
   const declared = lab.vrrp.flatMap(({ track }) => track.flatMap((item) => ('script' in item ? item.script : [])));
   const commands = [...declared, ...listTrackers(cluster, node).map(({ target }) => target)];
-  const texts = commands.map((command) => readCommandCode(getNode(lab, node), command));
-  return texts.some((text) => /\b(curl|wget) .*(localhost|127\.0\.0\.1|\[::1\])/.test(text));
+  return commands.some((command) => getCommandEffects(getNode(lab, node), command).requestsDirector);
 }
 
 /** A link that the lab has guessed may not exist, so nothing need track it. */
@@ -222,7 +231,7 @@ function listExpectations(fault: Fault, { hazard, service }: FaultRow, context: 
   const removalMs = isBackend ? (lab.proxyTimers?.timeoutMs ?? 0) : 0;
   const vips = listServices(lab).map(({ vip }) => vip);
   const takeoverMs = (getAddressMoveBudget(lab, vips)?.ms ?? 0) + Math.max(...instances.map(maxMasterChangeMs));
-  const limit = removalMs > 0 ? { outage: removalMs + takeoverMs } : {};
+  const limit = removalMs > 0 ? { outage: removalMs + takeoverMs, isOutageDerived: true as const } : {};
   if (hazard === 'lost director') {
     const notifications = instances.flatMap((vrrp) => listNotifications(vrrp, context));
     return { ...limit, during: [...notifications, ...requests], healed: requests };

@@ -42,7 +42,7 @@ import {
   listCounterparts,
 } from '../../core/model/proxy-servers.ts';
 import type { Affinity } from '../../core/model/service.ts';
-import type { Confounder, FileFinding } from '../../core/model/user-files.ts';
+import type { FileFinding } from '../../core/model/user-files.ts';
 import { type Address, formatEndpoint, isLoopback, parseAddress } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
 import { groupBy, listGroups, uniqueBy } from '../../core/util/lists.ts';
@@ -256,13 +256,6 @@ const MIN_RATE_LIMIT = 2;
 function getRequestPauseMs(hints: readonly ListenerHint[]): number | undefined {
   const limits = hints.flatMap(({ rateLimits = [] }) => rateLimits).filter((rate) => rate >= MIN_RATE_LIMIT);
   return limits[0] && Math.ceil(2000 / Math.min(...limits));
-}
-
-/** A rate limit may be too low for the lab's clients, or have a form that the readers do not know. */
-export function findRateLimitConfounders({ proxies: [first] }: DeriveContext): readonly Confounder[] {
-  const status = first?.config.rateLimitStatus;
-  const text = "the lab's clients, which cannot slow down enough; raise the rate limit in the files that you test";
-  return status ? [{ text, symptom: `status ${status}` }] : [];
 }
 
 /** If another backend is on the same hosts, only the port in a server's default page shows which one has responded. */

@@ -5,6 +5,7 @@ import { findFault, formatNodeLoss } from '../../cluster/faults/enumerate.ts';
 import { createStopFault } from '../../cluster/faults/fault.ts';
 import { losesQuorum } from '../../cluster/faults/server-effects.ts';
 import { describeStandIn, withStandIns } from '../../cluster/stand-ins.ts';
+import type { Waiver } from '../../core/model/hazard.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findSubnetLink,
@@ -60,6 +61,9 @@ import { listRebootSteps } from './reboots.ts';
 import { applyScriptWeights } from './scripts.ts';
 import { listUnknownPeers, listUnpredictedFaults } from './unknown-timers.ts';
 
+const MAX_SERVICES_IN_FULL = 20;
+const MIN_UPTIME_MS = 30_000;
+
 /** Returns a lab with its default scenario. */
 export function withDerivedScenario(described: Lab, context: DeriveContext): Lab {
   const vrrp = described.vrrp.map((instance) =>
@@ -74,7 +78,15 @@ export function withDerivedScenario(described: Lab, context: DeriveContext): Lab
     );
   const scenario = listSteps({ ...context, lab, servers: listServerRoles(lab, context) });
   const findings = [...(lab.findings ?? []), ...findVoidPromises(lab)];
-  return { ...lab, hasDerivedScenario: true, scenario, findings };
+  const mayHaveUnknownTimers = context.proxies.length > 0 || lab.nodes.some(({ isBlank }) => isBlank);
+  return {
+    ...lab,
+    hasDerivedScenario: true,
+    scenario,
+    findings,
+    maxServicesInFull: MAX_SERVICES_IN_FULL,
+    ...(mayHaveUnknownTimers && { minUptimeMs: MIN_UPTIME_MS }),
+  };
 }
 
 /** Lists the members that no other would preempt, so that each must prove its own files. A derived backup has none. */
@@ -149,6 +161,15 @@ function createRowStep(row: FaultRow, context: ScenarioContext): readonly FaultS
   );
 }
 
+/** What no file promises, whatever the fault. */
+const COMMON_WAIVERS: readonly Waiver[] = [
+  'moved connections',
+  'hash agreement',
+  'failback announcement',
+  'server state',
+  'full baseline',
+];
+
 /** Creates a step with one fault, or with several that are active together. Returns none if the lab cannot have one of them. */
 export function createFaultStep(
   lab: Lab,
@@ -158,7 +179,7 @@ export function createFaultStep(
   const texts = [specs].flat();
   const [first, ...others] = texts.map((text) => findFault(lab, text)).filter((fault) => fault !== undefined);
   if (!first || others.length < texts.length - 1) return [];
-  const defaults = { flows: 1, expectsSameServer: false, during: [], healed: [], repeat: 1 };
+  const defaults = { flows: 1, expectsSameServer: false, during: [], healed: [], repeat: 1, waivers: COMMON_WAIVERS };
   return [{ kind: 'fault', faults: [first, ...others], ...defaults, ...options }];
 }
 

@@ -234,7 +234,7 @@ export function findStandInConfounders({ services }: Lab, { cluster, plans }: De
     const path = paths.find((one) => [...plans.values()].some((plan) => hasStandIn(plan, one)));
     const affected = path ? services.filter((s) => s.vip === vip.text && (s.port === port || port === 0)) : [];
     return affected.map(({ name }) => ({
-      service: name,
+      scope: { service: name, checks: 'health.' },
       text: `the stand-in for ${path}; give that script too`,
     }));
   });
@@ -303,8 +303,10 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
   // Commands that only change the director, such as `ip address add`, show their effect in the scenario.
   const observed = given
     .filter(({ defect, lacksPermission }) => !defect && !lacksPermission)
-    // What such a script needs is up to the lab file, if that describes the cluster.
-    .filter(({ role }) => role !== 'notify' || !hasWholeDeclarations(context.file))
+    // What a notify script needs is up to the lab file, if that describes the cluster. A quorum script decides what is promised.
+    .filter(
+      ({ role, keyword }) => role !== 'notify' || keyword.startsWith('quorum_') || !hasWholeDeclarations(context.file),
+    )
     .filter(
       ({ file, wrapped, tracker, server, command }) =>
         file || wrapped || tracker || (server && command.includes(server.address.text)),

@@ -42,6 +42,7 @@ import { listLinkSubnets } from '../resolve/links.ts';
 import { resolveHealthCheck } from '../resolve/service.ts';
 import type { RawEntry, RawHealth, RawService } from '../schema/lab.ts';
 import { type Definition, type DeriveContext, findKernelLink } from './context.ts';
+import { loadsOwnTable } from './declared.ts';
 import { listRealServerHops } from './stages.ts';
 
 /** Returns the name of a virtual server in `untested`. */
@@ -62,13 +63,15 @@ export function deriveVirtualServices(context: DeriveContext): readonly Definiti
     const obstacle = blocker?.text ?? listExpectedPages(service, context).find(({ problem }) => problem)?.problem;
     // `validateSections` rejects a protocol, scheduler or record type that a lab does not have.
     const endpoint = { vip: vip.text, port, protocol: protocol as Protocol };
+    const settings = obstacle ? undefined : buildService(service, context);
     return {
       section: 'services',
       name,
       subject,
       location: blocker?.location ?? location,
       obstacle,
-      value: obstacle ? endpoint : { ...endpoint, ...buildService(service, context) },
+      value: { ...endpoint, ...settings },
+      outline: settings && outlineService({ ...endpoint, ...settings }, context),
       hops: listRealServerHops(context, service),
     };
   });
@@ -76,6 +79,18 @@ export function deriveVirtualServices(context: DeriveContext): readonly Definiti
   for (const mark of new Set(cluster.directors.flatMap(({ config }) => config.marks)))
     services.push({ section: 'services', name: `mark${mark}`, subject: `fwm ${mark}`, obstacle });
   return services;
+}
+
+/** Returns a service without the settings that only its directors need. Undefined if the lab must load its table for them. */
+function outlineService(service: RawService, { cluster, machines }: DeriveContext): RawService | undefined {
+  const { vip, port, protocol, mode, app, tunnel, lips, mark, health } = service;
+  if (!loadsOwnTable(cluster) || machines.length > 0 || port === 0 || mark !== undefined) return undefined;
+  const reals = Object.entries(service.reals).map(([name, server]) => {
+    const options = typeof server === 'number' ? { weight: server } : server;
+    return [name, { ...options, weight: Math.min(1, options.weight), limit: undefined }] as const;
+  });
+  const unknownCheck = health && { custom: 1000, interval: 1000 };
+  return { vip, port, protocol, mode, app, tunnel, lips, reals: Object.fromEntries(reals), health: unknownCheck };
 }
 
 function buildService(service: VirtualServerConfig, context: DeriveContext): Omit<RawService, 'vip' | 'port'> {

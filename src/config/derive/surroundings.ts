@@ -1,6 +1,7 @@
 // The lab supplies the machines around the directors' files, but nothing that those set up or need from each other.
 
 import { readRoutingHints } from '../../cluster/provision/routing.ts';
+import { findScriptTrace, getCommandEffects } from '../../cluster/script-effects.ts';
 import { extendNode, SAFE_NAME } from '../../cluster/stand-ins.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
@@ -17,32 +18,49 @@ import type { Confounder } from '../../core/model/user-files.ts';
 import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
 import { isInNetwork } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
-import { createFile, IPV4_FORWARDING_SYSCTLS, readCommandCode, renderLines } from '../../nodes/base/node-config.ts';
+import { createFile, IPV4_FORWARDING_SYSCTLS, renderLines } from '../../nodes/base/node-config.ts';
 import { formatConfigLocation } from '../../programs/common/notes.ts';
+import type { VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
+import { splitCommand } from '../../programs/keepalived/script-format.ts';
 import { hasWholeDeclarations } from '../declarations.ts';
 import type { ImportedDirector } from '../import/cluster.ts';
 import { FIXED_GATEWAY_GUESS, MARK_GUESS } from '../import/guesses.ts';
 import { hasGuesses } from '../source.ts';
 import type { DeriveContext } from './context.ts';
-
-const ADDS_ADDRESS = /\b(dp)?ip +(-\S+ +)*a\w* +(a|add|replace) |\bifconfig +\S+:\w+ +[\d$"]/;
+import { hasStandIn } from './scripts.ts';
 
 /** Returns whether a program that keepalived runs sets firewall marks. */
 function hasMarkingScript(node: LabNode, { config }: ImportedDirector): boolean {
-  const codes = config.programs.map(({ statement }) => readCommandCode(node, statement.tokens.slice(1).join(' ')));
-  return codes.some((code) => /--set-x?mark|\bmark set /.test(code));
+  return config.programs.some(({ statement }) => getCommandEffects(node, statement.tokens[1]).marksPackets);
+}
+
+/**
+ * Returns whether it is up to `quorum_up` to add a service's VIP. Only with `alpha` does a service start without its quorum. The
+ * user's script gets no VIP until it has run, because it might add only one that is missing.
+ */
+function leavesVipToQuorum(node: LabNode, { alpha, quorum }: VirtualServerConfig, context: DeriveContext): boolean {
+  if (!alpha || quorum?.up === undefined) return false;
+  const isScript = splitCommand(quorum.up).some(
+    (path) => path in node.files && !hasStandIn(context.plans.get(node.name), path),
+  );
+  if (isScript && !findScriptTrace(node, quorum.up)) return true;
+  return (
+    getCommandEffects(node, quorum.up).addsAddress || (isScript && getCommandEffects(node, quorum.down).removesAddress)
+  );
 }
 
 /** Lists the addresses that a director's files assign, apart from those of VRRP. */
-function listClaimedVips(node: LabNode, { conf, config, routing }: ImportedDirector): readonly string[] {
-  const addsAddress = (command = '') => ADDS_ADDRESS.test(readCommandCode(node, command));
+function listClaimedVips(
+  node: LabNode,
+  { conf, config, routing }: ImportedDirector,
+  context: DeriveContext,
+): readonly string[] {
   // The lab must not repair a script that sets up KNI and forgets a VIP.
   const hasKniScript = (node.kernelVips?.scripted.length ?? 0) > 0;
   return [
     ...(hasKniScript ? config.services.map(({ vip }) => vip.text) : []),
     ...(conf ? config.staticAddresses.map(({ address }) => address.text) : []),
-    // Only with `alpha` does a service start without its quorum, so that the hook must add the address first.
-    ...config.services.filter(({ alpha, quorum }) => alpha && addsAddress(quorum?.up)).map(({ vip }) => vip.text),
+    ...config.services.filter((service) => leavesVipToQuorum(node, service, context)).map(({ vip }) => vip.text),
     ...(node.routing && routing && !config.driver ? routing.hints.addresses : []).map(({ address }) =>
       address.replace(/\/.*/, ''),
     ),
@@ -50,11 +68,11 @@ function listClaimedVips(node: LabNode, { conf, config, routing }: ImportedDirec
 }
 
 /** Returns a director on which the lab leaves to the files what they set up. A route that the user has declared stays. */
-export function withClaims(node: LabNode, director: ImportedDirector, { source }: DeriveContext): LabNode {
-  const declared = hasGuesses(source) ? [] : node.routes.map(({ to }) => to);
+export function withClaims(node: LabNode, director: ImportedDirector, context: DeriveContext): LabNode {
+  const declared = hasGuesses(context.source) ? [] : node.routes.map(({ to }) => to);
   const { sysctls = [], addresses = [] } = director.config.rules ?? {};
   const onLoopback = addresses.filter(({ isOnLoopback }) => isOnLoopback).map(({ address }) => address);
-  const claimedVips = [...(node.claimedVips ?? []), ...listClaimedVips(node, director), ...onLoopback];
+  const claimedVips = [...(node.claimedVips ?? []), ...listClaimedVips(node, director, context), ...onLoopback];
   const claimedRoutes = director.config.routes
     .filter(({ to }) => !declared.includes(to))
     .map(({ location, ...route }) => ({ ...route, origin: formatConfigLocation(location) }));

@@ -4,7 +4,13 @@ import { formatNodeLoss, listNodePrograms } from '../../cluster/faults/enumerate
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode, isVipManaged, listServices } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import { getSchedulableServers } from '../../core/model/scheduling.ts';
+import type { BlackBoxService } from '../../core/model/service.ts';
 import { getRealServers, type Service } from '../../core/model/service.ts';
+import { formatEndpoint } from '../../core/net/cidr.ts';
+
+/** Covers a health check or a Pacemaker monitor that runs once a minute, and the dead interval of OSPF. */
+export const UNKNOWN_RECOVERY_MS = 90_000;
 
 /** A program that listens on a server. */
 interface ServerProgram {
@@ -68,4 +74,35 @@ export function listUnpredictedFaults(lab: Lab): readonly (readonly string[])[] 
   // The servers of a proxy that has a reader already have their own steps.
   const singles = hasUnknownChecks ? serverFaults : [];
   return [...singles.map((fault) => [fault]), ...behindBackup];
+}
+
+/** Returns a lab that expects only responses of its outlined services. Its nodes must have started. */
+export function withOpaqueServices({ outlinedServices = [], ...lab }: Lab): Lab {
+  const outlined = lab.services.filter(({ name }) => outlinedServices.includes(name));
+  if (outlined.length === 0) return lab;
+  const opaque = outlined.map((service): BlackBoxService => {
+    const { name, vip, port, protocol, app, health } = service;
+    const backends = getSchedulableServers(service).map(({ node }) => node);
+    const unknownTimers = { recoveryMs: UNKNOWN_RECOVERY_MS, balancers: [], checksServers: health !== undefined };
+    return {
+      name,
+      vip,
+      port,
+      protocol,
+      app,
+      hasCustomServers: true,
+      reachesStandIns: true,
+      backends,
+      alternateServers: backends,
+      unknownTimers,
+    };
+  });
+  const entries = outlined.map(({ protocol, vip, port }) => `${protocol} ${formatEndpoint(vip, port)}`);
+  return {
+    ...lab,
+    services: lab.services.filter((service) => !outlined.includes(service)),
+    preparedServices: lab.preparedServices ?? lab.services,
+    blackBoxServices: [...(lab.blackBoxServices ?? []), ...opaque],
+    untestedServices: [...(lab.untestedServices ?? []), ...entries],
+  };
 }

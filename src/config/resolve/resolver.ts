@@ -11,6 +11,7 @@ import type { Machine } from '../../core/model/machine.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
 import type { Backend, ProxyObservation } from '../../core/model/proxy.ts';
 import type { Service } from '../../core/model/service.ts';
+import type { ScriptTrace } from '../../core/model/user-files.ts';
 import {
   type Address,
   describeReservedAddress,
@@ -50,6 +51,8 @@ export type BuildLocator = (path: string, kind: 'file' | 'folder' | 'file or fol
 export interface LabOverrides {
   /** What running the lab's proxies has shown. Without it, their services are guessed. */
   readonly proxyObservations?: readonly ProxyObservation[] | undefined;
+  /** What running the lab's scripts has shown. */
+  readonly scriptTraces?: readonly ScriptTrace[] | undefined;
   /** What was found on the blank nodes of the running lab. */
   readonly machines?: readonly Machine[] | undefined;
   /** The name of the running instance. Defaults to the lab name. */

@@ -39,3 +39,31 @@ export interface ProtectionGap {
 
 export const ACCEPTED_GAP: ProtectionGap = { reason: 'the lab file accepts this' };
 export const STALE_ADDRESS_REASON = 'only a keepalived that stops cleanly removes its addresses';
+
+/**
+ * Something that a fault step does not demand, because no file promises it or another step shows it. A step that the user has
+ * written waives nothing.
+ */
+export type Waiver =
+  /** Counting the connections that move between active directors. */
+  | 'connection count'
+  /** Keeping the connections that move. Their loss is unprotected. */
+  | 'moved connections'
+  /** Comparing the directors' hash tables after the recovery. */
+  | 'hash comparison'
+  /** Equal hash tables after the recovery. A difference is unprotected. */
+  | 'hash agreement'
+  /** Holding connections through DPVS's synproxy. */
+  | 'synproxy connections'
+  /** Winning a race at the failback that the cluster seldom loses. */
+  | 'rare race'
+  /** A gratuitous ARP from a master that has not noticed its cut link. */
+  | 'failback announcement'
+  /** Routers that honour the drain which lvslab has chosen. */
+  | 'honoured drain'
+  /** Removing the addresses of a keepalived that has not stopped cleanly. Leaving them is unprotected. */
+  | 'address removal'
+  /** Remembering across a reload which servers are down. */
+  | 'server state'
+  /** Checking every service in full before the fault, although its contract has. */
+  | 'full baseline';

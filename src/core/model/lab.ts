@@ -42,6 +42,8 @@ export interface Lab {
   /** The services in the directors' tables. `listServices` adds the others. */
   readonly services: readonly VirtualService[];
   readonly blackBoxServices?: readonly BlackBoxService[];
+  /** Those of `services` that only set up the nodes, because the model lacks some of their settings. A test judges their responses. */
+  readonly outlinedServices?: readonly string[];
   /** Set if the services do not work until the user or the scenario sets them up. */
   readonly startsUnconfigured?: true;
   readonly snat: readonly SnatRule[];
@@ -65,6 +67,13 @@ export interface Lab {
   readonly scenario: readonly Step[];
   /** Set if the scenario was derived from the directors' files, so that observed dependencies extend it. */
   readonly hasDerivedScenario?: true;
+  /** With more services than this, the scenario samples its contracts, and leaves most states to the probe. */
+  readonly maxServicesInFull?: number;
+  /**
+   * How long the healthy lab is watched after its contracts, for timers that no reader knows. During the faults, a loss that such
+   * a timer causes could pass for a part of their outages.
+   */
+  readonly minUptimeMs?: number;
   /** The tracked scripts in whose place a stand-in runs. */
   readonly replacedTrackers?: readonly Dependency[];
   /** Set if each part of the scenario runs in a new copy of the lab: the indexes of their first steps, beginning with 0. */
@@ -80,6 +89,8 @@ export interface Lab {
   readonly proxyObservations?: readonly ProxyObservation[];
   /** Set if one of them does not start, so that the lab cannot either. */
   readonly proxyRejection?: ProxyRejection;
+  /** The status with which the proxy rejects a client that is too fast. */
+  readonly rateLimitStatus?: number;
   readonly proxyTimers?: ProxyTimers;
   /** Set if a warning about a statement without effect fails the test. */
   readonly isStrict?: true;

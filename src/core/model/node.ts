@@ -10,6 +10,7 @@ import type {
   UoaMode,
 } from './keywords.ts';
 import type { Bfd } from './routing-protocols.ts';
+import type { ScriptTrace } from './user-files.ts';
 
 export interface LabNode {
   readonly name: string;
@@ -85,6 +86,8 @@ export interface LabNode {
   readonly hasFirewall?: true;
   /** The VIPs and routes that the user's files set up, and that the lab therefore does not. */
   readonly claimedVips?: readonly string[];
+  /** What the scripts of its keepalived were seen to do. */
+  readonly scriptTraces?: readonly ScriptTrace[];
   readonly claimedRoutes?: readonly ClaimedRoute[];
   /** The user's shell commands that take the traffic away from this director and give it back, and where they run. */
   readonly drain?: { readonly node: string; readonly command: string; readonly undo: string };

@@ -1,5 +1,6 @@
+import { formatFirstItems } from '../../verify/analysis/requests.ts';
 import type { Version } from './change.ts';
-import type { Hazard, ProtectionGap } from './hazard.ts';
+import type { Hazard, ProtectionGap, Waiver } from './hazard.ts';
 import type { ExpectationKind, FlowOutcome } from './keywords.ts';
 import type { UserFile } from './node.ts';
 import type { ServerState } from './proxy.ts';
@@ -142,6 +143,11 @@ export interface FaultStep extends ServiceSelection, DamageLimits {
   readonly hazard?: Hazard;
   /** The services that nothing protects from the fault, by name. They need only recover once it is healed. */
   readonly gaps?: Readonly<Record<string, ProtectionGap>>;
+  /** Set if the faults strike servers, which may be on a director, so that only a health check can close the `gaps`. */
+  readonly targetsServers?: true;
+  readonly waivers?: readonly Waiver[];
+  /** Set if `outage` follows from the timers, rather than from the lab file. */
+  readonly isOutageDerived?: true;
   /** Set if the lab file accepts the harm of the fault. */
   readonly isAccepted?: true;
   /** Another fault, which strikes this long after the first is healed. */
@@ -169,6 +175,16 @@ export interface FaultStep extends ServiceSelection, DamageLimits {
   readonly load?: Load;
   /** The build of keepalived that replaces the one that the fault stops. See `LabNode.builds`. */
   readonly upgrade?: string;
+}
+
+export function waives({ waivers = [] }: FaultStep, waiver: Waiver): boolean {
+  return waivers.includes(waiver);
+}
+
+/** Names a step's faults for a report, with the name by which a lab file accepts their harm. */
+export function labelFaults(step: FaultStep): { readonly text: string; readonly hazard?: Hazard } {
+  const texts = listStepFaults(step).map(({ text }) => text);
+  return { text: formatFirstItems(texts, 2), ...(step.hazard && { hazard: step.hazard }) };
 }
 
 /** Returns all faults that a step injects. */

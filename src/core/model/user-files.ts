@@ -74,14 +74,32 @@ export interface FileFinding {
 export interface Confounder {
   /** Completes "this may be due to ...". */
   readonly text: string;
-  /** Set if it can only affect the health checks of this service. Otherwise it can affect all traffic. */
-  readonly service?: string;
-  /** Set if it can only cause the failures whose description has this text. */
-  readonly symptom?: string;
+  /** Set if it can only affect this service, and only the checks whose IDs begin with `checks`. */
+  readonly scope?: { readonly service: string; readonly checks: string };
 }
+
+/** What a command does, or tries to do, to its director. */
+export interface ScriptEffects {
+  readonly addsAddress: boolean;
+  readonly removesAddress: boolean;
+  /** Whether it removes an address or a route, or ends an announcement, and the addresses that it names for that. */
+  readonly withdraws: boolean;
+  readonly withdrawnAddresses: readonly string[];
+  readonly marksPackets: boolean;
+  /** Whether it sends a request to its own director, which a hung proxy does not answer. */
+  readonly requestsDirector: boolean;
+  /** The programs that it starts or stops as services. */
+  readonly controlledPrograms: readonly string[];
+  /** The files that it uses. */
+  readonly paths: readonly string[];
+}
+
+/** The effects of all runs of a script. */
+export type ScriptTrace = ScriptEffects & Pick<UserScript, 'node' | 'argv'>;
 
 /** What running the user's scripts has shown. */
 export interface ScriptObservation {
+  readonly traces?: readonly ScriptTrace[];
   readonly standIns: readonly StandIn[];
   readonly dependencies: readonly Dependency[];
   /** The weights that `misc_dynamic` scripts set. */

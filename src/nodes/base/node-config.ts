@@ -183,9 +183,3 @@ export function enablesIpvsSysctl(node: LabNode, name: string): boolean {
     isIpvsSysctlEnabled(node, name) || files.some((file) => assignment.test(stripShellComments(readFileText(file))))
   );
 }
-
-/** Returns a command followed by the scripts on a node that it names, without their comments. */
-export function readCommandCode({ files }: Pick<LabNode, 'files'>, command = ''): string {
-  const scripts = command.split(/\s+/).map((word) => readFileText(files[word]));
-  return [command, ...scripts].map((code) => stripShellComments(code)).join('\n');
-}

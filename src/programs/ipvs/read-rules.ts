@@ -41,63 +41,24 @@ import { hasStopBranch, resolveArguments, type ScriptLine, TRACES } from './trac
 
 /** An assignment of a literal, which has spaces only if it is quoted. */
 const ASSIGNMENT = /^(?:export\s+|local\s+)?([A-Za-z_]\w*)=(?:"([^"$`]*)"|'([^']*)'|([^"'\s$`]*))$/;
-const FOR_LOOP = /^for\s+(\w+)\s+in\s+(.*)$/;
-const LOOP_START = /^(for|while|until)\b/;
-const NUMBER_RANGE = /^(?:\{(\d+)\.\.(\d+)\}|\$\(seq (\d+) (\d+)\)|`seq (\d+) (\d+)`)$/;
 
-/** Returns the values of a `for` loop, or undefined if only a shell can tell. */
-function listLoopValues(words: string): readonly string[] | undefined {
-  const [first, last] = (NUMBER_RANGE.exec(words) ?? []).slice(1).flatMap((bound) => (bound ? Number(bound) : []));
-  if (first === undefined || last === undefined) return /^[\w\s.:/[\]-]+$/.test(words) ? words.split(/\s+/) : undefined;
-  const length = last - first + 1;
-  return length > IMPORT_LIMITS.range ? undefined : Array.from({ length }, (_, i) => String(first + i));
-}
-
-/** Returns the index of the `done` that ends the loop at `start`, or -1. */
-function findLoopEnd(lines: readonly ScriptLine[], start: number): number {
-  let depth = 0;
-  for (let i = start; i < lines.length; i++) {
-    const text = lines[i]?.text ?? '';
-    depth += Number(LOOP_START.test(text)) - Number(/^done\b/.test(text));
-    if (depth === 0) return i;
-  }
-  return -1;
-}
-
-/** Expands the variables and `for` loops that have literal values, and drops their assignments. */
-function expandScript(script: readonly ScriptLine[]): readonly ScriptLine[] {
+/** Substitutes the variables that have a literal value, and drops their assignments. Anything else needs the script's trace. */
+function substituteConstants(script: readonly ScriptLine[]): readonly ScriptLine[] {
   const values = new Map<string, string>();
-  const commands: ScriptLine[] = [];
-  let remainingLines: number = IMPORT_LIMITS.lines;
-  const substitute = (text: string) =>
-    text.replace(/\$(?:(\w+)|\{(\w+)\})/g, (match, a, b) => values.get(a ?? b) ?? match).slice(0, IMPORT_LIMITS.line);
-  const expand = (lines: readonly ScriptLine[], depth: number) => {
-    for (let i = 0; i < lines.length; i++) {
-      const { line = 0, text: original = '' } = lines[i] ?? {};
-      const text = substitute(original);
-      const [, name, ...value] = ASSIGNMENT.exec(text) ?? [];
-      const [, variable = '', words = ''] = FOR_LOOP.exec(text) ?? [];
-      const items = depth < IMPORT_LIMITS.depth && remainingLines > 0 ? listLoopValues(words) : undefined;
-      const end = items ? findLoopEnd(lines, i) : -1;
-      if (name !== undefined) values.set(name, value.join(''));
-      else if (items && end > i && remainingLines >= items.length * (end - i)) {
-        remainingLines -= items.length * (end - i);
-        for (const item of items) {
-          values.set(variable, item);
-          expand(lines.slice(i + 1, end), depth + 1);
-        }
-        i = end;
-      } else {
-        values.delete(variable || (/^(\w+)=/.exec(text)?.[1] ?? ''));
-        // Searching for the end of each further loop would take quadratic time.
-        if (items) remainingLines = 0;
-        commands.push({ line, text });
-      }
+  return script.flatMap(({ line, text: original }) => {
+    const text = original
+      .replace(/^do\b\s*/, '')
+      .replace(/\$(?:(\w+)|\{(\w+)\})/g, (match, plain, braced) => values.get(plain ?? braced) ?? match)
+      .slice(0, IMPORT_LIMITS.line);
+    const [, name, ...value] = ASSIGNMENT.exec(text) ?? [];
+    if (name !== undefined) {
+      values.set(name, value.join(''));
+      return [];
     }
-  };
-  const withoutDo = script.map(({ line, text }) => ({ line, text: text.replace(/^do\b\s*/, '') }));
-  expand(withoutDo, 0);
-  return commands;
+    const [, assigned, loopVariable] = /^(\w+)=|^for\s+(\w+)/.exec(text) ?? [];
+    values.delete(assigned ?? loopVariable ?? '');
+    return { line, text };
+  });
 }
 
 /** A shell prompt in a pasted transcript. */
@@ -111,12 +72,12 @@ const SERVER = /^->\s+(\S+)\s+([A-Z]\w+)\s+(\d+)\s/;
 const LINE_OPTIONS: Readonly<Record<string, string>> = { TCP: '-t', UDP: '-u', SCTP: '--sctp-service', FWM: '-f' };
 
 /**
- * Converts text to ipvsadm commands by stripping prompts, expanding variables and loops and translating `ipvsadm -Ln`
+ * Converts text to ipvsadm commands by stripping prompts, substituting constants and translating `ipvsadm -Ln`
  * rows. Assignments and headers are dropped.
  */
 function normalizeRuleLines(text: string): readonly ScriptLine[] {
   let service = '';
-  return expandScript(splitCommands(text)).flatMap(({ line, text: command }) => {
+  return substituteConstants(splitCommands(text)).flatMap(({ line, text: command }) => {
     if (/^(IP Virtual Server version |Prot LocalAddress|-> RemoteAddress|#!)/.test(command)) return [];
     const [, protocol, endpoint, ipv6, scheduler, flags = ''] = SERVICE.exec(command) ?? [];
     if (protocol !== undefined) {

@@ -1,4 +1,5 @@
 import { needsDiscovery } from '../../cluster/faults/parse.ts';
+import { withOpaqueServices } from '../../config/derive/unknown-timers.ts';
 import { usageError } from '../../core/errors/failure.ts';
 import { ignoreObservationError } from '../../core/errors/observation-error.ts';
 import type { ListeningPort } from '../../core/model/derived-services.ts';
@@ -57,7 +58,7 @@ const CANDIDATES: Readonly<Record<Protocol, readonly (readonly [App, number])[]>
  * listen, their application protocols, how long custom servers take to respond, and masquerading. What cannot be observed stays as it is.
  */
 export async function discoverServices(executor: LabExecutor, declared = executor.lab): Promise<Lab> {
-  const lab = await discoverMachines(executor, declared, true);
+  const lab = withOpaqueServices(await discoverMachines(executor, declared, true));
   const vips = listUndeclaredVips(lab);
   const ports = await Promise.all(vips.map((vip) => listServedPorts(executor, lab, vip)));
   const { services, blackBoxServices, ...rest } = withDerivedServices(lab, (vip) => ports[vips.indexOf(vip)] ?? []);

@@ -38,3 +38,11 @@ function readPayloads(recording: Recording): readonly string[] {
     throw error;
   }
 }
+
+/** Describes the rate limit that a request of the current step has met, if any. It may be too low for the lab's clients. */
+export function describeRateLimit(recording: Recording): string | undefined {
+  const { rateLimitStatus } = recording.lab;
+  const samples = rateLimitStatus === undefined ? [] : recording.samples(recording.stepStartUs);
+  if (!samples.some(({ sample }) => sample.status === rateLimitStatus)) return undefined;
+  return "the lab's clients, which cannot slow down enough; raise the rate limit in the files that you test";
+}

@@ -1,5 +1,5 @@
 import { ACCEPTED_GAP, type ProtectionGap } from '../../core/model/hazard.ts';
-import { getNode } from '../../core/model/lookup.ts';
+import { waives } from '../../core/model/step.ts';
 import type { Phase } from '../prediction/phases.ts';
 import type { Check, Evaluation } from './check.ts';
 
@@ -27,8 +27,7 @@ export function withProtectionGap(check: Check, phase: Phase, knownGap?: Protect
 }
 
 /** The files do not promise that the drain which lvslab has chosen is the one that their routers honour. */
-export function findDrainGap({ lab, step, fault, heals }: Phase): ProtectionGap | undefined {
-  const isGuessed = step.hazard === 'drained director' && !getNode(lab, fault.node).drain;
+export function findDrainGap({ step, fault, heals }: Phase): ProtectionGap | undefined {
   const reason = `the routers ignore lvslab's drain; give ${fault.node} your own \`drain\` commands`;
-  return isGuessed && !heals ? { reason } : undefined;
+  return waives(step, 'honoured drain') && !heals ? { reason } : undefined;
 }

@@ -3,7 +3,7 @@ import type { CheckResult } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { Service } from '../../core/model/service.ts';
 import { formatMs } from '../../core/net/duration.ts';
-import { describeLockout } from '../analysis/lockouts.ts';
+import { describeLockout, describeRateLimit } from '../analysis/lockouts.ts';
 import { explainByStall, getProbedNodes, type TimingFailure } from '../analysis/stalls.ts';
 import { minFailureDetectionMs, SCHEDULING_MARGIN_MS } from '../prediction/budget.ts';
 import {
@@ -76,7 +76,8 @@ function applyLockout(outcome: Outcome, recording: Recording): Outcome {
   const hasFailed = outcome.verdict === 'failed' && !FILE_CHECKS.test(outcome.id);
   // If the lockout began before the test, its message has been taken for the service's usual response.
   const mayBeMisled = outcome.verdict === 'passed' && outcome.id === 'service.responds';
-  const confounder = (hasFailed || mayBeMisled) && describeLockout(recording);
+  const confounder =
+    ((hasFailed || mayBeMisled) && describeLockout(recording)) || (hasFailed && describeRateLimit(recording));
   if (!confounder) return outcome;
   return {
     ...outcome,
@@ -95,9 +96,7 @@ export function applyConfounders(
   const { id, subject, step, verdict } = result;
   if (verdict !== 'failed' || FILE_CHECKS.test(id)) return result;
   const confounder =
-    confounders
-      .filter(({ symptom = '' }) => result.actual.includes(symptom))
-      .find(({ service }) => service === undefined || (service === subject && id.startsWith('health.')))?.text ??
+    confounders.find(({ scope }) => !scope || (scope.service === subject && id.startsWith(scope.checks)))?.text ??
     prior.find((earlier) => earlier.step === step && earlier.confounder)?.confounder;
   if (!confounder) return result;
   const isRepeated =

@@ -47,6 +47,8 @@ import {
   getServiceOutage,
   isSelected,
   KEEPALIVED,
+  listStepFaults,
+  waives,
 } from '../../core/model/step.ts';
 import { modes } from '../../core/modes/index.ts';
 import { schedulesBySource } from '../analysis/client-addresses.ts';
@@ -173,10 +175,10 @@ export function getStatedFlow({ step, heals }: Phase): FlowOutcome | undefined {
   return step.failback?.flow ?? (step.flow === 'survives' ? step.flow : undefined);
 }
 
-/** Returns whether a sync daemon or conntrackd promises that a service's connections survive a failover of the default scenario. */
+/** Returns whether a sync daemon or conntrackd promises that a service's connections survive a single failover. */
 export function isSynchronized({ lab, step, heals, failovers }: Phase, service: Service): boolean {
   const moves = failovers.some(({ vrrp }) => getServiceVrrpInstances(lab, service).includes(vrrp));
-  if (!step.hazard || heals || !moves || service.protocol !== 'tcp') return false;
+  if (step.flow || listStepFaults(step).length > 1 || heals || !moves || service.protocol !== 'tcp') return false;
   // Nothing copies the sockets of a proxy, or of a server on the director.
   if (!isVirtualService(service))
     return failovers.some(({ from }) => runsConntrackd(from) && !mayListen(from, service));
@@ -200,12 +202,12 @@ function mayListen({ serve, programs = [] }: LabNode, { port }: Service): boolea
 }
 
 /**
- * Returns whether a connection that breaks in a step of the default scenario can make a later one fail at a random time. A restarted
+ * Returns whether a connection that breaks can make a later one fail at a random time. A restarted
  * DPVS 1.10.2 uses the same LIP ports again, and its synproxy ignores the challenge ACK (RFC 5961 §4) of a server that still has one open.
  */
 export function mayBlockLipPorts({ lab, step, fault }: Phase, service: Service): boolean {
   const usesSynproxy = isVirtualService(service) && modes[service.mode].needsLips && service.synproxy === true;
-  return usesSynproxy && step.hazard !== undefined && isDirector(lab, fault.node);
+  return usesSynproxy && waives(step, 'synproxy connections') && isDirector(lab, fault.node);
 }
 
 export function selectsSeries(step: FaultStep, { service, client }: ProbeSeries): boolean {

@@ -4,7 +4,6 @@ import { faultDefinitions } from '../../cluster/faults/definitions.ts';
 import { isOfStandby } from '../../cluster/faults/failovers.ts';
 import { targetsEntireNode } from '../../cluster/faults/fault.ts';
 import { findServerProgram, listDisabledServers } from '../../cluster/faults/server-effects.ts';
-import type { Hazard } from '../../core/model/hazard.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findRoutingDomain,
@@ -15,15 +14,13 @@ import {
 } from '../../core/model/lookup.ts';
 import { walkDomain } from '../../core/model/routing-graph.ts';
 import { isVirtualService, type VirtualService } from '../../core/model/service.ts';
+import { waives } from '../../core/model/step.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { mayBlockLipPorts, type SeriesAllowance } from './allowances.ts';
 import type { Phase } from './phases.ts';
 
 export const IDLE_CONNECTION_COUNT = 200;
-
-/** The other faults of the default scenario would only repeat the figures of these. */
-const COUNTED_HAZARDS: readonly Hazard[] = ['lost director', 'drained director', 'lost server'];
 
 /** Returns whether a phase takes an active director away from a service, or gives it back. */
 export function changesDirectors({ lab, fault, withdrawals }: Phase, { name }: VirtualService): boolean {
@@ -69,7 +66,7 @@ export function listCountedServices(
   allowances: readonly SeriesAllowance[],
 ): readonly VirtualService[] {
   const { step, fault, heals, interrupted } = phase;
-  if (step.hazard && !COUNTED_HAZARDS.includes(step.hazard)) return [];
+  if (waives(step, 'connection count')) return [];
   if (interrupted || step.load || faultDefinitions[fault.kind].isErratic) return [];
   const services = allowances
     .filter(({ isSelected, continues, afterwards }) => isSelected && !continues && afterwards !== 'none')

@@ -8,6 +8,7 @@ import { isFabric } from '../../core/model/routing-graph.ts';
 import type { RoutingDomain } from '../../core/model/routing-protocols.ts';
 import type { RealServer } from '../../core/model/service.ts';
 import type { Expectation, Fault, FaultStep } from '../../core/model/step.ts';
+import { waives } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { formatList } from '../../core/text/format.ts';
 
@@ -159,5 +160,5 @@ export function reconnectsDirector({ lab, fault, heals }: Phase): boolean {
  * measures it, like the failure of that server.
  */
 export function mayForgetHealth({ lab, step, fault }: Phase): boolean {
-  return reloadsProxy(fault) && step.faults.length > 1 && lab.hasDerivedScenario === true && !lab.isStrict;
+  return reloadsProxy(fault) && step.faults.length > 1 && waives(step, 'server state') && !lab.isStrict;
 }

@@ -20,7 +20,7 @@ import type { Phase } from './phases.ts';
 const BACKGROUND_INTERVAL_MS = 100;
 /** With more services than this, they share that rate, and fault steps test only one of each shape in full. */
 const MANY_SERVICES = 8;
-/** With more than this, a derived scenario samples its contracts too, and leaves most states to the probe. */
+/** With more than this, none is probed at the full rate. */
 const VERY_MANY_SERVICES = 20;
 const MAX_TABLE_INTERVAL_MS = 500;
 /** How far apart the requests to one of many services may be, unless all together would exceed the full rate. */
@@ -147,7 +147,7 @@ export function listSampledServices(lab: Lab, step: Step): readonly string[] {
 }
 
 function isLarge(lab: Lab): boolean {
-  return lab.hasDerivedScenario === true && listServices(lab).length > VERY_MANY_SERVICES;
+  return listServices(lab).length > (lab.maxServicesInFull ?? Infinity);
 }
 
 /** Returns the least time between two readings of a director's table, or 0 if they cost little. */

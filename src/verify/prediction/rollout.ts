@@ -42,7 +42,7 @@ function countFlows(services: readonly Service[]): number {
 }
 
 /** Returns the phases in which a rollout makes a change and undoes it. */
-export function listRolloutPhases(lab: Lab, fault: Fault): readonly [change: Phase, undo: Phase] {
+export function listChangeAndUndo(lab: Lab, fault: Fault): readonly [change: Phase, undo: Phase] {
   const services = selectServices(lab);
   const step: FaultStep = {
     kind: 'fault',

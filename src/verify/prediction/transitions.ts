@@ -8,7 +8,6 @@ import {
 } from '../../cluster/faults/failovers.ts';
 import { getSilentServerBudget, listDisabledServers, losesQuorum } from '../../cluster/faults/server-effects.ts';
 import type { Budget } from '../../core/model/budget.ts';
-import { isServerHazard } from '../../core/model/hazard.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   getDirectors,
@@ -284,8 +283,8 @@ export function maxReactionMs({ lab, step, fault }: Phase, service: Service): nu
   if (fault.kind === 'crash') return maxRestartMs(lab, fault);
   const isUnknown = service.unknownTimers?.checksServers || Number(service.unknownTimers?.balancers.length) > 1;
   if (isUnknown) return service.unknownTimers?.recoveryMs ?? 0;
-  if (step.hazard === 'hung server' && health?.probe.kind === 'tcp') return 0;
-  if (step.hazard && isServerHazard(step.hazard)) return detectionMs;
+  // The kernel of a hung server still accepts connections.
+  if (step.targetsServers) return fault.kind === 'hang' && health?.probe.kind === 'tcp' ? 0 : detectionMs;
   // The lab has waited for the trackers. Only a director that has lost its servers can take longer to find that out.
   if (fault.kind !== 'isolate' && fault.kind !== 'cut') return 0;
   const tracked = lab.vrrp.filter(({ members, trackerDelayMs }) => members.length > 1 && trackerDelayMs !== undefined);

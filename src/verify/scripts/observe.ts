@@ -7,15 +7,16 @@ import { fileURLToPath } from 'node:url';
 import { isDeepStrictEqual } from 'node:util';
 import { distance } from 'fastest-levenshtein';
 import { listNodePrograms, parseFaultOrThrow } from '../../cluster/faults/enumerate.ts';
+import { classifyCommands } from '../../cluster/script-effects.ts';
 import { withServerPools } from '../../cluster/server-pools.ts';
 import { findListeningProgram, getPortProgram, withStandIns } from '../../cluster/stand-ins.ts';
-import { withScriptObservation } from '../../config/derive/scenario.ts';
+import { withObservedScripts } from '../../config/read.ts';
 import { getErrorMessage } from '../../core/errors/failure.ts';
 import type { EventSink } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { findNodeByAddress, findVrrpInstanceByAddress, getNode } from '../../core/model/lookup.ts';
 import { type Fault, KEEPALIVED } from '../../core/model/step.ts';
-import type { FileFinding, ScriptObservation, StandIn, UserScript } from '../../core/model/user-files.ts';
+import type { FileFinding, ScriptObservation, ScriptTrace, StandIn, UserScript } from '../../core/model/user-files.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
 import { DiskCache } from '../../core/util/disk-cache.ts';
@@ -77,7 +78,7 @@ export async function observeScripts(engine: Engine, lab: Lab, options: ObserveO
   const observation = OBSERVATIONS.read(key) ?? (await observeOrReplace(engine, lab, options));
   // Any other result may be due to the machine.
   if (observation.findings.every(({ verdict }) => verdict === 'passed')) OBSERVATIONS.write(key, observation);
-  return withScriptObservation(lab, observation);
+  return withObservedScripts(lab, observation);
 }
 
 /** Returns everything that an observation depends on: the lab, the programs in its nodes, their kernel and this code. */
@@ -186,6 +187,7 @@ async function runRehearsals(engine: Engine, lab: Lab, options: ObserveOptions):
           dependencies: results.flatMap(({ script: { role, instances }, effects }) =>
             role === 'tracker' ? selectDependencies(effects).map(({ fault }) => ({ instances, fault })) : [],
           ),
+          traces: summarizeRuns(extended, [...results, ...notified]),
           weights: listWeights(results, ownRuns),
           unrunnable: await listUnrunnableTrackers(rehearsal, results),
           untested: [
@@ -211,6 +213,21 @@ async function runRehearsals(engine: Engine, lab: Lab, options: ObserveOptions):
 function toRehearsal({ scripts: _, ...lab }: Lab, name: string): Lab {
   const nodes = lab.nodes.map((node) => (node.keepalived ? withIdleKeepalived(node) : node));
   return { ...lab, name, scenario: [], nodes };
+}
+
+function summarizeRuns(lab: Lab, results: readonly ScriptResult[]): readonly ScriptTrace[] {
+  return [...groupBy(results, ({ script }) => script)].map(([{ node, argv }, own]) => {
+    const runs = own.map(({ run }) => run);
+    const effects = classifyCommands(runs.flatMap(({ commands }) => commands.map((command) => command.argv.join(' '))));
+    const { files } = getNode(lab, node);
+    return {
+      ...effects,
+      node,
+      argv,
+      requestsDirector: effects.requestsDirector || runs.some(({ sendsToLoopback }) => sendsToLoopback),
+      paths: Object.keys(files).filter((path) => runs.some(({ foundPaths }) => foundPaths.includes(path))),
+    };
+  });
 }
 
 function listWeights(results: readonly ScriptResult[], ownRuns: readonly KeepalivedRun[]) {

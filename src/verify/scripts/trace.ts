@@ -31,6 +31,8 @@ export interface ScriptRun {
   readonly missingFolders: readonly string[];
   /** The addresses that it contacted, with the port for TCP. */
   readonly contacts: readonly { readonly address: string; readonly port: number | undefined }[];
+  /** Whether it sent data on a connection to its own node. */
+  readonly sendsToLoopback: boolean;
   /** Whether it read the table of sockets. */
   readonly listsSockets: boolean;
 }
@@ -101,6 +103,7 @@ export function parseTrace(texts: readonly string[]): Omit<ScriptRun, 'succeeded
     commands: listCommands(lines),
     ...classifyPaths(lines),
     contacts: listContacts(lines),
+    sendsToLoopback: sendsToLoopback(lines),
     listsSockets: texts.some((text) => /NETLINK_SOCK_DIAG|\/net\/tcp6?"/.test(text)),
   };
 }
@@ -131,6 +134,15 @@ function listContacts(lines: readonly TraceLine[]): ScriptRun['contacts'] {
     contacts.push({ address: address.replace(/^::ffff:/, ''), port: isTcp ? Number(port) : undefined });
   }
   return contacts;
+}
+
+function sendsToLoopback(lines: readonly TraceLine[]): boolean {
+  const isLocalByDescriptor = new Map<string, boolean>();
+  return lines.some(({ pid, call, args, address = '', port }) => {
+    const descriptor = `${pid} ${Number.parseInt(args, 10)}`;
+    if (call === 'connect') isLocalByDescriptor.set(descriptor, /^(127\.|::1$)/.test(address) && port !== '53');
+    return call === 'sendto' && isLocalByDescriptor.get(descriptor);
+  });
 }
 
 function classifyPaths(lines: readonly TraceLine[]) {

@@ -7,8 +7,7 @@ import type { ChangeStep, Fault } from '../../core/model/step.ts';
 import { toPrintableJson } from '../../core/text/escape.ts';
 import type { Action } from '../actions/action.ts';
 import { createChangeAction } from '../actions/faults.ts';
-import { createHoldAction } from '../actions/held-connections.ts';
-import { createOutageEndAction, createPinningAction } from '../actions/outage.ts';
+import { createOutageEndAction } from '../actions/outage.ts';
 import { createRestartWaitAction, createSyncAction } from '../actions/prepare-fault.ts';
 import {
   chooseMasterAction,
@@ -19,7 +18,7 @@ import {
   waitForRecovery,
   waitForRejoin,
 } from '../actions/rollout.ts';
-import { closeWindow, createSettleAction, readChange } from '../actions/settle.ts';
+import { closeWindow, readChange } from '../actions/settle.ts';
 import { takeSnapshot } from '../actions/snapshot.ts';
 import { isHeld, type ProbeSeries, readSeries } from '../analysis/samples.ts';
 import type { WindowRules } from '../checks/availability/invariants.ts';
@@ -38,14 +37,14 @@ import type { Phase } from '../prediction/phases.ts';
 import { listProbeSeries } from '../prediction/probe-series.ts';
 import {
   getRolloutService,
-  listRolloutPhases,
+  listChangeAndUndo,
   planMixedFailoverAllowances,
   planUpdateAllowances,
 } from '../prediction/rollout.ts';
 import { WATCH_MS } from '../prediction/transitions.ts';
 import type { ProbeSample } from '../recording/entries.ts';
 import type { Recording, TimeRange } from '../recording/recording.ts';
-import { createProbeStartAction, createSlowDownAction } from './fault.ts';
+import { planPhase } from './phase.ts';
 import type { StepHandler } from './step-handler.ts';
 import { planWindowEnd, releaseAction } from './watch.ts';
 
@@ -64,22 +63,22 @@ const snapshotAction: Action = {
   },
 };
 
-/** A phase of a rollout. */
-interface RolloutPhase {
-  readonly phase: Phase;
-  readonly allowances: readonly SeriesAllowance[];
-  /** These make the change, and wait for the timers of both versions. */
-  readonly actions: readonly Action[];
-  /** Returns whether a held connection or a UDP flow may fail like this. */
-  readonly mayBreak: (recording: Recording, series: ProbeSeries, sample: ProbeSample) => boolean;
-}
+/** Returns whether a held connection or a UDP flow may fail like this. */
+type BreakPermit = (recording: Recording, series: ProbeSeries, sample: ProbeSample) => boolean;
 
-/** Plans the checks that a fault has too. Any transition may happen until the services have recovered, and none afterwards. */
-function planPhase(lab: Lab, { phase, allowances, actions, mayBreak }: RolloutPhase): readonly Stage[] {
+/**
+ * Plans a phase with stated allowances. Neither version's model describes the lab, so any transition may happen until the services
+ * have recovered, and none afterwards.
+ */
+function planMixedPhase(
+  phase: Phase,
+  allowances: readonly SeriesAllowance[],
+  actions: readonly Action[],
+  mayBreak: BreakPermit,
+): readonly Stage[] {
+  const { lab } = phase;
   const end = createOutageEndAction(phase, allowances);
-  const readPinning = createPinningAction(phase);
-  const selected = allowances.filter(({ isSelected }) => isSelected);
-  const plan = { phase, allowances: selected, end };
+  const held = allowances.filter(({ isSelected }) => isSelected);
   const rules: WindowRules<SeriesAllowance> = {
     series: allowances,
     getExcuse(recording, allowance) {
@@ -97,24 +96,14 @@ function planPhase(lab: Lab, { phase, allowances, actions, mayBreak }: RolloutPh
     untested: [],
   };
   const hasTraffic = listProbeSeries(lab).length > 0;
-  return [
-    {
-      waitingFor: 'the lab to settle',
-      actions: [
-        createProbeStartAction(lab, plan),
-        createHoldAction(phase, selected),
-        ...actions,
-        createSettleAction(phase),
-        ...(readPinning ? [readPinning] : []),
-        end,
-        createSlowDownAction(lab, plan),
-      ],
-      checks: hasTraffic
-        ? allowances.map((allowance) => buildOutageCheck(phase, allowance, end))
-        : [buildNoTrafficCheck(lab)],
-    },
-    planWindowEnd(lab, rules, { held: selected }),
-  ];
+  const checks = hasTraffic ? allowances.map((one) => buildOutageCheck(phase, one, end)) : [buildNoTrafficCheck(lab)];
+  const parts = {
+    holding: held,
+    change: { actions },
+    outage: { checks },
+    settled: [planWindowEnd(lab, rules, { held })],
+  };
+  return planPhase(lab, { phase, allowances: held, end }, parts);
 }
 
 /** Plans a phase that may lose nothing, like a reload. Returns its stages, and the action that makes its change. */
@@ -125,15 +114,15 @@ function planUpdate<T extends TimeRange>(
   run: (testbed: Testbed) => Promise<T>,
 ) {
   const fault: Fault = { text: `update:${node}`, kind: 'reload', node, segments: [] };
-  const [phase] = listRolloutPhases(lab, fault);
+  const [phase] = listChangeAndUndo(lab, fault);
   const change: Action<T> = { name: createChangeAction(phase).name, run };
-  const mayBreak: RolloutPhase['mayBreak'] = (recording, series, sample) => {
+  const mayBreak: BreakPermit = (recording, series, sample) => {
     const isOrderly = sample.why === 'closed' || sample.why === 'reset';
     if (isHeld(sample) && isOrderly && getRolloutService(lab, series.service).mayCloseConnections) return true;
     // A rollback removes the real servers that the change has added, and with them their connections.
     return version === 'old' && leadsToAddedServer(recording, series, sample);
   };
-  const stages = planPhase(lab, { phase, allowances: planUpdateAllowances(phase), actions: [change], mayBreak });
+  const stages = planMixedPhase(phase, planUpdateAllowances(phase), [change], mayBreak);
   return { change, stages: [...stages, { actions: [releaseAction] }] };
 }
 
@@ -147,7 +136,7 @@ function leadsToAddedServer(recording: Recording, series: ProbeSeries, { port }:
 
 /** Kills the master while it has the old version and its backups the new one, and starts it again. */
 function planMixedFailover(lab: Lab, fault: Fault): readonly Stage[] {
-  const [kill, restart] = listRolloutPhases(lab, fault);
+  const [kill, restart] = listChangeAndUndo(lab, fault);
   const waitForTakeover: Action = {
     name: 'wait for the takeover',
     run: (testbed) => waitForRecovery(testbed, WATCH_MS),
@@ -158,7 +147,7 @@ function planMixedFailover(lab: Lab, fault: Fault): readonly Stage[] {
   };
   // The check of the outage judges the connections that must survive.
   const plan = (phase: Phase, actions: readonly Action[]) =>
-    planPhase(lab, { phase, allowances: planMixedFailoverAllowances(phase), actions, mayBreak: () => true });
+    planMixedPhase(phase, planMixedFailoverAllowances(phase), actions, () => true);
   return [
     ...plan(kill, [createSyncAction(kill), createChangeAction(kill), waitForTakeover]),
     ...plan(restart, [createChangeAction(restart), createRestartWaitAction(restart), waitForReturn]),

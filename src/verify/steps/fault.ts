@@ -6,7 +6,7 @@ import { getNode, isDirector, isVipManaged, listServices, requireDefined } from 
 import { listStickyServices } from '../../core/model/scheduling.ts';
 import { isVirtualService, type Service } from '../../core/model/service.ts';
 import type { Fault, FaultStep, StepOf } from '../../core/model/step.ts';
-import { isSelected } from '../../core/model/step.ts';
+import { isSelected, waives } from '../../core/model/step.ts';
 import { formatList } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { formatBuild } from '../../nodes/images/custom-build.ts';
@@ -14,10 +14,9 @@ import type { Action } from '../actions/action.ts';
 import { createServerBaselineAction } from '../actions/baseline.ts';
 import { createSweepAction, createWorstMomentAction, findDetectionTimer } from '../actions/fault-timing.ts';
 import { createChangeAction } from '../actions/faults.ts';
-import { createHoldAction, createShutdownWaitAction, restoreProbes } from '../actions/held-connections.ts';
+import { createShutdownWaitAction } from '../actions/held-connections.ts';
 import { createOpenAction, createPeerSyncAction, createWakeAction } from '../actions/moved-connections.ts';
-import type { OutageEnd } from '../actions/outage.ts';
-import { createOutageEndAction, createPinningAction, createResolveAction } from '../actions/outage.ts';
+import { createOutageEndAction, createResolveAction } from '../actions/outage.ts';
 import {
   createAdvertWaitAction,
   createHandOverAction,
@@ -62,13 +61,12 @@ import { planRecoveredHashTableCheck } from '../checks/scheduling/hash-tables.ts
 import { planAffinityCheck } from '../checks/scheduling/persistence.ts';
 import { planProxyAffinityCheck } from '../checks/scheduling/proxy-affinity.ts';
 import { findDrainGap, withProtectionGap } from '../checks/unprotected.ts';
-import type { Testbed } from '../collect/testbed.ts';
 import type { SeriesAllowance } from '../prediction/allowances.ts';
 import { getStatedFlow, mayBlockLipPorts, planAllowances, selectsSeries } from '../prediction/allowances.ts';
 import { getRouteRecoveryBudget, SCHEDULING_MARGIN_MS, tableTimeoutMs } from '../prediction/budget.ts';
 import { listCountedServices } from '../prediction/moved-connections.ts';
 import type { Phase } from '../prediction/phases.ts';
-import { getAddedLatencyMs, listPhases } from '../prediction/phases.ts';
+import { listPhases } from '../prediction/phases.ts';
 import {
   isSameSeries,
   listProbedOnlyServices,
@@ -85,6 +83,8 @@ import {
 } from '../prediction/transitions.ts';
 import { PROBE_INTERVAL_MS } from '../recording/entries.ts';
 import type { Recording } from '../recording/recording.ts';
+import type { PhasePlan } from './phase.ts';
+import { planPhase } from './phase.ts';
 import { planSteadyState } from './steady-state.ts';
 import type { StepHandler } from './step-handler.ts';
 import { isAsDeclared, listUntested, planWindowEnd, releaseAction } from './watch.ts';
@@ -114,7 +114,7 @@ function planFaultStep(lab: Lab, step: FaultStep): readonly Stage[] {
     load?.start,
     ...phases.flatMap((plan, i) => [
       ...(plan.phase.heals ? [upgrade?.install] : []),
-      ...planPhase(lab, plan, phases.slice(0, i)),
+      ...planFaultPhase(lab, plan, phases.slice(0, i)),
     ]),
     upgrade?.confirm,
     load?.stop,
@@ -144,13 +144,7 @@ function planReadyCheck(lab: Lab, step: FaultStep, selected: readonly ProbeSerie
   return { requires, checks: [{ id: 'fault.ready', subject: lab.lab, expected, evaluate }] };
 }
 
-export interface PhasePlan {
-  readonly phase: Phase;
-  readonly allowances: readonly SeriesAllowance[];
-  readonly end: Action<OutageEnd>;
-}
-
-function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): readonly Stage[] {
+function planFaultPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): readonly Stage[] {
   const { phase, allowances, end } = plan;
   const { step, fault, heals, failovers, withdrawals, interrupted } = phase;
   const isDeclared = isAsDeclared(lab, step);
@@ -194,13 +188,7 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
   const change = {
     waitingFor: describeWait(phase),
     requires: heals ? [effect] : [],
-    actions: [
-      createProbeStartAction(lab, plan),
-      createHoldAction(phase, listHoldingSeries(lab, plan)),
-      ...moves.sync,
-      ...planChange(plan),
-      ...sessions,
-    ],
+    actions: [...moves.sync, ...planChange(plan), ...sessions],
     checks: [...effects, ...withPrerequisites([effect], transitions)],
   };
   const probedOnly = listProbedOnlyServices(lab, phase);
@@ -214,29 +202,22 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
       .map(({ service }) => service),
   );
   const isDecided = allowances.length > 0 && allowances.every(({ gap }) => gap);
-  const settled = {
+  const cycle = {
     ignoredTransitions: phase.active.flatMap(listLastingTransitions),
     held: allowances.filter((d) => d.isSelected && !d.laterLosses),
   };
-  const readPinning = createPinningAction(phase);
-  const consequences: readonly Stage[] = [
+  const reactions = [
     ...phase.expectations.map((expectation, i) => planExpectation(lab, expectation, `${phase.key} ${i + 1}`)),
     {
       waitingFor: 'the health checks',
       checks: removals.map((removal) => buildHealthTimingCheck(phase, removal, !earlier[0] && isDeclared)),
     },
-    {
-      waitingFor: 'the lab to settle',
-      actions: [
-        createSettleAction(phase),
-        ...planSilentFailback(plan),
-        ...(readPinning ? [readPinning] : []),
-        ...(reloadsProxy(fault) ? [createShutdownWaitAction(phase)] : []),
-        end,
-        createSlowDownAction(lab, plan),
-      ],
-      checks: [...buildTrackerChecks(phase), ...routingReload.checks, ...outages],
-    },
+  ];
+  const outage = {
+    actions: [...planSilentFailback(plan), ...(reloadsProxy(fault) ? [createShutdownWaitAction(phase)] : [])],
+    checks: [...buildTrackerChecks(phase), ...routingReload.checks, ...outages],
+  };
+  const settled = [
     ...moves.after,
     ...[...pinned].map((service) => planOtherClientsCheck(service, state)),
     ...allowances.flatMap((allowance) => planHashedClientsCheck(phase, allowance)),
@@ -248,7 +229,7 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
     ...planSteadyState(lab, requested, state, {
       requires: (service) => (heals ? [] : listOutageKeys([plan], (d) => d.service.name === service.name)),
     }),
-    planWindowEnd(lab, getPhaseRules(lab, plan, state, listCauses), isDecided ? undefined : settled),
+    planWindowEnd(lab, getPhaseRules(lab, plan, state, listCauses), isDecided ? undefined : cycle),
     { checks: buildSilenceChecks(lab, activeFaults) },
   ];
   return [
@@ -256,8 +237,14 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
     { actions: routingReload.actions },
     ...(affinity[0] ? withProbesPaused([{ actions: affinity.map(({ before }) => before) }]) : []),
     ...withPrerequisites(change.requires, moves.before),
-    change,
-    ...withPrerequisites([effect], consequences),
+    ...planPhase(lab, plan, {
+      holding: listHoldingSeries(lab, plan),
+      change,
+      requires: [effect],
+      reactions,
+      outage,
+      settled,
+    }),
   ];
 }
 
@@ -272,7 +259,7 @@ function planSilentFailback({ phase, allowances }: PhasePlan): readonly Action[]
     ({ from, failsBack, vrrp }) => failsBack && from.isBlank && isBehindKni(from) && vrrp.garpRefreshMs === 0,
   );
   // A limit in the user's scenario is measured with the clients' own timers.
-  return isSilent && lab.hasDerivedScenario ? [createResolveAction(phase, allowances)] : [];
+  return isSilent && waives(phase.step, 'failback announcement') ? [createResolveAction(phase, allowances)] : [];
 }
 
 /** Plans the count of the connections that move between routed directors, and the wait for their sync daemons. */
@@ -359,34 +346,6 @@ function listHoldingSeries(lab: Lab, { phase, allowances }: PhasePlan): readonly
     .slice(0, step.flow ? undefined : MAX_HOLDING_SERIES);
 }
 
-/** Begins a phase: speeds up the probes of the series that may lose requests. */
-export function createProbeStartAction(lab: Lab, { phase, allowances }: Omit<PhasePlan, 'end'>): Action {
-  const { step, active, heals } = phase;
-  const run = async (testbed: Testbed) => {
-    await testbed.beginPhase();
-    const urgent = [
-      ...allowances.filter((d) => d.isSelected),
-      ...allowances.filter((d) => !d.isSelected && hasOutageCheck(d)),
-    ];
-    const addedLatencyMs = getAddedLatencyMs(heals ? [phase, ...active] : active);
-    testbed.pace.beginPhase(allowances.flatMap(({ limit }) => limit?.ms ?? []));
-    const hasUsersLimit = lab.maxOutageMs !== undefined || allowances.some(({ limit }) => limit?.exact);
-    const isExact = Boolean(step.sweeps) || hasUsersLimit;
-    await testbed.probes.setRates({ series: listProbeSeries(lab, step), urgent, addedLatencyMs, isExact });
-  };
-  return { name: 'start the fast probes', run };
-}
-
-/** Also restarts the probe of a client that a fault had stopped. */
-export function createSlowDownAction(lab: Lab, { phase: { step, active } }: PhasePlan): Action {
-  const rates = { series: listProbeSeries(lab, step), addedLatencyMs: getAddedLatencyMs(active) };
-  const run = async (testbed: Testbed) => {
-    await restoreProbes(testbed, rates.series);
-    await testbed.probes.setRates(rates);
-  };
-  return { name: 'slow down the probes', run };
-}
-
 function getPhaseRules(
   lab: Lab,
   { phase, allowances, end }: PhasePlan,
@@ -429,7 +388,7 @@ function getPhaseRules(
   const paths = `the packet path and full-size packets of ${formatFirstItems(degraded, 5)}${state.description}`;
   const untested = [
     ...(degraded[0] ? [`${paths}: requests may fail`] : []),
-    ...(state.hasSplitBrain && !phase.step.hazard
+    ...(state.hasSplitBrain && !waives(phase.step, 'address removal')
       ? [`clients that resolve a VIP again${state.description}: two directors hold it (split_brain)`]
       : []),
     ...(mayFailBackLater(phase) ? [`a later failback to ${phase.fault.node}: lvslab cannot read the timers`] : []),

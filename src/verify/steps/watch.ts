@@ -17,7 +17,7 @@ import {
 import type { Service } from '../../core/model/service.ts';
 import { getRealServers, isVirtualService } from '../../core/model/service.ts';
 import type { Step } from '../../core/model/step.ts';
-import { getExpectations, listStepFaults } from '../../core/model/step.ts';
+import { getExpectations, listStepFaults, waives } from '../../core/model/step.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import type { Action } from '../actions/action.ts';
@@ -26,7 +26,6 @@ import { HELD_SILENCE_MS } from '../actions/outage.ts';
 import { createHandOverAction, mayNeedHandOver } from '../actions/prepare-fault.ts';
 import { waitForLab } from '../actions/readiness.ts';
 import { closeWindow, waitForTimerCycle } from '../actions/settle.ts';
-import { MIN_UPTIME_MS } from '../actions/unknown-timers.ts';
 import { formatFirstNames, getRequestTimeoutMs } from '../analysis/requests.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
 import { readSeries } from '../analysis/samples.ts';
@@ -267,9 +266,9 @@ function listUncheckedServices(lab: Lab, index: number): readonly Service[] {
   return listServices(lab).filter(({ name }) => !checked.has(name));
 }
 
-/** Returns the services that a derived fault step samples, and that a contract checks in full with the same master. */
+/** Returns the services that a fault step samples, and that a contract checks in full with the same master. */
 function listSampledBeforeFault(lab: Lab, step: Step): readonly string[] {
-  if (!lab.hasDerivedScenario || step.kind !== 'fault' || mayNeedHandOver(lab, step)) return [];
+  if (step.kind !== 'fault' || !waives(step, 'full baseline') || mayNeedHandOver(lab, step)) return [];
   const contracts = lab.scenario.flatMap((other) => (other.kind === 'contract' ? other.service : []));
   return listSampledServices(lab, step).filter((name) => contracts.includes(name));
 }
@@ -320,15 +319,10 @@ function planCommandWait(lab: Lab, index: number): readonly Stage[] {
   return [{ waitingFor: 'delayed effects of the command', actions: [{ name: 'wait for timers', run }] }];
 }
 
-/**
- * Watches the healthy lab in the default scenario, if it can have timers that no reader knows: in a proxy's rules, or anywhere on
- * a blank node. During the faults, a loss that such a timer causes could pass for a part of their outages.
- */
 function planUptimeWait(lab: Lab): readonly Stage[] {
-  const mayHaveOtherTimers = lab.proxies !== undefined || lab.nodes.some(({ isBlank }) => isBlank);
+  const durationMs = lab.minUptimeMs;
   const series = listProbeSeries(lab);
-  if (!lab.hasDerivedScenario || !mayHaveOtherTimers || series.length === 0) return [];
-  const durationMs = MIN_UPTIME_MS.afterStart;
+  if (durationMs === undefined || series.length === 0) return [];
   const stage: Stage = {
     waitingFor: `${formatMs(durationMs)} without a lost request`,
     requires: series.map(({ service }) => ({ id: 'service.responds', subject: service.name })),

@@ -123,7 +123,7 @@ function explainUntestedSurvival(seen: OutageObservation, held: Survival): strin
   if (!connections || !isSelected) return undefined;
   if (!held) {
     const needsConnection = service.protocol !== 'udp' && (connections === 'breaks' || limit?.ms !== 0);
-    return needsConnection && !phase.step.hazard ? `no connection to ${service.name} could be held open` : undefined;
+    return needsConnection && getStatedFlow(phase) ? `no connection to ${service.name} could be held open` : undefined;
   }
   const { flowsBroken, flowsSurvived } = held.metrics;
   if (!getStatedFlow(phase) || flowsBroken > 0 || isBreakJudgedLater(seen)) return undefined;

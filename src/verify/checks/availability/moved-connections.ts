@@ -9,6 +9,7 @@ import {
 } from '../../../core/model/lookup.ts';
 import { DETERMINISTIC_SCHEDULERS } from '../../../core/model/scheduling.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
+import { waives } from '../../../core/model/step.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { formatList, formatPercentOf } from '../../../core/text/format.ts';
 import { getDriver, getEffectiveTimeouts } from '../../../programs/drivers/index.ts';
@@ -121,9 +122,9 @@ function addReason(result: Evaluation, verdict: Evaluation['verdict'], reason: s
   return { ...result, verdict, actual: `${result.actual}; ${reason}` };
 }
 
-/** In the default scenario, sync daemons promise to keep connections on every director that was running when they opened. */
+/** Unless the step says otherwise, sync daemons promise to keep connections on every director that was running when they opened. */
 function isSyncPromised({ phase: { lab, step, fault, heals }, takeover }: Observation): boolean {
-  if (takeover !== 'sync' || !step.hazard || !isDirector(lab, fault.node)) return false;
+  if (takeover !== 'sync' || step.flow || step.faults.length > 1 || !isDirector(lab, fault.node)) return false;
   return !heals || fault.kind === 'drain';
 }
 
@@ -153,7 +154,7 @@ function evaluateSurvival(observed: Observation, result: Evaluation, doubt: stri
   if (isRequired && isDirector(phase.lab, phase.fault.node))
     return addReason(result, 'inconclusive', `none went through ${phase.fault.node}`);
   const isAvoidable = takeover !== undefined && moved > 0 && broken > minBroken;
-  if (!isAvoidable || !phase.lab.hasDerivedScenario) return result;
+  if (!isAvoidable || !waives(phase.step, 'moved connections')) return result;
   return markUnprotected({ ...result, verdict: 'failed' }, describeTakeoverGap(observed), phase);
 }
 
@@ -217,7 +218,7 @@ export function buildMovedConnectionsCheck(phase: Phase, service: VirtualService
   const expected = [
     `${IDLE_CONNECTION_COUNT} idle connections ${flow === 'survives' ? 'all survive' : 'may move or break'}`,
     ...(flow === 'breaks' ? ['an idle or active connection breaks'] : []),
-    ...(step.hazard && isDirector(lab, fault.node) ? ['sync daemons keep those that move'] : []),
+    ...(!step.flow && isDirector(lab, fault.node) ? ['sync daemons keep those that move'] : []),
     ...(mustEmpty ? [`none stays on ${fault.node}`] : []),
   ].join('; ');
   return { id: 'fault.connections', subject: service.name, expected, evaluate };

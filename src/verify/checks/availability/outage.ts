@@ -5,7 +5,8 @@ import { ObservationError } from '../../../core/errors/observation-error.ts';
 import type { EndState } from '../../../core/model/allowance.ts';
 import type { Budget } from '../../../core/model/budget.ts';
 import type { Lab } from '../../../core/model/lab.ts';
-import { type FaultStep, listStepFaults, type StepOf } from '../../../core/model/step.ts';
+import type { StepOf } from '../../../core/model/step.ts';
+import { labelFaults } from '../../../core/model/step.ts';
 import { JITTER_MS } from '../../../core/model/vrrp.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { canHoldIdleConnections } from '../../../nodes/apps/index.ts';
@@ -17,7 +18,6 @@ import {
   observeOutage,
 } from '../../actions/outage.ts';
 import { readChange } from '../../actions/settle.ts';
-import { formatFirstItems } from '../../analysis/requests.ts';
 import { describeSeries, measureHeldConnections, type ProbeSeries, readSeries } from '../../analysis/samples.ts';
 import { getProbedNodes, type TimingFailure } from '../../analysis/stalls.ts';
 import { describeFrames, isServiceRequest } from '../../analysis/traffic.ts';
@@ -214,7 +214,7 @@ function addDetails(seen: OutageObservation, held: Survival, description: Descri
   const untested = listUntested(seen);
   return {
     timing: description.timing,
-    fault: labelFault(phase.step),
+    fault: labelFaults(phase.step),
     actual: [description.actual, ...parts.flatMap((part) => part.description ?? [])].join(', '),
     value: [description.value, ...highlights.flatMap((part) => part?.description ?? [])].join(', '),
     metrics: Object.assign({}, description.metrics, ...parts.map(({ metrics }) => metrics)),
@@ -231,11 +231,6 @@ function describeDelay(seen: OutageObservation) {
   const hasOwnFigures = faultDefinitions[seen.phase.fault.kind].getAddedLatencyMs !== undefined;
   if (hasOwnFigures && !(limit?.exact && delayMs > limit.ms)) return undefined;
   return { description: `responses up to ${formatMs(delayMs)} late`, metrics: { delayMs } };
-}
-
-function labelFault(step: FaultStep): NonNullable<Evaluation['fault']> {
-  const texts = listStepFaults(step).map(({ text }) => text);
-  return { text: formatFirstItems(texts, 2), ...(step.hazard && { hazard: step.hazard }) };
 }
 
 const END_STATE_DESCRIPTIONS: Readonly<Record<EndState, string>> = {

@@ -1,13 +1,21 @@
 // Known ways in which a cluster loses traffic although nothing in its files is wrong. Their harm is unprotected.
 
 import { noticesSilence } from '../../../cluster/faults/definitions.ts';
+import { isNodeLoss } from '../../../cluster/faults/enumerate.ts';
 import { isOfStandby } from '../../../cluster/faults/failovers.ts';
 import { mayEnableSloppyTcp } from '../../../cluster/provision/sloppy-tcp.ts';
 import { findFloatingAddress } from '../../../core/model/cloud.ts';
-import { findSubnetLink, getDirectors, getNode, getServiceVrrpInstances } from '../../../core/model/lookup.ts';
+import {
+  findSubnetLink,
+  getDirectors,
+  getNode,
+  getServiceVrrpInstances,
+  isDirector,
+} from '../../../core/model/lookup.ts';
 import { isFabric } from '../../../core/model/routing-graph.ts';
 import { getSchedulableServers } from '../../../core/model/scheduling.ts';
 import { isVirtualService, type RealServer, type VirtualService } from '../../../core/model/service.ts';
+import { waives } from '../../../core/model/step.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { getDriver } from '../../../programs/drivers/index.ts';
 import { findFailbackAdvert } from '../../actions/faults.ts';
@@ -55,7 +63,10 @@ export function evaluateWithWeaknesses(
   const result = evaluate(seen);
   const failback = measureFailback(seen);
   // keepalived starts each checker at a random moment (keepalived.conf(5), warmup), so the verdict follows from the timers.
-  if (failback && failback.probability >= (phase.step.hazard ? PROBABILITY.usual : PROBABILITY.possible)) {
+  if (
+    failback &&
+    failback.probability >= (waives(phase.step, 'rare race') ? PROBABILITY.usual : PROBABILITY.possible)
+  ) {
     const { text, emptyTableMs } = failback;
     const actual = `${text}; this time: ${result.value}`;
     const metrics = { ...result.metrics, emptyTableMs };
@@ -162,7 +173,8 @@ function findConnectionWeakness(
   held: Survival,
 ): Weakness | undefined {
   const { lab, step, heals, withdrawals } = phase;
-  if (step.hazard !== 'lost director' || heals || !isVirtualService(service)) return undefined;
+  if (!losesDirector(phase) || !waives(step, 'moved connections') || heals || !isVirtualService(service))
+    return undefined;
   if (mayBlockLipPorts(phase, service)) {
     const reason =
       'open connections break, and with synproxy each can make a later one time out; the test therefore holds none';
@@ -257,14 +269,14 @@ function isEmptiedByFabric({ lab, fault, withdrawals }: Phase, service: VirtualS
 
 /** Returns whether a director returns without servers, and announces the VIP regardless. */
 function mayAnnounceEarly({ phase, allowance: { service } }: OutageObservation): boolean {
-  const { lab, step, fault, withdrawals } = phase;
+  const { lab, fault, withdrawals } = phase;
   const returns = withdrawals.some((one) => one.domain.services.includes(service.name) && !isOfStandby(one));
   if (!returns) return false;
   if (!isVirtualService(service)) return fault.kind === 'cut' && lab.proxyTimers !== undefined;
   const isLost = withdrawals.some(
     ({ remaining }) => ![...remaining.members, ...remaining.routers].includes(fault.node),
   );
-  const startsEmpty = step.hazard === 'lost director' && service.alpha === true;
+  const startsEmpty = losesDirector(phase) && service.alpha === true;
   // The first service that has its quorum announces the VIP for all.
   const isAlone = lab.services.filter(({ vip }) => vip === service.vip).length === 1;
   const waitsForQuorum = service.quorum?.up !== undefined && isAlone;
@@ -295,4 +307,8 @@ function measureFailback({ recording, phase, allowance }: OutageObservation) {
     probability: Math.max(0, (emptyTableMs - allowance.limit.ms) / intervalMs) ** getSchedulableServers(service).length,
     text: `${fault.node} is master after ${formatMs(failbackMs)}, but its health checks can take ${formatMs(intervalMs)} to restore a real server`,
   };
+}
+
+function losesDirector({ lab, fault }: Phase): boolean {
+  return isDirector(lab, fault.node) && isNodeLoss(lab, fault);
 }

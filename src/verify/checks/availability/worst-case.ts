@@ -85,7 +85,7 @@ export function evaluateWorstCase(seen: OutageObservation, result: Evaluation): 
   const { limit, service, client } = allowance;
   const outageMs = result.metrics?.['outageMs'];
   if (!isPromised(allowance) || outageMs === undefined || result.verdict === 'failed') return result;
-  const isUsersLimit = limit?.exact === true && phase.step.hazard === undefined;
+  const isUsersLimit = limit?.exact === true && !phase.step.isOutageDerived;
   if (maxOutageMs === undefined && (isUsersLimit || result.verdict === 'inconclusive')) return result;
 
   const timers = limit && !isUsersLimit && !phase.heals && !service.unknownTimers ? limit : undefined;

@@ -6,6 +6,7 @@ import { STALE_ADDRESS_REASON } from '../../../core/model/hazard.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { getNode, getVrrpMemberNames } from '../../../core/model/lookup.ts';
 import type { Fault, FaultStep } from '../../../core/model/step.ts';
+import { waives } from '../../../core/model/step.ts';
 import { formatList } from '../../../core/text/format.ts';
 import { groupBy } from '../../../core/util/lists.ts';
 import { readFileText } from '../../../nodes/base/node-config.ts';
@@ -62,7 +63,7 @@ export function planUniqueAddressCheck(lab: Lab, phase: Phase): Stage {
   const directors = listPeers(lab, step).filter((name) =>
     active.every(({ fault }) => fault.node !== name || staysConnected(fault)),
   );
-  if (!baseline || directors.length < 2 || (hasSplitBrain && !step.hazard)) return {};
+  if (!baseline || directors.length < 2 || (hasSplitBrain && !waives(step, 'address removal'))) return {};
   const read = { ...createReadAction('read the addresses', directors), repeatMs: READ_INTERVAL_MS };
   const evaluate = (recording: Recording): Evaluation => {
     const before = recording.result(baseline).value;

@@ -5,6 +5,7 @@ import type { Lab } from '../../../core/model/lab.ts';
 import { getAddressFamily, getDirectors, getRealServerName, listRoutedDirectors } from '../../../core/model/lookup.ts';
 import { DETERMINISTIC_SCHEDULERS, getSchedulableServers } from '../../../core/model/scheduling.ts';
 import type { RealServer, VirtualService } from '../../../core/model/service.ts';
+import { waives } from '../../../core/model/step.ts';
 import { formatList, formatPercentOf } from '../../../core/text/format.ts';
 import { sum } from '../../../core/util/lists.ts';
 import { getDriver } from '../../../programs/drivers/index.ts';
@@ -107,12 +108,12 @@ export function planRecoveredHashTableCheck(phase: Phase, service: VirtualServic
   const { lab, step, fault, heals } = phase;
   if (!heals || !canQuery(lab, service) || ['drain', 'withdraw'].includes(fault.kind)) return [];
   if (!changesDirectors(phase, service) && !changesServers(phase, service)) return [];
-  if (step.hazard && !['lost director', 'lost server'].includes(step.hazard)) return [];
+  if (waives(step, 'hash comparison')) return [];
   const action = createHashQueryAction(service, CLIENT_COUNT.afterRecovery);
   const reason = `the table of ${service.scheduler} depends on the order in which a director has added the servers, and on their earlier weights`;
   const stage = planCheck(action, defineCheck(service, AGREEMENT), ({ value: tables }) => {
     const result = evaluateHashTables(service, tables, []);
-    return lab.hasDerivedScenario ? markUnprotected(result, reason, phase) : result;
+    return waives(step, 'hash agreement') ? markUnprotected(result, reason, phase) : result;
   });
   return withProbesPaused([stage]);
 }
