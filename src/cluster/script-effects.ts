@@ -1,11 +1,9 @@
 // What the commands that keepalived runs do to their director. For a script, that comes from its trace.
 
-import { isDeepStrictEqual } from 'node:util';
 import type { LabNode } from '../core/model/node.ts';
 import type { ScriptEffects, ScriptTrace } from '../core/model/user-files.ts';
 import { parseAddress } from '../core/net/cidr.ts';
 import { PROGRAMS } from '../programs/index.ts';
-import { splitCommand } from '../programs/keepalived/script-format.ts';
 
 const ADDS_ADDRESS = /\b(dp)?ip( +-\S+)* +a\w* +(a|add|replace) |\bifconfig +\S+:\w+ +\d/;
 const ENDS_ANNOUNCEMENT = [
@@ -36,8 +34,7 @@ export function classifyCommands(commands: readonly string[]): ScriptEffects {
 
 /** Returns what a command of keepalived.conf was seen to do, if it is a script that has run. */
 export function findScriptTrace({ scriptTraces = [] }: LabNode, command = ''): ScriptTrace | undefined {
-  const argv = splitCommand(command);
-  return scriptTraces.find((trace) => isDeepStrictEqual(trace.argv, argv));
+  return scriptTraces.find((trace) => trace.command === command);
 }
 
 /** Returns the effects of a command of keepalived.conf. A script has none until it has run. */

@@ -2,7 +2,14 @@ import type { LoadSecond } from './model/step.ts';
 import { sum } from './util/lists.ts';
 
 /** A progress event. The output layer renders events as text, and reports store them unchanged. */
-export type Event = { readonly type: 'note'; readonly text: string } | ({ readonly lab: string } & LabEvent);
+export type Event = Note | ({ readonly lab: string } & LabEvent);
+
+interface Note {
+  readonly type: 'note';
+  readonly text: string;
+  /** Set if a brief result leaves it out. */
+  readonly isDetail?: true;
+}
 
 type LabEvent =
   | { readonly type: 'plan'; readonly nodes: readonly string[] }
@@ -14,7 +21,7 @@ type LabEvent =
   | { readonly type: 'run'; readonly run: number; readonly total: number }
   | { readonly type: 'step'; readonly title: string; readonly progress?: StepProgress }
   /** The current step has reported all its checks. An interrupt or an error ends a step without this event. */
-  | { readonly type: 'step-end'; readonly progress?: StepProgress }
+  | { readonly type: 'step-end' }
   /** What was observed about the failures of the current step. Experiments can confirm or replace it at the end of the run. */
   | { readonly type: 'diagnosis'; readonly diagnosis: Diagnosis }
   | { readonly type: 'wait'; readonly text: string }
@@ -33,11 +40,10 @@ type LabEvent =
       readonly virtualTime?: VirtualTime;
     };
 
-/** The place of a step in its scenario, counted from 1, and an estimate of the real time until the scenario ends. */
+/** The place of a step in its scenario, counted from 1. */
 export interface StepProgress {
   readonly number: number;
   readonly total: number;
-  readonly remainingMs: number;
 }
 
 type NodeProgress = 'creating' | 'created' | 'starting' | 'booting' | 'ready' | 'failed' | 'removing' | 'removed';
@@ -48,16 +54,16 @@ export type EventSink = (event: Event) => void;
 
 /**
  * `inconclusive`: the recording proves neither a pass nor a failure. `blocked`: a prerequisite of the check failed.
- * `unprotected`: harm that nothing in the files promised to prevent, or that the lab file accepts.
+ * `warning`: harm that nothing in the files promised to prevent, or that the lab file accepts.
  * `measured`: a value without a limit, which does not count as a pass. `skipped`: the machine cannot run the lab.
  */
-export type Verdict = 'passed' | 'failed' | 'inconclusive' | 'blocked' | 'unprotected' | 'measured' | 'skipped';
+export type Verdict = 'passed' | 'failed' | 'inconclusive' | 'blocked' | 'warning' | 'measured' | 'skipped';
 export const VERDICTS: readonly Verdict[] = [
   'passed',
   'failed',
   'inconclusive',
   'blocked',
-  'unprotected',
+  'warning',
   'measured',
   'skipped',
 ];
@@ -70,6 +76,14 @@ export interface Diagnosis {
   readonly nodes: readonly string[];
   /** One sentence that says what is wrong and names the setting responsible. */
   readonly summary: string;
+  /** The nodes that the lost packet has passed, such as `client → lb1 ✗`. */
+  readonly path?: string | undefined;
+  /** The line of the user's file that has the setting, as `FILE:LINE  TEXT`. */
+  readonly source?: string | undefined;
+  /** What a program itself says about it. */
+  readonly quote?: string | undefined;
+  /** General advice. Unlike a fix, it has not been tried. */
+  readonly hint?: string | undefined;
   /** The observations that support it, one sentence each. */
   readonly evidence: readonly string[];
   /** The change that has cured the failure in the lab, or else an empty string. */
@@ -101,6 +115,8 @@ export interface CheckResult {
     readonly service?: string;
     readonly nodes?: readonly string[];
     readonly messages?: readonly string[];
+    /** The rule that an outage has broken. */
+    readonly rule?: 'end state' | 'limit' | 'connections';
     /** Examples of clients that have changed their server. */
     readonly moves?: readonly string[];
     /** The VRRP instances, services and routing domains that changed unexpectedly. */

@@ -14,6 +14,7 @@ import type { ImportNotes } from './common/notes.ts';
 import type { ProxyConfig } from './common/proxy-config.ts';
 import type { Reloader } from './common/reloader.ts';
 import type { RoutingHints } from './common/routing-hints.ts';
+import type { RoutingQuery } from './common/routing-state.ts';
 import type { Block } from './common/statements.ts';
 import type { SourceFile, Syntax } from './common/syntax.ts';
 import type { DirectorConfig } from './keepalived/config-model.ts';
@@ -158,6 +159,7 @@ export interface RoutingProgram extends Omit<ProgramBase, keyof Syntax>, Syntax 
   addToImage?(parent: Image, hints: RoutingHints): Image;
   /** The process that speaks every protocol. FRR, which also runs the lab's own routers, has one for each. */
   readonly process?: string;
+  readonly query: RoutingQuery;
   /** Prints its sessions. */
   readonly inspectCommand: readonly string[];
   /** Skips the statements that it does not know, and never fails. */

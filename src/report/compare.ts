@@ -233,7 +233,7 @@ const WORST_FIRST: readonly Verdict[] = [
   'inconclusive',
   'blocked',
   'skipped',
-  'unprotected',
+  'warning',
   'measured',
   'passed',
 ];

@@ -39,6 +39,10 @@ const diagnosisSchema = z.object({
   nodes: z.array(z.string()),
   summary: z.string(),
   evidence: z.array(z.string()),
+  path: z.string().optional(),
+  source: z.string().optional(),
+  quote: z.string().optional(),
+  hint: z.string().optional(),
   fix: z.string(),
   confirmation: z.string().optional(),
 });

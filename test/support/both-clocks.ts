@@ -30,8 +30,8 @@ async function testOnClock(lab: string, clock: 'real' | 'virtual', ...flags: rea
 function summarizeFaults({ results }: Report): ReadonlyMap<string, string> {
   const verdicts = new Map<string, string>();
   for (const { fault, step, verdict } of results) {
-    if (!fault || verdicts.get(step) === 'unprotected') continue;
-    verdicts.set(step, verdict === 'unprotected' ? verdict : 'passed');
+    if (!fault || verdicts.get(step) === 'warning') continue;
+    verdicts.set(step, verdict === 'warning' ? verdict : 'passed');
   }
   return verdicts;
 }

@@ -141,7 +141,7 @@ export async function testLabFiles(args: readonly string[], folder: string): Pro
 /** Lists why a lab did not pass. */
 export function listProblems(report: Pick<Report, 'error' | 'results'> | undefined): readonly string[] {
   if (!report?.results.some(({ verdict }) => verdict === 'passed')) return [report?.error ?? 'no check passed'];
-  const problems = report.results.filter(({ verdict }) => !['passed', 'unprotected', 'measured'].includes(verdict));
+  const problems = report.results.filter(({ verdict }) => !['passed', 'warning', 'measured'].includes(verdict));
   return [...(report.error ? [report.error] : []), ...problems.map((r) => `${r.id} ${r.subject}: ${r.actual}`)];
 }
 

@@ -56,7 +56,7 @@ const EXPECTED: Record<string, readonly [code: number, result: RegExp, diagnosis
   'fault-without-service': [3, /^inconclusive fault.ready .*no service of 10.30.0.100/m],
   'hash-hides-server': [0, /(^passed fault.outage web: [^\n]*first break.*){2}/ms],
   'health-page-lacks-text': [1, /^failed health.result web: lb: HTTP_GET of rs2 \S+ fails$/m, /10.30.0.3:80/],
-  'hung-proxy': [0, /^unprotected fault.impact web: .*no tracker moved the traffic away from the hung haproxy/m],
+  'hung-proxy': [0, /^warning fault.impact web: .*no tracker moved the traffic away from the hung haproxy/m],
   'idle-connection': [1, /^passed service.idle web.*^failed service.idle web: 0 of 4 idle/ms, /idle for 4.00 s/],
   'killed-keepalived-keeps-vip': [1, /^failed vip.arp web: lb\d and lb\d replied/m],
   'large-page': [0, /^passed failover.outage web/m],

@@ -66,7 +66,7 @@ const MISTAKES: Record<string, readonly [nodes: readonly string[], text: RegExp,
     '--grep',
     'killed',
   ],
-  'dr-masquerade': [['lb'], /masquerade.*lb.sh:5.*conntrack is 1.*on lb, remove that rule/],
+  'dr-masquerade': [['lb'], /masquerade.*lb.sh:5.*on lb, remove that rule/],
   'drop-packet': [['lb'], /drop_packet is 3.*set net.ipv4.vs.drop_packet=0/],
   flowtable: [['lb'], /flow add @fast.*lb.sh:6.*on lb, remove that rule/],
   'frr-standby-prefix-list': [['lb2'], /^On lb2, lb2.conf:3 .*100.80\/32.*the routers have the expected next hops/],
@@ -116,7 +116,10 @@ export const DIAGNOSIS_VARIANTS: readonly Variant[] = [
         return [...(args[0] ? args : [folder]), '--bail'];
       },
       verify({ code, diagnoses: [first], output }) {
-        expect([first?.summary, first?.evidence, first?.fix, first?.confirmation].join(' '), output).toMatch(text);
+        expect(
+          [first?.summary, first?.source, first?.quote, first?.evidence, first?.fix, first?.confirmation].join(' '),
+          output,
+        ).toMatch(text);
         expect([code, first?.nodes]).toEqual([1, nodes]);
       },
     }),

@@ -65,7 +65,7 @@ export const EXPERIMENT_VARIANTS = CASES.map(
         summary: expect.stringMatching(setting),
         fix: expect.stringMatching(fix),
         confirmation: expect.stringContaining('20 of 20'),
-        evidence: expect.arrayContaining([expect.stringContaining('setup.sh:1')]),
+        source: expect.stringContaining('setup.sh:1'),
       }),
   }),
 );

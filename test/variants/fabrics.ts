@@ -71,7 +71,7 @@ const CASES: readonly Case[] = [
     files: renderFabric('unnumbered', ONE_SPINE),
     faults: 'edge-l2 is cut',
     code: 0,
-    output: /^unprotected heal.outage .*FRR can use a link that returns/m,
+    output: /^warning heal.outage .*FRR can use a link that returns/m,
   },
   {
     title: 'a spine lacks multipath-relax',
@@ -130,7 +130,7 @@ const CASES: readonly Case[] = [
     ),
     faults: 'lb1 is drained',
     code: 0,
-    output: /^unprotected failover.nexthops .*the routers ignore lvslab's drain/m,
+    output: /^warning failover.nexthops .*the routers ignore lvslab's drain/m,
   },
   {
     title: 'directors prepend on their second uplinks',

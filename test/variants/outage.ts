@@ -13,7 +13,7 @@ interface Case {
   readonly result: readonly [string, keyof typeof EXIT_CODES, RegExp];
 }
 
-const EXIT_CODES = { passed: 0, unprotected: 0, measured: 0, failed: 1, inconclusive: 3 };
+const EXIT_CODES = { passed: 0, warning: 0, measured: 0, failed: 1, inconclusive: 3 };
 
 function renderInstance(priority: number, settings: string): string {
   return `vrrp_instance VI {

@@ -97,7 +97,7 @@ const CASES: readonly Case[] = [
     accept: 'closed port',
     flags: ['--strict'],
     code: 0,
-    output: /^unprotected fault\.impact tcp80: .*still sends connections to rs1.*the lab file accepts this/m,
+    output: /^warning fault\.impact tcp80: .*still sends connections to rs1.*the lab file accepts this/m,
   },
   {
     title: 'a UDP check misses a server that is off',
@@ -147,7 +147,7 @@ http {
     files: renderPair((priority) => renderInstance(priority) + renderVirtualServer('delay_loop 6')),
     steps: 'is cut|hangs',
     code: 0,
-    output: /^unprotected return\.outage.*^unprotected vip\.unique.*lost its servers.*notices a hung server/ms,
+    output: /^warning return\.outage.*^warning vip\.unique.*lost its servers.*notices a hung server/ms,
   },
   {
     title: 'sync daemons with the same ID keep connections',
@@ -197,7 +197,7 @@ http {
     files: renderBackupProxy(''),
     steps: 'is stopped and responder on rs[23]',
     code: 0,
-    output: /^measured fault\.impact \S+: outage.*^unprotected fault\.impact .*no sorry or backup server/ms,
+    output: /^measured fault\.impact \S+: outage.*^warning fault\.impact .*no sorry or backup server/ms,
   },
   {
     title: 'a backup server with weight 0 does not take over',

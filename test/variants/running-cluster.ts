@@ -15,8 +15,8 @@ interface Case extends Pick<Variant, 'title' | 'fails' | 'live'> {
 const ROUTED_VIP = '203.0.113.5';
 const TWO_SERVERS = `${HAPROXY_CFG}  server b 10.40.0.22:80 check\n`;
 
-/** keepalived accepts this timeout, but a lab file does not. */
-const UNMODELLED_SERVICE = renderVirtualServer('persistence_timeout 2678400');
+/** keepalived accepts so many retries, but a lab file does not. */
+const UNMODELLED_SERVICE = renderVirtualServer('warmup 1\n  retry 200\n  delay_before_retry 0.01');
 const REQUESTING_TRACKERS = {
   shell: '#!/bin/sh\nhost=127.0.0.1\nexec curl -sf -m 1 "http://$host/"\n',
   Python: '#!/usr/bin/python3\nimport urllib.request\nurllib.request.urlopen("http://127.0.0.1/", timeout=1)\n',
@@ -300,7 +300,7 @@ const CASES: readonly Case[] = [
   },
   ...Object.entries(REQUESTING_TRACKERS).map(([language, script]) => ({
     title: `a tracker in ${language} that sends a request promises to notice a hung proxy`,
-    files: { ...renderTrackingPair('/opt/ready', 'weight -10'), 'haproxy.cfg': TWO_SERVERS, ready: script },
+    files: { ...renderTrackingPair('/opt/ready.sh', 'weight -10'), 'haproxy.cfg': TWO_SERVERS, 'ready.sh': script },
     steps: 'haproxy on lb1 hangs',
     code: 1,
     output: [/priority to 140/],

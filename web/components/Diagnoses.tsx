@@ -10,7 +10,7 @@ export interface DiagnosesProps {
 export function Diagnoses({ diagnoses, lab }: DiagnosesProps) {
   return (
     <>
-      {diagnoses.map(({ cause, summary, nodes, evidence, fix, confirmation }) => (
+      {diagnoses.map(({ cause, summary, nodes, evidence, fix, confirmation, path, source, quote, hint }) => (
         <div class="diagnosis">
           <p class="diagnosis-label">
             {confirmation === undefined ? cause !== 'unknown' && 'Observed' : 'Confirmed'}
@@ -25,12 +25,14 @@ export function Diagnoses({ diagnoses, lab }: DiagnosesProps) {
                 <dd>{nodes.join(', ')}</dd>
               </div>
             )}
-            {fix !== '' && (
-              <div>
-                <dt>Fix</dt>
-                <dd>{fix}</dd>
-              </div>
-            )}
+            {Object.entries({ Path: path, Line: source, Reported: quote, Hint: !fix && hint, Fix: fix })
+              .filter(([, text]) => text)
+              .map(([label, text]) => (
+                <div>
+                  <dt>{label}</dt>
+                  <dd>{text}</dd>
+                </div>
+              ))}
             {evidence.length > 0 && (
               <div>
                 <dt>Evidence</dt>

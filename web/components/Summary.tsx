@@ -7,7 +7,7 @@ const HEADLINES: Readonly<Record<Verdict, string>> = {
   failed: 'Some checks failed',
   inconclusive: 'Some results are inconclusive',
   blocked: 'Some checks were blocked',
-  unprotected: 'No check failed, but some faults are unprotected',
+  warning: 'Passed with warnings',
   measured: 'Only measurements were taken',
   skipped: 'All checks were skipped',
 };

@@ -5,7 +5,7 @@ const SHAPES: Readonly<Record<Verdict, string>> = {
   failed: 'M5 5l6 6M11 5l-6 6',
   inconclusive: 'M6 6.2a2 2 0 1 1 2.9 1.8c-.7.4-.9.8-.9 1.5M8 11.6v.1',
   blocked: 'M5 11l6-6',
-  unprotected: 'M8 4.5v4.5M8 11.6v.1',
+  warning: 'M8 4.5v4.5M8 11.6v.1',
   measured: 'M5 11V9M8 11V5M11 11V7',
   skipped: 'M4.5 8h7',
 };

@@ -45,7 +45,7 @@ export const VERDICTS: readonly Verdict[] = [
   'inconclusive',
   'blocked',
   'skipped',
-  'unprotected',
+  'warning',
   'measured',
   'passed',
 ];
@@ -55,7 +55,7 @@ export function summarizeVerdict(counts: Counts, isIncomplete = false): Verdict 
   if (counts.failed > 0) return 'failed';
   if (counts.inconclusive > 0 || isIncomplete) return 'inconclusive';
   if (counts.blocked > 0) return 'blocked';
-  if (counts.unprotected > 0) return 'unprotected';
+  if (counts.warning > 0) return 'warning';
   if (counts.passed > 0) return 'passed';
   return counts.measured > 0 ? 'measured' : 'skipped';
 }

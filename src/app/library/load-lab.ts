@@ -1,6 +1,7 @@
 import { resolve } from 'node:path';
 import { hasKernelRequirements } from '../../cluster/provision/kernel-requirements.ts';
 import { listLabNames } from '../../config/discovery.ts';
+import type { LintWarning } from '../../config/lint/lint.ts';
 import { lintLab } from '../../config/lint/lint.ts';
 import { findLabFile, readLabFile } from '../../config/read.ts';
 import type { LabOverrides } from '../../config/resolve/resolver.ts';
@@ -10,6 +11,7 @@ import { environmentError, type Failure, usageError } from '../../core/errors/fa
 import type { Lab } from '../../core/model/lab.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { pluralize } from '../../core/text/format.ts';
+import { isFile } from '../../core/util/safe-read.ts';
 import { getBuildVariable } from '../../nodes/images/custom-build.ts';
 import { CUSTOMIZABLE_KERNEL, HOST_KERNEL } from '../../nodes/kernels/index.ts';
 import { requiredHugePagesMb } from '../../programs/drivers/index.ts';
@@ -117,4 +119,11 @@ export function loadLab(
       'use `--kernel uml` or `--kernel qemu`',
     );
   return { ...lab, nodes: lab.nodes.map((node) => (takesKernel(node) ? { ...node, kernel } : node)) };
+}
+
+/** Lints the files of a lab that has been loaded. Returns nothing if they are gone or have become invalid since. */
+export function listLintWarnings({ origin }: Lab): readonly LintWarning[] {
+  if (!origin || !isFile(origin.file)) return [];
+  const result = readLabFile(origin.file, { ...origin.overrides, allowOutside: origin.allowOutside });
+  return result.ok ? lintLab(result.value) : [];
 }

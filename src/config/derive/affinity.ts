@@ -63,7 +63,9 @@ export function withStickySteps(lab: Lab, context: DeriveContext): Lab {
       step.hazard === 'lost director' && !backends?.includes(node);
     // The probe sends no cookie, so it cannot show that one keeps a client on a failed server.
     const losesServer = ({ affinity, backends }: BlackBoxService) =>
-      step.hazard === 'lost server' && affinity?.kind === 'cookie' && backends?.includes(node);
+      ['lost server', 'closed port'].includes(step.hazard ?? '') &&
+      affinity?.kind === 'cookie' &&
+      backends?.includes(node);
     const stickyServices = services
       .filter(({ name }) => !step.gaps?.[name])
       .filter((service) => reloadsProxy || losesDirector(service) || losesServer(service))

@@ -85,7 +85,7 @@ function findRisks({ cluster, proxies, notes, accepted }: DeriveContext): readon
     const subject = formatConfigLocation(location);
     return accepted.includes(subject)
       ? []
-      : { id: 'files.safe', subject, verdict: 'unprotected', actual: notes.redact(text) };
+      : { id: 'files.safe', subject, verdict: 'warning', actual: notes.redact(text) };
   });
 }
 

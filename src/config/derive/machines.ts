@@ -183,7 +183,7 @@ function listUnconfiguredServers(lab: Lab, { cluster, machines }: Topology): rea
 
 function describeUnconfiguredServer(node: string): FileFinding {
   const actual = `${node} gets no requests, because no director's file names it; add it, or give it \`kind: host\``;
-  return { id: 'files.safe', subject: node, verdict: 'unprotected', actual };
+  return { id: 'files.safe', subject: node, verdict: 'warning', actual };
 }
 
 /** Lists the real servers that no virtual service uses, each with the ports that a proxy's files name. */

@@ -94,7 +94,7 @@ function findGap(
   const idle = getRealServers(service).find(({ weight }) => weight === 0);
   const lack = idle
     ? `${idle.node} has weight 0, and unlike a sorry server never takes over`
-    : 'it has no other server';
+    : 'the service has no other server';
   return { reason: lack, removesServer: true };
 }
 
@@ -106,7 +106,7 @@ function findSwitchGap(
   { lab }: ScenarioContext,
 ): ProtectionGap | undefined {
   const withdrawal = predictWithdrawals(lab, fault).find(({ domain }) => domain.services.includes(service.name));
-  if (!withdrawal) return { reason: 'its clients have no other path' };
+  if (!withdrawal) return { reason: 'the clients have no other path' };
   const { domain, remaining } = withdrawal;
   const stranded = listStrandedServers(lab, withdrawal, service);
   const isOnLink = (server: string) =>
@@ -114,7 +114,7 @@ function findSwitchGap(
       remaining.members.some((name) => findSubnetLink(getNode(lab, name), address)),
     );
   const lost = roles.filter(({ node }) => stranded.includes(node));
-  if (lost.length > 0 && lost.length === roles.length) return { reason: 'all its servers depend on that switch' };
+  if (lost.length > 0 && lost.length === roles.length) return { reason: `all servers depend on ${fault.node}` };
   if (stranded.some(isOnLink)) return { reason: 'no health check notices that a server has lost its gateway' };
   const reason = lost.map((role) => findHealthCheckGap(fault, role)).find(Boolean);
   if (reason) return { reason };
@@ -160,15 +160,15 @@ function disables({ kind, node, program, amount }: Fault, role: ServerRole): boo
 
 /** A health check promises that a server which is off, or whose service port is closed, gets no more clients. */
 function findHealthCheckGap({ kind }: Fault, { checkTarget, needsResponse }: ServerRole): string | undefined {
-  if (checkTarget === 'none') return 'it has no health check';
-  if (checkTarget === 'unknown') return 'lvslab knows of no health check for it';
+  if (checkTarget === 'none') return 'the service has no health check';
+  if (checkTarget === 'unknown') return 'lvslab knows of no health check for the servers';
   const noticesHang = checkTarget === 'service' && needsResponse;
   if (kind === 'hang' && !noticesHang)
     return 'only a health check that sends a request to the service notices a hung server';
   const isOff = kind === 'kill' || kind === 'cut';
   if (isOff && checkTarget === 'requests') return 'without a health check, requests wait for the connect timeout';
   if (!isOff && checkTarget === 'agent')
-    return 'its health check asks a script or another port, which did not report that the service is down';
+    return 'the health check asks a script or another port, which did not report that the service is down';
   return undefined;
 }
 
@@ -183,8 +183,12 @@ function findDirectorGap(fault: Fault, { hazard }: FaultRow, context: ScenarioCo
   );
   if (!listRedundantDirectors(lab).includes(node) && !hasOtherUplink) return 'no other director can take over';
   if (hazard === 'lost director' || predictWithdrawals(lab, fault).length > 0) return undefined;
-  if (kind === 'isolate') return 'nothing moves the traffic away from a director that has lost its servers';
-  if (kind === 'cut') return mustSurviveCut(fault, context) ? undefined : 'nothing tracks that link';
+  if (kind === 'isolate')
+    return 'nothing moves the traffic away from a director that has lost its servers; track them with a vrrp_script, or withdraw the VIP in quorum_down';
+  if (kind === 'cut')
+    return mustSurviveCut(fault, context)
+      ? undefined
+      : `nothing tracks that link of ${node}; add it to track_interface`;
   if (kind === 'hang' && listServingPrograms(getNode(lab, node), context).includes(program))
     return tracksLocalRequest(node, context) ? undefined : `no tracker moved the traffic away from the hung ${program}`;
   if (program === getNode(lab, node).tableManager?.program) return `${node} keeps its traffic without ${program}`;

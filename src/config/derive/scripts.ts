@@ -131,7 +131,6 @@ export function withNamedInputs(node: LabNode, { config }: ImportedDirector, con
 
 /** A use of a program, with the real server that a health check is for. */
 interface Call extends ReferencedProgram, Omit<UserScript, 'node' | 'name'> {
-  readonly command: string;
   readonly tracker?: TrackerConfig;
   readonly server?: RealServerConfig & { readonly protocol: string };
 }
@@ -326,17 +325,20 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
         ...config.programs.flatMap((program) => adaptProgramPath(program, node, context)),
       ],
     },
-    scripts: observed.map(({ role, name, keyword, argv, instances, weighedServer, isReversed, isRequired }) => ({
-      node: node.name,
-      role,
-      name,
-      keyword,
-      argv,
-      instances,
-      ...(weighedServer && { weighedServer }),
-      ...(isReversed && { isReversed }),
-      ...(isRequired && { isRequired }),
-    })),
+    scripts: observed.map(
+      ({ role, name, keyword, command, argv, instances, weighedServer, isReversed, isRequired }) => ({
+        node: node.name,
+        role,
+        name,
+        keyword,
+        command,
+        argv,
+        instances,
+        ...(weighedServer && { weighedServer }),
+        ...(isReversed && { isReversed }),
+        ...(isRequired && { isRequired }),
+      }),
+    ),
     standIns: [...watched.standIns, ...absent.map(({ path }): StandIn => ({ kind: 'program', path }))],
     dependencies: [
       ...watched.dependencies,

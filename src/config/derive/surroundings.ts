@@ -21,7 +21,6 @@ import { formatList } from '../../core/text/format.ts';
 import { createFile, IPV4_FORWARDING_SYSCTLS, renderLines } from '../../nodes/base/node-config.ts';
 import { formatConfigLocation } from '../../programs/common/notes.ts';
 import type { VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
-import { splitCommand } from '../../programs/keepalived/script-format.ts';
 import { hasWholeDeclarations } from '../declarations.ts';
 import type { ImportedDirector } from '../import/cluster.ts';
 import { FIXED_GATEWAY_GUESS, MARK_GUESS } from '../import/guesses.ts';
@@ -40,9 +39,9 @@ function hasMarkingScript(node: LabNode, { config }: ImportedDirector): boolean 
  */
 function leavesVipToQuorum(node: LabNode, { alpha, quorum }: VirtualServerConfig, context: DeriveContext): boolean {
   if (!alpha || quorum?.up === undefined) return false;
-  const isScript = splitCommand(quorum.up).some(
-    (path) => path in node.files && !hasStandIn(context.plans.get(node.name), path),
-  );
+  const isScript = quorum.up
+    .split(/\s+/)
+    .some((path) => path in node.files && !hasStandIn(context.plans.get(node.name), path));
   if (isScript && !findScriptTrace(node, quorum.up)) return true;
   return (
     getCommandEffects(node, quorum.up).addsAddress || (isScript && getCommandEffects(node, quorum.down).removesAddress)

@@ -1,4 +1,4 @@
-import { formatFirstItems } from '../../verify/analysis/requests.ts';
+import { formatFirstItems } from '../text/format.ts';
 import type { Version } from './change.ts';
 import type { Hazard, ProtectionGap, Waiver } from './hazard.ts';
 import type { ExpectationKind, FlowOutcome } from './keywords.ts';

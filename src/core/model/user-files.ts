@@ -10,6 +10,7 @@ export interface UserScript {
   /** The keyword that names it, such as `notify_stop`. */
   readonly keyword: string;
   /** As written. keepalived appends arguments for some keywords. */
+  readonly command: string;
   readonly argv: readonly string[];
   /** With `misc_dynamic`, the real server whose weight its exit code sets. */
   readonly weighedServer?: WeighedServer;
@@ -62,7 +63,7 @@ export interface FileFinding {
   readonly id: 'files.match' | 'files.safe' | 'files.tested' | 'program.running' | 'proxy.rule' | 'script.works';
   /** What `untested` calls it, such as `tcp 10.0.0.100:80` or `script /etc/keepalived/check.sh`. */
   readonly subject: string;
-  readonly verdict: 'passed' | 'failed' | 'inconclusive' | 'unprotected';
+  readonly verdict: 'passed' | 'failed' | 'inconclusive' | 'warning';
   readonly actual: string;
   /** The node whose files are at fault, if that is known. */
   readonly node?: string;
@@ -95,7 +96,7 @@ export interface ScriptEffects {
 }
 
 /** The effects of all runs of a script. */
-export type ScriptTrace = ScriptEffects & Pick<UserScript, 'node' | 'argv'>;
+export type ScriptTrace = ScriptEffects & Pick<UserScript, 'node' | 'command'>;
 
 /** What running the user's scripts has shown. */
 export interface ScriptObservation {

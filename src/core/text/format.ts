@@ -6,6 +6,11 @@ export function formatList(items: readonly string[], conjunction: 'and' | 'or' =
   return items.length > 1 ? `${items.slice(0, -1).join(', ')} ${conjunction} ${items.at(-1)}` : items.join();
 }
 
+/** Lists the first `max` items and counts the rest: `a, b and 3 more`. */
+export function formatFirstItems(items: readonly string[], max: number): string {
+  return `${items.slice(0, max).join(', ')}${items.length > max ? ` and ${items.length - max} more` : ''}`;
+}
+
 /** Formats a count with its noun: `1 node`, `5 nodes`, `1,200 nodes`. */
 export function pluralize(count: number, noun: string): string {
   // Skip toLocaleString for small numbers, because locale data is slow to load.

@@ -7,6 +7,7 @@ import { parseNodeFiles } from '../common/syntax.ts';
 import type { RoutingProgram } from '../program.ts';
 import { readBirdHints } from './hints.ts';
 import { BIRD_CONF, parseBirdConf } from './parser.ts';
+import { BIRD_QUERY } from './state.ts';
 
 /** The socket on which birdc expects BIRD. */
 const CONTROL_SOCKET = '/run/bird/bird.ctl';
@@ -36,6 +37,7 @@ export const bird: RoutingProgram = {
   process: 'bird',
   reloader: createCommandReloader('bird', shellCommand('birdc configure | tee /dev/stderr | grep -q ^Reconfig')),
   inspectCommand: ['birdc', 'show', 'protocols'],
+  query: BIRD_QUERY,
   read: readBirdHints,
   findMultipathLimit: (tree) =>
     hasMatch(flattenTree(tree), /^merge paths\b(?! (off|no)\b)/)

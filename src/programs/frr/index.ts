@@ -6,6 +6,7 @@ import { buildFrrConfig, FRR_RELOAD_PACKAGE } from './frr-conf.ts';
 import { FRR_GENERATED_FILES } from './generated-files.ts';
 import { readFrrHints } from './hints.ts';
 import { FRR_RELOADER } from './reloader.ts';
+import { FRR_QUERY } from './state.ts';
 import { FRR_SYNTAX } from './syntax.ts';
 
 export const frr: RoutingProgram = {
@@ -17,6 +18,7 @@ export const frr: RoutingProgram = {
   addToImage: (parent) => addPackages(parent, [FRR_RELOAD_PACKAGE]),
   reloader: FRR_RELOADER,
   inspectCommand: ['vtysh', '-c', 'show bgp summary', '-c', 'show ip ospf neighbor'],
+  query: FRR_QUERY,
   read: readFrrHints,
   findMultipathLimit(tree, pathCount, systemCount) {
     const statements = flattenTree(tree);

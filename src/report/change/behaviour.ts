@@ -12,9 +12,8 @@ import {
 import type { Lab } from '../../core/model/lab.ts';
 import { getPreferredMasters, listServices } from '../../core/model/lookup.ts';
 import { subtractValue } from '../../core/model/settings.ts';
-import { formatList } from '../../core/text/format.ts';
+import { formatFirstItems, formatList } from '../../core/text/format.ts';
 import { listGroups } from '../../core/util/lists.ts';
-import { formatFirstItems } from '../../verify/analysis/requests.ts';
 import {
   compareNodeSettings,
   compareResponseDetails,

@@ -1,8 +1,7 @@
 import { type CheckResult, countResults } from '../../core/events.ts';
 import { escapeToSingleLine } from '../../core/text/escape.ts';
-import { pluralize } from '../../core/text/format.ts';
+import { formatFirstItems, pluralize } from '../../core/text/format.ts';
 import { quoteArgument } from '../../core/util/shell.ts';
-import { formatFirstItems } from '../../verify/analysis/requests.ts';
 import type { Report } from '../../verify/results/history.ts';
 import { escapeMarkdown, ICONS } from '../summary.ts';
 import { type ChangeEntry, type ChangeReport, type ChangeSection, ENTRY_MARKS, SECTION_HEADINGS } from './entries.ts';

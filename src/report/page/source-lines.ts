@@ -14,7 +14,12 @@ export function findSourceLines(
   if (!sourceMap) return [];
   const failures = results.filter(({ step, verdict }) => step === title && verdict === 'failed');
   const texts = [
-    ...(failures.length > 0 ? diagnoses : []).flatMap(({ summary, evidence, fix }) => [summary, ...evidence, fix]),
+    ...(failures.length > 0 ? diagnoses : []).flatMap(({ summary, source = '', evidence, fix }) => [
+      summary,
+      source,
+      ...evidence,
+      fix,
+    ]),
     ...failures.map(({ actual }) => actual),
   ];
   const cited = texts

@@ -2,7 +2,7 @@ import type { createLogUpdate } from 'log-update';
 import type { Event, EventSink } from '../../core/events.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { padToWidth } from '../../core/text/format.ts';
-import { EventFormatter, type FormatOptions, fitToTerminal, formatEstimate, sanitizeEvent } from './format.ts';
+import { EventFormatter, type FormatOptions, fitToTerminal, ProgressFormatter, sanitizeEvent } from './format.ts';
 import { createStyle, type OutputChannel, type Style } from './print.ts';
 
 /** Shows events. `close` restores the terminal. */
@@ -23,7 +23,7 @@ export function openDisplay(channel: OutputChannel, options: FormatOptions = {})
 export async function createDisplay(stream: NodeJS.WriteStream, options: FormatOptions = {}): Promise<Display> {
   const style = createStyle(stream);
   const isLive = stream.isTTY && !process.env['CI'];
-  const formatter = new EventFormatter(style, { ...options, omitsEstimate: isLive });
+  const formatter = options.isBrief ? new ProgressFormatter(style, !isLive) : new EventFormatter(style, options);
   if (!isLive) return { ...silentDisplay, emit: (event) => writeLines(stream, formatter.format(sanitizeEvent(event))) };
   const logUpdate = await import('log-update');
   // Hiding the cursor would install signal handlers, and the CLI handles signals itself.
@@ -57,12 +57,11 @@ function createLiveDisplay(
   stream: NodeJS.WriteStream,
   liveArea: ReturnType<typeof createLogUpdate>,
   style: Style,
-  formatter: EventFormatter,
+  formatter: EventFormatter | ProgressFormatter,
 ): Display {
   const nodes = new Map<string, Activity>();
   let checks: readonly Activity[] = [];
   let waiting: Activity | undefined;
-  let estimate = '';
   let timer: NodeJS.Timeout | undefined;
 
   const formatActivity = ({ text, startedAtMs, finishedAtMs, timeoutMs = 0 }: Activity, minWidth = 0) => {
@@ -81,14 +80,13 @@ function createLiveDisplay(
     const lines = [...[...nodes].map(formatNode), ...formatter.heldLines];
     if (waiting) lines.push(`  … ${formatActivity(waiting)}`);
     for (const check of checks) lines.push(`  · ${formatActivity(check)}`);
-    if (estimate !== '') lines.push(estimate);
     const maxLines = Math.max(1, (stream.rows || 24) - 2);
     if (lines.length > maxLines) lines.splice(maxLines - 1, Infinity, `  … and ${lines.length - maxLines + 1} more`);
     if (lines.length > 0) liveArea(lines.join('\n'));
   };
 
   const updateNodes = (event: Event, nowMs: number) => {
-    if (event.type === 'retry') nodes.clear();
+    if (event.type === 'retry' || event.type === 'summary') nodes.clear();
     if (event.type === 'plan') for (const node of event.nodes) nodes.set(node, { text: 'planned', startedAtMs: nowMs });
     if (event.type !== 'node') return;
     const text = event.detail === undefined ? event.state : `${event.state}: ${event.detail}`;
@@ -96,8 +94,6 @@ function createLiveDisplay(
     nodes.set(event.node, { startedAtMs: nowMs, ...nodes.get(event.node), text, ...end });
   };
   const updateStep = (event: Event, nowMs: number) => {
-    if (event.type === 'step') estimate = formatEstimate(event.progress, style);
-    if (['step-end', 'summary', 'retry', 'lab'].includes(event.type)) estimate = '';
     if (event.type === 'wait') waiting = { text: event.text, startedAtMs: nowMs };
     if (['check', 'summary', 'retry'].includes(event.type)) waiting = undefined;
     if (['step', 'summary', 'retry'].includes(event.type)) checks = [];
@@ -115,7 +111,7 @@ function createLiveDisplay(
     updateNodes(event, performance.now());
     updateStep(event, performance.now());
     if (event.type === 'lab') {
-      writeLines(stream, [...nodes].map(formatNode));
+      if (formatter instanceof EventFormatter) writeLines(stream, [...nodes].map(formatNode));
       nodes.clear();
     }
     if (event.type !== 'node') writeLines(stream, formatter.format(event));

@@ -3,16 +3,15 @@
 import type { CheckResult } from '../../core/events.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { escapeToSingleLine } from '../../core/text/escape.ts';
-import { formatColumns, formatPercentOf } from '../../core/text/format.ts';
+import { formatColumns, formatFirstItems, formatPercentOf } from '../../core/text/format.ts';
 import { listGroups, sum } from '../../core/util/lists.ts';
-import { formatFirstItems } from '../../verify/analysis/requests.ts';
 import type { Report } from '../../verify/results/history.ts';
 import { RECOVERY_OUTAGE_IDS } from '../../verify/results/statistics.ts';
 
 type Run = Pick<Report, 'lab' | 'results'>;
 
 const HEADER = ['FAULT', 'OUTAGE', 'ON RETURN', 'CONNECTIONS LOST', 'RESULT'];
-const WORST_FIRST = ['failed', 'inconclusive', 'blocked', 'unprotected'] as const;
+const WORST_FIRST = ['failed', 'inconclusive', 'blocked', 'warning'] as const;
 
 /** Formats a row for each step that has measured a fault, as lines. Times are those of the worst client and service. */
 export function formatFaultTable({ lab, results }: Run): readonly string[] {
@@ -25,7 +24,7 @@ export function formatFaultTable({ lab, results }: Run): readonly string[] {
     const problem = WORST_FIRST.find((one) => own.some((result) => result.verdict === one));
     const verdict = problem ?? (returns.length > 0 ? 'passed' : 'unfinished');
     const times = [formatOutage(injections, 'until healed'), formatOutage(returns, 'no recovery')];
-    return [[name, ...times, formatLostConnections([...outages, ...own.filter(({ change }) => change)]), verdict]];
+    return [[name, ...times, formatLostConnections(outages), verdict]];
   });
   if (rows.length === 0) return [];
   const lines = formatColumns([HEADER, ...rows]).split('\n');
@@ -41,11 +40,14 @@ export function formatConnectionTable({ lab, results }: Run): readonly string[] 
     return [[change, subject, String(connections), ...shares].map(escapeToSingleLine)];
   });
   if (rows.length === 0) return [];
-  const lines = formatColumns([['CHANGE', 'SERVICE', 'OPEN', 'MOVED', 'LEAST', 'BROKE', 'LEAST'], ...rows]).split('\n');
+  const lines = formatColumns([
+    ['CHANGE', 'SERVICE', 'OPEN', 'MOVED', 'HAD TO MOVE', 'BROKE', 'HAD TO BREAK'],
+    ...rows,
+  ]).split('\n');
   return ['', `Connections of ${lab}:`, ...lines.map((line) => `  ${line}`)];
 }
 
-function listMetrics(results: readonly CheckResult[], name: string): readonly number[] {
+export function listMetrics(results: readonly CheckResult[], name: string): readonly number[] {
   return results.flatMap(({ metrics }) => metrics?.[name] ?? []);
 }
 
@@ -62,7 +64,7 @@ function formatOutage(results: readonly CheckResult[], lastingText: string): str
 }
 
 function formatLostConnections(results: readonly CheckResult[]): string {
-  const counts = [...listMetrics(results, 'flowsBroken'), ...listMetrics(results, 'broken')];
+  const counts = listMetrics(results, 'flowsBroken');
   if (counts.length === 0) return '-';
   const hanging = sum(listMetrics(results, 'flowsHanging'));
   return hanging > 0 ? `${sum(counts)} (${hanging} hanging)` : String(sum(counts));
@@ -71,8 +73,8 @@ function formatLostConnections(results: readonly CheckResult[]): string {
 /** Formats each gap in the protection that has caused harm, with the names by which a lab file accepts it, as lines. */
 export function formatProtectionGaps({ lab, results }: Run): readonly string[] {
   const hazards = new Map(results.flatMap(({ step, fault }) => (fault?.hazard ? [[step, fault.hazard] as const] : [])));
-  const unprotected = results.filter(({ gap }) => gap !== undefined);
-  const lines = listGroups(unprotected, ({ gap }) => gap).map((own) => {
+  const warnings = results.filter(({ gap }) => gap !== undefined);
+  const lines = listGroups(warnings, ({ gap }) => gap).map((own) => {
     if (own[0].id === 'reboot.persists') return escapeToSingleLine(`  ${own[0].subject}: ${own[0].gap}`);
     const names = new Set(own.map(({ step }) => hazards.get(step) ?? step));
     const subjects = new Set(
@@ -80,5 +82,5 @@ export function formatProtectionGaps({ lab, results }: Run): readonly string[] {
     );
     return escapeToSingleLine(`  ${[...names].join(', ')} (${formatFirstItems([...subjects], 3)}): ${own[0].gap}`);
   });
-  return lines.length > 0 ? ['', `Unprotected in ${lab}:`, ...lines] : [];
+  return lines.length > 0 ? ['', `Warnings of ${lab}:`, ...lines] : [];
 }

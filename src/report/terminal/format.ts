@@ -1,13 +1,5 @@
 import { unreachable } from '../../core/errors/result.ts';
-import {
-  type CheckResult,
-  type Counts,
-  type Event,
-  type StepProgress,
-  sumCounts,
-  VERDICTS,
-  type Verdict,
-} from '../../core/events.ts';
+import { type CheckResult, type Counts, type Event, sumCounts, VERDICTS, type Verdict } from '../../core/events.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { escapeToSingleLine, escapeUnprintable, mapStrings } from '../../core/text/escape.ts';
 import { formatColumns, formatPercentOf, pluralize, wrapLine } from '../../core/text/format.ts';
@@ -31,7 +23,7 @@ const VERDICT_LABELS: Readonly<Record<Verdict, readonly [text: string, colour?: 
   failed: ['FAIL', 'red'],
   inconclusive: ['????', 'yellow'],
   blocked: ['----', 'dim'],
-  unprotected: ['warn', 'yellow'],
+  warning: ['warn', 'yellow'],
   measured: ['info'],
   skipped: ['skip', 'dim'],
 };
@@ -226,25 +218,13 @@ function formatFlakyChecks(lab: string, { unstableChecks }: RunHistory): readonl
   );
 }
 
-/** A run that ends sooner needs no estimate. */
-const MIN_ESTIMATE_MS = 10_000;
-
-/** Formats the remaining time of a run, after two spaces. Empty if it is short. */
-export function formatEstimate(progress: StepProgress | undefined, style: Style): string {
-  const remainingMs = progress?.remainingMs ?? 0;
-  if (remainingMs < MIN_ESTIMATE_MS) return '';
-  const time =
-    remainingMs < 90_000 ? `${10 * Math.round(remainingMs / 10_000)} s` : `${Math.round(remainingMs / 60_000)} min`;
-  return `  ${style.dim(`(about ${time} left)`)}`;
-}
-
 export interface FormatOptions {
   /** Show every check with its details, instead of one line for each step that passes. */
   readonly verbose?: boolean | undefined;
   /** Omit the summary of a run, because the command prints it as its verdict. */
   readonly omitsSummary?: boolean | undefined;
-  /** Omit the remaining time, because the display shows it below the running step. */
-  readonly omitsEstimate?: boolean;
+  /** Show the steps only as progress, because the command prints their results at its end. */
+  readonly isBrief?: boolean | undefined;
 }
 
 /**
@@ -260,9 +240,6 @@ export class EventFormatter {
   readonly #blocked: CheckResult[] = [];
   #skipReason: string | undefined;
   #hasStepFailed = false;
-  /** What was observed about the last step's failures, until the next step starts. */
-  #cause: string | undefined;
-  readonly #shownCauses = new Set<string>();
 
   constructor(style: Style, options: FormatOptions) {
     this.#style = style;
@@ -280,7 +257,6 @@ export class EventFormatter {
     switch (event.type) {
       case 'retry':
         this.#held = undefined;
-        this.#cause = undefined;
         return [
           ...this.#endStep(false),
           `${event.lab}: ${event.reason}; retrying${event.inRealTime ? ' in real time' : ''}`,
@@ -303,16 +279,14 @@ export class EventFormatter {
       }
       case 'step': {
         this.#hasStepFailed = false;
-        const previous = [...this.#endStep(false), ...this.#takeCause(event.progress)];
+        const previous = this.#endStep(false);
         const title = `${event.progress ? `[${event.progress.number}/${event.progress.total}] ` : ''}${event.title}`;
         if (!this.#options.verbose) this.#held = { title, lines: [], results: [] };
-        return [...previous, ...this.#hold(`${style.bold(title)}${this.#formatEstimate(event.progress)}`)];
+        return [...previous, ...this.#hold(style.bold(title))];
       }
       case 'step-end':
-        return this.#endStep(true, event.progress);
+        return this.#endStep(true);
       case 'diagnosis':
-        this.#cause = event.diagnosis.cause === 'unknown' ? undefined : event.diagnosis.summary;
-        return [];
       case 'wait':
       case 'checking':
         return [];
@@ -323,23 +297,11 @@ export class EventFormatter {
       case 'check':
         return this.#formatCheck(event.result);
       case 'summary':
-        this.#cause = undefined;
-        this.#shownCauses.clear();
         if (this.#options.omitsSummary) return this.#endStep(false);
         return [...this.#endStep(false), formatRunSummary({ ...event, lab: style.bold(event.lab) })];
       default:
         return unreachable(event);
     }
-  }
-
-  /** The run ends with a diagnosis, so a cause is shown earlier only if that is a long wait. */
-  #takeCause(progress: StepProgress | undefined): readonly string[] {
-    const cause = this.#cause;
-    this.#cause = undefined;
-    const isWanted = this.#options.verbose || (progress?.remainingMs ?? 0) >= MIN_ESTIMATE_MS;
-    if (cause === undefined || !isWanted || this.#shownCauses.has(cause)) return [];
-    this.#shownCauses.add(cause);
-    return [`  ${this.#style.bold('observed')} ${cause}`];
   }
 
   /** Keeps a line with the current step if that is held back, or else returns it. */
@@ -353,7 +315,7 @@ export class EventFormatter {
     const { verbose } = this.#options;
     const isRepeatedSkip = verdict === 'skipped' && actual === this.#skipReason;
     this.#skipReason = verdict === 'skipped' ? actual : undefined;
-    if (!verbose && ['passed', 'unprotected', 'measured'].includes(verdict)) {
+    if (!verbose && ['passed', 'warning', 'measured'].includes(verdict)) {
       this.#held?.results.push(result);
       return [];
     }
@@ -378,20 +340,16 @@ export class EventFormatter {
     return lines;
   }
 
-  #formatEstimate(progress: StepProgress | undefined): string {
-    return this.#options.omitsEstimate ? '' : formatEstimate(progress, this.#style);
-  }
-
-  #endStep(isComplete: boolean, progress?: StepProgress): readonly string[] {
+  #endStep(isComplete: boolean): readonly string[] {
     const step = this.#held;
     const lines = this.#release();
     if (!step) return formatBlockedChecks(this.#blocked.splice(0), this.#style);
     if (!isComplete) return [...lines, `  ${formatVerdict('blocked', this.#style)} the step did not finish`];
     const verdicts = step.results.map((result) => result.verdict);
-    const verdict = (['unprotected', 'passed'] as const).find((one) => verdicts.includes(one)) ?? 'measured';
+    const verdict = (['warning', 'passed'] as const).find((one) => verdicts.includes(one)) ?? 'measured';
     const note = describeMeasurements(step.results);
     const line = `${formatVerdict(verdict, this.#style)} ${step.title}${note && `  ${this.#style.dim(note)}`}`;
-    return [`${line}${this.#formatEstimate(progress)}`];
+    return [line];
   }
 }
 
@@ -406,7 +364,9 @@ function describeMeasurements(results: readonly CheckResult[]): string {
     .sort((a, b) => getOutageMs(b) - getOutageMs(a));
   const describeOutage = ({ value = '', metrics }: CheckResult) => {
     const [outage, ...sideEffects] = value.split(', ');
-    const limit = metrics?.['budgetMs'] === undefined ? '' : ` (limit ${formatMs(metrics['budgetMs'])})`;
+    const limit = !metrics?.['budgetMs']
+      ? ''
+      : ` (limit ${formatMs(metrics['budgetMs'] + (metrics['toleranceMs'] ?? 0))})`;
     return [`${outage}${limit}`, ...sideEffects].join(', ');
   };
   const fault = outages.find(({ id }) => !RECOVERY_OUTAGE_IDS.includes(id));
@@ -415,7 +375,7 @@ function describeMeasurements(results: readonly CheckResult[]): string {
     (r) =>
       !outages.includes(r) &&
       r.change === undefined &&
-      (['unprotected', 'measured'].includes(r.verdict) || r.id === 'fault.unreachable' || r.series),
+      (['warning', 'measured'].includes(r.verdict) || r.id === 'fault.unreachable' || r.series),
   );
   return [
     fault && describeOutage(fault),
@@ -444,4 +404,34 @@ function describeBrokenShare(results: readonly CheckResult[]): string | undefine
 /** Returns undefined if the output is not a terminal. */
 export function getTerminalColumns(): number | undefined {
   return process.stdout.columns || undefined;
+}
+
+/** A log that stays silent for longer than this looks like a hang. */
+const MAX_SILENCE_MS = 60_000;
+
+/** Formats the events of a test whose results follow at its end. A log gets a line for each step in CI, and in a long test. */
+export class ProgressFormatter implements Pick<EventFormatter, 'format' | 'heldLines'> {
+  heldLines: readonly string[] = [];
+  readonly #formatter: EventFormatter;
+  readonly #isLog: boolean;
+  readonly #startMs = performance.now();
+
+  constructor(style: Style, isLog: boolean) {
+    this.#formatter = new EventFormatter(style, {});
+    this.#isLog = isLog;
+  }
+
+  get #logsSteps(): boolean {
+    return this.#isLog && (Boolean(process.env['CI']) || performance.now() - this.#startMs > MAX_SILENCE_MS);
+  }
+
+  format(event: Event): readonly string[] {
+    if (event.type === 'step' && event.progress) {
+      this.heldLines = [`[${event.progress.number}/${event.progress.total}] ${event.title}`];
+      return this.#logsSteps ? this.heldLines : [];
+    }
+    if (['step-end', 'summary', 'retry'].includes(event.type)) this.heldLines = [];
+    const isShown = event.type === 'note' ? !event.isDetail : ['retry', 'cleanup-failed'].includes(event.type);
+    return isShown ? this.#formatter.format(event) : [];
+  }
 }

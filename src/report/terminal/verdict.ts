@@ -1,5 +1,4 @@
 import { EXIT_CODES } from '../../core/errors/failure.ts';
-import type { Diagnosis } from '../../core/events.ts';
 import { type Caveats, listCaveats } from '../../core/model/user-files.ts';
 import { escapeToSingleLine } from '../../core/text/escape.ts';
 import { groupBy, sum, uniqueBy } from '../../core/util/lists.ts';
@@ -45,18 +44,6 @@ export function listConditions({ assumed = [], replaced = [], untested = [] }: C
   ];
 }
 
-/** How a diagnosis quotes a check: see describeFailedCheck. */
-const QUOTED_CHECK = /^The check (.*?) failed: .*/s;
-
-/** Makes a diagnosis refer to the failed checks, which have been printed, instead of repeating their results. */
-export function shortenDiagnosis(diagnosis: Diagnosis): Diagnosis {
-  const { summary } = diagnosis;
-  const evidence = [...new Set(diagnosis.evidence.map((text) => text.replace(QUOTED_CHECK, 'The check $1 failed.')))];
-  if (!QUOTED_CHECK.test(summary)) return { ...diagnosis, evidence };
-  // The nodes are only those that the check mentions.
-  return { ...diagnosis, evidence, nodes: [], summary: summary.replace(QUOTED_CHECK, 'No cause was found for $1.') };
-}
-
 /** Formats the diagnoses of all runs as lines. One that several runs of a lab share appears once. */
 export function formatDiagnoses(reports: readonly Pick<Report, 'lab' | 'diagnoses'>[]): readonly string[] {
   const detailsByHeading = new Map<string, readonly string[]>();
@@ -81,8 +68,7 @@ export function printFindings(reports: readonly Report[], { verbose }: FormatOpt
     if (summary) printStyled(fitToTerminal(summary), caveats?.untested?.[0] ? 'yellow' : 'dim');
     if (summary && getWorstRunVerdict([report]) !== 'failed') printLines(listConditions(caveats));
   }
-  const shortened = reports.map(({ lab, diagnoses }) => ({ lab, diagnoses: diagnoses.map(shortenDiagnosis) }));
-  printLines(formatDiagnoses(verbose ? reports : shortened));
+  printLines(formatDiagnoses(reports));
 }
 
 /**

@@ -2,6 +2,7 @@ import * as z from 'zod';
 import type { Lab } from '../../core/model/lab.ts';
 import { getAnyService } from '../../core/model/lookup.ts';
 import { getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
+import { formatFirstItems } from '../../core/text/format.ts';
 import { groupBy } from '../../core/util/lists.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
@@ -11,11 +12,6 @@ import type { TimingFailure } from './stalls.ts';
 /** Counts distinct values: `rs1 ×10, rs2 ×10`. */
 export function formatTally(values: readonly string[], ifEmpty = 'none'): string {
   return [...groupBy(values, (value) => value)].map(([value, all]) => `${value} ×${all.length}`).join(', ') || ifEmpty;
-}
-
-/** Lists the first `max` items and counts the rest: `a, b and 3 more`. */
-export function formatFirstItems(items: readonly string[], max: number): string {
-  return `${items.slice(0, max).join(', ')}${items.length > max ? ` and ${items.length - max} more` : ''}`;
 }
 
 /** Names the first five services, and counts the rest. */

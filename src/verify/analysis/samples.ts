@@ -122,7 +122,12 @@ export function measureOutage(
     ...(flaps > 0 ? [pluralize(flaps, 'flap')] : []),
     ...(routeResets > 0 ? [`${routeResets} more reset by a route change`] : []),
   ];
-  const metrics = { lost: lost.length, attempts: attempts.length, flaps, ...(lost[0] && { firstLossMs }) };
+  const during = attempts.slice(
+    attempts.findIndex(({ ok }) => !ok),
+    attempts.findLastIndex(({ ok }) => !ok) + 1,
+  );
+  const lostShare = lost.length / Math.max(lost.length, during.length);
+  const metrics = { lost: lost.length, attempts: attempts.length, flaps, ...(lost[0] && { firstLossMs, lostShare }) };
   // The probe's rate depends on how many services it has.
   const [before, after] = recovery ? [attempts[attempts.indexOf(recovery) - 1], recovery] : attempts.slice(-2);
   const intervalMs =
@@ -176,12 +181,18 @@ export function measureHeldConnections(samples: readonly ProbeSample[], changeUs
   if (affected.length === 0 || countWorking(others) < others.length)
     descriptions.push(`${countWorking(others)} of ${others.length} connections that avoid ${target?.name} stayed open`);
   const breaks = open.filter((s) => !s.ok).sort((a, b) => a.end - b.end);
+  const flowsTimedOut = breaks.filter(({ why }) => why === 'timeout').length;
   const firstBreak = breaks[0]
     ? ` (first break: ${breaks[0].why} after ${formatMs((breaks[0].end - changeUs) / 1000)})`
     : '';
   return {
     description: `${descriptions.join(', ')}${firstBreak}`,
-    metrics: { flows: open.length, flowsBroken: breaks.length, flowsSurvived: countWorking(affected) },
+    metrics: {
+      flows: open.length,
+      flowsBroken: breaks.length,
+      flowsSurvived: countWorking(affected),
+      ...(flowsTimedOut > 0 && { flowsTimedOut }),
+    },
   };
 }
 

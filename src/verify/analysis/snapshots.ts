@@ -2,9 +2,8 @@
 
 import { isServed, type ObservedResponse, type Snapshot } from '../../core/model/change.ts';
 import { compareSettings, type Difference } from '../../core/model/settings.ts';
-import { formatList } from '../../core/text/format.ts';
+import { formatFirstItems, formatList } from '../../core/text/format.ts';
 import { compareStrings, groupBy } from '../../core/util/lists.ts';
-import { formatFirstItems } from './requests.ts';
 
 /** Begins the subject of the settings that only a master shows. */
 export const ADVERTS = 'VRRP adverts';

@@ -26,7 +26,7 @@ export interface Evaluation
     >
   > {
   /** The verdict if the recording ended here. `passed` needs positive evidence that covers the whole time window. */
-  readonly verdict: 'passed' | 'failed' | 'inconclusive' | 'unprotected' | 'measured';
+  readonly verdict: 'passed' | 'failed' | 'inconclusive' | 'warning' | 'measured';
   readonly actual: string;
   /** Set if recording for longer cannot turn the verdict into a pass. */
   readonly final?: boolean;

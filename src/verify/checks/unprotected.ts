@@ -10,7 +10,7 @@ export function markUnprotected(
   { lab, step }: Pick<Phase, 'lab'> & Partial<Phase>,
 ): Evaluation {
   if (result.verdict !== 'failed') return result;
-  const verdict = lab.isStrict && !step?.isAccepted ? 'failed' : 'unprotected';
+  const verdict = lab.isStrict && !step?.isAccepted ? 'failed' : 'warning';
   return { ...result, verdict, actual: `${result.actual}; ${reason}`, gap: reason };
 }
 

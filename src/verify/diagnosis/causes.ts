@@ -1,4 +1,3 @@
-import type { LintRuleId } from '../../core/model/keywords.ts';
 import type { SettingDifference, SettingTopic } from '../../programs/common/generated-files.ts';
 
 /** The kinds of cause that a diagnosis can name. */
@@ -6,69 +5,45 @@ export type Cause =
   | SettingTopic
   | 'accept-local'
   | 'address'
-  | 'affinity'
   | 'announcement'
   | 'arp-announce'
   | 'arp-ignore'
   | 'backend'
-  | 'backup-only'
-  | 'cloud-direct-routing'
-  | 'cloud-multicast'
+  | 'cloud'
   | 'configuration'
+  | 'connection'
   | 'dpvs-network'
   | 'duplicate-address'
-  | 'early-election'
-  | 'early-failback'
   | 'ecmp-hash'
-  | 'empty-table'
-  | 'ended-connections'
-  | 'error-response'
   | 'expectation'
   | 'firewall'
   | 'firewalld-invalid'
-  | 'floating-address'
-  | 'foreign-vrrp'
-  | 'forgotten-health'
   | 'forwarding'
-  | 'health-script'
-  | 'hung-program'
   | 'icmp-scheduling'
-  | 'idle-timeout'
-  | 'inhibit-persistent'
   | 'line'
   | 'link'
-  | 'lint'
   | 'listener'
+  | 'loop'
   | 'mark'
   | 'mtu'
-  | 'multipath'
+  | 'nat-rule'
   | 'neighbour'
-  | 'ops'
   | 'other-listener'
   | 'own-sysctl'
   | 'path-mtu'
   | 'prefix'
   | 'program'
-  | 'proxy-connections'
   | 'redirects'
   | 'reply-source'
   | 'route'
-  | 'router-id'
   | 'rp-filter'
   | 'rule'
   | 'script'
-  | 'script-mode'
-  | 'shutdown-timeout'
   | 'sloppy-tcp'
-  | 'stale-neighbour'
   | 'stray-address'
-  | 'stuck-flow'
   | 'sysctl'
   | 'table'
-  | 'table-script'
-  | 'timers'
   | 'translation'
-  | 'unannounced'
   | 'unknown'
   | 'vrf'
   | 'vrrp-log'
@@ -89,9 +64,14 @@ interface Correction {
 export interface Suspect extends Omit<SettingDifference, 'cause'> {
   readonly cause: Cause;
   readonly node: string;
-  /** For the cause `lint`: the rule that warns. */
-  readonly rule?: LintRuleId;
   readonly correction?: Correction | undefined;
+  /** Words of the line that has the setting, if it has no `correction`. */
+  readonly keywords?: readonly string[];
+  /** A change of the lines that match `pattern`, which an experiment tries first. See `String.replace`. */
+  readonly repair?: { readonly pattern: string; readonly replacement: string; readonly keepsLine?: true };
+  readonly hint?: string;
+  /** See `Diagnosis`. */
+  readonly source?: string | undefined;
   /** For a route: the address that it should reach. */
   readonly destination?: string;
   /** Set for a setting that is not a default, but has ordinary uses. Only an experiment can blame it. */
@@ -102,19 +82,14 @@ export interface Suspect extends Omit<SettingDifference, 'cause'> {
 
 /** The causes that describe a state, behind which there is usually a line of a file. */
 const OBSERVATIONS: readonly Cause[] = [
-  'affinity',
   'announcement',
   'backend',
-  'error-response',
   'health-check',
-  'health-script',
   'health-status',
-  'hung-program',
   'listener',
   'mark',
   'no-health-check',
   'other-listener',
-  'proxy-connections',
   'script',
   'service',
   'table',
@@ -134,6 +109,8 @@ export interface SearchResult {
   /** The change and its effect. Set only if it cured the failure, and undoing it brought the failure back. */
   readonly fix?: string;
   readonly confirmation?: string;
+  /** The texts of the settings whose correction has not helped. */
+  readonly refuted?: readonly string[];
   /** The nodes whose files could as well be changed instead. */
   readonly peers?: readonly string[];
   /** Sentences of further evidence, such as the effect of a change that is no fix. */
@@ -144,8 +121,12 @@ export interface SearchResult {
 export interface Symptom {
   readonly nodes: readonly string[];
   readonly observation: string;
-  /** Says more than a quoted check, if nothing explains the failure. */
-  readonly summary?: string | undefined;
+  /** Set if the observation itself names the cause. */
+  readonly isCause?: true;
+  /** Set if the service is down, which matters more than what earlier checks have found. */
+  readonly isUrgent?: boolean;
+  /** Set if a request was followed. See `Diagnosis`. */
+  readonly path?: string;
   /** Sentences with the programs' alerts and the order of events. */
   readonly events?: readonly string[];
   readonly suspects: readonly Suspect[];

@@ -3,11 +3,9 @@
 import { listIfObserved } from '../../core/errors/observation-error.ts';
 import { getNodeAddresses, getRoutingDomains, listUnpooledNodes } from '../../core/model/lookup.ts';
 import { formatMs } from '../../core/net/duration.ts';
-import { listGroups, uniqueBy } from '../../core/util/lists.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
 import { listBootFailures } from '../analysis/boot.ts';
 import { getCurrentMasters } from '../analysis/directors.ts';
-import { formatFirstItems } from '../analysis/requests.ts';
-import { formatStatus } from '../analysis/responses.ts';
 import { getVipRoutes } from '../analysis/routes.ts';
 import { readTransitions } from '../analysis/transitions.ts';
 import type { Symptom } from './causes.ts';
@@ -24,7 +22,6 @@ const ALERT =
 /** The messages with which keepalived reports a failed check, or the script that it runs then. */
 const CHECKER_MESSAGE = /(\w+_CHECK|Misc check) .*failed.*|Executing \[.*/;
 const MAX_QUOTED = 2;
-const MAX_SERVERS = 4;
 const MAX_TRANSITIONS = 4;
 
 /** Returns the latest alerts of a node's programs, since the last fault changed. */
@@ -64,29 +61,6 @@ export function describeEvents(incident: Incident): readonly string[] {
     ...quoteLogs(CHECKER_MESSAGE),
     ...(clauses[0] ? [[change?.text, ...clauses].join('; ')] : []),
   ];
-}
-
-/** Says which server has answered what since the last change, if some responses were wrong. */
-export function describeResponses({ recording, failure, target, faultChangeUs }: Incident): readonly string[] {
-  if (!target || !REQUEST_CHECKS.test(failure.id)) return [];
-  const samples = recording
-    .samples(Math.max(recording.stepStartUs, faultChangeUs))
-    .flatMap(({ service, sample }) => (service === target.name && sample.status ? sample : []));
-  if (samples.every(({ ok }) => ok)) return [];
-  const responses = listGroups(samples, ({ status }) => status).map((own) => {
-    const servers = [...new Set(own.map(({ server }) => server || 'a sender without a name'))].sort();
-    return `${formatStatus(target, own[0].status ?? 0)} from ${formatFirstItems(servers, MAX_SERVERS)}`;
-  });
-  return [`Clients of ${target.name} got ${responses.join('; ')}`];
-}
-
-/** Names the scripts that write to a table that is wrong. */
-export function describeTableScripts(incident: Incident, symptoms: readonly Symptom[]): readonly string[] {
-  const nodes = symptoms
-    .flatMap(({ suspects }) => suspects)
-    .filter(({ cause, setting }) => ['table', 'service', 'forwarding-method'].includes(cause) && !setting)
-    .map(({ node }) => node);
-  return incident.findSuspects(nodes, 'table-script').map(({ node, text }) => `On ${node}, ${text}`);
 }
 
 /** Returns the directors that a failure singles out, if any. */

@@ -3,34 +3,31 @@ import { getNetworkStack } from '../../cluster/provision/files.ts';
 import type { CheckResult } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
+  findNodeByAddress,
   getAddressFamily,
   getAnyService,
   getDirectors,
-  getDomainVips,
   getNode,
   getRoutingDomains,
   getServiceVrrpInstances,
   listServices,
 } from '../../core/model/lookup.ts';
-import { isFabric } from '../../core/model/routing-graph.ts';
 import { isVirtualService, type Service, type VirtualService } from '../../core/model/service.ts';
-import { type Fault, isSelected, KEEPALIVED, type Step } from '../../core/model/step.ts';
+import { type Fault, isSelected, KEEPALIVED, listStepFaults, type Step } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
-import { formatEndpoint } from '../../core/net/cidr.ts';
 import type { Packet } from '../../core/net/packet.ts';
 import type { ConfigWarning } from '../../programs/common/log.ts';
+import { findMachineSupport } from '../../programs/drivers/index.ts';
 import type { ServiceTable } from '../../programs/drivers/table-entry.ts';
-import { getRoutingProgram } from '../../programs/index.ts';
 import { getConfigLog } from '../analysis/logs.ts';
-import { isNextHop } from '../analysis/routes.ts';
 import { getOutageBudget } from '../prediction/allowances.ts';
 import { listPhases, type Phase } from '../prediction/phases.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Cause, Suspect } from './causes.ts';
 import {
-  findMatchingRoutes,
   listAddresses,
   listNodeSuspects,
+  lookUpRoute,
   type NodeSnapshot,
   type OfflineSnapshot,
 } from './node-settings.ts';
@@ -69,6 +66,8 @@ export class Incident {
   readonly step: Step | undefined;
   /** The latest of the active faults. */
   readonly fault: Fault | undefined;
+  /** Set if the latest change of the step has healed this fault. */
+  readonly healedFault: Fault | undefined;
   /** When the latest fault of the run was injected or healed, or 0. */
   readonly faultChangeUs: number;
   /** The service that failed, and the same as `service` if it is a virtual one. */
@@ -91,7 +90,9 @@ export class Incident {
     this.failure = failure;
     this.step = step;
     this.fault = recording.faultsAt().at(-1);
-    this.faultChangeUs = recording.entries('fault').at(-1)?.timeUs ?? 0;
+    const change = recording.entries('fault').at(-1);
+    this.faultChangeUs = change?.timeUs ?? 0;
+    this.healedFault = step && listStepFaults(step).find(({ text }) => change?.healed && text === change.spec);
     this.#stoppedPrograms = findStoppedPrograms(lab, step);
     this.directors = getDirectors(lab).map((director) => director.name);
     this.snapshots = new Map(snapshots.filter((s) => 'output' in s).map((snapshot) => [snapshot.node, snapshot]));
@@ -135,7 +136,17 @@ export class Incident {
 
   /** Returns whether the scenario has broken something on a node on purpose. */
   isFaulty(node: string): boolean {
-    return [...this.recording.faultsAt(), ...this.#stoppedPrograms].some((fault) => fault.node === node);
+    return this.findFault(node) !== undefined;
+  }
+
+  /** Returns whether a node has a fault because of which it should get no traffic. */
+  isDown(node: string): boolean {
+    const kind = this.findFault(node)?.kind;
+    return kind !== undefined && !['reload', 'flush', 'delete-vip'].includes(kind);
+  }
+
+  findFault(node: string): Fault | undefined {
+    return [...this.#stoppedPrograms, ...this.recording.faultsAt()].findLast((fault) => fault.node === node);
   }
 
   /** Returns the suspects on some nodes, in the order of `causes`. */
@@ -143,37 +154,26 @@ export class Incident {
     return causes.flatMap((cause) => this.suspects.filter((s) => s.cause === cause && nodes.includes(s.node)));
   }
 
-  /** Returns a suspect for each of these directors whose own routing file has not made it a next hop. */
-  findSilentDaemons(directors: readonly string[]): readonly Suspect[] {
-    return directors.flatMap((node): Suspect | [] => {
-      const { routing } = getNode(this.lab, node);
-      if (!routing || this.isFaulty(node)) return [];
-      const { name, title = name } = getRoutingProgram(routing.program);
-      return { cause: 'announcement', node, text: `${title} announces no route to the VIP that the routers use` };
-    });
+  /** Returns the route that a node takes to an address, or an empty text. Undefined if its kernel was not asked, or does not decide. */
+  findRoute(node: string, address: string): string | undefined {
+    const snapshot = this.snapshots.get(node);
+    if (!snapshot || !this.#usesKernel(node)) return undefined;
+    return lookUpRoute(snapshot, address);
   }
 
-  /** Returns a suspect for each node that has no usable route to an address, or whose route `isWrong`. */
-  findBadRoutes(nodes: readonly string[], address: string, isWrong?: (route: string) => boolean): readonly Suspect[] {
-    return nodes.flatMap((node): Suspect[] => {
-      const snapshot = this.snapshots.get(node);
-      if (!snapshot || !getNetworkStack(this.lab, getNode(this.lab, node)).addresses) return [];
-      const [route] = findMatchingRoutes(snapshot, address);
-      const suspect = { cause: 'route', node, destination: address } as const;
-      const domain = getRoutingDomains(this.lab).find(
-        (d) => d.routers.includes(node) && getDomainVips(this.lab, d).includes(address),
-      );
-      // If a router has the route of a director, it is lost further up.
-      const unheard = domain?.members.filter(
-        (name) => !isFabric(domain) || !isNextHop(this.recording, domain, name, address),
-      );
-      const silent = /^(blackhole |$)/.test(route ?? '') ? this.findSilentDaemons(unheard ?? []) : [];
-      if (silent[0]) return [...silent];
-      if (route === undefined) return [{ ...suspect, text: `there is no route to ${address}` }];
-      // A network prefix on lo makes all of its addresses local.
-      const isBad = /^(blackhole|unreachable|prohibit|local \S+\/)/.test(route) || isWrong?.(route);
-      return isBad ? [{ ...suspect, text: `packets to ${address} take the route "${route}"` }] : [];
-    });
+  /** Returns whether a node gets no answer when it asks for the MAC address of a next hop. */
+  isUnresolved(node: string, address: string): boolean {
+    const owner = findNodeByAddress(this.lab, address)?.name ?? node;
+    if (this.findRoute(node, address)?.startsWith('local') || address.startsWith('fe80:')) return false;
+    if (this.snapshots.get(node)?.unresolved?.includes(address)) return true;
+    if (!this.snapshots.has(owner)) return this.isFaulty(owner);
+    return [...this.snapshots.keys()].every((other) => this.#usesKernel(other) && !this.hasAddress(other, address));
+  }
+
+  /** A snapshot does not show the addresses and routes of DPVS. */
+  #usesKernel(name: string): boolean {
+    const node = getNode(this.lab, name);
+    return getNetworkStack(this.lab, node).addresses && !findMachineSupport(node);
   }
 
   /** Returns whether a node's kernel had an address at the time of the failure. */
@@ -182,11 +182,12 @@ export class Incident {
     return snapshot !== undefined && listAddresses(snapshot).some((row) => row.address === address);
   }
 
-  /** Returns whether a node's snapshot shows that nothing listens on an address and port. */
-  isPortClosed(node: string, address: string, port: number): boolean {
-    const endpoints = ['*', address.includes(':') ? '::' : '0.0.0.0', address].map((a) => formatEndpoint(a, port));
-    const words = this.snapshots.get(node)?.output.listeners.split(/\s+/);
-    return words?.every((word) => !endpoints.includes(word)) ?? false;
+  /** Lists the addresses and ports on which a node listens. Undefined if they are unknown. */
+  listSockets(node: string, protocol: string): readonly string[] | undefined {
+    const lines = ['tcp', 'udp'].includes(protocol)
+      ? this.snapshots.get(node)?.output.listeners.split('\n')
+      : undefined;
+    return lines?.filter((line) => line.startsWith(protocol)).flatMap((line) => /\S+:\d+/.exec(line)?.[0] ?? []);
   }
 
   /** Returns the phase that has injected the latest of the active faults. */

@@ -11,18 +11,17 @@ import {
   getRoutingDomains,
 } from '../../core/model/lookup.ts';
 import type { HostAddress, LabNode } from '../../core/model/node.ts';
+import type { ServerState } from '../../core/model/proxy.ts';
 import { parseAddress, parseDestination, subnetContains } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
-import { maskCredentials } from '../../core/text/secrets.ts';
 import { groupBy } from '../../core/util/lists.ts';
 import { quoteArgument } from '../../core/util/shell.ts';
 import { type NodeConfig, readFileText } from '../../nodes/base/node-config.ts';
+import type { RoutingState } from '../../programs/common/routing-state.ts';
 import type { KernelNetworkScope } from '../../programs/drivers/driver.ts';
 import { findMachineSupport, getDriver } from '../../programs/drivers/index.ts';
 import { getProgram } from '../../programs/index.ts';
-import { formatFirstItems } from '../analysis/requests.ts';
 import type { Cause, Suspect } from './causes.ts';
-import { listNodeTexts } from './line-changes.ts';
 
 type NetworkSection = 'links' | 'addresses' | 'routes' | 'neighbours' | 'sysctls' | 'listeners' | 'programs';
 type FilterSection = 'iptables' | 'nftables' | 'filters' | 'qdiscs' | 'rules' | 'denyList' | 'rpFilterDrops';
@@ -32,6 +31,12 @@ export interface NodeSnapshot {
   readonly node: string;
   /** The output of the commands in scenario/snapshot-nodes.ts. */
   readonly output: Readonly<Record<NetworkSection | FilterSection, string>>;
+  /** What `ip route get fibmatch` has printed, by address. */
+  readonly lookups?: Readonly<Record<string, string>>;
+  /** The neighbours that have not answered. */
+  readonly unresolved?: readonly string[];
+  readonly routing?: RoutingState | undefined;
+  readonly proxyServers?: readonly ServerState[];
   /** How its configuration differs from the lab file. */
   readonly differences: readonly Suspect[];
 }
@@ -60,22 +65,6 @@ export function compareConfigFiles(lab: Lab, node: LabNode, outputs: Readonly<Re
     .filter(([, output]) => output !== '')
     .flatMap(([program, output]) => getProgram(program).generatedFiles?.compare(output, comparison) ?? [])
     .map((difference) => ({ ...difference, node: node.name }));
-}
-
-/** Matches an `ipvsadm` that adds, edits, deletes, clears or restores (ipvsadm(8)). */
-const TABLE_COMMAND = /\bipvsadm(-restore| (-[AEDCRaed]|--(add|edit|delete|clear|restore)))/;
-
-/** Lists the scripts that a director's keepalived runs, and that write to its table. */
-export function listTableScripts(lab: Lab, node: LabNode): readonly Suspect[] {
-  const words = (lab.scripts ?? []).filter((script) => script.node === node.name).flatMap(({ argv }) => argv);
-  const scripts = listNodeTexts(lab, node).filter(({ path }) => words.includes(path));
-  return scripts.flatMap(({ name, lines }): Suspect | [] => {
-    const commands = lines
-      .filter(({ text }) => TABLE_COMMAND.test(text))
-      .map(({ number, text }) => `${name}:${number} has \`${maskCredentials(text)}\``);
-    const text = `a script of keepalived writes to the table: ${formatFirstItems(commands, 3)}`;
-    return commands.length > 0 ? { cause: 'table-script', node: node.name, text } : [];
-  });
 }
 
 /** Finds the services on whose port the directors' proxies were seen to behave differently. */
@@ -536,7 +525,7 @@ function* inspectIptables(lab: Lab, { output }: NodeSnapshot): Settings {
     if (/^(DROP|REJECT)/.test(target))
       yield ['firewall', `${quoted} drops packets`, { ...details, chain: match ? undefined : [command, name] }];
     else if (/^(\w?NAT|MASQUERADE|REDIRECT)/.test(target) && !lab.services.some((s) => s.masquerades))
-      yield ['translation', `${quoted} translates packets`, details];
+      yield ['nat-rule', `${quoted} translates packets`, details];
     else if (/^(?!ACCEPT|RETURN|LOG)/.test(target) && !output.iptables.includes(`\n:${target} `))
       yield ['rule', `the ${table} table has ${quoted}`, { ...details, mayBeNeeded: true }];
   }
@@ -635,15 +624,25 @@ function formatDestination(text: string, family: 4 | 6): string {
   return subnet ? `${subnet.address.text}/${subnet.prefix}` : text;
 }
 
-/** Returns the routes of the local and main tables that match an address, most specific first. */
-export function findMatchingRoutes({ output }: NodeSnapshot, destination: string): readonly string[] {
+/** Drops the attributes of a route that do not say where it leads, or which daemon has added it. */
+function shortenRoute(line: string): string {
+  return line
+    .replaceAll(/ (table local|proto (kernel|static)|(scope|metric|src|pref|nhid|weight) \S+)/g, '')
+    .replaceAll(/[\s\\]+/g, ' ')
+    .trim();
+}
+
+/** Returns the route that a node takes to an address, or an empty text. The kernel names only a route that works. */
+export function lookUpRoute({ output, lookups }: NodeSnapshot, destination: string): string {
+  const chosen = lookups?.[destination];
+  if (chosen && !chosen.includes(` metric ${PLACEHOLDER_METRIC}`)) return shortenRoute(chosen);
   const address = parseAddress(destination);
   const matches = output.routes.split('\n').flatMap((line) => {
     const subnet = parseDestination(getRouteDestination(line), 4);
     if (!subnet || !address || !subnetContains(subnet, address) || / table (?!local)/.test(line)) return [];
     if (line.includes(` metric ${PLACEHOLDER_METRIC}`)) return [];
     const rank = line.startsWith('local') ? 129 : subnet.prefix;
-    return [{ rank, route: line.replace(/ (table|proto|scope|metric) .*/, '').trim() }];
+    return [{ rank, route: shortenRoute(line) }];
   });
-  return matches.sort((a, b) => b.rank - a.rank).map(({ route }) => route);
+  return matches.sort((a, b) => b.rank - a.rank)[0]?.route ?? '';
 }

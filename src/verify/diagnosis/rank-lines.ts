@@ -1,10 +1,10 @@
 // Orders the changes of lines for the experiments, and words those that have helped.
 
 import type { Lab } from '../../core/model/lab.ts';
-import { getNodeAddresses, listServices, listUnpooledNodes } from '../../core/model/lookup.ts';
+import { getNode, getNodeAddresses, listServices, listUnpooledNodes } from '../../core/model/lookup.ts';
 import { subtractLines } from '../../core/text/output-diff.ts';
 import { maskCredentials } from '../../core/text/secrets.ts';
-import { groupBy, sum, uniqueBy } from '../../core/util/lists.ts';
+import { groupBy, listGroups, sum, uniqueBy } from '../../core/util/lists.ts';
 import type { Line } from '../../programs/common/lines.ts';
 import type { Suspect } from './causes.ts';
 import {
@@ -270,9 +270,10 @@ export function describeLineChange(lineChange: LineChange): Suspect & { readonly
     repair: '',
     default: '',
   }[origin];
-  const blame = (text: string, change: string) => ({ cause: 'line', node: file.node, text, change }) as const;
+  const blame = (text: string, change: string) =>
+    ({ cause: 'line', node: file.node, text, change, source: formatSource(file, at) }) as const;
   if (removed.length === 0) {
-    const text = `${file.name} lacks ${quote(added)} after line ${at.number}, which ${other} has`;
+    const text = `${file.name} lacks ${quote(added)} after line ${at.number}${other && `, which ${other} has`}`;
     return blame(text, `add ${quote(added)} after ${place}`);
   }
   const statement = `${place} has ${quote(removed)}`;
@@ -285,11 +286,14 @@ export function describeLineChange(lineChange: LineChange): Suspect & { readonly
   return blame(`${statement}${contrast}`, `change ${range} to ${quote(added)}`);
 }
 
-/** Returns where the user made a setting, as a sentence. Of the lines with its keywords, that is the one most like it. */
-export function findSourceLine(lab: Lab, { node: name, text, correction, setting }: Suspect): string | undefined {
+/** Returns where the user made a setting. Of the lines with its keywords, that is the one most like it. */
+export function findSourceLine(
+  lab: Lab,
+  { node: name, text, correction, setting, keywords: own }: Suspect,
+): string | undefined {
   const node = lab.nodes.find((one) => one.name === name);
   const keywords =
-    correction?.keywords ?? (setting?.value === undefined ? [] : [`${setting.keyword} ${setting.value}`]);
+    own ?? correction?.keywords ?? (setting?.value === undefined ? [] : [`${setting.keyword} ${setting.value}`]);
   if (!node || !keywords[0]) return undefined;
   const matches = (line: string) => keywords.every((word) => line.includes(word));
   const wanted = tokenize(text);
@@ -298,8 +302,28 @@ export function findSourceLine(lab: Lab, { node: name, text, correction, setting
     .flatMap((file) => file.lines.flatMap((line) => (matches(line.text) ? { file, line } : [])))
     .reverse()
     .sort((a, b) => rate(b.line) - rate(a.line));
-  if (best) return `${best.file.name}:${best.line.number} has "${maskCredentials(best.line.text)}"`;
+  if (best) return formatSource(best.file, best.line);
   return Object.entries(node.sysctls).some((entry) => matches(entry.join('=')))
     ? `The lab file sets it in \`sysctls\` of ${name}`
     : undefined;
+}
+
+function formatSource({ name }: NodeText, { number, text }: Line): string {
+  return `${name}:${number}  ${maskCredentials(text)}`;
+}
+
+/** Lists the changes of lines that the answers of the nodes suggest. */
+export function listSuggestedChanges(lab: Lab, answers: readonly Suspect[]): readonly RankedChange[] {
+  return listGroups(
+    answers.filter(({ repair }) => repair),
+    ({ node }) => node,
+  ).flatMap(([{ node, repair }]) =>
+    listNodeTexts(lab, getNode(lab, node)).flatMap((file) =>
+      file.lines.flatMap((at): RankedChange | [] => {
+        const text = repair ? at.text.replace(new RegExp(repair.pattern), repair.replacement) : at.text;
+        const change = { file, at, removed: repair?.keepsLine ? [] : [at], added: [{ ...at, text }] };
+        return text === at.text ? [] : { ...change, origin: 'repair', score: ORIGIN_SCORES.repair, isRelevant: true };
+      }),
+    ),
+  );
 }

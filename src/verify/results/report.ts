@@ -12,13 +12,18 @@ export function listResultDetails({ expected, actual, reproduce }: CheckResult):
 
 /** Returns a diagnosis as lines: its summary, then `label: text`. Without a confirmed fix, it is marked as an observation. */
 export function listDiagnosisDetails(diagnosis: Diagnosis): readonly string[] {
-  const { cause, summary, nodes, evidence, fix, confirmation } = diagnosis;
+  const { cause, summary, nodes, evidence, fix, confirmation, path, source, quote, hint } = diagnosis;
+  const label = (name: string, ...texts: readonly (string | undefined)[]) =>
+    texts.filter(Boolean).map((text) => `${name}: ${text}`);
   return [
     confirmation === undefined && cause !== 'unknown' ? `(observed) ${summary}` : summary,
-    ...(nodes.length > 0 ? [`node: ${nodes.join(', ')}`] : []),
-    ...evidence.map((line) => `evidence: ${line}`),
-    ...(fix === '' ? [] : [`fix: ${fix}`]),
-    ...(confirmation === undefined ? [] : [`confirmed: ${confirmation}`]),
+    ...label('node', nodes.join(', ')),
+    ...label('path', path),
+    ...label('source', source),
+    ...label('evidence', quote, ...evidence),
+    ...label('hint', hint),
+    ...label('fix', fix),
+    ...label('confirmed', confirmation),
   ];
 }
 
@@ -35,7 +40,7 @@ function buildTestCase(lab: string, result: CheckResult, runs: readonly (Verdict
     passed: [],
     failed: [createXmlElement('failure', { message: `${flaky}${result.actual}` }, details)],
     inconclusive: [createXmlElement('error', { message: `inconclusive: ${result.actual}` }, details)],
-    unprotected: [createXmlElement('skipped', { message: `unprotected: ${result.actual}` })],
+    warning: [createXmlElement('skipped', { message: `warning: ${result.actual}` })],
     measured: [createXmlElement('skipped', { message: `measured: ${result.actual}` })],
     blocked: [createXmlElement('skipped', { message: result.actual })],
     skipped: [createXmlElement('skipped', { message: result.actual })],
@@ -57,7 +62,7 @@ function computeTotals(reports: readonly Report[]): Readonly<Record<string, stri
     tests: results.length + runErrors,
     failures: counts.failed,
     errors: counts.inconclusive + runErrors,
-    skipped: counts.skipped + counts.blocked + counts.unprotected + counts.measured,
+    skipped: counts.skipped + counts.blocked + counts.warning + counts.measured,
     time: (sum(reports.map(({ ms }) => ms)) / 1000).toFixed(3),
   };
 }

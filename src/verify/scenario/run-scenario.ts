@@ -11,7 +11,6 @@ import { listStepSymptoms, toDiagnosis } from '../diagnosis/diagnose-run.ts';
 import { Incident } from '../diagnosis/incident.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
 import { declareStepChecks, type PlannedStage, planStep } from '../steps/plan.ts';
-import { trackProgress } from './progress.ts';
 import { CauseSearch, type SearchOptions } from './search-causes.ts';
 import { needsSnapshot, snapshotNodesAction } from './snapshot-nodes.ts';
 
@@ -30,12 +29,14 @@ export async function runScenario(
 ): Promise<void> {
   const { lab, emit } = testbed;
   const search = new CauseSearch(testbed, options);
-  const getProgress = trackProgress(lab, testbed.clock.isVirtual);
-  const ended = new Set<number>();
   const [start, end] = lab.partStarts?.slice(options.part) ?? [];
   for (const [index, step] of [...lab.scenario.entries()].slice(start, end)) {
     if (step.kind === 'fault' && isHopeless(lab, index, results)) {
-      emit({ type: 'note', text: `no service of ${lab.name} responds, so its faults are not injected` });
+      emit({
+        type: 'note',
+        text: `no service of ${lab.name} responds, so its faults are not injected`,
+        isDetail: true,
+      });
       break;
     }
     const { title, repetitions, stages } = planStep(lab, step);
@@ -46,7 +47,7 @@ export async function runScenario(
       if (symptoms.every(({ suspects }) => !suspects[0])) symptoms.push(...listStepSymptoms(incident));
       search.addFailure(incident);
     };
-    emit({ type: 'step', lab: lab.name, title, progress: getProgress(index, ended) });
+    emit({ type: 'step', lab: lab.name, title, progress: { number: index + 1, total: lab.scenario.length } });
     for (let repetition = 0; repetition < repetitions; repetition++) {
       await testbed.beginStep(index);
       for (const stage of stages.filter(({ isFirstRunOnly }) => repetition === 0 || !isFirstRunOnly))
@@ -59,9 +60,8 @@ export async function runScenario(
       // A failed undo is tried once more at the end of the test, then reported.
       await testbed.changes.undoAll('step');
     }
-    ended.add(index);
-    emit({ type: 'step-end', lab: lab.name, progress: getProgress(index, ended) });
-    const diagnosis = toDiagnosis(symptoms);
+    emit({ type: 'step-end', lab: lab.name });
+    const diagnosis = toDiagnosis(lab, symptoms);
     if (diagnosis) emit({ type: 'diagnosis', lab: lab.name, diagnosis });
     if (bail && results.some(causesBail)) break;
   }
@@ -112,7 +112,7 @@ async function runStage(
   const waitStartUs = testbed.recording.nowUs;
   testbed.pace.expect(checks.map(({ waitMs = 0 }) => waitMs));
   const isUndecided = ({ verdict, final }: Outcome, i: number) =>
-    ['failed', 'inconclusive', 'unprotected'].includes(verdict) &&
+    ['failed', 'inconclusive', 'warning'].includes(verdict) &&
     !final &&
     testbed.recording.nowUs < waitStartUs + 1000 * (checks[i]?.waitMs ?? 0);
   const repeated = actions.filter((action) => action.repeatMs !== undefined);

@@ -2,7 +2,6 @@
 // goes, and then finds the smallest set that is needed (Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input", 2002).
 
 import { faultDefinitions } from '../../cluster/faults/definitions.ts';
-import { lintLab } from '../../config/lint/lint.ts';
 import { ignoreObservationError } from '../../core/errors/observation-error.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
@@ -24,7 +23,6 @@ import type { Action } from '../actions/action.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { isObservation, type SearchResult, type Suspect } from '../diagnosis/causes.ts';
 import { readClues } from '../diagnosis/clues.ts';
-import { listSymptoms } from '../diagnosis/diagnose-run.ts';
 import { type Incident, SEARCH_ACTION_NAME } from '../diagnosis/incident.ts';
 import { explainDoubtfulChange } from '../diagnosis/line-changes.ts';
 import { admitTraffic, formatAddRoute, listNodeSuspects, trackIpvsConnections } from '../diagnosis/node-settings.ts';
@@ -34,9 +32,11 @@ import {
   findSourceLine,
   hasOtherCopy,
   isTestable,
+  listSuggestedChanges,
   type RankedChange,
   rankLineChanges,
 } from '../diagnosis/rank-lines.ts';
+import { listSymptoms } from '../diagnosis/symptoms.ts';
 import { getOutageBudget } from '../prediction/allowances.ts';
 import { getAdjacencyBudget } from '../prediction/budget.ts';
 import { listFaultNodes, listPhases } from '../prediction/phases.ts';
@@ -100,7 +100,7 @@ export class CauseSearch {
   readonly #testbed: Testbed;
   readonly #options: SearchOptions;
   readonly #experiments: Experiment[] = [];
-  readonly #failures: { step: number; clues: Clues; suspect: Suspect | undefined; isDisputed: boolean }[] = [];
+  readonly #failures: { step: number; clues: Clues; answers: readonly Suspect[]; isDisputed: boolean }[] = [];
   /** The cure of an earlier trial, which stays in place while the search looks for a second error. */
   #base: Group = [];
   #deadlineMs = 0;
@@ -124,7 +124,7 @@ export class CauseSearch {
     this.#failures.push({
       step: failure.id === 'configuration.clean' ? -1 : index,
       clues: readClues(incident, symptoms),
-      suspect: traced[0],
+      answers: traced,
       isDisputed:
         failure.id === 'table.services' ||
         incident.suspects.some(({ cause, scope }) => cause === 'other-listener' && scope === incident.target?.name),
@@ -156,7 +156,7 @@ export class CauseSearch {
       reactionMs: Math.max(0, ...reactionsMs),
       faultyNodes: lab.nodes.flatMap(({ name }) => (incident.isFaulty(name) ? name : [])),
       // What a fault has changed on its node would look like an error.
-      differences: incident.suspects
+      differences: [...incident.suspects, ...traced.filter(({ cause }) => cause === 'announcement')]
         .filter(({ node, correction }) => correction && !faults.flatMap(listFaultNodes).includes(node))
         .filter(({ cause }) => cause !== 'program' || !this.#options.keepsRunning)
         .sort((a, b) => rank(a) - rank(b)),
@@ -194,8 +194,9 @@ export class CauseSearch {
       statuses: collect('statuses'),
       alerts: collect('alerts'),
     };
-    const lines = rankLineChanges(lab, firstClues, this.#options.previous);
-    const known = first.find(({ suspect }) => suspect)?.suspect;
+    const answers = first.flatMap((failure) => failure.answers);
+    const lines = [...listSuggestedChanges(lab, answers), ...rankLineChanges(lab, firstClues, this.#options.previous)];
+    const [known] = answers;
     const isExplained = known !== undefined && !isObservation(known);
     const eligible = lines.filter(
       (line) =>
@@ -236,6 +237,8 @@ export class CauseSearch {
       await testbed.clock.sleep(reactionMs, testbed.signal);
       const { found, isReproduced } = await this.#runTrials(experiment, edits, known);
       if (found) return toSearchResult(testbed.lab, experiment.step, found);
+      const policies = differences.filter(({ chain }) => chain).map(({ text }) => text);
+      if (isReproduced && this.#hasTime(0)) return { step: experiment.step, suspects: [], refuted: policies };
       // There is no time to heal a fault, or to try the same corrections again.
       if (faults.length > 0 || isReproduced) break;
     }
@@ -464,14 +467,7 @@ function toCandidate(line: RankedChange): Candidate {
 /** Leaves out the commands and the files' texts, which may have secrets. */
 function toRecorded(lab: Lab, candidate: Candidate): Suspect {
   const { correction: _, line: __, ...suspect } = candidate;
-  const evidence = findSourceLine(lab, candidate) ?? suspect.evidence;
-  const conflict =
-    ['rule', 'translation'].includes(suspect.cause) && lintLab({ lab }).find(({ id }) => id === 'conntrack-conflict');
-  return {
-    ...suspect,
-    evidence,
-    ...(conflict && { evidence: [evidence ?? [], conflict.message].flat().join('; ') }),
-  };
+  return { ...suspect, source: findSourceLine(lab, candidate) };
 }
 
 /** Returns a text that the copies of an error share, in one file or in those of several nodes. */
@@ -518,7 +514,7 @@ async function findCurrentDifferences(testbed: Testbed, { differences }: Experim
   const identify = ({ node, text }: Suspect) => `${node} ${text.replace(/ packets \d+ bytes \d+/, '')}`;
   return differences.flatMap((suspect) => {
     const correction = current.find((other) => identify(other) === identify(suspect))?.correction;
-    if (suspect.cause === 'own-sysctl') return suspect;
+    if (suspect.cause === 'own-sysctl' || suspect.cause === 'announcement') return suspect;
     return correction ? { ...suspect, correction } : [];
   });
 }

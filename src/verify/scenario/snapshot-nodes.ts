@@ -1,12 +1,13 @@
+import { listNodePrograms } from '../../cluster/faults/enumerate.ts';
 import { isNodeResponsive } from '../../cluster/faults/server-effects.ts';
-import { lintLab } from '../../config/lint/lint.ts';
-import { ignoreObservationError } from '../../core/errors/observation-error.ts';
-import { getDirectors } from '../../core/model/lookup.ts';
+import { ignoreObservationError, listIfObserved } from '../../core/errors/observation-error.ts';
+import { getNodeAddresses, getRoutingDomains, listServices } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
-import { PROGRAMS } from '../../programs/index.ts';
+import { getRoutingProgram, PROGRAMS } from '../../programs/index.ts';
 import type { Action } from '../actions/action.ts';
+import { getVipRoutes } from '../analysis/routes.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { SNAPSHOT_ACTION_NAME } from '../diagnosis/incident.ts';
 import {
@@ -14,7 +15,6 @@ import {
   compareListeners,
   compareOwnSysctls,
   listOwnSysctls,
-  listTableScripts,
   type NodeSnapshot,
   type OfflineSnapshot,
 } from '../diagnosis/node-settings.ts';
@@ -51,24 +51,22 @@ export const snapshotNodesAction: Action<readonly (NodeSnapshot | OfflineSnapsho
   run: async (testbed) => {
     const downNodes = testbed.recording.faultsAt().flatMap((fault) => (isNodeResponsive(fault) ? [] : fault.node));
     const snapshots = testbed.lab.nodes.map(async (node): Promise<OfflineSnapshot | undefined> => {
-      if (!downNodes.includes(node.name)) return snapshotNode(testbed, node).catch(ignoreObservationError);
+      if (!downNodes.includes(node.name))
+        return Promise.all([snapshotNode(testbed, node), queryNode(testbed, node)]).then(
+          ([settings, answers]) => ({ ...settings, ...answers }),
+          ignoreObservationError,
+        );
       const keepalived = readFileText(node.keepalived);
       return { node: node.name, differences: compareConfigFiles(testbed.lab, node, { keepalived }) };
     });
-    const warnings = lintLab({ lab: testbed.lab }).map(({ id, message, file, location }) => {
-      const evidence = location && `See ${file}:${location.line}`;
-      return { cause: 'lint', rule: id, text: message, evidence } as const;
-    });
-    const directors = getDirectors(testbed.lab).map(({ name }) => name);
     const readable = (await Promise.all(snapshots)).filter((snapshot) => snapshot !== undefined);
     const online = readable.filter((snapshot): snapshot is NodeSnapshot => 'output' in snapshot);
     const listeners = compareListeners(testbed.lab);
     return readable.map(({ differences, ...snapshot }) => {
-      const own = directors.includes(snapshot.node) ? warnings.map((w) => ({ ...w, node: snapshot.node })) : [];
       const sysctls = compareOwnSysctls(testbed.lab, snapshot.node, online);
       return {
         ...snapshot,
-        differences: [...differences, ...own, ...sysctls, ...listeners.filter(({ node }) => node === snapshot.node)],
+        differences: [...differences, ...sysctls, ...listeners.filter(({ node }) => node === snapshot.node)],
       };
     });
   },
@@ -80,15 +78,45 @@ export function needsSnapshot(recording: Recording): boolean {
   return !latest || recording.entries('fault').some(({ timeUs }) => timeUs > latest.startUs);
 }
 
+/** Returns the output of each shell command. */
+async function runEach(testbed: Testbed, { name }: LabNode, commands: readonly string[]): Promise<string[]> {
+  const command = shellCommand('for part; do eval "$part" || true; printf "\\f"; done', ...commands);
+  // In a guest kernel, these processes would otherwise delay keepalived's adverts.
+  return (await testbed.run(name, ['nice', ...command])).split('\f');
+}
+
+const MAX_LOOKUPS = 8;
+
+/** Asks a node's kernel for its routes and neighbours, its routing daemon for its sessions, and its proxy for its servers. */
+async function queryNode(testbed: Testbed, node: LabNode): Promise<Partial<NodeSnapshot>> {
+  const { lab, recording } = testbed;
+  const ends = lab.nodes.filter(({ kind }) => kind === 'client' || kind === 'realserver').flatMap(getNodeAddresses);
+  const addresses = [...new Set([...listServices(lab).map(({ vip }) => vip), ...ends])].slice(0, MAX_LOOKUPS);
+  const programs = listNodePrograms(lab, node);
+  const proxy = PROGRAMS.filter((one) => one.role === 'proxy').find(
+    ({ name, state }) => state && programs.includes(name),
+  )?.state;
+  const [neighbours = '', servers = '', ...routes] = await runEach(testbed, node, [
+    'ip neigh show nud failed nud incomplete',
+    proxy?.command ?? '',
+    ...addresses.map((address) => `ip -o route get fibmatch ${address}`),
+  ]);
+  const domains = getRoutingDomains(lab).filter(({ members, routers }) => [...members, ...routers].includes(node.name));
+  const vip = domains
+    .flatMap((domain) => listIfObserved(() => getVipRoutes(recording, domain)))
+    .find(({ isExpected }) => !isExpected)?.vip;
+  const { query } = getRoutingProgram(node.routing?.program ?? 'frr');
+  return {
+    lookups: Object.fromEntries(addresses.map((address, i) => [address, routes[i] ?? ''])),
+    unresolved: neighbours.match(/^\S+/gm) ?? [],
+    proxyServers: proxy?.parse(servers) ?? [],
+    routing: vip === undefined ? undefined : query.parse(await runEach(testbed, node, query.listCommands(vip)), vip),
+  };
+}
+
 export async function snapshotNode(testbed: Testbed, node: LabNode): Promise<NodeSnapshot> {
   const sysctls = [COMMANDS.sysctls, ...new Set(testbed.lab.nodes.flatMap(listOwnSysctls))].join(' ');
-  const command = shellCommand(
-    'for part; do eval "$part" || true; printf "\\f"; done',
-    ...Object.values({ ...COMMANDS, sysctls }),
-    ...Object.values(FILE_COMMANDS),
-  );
-  // In a guest kernel, these processes would otherwise delay keepalived's adverts.
-  const parts = (await testbed.run(node.name, ['nice', ...command])).split('\f');
+  const parts = await runEach(testbed, node, Object.values({ ...COMMANDS, sysctls, ...FILE_COMMANDS }));
   const takeOutputs = (commands: object) =>
     Object.fromEntries(Object.keys(commands).map((name) => [name, parts.shift() ?? '']));
   const output = takeOutputs(COMMANDS) as typeof COMMANDS;
@@ -101,7 +129,6 @@ export async function snapshotNode(testbed: Testbed, node: LabNode): Promise<Nod
     // Configuration files may contain secrets, so only their differences are recorded.
     differences: [
       ...compareConfigFiles(testbed.lab, node, files),
-      ...listTableScripts(testbed.lab, node),
       ...networkDifferences.map((text) => ({ cause: 'dpvs-network' as const, node: node.name, text })),
     ],
   };

@@ -1,7 +1,10 @@
 import type { Lab } from '../../core/model/lab.ts';
+import { getDirectors, listServices } from '../../core/model/lookup.ts';
+import type { Step } from '../../core/model/step.ts';
 import { sum } from '../../core/util/lists.ts';
+import { listPhases } from '../prediction/phases.ts';
+import { getTimerCycleMs, WATCH_MS } from '../prediction/transitions.ts';
 import { isAsDeclared } from '../steps/watch.ts';
-import { estimateStepMs } from './progress.ts';
 
 /** These divide evenly among the usual numbers of CPUs. */
 const PART_COUNTS = [8, 4, 2];
@@ -17,7 +20,7 @@ export function splitScenario(lab: Lab): Lab {
   const { scenario, findings = [] } = lab;
   // The runs of `--since` are compared check by check, and a fatal finding blocks every step.
   if (!lab.hasDerivedScenario || lab.change || findings.some(({ isFatal }) => isFatal)) return lab;
-  const estimatesMs = scenario.map((step) => estimateStepMs(lab, step, true));
+  const estimatesMs = scenario.map((step) => estimateStepMs(lab, step));
   const totalMs = sum(estimatesMs);
   // A new guest would lack the effects of a command.
   const independent = scenario.flatMap((step, index) =>
@@ -32,4 +35,22 @@ export function splitScenario(lab: Lab): Lab {
   };
   const starts = Array.from({ length: count - 1 }, (_, i) => findNearestStart(((i + 1) * totalMs) / count));
   return { ...lab, partStarts: [...new Set([0, ...starts])] };
+}
+
+/** The real time that it takes to check one service, and that a second of waiting takes in virtual time. */
+const SERVICE_MS = 300;
+const VIRTUAL_SECOND_MS = 100;
+/** Copies of blank nodes run systemd and its journal, and boot after each power-off. */
+const SYSTEMD_SLOWDOWN = 2;
+
+function estimateStepMs(lab: Lab, step: Step): number {
+  const toRealMs = (waitMs: number) => (waitMs / 1000) * VIRTUAL_SECOND_MS;
+  if (step.kind !== 'fault') return SERVICE_MS + toRealMs(step.kind === 'idle' ? step.durationMs : 0);
+  // Until the health checks have noticed a server, the probes run at their full rate, which slows virtual time down.
+  const hitsDirector = getDirectors(lab).some(({ name }) => name === step.faults[0].node);
+  const slowdown = hitsDirector ? 1 : 2;
+  const phaseMs =
+    toRealMs(WATCH_MS + slowdown * getTimerCycleMs(lab)) + SERVICE_MS * Math.sqrt(listServices(lab).length);
+  const systemdSlowdown = lab.nodes.some(({ isCopy }) => isCopy) ? SYSTEMD_SLOWDOWN : 1;
+  return step.repeat * listPhases(lab, step).length * phaseMs * systemdSlowdown;
 }

@@ -62,7 +62,6 @@ import { formatJunit } from '../results/report.ts';
 import { type ClockOptions, chooseClock, createSeed, getRequestedClock } from './choose-clock.ts';
 import { completeCopy, copyLab, type LabCopy } from './copy-lab.ts';
 import { describeEnvironment } from './environment.ts';
-import { trackProgress } from './progress.ts';
 import { type PartContext, runInWorker, runParts } from './run-parts.ts';
 import { causesBail, runScenario, skipScenario } from './run-scenario.ts';
 import { selectDiscoveredSteps } from './select-steps.ts';
@@ -112,6 +111,8 @@ export interface TestRun extends ClockOptions {
 
 /** A report, and the error that ended the run early, if any. */
 export interface TestOutcome {
+  /** With what was discovered while it ran. */
+  readonly lab: Lab;
   readonly report: Report;
   /** The names of the files written to the report folder. */
   readonly files: readonly string[];
@@ -342,7 +343,7 @@ class LabTest {
     const report = this.#completeReport({ ...initial, ...environment, diagnoses });
     await this.#writeReport(report);
     const failure = this.#failure ?? this.#evidence.writeError;
-    return { report, files: this.#evidence.fileNames, ...(failure !== undefined && { failure }) };
+    return { lab: this.#lab, report, files: this.#evidence.fileNames, ...(failure !== undefined && { failure }) };
   }
 
   /** Like `finish`, but leaves the diagnosis and the report to the test of the whole scenario. */
@@ -402,26 +403,21 @@ class LabTest {
   /** Tests each part of the scenario in a guest of its own, and takes over their events and evidence. */
   async #runParts(count: number): Promise<void> {
     const jobs = Math.min(count, await countGuestSlots(this.#host, this.#lab, this.#run.jobs));
-    this.#record({ type: 'note', text: `${this.#lab.name}: testing in ${count} parts, ${jobs} at a time` });
+    this.#record({
+      type: 'note',
+      text: `${this.#lab.name}: testing in ${count} parts, ${jobs} at a time`,
+      isDetail: true,
+    });
     const folder = mkdtempSync(join(this.#evidence.folder, 'parts-'));
     const getFolder = (part: number) => join(folder, String(part + 1));
     const joined = new JoinedRun(this.#evidence);
     this.#joined = joined;
-    const getProgress = trackProgress(this.#lab, true);
-    const endedSteps = new Set<number>();
-    const run = (part: number, context: PartContext) => {
-      const emit: EventSink = (event) => {
-        if (event.type === 'step-end' && event.progress) endedSteps.add(event.progress.number - 1);
-        context.emit(event);
-      };
-      return this.#runPart(part, getFolder(part), { ...context, emit });
-    };
+    const run = (part: number, context: PartContext) => this.#runPart(part, getFolder(part), context);
     const onEvent = (original: Event, part: number) => {
       if (part > 0 && ['plan', 'node', 'lab'].includes(original.type)) return;
       const event = joined.moveEvent(original);
       if (event.type === 'check') this.#results.push(event.result);
-      if ('progress' in event) this.#record({ ...event, progress: getProgress(event.progress.number - 1, endedSteps) });
-      else this.#record(event);
+      this.#record(event);
     };
     const onEnd = (outcome: PartOutcome, part: number) => {
       this.#parts.push(outcome);
@@ -626,7 +622,7 @@ class LabTest {
     if (counts.failed === 0 || interrupted) return diagnoses;
     // Only the saved files have the packets of all steps.
     const complete = await this.#catchFailure(() =>
-      diagnoseRun(loadSavedRun(this.#evidence.folder), results).map(redact),
+      diagnoseRun(loadSavedRun(this.#evidence.folder), results, this.#lab).map(redact),
     );
     return complete ?? diagnoses;
   }
@@ -651,7 +647,7 @@ class LabTest {
     this.#record({ type: 'summary', lab, counts, ms, interrupted, ...(virtualTime && { virtualTime }) });
     evidence.write('results.json', toPrintableJson(report, 2));
     evidence.write('junit.xml', formatJunit([report]));
-    this.#record({ type: 'note', text: `report: ${evidence.folder}` });
+    this.#record({ type: 'note', text: `report: ${evidence.folder}`, isDetail: true });
     evidence.close();
     const hadProblem = !['passed', 'skipped'].includes(getRunVerdict(report)) || report.attempts || evidence.writeError;
     if (this.#run.compressEvidence && !hadProblem) await evidence.compress(this.#recordingFiles);

@@ -216,14 +216,14 @@ function toRehearsal({ scripts: _, ...lab }: Lab, name: string): Lab {
 }
 
 function summarizeRuns(lab: Lab, results: readonly ScriptResult[]): readonly ScriptTrace[] {
-  return [...groupBy(results, ({ script }) => script)].map(([{ node, argv }, own]) => {
+  return [...groupBy(results, ({ script }) => script)].map(([{ node, command }, own]) => {
     const runs = own.map(({ run }) => run);
-    const effects = classifyCommands(runs.flatMap(({ commands }) => commands.map((command) => command.argv.join(' '))));
+    const effects = classifyCommands(runs.flatMap(({ commands }) => commands.map(({ argv }) => argv.join(' '))));
     const { files } = getNode(lab, node);
     return {
       ...effects,
       node,
-      argv,
+      command,
       requestsDirector: effects.requestsDirector || runs.some(({ sendsToLoopback }) => sendsToLoopback),
       paths: Object.keys(files).filter((path) => runs.some(({ foundPaths }) => foundPaths.includes(path))),
     };

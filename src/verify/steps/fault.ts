@@ -7,7 +7,7 @@ import { listStickyServices } from '../../core/model/scheduling.ts';
 import { isVirtualService, type Service } from '../../core/model/service.ts';
 import type { Fault, FaultStep, StepOf } from '../../core/model/step.ts';
 import { isSelected, waives } from '../../core/model/step.ts';
-import { formatList } from '../../core/text/format.ts';
+import { formatFirstItems, formatList } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { formatBuild } from '../../nodes/images/custom-build.ts';
 import type { Action } from '../actions/action.ts';
@@ -26,7 +26,7 @@ import {
 } from '../actions/prepare-fault.ts';
 import { listSessionActions } from '../actions/routing.ts';
 import { createSettleAction, findUnrestored, readChange } from '../actions/settle.ts';
-import { formatFirstItems, formatFirstNames } from '../analysis/requests.ts';
+import { formatFirstNames } from '../analysis/requests.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
 import type { Transition } from '../analysis/transitions.ts';
 import { matchesAny } from '../analysis/transitions.ts';

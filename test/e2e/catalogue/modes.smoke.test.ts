@@ -11,7 +11,7 @@ const REAL_TIME_LAB = 'dr-bgp';
 const CONNECTION_COUNT = { id: 'fault.connections', verdict: 'measured' };
 const CONNECTION_COUNTS = [CONNECTION_COUNT, CONNECTION_COUNT];
 /** OSPF's default timers allow an outage of more than 30 s. */
-const LONG_WORST_CASE = { id: 'fault.outage', verdict: 'unprotected', metrics: { worstCaseMs: 50_000 } };
+const LONG_WORST_CASE = { id: 'fault.outage', verdict: 'warning', metrics: { worstCaseMs: 50_000 } };
 
 // Full-NAT with a VRRP failover is in ../lifecycle/test.smoke.test.ts.
 const CASES = [

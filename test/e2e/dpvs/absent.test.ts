@@ -33,7 +33,7 @@ describe('a DPVS lab without a DPVS build', () => {
       failed: 0,
       inconclusive: 0,
       blocked: 0,
-      unprotected: 0,
+      warning: 0,
       measured: 0,
       skipped: results.length,
     });

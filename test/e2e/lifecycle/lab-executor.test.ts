@@ -257,7 +257,7 @@ describe('lab test --retries', () => {
     expect((await runLab(['report', 'replay', join(report, 'attempt-1')])).stdout).toContain('client stalled');
     expect([code, counts]).toEqual([
       1,
-      { passed: 0, failed: 1, inconclusive: 0, blocked: 0, unprotected: 0, measured: 0, skipped: 0 },
+      { passed: 0, failed: 1, inconclusive: 0, blocked: 0, warning: 0, measured: 0, skipped: 0 },
     ]);
   });
 });

@@ -49,7 +49,7 @@ describe('lab test fnat-keepalived', () => {
       failed: 0,
       inconclusive: 0,
       blocked: 0,
-      unprotected: 0,
+      warning: 0,
       measured: 0,
       skipped: 0,
     });

@@ -30,8 +30,8 @@ describe('routed directors over IPv4', () => {
       id.endsWith('.outage') ? `${id} ${metrics?.['budgetMs']}` : [],
     );
     const causes = diagnoses.map(({ cause, nodes }) => `${cause} on ${nodes}`);
-    const unprotected = results.filter(({ verdict }) => verdict === 'unprotected').map(({ id }) => id);
-    return { summary: { code, limits, causes, unprotected }, output: stdout + stderr };
+    const warning = results.filter(({ verdict }) => verdict === 'warning').map(({ id }) => id);
+    return { summary: { code, limits, causes, warning }, output: stdout + stderr };
   }
 
   async function compareForms(scenario: readonly object[], expected: object) {
@@ -48,11 +48,11 @@ describe('routed directors over IPv4', () => {
     for (const [node, commands] of Object.entries(cluster.commands))
       await runLabOk(['exec', typedLab, node, '--', 'bash', '-ec', commands]);
     // BGP announces the VIP whether or not the health checks have restored a server.
-    const unprotected = ['heal.outage'];
+    const warning = ['heal.outage'];
     const faults = ['stop:rs1/nginx', 'drain:lb1', 'cut:lb1'];
     await compareForms(
       faults.map((fault) => ({ fault })),
-      { code: 0, unprotected },
+      { code: 0, warning },
     );
   });
 

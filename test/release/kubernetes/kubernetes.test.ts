@@ -259,7 +259,7 @@ describe.skipIf(skipReason !== undefined)(`lab test --on kubernetes${skipReason 
     ]);
 
     expect(local.outcome.code, local.output).toBe(0);
-    expect(local.outcome.verdicts.join('\n')).toContain('reboot.persists rebooted director unprotected');
+    expect(local.outcome.verdicts.join('\n')).toContain('reboot.persists rebooted director warning');
     expect(job.outcome, job.output).toEqual(local.outcome);
   }, 600_000);
 

@@ -288,7 +288,7 @@ describe('a failure while writing the report', () => {
       failed: 0,
       inconclusive: 0,
       blocked: 0,
-      unprotected: 0,
+      warning: 0,
       measured: 0,
       skipped: 0,
     });

@@ -151,7 +151,7 @@ class Replay {
     const files = recorded.snapshot === undefined ? [] : [SNAPSHOT_FILE];
     mkdirSync(run.report ?? '', { recursive: true });
     for (const file of files) writeFileSync(join(run.report ?? '', file), recorded.snapshot ?? '');
-    return { report, files, ...(failure && { failure }) };
+    return { lab, report, files, ...(failure && { failure }) };
   }
 
   /** The ID of each container is the name of its node. */
@@ -193,7 +193,7 @@ class Replay {
     emitResults(saved, results, emit);
     const entries = await this.#searchCauses({ ...saved, lab }, results, run, recorded);
     // The live run takes its diagnosis from the report too, whose lab lacks the content of most files.
-    return { results, diagnoses: diagnoseRun({ ...saved, lab: redactLab(lab), entries }, results) };
+    return { results, diagnoses: diagnoseRun({ ...saved, lab: redactLab(lab), entries }, results, lab) };
   }
 
   /** Repeats each search for a cause with the recorded trials. Returns the entries with the new results. */
@@ -249,7 +249,7 @@ function emitResults({ lab, entries }: SavedRun, results: readonly CheckResult[]
     if (entry.kind === 'step' && entry.step !== index) {
       if (index !== undefined) emit({ type: 'step-end', lab: lab.name });
       index = entry.step;
-      const progress = { number: index + 1, total: lab.scenario.length, remainingMs: 0 };
+      const progress = { number: index + 1, total: lab.scenario.length };
       emit({ type: 'step', lab: lab.name, title: pending[0]?.step ?? '', progress });
     }
     if (entry.kind === 'fault')

@@ -62,7 +62,7 @@ describe('a test matrix', () => {
   ])('rejects %s and lists the valid values', (spec, expected) => expect(parseAxis(spec)).toMatch(expected));
 
   it('does not mix the outages of different clients, services or steps', () => {
-    const counts = { passed: 1, failed: 0, inconclusive: 0, blocked: 0, unprotected: 0, measured: 0, skipped: 0 };
+    const counts = { passed: 1, failed: 0, inconclusive: 0, blocked: 0, warning: 0, measured: 0, skipped: 0 };
     const results = (
       [
         ['kill', 'web, near', 0],
@@ -82,12 +82,12 @@ describe('a test matrix', () => {
         cell,
         ms: 1000,
         interrupted: false,
-        counts: { passed: 3, failed, inconclusive: 0, blocked: 0, unprotected: 0, measured: 0, skipped: 0 },
+        counts: { passed: 3, failed, inconclusive: 0, blocked: 0, warning: 0, measured: 0, skipped: 0 },
         results: [{ id: 'fault.outage', metrics: { outageMs } }],
       }) as unknown as Report;
     const text = formatMatrixSummary(
       [report('qemu=6.1', 3000, 0), report('qemu=5.10', 3500, 1)],
-      { passed: 6, failed: 1, inconclusive: 0, blocked: 0, unprotected: 0, measured: 0, skipped: 0 },
+      { passed: 6, failed: 1, inconclusive: 0, blocked: 0, warning: 0, measured: 0, skipped: 0 },
       2000,
     );
     expect(text.split('\n')).toEqual([
@@ -96,7 +96,7 @@ describe('a test matrix', () => {
       '1 of 2 runs passed: 6 passed, 1 failed in 2.00 s',
     ]);
     const { counts: _, results: __, ...baseReport } = report('frr=9', 0, 0);
-    const skipped = { passed: 0, failed: 0, inconclusive: 0, blocked: 0, unprotected: 0, measured: 0, skipped: 3 };
+    const skipped = { passed: 0, failed: 0, inconclusive: 0, blocked: 0, warning: 0, measured: 0, skipped: 3 };
     const skippedReport = {
       ...baseReport,
       counts: skipped,

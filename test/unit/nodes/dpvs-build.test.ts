@@ -243,7 +243,7 @@ describe('lab without a DPVS build', () => {
       failed: 0,
       inconclusive: 0,
       blocked: 0,
-      unprotected: 0,
+      warning: 0,
       measured: 0,
       skipped: expectedChecks.length,
     });

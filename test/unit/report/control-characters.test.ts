@@ -81,7 +81,7 @@ const EVENTS: readonly Event[] = [
   {
     type: 'summary',
     lab: 'mine',
-    counts: { passed: 1, failed: 0, inconclusive: 0, blocked: 0, unprotected: 0, measured: 0, skipped: 0 },
+    counts: { passed: 1, failed: 0, inconclusive: 0, blocked: 0, warning: 0, measured: 0, skipped: 0 },
     ms: 1,
     interrupted: false,
   },
@@ -145,7 +145,7 @@ describe('output sanitization', () => {
   it('sanitizes reports, diagrams and diagnostics', () => {
     const report = {
       lab: HOSTILE,
-      counts: { passed: 0, failed: 1, inconclusive: 0, blocked: 0, unprotected: 0, measured: 0, skipped: 0 },
+      counts: { passed: 0, failed: 1, inconclusive: 0, blocked: 0, warning: 0, measured: 0, skipped: 0 },
       ms: 1,
       error: HOSTILE,
       results: [],

@@ -14,7 +14,7 @@ const RUN = {
     createResult('kill:lb1', 'failover.outage', { subject: 'dns', metrics: { outageMs: 100, streamGapMs: 4000 } }),
     createResult('kill:lb1', 'return.outage', { metrics: { outageMs: 0, flowsBroken: 1 } }),
     createResult('hang:rs1/nginx', 'fault.impact', {
-      verdict: 'unprotected',
+      verdict: 'warning',
       gap: 'it has no health check',
       fault: { text: 'hang:rs1/nginx', hazard: 'hung server' },
       metrics: { lost: 9 },

@@ -68,7 +68,7 @@ describe('the count of moved connections', () => {
     ['failed', 'sync daemons lose connections', 'kill:lb1', LOST, RESETS, { syncs: true }],
     ['failed', 'they stay on the dead director', 'kill:lb1', LOST, [[200, 'lb1', 'lb1', 'timeout']], { syncs: true }],
     ['passed', 'sync daemons keep them', 'kill:lb1', LOST, [[200, 'lb1', 'lb2']], { syncs: true }],
-    ['unprotected', 'a restarted director has missed the sync', 'kill:lb1', LOST, RETURN, { syncs: true, heals: true }],
+    ['warning', 'a restarted director has missed the sync', 'kill:lb1', LOST, RETURN, { syncs: true, heals: true }],
     ['failed', 'a drained one has', 'drain:lb1', { hazard: 'drained director' }, RETURN, { syncs: true, heals: true }],
     ['failed', 'the step requires survival', 'kill:lb1', { flow: 'survives' }, RETURN, { heals: true }],
     [

@@ -172,7 +172,7 @@ describe('a typed keepalived pair', () => {
     ],
   ])('only warns of a server that the file of %s leaves out', (_, states) => {
     const { findings, requiredServers = [] } = discover(states);
-    expect(findings).toMatchObject([{ subject: 'rs2', verdict: 'unprotected' }]);
+    expect(findings).toMatchObject([{ subject: 'rs2', verdict: 'warning' }]);
     expect(requiredServers.map(({ node }) => node)).not.toContain('rs2');
   });
 

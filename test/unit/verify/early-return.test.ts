@@ -30,7 +30,7 @@ async function restoreLink(restoredMs: number, { entries = [], ...options }: Pha
 
 describe('a routed director that returns', () => {
   it.each([
-    [4000, 'unprotected'],
+    [4000, 'warning'],
     [2500, 'failed'],
     [1500, 'failed'],
   ])('with losses from 2 to 4 s and a server from %d ms is %s', async (restoredMs, verdict) =>
@@ -38,9 +38,9 @@ describe('a routed director that returns', () => {
   );
 
   it.each([
-    ['sh', true, 'unprotected'],
+    ['sh', true, 'warning'],
     ['sh', false, 'failed'],
-    ['mh', true, 'unprotected'],
+    ['mh', true, 'warning'],
     ['mh', false, 'failed'],
   ] as const)(
     'with %s, inhibit: %s, and losses while one of two servers is back is %s',
@@ -59,9 +59,9 @@ describe('a routed director that returns', () => {
     },
   );
 
-  it('is unprotected even if it was lucky, and its open connections survive', async () => {
+  it('is a warning even if it was lucky, and its open connections survive', async () => {
     const entries = Array.from({ length: 30 }, (_, i) => heldEntry(0, 500 * i));
-    expect(await restoreLink(1500, { entries, allowance: { connections: 'survives' } })).toBe('unprotected');
+    expect(await restoreLink(1500, { entries, allowance: { connections: 'survives' } })).toBe('warning');
   });
 
   it('is inconclusive if the probe ended early', async () =>
@@ -69,7 +69,7 @@ describe('a routed director that returns', () => {
 });
 
 it.each([
-  ['lb', 'unprotected'],
+  ['lb', 'warning'],
   ['lb2', 'failed'],
 ])(
   'the return of the UDP proxy lb, with datagrams that are lost on their way through %s, is %s',

@@ -21,7 +21,7 @@ describe('a JUnit report', () => {
     engine: { version: '1', apiVersion: '1.41', kernel: '6', address: 'unix' },
     nodes: [{ name: 'lb1', kind: 'director', kernel: 'uml', kernelVersion: '7.2.7' }],
     software: ['keepalived 2.3.3'],
-    counts: { passed: 1, failed: 1, inconclusive: 1, blocked: 0, unprotected: 0, measured: 0, skipped: 1 },
+    counts: { passed: 1, failed: 1, inconclusive: 1, blocked: 0, warning: 0, measured: 0, skipped: 1 },
     diagnoses: [],
     retryReasons: [],
     cleanupFailures: [],

@@ -523,7 +523,7 @@ describe('with a backup', () => {
   });
 
   it.each([
-    ['the old master announces last', [garp('lb', 1600), garp('lb2', 1601)], 6000, 'unprotected'],
+    ['the old master announces last', [garp('lb', 1600), garp('lb2', 1601)], 6000, 'warning'],
     ['it does, but the outage outlasts garp_master_delay', [garp('lb', 1600), garp('lb2', 1601)], 8000, 'failed'],
     ['the new master announces last', [garp('lb2', 1600), garp('lb', 1601)], 6000, 'failed'],
     ['the race precedes the heal', [garp('lb', 900), garp('lb2', 901)], 6000, 'failed'],
@@ -583,7 +583,7 @@ it.each([
 
 it.each([
   [undefined, 30_000, 'passed'],
-  [undefined, 30_001, 'unprotected'],
+  [undefined, 30_001, 'warning'],
   [60_000, 60_000, 'passed'],
   [2000, 2001, 'failed'],
 ])(

@@ -178,8 +178,8 @@ describe('the verdict of a reboot', () => {
 
   it('fails for a loss only with --strict, unless it is accepted', () => {
     const results = toResults([], ['x']);
-    expect(evaluatePersistence({}, step, results)).toMatchObject({ verdict: 'unprotected', gap: 'b lost x' });
+    expect(evaluatePersistence({}, step, results)).toMatchObject({ verdict: 'warning', gap: 'b lost x' });
     expect(evaluatePersistence({ isStrict: true }, step, results).verdict).toBe('failed');
-    expect(evaluatePersistence({ isStrict: true }, { ...step, isAccepted: true }, results).verdict).toBe('unprotected');
+    expect(evaluatePersistence({ isStrict: true }, { ...step, isAccepted: true }, results).verdict).toBe('warning');
   });
 });

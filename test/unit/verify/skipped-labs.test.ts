@@ -52,7 +52,7 @@ describe('a lab whose directors cannot run on this engine', () => {
       failed: 0,
       inconclusive: 0,
       blocked: 0,
-      unprotected: 0,
+      warning: 0,
       measured: 0,
       skipped: expectations.length,
     });

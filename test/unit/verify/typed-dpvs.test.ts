@@ -46,7 +46,7 @@ nodes:
   const director = { units: { dpvs: undefined }, sections: { ...LISTINGS, 'data-plane': listDpvsCommands(LISTINGS) } };
   const lab = loadTypedLab(file, { lb1: director, lb2: director });
   expect(lab.findings).toContainEqual(
-    expect.objectContaining({ verdict: 'unprotected', actual: expect.stringContaining('is also a LIP') }),
+    expect.objectContaining({ verdict: 'warning', actual: expect.stringContaining('is also a LIP') }),
   );
   expect(lab.scenario.filter(({ kind }) => kind === 'contract')).toHaveLength(2);
 });

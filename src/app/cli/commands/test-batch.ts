@@ -38,8 +38,8 @@ export class TestBatch {
   }
 
   /** Tests one lab with full output. */
-  async testSingle(target: TestTarget): Promise<readonly TestOutcome[]> {
-    const found = await resolveLabToTest(this.#session, target);
+  async testSingle(target: TestTarget, printWarnings: boolean): Promise<readonly TestOutcome[]> {
+    const found = await resolveLabToTest(this.#session, target, printWarnings);
     const run = { ...found, argument: target.argument, report: this.#folder, jobs: this.#options.jobs };
     return this.#testRepeatedly(run, this.#session.emit);
   }
@@ -150,9 +150,9 @@ export class TestBatch {
 }
 
 /** Finds a target's lab and filters its steps by `--grep`. */
-async function resolveLabToTest(session: CommandSession, target: TestTarget) {
+async function resolveLabToTest(session: CommandSession, target: TestTarget, printWarnings = true) {
   const { grep } = target;
-  const found = await findLab(session, target.argument, { ...target, printWarnings: true });
+  const found = await findLab(session, target.argument, { ...target, printWarnings });
   const lab = grep && !found.lab.proxyRejection ? grepLab(found.lab, grep) : found.lab;
   if (!lab) throw createNoMatchFailure(grep?.source ?? '', 1);
   return { ...found, lab };

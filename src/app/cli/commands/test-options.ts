@@ -66,7 +66,7 @@ export const testFlags = {
     bail: flag('--bail', 'Stop testing a lab after the first step with a failed or inconclusive check'),
     strict: flag(
       '--strict',
-      'Fail on unprotected faults, ignored statements and any loss at a reload, and do not skip labs that need DPVS',
+      'Fail on warnings, ignored statements and any loss at a reload, and do not skip labs that need DPVS',
     ),
     maxOutage: flag(
       '--max-outage <time>',

@@ -7,14 +7,20 @@ import { DEFAULT_DRIVER } from '../../../programs/drivers/index.ts';
 import { getReportsExitCode } from '../../../report/read.ts';
 import { type ShardManifest, writeShardManifest } from '../../../report/shards.ts';
 import { writeSummaryFile } from '../../../report/summary.ts';
-import { formatBatchSummary, formatRunHistory, formatRunSummary } from '../../../report/terminal/format.ts';
-import { print, printJson } from '../../../report/terminal/print.ts';
+import {
+  formatBatchSummary,
+  formatRunHistory,
+  formatRunSummary,
+  getTerminalColumns,
+} from '../../../report/terminal/format.ts';
+import { createStyle, print, printJson, printRaw } from '../../../report/terminal/print.ts';
+import { formatTestResult } from '../../../report/terminal/result.ts';
 import { printVerdict } from '../../../report/terminal/verdict.ts';
 import { findUntestedFailure, type Report } from '../../../verify/results/history.ts';
 import { formatJunit } from '../../../verify/results/report.ts';
 import { isRepeated } from '../../../verify/scenario/repeat.ts';
 import type { TestOutcome } from '../../../verify/scenario/test-lab.ts';
-import { applyBuildOverrides, loadLab } from '../../library/load-lab.ts';
+import { applyBuildOverrides, listLintWarnings, loadLab } from '../../library/load-lab.ts';
 import { createPublisher } from '../ci.ts';
 import { defineCommand, positional } from '../define-command.ts';
 import { isReportFolderFull, withReportFolder } from '../report-folder.ts';
@@ -106,6 +112,7 @@ async function runTest(args: readonly string[], options: TestCommandOptions): Pr
     stream: 'stdout',
     verbose: options.verbose,
     omitsSummary: test.isSingleRun,
+    isBrief: isBrief(test),
   } as const;
   const testOnce = (session: CommandSession) => testLocally(session, test);
   return withSession(display, (session) =>
@@ -148,6 +155,10 @@ interface LocalTest {
   readonly publish: ReturnType<typeof createPublisher>;
 }
 
+function isBrief({ isSingleRun, options }: LocalTest): boolean {
+  return isSingleRun && !options.verbose && !options.json;
+}
+
 /**
  * Tests the labs, prints the verdict and returns the exit code.
  * @throws The error that explains the exit code, if there is one.
@@ -166,10 +177,13 @@ async function testLocally(session: CommandSession, test: LocalTest): Promise<nu
   const interruption = session.signal.aborted ? INTERRUPTED : undefined;
   const explanation = [folderFull, ...reports.map(findUntestedFailure)].find((error) => error?.exitCode === exitCode);
   const failure = runFailure ?? interruption ?? explanation;
-  if (!options.json) {
-    const summary = formatSummary(test, reports, performance.now() - startMs);
-    printVerdict(reports, summary, failure instanceof Failure ? failure.exitCode : exitCode, options);
-  }
+  const finalCode = failure instanceof Failure ? failure.exitCode : exitCode;
+  const [outcome] = outcomes;
+  if (outcome && isBrief(test)) {
+    const result = { ...outcome, lintWarnings: listLintWarnings(outcome.lab), exitCode: finalCode };
+    printRaw(formatTestResult(result, createStyle(process.stdout), getTerminalColumns()).join('\n'));
+  } else if (!options.json)
+    printVerdict(reports, formatSummary(test, reports, performance.now() - startMs), finalCode, options);
   if (failure) throw failure;
   return exitCode;
 }
@@ -178,7 +192,7 @@ async function runBatch(session: CommandSession, test: LocalTest, folder: string
   const { options, targets, singleLab, isSingleRun } = test;
   const batch = new TestBatch(session, options, folder);
   let outcomes: readonly TestOutcome[];
-  if (singleLab) outcomes = await batch.testSingle(singleLab);
+  if (singleLab) outcomes = await batch.testSingle(singleLab, !isBrief(test));
   else if (options.matrix) outcomes = await batch.testMatrix(targets, options.matrix);
   else outcomes = await batch.testInParallel(targets);
   const reports = outcomes.map(({ report }) => report);

@@ -101,7 +101,12 @@ function evaluateOutage(seen: OutageObservation, held: Survival): Evaluation {
   const complete = (description: Partial<Description>) => addDetails(seen, held, { ...measured, ...description });
 
   if (loss) return { verdict: 'failed', ...complete({ actual: loss.text, timing: loss.timing }) };
-  if (violation) return { verdict: 'failed', ...complete(describeViolation(seen, violation, measured)) };
+  if (violation)
+    return {
+      verdict: 'failed',
+      about: { rule: violation.rule },
+      ...complete(describeViolation(seen, violation, measured)),
+    };
   const result = complete({});
   if (doubt)
     return { ...result, verdict: 'inconclusive', actual: `${result.actual}, but ${doubt.text}`, timing: doubt.timing };

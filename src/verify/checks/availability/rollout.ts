@@ -1,10 +1,9 @@
 import { isServed, type Version } from '../../../core/model/change.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { describeUnapplied } from '../../../core/model/settings.ts';
-import { formatList } from '../../../core/text/format.ts';
+import { formatFirstItems, formatList } from '../../../core/text/format.ts';
 import type { Action } from '../../actions/action.ts';
 import { createCompareAction, type Installation, type Repair, readOwnersAction } from '../../actions/rollout.ts';
-import { formatFirstItems } from '../../analysis/requests.ts';
 import { getRollout } from '../../prediction/rollout.ts';
 import type { Recording } from '../../recording/recording.ts';
 import { type Check, type Evaluation, passIf } from '../check.ts';

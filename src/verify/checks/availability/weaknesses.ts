@@ -276,7 +276,7 @@ function mayAnnounceEarly({ phase, allowance: { service } }: OutageObservation):
   const isLost = withdrawals.some(
     ({ remaining }) => ![...remaining.members, ...remaining.routers].includes(fault.node),
   );
-  const startsEmpty = losesDirector(phase) && service.alpha === true;
+  const startsEmpty = losesDirector(phase) && waives(phase.step, 'rare race') && service.alpha === true;
   // The first service that has its quorum announces the VIP for all.
   const isAlone = lab.services.filter(({ vip }) => vip === service.vip).length === 1;
   const waitsForQuorum = service.quorum?.up !== undefined && isAlone;

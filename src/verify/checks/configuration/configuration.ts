@@ -143,7 +143,7 @@ const FINDING_EXPECTATIONS: Readonly<Record<FileFinding['id'], string>> = {
 export function buildFindingCheck(lab: Lab, { id, subject, verdict, actual, node }: FileFinding): Check {
   const about = { nodes: [node ?? []].flat(), messages: [actual] };
   const evaluate = (): Evaluation =>
-    verdict === 'unprotected'
+    verdict === 'warning'
       ? markUnprotected({ verdict: 'failed', actual: 'no step shows this' }, actual, { lab })
       : { verdict, actual, ...(verdict === 'failed' && { about }) };
   return { id, subject, expected: FINDING_EXPECTATIONS[id], evaluate };

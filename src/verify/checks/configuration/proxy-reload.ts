@@ -1,10 +1,10 @@
 import { getRoutingDomains } from '../../../core/model/lookup.ts';
 import { listNextHops, listStandbys } from '../../../core/model/routing-protocols.ts';
 import type { Fault } from '../../../core/model/step.ts';
+import { formatFirstItems } from '../../../core/text/format.ts';
 import { getProgramTitle, PROXY_PROGRAMS } from '../../../programs/index.ts';
 import { createInjectAction } from '../../actions/faults.ts';
 import { createCompareProxyAction } from '../../actions/proxies.ts';
-import { formatFirstItems } from '../../analysis/requests.ts';
 import { isBackup, type Phase } from '../../prediction/phases.ts';
 import type { Recording } from '../../recording/recording.ts';
 import type { Evaluation, Stage } from '../check.ts';

@@ -28,7 +28,7 @@ export function evaluatePersistence(
   const actual = [...groupBy(losers, describeLosses)]
     .map(([losses, alike]) => `${formatList(alike)} lost ${losses}`)
     .join('; ');
-  const verdict = isRequired ? 'failed' : 'unprotected';
+  const verdict = isRequired ? 'failed' : 'warning';
   const value = `${formatList(losers)} ${losers.length > 1 ? 'do' : 'does'} not`;
   return { verdict, actual, value, gap: actual, untested };
 }

@@ -2,10 +2,10 @@
 
 import type { Versions } from '../../../core/model/change.ts';
 import { getNode, hasAddress } from '../../../core/model/lookup.ts';
+import { formatFirstItems } from '../../../core/text/format.ts';
 import { type ConfiguredService, type ConfiguredTable, findByKey } from '../../../programs/drivers/configured-table.ts';
 import { formatTableEntryKey } from '../../../programs/drivers/table-entry.ts';
 import { createInjectAction } from '../../actions/faults.ts';
-import { formatFirstItems } from '../../analysis/requests.ts';
 import type { Phase } from '../../prediction/phases.ts';
 import type { Recording } from '../../recording/recording.ts';
 import type { Evaluation } from '../check.ts';

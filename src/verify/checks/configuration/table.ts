@@ -10,7 +10,7 @@ import type { LabNode } from '../../../core/model/node.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
 import { getDirectorSnatRules, type SnatRule } from '../../../core/model/snat.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
-import { formatList } from '../../../core/text/format.ts';
+import { formatFirstItems, formatList } from '../../../core/text/format.ts';
 import type { ExpectedSnatEntry } from '../../../programs/drivers/driver.ts';
 import { getDriver, getEffectiveTimeouts } from '../../../programs/drivers/index.ts';
 import {
@@ -26,7 +26,7 @@ import {
 } from '../../../programs/drivers/table-entry.ts';
 import { createEntryCountersAction } from '../../actions/scheduling.ts';
 import { getHealthCheckingDirectors, getMaster } from '../../analysis/directors.ts';
-import { explainFailedRequests, formatFirstItems } from '../../analysis/requests.ts';
+import { explainFailedRequests } from '../../analysis/requests.ts';
 import { findResolvedEntry } from '../../analysis/tables.ts';
 import { describeServiceEndpoints } from '../../analysis/traffic.ts';
 import type { Recording } from '../../recording/recording.ts';

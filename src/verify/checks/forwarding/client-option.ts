@@ -4,11 +4,11 @@ import type { VirtualService } from '../../../core/model/service.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import type { ClientAddress, TcpPacket } from '../../../core/net/packet.ts';
 import { parseProxyHeader } from '../../../core/net/parse-packet.ts';
+import { formatFirstItems } from '../../../core/text/format.ts';
 import { uniqueBy } from '../../../core/util/lists.ts';
 import type { ClientOption } from '../../../programs/drivers/driver.ts';
 import { getDriver } from '../../../programs/drivers/index.ts';
 import type { Hop, TransportPacket } from '../../analysis/hops.ts';
-import { formatFirstItems } from '../../analysis/requests.ts';
 import {
   citeHops,
   describeEndpoints,

@@ -6,11 +6,10 @@ import { getAddressFamily, getDirectors, getRealServerName, listRoutedDirectors 
 import { DETERMINISTIC_SCHEDULERS, getSchedulableServers } from '../../../core/model/scheduling.ts';
 import type { RealServer, VirtualService } from '../../../core/model/service.ts';
 import { waives } from '../../../core/model/step.ts';
-import { formatList, formatPercentOf } from '../../../core/text/format.ts';
+import { formatFirstItems, formatList, formatPercentOf } from '../../../core/text/format.ts';
 import { sum } from '../../../core/util/lists.ts';
 import { getDriver } from '../../../programs/drivers/index.ts';
 import { createHashQueryAction, type HashChoices } from '../../actions/scheduling.ts';
-import { formatFirstItems } from '../../analysis/requests.ts';
 import { listServersInService } from '../../analysis/tables.ts';
 import { changesDirectors, changesServers } from '../../prediction/moved-connections.ts';
 import type { Phase } from '../../prediction/phases.ts';

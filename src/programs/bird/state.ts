@@ -1,0 +1,51 @@
+import type { OspfInterfaceState, RoutingQuery, SessionState } from '../common/routing-state.ts';
+
+/** Returns the value of a line such as `  BGP state:  Established`. */
+function readField(block: string, name: string): string | undefined {
+  return new RegExp(`^\\s+${name}:\\s+(.*\\S)`, 'm').exec(block)?.[1];
+}
+
+function readNumber(block: string, name: string): number | undefined {
+  return Number(readField(block, name)) || undefined;
+}
+
+function parseSession(block: string): readonly SessionState[] {
+  const peer = readField(block, 'Neighbor address')?.replace(/%.*/, '');
+  if (peer === undefined) return [];
+  const state = readField(block, 'BGP state');
+  const readPolicy = (field: string, keyword: 'import' | 'export') => {
+    const name = readField(block, field) ?? 'ACCEPT';
+    const count = Number(new RegExp(`(\\d+) ${keyword}ed`).exec(block)?.[1] ?? 0);
+    if (name === 'ACCEPT') return { count };
+    return { count, filter: name === 'REJECT' || name === '(unnamed)' ? keyword : name };
+  };
+  return [
+    {
+      peer,
+      localAs: readNumber(block, 'Local AS'),
+      remoteAs: readNumber(block, 'Neighbor AS'),
+      isEstablished: state === 'Established',
+      status: [state, readField(block, 'Last error')].filter(Boolean).join(', '),
+      inbound: readPolicy('Input filter', 'import'),
+      outbound: readPolicy('Output filter', 'export'),
+    },
+  ];
+}
+
+function parseOspfInterface(block: string): readonly OspfInterfaceState[] {
+  const name = /^Interface (\S+)/.exec(block)?.[1];
+  if (name === undefined) return [];
+  const area = readField(block, 'Area')?.split(' ')[0];
+  const settings = { area, hello: readNumber(block, 'Hello timer'), dead: readNumber(block, 'Dead timer') };
+  return [{ name, isPassive: block.includes('(stub)'), settings }];
+}
+
+export const BIRD_QUERY: RoutingQuery = {
+  listCommands: (address) =>
+    ['protocols all', `route for ${address}`, 'ospf interface'].map((topic) => `timeout 2 birdc show ${topic}`),
+  parse: ([protocols = '', route = '', ospf = '']) => ({
+    sessions: protocols.split(/^(?=\S)/m).flatMap(parseSession),
+    ospfInterfaces: ospf.split(/^(?=\S)/m).flatMap(parseOspfInterface),
+    hasRoute: /^[\da-f.:]+\/[1-9]/m.test(route),
+  }),
+};

@@ -1,0 +1,44 @@
+// What a routing daemon says about its sessions and its routes.
+
+export interface SessionState {
+  /** The neighbour's address, or the interface of an unnumbered session. */
+  readonly peer: string;
+  readonly localAs: number | undefined;
+  readonly remoteAs: number | undefined;
+  readonly isEstablished: boolean;
+  /** Its state and its last error, in the daemon's words. */
+  readonly status: string;
+  readonly inbound: RoutePolicy;
+  readonly outbound: RoutePolicy;
+}
+
+export interface RoutePolicy {
+  /** How many routes it has let through. */
+  readonly count: number;
+  /** The name of its filter, prefix list or route map. */
+  readonly filter?: string | undefined;
+  /** What the daemon says if it discards every route for lack of a policy (RFC 8212). */
+  readonly refusal?: string | undefined;
+}
+
+export interface OspfInterfaceState {
+  readonly name: string;
+  readonly routerId?: string | undefined;
+  readonly isPassive: boolean;
+  /** The settings on which neighbours must agree (RFC 2328 §10.5), by a word that their statements have. */
+  readonly settings: Readonly<Record<string, string | number | undefined>>;
+}
+
+export interface RoutingState {
+  readonly sessions: readonly SessionState[];
+  readonly ospfInterfaces: readonly OspfInterfaceState[];
+  /** Whether BGP has a valid route to the address. */
+  readonly hasRoute: boolean;
+}
+
+/** Asks a routing daemon about its sessions, and about the route to an address. */
+export interface RoutingQuery {
+  /** Shell commands. The output of one that fails may be anything. */
+  listCommands(address: string): readonly string[];
+  parse(outputs: readonly string[], address: string): RoutingState;
+}

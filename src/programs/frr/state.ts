@@ -1,0 +1,84 @@
+import { z } from 'zod';
+import { getAddressFamily } from '../../core/model/lookup.ts';
+import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
+import type { RoutingQuery, SessionState } from '../common/routing-state.ts';
+
+const text = z.string().optional();
+const number = z.number().optional();
+const ADDRESS_FAMILY = z.object({
+  acceptedPrefixCounter: number,
+  sentPrefixCounter: number,
+  inboundEbgpRequiresPolicy: text,
+  outboundEbgpRequiresPolicy: text,
+  incomingUpdatePrefixFilterList: text,
+  outgoingUpdatePrefixFilterList: text,
+  routeMapForIncomingAdvertisements: text,
+  routeMapForOutgoingAdvertisements: text,
+});
+const NEIGHBOUR = z.object({
+  localAs: number,
+  remoteAs: number,
+  bgpState: text,
+  lastNotificationReason: text,
+  lastResetDueTo: text,
+  addressFamilyInfo: z.record(z.string(), ADDRESS_FAMILY).optional(),
+});
+const ROUTE = z.object({ paths: z.array(z.object({ valid: z.boolean().optional() })) });
+const OSPF_INTERFACE = z.object({
+  area: text,
+  routerId: text,
+  timerMsecs: number,
+  timerDeadSecs: number,
+  timerPassiveIface: z.boolean().optional(),
+});
+const OSPF_INTERFACES = z.object({ interfaces: z.record(z.string(), OSPF_INTERFACE) });
+
+function toSession(peer: string, neighbour: z.infer<typeof NEIGHBOUR>, address: string): SessionState {
+  const { localAs, remoteAs, bgpState, lastNotificationReason, lastResetDueTo } = neighbour;
+  const family = neighbour.addressFamilyInfo?.[`ipv${getAddressFamily(address)}Unicast`] ?? {};
+  return {
+    peer,
+    localAs,
+    remoteAs,
+    isEstablished: bgpState === 'Established',
+    status: [bgpState, lastNotificationReason ?? lastResetDueTo].filter(Boolean).join(', '),
+    inbound: {
+      count: family.acceptedPrefixCounter ?? 0,
+      filter: family.incomingUpdatePrefixFilterList ?? family.routeMapForIncomingAdvertisements,
+      refusal: family.inboundEbgpRequiresPolicy,
+    },
+    outbound: {
+      count: family.sentPrefixCounter ?? 0,
+      filter: family.outgoingUpdatePrefixFilterList ?? family.routeMapForOutgoingAdvertisements,
+      refusal: family.outboundEbgpRequiresPolicy,
+    },
+  };
+}
+
+export const FRR_QUERY: RoutingQuery = {
+  listCommands(address) {
+    const topics = ['bgp neighbors', `bgp ipv${getAddressFamily(address)} unicast ${address}`, 'ip ospf interface'];
+    return topics.map((topic) => `timeout 2 vtysh -c 'show ${topic} json'`);
+  },
+  parse([neighbours = '', route = '', ospf = ''], address) {
+    const peers = Object.entries(parseJsonWithSchema(z.record(z.string(), NEIGHBOUR), neighbours) ?? {});
+    const interfaces = Object.entries(parseJsonWithSchema(OSPF_INTERFACES, ospf)?.interfaces ?? {});
+    return {
+      sessions: peers.map(([peer, neighbour]) => toSession(peer, neighbour, address)),
+      ospfInterfaces: interfaces.map(
+        ([name, { area, routerId, timerMsecs, timerDeadSecs, timerPassiveIface = false }]) => ({
+          name,
+          routerId,
+          isPassive: timerPassiveIface,
+          // A hello packet has its interval in whole seconds.
+          settings: {
+            area: area?.split(' ')[0],
+            hello: timerMsecs && Math.floor(timerMsecs / 1000),
+            dead: timerDeadSecs,
+          },
+        }),
+      ),
+      hasRoute: parseJsonWithSchema(ROUTE, route)?.paths.some(({ valid }) => valid) === true,
+    };
+  },
+};

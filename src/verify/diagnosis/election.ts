@@ -1,0 +1,182 @@
+// Asks keepalived, and follows its adverts, if a VIP is on no director or on the wrong one.
+
+import { faultDefinitions } from '../../cluster/faults/definitions.ts';
+import { findFloatingAddress } from '../../core/model/cloud.ts';
+import {
+  findRoutingDomain,
+  findVrrpInstanceByAddress,
+  getAddressFamily,
+  getVrrpMember,
+  getVrrpMemberNames,
+} from '../../core/model/lookup.ts';
+import { KEEPALIVED } from '../../core/model/step.ts';
+import type { VrrpInstance } from '../../core/model/vrrp.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
+import { findAddressClaims, findLoggedState } from '../analysis/directors.ts';
+import type { Hop } from '../analysis/hops.ts';
+import { MAX_TRANSIT_US, toHops } from '../analysis/hops.ts';
+import { findOpenFailures, listCurrentEvents } from '../analysis/logs.ts';
+import { readMasterTransitions } from '../analysis/transitions.ts';
+import { findAdvertSenders } from '../analysis/vrrp-sender.ts';
+import type { Suspect } from './causes.ts';
+import { askFilters } from './filters.ts';
+import type { Incident } from './incident.ts';
+import { askWithdrawal } from './sessions.ts';
+
+function quoteLog(node: string, entries: readonly { readonly message: string }[]): readonly Suspect[] {
+  return entries.map(({ message }) => ({ cause: 'vrrp-log', node, text: `keepalived reports "${message}"` }));
+}
+
+/** Why has a request gone to a director that is not the one to serve it? */
+export function askWrongDirector(
+  incident: Incident,
+  { frame: { dst, timeUs, segment }, from, to }: Hop,
+): readonly Suspect[] {
+  const { lab, recording, directors, target } = incident;
+  if (target && findRoutingDomain(lab, target.name)) return incident.isDown(to) ? askWithdrawal(incident) : [];
+  const vrrp = findVrrpInstanceByAddress(lab, dst);
+  const [master] = vrrp
+    ? findAdvertSenders(lab, vrrp, recording.packets({ endUs: timeUs - MAX_TRANSIT_US }, 'control'))
+    : [];
+  const owner = vrrp ? master?.node.name : directors.find((node) => node !== to && incident.hasAddress(node, dst));
+  if (owner === undefined || owner === to) return incident.isDown(to) ? askElection(incident) : [];
+  const claims = findAddressClaims(recording.packets({ startUs: incident.faultChangeUs }, 'control'), [dst]);
+  const method = getAddressFamily(dst) === 4 ? 'gratuitous ARP' : 'neighbour advertisement';
+  if (!vrrp && !toHops(recording, claims).some((claim) => claim.from === owner))
+    return [
+      {
+        cause: 'neighbour',
+        node: owner,
+        text: `${dst} was added without a ${method}, so its neighbours still send to ${to}`,
+      },
+    ];
+  const stale: Suspect = findFloatingAddress(lab, dst)
+    ? {
+        cause: 'cloud',
+        node: owner,
+        text: `${vrrp?.name} is master, but the cloud segment ${segment} still delivers ${dst} to ${to}`,
+      }
+    : {
+        cause: 'neighbour',
+        node: from,
+        text: `the next hop for ${dst} is still ${to}, although ${owner} is master`,
+      };
+  return [
+    ...incident.findSuspects([from], 'neighbour'),
+    ...incident.findSuspects([to], 'duplicate-address'),
+    ...askElection(incident),
+    stale,
+  ];
+}
+
+/** Why does an instance have no master, two masters or the wrong one? */
+export function askElection(incident: Incident): readonly Suspect[] {
+  return incident.instances.flatMap((vrrp) => {
+    const members = getVrrpMemberNames(vrrp);
+    const settings = incident.findSuspects(members, 'vrrp-advert');
+    // Directors that differ from the lab file in the same way still agree with each other.
+    const isShared = ({ text }: Suspect) => settings.filter((one) => one.text === text).length === members.length;
+    return [
+      ...askTrackers(incident, vrrp),
+      ...incident.findSuspects(members, 'program', 'link'),
+      ...settings.filter((suspect) => !isShared(suspect)),
+      ...followAdverts(incident, vrrp),
+      ...incident.findSuspects(members, 'vrrp-address', 'vrrp-tracking', 'vrrp-priority'),
+      ...members.filter((node) => !incident.isFaulty(node)).flatMap((node) => quoteObstacles(incident, node)),
+    ];
+  });
+}
+
+/** Quotes what keeps a director from taking part in an election. */
+function quoteObstacles(incident: Incident, node: string): readonly Suspect[] {
+  const events = listCurrentEvents(KEEPALIVED, incident.readLog(node));
+  const lastRejection = events.filter(({ kind }) => kind === 'rejected').slice(-1);
+  return quoteLog(node, [
+    ...lastRejection,
+    ...findOpenFailures(events, 'script'),
+    ...findOpenFailures(events, 'instance'),
+  ]);
+}
+
+function followAdverts(incident: Incident, vrrp: VrrpInstance): readonly Suspect[] {
+  const { lab, recording, healedFault, faultChangeUs } = incident;
+  const members = getVrrpMemberNames(vrrp);
+  const adverts = recording
+    .packets({}, 'control')
+    .filter((p) => p.kind === 'vrrp')
+    .filter(({ id, segment }) => id === vrrp.id && segment === vrrp.segment);
+  const isCloud = lab.segments.some(({ name, cloud }) => cloud && name === vrrp.segment);
+  const senders = uniqueBy(toHops(recording, adverts), ({ from }) => from).flatMap(
+    ({ frame, from: node }): readonly Suspect[] => {
+      if (!members.includes(node))
+        return [
+          {
+            cause: 'vrrp-advert',
+            node,
+            text: `another VRRP instance uses virtual_router_id ${vrrp.id}, which ${vrrp.name} has too`,
+          },
+        ];
+      const text = `${vrrp.name} sends its adverts by multicast, which the cloud segment ${vrrp.segment} does not deliver`;
+      return isCloud && /^(01|33):/.test(frame.dstMac)
+        ? [{ cause: 'cloud', node, text, hint: 'use unicast_peer' }]
+        : [];
+    },
+  );
+  const masters = members.filter((node) => findLoggedState(recording, vrrp, node) === 'MASTER');
+  const packet = { kind: 'vrrp', dst: adverts.at(-1)?.dst ?? '224.0.0.18' } as const;
+  const filters =
+    masters.length > 1 ? masters.flatMap((node) => askFilters(incident, { node, task: 'accept', packet })) : [];
+  const transitions = healedFault && !vrrp.preempt ? readMasterTransitions(recording, vrrp, faultChangeUs) : [];
+  const early = transitions.filter(({ isUp, director }) => isUp && director === healedFault?.node);
+  const text = `keepalived became master of ${vrrp.name} despite nopreempt, because no advert reached it in time after its return`;
+  return [
+    ...senders,
+    ...filters,
+    ...early.map(({ director }): Suspect => ({ cause: 'vrrp-log', node: director, text })),
+  ];
+}
+
+/** Why is the director that a fault has broken still the only master? */
+export function askTrackers(incident: Incident, vrrp: VrrpInstance): readonly Suspect[] {
+  const { lab, recording } = incident;
+  const packets = recording.packets({ startUs: recording.nowUs - 2000 * vrrp.advertIntervalMs });
+  const [master, rival] = findAdvertSenders(lab, vrrp, packets);
+  const node = master?.node.name ?? '';
+  const fault = incident.findFault(node);
+  const backup = vrrp.members.find((member) => member.node !== node);
+  if (!master || rival || !fault || !backup || !incident.isDown(node)) return [];
+  const { priority } = master.newest;
+  const suspect = {
+    cause: 'vrrp-tracking',
+    node,
+    evidence: `${node} still sends adverts for ${vrrp.name} with priority ${priority}`,
+  } as const;
+  const reported = [
+    ...quoteLog(
+      node,
+      incident
+        .readWarnings(node)
+        .filter(({ concernsTracker, unexecutableScript }) => concernsTracker ?? unexecutableScript),
+    ),
+    ...(incident.isFaulty(backup.node) ? [] : quoteObstacles(incident, backup.node)),
+    ...incident.findSuspects([node], 'vrrp-tracking'),
+  ];
+  if (priority >= getVrrpMember(vrrp, node).priority) {
+    const text = `no track_script, track_interface or vrrp_sync_group of ${vrrp.name} reacts when ${faultDefinitions[fault.kind].describe(fault)[0]}`;
+    return [...reported, { ...suspect, text, keywords: ['vrrp_instance', vrrp.name] }];
+  }
+  const isLower = priority < backup.priority;
+  const obstacle = isLower
+    ? `but ${backup.node} does not preempt`
+    : `which is not below the ${backup.priority} of ${backup.node}`;
+  const text = `the track weight lowers the priority to ${priority}, ${obstacle}`;
+  return [
+    ...reported,
+    {
+      ...suspect,
+      text,
+      keywords: [isLower ? 'preempt' : 'weight '],
+      hint: 'without a weight, a failed tracker always moves the VIP',
+    },
+  ];
+}

@@ -1,0 +1,224 @@
+// Finds in the capture where a request, or its response, has ended.
+
+import { listExpectedClients } from '../../core/model/client-addresses.ts';
+import { findFloatingAddress } from '../../core/model/cloud.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import {
+  findNodeByAddress,
+  findSubnetLink,
+  findVrrpInstanceByAddress,
+  getAddressFamily,
+  getNode,
+  getNodeAddresses,
+  getRequestPorts,
+} from '../../core/model/lookup.ts';
+import type { SnatRule } from '../../core/model/snat.ts';
+import { modes } from '../../core/modes/index.ts';
+import { formatEndpoint, isInNetwork } from '../../core/net/cidr.ts';
+import { getServiceApp } from '../../nodes/apps/index.ts';
+import type { ConnectionHop, Hop, TransportPacket } from '../analysis/hops.ts';
+import {
+  isRefusal,
+  isRequestFrame,
+  isSctpControl,
+  MAX_TRANSIT_US,
+  TRACE_WINDOW_US,
+  toHops,
+  traceRequest,
+} from '../analysis/hops.ts';
+import { getDestinationEndpoint, getSourceEndpoint, isTooBig } from '../analysis/traffic.ts';
+import type { Suspect, Symptom } from './causes.ts';
+import { askElection, askWrongDirector } from './election.ts';
+import type { Visit } from './filters.ts';
+import { askFilters } from './filters.ts';
+import type { Incident } from './incident.ts';
+import { askNode, blameRoute } from './questions.ts';
+import { askForwardingMethod, askRemoval, askTable } from './servers.ts';
+
+/** Follows the latest request that got no response, and asks the node at which it has ended. */
+export function followRequest(incident: Incident): Symptom | undefined {
+  const { lab, target: service, recording, failure } = incident;
+  const rule = lab.snat.find(({ name }) => name === failure.subject);
+  const target = service?.vip ?? (rule && findOutsideAddress(lab, rule));
+  if (!target) return undefined;
+  const clients = service ? listExpectedClients(lab, service).map(({ name }) => name) : [rule?.inside ?? ''];
+  const packets = recording.packets({ startUs: Math.max(recording.stepStartUs, incident.faultChangeUs) });
+  const hops = toHops(recording, packets.filter(isRequestFrame)).filter(({ frame }) => !isSctpControl(frame));
+  const requests = hops
+    .flatMap(({ frame, from }) => (frame.dst === target && clients.includes(from) && !isRefusal(frame) ? frame : []))
+    .filter((p) => !service || (p.kind === service.protocol && getRequestPorts(service).includes(p.dstPort)));
+  const silent = clients.find((client) => requests.length === 0 || incident.findRoute(client, target) === '');
+  if (silent !== undefined) {
+    const packet = { kind: service?.protocol ?? 'tcp', dst: target, dstPort: service?.port };
+    const suspects = askNode(incident, { node: silent, task: 'send', packet });
+    return { nodes: [silent], observation: `No request to ${target} left ${silent}`, path: `${silent} ✗`, suspects };
+  }
+  if (service && getServiceApp(service).oneWay) return undefined;
+
+  const replies = hops.flatMap(({ frame, to }) => (frame.src === target && clients.includes(to) ? frame : []));
+  const repliesByClient = new Map(replies.reverse().map((p) => [getDestinationEndpoint(p), p]));
+  const rejected = packets
+    .filter((p) => p.kind === 'icmp')
+    .filter((p) => !isTooBig(p))
+    .flatMap((p) => p.quotedPacket ?? []);
+  const permittedUntilUs = findPermittedOutageEndUs(incident);
+  // A connection that began earlier still retransmits.
+  const excused = new Set(requests.filter(({ timeUs }) => timeUs < permittedUntilUs).map(getSourceEndpoint));
+  const lost = requests.findLast(({ src, srcPort, timeUs }) => {
+    if (excused.has(formatEndpoint(src, srcPort))) return false;
+    const reply = repliesByClient.get(formatEndpoint(src, srcPort));
+    // A recent request may still be in flight, unless an ICMP error has ended it.
+    if (!reply)
+      return timeUs < recording.nowUs - MAX_TRANSIT_US || rejected.some((p) => p.src === src && p.srcPort === srcPort);
+    return isRefusal(reply) || reply.timeUs > timeUs + TRACE_WINDOW_US;
+  });
+  return lost && followPacket(incident, lost);
+}
+
+/** Returns the time before which a lost request has broken no rule: the end of the budget, or of an outage that was judged earlier. */
+function findPermittedOutageEndUs(incident: Incident): number {
+  const { recording, failure, faultChangeUs } = incident;
+  const { budgetMs = /\.(outage|impact)$/.test(failure.id) ? incident.findBudget()?.ms : undefined, errorMs = 0 } =
+    failure.metrics ?? {};
+  if (budgetMs !== undefined) return faultChangeUs + 1000 * (budgetMs - errorMs);
+  const judged = recording
+    .entries('checkpoint')
+    .findLast(({ timeUs, checks }) => timeUs < recording.nowUs && checks.some((key) => /^\w+\.outage /.test(key)));
+  return judged?.timeUs ?? 0;
+}
+
+function findOutsideAddress(lab: Lab, { outside, destination, to }: SnatRule): string | undefined {
+  return getNodeAddresses(getNode(lab, outside)).find((address) =>
+    destination ? isInNetwork(address, destination) : getAddressFamily(address) === getAddressFamily(to),
+  );
+}
+
+function followPacket(incident: Incident, lost: TransportPacket): Symptom | undefined {
+  const { lab, recording, fault } = incident;
+  const hops = traceRequest(recording, lost);
+  // The capture has the frames that a link fault then drops, so the next node may never have seen the last one.
+  const final = hops.at(-1);
+  if (fault && final?.from === fault.node && fault.segments.includes(final.frame.segment)) hops.pop();
+  const last = hops.at(-1);
+  if (!last) return undefined;
+  const path = [hops[0]?.from, ...hops.map((hop) => hop.to)].join(' → ');
+  const request = `request from ${lost.src} to ${getDestinationEndpoint(lost)}`;
+  const isNode = lab.nodes.some(({ name }) => name === last.to);
+  return {
+    nodes: [isNode ? last.to : last.from],
+    observation: `The ${last.isReply ? `response to a ${request}` : request} ended at ${last.to}`,
+    path: `${path} ✗${last.isReply ? ' (the response)' : ''}`,
+    suspects: [
+      ...hops.flatMap((hop, i) => askWrongTurn(incident, hop, hops.slice(0, i))),
+      ...(isNode ? askLastNode(incident, last, hops) : incident.findSuspects([last.from], 'neighbour')),
+    ],
+  };
+}
+
+function askLastNode(incident: Incident, { frame, to, isReply }: ConnectionHop, hops: readonly ConnectionHop[]) {
+  const { lab, directors, servers } = incident;
+  if (incident.isDown(to)) return incident.findSuspects([to], 'link');
+  const isBalanced = hops.some(({ from }) => directors.includes(from));
+  const packet = { ...frame, dst: servers.includes(to) ? frame.dst : (frame.outer ?? frame).dst };
+  let task: Visit['task'] = findNodeByAddress(lab, packet.dst)?.name === to ? 'accept' : 'forward';
+  if (isReply && task === 'accept') return askFilters(incident, { node: to, task, packet });
+  if (!isReply && servers.includes(to)) task = 'accept';
+  if (!isReply && !isBalanced && incident.target && directors.includes(to)) return askDirector(incident, to, packet);
+  return askNode(incident, { node: to, task, packet });
+}
+
+function askDirector(incident: Incident, node: string, packet: Visit['packet']): readonly Suspect[] {
+  if (!incident.service) return askNode(incident, { node, task: 'accept', packet });
+  return askNode(incident, { node, task: 'balance', packet }, () => askTable(incident, node));
+}
+
+/** A packet that a node sends the wrong way is only dropped further on. */
+function askWrongTurn(incident: Incident, hop: ConnectionHop, earlier: readonly ConnectionHop[]): readonly Suspect[] {
+  const { lab, service, directors } = incident;
+  const { frame, from, to, isReply } = hop;
+  const balancer = earlier.find((one) => directors.includes(one.from))?.from;
+  if (isReply) return earlier.some((one) => one.isReply) ? [] : askFirstReply(incident, hop, balancer);
+  if (!directors.includes(from)) return balancer || !directors.includes(to) ? [] : askWrongDirector(incident, hop);
+  if (!incident.target) return incident.findSuspects([from], 'translation', 'dpvs-network');
+  // A director that lacks the VIP only routes the request.
+  const lacksVip =
+    frame.dst === incident.target.vip && incident.findRoute(from, frame.dst)?.startsWith('local') === false;
+  if ((lacksVip && !balancer) || frame.dstPort === 0) return askDirector(incident, from, frame);
+  if (!service) return [];
+  if (balancer) {
+    const text = `IPVS balances the requests that ${balancer} has forwarded a second time, so they loop`;
+    return [
+      {
+        cause: 'loop',
+        node: from,
+        text,
+        hint: 'let a notify script empty the table of the backup, or set net.ipv4.vs.backup_only=1 and run a sync daemon',
+      },
+    ];
+  }
+  if (frame.dst === service.vip && !frame.outer && findFloatingAddress(lab, service.vip)?.segment === frame.segment)
+    return [
+      {
+        cause: 'cloud',
+        node: from,
+        text: `${service.name} forwards by MAC address, but the cloud segment ${frame.segment} delivers ${service.vip} only to its owner`,
+      },
+    ];
+  return [
+    ...incident.findSuspects([from], 'forwarding-method', 'translation'),
+    ...askForwardingMethod(incident, from),
+    ...(incident.isDown(to) ? askRemoval(incident, from) : []),
+  ];
+}
+
+/** Does the server reply from the right address, and to the node that its forwarding mode needs? */
+function askFirstReply(incident: Incident, { frame, from, to }: Hop, balancer: string | undefined): readonly Suspect[] {
+  const { lab, service, target, directors, servers } = incident;
+  if (!target) return [];
+  const isDirect = !service || !balancer || modes[service.mode].forwardingPath.replySender === 'real-server';
+  if (isDirect && frame.src !== target.vip && (service || !balancer)) return askReplySource(incident, from, frame.src);
+  const kind = lab.nodes.find(({ name }) => name === to)?.kind;
+  if (isDirect) {
+    const needsRouter = !lab.nodes.some((node) => node.name === from && findSubnetLink(node, frame.dst));
+    const isOnTrack = kind === 'client' || (needsRouter && (kind === 'switch' || kind === 'director'));
+    return isOnTrack ? [] : blameRoute(incident, from, frame.dst);
+  }
+  if (to === balancer)
+    return service.ops
+      ? [
+          {
+            cause: 'scheduling',
+            node: to,
+            text: 'one-packet scheduling keeps no entry to translate the reply with',
+            keywords: ['ops'],
+          },
+        ]
+      : [];
+  // A server that is not next to its director needs a router.
+  if (!findSubnetLink(getNode(lab, balancer), frame.src) && kind === 'switch') return [];
+  const route = incident.findRoute(from, frame.dst);
+  const gateway = findVrrpInstanceByAddress(lab, / via (\S+)/.exec(route ?? '')?.[1] ?? '');
+  const front = findVrrpInstanceByAddress(lab, service.vip);
+  const alike = [from, ...servers].filter((node) => incident.findRoute(node, frame.dst) === route);
+  const hint = `the responses must pass ${balancer}, which translates them`;
+  if (!gateway || !directors.includes(to))
+    return alike.flatMap((node) => blameRoute(incident, node, frame.dst)).map((one) => ({ ...one, hint }));
+  const isApart = front && front !== gateway && (front.sync === undefined || front.sync !== gateway.sync);
+  const addresses = incident.findSuspects(directors, 'vrrp-address');
+  if (!isApart || !incident.isFaulty(to) || addresses.length > 0) return [...addresses, ...askElection(incident)];
+  const text = `${gateway.name} has not failed over with ${front.name}, so the real servers reply to the wrong director`;
+  return [
+    {
+      cause: 'vrrp-sync',
+      node: to,
+      text,
+      keywords: ['vrrp_instance', gateway.name],
+      hint: 'put both instances in a vrrp_sync_group',
+    },
+  ];
+}
+
+export function askReplySource({ target }: Incident, node: string, source: string): readonly Suspect[] {
+  const text = `the server replies from ${source} instead of VIP ${target?.vip}; it must bind the VIP`;
+  return source === target?.vip ? [] : [{ cause: 'reply-source', node, text }];
+}

@@ -1,0 +1,146 @@
+// Asks the node at which a packet has ended, in a fixed order. The first answer is the cause, and the others are tried after it.
+
+import {
+  findNodeByAddress,
+  findVrrpInstanceByAddress,
+  getRoutingDomains,
+  listServices,
+} from '../../core/model/lookup.ts';
+import { formatEndpoint } from '../../core/net/cidr.ts';
+import { formatFirstItems } from '../../core/text/format.ts';
+import type { Suspect } from './causes.ts';
+import { askElection } from './election.ts';
+import type { Visit } from './filters.ts';
+import { askFilters } from './filters.ts';
+import type { Incident } from './incident.ts';
+import { tokenize } from './line-changes.ts';
+import { followAnnouncements } from './sessions.ts';
+
+type Question = (incident: Incident, visit: Visit) => readonly Suspect[];
+
+/** @param askService Asks what should have taken the packet, if that is no socket. */
+export function askNode(incident: Incident, visit: Visit, askService: Question = askListener): readonly Suspect[] {
+  const questions: readonly Question[] = [askRoute, askFilters, askAddress, askService, askWayBack];
+  const answers = questions.flatMap((ask) => ask(incident, visit));
+  // A policy counts every packet that it drops, so it is to blame only if nothing else is.
+  return answers.toSorted((a, b) => Number(a.chain !== undefined) - Number(b.chain !== undefined));
+}
+
+function askRoute(incident: Incident, { node, task, packet }: Visit): readonly Suspect[] {
+  const servers = (incident.service?.realServers ?? []).filter((server) => !incident.isFaulty(server.node));
+  const destinations = {
+    send: [packet.dst],
+    forward: [packet.dst],
+    balance: servers.map(({ address }) => address),
+    accept: [],
+  }[task];
+  return [
+    ...incident.findSuspects([node], 'link', 'dpvs-network'),
+    ...(task === 'forward' ? incident.findSuspects([node], 'forwarding') : []),
+    ...destinations.flatMap((address) => askNextHop(incident, node, address)),
+  ];
+}
+
+/** Is there a route to an address, and does its next hop answer? */
+function askNextHop(incident: Incident, node: string, destination: string): readonly Suspect[] {
+  const route = incident.findRoute(node, destination);
+  if (route === undefined) return [];
+  const suspect = { cause: 'route', node, destination } as const;
+  if (route === '')
+    return [
+      ...followAnnouncements(incident, destination, node),
+      { ...suspect, text: `there is no route to ${destination}` },
+    ];
+  // A network prefix on lo makes all of its addresses local.
+  if (/^(blackhole|unreachable|prohibit|local \S+\/)/.test(route))
+    return [...followAnnouncements(incident, destination, node), ...blameRoute(incident, node, destination)];
+
+  const gateways = route.match(/(?<= via )[\da-f.:]+\b/g) ?? [destination];
+  const entries = incident.findSuspects([node], 'neighbour');
+  const wrongEntries = entries.filter(({ correction }) => gateways.some((one) => correction?.keywords?.includes(one)));
+  const silent = gateways.find((gateway) => incident.isUnresolved(node, gateway));
+  if (silent === undefined) return wrongEntries;
+  if (gateways.length > 1) {
+    const text = `the route to ${destination} still has the dead next hop ${silent}, to which some packets keep going`;
+    return [{ cause: 'route', node, text, hint: 'let a routing daemon manage that route, or use next-hop objects' }];
+  }
+  const text = `the route to ${destination} leads to ${silent === destination ? 'a link on which it' : `${silent}, which`} does not answer ARP`;
+  return [...askOwner(incident, silent), { ...suspect, text, keywords: ['route', silent] }];
+}
+
+/** Names the route by which a packet has gone the wrong way. */
+export function blameRoute(incident: Incident, node: string, destination: string): readonly Suspect[] {
+  const route = incident.findRoute(node, destination);
+  return route
+    ? [{ cause: 'route', node, destination, text: `packets to ${destination} take the route "${route}"` }]
+    : [];
+}
+
+/** Why does the node that should have an address not answer for it? */
+export function askOwner(incident: Incident, address: string): readonly Suspect[] {
+  const { lab, directors } = incident;
+  const owner = findNodeByAddress(lab, address)?.name;
+  const isVip = listServices(lab).some(({ vip }) => vip === address);
+  const isFloating = findVrrpInstanceByAddress(lab, address) !== undefined;
+  const nodes = owner === undefined ? directors : [owner];
+  const missing = incident
+    .findSuspects(nodes, 'address', 'vrrp-address')
+    .filter(({ text }) => tokenize(text).includes(address));
+  if (owner === undefined && !isVip && !isFloating) return missing;
+  const holders = nodes.filter((node) => incident.hasAddress(node, address));
+  return [
+    ...incident.findSuspects(nodes, 'link', 'dpvs-network'),
+    ...missing,
+    ...(isFloating && holders.length !== 1 ? askElection(incident) : []),
+    ...(isVip && holders.length === 0 ? incident.findSuspects(nodes, 'program') : []),
+  ];
+}
+
+/** Is the address local? */
+function askAddress(incident: Incident, { node, task, packet: { dst } }: Visit): readonly Suspect[] {
+  const { lab, fault, service } = incident;
+  if (task === 'send' || task === 'forward') return [];
+  const known = incident.findSuspects([node], 'address', 'prefix', 'vrrp-address');
+  const route = incident.findRoute(node, dst);
+  // The kernel refuses the connections of an address that DPVS serves.
+  if (route === undefined) return [...known, ...incident.findSuspects([node], 'duplicate-address')];
+  // A rule can deliver marked packets locally, whatever their address.
+  const mayBeLocal = route.startsWith('local') || (task === 'balance' && service?.entry?.kind === 'mark');
+  if (mayBeLocal || known.length > 0) return known;
+  if (fault?.kind === 'delete-vip')
+    return [{ cause: 'address', node, text: `nothing has restored the deleted VIP ${dst}` }];
+  const isAnnounced = getRoutingDomains(lab).some(({ members }) => members.includes(node));
+  if (!isAnnounced) return [{ cause: 'address', node, text: `no interface has ${dst}` }];
+  const correction = {
+    description: `add ${dst} to lo`,
+    apply: `ip addr add ${dst} dev lo`,
+    undo: `ip addr del ${dst} dev lo`,
+  };
+  return [{ cause: 'announcement', node, text: `${dst} is announced, but no interface has that address`, correction }];
+}
+
+/** Is there a listener? */
+function askListener(incident: Incident, { node, task, packet: { kind, dst, dstPort } }: Visit): readonly Suspect[] {
+  if (task === 'forward') return incident.findSuspects([node], 'translation');
+  const sockets = incident.listSockets(node, kind);
+  if (task === 'send' || !sockets || dstPort === undefined) return [];
+  const endpoints = ['*', dst.includes(':') ? '::' : '0.0.0.0', dst].map((address) => formatEndpoint(address, dstPort));
+  if (sockets.some((socket) => endpoints.includes(socket))) return [];
+  const samePort = sockets.filter((socket) => socket.endsWith(`:${dstPort}`));
+  const others = samePort.length > 0 ? samePort : sockets;
+  const text = `nothing listens on ${formatEndpoint(dst, dstPort)}${others.length > 0 ? `, only on ${formatFirstItems(others, 3)}` : ''}`;
+  return [
+    ...incident.findSuspects([node], 'program', 'other-listener'),
+    { cause: 'listener', node, text, keywords: others.slice(0, 1) },
+  ];
+}
+
+/** Is there a way back? */
+function askWayBack(incident: Incident, { node, task, packet: { src } }: Visit): readonly Suspect[] {
+  if (task !== 'accept' || src === undefined) return [];
+  const answers = askNextHop(incident, node, src);
+  const isLearned = / proto (bgp|ospf|bird)/.test(incident.findRoute(node, src) ?? '');
+  if (answers.length > 0 || !isLearned || incident.healedFault?.node !== node) return answers;
+  const text = `the VIP is announced before the route back to ${src} has been learned`;
+  return [{ cause: 'route', node, text, hint: 'give each director a static default route' }];
+}

@@ -1,0 +1,234 @@
+// Follows a VIP's route from the directors through their sessions, to the first router that lacks it.
+
+import { readRoutingHints } from '../../cluster/provision/routing.ts';
+import { getDomainVips, getNode, getRoutingDomains, hasAddress, isDirector } from '../../core/model/lookup.ts';
+import { listShortestHops } from '../../core/model/routing-graph.ts';
+import type { RoutingDomain } from '../../core/model/routing-protocols.ts';
+import { isBgp, listNextHops } from '../../core/model/routing-protocols.ts';
+import { groupBy, listGroups } from '../../core/util/lists.ts';
+import type {
+  OspfInterfaceState,
+  RoutePolicy,
+  RoutingState,
+  SessionState,
+} from '../../programs/common/routing-state.ts';
+import { parseNodeFiles } from '../../programs/common/syntax.ts';
+import { getProgramTitle, getRoutingProgram } from '../../programs/index.ts';
+import type { VipRoute } from '../analysis/routes.ts';
+import { getVipRoutes } from '../analysis/routes.ts';
+import type { Suspect } from './causes.ts';
+import { askFilters } from './filters.ts';
+import type { Incident } from './incident.ts';
+import { listAddresses } from './node-settings.ts';
+
+const BGP_PORT = 179;
+
+/** One end of a link between two routing daemons. */
+interface Speaker {
+  readonly node: string;
+  readonly state: RoutingState | undefined;
+  readonly session: SessionState | undefined;
+  readonly ospf: OspfInterfaceState | undefined;
+  readonly address: string;
+  readonly title: string;
+}
+
+/** Why do the routers have other next hops than they should? */
+export function askDomain(incident: Incident, domain: RoutingDomain): readonly Suspect[] {
+  const { lab, snapshots } = incident;
+  const nodes = [...domain.members, ...domain.routers];
+  // OSPF needs unique router IDs (RFC 2328, 1.2).
+  const sharing = [...groupBy(nodes, (node) => snapshots.get(node)?.routing?.ospfInterfaces[0]?.routerId)].filter(
+    ([id, own]) => id && own.length > 1,
+  );
+  return [
+    ...askWithdrawal(incident),
+    ...getDomainVips(lab, domain).flatMap((vip) => followAnnouncements(incident, vip)),
+    ...sharing.flatMap(([id, own]) =>
+      own.map((node) => blame({ node }, `the router ID is the same, ${id}`, 'router-id')),
+    ),
+    ...incident.findSuspects(nodes, 'routing'),
+  ];
+}
+
+/** Why do routers that have all next hops use only some? A hash cannot lose requests. */
+export function askHash(incident: Incident, domain: RoutingDomain): readonly Suspect[] {
+  const isRouted = getVipRoutes(incident.recording, domain).every(({ isExpected }) => isExpected);
+  return isRouted && !incident.failure.reproduce ? incident.findSuspects(domain.routers, 'ecmp-hash') : [];
+}
+
+/** Why does a router, by default any, lack a route to a VIP from a director? */
+export function followAnnouncements(incident: Incident, vip: string, router?: string): readonly Suspect[] {
+  const { lab, recording } = incident;
+  const domain = getRoutingDomains(lab).find((one) => getDomainVips(lab, one).includes(vip));
+  if (!domain || (router !== undefined && !domain.routers.includes(router))) return [];
+  const routes = getVipRoutes(recording, domain).filter((route) => route.vip === vip);
+  const missing = domain.members.filter(
+    (node) => !incident.isFaulty(node) && routes.some((route) => !route.directors.includes(node)),
+  );
+  const hasRoute = (node: string) => incident.snapshots.get(node)?.routing?.hasRoute === true;
+  const links = domain.adjacencies.flatMap(({ segment, nodes: [a, b] }) => [
+    { segment, from: b, to: a },
+    { segment, from: a, to: b },
+  ]);
+  const open = links
+    .filter(({ to }) => domain.routers.includes(to) && !incident.isFaulty(to))
+    .filter(
+      ({ from, to }) => missing.includes(from) || (domain.routers.includes(from) && hasRoute(from) && !hasRoute(to)),
+    );
+  const answers = open.flatMap(({ segment, from, to }) => {
+    const ends = [describeSpeaker(incident, from, to, segment), describeSpeaker(incident, to, from, segment)] as const;
+    if (ends.some(({ state }) => !state)) return [];
+    return isBgp(domain) ? askBgp(incident, vip, ...ends) : askOspf(incident, ...ends);
+  });
+  return [
+    ...incident.findSuspects(missing, 'program', 'link', 'routing', 'address'),
+    ...answers,
+    ...askMultipath(incident, domain, routes),
+  ];
+}
+
+function describeSpeaker({ lab, snapshots }: Incident, node: string, peer: string, segment: string): Speaker {
+  const { interfaces, routing } = getNode(lab, node);
+  const link = interfaces.find((one) => one.segment === segment);
+  const state = snapshots.get(node)?.routing;
+  const sessions =
+    state?.sessions.filter((one) => one.peer === link?.name || hasAddress(getNode(lab, peer), one.peer)) ?? [];
+  return {
+    node,
+    state,
+    session: sessions.find(({ isEstablished }) => isEstablished) ?? sessions[0],
+    ospf: state?.ospfInterfaces.find(({ name }) => name === link?.name),
+    address: link?.addresses[0]?.address ?? '',
+    title: getProgramTitle(routing?.program ?? 'frr'),
+  };
+}
+
+function blame({ node }: Pick<Speaker, 'node'>, text: string, ...keywords: readonly string[]): Suspect {
+  return { cause: 'announcement', node, text, keywords };
+}
+
+function askBgp(incident: Incident, vip: string, sender: Speaker, receiver: Speaker): readonly Suspect[] {
+  if (!sender.session?.isEstablished || !receiver.session) {
+    const evidence = sender.session && `${sender.title} on ${sender.node} says: "${sender.session.status}"`;
+    const down = blame(sender, `the BGP session with ${receiver.node} is down`, 'neighbor');
+    return [...askSession(incident, sender, receiver), ...askSession(incident, receiver, sender), down].map((one) => ({
+      ...one,
+      evidence,
+    }));
+  }
+  if (!sender.state?.hasRoute) {
+    const reason = incident.hasAddress(sender.node, vip)
+      ? 'no statement takes it from the kernel'
+      : 'no interface has that address';
+    return [blame(sender, `${sender.title} has no route to ${vip} that it could announce: ${reason}`, 'network')];
+  }
+  const { outbound } = sender.session;
+  if (
+    outbound.count === 0 ||
+    (outbound.filter && !receiver.state?.hasRoute && outbound.count === receiver.session.inbound.count)
+  )
+    return askPolicy(sender, outbound, `has the route to ${vip}, but does not announce it`);
+  const { inbound } = receiver.session;
+  if (inbound.count === 0 || (inbound.filter && !receiver.state?.hasRoute))
+    return askPolicy(receiver, inbound, `receives the route to ${vip}, but discards it`);
+  return [];
+}
+
+function askPolicy(speaker: Speaker, { filter, refusal }: RoutePolicy, effect: string): readonly Suspect[] {
+  const text = `${speaker.title} ${effect}`;
+  if (!refusal)
+    return [
+      filter ? blame(speaker, `${text} because of its filter \`${filter}\``, filter) : blame(speaker, text, 'neighbor'),
+    ];
+  const repair = { pattern: '^router bgp .*', replacement: 'no bgp ebgp-requires-policy', keepsLine: true } as const;
+  const hint = `add \`${repair.replacement}\`, or give each neighbour a route map`;
+  return [{ ...blame(speaker, text, 'router bgp'), evidence: `${speaker.title} says: "${refusal}"`, repair, hint }];
+}
+
+/** Why does one end not accept a session? */
+function askSession(incident: Incident, own: Speaker, other: Speaker): readonly Suspect[] {
+  const { session, node, address } = own;
+  const filters = askFilters(incident, {
+    node,
+    task: 'accept',
+    packet: { kind: 'tcp', dst: address, dstPort: BGP_PORT },
+  });
+  // A router that listens for any neighbour has no session until one connects.
+  if (!session)
+    return own.state?.sessions.some(({ isEstablished }) => !isEstablished)
+      ? [blame(own, `no BGP neighbour has the address ${other.address} of ${other.node}`, 'neighbor')]
+      : filters;
+  const actualAs = other.session?.localAs;
+  if (!session.remoteAs || !actualAs || session.remoteAs === actualAs) return filters;
+  const text = `the BGP neighbour should be in AS ${session.remoteAs}, but is in AS ${actualAs}`;
+  const repair = { pattern: `^(neighbor .*as) ${session.remoteAs}\\b`, replacement: `$1 ${actualAs}` };
+  return [{ ...blame(own, text, 'neighbor', String(session.remoteAs)), repair }];
+}
+
+function askOspf(incident: Incident, sender: Speaker, receiver: Speaker): readonly Suspect[] {
+  const ends = [sender, receiver];
+  // OSPFv3 and static routes have no such interfaces.
+  if (!sender.ospf && !receiver.ospf) return [];
+  const idle = ends.filter(({ ospf }) => !ospf || ospf.isPassive);
+  if (idle.length > 0)
+    return idle.map((end) =>
+      end.ospf
+        ? blame(end, `OSPF is passive on ${end.ospf.name}`, 'passive')
+        : blame(end, `OSPF does not run on the link to ${end === sender ? receiver.node : sender.node}`, 'area'),
+    );
+  const mismatches = Object.entries(sender.ospf?.settings ?? {}).flatMap(([name, value]) => {
+    const expected = receiver.ospf?.settings[name];
+    const label = name === 'area' ? name : `${name} interval`;
+    return value === expected
+      ? []
+      : blame(sender, `the OSPF ${label} is ${value}, but ${receiver.node} has ${expected}`, name);
+  });
+  const packet = { kind: 'ospf', dst: '224.0.0.5' } as const;
+  return [...mismatches, ...ends.flatMap(({ node }) => askFilters(incident, { node, task: 'accept', packet }))];
+}
+
+/** Does a router that has a route use fewer directors than it could? */
+function askMultipath({ lab }: Incident, domain: RoutingDomain, routes: readonly VipRoute[]): readonly Suspect[] {
+  const hops = routes.flatMap((route) => (isBgp(domain) && route.missing.length > 0 ? route.hops : []));
+  return listGroups(hops, ({ from }) => from).flatMap((used): Suspect | [] => {
+    const router = used[0].from;
+    const node = getNode(lab, router);
+    const { routing } = node;
+    const nextHops = listShortestHops(domain, router, listNextHops(domain)).map((hop) => hop.node);
+    if (!routing || nextHops.every((name) => used.some((hop) => hop.node === name))) return [];
+    const neighbours = nextHops.flatMap((name) => readRoutingHints(getNode(lab, name))?.neighbours ?? []);
+    const systemCount = new Set(neighbours.map(({ localAs }) => localAs)).size;
+    const program = getRoutingProgram(routing.program);
+    const limit = program.findMultipathLimit(parseNodeFiles(program, node), nextHops.length, systemCount);
+    return limit ? { cause: 'announcement', node: router, text: `${routing.file.path} ${limit}` } : [];
+  });
+}
+
+/** Why do the routers still use the director that has a fault? Which script should have changed that, and with what result? */
+export function askWithdrawal(incident: Incident): readonly Suspect[] {
+  const { lab, recording, fault, faultChangeUs } = incident;
+  if (!fault || !isDirector(lab, fault.node)) return [];
+  const { name: node, drain } = getNode(lab, fault.node);
+  const routes = getRoutingDomains(lab).flatMap((domain) => getVipRoutes(recording, domain));
+  const vip = routes.find(({ directors }) => directors.includes(node))?.vip;
+  const settings = incident.findSuspects([node], 'routing');
+  if (vip === undefined) return settings;
+  if (fault.kind === 'drain')
+    return [
+      {
+        cause: 'routing',
+        node,
+        text: `the routers still send it traffic after ${drain ? `\`${drain.command}\`` : "lvslab's drain"}`,
+      },
+    ];
+  const lines = recording.logs(node, faultChangeUs).map(({ text }) => text);
+  const start = lines.findIndex((line) => line.includes('Lost quorum'));
+  const hasCommand = lab.services.some((service) => service.vip === vip && service.quorum?.down);
+  if (start < 0 || !hasCommand) return settings;
+  const error = lines.slice(start).find((line) => /Error|RTNETLINK|Cannot find|not found/.test(line));
+  const snapshot = incident.snapshots.get(node);
+  const device = snapshot && listAddresses(snapshot).find(({ address }) => address === vip)?.device;
+  const text = `quorum_down has run, but ${vip} is still ${device ? `on ${device}` : 'announced'}`;
+  return [{ cause: 'hook', node, text, keywords: ['quorum_down'], evidence: error && `${node} logged "${error}"` }];
+}

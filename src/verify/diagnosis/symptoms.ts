@@ -1,0 +1,141 @@
+// Chooses what to follow for a failed check: a request, a connection, a health check, an advert or a route.
+
+import { listIfObserved } from '../../core/errors/observation-error.ts';
+import { findRoutingDomain, getRoutingDomains } from '../../core/model/lookup.ts';
+import { formatMs } from '../../core/net/duration.ts';
+import { PROGRAMS } from '../../programs/index.ts';
+import { toHops } from '../analysis/hops.ts';
+import type { Cause, Suspect, Symptom } from './causes.ts';
+import { REQUEST_CHECKS } from './clues.ts';
+import { askBrokenConnection, askStuckFlow } from './connections.ts';
+import { askElection, askTrackers } from './election.ts';
+import { askReplySource, followRequest } from './follow-request.ts';
+import type { Incident } from './incident.ts';
+import { askOwner, blameRoute } from './questions.ts';
+import { askHealthCheck, askProxy, askRemoval, askResponders, askTable } from './servers.ts';
+import { askDomain, askHash, askWithdrawal } from './sessions.ts';
+
+/** The checks that read a setting, or see its effect on packets that do arrive, with the kinds of those settings. */
+const MEASURED_SETTINGS: readonly (readonly [checks: RegExp, ...Cause[]])[] = [
+  [/^table\.forward/, 'forwarding-method'],
+  [/^(table|scheduler|persistence)\.|^service\.affinity|\.sticky$/, 'scheduling', 'service'],
+  [/\.sticky$/, 'connection-sync'],
+  [/^vrrp\.(id|adverts)/, 'vrrp-advert'],
+  [/\.(source|lip|ports|ttl|opp)$|^snat\./, 'forwarding-method', 'translation', 'dpvs-network', 'address'],
+  [/^nat\.source/, 'nat-rule'],
+  [/^(vip\.arp|arp\.)/, 'duplicate-address', 'arp-ignore', 'arp-announce'],
+  [/^traffic\.errors/, 'redirects'],
+  [/\.mtu$|^service\.integrity/, 'path-mtu', 'mtu', 'firewalld-invalid', 'firewall'],
+  [/^traffic\.(closes|retransmissions)/, 'firewall'],
+  [/^nodes\.config/, 'link', 'address', 'duplicate-address', 'dpvs-network', 'program', 'mtu'],
+];
+
+/** The checks whose own message names the cause. */
+const SELF_EXPLAINING = /^(files|script|program|reboot)\.|^(proxy\.rule|fault\.routes)$/;
+
+/** Returns a failed check as a symptom of the nodes that it names. */
+export function describeFailedCheck({ lab, failure, fault }: Incident): Symptom {
+  const { id, subject, actual, expected, about } = failure;
+  const words = `${subject} ${actual}`.split(/[^\w-]+/);
+  const nodes = lab.nodes
+    .map(({ name }) => name)
+    .filter((name) => words.includes(name) || about?.nodes?.includes(name));
+  const example = about?.moves?.[0] ? `; ${about.moves[0]}` : '';
+  const result = about?.rule === 'limit' ? failure.value : actual;
+  const observation = `${subject}: ${result}${example}${SELF_EXPLAINING.test(id) ? '' : ` (expected: ${expected})`}`;
+  return { nodes: nodes.length === 0 && fault ? [fault.node] : nodes, observation, suspects: [] };
+}
+
+/** Is the outage over the step's limit, but no longer than the timers allow? */
+function askTimers(incident: Incident): readonly Suspect[] {
+  const { directors, failure } = incident;
+  const { outageMs = 0, budgetMs = Infinity, errorMs = 0 } = failure.metrics ?? {};
+  const budget = incident.findBudget();
+  if (!budget || budget.ms === budgetMs || outageMs <= budgetMs || outageMs > budget.ms + errorMs) return [];
+  const text = `the timers allow an outage of ${formatMs(budget.ms)} (${budget.description}), but the step's limit is ${formatMs(budgetMs)}`;
+  return directors.map((node) => ({ cause: 'expectation', node, text }));
+}
+
+/** Asks the programs whose state a check has found wrong. */
+function askPrograms(incident: Incident): readonly Suspect[] {
+  const {
+    lab,
+    failure: { id, subject },
+    service,
+    target,
+    instances,
+  } = incident;
+  const directors = incident.directors.filter((node) => !incident.isDown(node));
+  const servers = service?.realServers.filter(({ node }) => !incident.isFaulty(node)) ?? [];
+  const domain = getRoutingDomains(lab).find(({ name }) => name === subject);
+  const routed = target && id.endsWith('.spread') ? findRoutingDomain(lab, target.name) : undefined;
+  if (routed) return askHash(incident, routed);
+  if (domain) return askDomain(incident, domain);
+  if (/^vrrp\.|\.(master|garp)$|^cluster\.stable/.test(id)) return askElection(incident);
+  if (id === 'vip.arp') return askOwner(incident, target?.vip ?? subject);
+  if (id === 'health.removed') return directors.flatMap((node) => askRemoval(incident, node));
+  if (id.startsWith('health.'))
+    return directors.flatMap((node) => servers.flatMap((server) => askHealthCheck(incident, node, server)));
+  if (
+    !REQUEST_CHECKS.test(id) &&
+    !/^table\.(servers|match|weight)|\.(table|weight|sticky)$|^run$|^proxy\.(?!rule)/.test(id)
+  )
+    return [];
+  // The kernel accepts connections for a hung proxy, so no request seems to be lost.
+  const isHung = incident.fault?.kind === 'hang';
+  const proxies = lab.nodes.flatMap(({ name: node, programs = [] }) =>
+    PROGRAMS.filter(({ name, role }) => role === 'proxy' && programs.some((one) => one.name === name)).map(
+      ({ name }) => ({ node, program: name }),
+    ),
+  );
+  return [
+    ...(isHung ? instances.flatMap((vrrp) => askTrackers(incident, vrrp)) : []),
+    ...askResponders(incident),
+    ...incident.findSuspects(directors, 'other-listener'),
+    ...directors.flatMap((node) => askTable(incident, node)),
+    ...proxies.filter(({ node }) => !incident.isDown(node)).flatMap((proxy) => askProxy(incident, proxy)),
+  ];
+}
+
+/** Names the route of a reply that has arrived, but by the wrong way. */
+function askDetour(incident: Incident): readonly Suspect[] {
+  const { recording, failure } = incident;
+  const timeUs = /\.(return|bypass)$/.test(failure.id) && failure.frames?.find(({ unexpected }) => unexpected)?.timeUs;
+  const [reply] = toHops(recording, timeUs ? recording.packets({ startUs: timeUs, endUs: timeUs }) : []);
+  if (!reply || !('dst' in reply.frame)) return [];
+  const sources = failure.id.endsWith('.bypass') ? askReplySource(incident, reply.from, reply.frame.src) : [];
+  return [...sources, ...askElection(incident), ...blameRoute(incident, reply.from, reply.frame.dst)];
+}
+
+function followFailure(incident: Incident, check: Symptom): readonly Symptom[] {
+  const { lab, failure, directors } = incident;
+  if (SELF_EXPLAINING.test(failure.id)) return [{ ...check, isCause: true }];
+  // Most faults lose a few requests, which says nothing about these failures.
+  const timers = [...askTimers(incident), ...askStuckFlow(incident)];
+  if (timers.length > 0 || failure.metrics?.['emptyTableMs'] || failure.metrics?.['worstCaseMs'])
+    return [{ ...check, suspects: timers }];
+  if (failure.about?.rule === 'connections' || ['fault.connections', 'service.idle'].includes(failure.id))
+    return [{ ...check, suspects: [...askWithdrawal(incident), ...askBrokenConnection(incident)] }];
+
+  const causes = MEASURED_SETTINGS.flatMap(([checks, ...own]) => (checks.test(failure.id) ? own : []));
+  const routers = lab.nodes.filter(({ kind }) => kind === 'switch').map(({ name }) => name);
+  const involved = [
+    ...check.nodes,
+    ...directors,
+    ...(causes.includes('firewall') ? [...routers, ...incident.servers] : []),
+  ];
+  const measured = incident.findSuspects(
+    /^(vip|arp|nodes|traffic\.errors)/.test(failure.id) ? check.nodes : involved,
+    ...causes,
+  );
+  const state = { ...check, suspects: [...measured, ...askPrograms(incident), ...askDetour(incident)] };
+  const request = REQUEST_CHECKS.test(failure.id) ? followRequest(incident) : undefined;
+  return request ? [{ ...request, isUrgent: failure.id === 'service.responds' }, state] : [state];
+}
+
+/** Returns what went wrong in a failed check, the most specific observation first. */
+export function listSymptoms(incident: Incident): readonly Symptom[] {
+  const check = describeFailedCheck(incident);
+  const symptoms = listIfObserved(() => followFailure(incident, check));
+  return symptoms.length > 0 ? symptoms : [check];
+}
