@@ -32,20 +32,25 @@ function parseSession(block: string): readonly SessionState[] {
   ];
 }
 
-function parseOspfInterface(block: string): readonly OspfInterfaceState[] {
+function parseOspfInterface(block: string, neighbours: string): readonly OspfInterfaceState[] {
   const name = /^Interface (\S+)/.exec(block)?.[1];
   if (name === undefined) return [];
   const area = readField(block, 'Area')?.split(' ')[0];
-  const settings = { area, hello: readNumber(block, 'Hello timer'), dead: readNumber(block, 'Dead timer') };
-  return [{ name, isPassive: block.includes('(stub)'), settings }];
+  const type = readField(block, 'Type');
+  const network = type === 'ptp' ? 'point-to-point' : type;
+  const settings = { area, hello: readNumber(block, 'Hello timer'), dead: readNumber(block, 'Dead timer'), network };
+  const isAdjacent = neighbours.split('\n').some((line) => line.includes('Full/') && line.split(/\s+/).includes(name));
+  return [{ name, isPassive: block.includes('(stub)'), isAdjacent, settings }];
 }
 
 export const BIRD_QUERY: RoutingQuery = {
   listCommands: (address) =>
-    ['protocols all', `route for ${address}`, 'ospf interface'].map((topic) => `timeout 2 birdc show ${topic}`),
-  parse: ([protocols = '', route = '', ospf = '']) => ({
+    ['protocols all', `route for ${address}`, 'ospf interface', 'ospf neighbors'].map(
+      (topic) => `timeout 2 birdc show ${topic}`,
+    ),
+  parse: ([protocols = '', route = '', ospf = '', neighbours = '']) => ({
     sessions: protocols.split(/^(?=\S)/m).flatMap(parseSession),
-    ospfInterfaces: ospf.split(/^(?=\S)/m).flatMap(parseOspfInterface),
+    ospfInterfaces: ospf.split(/^(?=\S)/m).flatMap((block) => parseOspfInterface(block, neighbours)),
     hasRoute: /^[\da-f.:]+\/[1-9]/m.test(route),
   }),
 };

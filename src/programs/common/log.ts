@@ -9,6 +9,7 @@ export interface LogEvent {
    * - `failed`, `recovered`: the subject has gone out of service, or is back.
    * - `hung`: the subject has not given a result in time.
    * - `rejected`: the program has ignored a peer's packet.
+   * - `aborted`: a proxy has ended a request early. `message` says why, and `name` is a word of the statement that decides it.
    * - `overloaded`: it has hit a limit, or was not scheduled for `delayMs`.
    */
   readonly kind:
@@ -20,6 +21,7 @@ export interface LogEvent {
     | 'recovered'
     | 'hung'
     | 'rejected'
+    | 'aborted'
     | 'overloaded';
   readonly subject?: 'instance' | 'script' | 'server' | 'backend';
   /** The subject as the program names it: a server by its address, or as `BACKEND/NAME`. */

@@ -25,6 +25,8 @@ export interface OspfInterfaceState {
   readonly name: string;
   readonly routerId?: string | undefined;
   readonly isPassive: boolean;
+  /** Whether it has a neighbour in the state Full. Absent if the daemon does not say. */
+  readonly isAdjacent?: boolean;
   /** The settings on which neighbours must agree (RFC 2328 §10.5), by a word that their statements have. */
   readonly settings: Readonly<Record<string, string | number | undefined>>;
 }

@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import { getAddressFamily } from '../../core/model/lookup.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
-import type { RoutingQuery, SessionState } from '../common/routing-state.ts';
+import type { OspfInterfaceState, RoutingQuery, SessionState } from '../common/routing-state.ts';
 
 const text = z.string().optional();
 const number = z.number().optional();
@@ -30,6 +30,8 @@ const OSPF_INTERFACE = z.object({
   timerMsecs: number,
   timerDeadSecs: number,
   timerPassiveIface: z.boolean().optional(),
+  networkType: text,
+  nbrAdjacentCount: number,
 });
 const OSPF_INTERFACES = z.object({ interfaces: z.record(z.string(), OSPF_INTERFACE) });
 
@@ -55,6 +57,15 @@ function toSession(peer: string, neighbour: z.infer<typeof NEIGHBOUR>, address: 
   };
 }
 
+function toOspfInterface(name: string, link: z.infer<typeof OSPF_INTERFACE>): OspfInterfaceState {
+  const { area, routerId, timerMsecs, timerDeadSecs, timerPassiveIface = false, nbrAdjacentCount = 0 } = link;
+  // A hello packet has its interval in whole seconds.
+  const hello = timerMsecs && Math.floor(timerMsecs / 1000);
+  const network = link.networkType === 'POINTOPOINT' ? 'point-to-point' : link.networkType?.toLowerCase();
+  const settings = { area: area?.split(' ')[0], hello, dead: timerDeadSecs, network };
+  return { name, routerId, isPassive: timerPassiveIface, isAdjacent: nbrAdjacentCount > 0, settings };
+}
+
 export const FRR_QUERY: RoutingQuery = {
   listCommands(address) {
     const topics = ['bgp neighbors', `bgp ipv${getAddressFamily(address)} unicast ${address}`, 'ip ospf interface'];
@@ -65,19 +76,7 @@ export const FRR_QUERY: RoutingQuery = {
     const interfaces = Object.entries(parseJsonWithSchema(OSPF_INTERFACES, ospf)?.interfaces ?? {});
     return {
       sessions: peers.map(([peer, neighbour]) => toSession(peer, neighbour, address)),
-      ospfInterfaces: interfaces.map(
-        ([name, { area, routerId, timerMsecs, timerDeadSecs, timerPassiveIface = false }]) => ({
-          name,
-          routerId,
-          isPassive: timerPassiveIface,
-          // A hello packet has its interval in whole seconds.
-          settings: {
-            area: area?.split(' ')[0],
-            hello: timerMsecs && Math.floor(timerMsecs / 1000),
-            dead: timerDeadSecs,
-          },
-        }),
-      ),
+      ospfInterfaces: interfaces.map(([name, link]) => toOspfInterface(name, link)),
       hasRoute: parseJsonWithSchema(ROUTE, route)?.paths.some(({ valid }) => valid) === true,
     };
   },

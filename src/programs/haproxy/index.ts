@@ -1,5 +1,5 @@
 import { posix } from 'node:path';
-import { type LogPattern, matchLogPatterns } from '../common/log.ts';
+import { type LogEvent, type LogPattern, matchLogPatterns } from '../common/log.ts';
 import type { ProxyProgram } from '../program.ts';
 import { HAPROXY_BUILDS } from './builds.ts';
 import { HAPROXY_SYNTAX, LAB_SETTINGS, readHaproxyConfig } from './read.ts';
@@ -14,6 +14,23 @@ const EVENTS: readonly LogPattern[] = [
   [/'(\S+)' has no server available!/, 'failed', 'backend'],
 ];
 
+/** The meaning of a termination state, and a word of the statement that decides it (configuration.txt, section 8.5). */
+const TERMINATION_STATES: Readonly<Record<string, readonly [meaning: string, keyword: string]>> = {
+  PR: ['denies the request', 'deny'],
+  PH: ['cannot read the response of the server as HTTP', 'server '],
+  SH: ['loses the connection before the server has responded', 'server '],
+  sC: ['reaches its timeout before the server accepts the connection', 'timeout connect'],
+  sH: ['reaches its timeout before the server responds', 'timeout server'],
+  sQ: ['reaches its timeout while the request waits for a free server', 'maxconn'],
+};
+
+/** Reads the termination state, which stands before the five connection counts in a line of `httplog` or `tcplog`. */
+function parseTermination(line: string): LogEvent | undefined {
+  const [, state = ''] = / ([A-Za-z]{2})(?:\S\S)? (?:\d+\/){4}\+?\d+ \d+\/\d+/.exec(line) ?? [];
+  const [meaning, name] = TERMINATION_STATES[state] ?? [];
+  return meaning ? { kind: 'aborted', name, message: `${meaning} (termination state ${state})` } : undefined;
+}
+
 export const haproxy: ProxyProgram = {
   ...HAPROXY_SYNTAX,
   title: 'HAProxy',
@@ -26,7 +43,7 @@ export const haproxy: ProxyProgram = {
   builds: HAPROXY_BUILDS,
   isMainFile: (text) => /^\s*global\s*(#.*)?$/m.test(text),
   read: readHaproxyConfig,
-  parseLogLine: (line) => matchLogPatterns(EVENTS, line.trimEnd()),
+  parseLogLine: (line) => matchLogPatterns(EVENTS, line.trimEnd()) ?? parseTermination(line),
   reloader: haproxyReloader,
   errorPattern: /^\[ALERT\](?!.*(Fatal errors found|Error\(s\) found|Failed to load worker|Exiting))/,
   otherBuildPattern: /not supported any ?more|no longer supported|(was|been) removed|deprecated/i,

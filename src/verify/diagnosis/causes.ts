@@ -121,9 +121,11 @@ export interface SearchResult {
 export interface Symptom {
   readonly nodes: readonly string[];
   readonly observation: string;
+  /** What the failed check has expected instead. */
+  readonly expected?: string;
   /** Set if the observation itself names the cause. */
   readonly isCause?: true;
-  /** Set if the service is down, which matters more than what earlier checks have found. */
+  /** Set if it matters more than what earlier checks have found, as when the service is down. */
   readonly isUrgent?: boolean;
   /** Set if a request was followed. See `Diagnosis`. */
   readonly path?: string;

@@ -82,7 +82,7 @@ export function diagnoseRun(
 export function listStepSymptoms(incident: Incident): readonly Symptom[] {
   if (incident.failure.id === 'configuration.clean') return [];
   const events = describeEvents(incident);
-  return listSymptoms(incident).map((symptom) => ({ ...symptom, events }));
+  return listSymptoms(incident).map((symptom) => ({ ...symptom, events: [...(symptom.events ?? []), ...events] }));
 }
 
 /** Returns whether a diagnosis is worth reporting after an earlier one. */
@@ -166,8 +166,9 @@ export function toDiagnosis(lab: Lab, all: readonly Symptom[], found?: SearchRes
   if (stated && !found?.fix)
     return { cause: 'files', nodes: stated.nodes, summary: stated.observation, evidence: events, fix: '' };
   if (!first) {
-    const evidence = [...all.slice(1, 3).map((one) => one.observation), ...events.slice(1)];
-    return { cause: 'unknown', nodes: symptom.nodes, summary: observation, path, quote: events[0], evidence, fix: '' };
+    const quote = symptom.expected === undefined ? events[0] : `expected: ${symptom.expected}`;
+    const evidence = [...all.slice(1, 3).map((one) => one.observation), ...events.filter((event) => event !== quote)];
+    return { cause: 'unknown', nodes: symptom.nodes, summary: observation, path, quote, evidence, fix: '' };
   }
   const listNodes = (own: readonly Suspect[], others: readonly string[] = []) =>
     [...new Set([...own.map(({ node }) => node), ...others])].sort();

@@ -12,6 +12,7 @@ import {
 import { KEEPALIVED } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
+import type { LogEvent } from '../../programs/common/log.ts';
 import { findAddressClaims, findLoggedState } from '../analysis/directors.ts';
 import type { Hop } from '../analysis/hops.ts';
 import { MAX_TRANSIT_US, toHops } from '../analysis/hops.ts';
@@ -23,8 +24,16 @@ import { askFilters } from './filters.ts';
 import type { Incident } from './incident.ts';
 import { askWithdrawal } from './sessions.ts';
 
-function quoteLog(node: string, entries: readonly { readonly message: string }[]): readonly Suspect[] {
-  return entries.map(({ message }) => ({ cause: 'vrrp-log', node, text: `keepalived reports "${message}"` }));
+function quoteLog(
+  node: string,
+  entries: readonly Pick<LogEvent, 'message' | 'subject' | 'name'>[],
+): readonly Suspect[] {
+  return entries.map(({ message, subject, name = '' }) => ({
+    cause: 'vrrp-log',
+    node,
+    text: `keepalived reports "${message}"`,
+    keywords: subject ? [`vrrp_${subject}`, name] : [],
+  }));
 }
 
 /** Why has a request gone to a director that is not the one to serve it? */
@@ -42,25 +51,14 @@ export function askWrongDirector(
   if (owner === undefined || owner === to) return incident.isDown(to) ? askElection(incident) : [];
   const claims = findAddressClaims(recording.packets({ startUs: incident.faultChangeUs }, 'control'), [dst]);
   const method = getAddressFamily(dst) === 4 ? 'gratuitous ARP' : 'neighbour advertisement';
-  if (!vrrp && !toHops(recording, claims).some((claim) => claim.from === owner))
-    return [
-      {
-        cause: 'neighbour',
-        node: owner,
-        text: `${dst} was added without a ${method}, so its neighbours still send to ${to}`,
-      },
-    ];
+  if (!vrrp && !toHops(recording, claims).some((claim) => claim.from === owner)) {
+    const text = `${dst} was added without a ${method}, so its neighbours still send to ${to}`;
+    return [{ cause: 'neighbour', node: owner, text }];
+  }
+  const cloudText = `${vrrp?.name} is master, but the cloud segment ${segment} still delivers ${dst} to ${to}`;
   const stale: Suspect = findFloatingAddress(lab, dst)
-    ? {
-        cause: 'cloud',
-        node: owner,
-        text: `${vrrp?.name} is master, but the cloud segment ${segment} still delivers ${dst} to ${to}`,
-      }
-    : {
-        cause: 'neighbour',
-        node: from,
-        text: `the next hop for ${dst} is still ${to}, although ${owner} is master`,
-      };
+    ? { cause: 'cloud', node: owner, text: cloudText }
+    : { cause: 'neighbour', node: from, text: `the next hop for ${dst} is still ${to}, although ${owner} is master` };
   return [
     ...incident.findSuspects([from], 'neighbour'),
     ...incident.findSuspects([to], 'duplicate-address'),
@@ -108,14 +106,10 @@ function followAdverts(incident: Incident, vrrp: VrrpInstance): readonly Suspect
   const isCloud = lab.segments.some(({ name, cloud }) => cloud && name === vrrp.segment);
   const senders = uniqueBy(toHops(recording, adverts), ({ from }) => from).flatMap(
     ({ frame, from: node }): readonly Suspect[] => {
-      if (!members.includes(node))
-        return [
-          {
-            cause: 'vrrp-advert',
-            node,
-            text: `another VRRP instance uses virtual_router_id ${vrrp.id}, which ${vrrp.name} has too`,
-          },
-        ];
+      if (!members.includes(node)) {
+        const text = `another VRRP instance uses virtual_router_id ${vrrp.id}, which ${vrrp.name} has too`;
+        return [{ cause: 'vrrp-advert', node, text }];
+      }
       const text = `${vrrp.name} sends its adverts by multicast, which the cloud segment ${vrrp.segment} does not deliver`;
       return isCloud && /^(01|33):/.test(frame.dstMac)
         ? [{ cause: 'cloud', node, text, hint: 'use unicast_peer' }]
@@ -151,16 +145,11 @@ export function askTrackers(incident: Incident, vrrp: VrrpInstance): readonly Su
     node,
     evidence: `${node} still sends adverts for ${vrrp.name} with priority ${priority}`,
   } as const;
-  const reported = [
-    ...quoteLog(
-      node,
-      incident
-        .readWarnings(node)
-        .filter(({ concernsTracker, unexecutableScript }) => concernsTracker ?? unexecutableScript),
-    ),
-    ...(incident.isFaulty(backup.node) ? [] : quoteObstacles(incident, backup.node)),
-    ...incident.findSuspects([node], 'vrrp-tracking'),
-  ];
+  const warnings = incident.readWarnings(node).filter((one) => one.concernsTracker ?? one.unexecutableScript);
+  const reported = [...quoteLog(node, warnings)];
+  if (!incident.isFaulty(backup.node))
+    reported.push(...incident.findSuspects([backup.node], 'program'), ...quoteObstacles(incident, backup.node));
+  reported.push(...incident.findSuspects([node], 'vrrp-tracking'));
   if (priority >= getVrrpMember(vrrp, node).priority) {
     const text = `no track_script, track_interface or vrrp_sync_group of ${vrrp.name} reacts when ${faultDefinitions[fault.kind].describe(fault)[0]}`;
     return [...reported, { ...suspect, text, keywords: ['vrrp_instance', vrrp.name] }];
@@ -170,13 +159,6 @@ export function askTrackers(incident: Incident, vrrp: VrrpInstance): readonly Su
     ? `but ${backup.node} does not preempt`
     : `which is not below the ${backup.priority} of ${backup.node}`;
   const text = `the track weight lowers the priority to ${priority}, ${obstacle}`;
-  return [
-    ...reported,
-    {
-      ...suspect,
-      text,
-      keywords: [isLower ? 'preempt' : 'weight '],
-      hint: 'without a weight, a failed tracker always moves the VIP',
-    },
-  ];
+  const hint = 'without a weight, a failed tracker always moves the VIP';
+  return [...reported, { ...suspect, text, keywords: [isLower ? 'preempt' : 'weight '], hint }];
 }

@@ -16,6 +16,8 @@ interface Flow {
   readonly src?: string | undefined;
   readonly dst: string;
   readonly dstPort?: number | undefined;
+  /** When it was captured. */
+  readonly timeUs?: number;
 }
 
 /** Did the kernel or a firewall drop it? The snapshot has only the rules and counters that have dropped something. */

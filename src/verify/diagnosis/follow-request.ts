@@ -31,9 +31,10 @@ import type { Suspect, Symptom } from './causes.ts';
 import { askElection, askWrongDirector } from './election.ts';
 import type { Visit } from './filters.ts';
 import { askFilters } from './filters.ts';
+import { askRemoval } from './health-checks.ts';
 import type { Incident } from './incident.ts';
 import { askNode, blameRoute } from './questions.ts';
-import { askForwardingMethod, askRemoval, askTable } from './servers.ts';
+import { askEarlierTable, askForwardingMethod, askTable } from './table.ts';
 
 /** Follows the latest request that got no response, and asks the node at which it has ended. */
 export function followRequest(incident: Incident): Symptom | undefined {
@@ -108,6 +109,7 @@ function followPacket(incident: Incident, lost: TransportPacket): Symptom | unde
     nodes: [isNode ? last.to : last.from],
     observation: `The ${last.isReply ? `response to a ${request}` : request} ended at ${last.to}`,
     path: `${path} ✗${last.isReply ? ' (the response)' : ''}`,
+    events: [incident.describeDrops(last.to) ?? []].flat(),
     suspects: [
       ...hops.flatMap((hop, i) => askWrongTurn(incident, hop, hops.slice(0, i))),
       ...(isNode ? askLastNode(incident, last, hops) : incident.findSuspects([last.from], 'neighbour')),
@@ -129,7 +131,10 @@ function askLastNode(incident: Incident, { frame, to, isReply }: ConnectionHop, 
 
 function askDirector(incident: Incident, node: string, packet: Visit['packet']): readonly Suspect[] {
   if (!incident.service) return askNode(incident, { node, task: 'accept', packet });
-  return askNode(incident, { node, task: 'balance', packet }, () => askTable(incident, node));
+  return askNode(incident, { node, task: 'balance', packet }, () => [
+    ...askEarlierTable(incident, node, packet.timeUs),
+    ...askTable(incident, node),
+  ]);
 }
 
 /** A packet that a node sends the wrong way is only dropped further on. */
@@ -147,23 +152,15 @@ function askWrongTurn(incident: Incident, hop: ConnectionHop, earlier: readonly 
   if (!service) return [];
   if (balancer) {
     const text = `IPVS balances the requests that ${balancer} has forwarded a second time, so they loop`;
-    return [
-      {
-        cause: 'loop',
-        node: from,
-        text,
-        hint: 'let a notify script empty the table of the backup, or set net.ipv4.vs.backup_only=1 and run a sync daemon',
-      },
-    ];
+    const hint =
+      'let a notify script empty the table of the backup, or set net.ipv4.vs.backup_only=1 and run a sync daemon';
+    return [{ cause: 'loop', node: from, text, hint }];
   }
-  if (frame.dst === service.vip && !frame.outer && findFloatingAddress(lab, service.vip)?.segment === frame.segment)
-    return [
-      {
-        cause: 'cloud',
-        node: from,
-        text: `${service.name} forwards by MAC address, but the cloud segment ${frame.segment} delivers ${service.vip} only to its owner`,
-      },
-    ];
+  const isDirectRouting = frame.dst === service.vip && !frame.outer;
+  if (isDirectRouting && findFloatingAddress(lab, service.vip)?.segment === frame.segment) {
+    const text = `${service.name} forwards by MAC address, but the cloud segment ${frame.segment} delivers ${service.vip} only to its owner`;
+    return [{ cause: 'cloud', node: from, text }];
+  }
   return [
     ...incident.findSuspects([from], 'forwarding-method', 'translation'),
     ...askForwardingMethod(incident, from),
@@ -173,7 +170,7 @@ function askWrongTurn(incident: Incident, hop: ConnectionHop, earlier: readonly 
 
 /** Does the server reply from the right address, and to the node that its forwarding mode needs? */
 function askFirstReply(incident: Incident, { frame, from, to }: Hop, balancer: string | undefined): readonly Suspect[] {
-  const { lab, service, target, directors, servers } = incident;
+  const { lab, service, target } = incident;
   if (!target) return [];
   const isDirect = !service || !balancer || modes[service.mode].forwardingPath.replySender === 'real-server';
   if (isDirect && frame.src !== target.vip && (service || !balancer)) return askReplySource(incident, from, frame.src);
@@ -181,41 +178,36 @@ function askFirstReply(incident: Incident, { frame, from, to }: Hop, balancer: s
   if (isDirect) {
     const needsRouter = !lab.nodes.some((node) => node.name === from && findSubnetLink(node, frame.dst));
     const isOnTrack = kind === 'client' || (needsRouter && (kind === 'switch' || kind === 'director'));
-    return isOnTrack ? [] : blameRoute(incident, from, frame.dst);
+    return isOnTrack ? [] : blameRoute(incident, from, frame.dst, frame.src);
   }
-  if (to === balancer)
-    return service.ops
-      ? [
-          {
-            cause: 'scheduling',
-            node: to,
-            text: 'one-packet scheduling keeps no entry to translate the reply with',
-            keywords: ['ops'],
-          },
-        ]
-      : [];
+  if (to === balancer) {
+    const text = 'one-packet scheduling keeps no entry to translate the reply with';
+    return service.ops ? [{ cause: 'scheduling', node: to, text, keywords: ['ops'] }] : [];
+  }
   // A server that is not next to its director needs a router.
   if (!findSubnetLink(getNode(lab, balancer), frame.src) && kind === 'switch') return [];
-  const route = incident.findRoute(from, frame.dst);
+  return askGateway(incident, { frame, from, to }, balancer);
+}
+
+/** Why has a reply missed the director that must translate it? */
+function askGateway(incident: Incident, { frame, from, to }: Hop, balancer: string): readonly Suspect[] {
+  const { lab, target, directors, servers } = incident;
+  const route = incident.findRoute(from, frame.dst, frame.src);
   const gateway = findVrrpInstanceByAddress(lab, / via (\S+)/.exec(route ?? '')?.[1] ?? '');
-  const front = findVrrpInstanceByAddress(lab, service.vip);
-  const alike = [from, ...servers].filter((node) => incident.findRoute(node, frame.dst) === route);
-  const hint = `the responses must pass ${balancer}, which translates them`;
-  if (!gateway || !directors.includes(to))
-    return alike.flatMap((node) => blameRoute(incident, node, frame.dst)).map((one) => ({ ...one, hint }));
+  if (!gateway || !directors.includes(to)) {
+    const alike = servers.filter((node) => node !== from && incident.findRoute(node, frame.dst) === route);
+    const hint = `the responses must pass ${balancer}, which translates them`;
+    return [from, ...alike]
+      .flatMap((node) => blameRoute(incident, node, frame.dst, frame.src))
+      .map((one) => ({ ...one, hint }));
+  }
+  const front = findVrrpInstanceByAddress(lab, target?.vip ?? '');
   const isApart = front && front !== gateway && (front.sync === undefined || front.sync !== gateway.sync);
   const addresses = incident.findSuspects(directors, 'vrrp-address');
   if (!isApart || !incident.isFaulty(to) || addresses.length > 0) return [...addresses, ...askElection(incident)];
   const text = `${gateway.name} has not failed over with ${front.name}, so the real servers reply to the wrong director`;
-  return [
-    {
-      cause: 'vrrp-sync',
-      node: to,
-      text,
-      keywords: ['vrrp_instance', gateway.name],
-      hint: 'put both instances in a vrrp_sync_group',
-    },
-  ];
+  const hint = 'put both instances in a vrrp_sync_group';
+  return [{ cause: 'vrrp-sync', node: to, text, keywords: ['vrrp_instance', gateway.name], hint }];
 }
 
 export function askReplySource({ target }: Incident, node: string, source: string): readonly Suspect[] {

@@ -155,10 +155,10 @@ export class Incident {
   }
 
   /** Returns the route that a node takes to an address, or an empty text. Undefined if its kernel was not asked, or does not decide. */
-  findRoute(node: string, address: string): string | undefined {
+  findRoute(node: string, address: string, source?: string): string | undefined {
     const snapshot = this.snapshots.get(node);
     if (!snapshot || !this.#usesKernel(node)) return undefined;
-    return lookUpRoute(snapshot, address);
+    return lookUpRoute(snapshot, address, source);
   }
 
   /** Returns whether a node gets no answer when it asks for the MAC address of a next hop. */
@@ -174,6 +174,12 @@ export class Incident {
   #usesKernel(name: string): boolean {
     const node = getNode(this.lab, name);
     return getNetworkStack(this.lab, node).addresses && !findMachineSupport(node);
+  }
+
+  /** Describes the drop counters of a node's kernel that are above 0. */
+  describeDrops(node: string): string | undefined {
+    const counters = this.snapshots.get(node)?.drops ?? [];
+    return counters.length > 0 ? `the kernel of ${node} counts dropped packets: ${counters.join(', ')}` : undefined;
   }
 
   /** Returns whether a node's kernel had an address at the time of the failure. */
@@ -206,9 +212,9 @@ export class Incident {
     return this.recording.packets({ startUs: this.recording.stepStartUs });
   }
 
-  /** Returns a director's latest table, even if it is no longer being recorded. */
-  readTable(node: string): ServiceTable | undefined {
-    return this.recording.entries('table').findLast((entry) => entry.node === node)?.table;
+  /** Returns a director's table at a moment, by default its latest, even if it is no longer being recorded. */
+  readTable(node: string, timeUs = Infinity): ServiceTable | undefined {
+    return this.recording.entries('table').findLast((entry) => entry.node === node && entry.timeUs <= timeUs)?.table;
   }
 
   readLog(node: string): readonly string[] {

@@ -31,10 +31,12 @@ export interface NodeSnapshot {
   readonly node: string;
   /** The output of the commands in scenario/snapshot-nodes.ts. */
   readonly output: Readonly<Record<NetworkSection | FilterSection, string>>;
-  /** What `ip route get fibmatch` has printed, by address. */
+  /** What `ip route get fibmatch` has printed, by its arguments: `ADDRESS` or `ADDRESS from SOURCE`. */
   readonly lookups?: Readonly<Record<string, string>>;
   /** The neighbours that have not answered. */
   readonly unresolved?: readonly string[];
+  /** The kernel's drop counters that are above 0, as `NAME COUNT`. */
+  readonly drops?: readonly string[];
   readonly routing?: RoutingState | undefined;
   readonly proxyServers?: readonly ServerState[];
   /** How its configuration differs from the lab file. */
@@ -128,7 +130,7 @@ function* inspectPrograms({ output }: NodeSnapshot): Settings {
     yield [
       'program',
       `${name} ${['0', '143'].includes(code) ? 'is stopped' : `exited with code ${code}`}`,
-      correct(`start ${name}`, `timeout 2 svc start ${name}`, `svc stop ${name}`, 'svc stop', name ?? ''),
+      correct(`start ${name}`, `timeout 2 svc start ${name}`, `svc stop ${name}`, 'stop', name ?? ''),
     ];
 }
 
@@ -633,8 +635,8 @@ function shortenRoute(line: string): string {
 }
 
 /** Returns the route that a node takes to an address, or an empty text. The kernel names only a route that works. */
-export function lookUpRoute({ output, lookups }: NodeSnapshot, destination: string): string {
-  const chosen = lookups?.[destination];
+export function lookUpRoute({ output, lookups }: NodeSnapshot, destination: string, source?: string): string {
+  const chosen = lookups?.[`${destination} from ${source}`] || lookups?.[destination];
   if (chosen && !chosen.includes(` metric ${PLACEHOLDER_METRIC}`)) return shortenRoute(chosen);
   const address = parseAddress(destination);
   const matches = output.routes.split('\n').flatMap((line) => {

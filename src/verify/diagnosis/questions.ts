@@ -37,13 +37,13 @@ function askRoute(incident: Incident, { node, task, packet }: Visit): readonly S
   return [
     ...incident.findSuspects([node], 'link', 'dpvs-network'),
     ...(task === 'forward' ? incident.findSuspects([node], 'forwarding') : []),
-    ...destinations.flatMap((address) => askNextHop(incident, node, address)),
+    ...destinations.flatMap((address) => askNextHop(incident, node, address, packet.src)),
   ];
 }
 
 /** Is there a route to an address, and does its next hop answer? */
-function askNextHop(incident: Incident, node: string, destination: string): readonly Suspect[] {
-  const route = incident.findRoute(node, destination);
+function askNextHop(incident: Incident, node: string, destination: string, source?: string): readonly Suspect[] {
+  const route = incident.findRoute(node, destination, source);
   if (route === undefined) return [];
   const suspect = { cause: 'route', node, destination } as const;
   if (route === '')
@@ -53,7 +53,7 @@ function askNextHop(incident: Incident, node: string, destination: string): read
     ];
   // A network prefix on lo makes all of its addresses local.
   if (/^(blackhole|unreachable|prohibit|local \S+\/)/.test(route))
-    return [...followAnnouncements(incident, destination, node), ...blameRoute(incident, node, destination)];
+    return [...followAnnouncements(incident, destination, node), ...blameRoute(incident, node, destination, source)];
 
   const gateways = route.match(/(?<= via )[\da-f.:]+\b/g) ?? [destination];
   const entries = incident.findSuspects([node], 'neighbour');
@@ -69,11 +69,12 @@ function askNextHop(incident: Incident, node: string, destination: string): read
 }
 
 /** Names the route by which a packet has gone the wrong way. */
-export function blameRoute(incident: Incident, node: string, destination: string): readonly Suspect[] {
-  const route = incident.findRoute(node, destination);
-  return route
-    ? [{ cause: 'route', node, destination, text: `packets to ${destination} take the route "${route}"` }]
-    : [];
+export function blameRoute(incident: Incident, node: string, destination: string, source?: string): readonly Suspect[] {
+  const route = incident.findRoute(node, destination, source);
+  if (!route) return [];
+  const text = `packets to ${destination} take the route "${route}"`;
+  const [, gateway = route.replace(/ .*/, '')] = / via (\S+)/.exec(route) ?? [];
+  return [{ cause: 'route', node, destination, text, keywords: [gateway] }];
 }
 
 /** Why does the node that should have an address not answer for it? */
@@ -91,6 +92,7 @@ export function askOwner(incident: Incident, address: string): readonly Suspect[
   return [
     ...incident.findSuspects(nodes, 'link', 'dpvs-network'),
     ...missing,
+    ...incident.findSuspects(holders, 'arp-ignore').filter(({ text }) => !text.endsWith(' is 0')),
     ...(isFloating && holders.length !== 1 ? askElection(incident) : []),
     ...(isVip && holders.length === 0 ? incident.findSuspects(nodes, 'program') : []),
   ];
@@ -136,9 +138,9 @@ function askListener(incident: Incident, { node, task, packet: { kind, dst, dstP
 }
 
 /** Is there a way back? */
-function askWayBack(incident: Incident, { node, task, packet: { src } }: Visit): readonly Suspect[] {
+function askWayBack(incident: Incident, { node, task, packet: { src, dst } }: Visit): readonly Suspect[] {
   if (task !== 'accept' || src === undefined) return [];
-  const answers = askNextHop(incident, node, src);
+  const answers = askNextHop(incident, node, src, dst);
   const isLearned = / proto (bgp|ospf|bird)/.test(incident.findRoute(node, src) ?? '');
   if (answers.length > 0 || !isLearned || incident.healedFault?.node !== node) return answers;
   const text = `the VIP is announced before the route back to ${src} has been learned`;

@@ -1,5 +1,6 @@
 // Follows a VIP's route from the directors through their sessions, to the first router that lacks it.
 
+import { targetsEntireNode } from '../../cluster/faults/fault.ts';
 import { readRoutingHints } from '../../cluster/provision/routing.ts';
 import { getDomainVips, getNode, getRoutingDomains, hasAddress, isDirector } from '../../core/model/lookup.ts';
 import { listShortestHops } from '../../core/model/routing-graph.ts';
@@ -79,7 +80,7 @@ export function followAnnouncements(incident: Incident, vip: string, router?: st
   const answers = open.flatMap(({ segment, from, to }) => {
     const ends = [describeSpeaker(incident, from, to, segment), describeSpeaker(incident, to, from, segment)] as const;
     if (ends.some(({ state }) => !state)) return [];
-    return isBgp(domain) ? askBgp(incident, vip, ...ends) : askOspf(incident, ...ends);
+    return isBgp(domain) ? askBgp(incident, vip, ...ends) : askOspf(incident, vip, ...ends);
   });
   return [
     ...incident.findSuspects(missing, 'program', 'link', 'routing', 'address'),
@@ -132,7 +133,14 @@ function askBgp(incident: Incident, vip: string, sender: Speaker, receiver: Spea
   const { inbound } = receiver.session;
   if (inbound.count === 0 || (inbound.filter && !receiver.state?.hasRoute))
     return askPolicy(receiver, inbound, `receives the route to ${vip}, but discards it`);
-  return [];
+  if (incident.findRoute(receiver.node, vip) !== '') return [];
+  if (receiver.state?.hasRoute)
+    return [
+      blame(receiver, `${receiver.title} has the route to ${vip}, but does not install it in the kernel`, 'kernel'),
+    ];
+  return [
+    blame(receiver, `${receiver.title} has no valid route to ${vip}, although it accepts the routes of ${sender.node}`),
+  ];
 }
 
 function askPolicy(speaker: Speaker, { filter, refusal }: RoutePolicy, effect: string): readonly Suspect[] {
@@ -166,7 +174,7 @@ function askSession(incident: Incident, own: Speaker, other: Speaker): readonly 
   return [{ ...blame(own, text, 'neighbor', String(session.remoteAs)), repair }];
 }
 
-function askOspf(incident: Incident, sender: Speaker, receiver: Speaker): readonly Suspect[] {
+function askOspf(incident: Incident, vip: string, sender: Speaker, receiver: Speaker): readonly Suspect[] {
   const ends = [sender, receiver];
   // OSPFv3 and static routes have no such interfaces.
   if (!sender.ospf && !receiver.ospf) return [];
@@ -179,13 +187,27 @@ function askOspf(incident: Incident, sender: Speaker, receiver: Speaker): readon
     );
   const mismatches = Object.entries(sender.ospf?.settings ?? {}).flatMap(([name, value]) => {
     const expected = receiver.ospf?.settings[name];
-    const label = name === 'area' ? name : `${name} interval`;
+    const label = { area: 'area', network: 'network type' }[name] ?? `${name} interval`;
     return value === expected
       ? []
       : blame(sender, `the OSPF ${label} is ${value}, but ${receiver.node} has ${expected}`, name);
   });
-  const packet = { kind: 'ospf', dst: '224.0.0.5' } as const;
-  return [...mismatches, ...ends.flatMap(({ node }) => askFilters(incident, { node, task: 'accept', packet }))];
+  if (mismatches.length > 0) return mismatches;
+  if (!sender.ospf?.isAdjacent) {
+    const packet = { kind: 'ospf', dst: '224.0.0.5' } as const;
+    const down = blame(
+      sender,
+      `OSPF has no adjacency with ${receiver.node}, although their areas and timers agree`,
+      'auth',
+    );
+    const settings = incident.findSuspects([sender.node, receiver.node], 'mtu');
+    return [...ends.flatMap(({ node }) => askFilters(incident, { node, task: 'accept', packet })), ...settings, down];
+  }
+  if (!isDirector(incident.lab, sender.node) || incident.findRoute(receiver.node, vip) !== '') return [];
+  const reason = incident.hasAddress(sender.node, vip)
+    ? 'no statement passes that address to OSPF'
+    : 'no interface has that address';
+  return [blame(sender, `OSPF is adjacent to ${receiver.node}, which has no route to ${vip}: ${reason}`, 'ospf')];
 }
 
 /** Does a router that has a route use fewer directors than it could? */
@@ -207,26 +229,34 @@ function askMultipath({ lab }: Incident, domain: RoutingDomain, routes: readonly
 
 /** Why do the routers still use the director that has a fault? Which script should have changed that, and with what result? */
 export function askWithdrawal(incident: Incident): readonly Suspect[] {
-  const { lab, recording, fault, faultChangeUs } = incident;
+  const { lab, recording, fault } = incident;
   if (!fault || !isDirector(lab, fault.node)) return [];
   const { name: node, drain } = getNode(lab, fault.node);
   const routes = getRoutingDomains(lab).flatMap((domain) => getVipRoutes(recording, domain));
   const vip = routes.find(({ directors }) => directors.includes(node))?.vip;
   const settings = incident.findSuspects([node], 'routing');
   if (vip === undefined) return settings;
-  if (fault.kind === 'drain')
-    return [
-      {
-        cause: 'routing',
-        node,
-        text: `the routers still send it traffic after ${drain ? `\`${drain.command}\`` : "lvslab's drain"}`,
-      },
-    ];
-  const lines = recording.logs(node, faultChangeUs).map(({ text }) => text);
+  const suspect = { cause: 'routing', node } as const;
+  if (fault.kind === 'drain') {
+    const command = drain ? `\`${drain.command}\`` : "lvslab's drain";
+    return [{ ...suspect, text: `the routers still send it traffic after ${command}` }];
+  }
+  if (fault.kind === 'kill' && targetsEntireNode(fault)) {
+    const text = `the routers keep the route to ${vip} after a loss of power, until the session's timers expire`;
+    return [...settings, { ...suspect, text, keywords: ['time'], hint: 'shorten those timers, or use BFD' }];
+  }
+  return [...askQuorumCommand(incident, node, vip), ...settings];
+}
+
+/** Has quorum_down run in this step without removing the VIP? */
+export function askQuorumCommand(incident: Incident, node: string, vip: string): readonly Suspect[] {
+  const { lab, recording, healedFault } = incident;
+  const lines = recording.logs(node, recording.stepStartUs).map(({ text }) => text);
   const start = lines.findIndex((line) => line.includes('Lost quorum'));
   const hasCommand = lab.services.some((service) => service.vip === vip && service.quorum?.down);
-  if (start < 0 || !hasCommand) return settings;
   const error = lines.slice(start).find((line) => /Error|RTNETLINK|Cannot find|not found/.test(line));
+  // After the recovery, quorum_up may have added the VIP again.
+  if (start < 0 || !hasCommand || (healedFault && !error)) return [];
   const snapshot = incident.snapshots.get(node);
   const device = snapshot && listAddresses(snapshot).find(({ address }) => address === vip)?.device;
   const text = `quorum_down has run, but ${vip} is still ${device ? `on ${device}` : 'announced'}`;

@@ -3,17 +3,18 @@
 import { listIfObserved } from '../../core/errors/observation-error.ts';
 import { findRoutingDomain, getRoutingDomains } from '../../core/model/lookup.ts';
 import { formatMs } from '../../core/net/duration.ts';
-import { PROGRAMS } from '../../programs/index.ts';
 import { toHops } from '../analysis/hops.ts';
 import type { Cause, Suspect, Symptom } from './causes.ts';
 import { REQUEST_CHECKS } from './clues.ts';
 import { askBrokenConnection, askStuckFlow } from './connections.ts';
 import { askElection, askTrackers } from './election.ts';
 import { askReplySource, followRequest } from './follow-request.ts';
+import { askHealthCheck, askRemoval } from './health-checks.ts';
 import type { Incident } from './incident.ts';
+import { askProxies, askResponders } from './proxies.ts';
 import { askOwner, blameRoute } from './questions.ts';
-import { askHealthCheck, askProxy, askRemoval, askResponders, askTable } from './servers.ts';
 import { askDomain, askHash, askWithdrawal } from './sessions.ts';
+import { askTable, blameEmptyTable } from './table.ts';
 
 /** The checks that read a setting, or see its effect on packets that do arrive, with the kinds of those settings. */
 const MEASURED_SETTINGS: readonly (readonly [checks: RegExp, ...Cause[]])[] = [
@@ -30,27 +31,31 @@ const MEASURED_SETTINGS: readonly (readonly [checks: RegExp, ...Cause[]])[] = [
   [/^nodes\.config/, 'link', 'address', 'duplicate-address', 'dpvs-network', 'program', 'mtu'],
 ];
 
+/** The checks that fail when a table or a proxy has the wrong servers. */
+const SERVER_CHECKS = /^table\.(servers|match|weight)|\.(table|weight|sticky)$|^run$|^proxy\.(?!rule)/;
+
 /** The checks whose own message names the cause. */
 const SELF_EXPLAINING = /^(files|script|program|reboot)\.|^(proxy\.rule|fault\.routes)$/;
 
 /** Returns a failed check as a symptom of the nodes that it names. */
 export function describeFailedCheck({ lab, failure, fault }: Incident): Symptom {
-  const { id, subject, actual, expected, about } = failure;
+  const { subject, actual, expected, about } = failure;
   const words = `${subject} ${actual}`.split(/[^\w-]+/);
   const nodes = lab.nodes
     .map(({ name }) => name)
     .filter((name) => words.includes(name) || about?.nodes?.includes(name));
   const example = about?.moves?.[0] ? `; ${about.moves[0]}` : '';
-  const result = about?.rule === 'limit' ? failure.value : actual;
-  const observation = `${subject}: ${result}${example}${SELF_EXPLAINING.test(id) ? '' : ` (expected: ${expected})`}`;
-  return { nodes: nodes.length === 0 && fault ? [fault.node] : nodes, observation, suspects: [] };
+  const result = (about?.rule === 'limit' && failure.value) || actual;
+  const observation = `${result.startsWith(`${subject}:`) ? '' : `${subject}: `}${result}${example}`;
+  return { nodes: nodes.length === 0 && fault ? [fault.node] : nodes, observation, expected, suspects: [] };
 }
 
-/** Is the outage over the step's limit, but no longer than the timers allow? */
+/** Do the timers themselves explain why the outage is over its limit? */
 function askTimers(incident: Incident): readonly Suspect[] {
   const { directors, failure } = incident;
   const { outageMs = 0, budgetMs = Infinity, errorMs = 0 } = failure.metrics ?? {};
   const budget = incident.findBudget();
+  if (failure.metrics?.['emptyTableMs'] && incident.healedFault) return [blameEmptyTable(incident.healedFault.node)];
   if (!budget || budget.ms === budgetMs || outageMs <= budgetMs || outageMs > budget.ms + errorMs) return [];
   const text = `the timers allow an outage of ${formatMs(budget.ms)} (${budget.description}), but the step's limit is ${formatMs(budgetMs)}`;
   return directors.map((node) => ({ cause: 'expectation', node, text }));
@@ -58,13 +63,8 @@ function askTimers(incident: Incident): readonly Suspect[] {
 
 /** Asks the programs whose state a check has found wrong. */
 function askPrograms(incident: Incident): readonly Suspect[] {
-  const {
-    lab,
-    failure: { id, subject },
-    service,
-    target,
-    instances,
-  } = incident;
+  const { lab, service, target, instances } = incident;
+  const { id, subject } = incident.failure;
   const directors = incident.directors.filter((node) => !incident.isDown(node));
   const servers = service?.realServers.filter(({ node }) => !incident.isFaulty(node)) ?? [];
   const domain = getRoutingDomains(lab).find(({ name }) => name === subject);
@@ -76,24 +76,15 @@ function askPrograms(incident: Incident): readonly Suspect[] {
   if (id === 'health.removed') return directors.flatMap((node) => askRemoval(incident, node));
   if (id.startsWith('health.'))
     return directors.flatMap((node) => servers.flatMap((server) => askHealthCheck(incident, node, server)));
-  if (
-    !REQUEST_CHECKS.test(id) &&
-    !/^table\.(servers|match|weight)|\.(table|weight|sticky)$|^run$|^proxy\.(?!rule)/.test(id)
-  )
-    return [];
+  if (!REQUEST_CHECKS.test(id) && !SERVER_CHECKS.test(id)) return [];
   // The kernel accepts connections for a hung proxy, so no request seems to be lost.
   const isHung = incident.fault?.kind === 'hang';
-  const proxies = lab.nodes.flatMap(({ name: node, programs = [] }) =>
-    PROGRAMS.filter(({ name, role }) => role === 'proxy' && programs.some((one) => one.name === name)).map(
-      ({ name }) => ({ node, program: name }),
-    ),
-  );
   return [
     ...(isHung ? instances.flatMap((vrrp) => askTrackers(incident, vrrp)) : []),
     ...askResponders(incident),
     ...incident.findSuspects(directors, 'other-listener'),
     ...directors.flatMap((node) => askTable(incident, node)),
-    ...proxies.filter(({ node }) => !incident.isDown(node)).flatMap((proxy) => askProxy(incident, proxy)),
+    ...askProxies(incident),
   ];
 }
 
@@ -112,8 +103,7 @@ function followFailure(incident: Incident, check: Symptom): readonly Symptom[] {
   if (SELF_EXPLAINING.test(failure.id)) return [{ ...check, isCause: true }];
   // Most faults lose a few requests, which says nothing about these failures.
   const timers = [...askTimers(incident), ...askStuckFlow(incident)];
-  if (timers.length > 0 || failure.metrics?.['emptyTableMs'] || failure.metrics?.['worstCaseMs'])
-    return [{ ...check, suspects: timers }];
+  if (timers.length > 0 || failure.metrics?.['worstCaseMs']) return [{ ...check, suspects: timers }];
   if (failure.about?.rule === 'connections' || ['fault.connections', 'service.idle'].includes(failure.id))
     return [{ ...check, suspects: [...askWithdrawal(incident), ...askBrokenConnection(incident)] }];
 
@@ -128,7 +118,9 @@ function followFailure(incident: Incident, check: Symptom): readonly Symptom[] {
     /^(vip|arp|nodes|traffic\.errors)/.test(failure.id) ? check.nodes : involved,
     ...causes,
   );
-  const state = { ...check, suspects: [...measured, ...askPrograms(incident), ...askDetour(incident)] };
+  const suspects = [...measured, ...askPrograms(incident), ...askDetour(incident)];
+  // A VIP that moves for no reason also explains the connections that break.
+  const state = { ...check, suspects, isUrgent: failure.id === 'cluster.stable' };
   const request = REQUEST_CHECKS.test(failure.id) ? followRequest(incident) : undefined;
   return request ? [{ ...request, isUrgent: failure.id === 'service.responds' }, state] : [state];
 }

@@ -7,6 +7,7 @@ import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { getRoutingProgram, PROGRAMS } from '../../programs/index.ts';
 import type { Action } from '../actions/action.ts';
+import { isRequestFrame, toHops } from '../analysis/hops.ts';
 import { getVipRoutes } from '../analysis/routes.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { SNAPSHOT_ACTION_NAME } from '../diagnosis/incident.ts';
@@ -86,20 +87,42 @@ async function runEach(testbed: Testbed, { name }: LabNode, commands: readonly s
 }
 
 const MAX_LOOKUPS = 8;
+/** How far back the capture is read for the packets whose routes are looked up. */
+const RECENT_US = 3_000_000;
+
+/** The counters of packets that the kernel has dropped (nstat(8), and snmp_counter.rst of the kernel). */
+const DROP_COUNTERS =
+  'IpInAddrErrors IpExtInNoRoutes IpFragFails TcpExtIPReversePathFilter TcpExtListenDrops TcpExtTCPMinTTLDrop';
+
+/**
+ * Lists the arguments of `ip route get` for a node: the ends of the lab, and both directions of the latest connections
+ * that it has received, since policy routing also looks at the source and the interface.
+ */
+function listLookups({ lab, recording }: Testbed, node: LabNode): readonly string[] {
+  const ends = lab.nodes.filter(({ kind }) => kind === 'client' || kind === 'realserver').flatMap(getNodeAddresses);
+  const addresses = [...new Set([...listServices(lab).map(({ vip }) => vip), ...ends])];
+  const frames = listIfObserved(() => recording.packets({ startUs: recording.nowUs - RECENT_US }));
+  const received = toHops(recording, frames.filter(isRequestFrame)).filter(({ to }) => to === node.name);
+  const flows = received.reverse().flatMap(({ frame: { src, dst, segment } }) => {
+    const link = node.interfaces.find((one) => one.segment === segment)?.name;
+    return [`${dst} from ${src} iif ${link}`, `${src} from ${dst}`];
+  });
+  return [...addresses.slice(0, MAX_LOOKUPS), ...[...new Set(flows)].slice(0, MAX_LOOKUPS)];
+}
 
 /** Asks a node's kernel for its routes and neighbours, its routing daemon for its sessions, and its proxy for its servers. */
 async function queryNode(testbed: Testbed, node: LabNode): Promise<Partial<NodeSnapshot>> {
   const { lab, recording } = testbed;
-  const ends = lab.nodes.filter(({ kind }) => kind === 'client' || kind === 'realserver').flatMap(getNodeAddresses);
-  const addresses = [...new Set([...listServices(lab).map(({ vip }) => vip), ...ends])].slice(0, MAX_LOOKUPS);
+  const lookups = listLookups(testbed, node);
   const programs = listNodePrograms(lab, node);
   const proxy = PROGRAMS.filter((one) => one.role === 'proxy').find(
     ({ name, state }) => state && programs.includes(name),
   )?.state;
-  const [neighbours = '', servers = '', ...routes] = await runEach(testbed, node, [
+  const [neighbours = '', drops = '', servers = '', ...routes] = await runEach(testbed, node, [
     'ip neigh show nud failed nud incomplete',
+    `nstat -as ${DROP_COUNTERS}`,
     proxy?.command ?? '',
-    ...addresses.map((address) => `ip -o route get fibmatch ${address}`),
+    ...lookups.map((lookup) => `ip -o route get fibmatch ${lookup}`),
   ]);
   const domains = getRoutingDomains(lab).filter(({ members, routers }) => [...members, ...routers].includes(node.name));
   const vip = domains
@@ -107,7 +130,8 @@ async function queryNode(testbed: Testbed, node: LabNode): Promise<Partial<NodeS
     .find(({ isExpected }) => !isExpected)?.vip;
   const { query } = getRoutingProgram(node.routing?.program ?? 'frr');
   return {
-    lookups: Object.fromEntries(addresses.map((address, i) => [address, routes[i] ?? ''])),
+    lookups: Object.fromEntries(lookups.map((lookup, i) => [lookup.replace(/ iif .*/, ''), routes[i] ?? ''])),
+    drops: [...drops.matchAll(/^(\w+) +([1-9]\d*)/gm)].map(([, name, count]) => `${name} ${count}`),
     unresolved: neighbours.match(/^\S+/gm) ?? [],
     proxyServers: proxy?.parse(servers) ?? [],
     routing: vip === undefined ? undefined : query.parse(await runEach(testbed, node, query.listCommands(vip)), vip),

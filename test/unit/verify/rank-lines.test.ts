@@ -5,7 +5,6 @@ import { getNode } from '../../../src/core/model/lookup.ts';
 import { createFile } from '../../../src/nodes/base/node-config.ts';
 import { diagnoseStartFailure, toDiagnosis } from '../../../src/verify/diagnosis/diagnose-run.ts';
 import { applyLineChanges, listLineChanges } from '../../../src/verify/diagnosis/line-changes.ts';
-import { listTableScripts } from '../../../src/verify/diagnosis/node-settings.ts';
 import { describeLineChange, rankLineChanges } from '../../../src/verify/diagnosis/rank-lines.ts';
 import { toSearchResult } from '../../../src/verify/scenario/search-causes.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
@@ -108,18 +107,5 @@ it.each([
   const suspects = [{ cause: 'sysctl', node: 'lb1', text: 'a is 0', correction }] as const;
   const symptoms = [{ nodes: ['lb1'], observation: 'A check failed', suspects }];
   const found = toSearchResult(LAB, 0, { candidates: suspects, effect: 'it works', doubt });
-  expect([toDiagnosis(symptoms)?.fix, toDiagnosis(symptoms, found)?.fix]).toEqual(['', fix]);
-});
-
-it('names the commands with which a script writes to the table', () => {
-  const script = {
-    node: 'lb1',
-    role: 'notify',
-    keyword: 'notify',
-    name: 'x',
-    argv: ['/etc/x.conf'],
-    instances: [],
-  } as const;
-  const lab = { ...createLab('#!/bin/sh\nipvsadm -Ln\nipvsadm -C'), scripts: [script] };
-  expect(listTableScripts(lab, getNode(lab, 'lb1'))[0]?.text).toMatch(/table: lb1.conf:3 has `ipvsadm -C`$/);
+  expect([toDiagnosis(LAB, symptoms)?.fix, toDiagnosis(LAB, symptoms, found)?.fix]).toEqual(['', fix]);
 });

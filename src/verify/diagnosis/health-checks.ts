@@ -1,0 +1,140 @@
+// Asks why a director's own connections to a server fail, and why its health checks keep a server that has failed.
+
+import { pinsClientsToDeadServers } from '../../cluster/faults/server-effects.ts';
+import { findEgressLink, findNodeByAddress, getNode, hasAddress } from '../../core/model/lookup.ts';
+import type { RealServer, VirtualService } from '../../core/model/service.ts';
+import { formatEndpoint } from '../../core/net/cidr.ts';
+import type { TcpPacket } from '../../core/net/packet.ts';
+import { MAX_TRANSIT_US, opensFlow, traceRequest } from '../analysis/hops.ts';
+import { getDestinationEndpoint, getSourceEndpoint } from '../analysis/traffic.ts';
+import type { Suspect } from './causes.ts';
+import { askFilters } from './filters.ts';
+import type { Incident } from './incident.ts';
+import { askNode, blameRoute } from './questions.ts';
+
+/** Lists the connections that a director has opened from its own addresses in this step, and whether each was accepted. */
+export function listAttempts(incident: Incident, director: string) {
+  const node = getNode(incident.lab, director);
+  const segments = incident.readStepPackets().filter((p) => p.kind === 'tcp');
+  const accepted = new Set(segments.filter(({ syn, ack }) => syn && ack).map(getDestinationEndpoint));
+  return segments
+    .filter((p) => opensFlow(p) && hasAddress(node, p.src) && p.timeUs < incident.recording.nowUs - MAX_TRANSIT_US)
+    .map((syn) => ({ syn, isAccepted: accepted.has(getSourceEndpoint(syn)) }));
+}
+
+/** Returns the latest connection that a director has opened to a server in vain, or else its latest. */
+function findAttempt(incident: Incident, director: string, server: string, port?: number): TcpPacket | undefined {
+  const attempts = listAttempts(incident, director).filter(
+    ({ syn }) => syn.dst === server && (port === undefined || syn.dstPort === port),
+  );
+  const attempt = attempts.findLast(({ isAccepted }) => !isAccepted) ?? attempts.at(-1);
+  return attempt?.syn;
+}
+
+/** Follows a director's own connection to a server, for a health check or for a client of its proxy. */
+export function followToServer(incident: Incident, director: string, dst: string, dstPort: number): readonly Suspect[] {
+  const { lab, recording } = incident;
+  const attempt = findAttempt(incident, director, dst, dstPort);
+  const last = attempt && traceRequest(recording, attempt).at(-1);
+  if (last?.isReply && last.to === director)
+    return askFilters(incident, { node: director, task: 'accept', packet: last.frame });
+  if (last?.isReply) return blameRoute(incident, last.from, last.frame.dst);
+  const src = findEgressLink(getNode(lab, director), dst)?.addresses[0]?.address;
+  const packet = attempt ?? ({ kind: 'tcp', src, dst, dstPort } as const);
+  const server = findNodeByAddress(lab, dst)?.name;
+  const node = last?.to ?? server;
+  return [
+    ...(last ? [] : askNode(incident, { node: director, task: 'send', packet })),
+    ...(node ? askNode(incident, { node, task: node === server ? 'accept' : 'forward', packet }) : []),
+  ];
+}
+
+/** Why does the health check of a working server fail? */
+export function askHealthCheck(incident: Incident, node: string, server: RealServer): readonly Suspect[] {
+  const { service, failure } = incident;
+  const message = incident
+    .readLog(node)
+    .findLast((line) => line.includes(`[${server.address}]`) && /fail|error|timed out/.test(line));
+  // With alpha, keepalived logs nothing about a server whose health check has never passed.
+  if (!service?.health || (!message && !service.alpha && !failure.id.startsWith('health.'))) return [];
+  const [difference] = incident.findSuspects([node], 'health-check-port');
+  const configuredPort = difference?.setting?.value ?? service.health.port;
+  const port = Number(configuredPort ?? findAttempt(incident, node, server.address)?.dstPort ?? server.port);
+  const usesTcp = ['tcp', 'http', 'ssl'].includes(service.health.probe.kind) || service.protocol === 'tcp';
+
+  const answers = [
+    ...(usesTcp ? followCheck(incident, node, server, port) : incident.findSuspects([server.node], 'program')),
+    ...incident.findSuspects([node], 'health-check', 'health-check-port', 'health-status', 'translation'),
+  ];
+  if (!message) return answers;
+  answers.push(askCheckResponse(incident, node, server.address, port));
+  const evidence = `${node} logged "${message.replace(/^.*? \d{4}: |\.$/g, '').trim()}"`;
+  return answers.map((answer) => ({ ...answer, evidence }));
+}
+
+/** If only the check's port is closed, the check is more likely to be wrong than the server. */
+function followCheck(incident: Incident, node: string, server: RealServer, port: number): readonly Suspect[] {
+  const answers = followToServer(incident, node, server.address, port);
+  if (answers[0]?.cause !== 'listener' || port === server.port) return answers;
+  const text = `health checks use port ${port} (connect_port), where nothing listens`;
+  const repair = { pattern: `(?<=^connect_port |^checkport ?= ?)${port}$`, replacement: String(server.port) };
+  return [{ cause: 'health-check-port', node, text, keywords: ['port', String(port)], repair }];
+}
+
+/** Describes a health check that reaches its server, but does not accept the response. */
+function askCheckResponse(incident: Incident, node: string, address: string, port: number): Suspect {
+  const probe = incident.service?.health?.probe;
+  const text = `the health check of ${formatEndpoint(address, port)} fails`;
+  const suspect = { cause: 'health-check', node, text } as const;
+  if (probe?.kind === 'misc') return { ...suspect, keywords: ['misc_path'] };
+  const status = findLastStatus(incident, node, address, port);
+  if (probe?.kind !== 'http' || status === undefined) return suspect;
+  const isExpected = probe.pages.some((page) => (page.status ?? 200) === status);
+  if (isExpected) return { ...suspect, text: `${text}, although it gets the status ${status}`, keywords: ['digest'] };
+  const keyword = status < 300 ? 'status_code' : 'path ';
+  const repair = status < 300 && { pattern: '^status_code \\d+$', replacement: `status_code ${status}` };
+  return { ...suspect, text: `${text}: it gets the status ${status}`, keywords: [keyword], ...(repair && { repair }) };
+}
+
+/** Returns the status of a server's latest HTTP response to a director. */
+function findLastStatus(incident: Incident, node: string, address: string, port: number): number | undefined {
+  const director = getNode(incident.lab, node);
+  const segments = incident.readStepPackets().filter((p) => p.kind === 'tcp');
+  const responses = segments.filter((p) => p.src === address && p.srcPort === port && hasAddress(director, p.dst));
+  return responses
+    .flatMap(({ payload }) => /^HTTP\/1\.\d (\d{3})/.exec(payload.toString('latin1', 0, 12))?.[1] ?? [])
+    .map(Number)
+    .at(-1);
+}
+
+/** Why does a director keep using a real server that has failed? */
+export function askRemoval(incident: Incident, node: string): readonly Suspect[] {
+  const { service } = incident;
+  const causes = ['program', 'no-health-check', 'failure-handling', 'health-check-port', 'health-check'] as const;
+  const settings = incident.findSuspects([node], ...causes);
+  const server = service?.realServers.find((one) => incident.isFaulty(one.node));
+  const blindSpot = server && service && findBlindSpot(incident, service, server);
+  return blindSpot ? [...settings, { cause: 'no-health-check', node, ...blindSpot }] : settings;
+}
+
+function findBlindSpot(
+  { lab }: Incident,
+  service: VirtualService,
+  { node, address, port, healthChecks }: RealServer,
+): Pick<Suspect, 'text' | 'keywords' | 'hint'> | undefined {
+  const { health } = service;
+  const hint = `check port ${port}, as with TCP_CHECK or HTTP_GET`;
+  if (!health || (lab.sourceMap && healthChecks?.length === 0))
+    return { text: `${node} has no health check, so it stays in the table after it fails`, keywords: [address], hint };
+  if (pinsClientsToDeadServers(lab, service))
+    return {
+      text: `inhibit_on_failure keeps ${node} in the table, and persistence keeps sending its clients there`,
+      keywords: ['inhibit_on_failure'],
+      hint: 'set net.ipv4.vs.expire_quiescent_template=1',
+    };
+  if (health.probe.kind === 'ping')
+    return { text: `the health check only pings ${node}`, keywords: ['PING_CHECK'], hint };
+  if (health.port === undefined || health.port === port) return undefined;
+  const text = `the health check asks port ${health.port} of ${node}, while clients use port ${port}`;
+  return { text, keywords: ['port', String(health.port)], hint };
+}

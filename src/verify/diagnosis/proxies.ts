@@ -1,0 +1,134 @@
+// Asks a proxy about its servers, reads its log, and follows its connections to them.
+
+import { findNodeByAddress, isDirector, parseRealServerKey } from '../../core/model/lookup.ts';
+import type { ServerState } from '../../core/model/proxy.ts';
+import type { BlackBoxService } from '../../core/model/service.ts';
+import { getProgramTitle, PROGRAMS } from '../../programs/index.ts';
+import { findOpenFailures, isFailureOf, listCurrentEvents, listEvents } from '../analysis/logs.ts';
+import { formatStatus } from '../analysis/responses.ts';
+import { getDestinationEndpoint } from '../analysis/traffic.ts';
+import type { Suspect } from './causes.ts';
+import { followToServer, listAttempts } from './health-checks.ts';
+import type { Incident } from './incident.ts';
+
+interface Proxy {
+  readonly node: string;
+  readonly program: string;
+}
+
+/** What do the proxies that should work say about the servers of the failed service? */
+export function askProxies(incident: Incident): readonly Suspect[] {
+  const nodes = incident.lab.nodes.filter(({ name }) => !incident.isDown(name));
+  const proxies = nodes.flatMap(({ name: node, programs = [] }) =>
+    programs
+      .filter((one) => PROGRAMS.some(({ name, role }) => role === 'proxy' && name === one.name))
+      .map(({ name }) => ({ node, program: name })),
+  );
+  return proxies.flatMap((proxy) => {
+    const servers = incident.snapshots.get(proxy.node)?.proxyServers ?? [];
+    return [
+      ...servers.flatMap((server) => askServer(incident, proxy, server)),
+      ...followFailedConnection(incident, proxy),
+      ...askPersistence(incident, proxy),
+      ...askLog(incident, proxy),
+      ...askReload(incident, proxy),
+    ];
+  });
+}
+
+/** Returns whether a node is a server of the failed service. If its servers are unknown, any node may be. */
+function isBackend({ target }: Incident, node: string): boolean {
+  const { backends = [] } = (target ?? {}) as Partial<BlackBoxService>;
+  return backends.length === 0 || backends.includes(node);
+}
+
+function askServer(incident: Incident, { node, program }: Proxy, server: ServerState): readonly Suspect[] {
+  const { backend, name, address = '', port = 0, health, detail } = server;
+  const host = findNodeByAddress(incident.lab, address)?.name ?? '';
+  const suspect = { cause: 'backend', node, keywords: ['server ', name] } as const;
+  if (!isBackend(incident, host)) return [];
+  if (incident.isFaulty(host)) {
+    const text = `${backend}/${name} gets requests after it has failed: no health check applies to a \`server\` without \`check\``;
+    const repair = { pattern: '^server (?!.*\\bcheck\\b).*', replacement: '$& check' };
+    return health === 'unchecked' ? [{ ...suspect, text, repair }] : [];
+  }
+  if (health === 'disabled') return [{ ...suspect, text: `${backend}/${name} is disabled` }];
+  if (health !== 'down') return [];
+  const evidence = `${getProgramTitle(program)} says: "${detail}"`;
+  const failedCheck = { ...suspect, text: `the health check of ${backend}/${name} fails`, evidence };
+  // The server has responded, so the request or the expectation of the check is at fault.
+  if (detail.includes('Layer7')) {
+    const isRejected = /\b[3-5]\d\d\b/.test(detail);
+    return [{ ...failedCheck, keywords: isRejected ? ['http', 'ch', ' /'] : ['http-check expect'] }];
+  }
+  return [...followConnection(incident, node, address, port).map((one) => ({ ...one, evidence })), failedCheck];
+}
+
+/** A closed port is also a property of the line that names it. */
+function followConnection(incident: Incident, node: string, address: string, port: number): readonly Suspect[] {
+  return followToServer(incident, node, address, port).map((answer): Suspect => {
+    if (answer.cause !== 'listener') return answer;
+    const text = `the proxy connects to ${address}, where ${answer.text}`;
+    return { cause: 'backend', node, text, keywords: [address, String(port)] };
+  });
+}
+
+/** Follows the latest connection that the proxy has opened to a working server which has accepted none. */
+function followFailedConnection(incident: Incident, { node }: Proxy): readonly Suspect[] {
+  const attempts = listAttempts(incident, node).filter(({ syn }) => syn.timeUs >= incident.faultChangeUs);
+  const reachable = new Set(
+    attempts.filter(({ isAccepted }) => isAccepted).map(({ syn }) => getDestinationEndpoint(syn)),
+  );
+  const failed = attempts.findLast(({ syn }) => {
+    const host = findNodeByAddress(incident.lab, syn.dst);
+    const isWorkingServer =
+      host?.kind === 'realserver' && isBackend(incident, host.name) && !incident.isFaulty(host.name);
+    return isWorkingServer && !reachable.has(getDestinationEndpoint(syn));
+  });
+  return failed ? followConnection(incident, node, failed.syn.dst, failed.syn.dstPort) : [];
+}
+
+function askPersistence({ lab, fault, failure }: Incident, { node }: Proxy): readonly Suspect[] {
+  const isSet = lab.sourceMap?.files.some(({ lines }) => lines.some((line) => /^\s*option persist\b/.test(line)));
+  if (!fault || !failure.id.endsWith('.sticky') || !isSet) return [];
+  const text = '`option persist` sends the clients that have a cookie to a server that is down';
+  return [
+    { cause: 'backend', node, text, keywords: ['option persist'], hint: 'remove it, or add `option redispatch`' },
+  ];
+}
+
+function askLog(incident: Incident, { node, program }: Proxy): readonly Suspect[] {
+  const title = getProgramTitle(program);
+  const events = listCurrentEvents(program, incident.readLog(node));
+  const moment = incident.healedFault?.node === node ? ' when the traffic returns' : '';
+  const suspect = { cause: 'backend', node } as const;
+  const emptyBackends = findOpenFailures(events, 'backend').map(({ name }) => ({
+    ...suspect,
+    text: `${title}'s backend ${name} has no available server${moment}`,
+  }));
+  const limits = events
+    .filter(({ kind }) => kind === 'overloaded')
+    .map(({ message }) => ({ ...suspect, text: `${title} has run out of connections: "${message}"` }));
+  // A fault always ends some requests.
+  const abort = incident.faultChangeUs === 0 ? events.findLast(({ kind }) => kind === 'aborted') : undefined;
+  const aborts = abort ? [{ ...suspect, text: `${title} ${abort.message}`, keywords: [abort.name ?? ''] }] : [];
+  return [...emptyBackends, ...limits, ...aborts];
+}
+
+/** A new worker that logs a server as down had it up before. */
+function askReload({ lab, recording, fault, faultChangeUs }: Incident, { node, program }: Proxy): readonly Suspect[] {
+  const server = recording.faultsAt().find((one) => !isDirector(lab, one.node))?.node;
+  if (server === undefined || fault?.kind !== 'reload') return [];
+  const lines = recording.logs(node, faultChangeUs).map(({ text }) => text);
+  const text = `the new worker starts with ${server} up, because it has no saved state (load-server-state-from-file)`;
+  return listEvents(program, lines).some(isFailureOf('server')) ? [{ cause: 'backend', node, text }] : [];
+}
+
+/** Which server has responded with an error, while others work? */
+export function askResponders({ failure, target }: Incident): readonly Suspect[] {
+  return Object.entries(failure.about?.errorStatuses ?? {}).map(([server, status]) => ({
+    cause: 'backend',
+    node: parseRealServerKey(server).node,
+    text: `the server responds with ${target ? formatStatus(target, status) : status}, and no health check takes it out of service`,
+  }));
+}

@@ -1,0 +1,100 @@
+// Asks a director's IPVS table whether it has the service, its real servers and their forwarding method.
+
+import { getForwardingMode, getNode } from '../../core/model/lookup.ts';
+import type { RealServer } from '../../core/model/service.ts';
+import { formatEndpoint, isInNetwork } from '../../core/net/cidr.ts';
+import { getDriver } from '../../programs/drivers/index.ts';
+import { findRealServerRow, findTableEntry } from '../../programs/drivers/table-entry.ts';
+import type { Suspect } from './causes.ts';
+import { askHealthCheck, askRemoval } from './health-checks.ts';
+import type { Incident } from './incident.ts';
+import { askQuorumCommand } from './sessions.ts';
+
+/** Does the table have the service and its real servers? If not, what do the health checks say? */
+export function askTable(incident: Incident, node: string): readonly Suspect[] {
+  const { service } = incident;
+  if (!service) return [];
+  const configured = incident.findSuspects([node], 'service', 'program');
+  const table = incident.readTable(node);
+  if (!table || !incident.snapshots.has(node)) return configured;
+  const entry = findTableEntry(table, service)?.entry;
+  const blame = (text: string, ...keywords: readonly string[]): Suspect => ({ cause: 'service', node, text, keywords });
+  if (!entry && service.suspends === 'table') return configured;
+  if (!entry)
+    return [...configured, blame(`the table has no virtual server ${formatEndpoint(service.vip, service.port)}`)];
+
+  const askAbsentServer = (server: RealServer): readonly Suspect[] => {
+    const endpoint = formatEndpoint(server.address, server.port);
+    const hasPortZero = entry.realServers.some(({ address, port }) => address === server.address && port === 0);
+    if (hasPortZero && !service.entry) {
+      const hint = `give it its port, as in \`-r ${endpoint}\``;
+      return [{ ...blame(`the real server ${server.address} has port 0`, server.address), hint }];
+    }
+    const absence = blame(`the table has no real server ${endpoint} with a weight above 0`, server.address);
+    return [...askHealthCheck(incident, node, server), ...configured, absence];
+  };
+  const working = service.realServers.filter((server) => !incident.isFaulty(server.node));
+  const absent = working.filter((server) => server.weight > 0 && !findRealServerRow(entry, server)?.weight);
+  const answers = [...askMark(incident, node), ...absent.flatMap(askAbsentServer)];
+  if (working.length > 0 && working.every(({ weight }) => weight === 0)) {
+    const repair = { pattern: '^weight 0$', replacement: 'weight 1' };
+    answers.push({ ...blame('every real server has weight 0', 'w', ' 0'), repair });
+  }
+  const hasDeadServer = service.realServers.some((one) => !working.includes(one) && findRealServerRow(entry, one));
+  if (hasDeadServer || working.length === 0) answers.push(...askRemoval(incident, node));
+  return [...answers, ...incident.findSuspects([node], 'translation')];
+}
+
+/** Was the table still empty when a request arrived, although it has its real servers by now? */
+export function askEarlierTable(incident: Incident, node: string, timeUs: number | undefined): readonly Suspect[] {
+  const { service, healedFault } = incident;
+  if (!service || healedFault?.node !== node) return [];
+  const hasServer = (atUs?: number) => {
+    const table = incident.readTable(node, atUs);
+    return table && findTableEntry(table, service)?.entry.realServers.some(({ weight }) => weight > 0);
+  };
+  if (hasServer(timeUs) || !hasServer()) return [];
+  return [...askQuorumCommand(incident, node, service.vip), blameEmptyTable(node)];
+}
+
+export function blameEmptyTable(node: string): Suspect {
+  const text =
+    'the traffic returns while the table is empty, because the health checks have not yet restored a real server';
+  const hint = 'delay the return until then, as with preempt_delay or quorum_up';
+  return { cause: 'service', node, text, keywords: ['delay_loop'], hint };
+}
+
+/** Does a rule give the requests the mark of their service? */
+function askMark({ snapshots, service }: Incident, node: string): readonly Suspect[] {
+  const output = snapshots.get(node)?.output;
+  if (!output || service?.entry?.kind !== 'mark') return [];
+  const { vip, port } = service;
+  const { mark } = service.entry;
+  const setsMark = new RegExp(`mark (set )?(${mark}|0x0*${mark.toString(16)})\\b`);
+  const rules = [output.filters, output.iptables || output.nftables]
+    .join('\n')
+    .split('\n')
+    .filter((line) => setsMark.test(line));
+  const covers = (rule: string) => {
+    const ports = /dports? \{? ?([\d, ]+)[} ]/.exec(rule)?.[1]?.split(',').map(Number) ?? [port];
+    return ports.includes(port) && isInNetwork(vip, / -d (\S+)/.exec(rule)?.[1] ?? `${vip}/0`);
+  };
+  if (rules.some(covers)) return [];
+  const text = `no firewall rule or tc filter sets mark ${mark} for ${formatEndpoint(vip, port)}`;
+  return [{ cause: 'mark', node, text, keywords: ['mark'] }];
+}
+
+/** Finds the real servers that have the wrong forwarding method in a director's table. */
+export function askForwardingMethod(incident: Incident, node: string): readonly Suspect[] {
+  const { lab, service } = incident;
+  const table = incident.readTable(node);
+  const entry = table && service && findTableEntry(table, service)?.entry;
+  if (!entry) return [];
+  const driver = getDriver(getNode(lab, node));
+  return service.realServers.flatMap((server): Suspect[] => {
+    const expected = driver.getExpectedEntry({ ...service, mode: getForwardingMode(service, server) }).forward;
+    const actual = findRealServerRow(entry, server)?.forward ?? expected;
+    const text = `the table forwards to ${server.address} with ${actual} instead of ${expected} (lb_kind)`;
+    return actual === expected ? [] : [{ cause: 'forwarding-method', node, text }];
+  });
+}
