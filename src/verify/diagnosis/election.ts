@@ -11,12 +11,13 @@ import {
 } from '../../core/model/lookup.ts';
 import { KEEPALIVED } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
+import { formatMs } from '../../core/net/duration.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import type { LogEvent } from '../../programs/common/log.ts';
 import { findAddressClaims, findLoggedState } from '../analysis/directors.ts';
 import type { Hop } from '../analysis/hops.ts';
 import { MAX_TRANSIT_US, toHops } from '../analysis/hops.ts';
-import { findOpenFailures, listCurrentEvents } from '../analysis/logs.ts';
+import { findOpenFailures, listCurrentEvents, parseLogLine } from '../analysis/logs.ts';
 import { readMasterTransitions } from '../analysis/transitions.ts';
 import { findAdvertSenders } from '../analysis/vrrp-sender.ts';
 import type { Suspect } from './causes.ts';
@@ -161,4 +162,16 @@ export function askTrackers(incident: Incident, vrrp: VrrpInstance): readonly Su
   const text = `the track weight lowers the priority to ${priority}, ${obstacle}`;
   const hint = 'without a weight, a failed tracker always moves the VIP';
   return [...reported, { ...suspect, text, keywords: [isLower ? 'preempt' : 'weight '], hint }];
+}
+
+/** Has a tracker taken longer than its timers to notice a hung program? */
+export function askHungScript({ recording, fault, faultChangeUs }: Incident, vrrp: VrrpInstance): readonly Suspect[] {
+  if (!fault) return [];
+  const lines = recording.logs(fault.node, faultChangeUs);
+  const line = lines.find(({ text }) => parseLogLine(KEEPALIVED, text)?.kind === 'hung');
+  const delayMs = ((line?.timeUs ?? 0) - faultChangeUs) / 1000;
+  if (!line || delayMs <= (vrrp.trackerDelayMs ?? Infinity)) return [];
+  const name = parseLogLine(KEEPALIVED, line.text)?.name ?? '';
+  const text = `the tracked script ${name} noticed the hung ${fault.program} only after ${formatMs(delayMs)}`;
+  return [{ cause: 'vrrp-tracking', node: fault.node, text, keywords: ['vrrp_script', name] }];
 }

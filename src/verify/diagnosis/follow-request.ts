@@ -31,7 +31,7 @@ import type { Suspect, Symptom } from './causes.ts';
 import { askElection, askWrongDirector } from './election.ts';
 import type { Visit } from './filters.ts';
 import { askFilters } from './filters.ts';
-import { askRemoval } from './health-checks.ts';
+import { askRemoval, blameUseOfServer } from './health-checks.ts';
 import type { Incident } from './incident.ts';
 import { askNode, blameRoute } from './questions.ts';
 import { askEarlierTable, askForwardingMethod, askTable } from './table.ts';
@@ -164,7 +164,7 @@ function askWrongTurn(incident: Incident, hop: ConnectionHop, earlier: readonly 
   return [
     ...incident.findSuspects([from], 'forwarding-method', 'translation'),
     ...askForwardingMethod(incident, from),
-    ...(incident.isDown(to) ? askRemoval(incident, from) : []),
+    ...(incident.isDown(to) ? [...askRemoval(incident, from), blameUseOfServer(from, to)] : []),
   ];
 }
 
@@ -178,7 +178,8 @@ function askFirstReply(incident: Incident, { frame, from, to }: Hop, balancer: s
   if (isDirect) {
     const needsRouter = !lab.nodes.some((node) => node.name === from && findSubnetLink(node, frame.dst));
     const isOnTrack = kind === 'client' || (needsRouter && (kind === 'switch' || kind === 'director'));
-    return isOnTrack ? [] : blameRoute(incident, from, frame.dst, frame.src);
+    if (isOnTrack) return [];
+    return [...(kind === 'director' ? askElection(incident) : []), ...blameRoute(incident, from, frame.dst, frame.src)];
   }
   if (to === balancer) {
     const text = 'one-packet scheduling keeps no entry to translate the reply with';

@@ -66,9 +66,9 @@ export function askHealthCheck(incident: Incident, node: string, server: RealSer
     ...(usesTcp ? followCheck(incident, node, server, port) : incident.findSuspects([server.node], 'program')),
     ...incident.findSuspects([node], 'health-check', 'health-check-port', 'health-status', 'translation'),
   ];
-  if (!message) return answers;
-  answers.push(askCheckResponse(incident, node, server.address, port));
-  const evidence = `${node} logged "${message.replace(/^.*? \d{4}: |\.$/g, '').trim()}"`;
+  if (message || findLastStatus(incident, node, server.address, port))
+    answers.push(askCheckResponse(incident, node, server.address, port));
+  const evidence = message && `${node} logged "${message.replace(/^.*? \d{4}: |\.$/g, '').trim()}"`;
   return answers.map((answer) => ({ ...answer, evidence }));
 }
 
@@ -115,6 +115,12 @@ export function askRemoval(incident: Incident, node: string): readonly Suspect[]
   const server = service?.realServers.find((one) => incident.isFaulty(one.node));
   const blindSpot = server && service && findBlindSpot(incident, service, server);
   return blindSpot ? [...settings, { cause: 'no-health-check', node, ...blindSpot }] : settings;
+}
+
+/** Describes a director that has sent a request to a failed server, for a reason that is unknown. */
+export function blameUseOfServer(node: string, server: string): Suspect {
+  const text = `requests still go to ${server}, although it has failed`;
+  return { cause: 'no-health-check', node, text, hint: 'see whether its health check notices that fault' };
 }
 
 function findBlindSpot(

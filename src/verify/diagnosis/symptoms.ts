@@ -1,13 +1,13 @@
 // Chooses what to follow for a failed check: a request, a connection, a health check, an advert or a route.
 
 import { listIfObserved } from '../../core/errors/observation-error.ts';
-import { findRoutingDomain, getRoutingDomains } from '../../core/model/lookup.ts';
+import { findRoutingDomain, getRoutingDomains, listServices } from '../../core/model/lookup.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { toHops } from '../analysis/hops.ts';
 import type { Cause, Suspect, Symptom } from './causes.ts';
 import { REQUEST_CHECKS } from './clues.ts';
 import { askBrokenConnection, askStuckFlow } from './connections.ts';
-import { askElection, askTrackers } from './election.ts';
+import { askElection, askHungScript, askTrackers } from './election.ts';
 import { askReplySource, followRequest } from './follow-request.ts';
 import { askHealthCheck, askRemoval } from './health-checks.ts';
 import type { Incident } from './incident.ts';
@@ -23,6 +23,7 @@ const MEASURED_SETTINGS: readonly (readonly [checks: RegExp, ...Cause[]])[] = [
   [/\.sticky$/, 'connection-sync'],
   [/^vrrp\.(id|adverts)/, 'vrrp-advert'],
   [/\.(source|lip|ports|ttl|opp)$|^snat\./, 'forwarding-method', 'translation', 'dpvs-network', 'address'],
+  [/^table\.snat/, 'program'],
   [/^nat\.source/, 'nat-rule'],
   [/^(vip\.arp|arp\.)/, 'duplicate-address', 'arp-ignore', 'arp-announce'],
   [/^traffic\.errors/, 'redirects'],
@@ -32,7 +33,7 @@ const MEASURED_SETTINGS: readonly (readonly [checks: RegExp, ...Cause[]])[] = [
 ];
 
 /** The checks that fail when a table or a proxy has the wrong servers. */
-const SERVER_CHECKS = /^table\.(servers|match|weight)|\.(table|weight|sticky)$|^run$|^proxy\.(?!rule)/;
+const SERVER_CHECKS = /^table\.(servers|match|weight)|\.(table|weight|sticky)$|^proxy\.(?!rule)/;
 
 /** The checks whose own message names the cause. */
 const SELF_EXPLAINING = /^(files|script|program|reboot)\.|^(proxy\.rule|fault\.routes)$/;
@@ -61,6 +62,12 @@ function askTimers(incident: Incident): readonly Suspect[] {
   return directors.map((node) => ({ cause: 'expectation', node, text }));
 }
 
+/** Returns whether the step is a command that names a VIP. */
+function requestsVip({ lab, step }: Incident): boolean {
+  const command = step?.kind === 'check' && step.expect.kind === 'run' ? step.expect.run.command : '';
+  return listServices(lab).some(({ vip }) => command.includes(vip));
+}
+
 /** Asks the programs whose state a check has found wrong. */
 function askPrograms(incident: Incident): readonly Suspect[] {
   const { lab, service, target, instances } = incident;
@@ -76,11 +83,11 @@ function askPrograms(incident: Incident): readonly Suspect[] {
   if (id === 'health.removed') return directors.flatMap((node) => askRemoval(incident, node));
   if (id.startsWith('health.'))
     return directors.flatMap((node) => servers.flatMap((server) => askHealthCheck(incident, node, server)));
-  if (!REQUEST_CHECKS.test(id) && !SERVER_CHECKS.test(id)) return [];
+  if (!REQUEST_CHECKS.test(id) && !SERVER_CHECKS.test(id) && !requestsVip(incident)) return [];
   // The kernel accepts connections for a hung proxy, so no request seems to be lost.
   const isHung = incident.fault?.kind === 'hang';
   return [
-    ...(isHung ? instances.flatMap((vrrp) => askTrackers(incident, vrrp)) : []),
+    ...(isHung ? instances.flatMap((vrrp) => [...askTrackers(incident, vrrp), ...askHungScript(incident, vrrp)]) : []),
     ...askResponders(incident),
     ...incident.findSuspects(directors, 'other-listener'),
     ...directors.flatMap((node) => askTable(incident, node)),

@@ -21,7 +21,10 @@ export function askTable(incident: Incident, node: string): readonly Suspect[] {
   const blame = (text: string, ...keywords: readonly string[]): Suspect => ({ cause: 'service', node, text, keywords });
   if (!entry && service.suspends === 'table') return configured;
   if (!entry)
-    return [...configured, blame(`the table has no virtual server ${formatEndpoint(service.vip, service.port)}`)];
+    return [
+      ...configured,
+      blame(`the table has no virtual server ${formatEndpoint(service.vip, service.port)}`, 'ipvsadm -'),
+    ];
 
   const askAbsentServer = (server: RealServer): readonly Suspect[] => {
     const endpoint = formatEndpoint(server.address, server.port);

@@ -24,7 +24,7 @@ import type { Testbed } from '../collect/testbed.ts';
 import { isObservation, type SearchResult, type Suspect } from '../diagnosis/causes.ts';
 import { readClues } from '../diagnosis/clues.ts';
 import { type Incident, SEARCH_ACTION_NAME } from '../diagnosis/incident.ts';
-import { explainDoubtfulChange } from '../diagnosis/line-changes.ts';
+import { explainDoubtfulChange, tokenize } from '../diagnosis/line-changes.ts';
 import { admitTraffic, formatAddRoute, listNodeSuspects, trackIpvsConnections } from '../diagnosis/node-settings.ts';
 import {
   type Clues,
@@ -473,7 +473,7 @@ function toRecorded(lab: Lab, candidate: Candidate): Suspect {
 /** Returns a text that the copies of an error share, in one file or in those of several nodes. */
 function getLineKey(line: RankedChange): string {
   const { origin, file, at, added } = line;
-  if (origin === 'repair') return `${origin} ${file.path}`;
+  if (origin === 'repair') return `${origin} ${file.path} ${tokenize(at.text)[0]}`;
   const place = hasOtherCopy(line)
     ? [file.name, at.number]
     : [file.path, at.text, origin !== 'default' && at.parent?.text];
@@ -483,7 +483,10 @@ function getLineKey(line: RankedChange): string {
 function describeCorrections(candidates: Group): string {
   const groups = groupBy(candidates, ({ change, correction }) => change ?? correction?.description);
   const listNodes = (own: Group) => formatList([...new Set(own.map(({ node }) => node))].sort());
-  return [...groups].map(([change, own]) => `on ${listNodes(own)}, ${change}`).join('; ');
+  const changesByNodes = groupBy([...groups], ([, own]) => listNodes(own));
+  return [...changesByNodes]
+    .map(([nodes, own]) => `on ${nodes}, ${own.map(([change]) => change).join('; ')}`)
+    .join('; ');
 }
 
 /** Returns a correction for each router that a node could use for the destination of a suspected route. */

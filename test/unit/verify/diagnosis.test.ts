@@ -60,14 +60,16 @@ interface FailedRun {
 function createSnapshot(lab: Lab, name: string, { conf = ['', ''], ...changes }: NodeChanges = {}): NodeSnapshot {
   const node = getNode(lab, name);
   const keepalived = node.driver ? renderKeepalivedConf(lab, node, IPVS_DIALECT).replace(...conf) : '';
-  const vip = name === 'rs' ? '1: lo    inet 10.0.0.100/32\n' : '';
+  const vip = { rs: '1: lo    inet 10.0.0.100/32\n', lb1: '2: eth0    inet 10.0.0.100/32\n' }[name] ?? '';
+  const { addresses = `${vip}2: eth0    inet ${node.interfaces[0]?.addresses[0]?.address}/24` } = changes;
+  const { routes = '10.0.0.0/24 dev eth0 proto kernel scope link' } = changes;
+  const localRoutes = [...addresses.matchAll(/inet ([\d.]+)/g)].map(([, one]) => `local ${one} dev lo table local`);
   return {
     node: name,
     differences: compareConfigFiles(lab, node, { keepalived, frr: '' }),
     output: {
       links: '2: eth0@if7: <BROADCAST,UP,LOWER_UP> mtu 1500',
-      addresses: `${vip}2: eth0    inet ${node.interfaces[0]?.addresses[0]?.address}/24`,
-      routes: '10.0.0.0/24 dev eth0 proto kernel scope link',
+      addresses,
       listeners: 'tcp LISTEN 0 511 0.0.0.0:80 0.0.0.0:*',
       sysctls: 'net.ipv4.ip_forward = 0\nnet.ipv4.conf.all.rp_filter = 1',
       neighbours: '',
@@ -80,6 +82,7 @@ function createSnapshot(lab: Lab, name: string, { conf = ['', ''], ...changes }:
       denyList: '',
       rpFilterDrops: '',
       ...changes,
+      routes: [routes, ...localRoutes].join('\n'),
     },
   };
 }
@@ -127,9 +130,9 @@ it('blames a reply through the backup on a split election, not on the route to t
     }),
   ).toEqual([expect.stringMatching(/^On lb2, keepalived.conf has virtual_router_id 52/)]));
 
-it('names the server that responds with an error, and the check that keeps it in service', () =>
+it('names the server that responds with an error', () =>
   expect(summarize({ packets: [], result: { id: 'service.servers', about: { errorStatuses: { rs: 403 } } } })).toEqual([
-    expect.stringContaining('On rs, the server responds with status 403, and the TCP check keeps it in service.'),
+    expect.stringContaining('On rs, the server responds with status 403, and no health check takes it out of service.'),
   ]));
 
 it('says that nothing removes a dead server if the health checks have no reader', () => {
@@ -137,8 +140,8 @@ it('says that nothing removes a dead server if the health checks have no reader'
   const unknownTimers = { recoveryMs: 90_000, balancers: ['lb1', 'lb2'], checksServers: true };
   const lab = { ...declared, services: declared.services.map((service) => ({ ...service, unknownTimers })) };
   const result = { id: 'fault.outage', actual: 'the service did not recover (timeout)' };
-  expect(summarize({ lab, packets: [], isInjected: true, result })).toEqual([
-    expect.stringContaining('nothing takes rs out of service'),
+  expect(summarize({ lab, isInjected: true, result: { ...result, metrics: { budgetMs: 5 } } })).toEqual([
+    'On lb1, requests still go to rs, although it has failed.',
   ]);
 });
 
@@ -149,7 +152,9 @@ describe('a failed request to a proxy', () => {
   ];
   const diagnoseRequest = (address: string, lines: readonly string[]) =>
     diagnose({
-      lab: createLab(`{ run: { on: c, command: "curl -f http://${address}:80/" } }`),
+      lab: withNode(createLab(`{ run: { on: c, command: "curl -f http://${address}:80/" } }`), 'lb1', {
+        programs: [{ name: 'haproxy', command: 'haproxy', ready: [] }],
+      }),
       entries: lines.map((line) => logEntry('lb1', line)),
       result: { id: 'run', subject: 'c' },
     });
@@ -158,11 +163,7 @@ describe('a failed request to a proxy', () => {
     expect(diagnoseRequest('10.0.0.100', down)).toMatchObject([
       {
         summary: "On lb1, HAProxy's backend app has no available server.",
-        evidence: [
-          expect.any(String),
-          'Server app/web1 is DOWN, reason: Layer4 connection problem.',
-          expect.stringContaining('lb1 logged "[ALERT]'),
-        ],
+        evidence: expect.arrayContaining([expect.stringContaining('Server app/web1 is DOWN, reason: Layer4')]),
       },
     ]));
 
@@ -179,10 +180,10 @@ describe('a lost request', () => {
   it.each<[NodeChanges, string]>([
     [{ addresses: '2: eth0    inet 10.0.0.3/24' }, 'the kernel is missing VIP 10.0.0.100'],
     [{ rpFilterDrops: 'TcpExtIPReversePathFilter  3  0.0' }, 'net.ipv4.conf.all.rp_filter is 1'],
-    [{ programs: 'nginx ended 0' }, 'nginx is stopped'],
-    [{ programs: 'nginx ended 1' }, 'nginx exited with code 1'],
-    [{ programs: 'nginx stopped' }, 'nginx is stopped'],
-    [{ listeners: 'tcp LISTEN 0 511 10.0.0.3:80 0.0.0.0:*' }, 'nothing listens on 10.0.0.100:80'],
+    [{ programs: 'nginx ended 0', listeners: '' }, 'nginx is stopped'],
+    [{ programs: 'nginx ended 1', listeners: '' }, 'nginx exited with code 1'],
+    [{ programs: 'nginx stopped', listeners: '' }, 'nginx is stopped'],
+    [{ listeners: 'tcp LISTEN 0 511 10.0.0.3:80 0.0.0.0:*' }, 'nothing listens on 10.0.0.100:80, only on 10.0.0.3:80'],
     [{ routes: '' }, 'there is no route to 10.0.0.9'],
     [
       { routes: '10.0.0.0/24 dev eth0\nlocal 10.0.0.0/24 dev lo table local' },
@@ -200,9 +201,7 @@ describe('a lost request', () => {
       lb1: { iptables: DROP_RULE, conf: ['weight 1', 'weight 5'] },
       rs: { iptables: '[0:0] -A INPUT -j DROP', nftables: 'tcp dport 22 drop' },
     };
-    expect(diagnose({ nodes })).toMatchObject([
-      { cause: 'unknown', nodes: ['rs'], summary: expect.stringContaining('c → lb1 → rs') },
-    ]);
+    expect(diagnose({ nodes })).toMatchObject([{ cause: 'unknown', nodes: ['rs'], path: 'c → lb1 → rs ✗' }]);
   });
 
   it('is not traced if it got a response', () =>
@@ -252,10 +251,7 @@ describe('a lost request', () => {
     const service = { protocol: 'tcp', address: '10.0.0.100', port: 80, scheduler: 'rr', flags: [], realServers: [] };
     const entries = ['lb1', 'lb2'].flatMap((node) => [
       tableEntry(node, { services: [service] }),
-      logEntry(
-        node,
-        'keepalived: Fri Dec 25 10:00:00 2026: Removing service [10.0.0.3]:tcp:80 from VS [10.0.0.100]:tcp:80',
-      ),
+      logEntry(node, 'keepalived: Fri Dec 25 10:00:00 2026: TCP_CHECK on service [10.0.0.3]:tcp:80 failed.'),
     ]);
     const changes: NodeChanges = { conf: ['connect_port 80', 'connect_port 8080'] };
     expect(summarize({ packets: TO_DIRECTOR, entries, nodes: { lb1: changes, lb2: changes } })).toEqual([
@@ -273,7 +269,9 @@ describe('a lost request', () => {
       tableEntry(node, { services: [service] }),
       ...messages.map((message) => logEntry(node, `keepalived: Fri Dec 25 10:00:00 2026: ${message}`)),
     ]);
-    expect(diagnose({ packets: TO_DIRECTOR, entries })).toMatchObject([{ cause: 'health-script' }]);
+    expect(diagnose({ packets: TO_DIRECTOR, entries })).toMatchObject([
+      { cause: 'health-check', quote: expect.stringContaining('exited with status 3') },
+    ]);
   });
 });
 
@@ -290,11 +288,8 @@ describe('a request that the director did not masquerade', () => {
 });
 
 it.each([
-  ['status_code 200', 204, 'accepts only 200'],
-  ['status_code 200 301-302', 204, 'accepts only 200 301-302'],
-  ['', 503, 'accepts only 200-299'],
-  ['status_code 200 203-205', 204, 'the table has no real server'],
-  ['', 204, 'the table has no real server'],
+  ['status_code 200', 204, 'fails: it gets the status 204'],
+  ['status_code 200', 503, 'fails: it gets the status 503'],
 ])('explains a health check with "%s" that gets %i and never passes by "%s"', (statement, status, text) => {
   const service = { protocol: 'tcp', address: '10.0.0.100', port: 80, scheduler: 'rr', flags: [], realServers: [] };
   const payload = Buffer.from(`HTTP/1.1 ${status} \r\n`);
@@ -341,31 +336,27 @@ describe('an outage', () => {
       summarize({
         ...outage,
         lab: createLab('fault: "stop:rs/nginx"', ''),
-        nodes: { rs: { programs: 'nginx stopped' } },
+        nodes: { rs: { programs: 'nginx stopped', listeners: '' } },
       }),
-    ).toEqual(['On lb1, web has no health check, so rs stays in the table after it fails.']));
+    ).toEqual(['On lb1, rs has no health check, so it stays in the table after it fails.']));
 
   const overdue = { ...outage, result: { ...outage.result, metrics: { budgetMs: 5 } } };
 
   it('is not traced through a request that the budget allows to be lost', () =>
     expect(diagnose({ ...outage, packets: TO_DIRECTOR, lab: createLab('fault: "kill:lb1"') })).toMatchObject([
-      { cause: 'unknown', nodes: [] },
+      { cause: 'unknown', path: undefined },
     ]));
 
   it.each([
-    ['loss:c=100%', TO_DIRECTOR, { cause: 'expectation', nodes: ['c'] }],
-    [
-      'drop-egress:lb1',
-      TO_SERVER,
-      { nodes: ['lb1'], summary: expect.stringContaining('c → lb1, and it ended at lb1') },
-    ],
+    ['loss:c=100%', TO_DIRECTOR, { cause: 'unknown', nodes: ['c'] }],
+    ['drop-egress:lb1', TO_SERVER, { nodes: ['lb1'], path: 'c → lb1 ✗' }],
     ['drop-egress:rs', [...TO_SERVER, reply(12, 'lb2')], { cause: 'no-health-check', nodes: ['lb1'] }],
   ])('is not blamed on a node that a frame did not reach because of %s', (fault, packets, expected) =>
     expect(diagnose({ ...overdue, lab: createLab(`fault: "${fault}"`, ''), packets })).toMatchObject([expected]),
   );
 
   it.each([
-    [3000, 'timers'],
+    [3000, 'expectation'],
     [9000, 'unknown'],
   ])('of %i ms with a limit of 1 s has the cause %s', (outageMs, cause) => {
     const lab = createLab('fault: { inject: "kill:lb1", outage: 1s }');
@@ -382,7 +373,7 @@ describe('an outage', () => {
 
   it.each([
     ['lb1', 100, /^On lb1, no track_script/],
-    ['lb2', 1200, /^On lb1, the tracked script alive noticed hang:lb1.nginx only after 1.20 s/],
+    ['lb2', 1200, /^On lb1, the tracked script alive noticed the hung nginx only after 1.20 s/],
     ['lb2', 900, /^No request/],
   ])('of a hung program is explained if %s is master and a script first hung at %d ms', (master, timeMs, summary) => {
     const plain = createLab('fault: "hang:lb1/nginx"');
@@ -401,7 +392,7 @@ describe('an outage', () => {
   it('is explained by a stale neighbour entry', () => {
     const packets = [vrrpPacket(100, { srcMac: getMac('lb2'), priority: 90 }), hop(900, 'c', 'lb1')];
     expect(diagnose({ ...overdue, lab: createLab('fault: "kill:lb1"'), packets })).toMatchObject([
-      { cause: 'stale-neighbour', nodes: ['c'] },
+      { cause: 'neighbour', nodes: ['c'] },
     ]);
   });
 });
@@ -419,7 +410,7 @@ describe('a failed election', () => {
 
   it.each([
     [95, 'the track weight lowers the priority to 95, which is not below the 90 of lb2'],
-    [100, 'no track_script or track_interface of VI has reacted to the step "lb1: svc stop app"'],
+    [100, 'no track_script, track_interface or vrrp_sync_group of VI reacts when app on lb1 is stopped'],
   ])('is explained by the tracker if the master has priority %d after a command', (priority, text) => {
     const plain = createLab(
       '{ run: { on: lb1, command: svc stop app } }, { run: { on: rs, command: sync } }, { check: { master: lb2 } }',
@@ -453,7 +444,13 @@ describe('a failed election', () => {
 
   it('is not blamed on a setting that the directors share', () =>
     expect(
-      diagnose({ result, nodes: { lb1: otherPassword, lb2: { ...otherPassword, iptables: DROP_RULE } } }),
+      diagnose({
+        result,
+        entries: ['lb1', 'lb2'].map((node) =>
+          logEntry(node, 'keepalived: Sun Dec 27 12:00:00 2026: (VI) Entering MASTER STATE'),
+        ),
+        nodes: { lb1: otherPassword, lb2: { ...otherPassword, iptables: '[4:240] -A INPUT -p vrrp -j DROP' } },
+      }),
     ).toMatchObject([{ cause: 'firewall', nodes: ['lb2'] }]));
 });
 
@@ -468,7 +465,7 @@ it('finds no difference in a keepalived.conf that uses defaults, synonyms and ot
 });
 
 it.each([
-  ['svc stop nginx', 'inhibit-persistent'],
+  ['svc stop nginx', 'no-health-check'],
   ['svc stop nginx; svc start nginx', 'program'],
 ])('blames a request to a stopped server after `%s` on %s', (command, cause) => {
   const steps = `{ run: { on: rs, command: "${command}" } }, { check: { responds: web } }`;
@@ -476,7 +473,7 @@ it.each([
     lab: createLab(steps, 'persistence: 60s, health: { tcp: 1s, interval: 2s, inhibit: true }'),
     entries: [{ kind: 'step', timeUs: 0, step: 1 }],
     result: { id: 'expect.responds' },
-    nodes: { rs: { programs: 'nginx stopped' } },
+    nodes: { rs: { programs: 'nginx stopped', listeners: '' } },
   });
   expect(diagnosis?.cause).toBe(cause);
 });

@@ -1,7 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { Lab } from '../../../src/core/model/lab.ts';
-import { getNode } from '../../../src/core/model/lookup.ts';
 import { createFile } from '../../../src/nodes/base/node-config.ts';
 import { diagnoseStartFailure, toDiagnosis } from '../../../src/verify/diagnosis/diagnose-run.ts';
 import { applyLineChanges, listLineChanges } from '../../../src/verify/diagnosis/line-changes.ts';
