@@ -60,7 +60,14 @@ export interface Dependency {
 
 /** A verdict on a part of the user's files that is reached before the scenario begins. */
 export interface FileFinding {
-  readonly id: 'files.match' | 'files.safe' | 'files.tested' | 'program.running' | 'proxy.rule' | 'script.works';
+  readonly id:
+    | 'files.loaded'
+    | 'files.match'
+    | 'files.safe'
+    | 'files.tested'
+    | 'program.running'
+    | 'proxy.rule'
+    | 'script.works';
   /** What `untested` calls it, such as `tcp 10.0.0.100:80` or `script /etc/keepalived/check.sh`. */
   readonly subject: string;
   readonly verdict: 'passed' | 'failed' | 'inconclusive' | 'warning';

@@ -4,6 +4,8 @@ import { posix } from 'node:path';
 import * as z from 'zod';
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import { getNode } from '../../core/model/lookup.ts';
+import type { Machine } from '../../core/model/machine.ts';
+import { sum } from '../../core/util/lists.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import { findMachineSupport } from '../../programs/drivers/index.ts';
@@ -173,4 +175,21 @@ export function parseUnits({ units = [], enabled = [] }: Sections) {
     const [, name, state, subState] = /^(\S+)\.service +loaded +(\S+) +(\S+)/.exec(line) ?? [];
     return name && !SYSTEM_UNIT.test(name) ? { name, state, subState, isEnabled: enabledNames.includes(name) } : [];
   });
+}
+
+/** Parses the output of `ipvsadm -L --timeout`. */
+export function parseTimeouts(state: Sections): Machine['timeouts'] {
+  const seconds = state['ipvs-timeouts']?.join(' ').match(/\d+/g) ?? [];
+  const [tcpMs, finMs, udpMs] = seconds.map((text) => 1000 * Number(text));
+  return tcpMs && finMs && udpMs ? { tcpMs, finMs, udpMs } : undefined;
+}
+
+/** The units of systemd.time(7) in which systemctl prints such a delay. */
+const TIME_UNITS_MS: Readonly<Record<string, number>> = { us: 0.001, ms: 1, s: 1000, min: 60_000, h: 3_600_000 };
+
+/** Returns how long systemd waits before it restarts a killed service. Undefined if it does not. */
+export function parseRestartDelayMs({ restarts = [] }: Sections, unit: string): number | undefined {
+  const [, ...delay] = restarts.find((line) => line.startsWith(`${unit}.service `))?.split(' ') ?? [];
+  const toMs = (text: string) => Number.parseFloat(text) * (TIME_UNITS_MS[text.replace(/^[\d.]+/, '')] ?? 0);
+  return delay.length > 0 ? sum(delay.map(toMs)) : undefined;
 }

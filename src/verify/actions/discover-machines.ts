@@ -12,12 +12,13 @@ import { hasUnreadNodes, type Machine } from '../../core/model/machine.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { FIRST_EPHEMERAL_PORT } from '../../core/net/ports.ts';
 import { mapStrings } from '../../core/text/escape.ts';
-import { sum } from '../../core/util/lists.ts';
 import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import {
   parseContents,
   parseLinks,
   parseProcesses,
+  parseRestartDelayMs,
+  parseTimeouts,
   parseUnits,
   readMachine,
   type Sections,
@@ -41,23 +42,6 @@ function parseSockets(state: Sections): Machine['sockets'] {
       .filter(({ address }) => !LOCAL_ADDRESS.test(address))
       .map(({ protocol, address, port }) => ({ protocol: protocol === 'udp' ? 'udp' : 'tcp', address, port, unit }));
   });
-}
-
-/** Parses the output of `ipvsadm -L --timeout`. */
-function parseTimeouts(state: Sections): Machine['timeouts'] {
-  const seconds = state['ipvs-timeouts']?.join(' ').match(/\d+/g) ?? [];
-  const [tcpMs, finMs, udpMs] = seconds.map((text) => 1000 * Number(text));
-  return tcpMs && finMs && udpMs ? { tcpMs, finMs, udpMs } : undefined;
-}
-
-/** The units of systemd.time(7) in which systemctl prints such a delay. */
-const TIME_UNITS_MS: Readonly<Record<string, number>> = { us: 0.001, ms: 1, s: 1000, min: 60_000, h: 3_600_000 };
-
-/** Returns how long systemd waits before it restarts a killed service. Undefined if it does not. */
-function parseRestartDelayMs({ restarts = [] }: Sections, unit: string): number | undefined {
-  const [, ...delay] = restarts.find((line) => line.startsWith(`${unit}.service `))?.split(' ') ?? [];
-  const toMs = (text: string) => Number.parseFloat(text) * (TIME_UNITS_MS[text.replace(/^[\d.]+/, '')] ?? 0);
-  return delay.length > 0 ? sum(delay.map(toMs)) : undefined;
 }
 
 /** Lists the configuration files on the command lines of a program's service. */

@@ -29,6 +29,7 @@ import { LabExecutor } from '../../deploy/lab-executor.ts';
 import { acquireTestLock } from '../../deploy/lab-lock.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
 import { bringUp, createTakenDownFailure, takeDown } from '../../deploy/lifecycle.ts';
+import { protectUnloadedEdits } from '../../deploy/machines/unloaded.ts';
 import { inspectDeployment, requireRunningLab } from '../../deploy/observe.ts';
 import { countGuestSlots } from '../../deploy/pool.ts';
 import { getRunningKernels } from '../../deploy/reconcile.ts';
@@ -170,7 +171,7 @@ async function planRun(
     const realTimeReason = toRealTimeReason(error, collectLabSecrets(run.lab));
     emit({
       type: 'note',
-      text: `${run.lab.name}: ${realTimeReason}; testing the lab itself, in real time, which restarts its programs`,
+      text: `${run.lab.name}: ${realTimeReason}; testing the lab itself, in real time, which may restart its programs`,
     });
     return { ...run, clock: 'real', startMs, realTimeReason };
   }
@@ -501,6 +502,7 @@ class LabTest {
     if (hasUnreadNodes(running.lab)) await saveBaseline(executor, 'test', this.#lab);
     collectLabSecrets(this.#lab, this.#evidence.redactor);
     if (hasUnreadNodes(this.#run.lab)) this.#lab = selectDiscoveredSteps(this.#lab, grep);
+    if (this.#createdFabricId === undefined) this.#lab = await protectUnloadedEdits(executor, this.#lab);
     this.#lab = withRunLimits(this.#lab, this.#run);
     this.#saveLab();
   }

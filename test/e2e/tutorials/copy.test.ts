@@ -1,6 +1,7 @@
 /** Tests copies of a NAT director and its server, into which everything was only typed. */
 import { expect, it } from 'vitest';
-import { runLab, runLabOk, spawnLab } from '../../support/cli.ts';
+import type { Report } from '../../../src/verify/results/history.ts';
+import { listProblems, runLab, runLabOk, spawnLab } from '../../support/cli.ts';
 import { setUpTutorial } from '../../support/tutorial.ts';
 
 const LAB = 'typed-copy';
@@ -66,12 +67,24 @@ it.each([
   ['the copy of rs lacks the network namespace own', 'ip netns add own', 'ip netns del own'],
   ['the copy of rs lacks a stopped cron process', 'pkill -STOP -x cron', 'pkill -CONT -x cron'],
   ['the copy of rs lacks /run/own/drained', 'mkdir /run/own; touch /run/own/drained', 'rm -r /run/own'],
-  ['rs has not loaded /etc/nginx/nginx.conf', 'echo >> /etc/nginx/nginx.conf', 'systemctl reload nginx'],
 ])('tests the lab itself if %s', async (reason, change, undo) => {
   await type('rs', change);
   const { stdout } = await runLabOk(['test', LAB, '--grep', 'forwards']);
   await type('rs', undo);
   expect(stdout).toMatch(new RegExp(`cannot test a copy: ${reason}.* in real time`));
+});
+
+it.each(['auto', 'real'])('does not load an edit with --clock %s, and is inconclusive', async (clock) => {
+  await type('rs', 'echo >> /etc/nginx/nginx.conf');
+  const before = await readNodes();
+  const { code, stdout } = await runLab(['test', LAB, '--clock', clock, '--json']);
+  const after = await readNodes();
+  await type('rs', 'systemctl reload nginx');
+  const report = JSON.parse(stdout) as Report;
+  expect(listProblems(report)).toEqual([expect.stringMatching(/^files\.loaded rs:\/etc\/nginx\/nginx\.conf/)]);
+  expect(report.results.filter(({ fault }) => fault)).toEqual([]);
+  expect(after).toEqual(before);
+  expect(code).toBe(3);
 });
 
 it('does not enable a keepalived that was installed with yum', async () => {

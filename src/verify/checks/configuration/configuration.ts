@@ -132,6 +132,7 @@ export function buildKeepalivedChecks(
 }
 
 const FINDING_EXPECTATIONS: Readonly<Record<FileFinding['id'], string>> = {
+  'files.loaded': 'the program has loaded the file since it was last edited',
   'files.match': "the directors' files agree with each other and with the lab file",
   'files.safe': 'the statement does not harm clients outside the lab',
   'files.tested': 'the lab can test it, or `untested` in the lab file names it',
