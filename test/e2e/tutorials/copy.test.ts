@@ -33,7 +33,8 @@ it('names a forgotten gateway, although the server has a default route', async (
 it('reports what a reboot loses, including a module, and fails for that with --strict', async () => {
   await type('rs', 'ip route add default via 10.52.1.1');
   await type('lb', 'modprobe ip_vs_ftp; echo net.ipv4.vs.expire_nodest_conn=1 >> /etc/sysctl.conf; sysctl -p');
-  const { code, stdout } = await runLab(['test', LAB, '--strict', '--grep', 'rebooted']);
+  const { code, stdout } = await runLab(['test', LAB, '--strict', '--grep', 'rebooted', '--json']);
+  const problems = listProblems(JSON.parse(stdout) as Report).join('\n');
   const losses = [
     '`modprobe ip_vs_ftp`',
     'net.ipv4.ip_forward = 1',
@@ -44,9 +45,8 @@ it('reports what a reboot loses, including a module, and fails for that with --s
     '`ip route add default via 10.52.1.1 dev eth0`',
     'nginx (not enabled)',
   ];
-  for (const loss of losses) expect(stdout).toContain(loss);
-  expect(stdout).toMatch(/FAIL reboot\.persists/);
-  expect(stdout).not.toContain('No cause');
+  for (const loss of losses) expect(problems).toContain(loss);
+  expect(problems).toMatch(/^reboot\.persists/);
   expect(code).toBe(1);
 });
 
@@ -57,9 +57,12 @@ it('powers the copies off, and leaves the nodes as they were, also if it is kill
   await new Promise((resolve) => child.stdout?.on('data', (chunk) => /testing a copy/.test(chunk) && resolve(true)));
   child.kill('SIGKILL');
   await done;
-  const { stdout } = await runLabOk(['test', LAB, '--grep', 'lb is killed|rebooted director']);
-  expect(stdout).toMatch(/lb is killed.*lb lost net\.ipv4\.ip_forward/s);
-  expect(stdout).not.toMatch(/ip_vs_ftp|expire_nodest_conn/);
+  const { stdout } = await runLabOk(['test', LAB, '--grep', 'lb is killed|rebooted director', '--json']);
+  const { results } = JSON.parse(stdout) as Report;
+  const lost = results.find(({ id }) => id === 'reboot.persists')?.actual;
+  expect(results.map(({ fault }) => fault?.text)).toContain('kill:lb');
+  expect(lost).toMatch(/lb lost net\.ipv4\.ip_forward/);
+  expect(lost).not.toMatch(/ip_vs_ftp|expire_nodest_conn/);
   expect(await readNodes()).toEqual(before);
 });
 

@@ -1,6 +1,7 @@
 /** Follows the README of examples/ansible. */
 import { cpSync } from 'node:fs';
 import { afterAll, describe, expect, it } from 'vitest';
+import type { Report } from '../../../src/verify/results/history.ts';
 import { HAS_ANSIBLE, runTool } from '../../support/ansible.ts';
 import { defineClockComparison } from '../../support/both-clocks.ts';
 import { runLab, runLabOk } from '../../support/cli.ts';
@@ -25,8 +26,11 @@ describe.skipIf(!HAS_ANSIBLE)('examples/ansible (needs ansible-core and rsync)',
     await runLabOk(['init', LAB, '--blank', '--inventory', 'hosts.ini'], { cwd });
     await runLabOk(['up', LAB], { cwd });
     await runOk('ansible-playbook', '-i', INVENTORY, 'site.yml');
-    const { stdout } = await runLabOk(['test', LAB, '--strict', '--grep', 'when lb1 is killed|rebooted'], { cwd });
-    expect(stdout).toMatch(/lb2 takes over.*pass \S+ a rebooted director.*pass \S+ a rebooted server/s);
+    const flags = ['--strict', '--json', '--grep', 'when lb1 is killed|rebooted'];
+    const { stdout } = await runLabOk(['test', LAB, ...flags], { cwd });
+    const { results } = JSON.parse(stdout) as Report;
+    const passedSteps = results.filter(({ verdict }) => verdict === 'passed').map(({ step }) => step);
+    expect(passedSteps.join('\n')).toMatch(/lb2 takes over.*a rebooted director.*a rebooted server/s);
   });
 
   it('copies files with scp and rsync, and opens no port', async () => {

@@ -1,5 +1,6 @@
 /** Types a Pacemaker pair into two web servers. lvslab has no reader for it, so it is judged by what the client sees. */
 import { expect, it } from 'vitest';
+import type { Report } from '../../../src/verify/results/history.ts';
 import { defineClockComparison } from '../../support/both-clocks.ts';
 import { runLabOk } from '../../support/cli.ts';
 import { setUpTutorial } from '../../support/tutorial.ts';
@@ -41,7 +42,12 @@ const SERVER = `<clone id="servers"><primitive id="nginx" class="systemd" type="
 </primitive></clone>`;
 const PREFERENCE = '<rsc_location id="prefer-lb1" rsc="vip" node="lb1" score="100"/>';
 
-it('measures a failover, and shows the limit for unknown timers', async () => {
+async function testCluster(...flags: readonly string[]): Promise<Report['results']> {
+  const { stdout } = await runLabOk(['test', LAB, '--json', ...flags]);
+  return (JSON.parse(stdout) as Report).results;
+}
+
+it('measures a failover against the limit for unknown timers', async () => {
   const start = `echo '${COROSYNC_CONF}' > /etc/corosync/corosync.conf; systemctl start nginx corosync pacemaker`;
   await Promise.all(Object.keys(ADDRESSES).map((node) => type(node, start)));
   await type(
@@ -53,8 +59,10 @@ it('measures a failover, and shows the limit for unknown timers', async () => {
     timeout 120 sh -c 'until ip address | grep -q 10.49.0.100; do sleep 1; done'`,
   );
   await up({ scenario: [{ fault: 'cut:lb1' }] });
-  const { stdout } = await runLabOk(['test', LAB]);
-  expect(stdout).toMatch(/^pass .*lb1 on lan is cut.* outage .*\(limit 90\.00 s\)/m);
+  const { verdict, metrics = {} } = (await testCluster()).find(({ fault }) => fault) ?? {};
+  const limitMs = (metrics['budgetMs'] ?? 0) + (metrics['toleranceMs'] ?? 0);
+  expect([verdict, limitMs]).toEqual(['passed', 90_000]);
+  expect(metrics['outageMs']).toBeGreaterThan(0);
 });
 
 it.each([
@@ -68,9 +76,10 @@ it.each([
 
 it('reports the services that are not enabled, but not the VIP', async () => {
   await up();
-  const { stdout } = await runLabOk(['test', LAB, '--grep', 'rebooted']);
-  expect(stdout).toMatch(/rebooted director: lb1 and lb2 lost .*pacemaker \(not enabled\)/);
-  expect(stdout).not.toContain('ip address add');
+  const results = await testCluster('--grep', 'rebooted');
+  const lost = results.find(({ id }) => id === 'reboot.persists')?.actual;
+  expect(lost).toMatch(/lb1 and lb2 lost .*pacemaker \(not enabled\)/);
+  expect(lost).not.toContain('ip address add');
 });
 
 it('lets Pacemaker restart nginx, without which a stop of nginx would fail the test', () =>
