@@ -3,9 +3,6 @@ lab: checklist-keepalived
 source: DPVS release checklist, keepalived
 driver: dpvs
 
-lint_ignore:
-  config-mismatch: the steps change the addresses
-
 segments:
   lan: 10.0.0.0/24
   inside: 192.168.100.0/24

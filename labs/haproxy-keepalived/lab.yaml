@@ -25,7 +25,6 @@ vrrp:
     id: 60
     priorities: { lb1: 100, lb2: 90 }
     addresses: [10.60.0.100]
-    # lint_ignore process-tracker: the scenario shows what this misses
     track: [{ script: killall -0 haproxy }]
   # healthy while a request gets a response in time
   BY_REQUEST:

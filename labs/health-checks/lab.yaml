@@ -68,7 +68,6 @@ services:
     protocol: udp
     mode: nat
     reals: { rs1: { weight: 1, port: 80 }, rs2: { weight: 1, port: 80 } }
-    # lint_ignore dead-host-undetected: this lab stops only processes, not hosts
     health: { udp: 1s, interval: 1s }
   quorate:
     vip: 10.0.0.100

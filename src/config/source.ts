@@ -485,8 +485,3 @@ function createOffsetDiagnostic(file: string, text: string, { offset, message }:
   const diagnostic = { file, message, location: { line: precedingLines.length, column, length: 1 }, source };
   return redactDiagnostic(diagnostic, new Redactor().scan([source]));
 }
-
-/** Returns whether a `# guess:` comment marks a part of the topology as inferred, so that it may be incomplete. */
-export function hasGuesses({ lines }: LabSource): boolean {
-  return lines.some((line) => line.includes('# guess:'));
-}

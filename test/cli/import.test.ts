@@ -46,7 +46,7 @@ describe('lab import', () => {
     const yaml = readFileSync(join(folder, 'Mine_1/lab.yaml'), 'utf8');
     expect(yaml).toMatch(/^lab: mine-1$/m);
     expect(yaml.match(/keepalived: .*/g)).toEqual(['keepalived: ../b.conf', 'keepalived: ../a.conf']);
-    expect(yaml).toMatch(/# guess: lb1's address on lan/);
+    expect(yaml).toMatch(/# guess \(address\): lb1's address on lan/);
     expect(readdirSync(join(folder, 'Mine_1'))).toEqual(['lab.yaml']);
     expect((await runLab(['validate', 'Mine_1/lab.yaml'], NO_ENGINE)).code).toBe(0);
   });

@@ -79,9 +79,9 @@ virtual_server 10.0.0.100 80 {
 }
 `;
     writeFileSync(join(folder, 'a.conf'), conf('priority 100'));
-    writeFileSync(join(folder, 'b.conf'), conf('priority 90\n  advert_int 3'));
+    writeFileSync(join(folder, 'b.conf'), conf('priority 90\n  version 3'));
     const { code, stdout } = await runLab(['import', 'a.conf', 'b.conf', '--dir', 'made'], NO_ENGINE);
     expect(code).toBe(0);
-    expect(stdout).toContain('b.conf:5:3 warning advert-interval-mismatch: lb2 sends V adverts every 3.00 s');
+    expect(stdout).toContain('b.conf:5:3 warning adverts-rejected: lb2 has a different version in V');
   });
 });

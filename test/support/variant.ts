@@ -78,7 +78,13 @@ export async function prepareVariant(variant: NamedVariant, parent: string): Pro
   const args = await variant.write(folder);
   // An imported lab file names the schema by its path in this checkout.
   const input = JSON.stringify([args, variant.changes, readFiles(folder)]);
-  const digest = hash(input.replaceAll(folder, '').replaceAll(process.cwd(), ''));
+  // The kind of a guess changes how observations are judged, but not the observations.
+  const digest = hash(
+    input
+      .replaceAll(folder, '')
+      .replaceAll(process.cwd(), '')
+      .replaceAll(/(?<=# guess) \(\w+\)/g, ''),
+  );
   return { ...variant, folder, labName: getLabName(variant), args, digest };
 }
 

@@ -38,10 +38,7 @@ const EXPECTED: Record<string, readonly [code: number, result: RegExp, diagnosis
   'ecmp-hash-hides-director': [1, /^failed fault.outage web: outage [6-9]\.\d+ s/m],
   'ecmp-persistence': [1, /^passed persistence.sticky hashed.*^failed persistence.sticky web/ms, /and then reached/],
   'ecmp-rr-with-sloppy-tcp': [1, /^failed fault.outage web: .* open connections survived.*first break: reset/m],
-  'ecmp-without-sloppy-tcp': [
-    1,
-    /ecmp-sloppy-tcp.*^failed fault.outage web: [^\n]* 0 of 1 open connections survived/ms,
-  ],
+  'ecmp-without-sloppy-tcp': [1, /^failed fault.outage web: [^\n]* 0 of 1 open connections survived/ms],
   'failback-after-health-check': [0, /^passed return.outage web/m],
   'failback-before-proxy': [
     1,

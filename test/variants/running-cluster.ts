@@ -226,8 +226,8 @@ const CASES: readonly Case[] = [
     title: 'a tracker that lacks a program gets a stand-in',
     files: renderTrackedProxy('/opt/etcd/etcdctl endpoint health | grep -q healthy'),
     steps: 'is written',
-    code: 0,
-    output: [/failing-ready_sh is written on lb1/, /script \/opt\/ready\.sh: \/opt\/etcd\/etcdctl does not exist/],
+    code: 3,
+    output: [/failing-ready_sh is written on lb1/, /not tested, because \/opt\/etcd\/etcdctl does not exist/],
   },
   {
     title: 'a stopped proxy is not tested if its tracker is missing',
@@ -259,12 +259,13 @@ const CASES: readonly Case[] = [
     output: [/Diagnosis.*replies from 10\.40\.0\.21 instead of VIP 203\.0\.113\.5; it must bind the VIP/],
   },
   {
-    title: 'a tracker that misspells a command gets none',
+    title: 'a tracker that misspells a command does not pass, and does not end the test early',
     live: true,
-    files: renderTrackedProxy('pidoff haproxy'),
-    steps: 'correctly',
+    files: renderTrackedProxy('pdoiff haproxy'),
+    steps: 'correctly|when lb1 is killed',
+    flags: ['--bail'],
     code: 3,
-    output: [/pidoff does not exist/],
+    output: [/pdoiff does not exist/, /lb2 takes over/],
   },
   {
     title: 'a tracker that asks its own VIP can never succeed',

@@ -14,7 +14,7 @@ import { formatConfigLocation, formatImportWarning, toDisplayPath } from '../../
 import { includesAddress } from '../../programs/keepalived/config-model.ts';
 import { namesProgramFiles } from '../declarations.ts';
 import { getImportFolder } from '../discovery.ts';
-import { isAddressGuess } from '../import/guesses.ts';
+import { listGuesses } from '../import/guesses.ts';
 import { withStickySteps } from './affinity.ts';
 import {
   findBypassedListeners,
@@ -55,13 +55,13 @@ const MAX_CAVEATS = 30;
 
 /** Finds the entries that the lab cannot test and the statements that it cannot read, unless the lab file accepts that. */
 function findUntestable(entries: readonly Definition[], { notes, accepted }: DeriveContext): FileFinding[] {
-  const blocked = entries.flatMap(({ subject, obstacle: text, location }) =>
-    text === undefined ? [] : { subject, text, location },
-  );
-  return uniqueBy([...notes.omissions, ...blocked], ({ subject }) => subject)
+  const blocked = entries.flatMap(({ obstacle: text, ...entry }) => (text === undefined ? [] : { ...entry, text }));
+  const omitted = notes.omissions.map((omission) => ({ ...omission, correction: undefined }));
+  return uniqueBy([...omitted, ...blocked], ({ subject }) => subject)
     .filter(({ subject }) => !accepted.includes(subject))
-    .map(({ subject, text, location }) => {
-      const actual = `${location ? `${formatConfigLocation(location)}: ` : ''}${notes.redact(text)}; to test the rest, add \`untested: ["${subject}"]\` to the lab file`;
+    .map(({ subject, text, location, correction }) => {
+      const advice = correction ?? `to test the rest, add \`untested: ["${subject}"]\` to the lab file`;
+      const actual = `${location ? `${formatConfigLocation(location)}: ` : ''}${notes.redact(text)}; ${advice}`;
       return { id: 'files.tested', subject, verdict: 'inconclusive', actual };
     });
 }
@@ -199,10 +199,9 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
   const sourceMap = hasFiles ? buildSourceMap(tested, context) : undefined;
   // The user has never seen a lab file that was imported on the fly.
   const isGenerated = resolve(source.file).startsWith(getImportFolder());
-  const guesses = source.lines.flatMap((line, i) => {
-    const [, text] = /# guess: (.*)/.exec(line) ?? [];
-    return text === undefined ? [] : `${isGenerated ? '' : `${basename(source.file)}:${i + 1} `}${text}`;
-  });
+  const guesses = listGuesses(source);
+  const formatGuess = ({ line, text }: (typeof guesses)[number]) =>
+    isGenerated ? text : `${basename(source.file)}:${line} ${text}`;
   // Each director's file would repeat what is true of all.
   const warnings = uniqueBy(notes.getWarnings(), ({ text }) => text);
   const listCaveats = (kind: keyof Caveats, first: readonly string[] = []) => {
@@ -236,11 +235,8 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     ...(confounders[0] && { confounders }),
     ...(rateLimitStatus && { rateLimitStatus }),
     caveats: {
-      assumed: listCaveats(
-        'assumed',
-        guesses.filter((text) => !isAddressGuess(text)),
-      ),
-      addresses: listCaveats('addresses', guesses.filter(isAddressGuess)),
+      assumed: listCaveats('assumed', guesses.filter(({ kind }) => kind !== 'address').map(formatGuess)),
+      addresses: listCaveats('addresses', guesses.filter(({ kind }) => kind === 'address').map(formatGuess)),
       replaced: listCaveats('replaced'),
       untested: listCaveats('untested', [...acceptedTexts, ...gaps]),
     },

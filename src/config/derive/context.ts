@@ -12,6 +12,7 @@ import { stripDeviceAlias } from '../../programs/common/statements.ts';
 import type { DeclaredLab, Sections } from '../declarations.ts';
 import type { Host } from '../hosts/host.ts';
 import type { Cluster, ProxyFiles } from '../import/cluster.ts';
+import { GUESS_COMMENT } from '../import/guesses.ts';
 import type { RawEntry } from '../schema/lab.ts';
 import type { LabSource } from '../source.ts';
 
@@ -37,6 +38,8 @@ export interface Definition<Section extends keyof Sections = keyof Sections>
   readonly value?: RawEntry<Section>;
   /** Why the lab cannot test it. */
   readonly obstacle?: string | undefined;
+  /** See `ImportBlocker.correction`. */
+  readonly correction?: string | undefined;
   /** What its servers need. If the model rejects `value`, this takes its place, and `rejection` says why. */
   readonly outline?: RawEntry<Section> | undefined;
   readonly rejection?: string;
@@ -122,7 +125,7 @@ export type Topology = Pick<DeriveContext, 'cluster' | 'nodes' | 'file' | 'machi
 
 /** Returns whether the lab file marks a director's link to a segment as a guess. */
 export function isGuessedLink(source: LabSource, node: string, segment: string): boolean {
-  return source.createDiagnostic(['nodes', node, segment], '').source?.includes('# guess:') === true;
+  return GUESS_COMMENT.test(source.createDiagnostic(['nodes', node, segment], '').source ?? '');
 }
 
 /** Finds a link by its name, or by that of its KNI device. */

@@ -12,6 +12,7 @@ import { type ConfigFolder, type LocalFile, toUserFile } from '../../programs/co
 import { toDisplayPath } from '../../programs/common/notes.ts';
 import { buildLoadCommand, SCRIPT_RUNNER, SCRIPT_RUNNER_PATH } from '../../programs/netfilter/load.ts';
 import { detectFirewallFormat, listIncludes, listRuleHints, type RuleHint } from '../../programs/netfilter/read.ts';
+import { hasGuesses } from '../import/guesses.ts';
 import { type DeriveContext, isGuessedLink } from './context.ts';
 
 /** Finds the files that nft includes, by their paths in the node. It would not complain of a wildcard without matches. */
@@ -100,7 +101,7 @@ export function findFirewallConfounders(lab: Lab, context: DeriveContext): reado
     interfaces.some(({ segment }) => isGuessedLink(context.source, name, segment));
   const isDerived = ({ name }: LabNode) => context.cluster.directors.some((d) => d.name === name && d.derived);
   // An import always names its source. In another lab file, the user has chosen the clients.
-  const isImported = context.source.lines.some((line) => /^source:|# guess:/.test(line));
+  const isImported = context.file.source !== undefined || hasGuesses(context.source);
   const explain = (rule: RuleHint, node: LabNode) => {
     const { action, sources, devices, protocol } = rule;
     const hasPort = rule.ports.some(([first, last]) => ports.some((port) => first <= port && port <= last));

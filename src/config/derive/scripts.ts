@@ -359,12 +359,17 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
 /** Lists stand-ins for the processes and files that keepalived watches itself. */
 function planWatchedItems({ name, config, proxy }: ImportedDirector, context: DeriveContext) {
   const { cluster, notes, proxyProcess = proxy?.program } = context;
-  const items = [...config.trackers.values()]
-    .map((tracker) => ({ ...tracker, instances: listTrackingInstances(tracker, name, cluster) }))
-    .filter(({ instances }) => instances[0]);
-  const processes = items.filter(({ kind, target }) => kind === 'process' && SAFE_NAME.test(target));
+  const items = [...config.trackers.values()].map((tracker) => ({
+    ...tracker,
+    instances: listTrackingInstances(tracker, name, cluster),
+  }));
+  const processes = items.filter(
+    ({ kind, target, instances }) => kind === 'process' && instances.length > 0 && SAFE_NAME.test(target),
+  );
   const files = items.filter(({ kind, target }) => kind === 'file' && SAFE_PATH.test(target));
-  for (const { target, location } of files) notes.replace(location, `whatever writes ${target}, by the scenario`);
+  for (const { target, location, instances } of files)
+    if (instances.length > 0) notes.replace(location, `whatever writes ${target}, by the scenario`);
+    else notes.warn(location, `any value other than 0 in ${target}`);
   if (proxy && processes[0] && !processes.some(({ target }) => target === proxyProcess))
     notes.assume(
       processes[0].location,

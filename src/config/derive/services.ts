@@ -70,6 +70,7 @@ export function deriveVirtualServices(context: DeriveContext): readonly Definiti
       subject,
       location: blocker?.location ?? location,
       obstacle,
+      correction: blocker?.correction,
       value: { ...endpoint, ...settings },
       outline: settings && outlineService({ ...endpoint, ...settings }, context),
       hops: listRealServerHops(context, service),

@@ -23,8 +23,7 @@ import { formatConfigLocation } from '../../programs/common/notes.ts';
 import type { VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
 import { hasWholeDeclarations } from '../declarations.ts';
 import type { ImportedDirector } from '../import/cluster.ts';
-import { FIXED_GATEWAY_GUESS, MARK_GUESS } from '../import/guesses.ts';
-import { hasGuesses } from '../source.ts';
+import { hasGuesses } from '../import/guesses.ts';
 import type { DeriveContext } from './context.ts';
 import { hasStandIn } from './scripts.ts';
 
@@ -137,13 +136,12 @@ function noteSuppliedMarks(directors: readonly LabNode[], { cluster, notes, sour
   const text = `a firewall rule on ${formatList(supplied)} sets mark ${service.mark}`;
   if (directors.some(({ hasFirewall }) => hasFirewall))
     notes.omit(service.location, `it is only lvslab's guess that ${text}; give the rules of every director`);
-  else if (!source.lines.some((line) => line.includes(MARK_GUESS))) notes.assume(service.location, text);
+  else if (!hasGuesses(source, 'mark')) notes.assume(service.location, text);
 }
 
 /** A script may mark other packets than those that the lab has guessed. */
 export function findMarkConfounders(lab: Lab, { source }: DeriveContext): readonly Confounder[] {
-  const isGuessed = source.lines.some((line) => line.includes(MARK_GUESS));
-  if (!isGuessed || !getDirectors(lab).some(({ hasFirewall }) => hasFirewall)) return [];
+  if (!hasGuesses(source, 'mark') || !getDirectors(lab).some(({ hasFirewall }) => hasFirewall)) return [];
   const text =
     "lvslab's guess of the packets that the directors mark; run `lab import`, correct `services` and remove the guess";
   return [{ text }];
@@ -211,9 +209,8 @@ export function findRouteConfounders(lab: Lab, { cluster }: DeriveContext): read
 
 /** A NAT reply must find the director of its connection. With a fixed gateway, that takes masquerading. */
 export function findGatewayConfounders(lab: Lab, { source }: DeriveContext): readonly Confounder[] {
-  const isGuessed = source.lines.some((line) => line.includes(FIXED_GATEWAY_GUESS));
   const mayMasquerade = (node: LabNode) => node.setup ?? (node.hasFirewall && isIpvsSysctlEnabled(node, 'conntrack'));
-  if (!isGuessed || getDirectors(lab).some(mayMasquerade)) return [];
+  if (!hasGuesses(source, 'gateway') || getDirectors(lab).some(mayMasquerade)) return [];
   const text =
     "lvslab's guess that the real servers reply through one director: the files have no gateway address that fails over. If your directors masquerade, run `lab import` and give them their `firewall` and the sysctl net.ipv4.vs.conntrack";
   return [{ text }];

@@ -1,18 +1,34 @@
-// An import marks its guesses with comments in the lab file. Every run recognizes some of them by their words.
+// An import marks its guesses with comments in the lab file: `# guess: TEXT`, or `# guess (KIND): TEXT`.
 
-export const FIXED_GATEWAY_GUESS = "gateway is a director's fixed address, which does not fail over";
+import { escapeToSingleLine } from '../../core/text/escape.ts';
+import type { LabSource } from '../source.ts';
 
-export const MARK_GUESS = 'a firewall rule marks the packets of';
+/**
+ * A guess that a run treats specially: an `address` or subnet where another would do as well, the packets that a firewall
+ * `mark`s, or a `gateway` that does not fail over.
+ */
+type GuessKind = 'address' | 'mark' | 'gateway';
 
-const ADDRESS_GUESSES = [
-  /is unknown; using the free address /,
-  /: inferred from .* alone$/,
-  /addresses on this segment are known$/,
-  /is a link between directors and a router$/,
-  /the client network is unknown/,
-];
+export interface Guess {
+  readonly text: string;
+  readonly kind?: GuessKind | undefined;
+}
 
-/** Returns whether a guess only chooses an address or a subnet, where another would do as well. */
-export function isAddressGuess(text: string): boolean {
-  return ADDRESS_GUESSES.some((pattern) => pattern.test(text));
+export const GUESS_COMMENT = /# guess(?: \((address|mark|gateway)\))?: ?(.*)/;
+
+export function renderGuess(guess: Guess | string): string {
+  const { kind, text }: Guess = typeof guess === 'string' ? { text: guess } : guess;
+  return `# guess${kind ? ` (${kind})` : ''}: ${escapeToSingleLine(text)}`;
+}
+
+export function listGuesses({ lines }: LabSource): readonly (Guess & { readonly line: number })[] {
+  return lines.flatMap((line, i) => {
+    const [, kind, text] = GUESS_COMMENT.exec(line) ?? [];
+    return text === undefined ? [] : { kind: kind as GuessKind | undefined, text, line: i + 1 };
+  });
+}
+
+/** Without `kind`, returns whether any part of the topology is inferred, so that it may be incomplete. */
+export function hasGuesses(source: LabSource, kind?: GuessKind): boolean {
+  return listGuesses(source).some((guess) => kind === undefined || guess.kind === kind);
 }

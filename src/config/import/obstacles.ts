@@ -22,7 +22,11 @@ export function findServiceObstacle(service: VirtualServerConfig, cluster: Clust
   const floating = listServers(service).find(({ address }) => includesAddress(cluster.vips, address));
   const reasons = [
     service.importBlocker ?? findTrafficBlocker(service),
-    hasUnmanagedVip(service, cluster) && 'no VRRP instance manages its address',
+    hasUnmanagedVip(service, cluster) && {
+      location: service.location,
+      text: 'no VRRP instance manages its address',
+      correction: `add ${service.vip.text} to virtual_ipaddress`,
+    },
     floating && `its server ${floating.address.text} is a VIP, and a lab has no server that moves with one`,
     isCrossFamilyTunnel && 'a lab has no tunnel between IPv4 and IPv6',
     isLocalOnlyService(configs, service) &&

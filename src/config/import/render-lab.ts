@@ -11,7 +11,6 @@ import { MODES } from '../../core/model/keywords.ts';
 import { listensOn } from '../../core/model/proxy.ts';
 import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
 import { type Address, formatSubnet, getHostPrefix, subnetContains } from '../../core/net/cidr.ts';
-import { escapeToSingleLine } from '../../core/text/escape.ts';
 import { formatList } from '../../core/text/format.ts';
 import { ImportNotes, type ImportWarning } from '../../programs/common/notes.ts';
 import { includesAddress, type TunnelConfig } from '../../programs/keepalived/config-model.ts';
@@ -23,7 +22,7 @@ import {
   type ImportedDirector,
   type ProxyFiles,
 } from './cluster.ts';
-import { FIXED_GATEWAY_GUESS, MARK_GUESS } from './guesses.ts';
+import { type Guess, renderGuess } from './guesses.ts';
 import { readHostCluster } from './hosts.ts';
 import { findServiceObstacle } from './obstacles.ts';
 import { type ImportRequest, readImportInput } from './read-input.ts';
@@ -54,14 +53,10 @@ const ONE_LINE_STYLE = {
 } as const;
 
 /** Renders `key: value` on one line, below a comment for each guess. */
-function renderEntry(key: string, value: unknown, guesses: readonly string[] = []): readonly string[] {
+function renderEntry(key: string, value: unknown, guesses: readonly (Guess | string)[] = []): readonly string[] {
   if (value === undefined) return [];
   const text = stringify(value, ONE_LINE_STYLE).trim().replaceAll(' ::/0:', ' "::/0":');
   return [...guesses.map(renderGuess), `${key}: ${text}`];
-}
-
-function renderGuess(text: string): string {
-  return `# guess: ${escapeToSingleLine(text)}`;
 }
 
 function renderSection(key: string, lines: readonly string[]): readonly string[] {
@@ -114,10 +109,10 @@ function renderImportedLab(cluster: Cluster, request: ImportRequest, notes: Impo
     renderEntry(s.name, s.subnets.length > 0 ? unwrapSingle(s.subnets.map(formatSubnet)) : 'none', s.guesses),
   );
   const marked = cluster.services.flatMap(({ name, vip, port, protocol, mark }) => {
-    const guess = `${MARK_GUESS} ${describeVirtualServer({ vip, port, protocol })}; give the real rules with --facts`;
+    const text = `a firewall rule marks the packets of ${describeVirtualServer({ vip, port, protocol })}; give the real rules with --facts`;
     const hasRules =
       request.facts !== undefined || request.hasHostFolders || cluster.directors.some(({ firewall }) => firewall?.[0]);
-    const guesses = hasRules ? [] : [guess];
+    const guesses: Guess[] = hasRules ? [] : [{ kind: 'mark', text }];
     return mark === undefined ? [] : renderEntry(name, { vip: vip.text, port, protocol, mark }, guesses);
   });
   const source = request.files.map((file) => basename(file)).join(', ');
@@ -464,7 +459,7 @@ function inferReturnRoutes(server: InferredServer, context: ImportContext) {
   const directReplyMode = usedModes.find((m) => modes[m].forwardingPath.replySender === 'real-server');
   const lips = usedModes.some((m) => modes[m].needsLips) ? [...topology.lips.values()].flat() : [];
   const gateways = new Map<number, Address>();
-  const guesses: string[] = [];
+  const guesses: (Guess | string)[] = [];
   for (const { subnet, address } of server.assignments) {
     if (gateways.has(address.family)) continue;
     const findOnSubnet = (list: readonly AddressAssignment[]) => list.find((a) => a.subnet === subnet)?.address;
@@ -489,7 +484,10 @@ function inferReturnRoutes(server: InferredServer, context: ImportContext) {
       guesses.push(
         failoverGateway || directors.length === 1
           ? `${name}'s default gateway is ${gateway.text}, so that its replies return through the director`
-          : `${name}'s ${FIXED_GATEWAY_GUESS}: no VRRP instance has an address in ${formatSubnet(subnet)}`,
+          : {
+              kind: 'gateway',
+              text: `${name}'s gateway is a director's fixed address, which does not fail over: no VRRP instance has an address in ${formatSubnet(subnet)}`,
+            },
       );
       const otherMode = directReplyMode?.toUpperCase();
       if (otherMode) guesses.push(`${name} serves both NAT and ${otherMode}, so its replies go through the director`);
@@ -514,13 +512,16 @@ function buildInterfaces(assignments: readonly AddressAssignment[]): Record<stri
   );
 }
 
-function describeGuessedAddresses(assignments: readonly AddressAssignment[], owner: string): string[] {
+function describeGuessedAddresses(assignments: readonly AddressAssignment[], owner: string): (Guess | string)[] {
   return assignments
     .filter((a) => a.isGuessed)
     .map(({ segment, subnet, address, isAbsentOnMachine }) =>
       isAbsentOnMachine
         ? `${owner}'s address in ${formatSubnet(subnet)}: ip addr shows none, so the lab assigns ${address.text}; the result does not show that the machine works without it`
-        : `${owner}'s address on ${segment.name} is unknown; using the free address ${address.text}`,
+        : {
+            kind: 'address',
+            text: `${owner}'s address on ${segment.name} is unknown; using the free address ${address.text}`,
+          },
     );
 }
 

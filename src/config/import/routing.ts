@@ -219,7 +219,10 @@ class UplinkBuilder {
     const segment = this.segments.find(isSameLink) ?? this.#addSegment();
     segment.subnets.push(subnet);
     if (uplink.network?.prefix !== subnet.prefix)
-      segment.guesses.push(`${formatSubnet(subnet)} is a link between directors and a router`);
+      segment.guesses.push({
+        kind: 'address',
+        text: `${formatSubnet(subnet)} is a link between directors and a router`,
+      });
     return { segment, subnet };
   }
 

@@ -34,6 +34,7 @@ import {
   listServers,
   resolveHostName,
 } from './cluster.ts';
+import type { Guess } from './guesses.ts';
 import { getCoveringSubnet, listSnatAddresses } from './snat.ts';
 import { findUnusedSubnet, SubnetPlanner } from './subnets.ts';
 
@@ -41,8 +42,8 @@ import { findUnusedSubnet, SubnetPlanner } from './subnets.ts';
 export interface InferredSegment {
   name: string;
   readonly subnets: Subnet[];
-  /** Explanations of anything that was guessed. */
-  readonly guesses: string[];
+  /** One with a `subnet` goes when that subnet is replaced. */
+  readonly guesses: (Guess & { readonly subnet?: Subnet })[];
   /** Maps each director to its device on this segment. */
   readonly devices: Map<string, string>;
 }
@@ -267,7 +268,7 @@ export class Network {
       if (segment.subnets.some(({ address }) => family === 4 || address.family === 6)) continue;
       const used = this.segments.flatMap(({ subnets }) => subnets);
       const reason = `no ${family === 6 ? 'global IPv6 ' : ''}addresses on this segment are known`;
-      this.#replaceSubnets(segment, findUnusedSubnet(family, used), reason);
+      this.#replaceSubnets(segment, findUnusedSubnet(family, used), reason, 'address');
     }
   }
 
@@ -312,18 +313,23 @@ export class Network {
     const reason = stated
       ? subnet.prefix !== prefix && `${label} ${address.text}/${prefix} does not leave room for every node and link`
       : `inferred from ${label} ${address.text} alone`;
-    this.#replaceSubnets(segment, subnet, reason);
+    this.#replaceSubnets(segment, subnet, reason, stated ? undefined : 'address');
     if (!stated) this.#guessed.add(subnet);
   }
 
   /** Adds a subnet in place of those that it contains. With a `reason`, it is a guess. */
-  #replaceSubnets({ subnets, guesses }: InferredSegment, subnet: Subnet, reason: string | false): void {
+  #replaceSubnets(
+    { subnets, guesses }: InferredSegment,
+    subnet: Subnet,
+    reason: string | false,
+    kind?: Guess['kind'],
+  ): void {
     for (const old of subnets.filter((other) => subnetsOverlap(other, subnet))) {
       subnets.splice(subnets.indexOf(old), 1);
-      guesses.splice(0, guesses.length, ...guesses.filter((text) => !text.startsWith(`${formatSubnet(old)}:`)));
+      guesses.splice(0, guesses.length, ...guesses.filter((guess) => guess.subnet !== old));
     }
     subnets.push(subnet);
-    if (reason) guesses.push(`${formatSubnet(subnet)}: ${reason}`);
+    if (reason) guesses.push({ subnet, kind, text: `${formatSubnet(subnet)}: ${reason}` });
   }
 
   /** Joins the guessed subnets of a link into one flat network, if a server lies between them. */
@@ -441,7 +447,7 @@ export class Network {
       ({ address, mode }) => requiresSharedLink(modes[mode].forwardingPath) && this.#findSegment(address) === segment,
     );
     const guess = `the directors have another interface, on the link of ${server?.address.text}; DR does not work if a router is in between`;
-    if (server) segment.guesses.push(guess);
+    if (server) segment.guesses.push({ text: guess });
   }
 
   /**

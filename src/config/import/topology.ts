@@ -41,8 +41,13 @@ function addClientSegment(net: Network) {
   const families = [...new Set([...services.map((s) => s.vip), ...routed].map(({ family }) => family))].sort();
   const denied = services.flatMap(({ dpvs }) => dpvs.deny ?? []);
   const countDenied = (cidr: string) => denied.filter((entry) => isInNetwork(entry.replace(/\/.*/, ''), cidr)).length;
-  const guesses = ['the client network is unknown; assuming that clients are behind a router'];
-  const segment: InferredSegment = { name: 'outside', subnets: [], guesses, devices: new Map() };
+  const text = 'the client network is unknown; assuming that clients are behind a router';
+  const segment: InferredSegment = {
+    name: 'outside',
+    subnets: [],
+    guesses: [{ kind: 'address', text }],
+    devices: new Map(),
+  };
   const client: AddressAssignment[] = [];
   const gateway: AddressAssignment[] = [];
   for (const family of families) {

@@ -182,7 +182,7 @@ export const labFileSchema = mappingSchema('a lab: lab, segments, nodes', {
     replaced: caveatListSchema('The servers, scripts and files that stand-ins replace'),
     untested: caveatListSchema('What the scenario does not cover'),
   })
-    .describe('Printed after every verdict, with the comments that start with `guess:`')
+    .describe('Printed after every verdict, with the `# guess` comments')
     .optional(),
   unconfigured: booleanSchema(
     'The services do not work until you or the scenario set them up, so `lab up` and `lab test` do not require responses at the start',

@@ -76,6 +76,8 @@ export interface FileFinding {
   readonly node?: string;
   /** Set if the lab cannot work as a result, so that the other checks would only repeat this one. */
   readonly isFatal?: true;
+  /** Set if it must not keep a test with `--bail` from running its steps. */
+  readonly isReportedLast?: true;
 }
 
 /** A guess or a stand-in that may cause a failure, which is then inconclusive. */

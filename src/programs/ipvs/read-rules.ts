@@ -620,7 +620,7 @@ function readRealServer(rule: Rule, servicePort: number, notes: ImportNotes): Re
   const { options, location } = rule;
   const endpoint = requireDefined(parseServerEndpoint(rule, servicePort), 'real server');
   const mode = readMode(rule);
-  const text = `${mode.toUpperCase()} does not rewrite ports, so ipvsadm replaces port ${endpoint.declaredPort} with ${endpoint.port} (mapped-port)`;
+  const text = `${mode.toUpperCase()} does not rewrite ports, so ipvsadm replaces port ${endpoint.declaredPort} with ${endpoint.port}`;
   if (![0, endpoint.port].includes(endpoint.declaredPort)) notes.remark(location, text);
   const upper = Number(options['u-threshold'] ?? 0);
   const limit = toConnectionLimit(upper, Number(options['l-threshold'] ?? 0));

@@ -83,6 +83,8 @@ export interface SnatConfig {
 export interface ImportBlocker {
   readonly location: ConfigLocation;
   readonly text: string;
+  /** Set if it is a mistake in the files, which `untested` would only hide. */
+  readonly correction?: string;
 }
 
 // Only keepalived.conf has the following parts, so their readers define and document their fields.

@@ -24,8 +24,7 @@ const KINDS: Readonly<Record<string, Kind>> = {
   SMTP_CHECK: 'smtp',
   // Like a ping, it only shows that the host is up.
   BFD_CHECK: 'ping',
-  // No lab server can pass it, so its kind does not matter.
-  FILE_CHECK: 'tcp',
+  // FILE_CHECK is missing, because it does not test the server. Its file gets a stand-in with 0, which changes no weight.
 };
 
 /** Default retry counts that differ from 1 (keepalived.conf(5)). */
@@ -82,7 +81,7 @@ export function readCheckers(serverBlock: Block, service: CheckerSettings, addre
     const remark =
       'the configuration test of keepalived 2.3.3 does not finish with a `host` block; move its lines up into SMTP_CHECK';
     if (legacy) notes.remark(legacy.location, remark);
-    const blocker = explainUnpassable(keyword, block, addresses);
+    const blocker = explainUnpassable(block, addresses);
     return {
       kind,
       statement,
@@ -124,8 +123,7 @@ function readUrl(block: Block, host: string | undefined) {
 }
 
 /** Returns the reason if no lab server can pass the check. */
-function explainUnpassable(keyword: string, block: Block, addresses: readonly string[]): string | undefined {
-  if (keyword === 'FILE_CHECK') return 'FILE_CHECK: a lab file cannot describe the contents of the tracked file';
+function explainUnpassable(block: Block, addresses: readonly string[]): string | undefined {
   const targets = findStatements(flattenTree(block), 'connect_ip').map(({ tokens }) => tokens[1] ?? '');
   if (targets.some((target) => !addresses.includes(target)))
     return "it connects to an address other than the real servers'";

@@ -5,7 +5,6 @@ import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { isDeepStrictEqual } from 'node:util';
-import { distance } from 'fastest-levenshtein';
 import { listNodePrograms, parseFaultOrThrow } from '../../cluster/faults/enumerate.ts';
 import { classifyCommands } from '../../cluster/script-effects.ts';
 import { withServerPools } from '../../cluster/server-pools.ts';
@@ -98,16 +97,21 @@ interface UnrunnableTracker {
   readonly program: string;
 }
 
-/** Observes the scripts. A tracked one that cannot run gets a stand-in, so that giving it never tests less than leaving it out. */
+/**
+ * Observes the scripts. A tracked one that cannot run gets a stand-in, so that giving it never tests less than leaving it out. It
+ * cannot pass, because the real directors may lack that program too, as when its name is misspelled.
+ */
 async function observeOrReplace(engine: Engine, lab: Lab, options: ObserveOptions): Promise<ScriptObservation> {
   const { unrunnable = [], ...first } = await runRehearsals(engine, lab, options);
   if (unrunnable.length === 0 || first.findings.some(({ verdict }) => verdict === 'failed')) return first;
   const trackers = uniqueBy(unrunnable, ({ script }) => script.name).map(({ script: { name, instances }, program }) => {
     const flagFile = `/run/failing-${basename(name).replaceAll(/\W/g, '_')}`;
+    const subject = `script ${name}`;
+    const actual = `not tested, because ${program} does not exist, so a stand-in ran in its place; correct that name, add the program with \`packages\` or \`files\` on the directors, or add \`untested: ["${subject}"]\` to the lab file`;
     return {
       standIn: { kind: 'tracker', path: name, flagFile } as const,
       dependency: { instances, fault: `write:NODE=${flagFile}`, replacedScript: name },
-      untested: `script ${name}: ${program} does not exist; add it with \`packages\` or \`files\` on the directors`,
+      finding: { id: 'script.works', subject, verdict: 'inconclusive', actual, isReportedLast: true } as const,
     };
   });
   const standIns = trackers.map(({ standIn }) => standIn);
@@ -119,39 +123,22 @@ async function observeOrReplace(engine: Engine, lab: Lab, options: ObserveOption
     ...rest,
     standIns: [...standIns, ...rest.standIns],
     dependencies: [...trackers.map(({ dependency }) => dependency), ...rest.dependencies],
-    untested: [...trackers.map(({ untested }) => untested), ...(rest.untested ?? [])],
+    findings: [...trackers.map(({ finding }) => finding), ...rest.findings],
   };
 }
 
-/** Lists the trackers that fail for lack of a program. One that misspells a command of its director is left out. */
-async function listUnrunnableTrackers(
-  { executor, lab }: Rehearsal,
-  results: readonly ScriptResult[],
-): Promise<readonly UnrunnableTracker[]> {
-  const unrunnable: UnrunnableTracker[] = [];
-  for (const { script, run, defect } of results) {
+/** Lists the trackers that fail for lack of a program. */
+function listUnrunnableTrackers(lab: Lab, results: readonly ScriptResult[]): readonly UnrunnableTracker[] {
+  return results.flatMap(({ script, run, defect }) => {
     const uses = results.filter((other) => other.script.name === script.name);
     const isOnlyTracked = uses.every((use) => use.script.role === 'tracker' && !use.script.isReversed);
     // If it succeeds on another director, the lab lacks nothing.
     const failsEverywhere = uses.every((use) => !use.run.succeeded);
     const isOwnFile = script.name in getNode(lab, script.node).files;
-    if (!isOnlyTracked || !failsEverywhere || !isOwnFile || defect) continue;
+    if (!isOnlyTracked || !failsEverywhere || !isOwnFile || defect) return [];
     const [program] = listMissingPrograms(run, readSource(lab, script, run));
-    if (program !== undefined && !(await isMisspelled(executor, script.node, program)))
-      unrunnable.push({ script, program });
-  }
-  return unrunnable;
-}
-
-/** A shorter name is often one letter away from an unrelated command, as `ncat` is from `cat`. */
-const MIN_MISSPELLED_LENGTH = 5;
-
-async function isMisspelled(executor: LabExecutor, node: string, program: string): Promise<boolean> {
-  const isOnPath = /^((\/usr)?\/s?bin\/)?[^/]+$/.test(program);
-  const name = basename(program);
-  if (!isOnPath || name.length < MIN_MISSPELLED_LENGTH) return false;
-  const commands = await executor.run(node, ['ls', '/usr/bin', '/usr/sbin']);
-  return commands.split('\n').some((command) => distance(name, command) === 1);
+    return program === undefined ? [] : { script, program };
+  });
 }
 
 type RehearsalResult = ScriptObservation & { readonly unrunnable?: readonly UnrunnableTracker[] };
@@ -189,7 +176,7 @@ async function runRehearsals(engine: Engine, lab: Lab, options: ObserveOptions):
           ),
           traces: summarizeRuns(extended, [...results, ...notified]),
           weights: listWeights(results, ownRuns),
-          unrunnable: await listUnrunnableTrackers(rehearsal, results),
+          unrunnable: listUnrunnableTrackers(extended, results),
           untested: [
             ...results
               .filter(({ effects }) => effects.some(({ outcome }) => outcome === 'redundant'))

@@ -42,12 +42,6 @@ services:
 vrrp:
   V: { on: lan, id: 1, priorities: ${priorities}, addresses: [web]${vrrp} }
 ${extra}`;
-const opsLab = (mode: string) => vrrpPairLab().replace('mode: dr', `protocol: udp, ops: true, mode: ${mode}`);
-/** The same pair with a direct link between the directors. */
-const directLinkLab = (vrrp: string) =>
-  vrrpPairLab({ vrrp: `, ${vrrp}`, lb2: ', cable: 10.9.0.2' })
-    .replace('segments: { ', 'segments: { cable: 10.9.0.0/24, ')
-    .replace('lan: 10.0.0.1 ', 'lan: 10.0.0.1, cable: 10.9.0.1 ');
 const trackScript = (weight: number) => `, track: [{ script: "true", weight: ${weight} }]`;
 
 const KEEPALIVED = ', keepalived: ./k.conf';
@@ -62,37 +56,8 @@ ${rest}`,
 });
 const lintCustomConf = (instance: string, rest = '') =>
   lintYaml(vrrpPairLab({ lb2: KEEPALIVED }), customConf(instance, rest));
-/** An IPv6 pair in which one director has a custom keepalived.conf with the given VIP. */
-const ipv6PairLab = (vip: string, mode = 'dr'): [string, Record<string, string>] => [
-  vrrpPairLab({ lb2: KEEPALIVED, service: ', health: { tcp: 1s, interval: 1s }' })
-    .replace('mode: dr', `mode: ${mode}`)
-    .replaceAll('10.0.0.0/24', '"fd00::/64"')
-    .replace(/10\.0\.0\.(\d+)/g, '"fd00::$1"'),
-  {
-    'k.conf': `vrrp_instance V {\n  interface eth0\n  virtual_ipaddress {\n    ${vip}\n  }\n  virtual_router_id 1\n  priority 80\n}`,
-  },
-];
 const virtualServerWith = (keyword: string) =>
   `virtual_server 10.0.0.100 80 {\n  ${keyword}\n  protocol TCP\n  real_server 10.0.0.3 80 {\n  }\n}`;
-/** A director that announces its VIP to a router. */
-const ospfLab = (routes = '') => `lab: x
-segments: { net: 10.1.0.0/24, link: 10.2.0.0/30, lan: 10.0.0.0/24 }
-nodes:
-  c: { kind: client, net: 10.1.0.9, routes: { default: 10.1.0.1 } }
-  sw: { kind: switch, net: 10.1.0.1, link: 10.2.0.1 }
-  lb: { kind: director, link: 10.2.0.2, lan: 10.0.0.1${routes} }
-  rs: { kind: realserver, lan: 10.0.0.3, routes: { default: 10.0.0.1 } }
-services:
-  web: { vip: 10.9.0.1, port: 80, mode: nat, reals: { rs: 1 } }
-ospf:
-  O: { on: [link], addresses: [web] }
-`;
-/** Lints directors that are also the real servers. One has a custom keepalived.conf. */
-const lintLocalNodeLab = (instance: string, extra = '') =>
-  lintYaml(
-    vrrpPairLab({ lb2: KEEPALIVED, service: extra }).replace('reals: { rs: 1 }', 'reals: { lb1: 1, lb2: 1 }'),
-    customConf(instance),
-  );
 /** A service with one real server. */
 const virtualServerConf = (method: string, realServer: string) =>
   `virtual_server 10.0.0.100 80 {
@@ -103,16 +68,6 @@ const virtualServerConf = (method: string, realServer: string) =>
   }
 }
 `;
-const lintRealServerPort = (method: string, port: number) =>
-  lintCustomConf(
-    'priority 80',
-    `virtual_server 10.0.0.100 80 {
-  lvs_method ${method}
-  real_server 10.0.0.3 ${port} {
-  }
-}
-`,
-  );
 
 /** Lints a real server with the given port and TCP_CHECK body. */
 const lintTcpCheck = (port: string, lines: string) =>
@@ -128,40 +83,6 @@ ${lines}
 }
 `,
   );
-
-/**
- * Lints a health check defined in both the lab file and a custom keepalived.conf. An empty interval omits it from the
- * latter.
- */
-const lintHealthSettings = (lab: string, interval: string) =>
-  lintYaml(
-    vrrpPairLab({ lb2: KEEPALIVED, service: `, health: { tcp: 1s, ${lab} }` }),
-    customConf(
-      'priority 80',
-      `virtual_server 10.0.0.100 80 {
-  lvs_sched rr
-  lvs_method DR
-  protocol TCP
-  ${interval}
-  real_server 10.0.0.3 80 {
-    ${interval === '' ? '' : 'TCP_CHECK {\n      connect_timeout 1\n    }'}
-  }
-}
-`,
-    ),
-  );
-
-/** A NAT director between a client and a real server. */
-const natLab = ({ rs = 'lan: 172.16.0.3, routes: { default: 172.16.0.1 }', service = '' } = {}) => `lab: x
-segments: { net: 10.0.0.0/24, lan: 172.16.0.0/24 }
-nodes:
-  c: { kind: client, net: 10.0.0.9 }
-  lb: { kind: director, net: 10.0.0.1, lan: 172.16.0.1 }
-  gw: { kind: switch, net: 10.0.0.2, lan: 172.16.0.2 }
-  rs: { kind: realserver, ${rs} }
-services:
-  web: { vip: 10.0.0.100, port: 80, mode: nat, reals: { rs: 1 }${service} }
-`;
 
 /** Two real servers with these weights. */
 const poolLab = (scheduler: string, realServers: string) => `lab: x
@@ -223,29 +144,18 @@ const lintHashPolicy = (policy: number, router = '') =>
   );
 const LIBRARY_PATH = ', environment: { LD_LIBRARY_PATH: /opt/lib }';
 
-/** A health check of a page that redirects. */
-const redirectLab = vrrpPairLab({
-  service: ', health: { http: { path: /, status: 301 }, interval: 1s, timeout: 10ms }',
-});
-
 /** A service with a sorry server, and with a command for a lost quorum. */
 const sorryServerLab = (down: string) =>
   poolLab(
     'rr',
     `{ rs1: 1, rs2: 1 }, sorry: rs2, health: { tcp: 1s, interval: 1s }, quorum: { weight: 1, down: ${down} }`,
   );
-/** A pair whose master is killed, with the given expectation for its clients. */
-const failoverLab = (expected: string, parts: Parameters<typeof vrrpPairLab>[0] = {}) =>
-  vrrpPairLab({ ...parts, more: `scenario:\n  - fault: { inject: kill:lb1, ${expected} }\n` });
 /** A persistent service whose dead real servers stay in the table. */
 const persistentInhibitLab = (director: string) =>
   poolLab('rr', '{ rs1: 1, rs2: 1 }, persistence: 60s, health: { tcp: 1s, interval: 1s, inhibit: true }').replace(
     'lan: 10.0.0.1 }',
     `lan: 10.0.0.1${director} }`,
   );
-/** A service over UDP with a health check. */
-const udpLab = (check: string) =>
-  poolLab('rr', `{ rs1: 1, rs2: 1 }, protocol: udp, health: { ${check}, interval: 1s }`);
 /** Two directors behind an ECMP router. By default, the real server uses the first one as its gateway. */
 const ecmpLab = (mode: string, gateway = '172.16.0.1') => `lab: x
 segments: { net: 10.0.0.0/24, l1: 10.1.0.0/30, l2: 10.2.0.0/30, lan: 172.16.0.0/24 }
@@ -262,52 +172,9 @@ bgp:
 vrrp:
   inside: { on: lan, id: 1, priorities: { lb1: 100, lb2: 90 }, addresses: [172.16.0.100] }
 `;
-/** A NAT pair with a floating VIP and a floating gateway address for the real servers. */
-const twoArmLab = (gateway: string) => `lab: x
-segments: { net: 10.0.0.0/24, lan: 172.16.0.0/24 }
-nodes:
-  c: { kind: client, net: 10.0.0.9 }
-  lb1: { kind: director, net: 10.0.0.1, lan: 172.16.0.1 }
-  rs: { kind: realserver, lan: 172.16.0.3, routes: { default: ${gateway} } }
-  lb2: { kind: director, net: 10.0.0.2, lan: 172.16.0.2 }
-services:
-  web: { vip: 10.0.0.100, port: 80, mode: nat, reals: { rs: 1 } }
-vrrp:
-  V: { on: net, id: 1, priorities: { lb1: 100, lb2: 80 }, addresses: [web] }
-  G: { on: lan, id: 2, priorities: { lb1: 100, lb2: 80 }, addresses: [172.16.0.100] }
-`;
 /** An FTP service in the given forwarding mode. */
 const ftpLab = (mode: string) =>
   poolLab('rr', '{ rs1: 1, rs2: 1 }').replace('port: 80, mode: dr', `port: 21, persistence: 300s, mode: ${mode}`);
-/** A tunnel over IPv6 from a segment with this MTU to one of 1500 bytes. */
-const tunnelMtuLab = (mtu: number) => `lab: x
-segments: { net: "fd00:0:0:1::/64", lan: { subnet: "fd00:0:0:2::/64", mtu: ${mtu} }, far: "fd00:0:0:3::/64" }
-nodes:
-  c: { kind: client, net: "fd00:0:0:1::1", routes: { "::/0": "fd00:0:0:1::9" } }
-  gw: { kind: switch, net: "fd00:0:0:1::9", lan: "fd00:0:0:2::9", far: "fd00:0:0:3::9" }
-  lb: { kind: director, lan: "fd00:0:0:2::1", routes: { "::/0": "fd00:0:0:2::9" } }
-  rs: { kind: realserver, far: "fd00:0:0:3::1", routes: { "::/0": "fd00:0:0:3::9" } }
-services:
-  web: { vip: "fd00:0:0:2::100", port: 80, mode: tun, reals: { rs: 1 } }
-`;
-const convertToIpv4 = (lab: string) =>
-  lab
-    .replace(/fd00:0:0:(\d)::\/64/g, '10.0.$1.0/24')
-    .replace(/fd00:0:0:(\d)::(\d+)/g, '10.0.$1.$2')
-    .replaceAll('::/0', 'default');
-
-/** A DR director that may be the gateway of its real server. */
-const drGatewayLab = ({ rs = '172.16.0.1', lb = '' } = {}) => `lab: x
-segments: { net: 10.0.0.0/24, lan: 172.16.0.0/24 }
-nodes:
-  c: { kind: client, net: 10.0.0.9 }
-  # forwards for the real server
-  lb: { kind: director, net: 10.0.0.1, lan: 172.16.0.1${lb} }
-  gw: { kind: switch, net: 10.0.0.2, lan: 172.16.0.2 }
-  rs: { kind: realserver, lan: 172.16.0.3, routes: { default: ${rs} } }
-services:
-  web: { vip: 10.0.0.100, port: 80, mode: dr, reals: { rs: 1 } }
-`;
 
 /** A DPVS director with extra keys on the director and on its Full-NAT service. */
 const dpvsLab = (director: string, service = '') =>
@@ -355,7 +222,6 @@ const narrowEcmpLab = (mtu: number, { director = '', router = '' } = {}) =>
     .replace('l2: 10.2.0.1', `$&, lan: 172.16.0.9, routes: { default: 10.0.0.2 }${router}`)
     .replace('services:', '  cpe: { kind: switch, far: 10.8.0.1, net: 10.0.0.2, routes: { default: 10.0.0.1 } }\n$&')
     .replaceAll('kind: director', `$&${director}`);
-const hashingEcmpLab = (director = '') => narrowEcmpLab(1500, { director }).replace('mode: dr', '$&, scheduler: mh');
 /** A lab whose services and instances come from its director's file, which the given key names. */
 const derivedLab = (key: string) => `lab: x
 segments: { lan: 10.0.0.0/24 }
@@ -363,15 +229,6 @@ nodes:
   c: { kind: client, lan: 10.0.0.9 }
   lb: { kind: director, lan: 10.0.0.1, ${key} }
 `;
-const lintDpvsCommands = (server: string, prompt = '') =>
-  lintYaml(derivedLab('ipvsadm: ./s.sh'), {
-    's.sh': `${prompt}dpip addr add 10.0.0.100/32 dev dpdk0
-
-${prompt}ipvsadm -A -t 10.0.0.100:80 -s rr
-${prompt}ipvsadm -a -t 10.0.0.100:80 -r ${server}
-${prompt}ipvsadm -P -t 10.0.0.100:80 -z 10.0.0.200 -F dpdk0
-`,
-  });
 const lintHaproxy = (defaults: string, server: string) =>
   lintYaml(derivedLab('haproxy: ./h.cfg'), {
     'h.cfg': `defaults\n  ${defaults}\nlisten web\n  bind :80\n  server a 10.0.0.3:80 ${server}\n`,
@@ -390,15 +247,7 @@ const lintUdpServer = (lines: string) =>
   lintYaml(derivedLab('nginx: ./n.conf'), {
     'n.conf': `server {\n  listen 53 udp;\n  proxy_pass 10.0.0.3:53;\n  ${lines}\n}\n`,
   });
-/** A pair whose directors serve the VIP themselves. */
-const proxyPairLab = (expected: string) =>
-  failoverLab(`vip: 10.0.0.100, ${expected}`)
-    .replace(/services:\n.*\n/, '')
-    .replace('[web]', '[10.0.0.100]')
-    .replaceAll('kind: director', '$&, serve: [80/tcp]');
 const lintBfd = (lines: string) => lintCustomConf('priority 80', `bfd_instance B {\n${lines}\n}\n`);
-const lintScriptFile = (command: string, text: string) =>
-  lintTracking(scriptBlock(command), undefined, ', files: { /c.sh: ./c.sh }', { 'c.sh': text });
 /** Lints a director that announces a VIP of its keepalived.conf with its own frr.conf. */
 const lintFrr = (vip: string, announcement: string, rest = '') =>
   lintYaml(ecmpLab('dr').replace('l2: 10.2.0.2', `$&${KEEPALIVED}, frr: ./f.conf`), {
@@ -446,7 +295,6 @@ const lintReversedRules = (weights: readonly number[]) => {
 };
 const lintSetups = (lb1: string, lb2 = '') =>
   lintYaml(ecmpLab('dr').replaceAll(/(lb\d): \{ kind/g, '$1: { setup: ./$1, kind'), { lb1, lb2 });
-const ZERO_THRESHOLD = 'echo "0 0" > /proc/sys/net/ipv4/vs/sync_threshold';
 const SHORT_BACKUP = 'ipvsadm --start-daemon backup --sync-maxlen 500';
 /** Lints a director and a router with a further link, on which they name each other by interface. */
 const lintUnnumbered = (lines: string, setup = '', session = 'interface') =>
@@ -489,19 +337,12 @@ const lintDirector = (mode: string, sysctl: string, script = ':') =>
 /** A case in which the only line of a director's script gets the warning. */
 const warnsOfRule = (mode: string, conntrack: number, rule: string) =>
   [() => lintDirector(mode, `conntrack: ${conntrack}`, rule), `s.sh:1 ${rule}`] as const;
-const DROP_INVALID = 'nft add rule inet f input ct state invalid drop';
-const MASQUERADE = 'iptables -t nat -A POSTROUTING -o eth0 -j MASQUERADE';
-const SET_DSCP = 'iptables -t mangle -A OUTPUT -j DSCP --set-dscp 8';
+const CONNECTION_LIMIT = 'nft add rule f input tcp dport 80 ct count over 9 reject';
 const lintRemoteChecksum = (protocol: string) =>
   lintCustomConf(
     'priority 80',
     virtualServerConf('lvs_method TUN type gue port 6080 remcsum', '10.0.0.3').replace('TCP', protocol),
   );
-const lintBfdNeighbour = (router: string) =>
-  lintYaml(ecmpLab('dr').replace('l2: 10.2.0.2', '$&, frr: ./f.conf').replace('l2: 10.2.0.1', '$&, frr: ./r.conf'), {
-    'f.conf': 'router bgp 64512\nneighbor 10.2.0.1 remote-as 64512\nneighbor 10.2.0.1 bfd\n',
-    'r.conf': `router bgp 64512\nneighbor G peer-group\nneighbor G remote-as 64512\nneighbor G bfd\n${router} peer-group G\n`,
-  });
 
 /** For each rule: inputs that trigger it, with the expected location, and similar inputs that do not. */
 const CASES: Readonly<
@@ -522,20 +363,6 @@ const CASES: Readonly<
     valid: [
       () => lintYaml(vrrpPairLab({ vrrp: trackScript(-50) })),
       () => lintYaml(vrrpPairLab({ vrrp: ', preempt: 10s, track: [{ script: "true" }]' })),
-    ],
-  },
-  'tracked-peer-link': {
-    invalid: [
-      [() => lintYaml(directLinkLab('track: [{ segment: cable }]')), 'lab.yaml:11 {'],
-      [() => lintYaml(directLinkLab('').replace('on: lan', 'on: cable')), 'lab.yaml:11 cable'],
-    ],
-    valid: [
-      () => lintYaml(directLinkLab('track: [{ segment: cable, weight: -50 }]')),
-      () =>
-        lintYaml(
-          directLinkLab('track: [{ segment: cable }]').replace('lan: 10.0.0.3', 'lan: 10.0.0.3, cable: 10.9.0.3'),
-        ),
-      () => lintYaml(directLinkLab('')),
     ],
   },
   'track-weight': {
@@ -568,23 +395,17 @@ const CASES: Readonly<
       () => lintYaml(vrrpPairLab({ vrrp: trackScript(21) })),
     ],
   },
-  'nopreempt-weight': {
-    invalid: [[() => lintYaml(vrrpPairLab({ vrrp: `${trackScript(-50)}, preempt: false` })), 'lab.yaml:11 {']],
-    valid: [
-      () => lintYaml(vrrpPairLab({ vrrp: trackScript(-50) })),
-      () => lintYaml(vrrpPairLab({ vrrp: ', track: [{ script: "true" }], preempt: false' })),
+  'slow-health': {
+    invalid: [
+      [() => lintYaml(vrrpPairLab({ service: ', health: { tcp: 5s, interval: 1s }' })), 'lab.yaml:9 health'],
+      [() => lintTcpCheck(' 80', 'connect_timeout 3'), 'k.conf:10 TCP_CHECK {'],
     ],
-  },
-  'nopreempt-master': {
-    invalid: [[() => lintCustomConf('state MASTER\n  priority 80\n  nopreempt'), 'k.conf:6 nopreempt']],
     valid: [
-      () => lintCustomConf('state BACKUP\n  priority 80\n  nopreempt'),
-      () => lintCustomConf('state MASTER\n  priority 80'),
+      () => lintYaml(vrrpPairLab({ service: ', health: { tcp: 500ms, interval: 1s, retry: 0 }' })),
+      () => lintYaml(vrrpPairLab({ service: ', health: { tcp: 1s, interval: 2s }' })),
+      () =>
+        lintYaml(vrrpPairLab({ service: ', health: { tcp: 1s, interval: 2s }', vrrp: ', version: 3, advert: 100ms' })),
     ],
-  },
-  'advert-interval-mismatch': {
-    invalid: [[() => lintCustomConf('priority 80\n  advert_int 2'), 'k.conf:5 advert_int 2']],
-    valid: [() => lintCustomConf('priority 80\n  advert_int 1'), () => lintCustomConf('priority 80')],
   },
   'adverts-rejected': {
     invalid: [
@@ -638,136 +459,6 @@ const CASES: Readonly<
         ),
     ],
   },
-  'slow-health': {
-    invalid: [
-      [() => lintYaml(vrrpPairLab({ service: ', health: { tcp: 5s, interval: 1s }' })), 'lab.yaml:9 health'],
-      [() => lintTcpCheck(' 80', 'connect_timeout 3'), 'k.conf:10 TCP_CHECK {'],
-    ],
-    valid: [
-      () => lintYaml(vrrpPairLab({ service: ', health: { tcp: 500ms, interval: 1s, retry: 0 }' })),
-      () => lintYaml(vrrpPairLab({ service: ', health: { tcp: 1s, interval: 2s }' })),
-      () =>
-        lintYaml(vrrpPairLab({ service: ', health: { tcp: 1s, interval: 2s }', vrrp: ', version: 3, advert: 100ms' })),
-    ],
-  },
-  'config-mismatch': {
-    invalid: [
-      [() => lintCustomConf('priority 110'), 'k.conf:4 priority 110'],
-      [
-        () =>
-          lintYaml(vrrpPairLab({ lb2: KEEPALIVED }).replace('lb1: 100, lb2: 80', 'lb2: 80'), customConf('nopreempt')),
-        'k.conf:4 nopreempt',
-      ],
-      [
-        () =>
-          lintYaml(
-            vrrpPairLab({ lb2: KEEPALIVED }).replace('lb1: 100, lb2: 80', 'lb2: 80'),
-            customConf('advert_int 2'),
-          ),
-        'k.conf:4 advert_int 2',
-      ],
-      [
-        () => lintCustomConf('priority 80\n  virtual_ipaddress {\n    10.0.0.101\n  }'),
-        'k.conf:8 virtual_ipaddress { 10.0.0.100 }',
-      ],
-      [
-        () => lintCustomConf('priority 80', virtualServerConf('lvs_method NAT', '10.0.0.3')),
-        'k.conf:7 virtual_server 10.0.0.100 80 {',
-      ],
-      [
-        () => lintCustomConf('priority 80', virtualServerConf('lvs_method DR', '10.0.0.4')),
-        'k.conf:7 virtual_server 10.0.0.100 80 {',
-      ],
-      [
-        () => lintCustomConf('priority 80', virtualServerConf('lvs_method DR\n  persistence_timeout 60', '10.0.0.3')),
-        'k.conf:7 virtual_server 10.0.0.100 80 {',
-      ],
-      [
-        () => lintCustomConf('priority 80', virtualServerConf('lvs_method DR\n  persistence_engine sip', '10.0.0.3')),
-        'k.conf:7 virtual_server 10.0.0.100 80 {',
-      ],
-      [() => lintCustomConf('priority 80', 'global_defs {\n  vrrp_startup_delay 5\n}\n'), 'k.conf:1 vrrp_instance V {'],
-      [
-        () => {
-          const delayedConf = customConf('priority 80', 'global_defs {\n  vrrp_startup_delay 5\n}\n')['k.conf'];
-          return lintYaml(vrrpPairLab({ lb2: KEEPALIVED }), {
-            'k.conf': delayedConf.replace('instance V ', 'instance OTHER '),
-          });
-        },
-        'k.conf:1 vrrp_instance OTHER {',
-      ],
-      [() => lintHealthSettings('interval: 1s', 'delay_loop 5'), 'k.conf:7 virtual_server 10.0.0.100 80 {'],
-      [
-        () => lintHealthSettings('interval: 1s', 'delay_loop 1\n  warmup 12'),
-        'k.conf:7 virtual_server 10.0.0.100 80 {',
-      ],
-      [() => lintHealthSettings('interval: 1s', ''), 'k.conf:7 virtual_server 10.0.0.100 80 {'],
-      ...['inhibit: true', '}, alpha: true, quorum: { weight: 1', '}, quorum: { weight: 1, up: x'].map(
-        (extra) =>
-          [
-            () => lintHealthSettings(`interval: 1s, ${extra}`.replace(', }', ' }'), 'delay_loop 1'),
-            'k.conf:7 virtual_server 10.0.0.100 80 {',
-          ] as const,
-      ),
-      [
-        () => lintCustomConf('priority 80', virtualServerConf('lvs_method DR\n  ops', '10.0.0.3')),
-        'k.conf:7 virtual_server 10.0.0.100 80 {',
-      ],
-      ...[
-        'syncdaemon: true',
-        'vmac: true',
-        'sync: G',
-        'preempt: 5s',
-        'track: [{ script: x }]',
-        'track: [{ segment: lan }]',
-      ].map(
-        (extra) =>
-          [
-            () => lintYaml(vrrpPairLab({ lb2: KEEPALIVED, vrrp: `, ${extra}` }), customConf('priority 80')),
-            'k.conf:1 vrrp_instance V {',
-          ] as const,
-      ),
-    ],
-    valid: [
-      () => lintHealthSettings('interval: 1s, inhibit: true', 'delay_loop 1\n  inhibit_on_failure'),
-      () => lintHealthSettings('interval: 1s }, alpha: true, quorum: { weight: 1', 'delay_loop 1\n  alpha'),
-      () =>
-        lintYaml(
-          vrrpPairLab({ lb2: KEEPALIVED, vrrp: ', syncdaemon: true, vmac: true, preempt: 5s' }),
-          customConf('priority 80\n  use_vmac\n  preempt_delay 5\n  lvs_sync_daemon_interface eth0'),
-        ),
-      () => lintHealthSettings('interval: 5s', 'delay_loop 5'),
-      () => lintHealthSettings('interval: 6s', 'delay_loop 5'),
-      () => lintHealthSettings('interval: 1s, warmup: 12s', 'delay_loop 1\n  warmup 12'),
-      () => lintCustomConf('priority 80\n  nopreempt'),
-      // An excluded address is not advertised, but still fails over.
-      () =>
-        lintYaml(
-          vrrpPairLab({ lb2: KEEPALIVED }).replace('[web]', '[web, 10.0.0.101]'),
-          customConf('priority 80\n  virtual_ipaddress_excluded {\n    10.0.0.101\n  }'),
-        ),
-      () => lintCustomConf('priority 80', virtualServerConf('lvs_method DR', '10.0.0.3')),
-      () => lintCustomConf('priority 80', virtualServerConf('lvs_method NAT', '10.0.0.3').replace(' 80 {', ' 81 {')),
-    ],
-  },
-  'mapped-port': {
-    invalid: [
-      [() => lintRealServerPort('DR', 8080), 'k.conf:9 real_server 10.0.0.3 8080 {'],
-      [() => lintRealServerPort('TUN', 8080), 'k.conf:9 real_server 10.0.0.3 8080 {'],
-    ],
-    valid: [() => lintRealServerPort('DR', 80), () => lintRealServerPort('NAT', 8080)],
-  },
-  'ops-replies': {
-    invalid: [[() => lintYaml(opsLab('nat')), 'lab.yaml:9 ops']],
-    valid: [() => lintYaml(opsLab('dr')), () => lintYaml(opsLab('nat, app: syslog'))],
-  },
-  'health-port-zero': {
-    invalid: [
-      [() => lintTcpCheck('', 'connect_timeout 1'), 'k.conf:10 TCP_CHECK {'],
-      [() => lintTcpCheck(' 0', 'connect_timeout 1 connect_port 80'), 'k.conf:10 TCP_CHECK {'],
-    ],
-    valid: [() => lintTcpCheck(' 80', 'connect_timeout 1'), () => lintTcpCheck('', 'connect_port 80')],
-  },
   'multiple-keywords': {
     invalid: [
       [() => lintTcpCheck(' 80', 'connect_timeout 1 connect_port 80'), 'k.conf:11 connect_timeout 1 connect_port 80'],
@@ -796,86 +487,6 @@ const CASES: Readonly<
     // The keyword may belong to an unknown keepalived version.
     valid: [() => lintTcpCheck(' 80', 'brand_new 1')],
   },
-  'nat-client-segment': {
-    invalid: [
-      [() => lintYaml(natLab({ rs: 'net: 10.0.0.3, routes: { default: 10.0.0.1 }' })), 'lab.yaml:7 rs'],
-      // The real server is also a director, and the other director is master.
-      [
-        () => lintYaml(vrrpPairLab().replace('mode: dr, reals: { rs: 1 }', 'mode: nat, reals: { lb2: 1 }')),
-        'lab.yaml:6 lb2',
-      ],
-    ],
-    valid: [
-      () => lintYaml(natLab()),
-      () => lintYaml(natLab({ rs: 'net: 10.0.0.3, routes: { 10.0.0.9/32: 10.0.0.1 }' })),
-      () => lintYaml(natLab({ rs: 'net: 10.0.0.3', service: ', masquerade: true' })),
-      () => lintYaml(natLab({ rs: 'net: 10.0.0.3' }).replace('mode: nat', 'mode: dr')),
-      () => lintYaml(natLab().replace('reals: { rs: 1 }', 'reals: { lb: 1 }')),
-    ],
-  },
-  'asymmetric-route': {
-    invalid: [
-      [() => lintYaml(natLab({ rs: 'lan: 172.16.0.3, routes: { default: 172.16.0.2 }' })), 'lab.yaml:7 172.16.0.2'],
-      [() => lintYaml(natLab({ rs: 'lan: 172.16.0.3' })), 'lab.yaml:7 rs'],
-      [() => lintYaml(ecmpLab('nat')), 'lab.yaml:8 rs'],
-      // One director at a time has the gateway's address.
-      [() => lintYaml(ecmpLab('nat', '172.16.0.100')), 'lab.yaml:8 rs'],
-      [() => lintYaml(twoArmLab('172.16.0.1')), 'lab.yaml:6 rs'],
-    ],
-    valid: [
-      () => lintYaml(twoArmLab('172.16.0.100')),
-      () => lintYaml(natLab()),
-      () => lintYaml(natLab({ rs: 'lan: 172.16.0.3, routes: { default: 172.16.0.2, 10.0.0.0/24: 172.16.0.1 }' })),
-      () => lintYaml(ecmpLab('nat, masquerade: true')),
-      // Rules that only the running director shows may masquerade.
-      () =>
-        lintYaml(
-          natLab({ rs: 'lan: 172.16.0.3' }).replace('kind: director', '$&, sysctls: { net.ipv4.vs.conntrack: 1 }'),
-        ),
-    ],
-  },
-  'quorum-unreachable': {
-    invalid: [
-      [
-        () =>
-          lintCustomConf(
-            'priority 80',
-            virtualServerConf('quorum 3\n  hysteresis 1', '10.0.0.3').replace('80 {\n  }', '80 {\n  weight 3\n  }'),
-          ),
-        'k.conf:10 hysteresis 1',
-      ],
-    ],
-    valid: [
-      () =>
-        lintCustomConf(
-          'priority 80',
-          virtualServerConf('quorum 3\n  hysteresis 0', '10.0.0.3').replace('80 {\n  }', '80 {\n  weight 3\n  }'),
-        ),
-      // keepalived resets these to quorum 1 and hysteresis 0.
-      () => lintCustomConf('priority 80', virtualServerConf('quorum 1\n  hysteresis 1', '10.0.0.3')),
-      () => lintCustomConf('priority 80', virtualServerConf('quorum 2\n  hysteresis 2', '10.0.0.3')),
-    ],
-  },
-  unsynced: {
-    invalid: [
-      [() => lintYaml(failoverLab('flow: survives')), 'lab.yaml:13 flow'],
-      [() => lintYaml(failoverLab('sticky: true', { service: ', persistence: 60s' })), 'lab.yaml:13 sticky'],
-      // The other director did not see the handshakes of these connections.
-      [() => lintYaml(failoverLab('flow: survives', { service: ', scheduler: mh' })), 'lab.yaml:13 flow'],
-    ],
-    valid: [
-      () => lintYaml(failoverLab('flow: breaks')),
-      () => lintYaml(failoverLab('flow: survives', { vrrp: ', syncdaemon: true' })),
-      () => lintYaml(failoverLab('flow: survives', { service: ', protocol: udp, scheduler: sh' })),
-      () =>
-        lintYaml(
-          failoverLab('flow: survives', {
-            service: ', scheduler: mh',
-            lb2: ', sysctls: { net.ipv4.vs.sloppy_tcp: 1 }',
-          }),
-        ),
-    ],
-  },
   'sorry-unreachable': {
     invalid: [[() => lintYaml(sorryServerLab('ip addr del 10.0.0.100/32 dev lo')), 'lab.yaml:9 sorry']],
     valid: [
@@ -890,10 +501,6 @@ const CASES: Readonly<
       () => lintYaml(persistentInhibitLab('').replace(', persistence: 60s', '')),
       () => lintYaml(persistentInhibitLab('').replace(', inhibit: true', '')),
     ],
-  },
-  'dead-host-undetected': {
-    invalid: [[() => lintYaml(udpLab('udp: 1s')), 'lab.yaml:9 udp']],
-    valid: [() => lintYaml(udpLab('ping: 1s'))],
   },
   'hash-drained': {
     invalid: [
@@ -977,76 +584,6 @@ const CASES: Readonly<
     invalid: [[() => lintTwoArmDpvsConf('<init> device dpdk0 {\n}'), 'lab.yaml:5 dpvs_conf']],
     valid: [() => lintTwoArmDpvsConf('device dpdk0 {\n}\ndevice dpdk1\n{\n}'), () => lintTwoArmDpvsConf('')],
   },
-  'tunnel-mtu': {
-    invalid: [[() => lintYaml(tunnelMtuLab(9000)), 'lab.yaml:9 web']],
-    valid: [() => lintYaml(tunnelMtuLab(1500)), () => lintYaml(convertToIpv4(tunnelMtuLab(9000)))],
-  },
-  'not-served': {
-    invalid: [
-      [
-        () => lintYaml(vrrpPairLab({ service: ', health: { http: /, port: 8080, interval: 1s, timeout: 10ms }' })),
-        'lab.yaml:9 8080',
-      ],
-      [() => lintYaml(vrrpPairLab({ service: ', app: banner' })), 'lab.yaml:9 banner'],
-      [() => lintYaml(redirectLab), 'lab.yaml:9 {'],
-      [() => lintTcpCheck(' 80', 'connect_port 8080'), 'k.conf:11 connect_port 8080'],
-    ],
-    valid: [
-      () => lintTcpCheck(' 80', 'connect_port 80'),
-      () => lintYaml(redirectLab.replace('301', '200')),
-      () =>
-        lintYaml(redirectLab.replace('kind: realserver', 'kind: realserver, files: { /etc/nginx/nginx.conf: ./own }'), {
-          own: 'x',
-        }),
-      () =>
-        lintYaml(
-          vrrpPairLab({ service: ', health: { http: /, port: 8080, interval: 1s, timeout: 10ms }' }).replace(
-            'kind: realserver',
-            'kind: realserver, serve: [8080/tcp]',
-          ),
-        ),
-      () =>
-        lintYaml(
-          vrrpPairLab({
-            service: ', app: banner',
-            more: 'scenario: [{ run: { on: rs, command: sshd } }, { contract: web }]\n',
-          }),
-        ),
-      () =>
-        lintYaml(
-          vrrpPairLab({ service: ', app: banner' }).replace('kind: realserver', 'kind: realserver, setup: ./sshd.sh'),
-          {
-            'sshd.sh': 'sshd',
-          },
-        ),
-    ],
-  },
-  'script-without-shell': {
-    invalid: [
-      [
-        () => lintCustomConf('', 'vrrp_script s {\n  script "/bin/ss -ltn | grep :80"\n}'),
-        'k.conf:8 script "/bin/ss -ltn | grep :80"',
-      ],
-      [
-        () =>
-          lintCustomConf(
-            '',
-            'virtual_server 10.0.0.100 80 {\n real_server 10.0.0.2 80 {\n MISC_CHECK {\n misc_path "/bin/curl rs > /dev/null"\n}\n}\n}',
-          ),
-        'k.conf:10 misc_path "/bin/curl rs > /dev/null"',
-      ],
-    ],
-    valid: [() => lintCustomConf('', `vrrp_script s {\n  script "/bin/sh -c 'ss -ltn | grep :80'"\n}`)],
-  },
-  'vip-unmanaged': {
-    invalid: [
-      [() => lintCustomConf('', 'virtual_server 10.0.0.101 80 {\n}'), 'k.conf:7 virtual_server 10.0.0.101 80 {'],
-    ],
-    valid: [
-      () => lintCustomConf('', 'virtual_server 10.9.0.101 80 {\n}'),
-      () => lintCustomConf('', 'static_ipaddress { 10.0.0.101 }\nvirtual_server 10.0.0.101 80 {\n}'),
-    ],
-  },
   'vip-dropped': {
     invalid: [
       [() => lintCustomConf('no_accept'), 'k.conf:4 no_accept'],
@@ -1057,27 +594,6 @@ const CASES: Readonly<
       () => lintCustomConf('accept', 'global_defs {\n  vrrp_strict\n}\n'),
       () => lintCustomConf('strict_mode off', 'global_defs {\n  vrrp_strict\n}\n'),
       () => lintCustomConf('priority 255\n  no_accept'),
-    ],
-  },
-  'vip-as-source': {
-    invalid: [
-      [() => lintYaml(...ipv6PairLab('fd00::100/64')), 'k.conf:4 fd00::100/64'],
-      [() => lintYaml(...ipv6PairLab('fd00::100 preferred_lft forever')), 'k.conf:4 fd00::100 preferred_lft forever'],
-    ],
-    valid: [
-      () => lintYaml(...ipv6PairLab('fd00::100')),
-      () => lintYaml(...ipv6PairLab('fd00::100/64 preferred_lft 0')),
-      // In NAT mode, real servers do not have the VIP.
-      () => lintYaml(...ipv6PairLab('fd00::100/64', 'nat')),
-    ],
-  },
-  'balanced-twice': {
-    invalid: [[() => lintLocalNodeLab('priority 80'), 'lab.yaml:9 lb2']],
-    valid: [
-      () => lintLocalNodeLab('priority 80\n  notify "/bin/true"'),
-      () => lintLocalNodeLab('priority 80', ', mark: 7'),
-      () => lintCustomConf('priority 80'),
-      () => lintYaml(vrrpPairLab().replace('reals: { rs: 1 }', 'reals: { lb1: 1, lb2: 1 }')),
     ],
   },
   'suspended-checks': {
@@ -1100,13 +616,6 @@ const CASES: Readonly<
         ),
     ],
   },
-  'script-defined-late': {
-    invalid: [[() => lintCustomConf('track_script {\nS\n}', scriptBlock('/usr/bin/true')), 'k.conf:5 S']],
-    valid: [
-      () => lintTracking(scriptBlock('/usr/bin/true')),
-      () => lintCustomConf('priority 80', scriptBlock('/usr/bin/true')),
-    ],
-  },
   'script-library-path': {
     invalid: [
       [() => lintYaml(vrrpPairLab({ lb2: LIBRARY_PATH, vrrp: trackScript(-30) })), 'lab.yaml:6 LD_LIBRARY_PATH'],
@@ -1120,25 +629,6 @@ const CASES: Readonly<
   'script-timeout': {
     invalid: [[() => lintSleepingScript('interval 2'), 'k.conf:2 script /c.sh']],
     valid: [() => lintSleepingScript('interval 3'), () => lintSleepingScript('interval 2\ntimeout 5')],
-  },
-  'process-tracker': {
-    invalid: [
-      [() => lintYaml(vrrpPairLab({ vrrp: ', track: [{ script: pidof haproxy }]' })), 'lab.yaml:11 script'],
-      [() => lintTracking(scriptBlock('killall -0 haproxy')), 'k.conf:2 script "killall -0 haproxy"'],
-      [
-        () => lintTracking('vrrp_track_process P {\nprocess haproxy\n}\n', 'track_process {\nP\n}'),
-        'k.conf:2 process haproxy',
-      ],
-      [
-        () => lintTracking(scriptBlock('/c.sh'), undefined, ', files: { /c.sh: ./c.sh }', { 'c.sh': 'pgrep haproxy' }),
-        'k.conf:2 script "/c.sh"',
-      ],
-    ],
-    valid: [
-      () => lintYaml(vrrpPairLab({ vrrp: trackScript(-30) })),
-      () => lintYaml(vrrpPairLab({ vrrp: ', track: [{ script: pidof haproxy }, { script: curl -fm 1 localhost }]' })),
-      () => lintTracking(scriptBlock('killall -0 haproxy'), 'priority 80'),
-    ],
   },
   'owner-startup-delay': {
     invalid: [
@@ -1248,34 +738,6 @@ const CASES: Readonly<
     invalid: [100, 60].map((count) => [() => lintMaglev(count, 100, 99), 'r:1 -A -t 10.0.0.200:80 -s mh']),
     valid: [() => lintMaglev(100, 100, 100), () => lintMaglev(100, 100, 50), () => lintMaglev(20, 100, 99)],
   },
-  'sip-engine': {
-    invalid: [
-      [() => lintRules(renderRules('-p 60 --pe sip', [1])), 'r:1 -A -t 10.0.0.200:80 -p 60 --pe sip'],
-      [() => lintService('persistence_engine sip\npersistence_timeout 60'), 'k.conf:8 persistence_engine sip'],
-    ],
-    valid: [() => lintRules([...renderRules('-p 60', [1]), ...renderRules('-p 60 --pe sip', [1], '-u')])],
-  },
-  'ecmp-persistence': {
-    invalid: [[() => lintEcmpPool('persistence: 60s'), 'lab.yaml:11 persistence']],
-    valid: [
-      () => lintEcmpPool('persistence: 60s, scheduler: mh'),
-      () => lintYaml(poolLab('rr, persistence: 60s', '{ rs1: 1, rs2: 1 }')),
-    ],
-  },
-  'sync-threshold': {
-    invalid: [
-      [() => lintSetups(ZERO_THRESHOLD), `lb1:1 ${ZERO_THRESHOLD}`],
-      [() => lintRules([...renderRules('', [1]), ZERO_THRESHOLD]), `r:3 ${ZERO_THRESHOLD}`],
-      [
-        () => lintYaml(vrrpPairLab({ lb2: ', sysctls: { net.ipv4.vs.sync_threshold: 0 0 }' })),
-        'lab.yaml:6 net.ipv4.vs.sync_threshold',
-      ],
-    ],
-    valid: [
-      () => lintSetups(`${ZERO_THRESHOLD}\nsysctl -w net.ipv4.vs.sync_refresh_period=10`),
-      () => lintSetups(`sysctl -w net.ipv4.vs.sync_threshold="0 1"\n# ${ZERO_THRESHOLD}`),
-    ],
-  },
   'sync-maxlen': {
     invalid: [[() => lintSetups(SHORT_BACKUP, 'ipvsadm --start-daemon master'), `lb1:1 ${SHORT_BACKUP}`]],
     valid: [
@@ -1286,15 +748,6 @@ const CASES: Readonly<
   'unnumbered-source': {
     invalid: [[() => lintSyncSource('192.0.2.9', 'eth2'), 'f.conf:7 ip address 192.0.2.1/32']],
     valid: [() => lintSyncSource('10.9.9.9', 'eth2'), () => lintSyncSource('192.0.2.9', 'eth1')],
-  },
-  'unnumbered-mismatch': {
-    invalid: [
-      [
-        () => lintUnnumbered('interface eth2\nip address 10.9.0.0/31'),
-        'f.conf:2 neighbor eth2 interface remote-as 64512',
-      ],
-    ],
-    valid: [() => lintUnnumbered(''), () => lintUnnumbered('interface eth2\nip address 10.9.0.0/32')],
   },
   'drain-ineffective': {
     invalid: [
@@ -1331,15 +784,6 @@ const CASES: Readonly<
       [() => lintBandwidth(0), 'f.conf:8 set extcommunity bandwidth 0'],
     ],
     valid: [() => lintStaticWeights(' weight 1'), () => lintStaticWeights(' 200'), () => lintBandwidth(1)],
-  },
-  'conn-max-zero': {
-    invalid: [
-      [
-        () => lintYaml(vrrpPairLab({ lb2: ', sysctls: { net.ipv4.vs.conn_max: 0 }' })),
-        'lab.yaml:6 net.ipv4.vs.conn_max',
-      ],
-    ],
-    valid: [() => lintYaml(vrrpPairLab({ lb2: ', sysctls: { net.ipv4.vs.conn_max: 1000000 }' }))],
   },
   'high-fwmark': {
     invalid: [[() => lintYaml(vrrpPairLab({ service: ', mark: 2147483648' })), 'lab.yaml:9 mark']],
@@ -1383,14 +827,6 @@ const CASES: Readonly<
     invalid: [[() => lintYaml(limitLab(1)), 'lab.yaml:9 rs']],
     valid: [() => lintYaml(limitLab(2)), () => lintYaml(limitLab(1).replace('workers: 2', 'workers: 1'))],
   },
-  'real-server-port': {
-    invalid: [
-      [() => lintDpvsCommands('10.0.0.3 -m'), 's.sh:4 ipvsadm -a -t 10.0.0.100:80 -r 10.0.0.3 -m'],
-      [() => lintDpvsCommands('10.0.0.3 -b'), 's.sh:4 ipvsadm -a -t 10.0.0.100:80 -r 10.0.0.3 -b'],
-      [() => lintDpvsCommands('10.0.0.3 -b', '$ '), 's.sh:4 ipvsadm -a -t 10.0.0.100:80 -r 10.0.0.3 -b'],
-    ],
-    valid: [() => lintDpvsCommands('10.0.0.3:80 -b'), () => lintDpvsCommands('10.0.0.3 -g')],
-  },
   'ecmp-icmp': {
     invalid: [[() => lintYaml(narrowEcmpLab(1400)), 'lab.yaml:11 web']],
     valid: [
@@ -1399,25 +835,6 @@ const CASES: Readonly<
       () => lintYaml(narrowEcmpLab(1400, { router: ', sysctls: { net.ipv4.fib_multipath_hash_policy: 0 }' })),
       () => lintYaml(narrowEcmpLab(1400, { director: ', driver: dpvs' })),
       () => lintYaml(narrowEcmpLab(1400).replace('as: 64512', '$&, standby: [lb2]')),
-    ],
-  },
-  'ecmp-sloppy-tcp': {
-    invalid: [[() => lintYaml(hashingEcmpLab()), 'lab.yaml:11 web']],
-    valid: [
-      () => lintYaml(narrowEcmpLab(1500)),
-      () => lintYaml(hashingEcmpLab(', sysctls: { net.ipv4.vs.sloppy_tcp: 1 }')),
-    ],
-  },
-  'vip-not-redistributed': {
-    invalid: [
-      [
-        () => lintFrr('192.0.2.1 dev lo noprefixroute', 'redistribute connected'),
-        'k.conf:2 192.0.2.1 dev lo noprefixroute',
-      ],
-    ],
-    valid: [
-      () => lintFrr('192.0.2.1 dev lo', 'redistribute connected'),
-      () => lintFrr('192.0.2.1 dev lo noprefixroute', 'network 192.0.2.1/32'),
     ],
   },
   'bgp-bandwidth': {
@@ -1477,86 +894,27 @@ const CASES: Readonly<
     invalid: [[() => lintRemoteChecksum('UDP'), 'k.conf:9 lvs_method TUN type gue port 6080 remcsum']],
     valid: [() => lintRemoteChecksum('TCP')],
   },
-  'nat-to-loopback': {
+  'connection-limit': {
     invalid: [
-      [
-        () => lintCustomConf('priority 80', virtualServerConf('lvs_method NAT', '127.0.0.1')),
-        'k.conf:11 real_server 127.0.0.1 80 {',
-      ],
-    ],
-    valid: [() => lintCustomConf('priority 80', virtualServerConf('lvs_method DR', '127.0.0.1'))],
-  },
-  'conntrack-required': {
-    invalid: [
-      warnsOfRule('nat', 0, DROP_INVALID),
-      warnsOfRule('nat', 0, 'nft add rule f input tcp dport 80 ct count over 9 reject'),
-      warnsOfRule('nat', 0, 'iptables -t nat -A PREROUTING -j DNAT --to 10.0.0.100:80'),
+      warnsOfRule('nat', 0, CONNECTION_LIMIT),
       [
         () =>
           lintYaml(derivedLab('keepalived: ./k.conf, firewall: ./rules'), {
             'k.conf': virtualServerConf('lvs_method DR', '10.0.0.3'),
-            rules: '*filter\n-A INPUT -m conntrack --ctstate INVALID -j DROP\nCOMMIT\n',
+            rules: '*filter\n-A INPUT -p tcp -m connlimit --connlimit-above 9 -j DROP\nCOMMIT\n',
           }),
         'lab.yaml:5 firewall',
       ],
     ],
     valid: [
-      () => lintDirector('nat', 'conntrack: 1', DROP_INVALID),
-      () => lintDirector('nat', 'conntrack: 0', `sysctl net.ipv4.vs.conntrack=1\n${DROP_INVALID}`),
-      () => lintDirector('dr', 'conntrack: 0', `nft add rule inet f input ip daddr 10.0.0.100 accept\n${DROP_INVALID}`),
-      () => lintDirector('nat', 'conntrack: 0', 'nft add rule f input tcp dport 22 ct count over 9 reject'),
-    ],
-  },
-  'conntrack-conflict': {
-    invalid: [
-      warnsOfRule('tun', 1, DROP_INVALID),
-      warnsOfRule('dr', 1, MASQUERADE),
-      warnsOfRule('nat', 1, 'nft add rule f forward flow add @fast'),
-    ],
-    valid: [
-      () => lintDirector('nat', 'conntrack: 1', `${DROP_INVALID}\n${MASQUERADE}`),
-      () => lintDirector('dr', 'conntrack: 0', MASQUERADE),
-      () => lintDirector('dr', 'conntrack: 1', MASQUERADE.replace('eth0', 'eth1')),
-      () =>
-        lintDirector('nat', 'conntrack: 1', 'nft add rule f forward ct original ip daddr != 10.0.0.100 flow add @fast'),
-    ],
-  },
-  'output-rerouted': {
-    invalid: [
-      warnsOfRule('dr', 0, SET_DSCP),
-      [
-        () => lintDirector('dr', 'conntrack: 0', 'type route hook output priority 0\nmeta mark set 1'),
-        's.sh:2 meta mark set 1',
-      ],
-    ],
-    valid: [
-      () => lintDirector('nat', 'conntrack: 0', SET_DSCP),
-      () => lintDirector('dr', 'conntrack: 0', 'type filter hook output priority 0\nmeta mark set 1'),
+      () => lintDirector('nat', 'conntrack: 1', CONNECTION_LIMIT),
+      () => lintDirector('nat', 'conntrack: 0', `sysctl net.ipv4.vs.conntrack=1\n${CONNECTION_LIMIT}`),
+      () => lintDirector('nat', 'conntrack: 0', CONNECTION_LIMIT.replace('80', '22')),
     ],
   },
   'ipvs-defence': {
-    invalid: ['drop_packet', 'secure_tcp'].map((name) => [
-      () => lintDirector('nat', `${name}: 3`),
-      `lab.yaml:5 net.ipv4.vs.${name}`,
-    ]),
-    valid: [() => lintDirector('nat', 'drop_packet: 1'), () => lintDirector('dr', 'secure_tcp: 3')],
-  },
-  'bgp-bfd-idle': {
-    invalid: [[() => lintBfdNeighbour('bgp listen range 10.2.0.0/16'), 'f.conf:3 neighbor 10.2.0.1 bfd']],
-    valid: [() => lintBfdNeighbour('neighbor 10.2.0.2')],
-  },
-  'haproxy-peers-loopback': {
-    invalid: [
-      [
-        () => lintListen('', 'peers p\nbind 127.0.0.1:1024\nserver lb\nserver b 10.0.0.2:1024'),
-        'h.cfg:2 bind 127.0.0.1:1024',
-      ],
-      [() => lintListen('', 'peers p\npeer lb localhost:1024\npeer b 10.0.0.2:1024'), 'h.cfg:2 peer lb localhost:1024'],
-    ],
-    valid: [
-      () => lintListen('', 'peers p\nbind :1024\nserver lb\nserver b 10.0.0.2:1024'),
-      () => lintListen('', 'peers p\npeer lb 127.0.0.1:1024'),
-    ],
+    invalid: [[() => lintDirector('nat', 'secure_tcp: 3'), 'lab.yaml:5 net.ipv4.vs.secure_tcp']],
+    valid: [() => lintDirector('nat', 'secure_tcp: 1'), () => lintDirector('dr', 'secure_tcp: 3')],
   },
   'haproxy-hard-stop': {
     invalid: ['timeout server 1h', 'mode http\ntimeout tunnel 1h'].map((lines) => [
@@ -1606,14 +964,6 @@ const CASES: Readonly<
     invalid: [[() => lintUdpServer(''), 'n.conf:2 listen 53 udp;']],
     valid: [() => lintUdpServer('proxy_responses 1;'), () => lintUdpServer('proxy_timeout 5s;')],
   },
-  'proxy-flow-survives': {
-    invalid: [[() => lintYaml(proxyPairLab('flow: survives')), 'lab.yaml:11 flow']],
-    valid: [
-      () => lintYaml(proxyPairLab('flow: breaks')),
-      () => lintYaml(proxyPairLab('flow: survives').replace('kill:lb1', 'kill:lb2')),
-      () => lintYaml(failoverLab('flow: survives')),
-    ],
-  },
   'bfd-multihop': {
     invalid: [[() => lintBfd('neighbor_ip 10.7.0.1\nmultihop'), 'k.conf:9 multihop']],
     valid: [() => lintBfd('neighbor_ip 10.7.0.1\nmultihop\nmax_hops 2'), () => lintBfd('neighbor_ip 10.0.0.3')],
@@ -1625,47 +975,6 @@ const CASES: Readonly<
   'no-break-space': {
     invalid: [[() => lintService('\u00a0 lvs_sched rr\n\u00a0\u00a0lvs_method DR'), 'k.conf:8 lvs_sched rr']],
     valid: [() => lintService('lvs_sched rr # round\u00a0robin')],
-  },
-  'script-format': {
-    invalid: [
-      [() => lintScriptFile('/c.sh', '#!/bin/sh\r\ntrue\r\n'), 'c.sh:1 #!/bin/sh'],
-      [() => lintScriptFile('/c.sh', 'true\n'), 'c.sh:1 true'],
-      [() => lintScriptFile('/usr/bin/sh /c.sh', 'true\r\n'), 'c.sh:1 true'],
-    ],
-    valid: [() => lintScriptFile('/c.sh', '#!/bin/sh\ntrue\n'), () => lintScriptFile('/usr/bin/sh /c.sh', 'true\n')],
-  },
-  'no-route': {
-    invalid: [
-      [() => lintYaml(ospfLab()), 'lab.yaml:6 lb'],
-      [() => lintYaml(vrrpPairLab().replace('lan: 10.0.0.3', 'lan: 10.0.0.3/32')), 'lab.yaml:7 rs'],
-      [() => lintYaml(vrrpPairLab().replace('lan: 10.0.0.9', 'lan: 10.0.0.9/29')), 'lab.yaml:4 c'],
-      // Another client can reach the VIP, and no contract sends requests from this one.
-      [
-        () => lintYaml(vrrpPairLab().replace('  c: {', '  d: { kind: client, lan: 10.0.0.8/32 }\n  c: {')),
-        'lab.yaml:4 d',
-      ],
-    ],
-    valid: [
-      () => lintYaml(vrrpPairLab()),
-      () => lintYaml(ospfLab(', routes: { default: 10.2.0.1 }')),
-      () =>
-        lintYaml(vrrpPairLab().replace('lan: 10.0.0.3', 'lan: 10.0.0.3/32, setup: ./routes.sh'), {
-          'routes.sh': 'true',
-        }),
-      () => lintYaml(vrrpPairLab().replace('lan: 10.0.0.3', 'lan: 10.0.0.3/32, manual: true')),
-    ],
-  },
-  'reply-dropped': {
-    invalid: [
-      [() => lintYaml(drGatewayLab()), 'lab.yaml:8 rs'],
-      [() => lintYaml(drGatewayLab({ lb: ', sysctls: { net.ipv4.conf.eth1.accept_local: 1 }' })), 'lab.yaml:8 rs'],
-      [() => lintYaml(drGatewayLab({ lb: ', sysctls: { net.ipv4.ip_forward: 1 }' })), 'lab.yaml:8 rs'],
-    ],
-    valid: [
-      () => lintYaml(drGatewayLab({ rs: '172.16.0.2' })),
-      () => lintYaml(drGatewayLab({ lb: ', sysctls: { net.ipv4.ip_forward: 1, net.ipv4.conf.eth1.accept_local: 1 }' })),
-      () => lintYaml(natLab()),
-    ],
   },
 };
 
@@ -1703,7 +1012,7 @@ describe('linter', () => {
       'equal-priorities lab.yaml:13 90',
     ]);
     expect(lintYaml(yaml('  # lint_ignore slow-health:\n'))).toHaveLength(2);
-    expect(lintYaml(yaml().replace(' }\nvrrp', ' } # lint_ignore mapped-port: no\nvrrp'))).toEqual([equal, slow]);
+    expect(lintYaml(yaml().replace(' }\nvrrp', ' } # lint_ignore hash-order: no\nvrrp'))).toEqual([equal, slow]);
     const suppressedLine = 'priority 100 # lint_ignore equal-priorities: whoever is master stays it';
     expect(lintCustomConf(suppressedLine)).toEqual([]);
   });
@@ -1729,8 +1038,6 @@ describe('linter', () => {
     ['hash-drained', poolLab('mh', `{ rs1: 1, rs2: 1 }, ${INHIBIT}`)],
     ['mh-weights', poolLab('mh', '{ rs1: 10000, rs2: 1 }')],
     ['inhibit-persistent', persistentInhibitLab('')],
-    ['reply-dropped', drGatewayLab()],
-    ['tunnel-mtu', tunnelMtuLab(1800)],
   ])('applies %s to kernel LVS, but not to DPVS', (id, yaml) => {
     expect(lintYaml(yaml).join()).toContain(id);
     expect(lintYaml(`driver: dpvs\n${yaml}`).join()).not.toContain(id);
@@ -1754,11 +1061,7 @@ describe('linter', () => {
 
   it('names the lines with no-break spaces, and does not ask for the settings on them', () => {
     const lines = '\u00a0 lvs_sched rr\ndelay_loop 1\n\u00a0 lvs_method DR\n\u00a0\u00a0protocol TCP';
-    expect(lintDerivedService(lines)).toEqual([
-      'no-break-space k.conf:2 lvs_sched rr',
-      // keepalived falls back to NAT.
-      'nat-client-segment k.conf:6 real_server 10.0.0.3 80 {',
-    ]);
+    expect(lintDerivedService(lines)).toEqual(['no-break-space k.conf:2 lvs_sched rr']);
     expect(lintLab(readLastLab())[0]?.message).toContain('lines 2 and 4 to 5 have no-break spaces (U+00A0)');
     expect(readLastLab().remarks.join()).not.toMatch(/add protocol|unknown keyword/);
   });
@@ -1787,16 +1090,6 @@ describe('linter', () => {
     expect(renderLintReference()).toMatchFileSnapshot('../../../docs/generated/lint.md'));
 });
 
-it.each([
-  ['unsynced', failoverLab('flow: survives')],
-  ['proxy-flow-survives', proxyPairLab('flow: survives')],
-])('%s points to its step after one that is skipped for its driver', (id, lab) => {
-  const steps =
-    '\n  - { run: { on: lb1, command: "true" }, driver: dpvs }\n  - fault: { inject: kill:lb1, flow: survives }\n';
-  const yaml = lab.replace(/(?<=^scenario:).*/ms, steps);
-  expect(lintYaml(yaml)).toContain(`${id} lab.yaml:${yaml.trimEnd().split('\n').length} flow`);
-});
-
 describe.each(listLabNames())('lab %s', (name) => {
   const parsed = readLabFile(findLabFile(name));
   if (!parsed.ok) throw new Error(parsed.error.map(formatDiagnostic).join('\n'));
@@ -1807,14 +1100,4 @@ describe.each(listLabNames())('lab %s', (name) => {
     const reportedIds = new Set(lintLab({ ...parsed.value, lab: rest }).map((warning) => warning.id));
     expect(Object.keys(lintSuppressions).filter((id) => !reportedIds.has(id as LintRuleId))).toEqual([]);
   });
-});
-
-it.each([
-  [0.8, 'lb2 can time out between two adverts and take the VIP when it starts or reloads'],
-  [0.9, 'the failover time depends on which one is master'],
-])('explains a VRRPv3 backup with advert_int %d next to a master with 3', (seconds, effect) => {
-  const lab = vrrpPairLab({ lb2: KEEPALIVED, vrrp: ', version: 3, advert: 3s' });
-  lintYaml(lab, customConf(`priority 80\n  version 3\n  advert_int ${seconds}`));
-  const parsed = readLabFile(join(folder, 'lab.yaml'));
-  expect(parsed.ok && lintLab(parsed.value).map((w) => w.message)).toContainEqual(expect.stringContaining(effect));
 });

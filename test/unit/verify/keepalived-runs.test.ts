@@ -3,7 +3,15 @@ import type { UserScript } from '../../../src/core/model/user-files.ts';
 import { parseKeepalivedRuns } from '../../../src/verify/scripts/keepalived-runs.ts';
 
 function createScript(keyword: string, ...args: string[]): UserScript {
-  return { node: 'lb1', role: 'notify', name: '/a.sh', keyword, argv: ['/a.sh', ...args], instances: [] };
+  return {
+    node: 'lb1',
+    role: 'notify',
+    name: '/a.sh',
+    keyword,
+    command: '/a.sh',
+    argv: ['/a.sh', ...args],
+    instances: [],
+  };
 }
 
 const renderStart = (pid: number, argument: string) => `${pid}    setpgid(0, 0) = 0

@@ -3,7 +3,6 @@
 import { readRoutingHints } from '../../../cluster/provision/routing.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import {
-  findRoutingDomain,
   findSubnetLink,
   getAddressFamily,
   getDirectors,
@@ -11,8 +10,6 @@ import {
   splitServiceByMode,
 } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
-import { listNextHops } from '../../../core/model/routing-protocols.ts';
-import { DETERMINISTIC_SCHEDULERS, getSchedulableServers } from '../../../core/model/scheduling.ts';
 import { getForwardingPath } from '../../../core/modes/index.ts';
 import { stripShellComments } from '../../../core/util/shell.ts';
 import { readFileText } from '../../../nodes/base/node-config.ts';
@@ -31,43 +28,13 @@ import {
   selectMatches,
 } from '../../../programs/common/statements.ts';
 import { getProgram, parseProgramFiles } from '../../../programs/index.ts';
-import { findSysctls, type LintRule, type LintRules, type LintSubject, locateKey } from '../rule.ts';
+import { type LintRule, type LintRules, type LintSubject, locateKey } from '../rule.ts';
 
 /** The IPv4 and UDP headers of a sync message. Without `maxlen`, it fills the MTU, up to 1500 bytes when sent (ip_vs_sync.c). */
 const SYNC_HEADER_BYTES = 28;
 const DEFAULT_SYNC_MESSAGE_BYTES = 1500 - SYNC_HEADER_BYTES;
 
 export const activeActiveRules = {
-  'ecmp-persistence': {
-    title: 'persistence behind routers that hash ports',
-    reason:
-      'The connections of one client reach several directors, and each makes its own persistence template. Sync daemons do not settle this: on Linux 7.2, directors that got a new client at the same time each kept their own template.',
-    fix: 'Use scheduler mh without the port, so that all directors choose the same server, or let the routers hash only addresses.',
-    isKernelOnly: true,
-    *checkService(service, { lab }) {
-      const domain = findRoutingDomain(lab, service.name);
-      if (!service.persistence || !domain || listNextHops(domain).length < 2) return;
-      if (getSchedulableServers(service).length < 2) return;
-      if (DETERMINISTIC_SCHEDULERS.includes(service.scheduler) && !service.hashesPort) return;
-      if (lab.nodes.some((node) => node.kind === 'switch' && hashesOnlyAddresses(node, service.vip))) return;
-      const message = `if the routers hash ports, each director can bind a client of ${service.name} to another real server`;
-      yield { at: ['persistence'], message };
-    },
-  },
-  'sync-threshold': {
-    title: 'a sync threshold that is never reached',
-    reason:
-      'With `sync_threshold` "0 0" and no `sync_refresh_period`, Linux 7.2 sends no open connection to the other directors (ip_vs_sync_conn_needed in ip_vs_sync.c).',
-    fix: 'Also set `net.ipv4.vs.sync_refresh_period`, or keep the default of "3 50".',
-    *checkNode(node, subject) {
-      const lines = listSettingLines(node, subject);
-      const findLast = (name: string) => lines.findLast(({ text }) => readSysctl(text, name) !== undefined);
-      const readLast = (name: string) => readSysctl(findLast(name)?.text ?? '', name);
-      const at = findLast('sync_threshold')?.at;
-      if (at && readLast('sync_threshold') === '0 0' && (readLast('sync_refresh_period') ?? '0') === '0')
-        yield { at, message: `without sync_refresh_period, ${node.name} syncs no open connection` };
-    },
-  },
   'sync-maxlen': {
     title: 'sync messages that another director drops',
     reason:
@@ -103,22 +70,6 @@ export const activeActiveRules = {
       const message = `${node.name} sends its ${syncs ? 'sync messages' : 'tunnel packets'} from the VIP ${first.address}, the first address on lo, so they are dropped`;
       if (syncs || tunnels) yield { at: first.at, message };
     },
-  },
-  'unnumbered-mismatch': {
-    title: 'an IPv4 address on one end of an unnumbered link',
-    reason:
-      'If its interface has a /30 or /31, `neighbor NAME interface` peers with the other IPv4 address in it. With such an address on only one end, FRR 8.4.4, 10.3 and 10.7.1 exchanged no route.',
-    fix: 'Remove the address, or write `neighbor NAME interface v6only`.',
-    checkNode: checkFrr({
-      pattern: /^neighbor \S+ interface\b(?! v6only)/,
-      effect: 'peers over IPv4, but the other end of the link has no IPv4 address',
-      applies({ tokens }, { node, lab }) {
-        const own = listInterfaceSessions(node).find(({ name }) => name === tokens[1]);
-        if (!own?.addresses.some((address) => /\/3[01]$/.test(address))) return false;
-        const ends = lab.nodes.flatMap(listInterfaceSessions).filter(({ segment }) => segment === own.segment);
-        return ends.some(({ addresses }) => addresses.length === 0);
-      },
-    }),
   },
   'drain-ineffective': {
     title: 'a routing statement that does not drain a director',
@@ -241,13 +192,6 @@ function getRouteKey(route: ConfigStatement): string {
   return `${route.tokens[2]} ${distance}`;
 }
 
-/** The fields 3 and 7 are both addresses, without and with the protocol (ip-sysctl). */
-function hashesOnlyAddresses(router: LabNode, vip: string): boolean {
-  const has = (name: string, value: number) =>
-    findSysctls(router, new RegExp(`ipv${getAddressFamily(vip)}\\.fib_multipath_hash_${name}$`), value).length > 0;
-  return has('policy', 0) || has('fields', 3) || has('fields', 7);
-}
-
 /** Lists the interfaces that a node's routing file names as neighbours, with their IPv4 addresses in CIDR notation. */
 function listInterfaceSessions(node: LabNode) {
   const { neighbours = [], addresses: assigned = [] } = readRoutingHints(node) ?? {};
@@ -280,14 +224,6 @@ function listSettingLines({ name, sysctls, setup, files }: LabNode, { configs, t
 
 function toLine(statement: ConfigStatement) {
   return { text: formatStatement(statement), at: statement.location };
-}
-
-/** Returns the value that a line gives to a sysctl of IPVS, with `=` or with `echo`. */
-function readSysctl(line: string, name: string): string | undefined {
-  if (!line.includes(name)) return undefined;
-  const plain = line.replaceAll(/["']/g, '').replaceAll(/\s+/g, ' ');
-  const [, assigned, echoed] = new RegExp(`${name} ?= ?(\\d+ \\d+|\\S+)|echo ([^>|]+)[>|].*${name}`).exec(plain) ?? [];
-  return assigned ?? echoed?.trim();
 }
 
 /** Lists the sync daemons that a node's files start, with the longest messages that each sends and accepts. */

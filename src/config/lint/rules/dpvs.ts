@@ -14,7 +14,6 @@ import type { LabNode } from '../../../core/model/node.ts';
 import { gcd, getEffectiveLimit, getSchedulableServers } from '../../../core/model/scheduling.ts';
 import type { RealServer, VirtualService } from '../../../core/model/service.ts';
 import { modes } from '../../../core/modes/index.ts';
-import { stripShellComments } from '../../../core/util/shell.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
 import { IPV4_FORWARDING_SYSCTLS, readFileText } from '../../../nodes/base/node-config.ts';
 import { countDevices, DPVS_CONF, findSetting, getWorkerCount } from '../../../programs/dpvs/conf.ts';
@@ -26,10 +25,6 @@ const FORWARDING_SYSCTLS = [...IPV4_FORWARDING_SYSCTLS, 'net.ipv6.conf.all.forwa
 
 /** How much longer the IPv6 header is than that of IPv4. */
 const NAT64_OVERHEAD_BYTES = 20;
-
-/** Matches the argument of ipvsadm's `-r` if it is an address without a port. It may end in a loop's variable. */
-const SERVER_WITHOUT_PORT =
-  /\s(?:-r|--real-server)[\s=]+["']?(\d[\d.]*\.(?:\d+|\$\{?\w+\}?)|\[[\da-f:]+\])["']?(?=[\s;]|$)/i;
 
 export const dpvsRules = {
   'synproxy-direct-reply': {
@@ -145,23 +140,6 @@ export const dpvsRules = {
       const directors = getDirectors(lab).map(({ name }) => name);
       const message = `the path to the clients of ${service.name} has an MTU of ${mtu}, but DPVS on ${directors.join(' and ')} does not pass "packet too big" on to IPv4 real servers: large responses will hang`;
       if (mtu && links.some((link) => (link?.mtu ?? DEFAULT_MTU) + NAT64_OVERHEAD_BYTES > mtu)) yield { message };
-    },
-  },
-  'real-server-port': {
-    title: 'a NAT or Full-NAT real server without a port',
-    reason:
-      'In NAT and Full-NAT, the ipvsadm of DPVS 1.10.2 gives a real server without a port the port 0, so every connection is refused (option -r in ipvsadm.c).',
-    fix: 'Write `-r ADDRESS:PORT`.',
-    *checkNode(node) {
-      if (!runsDpvs(node) || !node.setup) return;
-      for (const [i, command] of readFileText(node.setup).split('\n').map(stripShellComments).entries()) {
-        const [, address] = SERVER_WITHOUT_PORT.exec(command) ?? [];
-        if (!address || !/ipvsadm\s+(-a|--add-server)\s.*(?<=\s)(-[bm]|--fullnat|--masquerading)\b/.test(command))
-          continue;
-        const [, port = 'PORT'] = /\s(?:-[tu]|--\w+-service)[\s=]+\S+:(\d+)/.exec(command) ?? [];
-        const message = `DPVS's ipvsadm gives ${address} port 0, which refuses every connection; write -r ${address}:${port}`;
-        yield { at: { file: node.setup.path, line: i + 1 }, message };
-      }
     },
   },
   'dpvs-low-limit': {

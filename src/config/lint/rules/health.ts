@@ -1,34 +1,19 @@
 // Rules about health checks, quorums and sorry servers.
 
 import { getSilentServerBudget, pinsClientsToDeadServers } from '../../../cluster/faults/server-effects.ts';
-import { isUnmodifiedNode } from '../../../core/model/customization.ts';
-import { hasOwnServer } from '../../../core/model/derived-services.ts';
-import type { Lab } from '../../../core/model/lab.ts';
-import {
-  findVrrpInstanceByAddress,
-  getNode,
-  getRealServerName,
-  getRealServerPorts,
-} from '../../../core/model/lookup.ts';
-import type { Page } from '../../../core/model/node.ts';
-import type { RealServer, VirtualService } from '../../../core/model/service.ts';
+import { findVrrpInstanceByAddress } from '../../../core/model/lookup.ts';
 import { getMasterDownBudget, masterDownIntervalMs } from '../../../core/model/vrrp.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import { formatMs } from '../../../core/net/duration.ts';
-import { getServiceApp } from '../../../nodes/apps/index.ts';
 import { findLastStatement, findStatements, readStringArg } from '../../../programs/common/statements.ts';
-import type { CheckerKind } from '../../../programs/keepalived/config-model.ts';
 import { matchesLabService } from '../../../programs/keepalived/custom-configs.ts';
-import { type LintFinding, type LintRules, type LintSubject, locateValue } from '../rule.ts';
+import type { LintRules } from '../rule.ts';
 
 /** Ordinary checks, such as one every 2 s with a retry, are slower than a failover too, but stay below this. */
 const MAX_ORDINARY_DETECTION_MS = 10_000;
 
 const ZEROED_BY_RELOAD =
   'if this script exits with 0, a reload of keepalived sets the weight of its healthy real server to 0';
-
-/** Checkers that connect to a port. */
-const PORT_CHECKERS: readonly CheckerKind[] = ['tcp', 'http', 'ssl', 'udp', 'dns'];
 
 const KEEPS_SERVING = 'without a sorry server or a quorum_down command, real servers keep serving below the quorum';
 
@@ -40,7 +25,7 @@ export const healthRules = {
     *checkService({ name, health, vip, port, protocol }, { lab, virtualServers }) {
       const vrrp = findVrrpInstanceByAddress(lab, vip);
       const [, next] = vrrp?.members ?? [];
-      // A UDP check never detects an unresponsive server; see `dead-host-undetected`.
+      // A UDP check never detects an unresponsive server.
       if (!vrrp || !next || health?.probe.kind === 'udp') return;
       const failoverMs = masterDownIntervalMs(vrrp, next.priority);
       // Without a check in the lab file, the first one of each custom configuration counts.
@@ -53,16 +38,6 @@ export const healthRules = {
         const message = `${name} takes up to ${formatMs(detection.ms)} to detect an unresponsive real server (${detection.description}), while a failover takes ${formatMs(failoverMs)} (${getMasterDownBudget(vrrp, next.priority).description})`;
         yield { at: 'statement' in check ? check.statement.location : ['health'], message };
       }
-    },
-  },
-  'dead-host-undetected': {
-    title: 'a health check that passes when the host is down',
-    reason:
-      'UDP_CHECK fails only if its datagram is rejected. It detects a process that has exited, but not a host that has lost power (keepalived.conf(5), UDP_CHECK; `require_reply`).',
-    fix: 'Use `ping` to detect host failures, or a check that requires a response: `dns`, `misc`, or `tcp` on another port.',
-    *checkService({ name, health }) {
-      const message = `an unresponsive real server of ${name} stays in the table, and its clients get no response`;
-      if (health?.probe.kind === 'udp') yield { at: ['health', 'udp'], message };
     },
   },
   'dynamic-weight-reload': {
@@ -78,19 +53,6 @@ export const healthRules = {
     *checkVirtualServer({ realServers }) {
       for (const { dynamic, statement } of realServers.flatMap((r) => r.checkers))
         if (dynamic) yield { at: statement.location, message: ZEROED_BY_RELOAD };
-    },
-  },
-  'health-port-zero': {
-    title: 'a health check on port 0',
-    reason:
-      'A check without connect_port uses the port on the real_server line. If that is missing or 0, it connects to port 0, where nothing listens. The real server is removed even though it would receive traffic on the service port.',
-    fix: 'Add the port to the real_server line, or set connect_port on a separate line in the check.',
-    *checkVirtualServer({ node, realServers }) {
-      for (const { address, declaredPort = 0, checkers } of realServers) {
-        const message = `${node.name} checks ${address.text} on port 0, where nothing listens, and removes it from the table: neither real_server nor the check specifies a port`;
-        for (const { kind, port = declaredPort, statement } of checkers)
-          if (PORT_CHECKERS.includes(kind) && port === 0) yield { at: statement.location, message };
-      }
     },
   },
   'suspended-checks': {
@@ -114,29 +76,6 @@ export const healthRules = {
     *checkService(service, { lab }) {
       const message = `a failed real server of ${service.name} stays in the table and keeps its persistent clients: they get no response until it recovers`;
       if (pinsClientsToDeadServers(lab, service)) yield { at: ['health', 'inhibit'], message };
-    },
-  },
-  'not-served': {
-    title: 'a port or a page that nothing serves',
-    reason:
-      "The built-in servers listen on service ports and on the ports in a node's `serve` list; `app: banner` requires a custom server. They return status 200 for every path. A health check of another port or status removes every real server.",
-    fix: "Add the port to the node's `serve` list, or start a server in its `setup` script. Expect status 200, or provide custom pages with an nginx.conf in `files`.",
-    checkService: findUnserved,
-  },
-  'quorum-unreachable': {
-    title: 'a quorum that real servers cannot reach',
-    reason:
-      'A service gains quorum once the total weight of its healthy real servers reaches `quorum` plus `hysteresis` (keepalived.conf(5)). If all servers together weigh less, quorum_up never runs, and a sorry server never gives way to them.',
-    fix: 'Keep quorum plus hysteresis at or below the total weight of the real servers.',
-    *checkVirtualServer({ node, vip, port, quorum, hysteresis, realServers }) {
-      // A script may set other weights.
-      if (!hysteresis || realServers.some((r) => r.checkers.some((c) => c.dynamic))) return;
-      const totalWeight = realServers.reduce((sum, r) => sum + r.weight, 0);
-      // keepalived caps the quorum at the total weight, and the hysteresis below the quorum (check/check_data.c).
-      const weight = Math.min(quorum?.weight ?? 1, totalWeight);
-      const required = weight + Math.min(hysteresis.weight, weight - 1);
-      const message = `${formatEndpoint(vip.text, port)} on ${node.name} needs a weight of ${required} to gain quorum, but its real servers add up to ${totalWeight}`;
-      if (required > totalWeight) yield { at: hysteresis.location, message };
     },
   },
   'quorum-ineffective': {
@@ -173,59 +112,6 @@ export const healthRules = {
     },
   },
 } satisfies LintRules;
-
-/** Finds what a service expects of the real servers that run nothing but the built-in servers, and does not get. */
-function* findUnserved(service: VirtualService, { lab, virtualServers }: LintSubject): Iterable<LintFinding> {
-  const { name, health, app } = service;
-  const builtIn = service.realServers.filter(
-    ({ node }) => !getNode(lab, node).container && isUnmodifiedNode(getNode(lab, node), lab.scenario),
-  );
-  const locate = (...keys: string[]) => locateValue('services', name, ...keys);
-  const formatNames = (servers: readonly RealServer[]) => servers.map(getRealServerName).join(' and ');
-  const describeEffect = (servers: readonly RealServer[]) =>
-    `on ${formatNames(servers)}, so the health check removes ${servers.length === 1 ? 'it' : 'them'}`;
-  const notListening = builtIn.filter((server) => health?.port && !listensOn(lab, server, health.port));
-  const unserved = `nothing serves port ${health?.port} ${describeEffect(notListening)}`;
-  if (notListening[0]) yield { at: locate('health', 'port'), message: unserved };
-  const configured = virtualServers.filter((s) => matchesLabService(s, service));
-  for (const { address, checkers } of configured.flatMap((s) => s.realServers))
-    for (const { port, statement, importBlocker } of checkers) {
-      const server = builtIn.find((realServer) => realServer.address === address.text);
-      const connectPort = findLastStatement(statement.block ?? [], 'connect_port');
-      // The port in the lab file has its own warning.
-      if (server && port && connectPort && !importBlocker && port !== health?.port && !listensOn(lab, server, port))
-        yield { at: connectPort.location, message: `nothing serves port ${port} ${describeEffect([server])}` };
-    }
-  const probe = health?.probe;
-  const page =
-    (probe?.kind === 'http' || probe?.kind === 'ssl') && probe.pages.find(({ status = 200 }) => status !== 200);
-  // Custom files may provide the page.
-  const withoutFiles = builtIn.filter(({ node }) => {
-    const { files, pages = [] } = getNode(lab, node);
-    const isExpected = ({ path, status }: Page) => page && path === page.path.split('?')[0] && status === page.status;
-    return Object.keys(files).length === 0 && !pages.some(isExpected);
-  });
-  if (page && withoutFiles[0]) {
-    const message = `${page.path} returns status 200, not ${page.status}, ${describeEffect(withoutFiles)}`;
-    yield { at: locate('health', probe.kind), message };
-  }
-  if (getServiceApp(service).program === undefined && builtIn[0]) {
-    const message = `${app} requires a custom server, but nothing starts one on ${formatNames(builtIn)}; remove \`app\` to use the built-in server`;
-    yield { at: locate('app'), message };
-  }
-}
-
-function listensOn(lab: Lab, { node }: RealServer, port: number): boolean {
-  return (
-    [...getNode(lab, node).serve, ...(getNode(lab, node).standIns ?? [])].some((s) => s.port === port) ||
-    hasOwnServer(getNode(lab, node), 'tcp', port) ||
-    lab.services.some(
-      (s) =>
-        getServiceApp(s).program !== undefined &&
-        s.realServers.some((r) => r.node === node && getRealServerPorts(s, r).includes(port)),
-    )
-  );
-}
 
 /** Returns whether a command contains an address as a complete token. */
 function mentionsAddress(command = '', address: string): boolean {

@@ -1,7 +1,6 @@
 // Rules about the files of HAProxy and nginx.
 
 import type { LabNode } from '../../../core/model/node.ts';
-import { isLoopback, parseAddress } from '../../../core/net/cidr.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { parseProxyDurationMs } from '../../../programs/common/proxy-config.ts';
 import {
@@ -18,30 +17,12 @@ import {
   listSections,
   listServers,
   matchStatements,
-  parseEndpoint,
   type Section,
 } from '../../../programs/haproxy/sections.ts';
 import { parseProgramFiles } from '../../../programs/index.ts';
 import type { LintRules } from '../rule.ts';
 
 export const proxyRules = {
-  'haproxy-peers-loopback': {
-    title: 'HAProxy peers that listen on a loopback address',
-    reason:
-      'Peers copy their stick tables over the address in `bind`. If every peer listens on loopback, none can connect, and clients get other servers after a failover. HAProxy 3.0.11 starts without a warning (haproxy/haproxy issue 2730).',
-    fix: 'Listen on an address that the other peers can reach, as with `bind :1024`.',
-    *checkNode(node) {
-      for (const { name, own } of readSections(node, 'peers')) {
-        const endpoints = findStatements(own, 'bind', 'peer', 'server').flatMap(({ tokens, location }) => {
-          const text = tokens[tokens[0] === 'bind' ? 1 : 2];
-          return text ? { text, location, isLocal: isLoopbackEndpoint(text) } : [];
-        });
-        const local = endpoints.find(({ isLocal }) => isLocal);
-        const message = `peers ${name} listens on ${local?.text}, where no other peer can connect to share its stick tables`;
-        if (local && endpoints.some(({ isLocal }) => !isLocal)) yield { at: local.location, message };
-      }
-    },
-  },
   'haproxy-hard-stop': {
     title: 'a reload of HAProxy that ends long-lived connections',
     reason:
@@ -205,12 +186,6 @@ function readBackends(node: LabNode): readonly Section[] {
 /** Returns 0 if the timeout is not set. */
 function readTimeoutMs(section: Section, name: string): number {
   return parseProxyDurationMs(findLines(section, new RegExp(`^timeout ${name} `)).at(-1)?.[2], 1) ?? 0;
-}
-
-function isLoopbackEndpoint(text: string): boolean {
-  const { host } = parseEndpoint(text);
-  const address = parseAddress(host);
-  return address ? isLoopback(address) : host === 'localhost';
 }
 
 /** Returns the statements of a proxy on a director. Empty for other nodes. */

@@ -1,22 +1,12 @@
 // Rules about the programs that keepalived runs.
 
-import { getNode } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import { stripShellComments } from '../../../core/util/shell.ts';
 import { readFileText } from '../../../nodes/base/node-config.ts';
-import { getCommandProgram, getScriptPath, listChildren, readStringArg } from '../../../programs/common/statements.ts';
+import { getScriptPath } from '../../../programs/common/statements.ts';
 import { listKeepalivedScripts } from '../../../programs/keepalived/conf.ts';
 import { getTrackerKey } from '../../../programs/keepalived/read-vrrp.ts';
-import { explainUnexecutable } from '../../../programs/keepalived/script-format.ts';
-import type { YamlPath } from '../../source.ts';
-import type { LintLocation, LintRules } from '../rule.ts';
-
-/** A pipe, list or redirection outside single quotes. */
-const SHELL_OPERATOR = /\|\|?|&&|;|\s\d?[<>]/;
-
-/** Matches a test for a process, whose name is the group. A lint rule cannot run the script. */
-const PROCESS_TEST =
-  /^[^#\n]*?\b(?:killall -(?:s )?0|pkill -0|pidof|pgrep|ps -C|is-active|ps [^|\n]*\| *e?grep)(?: -\S+)* ["']?(?!keepalived)(\w[\w.-]*)/m;
+import type { LintRules } from '../rule.ts';
 
 const REQUEST = /\b(?:curl|wget|nc|socat|mysql|mysqladmin|redis-cli|psql|pg_isready|dig|nslookup)\b|\/dev\/tcp\//;
 
@@ -26,43 +16,6 @@ const STOP =
 const START = /\s(?:re)?start\b/;
 
 export const scriptRules = {
-  'script-without-shell': {
-    title: 'shell syntax in a tracked script or a MISC_CHECK',
-    reason:
-      'keepalived runs the first word of a script with the other words as its arguments, without a shell. In `netstat -ltn | grep :5432`, grep never runs and only the exit code of netstat counts, so the check may never fail.',
-    fix: 'Move the command to a script file, or write `script "/usr/bin/sh -c \'COMMAND\'"`.',
-    *checkConfig({ node, trackers, programs }) {
-      const scripts = [...trackers.values()].filter(({ kind }) => kind === 'script');
-      const commands = scripts.map(({ name, target, location }) => ({ subject: `script "${name}"`, target, location }));
-      for (const { tokens, location } of programs.map(({ statement }) => statement))
-        if (tokens[0] === 'misc_path')
-          commands.push({ subject: 'misc_path', target: tokens.slice(1).join(' '), location });
-      // keepalived falls back to a shell if the first word is not a program.
-      for (const { subject, target, location } of commands.filter((command) => /^[\w/.-]+\s/.test(command.target))) {
-        const operator = SHELL_OPERATOR.exec(target.replaceAll(/'[^']*'|"[^"]*"/g, ''))?.[0].trim();
-        const message = `${subject} on ${node.name} runs without a shell, so "${operator}" and what follows are only arguments: the result may be wrong`;
-        if (operator) yield { at: location, message };
-      }
-    },
-  },
-  'process-tracker': {
-    title: 'a tracker that only tests whether a process exists',
-    reason:
-      '`killall -0`, `pidof`, `pgrep` and vrrp_track_process succeed as long as the process exists. HAProxy 3.0.11 still exists during a soft stop, when it refuses connections, and while its worker is suspended.',
-    fix: 'Track a request with a timeout, such as `curl -fsS -m 1 http://127.0.0.1/`.',
-    *checkInstance({ vrrp: { members, track } }, { lab, configs }) {
-      const scripts = track.flatMap((t, i) =>
-        'script' in t ? { kind: 'script', target: t.script, location: ['track', i, 'script'] } : [],
-      );
-      for (const { node } of members) if (!configs.has(node)) yield* findProcessTrackers(getNode(lab, node), scripts);
-    },
-    *checkConfig({ node, instances, trackers }) {
-      for (const { tracked } of instances) {
-        const own = tracked.flatMap((item) => trackers.get(getTrackerKey(item)) ?? []);
-        yield* findProcessTrackers(node, own);
-      }
-    },
-  },
   'notify-stops-tracked': {
     title: 'a notify script that stops a tracked program',
     reason:
@@ -113,54 +66,11 @@ export const scriptRules = {
       if (scripts.length > 0) yield { at: ['environment', 'LD_LIBRARY_PATH'], message };
     },
   },
-  'script-defined-late': {
-    title: 'a script that is defined below the instance that tracks it',
-    reason:
-      'keepalived 2.3.3 looks a script up when it reads track_script (alloc_track_script in vrrp_track.c). If the vrrp_script comes later, it logs one line and runs the instance without it.',
-    fix: 'Move the vrrp_script above the instances and sync groups that track it.',
-    isUpstreamOnly: true,
-    *checkConfig({ tree }) {
-      for (const [index, { block = [] }] of tree.entries())
-        for (const { tokens, location } of listChildren(block, 'track_script'))
-          if (tree.findIndex((statement) => readStringArg([statement], 'vrrp_script') === tokens[0]) >= index)
-            yield { at: location, message: `script "${tokens[0]}" is defined further down, so it is not tracked` };
-    },
-  },
-  'script-format': {
-    title: 'a script with Windows line endings or without a #! line',
-    reason:
-      'The kernel executes a script only if it starts with `#!` and the path of an interpreter, and it takes a carriage return for part of that path (execve(2)). keepalived 2.3.3 counts a script that it cannot execute as successful, so the check never fails. If a shell is named before the script, the carriage return becomes part of the last word of each line.',
-    fix: "Start the file with `#!/bin/sh`, and convert its line endings: `sed -i 's/\\r$//' FILE`.",
-    *checkConfig({ node, programs }) {
-      for (const { path, statement } of programs) {
-        const file = node.files[path];
-        if (!file || file.external) continue;
-        const [script, at] = [readFileText(file), { file: file.path, line: 1 }];
-        const usesShell = getCommandProgram(statement.tokens.slice(1).join(' ')) !== path;
-        const defect = !usesShell && explainUnexecutable(script);
-        if (defect) yield { at, message: `keepalived cannot execute ${path}: ${defect}` };
-        if (usesShell && /^.*\r\n/.test(script))
-          yield { at, message: `the shell misreads ${path}: it has Windows line endings` };
-      }
-    },
-  },
 } satisfies LintRules;
 
 /** Returns the text of the file that a command runs, or an empty string if the lab does not have it. */
 function readScript({ files }: LabNode, command: string): string {
   return readFileText(files[getScriptPath(command)]);
-}
-
-/** Finds an instance's trackers that test for a process, unless one of its trackers sends a request. */
-function* findProcessTrackers(
-  node: LabNode,
-  trackers: readonly { kind: string; target: string; location: YamlPath | LintLocation }[],
-) {
-  if (trackers.some(({ kind, target }) => kind === 'script' && REQUEST.test(readCode(node, target)))) return;
-  for (const { kind, target, location: at } of trackers.filter((tracker) => tracker.kind !== 'file')) {
-    const name = kind === 'process' ? target : PROCESS_TEST.exec(readCode(node, target))?.[1];
-    if (name) yield { at, message: `this only tests that ${name} exists: the VIP stays if it stops responding` };
-  }
 }
 
 /** Returns a command and the script that it runs, without comments. */

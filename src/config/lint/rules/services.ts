@@ -1,12 +1,6 @@
 // Rules about what a service forwards, and how it chooses a real server.
 
-import {
-  findRoutingDomain,
-  getForwardingMode,
-  getRealServerName,
-  getService,
-  isFtp,
-} from '../../../core/model/lookup.ts';
+import { findRoutingDomain, getRealServerName, isFtp } from '../../../core/model/lookup.ts';
 import {
   countMaglevBuckets,
   dropsClientsWhenDrained,
@@ -19,24 +13,13 @@ import {
   remapsOthersWhenDrained,
 } from '../../../core/model/scheduling.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
-import { describeMatchingModes, modes, requiresDirectorAsGateway } from '../../../core/modes/index.ts';
-import { formatEndpoint, isLoopback } from '../../../core/net/cidr.ts';
+import { modes } from '../../../core/modes/index.ts';
 import { formatMs } from '../../../core/net/duration.ts';
-import { getServiceApp } from '../../../nodes/apps/index.ts';
-import { findDoubleBalancedInstances } from '../../../nodes/base/realserver.ts';
 import { findStatements, flattenTree, readStringArg } from '../../../programs/common/statements.ts';
 import { maxConnectionLingerMs } from '../../../programs/drivers/index.ts';
 import { getServiceModes } from '../../../programs/drivers/table-entry.ts';
-import { type DirectorConfig, isBlockedByEngine } from '../../../programs/keepalived/config-model.ts';
 import { matchesLabService } from '../../../programs/keepalived/custom-configs.ts';
-import {
-  findSysctls,
-  getUpstreamDirectors,
-  type LintRules,
-  type LintSubject,
-  listDrainedNodes,
-  locateKey,
-} from '../rule.ts';
+import { getUpstreamDirectors, type LintRules, type LintSubject, listDrainedNodes } from '../rule.ts';
 
 /** Warn if a server may get less than this fraction of the share that its weight implies. */
 const MIN_SHARE_RATIO = 0.5;
@@ -57,46 +40,6 @@ const MIN_CONNECTIONS_PER_SECOND = 10;
 const MAX_PRINTABLE_MARK = 2 ** 31 - 1;
 
 export const serviceRules = {
-  'mapped-port': {
-    title: 'port mapping in a mode that does not rewrite ports',
-    reason:
-      'In DR and TUN modes the director does not modify the packet, so it arrives with its original destination port. A real_server port that differs from the virtual_server port affects only health checks (ipvsadm(8), -r).',
-    fix: 'Make the real server listen on the service port, or use NAT, which maps ports.',
-    *checkVirtualServer({ node, vip, port, realServers }) {
-      for (const { address, declaredPort, mode, statement } of realServers) {
-        if (port === 0 || !declaredPort || declaredPort === port || modes[mode].mapsPorts) continue;
-        const message = `${node.name} forwards ${formatEndpoint(vip.text, port)} to port ${declaredPort} of ${address.text} in ${mode.toUpperCase()} mode, which does not rewrite ports: packets arrive on port ${port}`;
-        yield { at: statement.location, message };
-      }
-    },
-  },
-  'ops-replies': {
-    title: 'one-packet scheduling in a mode that translates replies',
-    reason:
-      'With one-packet scheduling (`ops`, `ipvsadm -o`), the director keeps no connection entry. It needs that entry to give a reply the VIP as its source address, so the client never accepts a reply.',
-    fix: `Remove \`ops\`, or use ${describeMatchingModes((m) => m.forwardingPath.replySender === 'real-server', 'or')}. If the service sends no replies, set \`app: syslog\`.`,
-    *checkService(service) {
-      const usedModes = service.realServers.map((server) => getForwardingMode(service, server));
-      const translating = usedModes.find((mode) => modes[mode].forwardingPath.replySender === 'director');
-      const message = `clients of ${service.name} get no replies: one-packet scheduling keeps no connection entry, which ${translating} needs to translate them`;
-      if (service.ops && !getServiceApp(service).oneWay && translating) yield { at: ['ops'], message };
-    },
-  },
-  'balanced-twice': {
-    title: 'a backup director that is also a real server and balances packets again',
-    reason:
-      'In DR and TUN modes, packets reach a real server still addressed to the VIP. A backup director has the same service in its table, so it balances them a second time. A packet can bounce between master and backup until its hop limit expires (ipvs-sysctl.rst, backup_only).',
-    fix: 'Run the sync daemon and use a `notify` script to set /proc/sys/net/ipv4/vs/backup_only to 1 on backups and 0 on the master, as the generated configuration does. Alternatively, balance on a firewall mark that is not applied to packets from the other director.',
-    *checkConfig({ node, programs }, { lab }) {
-      if (hasNotifyScript(programs) || node.setup) return;
-      const instances = findDoubleBalancedInstances(lab, node).filter((v) => v.members.length > 1);
-      for (const { name, entry, realServers } of instances.flatMap((v) => v.services).map((s) => getService(lab, s))) {
-        const message = `${node.name} is both a director and a real server of ${name}: as a backup, it may forward packets back to the master`;
-        if (entry?.kind !== 'mark' && realServers.some((r) => r.node === node.name))
-          yield { at: locateKey('services', name, 'reals', node.name), message };
-      }
-    },
-  },
   'ftp-address': {
     title: 'FTP servers behind NAT',
     reason:
@@ -197,22 +140,6 @@ export const serviceRules = {
       yield { at: ['reals'], message };
     },
   },
-  'sip-engine': {
-    title: 'the SIP persistence engine without UDP',
-    reason:
-      'The engine reads the Call-ID only from UDP, and IPVS drops a new flow for which it finds none (ip_vs_sip_fill_param in ip_vs_pe_sip.c).',
-    fix: 'Remove `--pe sip` or `persistence_engine sip` from this service. It then persists by client address.',
-    isKernelOnly: true,
-    *checkLab({ virtualServers, tables }) {
-      for (const service of [...virtualServers, ...tables.flatMap(({ services }) => services)].filter(
-        isBlockedByEngine,
-      )) {
-        const { protocol, vip, port, persistenceEngine = service } = service;
-        const message = `the ${protocol.toUpperCase()} service ${formatEndpoint(vip.text, port)} forwards nothing: the SIP engine accepts only UDP`;
-        yield { at: persistenceEngine.location, message };
-      }
-    },
-  },
   'hash-order': {
     title: 'directors whose hash tables can differ',
     reason:
@@ -253,16 +180,6 @@ export const serviceRules = {
       }
     },
   },
-  'conn-max-zero': {
-    title: 'a connection table without room',
-    reason:
-      'Once the IPVS table has `net.ipv4.vs.conn_max` connections, Linux 7.2 drops new flows without a log line or an ICMP error. A value of 0 does not mean unlimited.',
-    fix: 'Remove the sysctl, or set it well above the expected number of connections, including closed ones.',
-    *checkNode(node) {
-      for (const key of findSysctls(node, /^net\.ipv4\.vs\.conn_max$/, 0))
-        yield { at: ['sysctls', key], message: `with conn_max 0, ${node.name} drops every new connection` };
-    },
-  },
   'high-fwmark': {
     title: 'a firewall mark that ipvsadm cannot restore',
     reason: `ipvsadm 1.31 lists and saves marks above ${MAX_PRINTABLE_MARK} as negative numbers, which ipvsadm-restore rejects.`,
@@ -298,19 +215,6 @@ export const serviceRules = {
         yield { at: ['scheduler'], message };
     },
   },
-  'nat-to-loopback': {
-    title: 'a loopback address as a server in NAT mode',
-    reason:
-      'Linux 7.2 drops the packets of remote clients that IPVS translates to 127.0.0.1, even with route_localnet. A client on the director is served, so a local test succeeds.',
-    fix: "Use an address of one of the director's interfaces.",
-    isKernelOnly: true,
-    *checkVirtualServer({ realServers, sorry, mode }) {
-      const servers = realServers.map((server) => ({ ...server, location: server.statement.location }));
-      for (const { address, mode: own, location: at } of [...servers, ...(sorry ? [{ ...sorry, mode }] : [])])
-        if (isLoopback(address) && requiresDirectorAsGateway(modes[own].forwardingPath))
-          yield { at, message: `only clients on the director itself reach ${address.text} through NAT` };
-    },
-  },
   'udp-remote-checksum': {
     title: 'remote checksum offload for a UDP service',
     reason:
@@ -325,11 +229,6 @@ export const serviceRules = {
     },
   },
 } satisfies LintRules;
-
-/** Returns whether keepalived runs a script on state changes, which might disable balancing on a backup. */
-function hasNotifyScript(programs: DirectorConfig['programs']): boolean {
-  return programs.some(({ statement }) => /^(vrrp_)?notify/.test(statement.tokens[0] ?? ''));
-}
 
 function toShares(weights: readonly number[]): readonly number[] {
   const total = weights.reduce((sum, weight) => sum + weight, 0);
