@@ -5,6 +5,7 @@ import { resolve } from 'node:path';
 import type { Diagnostic } from '../core/errors/diagnostic.ts';
 import { fail, ok, type Result } from '../core/errors/result.ts';
 import { getLocalServices, getNode } from '../core/model/lookup.ts';
+import type { InputRole } from '../core/model/user-files.ts';
 import { formatList } from '../core/text/format.ts';
 import { groupBy } from '../core/util/lists.ts';
 import { attempt, tryStat } from '../core/util/safe-read.ts';
@@ -68,11 +69,11 @@ function describeHostRole({ lab }: LabFile, folder: string, uses: readonly FileU
   ].join('');
 }
 
-/** Returns a line for each file or host's folder, such as `haproxy.cfg: HAProxy on lb1 and lb2`. Fails if the lab does not use one of them. */
+/** Returns the role of each file or host's folder. Fails if the lab does not use one of them. */
 export function describeInputRoles(
   labFile: LabFile,
   files: readonly string[],
-): Result<readonly string[], readonly Diagnostic[]> {
+): Result<readonly InputRole[], readonly Diagnostic[]> {
   const [named, copied] = [listNamedFiles(labFile), listCopiedFiles(labFile)];
   const inputs = files.map((file) => {
     const path = toRealPath(file);
@@ -90,11 +91,11 @@ export function describeInputRoles(
     return { file: toDisplayPath(file), text, role: roles.join('; ') || (isEmpty ? 'has no statements' : '') };
   });
   const errors: Diagnostic[] = [];
-  const lines = inputs.map(({ file, text, role }) => {
+  const roles = inputs.map(({ file, text, role }) => {
     // The machines of a cluster often have copies of one file.
     const original = role ? undefined : inputs.find((other) => other.role && other.text === text);
     if (!role && !original) errors.push({ file, message: describeUnusedFile(text ?? '') });
-    return `${file}: ${original ? `a copy of ${original.file}` : role}`;
+    return { file, role: original ? `a copy of ${original.file}` : role };
   });
-  return errors[0] ? fail(errors) : ok(lines);
+  return errors[0] ? fail(errors) : ok(roles);
 }

@@ -52,12 +52,15 @@ type LabProgress = 'up' | 'updated' | 'unchanged' | 'down';
 /** Receives events as they happen. `at` is added by the code that stores them. */
 export type EventSink = (event: Event) => void;
 
+/** The four results that a step, a run or a change can have. */
+export type Outcome = 'passed' | 'warning' | 'failed' | 'inconclusive';
+
 /**
  * `inconclusive`: the recording proves neither a pass nor a failure. `blocked`: a prerequisite of the check failed.
  * `warning`: harm that nothing in the files promised to prevent, or that the lab file accepts.
  * `measured`: a value without a limit, which does not count as a pass. `skipped`: the machine cannot run the lab.
  */
-export type Verdict = 'passed' | 'failed' | 'inconclusive' | 'blocked' | 'warning' | 'measured' | 'skipped';
+export type Verdict = Outcome | 'blocked' | 'measured' | 'skipped';
 export const VERDICTS: readonly Verdict[] = [
   'passed',
   'failed',
@@ -110,6 +113,8 @@ export interface CheckResult {
   readonly change?: string;
   /** Why nothing promised to prevent the harm that the check has seen. */
   readonly gap?: string;
+  /** General advice that closes the gap. */
+  readonly hint?: string;
   /** What a failure concerns, where the subject does not say: a service, nodes, and the messages about the user's files. */
   readonly about?: {
     readonly service?: string;

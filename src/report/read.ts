@@ -26,6 +26,7 @@ const resultSchema = z.looseObject({
   value: z.string().optional(),
   fault: z.object({ text: z.string(), hazard: z.string().exactOptional() }).exactOptional(),
   gap: z.string().exactOptional(),
+  hint: z.string().exactOptional(),
   change: z.string().exactOptional(),
   reproduce: z.string().optional(),
   evidence: z.array(z.string()).default([]),

@@ -4,11 +4,18 @@ import { formatMs } from '../core/net/duration.ts';
 import { escapeToSingleLine } from '../core/text/escape.ts';
 import { pluralize } from '../core/text/format.ts';
 import { getDerivedModes, listRegularFiles, prepareOutputPath, writeRestricted } from '../core/util/safe-files.ts';
-import { describeRunHistory, type Report } from '../verify/results/history.ts';
+import type { Report } from '../verify/results/history.ts';
 import { listDiagnosisDetails, listResultDetails } from '../verify/results/report.ts';
 import { findResultsFiles } from './read.ts';
 import { formatProtectionGaps } from './terminal/faults.ts';
-import { formatCounts, formatPassedLabs, summarizeLabs, type TestedLab } from './terminal/format.ts';
+import {
+  describeLabHistory,
+  formatCounts,
+  formatPassedLabs,
+  getLabResult,
+  summarizeLabs,
+  type TestedLab,
+} from './terminal/format.ts';
 import { formatCaveats } from './terminal/verdict.ts';
 
 /** GitHub limits a step summary to 1 MiB. */
@@ -17,10 +24,9 @@ const MAX_CHECKS = 100;
 
 export const ICONS = {
   passed: '✅',
+  warning: '⚠️',
   failed: '❌',
-  error: '💥',
   inconclusive: '❔',
-  untested: '🚫',
   skipped: '⏭️',
 } as const;
 
@@ -34,7 +40,7 @@ export function formatMarkdownSummary(reports: readonly Report[]): string {
     '',
     formatCounts(counts, `${pluralize(counts.passed, 'check')} passed`),
     '',
-    '| | lab | checks | time | |',
+    '| result | lab | checks | time | |',
     '| --- | --- | --- | --- | --- |',
     ...labs.map(formatRow),
     '',
@@ -44,13 +50,16 @@ export function formatMarkdownSummary(reports: readonly Report[]): string {
   ].join('\n');
 }
 
-function formatRow({ name, runs: [{ skipReason }], verdict, history, counts, durationMs, error }: TestedLab): string {
+function formatRow(lab: TestedLab): string {
+  const { name, history, counts, durationMs, error } = lab;
+  const [{ skipReason }] = lab.runs;
+  const result = getLabResult(lab);
   const cells = [
-    history?.flaky ? '⚠️ flaky' : ICONS[verdict],
+    `${ICONS[result]} ${result}`,
     escapeMarkdown(name),
     `${counts.passed} / ${counts.passed + counts.failed + counts.inconclusive + counts.blocked}`,
     formatMs(durationMs),
-    history && !skipReason ? describeRunHistory(history) : escapeMarkdown(skipReason ?? error),
+    history && !skipReason ? describeLabHistory(history) : escapeMarkdown(skipReason ?? error),
   ];
   return `| ${cells.join(' | ')} |`;
 }

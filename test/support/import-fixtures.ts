@@ -74,7 +74,10 @@ export function tryImportFixture(
   if (!loaded.ok) return stripFolder(loaded.error.map(formatDiagnostic).join('\n'));
   const { lab, remarks } = loaded.value;
   const described = describeInputRoles(loaded.value, imported.value.files);
-  const roles = (described.ok ? described.value : described.error.map(formatDiagnostic)).map(stripFolder);
+  const lines = described.ok
+    ? described.value.map(({ file, role }) => `${file}: ${role}`)
+    : described.error.map(formatDiagnostic);
+  const roles = lines.map(stripFolder);
   const { addresses = [], replaced = [], untested = [] } = lab.caveats ?? {};
   const assumed = [...addresses, ...(lab.caveats?.assumed ?? [])];
   const known = [...remarks, ...replaced, ...untested];

@@ -73,12 +73,12 @@ export const BLANK_NODE_VARIANTS: readonly Variant[] = [
   {
     title: 'a health check has removed a mistyped server',
     ...typeProxy([RS1, RS2.replace(':80', ':81')]),
-    verify: expectOutput(1, /FAIL cluster\.servers/, /rs2 refuses connections to 10.47.0.22:81/),
+    verify: expectOutput(1, /FAILED cluster\.servers/, /rs2 refuses connections to 10.47.0.22:81/),
   },
   {
     title: 'a proxy rejects requests for one second in 25',
     ...typeProxy(['tcp-request connection reject if { date,mod(25) eq 0 }', RS1, RS2]),
-    verify: expectOutput(1, /FAIL service\./),
+    verify: expectOutput(1, /FAILED service\./),
   },
   {
     title: 'the servers reject every request',
@@ -88,12 +88,12 @@ export const BLANK_NODE_VARIANTS: readonly Variant[] = [
   {
     title: 'a server has no health check',
     ...typeProxy([RS1, RS2.replace(' check', '')], '--grep', 'nginx on rs2 is stopped'),
-    verify: expectOutput(1, /nginx on rs2 is stopped.*FAIL fault\.impact/s),
+    verify: expectOutput(1, /nginx on rs2 is stopped.*FAILED fault\.impact/s),
   },
   {
     title: 'only the second backup cannot serve',
     ...typeThreeDirectors(),
-    verify: expectOutput(1, /pass failover\.outage.*lb2.*FAIL failover\.outage/s),
+    verify: expectOutput(1, /passed failover\.outage.*lb2.*FAILED failover\.outage/s),
   },
   {
     title: 'sshd locks the client out',

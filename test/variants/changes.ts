@@ -121,7 +121,7 @@ const CHANGES: Readonly<Record<string, Change>> = {
     files: editFiles(PROXY, ['nodes:', 'knots:']),
     edits: [['knots:', 'nodes:']],
     code: 0,
-    output: [/are invalid, so this is a plain test/, /^ {2}pass service\.responds port80/m],
+    output: [/are invalid, so this is a plain test/, /^ {2}passed service\.responds port80/m],
   },
   'a route that falls to the default backend fails': {
     files: PROXY,

@@ -65,7 +65,7 @@ export const DPVS_FILE_VARIANTS: readonly Variant[] = [
   },
   testScript('no arguments', '', 2, /sets up no service without arguments/),
   testScript('a VIP on a KNI device', '-b 10.7.0.22:80', 0, /rs2/),
-  testScript('a server without a port', '-b 10.7.0.22', 1, /FAIL table\.servers/),
+  testScript('a server without a port', '-b 10.7.0.22', 1, /FAILED table\.servers/),
   testScript('six SNAT addresses', '-s 0', 0, /translates/),
   testScript('no port pool on the last SNAT address', '-s 6', 1, /113\.6\/24 on dpdk1 has no port pool/),
   testScript('SNAT for a tunnel', '-t', 0, /translates/),

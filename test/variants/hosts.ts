@@ -85,5 +85,5 @@ export const HOST_VARIANTS: readonly Variant[] = [
     expect(code, output).toBe(0);
   }),
   { live: true, ...testLdirectord('schedular=rr', expectOutput(1, /ldirectord.cf:6 has `schedular=rr`/)) },
-  testLdirectord('checkport=22', expectOutput(1, /FAIL health.removed/)),
+  testLdirectord('checkport=22', expectOutput(1, /FAILED health.removed/)),
 ];

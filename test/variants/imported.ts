@@ -82,7 +82,7 @@ const WORKING: readonly Case[] = [
       'bird.conf':
         'protocol device {}\nprotocol direct { ipv4; }\nprotocol bgp {\n local as 64512;\n neighbor 10.41.0.1 as 64513;\n ipv4 { import none; export where net = 192.0.2.53/32; };\n}\n',
     },
-    /pass bgp\.nexthops 192\.0\.2\.53/,
+    /passed bgp\.nexthops 192\.0\.2\.53/,
   ],
   [
     'bird1',
@@ -90,7 +90,7 @@ const WORKING: readonly Case[] = [
       'bird.conf':
         'protocol device {}\nprotocol direct {}\nprotocol bgp {\n local as 64512;\n neighbor 10.41.0.1 as 64513;\n export where net = 192.0.2.53/32;\n}\n',
     },
-    /pass bgp\.nexthops 192\.0\.2\.53[\s\S]*the directors run BIRD 1/,
+    /passed bgp\.nexthops 192\.0\.2\.53[\s\S]*the directors run BIRD 1/,
   ],
   [
     'computed-rules',
@@ -112,16 +112,16 @@ const WORKING: readonly Case[] = [
   [
     'anycast',
     { 'a.conf': renderAnycast(), 'b.conf': renderAnycast() },
-    /pass bgp\.spread[\s\S]*pass failover\.nexthops/,
+    /passed bgp\.spread[\s\S]*passed failover\.nexthops/,
   ],
   ['namespace', renderPair((p) => `net_namespace front\n${renderInstance(p)}`), /the network namespace front, by/],
-  ['namespace-lvs', { 'a.conf': `net_namespace front\n${renderVirtualServer()}` }, /pass health\.result/],
-  ['ipv6-nat', renderIpv6Pair('NAT'), /pass health\.check.*\n.*\n.*lb1 \(fd00:40::100\)/],
+  ['namespace-lvs', { 'a.conf': `net_namespace front\n${renderVirtualServer()}` }, /passed health\.result/],
+  ['ipv6-nat', renderIpv6Pair('NAT'), /passed health\.check.*\n.*\n.*lb1 \(fd00:40::100\)/],
   ['port', renderTrackingPair('/usr/bin/nc -z localhost 5432', 'weight -60'), /program on port 5432, by a web server/],
   [
     'ops-nat',
     { 'a.conf': renderVirtualServer('protocol UDP\n  lb_kind NAT\n  ops').replaceAll(' 80 ', ' 514 ') },
-    /pass health\.removed/,
+    /passed health\.removed/,
   ],
   ['nopreempt', renderTrackingPair('/opt/gone.sh', '', 'nopreempt'), /fails on demand/],
   [
@@ -138,7 +138,7 @@ const WORKING: readonly Case[] = [
       ...renderTrackingPair('/etc/keepalived/check.sh', 'weight -60'),
       'check.sh': '#!/bin/sh\npidof haproxy || kill -9 "$(cat /run/keepalived.pid)"\n',
     },
-    /pass script\.works[\s\S]*haproxy on lb1 is restarted/,
+    /passed script\.works[\s\S]*haproxy on lb1 is restarted/,
   ],
   [
     'state-file',
@@ -146,7 +146,7 @@ const WORKING: readonly Case[] = [
       ...renderTrackingPair('/etc/keepalived/check.sh'),
       'check.sh': '#!/bin/sh\nstate=$(cat /tmp/state)\n[ "$state" = FAULT ] && exit 1\npidof haproxy\n',
     },
-    /pass script\.works/,
+    /passed script\.works/,
   ],
   [
     'arguments',
@@ -168,9 +168,9 @@ const WORKING: readonly Case[] = [
   [
     'mail',
     { 'a.conf': renderMail('192.0.2.25') + renderInstance(100) + SMTP_SERVICE },
-    /pass health\.[\s\S]*Subject: \[lb2\] VRRP Instance FRONT - Entering MASTER state/,
+    /passed health\.[\s\S]*Subject: \[lb2\] VRRP Instance FRONT - Entering MASTER state/,
   ],
-  ['mixed-checks', { 'a.conf': MIXED_CHECKS }, /pass health\.result[\s\S]*rs1 is killed/],
+  ['mixed-checks', { 'a.conf': MIXED_CHECKS }, /passed health\.result[\s\S]*rs1 is killed/],
   [
     'many-backends',
     { 'haproxy.cfg': MANY_BACKENDS },
@@ -179,7 +179,7 @@ const WORKING: readonly Case[] = [
   [
     'many-services',
     MANY_SERVICES,
-    /pass nat\.source tcp8010[\s\S]*the nodes of 18 servers that no step names[\s\S]*20 of 21 services at the start/,
+    /passed nat\.source tcp8010[\s\S]*the nodes of 18 servers that no step names[\s\S]*20 of 21 services at the start/,
   ],
   [
     'database',
@@ -187,7 +187,7 @@ const WORKING: readonly Case[] = [
       'a.conf': renderDatabaseDirector(100, '10.40.0.11', 'nopreempt'),
       'down.sh': '#!/bin/sh\nsystemctl stop keepalived\n',
     },
-    /nginx on lb1 is killed[\s\S]*pass expect\.master/,
+    /nginx on lb1 is killed[\s\S]*passed expect\.master/,
   ],
   [
     'sudo',
@@ -205,7 +205,7 @@ const WORKING: readonly Case[] = [
         '$1 80 {\n MISC_CHECK {\n misc_path "/opt/gone.sh $1"\n',
       ),
     },
-    /pass health\.removed[\s\S]*pass health\.restored/,
+    /passed health\.removed[\s\S]*passed health\.restored/,
   ],
   [
     'status-port',
@@ -215,7 +215,7 @@ const WORKING: readonly Case[] = [
         'HTTP_GET {\nconnect_port 81\nurl {\npath /\n}',
       ),
     },
-    /pass health\.removed[\s\S]*tcp80 responds, served only by sorry1/,
+    /passed health\.removed[\s\S]*tcp80 responds, served only by sorry1/,
   ],
   [
     'no-vip',
@@ -230,12 +230,12 @@ const WORKING: readonly Case[] = [
   [
     'local-node',
     { 'a.conf': renderVirtualServer('lb_kind NAT', '10.40.0.11', ['10.40.0.11']).replace('80', '8080') },
-    /pass health\.removed/,
+    /passed health\.removed/,
   ],
   [
     'shared-servers',
     { 'a.conf': renderVirtualServer('retry 2\n  delay_before_retry 2') + SLOWLY_RECOVERING_SERVICE },
-    /pass health\.restored[\s\S]*pass fault\.table/,
+    /passed health\.restored[\s\S]*passed fault\.table/,
   ],
   ['quorum', { 'a.conf': renderVirtualServer('quorum 2') }, /rs1 is stopped and responder on rs2 is stopped/],
   ['routers', renderDmzRouterPair(['FRONT', 'INSIDE', 'DMZ']), /the directors are routers/],
@@ -249,34 +249,34 @@ const WORKING: readonly Case[] = [
     },
     /Assumed in[\s\S]*lb2 is a backup[\s\S]*Replaced by stand-ins[\s\S]*the mail server mail\.example\.org[\s\S]*Not tested in/,
   ],
-  ['twos', { 'a.conf': renderVirtualServer('lb_algo twos') }, /pass scheduler\.twos/],
+  ['twos', { 'a.conf': renderVirtualServer('lb_algo twos') }, /passed scheduler\.twos/],
 ];
 
 const BROKEN: readonly Case[] = [
   [
     'anycast-policy',
     { 'a.conf': renderAnycast(), 'b.conf': renderAnycast('') },
-    /FAIL bgp\.nexthops[\s\S]*On lb2, FRR announces no route/,
+    /FAILED bgp\.nexthops[\s\S]*On lb2, FRR announces no route/,
   ],
   [
     'anycast-no-neighbour',
     { 'a.conf': renderAnycast(), 'b.conf': renderAnycast().replace(/ neighbor.*\n/, '') },
-    /FAIL bgp\./,
+    /FAILED bgp\./,
   ],
   [
     'anycast-hold-time',
     { 'a.conf': `${renderAnycast()} timers bgp 1 3\n`, 'b.conf': renderAnycast() },
-    /FAIL failover\.nexthops[\s\S]*lb2 lacks the BGP timers/,
+    /FAILED failover\.nexthops[\s\S]*lb2 lacks the BGP timers/,
   ],
   [
     'ecmp-second-proxy',
     { 'a.cfg': MAIN_HAPROXY_CFG, 'b.cfg': MAIN_HAPROXY_CFG.replace('  server', '  http-request deny\n  server') },
-    /FAIL service\.responds/,
+    /FAILED service\.responds/,
   ],
   [
     'many-services-backup',
     { ...MANY_SERVICES, 'b.conf': MANY_SERVICES['b.conf']?.replace('10.41.0.31 80', '10.41.0.35 80') ?? '' },
-    /FAIL (files\.match|table\.servers) .*8009/,
+    /FAILED (files\.match|table\.servers) .*8009/,
   ],
   [
     'many-listeners-backup',
@@ -285,23 +285,23 @@ const BROKEN: readonly Case[] = [
       'a.cfg': MANY_LISTENERS,
       'b.cfg': MANY_LISTENERS.replace('b 10.40.0.31', 'b 10.40.0.35'),
     },
-    /FAIL \S+ port8009[\s\S]*rs\d+, which is not one of its servers/,
+    /FAILED \S+ port8009[\s\S]*rs\d+, which is not one of its servers/,
   ],
-  ['ids', { 'a.conf': renderInstance(150), 'b.conf': renderInstance(100, 'virtual_router_id 41') }, /FAIL vrrp\.id/],
+  ['ids', { 'a.conf': renderInstance(150), 'b.conf': renderInstance(100, 'virtual_router_id 41') }, /FAILED vrrp\.id/],
   [
     'weight',
     renderTrackingPair('/usr/bin/pidof haproxy', 'weight -5'),
-    /FAIL expect\.master[\s\S]*lowers the priority to 145, which is not below the 100 of lb2/,
+    /FAILED expect\.master[\s\S]*lowers the priority to 145, which is not below the 100 of lb2/,
   ],
   [
     'untracked',
     { ...renderTrackingPair('/usr/bin/pidof haproxy'), 'a.conf': renderInstance(150) },
-    /FAIL expect\.master/,
+    /FAILED expect\.master/,
   ],
   [
     'notify',
     { ...renderPair((p) => renderInstance(p, 'notify_master /opt/promote.sh')), 'promote.sh': 'touch /tmp/promoted\n' },
-    /FAIL script\.works script \/opt\/promote\.sh[\s\S]*it has no #! line/,
+    /FAILED script\.works script \/opt\/promote\.sh[\s\S]*it has no #! line/,
   ],
   [
     'database-stays',
@@ -309,23 +309,23 @@ const BROKEN: readonly Case[] = [
       ...renderPair((p) => renderDatabaseDirector(p, `10.40.0.${p + 1}`)),
       'down.sh': '#!/bin/sh\npkill keepalive_d\n',
     },
-    /nginx on lb1 is killed[\s\S]*FAIL expect\.master/,
+    /nginx on lb1 is killed[\s\S]*FAILED expect\.master/,
   ],
   [
     'script-mode',
     { ...renderTrackingPair('/opt/unexecutable.sh'), 'unexecutable.sh': '#!/bin/sh\npidof haproxy\n' },
     /Diagnosis of .*unexecutable\.sh.* is not executable/,
   ],
-  ['pipe', renderTrackingPair('/usr/bin/netstat -ltn | grep :5432'), /FAIL (script\.works|expect\.master)/],
+  ['pipe', renderTrackingPair('/usr/bin/netstat -ltn | grep :5432'), /FAILED (script\.works|expect\.master)/],
   [
     'shell-syntax',
     renderTrackingPair('/usr/bin/[ -e /etc/keepalived/down ] && exit 1 || exit 0'),
-    /FAIL script\.works[\s\S]*it succeeds in a shell/,
+    /FAILED script\.works[\s\S]*it succeeds in a shell/,
   ],
   [
     'late-script',
     renderPair((p) => renderInstance(p, TRACK_SCRIPT) + renderScript('/usr/bin/pidof nginx')),
-    /FAIL configuration\.clean[\s\S]*track script alive not found/,
+    /FAILED configuration\.clean[\s\S]*track script alive not found/,
   ],
   [
     'hmac',
@@ -335,23 +335,27 @@ const BROKEN: readonly Case[] = [
   [
     'unmanaged',
     renderPair((p) => renderInstance(p) + renderVirtualServer('', '10.40.0.101')),
-    /FAIL arp\.\w+ 10\.40\.0\.101/,
+    /FAILED arp\.\w+ 10\.40\.0\.101/,
   ],
-  ['nat-sorry', { 'a.conf': renderVirtualServer('lb_kind NAT\n  sorry_server 127.0.0.1 80') }, /FAIL expect\.responds/],
+  [
+    'nat-sorry',
+    { 'a.conf': renderVirtualServer('lb_kind NAT\n  sorry_server 127.0.0.1 80') },
+    /FAILED expect\.responds/,
+  ],
   [
     'tunl0',
     renderPair((p) => renderInstance(p, '', 'FRONT', '10.40.0.100 dev tunl0') + renderVirtualServer('lb_kind TUN')),
-    /FAIL failover\.garp/,
+    /FAILED failover\.garp/,
   ],
   [
     'stranded',
     renderRouterPair(
       renderVirtualServer('', '10.40.0.100', ['10.41.0.21']) + renderVirtualServer('', '10.41.0.1', ['10.41.0.22']),
     ),
-    /FAIL expect\.responds tcp80\s/,
+    /FAILED expect\.responds tcp80\s/,
   ],
-  ['ipv6-dr', renderIpv6Pair('DR'), /FAIL health\.|lb1 changed the weight of rs1 in tcp80 from 1 to none/],
-  ['unsynced', renderDmzRouterPair(['FRONT', 'INSIDE']), /link of lb1 on front is cut[\s\S]*FAIL run client/],
+  ['ipv6-dr', renderIpv6Pair('DR'), /FAILED health\.|lb1 changed the weight of rs1 in tcp80 from 1 to none/],
+  ['unsynced', renderDmzRouterPair(['FRONT', 'INSIDE']), /link of lb1 on front is cut[\s\S]*FAILED run client/],
   [
     'unsynced-nat',
     renderRouterPair(renderVirtualServer('lb_kind NAT', '10.40.0.100', ['10.41.0.21'])),
@@ -364,12 +368,12 @@ const BROKEN: readonly Case[] = [
       'rules.conf':
         '*mangle\n-A PREROUTING -d 10.40.0.100 -p tcp --dport 80 -j MARK --set-mark 3\n-A PREROUTING -p tcp -j MARK --set-mark 32\nCOMMIT\n',
     },
-    /FAIL service\.responds/,
+    /FAILED service\.responds/,
   ],
   [
     'strict',
     renderPair((p) => `global_defs {\n  vrrp_strict\n}\n${renderInstance(p)}`),
-    /FAIL service\.\w+ vip1[\s\S]*because of vrrp_strict/,
+    /FAILED service\.\w+ vip1[\s\S]*because of vrrp_strict/,
   ],
 ];
 

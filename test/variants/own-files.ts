@@ -214,7 +214,7 @@ const FIREWALL_CASES: readonly Case[] = [
         'IPT=/sbin/iptables\n$IPT -X old\nfor port in $(seq 79 80); do $IPT -A INPUT -p tcp --dport $port -j REJECT; done\n',
     },
     code: 1,
-    stdout: 'FAIL service.responds',
+    stdout: 'FAILED service.responds',
   },
 ];
 
@@ -246,7 +246,7 @@ const PROXY_CASES: readonly Case[] = [
     steps: 'haproxy on lb1 hangs',
     flags: ['--strict'],
     code: 1,
-    stdout: /haproxy on lb1 hangs[\s\S]*FAIL fault\.[\s\S]*On lb1, no track_script/s,
+    stdout: /haproxy on lb1 hangs[\s\S]*FAILED fault\.[\s\S]*On lb1, no track_script/s,
   },
   {
     title: 'a proxy fails if only the backup has a weight, without preemption',
@@ -257,7 +257,7 @@ const PROXY_CASES: readonly Case[] = [
     },
     steps: 'cannot restart',
     code: 1,
-    stdout: /haproxy on lb2 is killed[\s\S]*FAIL fault\./,
+    stdout: /haproxy on lb2 is killed[\s\S]*FAILED fault\./,
   },
   ...(
     [
@@ -333,7 +333,7 @@ const KEEPALIVED_CASES: readonly Case[] = [
     ),
     steps: 'partitioned',
     code: 1,
-    stdout: /are partitioned[\s\S]*FAIL expect\.master/,
+    stdout: /are partitioned[\s\S]*FAILED expect\.master/,
   },
 ];
 

@@ -275,7 +275,7 @@ scenario:
     title: 'a rule fails if it reads the request in TCP mode without waiting for it',
     files: haproxy(`${listen('use_backend api if { path_beg /api }')}backend api\n  server a 10.40.0.31:80`, 'tcp'),
     code: 1,
-    output: /FAIL (proxy\.rule backend api.*inspect-delay|service\.responds port80)/s,
+    output: /FAILED (proxy\.rule backend api.*inspect-delay|service\.responds port80)/s,
   },
   {
     title: 'a map fails if it names no backend',
@@ -284,7 +284,7 @@ scenario:
       'hosts.map': 'a.test web\nb.test webb\n',
     },
     code: 1,
-    output: /FAIL proxy\.rule backend webb.*did you mean "web"/s,
+    output: /FAILED proxy\.rule backend webb.*did you mean "web"/s,
   },
   {
     title: 'a redirect to the same URL is inconclusive',
@@ -364,7 +364,7 @@ scenario:
     title: 'a file for an older version fails for a defect that it has there',
     files: haproxy(`${listen('')}  option http-tunnel\nfrontend other\n  bind :81`),
     code: 1,
-    output: /the lab runs 2\.2 instead.*FAIL service\.responds port81/s,
+    output: /the lab runs 2\.2 instead.*FAILED service\.responds port81/s,
   },
   {
     title: 'a file passes with the version that accepts it',
@@ -611,13 +611,13 @@ scenario:
     title: 'DNS queries need a reply from nginx',
     files: renderUdp('listen 53 udp; proxy_responses 0;'),
     code: 1,
-    output: /FAIL service\.\w+ port53udp/,
+    output: /FAILED service\.\w+ port53udp/,
   },
   {
     title: 'a proxy behind LVS fails if it does not listen on the VIP',
     files: { 'a.conf': renderVirtualServer(), ...haproxy(BEHIND_LVS.replace('bind :80', 'bind 127.0.0.1:80')) },
     code: 1,
-    output: /FAIL/,
+    output: /FAILED/,
   },
   {
     title: 'a proxy fails if it rejects requests for one second in 25',

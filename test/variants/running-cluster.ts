@@ -242,7 +242,7 @@ const CASES: readonly Case[] = [
     files: renderLocalServers(),
     steps: 'when port 808. of lb1 is closed$',
     code: 0,
-    output: [/pass health\.removed/, /close:lb1=8080 +not measured/, /close:lb1=8081 +[\d.]+ m?s/],
+    output: [/passed health\.removed/, /close:lb1=8080 +not measured/, /close:lb1=8081 +[\d.]+ m?s/],
   },
   {
     title: 'a client that a proxy rejects need not reach its other VIP',

@@ -55,7 +55,7 @@ export function isReportFolderFull(error: unknown): error is Failure {
 export function tryWriteHtmlReport(folder: string | undefined, emit: EventSink): boolean {
   if (folder === undefined) return true;
   try {
-    emit({ type: 'note', text: `page: ${writeHtml(folder)}` });
+    emit({ type: 'note', text: `page: ${writeHtml(folder)}`, isDetail: true });
     return true;
   } catch (error) {
     emit({ type: 'note', text: `cannot write report.html: ${(toReportWriteError(error, folder) as Error).message}` });

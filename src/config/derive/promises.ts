@@ -4,8 +4,8 @@ import { listStrandedServers, predictFailovers, predictWithdrawals } from '../..
 import { getSilentServerBudget } from '../../cluster/faults/server-effects.ts';
 import { getCommandEffects } from '../../cluster/script-effects.ts';
 import { getAddressMoveBudget } from '../../core/model/cloud.ts';
-import type { Hazard, Waiver } from '../../core/model/hazard.ts';
-import { ACCEPTED_GAP, isServerHazard, type ProtectionGap, STALE_ADDRESS_REASON } from '../../core/model/hazard.ts';
+import type { Hazard, ProtectionGap, Waiver } from '../../core/model/hazard.ts';
+import { ACCEPTED_GAP, GAPS, isServerHazard } from '../../core/model/hazard.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { findRoutingDomain, findSubnetLink, getNode, getNodeAddresses, listServices } from '../../core/model/lookup.ts';
 import { isFabric, measureDistances, predictDirectors } from '../../core/model/routing-graph.ts';
@@ -84,10 +84,10 @@ function findGap(
   if (getNode(context.lab, fault.node).kind === 'switch') return findSwitchGap(fault, service, roles, context);
   if (yieldsWithoutQuorum(fault, service, context))
     return { reason: `the quorum_down command did not move the traffic away from ${fault.node}`, breaksPromise: true };
-  const reason =
+  const gap =
     (isServerHazard(row.hazard) ? undefined : findDirectorGap(fault, row, context)) ??
     failed.map((role) => findHealthCheckGap(fault, role)).find(Boolean);
-  if (reason) return { reason };
+  if (gap) return gap;
   const hasSorryServer = isVirtualService(service) && service.sorry !== undefined;
   const isLastServer = failed.length > 0 && failed.length === roles.length && !hasSorryServer;
   if (!isLastServer) return undefined;
@@ -116,8 +116,8 @@ function findSwitchGap(
   const lost = roles.filter(({ node }) => stranded.includes(node));
   if (lost.length > 0 && lost.length === roles.length) return { reason: `all servers depend on ${fault.node}` };
   if (stranded.some(isOnLink)) return { reason: 'no health check notices that a server has lost its gateway' };
-  const reason = lost.map((role) => findHealthCheckGap(fault, role)).find(Boolean);
-  if (reason) return { reason };
+  const gap = lost.map((role) => findHealthCheckGap(fault, role)).find(Boolean);
+  if (gap) return gap;
   // Spines that share an AS refuse a detour through a leaf on purpose (RFC 7938 §5.2.1).
   const isDetour = (router: string) => {
     const { required, minDistance } = predictDirectors(remaining, router);
@@ -133,7 +133,7 @@ function describeFallbackGap(roles: readonly ServerRole[], failed: readonly Serv
   const isBackupUp = roles.some((role) => role.isBackup && !failed.includes(role));
   return isBackupUp && failed.every(({ hasBackup }) => hasBackup)
     ? { reason: 'its backup server did not take over', breaksPromise: true }
-    : { reason: 'no sorry or backup server took over' };
+    : { reason: 'no sorry or backup server took over when all servers were down' };
 }
 
 /** Returns whether `quorum_down` is meant to hand a service to another director, in a way whose duration is not predicted. */
@@ -159,21 +159,19 @@ function disables({ kind, node, program, amount }: Fault, role: ServerRole): boo
 }
 
 /** A health check promises that a server which is off, or whose service port is closed, gets no more clients. */
-function findHealthCheckGap({ kind }: Fault, { checkTarget, needsResponse }: ServerRole): string | undefined {
-  if (checkTarget === 'none') return 'the service has no health check';
-  if (checkTarget === 'unknown') return 'lvslab knows of no health check for the servers';
+function findHealthCheckGap({ kind }: Fault, { checkTarget, needsResponse }: ServerRole): ProtectionGap | undefined {
+  if (checkTarget === 'none') return GAPS.noHealthCheck;
+  if (checkTarget === 'unknown') return GAPS.unknownHealthCheck;
   const noticesHang = checkTarget === 'service' && needsResponse;
-  if (kind === 'hang' && !noticesHang)
-    return 'only a health check that sends a request to the service notices a hung server';
+  if (kind === 'hang' && !noticesHang) return GAPS.hungServer;
   const isOff = kind === 'kill' || kind === 'cut';
-  if (isOff && checkTarget === 'requests') return 'without a health check, requests wait for the connect timeout';
-  if (!isOff && checkTarget === 'agent')
-    return 'the health check asks a script or another port, which did not report that the service is down';
+  if (isOff && checkTarget === 'requests') return GAPS.passiveHealthCheck;
+  if (!isOff && checkTarget === 'agent') return GAPS.indirectHealthCheck;
   return undefined;
 }
 
 /** VRRP or routing promises that a service outlives a director or its proxy. */
-function findDirectorGap(fault: Fault, { hazard }: FaultRow, context: ScenarioContext): string | undefined {
+function findDirectorGap(fault: Fault, { hazard }: FaultRow, context: ScenarioContext): ProtectionGap | undefined {
   const { lab } = context;
   const { kind, node, program = '' } = fault;
   if (kind === 'drain' && predictWithdrawals(lab, fault).some(({ remaining }) => remaining.members.length > 0))
@@ -181,20 +179,22 @@ function findDirectorGap(fault: Fault, { hazard }: FaultRow, context: ScenarioCo
   const hasOtherUplink = predictWithdrawals(lab, fault).some(
     ({ domain, remaining }) => isFabric(domain) && remaining.members.includes(node),
   );
-  if (!listRedundantDirectors(lab).includes(node) && !hasOtherUplink) return 'no other director can take over';
+  if (!listRedundantDirectors(lab).includes(node) && !hasOtherUplink) return GAPS.singleDirector;
   if (hazard === 'lost director' || predictWithdrawals(lab, fault).length > 0) return undefined;
-  if (kind === 'isolate')
-    return 'nothing moves the traffic away from a director that has lost its servers; track them with a vrrp_script, or withdraw the VIP in quorum_down';
+  if (kind === 'isolate') return GAPS.isolatedDirector;
   if (kind === 'cut')
     return mustSurviveCut(fault, context)
       ? undefined
-      : `nothing tracks that link of ${node}; add it to track_interface`;
+      : { reason: `nothing tracks that link of ${node}`, hint: 'add it to track_interface' };
   if (kind === 'hang' && listServingPrograms(getNode(lab, node), context).includes(program))
-    return tracksLocalRequest(node, context) ? undefined : `no tracker moved the traffic away from the hung ${program}`;
-  if (program === getNode(lab, node).tableManager?.program) return `${node} keeps its traffic without ${program}`;
+    return tracksLocalRequest(node, context)
+      ? undefined
+      : { reason: `no tracker moved the traffic away from the hung ${program}` };
+  const unmoved = { reason: `${node} keeps its traffic without ${program}` };
+  if (program === getNode(lab, node).tableManager?.program) return unmoved;
   if (program !== KEEPALIVED) return undefined;
-  if (predictFailovers(lab, fault).length === 0) return `${node} keeps its traffic without keepalived`;
-  return kind === 'stop' ? undefined : STALE_ADDRESS_REASON;
+  if (predictFailovers(lab, fault).length === 0) return unmoved;
+  return kind === 'stop' ? undefined : GAPS.staleAddress;
 }
 
 /** Returns whether a tracked script sends a request to its own director, which a hung proxy does not answer. */

@@ -1,5 +1,12 @@
 // What a lab knows about the user's own files: the scripts that they run, what those depend on, and what cannot be tested.
 
+/** What the lab does with a file or a host's folder from the command line. */
+export interface InputRole {
+  readonly file: string;
+  /** Such as `HAProxy on lb1 and lb2`. */
+  readonly role: string;
+}
+
 /** A command that keepalived runs on a director. */
 export interface UserScript {
   readonly node: string;

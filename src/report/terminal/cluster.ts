@@ -1,8 +1,9 @@
 // Describes a lab in its user's terms.
 
+import { basename, dirname } from 'node:path';
 import { faultDefinitions } from '../../cluster/faults/definitions.ts';
 import { listNodePrograms } from '../../cluster/faults/enumerate.ts';
-import { targetsEntireNode } from '../../cluster/faults/fault.ts';
+import { describeFaultTarget, targetsEntireNode } from '../../cluster/faults/fault.ts';
 import { getImportFolder } from '../../config/discovery.ts';
 import type { Mode } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
@@ -19,6 +20,7 @@ import type { BlackBoxService, Service } from '../../core/model/service.ts';
 import { isVirtualService } from '../../core/model/service.ts';
 import type { Fault, FaultStep } from '../../core/model/step.ts';
 import { listStepFaults } from '../../core/model/step.ts';
+import type { InputRole } from '../../core/model/user-files.ts';
 import { modes } from '../../core/modes/index.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { formatFirstItems, formatList } from '../../core/text/format.ts';
@@ -34,12 +36,18 @@ const MODE_TITLES: Readonly<Record<Mode, string>> = {
   tun: 'tunnelling',
   fnat: 'Full-NAT',
 };
-const MAX_NAMED_SERVERS = 3;
+const MAX_NAMES = 3;
 /** The names that lvslab gives to the services which it finds. */
 const GENERATED_SERVICE = /^(tcp|udp|sctp|port|vip|anycast|mark)\d/;
 
 function isImported({ origin }: Lab): boolean {
   return origin?.file.startsWith(getImportFolder()) === true;
+}
+
+/** Lists the servers that lvslab has made up for the addresses in the user's files. */
+function listStandInServers(lab: Lab): readonly LabNode[] {
+  if (!isImported(lab)) return [];
+  return listUnpooledNodes(lab).filter(({ kind, isMirrored }) => kind === 'realserver' && !isMirrored);
 }
 
 export function formatServiceAddress({ vip, port, protocol, request }: Service): string {
@@ -51,12 +59,9 @@ export function formatServiceAddress({ vip, port, protocol, request }: Service):
 /** Returns a function that replaces the names which lvslab has invented by addresses. Quoted text stays as it is. */
 export function createTranslator(lab: Lab): (text: string) => string {
   const services = listServices(lab).filter(({ name }) => GENERATED_SERVICE.test(name));
-  const servers = listUnpooledNodes(lab).filter(
-    ({ kind, isMirrored }) => isImported(lab) && kind === 'realserver' && !isMirrored,
-  );
   const names = new Map([
     ...services.map((service) => [service.name, formatServiceAddress(service)] as const),
-    ...servers.map((node) => [node.name, getNodeAddresses(node)[0] ?? node.name] as const),
+    ...listStandInServers(lab).map((node) => [node.name, getNodeAddresses(node)[0] ?? node.name] as const),
   ]);
   return (text) => text.replaceAll(/`[^`]*`|"[^"]*"|[\w/-]+(\.\w+)*/g, (word) => names.get(word) ?? word);
 }
@@ -68,64 +73,100 @@ function describeProgram({ nodes }: Report, node: LabNode, program: string): str
   return [getProgramTitle(program), version ?? []].flat().join(' ');
 }
 
-/** Names the driver and the programs, as in `Kernel LVS 7.2 and keepalived 2.3.3 on lb1 and lb2.` */
+function formatNames(names: readonly string[]): string {
+  return names.length > MAX_NAMES ? formatFirstItems(names, MAX_NAMES - 1) : formatList(names);
+}
+
+/** Returns a text such as `Kernel LVS 6.12 and keepalived 2.3.3`. */
+function describeDirector(lab: Lab, report: Report, node: LabNode): string {
+  const { driver = node.driver ?? '', kernelVersion = '' } = report.nodes.find(({ name }) => name === node.name) ?? {};
+  const hasDataPlane = getDriver(node).dataPlane !== undefined;
+  const kernelRelease = /^\d+\.\d+/.exec(kernelVersion)?.[0] ?? '';
+  const balancer = hasDataPlane ? driver : `Kernel LVS ${kernelRelease}`.trim();
+  const hasTable = lab.services.length + lab.snat.length > 0;
+
+  const running = listNodePrograms(lab, node).map((name) => (name === 'zebra' ? 'frr' : name));
+  const isUsersProgram = (name: string) => node.programs?.some((one) => one.name === name && !one.isStandIn);
+  const programs = PROGRAMS.filter(({ name }) => running.includes(name))
+    .filter(({ name, role }) => role !== 'proxy' || isUsersProgram(name))
+    // DPVS comes with a keepalived of its own.
+    .filter(({ role }) => !hasDataPlane || role === 'router')
+    .map(({ name }) => describeProgram(report, node, name));
+  return formatList([...(hasTable ? [balancer] : []), ...programs]) || 'Your programs';
+}
+
+/** Names the driver and the programs, as in `Kernel LVS 6.12 and keepalived 2.3.3 on lb1 and lb2.` */
 export function describeSoftware(lab: Lab, report: Report): string {
-  const directors = getDirectors(lab);
-  const describe = (node: LabNode) => {
-    const { driver = '', kernelVersion = '' } = report.nodes.find(({ name }) => name === node.name) ?? {};
-    const hasDataPlane = getDriver(node).dataPlane !== undefined;
-    const running = listNodePrograms(lab, node).map((name) => (name === 'zebra' ? 'frr' : name));
-    const hasOwnProxy = (name: string) => node.programs?.some((one) => one.name === name && !one.isStandIn);
-    const programs = PROGRAMS.filter(
-      ({ name, role }) => running.includes(name) && (role !== 'proxy' || hasOwnProxy(name)),
-    )
-      // DPVS comes with a keepalived of its own.
-      .filter(({ role }) => !hasDataPlane || role === 'router')
-      .map(({ name }) => describeProgram(report, node, name));
-    const kernel = `Kernel LVS ${/^\d+\.\d+/.exec(kernelVersion)?.[0] ?? ''}`.trim();
-    const balancers = lab.services.length + lab.snat.length > 0 ? [hasDataPlane ? driver : kernel] : [];
-    return formatList([...balancers, ...programs]) || 'Your programs';
-  };
-  const parts = [...groupBy(directors, describe)].map(
-    ([text, nodes]) =>
-      `${text} on ${formatFirstItems(
-        nodes.map(({ name }) => name),
-        MAX_NAMED_SERVERS,
-      )}.`,
-  );
-  const hasStandIns = isImported(lab) && lab.nodes.some(({ kind, isMirrored }) => kind === 'realserver' && !isMirrored);
-  return [...parts, ...(hasStandIns ? ['The servers are stand-ins.'] : [])].join(' ') || `Lab ${lab.name}.`;
+  const groups = groupBy(getDirectors(lab), (node) => describeDirector(lab, report, node));
+  const sentences = [...groups].map(([text, nodes]) => `${text} on ${formatNames(nodes.map(({ name }) => name))}.`);
+  if (sentences.length === 0) return `Lab ${lab.name}.`;
+  if (listStandInServers(lab).length > 0) sentences.push('The servers are stand-ins.');
+  return sentences.join(' ');
+}
+
+/** Says what has become of the user's files, unless a path such as `lb1/keepalived.conf` says it. */
+export function describeRoles(roles: readonly InputRole[]): string | undefined {
+  const isObvious = ({ file, role }: InputRole) => role.endsWith(` on ${basename(dirname(file))}`);
+  const lines = roles.filter((role) => !isObvious(role)).map(({ file, role }) => `${file}: ${role}.`);
+  return lines.length > 0 ? lines.join(' ') : undefined;
 }
 
 /** Returns a heading such as `10.0.0.100:80  direct routing to rs1 and rs2`. */
 export function describeService(lab: Lab, service: Service): string {
   const name = GENERATED_SERVICE.test(service.name) ? '' : ` (${service.name})`;
   const address = `${formatServiceAddress(service)}${name}`;
-  const { backends, servers = backends ?? [] } = service as BlackBoxService;
-  if (!isVirtualService(service))
-    return servers.length > 0 ? `${address}  to ${formatFirstItems(servers, MAX_NAMED_SERVERS)}` : address;
+  if (!isVirtualService(service)) {
+    const { backends = [], servers = backends } = service as BlackBoxService;
+    return servers.length > 0 ? `${address}  proxied to ${formatNames(servers)}` : address;
+  }
   const isEmulated = modes[service.mode].needsLips && getDirectors(lab).every((node) => !getDriver(node).dataPlane);
-  const realServers = formatFirstItems(service.realServers.map(getRealServerName), MAX_NAMED_SERVERS);
-  return `${address}  ${isEmulated ? 'emulated ' : ''}${MODE_TITLES[service.mode]} to ${realServers}`;
+  const mode = `${isEmulated ? 'emulated ' : ''}${MODE_TITLES[service.mode]}`;
+  return `${address}  ${mode} to ${formatNames(service.realServers.map(getRealServerName))}`;
 }
 
-function describeFault(lab: Lab, fault: Fault): string {
+/** A clause that completes "When ...", such as `lb1` and `loses power`. */
+export interface FaultClause {
+  readonly subject: string;
+  readonly predicate: string;
+}
+
+/** Words the faults of the default scenario as an operator would. */
+function findClause(lab: Lab, fault: Fault): FaultClause | undefined {
   const { kind, node, program, segments } = fault;
-  const { kind: nodeKind, programs, interfaces } = getNode(lab, node);
-  const isStandIn =
-    nodeKind === 'realserver' && !programs?.some(({ name, isStandIn }) => name === program && !isStandIn);
-  if (kind === 'kill' && targetsEntireNode(fault)) return `${node} loses power`;
-  if (kind === 'stop' && isStandIn && program) return `${node} closes its port`;
-  if (kind === 'hang' && isStandIn) return `${node} hangs`;
-  if (kind === 'disable') return `${program} on ${node} is killed`;
-  if (kind === 'isolate') return `${node} loses its servers`;
-  const links = interfaces.filter(({ segment }) => segments.includes(segment)).map(({ name }) => name);
-  if (kind === 'cut' && isImported(lab)) return `${node} loses its link ${formatList(links)}`;
-  return faultDefinitions[kind].describe(fault)[0];
+  const { kind: nodeKind, programs = [], interfaces } = getNode(lab, node);
+  const isUsersProgram = programs.some(({ name, isStandIn }) => name === program && !isStandIn);
+  const isStandIn = nodeKind === 'realserver' && !isUsersProgram;
+  const subject = isStandIn ? node : describeFaultTarget(fault);
+  switch (kind) {
+    case 'kill':
+    case 'disable':
+      return { subject, predicate: targetsEntireNode(fault) ? 'loses power' : 'is killed' };
+    case 'stop':
+      return { subject, predicate: subject === node && program !== undefined ? 'closes its port' : 'stops' };
+    case 'hang':
+      return { subject, predicate: 'hangs' };
+    case 'isolate':
+      return { subject: node, predicate: 'loses its servers' };
+    case 'cut': {
+      // The segments of an imported lab have invented names.
+      const devices = interfaces.filter(({ segment }) => segments.includes(segment)).map(({ name }) => name);
+      const link = isImported(lab) ? formatList(devices) : `on ${formatList(segments)}`;
+      return { subject: node, predicate: `loses its link ${link}` };
+    }
+    default:
+      return undefined;
+  }
 }
 
-/** Completes "When ...". */
-export function describeFaults(lab: Lab, step: FaultStep): string {
-  if (step.simultaneousFaults) return `${listStepFaults(step).length} servers fail at once`;
-  return formatList(listStepFaults(step).map((fault) => describeFault(lab, fault)));
+/** The subject is empty unless the step has a single fault with such a clause. */
+export function describeFaults(lab: Lab, step: FaultStep): FaultClause {
+  const faults = listStepFaults(step);
+  if (step.simultaneousFaults) return { subject: '', predicate: `${faults.length} servers fail at once` };
+  if (step.upgrade !== undefined) return { subject: describeFaultTarget(step.faults[0]), predicate: 'is upgraded' };
+  const single = faults.length === 1 ? findClause(lab, step.faults[0]) : undefined;
+  const describe = (fault: Fault) => {
+    const clause = findClause(lab, fault);
+    return clause ? `${clause.subject} ${clause.predicate}` : faultDefinitions[fault.kind].describe(fault)[0];
+  };
+  return single ?? { subject: '', predicate: faults.map(describe).join(', then ') };
 }

@@ -2,8 +2,9 @@ import type { createLogUpdate } from 'log-update';
 import type { Event, EventSink } from '../../core/events.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { padToWidth } from '../../core/text/format.ts';
-import { EventFormatter, type FormatOptions, fitToTerminal, ProgressFormatter, sanitizeEvent } from './format.ts';
+import { EventFormatter, type FormatOptions, fitToTerminal, sanitizeEvent } from './format.ts';
 import { createStyle, type OutputChannel, type Style } from './print.ts';
+import { ProgressFormatter } from './progress.ts';
 
 /** Shows events. `close` restores the terminal. */
 export interface Display {

@@ -23,7 +23,7 @@ export function formatFaultTable({ lab, results }: Run): readonly string[] {
     const injections = outages.filter((result) => !returns.includes(result));
     const problem = WORST_FIRST.find((one) => own.some((result) => result.verdict === one));
     const verdict = problem ?? (returns.length > 0 ? 'passed' : 'unfinished');
-    const times = [formatOutage(injections, 'until healed'), formatOutage(returns, 'no recovery')];
+    const times = [formatOutage(injections, 'until repaired'), formatOutage(returns, 'no recovery')];
     return [[name, ...times, formatLostConnections(outages), verdict]];
   });
   if (rows.length === 0) return [];
@@ -75,12 +75,14 @@ export function formatProtectionGaps({ lab, results }: Run): readonly string[] {
   const hazards = new Map(results.flatMap(({ step, fault }) => (fault?.hazard ? [[step, fault.hazard] as const] : [])));
   const warnings = results.filter(({ gap }) => gap !== undefined);
   const lines = listGroups(warnings, ({ gap }) => gap).map((own) => {
-    if (own[0].id === 'reboot.persists') return escapeToSingleLine(`  ${own[0].subject}: ${own[0].gap}`);
+    const [{ id, subject, gap, hint }] = own;
+    if (id === 'reboot.persists') return escapeToSingleLine(`  ${subject}: ${gap}`);
     const names = new Set(own.map(({ step }) => hazards.get(step) ?? step));
     const subjects = new Set(
       own.map(({ id, subject, actual }) => (id === 'vip.unique' ? actual.replace(/;.*/, '') : subject)),
     );
-    return escapeToSingleLine(`  ${[...names].join(', ')} (${formatFirstItems([...subjects], 3)}): ${own[0].gap}`);
+    const text = hint ? `${gap}; ${hint}` : gap;
+    return escapeToSingleLine(`  ${[...names].join(', ')} (${formatFirstItems([...subjects], 3)}): ${text}`);
   });
   return lines.length > 0 ? ['', `Warnings of ${lab}:`, ...lines] : [];
 }

@@ -1,5 +1,13 @@
 import { unreachable } from '../../core/errors/result.ts';
-import { type CheckResult, type Counts, type Event, sumCounts, VERDICTS, type Verdict } from '../../core/events.ts';
+import {
+  type CheckResult,
+  type Counts,
+  type Event,
+  type Outcome,
+  sumCounts,
+  VERDICTS,
+  type Verdict,
+} from '../../core/events.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { escapeToSingleLine, escapeUnprintable, mapStrings } from '../../core/text/escape.ts';
 import { formatColumns, formatPercentOf, pluralize, wrapLine } from '../../core/text/format.ts';
@@ -13,25 +21,28 @@ import {
   getWorstRunVerdict,
   type Report,
   type RunHistory,
-  type RunVerdict,
 } from '../../verify/results/history.ts';
 import { RECOVERY_OUTAGE_IDS, summarizeOutages } from '../../verify/results/statistics.ts';
 import type { Style } from './print.ts';
 
-const VERDICT_LABELS: Readonly<Record<Verdict, readonly [text: string, colour?: keyof Style]>> = {
-  passed: ['pass', 'green'],
-  failed: ['FAIL', 'red'],
-  inconclusive: ['????', 'yellow'],
-  blocked: ['----', 'dim'],
-  warning: ['warn', 'yellow'],
-  measured: ['info'],
-  skipped: ['skip', 'dim'],
+/** A failure stands out without colours too. */
+function getLabel(verdict: Verdict): string {
+  return verdict === 'failed' ? 'FAILED' : verdict;
+}
+
+const VERDICT_COLOURS: Readonly<Partial<Record<Verdict, keyof Style>>> = {
+  passed: 'green',
+  failed: 'red',
+  inconclusive: 'yellow',
+  warning: 'yellow',
+  blocked: 'dim',
+  skipped: 'dim',
 };
 
 /** Returns a verdict's coloured label. */
 function formatVerdict(verdict: Verdict, style: Style): string {
-  const [text, colour] = VERDICT_LABELS[verdict];
-  return colour ? style[colour](text) : text;
+  const colour = VERDICT_COLOURS[verdict];
+  return colour ? style[colour](getLabel(verdict)) : getLabel(verdict);
 }
 
 /** Indents continuation lines of a check's details, so that they cannot be mistaken for other output. */
@@ -94,7 +105,9 @@ function formatCheckDetails(result: CheckResult, style: Style): string[] {
 /** Formats counts: `12 passed, 0 failed`, and other verdicts if there are any. */
 export function formatCounts(counts: Counts, passedText = `${counts.passed} passed`): string {
   const others = VERDICTS.filter((verdict) => verdict === 'failed' || (verdict !== 'passed' && counts[verdict] > 0));
-  return [passedText, ...others.map((verdict) => `${counts[verdict]} ${verdict}`)].join(', ');
+  const format = (verdict: Verdict) =>
+    verdict === 'warning' ? pluralize(counts.warning, 'warning') : `${counts[verdict]} ${verdict}`;
+  return [passedText, ...others.map(format)].join(', ');
 }
 
 /** Combines the runs of each lab, in the order in which the labs appear. */
@@ -118,17 +131,16 @@ export function formatPassedLabs(labs: readonly TestedLab[], noun = 'lab'): stri
   return `${labs.filter(({ verdict }) => verdict === 'passed').length} of ${pluralize(labs.length, noun)} passed`;
 }
 
-const RUN_LABELS: Readonly<Record<RunVerdict, string>> = {
-  passed: 'pass',
-  failed: 'FAIL',
-  inconclusive: '????',
-  error: 'ERROR',
-  untested: 'EMPTY',
-  skipped: 'skip',
-};
+/** Returns the result of a lab's runs. One that ended early or verified nothing is inconclusive, unless its files are to blame. */
+export function getLabResult({ verdict, runs, counts }: TestedLab): Outcome | 'skipped' {
+  if (verdict === 'passed') return counts.warning > 0 ? 'warning' : 'passed';
+  if (verdict === 'error') return runs.some(({ errorKind }) => errorKind === 'failed') ? 'failed' : 'inconclusive';
+  return verdict === 'untested' ? 'inconclusive' : verdict;
+}
 
-function getLabLabel({ history, verdict }: TestedLab): string {
-  return history?.flaky ? 'FLAKY' : RUN_LABELS[verdict];
+/** Describes the runs of a lab that was tested several times. */
+export function describeLabHistory(history: RunHistory): string {
+  return `${history.flaky ? 'flaky: ' : ''}${describeRunHistory(history)}`;
 }
 
 /** Summarises the runs of several labs, or of a matrix. The last line has the total. */
@@ -141,9 +153,9 @@ export function formatBatchSummary(reports: readonly Report[], elapsedMs: number
 export function formatLabsSummary(reports: readonly Report[], counts: Counts, elapsedMs: number): string {
   const labs = summarizeLabs(reports.filter((r) => r.skipReason === undefined));
   const rows = labs.map((lab) => [
-    getLabLabel(lab),
+    getLabel(getLabResult(lab)),
     lab.name,
-    lab.history ? describeRunHistory(lab.history) : formatCounts(lab.counts),
+    lab.history ? describeLabHistory(lab.history) : formatCounts(lab.counts),
     formatMs(lab.durationMs),
     lab.error,
   ]);
@@ -164,7 +176,7 @@ export function formatMatrixSummary(reports: readonly Report[], counts: Counts, 
   const labs = summarizeLabs(reports);
   const skipped = labs.filter(({ runs }) => runs.every(isSkipped));
   const rows = labs.map((lab) => [
-    skipped.includes(lab) ? 'skip' : getLabLabel(lab),
+    skipped.includes(lab) ? 'skipped' : getLabel(getLabResult(lab)),
     lab.runs[0].cell ?? '',
     lab.name,
     formatCounts(lab.counts),
@@ -404,34 +416,4 @@ function describeBrokenShare(results: readonly CheckResult[]): string | undefine
 /** Returns undefined if the output is not a terminal. */
 export function getTerminalColumns(): number | undefined {
   return process.stdout.columns || undefined;
-}
-
-/** A log that stays silent for longer than this looks like a hang. */
-const MAX_SILENCE_MS = 60_000;
-
-/** Formats the events of a test whose results follow at its end. A log gets a line for each step in CI, and in a long test. */
-export class ProgressFormatter implements Pick<EventFormatter, 'format' | 'heldLines'> {
-  heldLines: readonly string[] = [];
-  readonly #formatter: EventFormatter;
-  readonly #isLog: boolean;
-  readonly #startMs = performance.now();
-
-  constructor(style: Style, isLog: boolean) {
-    this.#formatter = new EventFormatter(style, {});
-    this.#isLog = isLog;
-  }
-
-  get #logsSteps(): boolean {
-    return this.#isLog && (Boolean(process.env['CI']) || performance.now() - this.#startMs > MAX_SILENCE_MS);
-  }
-
-  format(event: Event): readonly string[] {
-    if (event.type === 'step' && event.progress) {
-      this.heldLines = [`[${event.progress.number}/${event.progress.total}] ${event.title}`];
-      return this.#logsSteps ? this.heldLines : [];
-    }
-    if (['step-end', 'summary', 'retry'].includes(event.type)) this.heldLines = [];
-    const isShown = event.type === 'note' ? !event.isDetail : ['retry', 'cleanup-failed'].includes(event.type);
-    return isShown ? this.#formatter.format(event) : [];
-  }
 }

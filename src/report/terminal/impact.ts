@@ -21,44 +21,64 @@ function findMax(results: readonly CheckResult[], name: string): number {
   return Math.max(0, ...listMetrics(results, name));
 }
 
-function describeLoss(results: readonly CheckResult[], lastingText: string): string | undefined {
-  const lossy = results.filter(({ metrics }) => metrics?.['lost']);
+function isReturn({ id }: CheckResult): boolean {
+  return RECOVERY_OUTAGE_IDS.includes(id);
+}
+
+function hasEnded({ metrics }: CheckResult): boolean {
+  return metrics?.['outageMs'] !== undefined;
+}
+
+/** Returns a text such as `half, for 3.9 s`, or undefined if no request was lost. */
+function describeLoss(outages: readonly CheckResult[], lastingText: string): string | undefined {
+  const lossy = outages.filter(({ metrics }) => metrics?.['lost']);
   const share = lossy.length > 0 ? describeShare(findMax(lossy, 'lostShare')) : 'some';
-  const harmful = results.filter((result) => lossy.includes(result) || ['failed', 'warning'].includes(result.verdict));
-  if (harmful.some(({ metrics }) => metrics?.['outageMs'] === undefined)) return `${share}, ${lastingText}`;
-  const worstCaseMs = findMax(results, 'worstCaseMs');
-  if (worstCaseMs > 0) return `${share}, for up to ${formatSeconds(worstCaseMs)}`;
+  // With persistence, the harm may strike only clients that the lab does not have.
+  const harmful = outages.filter((result) => lossy.includes(result) || ['failed', 'warning'].includes(result.verdict));
+  if (!harmful.every(hasEnded)) return `${share}, ${lastingText}`;
   return lossy.length > 0 ? `${share}, for ${formatSeconds(findMax(lossy, 'outageMs'))}` : undefined;
 }
 
-/** Says which new connections fail, for the worst client and service. `outages` are the results of a step that measure that. */
-export function describeNewConnections(outages: readonly CheckResult[]): string {
-  if (outages.length === 0) return 'not measured';
-  const returns = outages.filter(({ id }) => RECOVERY_OUTAGE_IDS.includes(id));
-  const injections = outages.filter((result) => !returns.includes(result));
-  const loss = describeLoss(injections, 'until repaired');
-  // After a lasting outage, the time that the repair takes is no news.
-  const hasRecovered = injections.every(({ metrics }) => metrics?.['outageMs'] !== undefined);
-  const isReturnShown = hasRecovered || returns.some(({ verdict }) => verdict === 'failed');
-  const returnLoss = isReturnShown ? describeLoss(returns, 'without end') : undefined;
-  if (returnLoss) return `${loss ?? 'none'}; on return ${returnLoss}`;
-  if (loss) return loss;
+function describeLosslessFault(injections: readonly CheckResult[]): string {
   const delayMs = findMax(injections, 'delayMs');
   if (delayMs > 0) return `none, but ${formatSeconds(delayMs)} late`;
   return findMax(injections, 'missedTargets') > 0 ? 'not measured' : 'none';
 }
 
-/** Says what has happened to the connections that were open during the results of a step. */
+/** Says which new connections fail, for the worst client and service. A second line is about the repair. */
+export function describeNewConnections(results: readonly CheckResult[]): readonly string[] {
+  const outages = results.filter(({ fault }) => fault);
+  if (outages.length === 0) return ['not measured'];
+  const returns = outages.filter(isReturn);
+  const injections = outages.filter((result) => !isReturn(result));
+  const loss = describeLoss(injections, 'until repaired') ?? describeLosslessFault(injections);
+  // After a lasting outage, the time that the repair takes is no news.
+  const isReturnShown = injections.every(hasEnded) || returns.some(({ verdict }) => verdict === 'failed');
+  const returnLoss = isReturnShown ? describeLoss(returns, 'without end') : undefined;
+  return returnLoss ? [loss, `on return: ${returnLoss}`] : [loss];
+}
+
+/** Returns the longest outage in some results that has ended, as a text, or undefined if there is none. */
+export function describeLongestOutage(results: readonly CheckResult[]): string | undefined {
+  const longestMs = findMax(results, 'outageMs');
+  return longestMs > 0 ? formatSeconds(longestMs) : undefined;
+}
+
+/** Says what has happened to the connections that were open. Returns an empty string if there were none. */
 export function describeOpenConnections(results: readonly CheckResult[]): string {
-  const injections = results.filter(({ id }) => !RECOVERY_OUTAGE_IDS.includes(id));
+  const injections = results.filter((result) => !isReturn(result));
   const count = (name: string) => sum(listMetrics(injections, name));
-  // The idle connections are many, so they give the better share.
-  const idleShare = findMax(injections, 'broken') / (findMax(injections, 'connections') || 1);
-  const share = idleShare || count('flowsBroken') / count('flows');
-  if (Number.isNaN(share)) return '';
-  if (share === 0) return findMax(results, 'flowsBroken') > 0 ? 'break on return' : 'survive';
-  const isLasting = injections.some(({ fault, metrics }) => fault && metrics?.['outageMs'] === undefined);
+  const idleCount = findMax(injections, 'connections');
+  const brokenIdleCount = findMax(injections, 'broken');
+  if (count('flows') + idleCount === 0) return '';
+  if (count('flowsBroken') + brokenIdleCount === 0)
+    return findMax(results, 'flowsBroken') > 0 ? 'break on return' : 'survive';
+
+  // The few connections of the probes are enough for "all" or "some". Only the many idle ones give a share.
+  const probedShare = count('flowsBroken') === count('flows') ? 'all' : 'some';
+  const share = brokenIdleCount > 0 ? describeShare(brokenIdleCount / idleCount) : probedShare;
   // A connection that has timed out in the lab might still get its reset with a later retransmission.
-  const silence = count('flowsHanging') > 0 || isLasting ? 'hang' : 'break';
-  return `${describeShare(share)} ${count('flowsTimedOut') > 0 ? silence : 'are reset'}`;
+  const isLasting = injections.some((result) => result.fault && !hasEnded(result));
+  const hangs = count('flowsHanging') > 0 || (isLasting && count('flowsTimedOut') > 0);
+  return `${share} ${hangs ? 'hang' : 'break'}`;
 }

@@ -6,6 +6,9 @@ import { escapeUnprintable, toPrintableJson } from '../../core/text/escape.ts';
 /** All CLI output goes through this module, except the streams that `lab exec` passes through. */
 export type OutputChannel = 'stdout' | 'stderr';
 
+/** The width of a test's result, unless the terminal is narrower. */
+export const MAX_COLUMNS = 100;
+
 function write(channel: OutputChannel, text: string): void {
   process[channel].write(text.endsWith('\n') ? text : `${text}\n`);
 }

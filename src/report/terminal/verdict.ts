@@ -88,14 +88,14 @@ export function printVerdict(
   for (const line of uniqueBy(reports, ({ lab }) => lab).flatMap(formatProtectionGaps)) print(fitToTerminal(line));
   printFindings(reports, options);
   const lines = summary.split('\n');
-  const [label, colour] = getVerdictLabel(reports, exitCode);
+  const [label, colour] = getVerdictLabel(exitCode);
   for (const line of ['', ...lines.slice(0, -1)]) print(line);
   printStyled(fitToTerminal(`${label} ${lines.at(-1)}`), colour);
 }
 
-function getVerdictLabel(reports: readonly Report[], exitCode: number): readonly [string, keyof Style] {
+function getVerdictLabel(exitCode: number): readonly [string, keyof Style] {
   if (exitCode === EXIT_CODES.ok) return ['PASSED', 'green'];
   if (exitCode === EXIT_CODES.failed) return ['FAILED', 'red'];
   if (exitCode === EXIT_CODES.interrupted) return ['INTERRUPTED', 'yellow'];
-  return getWorstRunVerdict(reports) === 'inconclusive' ? ['INCONCLUSIVE', 'yellow'] : ['ERROR', 'red'];
+  return ['INCONCLUSIVE', 'yellow'];
 }

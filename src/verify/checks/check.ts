@@ -15,6 +15,7 @@ export interface Evaluation
       | 'change'
       | 'fault'
       | 'gap'
+      | 'hint'
       | 'value'
       | 'reproduce'
       | 'evidence'

@@ -4,13 +4,12 @@ import type { Redactor } from '../../core/text/secrets.ts';
 
 /** Masks secrets in the free text of a result. IDs, verdicts and file names stay intact. */
 export function redactResult(result: CheckResult, { redact }: Redactor): CheckResult {
-  const { step, expected, actual, value, reproduce, about } = result;
+  const { step, expected, actual, value, reproduce, about, gap } = result;
   return {
     ...result,
     ...(about?.messages && { about: { ...about, messages: about.messages.map(redact) } }),
-    step: redact(step),
-    expected: redact(expected),
-    actual: redact(actual),
+    ...mapStrings({ step, expected, actual }, redact),
+    ...(gap === undefined ? {} : { gap: redact(gap) }),
     ...(value === undefined ? {} : { value: redact(value) }),
     ...(reproduce === undefined ? {} : { reproduce: redact(reproduce) }),
   };

@@ -64,7 +64,7 @@ describe('a firewall rule in virtual time', () => {
       { check: { responds: 'web' } },
     ]);
     const { code, stdout, stderr } = await runLab(['test', path, '--clock', 'virtual', '--report', `${path}-report`]);
-    expect(stdout, stderr).toMatch(/has only with extra modules.*FAIL expect\.responds.*of virtual time/s);
+    expect(stdout, stderr).toMatch(/has only with extra modules.*FAILED expect\.responds.*of virtual time/s);
     expect(code).toBe(1);
   });
 });

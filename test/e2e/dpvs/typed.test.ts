@@ -39,13 +39,13 @@ describe.skipIf(drivers.dpvs.checkBuild() !== undefined)('a blank DPVS director'
       `ip address add ${VIP}/32 dev dpdk1.kni
       ipvsadm -A -t ${VIP}:80 -s wrr -j enable; ipvsadm -a -t ${VIP}:80 -r 10.59.1.21:80 -b`,
     );
-    await expectContract(1, /FAIL service\.responds/);
+    await expectContract(1, /FAILED service\.responds/);
   });
 
   it('passes with one, after it was saved and started again', async () => {
     await type('lb', `ipvsadm -P -t ${VIP}:80 -z 10.59.1.200 -F dpdk0`);
     await saveAndRestart();
-    await expectContract(0, /pass service\.synproxy/);
+    await expectContract(0, /passed service\.synproxy/);
   });
 
   it('is not rebooted, so --strict cannot pass it', async () => {

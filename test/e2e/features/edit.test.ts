@@ -73,7 +73,7 @@ it('lab test --watch tests again after each save, and survives an invalid one', 
       { nodes: { rs2: { ...NODES.rs2, setup: 'setup.sh' } } },
       { 'setup.sh': 'ip route add blackhole 10.45.0.200\n' },
     );
-    await watcher.waitFor(/rs2: recreate[\s\S]*FAIL[\s\S]*watching/);
+    await watcher.waitFor(/rs2: recreate[\s\S]*FAILED[\s\S]*watching/);
     edit({ nodes: { rs2: { ...NODES.rs2, setup: 'setup.sh' } } }, { 'setup.sh': 'true\n' });
     await watcher.waitFor(/edit: \d+ passed, 0 failed[\s\S]*watching/);
   } finally {

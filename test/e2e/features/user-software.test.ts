@@ -55,7 +55,7 @@ it('runs an image as a real server, also after the node restarts', async () => {
 
 it('fails if the image listens on another port', async () => {
   const { code, stdout } = await testImage('misplaced');
-  expect([code, stdout]).toEqual([1, expect.stringContaining('FAIL service.responds')]);
+  expect([code, stdout]).toEqual([1, expect.stringContaining('FAILED service.responds')]);
 });
 
 it.each([

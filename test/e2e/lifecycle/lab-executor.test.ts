@@ -246,7 +246,7 @@ describe('lab test --retries', () => {
     await pause;
     await runLabOk(['down', 'stalled']);
     expect(stdout).toMatch(
-      /\?\?\?\? run client[\s\S]*client stalled[\s\S]*inconclusive: a node was stalled; retrying[\s\S]*FAIL run client/,
+      /\?\?\?\? run client[\s\S]*client stalled[\s\S]*inconclusive: a node was stalled; retrying[\s\S]*FAILED run client/,
     );
     const { retryReasons, counts } = JSON.parse(readFileSync(join(report, 'results.json'), 'utf8')) as {
       retryReasons: string[];

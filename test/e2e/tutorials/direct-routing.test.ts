@@ -62,8 +62,8 @@ it('reproduces the saved cluster, which survives every fault', async () => {
   await saveAndRestart();
   await expectVerdict(
     0,
-    /pass dr\.source/,
-    /pass tun\./,
+    /passed dr\.source/,
+    /passed tun\./,
     /nginx on rs2 is stopped/,
     /lb1 is killed: lb2 takes over/,
     /keepalived on lb1 crashes/,

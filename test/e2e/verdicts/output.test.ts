@@ -19,7 +19,7 @@ it('tests a running lab against the files on disk, by path, by name and from the
 
   writeFiles(['false']);
   for (const argument of [path, NAME])
-    expect(await runLab(['test', argument])).toMatchObject({ code: 1, stdout: expect.stringContaining('FAIL run') });
+    expect(await runLab(['test', argument])).toMatchObject({ code: 1, stdout: expect.stringContaining('FAILED run') });
   expect(getRunVerdict(await lab.test())).toBe('failed');
 
   writeFiles([]);

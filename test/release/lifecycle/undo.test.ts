@@ -85,7 +85,7 @@ function matchChange(fragment: string): RegExp {
 const REQUEST_COMMAND = /curl-batch\.sh | request /;
 /** Printed once a fault is active. From then on the CLI only reads streams, so it may start no further command. */
 const FAULT_LINE = /^ {2}fault /m;
-const TAKEOVER_LINE = /^ {2}pass failover\.garp /m;
+const TAKEOVER_LINE = /^ {2}passed failover\.garp /m;
 const OUTPUT_LINES: readonly (RegExp | undefined)[] = [FAULT_LINE, TAKEOVER_LINE];
 
 /** Reads a catalogue lab file as a plain object. */

@@ -48,7 +48,7 @@ listen statistics
     bind :8404
     stats uri /stats' >> /etc/haproxy/haproxy.cfg; systemctl enable --now haproxy`,
   );
-  await expectVerdict(1, /FAIL cluster\.servers/, /rs2 refuses connections to 10.47.0.22:81/);
+  await expectVerdict(1, /FAILED cluster\.servers/, /rs2 refuses connections to 10.47.0.22:81/);
 });
 
 it('keeps its files if all containers stop, as when the engine restarts', async () => {
@@ -61,5 +61,5 @@ it('keeps its files if all containers stop, as when the engine restarts', async 
 it('passes once that is corrected and saved', async () => {
   await edit('s/:81/:80/');
   await saveAndRestart();
-  await expectVerdict(0, /pass service\.available/, /nginx on rs2 is stopped/);
+  await expectVerdict(0, /passed service\.available/, /nginx on rs2 is stopped/);
 });

@@ -64,5 +64,5 @@ it('reproduces the saved cluster', async () => {
   await saveAndRestart();
   await type('lb', 'iptables -C INPUT -p tcp --dport 23 -j DROP');
   await type('rs', 'systemctl is-enabled apache2; ip link show d0');
-  await expectVerdict(0, /pass nat\./);
+  await expectVerdict(0, /passed nat\./);
 });

@@ -66,5 +66,5 @@ it.each([
     return formatter.format({ type: 'check', lab: 'x', result });
   });
   expect(outputs.map((lines) => lines.length)).toEqual(counts);
-  for (const lines of outputs) expect(lines.join()).toMatch(/FAIL.*two/);
+  for (const lines of outputs) expect(lines.join()).toMatch(/FAILED.*two/);
 });

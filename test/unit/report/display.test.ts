@@ -55,7 +55,7 @@ it('shows running checks with elapsed time and timeout, then the details of fail
   const { running, first, all } = await renderEvents({});
   expect(running).toEqual(['web works', '  · dr.source web 1.50 s of 3.00 s', '  · traffic.errors web 1.50 s']);
   expect(first).toEqual(['web works', '  · traffic.errors web 1.50 s']);
-  expect(all).toEqual(['web works', '  FAIL traffic.errors web', ...DETAIL_LINES]);
+  expect(all).toEqual(['web works', '  FAILED traffic.errors web', ...DETAIL_LINES]);
 });
 
 it.each([
@@ -64,9 +64,9 @@ it.each([
 ])('shows all details with %j (TTY: %s)', async (options, isTTY) => {
   expect((await renderEvents(options, isTTY)).all).toEqual([
     'web works',
-    '  pass dr.source web',
+    '  passed dr.source web',
     ...DETAIL_LINES,
-    '  FAIL traffic.errors web',
+    '  FAILED traffic.errors web',
     ...DETAIL_LINES,
   ]);
 });
@@ -94,7 +94,7 @@ it.each([true, false])('shows the reproduce command and one line for blocked che
   display.emit({ type: 'summary', lab: 'x', counts: countResults(results), ms: 5, interrupted: false });
   display.close();
   expect(await visibleLines()).toEqual([
-    '  FAIL traffic.errors web',
+    '  FAILED traffic.errors web',
     ...DETAIL_LINES,
     '       reproduce curl b',
     '  ---- 2 checks blocked by traffic.errors web',
@@ -186,7 +186,7 @@ it.each([true, false])('numbers the steps, estimates a long run and names a caus
   expect(await visibleLines()).toEqual([
     `pass [1/3] web works${formatEstimate('3 min')}`,
     `[2/3] web works${formatEstimate('40 s')}`,
-    '  FAIL dr.source web',
+    '  FAILED dr.source web',
     ...DETAIL_LINES,
     '  observed On rs1, there is no route.',
     `pass [3/3] web works${formatEstimate('20 s')}`,

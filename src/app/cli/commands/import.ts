@@ -12,7 +12,7 @@ import { formatSchemaComment } from '../../../config/template.ts';
 import { commandError, environmentError, Failure } from '../../../core/errors/failure.ts';
 import { mapVersions, type Versions } from '../../../core/model/change.ts';
 import { getDirectors, listServices } from '../../../core/model/lookup.ts';
-import { listCaveats } from '../../../core/model/user-files.ts';
+import { type InputRole, listCaveats } from '../../../core/model/user-files.ts';
 import { escapeToSingleLine } from '../../../core/text/escape.ts';
 import { formatList, pluralize } from '../../../core/text/format.ts';
 import { uniqueBy } from '../../../core/util/lists.ts';
@@ -72,7 +72,9 @@ export const importCommand = defineCommand({
     const { files, warnings } = writeLab(confs, { file, lab: deriveLabName(dir), isMovable: true }, options);
     let loaded: LabFile;
     try {
-      loaded = readImportedLab(file, files, options, print);
+      const imported = readImportedLab(file, files, options);
+      printRoles(imported.roles, print);
+      loaded = imported.loaded;
     } catch (error) {
       // The user can correct a guess in the lab file, but must import other files again.
       if (error instanceof Failure && error.kind === 'usage') rmSync(isNewFolder ? dir : file, { recursive: true });
@@ -153,10 +155,10 @@ function writeLab(
 }
 
 /**
- * Reads a lab that has just been imported from `files`, and prints the role of each.
+ * Reads a lab that has just been imported from `files`, and finds the role of each.
  * @throws Failure if they have errors, one has no role, or the inferred topology is invalid.
  */
-function readImportedLab(file: string, files: readonly string[], { allowOutside }: ImportOptions, write: typeof print) {
+function readImportedLab(file: string, files: readonly string[], { allowOutside }: ImportOptions) {
   const loaded = readLabFile(file, { allowOutside });
   if (!loaded.ok) {
     const own = loaded.error.filter((error) => resolve(error.file) !== resolve(file));
@@ -167,16 +169,23 @@ function readImportedLab(file: string, files: readonly string[], { allowOutside 
   }
   const roles = describeInputRoles(loaded.value, files);
   if (!roles.ok) throw createInvalidLabFailure(roles.error, formatList(files));
-  write(roles.value.map((line) => escapeToSingleLine(line)).join('\n'));
-  return loaded.value;
+  return { loaded: loaded.value, roles: roles.value };
+}
+
+export function printRoles(roles: readonly InputRole[], write = printError): void {
+  for (const { file, role } of roles) write(escapeToSingleLine(`${file}: ${role}`));
 }
 
 /**
- * Replaces the arguments that are configuration files, rather than labs, by one lab file that is imported from them, and prints
- * their roles. The lab file is kept with lvslab's state, so that the same files give the same lab in a later command.
+ * Replaces the arguments that are configuration files, rather than labs, by one lab file that is imported from them, and
+ * reports their roles. The lab file is kept with lvslab's state, so that the same files give the same lab in a later command.
  * @throws Failure if the files have errors.
  */
-export function importArguments(args: readonly string[], options: ImportOptions): readonly string[] {
+export function importArguments(
+  args: readonly string[],
+  options: ImportOptions,
+  onRoles: (roles: readonly InputRole[]) => void = printRoles,
+): readonly string[] {
   const files = args.filter(isImportable);
   const [first] = files;
   if (first === undefined) return args;
@@ -186,7 +195,8 @@ export function importArguments(args: readonly string[], options: ImportOptions)
     .slice(0, 6);
   const lab = `${deriveLabName('.').slice(0, 20).replace(/-$/, '')}-${id}`;
   const file = join(getImportFolder(), lab, 'lab.yaml');
-  readImportedLab(file, writeLab(files, { file, lab, isMovable: false }, options).files, options, printError);
+  const imported = writeLab(files, { file, lab, isMovable: false }, options);
+  onRoles(readImportedLab(file, imported.files, options).roles);
   return [file, ...args.filter((arg) => !files.includes(arg))];
 }
 

@@ -2,8 +2,10 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { commandError, EXIT_CODES, Failure, INTERRUPTED } from '../../../core/errors/failure.ts';
 import { DRIVERS } from '../../../core/model/keywords.ts';
+import type { InputRole } from '../../../core/model/user-files.ts';
 import { prepareOutputPath } from '../../../core/util/safe-files.ts';
 import { DEFAULT_DRIVER } from '../../../programs/drivers/index.ts';
+import { PAGE_FILE } from '../../../report/page/write.ts';
 import { getReportsExitCode } from '../../../report/read.ts';
 import { type ShardManifest, writeShardManifest } from '../../../report/shards.ts';
 import { writeSummaryFile } from '../../../report/summary.ts';
@@ -27,7 +29,7 @@ import { isReportFolderFull, withReportFolder } from '../report-folder.ts';
 import { findPreviousFailures, getCurrentLab, listAllLabs, selectTestTargets, type TestTarget } from '../select.ts';
 import { type CommandSession, withSession } from '../session.ts';
 import { traceRuleScripts } from '../trace-rules.ts';
-import { importArguments } from './import.ts';
+import { importArguments, printRoles } from './import.ts';
 import { TestBatch } from './test-batch.ts';
 import { getRepeatPolicy, type TestCommandOptions, testFlags, toFlagName } from './test-options.ts';
 import { watchLab } from './test-watch.ts';
@@ -87,7 +89,10 @@ async function runTest(args: readonly string[], options: TestCommandOptions): Pr
       throw commandError('--attach follows an existing job and cannot be combined with lab names');
     return (await import('./test-remote.ts')).attachToJob(options.attach, options);
   }
-  const { targets, sharding, isSingleLab } = await selectLabs(args, options);
+  const { targets, sharding, isSingleLab, roles } = await selectLabs(args, options);
+  const isSingleRun = isSingleLab && !isRepeated(getRepeatPolicy(options));
+  const isBrief = isSingleRun && !options.verbose && !options.json && !options.on;
+  if (!isBrief) printRoles(roles);
   const isWatchable =
     targets.length === 1 && !selectsAll(options) && !sharding && !options.on && !options.matrix && !options.json;
   if (options.watch && !isWatchable)
@@ -104,15 +109,17 @@ async function runTest(args: readonly string[], options: TestCommandOptions): Pr
     options,
     targets,
     singleLab: isSingleLab ? firstTarget : undefined,
-    isSingleRun: isSingleLab && !isRepeated(getRepeatPolicy(options)),
+    isSingleRun,
+    isBrief,
+    roles,
     publish: createPublisher(options),
   };
   const display = {
     quiet: options.json,
     stream: 'stdout',
     verbose: options.verbose,
-    omitsSummary: test.isSingleRun,
-    isBrief: isBrief(test),
+    omitsSummary: isSingleRun,
+    isBrief,
   } as const;
   const testOnce = (session: CommandSession) => testLocally(session, test);
   return withSession(display, (session) =>
@@ -130,7 +137,8 @@ async function selectLabs(args: readonly string[], options: TestCommandOptions) 
   if (all && args.length > 0) throw commandError('--all and --bundled cannot be combined with lab names');
   const failed = findPreviousFailures(options);
   await traceRuleScripts(args, options);
-  let labArguments = importArguments(args, options);
+  const roles: InputRole[] = [];
+  let labArguments = importArguments(args, options, (found) => roles.push(...found));
   if (all) labArguments = listAllLabs(options);
   else if (args.length === 0) labArguments = failed?.map((run) => run.argument) ?? [getCurrentLab()];
   if ((labArguments.length > 1 || options.matrix) && options.name !== undefined)
@@ -141,7 +149,7 @@ async function selectLabs(args: readonly string[], options: TestCommandOptions) 
   );
   const { targets, sharding } = selectTestTargets(requested, options, failed);
   const isSingleLab = labArguments.length === 1 && !all && driver !== 'both' && !sharding && !options.matrix;
-  return { targets, sharding, isSingleLab };
+  return { targets, sharding, isSingleLab, roles };
 }
 
 /** A test on this machine's engine. */
@@ -152,11 +160,10 @@ interface LocalTest {
   readonly singleLab: TestTarget | undefined;
   /** Whether that lab is tested only once. */
   readonly isSingleRun: boolean;
+  /** Whether only its progress is shown, and then its result. */
+  readonly isBrief: boolean;
+  readonly roles: readonly InputRole[];
   readonly publish: ReturnType<typeof createPublisher>;
-}
-
-function isBrief({ isSingleRun, options }: LocalTest): boolean {
-  return isSingleRun && !options.verbose && !options.json;
 }
 
 /**
@@ -179,9 +186,15 @@ async function testLocally(session: CommandSession, test: LocalTest): Promise<nu
   const failure = runFailure ?? interruption ?? explanation;
   const finalCode = failure instanceof Failure ? failure.exitCode : exitCode;
   const [outcome] = outcomes;
-  if (outcome && isBrief(test)) {
-    const result = { ...outcome, lintWarnings: listLintWarnings(outcome.lab), exitCode: finalCode };
+  if (outcome && test.isBrief) {
+    const { lab, report } = outcome;
+    const hasPage = pageFolder !== undefined && publishExitCode === EXIT_CODES.ok;
+    const page = hasPage ? join(pageFolder, PAGE_FILE) : undefined;
+    const rejection = failure instanceof Failure && failure.kind === 'failed' ? failure : undefined;
+    const lintWarnings = listLintWarnings(lab);
+    const result = { lab, report, roles: test.roles, lintWarnings, exitCode: finalCode, page, rejection };
     printRaw(formatTestResult(result, createStyle(process.stdout), getTerminalColumns()).join('\n'));
+    if (rejection) return finalCode;
   } else if (!options.json)
     printVerdict(reports, formatSummary(test, reports, performance.now() - startMs), finalCode, options);
   if (failure) throw failure;
@@ -192,7 +205,7 @@ async function runBatch(session: CommandSession, test: LocalTest, folder: string
   const { options, targets, singleLab, isSingleRun } = test;
   const batch = new TestBatch(session, options, folder);
   let outcomes: readonly TestOutcome[];
-  if (singleLab) outcomes = await batch.testSingle(singleLab, !isBrief(test));
+  if (singleLab) outcomes = await batch.testSingle(singleLab, !test.isBrief);
   else if (options.matrix) outcomes = await batch.testMatrix(targets, options.matrix);
   else outcomes = await batch.testInParallel(targets);
   const reports = outcomes.map(({ report }) => report);

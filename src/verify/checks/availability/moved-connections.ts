@@ -155,7 +155,7 @@ function evaluateSurvival(observed: Observation, result: Evaluation, doubt: stri
     return addReason(result, 'inconclusive', `none went through ${phase.fault.node}`);
   const isAvoidable = takeover !== undefined && moved > 0 && broken > minBroken;
   if (!isAvoidable || !waives(phase.step, 'moved connections')) return result;
-  return markUnprotected({ ...result, verdict: 'failed' }, describeTakeoverGap(observed), phase);
+  return markUnprotected({ ...result, verdict: 'failed' }, { reason: describeTakeoverGap(observed) }, phase);
 }
 
 function hasBrokenHeldConnection(recording: Recording, { phase, service }: Observation): boolean {
@@ -203,7 +203,7 @@ export function buildMovedConnectionsCheck(phase: Phase, service: VirtualService
     if (mustEmpty && connections.some(({ after }) => after.director === fault.node)) {
       const failure = addReason(measured, 'failed', `${fault.node} is drained, but still gets traffic`);
       const gap = findDrainGap(phase);
-      return gap ? markUnprotected(failure, gap.reason, phase) : failure;
+      return gap ? markUnprotected(failure, gap, phase) : failure;
     }
     const doubt = findDoubt(observed, (woken.startUs - opened.startUs) / 1000);
     if (flow === 'breaks' && !hasBrokenHeldConnection(recording, observed))

@@ -5,6 +5,7 @@ import { isNodeLoss } from '../../../cluster/faults/enumerate.ts';
 import { isOfStandby } from '../../../cluster/faults/failovers.ts';
 import { mayEnableSloppyTcp } from '../../../cluster/provision/sloppy-tcp.ts';
 import { findFloatingAddress } from '../../../core/model/cloud.ts';
+import type { ProtectionGap } from '../../../core/model/hazard.ts';
 import {
   findSubnetLink,
   getDirectors,
@@ -36,8 +37,7 @@ import type { Evaluation } from '../check.ts';
 import { markUnprotected } from '../unprotected.ts';
 import type { Survival } from './impact.ts';
 
-interface Weakness {
-  readonly reason: string;
+interface Weakness extends ProtectionGap {
   /** Set if it is reported even when the allowance was kept. */
   readonly isAlwaysReported?: boolean;
   /** The time in which it explains lost requests. */
@@ -51,7 +51,7 @@ const PROBABILITY = { possible: 0.001, usual: 0.5 };
 const GARP_DELAY_MS = 5000;
 
 /**
- * Evaluates an outage. If it keeps its allowance apart from the losses that a weakness explains, it is unprotected.
+ * Evaluates an outage. If it keeps its allowance apart from the losses that a weakness explains, it is a warning.
  * @param evaluate Compares an observation with the allowance.
  */
 export function evaluateWithWeaknesses(
@@ -95,7 +95,7 @@ export function evaluateWithWeaknesses(
   const rest = hasFailed ? evaluate(withoutLosses(seen, explaining)) : result;
   if (rest.verdict === 'failed') return result;
   if (rest.verdict === 'inconclusive') return { ...rest, actual: `${rest.actual}; ${reported.reason}` };
-  return markUnprotected({ ...result, verdict: 'failed' }, reported.reason, phase);
+  return markUnprotected({ ...result, verdict: 'failed' }, reported, phase);
 }
 
 /** Returns an observation in which the requests and datagrams that these weaknesses explain have succeeded. */
@@ -189,15 +189,13 @@ function findConnectionWeakness(
 
 function describeHangingConnections({ phase, allowance: { service } }: OutageObservation): Weakness {
   const usesKernel = getDirectors(phase.lab).some((node) => !getDriver(node).dataPlane);
-  const setting = 'set net.ipv4.vs.expire_nodest_conn=1';
-  let advice = '';
-  if (!isVirtualService(service)) {
-    if (phase.lab.proxies?.some(({ program }) => program === 'haproxy'))
-      advice = '; add `on-marked-down shutdown-sessions` to the servers';
-  } else if (service.health?.inhibit)
-    advice = `, because it keeps its entry with weight 0; remove \`inhibit_on_failure\` or \`quiescent=yes\`${usesKernel ? `, and ${setting}` : ''}`;
-  else if (usesKernel) advice = `; ${setting}`;
-  return { reason: `open connections to a dead server hang, and get no reset${advice}`, isAlwaysReported: true };
+  const usesHaproxy = phase.lab.proxies?.some(({ program }) => program === 'haproxy');
+  const gap = { reason: 'open connections to a dead server hang, and get no reset', isAlwaysReported: true };
+  const shutdownHint = usesHaproxy ? 'add `on-marked-down shutdown-sessions` to the servers' : undefined;
+  if (!isVirtualService(service)) return { ...gap, hint: shutdownHint };
+  const hints = usesKernel ? ['set net.ipv4.vs.expire_nodest_conn=1'] : [];
+  if (service.health?.inhibit) hints.unshift('remove `inhibit_on_failure` or `quiescent=yes`, which keep its entry');
+  return { ...gap, hint: hints.join(', and ') };
 }
 
 /** A proxy has no table. Without a server, it accepts a connection and then sends an error or closes it, or it drops a datagram. */

@@ -96,7 +96,8 @@ export function evaluateWorstCase(seen: OutageObservation, result: Evaluation): 
   const remark = hasEndedBeforeWithdrawal(seen)
     ? `, and ended after ${formatMs(outageMs)} only because the lab's Linux router gave up on ARP`
     : '';
-  const reason = `the outage can last for ${formatMs(worstCaseMs)}${cause}${remark}; ${describeRemedy(seen)}`;
+  const reason = `the outage can last for ${formatMs(worstCaseMs)}${cause}${remark}`;
+  const hint = describeRemedy(seen);
   // A stall can lengthen a measured outage, but not the timers.
   const nodes = getProbedNodes(recording, service, client);
   const timing = { startUs: outage.startUs, endUs: outage.endUs, nodes, delayMs: outageMs - maxMs };
@@ -107,6 +108,6 @@ export function evaluateWorstCase(seen: OutageObservation, result: Evaluation): 
     metrics: { ...result.metrics, worstCaseMs },
     timing: timers && timers.ms > maxMs ? undefined : timing,
   } as const;
-  if (maxOutageMs === undefined) return markUnprotected(failure, reason, phase);
-  return { ...failure, actual: `${failure.actual}; the maximum is ${formatMs(maxOutageMs)}, but ${reason}` };
+  if (maxOutageMs === undefined) return markUnprotected(failure, { reason, hint }, phase);
+  return { ...failure, actual: `${failure.actual}; the maximum is ${formatMs(maxOutageMs)}, but ${reason}; ${hint}` };
 }

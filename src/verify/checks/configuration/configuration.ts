@@ -145,7 +145,7 @@ export function buildFindingCheck(lab: Lab, { id, subject, verdict, actual, node
   const about = { nodes: [node ?? []].flat(), messages: [actual] };
   const evaluate = (): Evaluation =>
     verdict === 'warning'
-      ? markUnprotected({ verdict: 'failed', actual: 'no step shows this' }, actual, { lab })
+      ? markUnprotected({ verdict: 'failed', actual: 'no step shows this' }, { reason: actual }, { lab })
       : { verdict, actual, ...(verdict === 'failed' && { about }) };
   return { id, subject, expected: FINDING_EXPECTATIONS[id], evaluate };
 }

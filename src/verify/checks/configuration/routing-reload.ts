@@ -27,7 +27,7 @@ export function planRoutingReload(phase: Phase): {
     const actual = 'no route is withdrawn';
     if (value.problem === undefined) return { verdict: 'passed', actual };
     const reason = [`a reload of the unchanged file ends with an error: ${value.problem}`, ...rewrites].join('; ');
-    return markUnprotected({ verdict: 'failed', actual }, reason, phase);
+    return markUnprotected({ verdict: 'failed', actual }, { reason }, phase);
   };
   const check = { id: 'fault.routes', subject: node, expected: 'the reload withdraws no route', evaluate };
   return { actions: [readRewrites], checks: [check] };

@@ -2,7 +2,7 @@
 
 import { getTargetedDataPlane } from '../../../cluster/faults/definitions.ts';
 import { isNodeResponsive } from '../../../cluster/faults/server-effects.ts';
-import { STALE_ADDRESS_REASON } from '../../../core/model/hazard.ts';
+import { GAPS } from '../../../core/model/hazard.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { getNode, getVrrpMemberNames } from '../../../core/model/lookup.ts';
 import type { Fault, FaultStep } from '../../../core/model/step.ts';
@@ -81,6 +81,6 @@ export function planUniqueAddressCheck(lab: Lab, phase: Phase): Stage {
   };
   return {
     actions: [read],
-    checks: [withProtectionGap(check, phase, hasSplitBrain ? { reason: STALE_ADDRESS_REASON } : undefined)],
+    checks: [withProtectionGap(check, phase, hasSplitBrain ? GAPS.staleAddress : undefined)],
   };
 }

@@ -112,7 +112,7 @@ export function planRecoveredHashTableCheck(phase: Phase, service: VirtualServic
   const reason = `the table of ${service.scheduler} depends on the order in which a director has added the servers, and on their earlier weights`;
   const stage = planCheck(action, defineCheck(service, AGREEMENT), ({ value: tables }) => {
     const result = evaluateHashTables(service, tables, []);
-    return waives(step, 'hash agreement') ? markUnprotected(result, reason, phase) : result;
+    return waives(step, 'hash agreement') ? markUnprotected(result, { reason }, phase) : result;
   });
   return withProbesPaused([stage]);
 }

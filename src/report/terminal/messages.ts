@@ -1,0 +1,125 @@
+// The errors, warnings and caveats of a test's result.
+
+import { resolve } from 'node:path';
+import { getImportFolder } from '../../config/discovery.ts';
+import type { LintWarning } from '../../config/lint/lint.ts';
+import type { Failure } from '../../core/errors/failure.ts';
+import type { CheckResult, Diagnosis } from '../../core/events.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import type { Step } from '../../core/model/step.ts';
+import { listGroups, uniqueBy } from '../../core/util/lists.ts';
+import { toDisplayPath } from '../../programs/common/notes.ts';
+import type { Report } from '../../verify/results/history.ts';
+import type { StepResult } from './steps.ts';
+
+/** Of a long output, only so many lines of its start and of its end are shown. */
+const OUTPUT_EDGE_LINES = 4;
+
+/** An error or a warning. The other fields are those of a diagnosis, and are indented below its text. */
+export interface Message
+  extends Partial<Pick<Diagnosis, 'path' | 'source' | 'quote' | 'hint' | 'fix' | 'confirmation'>> {
+  readonly label: 'error' | 'warning' | 'inconclusive';
+  readonly text: string;
+  /** What a program has printed. */
+  readonly output?: readonly string[];
+}
+
+/** @param translate Replaces lvslab's names by the user's. It is not applied to the line of a file. */
+export function formatMessage(message: Message, translate: (text: string) => string): readonly string[] {
+  const { label, text, path, source, quote, hint, fix, confirmation, output = [] } = message;
+  const details = [
+    path && translate(path),
+    source,
+    quote && translate(quote),
+    ...output,
+    fix ? `fix: ${translate(fix)}` : hint && `hint: ${translate(hint)}`,
+    fix && confirmation && `     (tried in the lab: ${translate(confirmation)})`,
+  ];
+  return [`${label}: ${translate(text)}`, ...details.flatMap((line) => (line ? `  ${line}` : []))];
+}
+
+/** Merges the items whose texts differ only in their numbers, such as those of lb1 and lb2, and says how many there are. */
+function mergeAlike<T>(items: readonly T[], getText: (item: T) => string) {
+  return listGroups(uniqueBy(items, getText), (item) => getText(item).replaceAll(/\d+/g, '')).map(
+    ([item, ...others]) => {
+      const count = others.length > 0 ? ` (and ${others.length} more like it)` : '';
+      return { item, text: getText(item) + count };
+    },
+  );
+}
+
+/** Returns the distinct caveats of one kind. */
+export function mergeCaveats(texts: readonly string[] = []): readonly string[] {
+  return mergeAlike(texts, (text) => text).map(({ text }) => text);
+}
+
+/** Turns a sentence into the text after a label. A name such as HAProxy keeps its capital. */
+function toClause(sentence: string): string {
+  return sentence.replace(/^[A-Z][a-z]* /, (word) => word.toLowerCase()).replace(/\.$/, '');
+}
+
+/** Returns the error for files with which the lab does not start. `diagnosis` names their line. */
+export function describeRejection({ message, hint }: Failure, diagnosis: Diagnosis | undefined): Message {
+  const [headline = '', ...rest] = message.split('\n');
+  const lines = rest.map((line) => line.trim()).filter(Boolean);
+  const omittedCount = lines.length - 2 * OUTPUT_EDGE_LINES;
+  const ellipsis = `… (${omittedCount} more lines with --verbose)`;
+  const output = omittedCount > 1 ? lines.toSpliced(OUTPUT_EDGE_LINES, omittedCount, ellipsis) : lines;
+  const source = diagnosis && (diagnosis.source ?? toClause(diagnosis.summary));
+  return { label: 'error', text: headline.replace(/:$/, ''), source, output, hint };
+}
+
+/** Returns an error for each cause. An interrupted run may have no diagnosis, and then has one for each failed step. */
+export function listErrors({ diagnoses, results }: Report): readonly Message[] {
+  if (diagnoses.length > 0)
+    return diagnoses.map((diagnosis) => ({ ...diagnosis, label: 'error', text: toClause(diagnosis.summary) }));
+  const failures = results.filter(({ verdict }) => verdict === 'failed');
+  const firstFailures = uniqueBy(failures, ({ step }) => step);
+  return firstFailures.map(({ subject, actual }) => ({ label: 'error', text: `${subject}: ${actual}` }));
+}
+
+/** Returns a message for each reason why checks have no verdict. */
+export function listDoubts({ results }: Report): readonly Message[] {
+  const doubts = results.filter(({ verdict }) => verdict === 'inconclusive');
+  const getReason = ({ confounder, stalled, actual }: CheckResult) => confounder ?? stalled ?? actual;
+  return uniqueBy(doubts, getReason).map(({ subject, actual }) => ({
+    label: 'inconclusive',
+    text: `${subject}: ${actual}`,
+  }));
+}
+
+/** Quotes the health check that has let the fault of a server go unnoticed, if that is the gap. */
+function findHealthCheckLine({ sourceMap }: Lab, step: Step | undefined, reason: string): string | undefined {
+  if (step?.kind !== 'fault' || !step.targetsServers || step.simultaneousFaults || step.isAccepted) return undefined;
+  const [service] =
+    Object.entries(step.gaps ?? {}).find(([, gap]) => gap.reason === reason && !gap.removesServer) ?? [];
+  if (service === undefined || step.hazard === 'all servers down') return undefined;
+  const item = sourceMap?.items.find(
+    ({ kind, server, services }) => kind === 'check' && server === step.faults[0].node && services.includes(service),
+  );
+  const text = item && sourceMap?.files.find(({ path }) => path === item.file)?.lines[item.line - 1];
+  return text && `${item.file}:${item.line}  ${text.trim()}`;
+}
+
+/** Returns a warning for each gap in the protection, however many faults and services show it. */
+export function listWarnings(lab: Lab, report: Report, stepResults: readonly StepResult[]): readonly Message[] {
+  const warnings = report.results
+    .filter(({ verdict }) => verdict === 'warning')
+    .map(({ id, step, subject, actual, gap = actual, hint }): Message => {
+      if (id === 'files.safe') return { label: 'warning', text: `${subject}: ${gap}` };
+      if (id === 'reboot.persists') return { label: 'warning', text: `after a reboot, ${gap}` };
+      const definition = stepResults.find(({ title }) => title === step)?.steps[0];
+      return { label: 'warning', text: gap, source: findHealthCheckLine(lab, definition, gap), hint };
+    });
+  return mergeAlike(warnings, ({ text }) => text).map(({ item, text }) => ({ ...item, text }));
+}
+
+/** Returns a warning for each lint rule. The lab file of an import is not the user's, so its lines are left out. */
+export function listLintMessages(warnings: readonly LintWarning[]): readonly Message[] {
+  return listGroups(warnings, ({ id }) => id).map(([{ id, file, location, message, source = '' }, ...others]) => {
+    const isGenerated = resolve(file).startsWith(getImportFolder());
+    const count = others.length > 0 ? ` (and ${others.length} more like it)` : '';
+    const line = location && !isGenerated ? `${toDisplayPath(file)}:${location.line}  ${source.trim()}` : undefined;
+    return { label: 'warning', text: message + count, source: line, hint: `see \`lab docs ${id}\`` };
+  });
+}

@@ -1,0 +1,175 @@
+// The steps of a test's result: a line for each service, and a table of the faults.
+
+import type { CheckResult, Outcome, Verdict } from '../../core/events.ts';
+import { isServerHazard } from '../../core/model/hazard.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
+import { getAnyService } from '../../core/model/lookup.ts';
+import { isVirtualService, type Service } from '../../core/model/service.ts';
+import type { Step } from '../../core/model/step.ts';
+import { formatColumns, formatList, pluralize, wrapLine } from '../../core/text/format.ts';
+import { groupBy, listGroups } from '../../core/util/lists.ts';
+import type { Report } from '../../verify/results/history.ts';
+import { getStepHandler } from '../../verify/steps/plan.ts';
+import { createTranslator, describeFaults, describeService } from './cluster.ts';
+import { describeLongestOutage, describeNewConnections, describeOpenConnections } from './impact.ts';
+
+export const MARKS: Readonly<Record<Outcome, string>> = { passed: '✓', warning: '!', failed: '✗', inconclusive: '?' };
+
+const WORST_FIRST: readonly Outcome[] = ['failed', 'inconclusive', 'warning', 'passed'];
+/** Leaves room for the other two columns. */
+const MAX_WHEN_COLUMNS = 46;
+
+/** One step that has an outcome, or several that share a row of the table. */
+export interface StepResult {
+  readonly title: string;
+  readonly steps: readonly Step[];
+  readonly results: readonly CheckResult[];
+  readonly outcome: Outcome;
+}
+
+/** Returns undefined for a step that was cut short without a problem of its own. */
+function findOutcome(results: readonly CheckResult[], isUnfinished: boolean): Outcome | undefined {
+  const has = (verdict: Verdict) => results.some((result) => result.verdict === verdict);
+  if (has('failed')) return 'failed';
+  if (has('inconclusive')) return 'inconclusive';
+  if (isUnfinished || has('blocked') || has('skipped')) return undefined;
+  return has('warning') ? 'warning' : 'passed';
+}
+
+/** Lists the steps that have an outcome, in the order in which they ran. Steps with the same title share one. */
+export function listStepResults(lab: Lab, report: Report): readonly StepResult[] {
+  const { redact } = collectLabSecrets(lab);
+  const stepsByTitle = groupBy(lab.scenario, (step) => redact(getStepHandler(step).title(lab, step)));
+  const hasEndedEarly = report.interrupted || report.error !== undefined;
+  const unfinishedTitle = hasEndedEarly ? report.results.at(-1)?.step : undefined;
+  return [...groupBy(report.results, ({ step }) => step)].flatMap(([title, results]) => {
+    const outcome = findOutcome(results, title === unfinishedTitle);
+    return outcome ? { title, steps: stepsByTitle.get(title) ?? [], results, outcome } : [];
+  });
+}
+
+export function isFault({ steps }: StepResult): boolean {
+  return steps[0]?.kind === 'fault';
+}
+
+/** Keeps the `maxCount` rows that matter most, in their order. */
+function selectRows(rows: readonly StepResult[], maxCount: number) {
+  const getRank = ({ outcome }: StepResult) => WORST_FIRST.indexOf(outcome);
+  const isHarmless = ({ results }: StepResult) => Number(describeLongestOutage(results) === undefined);
+  const ranked = rows.toSorted((a, b) => getRank(a) - getRank(b) || isHarmless(a) - isHarmless(b));
+  const omitted = ranked.slice(maxCount);
+  return { shown: rows.filter((row) => !omitted.includes(row)), omitted };
+}
+
+/** Returns a text such as `5 other faults: 1 with a warning, 4 passed`. */
+function countRows(omitted: readonly StepResult[], noun: string): string {
+  const count = (rows: readonly StepResult[]) => rows.flatMap(({ steps }) => steps).length;
+  const groups = [...groupBy(omitted, ({ outcome }) => outcome)];
+  const total = pluralize(count(omitted), noun);
+  const [only] = groups.length === 1 ? groups.map(([outcome]) => outcome) : [];
+  if (only === 'passed' || only === 'failed') return `${MARKS[only]} ${total} ${only}`;
+  const counts = groups.map(
+    ([outcome, rows]) => `${count(rows)} ${outcome === 'warning' ? 'with a warning' : outcome}`,
+  );
+  return `  ${total}: ${counts.join(', ')}`;
+}
+
+function describeContract({ results, outcome }: StepResult, service: Service): string {
+  const responses = results.filter(({ id }) => id === 'service.responds');
+  const failure = responses.find(({ verdict }) => verdict === 'failed');
+  if (failure) return 'requests fail';
+  const responds = responses.length > 0 && responses.every(({ verdict }) => verdict === 'passed');
+  const activity = isVirtualService(service) ? 'forwards traffic' : 'responds';
+  if (outcome === 'failed') return responds ? `${activity}, but has a problem` : 'is not ready for traffic';
+  if (outcome === 'inconclusive') return responds ? `${activity}, but was not fully tested` : 'could not be tested';
+  return activity;
+}
+
+function formatStep(lab: Lab, row: StepResult): readonly string[] {
+  const [step] = row.steps;
+  const mark = MARKS[row.outcome];
+  if (step?.kind === 'contract') {
+    const service = getAnyService(lab, step.service);
+    return [describeService(lab, service), `  ${mark} ${describeContract(row, service)}`];
+  }
+  const measurement = row.results.find(({ series, verdict }) => series || verdict === 'measured')?.value;
+  return [`  ${mark} ${row.title}${measurement ? `: ${measurement}` : ''}`];
+}
+
+/** Formats up to `maxCount` steps other than faults, and counts the rest. */
+export function formatSteps(lab: Lab, rows: readonly StepResult[], maxCount: number): readonly string[] {
+  const { shown, omitted } = selectRows(rows, maxCount);
+  const lines = shown.flatMap((row) => formatStep(lab, row));
+  const noun = omitted.every(({ steps }) => steps[0]?.kind === 'contract') ? 'other service' : 'other step';
+  if (omitted.length > 0) lines.push(`  ${countRows(omitted, noun)}`);
+  return lines.map(createTranslator(lab));
+}
+
+function joinRows(rows: readonly [StepResult, ...StepResult[]], title: string): StepResult {
+  const steps = rows.flatMap((row) => row.steps);
+  return { title, steps, results: rows.flatMap(({ results }) => results), outcome: rows[0].outcome };
+}
+
+/**
+ * Returns the rows of the table of faults, whose titles complete "When ...". Servers share a row if they suffer the same fault,
+ * and the faults of a program share one if they have the same effect.
+ */
+export function listFaultRows(lab: Lab, stepResults: readonly StepResult[]): readonly StepResult[] {
+  const translate = createTranslator(lab);
+  const faults = stepResults.flatMap((row) => {
+    const [step] = row.steps;
+    if (step?.kind !== 'fault') return [];
+    const { subject, predicate } = describeFaults(lab, step);
+    const isOfServer = step.hazard !== undefined && isServerHazard(step.hazard);
+    const effect = [...describeNewConnections(row.results), describeOpenConnections(row.results)];
+    const likeness = isOfServer ? [predicate] : [subject, ...effect];
+    const isShared = step.hazard !== undefined && (isOfServer || step.faults[0].program !== undefined);
+    const key = isShared && subject !== '' ? [row.outcome, ...likeness].join() : row.title;
+    return { ...row, key, subject: translate(subject), predicate: translate(predicate) };
+  });
+  return listGroups(faults, ({ key }) => key).map((alike) => {
+    const subjects = [...new Set(alike.map(({ subject }) => subject))];
+    const predicates = [...new Set(alike.map(({ predicate }) => predicate))];
+    const subject = subjects.length > 2 ? `one of ${subjects.length} servers` : formatList(subjects, 'or');
+    return joinRows(alike, `${subject} ${formatList(predicates, 'or')}`.trim());
+  });
+}
+
+/** Returns the cells of one row, which takes a further line for a long title or an outage on return. */
+function listCells({ title, outcome, results }: StepResult): readonly (readonly string[])[] {
+  const when = wrapLine(`  ${MARKS[outcome]} ${title}`, MAX_WHEN_COLUMNS, 6).split('\n');
+  const columns = [when, describeNewConnections(results), [describeOpenConnections(results)]];
+  const lineCount = Math.max(...columns.map((lines) => lines.length));
+  return Array.from({ length: lineCount }, (_, i) => columns.map((lines) => lines[i] ?? ''));
+}
+
+/** Formats up to `maxCount` rows as a table, and counts the rest. */
+export function formatFaults(rows: readonly StepResult[], maxCount: number): readonly string[] {
+  const { shown, omitted } = selectRows(rows, maxCount);
+  const cells = shown.flatMap(listCells);
+  const hasOpenConnections = cells.some(([, , open]) => open !== '');
+  const header = ['    When', 'New connections fail', hasOpenConnections ? 'Open connections' : ''];
+  const table = shown.length > 0 ? formatColumns([header, ...cells]).split('\n') : [];
+  if (omitted.length === 0) return table;
+
+  const count = countRows(omitted, shown.length > 0 ? 'other fault' : 'fault');
+  const hasPassed = omitted.every(({ outcome }) => outcome === 'passed');
+  const longest = hasPassed && describeLongestOutage(omitted.flatMap(({ results }) => results));
+  return [...table, `  ${count}${longest ? `, with outages of up to ${longest}` : ''}`];
+}
+
+/** Says which part of the scenario has no outcome, if any. */
+export function describeUntestedSteps(lab: Lab, stepResults: readonly StepResult[]): string | undefined {
+  const tested = stepResults.flatMap(({ steps }) => steps);
+  const untested = lab.scenario.filter((step) => !tested.includes(step));
+  if (untested.length === 0) return undefined;
+  const responses = stepResults.flatMap(({ results }) => results).filter(({ id }) => id === 'service.responds');
+  const isDown = responses.length > 0 && responses.every(({ verdict }) => verdict === 'failed');
+  const reason = isDown ? ', because requests already fail' : '';
+  if (stepResults.length === 0) return 'Nothing was tested.';
+  const areFaults = untested.every(({ kind }) => kind === 'fault');
+  if (areFaults && !stepResults.some(isFault)) return `No faults were tested${reason}.`;
+  const verb = untested.length === 1 ? 'was' : 'were';
+  return `${untested.length} of ${pluralize(lab.scenario.length, 'step')} ${verb} not tested.`;
+}
