@@ -91,7 +91,7 @@ describe('lab report merge', () => {
     const { code, stdout, read } = await merge('twice/2', 'twice/1');
     expect(code).toBe(0);
     expect(stdout).toContain('a was tested 2 times; using the latest test, started 2026-01-01T12:00:00.000Z');
-    expect(stdout).toMatch(/^FLAKY {2}a {2}passed in 1 of 2 runs \(failed, passed\)/m);
+    expect(stdout).toMatch(/^FAILED {2}a {2}flaky: passed in 1 of 2 runs \(failed, passed\)/m);
     expect(JSON.parse(read('results.json'))).toMatchObject([
       { lab: 'a', counts: { passed: 1, failed: 0 }, history: { runs: ['failed', 'passed'], flaky: true } },
     ]);
@@ -113,8 +113,8 @@ describe('lab report merge', () => {
     const { code, stdout, read } = await merge('part');
     expect(code).toBe(3);
     expect(stdout).toContain('no report folder for shard 2 of 2');
-    expect(stdout).toMatch(/^ERROR {2}b .*no report for this lab; missing shards: 2 of 2$/m);
-    expect(stdout).toMatch(/^ERROR {2}c .*shard 1 of 2 has no report for this lab$/m);
+    expect(stdout).toMatch(/^inconclusive {2}b .*no report for this lab; missing shards: 2 of 2$/m);
+    expect(stdout).toMatch(/^inconclusive {2}c .*shard 1 of 2 has no report for this lab$/m);
     expect(read('junit.xml')).toContain('errors="2"');
   });
 

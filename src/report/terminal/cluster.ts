@@ -56,14 +56,21 @@ export function formatServiceAddress({ vip, port, protocol, request }: Service):
   return target.length > 1 ? `${endpoint} (${target})` : endpoint;
 }
 
-/** Returns a function that replaces the names which lvslab has invented by addresses. Quoted text stays as it is. */
+/**
+ * Returns a function that replaces the names which lvslab has invented by addresses, except in quoted text. It also makes the
+ * paths below the working directory relative.
+ */
 export function createTranslator(lab: Lab): (text: string) => string {
   const services = listServices(lab).filter(({ name }) => GENERATED_SERVICE.test(name));
   const names = new Map([
     ...services.map((service) => [service.name, formatServiceAddress(service)] as const),
     ...listStandInServers(lab).map((node) => [node.name, getNodeAddresses(node)[0] ?? node.name] as const),
   ]);
-  return (text) => text.replaceAll(/`[^`]*`|"[^"]*"|[\w/-]+(\.\w+)*/g, (word) => names.get(word) ?? word);
+  const folder = `${process.cwd()}/`;
+  return (text) =>
+    text
+      .replaceAll(/(?<![\w./-])\/[^\s"`]+/g, (path) => (path.startsWith(folder) ? path.slice(folder.length) : path))
+      .replaceAll(/`[^`]*`|"[^"]*"|[\w/-]+(\.\w+)*/g, (word) => names.get(word) ?? word);
 }
 
 /** Returns a text such as `keepalived 2.3.3`, without the parts of a version that only Debian uses. */

@@ -356,7 +356,7 @@ export class EventFormatter {
     const step = this.#held;
     const lines = this.#release();
     if (!step) return formatBlockedChecks(this.#blocked.splice(0), this.#style);
-    if (!isComplete) return [...lines, `  ${formatVerdict('blocked', this.#style)} the step did not finish`];
+    if (!isComplete) return [...lines, this.#style.dim('  the step did not finish')];
     const verdicts = step.results.map((result) => result.verdict);
     const verdict = (['warning', 'passed'] as const).find((one) => verdicts.includes(one)) ?? 'measured';
     const note = describeMeasurements(step.results);
@@ -402,7 +402,7 @@ function describeMeasurements(results: readonly CheckResult[]): string {
 function formatBlockedChecks(blocked: readonly CheckResult[], style: Style): readonly string[] {
   const groups = [...groupBy(blocked, (result) => result.actual)];
   const reasons = groups.map(([reason, results]) => `${pluralize(results.length, 'check')} ${reason}`);
-  return reasons.length > 0 ? [`  ${formatVerdict('blocked', style)} ${reasons.join(', ')}`] : [];
+  return reasons.length > 0 ? [style.dim(`  ${reasons.join(', ')}`)] : [];
 }
 
 /** Names the change that broke the most idle connections. The table at the end has all. */

@@ -9,6 +9,13 @@ import { MAX_COLUMNS, type Style } from './print.ts';
 const FIRST_LOG_DELAY_MS = 60_000;
 const LOG_INTERVAL_MS = 300_000;
 
+/** Returns whether an event says something that the result does not. */
+function isShown(event: Event): boolean {
+  if (event.type === 'note') return !event.isDetail;
+  if (event.type === 'lab') return event.state === 'updated';
+  return event.type === 'retry' || event.type === 'cleanup-failed';
+}
+
 /** Formats sanitised events. A terminal shows the current step in place. A log names it only now and then. */
 export class ProgressFormatter {
   /** The current step. */
@@ -29,8 +36,7 @@ export class ProgressFormatter {
       return this.#logProgress();
     }
     if (['step-end', 'summary', 'retry'].includes(event.type)) this.heldLines = [];
-    const isShown = event.type === 'note' ? !event.isDetail : ['retry', 'cleanup-failed'].includes(event.type);
-    const lines = isShown ? this.#formatter.format(event).flatMap((text) => text.split('\n')) : [];
+    const lines = isShown(event) ? this.#formatter.format(event).flatMap((text) => text.split('\n')) : [];
     return lines.map((line) => wrapLine(line, MAX_COLUMNS, 4));
   }
 

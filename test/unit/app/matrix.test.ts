@@ -91,8 +91,8 @@ describe('a test matrix', () => {
       2000,
     );
     expect(text.split('\n')).toEqual([
-      'pass  qemu=6.1   pair-8  3 passed, 0 failed  outage 3.00 s',
-      'FAIL  qemu=5.10  pair-9  3 passed, 1 failed  outage 3.50 s',
+      'passed  qemu=6.1   pair-8  3 passed, 0 failed  outage 3.00 s',
+      'FAILED  qemu=5.10  pair-9  3 passed, 1 failed  outage 3.50 s',
       '1 of 2 runs passed: 6 passed, 1 failed in 2.00 s',
     ]);
     const { counts: _, results: __, ...baseReport } = report('frr=9', 0, 0);
@@ -104,7 +104,7 @@ describe('a test matrix', () => {
       error: 'it has no such version\nin more words',
     } as unknown as Report;
     expect(formatMatrixSummary([skippedReport], skipped, 0).split('\n')).toEqual([
-      expect.stringMatching(/^skip +frr=9 +pair-5 .*it has no such version$/),
+      expect.stringMatching(/^skipped +frr=9 +pair-5 .*it has no such version$/),
       expect.stringContaining('0 of 1 run passed, 1 skipped'),
     ]);
   });

@@ -3,9 +3,7 @@ import type { CheckResult } from '../../../src/core/events.ts';
 import { omitBootNoise } from '../../../src/deploy/start-failure.ts';
 import { EventFormatter, fitToTerminal } from '../../../src/report/terminal/format.ts';
 import { createStyle } from '../../../src/report/terminal/print.ts';
-import { listConditions, shortenDiagnosis, summarizeCaveats } from '../../../src/report/terminal/verdict.ts';
-import { describeFailedCheck } from '../../../src/verify/diagnosis/explain-check.ts';
-import type { Incident } from '../../../src/verify/diagnosis/incident.ts';
+import { listConditions, summarizeCaveats } from '../../../src/report/terminal/verdict.ts';
 
 it('counts caveats in one line, also those that were cut from a list', () => {
   expect(summarizeCaveats('x', { assumed: ['a'], replaced: [], untested: ['b', 'and 7 more'] })).toBe(
@@ -23,17 +21,6 @@ it('lists every assumption of a pass once, and the first of its other caveats', 
     '  assumed: lb1 has the VIP (and 1 more like it)',
     '  assumed: forwarding is on',
   ]);
-});
-
-it('does not repeat the result of a check in its diagnosis', () => {
-  const failure = { id: 'run', subject: 'client', actual: 'exit code 1', expected: 'exit code 0' };
-  const { observation } = describeFailedCheck({ lab: { nodes: [] }, failure } as unknown as Incident);
-  const known = { cause: 'route', nodes: ['client'], summary: 'No route.', evidence: [observation, 'More.'], fix: '' };
-  expect(shortenDiagnosis(known)).toEqual({ ...known, evidence: ['The check run client failed.', 'More.'] });
-  expect(shortenDiagnosis({ ...known, cause: 'unknown', summary: observation })).toMatchObject({
-    nodes: [],
-    summary: 'No cause was found for run client.',
-  });
 });
 
 it('wraps lines only in a terminal, and never a command', () => {

@@ -77,7 +77,7 @@ it.each([true, false])('prints the reason for skipped checks once (TTY: %s)', as
   for (const id of ['dr.source', 'traffic.errors'])
     display.emit({ type: 'check', lab: 'x', result: makeResult(id, 'skipped') });
   display.close();
-  expect(await visibleLines()).toEqual(['  skip dr.source web', ...DETAIL_LINES, '  skip traffic.errors web']);
+  expect(await visibleLines()).toEqual(['  skipped dr.source web', ...DETAIL_LINES, '  skipped traffic.errors web']);
 });
 
 it.each([true, false])('shows the reproduce command and one line for blocked checks (TTY: %s)', async (isTTY) => {
@@ -97,7 +97,7 @@ it.each([true, false])('shows the reproduce command and one line for blocked che
     '  FAILED traffic.errors web',
     ...DETAIL_LINES,
     '       reproduce curl b',
-    '  ---- 2 checks blocked by traffic.errors web',
+    '  2 checks blocked by traffic.errors web',
     'x: 1 passed, 1 failed, 2 blocked, 1 measured in 5 ms',
   ]);
 });
@@ -128,13 +128,13 @@ describe.each([true, false])('a step (TTY: %s)', (isTTY) => {
       makeOutage('return.outage', 25, 500),
     ];
     expect(await renderStep(results)).toEqual([
-      'pass web works  outage 300 ms (limit 400 ms); on recovery, outage 25 ms (limit 500 ms)',
+      'passed web works  outage 300 ms (limit 400 ms); on recovery, outage 25 ms (limit 500 ms)',
     ]);
   });
 
   it('that only measures does not pass', async () =>
     expect(await renderStep([{ ...makeResult('fault.impact', 'measured'), value: '5% lost' }])).toEqual([
-      'info web works  5% lost',
+      'measured web works  5% lost',
     ]));
 
   it.each(['failed', 'inconclusive', 'blocked', 'skipped'] as const)(
@@ -142,7 +142,7 @@ describe.each([true, false])('a step (TTY: %s)', (isTTY) => {
     async (verdict) => {
       const lines = await renderStep([makeResult('dr.source', 'passed'), makeResult('dr.bypass', verdict)]);
       expect(lines.slice(0, 2)).toEqual(['web works', '  fault lb1 is killed']);
-      expect(lines.join('\n')).not.toMatch(/^ *pass /m);
+      expect(lines.join('\n')).not.toMatch(/^ *passed /m);
     },
   );
 
@@ -152,7 +152,7 @@ describe.each([true, false])('a step (TTY: %s)', (isTTY) => {
     expect(await renderStep(results, summary)).toEqual([
       'web works',
       '  fault lb1 is killed',
-      '  ---- the step did not finish',
+      '  the step did not finish',
     ]);
   });
 });
@@ -165,39 +165,38 @@ it.each([
   expect(abbreviateFrames(`lan.pcap (frame.number in ${frames})`)).toBe(`lan.pcap (frame.number in ${shown})`),
 );
 
-it.each([true, false])('numbers the steps, estimates a long run and names a cause at once (TTY: %s)', async (isTTY) => {
-  const { stream, visibleLines } = createFakeTerminal(isTTY);
-  const display = await createDisplay(stream);
-  const emitStep = (number: number, verdict: Verdict, remainingMs: number) => {
-    const progress = { number, total: 3, remainingMs };
-    display.emit({ type: 'step', lab: 'x', title: 'web works', progress });
-    display.emit({ type: 'check', lab: 'x', result: makeResult('dr.source', verdict) });
-    display.emit({ type: 'step-end', lab: 'x', progress });
-  };
-  emitStep(1, 'passed', 200_000);
-  emitStep(2, 'failed', 42_000);
-  const diagnosis = { cause: 'route', nodes: ['rs1'], summary: 'On rs1, there is no route.', evidence: [], fix: '' };
-  display.emit({ type: 'diagnosis', lab: 'x', diagnosis });
-  emitStep(3, 'passed', 20_000);
-  // The diagnosis follows at once.
-  display.emit({ type: 'diagnosis', lab: 'x', diagnosis: { ...diagnosis, summary: 'Another.' } });
-  const formatEstimate = (time: string) => (isTTY ? '' : `  (about ${time} left)`);
-  display.close();
-  expect(await visibleLines()).toEqual([
-    `pass [1/3] web works${formatEstimate('3 min')}`,
-    `[2/3] web works${formatEstimate('40 s')}`,
-    '  FAILED dr.source web',
-    ...DETAIL_LINES,
-    '  observed On rs1, there is no route.',
-    `pass [3/3] web works${formatEstimate('20 s')}`,
-  ]);
-});
+describe('the progress of a brief test', () => {
+  const toStep = (number: number): Event => ({
+    type: 'step',
+    lab: 'x',
+    title: 'web works',
+    progress: { number, total: 3 },
+  });
 
-it('shows the estimate below the running step', async () => {
-  const { stream, visibleLines } = createFakeTerminal();
-  const display = await createDisplay(stream);
-  display.emit({ type: 'step', lab: 'x', title: 'web works', progress: { number: 1, total: 3, remainingMs: 42_000 } });
-  expect(await visibleLines()).toEqual(['[1/3] web works', '  (about 40 s left)']);
+  it('is drawn in place on a terminal, and erased', async () => {
+    const { stream, visibleLines } = createFakeTerminal();
+    const display = await createDisplay(stream, { isBrief: true });
+    display.emit(toStep(1));
+    display.emit({ type: 'check', lab: 'x', result: makeResult('dr.source', 'failed') });
+    display.emit(toStep(2));
+    expect(await visibleLines()).toEqual(['[2/3] web works']);
+    display.close();
+    expect(await visibleLines()).toEqual([]);
+  });
+
+  it('reaches a log only after a long silence, unlike what could not be undone', async () => {
+    const now = vi.spyOn(performance, 'now').mockReturnValue(0);
+    const { stream, visibleLines } = createFakeTerminal(false);
+    const display = await createDisplay(stream, { isBrief: true });
+    display.emit(toStep(1));
+    display.emit({ type: 'note', text: 'report: folder', isDetail: true });
+    now.mockReturnValue(70_000);
+    display.emit(toStep(2));
+    display.emit(toStep(3));
+    display.emit({ type: 'cleanup-failed', lab: 'x', changes: ['lb1 is killed'] });
+    now.mockRestore();
+    expect(await visibleLines()).toEqual(['[2/3] web works', 'not undone in x: lb1 is killed']);
+  });
 });
 
 it('gives the time of an update before its reason', async () => {

@@ -123,8 +123,8 @@ describe('a lab that is tested several times', () => {
         'x is flaky: it passed in 2 of 3 runs (passed, failed, passed)',
     );
     const text = formatLabsSummary([...runs, fakeReport([fakeResult('passed')], { lab: 'y' })], countResults([]), 10);
-    expect(text).toMatch(/^FLAKY {2}x {2}passed in 2 of 3 runs \(passed, failed, passed\) {2}4\.50 s$/m);
-    expect(text).toMatch(/^pass {3}y {2}1 passed, 0 failed +1\.50 s$/m);
+    expect(text).toMatch(/^FAILED {2}x {2}flaky: passed in 2 of 3 runs \(passed, failed, passed\) {2}4\.50 s$/m);
+    expect(text).toMatch(/^passed {2}y {2}1 passed, 0 failed +1\.50 s$/m);
     expect(text).toContain('1 of 2 labs passed');
   });
 
