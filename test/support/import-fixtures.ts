@@ -2,6 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach } from 'vitest';
+import { classifyCommands } from '../../src/cluster/script-effects.ts';
 import type { ImportRequest } from '../../src/config/import/read-input.ts';
 import { importLab } from '../../src/config/import/render-lab.ts';
 import { describeInputRoles } from '../../src/config/input-roles.ts';
@@ -11,6 +12,7 @@ import type { Hazard } from '../../src/core/model/hazard.ts';
 import type { Lab } from '../../src/core/model/lab.ts';
 import { getNode } from '../../src/core/model/lookup.ts';
 import type { FaultStep } from '../../src/core/model/step.ts';
+import type { ScriptTrace } from '../../src/core/model/user-files.ts';
 import { readFileText } from '../../src/nodes/base/node-config.ts';
 import { formatImportWarning } from '../../src/programs/common/notes.ts';
 
@@ -95,6 +97,11 @@ export function importFixture(
   const result = tryImportFixture(files, options);
   if (typeof result === 'string') throw new Error(result);
   return result;
+}
+
+/** Returns the traces of a lab's scripts, as if each had run these commands. */
+export function traceScriptsAs({ scripts = [] }: Lab, ...commands: readonly string[]): readonly ScriptTrace[] {
+  return scripts.map(({ node, command }) => ({ ...classifyCommands(commands), node, command }));
 }
 
 /** Lists each step as its command, fault, expected master or kind. Requests are left out. */

@@ -307,6 +307,17 @@ const CASES: readonly Case[] = [
     output: [/priority to 140/],
   })),
   {
+    title: 'a contract waits for the first timeout of a backup that has a longer advert interval',
+    live: true,
+    files: renderPair(
+      (priority) => renderInstance(priority, `advert_int ${priority > 100 ? 1 : 2}`) + renderVirtualServer(),
+    ),
+    steps: 'correctly',
+    fails: ['vrrp.master'],
+    code: 1,
+    output: [],
+  },
+  {
     title: 'no fault is injected once no service responds',
     live: true,
     files: { 'lab.yaml': SERVER_WITHOUT_VIP_LAB },

@@ -299,13 +299,14 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
       statement.location,
       `${path} is not executable, so keepalived will not run it; if it is executable on your machine, run chmod +x on your copy`,
     );
+  // What a notify script needs is up to the lab file, if that describes the cluster. But only its trace shows whether it marks
+  // packets or controls the table's manager, and what a quorum script promises.
+  const usesMarks = config.services.some(({ mark }) => mark !== undefined) || config.marks.length > 0;
+  const tracesNotifyScripts = !hasWholeDeclarations(context.file) || usesMarks || config.manager !== undefined;
   // Commands that only change the director, such as `ip address add`, show their effect in the scenario.
   const observed = given
     .filter(({ defect, lacksPermission }) => !defect && !lacksPermission)
-    // What a notify script needs is up to the lab file, if that describes the cluster. A quorum script decides what is promised.
-    .filter(
-      ({ role, keyword }) => role !== 'notify' || keyword.startsWith('quorum_') || !hasWholeDeclarations(context.file),
-    )
+    .filter(({ role, keyword }) => role !== 'notify' || keyword.startsWith('quorum_') || tracesNotifyScripts)
     .filter(
       ({ file, wrapped, tracker, server, command }) =>
         file || wrapped || tracker || (server && command.includes(server.address.text)),

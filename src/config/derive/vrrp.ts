@@ -201,8 +201,12 @@ export function withMemberSettings(vrrp: VrrpInstance, context: DeriveContext): 
   const configured = context.cluster.sharedInstances.find(({ name }) => name === vrrp.name)?.members ?? [];
   const findConfig = ({ node }: VrrpMember) => configured.find(({ director }) => director === node)?.instance;
   const members = vrrp.members.map((member) => {
-    const instanceName = findConfig(member)?.name ?? vrrp.name;
-    return instanceName === vrrp.name ? member : { ...member, instanceName };
+    const { name = vrrp.name, advertIntervalMs = 0 } = findConfig(member) ?? {};
+    return {
+      ...member,
+      ...(name !== vrrp.name && { instanceName: name }),
+      ...(advertIntervalMs > vrrp.advertIntervalMs && { advertIntervalMs }),
+    };
   });
   const segments = vrrp.members.flatMap((member) => listAdvertSegments(vrrp, member, findConfig(member), context));
   const delaysMs = configured.flatMap((member) => listTrackerDelaysMs(member, vrrp));

@@ -72,6 +72,8 @@ export interface VrrpMember {
   readonly device: string;
   /** What the member's custom keepalived.conf calls the instance, if that differs. */
   readonly instanceName?: string;
+  /** Set if its own file has a longer interval than the instance, so that it waits longer for its first advert. */
+  readonly advertIntervalMs?: number;
   /** The member's address on the IPvlan device that carries the virtual addresses. */
   readonly ipvlan?: string;
 }

@@ -27,10 +27,10 @@ export function findElectionJoinUs(recording: Recording, vrrp: VrrpInstance, nod
 
 /** Returns whether every member's first master down timer has expired. Until then, one that started late may preempt. */
 export function isStartupElectionOver(recording: Recording, vrrp: VrrpInstance): boolean {
-  return vrrp.members.every(
-    (m) =>
-      recording.nowUs >= findElectionJoinUs(recording, vrrp, m.node) + 1000 * masterDownIntervalMs(vrrp, m.priority),
-  );
+  return vrrp.members.every(({ node, priority, advertIntervalMs = vrrp.advertIntervalMs }) => {
+    const timerMs = masterDownIntervalMs({ ...vrrp, advertIntervalMs }, priority);
+    return recording.nowUs >= findElectionJoinUs(recording, vrrp, node) + 1000 * timerMs;
+  });
 }
 
 /** Returns when the running keepalived was launched, or `sinceUs` if that is later. */

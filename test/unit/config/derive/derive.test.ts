@@ -120,9 +120,8 @@ describe('a service or an instance that the resolver rejects', () => {
 
   it('is named at its line, with the value that exceeds a limit', () => {
     const { lab } = importFixture({ 'k.conf': SERVICE + renderVirtualServer('delay_loop 5000', '10.40.0.101') });
-    expect(listReasons(lab)).toEqual([
-      expect.stringMatching(/k\.conf:\d+: expected a duration .* to 60m, not "5000s"/),
-    ]);
+    expect(listReasons(lab)).toEqual([]);
+    expect(lab.caveats?.untested?.join()).toMatch(/k\.conf:\d+.*expected a duration .* to 60m, not "5000s"/);
   });
 
   it('leaves the others to kernel LVS if it alone needed DPVS', () => {
@@ -134,12 +133,11 @@ describe('a service or an instance that the resolver rejects', () => {
   });
 
   it('leaves nothing behind on the nodes', () => {
-    const rejected = renderVirtualServer('delay_loop 5000', '10.40.0.101').replaceAll(
-      'connect_timeout 1',
-      'connect_port 82',
-    );
+    const rejected = renderVirtualServer('', '10.40.0.101')
+      .replaceAll(' 80 ', ' 21 ')
+      .replaceAll('connect_timeout 1', 'connect_port 82');
     const { lab } = importFixture({ 'k.conf': SERVICE + rejected });
-    expect(listReasons(lab)).toEqual([expect.stringContaining('from 10ms to 60m')]);
+    expect(listReasons(lab)).toEqual([expect.stringContaining('FTP')]);
     expect(getNode(lab, 'rs1').serve).toEqual([]);
   });
 });

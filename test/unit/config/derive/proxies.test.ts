@@ -77,7 +77,7 @@ describe('a pair of proxies', () => {
   ])('has clients that pause for %s ms under a rate limit with status %i', (pauseMs, status, text) => {
     const { lab } = importPair(text);
     expect(listServices(lab).map((service) => service.requestPauseMs)).toEqual([pauseMs]);
-    expect(lab.confounders).toMatchObject([{ symptom: `status ${status}` }]);
+    expect(lab.rateLimitStatus).toBe(status);
   });
 
   it('gets ip_nonlocal_bind only for a listener on the VIP, which the verdict lists', () => {

@@ -13,6 +13,7 @@ import { readFileText } from '../../../../src/nodes/base/node-config.ts';
 import { getUoaMode } from '../../../../src/programs/dpvs/conf.ts';
 import { planDpvsNetwork } from '../../../../src/programs/dpvs/network.ts';
 import { detectProgram } from '../../../../src/programs/index.ts';
+import { needsTrace } from '../../../../src/programs/ipvs/read-rules.ts';
 import { listUntested } from '../../../../src/verify/steps/watch.ts';
 import { importFixture, listImportedSteps, readNodeFile, tryImportFixture } from '../../../support/import-fixtures.ts';
 
@@ -45,23 +46,24 @@ describe('importing the files of DPVS', () => {
 });
 
 describe('a DPVS script', () => {
-  const importScript = (lines: string) =>
-    importFixture({
-      'rules.sh': `#!/bin/bash
+  const renderService = (port: number) => `PORT=${port}
+$ADM -A -t 10.7.0.80:$PORT -s rr -j enable --conn-timeout 9
+$ADM -a -t 10.7.0.80:$PORT -r 10.7.0.21:80 -b
+$ADM -P -t 10.7.0.80:$PORT -z 10.7.0.200 -F dpdk0`;
+  const renderScript = (lines: string) => `#!/bin/bash
 ADM=./ipvsadm
 dpip addr add 10.7.0.80/24 dev dpdk0
-for port in 80 81; do
-  $ADM -A -t 10.7.0.80:$port -s rr -j enable --conn-timeout 9
-  $ADM -a -t 10.7.0.80:$port -r 10.7.0.21:80 -b
-  $ADM -P -t 10.7.0.80:$port -z 10.7.0.200 -F dpdk0
-done
+${renderService(80)}
+${renderService(81)}
 ${lines}
-`,
-    });
+`;
+  const importScript = (lines: string) => importFixture({ 'rules.sh': renderScript(lines) });
 
-  it.each(['22 23', '{22..23}', '$(seq 22 23)', '$HOSTS'])('adds a real server for each of %s', (values) => {
+  it.each(['22 23', '{22..23}', '$(seq 22 23)', '$HOSTS'])('leaves a loop over %s to the shell', (values) => {
     const loop = `HOSTS="22 23"\nfor h in ${values}; do ipvsadm -a -t 10.7.0.80:80 -r 10.7.0.$h:80 -b; done`;
-    expect(importScript(loop).lab.services.map(({ realServers }) => realServers.length)).toEqual([3, 1]);
+    expect(needsTrace(renderScript(''), [])).toBe(false);
+    expect(needsTrace(renderScript(loop), [])).toBe(true);
+    expect(importScript(loop).warnings.join()).toContain('the value of 10.7.0.$h:80 is not known');
   });
 
   it.each(['-bw 3', '-bw3', '-b -w 3', '-w 3 -b'])('reads `%s` as Full-NAT with a weight', (options) => {

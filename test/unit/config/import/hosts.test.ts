@@ -7,7 +7,7 @@ import { buildNodeConfig } from '../../../../src/cluster/provision/build-node-co
 import { listKernelFeatures } from '../../../../src/cluster/provision/kernel-requirements.ts';
 import { listHostFolders } from '../../../../src/config/hosts/folder.ts';
 import { importLab } from '../../../../src/config/import/render-lab.ts';
-import { readLab } from '../../../../src/config/read.ts';
+import { type ReadOptions, readLab } from '../../../../src/config/read.ts';
 import type { Lab } from '../../../../src/core/model/lab.ts';
 import { getNode, getNodeAddresses } from '../../../../src/core/model/lookup.ts';
 import { readFileText } from '../../../../src/nodes/base/node-config.ts';
@@ -22,11 +22,12 @@ import {
   TWO_ROLE_HOSTS,
   writeFiles,
 } from '../../../support/host-folders.ts';
+import { traceScriptsAs } from '../../../support/import-fixtures.ts';
 import { renderInstance } from '../../../support/keepalived-configs.ts';
 import { buildRecording, logEntry } from '../../../support/recording.ts';
 import { runInShell } from '../../../support/shells.ts';
 
-function load(files: Files, edit = (yaml: string) => yaml): Lab {
+function load(files: Files, edit = (yaml: string) => yaml, options: ReadOptions = {}): Lab {
   const folder = writeFiles(mkdtempSync(join(tmpdir(), 'hosts-')), files);
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const imported = importLab({
@@ -39,7 +40,7 @@ function load(files: Files, edit = (yaml: string) => yaml): Lab {
   });
   if (!imported.ok) throw new Error(imported.error[0]?.message);
   writeFileSync(join(folder, 'lab.yaml'), edit(imported.value.yaml));
-  const lab = readLab(join(folder, 'lab.yaml'));
+  const lab = readLab(join(folder, 'lab.yaml'), options);
   if (!lab.ok) throw new Error(lab.error[0]?.message);
   return lab.value;
 }
@@ -325,11 +326,13 @@ describe('ldirectord.cf', () => {
   });
 
   it('cannot pass if a script controls its service', () => {
-    const { findings } = load({
+    const files = {
       ...PROXY_HOSTS,
       'lb1/etc/ha.d/ldirectord.cf': formatVirtual(443),
       'lb1/usr/local/bin/alive.sh': '#!/bin/sh\nsystemctl stop ldirectord\n',
-    });
+    };
+    const scriptTraces = traceScriptsAs(load(files), 'systemctl stop ldirectord');
+    const { findings } = load(files, undefined, { scriptTraces });
     expect(findings?.map(({ actual }) => actual).join()).toContain('only a blank node can control');
   });
 

@@ -1,9 +1,11 @@
-import { expect, it } from 'vitest';
+import { join } from 'node:path';
+import { assert, expect, it } from 'vitest';
 import { buildNodeConfig } from '../../../../src/cluster/provision/build-node-config.ts';
+import { readLab } from '../../../../src/config/read.ts';
 import type { Lab } from '../../../../src/core/model/lab.ts';
 import { getNode, listServices } from '../../../../src/core/model/lookup.ts';
 import { findNetworkDifferences, planDpvsNetwork } from '../../../../src/programs/dpvs/network.ts';
-import { importFixture, readNodeFile } from '../../../support/import-fixtures.ts';
+import { importFixture, readNodeFile, traceScriptsAs } from '../../../support/import-fixtures.ts';
 
 const renderService = (vip: string, options = 'lb_kind DR') =>
   `virtual_server ${vip} 80 {\n lb_algo rr\n ${options}\n protocol TCP\n real_server 10.0.0.21 80 {\n TCP_CHECK {\n }\n }\n}\n`;
@@ -121,9 +123,14 @@ it('leaves a mark to the firewall, and does not vouch for a director without one
   expect(lab.findings).toMatchObject([{ verdict: 'inconclusive', actual: expect.stringContaining('lb2 sets mark 7') }]);
 });
 
-it('leaves a mark to the notify script that sets it', () => {
+it('leaves a mark to the notify script that was seen to set it', () => {
   const conf = renderInstance('interface eth0\n notify_master /opt/mark.sh') + MARKED;
-  const { lab } = importFixture({ 'k.conf': conf, 'mark.sh': MARK_SCRIPT }, { confs: ['k.conf'] });
+  const imported = importFixture({ 'k.conf': conf, 'mark.sh': MARK_SCRIPT }, { confs: ['k.conf'] });
+  const traced = readLab(join(imported.folder, 'lab.yaml'), {
+    scriptTraces: traceScriptsAs(imported.lab, MARK_SCRIPT),
+  });
+  assert(traced.ok);
+  const lab = traced.value;
   expect(buildNodeConfig(lab, getNode(lab, 'lb1')).tc).toEqual([]);
   expect(lab.confounders).toHaveLength(1);
 });

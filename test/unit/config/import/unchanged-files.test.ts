@@ -73,6 +73,7 @@ describe('a tracker', () => {
         role: 'tracker',
         keyword: 'script',
         name: 'alive',
+        command,
         argv,
         instances: ['FRONT'],
         isRequired: true,
