@@ -17,6 +17,8 @@ const OMITTED = '...';
 const VARYING_TEXTS = {
   TIMESTAMP: /\d{4}-\d\d-\d\dT[\d:.]+Z/g,
   DURATION: /\b\d+(\.\d+)? ?(µs|ms|s|min)\b/g,
+  // Which requests and connections a failed server has depends on the moment of the fault. `all` and `none` do not.
+  SHARE: /\b(some|half|most)(?=, | are reset| break| hang)/g,
   SEED: /(?<=seed )\d+/g,
   PORT: /(?<=:)[3-6]\d{4}\b/g,
   REPORT: /(?<=reports\/run-)\w+/g,

@@ -30,6 +30,8 @@ describe('a session in the manual', () => {
     ['0 of 173 requests lost', '0 of 170 requests lost', true],
     ['0 of 173 requests lost', '2 of 173 requests lost', false],
     ['✓ all, for 3.2 s', '✗ all, for 3.2 s', false],
+    ['some are reset', 'most are reset', true],
+    ['some are reset', 'all are reset', false],
     ['keepalived.conf:3', 'keepalived.conf:4', false],
     ['Passed', 'Passed\nwarning: more', false],
     ['', 'warning: more', false],
