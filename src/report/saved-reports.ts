@@ -10,6 +10,9 @@ import { buildRunHistory, type Report } from '../verify/results/history.ts';
 /** Limits for the reports of runs without `--report`. The newest one is kept whatever its size. */
 export const MAX_SAVED_REPORTS = 20;
 export const MAX_SAVED_BYTES = 200_000_000;
+/** A report of the last day is kept beyond those limits, up to this total. */
+export const MAX_RECENT_BYTES = 2_000_000_000;
+const RECENT_AGE_MS = 24 * 3_600_000;
 /** Leaves time to read the report of a run that ended together with others. */
 const MIN_AGE_MS = 60_000;
 /** A report that is still unfinished after this time belongs to a process that was killed. */
@@ -40,7 +43,10 @@ function removeExpiredReports(parent: string): void {
   const sizes: number[] = [];
   for (const { folder, ageMs, bytes } of reports.sort((a, b) => a.ageMs - b.ageMs)) {
     if (bytes !== undefined) sizes.push(bytes);
-    const exceedsLimits = sizes.length > MAX_SAVED_REPORTS || sum(sizes) > MAX_SAVED_BYTES;
+    const exceedsLimits =
+      ageMs < RECENT_AGE_MS
+        ? sum(sizes) > MAX_RECENT_BYTES
+        : sizes.length > MAX_SAVED_REPORTS || sum(sizes) > MAX_SAVED_BYTES;
     const isExpired = bytes === undefined ? ageMs > ABANDONED_AGE_MS : ageMs > MIN_AGE_MS && exceedsLimits;
     if (isExpired) rmSync(folder, { recursive: true, force: true });
   }

@@ -83,7 +83,7 @@ export function defineInterruptTests(prefix: string, points: InterruptPoints): v
 
   describe('lab test', () => {
     it.each(points.test)('exits with an explanation if the lab is taken down at command %i', async (nth) => {
-      const { child, done } = spawnLab(['test', 'fnat-keepalived', '--name', prefix, ...REAL_TIME], {
+      const { child, done } = spawnLab(['test', 'fnat-keepalived', '--name', prefix, '--verbose', ...REAL_TIME], {
         env: TRACE_COMMANDS_ENV,
       });
       let isUp = false;

@@ -28,7 +28,7 @@ const DEAD_SERVICE: Edit = [
   'virtual_server 10.0.0.100 81 {\n lb_algo wrr\n lb_kind DR\n protocol TCP\n real_server 10.0.0.21 81 {\n  weight 0\n }\n}\n',
 ];
 
-const ROLLOUT = /pass update lb1: reload .*\n.*pass compare.*\n.*pass roll back lb1.*\n.*pass compare/;
+const ROLLOUT = /✓ update lb1: reload .*\n.*✓ compare.*\n.*✓ roll back lb1.*\n.*✓ compare/;
 
 /** Adds a lab file whose only director has the first file. */
 function withLabFile(files: Files): Files {
@@ -66,19 +66,19 @@ const CHANGES: Readonly<Record<string, Change>> = {
     files: UNCHECKED,
     edits: [[/ +real_server[^}]*\}\n/, '']],
     code: 1,
-    output: [/FAIL update lb1: reload keepalived\n.*open connection: /],
+    output: [/✗ update lb1: reload keepalived\n.*open connection: /],
   },
   'lost health checks fail, although an old failure blocks the faults at first': {
     files: editFiles(LVS, DEAD_SERVICE),
     edits: [NO_CHECKS],
     code: 1,
-    output: [/rs1 is stopped: [\d.]+ m?s → no recovery/],
+    output: [/10.0.0.21 is stopped: [\d.]+ m?s → no recovery/],
   },
   'lost persistence fails': {
     files: editFiles(UNCHECKED, ['lb_kind', 'persistence_timeout 60\n    $&']),
     edits: [[/persistence_timeout 60\n +/, '']],
     code: 1,
-    output: [/FAIL 10.0.0.100:80: a client address no longer stays on one server/],
+    output: [/✗ 10.0.0.100:80: a client address no longer stays on one server/],
   },
   'another router ID makes two masters': {
     files: UNCHECKED,
@@ -90,13 +90,13 @@ const CHANGES: Readonly<Record<string, Change>> = {
     files: SYNCED,
     edits: [[/ +lvs_sync_daemon.*\n/, '']],
     code: 1,
-    output: [/FAIL lb1 is killed: .*open connections now break/],
+    output: [/✗ lb1 is killed: .*open connections now break/],
   },
   'another sync ID loses connections between the versions': {
     files: SYNCED,
     edits: [['VI id 1', 'VI id 2']],
     code: 1,
-    output: [/FAIL kill lb1 while it has the old version\n.*0 of \d+ open connections survived/],
+    output: [/✗ kill lb1 while it has the old version\n.*0 of \d+ open connections survived/],
   },
   'a connection limit needs a restart': {
     files: UNCHECKED,
@@ -127,7 +127,7 @@ const CHANGES: Readonly<Record<string, Change>> = {
     files: PROXY,
     edits: NO_ROUTE,
     code: 1,
-    output: [/FAIL 10.0.0.11:80 \/api.*\n +see .*haproxy.cfg:14.*\n.*--accept \/api\n/],
+    output: [/✗ 10.0.0.11:80 \/api.*\n +see .*haproxy.cfg:14.*\n.*--accept \/api\n/],
   },
   'an accepted route passes, and a lost header is shown': {
     files: PROXY,
@@ -144,7 +144,7 @@ const CHANGES: Readonly<Record<string, Change>> = {
       [/ +default_backend.*\n/, ''],
     ],
     code: 1,
-    output: [/Diagnosis: On lb1, \S*haproxy.cfg lacks `default_backend web`[^`]*\n +node/, /confirmed: /],
+    output: [/error: on lb1, \S*haproxy.cfg lacks `default_backend web`[^`]*\n +fix: /, /tried in the lab: /],
   },
   'a saved server state keeps the old port': {
     live: true,
@@ -172,7 +172,7 @@ const CHANGES: Readonly<Record<string, Change>> = {
       [/proxy_set_header Upgrade.*/, 'client_max_body_size 1;'],
     ],
     code: 1,
-    output: [/FAIL .* POST request/, /FAIL .* query string/, /FAIL .* Upgrade header/],
+    output: [/✗ .* POST request/, /✗ .* query string/, /✗ .* Upgrade header/],
   },
   'nginx refuses to narrow a listener': {
     files: NGINX,
@@ -184,7 +184,7 @@ const CHANGES: Readonly<Record<string, Change>> = {
     files: readChangeFixture('frr'),
     edits: [['set metric 0', 'set metric 5']],
     code: 0,
-    output: [/pass update lb1: reload frr \(0 of/],
+    output: [/✓ update lb1: reload frr \(0 of/],
   },
   'FRR withdraws a route at every reload, if the file spells a line differently': {
     // The gap exists only if the clock charges for work, which a replay would not test.

@@ -208,7 +208,12 @@ describe.skipIf(browserPath === undefined)(`in a browser (needs ${BROWSER_NAMES.
   it('groups the labs of the live view, and shows the common faults of a node first', async () => {
     const lab = fnatLab();
     const name = 'started';
-    const available = [name, 'mine', 'example'].map((name) => ({ name, description: '', isBundled: name !== 'mine' }));
+    const available = [name, 'mine', 'example'].map((name) => ({
+      name,
+      description: '',
+      isBundled: name !== 'mine',
+      group: 'Tutorials',
+    }));
     const info = {
       name,
       source: '',
@@ -237,7 +242,7 @@ describe.skipIf(browserPath === undefined)(`in a browser (needs ${BROWSER_NAMES.
       name,
       'Yours',
       'mine',
-      'Bundled',
+      'Tutorials',
       'example',
     ]);
 

@@ -1,25 +1,17 @@
 import { expect, it } from 'vitest';
-import { CHAR_WIDTH, chooseLabelWidth, fitText, measureName } from '../../web/components/labels.ts';
+import { CHAR_WIDTH, chooseLabel, chooseLabelWidth, fitText, measureName } from '../../web/components/labels.ts';
+import { measureLostShare } from '../../web/components/TimelineRows.tsx';
 
-it.each([
-  [
-    ['kill:lb1', 'reload:lb1/haproxy'],
-    ['kill:lb1', 'reload:…'],
-  ],
-  [
-    ['cut:lb1@front', 'cut:lb1@back'],
-    ['…front', '…back'],
-  ],
-  [
-    ['stop:rs1/nginx', 'stop:rs2/nginx'],
-    ['…rs1/ng…', '…rs2/ng…'],
-  ],
-  [
-    ['port8000 responds', 'port8001 responds'],
-    ['…rt8000…', '…rt8001…'],
-  ],
-])('cuts %j to labels that differ', (texts, labels) => {
-  expect(texts.map((text) => fitText(text, 8.5 * CHAR_WIDTH, texts))).toEqual(labels);
+it('shows a label whole or not at all', () => {
+  const labels = ['rs1 is killed', 'kill:rs1'];
+  expect([13, 8, 7].map((length) => chooseLabel(labels, length * CHAR_WIDTH))).toEqual([...labels, '']);
+  expect(fitText('service.responds web', 8 * CHAR_WIDTH)).toBe('');
+});
+
+it('draws the share of a partial outage, and a short total one in full', () => {
+  const toAttempts = (text: string) => [...text].map((mark) => ({ ok: mark === '.' }));
+  expect(measureLostShare(toAttempts('.x'.repeat(50)), 51)).toBeCloseTo(0.5, 1);
+  expect(measureLostShare(toAttempts('.....xxx.....'), 6)).toBe(1);
 });
 
 it.each([

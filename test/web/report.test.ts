@@ -45,7 +45,7 @@ it('shows the files in the Source tab, and marks the lines that differ', async (
 describe('multi-lab report', () => {
   it('starts with the verdict, the counts and the reasons for failures', async () => {
     const page = await open(data);
-    expect(getTexts(page, 'h1')).toEqual(['Some checks failed (failed)']);
+    expect(getTexts(page, 'h1')).toEqual(['Failed']);
     expect(getTexts(page, '.tile-failed')).toEqual(['failed4']);
     expect(getTexts(page, '.problem')[1]).toMatch(
       /dr-one-arm › dr\.bypass web192\.168\.100\.254 to .*; expected: real servers reply from 192\.168\.100\.254 directly/,
@@ -103,7 +103,7 @@ describe('multi-lab report', () => {
 describe('single-lab report', () => {
   it('shows the diagram, annotated timeline, steps and files on one page', async () => {
     const page = await open(singleLabData);
-    expect(getTexts(page, 'h1')).toEqual(['All checks passed (passed)']);
+    expect(getTexts(page, 'h1')).toEqual(['Passed']);
     expect(getTexts(page, '.box-name')).toEqual(['client', 'lb1', 'lb2', 'rs1', 'rs2']);
     expect(getTexts(page, '.timeline .outage-label').at(-1)).toMatch(/^\d\.\d\d s of 3\.69 s$/);
     expect(getTexts(page, '.event title').slice(2)).toEqual(['lb1 is killed', 'lb1 is restarted']);

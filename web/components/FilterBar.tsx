@@ -2,6 +2,9 @@ import type { Counts, Verdict } from '../../src/core/events.ts';
 import { VERDICTS } from './format.ts';
 import { VerdictMark } from './VerdictMark.tsx';
 
+/** These are details of single checks, and have a filter only if there is such a check. */
+const DETAIL_VERDICTS: readonly Verdict[] = ['blocked', 'skipped', 'measured'];
+
 export interface CheckFilter {
   /** Undefined shows all verdicts. */
   readonly verdict: Verdict | undefined;
@@ -43,7 +46,7 @@ export function FilterBar({ filter, counts, onChange }: FilterBarProps) {
       <fieldset class="chips">
         <legend class="visually-hidden">Filter by verdict</legend>
         {renderChip(undefined, 'All', total)}
-        {VERDICTS.map((v) => renderChip(v, v, counts[v]))}
+        {VERDICTS.filter((v) => counts[v] > 0 || !DETAIL_VERDICTS.includes(v)).map((v) => renderChip(v, v, counts[v]))}
       </fieldset>
     </search>
   );

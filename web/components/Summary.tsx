@@ -3,13 +3,13 @@ import { formatCountWithNoun, formatDate, formatMs, VERDICTS } from './format.ts
 import { VerdictMark } from './VerdictMark.tsx';
 
 const HEADLINES: Readonly<Record<Verdict, string>> = {
-  passed: 'All checks passed',
-  failed: 'Some checks failed',
-  inconclusive: 'Some results are inconclusive',
-  blocked: 'Some checks were blocked',
+  passed: 'Passed',
+  failed: 'Failed',
+  inconclusive: 'Inconclusive',
+  blocked: 'Inconclusive: some checks were blocked',
   warning: 'Passed with warnings',
-  measured: 'Only measurements were taken',
-  skipped: 'All checks were skipped',
+  measured: 'Inconclusive: only measurements were taken',
+  skipped: 'Inconclusive: all checks were skipped',
 };
 
 export interface SummaryProps {
@@ -25,11 +25,15 @@ export interface SummaryProps {
   readonly subject: string | undefined;
   readonly started: string;
   readonly durationMs: number;
+  /** The load balancer and its version, if one lab was tested. */
+  readonly software?: string | undefined;
+  /** How much time has passed in that lab, if it ran in virtual time. */
+  readonly virtualMs?: number | undefined;
 }
 
 /** The report header: overall verdict, counts, start time and duration. */
 export function Summary(props: SummaryProps) {
-  const { verdict, flaky, counts, total, noun, passedCount, subject, started, durationMs } = props;
+  const { verdict, flaky, counts, total, noun, passedCount, subject, started, durationMs, software, virtualMs } = props;
   return (
     <section class={`summary summary-${verdict}`} aria-labelledby="verdict">
       <div class="summary-head">
@@ -37,11 +41,12 @@ export function Summary(props: SummaryProps) {
         <div>
           <h1 id="verdict">
             {flaky && verdict === 'inconclusive' ? 'Results changed from run to run' : HEADLINES[verdict]}
-            <span class="visually-hidden"> ({verdict})</span>
           </h1>
           <p class="muted">
+            {software !== undefined && <strong>{software} </strong>}
             {subject ?? `${passedCount} of ${formatCountWithNoun(total, noun)} passed`} ·{' '}
             <time dateTime={started}>{formatDate(started)}</time> · {formatMs(durationMs)}
+            {virtualMs !== undefined && ` (${formatMs(virtualMs)} of virtual time)`}
           </p>
         </div>
       </div>
@@ -51,7 +56,7 @@ export function Summary(props: SummaryProps) {
           .filter((v) => counts[v] > 0)
           .map((v) => (
             <div class={`tile tile-${v}`}>
-              <dt>{v}</dt>
+              <dt>{v === 'warning' && counts[v] > 1 ? 'warnings' : v}</dt>
               <dd>{counts[v].toLocaleString('en')}</dd>
             </div>
           ))}

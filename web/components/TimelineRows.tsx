@@ -11,7 +11,7 @@ import type {
   Timeline,
 } from '../../src/report/page/data.ts';
 import { formatMs } from './format.ts';
-import { CHAR_WIDTH, fitsWidth, fitText } from './labels.ts';
+import { chooseLabel, fitsWidth, fitText } from './labels.ts';
 import { px, type Scale } from './scale.ts';
 
 export interface TimelineStep extends Period {
@@ -39,6 +39,8 @@ interface Attempt {
 
 /** The latency at which a bar reaches full height. */
 const MAX_LATENCY_MS = 1000;
+/** The share of lost requests is measured over so many before and after each. */
+const SHARE_RADIUS = 20;
 export const FAULT_ROW = 'Faults';
 const LANE_DETAILS = { master: 'master of', weight: 'weight in', nexthop: 'next hop to' } as const;
 
@@ -107,10 +109,7 @@ function createStepRow(steps: readonly TimelineStep[], markers: Timeline['marker
       <g class="step-bars">
         {steps.map((step, i) => {
           const prefix = `${step.number}. `;
-          const shorten = (width: number) => {
-            const name = fitText(names[i] ?? '', width - prefix.length * CHAR_WIDTH, names);
-            return name === '' ? fitText(`${step.number}`, width) : prefix + name;
-          };
+          const shorten = (width: number) => chooseLabel([prefix + names[i], `${step.number}`], width);
           return (
             <Bar period={step} x={x} view={view} kind={step.verdict} label={prefix + step.title} shorten={shorten} />
           );
@@ -147,7 +146,6 @@ function createFailureRow(failures: TimelineStep['failures']): TimelineRow {
 }
 
 function createFaultRow(markers: Timeline['markers']): TimelineRow {
-  const specs = [...new Set(markers.map(({ spec }) => spec))];
   return {
     name: FAULT_ROW,
     details: '',
@@ -159,7 +157,7 @@ function createFaultRow(markers: Timeline['markers']): TimelineRow {
         return (
           <text class={`event event-${kind}`} x={px(x(timeMs) + 5)} y="15">
             <title>{text}</title>
-            {fitsWidth(text, room - 8) ? text : fitText(kind === 'heal' ? 'heal' : spec, room - 8, specs)}
+            {chooseLabel([text, kind === 'heal' ? 'heal' : spec], room - 8)}
           </text>
         );
       }),
@@ -191,15 +189,27 @@ function drawColumns(
   return [...heights].map(([column, height]) => `M${column} ${bottom}v${px(-height)}`).join('');
 }
 
-/** A bar for each new connection, on a logarithmic scale of latency, with the held connections underneath. */
+/** Returns the share of lost requests around one, within the burst of losses to which it belongs. */
+export function measureLostShare(attempts: readonly Pick<Attempt, 'ok'>[], index: number): number {
+  const nearby = attempts.slice(Math.max(0, index - SHARE_RADIUS), index + SHARE_RADIUS + 1).map(({ ok }) => ok);
+  const burst = nearby.slice(nearby.indexOf(false), nearby.lastIndexOf(false) + 1);
+  return burst.filter((ok) => !ok).length / burst.length;
+}
+
+/**
+ * A bar for each new connection, with the held connections underneath. The height shows the latency of a response on a
+ * logarithmic scale, and for a lost request the share of its neighbours that were lost too.
+ */
 function createProbeRow(probe: ProbeLine, pauses: readonly Period[]): TimelineRow {
-  const getHeight = ({ ok, durationMs }: Attempt) =>
-    ok ? Math.max(3, 28 * Math.min(1, Math.log(1 + 9 * durationMs) / Math.log(1 + 9 * MAX_LATENCY_MS))) : 28;
   const opened = unpackSamples(probe.newConnections);
+  const getHeight = ({ ok, durationMs }: Attempt, index: number) => {
+    const latency = Math.min(1, Math.log(1 + 9 * durationMs) / Math.log(1 + 9 * MAX_LATENCY_MS));
+    return ok ? Math.max(3, 28 * latency) : Math.max(6, 28 * measureLostShare(opened, index));
+  };
   const held = unpackSamples(probe.heldConnections);
   const series = [true, false].map((ok) => ({
     kind: ok ? 'responded' : 'lost',
-    opened: opened.filter((a) => a.ok === ok).map((a) => [a.timeMs, getHeight(a)] as const),
+    opened: opened.flatMap((a, i) => (a.ok === ok ? [[a.timeMs, getHeight(a, i)] as const] : [])),
     held: held.filter((a) => a.ok === ok).map((a) => [a.timeMs + (ok ? 0 : a.durationMs), 6] as const),
   }));
   return {
@@ -239,7 +249,7 @@ function createOutageRow(outages: readonly OutageViewModel[]): TimelineRow {
             <Bar period={{ startMs, endMs: startMs + outageMs }} x={x} view={view} kind={kind} y={6} height={10} />
             {budgetMs !== undefined && <path class="budget" d={drawColumns([[startMs + budgetMs, 20]], x, view, 21)} />}
             <text class="outage-label" x={px(x(endMs) + 5)} y="15">
-              {[label, formatMs(outageMs)].find((text) => fitsWidth(text, room))}
+              {chooseLabel([label, formatMs(outageMs)], room)}
             </text>
           </g>
         );

@@ -246,7 +246,7 @@ function Legend({ timeline: { pauses, lanes, loads, omittedRows } }: Pick<Timeli
   const hasVrrp = lanes.some(({ kind }) => kind === 'master');
   const keys = [
     ['responded', 'response (height shows latency, open connections below)', true],
-    ['lost', 'lost or wrong response', true],
+    ['lost', 'lost or wrong response (height shows the share)', true],
     ['pause', 'probe paused for other checks', pauses.length > 0],
     ['drained', 'out of service', lanes.some(({ kind }) => kind === 'weight')],
     ['advert', 'advert', hasVrrp],

@@ -1,24 +1,16 @@
 export const CHAR_WIDTH = 6.6;
+const MIN_SHORTENED_LENGTH = 12;
 
-/**
- * Shortens a text to a width in pixels, or drops it if too little would remain. If one of `others` would be cut to the
- * same words, the part that differs is kept instead of the start.
- */
-export function fitText(text: string, width: number, others: readonly string[] = []): string {
+/** Shortens a text to a width in pixels, or drops it if too little would remain. */
+export function fitText(text: string, width: number): string {
   const length = Math.floor(width / CHAR_WIDTH);
   if (text.length <= length) return text;
-  if (length < 3) return '';
-  const shared = Math.max(0, ...others.map((other) => (other === text ? 0 : measureCommonPrefix(text, other))));
-  if (shared < length - 1) return `${text.slice(0, length - 1)}…`;
-  const wordStart = text.slice(0, shared).search(/\w*$/);
-  const start = Math.max(wordStart, Math.min(shared - length + 3, text.length - length + 1));
-  return fitText(`…${text.slice(start)}`, width);
+  return length < MIN_SHORTENED_LENGTH ? '' : `${text.slice(0, length - 1)}…`;
 }
 
-function measureCommonPrefix(a: string, b: string): number {
-  let length = 0;
-  while (length < a.length && a[length] === b[length]) length++;
-  return length;
+/** Returns the first label that fits whole, or an empty string. */
+export function chooseLabel(labels: readonly string[], width: number): string {
+  return labels.find((label) => fitsWidth(label, width)) ?? '';
 }
 
 export function fitsWidth(text: string, width: number): boolean {

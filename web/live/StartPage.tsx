@@ -1,5 +1,6 @@
 import { useState } from 'preact/hooks';
 import type { AvailableLab, LabRow } from '../../src/app/live/messages.ts';
+import { groupBy } from '../../src/core/util/lists.ts';
 import type { LiveConnection } from './connection.ts';
 
 export interface StartPageProps {
@@ -9,7 +10,7 @@ export interface StartPageProps {
   readonly send: LiveConnection['send'];
 }
 
-/** Lists the running labs, the user's other labs and the bundled ones, each in a section. */
+/** Lists the running labs, the user's other labs and each group of bundled ones in a section. */
 export function StartPage({ deployed, available, token, send }: StartPageProps) {
   const [filter, setFilter] = useState('');
   const terms = filter.toLowerCase().match(/\S+/g) ?? [];
@@ -22,10 +23,11 @@ export function StartPage({ deployed, available, token, send }: StartPageProps) 
     }))
     .filter(({ name, description }) => terms.every((term) => `${name} ${description}`.toLowerCase().includes(term)));
   const stopped = labs.filter(({ state }) => state === undefined);
+  const bundled = stopped.filter(({ isBundled }) => isBundled);
   const sections = Object.entries({
     Running: labs.filter(({ state }) => state !== undefined),
     Yours: stopped.filter(({ isBundled }) => !isBundled),
-    Bundled: stopped.filter(({ isBundled }) => isBundled),
+    ...Object.fromEntries(groupBy(bundled, ({ group }) => group ?? 'Bundled')),
   }).filter(([, members]) => members.length > 0);
   const start = (lab: string) => {
     send({ type: 'up', lab });

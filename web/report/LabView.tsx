@@ -41,7 +41,8 @@ export function LabView({ lab, filter, route, isOnlyLab }: LabViewProps) {
               {lab.name}
             </h1>
             <p class="muted">
-              {lab.source} · {formatDate(lab.started)} · {formatMs(lab.durationMs)}
+              {lab.balancer} {lab.source} · {formatDate(lab.started)} · {formatMs(lab.durationMs)}
+              {lab.virtualTime && ` (${formatMs(lab.virtualTime.ms)} of virtual time)`}
             </p>
           </>
         )}

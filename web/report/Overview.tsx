@@ -41,8 +41,10 @@ export function Overview({ data, filter }: { data: PageData; filter: CheckFilter
         counts={counts}
         total={labs.length}
         noun={labs.some((lab) => lab.runs !== undefined) ? 'run' : 'lab'}
-        passedCount={labs.filter((lab) => getLabVerdict(lab) === 'passed').length}
+        passedCount={labs.filter((lab) => ['passed', 'warning'].includes(getLabVerdict(lab))).length}
         subject={hasMultipleLabs ? undefined : [labs[0]?.name, labs[0]?.source].filter(Boolean).join(' · ')}
+        software={hasMultipleLabs ? undefined : labs[0]?.balancer}
+        virtualMs={hasMultipleLabs ? undefined : labs[0]?.virtualTime?.ms}
         started={startTimes[0] ?? ''}
         durationMs={Math.max(0, ...endTimesMs) - Date.parse(startTimes[0] ?? '')}
       />

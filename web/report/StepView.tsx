@@ -37,6 +37,8 @@ export function StepView({ lab, index, filter, route, isSelected, onSelect, onZo
   const verdict = summarizeVerdict(counts);
   const { period, outages } = step;
   const [longest] = outages.toSorted((a, b) => b.outageMs - a.outageMs);
+  const isLasting = step.checks.some(({ metrics }) => metrics['lost'] && metrics['outageMs'] === undefined);
+  const outage = isLasting ? 'until repaired' : longest && formatMs(longest.outageMs);
   const outageRows = getStepOutageRows(lab, index);
   const isOpen = verdict === 'failed' || verdict === 'inconclusive' || route.step === index + 1 || isFiltering(filter);
   const onClick = (event: MouseEvent & { currentTarget: HTMLElement }) => {
@@ -59,7 +61,7 @@ export function StepView({ lab, index, filter, route, isSelected, onSelect, onZo
         <span class="step-title">{step.title}</span>
         <span class="muted step-count">
           {counts.failed > 0 && <span class="step-outage text-failed">{counts.failed} failed </span>}
-          {counts.failed === 0 && longest && <span class="step-outage">outage {formatMs(longest.outageMs)} </span>}
+          {counts.failed === 0 && outage && <span class="step-outage">outage {outage} </span>}
           {isFiltering(filter) && `${checks.length} of `}
           {formatCountWithNoun(step.checks.length, 'check')}
         </span>

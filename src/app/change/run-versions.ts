@@ -138,6 +138,8 @@ export function runLab(lab: Lab, name: string, options: RunOptions, previous?: L
   const { engine, emit, signal, folder, ...settings } = options;
   const run = {
     ...settings,
+    // The steps have been selected already.
+    grep: undefined,
     lab: withSuffix(lab, name),
     report: prepareOutputPath(join(folder, name)),
     alreadyRunning: false,

@@ -2,19 +2,22 @@
 
 import { explainDifferentMachines } from '../../cluster/versions.ts';
 import { Failure } from '../../core/errors/failure.ts';
-import type { Snapshot, Versions } from '../../core/model/change.ts';
+import { mapVersions, type Snapshot, type Versions } from '../../core/model/change.ts';
 import type { Lab } from '../../core/model/lab.ts';
+import type { Step } from '../../core/model/step.ts';
 import { compareBehaviour } from '../../report/change/behaviour.ts';
 import { compareChecks, compareOutages } from '../../report/change/checks.ts';
 import type { ChangeEntry } from '../../report/change/entries.ts';
 import { createNote, describeLine, listCauses, listGaps, listSoftwareChanges } from '../../report/change/notes.ts';
 import { listRolloutStages } from '../../report/change/rollout.ts';
+import { createTranslator } from '../../report/terminal/cluster.ts';
 import { type ChangedLine, type FilePair, listChangedLines } from '../../verify/change/lines.ts';
 import { buildRolloutLab, planRolloutSteps } from '../../verify/change/rollout.ts';
 import type { VersionRun } from '../../verify/change/runs.ts';
-import { listSkippedSteps, planComparison } from '../../verify/change/scenarios.ts';
+import { getStepKey, listSkippedSteps, planComparison } from '../../verify/change/scenarios.ts';
 import type { Report } from '../../verify/results/history.ts';
 import { createSeed } from '../../verify/scenario/choose-clock.ts';
+import { createNoMatchFailure, grepLab } from '../../verify/scenario/select-steps.ts';
 import { observeVersions, type RunOptions, runBlockedSteps, runLab, runVersions } from './run-versions.ts';
 
 const MAX_START_FAILURE_LINES = 12;
@@ -22,6 +25,8 @@ const MAX_START_FAILURE_LINES = 12;
 export interface ChangeOptions extends Omit<RunOptions, 'defaultSeed'> {
   /** The values of `--accept`. */
   readonly accepted: readonly string[];
+  /** Selects the steps, and the rollout if it matches that word. */
+  readonly grep?: RegExp | undefined;
 }
 
 interface ChangeResult {
@@ -60,8 +65,36 @@ export async function testChange(
   const labs = await observeVersions(loaded, options);
   const lines = listChangedLines(files, labs);
   const change = { labs, lines, httpPorts: listHttpPorts(loaded.old), options };
-  const { entries, report } = await compareAndRollOut(change, planComparison(labs, lines));
-  return { entries: [...lines.map(describeLine), ...entries], report };
+  const planned = options.grep
+    ? grepVersions(planComparison(labs, undefined), options.grep)
+    : planComparison(labs, lines);
+  const { entries, report } = await compareAndRollOut(change, planned);
+  const translate = createTranslator(labs.new);
+  const translated = entries.map(({ text, details, ...entry }) => {
+    return { ...entry, text: translate(text), details: details?.map(translate) };
+  });
+  return { entries: [...lines.map(describeLine), ...translated], report };
+}
+
+function selectsRollout(grep: RegExp | undefined): boolean {
+  return grep?.test('rollout') ?? true;
+}
+
+/**
+ * Keeps the steps that match in either version, because the title of a step can change with the files.
+ * @throws Failure if the pattern selects nothing.
+ */
+function grepVersions(planned: Versions<Lab>, grep: RegExp): Versions<Lab> {
+  const keys = Object.values(planned).flatMap((lab) =>
+    (grepLab(lab, grep)?.scenario ?? []).map((step) => getStepKey(lab, step)),
+  );
+  if (keys.length === 0 && !selectsRollout(grep)) throw createNoMatchFailure(grep.source, 1);
+  // Every comparison needs the snapshots, and a rollout needs to know which services work.
+  const isNeeded = ({ kind }: Step) => kind === 'change' || (kind === 'contract' && selectsRollout(grep));
+  return mapVersions((version) => {
+    const lab = planned[version];
+    return { ...lab, scenario: lab.scenario.filter((step) => isNeeded(step) || keys.includes(getStepKey(lab, step))) };
+  });
 }
 
 /** @param planned Each version with the steps that it runs. A large lab has only those that the change can affect. */
@@ -83,7 +116,7 @@ async function compareAndRollOut(change: Change, planned: Versions<Lab>): Promis
   const hasSkippedSteps = listSkippedSteps(labs.new, planned.new).length > 0;
   if (hasFailedFailover && hasSkippedSteps) return compareAndRollOut(change, planComparison(labs, undefined));
   entries.push(...stages);
-  return { entries: [...entries, ...listGaps(labs, runs, lines, entries)], report };
+  return { entries: [...entries, ...listGaps(labs, runs, lines, entries, options.grep)], report };
 }
 
 /** Compares the runs. Until it finds a new failure, it runs the steps that old failures have blocked. */
@@ -111,6 +144,8 @@ async function testRollout(
   { labs, httpPorts, options }: Change,
   runs: Versions<VersionRun>,
 ): Promise<{ readonly stages: readonly ChangeEntry[]; readonly hasFailedFailover?: boolean }> {
+  if (!selectsRollout(options.grep))
+    return { stages: [createNote('skipped', 'the rollout, because --grep does not match the word "rollout"')] };
   const snapshots = getSnapshots(runs);
   const obstacle = labs.old.startsUnconfigured ? 'the scenario sets the services up' : explainDifferentMachines(labs);
   if (obstacle || !snapshots) {

@@ -18,6 +18,8 @@ export interface AvailableLab {
   readonly description: string;
   /** Whether it comes with lvslab. */
   readonly isBundled: boolean;
+  /** For a bundled lab: its section in the manual's list, such as `DPVS tutorial`. */
+  readonly group?: string;
 }
 
 /** Information that does not change while a lab is running. */

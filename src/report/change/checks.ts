@@ -4,6 +4,7 @@ import { faultDefinitions } from '../../cluster/faults/definitions.ts';
 import { listRolloutOrder } from '../../cluster/versions.ts';
 import { getRequestLabel, type Versions } from '../../core/model/change.ts';
 import { getRoutingDomains } from '../../core/model/lookup.ts';
+import { listStepFaults } from '../../core/model/step.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { formatFirstItems, formatList } from '../../core/text/format.ts';
 import { listGroups, uniqueBy } from '../../core/util/lists.ts';
@@ -59,6 +60,8 @@ function isWorse(
 
 function describeMoment({ definition, isHealed, step }: KeyedResult): string {
   if (definition.kind !== 'fault') return step;
+  if (definition.simultaneousFaults)
+    return `${listStepFaults(definition).length} servers ${isHealed ? 'return' : 'fail at once'}`;
   return formatList(definition.faults.map((f) => faultDefinitions[f.kind].describe(f)[isHealed ? 1 : 0]));
 }
 
@@ -131,7 +134,7 @@ export function compareChecks(runs: Versions<VersionRun>, lines: readonly Change
     const { id, subject, actual, expected } = after;
     const name = getFaultName(after);
     const text = `${name ? `when ${describeMoment(after)}, ` : ''}${id} ${subject}`;
-    if (kind === 'known') return { section: 'known', kind: 'note', text, details: [actual] };
+    if (kind === 'known') return { section: 'known', kind: 'note', text, details: [actual], isDetail: true };
     const details = [
       `expected: ${expected}`,
       ...(before ? [`before:   ${before.value ?? before.actual}`] : []),
@@ -151,11 +154,36 @@ export function compareChecks(runs: Versions<VersionRun>, lines: readonly Change
     (r): ChangeEntry => ({
       section: 'behaviour',
       kind: 'added',
+      trend: 'better',
       text: `${r.id} ${r.subject} no longer fails${getFaultName(r) ? ` when ${describeMoment(r)}` : ''}`,
       lines: formatLocations(findLinesBehind(lines, { text: r.actual })),
     }),
   );
-  return [...entries, ...fixes, ...listLostSafeguards(runs, lines)];
+  return [...entries, ...fixes, ...listLostSafeguards(runs, lines), ...compareWarnings(runs)];
+}
+
+/** Lists the warnings that only one version has, where the other has completed the same step. */
+function compareWarnings(runs: Versions<VersionRun>): readonly ChangeEntry[] {
+  // The figures of a warning vary, and the outages already show them.
+  const getGap = ({ gap = '' }: KeyedResult) => gap.replaceAll(/[\d.]+/g, '');
+  const listOwn = (own: VersionRun, other: VersionRun) => {
+    const otherGaps = other.results.map(getGap);
+    const hasPassed = ({ stepKey }: KeyedResult) => {
+      const verdicts = other.results.filter((result) => result.stepKey === stepKey).map(({ verdict }) => verdict);
+      return verdicts.length > 0 && verdicts.every((verdict) => ['passed', 'measured', 'warning'].includes(verdict));
+    };
+    const warnings = own.results.filter((r) => r.verdict === 'warning' && !otherGaps.includes(getGap(r)));
+    return uniqueBy(warnings.filter(hasPassed), getGap);
+  };
+  const base = { section: 'behaviour', kind: 'changed' } as const;
+  return [
+    ...listOwn(runs.new, runs.old).map(({ gap, hint }): ChangeEntry => {
+      return { ...base, trend: 'worse', text: `a new warning: ${gap}`, details: hint ? [`hint: ${hint}`] : [] };
+    }),
+    ...listOwn(runs.old, runs.new).map(
+      ({ gap }): ChangeEntry => ({ ...base, trend: 'better', text: `this warning is gone: ${gap}` }),
+    ),
+  ];
 }
 
 /** Finds what the old version was seen to do, and the new one has no step for. */
@@ -177,9 +205,9 @@ function listLostSafeguards(
       ? { name: getFaultName(result) ?? '', text: `no tracker moves the VIP any more when ${describeMoment(result)}` }
       : [];
   });
-  const unprotected = lab.services.flatMap((service) => (service.sorry ? [] : getRequestLabel(service)));
+  const withoutSorry = lab.services.flatMap((service) => (service.sorry ? [] : getRequestLabel(service)));
   for (const service of old.lab.services)
-    if (service.sorry && unprotected.includes(getRequestLabel(service)))
+    if (service.sorry && withoutSorry.includes(getRequestLabel(service)))
       losses.push({
         name: service.sorry.address,
         text: `${getRequestLabel(service)}: the sorry server ${service.sorry.address} is gone`,
@@ -223,7 +251,10 @@ export function compareOutages(runs: Versions<VersionRun>, lines: readonly Chang
     const behind = formatLocations(findLinesBehind(lines, { text: '', request: after.subject, aspect: 'timers' }));
     if (lost ?? broken)
       return { section: 'outages', kind: 'failed', text, lines: behind, names: [getFaultName(after) ?? ''] };
-    if (changed) return { section: 'outages', kind: 'changed', text, lines: behind };
-    return after.isHealed && Math.max(oldMs, newMs) < 1000 ? [] : { section: 'outages', kind: 'note', text };
+    const trend = newMs > oldMs ? 'worse' : 'better';
+    if (changed) return { section: 'outages', kind: 'changed', trend, text, lines: behind };
+    return after.isHealed && Math.max(oldMs, newMs) < 1000
+      ? []
+      : { section: 'outages', kind: 'note', text, isDetail: true };
   });
 }

@@ -23,16 +23,20 @@ export const ENTRY_MARKS = {
   removed: '-',
   changed: '~',
   note: '',
-  passed: 'pass',
+  passed: '✓',
   accepted: 'accepted',
-  inconclusive: '????',
-  failed: 'FAIL',
+  inconclusive: '?',
+  failed: '✗',
 } as const;
 
 const entrySchema = z.object({
   section: z.enum(Object.keys(SECTION_HEADINGS) as Section[]),
   kind: z.enum(Object.keys(ENTRY_MARKS) as (keyof typeof ENTRY_MARKS)[]),
   text: z.string(),
+  /** Whether the new version is better or worse for it. Every failure is worse. */
+  trend: z.enum(['better', 'worse']).optional(),
+  /** Set if it reports nothing that has changed. Only `--verbose`, the JSON and the report show it. */
+  isDetail: z.boolean().optional(),
   details: z.array(z.string()).readonly().optional(),
   /** The changed lines behind it, each as `FILE:LINE`. */
   lines: z.array(z.string()).readonly().optional(),

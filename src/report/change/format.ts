@@ -7,14 +7,16 @@ import { escapeMarkdown, ICONS } from '../summary.ts';
 import { type ChangeEntry, type ChangeReport, type ChangeSection, ENTRY_MARKS, SECTION_HEADINGS } from './entries.ts';
 
 /** Per section, unless the user asks for all. Problems come first. */
-export const MAX_ENTRIES = 12;
+const MAX_ENTRIES = 12;
+
+const TREND_MARKS = { better: '✓', worse: '!' } as const;
 
 function isProblem({ kind }: Pick<ChangeEntry, 'kind'>): boolean {
   return kind === 'failed' || kind === 'inconclusive';
 }
 
 function getUrgency(entry: ChangeEntry): number {
-  return Number(isProblem(entry)) + Number(entry.kind !== 'note');
+  return Number(isProblem(entry)) + Number(entry.trend === 'worse') + Number(entry.kind !== 'note');
 }
 
 /** Applies `--accept`, and reaches the verdict. */
@@ -28,16 +30,29 @@ export function buildChangeReport(
   const entries = found.map((entry): ChangeEntry => (isAccepted(entry) ? { ...entry, kind: 'accepted' } : entry));
   for (const name of unused)
     entries.push({ section: 'assumed', kind: 'note', text: `--accept ${name} matches nothing` });
-  const count = (kind: ChangeEntry['kind']) => entries.filter((entry) => entry.kind === kind).length;
+  const has = (kind: ChangeEntry['kind']) => entries.some((entry) => entry.kind === kind);
+  const verdict = (['failed', 'inconclusive'] as const).find(has) ?? 'passed';
+  return { since, verdict, summary: summarize(entries), entries };
+}
+
+/** Returns a text such as `3 differences in behaviour (1 better, 1 worse), the rollout fails`. */
+function summarize(entries: readonly ChangeEntry[]): string {
   const differences = entries.filter(
     (e) => ['behaviour', 'outages', 'checks'].includes(e.section) && !['note', 'inconclusive'].includes(e.kind),
   );
-  const differenceCount = pluralize(differences.length, 'difference');
-  const parts = [differences.length > 0 ? `${differenceCount} in behaviour` : 'no difference in behaviour was seen'];
-  for (const kind of ['failed', 'inconclusive', 'accepted'] as const)
-    if (count(kind) > 0) parts.push(`${count(kind)} ${kind}`);
-  const verdict = (['failed', 'inconclusive'] as const).find(count) ?? 'passed';
-  return { since, verdict, summary: parts.join(', '), entries };
+  const trends = Object.entries({
+    better: differences.filter(({ trend }) => trend === 'better'),
+    worse: differences.filter(({ kind, trend }) => kind === 'failed' || trend === 'worse'),
+  }).flatMap(([trend, own]) => (own.length > 0 ? `${own.length} ${trend}` : []));
+  const trend = trends.join(', ') || 'neither better nor worse';
+  const difference = `${pluralize(differences.length, 'difference')} in behaviour (${trend})`;
+  const parts = [differences.length > 0 ? difference : 'no difference in behaviour was seen'];
+  if (entries.some(({ section, kind }) => section === 'rollout' && kind === 'failed')) parts.push('the rollout fails');
+  for (const kind of ['inconclusive', 'accepted'] as const) {
+    const count = entries.filter((entry) => entry.kind === kind).length;
+    if (count > 0) parts.push(`${count} ${kind}`);
+  }
+  return parts.join(', ');
 }
 
 function listDetails(entry: ChangeEntry): readonly string[] {
@@ -49,19 +64,40 @@ function listDetails(entry: ChangeEntry): readonly string[] {
   ];
 }
 
+function toRow(entry: ChangeEntry): ChangeSection['rows'][number] {
+  const { kind, trend, text } = entry;
+  const mark = trend ? TREND_MARKS[trend] : ENTRY_MARKS[kind];
+  return { kind, mark, text: trend ? `${trend}: ${text}` : text, details: listDetails(entry) };
+}
+
+function toNoteRow(text: string): ChangeSection['rows'][number] {
+  return toRow({ section: 'skipped', kind: 'note', text });
+}
+
+/** Returns the rows for what has changed. The stages of a rollout that cost nothing, and old failures, are only counted. */
+function listBriefRows(entries: readonly ChangeEntry[]): ChangeSection['rows'] {
+  const news = entries.filter(({ isDetail }) => !isDetail);
+  const urgent = news.toSorted((a, b) => getUrgency(b) - getUrgency(a)).slice(0, MAX_ENTRIES);
+  const rows = news.filter((entry) => urgent.includes(entry)).map(toRow);
+  if (news.length > urgent.length) rows.push(toNoteRow(`and ${news.length - urgent.length} more: see the report`));
+
+  const detailCount = entries.length - news.length;
+  const section = entries[0]?.section;
+  if (detailCount > 0 && section === 'rollout') {
+    const stages = pluralize(detailCount, news.length > 0 ? 'other stage' : 'stage');
+    rows.push(toRow({ section, kind: 'passed', text: `${stages} passed` }));
+  }
+  if (detailCount > 0 && section === 'known')
+    rows.push(toNoteRow(`${pluralize(detailCount, 'check')} did not pass before either; --verbose lists them`));
+  return rows;
+}
+
 /** Returns the sections that have entries, ready to be shown. */
-export function listSections(
-  { entries }: ChangeReport,
-  maxEntries = Number.POSITIVE_INFINITY,
-): readonly ChangeSection[] {
+export function listSections({ entries }: ChangeReport, { isBrief = false } = {}): readonly ChangeSection[] {
   return Object.entries(SECTION_HEADINGS).flatMap(([section, heading]) => {
     const own = entries.filter((entry) => entry.section === section);
-    const first = own.toSorted((a, b) => getUrgency(b) - getUrgency(a)).slice(0, maxEntries);
-    const rest = own.length - first.length;
-    const shown = own.filter((entry) => first.includes(entry));
-    const rows = shown.map((e) => ({ kind: e.kind, mark: ENTRY_MARKS[e.kind], text: e.text, details: listDetails(e) }));
-    if (rest > 0) rows.push({ kind: 'note', mark: '', text: `and ${rest} more: see the report`, details: [] });
-    return own[0] ? { section, heading, rows } : [];
+    const rows = isBrief ? listBriefRows(own) : own.map(toRow);
+    return rows.length > 0 ? { section, heading, rows } : [];
   });
 }
 
@@ -70,8 +106,8 @@ export function formatSections(sections: readonly ChangeSection[]): readonly str
     '',
     `${heading}:`,
     ...rows.flatMap(({ mark, text, details }) => [
-      `  ${mark.padStart(4)} ${text}`,
-      ...details.map((d) => `         ${d}`),
+      `  ${mark.padEnd(1)} ${text}`,
+      ...details.map((detail) => `      ${detail}`),
     ]),
   ]);
   return lines.map((line) => escapeToSingleLine(line));
@@ -79,8 +115,8 @@ export function formatSections(sections: readonly ChangeSection[]): readonly str
 
 /** Formats a change as Markdown. Only its effects and its problems are unfolded. */
 export function formatChangeSummary(change: ChangeReport): string {
-  const sections = listSections(change, MAX_ENTRIES).map(({ section, heading, rows }) => {
-    const isOpen = section === 'behaviour' || rows.some(isProblem);
+  const sections = listSections(change, { isBrief: true }).map(({ section, heading, rows }) => {
+    const isOpen = section === 'behaviour' || section === 'outages' || rows.some(isProblem);
     // An indented block needs no escaping, and nothing in it can end it.
     const lines = formatSections([{ section, heading, rows }])
       .slice(2)

@@ -9,8 +9,8 @@ import { maskCredentials } from '../../core/text/secrets.ts';
 import type { ChangedLine } from '../../verify/change/lines.ts';
 import { listBlockedSteps, type VersionRun } from '../../verify/change/runs.ts';
 import { listSkippedSteps } from '../../verify/change/scenarios.ts';
-import { listDiagnosisDetails } from '../../verify/results/report.ts';
 import { describeEnvironmentChanges } from '../compare.ts';
+import { formatMessage, toErrorMessage } from '../terminal/messages.ts';
 import { formatLocations } from './behaviour.ts';
 import type { ChangeEntry, Section } from './entries.ts';
 
@@ -43,8 +43,9 @@ export function listCauses(runs: Versions<VersionRun>, entries: readonly ChangeE
   const knownCauses = runs.old.report.diagnoses.map(({ cause }) => cause);
   const diagnosis = runs.new.report.diagnoses.find(({ cause }) => !knownCauses.includes(cause));
   if (!hasNewFailure || !diagnosis) return [];
-  const [summary, ...details] = listDiagnosisDetails(diagnosis);
-  return [createNote('checks', `Diagnosis: ${summary}`, details)];
+  const [headline = '', ...details] = formatMessage(toErrorMessage(diagnosis), (text) => text);
+  const unindented = details.map((line) => line.slice(2));
+  return [createNote('checks', headline, unindented)];
 }
 
 /** Lists what a pass depends on, and what it does not cover. `entries` are the findings so far. */
@@ -53,13 +54,14 @@ export function listGaps(
   runs: Versions<VersionRun>,
   lines: readonly ChangedLine[],
   entries: readonly ChangeEntry[],
+  grep?: RegExp,
 ): readonly ChangeEntry[] {
   const gaps = [
     describeUnexplainedLines(lines, entries),
     describeChangedVips(labs, runs.new.report.software),
     describeNewStandIns(labs),
     describeNewHealthChecks(labs.new, lines),
-    describeSkippedSteps(labs.new, runs.new.lab, lines),
+    ...describeSkippedSteps(labs.new, runs.new.lab, explainSelection(lines, grep)),
     describeBlockedFaults(runs.new),
   ];
   return gaps.filter((gap) => gap !== undefined);
@@ -107,19 +109,24 @@ function describeNewHealthChecks(lab: Lab, lines: readonly ChangedLine[]): Chang
   return createNote('assumed', text);
 }
 
-function describeSkippedSteps(full: Lab, tested: Lab, lines: readonly ChangedLine[]): ChangeEntry | undefined {
-  const skipped = listSkippedSteps(full, tested);
-  if (skipped.length === 0) return undefined;
+function explainSelection(lines: readonly ChangedLine[], grep: RegExp | undefined): string {
+  if (grep) return '--grep does not select them';
   const sections = formatList([...new Set(lines.flatMap(({ section }) => section ?? []))]);
-  const reason = sections ? `the change is within ${sections}` : 'no statement has changed';
+  return sections ? `the change is within ${sections}` : 'no statement has changed';
+}
 
-  const details: string[] = [];
+function describeSkippedSteps(full: Lab, tested: Lab, reason: string): readonly ChangeEntry[] {
+  const skipped = listSkippedSteps(full, tested);
+  if (skipped.length === 0) return [];
   const contractCount = skipped.filter(({ kind }) => kind === 'contract').length;
-  if (contractCount > 0)
-    details.push(`${pluralize(contractCount, 'other service')}, apart from their responses, settings and rollout`);
+  const services = `${pluralize(contractCount, 'other service')}, apart from their responses, settings and rollout`;
   const faultSteps = skipped.filter((step) => step.kind === 'fault');
-  details.push(faultSteps.map(({ faults }) => faults.map(({ text }) => text).join(' + ')).join(', '));
-  return createNote('skipped', `${skipped.length} of ${full.scenario.length} steps, because ${reason}`, details);
+  const faults = faultSteps.map(({ faults }) => faults.map(({ text }) => text).join(' + ')).join(', ');
+  const details = [contractCount > 0 ? services : '', faults].filter(Boolean);
+  return [
+    createNote('skipped', `${skipped.length} of ${full.scenario.length} steps, because ${reason}`),
+    ...details.map((text) => ({ ...createNote('skipped', `  ${text}`), isDetail: true })),
+  ];
 }
 
 function describeBlockedFaults(run: VersionRun): ChangeEntry | undefined {

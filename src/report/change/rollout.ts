@@ -92,11 +92,15 @@ function describePassedStep(results: StepResults): ChangeEntry {
   const text = getStage(first) === 'compare' ? first.step : `${first.step} (${describeCost(results)})`;
   const details = listRemarks(results);
   if (details.length > 0) return { section: 'rollout', kind: 'changed', text, details };
-  return { section: 'rollout', kind: 'passed', text };
+  // What a failover costs is not due to the change.
+  const hasCost = results.some(({ metrics }) => metrics?.['lost'] || metrics?.['flowsBroken']);
+  return { section: 'rollout', kind: 'passed', text, isDetail: !hasCost || getStage(first) === 'failover' };
 }
 
 function describeCost(results: StepResults): string {
-  const outages = results.filter((result) => !result.isHealed && getOutageMs(result) !== undefined);
+  // A rollback is the recovery from the update, so only a failover has a recovery to leave out.
+  const isFailback = (result: KeyedResult) => result.isHealed && getStage(result) === 'failover';
+  const outages = results.filter((result) => !isFailback(result) && getOutageMs(result) !== undefined);
   if (outages.length === 0)
     return results.find(({ id }) => id === 'rollout.traffic')?.actual ?? 'no service survives it';
   const total = (metric: string) => sum(outages.map(({ metrics }) => metrics?.[metric] ?? 0));

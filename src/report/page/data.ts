@@ -28,6 +28,8 @@ export interface LabPage
   readonly name: string;
   /** The lab's folder relative to the page. Empty if the page is in that folder. */
   readonly folder: string;
+  /** The load balancer and the programs of the directors, as a sentence. */
+  readonly balancer?: string;
   readonly durationMs: number;
   /** Why the run ended early or verified nothing, if it did. */
   readonly abortReason?: string;

@@ -4,15 +4,18 @@ import * as z from 'zod';
 import type { CheckResult } from '../../core/events.ts';
 import { DEVICE_KINDS, MODES, NODE_KINDS, PROTOCOLS, SCHEDULERS } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
+import { KEEPALIVED } from '../../core/model/step.ts';
 import { listCaveats } from '../../core/model/user-files.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { listRegularFiles } from '../../core/util/safe-files.ts';
 import { attempt } from '../../core/util/safe-read.ts';
+import { getDriver } from '../../programs/drivers/index.ts';
 import { withObservedRoutes } from '../../verify/analysis/routes.ts';
 import { RECORDING_FILE } from '../../verify/recording/entries.ts';
 import { parseRecording, readReportData } from '../../verify/recording/saved-run.ts';
 import { SAVED_LAB_FILE } from '../../verify/results/evidence.ts';
 import { describeRunError, describeRunHistory, getRunVerdict, type Report } from '../../verify/results/history.ts';
+import { createServiceTranslator, describeSoftware } from '../terminal/cluster.ts';
 import type { CheckViewModel, EvidenceViewModel, FileViewModel, LabPage } from './data.ts';
 import { buildDiagram } from './diagram.ts';
 import { readCaptures } from './frames.ts';
@@ -115,6 +118,9 @@ export function buildLabPage(folder: string, prefix: string, report: Report, lim
   const packets = captures?.signalling ?? [];
   const diagram = lab?.nodes[0] && buildDiagram(withObservedRoutes(lab, entries));
   const run = diagram && buildTrace({ lab, entries, packets }, diagram, report.results, limits.maxSamples);
+  // The schema has not validated all parts of the lab that these read.
+  const balancer = lab && attempt(() => describeSoftware(lab, report));
+  const nameServices = lab && attempt(() => createServiceTranslator(lab));
   const toCheckPage = ({ key, result }: KeyedResult): CheckViewModel => ({
     key,
     id: result.id,
@@ -133,6 +139,7 @@ export function buildLabPage(folder: string, prefix: string, report: Report, lim
     name: report.lab,
     folder: prefix,
     source: report.source,
+    ...(balancer && { balancer }),
     started: report.started,
     durationMs: report.ms,
     ...(abortReason === undefined ? {} : { abortReason }),
@@ -149,7 +156,7 @@ export function buildLabPage(folder: string, prefix: string, report: Report, lim
     earlierAttempts: report.retryReasons,
     unrevertedChanges: report.cleanupFailures,
     steps: groupByStep(report.results).map(({ title, checks }) => ({
-      title,
+      title: nameServices?.(title) ?? title,
       checks: checks.map(toCheckPage),
       sourceLines: findSourceLines(sourceMap, report, title, faults),
       ...(run?.locateStep(checks) ?? { outages: [] }),
@@ -169,12 +176,16 @@ const DEFAULT_PROGRAMS: Readonly<Record<string, string>> = {
 
 /** Leaves out the software that a node does not run. Without IPVS services, a director's own programs balance the load. */
 function describeNode({ driver, software = [], ...node }: Report['nodes'][number], lab: Lab | undefined) {
-  const programs = lab?.nodes.find(({ name }) => name === node.name)?.programs?.map(({ name }) => name) ?? [];
+  const definition = lab?.nodes.find(({ name }) => name === node.name);
+  const programs = definition?.programs?.map(({ name }) => name) ?? [];
   const usesDriver = !lab || lab.services.length + lab.snat.length > 0 || programs.length === 0;
+  // A data plane such as DPVS brings its own keepalived, so that of the image does not run.
+  const hasDataPlane = definition?.driver && attempt(() => getDriver(definition).dataPlane) !== undefined;
+  const running = [DEFAULT_PROGRAMS[node.kind], ...programs].filter((name) => !hasDataPlane || name !== KEEPALIVED);
   return {
     ...node,
     ...(driver !== undefined && { driver: usesDriver ? driver : programs.join(', ') }),
-    software: software.filter((line) => [DEFAULT_PROGRAMS[node.kind], ...programs].includes(line.split(' ')[0])),
+    software: software.filter((line) => running.includes(line.split(' ')[0])),
   };
 }
 

@@ -50,27 +50,35 @@ function listStandInServers(lab: Lab): readonly LabNode[] {
   return listUnpooledNodes(lab).filter(({ kind, isMirrored }) => kind === 'realserver' && !isMirrored);
 }
 
-export function formatServiceAddress({ vip, port, protocol, request }: Service): string {
+function formatServiceAddress({ vip, port, protocol, request }: Service): string {
   const endpoint = `${formatEndpoint(vip, port)}${protocol === 'tcp' ? '' : `/${protocol}`}`;
   const target = `${request?.host ?? ''}${maskCredentials(request?.path ?? '')}`;
   return target.length > 1 ? `${endpoint} (${target})` : endpoint;
 }
 
-/**
- * Returns a function that replaces the names which lvslab has invented by addresses, except in quoted text. It also makes the
- * paths below the working directory relative.
- */
-export function createTranslator(lab: Lab): (text: string) => string {
-  const services = listServices(lab).filter(({ name }) => GENERATED_SERVICE.test(name));
-  const names = new Map([
-    ...services.map((service) => [service.name, formatServiceAddress(service)] as const),
-    ...listStandInServers(lab).map((node) => [node.name, getNodeAddresses(node)[0] ?? node.name] as const),
-  ]);
+/** Replaces whole words, except in quoted text. */
+function replaceNames(text: string, names: ReadonlyMap<string, string>): string {
+  return text.replaceAll(/`[^`]*`|"[^"]*"|[\w/-]+(\.\w+)*/g, (word) => names.get(word) ?? word);
+}
+
+/** Makes the paths below the working directory relative. */
+function shortenPaths(text: string): string {
   const folder = `${process.cwd()}/`;
-  return (text) =>
-    text
-      .replaceAll(/(?<![\w./-])\/[^\s"`]+/g, (path) => (path.startsWith(folder) ? path.slice(folder.length) : path))
-      .replaceAll(/`[^`]*`|"[^"]*"|[\w/-]+(\.\w+)*/g, (word) => names.get(word) ?? word);
+  return text.replaceAll(/(?<![\w./-])\/[^\s"`]+/g, (path) => (path.startsWith(folder) ? path.slice(folder.length) : path));
+}
+
+/** Returns a function that replaces the names which lvslab has invented for services by their addresses. */
+export function createServiceTranslator(lab: Lab): (text: string) => string {
+  const services = listServices(lab).filter(({ name }) => GENERATED_SERVICE.test(name));
+  const addresses = new Map(services.map((service) => [service.name, formatServiceAddress(service)]));
+  return (text) => replaceNames(text, addresses);
+}
+
+/** Returns a function that puts a text into the user's terms: addresses for invented names, and relative paths. */
+export function createTranslator(lab: Lab): (text: string) => string {
+  const nameServices = createServiceTranslator(lab);
+  const addresses = new Map(listStandInServers(lab).map((node) => [node.name, getNodeAddresses(node)[0] ?? node.name]));
+  return (text) => nameServices(replaceNames(shortenPaths(text), addresses));
 }
 
 /** Returns a text such as `keepalived 2.3.3`, without the parts of a version that only Debian uses. */

@@ -69,10 +69,13 @@ export function describeRejection({ message, hint }: Failure, diagnosis: Diagnos
   return { label: 'error', text: headline.replace(/:$/, ''), source, output, hint };
 }
 
+export function toErrorMessage(diagnosis: Diagnosis): Message {
+  return { ...diagnosis, label: 'error', text: toClause(diagnosis.summary) };
+}
+
 /** Returns an error for each cause. An interrupted run may have no diagnosis, and then has one for each failed step. */
 export function listErrors({ diagnoses, results }: Report): readonly Message[] {
-  if (diagnoses.length > 0)
-    return diagnoses.map((diagnosis) => ({ ...diagnosis, label: 'error', text: toClause(diagnosis.summary) }));
+  if (diagnoses.length > 0) return diagnoses.map(toErrorMessage);
   const failures = results.filter(({ verdict }) => verdict === 'failed');
   const firstFailures = uniqueBy(failures, ({ step }) => step);
   return firstFailures.map(({ subject, actual }) => ({ label: 'error', text: `${subject}: ${actual}` }));

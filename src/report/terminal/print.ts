@@ -23,6 +23,21 @@ export function printStyled(text: string, style: keyof Style): void {
   write('stdout', createStyle(process.stdout)[style](escapeUnprintable(text)));
 }
 
+/** The starts of lines that have the colour of an outcome. */
+const HIGHLIGHTS = [
+  [/^( {2}✗|error:|Failed)/, 'red'],
+  [/^( {2}[!?]|warning:|inconclusive:|Not tested:|Inconclusive|Interrupted)/, 'yellow'],
+  [/^( {2}✓| {2}fix:|Passed)/, 'green'],
+] as const;
+
+/** Like `print`, for the lines of a result. Their marks and labels are coloured if stdout is a terminal. */
+export function printResult(lines: readonly string[]): void {
+  const style = createStyle(process.stdout);
+  const highlight = (line: string) =>
+    HIGHLIGHTS.reduce((text, [pattern, colour]) => text.replace(pattern, style[colour]), escapeUnprintable(line));
+  write('stdout', lines.map(highlight).join('\n'));
+}
+
 /** Writes to stderr, escaping control characters. */
 export function printError(text: string): void {
   write('stderr', escapeUnprintable(text));

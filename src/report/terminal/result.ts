@@ -19,7 +19,7 @@ import {
   type Message,
   mergeCaveats,
 } from './messages.ts';
-import { MAX_COLUMNS, type Style } from './print.ts';
+import { MAX_COLUMNS } from './print.ts';
 import {
   describeUntestedSteps,
   formatFaults,
@@ -170,7 +170,7 @@ function describeVerdict({ report, exitCode, page }: TestResult, warningCount: n
   return `Failed in ${time}. ${details}${repetition}`;
 }
 
-/** Returns a function that lays a result out with lists of some lengths. Its lines have no colours yet. */
+/** Returns a function that lays a result out with lists of some lengths. */
 function createLayout(result: TestResult, content: Content, untestedSteps: string | undefined, columns: number) {
   const { lab, report, roles } = result;
   const translate = createTranslator(lab);
@@ -207,22 +207,11 @@ function createLayout(result: TestResult, content: Content, untestedSteps: strin
   };
 }
 
-/** The starts of lines that have the colour of an outcome. */
-const HIGHLIGHTS = [
-  [/^( {2}✗|error:|Failed)/, 'red'],
-  [/^( {2}[!?]|warning:|inconclusive:|Not tested:|Inconclusive|Interrupted)/, 'yellow'],
-  [/^( {2}✓| {2}fix:|Passed)/, 'green'],
-] as const;
-
-export function highlight(line: string, style: Style): string {
-  return HIGHLIGHTS.reduce((text, [pattern, colour]) => text.replace(pattern, style[colour]), line);
-}
-
 /**
  * Formats the result of a test as escaped lines. Only a single word, such as a path, can make one wider than 100 columns.
  * The lists are shortened until the result fits a screen, and whatever that leaves out is counted.
  */
-export function formatTestResult(result: TestResult, style: Style, terminalColumns = MAX_COLUMNS): readonly string[] {
+export function formatTestResult(result: TestResult, terminalColumns = MAX_COLUMNS): readonly string[] {
   const stepResults = listStepResults(result.lab, result.report);
   const content = listContent(result, stepResults);
   const untestedSteps = describeUntestedSteps(result.lab, stepResults);
@@ -235,5 +224,5 @@ export function formatTestResult(result: TestResult, style: Style, terminalColum
     lengths[list] = Math.min(lengths[list], plan.maxLines);
     while (lengths[list] > minLength && layOut(lengths).length > plan.maxLines) lengths[list]--;
   }
-  return layOut(lengths).map((line) => highlight(line, style));
+  return layOut(lengths);
 }

@@ -14,7 +14,7 @@ import { getStepHandler } from '../../verify/steps/plan.ts';
 import { createTranslator, describeFaults, describeService } from './cluster.ts';
 import { describeLongestOutage, describeNewConnections, describeOpenConnections } from './impact.ts';
 
-export const MARKS: Readonly<Record<Outcome, string>> = { passed: '✓', warning: '!', failed: '✗', inconclusive: '?' };
+const MARKS: Readonly<Record<Outcome, string>> = { passed: '✓', warning: '!', failed: '✗', inconclusive: '?' };
 
 const WORST_FIRST: readonly Outcome[] = ['failed', 'inconclusive', 'warning', 'passed'];
 /** Leaves room for the other two columns. */

@@ -110,6 +110,7 @@ it.each([
   const newFiles = editFiles(INCLUDING_KEEPALIVED, ['virtual_server', `${text}$&`]);
   const { code, stdout } = await runLab([
     'test',
+    '--verbose',
     ...CLOCK_FLAGS,
     writeReloadLab(join(folder, name), INCLUDING_KEEPALIVED, newFiles),
   ]);

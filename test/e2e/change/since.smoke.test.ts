@@ -33,15 +33,13 @@ it('compares the files with a git revision, and rolls them out and back', async 
     git(...args);
   const paths = writeVersion(folder, editFiles(files, ['weight 1', 'weight 3']));
   const [report, summary] = [join(folder, 'report'), join(folder, 'summary.md')];
-  const options = ['--report', report, '--summary', summary, ...ONE_AT_A_TIME];
+  const options = ['--report', report, '--summary', summary, '--verbose', ...ONE_AT_A_TIME];
 
   const { stdout } = await runLabOk(['test', ...paths, '--since', 'HEAD', ...options]);
 
   const shares = /10.0.0.21 50%, 10.0.0.22 50% → 10.0.0.21 75%, 10.0.0.22 25%\n +see .*lb1\/keepalived.conf:18/;
   expect(stdout).toMatch(shares);
-  expect(stdout).toMatch(
-    /pass update lb2.*\n.*pass kill lb1.*\n.*pass update lb1.*\n.*pass compare.*\n.*pass roll back lb1/,
-  );
+  expect(stdout).toMatch(/✓ update lb2.*\n.*✓ kill lb1.*\n.*✓ update lb1.*\n.*✓ compare.*\n.*✓ roll back lb1/);
   expect(readFileSync(summary, 'utf8')).toMatch(shares);
   const { change } = buildPageData(report, '', { maxFileBytes: 0, maxSamples: 1000 });
   expect(change?.timeline?.probes.map(({ service }) => service)).toEqual(['tcp80 (old)', 'tcp80 (new)']);

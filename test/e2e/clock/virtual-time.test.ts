@@ -89,6 +89,7 @@ it('runs the guest without a network or mounts, and removes it when lab is kille
     writePair('killed', [{ fault: 'kill:lb1' }]),
     '--clock',
     'virtual',
+    '--verbose',
     '--report',
     join(folder, 'killed'),
   ]);
@@ -118,6 +119,7 @@ it.each([
     writePair('refused', scenario),
     '--clock',
     'virtual',
+    '--verbose',
     ...flags,
   ]);
   expect({ code, stderr }).toEqual({ code: exitCode, stderr: expect.stringContaining(message) });

@@ -49,7 +49,7 @@ describe.skipIf(drivers.dpvs.checkBuild() !== undefined)('a blank DPVS director'
   });
 
   it('is not rebooted, so --strict cannot pass it', async () => {
-    const { code, stdout } = await runLab(['test', LAB, '--strict', '--grep', 'rebooted']);
+    const { code, stdout } = await runLab(['test', LAB, '--strict', '--grep', 'rebooted', '--verbose']);
     expect([code, stdout]).toEqual([3, expect.stringContaining('only a copy is rebooted')]);
   });
 });

@@ -66,16 +66,16 @@ describe('lab up on a running lab', () => {
 it('lab test --watch tests again after each save, and survives an invalid one', async () => {
   const watcher = startLab(['test', edit(), '--watch', ...REAL_TIME]);
   try {
-    await watcher.waitFor(/edit: \d+ passed, 0 failed[\s\S]*watching/);
+    await watcher.waitFor(/^Passed [\s\S]*watching/m);
     edit({ web: { port: 70_000 } });
     await watcher.waitFor(/not 70000[\s\S]*watching/);
     edit(
       { nodes: { rs2: { ...NODES.rs2, setup: 'setup.sh' } } },
       { 'setup.sh': 'ip route add blackhole 10.45.0.200\n' },
     );
-    await watcher.waitFor(/rs2: recreate[\s\S]*FAILED[\s\S]*watching/);
+    await watcher.waitFor(/rs2: recreate[\s\S]*^Failed [\s\S]*watching/m);
     edit({ nodes: { rs2: { ...NODES.rs2, setup: 'setup.sh' } } }, { 'setup.sh': 'true\n' });
-    await watcher.waitFor(/edit: \d+ passed, 0 failed[\s\S]*watching/);
+    await watcher.waitFor(/^Passed [\s\S]*watching/m);
   } finally {
     await watcher.stop();
   }
@@ -88,9 +88,9 @@ it("lab test --watch notices a save of a director's ipvsadm rules", async () => 
   const file = edit({ nodes: { lb }, services: undefined }, { rules });
   const watcher = startLab(['test', file, '--watch', '--grep', 'forwards']);
   try {
-    await watcher.waitFor(/edit: \d+ passed, 0 failed[\s\S]*watching/);
+    await watcher.waitFor(/^Passed [\s\S]*watching/m);
     writeFileSync(join(dirname(file), 'rules'), rules.replaceAll(':80', ':81'));
-    await watcher.waitFor(/tcp81[\s\S]*watching/);
+    await watcher.waitFor(/^[\d.]+:81 [\s\S]*watching/m);
   } finally {
     await watcher.stop();
   }

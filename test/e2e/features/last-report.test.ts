@@ -35,7 +35,7 @@ it("tests only the project's labs with --all, and opens the report of each last 
   await runLabOk(['test', PASSING, '--repeat', '2'], options);
   expect((await openLastReport()).subfolders).toEqual(['run-2']);
 
-  const { stdout } = await runLabOk(['test', PASSING], options);
+  const { stdout } = await runLabOk(['test', PASSING, '--verbose'], options);
   expect(stdout).toContain(`report: ${(await openLastReport()).report}\n`);
 
   await runLabOk(['test', PASSING, '--report', 'mine'], options);

@@ -38,7 +38,10 @@ it('reports a combination that cannot run and still runs the others', async () =
     '--retries',
     '2',
   ]);
-  expect([code, stdout]).toEqual([3, expect.stringMatching(/^pass +keepalived=image +cells-2 +\d+ passed, 0 failed/m)]);
+  expect([code, stdout]).toEqual([
+    3,
+    expect.stringMatching(/^passed +keepalived=image +cells-2 +\d+ passed, 0 failed/m),
+  ]);
   expect(stdout).toMatch(new RegExp(`keepalived=${missingPath} +cells-1 .*which does not exist`));
 }, 300_000);
 

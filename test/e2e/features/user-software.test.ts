@@ -43,7 +43,7 @@ function writeServerLab(server: object, scenario: readonly object[], files: Reco
 
 function testImage(tag: string, scenario: readonly object[] = [{ contract: 'web' }]) {
   const file = writeServerLab({ image: `${REPOSITORY}:${tag}` }, scenario);
-  return runLab(['test', file, '--bail', '--report', `${file}.${tag}`]);
+  return runLab(['test', file, '--bail', '--verbose', '--report', `${file}.${tag}`]);
 }
 
 it('runs an image as a real server, also after the node restarts', async () => {

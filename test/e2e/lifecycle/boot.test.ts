@@ -70,6 +70,7 @@ until ping -c 1 -W 5 10.7.0.13 > /dev/null; do sleep 5; done`;
       writeHosts(hosts, 'sleep 70', scenario),
       '--clock',
       'virtual',
+      '--verbose',
     ]);
     expect([code, stdout + stderr]).toEqual([1, expect.stringContaining('n13: not ready after 60 s')]);
   });

@@ -154,7 +154,7 @@ describe('a running lab', () => {
       ['test', 'slice', '--retries', '2', '--report', join(folder, 'again')],
       fromRootFolder,
     );
-    expect(stdout).toMatch(/slice: \d+ passed, 0 failed/);
+    expect(stdout).toMatch(/^ {2}✓ forwards traffic$.*^Passed /ms);
     expect(await listLabContainerNames('slice')).toHaveLength(6);
   });
 

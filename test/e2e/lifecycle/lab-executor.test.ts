@@ -226,7 +226,9 @@ describe('lab test --retries', () => {
     const path = writeLab(folder, { lab: 'stalled', segments: { lan: '10.0.0.0/24' }, nodes, scenario } as never);
     await runLabOk(['up', path]);
     const report = join(folder, 'stalled-report');
-    const { child, done } = spawnLab(['test', path, '--retries', '5', '--report', report], { env: TRACE_COMMANDS_ENV });
+    const { child, done } = spawnLab(['test', path, '--retries', '5', '--verbose', '--report', report], {
+      env: TRACE_COMMANDS_ENV,
+    });
     let pause: Promise<void> | undefined;
     onContainerCommand(child, (startedCommand) => {
       if (startedCommand.includes(command))
@@ -246,7 +248,7 @@ describe('lab test --retries', () => {
     await pause;
     await runLabOk(['down', 'stalled']);
     expect(stdout).toMatch(
-      /\?\?\?\? run client[\s\S]*client stalled[\s\S]*inconclusive: a node was stalled; retrying[\s\S]*FAILED run client/,
+      /inconclusive run client[\s\S]*client stalled[\s\S]*inconclusive: a node was stalled; retrying[\s\S]*FAILED run client/,
     );
     const { retryReasons, counts } = JSON.parse(readFileSync(join(report, 'results.json'), 'utf8')) as {
       retryReasons: string[];

@@ -41,7 +41,8 @@ describe('lab test fnat-keepalived', () => {
       report,
     ]);
     const checkCount = countDeclaredChecks('labs/fnat-keepalived/lab.yaml');
-    expect(stdout).toContain(`real-time: ${checkCount} passed, 0 failed`);
+    expect(stdout).toMatch(/^Kernel LVS \d+\.\d+ and keepalived \d[\d.]+ on lb1 and lb2\.$/m);
+    expect(stdout).toMatch(/^ {2}✓ lb1 loses power +all, for \d\.\d s .*^Passed in /ms);
     expect(await listLabContainerNames('real-time')).toEqual([]);
     const results = readReport(report);
     expect(results.counts).toEqual({
@@ -131,9 +132,9 @@ describe('a lab with several LIPs and guest kernels on the client and a real ser
     Object.assign(file.nodes['lb1'] ?? {}, { lips: ['192.168.100.200', '192.168.100.202', '192.168.100.210'] });
     const path = writeLab(folder, { ...file, lab: 'real-time', scenario: [{ contract: 'web' }] });
     const report = join(folder, 'kernels');
-    expect((await runLabOk(['test', path, ...REAL_TIME, '--retries', '2', '--report', report])).stdout).toContain(
-      `real-time: ${countDeclaredChecks(path)} passed, 0 failed`,
-    );
+    expect(
+      (await runLabOk(['test', path, ...REAL_TIME, '--retries', '2', '--verbose', '--report', report])).stdout,
+    ).toContain(`real-time: ${countDeclaredChecks(path)} passed, 0 failed`);
     expect(readReport(report).nodes.map((n) => n.kernel)).toEqual(['uml', 'uml', 'uml', 'host', 'uml']);
   });
 });

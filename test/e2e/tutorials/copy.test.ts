@@ -72,7 +72,7 @@ it.each([
   ['the copy of rs lacks /run/own/drained', 'mkdir /run/own; touch /run/own/drained', 'rm -r /run/own'],
 ])('tests the lab itself if %s', async (reason, change, undo) => {
   await type('rs', change);
-  const { stdout } = await runLabOk(['test', LAB, '--grep', 'forwards']);
+  const { stdout } = await runLabOk(['test', LAB, '--grep', 'forwards', '--verbose']);
   await type('rs', undo);
   expect(stdout).toMatch(new RegExp(`cannot test a copy: ${reason}.* in real time`));
 });

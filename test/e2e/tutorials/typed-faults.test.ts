@@ -64,7 +64,7 @@ it('undoes the drain of a killed test in real time before the next one reads the
     child.kill('SIGKILL');
     await done;
   }
-  const { stdout, stderr } = await runLabOk(['test', file]);
+  const { stdout, stderr } = await runLabOk(['test', file, '--verbose']);
   expect(stdout + stderr).toContain(`undoing what an earlier test left in ${NAME}: drain:rs1`);
   expect(await readWeights()).toEqual(['3', '2']);
 }, 300_000);

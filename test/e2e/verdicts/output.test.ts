@@ -19,7 +19,10 @@ it('tests a running lab against the files on disk, by path, by name and from the
 
   writeFiles(['false']);
   for (const argument of [path, NAME])
-    expect(await runLab(['test', argument])).toMatchObject({ code: 1, stdout: expect.stringContaining('FAILED run') });
+    expect(await runLab(['test', argument, '--verbose'])).toMatchObject({
+      code: 1,
+      stdout: expect.stringContaining('FAILED run'),
+    });
   expect(getRunVerdict(await lab.test())).toBe('failed');
 
   writeFiles([]);

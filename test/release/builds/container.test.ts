@@ -72,7 +72,15 @@ describe.skipIf(composeCommand === undefined || !host.startsWith('unix://') || p
 
     it('tests a lab in the working folder and writes a report owned by the user', async () => {
       writeLab(workDir, { ...readFnatLabFile(), lab: LAB, scenario: [{ contract: 'web' }] });
-      const { stdout } = await runContainerizedLab('test', `./${LAB}`, '--clock', 'real', '--report', './report');
+      const { stdout } = await runContainerizedLab(
+        'test',
+        `./${LAB}`,
+        '--clock',
+        'real',
+        '--verbose',
+        '--report',
+        './report',
+      );
       expect(stdout).toMatch(/in-container: \d+ passed, 0 failed/);
       const report = join(workDir, 'report');
       expect(readdirSync(report)).toContain('report.html');

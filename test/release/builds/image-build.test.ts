@@ -46,7 +46,10 @@ it('uses QEMU if a rule does not act on a packet in the boot that ends the build
     'no-modules',
     `RUN echo ${script} | base64 -d > ${path} && chmod +x ${path} && ${path}`,
   );
-  const { code, stdout, stderr } = await runLab(['test', labFile, '--report', join(folder, 'report')], options);
+  const { code, stdout, stderr } = await runLab(
+    ['test', labFile, '--verbose', '--report', join(folder, 'report')],
+    options,
+  );
   expect(stdout + stderr).toMatch(/User-Mode Linux has no iptables and nftables.*do not work in User-Mode Linux/);
   expect(readReports(join(folder, 'report'))[0]?.nodes).toMatchObject([{ kernel: 'qemu' }]);
   expect(code, stderr).toBe(0);

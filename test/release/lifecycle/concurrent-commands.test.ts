@@ -64,7 +64,9 @@ describe('two concurrent lab test commands', () => {
   it.each(['runs', 'does not run'])('take turns on a lab that %s', async (state) => {
     if (state === 'runs') await runLabOk(['up', exclusiveLab, '--timeout', '300s']);
     const outcomes = await Promise.all(
-      [1, 2].map(() => runLab(['test', exclusiveLab, ...REAL_TIME, '--timeout', '300s', '--driver', 'ipvs'])),
+      [1, 2].map(() =>
+        runLab(['test', exclusiveLab, ...REAL_TIME, '--timeout', '300s', '--driver', 'ipvs', '--verbose']),
+      ),
     );
     expect(outcomes.map((o) => [o.code, o.stdout, o.stderr])).toEqual([
       [0, expect.stringContaining('1 passed'), expect.anything()],
@@ -197,7 +199,7 @@ describe('lab up concurrent with other commands', () => {
     const started = await onEngineEvent(1, () => undefined);
     await expect.poll(started.wasReached, { timeout: 60_000 }).toBe(true);
     started.close();
-    const [up, test] = await Promise.all([first.done, runLab(['test', NAME, '--timeout', '300s'])]);
+    const [up, test] = await Promise.all([first.done, runLab(['test', NAME, '--timeout', '300s', '--verbose'])]);
     expect([up.code, test.code, test.stderr]).toEqual([0, 0, '']);
     expect(test.stdout).toContain('1 passed, 0 failed');
     await expectLabIntact();

@@ -123,7 +123,9 @@ describe('lab up on a running lab', () => {
     const instance =
       'vrrp_instance VI {\ninterface eth0\nvirtual_router_id 7\npriority PRIORITY\nvirtual_ipaddress {\n10.45.0.101\n}\n}\n';
     expect(await up(withExtra(instance.replace('PRIORITY', '300')))).toContain('lb: reload keepalived');
-    expect((await runLab(['test', LAB])).stdout).toMatch(/FAILED +configuration\.clean[\s\S]*Using default 100/);
+    expect((await runLab(['test', LAB, '--verbose'])).stdout).toMatch(
+      /FAILED +configuration\.clean[\s\S]*Using default 100/,
+    );
     await up(withExtra(instance.replace('PRIORITY', '100')));
     await runLabOk(['test', LAB]);
   });
@@ -145,7 +147,7 @@ describe('lab up on a running lab', () => {
     await vi.waitFor(async () => expect((await runLabOk(['logs', LAB, 'lb'])).stdout).toContain('Reload complete'), {
       timeout: 30_000,
     });
-    expect((await runLab(['test', LAB, '--bail'])).stdout).toMatch(
+    expect((await runLab(['test', LAB, '--bail', '--verbose'])).stdout).toMatch(
       /FAILED +configuration\.clean[\s\S]*\/etc\/hostname/,
     );
   });

@@ -217,7 +217,7 @@ describe('the next test', () => {
       await interrupt(['test', argument, '--verbose'], 'SIGKILL', [FAULT_LINE]);
       expect((await runLabOk(['fault', NAME])).stdout).toBe(`drop-egress:spare\n${inject}\n`);
 
-      const { stdout } = await runLabOk(['test', argument]);
+      const { stdout } = await runLabOk(['test', argument, '--verbose']);
       expect(stdout).toContain(`undoing what an earlier test left in ${NAME}: ${inject}\n`);
       expect(stdout).toContain('with active faults or changes (drop-egress:spare)');
       expect((await runLabOk(['fault', NAME])).stdout).toBe('drop-egress:spare\n');

@@ -27,7 +27,9 @@ describe('lab files in the live page', () => {
       name: 'dr-one-arm',
       description: 'Direct routing, one-arm',
       isBundled: true,
+      group: 'DPVS tutorial',
     });
+    expect(files.available.find(({ isBundled }) => isBundled)?.name).toBe('fnat-two-arm');
     expect(files.available).toContainEqual({ name: 'mine', description: '', isBundled: false });
     expect(new LabFiles([path]).available.map(({ name }) => name)).toContain('own');
   });

@@ -17,6 +17,7 @@ import type { Event } from '../../../src/core/events.ts';
 import {
   createSavedReport,
   findLastReport,
+  MAX_RECENT_BYTES,
   MAX_SAVED_BYTES,
   MAX_SAVED_REPORTS,
 } from '../../../src/report/saved-reports.ts';
@@ -92,24 +93,32 @@ describe('the last report', () => {
 describe('saved reports', () => {
   it('are limited in number', async () => {
     const reports: string[] = [];
-    for (let i = 0; i < MAX_SAVED_REPORTS + 2; i++) reports.push(backdate(await run(), 100 - i));
+    for (let i = 0; i < MAX_SAVED_REPORTS + 2; i++) reports.push(backdate(await run(), MINUTES_PER_DAY + 100 - i));
     expect(reports.filter(existsSync)).toEqual(reports.slice(2));
   });
 
   it('are limited in size, apart from the newest', async () => {
-    const first = backdate(await run({ bytes: 0.6 * MAX_SAVED_BYTES }), 30);
-    const second = backdate(await run({ bytes: 0.3 * MAX_SAVED_BYTES }), 20);
-    const third = backdate(await run({ bytes: 0.3 * MAX_SAVED_BYTES }), 10);
+    const first = backdate(await run({ bytes: 0.6 * MAX_SAVED_BYTES }), MINUTES_PER_DAY + 30);
+    const second = backdate(await run({ bytes: 0.3 * MAX_SAVED_BYTES }), MINUTES_PER_DAY + 20);
+    const third = backdate(await run({ bytes: 0.3 * MAX_SAVED_BYTES }), MINUTES_PER_DAY + 10);
     expect([first, second, third].map(existsSync)).toEqual([false, true, true]);
     const huge = await run({ bytes: 2 * MAX_SAVED_BYTES });
     expect([second, third, huge].map(existsSync)).toEqual([false, false, true]);
+  });
+
+  it('of the last day are kept beyond those limits, but cannot fill the disk', async () => {
+    const first = backdate(await run({ bytes: 2 * MAX_SAVED_BYTES }), 30);
+    for (let i = 0; i < MAX_SAVED_REPORTS; i++) await run();
+    expect(existsSync(first)).toBe(true);
+    await run({ bytes: MAX_RECENT_BYTES });
+    expect(existsSync(first)).toBe(false);
   });
 
   it('of concurrent runs are kept, and those of killed runs are removed', async () => {
     const running = backdate(createSavedReport(), MINUTES_PER_DAY);
     const killed = backdate(createSavedReport(), 8 * MINUTES_PER_DAY);
     const justEnded = await run();
-    await run({ bytes: 2 * MAX_SAVED_BYTES });
+    await run({ bytes: 2 * MAX_RECENT_BYTES });
     expect([running, justEnded, killed].map(existsSync)).toEqual([true, true, false]);
   });
 });

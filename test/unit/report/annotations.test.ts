@@ -56,8 +56,8 @@ describe('job summary', () => {
       makeReport('y', [makeResult('passed', '')]),
     ]);
     expect(text).toContain('### 1 of 2 labs passed\n\n2 checks passed, 1 failed\n');
-    expect(text).toContain('| ❌ | x | 1 / 2 | 1.50 s |  |');
-    expect(text).toContain('| ✅ | y | 1 / 1 | 1.50 s |  |');
+    expect(text).toContain('| ❌ failed | x | 1 / 2 | 1.50 s |  |');
+    expect(text).toContain('| ✅ passed | y | 1 / 1 | 1.50 s |  |');
     expect(text.match(/<details>/g)).toHaveLength(1);
   });
 

@@ -25,14 +25,10 @@ const RUN = {
 
 it('shows the worst outage and verdict of each fault, and all connections that broke', () =>
   expect(formatFaultTable(RUN).slice(2)).toEqual([
-    '  FAULT           OUTAGE        ON RETURN    CONNECTIONS LOST  RESULT',
-    '  kill:lb1        4.00 s        none         3                 passed',
-    '  hang:rs1/nginx  until healed  no recovery  -                 failed',
+    '  FAULT           OUTAGE          ON RETURN    CONNECTIONS LOST  RESULT',
+    '  kill:lb1        4.00 s          none         3                 passed',
+    '  hang:rs1/nginx  until repaired  no recovery  -                 failed',
   ]));
 
-it('names an unprotected fault as a lab file accepts it', () =>
-  expect(formatProtectionGaps(RUN)).toEqual([
-    '',
-    'Unprotected in shop:',
-    '  hung server (web): it has no health check',
-  ]));
+it('names the fault of a warning as a lab file accepts it', () =>
+  expect(formatProtectionGaps(RUN)).toEqual(['', 'Warnings of shop:', '  hung server (web): it has no health check']));

@@ -57,7 +57,7 @@ export const reportOpenCommand = defineCommand({
   arguments: { folder: positional('[folder]', 'Report folder (default: that of the last run)', 'folder') },
   notes: [
     'Without --report, `lab test`, `lab measure` and `lab checklist` save their report in $XDG_STATE_HOME/lvslab/reports',
-    '(default: ~/.local/state). The oldest are removed when there are more than 20, or more than 200 MB.',
+    '(default: ~/.local/state). It keeps those of the last day, up to 2 GB, and otherwise the last 20, up to 200 MB.',
   ],
   examples: ['lab report open', 'lab report open ./report'],
   async run({ folder = findLastReport() }) {

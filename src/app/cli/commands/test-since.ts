@@ -7,7 +7,8 @@ import { mapVersions, type Versions } from '../../../core/model/change.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { collectLabSecrets } from '../../../core/model/lab-secrets.ts';
 import { getNodeAddresses } from '../../../core/model/lookup.ts';
-import { mapStrings, toPrintableJson } from '../../../core/text/escape.ts';
+import { escapeToSingleLine, mapStrings, toPrintableJson } from '../../../core/text/escape.ts';
+import { wrapLine } from '../../../core/text/format.ts';
 import { isFile } from '../../../core/util/safe-read.ts';
 import { resolveJobs } from '../../../deploy/pool.ts';
 import { CHANGE_FILE, type ChangeEntry, type ChangeReport } from '../../../report/change/entries.ts';
@@ -16,13 +17,12 @@ import {
   formatChangeSummary,
   formatSections,
   listSections,
-  MAX_ENTRIES,
   toRunReport,
 } from '../../../report/change/format.ts';
 import { listFolders } from '../../../report/read.ts';
 import { writeSummaryFile } from '../../../report/summary.ts';
 import { silentDisplay } from '../../../report/terminal/display.ts';
-import { print, printError, printJson, printStyled } from '../../../report/terminal/print.ts';
+import { MAX_COLUMNS, printError, printJson, printResult } from '../../../report/terminal/print.ts';
 import { planRolloutSteps } from '../../../verify/change/rollout.ts';
 import { SAVED_LAB_FILE } from '../../../verify/results/evidence.ts';
 import type { Report } from '../../../verify/results/history.ts';
@@ -39,14 +39,14 @@ import { importSingleLab, importVersions, isConfigFile } from './import.ts';
 import { getRunSettings, type TestCommandOptions, toFlagName } from './test-options.ts';
 
 const CONFLICTING_FLAGS = [
-  ...['all', 'bundled', 'grep', 'lastFailed', 'watch', 'keep', 'bail', 'retries', 'repeat'],
+  ...['all', 'bundled', 'lastFailed', 'watch', 'keep', 'bail', 'retries', 'repeat'],
   ...['failFast', 'matrix', 'shard', 'durations', 'on', 'attach'],
 ] as readonly (keyof TestCommandOptions)[];
 
 const VERDICTS = {
-  passed: [EXIT_CODES.ok, 'green'],
-  failed: [EXIT_CODES.failed, 'red'],
-  inconclusive: [EXIT_CODES.environment, 'yellow'],
+  passed: { exitCode: EXIT_CODES.ok, label: 'Passed' },
+  failed: { exitCode: EXIT_CODES.failed, label: 'Failed' },
+  inconclusive: { exitCode: EXIT_CODES.environment, label: 'Inconclusive' },
 } as const;
 
 /**
@@ -63,7 +63,7 @@ export async function testSince(
   if (conflict || driver === 'both')
     throw commandError(
       `--since cannot be combined with ${conflict ? toFlagName(conflict) : '--driver both'}`,
-      'it tests one change of one lab, and chooses the steps itself',
+      'it tests one change of one lab',
     );
   const argument = await importSingleLab(args, options);
   const labOptions = { ...rest, ...(driver && { driver }) };
@@ -152,19 +152,20 @@ async function compareVersions(
   const texts = files.flatMap((file) => [file.old.text, file.new.text]);
   const { redact } = collectLabSecrets(labs.old, collectLabSecrets(labs.new)).scan(texts);
   const publish = createPublisher(options);
-  const { change, exitCode } = await withSession({ quiet: json, stream: 'stdout' }, (session) =>
+  const display = { quiet: json, stream: 'stdout', isBrief: !options.verbose } as const;
+  const { change, exitCode } = await withSession(display, (session) =>
     withReportFolder(options.report, session.emit, async (folder) => {
       // The page would show the runs of an earlier test in this folder.
       for (const run of existsSync(folder) ? listFolders(folder, () => false, 1) : [])
         if (/^(|rollout|(old|new)-\d+)$/.test(relative(folder, run)) && isFile(join(run, SAVED_LAB_FILE)))
           rmSync(join(run, 'results.json'), { force: true });
-      const settings = { ...session, ...getRunSettings(options), argument, folder, jobs, accepted };
+      const settings = { ...session, ...getRunSettings(options), argument, folder, jobs, accepted, grep: options.grep };
       const { entries, report } = await testChange(labs, files, settings);
       const shown = mapStrings([...entries, ...uncompared], (text) => redact(oldFiles.describePaths(text)));
       const change = buildChangeReport(since, shown, accepted);
       const reports = [toRunReport(change, { ...report, lab: labs.new.name })];
       writeChange(folder, change, reports);
-      session.note(`report: ${folder}`);
+      session.emit({ type: 'note', text: `report: ${folder}`, isDetail: true });
       const publication = { pageFolder: options.report, isMatrix: false, markdown: formatChangeSummary(change) };
       return { change, exitCode: publish(session, reports, publication) };
     }),
@@ -180,11 +181,14 @@ function writeChange(folder: string, change: ChangeReport, reports: readonly Rep
 
 /** Returns the exit code. */
 function printChange(change: ChangeReport, { json, verbose }: TestCommandOptions): number {
-  const [exitCode, colour] = VERDICTS[change.verdict];
-  if (json) printJson(change);
-  else {
-    print([...formatSections(listSections(change, verbose ? undefined : MAX_ENTRIES)), ''].join('\n'));
-    printStyled(`${change.verdict.toUpperCase()} since ${change.since}: ${change.summary}`, colour);
+  const { exitCode, label } = VERDICTS[change.verdict];
+  if (json) {
+    printJson(change);
+    return exitCode;
   }
+  const sections = formatSections(listSections(change, { isBrief: !verbose }));
+  const lines = [...sections, '', escapeToSingleLine(`${label} since ${change.since}: ${change.summary}.`)];
+  const wrap = (line: string) => (verbose ? line : wrapLine(line, MAX_COLUMNS, line.search(/\S/) + 6));
+  printResult(lines.map(wrap));
   return exitCode;
 }

@@ -15,7 +15,7 @@ import {
   formatRunSummary,
   getTerminalColumns,
 } from '../../../report/terminal/format.ts';
-import { createStyle, print, printJson, printRaw } from '../../../report/terminal/print.ts';
+import { print, printJson, printResult } from '../../../report/terminal/print.ts';
 import { formatTestResult } from '../../../report/terminal/result.ts';
 import { printVerdict } from '../../../report/terminal/verdict.ts';
 import { findUntestedFailure, type Report } from '../../../verify/results/history.ts';
@@ -193,7 +193,7 @@ async function testLocally(session: CommandSession, test: LocalTest): Promise<nu
     const rejection = failure instanceof Failure && failure.kind === 'failed' ? failure : undefined;
     const lintWarnings = listLintWarnings(lab);
     const result = { lab, report, roles: test.roles, lintWarnings, exitCode: finalCode, page, rejection };
-    printRaw(formatTestResult(result, createStyle(process.stdout), getTerminalColumns()).join('\n'));
+    printResult(formatTestResult(result, getTerminalColumns()));
     if (rejection) return finalCode;
   } else if (!options.json)
     printVerdict(reports, formatSummary(test, reports, performance.now() - startMs), finalCode, options);
