@@ -88,7 +88,7 @@ function listBriefRows(entries: readonly ChangeEntry[]): ChangeSection['rows'] {
     rows.push(toRow({ section, kind: 'passed', text: `${stages} passed` }));
   }
   if (detailCount > 0 && section === 'known')
-    rows.push(toNoteRow(`${pluralize(detailCount, 'check')} did not pass before either; --verbose lists them`));
+    rows.push(toNoteRow(`${pluralize(detailCount, 'check')} did not pass before either (see --verbose)`));
   return rows;
 }
 

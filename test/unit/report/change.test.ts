@@ -6,7 +6,7 @@ import type { ObservedResponse, Snapshot } from '../../../src/core/model/change.
 import { compareBehaviour } from '../../../src/report/change/behaviour.ts';
 import { compareChecks, compareOutages } from '../../../src/report/change/checks.ts';
 import type { ChangeEntry } from '../../../src/report/change/entries.ts';
-import { buildChangeReport, formatChangeSummary } from '../../../src/report/change/format.ts';
+import { buildChangeReport, formatChangeSummary, listSections } from '../../../src/report/change/format.ts';
 import { compareNodeSettings, findUnappliedChanges } from '../../../src/verify/analysis/snapshots.ts';
 import { findLinesBehind, listChangedLines } from '../../../src/verify/change/lines.ts';
 import type { KeyedResult, VersionRun } from '../../../src/verify/change/runs.ts';
@@ -125,6 +125,31 @@ describe('checks', () => {
     ['a repair', run('failed'), run('passed'), 'added'],
   ])('judges %s', (_, old, current, kind) => {
     expect(listKinds(compareChecks({ old, new: current }, []))).toEqual([kind]);
+  });
+
+  it.each([
+    [3000, 9000, '1 worse'],
+    [9000, 3000, '1 better'],
+    [3000, 3100, 'no difference'],
+  ])('sums up an outage of %d ms that becomes %d ms as "%s"', (oldMs, newMs, text) => {
+    const runs = { old: run('passed', { outageMs: oldMs }), new: run('passed', { outageMs: newMs }) };
+    const change = buildChangeReport('HEAD', compareOutages(runs, []), []);
+    expect(change.summary).toContain(text);
+    expect(listSections(change, { isBrief: true })).toHaveLength(text === 'no difference' ? 0 : 1);
+  });
+
+  it('reports a warning that only one version has, unless the other has not completed the step', () => {
+    const warned = { lab, results: [{ ...run('warning').results[0], gap: 'it hangs' }] } as unknown as VersionRun;
+    expect(compareChecks({ old: run('passed'), new: warned }, [])).toMatchObject([{ trend: 'worse' }]);
+    expect(compareChecks({ old: warned, new: run('passed') }, [])).toMatchObject([{ trend: 'better' }]);
+    expect(compareChecks({ old: warned, new: run('blocked') }, [])).toEqual([]);
+  });
+
+  it('counts the failures of both versions, and does not list them', () => {
+    const change = buildChangeReport('HEAD', compareChecks({ old: run('failed'), new: run('failed') }, []), []);
+    expect(listSections(change, { isBrief: true })).toMatchObject([
+      { rows: [{ text: expect.stringMatching(/^1 check did not pass before either/) }] },
+    ]);
   });
 
   describe('that only the new version has', () => {

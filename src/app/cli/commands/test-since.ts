@@ -188,7 +188,7 @@ function printChange(change: ChangeReport, { json, verbose }: TestCommandOptions
   }
   const sections = formatSections(listSections(change, { isBrief: !verbose }));
   const lines = [...sections, '', escapeToSingleLine(`${label} since ${change.since}: ${change.summary}.`)];
-  const wrap = (line: string) => (verbose ? line : wrapLine(line, MAX_COLUMNS, line.search(/\S/) + 6));
+  const wrap = (line: string) => (verbose ? line : wrapLine(line, MAX_COLUMNS, line.search(/\S/) + 4));
   printResult(lines.map(wrap));
   return exitCode;
 }

@@ -1,0 +1,98 @@
+import { expect, it } from 'vitest';
+import { loadLab } from '../../../src/app/library/load-lab.ts';
+import { Failure } from '../../../src/core/errors/failure.ts';
+import { type CheckResult, countResults } from '../../../src/core/events.ts';
+import { describeNewConnections, describeOpenConnections } from '../../../src/report/terminal/impact.ts';
+import { formatTestResult, type TestResult } from '../../../src/report/terminal/result.ts';
+import type { Report } from '../../../src/verify/results/history.ts';
+import { getStepHandler } from '../../../src/verify/steps/plan.ts';
+
+const lab = loadLab('fnat-keepalived', {});
+const [CONTRACT = '', SERVER_FAULT = '', FAILOVER = ''] = lab.scenario.map((step) =>
+  getStepHandler(step).title(lab, step),
+);
+
+function createResult(step: string, fields: Partial<CheckResult> = {}): CheckResult {
+  const texts = { id: 'service.responds', subject: 'web', expected: '', actual: 'no response' };
+  return { ...texts, step, verdict: 'passed', evidence: [], ms: 0, ...fields };
+}
+
+function createOutage(metrics: Record<string, number>, fields: Partial<CheckResult> = {}): CheckResult {
+  return createResult(FAILOVER, { id: 'failover.outage', fault: { text: 'kill:lb1' }, metrics, ...fields });
+}
+
+const PASSING = [
+  createResult(CONTRACT),
+  createResult(SERVER_FAULT),
+  createOutage({ outageMs: 3600, lost: 9, lostShare: 1 }),
+];
+
+function format(results: readonly CheckResult[], fields: Partial<Report> = {}, rest: Partial<TestResult> = {}) {
+  const software = ['keepalived 1:2.3.3-1'];
+  const nodes = ['lb1', 'lb2'].map((name) => ({ name, kernelVersion: '6.12.3', software }));
+  const report = { ms: 16_000, nodes, diagnoses: [], results, counts: countResults(results), ...fields } as Report;
+  return formatTestResult({ lab, report, roles: [], lintWarnings: [], exitCode: 0, ...rest });
+}
+
+it('names the driver, the versions and an emulated mode', () =>
+  expect(format(PASSING).slice(0, 4)).toEqual([
+    'Kernel LVS 6.12 and keepalived 2.3.3 on lb1 and lb2.',
+    '',
+    '192.168.100.254:80 (web)  emulated Full-NAT to rs1 and rs2',
+    '  ✓ forwards traffic',
+  ]));
+
+it('counts the caveats that do not fit, and gives up stand-ins before untested parts', () => {
+  const createTexts = (count: number) => Array.from({ length: count }, (_, i) => 'x'.repeat(i + 1));
+  const lines = format(PASSING, { caveats: { untested: createTexts(12), replaced: createTexts(30) } });
+  const count = (label: string) => lines.filter((line) => line.startsWith(label)).length;
+  expect(lines).toHaveLength(33);
+  expect(count('Not tested: ')).toBe(12);
+  expect(lines.at(-2)).toBe(`--verbose also lists ${30 - count('Replaced: ')} more stand-ins.`);
+});
+
+it('does not show a step as passed if it was blocked or interrupted', () => {
+  const blocked = format([...PASSING.slice(0, 2), createResult(FAILOVER, { verdict: 'blocked' })], {}, { exitCode: 3 });
+  const interrupted = format(PASSING, { interrupted: true }, { exitCode: 130 });
+  for (const lines of [blocked, interrupted]) {
+    expect(lines.join('\n')).not.toContain('lb1 loses power');
+    expect(lines).toContain('1 of 3 steps was not tested.');
+  }
+});
+
+it('shows a failure without a diagnosis, also of a step that the scenario does not name', () => {
+  const results = [...PASSING, createResult('an unknown step', { verdict: 'failed', actual: 'a\u001b[2J\nb' })];
+  const lines = format(results, { virtualTime: { seed: 7, ms: 1 } }, { exitCode: 1 });
+  expect(lines).toContain('  ✗ an unknown step');
+  expect(lines.find((line) => line.startsWith('error: '))).toMatch(/^error: web: a[ -~]+b$/);
+  expect(lines.at(-1)).toContain('Add `--seed 7` to repeat this run.');
+});
+
+it('shortens the output of a program that has not started', () => {
+  const log = Array.from({ length: 50 }, (_, i) => `line ${i + 1}`);
+  const rejection = new Failure('failed', 'no-testable-service', ['lb1 did not start:', ...log].join('\n'));
+  const lines = format([], { error: rejection.message }, { exitCode: 1, rejection });
+  expect(lines).toEqual(expect.arrayContaining(['error: lb1 did not start', '  line 1', '  line 50']));
+  expect(lines.length).toBeLessThanOrEqual(25);
+});
+
+it.each([
+  [{ outageMs: 33_820, lost: 672, lostShare: 0.5, worstCaseMs: 50_000 }, 'warning', 'half, for 33.8 s'],
+  [{ lost: 9, lostShare: 1 }, 'warning', 'all, until repaired'],
+  [{ lost: 0 }, 'failed', 'some, until repaired'],
+  [{ outageMs: 0, lost: 0 }, 'passed', 'none'],
+  [{ outageMs: 0, lost: 0, missedTargets: 1 }, 'passed', 'not measured'],
+] as const)('describes the new connections of %j (%s) as "%s"', (metrics, verdict, text) =>
+  expect(describeNewConnections([createOutage(metrics, { verdict })])).toEqual([text]),
+);
+
+it.each([
+  [{ flows: 3, flowsBroken: 0 }, 'survive'],
+  [{ flows: 3, flowsBroken: 2 }, 'some break'],
+  [{ flows: 3, flowsBroken: 3, flowsTimedOut: 3, flowsHanging: 1 }, 'all hang'],
+  [{ flows: 2, flowsBroken: 0, connections: 200, broken: 96 }, 'half break'],
+  [{ flows: 2, flowsBroken: 1, connections: 200, broken: 0 }, 'some break'],
+  [{}, ''],
+])('describes the open connections of %j as "%s"', (metrics, text) =>
+  expect(describeOpenConnections([createOutage({ outageMs: 1, ...metrics })])).toBe(text),
+);
