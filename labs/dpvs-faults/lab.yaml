@@ -31,9 +31,6 @@ vrrp:
     priorities: { lb1: 100, lb2: 80 }
     addresses: [web]
 
-lint_ignore:
-  slow-health: the document’s own health check
-
 scenario:
   - fault: kill:lb1/dpvs
   - contract: web

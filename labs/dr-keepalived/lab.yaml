@@ -38,9 +38,6 @@ vrrp:
     priorities: { c2: 100, c5: 80 }
     addresses: [web, 10.0.0.100/24]
 
-lint_ignore:
-  slow-health: the document’s own health check
-
 scenario:
   - contract: web
   # 3.3.2 of the document: keepalived stopped on the master

@@ -31,9 +31,6 @@ vrrp:
     priorities: { lb1: 100, lb2: 80 }
     addresses: [web, stream]
 
-lint_ignore:
-  slow-health: the health check of fnat-keepalived, whose document has it
-
 scenario:
   - contract: web
   - contract: stream

@@ -36,9 +36,6 @@ vrrp:
     priorities: { lb1: 100, lb2: 80 }
     addresses: [vip201-80, vip201-443, vip202-80, vip202-443]
 
-lint_ignore:
-  slow-health: the document’s own health check
-
 scenario:
   - contract: vip201-80
   - contract: vip201-443

@@ -30,9 +30,6 @@ vrrp:
     priorities: { lb1: 100, lb2: 80 }
     addresses: [web]
 
-lint_ignore:
-  slow-health: the document’s own health check
-
 scenario:
   - contract: web
     covers: [ka-group, ka-laddr-group]

@@ -54,7 +54,6 @@ services:
     mode: nat
     scheduler: wrr
     reals: *reals
-    # lint_ignore dynamic-weight-reload: this lab never reloads keepalived
     health: { misc: { script: "sh /root/weight.sh {address}", dynamic: true }, timeout: 15s, interval: 1s }
   names:
     vip: 10.0.0.100

@@ -42,9 +42,6 @@ vrrp:
     priorities: { director1: 150, director2: 140 }
     addresses: [172.18.42.200]
 
-lint_ignore:
-  slow-health: the document’s own health check
-
 scenario:
   - contract: db
   # Compare with the documented output, using port numbers instead of names.

@@ -48,9 +48,6 @@ vrrp:
     priorities: { lb1: 100, lb2: 80 }
     addresses: [v6-80, v6-443, vip6-201-443, vip6-202-80]
 
-lint_ignore:
-  slow-health: the document’s own health check
-
 scenario:
   - contract: v4-80
   - contract: v4-443

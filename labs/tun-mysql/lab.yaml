@@ -48,9 +48,6 @@ vrrp:
     priorities: { director1: 100, director2: 90 }
     addresses: [db]
 
-lint_ignore:
-  slow-health: the document’s own health check
-
 scenario:
   - contract: db
   # Compare with the documented output, using port numbers instead of names.

@@ -22,8 +22,13 @@ import type { LabNode, UserProgram } from '../../core/model/node.ts';
 import { isSocket, isWildcard, listensOn } from '../../core/model/proxy.ts';
 import { findServerNode } from '../../core/model/proxy-servers.ts';
 import { getSchedulableServers } from '../../core/model/scheduling.ts';
-import type { BlackBoxService, Service, UnknownTimers, VirtualService } from '../../core/model/service.ts';
-import { isVirtualService } from '../../core/model/service.ts';
+import {
+  type BlackBoxService,
+  isVirtualService,
+  type Service,
+  type UnknownTimers,
+  type VirtualService,
+} from '../../core/model/service.ts';
 import type { FileFinding } from '../../core/model/user-files.ts';
 import { formatEndpoint, isLoopback, parseAddress } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';

@@ -4,8 +4,14 @@ import { listStrandedServers, predictFailovers, predictWithdrawals } from '../..
 import { getSilentServerBudget } from '../../cluster/faults/server-effects.ts';
 import { getCommandEffects } from '../../cluster/script-effects.ts';
 import { getAddressMoveBudget } from '../../core/model/cloud.ts';
-import type { Hazard, ProtectionGap, Waiver } from '../../core/model/hazard.ts';
-import { ACCEPTED_GAP, GAPS, isServerHazard } from '../../core/model/hazard.ts';
+import {
+  ACCEPTED_GAP,
+  GAPS,
+  type Hazard,
+  isServerHazard,
+  type ProtectionGap,
+  type Waiver,
+} from '../../core/model/hazard.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { findRoutingDomain, findSubnetLink, getNode, getNodeAddresses, listServices } from '../../core/model/lookup.ts';
 import { isFabric, measureDistances, predictDirectors } from '../../core/model/routing-graph.ts';

@@ -1,8 +1,13 @@
 // Judges how the proxies have responded to the host names and paths that their files name.
 
 import { isDeepStrictEqual } from 'node:util';
-import type { NamedResponse, ObservedListener } from '../../core/model/proxy.ts';
-import { findListenerHints, getRequestKey, isAnswered } from '../../core/model/proxy.ts';
+import {
+  findListenerHints,
+  getRequestKey,
+  isAnswered,
+  type NamedResponse,
+  type ObservedListener,
+} from '../../core/model/proxy.ts';
 import { formatServerEndpoint, listCounterparts } from '../../core/model/proxy-servers.ts';
 import type { FileFinding } from '../../core/model/user-files.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';

@@ -5,8 +5,7 @@ import type { Lab } from '../../core/model/lab.ts';
 import { getNode, isVipManaged, listServices } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { getSchedulableServers } from '../../core/model/scheduling.ts';
-import type { BlackBoxService } from '../../core/model/service.ts';
-import { getRealServers, type Service } from '../../core/model/service.ts';
+import { type BlackBoxService, getRealServers, type Service } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 
 /** Covers a health check or a Pacemaker monitor that runs once a minute, and the dead interval of OSPF. */

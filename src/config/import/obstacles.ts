@@ -1,16 +1,22 @@
 // What no lab can test, whatever its topology.
 
 import { modes } from '../../core/modes/index.ts';
-import type {
-  CheckerConfig,
-  ImportBlocker,
-  RealServerConfig,
-  VirtualServerConfig,
+import {
+  type CheckerConfig,
+  type ImportBlocker,
+  includesAddress,
+  isVipUnmanaged,
+  type RealServerConfig,
+  type VirtualServerConfig,
 } from '../../programs/keepalived/config-model.ts';
-import { includesAddress, isVipUnmanaged } from '../../programs/keepalived/config-model.ts';
 import { findTrafficBlocker, getCommonTunnel } from '../../programs/keepalived/read-service.ts';
-import type { Cluster, SharedVrrpInstance } from './cluster.ts';
-import { isLocalOnlyService, listServers, listTakeoverPrograms } from './cluster.ts';
+import {
+  type Cluster,
+  isLocalOnlyService,
+  listServers,
+  listTakeoverPrograms,
+  type SharedVrrpInstance,
+} from './cluster.ts';
 
 /** Explains why no lab can test a virtual server, whatever its topology. */
 export function findServiceObstacle(service: VirtualServerConfig, cluster: Cluster): ImportBlocker | undefined {

@@ -33,7 +33,6 @@ import { keepalivedConfRules } from './rules/keepalived-conf.ts';
 import { kernelRules } from './rules/kernel.ts';
 import { proxyRules } from './rules/proxies.ts';
 import { routeRules } from './rules/routes.ts';
-import { scriptRules } from './rules/scripts.ts';
 import { serviceRules } from './rules/services.ts';
 import { vrrpRules } from './rules/vrrp.ts';
 
@@ -45,7 +44,6 @@ const lintRules: Readonly<Record<LintRuleId, LintRule>> = {
   ...healthRules,
   ...routeRules,
   ...activeActiveRules,
-  ...scriptRules,
   ...kernelRules,
   ...proxyRules,
   ...dpvsRules,
@@ -229,8 +227,8 @@ To suppress a rule for the whole lab, list its ID with a reason:
 
 To suppress a single warning in any of these files, add a comment on the same line or the line above:
 
-    # lint_ignore slow-health: these servers never time out
-    health: { tcp: 3s, interval: 1s }
+    # lint_ignore twos-low-weights: the shares do not matter
+    scheduler: twos
 
 ${sections.join('\n')}`;
 }

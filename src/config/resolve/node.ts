@@ -14,8 +14,7 @@ import { PROGRAM_BUILDS, TABLE_MANAGERS } from '../../programs/index.ts';
 import type { RawLab, RawNode } from '../schema/lab.ts';
 import { withLinkAddresses } from './fabric.ts';
 import { resolveDevices, resolveInterfaces, resolveRoutes } from './links.ts';
-import type { Resolver } from './resolver.ts';
-import { requireAddress } from './resolver.ts';
+import { type Resolver, requireAddress } from './resolver.ts';
 import { listRoutingKeys, resolveRoutingFile } from './routing.ts';
 
 /** Resolves the custom builds, if any, and reports those that cannot be used. */

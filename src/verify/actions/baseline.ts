@@ -7,8 +7,13 @@ import { type BlackBoxService, isVirtualService, type Service } from '../../core
 import { userShellCommand } from '../../core/util/shell.ts';
 import { speaksHttp } from '../../nodes/apps/index.ts';
 import { countAvailableClients } from '../analysis/client-addresses.ts';
-import type { RequestBatch, RequestOptions } from '../analysis/requests.ts';
-import { getRequestTimeoutMs, getRespondingServers, limitRequestCount } from '../analysis/requests.ts';
+import {
+  getRequestTimeoutMs,
+  getRespondingServers,
+  limitRequestCount,
+  type RequestBatch,
+  type RequestOptions,
+} from '../analysis/requests.ts';
 import { computeBaseline, findBaseline, isBuiltInServer } from '../analysis/responses.ts';
 import { REQUEST_TIMEOUT_MS } from '../analysis/traffic.ts';
 import type { Testbed } from '../collect/testbed.ts';

@@ -2,8 +2,8 @@ import { needsDiscovery } from '../../cluster/faults/parse.ts';
 import { withOpaqueServices } from '../../config/derive/unknown-timers.ts';
 import { usageError } from '../../core/errors/failure.ts';
 import { ignoreObservationError } from '../../core/errors/observation-error.ts';
-import type { ListeningPort } from '../../core/model/derived-services.ts';
 import {
+  type ListeningPort,
   listDeclaredPorts,
   listUndeclaredVips,
   listVipDirectors,

@@ -7,15 +7,19 @@ import {
   parseRealServerKey,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { BlackBoxService, Service, VirtualService } from '../../core/model/service.ts';
-import { getRealServers, isVirtualService } from '../../core/model/service.ts';
+import {
+  type BlackBoxService,
+  getRealServers,
+  isVirtualService,
+  type Service,
+  type VirtualService,
+} from '../../core/model/service.ts';
 import { type Fault, listStepFaults } from '../../core/model/step.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { findTableEntry } from '../../programs/drivers/table-entry.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
 import type { Recording } from '../recording/recording.ts';
-import type { RequestResult } from './requests.ts';
-import { getExpectedStatus } from './requests.ts';
+import { getExpectedStatus, type RequestResult } from './requests.ts';
 import { findTableAt } from './tables.ts';
 
 /** What distinguishes one response from another. See images/node/src/common/response.h. */

@@ -14,8 +14,8 @@ import {
   isDirector,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { BlackBoxService } from '../../core/model/service.ts';
 import {
+  type BlackBoxService,
   getRealServers,
   isVirtualService,
   type RealServer,

@@ -14,9 +14,9 @@ import {
   leavesServerUnaffected,
   maxServerRemovalMs,
 } from '../../cluster/faults/server-effects.ts';
-import type { Budget } from '../../core/model/budget.ts';
 import {
   addBudgets,
+  type Budget,
   createBudget,
   findLongestBudget,
   getLongerBudget,
@@ -401,7 +401,8 @@ export function maxElectionMs(vrrp: VrrpInstance): number {
  * election (vrrp_startup_delay), and a late starter waits before preempting (preempt_delay).
  */
 export function maxStartupElectionMs(vrrp: VrrpInstance): number {
-  return 2 * maxElectionMs(vrrp) + vrrp.startupDelayMs + vrrp.preemptDelayMs;
+  const advertIntervalMs = Math.max(...vrrp.members.map((member) => member.advertIntervalMs ?? vrrp.advertIntervalMs));
+  return 2 * maxElectionMs({ ...vrrp, advertIntervalMs }) + vrrp.startupDelayMs + vrrp.preemptDelayMs;
 }
 
 /** Returns how long a tracker can take to move an instance: its own timers, then the preemption by a backup. */

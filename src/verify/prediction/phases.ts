@@ -1,14 +1,17 @@
 import { faultDefinitions, reloadsProxy } from '../../cluster/faults/definitions.ts';
-import type { VrrpFailover, Withdrawal } from '../../cluster/faults/failovers.ts';
-import { predictFailovers, predictWithdrawals } from '../../cluster/faults/failovers.ts';
+import {
+  predictFailovers,
+  predictWithdrawals,
+  type VrrpFailover,
+  type Withdrawal,
+} from '../../cluster/faults/failovers.ts';
 import { listDisabledServers } from '../../cluster/faults/server-effects.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { findSubnetLink, getNode, getPreferredMasters, getVrrpMemberNames } from '../../core/model/lookup.ts';
 import { isFabric } from '../../core/model/routing-graph.ts';
 import type { RoutingDomain } from '../../core/model/routing-protocols.ts';
 import type { RealServer } from '../../core/model/service.ts';
-import type { Expectation, Fault, FaultStep } from '../../core/model/step.ts';
-import { waives } from '../../core/model/step.ts';
+import { type Expectation, type Fault, type FaultStep, waives } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { formatList } from '../../core/text/format.ts';
 

@@ -16,16 +16,20 @@ import type { Lab } from '../../core/model/lab.ts';
 import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
 import { getAddressFamily, getNode, getNodeAddresses } from '../../core/model/lookup.ts';
 import type { Interface, LabNode } from '../../core/model/node.ts';
-import type {
-  Listener,
-  ObservedBackend,
-  ObservedServer,
-  ProxyObservation,
-  ProxyRejection,
-  ServerState,
-  UserProxy,
+import {
+  findListenerHints,
+  isAnswered,
+  isSocket,
+  type Listener,
+  listensOn,
+  listUnreachedBackends,
+  type ObservedBackend,
+  type ObservedServer,
+  type ProxyObservation,
+  type ProxyRejection,
+  type ServerState,
+  type UserProxy,
 } from '../../core/model/proxy.ts';
-import { findListenerHints, isAnswered, isSocket, listensOn, listUnreachedBackends } from '../../core/model/proxy.ts';
 import {
   findServerNode,
   formatServerEndpoint,

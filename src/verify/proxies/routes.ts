@@ -3,25 +3,23 @@
 import { isDeepStrictEqual } from 'node:util';
 import { AUTHORITY } from '../../cluster/stand-ins.ts';
 import { requireDefined } from '../../core/model/lookup.ts';
-import type {
-  Listener,
-  ListenerHint,
-  MissedRule,
-  NamedResponse,
-  ObservedBackend,
-  ProxyObservation,
-  Route,
-  RouteHint,
-  RouteRequest,
-} from '../../core/model/proxy.ts';
 import {
   findListenerHints,
   getRequestKey,
   isAnswered,
+  type Listener,
+  type ListenerHint,
   listensOn,
   MAX_GUESSES_PER_RULE,
   MAX_NAMED_REQUESTS,
   MAX_REQUIRED_SERVERS,
+  type MissedRule,
+  type NamedResponse,
+  type ObservedBackend,
+  type ProxyObservation,
+  type Route,
+  type RouteHint,
+  type RouteRequest,
 } from '../../core/model/proxy.ts';
 import { formatServerEndpoint, guessRoutes, listCounterparts } from '../../core/model/proxy-servers.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';

@@ -1,7 +1,6 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import type { Fault, Step } from '../../core/model/step.ts';
-import { listStepFaults } from '../../core/model/step.ts';
+import { type Fault, listStepFaults, type Step } from '../../core/model/step.ts';
 import { masterDownIntervalMs } from '../../core/model/vrrp.ts';
 import type { Packet } from '../../core/net/packet.ts';
 import type { PacketSelection, PacketStore } from '../../core/net/packet-store.ts';

@@ -2,8 +2,7 @@ import { type CheckResult, countResults, type Diagnosis, type Verdict } from '..
 import { listCaveats } from '../../core/model/user-files.ts';
 import { createXmlElement, serializeXml, type XmlElement } from '../../core/text/xml.ts';
 import { listGroups, sum } from '../../core/util/lists.ts';
-import type { Report } from './history.ts';
-import { describeRunError, findRunHistory, getCheckKey, groupVerdictsByCheck } from './history.ts';
+import { describeRunError, findRunHistory, getCheckKey, groupVerdictsByCheck, type Report } from './history.ts';
 
 /** Returns the lines that explain a result, as `label: text`. */
 export function listResultDetails({ expected, actual, reproduce }: CheckResult): readonly string[] {

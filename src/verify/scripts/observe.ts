@@ -31,12 +31,12 @@ import { getImageTag } from '../../nodes/images/images.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import type { ObserveOptions } from '../proxies/observe.ts';
 import { type KeepalivedRun, watchKeepalived, withIdleKeepalived } from './keepalived-runs.ts';
-import type { ScriptRun } from './trace.ts';
 import {
   listMissingPrograms,
   listNetworkLookups,
   listProcessLookups,
   listWantedStandIns,
+  type ScriptRun,
   selectOwnPaths,
   traceScript,
   ZERO_WEIGHT_CODE,

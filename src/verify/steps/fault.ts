@@ -5,8 +5,7 @@ import type { Lab } from '../../core/model/lab.ts';
 import { getNode, isDirector, isVipManaged, listServices, requireDefined } from '../../core/model/lookup.ts';
 import { listStickyServices } from '../../core/model/scheduling.ts';
 import { isVirtualService, type Service } from '../../core/model/service.ts';
-import type { Fault, FaultStep, StepOf } from '../../core/model/step.ts';
-import { isSelected, waives } from '../../core/model/step.ts';
+import { type Fault, type FaultStep, isSelected, type StepOf, waives } from '../../core/model/step.ts';
 import { formatFirstItems, formatList } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { formatBuild } from '../../nodes/images/custom-build.ts';
@@ -28,8 +27,7 @@ import { listSessionActions } from '../actions/routing.ts';
 import { createSettleAction, findUnrestored, readChange } from '../actions/settle.ts';
 import { formatFirstNames } from '../analysis/requests.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
-import type { Transition } from '../analysis/transitions.ts';
-import { matchesAny } from '../analysis/transitions.ts';
+import { matchesAny, type Transition } from '../analysis/transitions.ts';
 import { planExpectation } from '../checks/availability/expectations.ts';
 import { isLostWhileMoving } from '../checks/availability/impact.ts';
 import type { WindowRules } from '../checks/availability/invariants.ts';
@@ -43,8 +41,14 @@ import {
   hasOutageCheck,
 } from '../checks/availability/outage.ts';
 import { planHashedClientsCheck, planOtherClientsCheck } from '../checks/availability/reachability.ts';
-import type { Check, Evaluation, Prerequisite, Stage } from '../checks/check.ts';
-import { withPrerequisites, withProbesPaused } from '../checks/check.ts';
+import {
+  type Check,
+  type Evaluation,
+  type Prerequisite,
+  type Stage,
+  withPrerequisites,
+  withProbesPaused,
+} from '../checks/check.ts';
 import { planReloadChecks, planUpgrade } from '../checks/configuration/configuration.ts';
 import { planRoutingReload } from '../checks/configuration/routing-reload.ts';
 import { buildTableChecks } from '../checks/configuration/table.ts';
@@ -61,20 +65,23 @@ import { planRecoveredHashTableCheck } from '../checks/scheduling/hash-tables.ts
 import { planAffinityCheck } from '../checks/scheduling/persistence.ts';
 import { planProxyAffinityCheck } from '../checks/scheduling/proxy-affinity.ts';
 import { findDrainGap, withProtectionGap } from '../checks/unprotected.ts';
-import type { SeriesAllowance } from '../prediction/allowances.ts';
-import { getStatedFlow, mayBlockLipPorts, planAllowances, selectsSeries } from '../prediction/allowances.ts';
+import {
+  getStatedFlow,
+  mayBlockLipPorts,
+  planAllowances,
+  type SeriesAllowance,
+  selectsSeries,
+} from '../prediction/allowances.ts';
 import { getRouteRecoveryBudget, SCHEDULING_MARGIN_MS, tableTimeoutMs } from '../prediction/budget.ts';
 import { listCountedServices } from '../prediction/moved-connections.ts';
-import type { Phase } from '../prediction/phases.ts';
-import { listPhases } from '../prediction/phases.ts';
+import { listPhases, type Phase } from '../prediction/phases.ts';
 import {
   isSameSeries,
   listProbedOnlyServices,
   listProbeSeries,
   listSampledServices,
 } from '../prediction/probe-series.ts';
-import type { State } from '../prediction/state.ts';
-import { createHealthyState, predictState } from '../prediction/state.ts';
+import { createHealthyState, predictState, type State } from '../prediction/state.ts';
 import {
   listLastingTransitions,
   listPermittedTransitions,
@@ -83,8 +90,7 @@ import {
 } from '../prediction/transitions.ts';
 import { PROBE_INTERVAL_MS } from '../recording/entries.ts';
 import type { Recording } from '../recording/recording.ts';
-import type { PhasePlan } from './phase.ts';
-import { planPhase } from './phase.ts';
+import { type PhasePlan, planPhase } from './phase.ts';
 import { planSteadyState } from './steady-state.ts';
 import type { StepHandler } from './step-handler.ts';
 import { isAsDeclared, listUntested, planWindowEnd, releaseAction } from './watch.ts';

@@ -3,17 +3,14 @@
 import type { Lab } from '../../core/model/lab.ts';
 import type { Action } from '../actions/action.ts';
 import { createHoldAction, restoreProbes } from '../actions/held-connections.ts';
-import type { OutageEnd } from '../actions/outage.ts';
-import { createPinningAction } from '../actions/outage.ts';
+import { createPinningAction, type OutageEnd } from '../actions/outage.ts';
 import { createSettleAction } from '../actions/settle.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
 import { hasOutageCheck } from '../checks/availability/outage.ts';
-import type { Prerequisite, Stage } from '../checks/check.ts';
-import { withPrerequisites } from '../checks/check.ts';
+import { type Prerequisite, type Stage, withPrerequisites } from '../checks/check.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import type { SeriesAllowance } from '../prediction/allowances.ts';
-import type { Phase } from '../prediction/phases.ts';
-import { getAddedLatencyMs } from '../prediction/phases.ts';
+import { getAddedLatencyMs, type Phase } from '../prediction/phases.ts';
 import { listProbeSeries } from '../prediction/probe-series.ts';
 
 export interface PhasePlan {

@@ -3,8 +3,7 @@ import { findSplitBrainInstances } from '../../cluster/faults/failovers.ts';
 import { listExpectedClients } from '../../core/model/client-addresses.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { findRoutingDomain, getPrimaryClient, getServiceVrrpInstances, listServices } from '../../core/model/lookup.ts';
-import type { Service } from '../../core/model/service.ts';
-import { type BlackBoxService, getRealServers, isVirtualService } from '../../core/model/service.ts';
+import { type BlackBoxService, getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
 import type { Fault } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import type { Action } from '../actions/action.ts';
@@ -21,8 +20,14 @@ import {
   planProxiedServersCheck,
 } from '../checks/availability/reachability.ts';
 import { planServerUseCheck } from '../checks/availability/server-use.ts';
-import type { Check, GetTraffic, Prerequisite, Stage } from '../checks/check.ts';
-import { withPrerequisites, withProbesPaused } from '../checks/check.ts';
+import {
+  type Check,
+  type GetTraffic,
+  type Prerequisite,
+  type Stage,
+  withPrerequisites,
+  withProbesPaused,
+} from '../checks/check.ts';
 import { buildModeChecks } from '../checks/forwarding/mode.ts';
 import { planLargeTransferCheck } from '../checks/forwarding/mtu.ts';
 import { buildCloseChecks } from '../checks/forwarding/network-errors.ts';

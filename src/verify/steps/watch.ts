@@ -14,10 +14,8 @@ import {
   hasRedundancy,
   listServices,
 } from '../../core/model/lookup.ts';
-import type { Service } from '../../core/model/service.ts';
-import { getRealServers, isVirtualService } from '../../core/model/service.ts';
-import type { Step } from '../../core/model/step.ts';
-import { getExpectations, listStepFaults, waives } from '../../core/model/step.ts';
+import { getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
+import { getExpectations, listStepFaults, type Step, waives } from '../../core/model/step.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import type { Action } from '../actions/action.ts';
@@ -27,14 +25,10 @@ import { createHandOverAction, mayNeedHandOver } from '../actions/prepare-fault.
 import { waitForLab } from '../actions/readiness.ts';
 import { closeWindow, waitForTimerCycle } from '../actions/settle.ts';
 import { formatFirstNames, getRequestTimeoutMs } from '../analysis/requests.ts';
-import type { ProbeSeries } from '../analysis/samples.ts';
-import { readSeries } from '../analysis/samples.ts';
-import type { TransitionPattern } from '../analysis/transitions.ts';
-import { matchesAny } from '../analysis/transitions.ts';
-import type { WindowRules } from '../checks/availability/invariants.ts';
-import { buildInvariantChecks } from '../checks/availability/invariants.ts';
-import type { Stage } from '../checks/check.ts';
-import { withProbesPaused } from '../checks/check.ts';
+import { type ProbeSeries, readSeries } from '../analysis/samples.ts';
+import { matchesAny, type TransitionPattern } from '../analysis/transitions.ts';
+import { buildInvariantChecks, type WindowRules } from '../checks/availability/invariants.ts';
+import { type Stage, withProbesPaused } from '../checks/check.ts';
 import { getHealthPrerequisites, planHealthResults } from '../checks/health.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { maxFailureDetectionMs } from '../prediction/budget.ts';

@@ -114,10 +114,6 @@ const scriptBlock = (command: string, name = 'S') => `vrrp_script ${name} {\nscr
 /** Lints a custom keepalived.conf that has `before` above its instance. */
 const lintTracking = (before: string, instance = 'track_script {\nS\n}', node = '', files = {}) =>
   lintYaml(vrrpPairLab({ lb2: KEEPALIVED + node }), { ...files, 'k.conf': before + customConf(instance)['k.conf'] });
-const lintSleepingScript = (timers: string) =>
-  lintTracking(`vrrp_script S {\nscript /c.sh\n${timers}\n}\n`, undefined, ', files: { /c.sh: ./c.sh }', {
-    'c.sh': '#!/bin/sh\nrestart-app\nsleep 2\ncheck-app\n',
-  });
 const lintOwner = (priority: number, vrrp: string) =>
   lintYaml(vrrpPairLab({ priorities: `{ lb1: ${priority}, lb2: 80 }`, vrrp }));
 const STARTUP_DELAY = 'global_defs {\nvrrp_startup_delay 5\n}\n';
@@ -142,14 +138,7 @@ const lintHashPolicy = (policy: number, router = '') =>
   lintYaml(
     ecmpLab('dr').replace('switch,', `switch, ${router} sysctls: { net.ipv4.fib_multipath_hash_policy: ${policy} },`),
   );
-const LIBRARY_PATH = ', environment: { LD_LIBRARY_PATH: /opt/lib }';
 
-/** A service with a sorry server, and with a command for a lost quorum. */
-const sorryServerLab = (down: string) =>
-  poolLab(
-    'rr',
-    `{ rs1: 1, rs2: 1 }, sorry: rs2, health: { tcp: 1s, interval: 1s }, quorum: { weight: 1, down: ${down} }`,
-  );
 /** A persistent service whose dead real servers stay in the table. */
 const persistentInhibitLab = (director: string) =>
   poolLab('rr', '{ rs1: 1, rs2: 1 }, persistence: 60s, health: { tcp: 1s, interval: 1s, inhibit: true }').replace(
@@ -181,14 +170,11 @@ const dpvsLab = (director: string, service = '') =>
   poolLab('rr', `{ rs1: 1 }${service}`)
     .replace('10.0.0.1 }', `10.0.0.1, lips: [10.0.0.200], driver: dpvs${director} }`)
     .replace('mode: dr', 'mode: fnat');
-const lintDpvsConf = (key: string, flowRules: string) =>
-  lintYaml(dpvsLab(`, ${key}`), { 'd.conf': `sa_pool {\n  <init> flow_enable ${flowRules}\n}\n` });
 const lintTwoArmDpvsConf = (devices: string) =>
   lintYaml(dpvsLab(', wan: none, dpvs_conf: d.conf').replace('segments: { ', '$&wan: none, '), {
     'd.conf': `netif_defs {\n${devices}\n}\n`,
   });
 
-const DRAIN = 'scenario:\n  - fault: drain:rs1\n';
 const conhashLab = (weights: string) =>
   fallbackLab('conhash', weights).replace(', fallback: true', '').replace('10.0.0.1 }', '10.0.0.1, driver: dpvs }');
 const limitLab = (limit: number) => `lab: x
@@ -200,19 +186,6 @@ nodes:
   rs: { kind: realserver, lan: 10.0.0.3 }
 services:
   web: { vip: 10.0.0.100, port: 80, mode: fnat, reals: { rs: { weight: 1, limit: ${limit} } } }
-`;
-/** A Full-NAT service with an IPv6 VIP, whose client is behind a link with this MTU. */
-const nat64Lab = (mtu: number, lan = '10.0.0.0/24') => `lab: x
-driver: dpvs
-segments: { far: "fd01::/64", mid: { subnet: "fd02::/64", mtu: ${mtu} }, wan: "fd03::/64", lan: ${lan} }
-nodes:
-  c: { kind: client, far: "fd01::9", routes: { "::/0": "fd01::1" } }
-  r1: { kind: switch, far: "fd01::1", mid: "fd02::1", routes: { "::/0": "fd02::2" } }
-  r2: { kind: switch, mid: "fd02::2", wan: "fd03::2", routes: { "fd01::/64": "fd02::1" } }
-  lb: { kind: director, wan: "fd03::1", lan: 10.0.0.1, lips: [10.0.0.200], routes: { "::/0": "fd03::2" } }
-  rs: { kind: realserver, lan: 10.0.0.3 }
-services:
-  web: { vip: "fd03::100", port: 80, mode: fnat, reals: { rs: 1 } }
 `;
 /** Directors behind an ECMP router, whose client is behind a link with this MTU. */
 const narrowEcmpLab = (mtu: number, { director = '', router = '' } = {}) =>
@@ -296,24 +269,6 @@ const lintReversedRules = (weights: readonly number[]) => {
 const lintSetups = (lb1: string, lb2 = '') =>
   lintYaml(ecmpLab('dr').replaceAll(/(lb\d): \{ kind/g, '$1: { setup: ./$1, kind'), { lb1, lb2 });
 const SHORT_BACKUP = 'ipvsadm --start-daemon backup --sync-maxlen 500';
-/** Lints a director and a router with a further link, on which they name each other by interface. */
-const lintUnnumbered = (lines: string, setup = '', session = 'interface') =>
-  lintYaml(
-    ecmpLab('dr')
-      .replace('172.16.0.0/24', '$&, up: none')
-      .replace('gw: { ', '$&up: none, frr: ./g.conf, ')
-      .replace('lb2: { ', '$&up: none, frr: ./f.conf, setup: ./s.sh, '),
-    {
-      's.sh': setup,
-      'g.conf': `router bgp 64512\n${['10.1.0.2', '10.2.0.2', 'eth3 interface'].map((name) => `neighbor ${name} remote-as 64512\n`).join('')}`,
-      'f.conf': `router bgp 64512\nneighbor eth2 ${session} remote-as 64512\nneighbor 10.2.0.1 remote-as 64512\nnetwork 192.0.2.1/32\n${lines}`,
-    },
-  );
-const lintSyncSource = (address: string, device: string) =>
-  lintUnnumbered(
-    `interface lo\nip address ${address}/32\nip address 192.0.2.1/32`,
-    `ipvsadm --start-daemon master --mcast-interface ${device}`,
-  );
 const lintBandwidth = (mbps: number) =>
   lintFrr('192.0.2.1 dev lo', 'network 192.0.2.1/32', `route-map M permit 1\nset extcommunity bandwidth ${mbps}\n`);
 
@@ -321,12 +276,7 @@ const lintListen = (lines: string, before = '') =>
   lintYaml(derivedLab('haproxy: ./h.cfg'), {
     'h.cfg': `${before}\nlisten web\n${lines}\nbind :80\nserver a 10.0.0.3:80 check\nserver b 10.0.0.4:80\n`,
   });
-const HARD_STOP = 'global\nhard-stop-after 30s';
 const TCP_RULES = 'defaults\noption tcp-check\ntcp-check expect string ok';
-const lintNotify = (keyword: string, script: string, tracker = 'killall -0 haproxy') =>
-  lintTracking(scriptBlock(tracker), `${keyword} /n.sh\ntrack_script {\nS\n}`, ', files: { /n.sh: ./n.sh }', {
-    'n.sh': `#!/bin/sh\n${script}\n`,
-  });
 const lintDirector = (mode: string, sysctl: string, script = ':') =>
   lintYaml(
     poolLab('rr', '{ rs1: 1 }')
@@ -393,18 +343,6 @@ const CASES: Readonly<
       () => lintCustomConf('priority 110\n  track_interface {\n    eth0 weight -11\n  }'),
       // The backup has gained as much as the master loses.
       () => lintYaml(vrrpPairLab({ vrrp: trackScript(21) })),
-    ],
-  },
-  'slow-health': {
-    invalid: [
-      [() => lintYaml(vrrpPairLab({ service: ', health: { tcp: 5s, interval: 1s }' })), 'lab.yaml:9 health'],
-      [() => lintTcpCheck(' 80', 'connect_timeout 3'), 'k.conf:10 TCP_CHECK {'],
-    ],
-    valid: [
-      () => lintYaml(vrrpPairLab({ service: ', health: { tcp: 500ms, interval: 1s, retry: 0 }' })),
-      () => lintYaml(vrrpPairLab({ service: ', health: { tcp: 1s, interval: 2s }' })),
-      () =>
-        lintYaml(vrrpPairLab({ service: ', health: { tcp: 1s, interval: 2s }', vrrp: ', version: 3, advert: 100ms' })),
     ],
   },
   'adverts-rejected': {
@@ -487,13 +425,6 @@ const CASES: Readonly<
     // The keyword may belong to an unknown keepalived version.
     valid: [() => lintTcpCheck(' 80', 'brand_new 1')],
   },
-  'sorry-unreachable': {
-    invalid: [[() => lintYaml(sorryServerLab('ip addr del 10.0.0.100/32 dev lo')), 'lab.yaml:9 sorry']],
-    valid: [
-      () => lintYaml(sorryServerLab('logger quorum lost')),
-      () => lintYaml(sorryServerLab('ip addr del 110.0.0.100/32 dev lo')),
-    ],
-  },
   'inhibit-persistent': {
     invalid: [[() => lintYaml(persistentInhibitLab('')), 'lab.yaml:9 inhibit']],
     valid: [
@@ -551,34 +482,12 @@ const CASES: Readonly<
     invalid: [[() => lintYaml(ftpLab('nat')), 'lab.yaml:9 port']],
     valid: [() => lintYaml(ftpLab('dr')), () => lintYaml(ftpLab('nat').replace('port: 21', 'port: 22'))],
   },
-  'synproxy-direct-reply': {
-    invalid: [[() => lintYaml(`driver: dpvs\n${poolLab('rr', '{ rs1: 1 }, synproxy: true')}`), 'lab.yaml:10 synproxy']],
-    valid: [() => lintYaml(dpvsLab('', ', synproxy: true'))],
-  },
-  'proxy-server-first': {
-    invalid: [[() => lintYaml(dpvsLab('', ', proxy_protocol: v2, app: smtp')), 'lab.yaml:9 proxy_protocol']],
-    valid: [() => lintYaml(dpvsLab('', ', proxy_protocol: v2')), () => lintYaml(dpvsLab('', ', app: smtp'))],
-  },
-  'uoa-unread': {
-    invalid: [[() => lintYaml(dpvsLab(', uoa: opp', ', protocol: udp')), 'lab.yaml:9 protocol']],
-    valid: [
-      () => lintYaml(dpvsLab(', uoa: opp', ', protocol: udp, app: toa')),
-      () => lintYaml(dpvsLab('', ', protocol: udp')),
-    ],
-  },
   'dpvs-forwarding': {
     invalid: ['net.ipv4.ip_forward', 'net.ipv4.conf.all.forwarding'].map((key) => [
       () => lintYaml(dpvsLab(`, sysctls: { ${key}: 1 }`)),
       `lab.yaml:5 ${key}`,
     ]),
     valid: [() => lintYaml(dpvsLab(', ports: virtio, sysctls: { net.ipv4.ip_forward: 1 }'))],
-  },
-  'dpvs-flow-rules': {
-    invalid: [[() => lintDpvsConf('files: { /etc/dpvs.conf: d.conf }', 'on'), 'lab.yaml:5 /etc/dpvs.conf']],
-    valid: [
-      () => lintDpvsConf('files: { /etc/dpvs.conf: d.conf }', 'off'),
-      () => lintDpvsConf('dpvs_conf: d.conf', 'on'),
-    ],
   },
   'dpvs-missing-port': {
     invalid: [[() => lintTwoArmDpvsConf('<init> device dpdk0 {\n}'), 'lab.yaml:5 dpvs_conf']],
@@ -616,20 +525,6 @@ const CASES: Readonly<
         ),
     ],
   },
-  'script-library-path': {
-    invalid: [
-      [() => lintYaml(vrrpPairLab({ lb2: LIBRARY_PATH, vrrp: trackScript(-30) })), 'lab.yaml:6 LD_LIBRARY_PATH'],
-      [() => lintTracking(scriptBlock('/opt/check'), undefined, LIBRARY_PATH), 'lab.yaml:6 LD_LIBRARY_PATH'],
-    ],
-    valid: [
-      () => lintYaml(vrrpPairLab({ lb2: LIBRARY_PATH })),
-      () => lintYaml(vrrpPairLab({ lb2: ', environment: { PATH: /opt/bin }', vrrp: trackScript(-30) })),
-    ],
-  },
-  'script-timeout': {
-    invalid: [[() => lintSleepingScript('interval 2'), 'k.conf:2 script /c.sh']],
-    valid: [() => lintSleepingScript('interval 3'), () => lintSleepingScript('interval 2\ntimeout 5')],
-  },
   'owner-startup-delay': {
     invalid: [
       [() => lintOwner(255, ', startup: 5s, track: [{ script: "true" }]'), 'lab.yaml:11 lb1'],
@@ -643,19 +538,6 @@ const CASES: Readonly<
       () => lintOwner(255, ', startup: 5s'),
       () => lintOwner(255, ', track: [{ script: "true" }]'),
       () => lintTracking(STARTUP_DELAY, 'priority 255'),
-    ],
-  },
-  'dynamic-weight-reload': {
-    invalid: [
-      [
-        () => lintYaml(vrrpPairLab({ service: ', health: { misc: { script: "true", dynamic: true }, interval: 1s }' })),
-        'lab.yaml:9 misc',
-      ],
-      [() => lintService('', 'MISC_CHECK {\nmisc_path /c.sh\nmisc_dynamic\n}'), 'k.conf:11 MISC_CHECK {'],
-    ],
-    valid: [
-      () => lintYaml(vrrpPairLab({ service: ', health: { misc: "true", interval: 1s }' })),
-      () => lintService('', 'MISC_CHECK {\nmisc_path /c.sh\n}'),
     ],
   },
   'ignored-setting': {
@@ -745,10 +627,6 @@ const CASES: Readonly<
       () => lintSetups(SHORT_BACKUP, 'ipvsadm --start-daemon backup'),
     ],
   },
-  'unnumbered-source': {
-    invalid: [[() => lintSyncSource('192.0.2.9', 'eth2'), 'f.conf:7 ip address 192.0.2.1/32']],
-    valid: [() => lintSyncSource('10.9.9.9', 'eth2'), () => lintSyncSource('192.0.2.9', 'eth1')],
-  },
   'drain-ineffective': {
     invalid: [
       [() => lintBgp('neighbor 10.2.0.1 graceful-shutdown'), 'f.conf:3 neighbor 10.2.0.1 graceful-shutdown'],
@@ -793,34 +671,12 @@ const CASES: Readonly<
     invalid: [[() => lintHashPolicy(1), 'lab.yaml:5 net.ipv4.fib_multipath_hash_policy']],
     valid: [() => lintHashPolicy(3), () => lintHashPolicy(1, 'kernel: uml,')],
   },
-  'dpvs-persistent-drain': {
-    invalid: [
-      [() => lintYaml(dpvsLab('', ', persistence: 60s') + DRAIN), 'lab.yaml:9 persistence'],
-      [() => lintYaml(dpvsLab('', `, persistence: 60s, ${INHIBIT}`)), 'lab.yaml:9 persistence'],
-    ],
-    valid: [
-      () => lintYaml(dpvsLab('', `, persistence: 60s, ${HEALTH}`)),
-      () => lintYaml(dpvsLab('', `, ${INHIBIT}`) + DRAIN),
-      () => lintYaml(persistentInhibitLab('') + DRAIN),
-    ],
-  },
   'conhash-weights': {
     invalid: [[() => lintYaml(conhashLab('{ rs1: 100, rs2: 100, rs3: 30 }')), 'lab.yaml:10 rs3']],
     valid: [
       () => lintYaml(conhashLab('{ rs1: 100, rs2: 100, rs3: 100 }')),
       () => lintYaml(conhashLab('{ rs1: 200, rs2: 100, rs3: 100 }')),
       () => lintYaml(conhashLab('{ rs1: 100, rs2: 30, rs3: 0 }')),
-    ],
-  },
-  'nat64-path-mtu': {
-    invalid: [
-      [() => lintYaml(nat64Lab(1400)), 'lab.yaml:11 web'],
-      [() => lintYaml(nat64Lab(1400, '{ subnet: 10.0.0.0/24, mtu: 1381 }')), 'lab.yaml:11 web'],
-    ],
-    valid: [
-      () => lintYaml(nat64Lab(1500)),
-      () => lintYaml(nat64Lab(1400, '{ subnet: 10.0.0.0/24, mtu: 1380 }')),
-      () => lintYaml(nat64Lab(1400, '"fd04::/64"').replace(/10\.0\.0\.(\d+)/g, '"fd04::$1"')),
     ],
   },
   'dpvs-low-limit': {
@@ -856,27 +712,6 @@ const CASES: Readonly<
       () => lintUpstream('random two', 3, 3),
       () => lintUpstream('random two', 3, 1, 1),
       () => lintUpstream('random', 3, 1),
-    ],
-  },
-  'notify-stops-tracked': {
-    invalid: [
-      [() => lintNotify('notify_backup', 'systemctl stop haproxy.service'), 'k.conf:7 notify_backup /n.sh'],
-      [() => lintNotify('notify_backup', 'nginx -s stop', 'curl localhost'), 'k.conf:7 notify_backup /n.sh'],
-      [
-        () =>
-          lintNotify(
-            'notify',
-            'case $3 in\nMASTER) service haproxy start;;\n"BACKUP"|FAULT) service haproxy stop;;\nesac',
-          ),
-        'k.conf:7 notify /n.sh',
-      ],
-    ],
-    valid: [
-      () => lintNotify('notify_stop', 'systemctl stop haproxy'),
-      () => lintNotify('notify_backup', 'systemctl stop cron\n# systemctl stop haproxy'),
-      () => lintNotify('notify_backup', 'killall -HUP haproxy'),
-      () => lintNotify('notify_backup', 'systemctl stop haproxy\nsystemctl start haproxy'),
-      () => lintNotify('notify', 'case $3 in\nBACKUP) :;;\nSTOP) pkill haproxy;;\nesac'),
     ],
   },
   'udp-unbalanced': {
@@ -916,13 +751,6 @@ const CASES: Readonly<
     invalid: [[() => lintDirector('nat', 'secure_tcp: 3'), 'lab.yaml:5 net.ipv4.vs.secure_tcp']],
     valid: [() => lintDirector('nat', 'secure_tcp: 1'), () => lintDirector('dr', 'secure_tcp: 3')],
   },
-  'haproxy-hard-stop': {
-    invalid: ['timeout server 1h', 'mode http\ntimeout tunnel 1h'].map((lines) => [
-      () => lintListen(lines, HARD_STOP),
-      'h.cfg:2 hard-stop-after 30s',
-    ]),
-    valid: ['timeout server 30s', 'mode http\ntimeout server 1h'].map((lines) => () => lintListen(lines, HARD_STOP)),
-  },
   'haproxy-stick-on-dst': {
     invalid: [[() => lintListen('stick on dst'), 'h.cfg:3 stick on dst']],
     valid: [() => lintListen('stick on src')],
@@ -933,17 +761,6 @@ const CASES: Readonly<
       () => lintListen('hash-type consistent\nbalance source\ndefault-server hash-key addr-port'),
       () => lintListen('hash-type consistent'),
     ],
-  },
-  'haproxy-removed-syntax': {
-    invalid: [
-      [() => lintListen('', 'frontend a\nbackend a'), 'h.cfg:2 backend a'],
-      [() => lintListen('', 'program api'), 'h.cfg:1 program api'],
-      [
-        () => lintListen('option httpchk GET / HTTP/1.1\\r\\nHost:a'),
-        'h.cfg:3 option httpchk GET / HTTP/1.1\\r\\nHost:a',
-      ],
-    ],
-    valid: [() => lintListen('option httpchk GET / HTTP/1.1', 'frontend a\nbackend b')],
   },
   'haproxy-dropped-check': {
     invalid: [[() => lintListen('option tcp-check', TCP_RULES), 'h.cfg:5 option tcp-check']],
@@ -993,26 +810,26 @@ describe('linter', () => {
     const suppression = 'lint_ignore: { equal-priorities: whoever is master stays it }\n';
     const yaml = vrrpPairLab({
       priorities: '{ lb1: 90, lb2: 90 }',
-      service: ', health: { tcp: 5s, interval: 1s }',
+      service: ', mark: 2147483648',
       more: suppression,
     });
-    expect(lintYaml(yaml)).toEqual(['slow-health lab.yaml:9 health']);
+    expect(lintYaml(yaml)).toEqual(['high-fwmark lab.yaml:9 mark']);
   });
 
   it('suppresses one warning with a comment that gives a reason on or above its line', () => {
     const yaml = (above = '') =>
-      vrrpPairLab({ priorities: '{ lb1: 90, lb2: 90 }', service: `, health: { tcp: 5s, interval: 1s }` }).replace(
+      vrrpPairLab({ priorities: '{ lb1: 90, lb2: 90 }', service: ', mark: 2147483648' }).replace(
         '  web:',
         `${above}  web:`,
       );
-    const slow = 'slow-health lab.yaml:9 health';
+    const mark = 'high-fwmark lab.yaml:9 mark';
     const equal = 'equal-priorities lab.yaml:11 90';
-    expect(lintYaml(yaml().replace(' }\nvrrp', ' } # lint_ignore slow-health: never silent\nvrrp'))).toEqual([equal]);
-    expect(lintYaml(yaml('  # lint_ignore slow-health: never\n  # silent\n'))).toEqual([
+    expect(lintYaml(yaml().replace(' }\nvrrp', ' } # lint_ignore high-fwmark: never restored\nvrrp'))).toEqual([equal]);
+    expect(lintYaml(yaml('  # lint_ignore high-fwmark: never\n  # restored\n'))).toEqual([
       'equal-priorities lab.yaml:13 90',
     ]);
-    expect(lintYaml(yaml('  # lint_ignore slow-health:\n'))).toHaveLength(2);
-    expect(lintYaml(yaml().replace(' }\nvrrp', ' } # lint_ignore hash-order: no\nvrrp'))).toEqual([equal, slow]);
+    expect(lintYaml(yaml('  # lint_ignore high-fwmark:\n'))).toHaveLength(2);
+    expect(lintYaml(yaml().replace(' }\nvrrp', ' } # lint_ignore hash-order: no\nvrrp'))).toEqual([equal, mark]);
     const suppressedLine = 'priority 100 # lint_ignore equal-priorities: whoever is master stays it';
     expect(lintCustomConf(suppressedLine)).toEqual([]);
   });

@@ -18,7 +18,7 @@ describe('the manual', () => {
       'failover.outage': '/checks.html#failoveroutage',
       up: '/commands.html#lab-up',
       'dr-one-arm': '/lab-dr-one-arm.html',
-      'slow-health': '/lint.html#slow-health',
+      'track-weight': '/lint.html#track-weight',
     });
   });
 

@@ -6,7 +6,6 @@ import type { IcmpPacket, Packet, SctpPacket, TcpPacket } from '../../../src/cor
 import {
   buildErrorPacketsCheck,
   isRoutingError,
-  isUnreachableError,
   planRetransmissionCheck,
 } from '../../../src/verify/checks/forwarding/network-errors.ts';
 import type { Testbed } from '../../../src/verify/collect/testbed.ts';
@@ -116,14 +115,12 @@ describe('traffic.errors', () => {
 });
 
 it.each([
-  ['no route', icmp(4, 3), true, true],
-  ['a closed port', icmp(4, 3, { code: 3 }), false, true],
-  ['an oversized packet', icmp(4, 3, { code: 4, mtu: 1400 }), false, false],
-  ['an IPv6 hop limit', icmp(6, 3), false, false],
-  ['ARP', arpPacket(1), false, false],
-])('classifies the error for %s', (_, packet, routing, unreachable) =>
-  expect([isRoutingError(packet), isUnreachableError(packet)]).toEqual([routing, unreachable]),
-);
+  ['no route', icmp(4, 3), true],
+  ['a closed port', icmp(4, 3, { code: 3 }), false],
+  ['an oversized packet', icmp(4, 3, { code: 4, mtu: 1400 }), false],
+  ['an IPv6 hop limit', icmp(6, 3), false],
+  ['ARP', arpPacket(1), false],
+])('classifies the error for %s', (_, packet, routing) => expect(isRoutingError(packet)).toBe(routing));
 
 describe('traffic.retransmissions', () => {
   const syn = (timeMs: number) => sent(timeMs, { syn: true });

@@ -1,16 +1,8 @@
 // Rules about directors that are active at the same time: how they share connections, and how routers choose among them.
 
-import { readRoutingHints } from '../../../cluster/provision/routing.ts';
 import type { Lab } from '../../../core/model/lab.ts';
-import {
-  findSubnetLink,
-  getAddressFamily,
-  getDirectors,
-  getSegmentMtu,
-  splitServiceByMode,
-} from '../../../core/model/lookup.ts';
+import { getDirectors, getSegmentMtu } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
-import { getForwardingPath } from '../../../core/modes/index.ts';
 import { stripShellComments } from '../../../core/util/shell.ts';
 import { readFileText } from '../../../nodes/base/node-config.ts';
 import { getNodeVersion } from '../../../programs/builds.ts';
@@ -47,28 +39,6 @@ export const activeActiveRules = {
         const message = `${node} drops sync messages above ${receivedBytes} bytes, and ${sender?.node} sends up to ${sender?.sentBytes}`;
         if (sender) yield { at, message };
       }
-    },
-  },
-  'unnumbered-source': {
-    title: 'a VIP as the source address on an unnumbered link',
-    reason:
-      'On a link without an IPv4 address, Linux 7.2 sends sync messages and tunnel packets from the first address on `lo`. If that is the VIP, the receiver has it too and drops them. FRR 10.3 assigns the lowest address first, whatever their order in frr.conf.',
-    fix: 'Put an address that only this director has on `lo`, before the VIP. In frr.conf, it must be lower than the VIP.',
-    isKernelOnly: true,
-    *checkNode(node, subject) {
-      const { services } = subject.lab;
-      const first = findFirstLoopbackAddress(node, subject);
-      if (!first || node.kind !== 'director' || !services.some(({ vip }) => vip === first.address)) return;
-      const unnumbered = listInterfaceSessions(node).filter(({ addresses }) => addresses.length === 0);
-      const syncs = listSyncDaemons(node, subject).some(({ device }) => unnumbered.some(({ name }) => name === device));
-      const hasRemoteTunnel = services
-        .flatMap(splitServiceByMode)
-        .filter((service) => getForwardingPath(service).outer !== 'none')
-        .some(({ realServers }) => realServers.some(({ address }) => !findSubnetLink(node, address)));
-      const choosesSource = /\bset src\b|\bkrt_prefsrc\b/.test(readFileText(node.routing?.file));
-      const tunnels = unnumbered.length > 0 && hasRemoteTunnel && !choosesSource;
-      const message = `${node.name} sends its ${syncs ? 'sync messages' : 'tunnel packets'} from the VIP ${first.address}, the first address on lo, so they are dropped`;
-      if (syncs || tunnels) yield { at: first.at, message };
     },
   },
   'drain-ineffective': {
@@ -192,18 +162,6 @@ function getRouteKey(route: ConfigStatement): string {
   return `${route.tokens[2]} ${distance}`;
 }
 
-/** Lists the interfaces that a node's routing file names as neighbours, with their IPv4 addresses in CIDR notation. */
-function listInterfaceSessions(node: LabNode) {
-  const { neighbours = [], addresses: assigned = [] } = readRoutingHints(node) ?? {};
-  return node.interfaces
-    .filter(({ name }) => neighbours.some(({ address }) => address === name))
-    .map(({ name, segment, addresses }) => {
-      const declared = addresses.map(({ address, prefix }) => `${address}/${prefix}`);
-      const configured = assigned.filter(({ device }) => device === name).map(({ address }) => address);
-      return { name, segment, addresses: [...declared, ...configured].filter((cidr) => getAddressFamily(cidr) === 4) };
-    });
-}
-
 /** Lists a node's sysctls and the lines of its scripts and keepalived.conf, in the order in which they take effect. */
 function listSettingLines({ name, sysctls, setup, files }: LabNode, { configs, tables }: LintSubject) {
   const scripts = [...(setup ? [setup] : []), ...Object.values(files)]
@@ -244,17 +202,4 @@ function listSyncDaemons(node: LabNode, subject: LintSubject) {
       receivedBytes: role === 'master' ? Number.POSITIVE_INFINITY : Number(maxlen ?? linkBytes),
     };
   });
-}
-
-/** Finds the first IPv4 address that a node's own files put on `lo`, unless one of the lab file precedes it. */
-function findFirstLoopbackAddress(node: LabNode, subject: LintSubject) {
-  const inFrr = selectMatches(flattenTree(selectMatches(listFrrStatements(node), /^interface lo$/)), /^ip address /);
-  const lines = [
-    ...listSettingLines(node, subject).filter(({ text }) => /(^| add | replace )[\d./]+ dev lo\b/.test(text)),
-    // See findings/frr-sorts-interface-addresses.sh.
-    ...inFrr.map(toLine).sort((a, b) => a.text.localeCompare(b.text, 'en', { numeric: true })),
-  ];
-  const assigned = lines.map(({ text, at }) => ({ address: /\d+(\.\d+){3}/.exec(text)?.[0], at }));
-  const isEarlier = (own: string) => getAddressFamily(own) === 4 && !assigned.some(({ address }) => address === own);
-  return node.loopbacks?.some(isEarlier) ? undefined : assigned[0];
 }

@@ -13,7 +13,6 @@ import {
 import {
   findLines,
   getValue,
-  isHttpMode,
   listSections,
   listServers,
   matchStatements,
@@ -23,23 +22,6 @@ import { parseProgramFiles } from '../../../programs/index.ts';
 import type { LintRules } from '../rule.ts';
 
 export const proxyRules = {
-  'haproxy-hard-stop': {
-    title: 'a reload of HAProxy that ends long-lived connections',
-    reason:
-      "After a reload, the old worker serves its connections only until `hard-stop-after` expires, even if they are in use (HAProxy's configuration manual). The rule applies if a TCP proxy or a tunnel lets connections idle for longer than that.",
-    fix: 'Set `hard-stop-after` above the lifetime of your connections, or make sure that clients reconnect.',
-    *checkNode(node) {
-      const stop = matchStatements(readSections(node, 'global'), /^hard-stop-after /).at(-1);
-      const stopMs = parseProxyDurationMs(stop?.tokens[1], 1) ?? Infinity;
-      const lasting = readBackends(node).find(
-        (section) =>
-          (readTimeoutMs(section, 'tunnel') || (isHttpMode(section) ? 0 : readTimeoutMs(section, 'server'))) > stopMs,
-      );
-      if (!stop || !lasting) return;
-      const message = `hard-stop-after closes the connections of ${lasting.name} ${formatMs(stopMs)} after each reload`;
-      yield { at: stop.location, message };
-    },
-  },
   'haproxy-stick-on-dst': {
     title: 'a stick table that chooses the only active server',
     reason:
@@ -65,23 +47,6 @@ export const proxyRules = {
         const usesId = listServers(section).some(({ options }) => (getValue(options, 'hash-key') ?? 'id') === 'id');
         const message = `an upgrade to or from HAProxy 3.0 moves most clients of ${section.name} to another server`;
         if (type?.tokens[1] === 'consistent' && hashes && usesId) yield { at: type.location, message };
-      }
-    },
-  },
-  'haproxy-removed-syntax': {
-    title: 'syntax that a newer HAProxy rejects',
-    reason:
-      'HAProxy 3.0.11 rejects headers after the version in `option httpchk`. 3.4.7 also rejects a frontend and a backend with the same name, and `program` sections (change log of 3.3). 3.0.11 accepts these two.',
-    fix: 'Move headers to `http-check send hdr`, give each section its own name, and run programs from the service manager. Test the result with `--haproxy 3.4`.',
-    *checkNode(node) {
-      const sections = readSections(node);
-      for (const { location: at } of matchStatements(sections, /^option httpchk .* HTTP\/\S+\\r\\n/))
-        yield { at, message: 'HAProxy 3.0 does not start with a header after the HTTP version' };
-      for (const { kind, name, head } of sections) {
-        const at = head.location;
-        if (kind === 'program') yield { at, message: 'HAProxy 3.4 does not start with a program section' };
-        if (kind === 'backend' && sections.some((other) => other.kind === 'frontend' && other.name === name))
-          yield { at, message: `HAProxy 3.4 does not start with both a frontend and a backend named ${name}` };
       }
     },
   },

@@ -27,8 +27,7 @@ import {
   selectEvidenceFrames,
 } from '../../analysis/traffic.ts';
 import type { Recording } from '../../recording/recording.ts';
-import type { GetTraffic } from '../check.ts';
-import { type Check, defineTrafficCheck, type Evaluation, passIf, type Stage } from '../check.ts';
+import { type Check, defineTrafficCheck, type Evaluation, type GetTraffic, passIf, type Stage } from '../check.ts';
 import { getStepsBeforeContract } from '../configuration/node-state.ts';
 
 /**
@@ -96,11 +95,6 @@ export function isRoutingError(p: Packet): boolean {
   if (p.kind !== 'icmp' || p.family === 6) return false;
   const name = ICMP_ERROR_NAMES[4][p.type];
   return name === 'redirect' || (name === 'unreachable' && NO_ROUTE_CODES.includes(p.code));
-}
-
-/** Returns whether a packet reports that a destination cannot be reached, whatever the packet size. */
-export function isUnreachableError(p: Packet): p is IcmpPacket {
-  return p.kind === 'icmp' && ICMP_ERROR_NAMES[p.family][p.type] === 'unreachable' && !isTooBig(p);
 }
 
 /**
