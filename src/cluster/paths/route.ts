@@ -53,8 +53,6 @@ export interface TracedPath {
   readonly hops: readonly Hop[];
   /** Why the trace is incomplete, if it is. */
   readonly open?: string;
-  /** Set if the trace stops at a node with no route to the destination. */
-  readonly unrouted?: { readonly node: string; readonly to: string };
 }
 
 /** Run-time state that affects routing, in addition to the static routes. */
@@ -80,7 +78,7 @@ export function tracePacket(
     const next = findNextHop(lab, state, current, to);
     if (!next) {
       const open = `the lab file does not define how ${current.name} reaches ${to}; a setup script may add the route`;
-      return findEgressLink(current, to) ? { hops, open } : { hops, open, unrouted: { node: current.name, to } };
+      return { hops, open };
     }
     const { link, node, address, reason } = next;
     if ('remote' in link) {

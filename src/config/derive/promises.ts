@@ -195,7 +195,10 @@ function findDirectorGap(fault: Fault, { hazard }: FaultRow, context: ScenarioCo
   if (kind === 'hang' && listServingPrograms(getNode(lab, node), context).includes(program))
     return tracksLocalRequest(node, context)
       ? undefined
-      : { reason: `no tracker moved the traffic away from the hung ${program}` };
+      : {
+          reason: `no tracker moved the traffic away from the hung ${program}`,
+          hint: 'track a request, such as `curl -fsS -m 1 http://127.0.0.1/`',
+        };
   const unmoved = { reason: `${node} keeps its traffic without ${program}` };
   if (program === getNode(lab, node).tableManager?.program) return unmoved;
   if (program !== KEEPALIVED) return undefined;

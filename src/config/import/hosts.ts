@@ -147,7 +147,7 @@ function withProxyAddresses(director: DirectorSource, { addresses }: MachineFact
   const file = proxy?.sources[0] ?? routing?.file.path ?? '';
   const staticAddresses = routing
     ? []
-    : addresses.map((one) => ({ ...one, location: { file, line: 1 }, usableAsSource: true, isTracked: false }));
+    : addresses.map((one) => ({ ...one, location: { file, line: 1 }, isTracked: false }));
   return { ...director, config: { ...config, file, staticAddresses } };
 }
 

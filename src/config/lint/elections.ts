@@ -27,7 +27,7 @@ export function getVrrpElections(lab: Lab, configs: LintSubject['configs']): rea
   });
 }
 
-export function readLabCandidate(vrrp: VrrpInstance, { node, priority }: VrrpMember): ElectionCandidate {
+function readLabCandidate(vrrp: VrrpInstance, { node, priority }: VrrpMember): ElectionCandidate {
   const path = ['vrrp', vrrp.name];
   const locations: Readonly<Record<string, LintLocation>> = {
     priority: locateValue(...path, 'priorities', node),

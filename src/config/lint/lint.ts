@@ -3,7 +3,7 @@ import { type Diagnostic, redactDiagnostic } from '../../core/errors/diagnostic.
 import { LINT_RULE_IDS, type LintRuleId } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
-import { getDirectors, getNode, getRealServerName, hasAddress } from '../../core/model/lookup.ts';
+import { getDirectors, getNode, getRealServerName } from '../../core/model/lookup.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
 import { KEEPALIVED, listStepFaults } from '../../core/model/step.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
@@ -115,12 +115,10 @@ function buildSubject(lab: Lab, folder: string, tables: LintSubject['tables']) {
       configFile && program === KEEPALIVED ? parse(getNode(lab, node), configFile) : [],
     );
   const configs = new Map(parsed.map(({ name, config }) => [name, config]));
-  const virtualServers = parsed.flatMap(({ config }) => config.services);
   const { rejectedKeywords } = notes;
   const subject: LintSubject = {
     lab,
     configs,
-    virtualServers,
     tables,
     elections: getVrrpElections(lab, configs),
     rejectedKeywords,
@@ -148,7 +146,6 @@ function* runRule(rule: LintRule, subject: LintSubject): Iterable<LocatedMessage
     const config = configs.get(node.name);
     yield* locate(rule.checkNode?.(node, subject), 'nodes', node.name);
     if (config) yield* locate(rule.checkConfig?.({ ...config, node }, subject));
-    for (const server of config?.services ?? []) yield* locate(rule.checkVirtualServer?.({ ...server, node }, subject));
   }
   yield* locate(rule.checkLab?.(subject));
 }
@@ -165,15 +162,8 @@ const SERVICE_KEYWORDS: Readonly<Record<string, readonly string[]>> = {
   proxy_protocol: ['proxy_protocol'],
 };
 
-/** Finds the line of a director's file that corresponds to a path into a real server, service or VRRP instance of the lab. */
+/** Finds the line of a director's file that corresponds to a path into a service or a VRRP instance of the lab. */
 function locateInConfigs(subject: LintSubject, [section, name, ...keys]: YamlPath): LintLocation | undefined {
-  if (section === 'nodes') {
-    const node = getNode(subject.lab, String(name));
-    const server = subject.virtualServers
-      .flatMap((s) => s.realServers)
-      .find(({ address }) => node.kind === 'realserver' && hasAddress(node, address.text));
-    return server?.statement.location;
-  }
   if (section === 'vrrp') {
     const election = subject.elections.find((e) => e.name === name);
     return election?.candidates.find(({ config }) => config)?.locate();

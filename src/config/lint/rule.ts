@@ -8,11 +8,7 @@ import { listStepFaults } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import type { ConfigLocation, ImportNotes } from '../../programs/common/notes.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
-import type {
-  DirectorConfig,
-  VirtualServerConfig,
-  VrrpInstanceConfig,
-} from '../../programs/keepalived/config-model.ts';
+import type { DirectorConfig, VrrpInstanceConfig } from '../../programs/keepalived/config-model.ts';
 import type { RulesFile } from '../derive/directors.ts';
 import type { Anchor, YamlPath } from '../source.ts';
 
@@ -21,8 +17,6 @@ export interface LintSubject {
   readonly lab: Lab;
   /** The parsed custom keepalived.conf of each director that has one. */
   readonly configs: ReadonlyMap<string, DirectorConfig>;
-  /** The virtual servers of those files. */
-  readonly virtualServers: readonly VirtualServerConfig[];
   /** Empty for a running lab, which does not keep these files. */
   readonly tables: readonly RulesFile[];
   /** One for each VRRP instance. */
@@ -86,7 +80,6 @@ export interface LintRule {
   readonly checkNode?: Check<LabNode>;
   /** Runs for each custom keepalived.conf. */
   readonly checkConfig?: Check<DirectorConfig & { readonly node: LabNode }>;
-  readonly checkVirtualServer?: Check<VirtualServerConfig & { readonly node: LabNode }>;
   /** Runs once, for a rule that relates several items. */
   readonly checkLab?: (subject: LintSubject) => Iterable<LintFinding>;
 }
@@ -119,7 +112,7 @@ export function listDrainedNodes({ scenario }: Lab): readonly string[] {
 }
 
 /** Returns the smallest segment MTU along a path, in bytes. */
-export function getPathMtu(lab: Lab, hops: PathLeg['hops']): number {
+function getPathMtu(lab: Lab, hops: PathLeg['hops']): number {
   return Math.min(...hops.map((h) => getSegmentMtu(lab, h.segment)));
 }
 

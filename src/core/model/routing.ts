@@ -21,7 +21,7 @@ const MAX_HOPS = 16;
  * gateway is a VRRP address, returns every director that can have it. A node on the destination's subnet is assumed to
  * reach it directly, even if it has a route through a director.
  */
-export function findDirectorsOnPath(lab: Pick<Lab, 'nodes' | 'vrrp'>, from: LabNode, to: string): readonly string[] {
+function findDirectorsOnPath(lab: Pick<Lab, 'nodes' | 'vrrp'>, from: LabNode, to: string): readonly string[] {
   let current: LabNode | undefined = from;
   for (let hops = 0; current && hops < MAX_HOPS; hops++) {
     const gateway: string | undefined = findSubnetLink(current, to) ? undefined : findRoute(current, to)?.via;

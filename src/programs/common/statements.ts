@@ -106,8 +106,6 @@ export interface ConfiguredAddress {
   /** Undefined for a host address written without a prefix. */
   readonly prefix: number | undefined;
   readonly dev: string | undefined;
-  /** False for a deprecated IPv6 address, which the kernel does not select as a source. */
-  readonly usableAsSource: boolean;
   /** Whether the instance fails with the address's device. */
   readonly isTracked: boolean;
   readonly location: ConfigLocation;
@@ -119,11 +117,8 @@ export function readAddressBlock(block: Block, notes: ImportNotes): readonly Con
     const { tokens, location } = statement;
     const { address = readAddressArg(statement, 0, notes), prefix } = parseSubnet(tokens[0] ?? '') ?? {};
     if (!address) return [];
-    // keepalived marks IPv6 /128 addresses as deprecated by default.
-    const preferred = readOption(tokens, 'preferred_lft') ?? ((prefix ?? 128) === 128 ? '0' : 'forever');
-    const usableAsSource = address.family === 4 || preferred !== '0';
     const isTracked = !tokens.includes('no_track');
-    return { address, prefix, dev: readOption(tokens, 'dev'), usableAsSource, isTracked, location };
+    return { address, prefix, dev: readOption(tokens, 'dev'), isTracked, location };
   });
 }
 
@@ -140,7 +135,7 @@ export function readAddressArg(statement: ConfigStatement, index: number, notes:
 }
 
 /** Returns the program name or path at the start of a command line. */
-export function getCommandProgram(command: string): string {
+function getCommandProgram(command: string): string {
   const [, quoted, plain] = /^\s*(?:'([^']*)'|(\S+))/.exec(command) ?? [];
   return quoted ?? plain ?? '';
 }

@@ -123,7 +123,7 @@ function buildQuorumScripts(server: VirtualService | SnatServer) {
 }
 
 /** Returns the track, quorum and health check scripts of a director's generated keepalived.conf. */
-export function listKeepalivedScripts(lab: Lab, node: LabNode, scope: KeepalivedScope): readonly KeepalivedScript[] {
+function listKeepalivedScripts(lab: Lab, node: LabNode, scope: KeepalivedScope): readonly KeepalivedScript[] {
   const trackScripts = getNodeVrrpInstances(lab, node).flatMap((v) =>
     v.track.flatMap((t, i) => ('script' in t ? buildTrackScript(v, i, t.script) : [])),
   );

@@ -54,7 +54,7 @@ export function getPortDevice(ports: DirectorConfig['ports'], port: string): str
 
 /** Returns a `ConfiguredAddress` that no VRRP instance tracks. */
 export function toPortAddress(address: Address, dev: string, location: ConfigLocation, prefix?: number) {
-  return { address, prefix, dev, location, usableAsSource: true, isTracked: false };
+  return { address, prefix, dev, location, isTracked: false };
 }
 
 /** Reads the ports, LIPs and SNAT services of a configuration. */

@@ -20,7 +20,7 @@ import {
   selectMatches,
 } from '../../../programs/common/statements.ts';
 import { getProgram, parseProgramFiles } from '../../../programs/index.ts';
-import { type LintRule, type LintRules, type LintSubject, locateKey } from '../rule.ts';
+import type { LintRule, LintRules, LintSubject } from '../rule.ts';
 
 /** The IPv4 and UDP headers of a sync message. Without `maxlen`, it fills the MTU, up to 1500 bytes when sent (ip_vs_sync.c). */
 const SYNC_HEADER_BYTES = 28;
@@ -162,26 +162,19 @@ function getRouteKey(route: ConfigStatement): string {
   return `${route.tokens[2]} ${distance}`;
 }
 
-/** Lists a node's sysctls and the lines of its scripts and keepalived.conf, in the order in which they take effect. */
-function listSettingLines({ name, sysctls, setup, files }: LabNode, { configs, tables }: LintSubject) {
+/** Lists the lines of a node's scripts, and the global settings of its keepalived.conf. */
+function listSettingLines({ name, setup, files }: LabNode, { configs, tables }: LintSubject) {
   const scripts = [...(setup ? [setup] : []), ...Object.values(files)]
     .map((file) => ({ file: file.path, text: readFileText(file) }))
     .filter(({ file, text }) => file === setup?.path || text.startsWith('#!'));
   const ownTables = tables.filter(({ node }) => node === name);
+  const globals = listChildren(configs.get(name)?.tree ?? [], 'global_defs');
   return [
-    ...Object.entries(sysctls).map(([key, value]) => ({
-      text: `${key}=${value}`,
-      at: locateKey('nodes', name, 'sysctls', key),
-    })),
     ...[...scripts, ...ownTables].flatMap(({ file, text }) =>
       text.split('\n').map((line, i) => ({ text: stripShellComments(line), at: { file, line: i + 1 } })),
     ),
-    ...listChildren(configs.get(name)?.tree ?? [], 'global_defs', 'static_ipaddress').map(toLine),
+    ...globals.map((statement) => ({ text: formatStatement(statement), at: statement.location })),
   ];
-}
-
-function toLine(statement: ConfigStatement) {
-  return { text: formatStatement(statement), at: statement.location };
 }
 
 /** Lists the sync daemons that a node's files start, with the longest messages that each sends and accepts. */
@@ -197,7 +190,6 @@ function listSyncDaemons(node: LabNode, subject: LintSubject) {
     return {
       node: node.name,
       at,
-      device,
       sentBytes: role === 'backup' ? 0 : Number(maxlen ?? Math.min(linkBytes, DEFAULT_SYNC_MESSAGE_BYTES)),
       receivedBytes: role === 'master' ? Number.POSITIVE_INFINITY : Number(maxlen ?? linkBytes),
     };

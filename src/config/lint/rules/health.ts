@@ -14,11 +14,13 @@ export const healthRules = {
     reason:
       'With `ha_suspend`, a director checks real servers only while it has their VIP (keepalived.conf(5)), so its table is stale after a takeover. A server that failed in the meantime receives traffic until its checks fail, and with `alpha` no server is available until the checks pass.',
     fix: 'Remove ha_suspend. If it is intentional, set `suspend: true` in the lab file.',
-    *checkVirtualServer(server, { lab, configs }) {
-      const { node, vip, port, haSuspendLocation: at } = server;
-      const isDeclared = lab.services.some((s) => s.suspends === 'checks' && matchesLabService(server, s));
-      const message = `${node.name} does not check the real servers of ${formatEndpoint(vip.text, port)} while it is a backup`;
-      if (at && !isDeclared && configs.get(node.name)?.instances[0]) yield { at, message };
+    *checkConfig({ node, services, instances }, { lab }) {
+      for (const server of instances.length > 0 ? services : []) {
+        const { vip, port, haSuspendLocation: at } = server;
+        const isDeclared = lab.services.some((s) => s.suspends === 'checks' && matchesLabService(server, s));
+        const message = `${node.name} does not check the real servers of ${formatEndpoint(vip.text, port)} while it is a backup`;
+        if (at && !isDeclared) yield { at, message };
+      }
     },
   },
   'inhibit-persistent': {

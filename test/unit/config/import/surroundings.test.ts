@@ -5,7 +5,7 @@ import { readLab } from '../../../../src/config/read.ts';
 import type { Lab } from '../../../../src/core/model/lab.ts';
 import { getNode, listServices } from '../../../../src/core/model/lookup.ts';
 import { findNetworkDifferences, planDpvsNetwork } from '../../../../src/programs/dpvs/network.ts';
-import { importFixture, readNodeFile, traceScriptsAs } from '../../../support/import-fixtures.ts';
+import { importFixture, listImportedSteps, readNodeFile, traceScriptsAs } from '../../../support/import-fixtures.ts';
 
 const renderService = (vip: string, options = 'lb_kind DR') =>
   `virtual_server ${vip} 80 {\n lb_algo rr\n ${options}\n protocol TCP\n real_server 10.0.0.21 80 {\n TCP_CHECK {\n }\n }\n}\n`;
@@ -133,4 +133,12 @@ it('leaves a mark to the notify script that was seen to set it', () => {
   const lab = traced.value;
   expect(buildNodeConfig(lab, getNode(lab, 'lb1')).tc).toEqual([]);
   expect(lab.confounders).toHaveLength(1);
+});
+
+it('reloads the routing daemon of each director, although their files differ only in numbers', () => {
+  const renderDirector = (host: number) => renderBgp(`bgp router-id 10.0.0.${host}\n network 192.0.2.7/32`);
+  const steps = listImportedSteps(
+    importFixture({ 'lb1/frr.conf': renderDirector(11), 'lb2/frr.conf': renderDirector(12) }),
+  );
+  expect(steps.filter((step) => step.startsWith('reload:'))).toEqual(['reload:lb1/zebra', 'reload:lb2/zebra']);
 });
