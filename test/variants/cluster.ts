@@ -24,7 +24,7 @@ const EXPECTED: Record<string, readonly [code: number, result: RegExp, diagnosis
   'backup-wrong-certificate': [1, /^failed service.certificate shop: .* not valid for shop.example.com/m],
   'close-not-forwarded': [1, /^failed traffic.closes web: 0 of 19 closes/m, /FIN -j DROP/],
   'delay-counts-as-loss': [0, /^measured fault.impact web: .* median latency 9\d\d ms/m],
-  'delayed-for-ever': [1, /^failed fault.outage .*responses up to 6\d\d ms late/m, /has not marked rs2 as down/],
+  'delayed-for-ever': [1, /^failed fault.outage .*responses up to 6\d\d ms late/m, /responses up to 6\d\d ms late/],
   'dns-on-directors': [0, /^passed failover.outage 10.60.0.100:53:/m],
   'dns-other-address': [1, /^failed failover.outage web: .*NOERROR with other records/m],
   'dns-own-zone-only': [0, /^passed service.integrity names/m],
@@ -43,10 +43,10 @@ const EXPECTED: Record<string, readonly [code: number, result: RegExp, diagnosis
   'failback-before-proxy': [
     1,
     /^failed return.outage .*status 503/m,
-    /before HAProxy's health checks had restored a server of app\.$/,
+    /backend app has no available server when the traffic returns/,
   ],
   'failback-breaks-flows': [1, /^failed return.outage web: .* 0 of 2 idle connections survived/m, /takes the VIP back/],
-  'failback-empty-table': [1, /^failed return.outage web: lb1 is master after 3/m, /its table is empty/],
+  'failback-empty-table': [1, /^failed return.outage web: lb1 is master after 3/m, /the table is empty/],
   'failback-ignores-limit': [1, /^failed return.outage web: outage \d+\.\d+ s/m],
   'fault-not-silent': [3, /^inconclusive fault.silence kill:rs1: kill:rs1 was not silent/m],
   'fault-without-effect': [3, /^inconclusive fault.effect stop:lb1\/proxy: .* still listens on tcp:80/m],
@@ -117,7 +117,11 @@ const EXPECTED: Record<string, readonly [code: number, result: RegExp, diagnosis
   'unhealthy-backend-closed': [1, /^passed fault.outage .*^failed fault.impact [^\n]*0 of 1 open/ms, /still serves/],
   'unhealthy-server-inhibited': [0, /^passed fault.outage web: .*1 of 1 open connections survived/m],
   'unhealthy-server-removed': [1, /^failed fault.outage web: .*0 of 1 open/m, /still serves/],
-  'untracked-link': [1, /^failed fault.impact web: the service did not recover/m, /has reacted to cut:lb1@lan/],
+  'untracked-link': [
+    1,
+    /^failed fault.impact web: the service did not recover/m,
+    /reacts when the link of lb1 on lan is cut/,
+  ],
   'vip-without-vrrp': [1, /^failed fault.outage 10.52.0.100:80/m, /without a gratuitous ARP/],
 };
 

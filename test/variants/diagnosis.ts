@@ -55,9 +55,38 @@ const OPS_LAB: LabFile = {
 };
 
 const PAIR = ['lb1/keepalived.conf', 'lb2/keepalived.conf'];
+const ROUTED_PAIR = ['lb1/frr.conf', 'lb1/keepalived.conf', 'lb2/frr.conf', 'lb2/keepalived.conf'];
 
 /** The labs in test/fixtures/diagnosis: the nodes and the text of the first diagnosis, and the arguments if there is no lab file. */
 const MISTAKES: Record<string, readonly [nodes: readonly string[], text: RegExp, ...args: string[]]> = {
+  'announced-without-address': [
+    ['lb1'],
+    /no interface has that address.*add 198.51.100.7 to lo with this fix/,
+    'hosts',
+  ],
+  'dead-next-hop': [['lb'], /still has the dead next hop 10.21.0.11/],
+  'directors-are-servers': [['b'], /a second time, so they loop/, 'hosts'],
+  'fwmark-backup': [['lb2'], /sets mark 1 for 10.7.0.100:8080. lb2.sh:2 .*80,8008/],
+  'persist-to-dead-server': [['lb1'], /haproxy.cfg:6 +option persist/, 'haproxy.cfg', '--grep', 'rs1 is stopped'],
+  'quorum-down-wrong-device': [
+    ['lb1'],
+    /quorum_down has run, but 198.51.100.7 is still on lo. lb1.keepalived.conf:\d+ +quorum_down .*lb1 logged "/,
+    ...ROUTED_PAIR,
+    '--grep',
+    'cut off from its servers',
+  ],
+  'return-before-route': [['lb1'], /announced before the route back to 10.8.0.9 has been learned/],
+  'servers-without-check': [
+    ['lb1'],
+    /without `check`.*weight 100 check` with this fix/,
+    'haproxy.cfg',
+    '--grep',
+    'rs1 is stopped',
+  ],
+  'switch-drops-route': [
+    ['top'],
+    /missing policy.* on top, add `no bgp ebgp-requires-policy` after top.conf:1 with this/,
+  ],
   'backup-tracker-port': [
     ['lb1', 'lb2'],
     /port 8440: the tracker chk on lb2 connects to it.*8404/,
@@ -86,10 +115,7 @@ const MISTAKES: Record<string, readonly [nodes: readonly string[], text: RegExp,
   'same-router-id': [
     ['lb1', 'lb2'],
     /router ID is the same, 10.0.0.11.* on lb2, change lb2.frr.conf:6 to `ospf router-id (?!10.0.0.11)\S+` with this fix/,
-    'lb1/frr.conf',
-    'lb1/keepalived.conf',
-    'lb2/frr.conf',
-    'lb2/keepalived.conf',
+    ...ROUTED_PAIR,
   ],
   'server-without-port': [['lb1', 'lb2'], /^(?!.*notify).* to `real_server 10.0.0.22 80 \{`.*with this fix/, ...PAIR],
   'sync-ids-differ': [['lb1'], /lvs_sync_daemon id 1, but lb2 has 2/, ...PAIR, '--grep', 'when lb1 is killed'],

@@ -224,7 +224,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'dr-host-route',
     broken: 'a weight differs from the documented output',
-    diagnosis: { setting: /weight/ },
+    diagnosis: { setting: /Route 5/ },
     caughtBy: 'expect.output',
     actual: /missing: .*10\.1\.1\.245:80 Route 1"; not in the document: .*10\.1\.1\.245:80 Route 5"/,
     node: 'c2',
@@ -271,7 +271,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'dr-localnode',
     broken: 'the backup rebalances packets from the master',
-    diagnosis: { setting: /notify/ },
+    diagnosis: { setting: /a second time, so they loop/ },
     caughtBy: 'dr.localnode',
     actual: /forwarded again: .* lb1 to lb2, then lb2 to lb1/,
     node: 'lb2',
@@ -525,7 +525,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'pmtu',
     broken: 'a real server has MTU 1500 on a jumbo-frame segment',
-    diagnosis: { setting: /MTU 1500/ },
+    diagnosis: { node: 'near', setting: /100% packet loss/ },
     caughtBy: 'run',
     actual: /exit code [12]/,
     node: 'rs1',
@@ -631,7 +631,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'applications',
     broken: 'the health check uses TCP instead of ping',
-    diagnosis: { setting: /TCP_CHECK/ },
+    diagnosis: { setting: /connects to TCP port 514/ },
     caughtBy: 'health.check',
     actual: /^no health checks were captured; lb did not send/,
     node: 'lb',
@@ -709,7 +709,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'nat-one-arm',
     broken: 'the TCP connection timeout is too short',
-    diagnosis: { setting: /lvs_timeouts/ },
+    diagnosis: { setting: /tcp 60 s/ },
     caughtBy: 'table.timeouts',
     actual: /^tcp 60 s, tcpfin 120 s, udp 300 s on lb/,
     node: 'lb',

@@ -33,7 +33,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'reload',
     broken: 'a reload briefly removes a real server',
-    diagnosis: { setting: /10\.20\.0\.3\b/ },
+    diagnosis: { setting: /10\.20\.0\.100:80 flapped/ },
     caughtBy: 'fault.table',
     actual: /10\.20\.0\.100:80 flapped for/,
     node: 'lb',

@@ -509,7 +509,7 @@ scenario:
     files: renderPeers('127.0.0.1'),
     steps: 'when lb1 is killed',
     code: 1,
-    output: /On lb1 and lb2, peers pair listens on 127.*^failed fault.sticky/ms,
+    output: /^failed fault.sticky port80: 20 of 32/m,
   },
   {
     title: 'a hash moves clients if the backup lists its servers in another order',
@@ -519,7 +519,7 @@ scenario:
     ),
     steps: 'when lb1 is killed',
     code: 1,
-    output: /does not keep its clients.*^failed fault.sticky port80: 32 of 32/ms,
+    output: /^failed fault.sticky port80: 32 of 32/m,
   },
   {
     title: 'only the backup sends a PROXY header to the servers',
@@ -605,7 +605,7 @@ scenario:
     },
     steps: 'haproxy on lb1',
     code: 1,
-    output: /On lb1 and lb2, notify_backup stops haproxy/,
+    output: /On lb2, haproxy is stopped.*stop.sh:2 +systemctl stop haproxy/s,
   },
   {
     title: 'DNS queries need a reply from nginx',

@@ -153,7 +153,7 @@ const MISTYPED_PREFIX: Variant = {
     writeFileSync(frr, readFileSync(frr, 'utf8').replace('.100/32', '.10/32').replace('connect 1', 'connect 120'));
     return [file];
   },
-  verify: expectOutput(1, /On lb2, FRR announces no route to the VIP/),
+  verify: expectOutput(1, /On lb2, FRR has no route to 10.53.0.100/),
 };
 
 export const ROUTING_VARIANTS = [...BROKEN_LABS, MISTYPED_PREFIX];

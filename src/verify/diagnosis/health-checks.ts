@@ -75,7 +75,12 @@ export function askHealthCheck(incident: Incident, node: string, server: RealSer
 /** If only the check's port is closed, the check is more likely to be wrong than the server. */
 function followCheck(incident: Incident, node: string, server: RealServer, port: number): readonly Suspect[] {
   const answers = followToServer(incident, node, server.address, port);
-  if (answers[0]?.cause !== 'listener' || port === server.port) return answers;
+  if (answers[0]?.cause !== 'listener') return answers;
+  if (incident.service?.protocol !== 'tcp') {
+    const text = `the health check connects to TCP port ${port}, where nothing listens: the service does not use TCP`;
+    return [{ cause: 'health-check', node, text, keywords: ['TCP_CHECK'] }];
+  }
+  if (port === server.port) return answers;
   const text = `health checks use port ${port} (connect_port), where nothing listens`;
   const repair = { pattern: `(?<=^connect_port |^checkport ?= ?)${port}$`, replacement: String(server.port) };
   return [{ cause: 'health-check-port', node, text, keywords: ['port', String(port)], repair }];

@@ -107,7 +107,9 @@ function askDetour(incident: Incident): readonly Suspect[] {
 
 function followFailure(incident: Incident, check: Symptom): readonly Symptom[] {
   const { lab, failure, directors } = incident;
-  if (SELF_EXPLAINING.test(failure.id)) return [{ ...check, isCause: true }];
+  // Without a lab file to say which services are intended, the test cannot tell which director is wrong.
+  const isDisputed = failure.id === 'table.services' && lab.sourceMap !== undefined && directors.length > 1;
+  if (SELF_EXPLAINING.test(failure.id) || isDisputed) return [{ ...check, isCause: true }];
   // Most faults lose a few requests, which says nothing about these failures.
   const timers = [...askTimers(incident), ...askStuckFlow(incident)];
   if (timers.length > 0 || failure.metrics?.['worstCaseMs']) return [{ ...check, suspects: timers }];
