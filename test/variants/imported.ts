@@ -256,7 +256,7 @@ const BROKEN: readonly Case[] = [
   [
     'anycast-policy',
     { 'a.conf': renderAnycast(), 'b.conf': renderAnycast('') },
-    /FAILED bgp\.nexthops[\s\S]*On lb2, FRR announces no route/,
+    /FAILED bgp\.nexthops[\s\S]*On lb2, FRR has the route to 192.0.2.53, but does not announce it/,
   ],
   [
     'anycast-no-neighbour',

@@ -10,6 +10,8 @@ export interface SessionState {
   readonly status: string;
   readonly inbound: RoutePolicy;
   readonly outbound: RoutePolicy;
+  /** The attribute because of which it has rejected routes, whatever its policy. */
+  readonly invalidRoutes?: 'as-path' | 'next-hop' | undefined;
 }
 
 export interface RoutePolicy {

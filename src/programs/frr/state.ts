@@ -21,6 +21,7 @@ const NEIGHBOUR = z.object({
   bgpState: text,
   lastNotificationReason: text,
   lastResetDueTo: text,
+  prefixStats: z.object({ aspathLoop: number, invalidNextHop: number }).optional(),
   addressFamilyInfo: z.record(z.string(), ADDRESS_FAMILY).optional(),
 });
 const ROUTE = z.object({ paths: z.array(z.object({ valid: z.boolean().optional() })) });
@@ -38,8 +39,11 @@ const OSPF_INTERFACES = z.object({ interfaces: z.record(z.string(), OSPF_INTERFA
 function toSession(peer: string, neighbour: z.infer<typeof NEIGHBOUR>, address: string): SessionState {
   const { localAs, remoteAs, bgpState, lastNotificationReason, lastResetDueTo } = neighbour;
   const family = neighbour.addressFamilyInfo?.[`ipv${getAddressFamily(address)}Unicast`] ?? {};
+  const { aspathLoop, invalidNextHop } = neighbour.prefixStats ?? {};
+  const invalidAttribute = aspathLoop ? 'as-path' : 'next-hop';
   return {
     peer,
+    invalidRoutes: aspathLoop || invalidNextHop ? invalidAttribute : undefined,
     localAs,
     remoteAs,
     isEstablished: bgpState === 'Established',

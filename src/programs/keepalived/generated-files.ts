@@ -74,7 +74,7 @@ function describeDifference(keyword: string, actual: SettingValue, expected: Set
   if (keyword === 'no_accept') return 'keepalived drops packets to the VIP because of vrrp_strict or no_accept';
   const format = (value: SettingValue) => (value === true ? keyword : `${keyword} ${value}`);
   if (!isSet(actual)) return `keepalived.conf is missing ${format(expected)}`;
-  return `keepalived.conf has ${format(actual)}, but the lab file ${isSet(expected) ? `expects ${expected}` : 'does not'}`;
+  return `keepalived.conf has ${format(actual)}${isSet(expected) ? ` instead of ${expected}` : ', which the test does not expect'}`;
 }
 
 /**

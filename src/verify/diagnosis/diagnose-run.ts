@@ -122,8 +122,16 @@ function findSnapshots(entries: readonly RecordingEntry[], checkpointIndex: numb
 export function diagnoseStartFailure(lab: Lab, nodes: readonly string[], output: string): Diagnosis | undefined {
   const suspects = listCitedLines(lab, nodes, output);
   if (suspects.length === 0) return undefined;
-  const observation = `${formatList(nodes)} did not start, and the program's output names that line`;
-  return toDiagnosis(lab, [{ nodes, observation, suspects }]);
+  const lines = output.split('\n');
+  const message = lines.find((line) => listCitedLines(lab, nodes, line).length > 0) ?? '';
+  const quote = message.replace(/^.*?\| /, '').replaceAll(/ +/g, ' ');
+  // ip(7): only a local address can be bound, unless ip_nonlocal_bind is set.
+  const isNotLocal = message.includes('Cannot assign requested address');
+  const hint = 'to bind a VIP that the node does not have, set net.ipv4.ip_nonlocal_bind=1 (net.ipv6 for IPv6)';
+  const failed = [...new Set(suspects.map(({ node }) => node))].sort();
+  const summary = `On ${formatList(failed)}, a program did not start, and its error names this line.`;
+  const source = suspects[0]?.source;
+  return { cause: 'line', nodes: failed, summary, source, quote, ...(isNotLocal && { hint }), evidence: [], fix: '' };
 }
 
 /** Combines what the experiments have found with the answers of the nodes. */

@@ -2,6 +2,7 @@
 
 import { pinsClientsToDeadServers } from '../../cluster/faults/server-effects.ts';
 import { findEgressLink, findNodeByAddress, getNode, hasAddress } from '../../core/model/lookup.ts';
+import { dropsClientsWhenDrained } from '../../core/model/scheduling.ts';
 import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import type { TcpPacket } from '../../core/net/packet.ts';
@@ -132,7 +133,7 @@ function findBlindSpot(
   { lab }: Incident,
   service: VirtualService,
   { node, address, port, healthChecks }: RealServer,
-): Pick<Suspect, 'text' | 'keywords' | 'hint'> | undefined {
+): Pick<Suspect, 'text' | 'keywords' | 'hint' | 'repair'> | undefined {
   const { health } = service;
   const hint = `check port ${port}, as with TCP_CHECK or HTTP_GET`;
   if (!health || (lab.sourceMap && healthChecks?.length === 0))
@@ -143,6 +144,15 @@ function findBlindSpot(
       keywords: ['inhibit_on_failure'],
       hint: 'set net.ipv4.vs.expire_quiescent_template=1',
     };
+  if (health.inhibit && dropsClientsWhenDrained(service)) {
+    const { scheduler } = service;
+    return {
+      text: `inhibit_on_failure keeps ${node} in the hash table of ${scheduler}, which then drops its clients`,
+      keywords: ['inhibit_on_failure'],
+      hint: `remove it, or add ${scheduler}-fallback`,
+      repair: { pattern: '^(?:lb_algo|lvs_sched) ([sm]h)$', replacement: '$1-fallback', keepsLine: true },
+    };
+  }
   if (health.probe.kind === 'ping')
     return { text: `the health check only pings ${node}`, keywords: ['PING_CHECK'], hint };
   if (health.port === undefined || health.port === port) return undefined;

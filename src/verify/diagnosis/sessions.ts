@@ -24,6 +24,12 @@ import { listAddresses } from './node-settings.ts';
 
 const BGP_PORT = 179;
 
+/** Why a router rejects a route (RFC 4271, 6.3 and 9.1.2), and a word of the statement that can cause it. */
+const INVALID_ROUTES = {
+  'as-path': ["its AS path contains the router's own AS", 'prepend'],
+  'next-hop': ['its next hop is invalid', 'next'],
+} as const;
+
 /** One end of a link between two routing daemons. */
 interface Speaker {
   readonly node: string;
@@ -130,7 +136,11 @@ function askBgp(incident: Incident, vip: string, sender: Speaker, receiver: Spea
     (outbound.filter && !receiver.state?.hasRoute && outbound.count === receiver.session.inbound.count)
   )
     return askPolicy(sender, outbound, `has the route to ${vip}, but does not announce it`);
-  const { inbound } = receiver.session;
+  const { inbound, invalidRoutes } = receiver.session;
+  if (invalidRoutes && !receiver.state?.hasRoute) {
+    const [reason, keyword] = INVALID_ROUTES[invalidRoutes];
+    return [blame(sender, `the route to ${vip} is announced, but ${receiver.node} rejects it: ${reason}`, keyword)];
+  }
   if (inbound.count === 0 || (inbound.filter && !receiver.state?.hasRoute))
     return askPolicy(receiver, inbound, `receives the route to ${vip}, but discards it`);
   if (incident.findRoute(receiver.node, vip) !== '') return [];
@@ -204,10 +214,10 @@ function askOspf(incident: Incident, vip: string, sender: Speaker, receiver: Spe
     return [...ends.flatMap(({ node }) => askFilters(incident, { node, task: 'accept', packet })), ...settings, down];
   }
   if (!isDirector(incident.lab, sender.node) || incident.findRoute(receiver.node, vip) !== '') return [];
-  const reason = incident.hasAddress(sender.node, vip)
-    ? 'no statement passes that address to OSPF'
-    : 'no interface has that address';
-  return [blame(sender, `OSPF is adjacent to ${receiver.node}, which has no route to ${vip}: ${reason}`, 'ospf')];
+  const reason = incident.hasAddress(sender.node, vip) ? '' : ': no interface has that address';
+  const text = `OSPF is adjacent to ${receiver.node}, but gives it no route to ${vip}${reason}`;
+  const hint = 'put the VIP in an area, or redistribute it; a stub area carries no redistributed routes';
+  return [{ ...blame(sender, text, 'redistribute'), hint }];
 }
 
 /** Does a router that has a route use fewer directors than it could? */

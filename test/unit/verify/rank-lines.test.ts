@@ -79,8 +79,8 @@ it.each([
 );
 
 it('names the line that a program has rejected', () =>
-  expect(diagnoseStartFailure(createLab('a\nb\nc'), ['lb1'], 'parsing [/etc/x.conf:2]: unknown keyword')?.summary).toBe(
-    'On lb1, lb1.conf:2 has `b`.',
+  expect(diagnoseStartFailure(createLab('a\nb\nc'), ['lb1'], 'parsing [/etc/x.conf:2]: unknown keyword')).toMatchObject(
+    { nodes: ['lb1'], source: 'lb1.conf:2  b', quote: 'parsing [/etc/x.conf:2]: unknown keyword' },
   ));
 
 it('blames no line for a failed start unless the program names it', () =>
