@@ -102,8 +102,12 @@ const SCRIPT_CASES: readonly Case[] = [
   },
   ...(
     [
-      ['ignores a process', 'pidof varnishd && test -n $(pidof hitch)', 'looks for hitch, but still succeeds without'],
-      ['accepts either unit', 'systemctl is-active -q varnishd hitch', 'but still succeeds without'],
+      [
+        'ignores a process',
+        'pidof varnishd && test -n $(pidof hitch)',
+        'checks hitch, but exits with 0 even if that is down',
+      ],
+      ['accepts either unit', 'systemctl is-active -q varnishd hitch', 'but exits with 0 even if that is down'],
       ['has a syntax error', 'if pidof varnishd; then exit 0', 'its interpreter rejects it'],
       ['is inverted', '! nc -z 127.0.0.1 9000', 'fails once that exists'],
       ['finds its own grep', 'ps -ef | grep varnishd', 'succeeds with and without varnishd'],

@@ -195,6 +195,13 @@ function askGateway(incident: Incident, { frame, from, to }: Hop, balancer: stri
   const { lab, target, directors, servers } = incident;
   const route = incident.findRoute(from, frame.dst, frame.src);
   const gateway = findVrrpInstanceByAddress(lab, / via (\S+)/.exec(route ?? '')?.[1] ?? '');
+  if (!directors.includes(to) && incident.hasAddress(from, target?.vip ?? '')) {
+    const text = `the table forwards with NAT, but ${from} has the VIP and replies directly, as for direct routing`;
+    const hint = 'set `lb_kind DR` (NAT is the default), or route the replies through the director';
+    return [
+      { cause: 'forwarding-method', node: balancer, text, keywords: ['virtual_server', target?.vip ?? ''], hint },
+    ];
+  }
   if (!gateway || !directors.includes(to)) {
     const alike = servers.filter((node) => node !== from && incident.findRoute(node, frame.dst) === route);
     const hint = `the responses must pass ${balancer}, which translates them`;

@@ -48,6 +48,9 @@ export interface LineChange {
 const MAX_COMPARISONS = 4e6;
 const FILE_START: Line = { number: 0, text: '' };
 
+/** Matches the files from which a host's boot takes its addresses and routes. */
+const NETWORK_FILE = /\/network\/interfaces|\/network-scripts\//;
+
 export function getFileName(path: string): string {
   return path.slice(path.lastIndexOf('/') + 1);
 }
@@ -61,7 +64,10 @@ export function listNodeTexts({ sourceMap }: Lab, node: LabNode): readonly NodeT
   const findSource = (name: string) => sourceMap?.files.find(({ path }) => path === name)?.lines.join('\n');
   const isQuotable = ([path, file]: readonly [string, UserFile]) =>
     findSource(toName(file.path)) ??
-    (/\.(conf|cfg|sh)$/.test(path) || readFileText(file).startsWith('#!') || detectProgram(readFileText(file)));
+    (/\.(conf|cfg|sh)$/.test(path) ||
+      NETWORK_FILE.test(path) ||
+      readFileText(file).startsWith('#!') ||
+      detectProgram(readFileText(file)));
   const files = Object.entries({
     ...Object.fromEntries(Object.entries(listOwnFiles(node)).filter(isQuotable)),
     // The lab has written the script that boots a mirrored host.
@@ -70,7 +76,8 @@ export function listNodeTexts({ sourceMap }: Lab, node: LabNode): readonly NodeT
   }).flatMap(([path, file]) => {
     if (!file || file.path === STAND_IN_PATH || isDerivedConfig(readFileText(file))) return [];
     const name = toName(file.path);
-    if (!/^\/(etc\/firewall|lab)\//.test(path)) return { name, path, text: readFileText(file) };
+    const isReadOnce = /^\/(etc\/firewall|lab)\//.test(path) || NETWORK_FILE.test(path);
+    if (!isReadOnce) return { name, path, text: readFileText(file) };
     return { name, path: getFileName(path), text: findSource(name) ?? readFileText(file) };
   });
   // The lab builds the table from ipvsadm rules, and does not install them.

@@ -455,7 +455,7 @@ function quoteSavedRule(rule: string): string {
 }
 
 /** IANA's numbers, for nodes without /etc/protocols. */
-const PROTOCOL_NUMBERS: Readonly<Record<string, number>> = { vrrp: 112, ah: 51, ospf: 89 };
+const PROTOCOL_NUMBERS: Readonly<Record<string, number>> = { vrrp: 112, ah: 51, ospf: 89, ipip: 4, gre: 47 };
 
 /** Turns the correction of a firewall's policy or final rule into one that admits only some traffic before it. */
 export function admitTraffic(suspect: Suspect, { protocol, port }: { protocol: string; port?: number }): Suspect {

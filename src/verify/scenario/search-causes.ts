@@ -428,7 +428,7 @@ function planAttempts(
   );
   const repairs = groupByCorrection(lines.filter(({ origin }) => origin === 'repair').map(toCandidate));
   const [ofFiles, ofState] = [
-    toAttempts(true, repairs, ...copies),
+    toAttempts(true, repairs.slice(0, 1), repairs, ...copies),
     trial.ignoresFiles ? [] : toAttempts(true, lasting),
   ];
   const likely = copies[0] ? [] : [...separate(settings.filter(([one], i) => i === 0 || one?.mayBeNeeded)), ...routes];
@@ -453,7 +453,12 @@ function listNarrowerCures(lab: Lab, service: Service | undefined, trial: Trial,
     ...(lab.bgp?.[0] ? [{ protocol: 'tcp', port: 179 }] : []),
     ...(lab.ospf[0] ? [{ protocol: 'ospf' }] : []),
   ];
-  const all = [...(trial.isDelayed ? control : ports), { protocol: 'established' }];
+  const isTunnelled = service && isVirtualService(service) && service.mode === 'tun';
+  const all = [
+    ...(trial.isDelayed ? control : ports),
+    ...(isTunnelled ? [{ protocol: 'ipip' }, { protocol: 'gre' }] : []),
+    { protocol: 'established' },
+  ];
   const kinds = uniqueBy(all, (traffic) => JSON.stringify(traffic));
   const rules = kinds.map((traffic) => suspects.map((suspect) => admitTraffic(suspect, traffic)));
   const usesIpvs = service && isVirtualService(service) && suspects.every(({ node }) => isDirector(lab, node));

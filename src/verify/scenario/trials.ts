@@ -249,9 +249,20 @@ function listServiceAttempts(
     return requests.length > 0 && failures === 0 ? `${requests.length} of ${requests.length}` : undefined;
   };
 
+  const listOwners = (startUs: number) => {
+    const claims = findAddressClaims(testbed.recording.packets({ startUs }, 'control'), [service.vip]);
+    return [...new Set(claims.map(({ srcMac }) => describeMacOwner(lab, srcMac)))];
+  };
   const sendRequests: Attempt = async (responders) => {
+    const startUs = await testbed.sync();
     const tally = await send({}, responders);
     if (!tally || missedServers.some((name) => !responders.has(name))) return undefined;
+    await testbed.sync();
+    // A server that answers ARP for the VIP gets the requests without a director.
+    if (
+      listOwners(startUs).some((owner) => lab.nodes.some(({ name, kind }) => name === owner && kind === 'realserver'))
+    )
+      return undefined;
     return `${tally} requests succeed${missedServers[0] ? ` and reach ${formatList([...responders].sort())}` : ''}`;
   };
   const sendLargeRequests: Attempt = async () => {
@@ -265,8 +276,7 @@ function listServiceAttempts(
   const countOwners: Attempt = async () => {
     const startUs = await testbed.sync();
     if (!(await send())) return undefined;
-    const claims = findAddressClaims(testbed.recording.packets({ startUs }, 'control'), [service.vip]);
-    const [owner = '', ...others] = new Set(claims.map(({ srcMac }) => describeMacOwner(lab, srcMac)));
+    const [owner = '', ...others] = listOwners(startUs);
     return others.length === 0 && directors.includes(owner) ? `only ${owner} claims ${service.vip}` : undefined;
   };
   // A failed health check hides its server from the requests, and takes too long to recover.

@@ -644,7 +644,7 @@ function judgeEffects({ script, run, effects }: ScriptResult, results: readonly 
     peers.some((peer) => peer.effects.some((e) => e.fault === fault && e.outcome === 'fails'));
   const ignored = selectDependencies(effects).filter((e) => e.outcome === 'ignored' && !isNoticed(e.fault));
   if (ignored.length > 0)
-    return ['failed', `on ${node}, it looks for ${listLabels(ignored)}, but still succeeds without`];
+    return ['failed', `on ${node}, it checks ${listLabels(ignored)}, but exits with 0 even if that is down`];
   const itself = listProcessLookups(run).find(
     (process) =>
       process.isFound &&
