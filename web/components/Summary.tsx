@@ -39,11 +39,13 @@ export function Summary(props: SummaryProps) {
       <div class="summary-head">
         <VerdictMark verdict={verdict} label={false} />
         <div>
-          <h1 id="verdict">
-            {flaky && verdict === 'inconclusive' ? 'Results changed from run to run' : HEADLINES[verdict]}
-          </h1>
+          <div class="summary-title">
+            <h1 id="verdict">
+              {flaky && verdict === 'inconclusive' ? 'Results changed from run to run' : HEADLINES[verdict]}
+            </h1>
+            {software !== undefined && <span>{software}</span>}
+          </div>
           <p class="muted">
-            {software !== undefined && <strong>{software} </strong>}
             {subject ?? `${passedCount} of ${formatCountWithNoun(total, noun)} passed`} ·{' '}
             <time dateTime={started}>{formatDate(started)}</time> · {formatMs(durationMs)}
             {virtualMs !== undefined && ` (${formatMs(virtualMs)} of virtual time)`}
