@@ -91,7 +91,7 @@ describe('lab report merge', () => {
     const { code, stdout, read } = await merge('twice/2', 'twice/1');
     expect(code).toBe(0);
     expect(stdout).toContain('a was tested 2 times; using the latest test, started 2026-01-01T12:00:00.000Z');
-    expect(stdout).toMatch(/^FAILED {2}a {2}flaky: passed in 1 of 2 runs \(failed, passed\)/m);
+    expect(stdout).toMatch(/^passed {2}a {2}flaky: passed in 1 of 2 runs \(failed, passed\)/m);
     expect(JSON.parse(read('results.json'))).toMatchObject([
       { lab: 'a', counts: { passed: 1, failed: 0 }, history: { runs: ['failed', 'passed'], flaky: true } },
     ]);

@@ -19,6 +19,7 @@ import { getForwardingPath } from '../../core/modes/index.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { groupBy } from '../../core/util/lists.ts';
 import { getVipDevice } from '../../nodes/base/realserver.ts';
+import { getDriver } from '../../programs/drivers/index.ts';
 
 /**
  * A topology diagram: nodes are columns, segments are rows, and each cell lists the node's addresses on that segment.
@@ -105,11 +106,13 @@ function getNodeNotes(lab: Lab, node: LabNode): readonly string[] {
       const device = getVipDevice(s);
       return device === undefined ? [] : [`VIP ${s.vip} on ${device}`];
     });
+  // A data plane such as DPVS keeps its VIPs outside the kernel.
+  const hasDataPlane = node.driver !== undefined && getDriver(node).dataPlane !== undefined;
   const loopbacks = (node.loopbacks ?? []).map((address) => `${address} on lo`);
   return [
     ...devices,
     ...loopbacks,
-    ...getLinkVips(lab, node, 'lo').map((vip) => `VIP ${vip} on lo`),
+    ...getLinkVips(lab, node, 'lo').map((vip) => `VIP ${vip}${hasDataPlane ? '' : ' on lo'}`),
     ...new Set(hiddenVips),
   ];
 }
