@@ -41,7 +41,7 @@ type LabEvent =
     };
 
 /** The place of a step in its scenario, counted from 1. */
-export interface StepProgress {
+interface StepProgress {
   readonly number: number;
   readonly total: number;
 }

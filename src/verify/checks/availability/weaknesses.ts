@@ -1,4 +1,4 @@
-// Known ways in which a cluster loses traffic although nothing in its files is wrong. Their harm is unprotected.
+// Known ways in which a cluster loses traffic although nothing in its files is wrong. Their harm is a warning.
 
 import { noticesSilence } from '../../../cluster/faults/definitions.ts';
 import { isNodeLoss } from '../../../cluster/faults/enumerate.ts';
