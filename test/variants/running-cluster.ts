@@ -19,7 +19,13 @@ const TWO_SERVERS = `${HAPROXY_CFG}  server b 10.40.0.22:80 check\n`;
 const UNMODELLED_SERVICE = renderVirtualServer('warmup 1\n  retry 200\n  delay_before_retry 0.01');
 const REQUESTING_TRACKERS = {
   shell: '#!/bin/sh\nhost=127.0.0.1\nexec curl -sf -m 1 "http://$host/"\n',
-  Python: '#!/usr/bin/python3\nimport urllib.request\nurllib.request.urlopen("http://127.0.0.1/", timeout=1)\n',
+  Perl: String.raw`#!/usr/bin/perl
+use IO::Socket::INET;
+alarm 1;
+my $socket = IO::Socket::INET->new('127.0.0.1:80') or exit 1;
+$socket->send("GET / HTTP/1.0\r\n\r\n");
+exit(<$socket> !~ / 200 /);
+`,
 };
 
 function renderFrontend(...rules: readonly string[]): Files {
@@ -268,6 +274,14 @@ const CASES: readonly Case[] = [
     output: [/pdoiff does not exist/, /lb2 takes over/],
   },
   {
+    title: 'a tracker that lacks its interpreter gets a stand-in',
+    live: true,
+    files: { ...renderTrackedProxy(''), 'ready.sh': '#!/opt/bin/lua\nos.exit(0)\n' },
+    steps: 'correctly',
+    code: 3,
+    output: [/not tested, because \/opt\/bin\/lua does not exist/, /passed service\.responds/],
+  },
+  {
     title: 'a tracker that asks its own VIP can never succeed',
     files: renderTrackedProxy('curl -fsm 1 http://10.40.0.100/'),
     steps: 'correctly|when lb1 is killed',
@@ -284,6 +298,7 @@ const CASES: readonly Case[] = [
   },
   {
     title: 'a service with a setting that the model rejects gets its contract and faults',
+    live: true,
     files: renderPair((priority) => renderInstance(priority) + UNMODELLED_SERVICE),
     steps: 'correctly|when (lb1 is killed|responder on rs1 is stopped|keepalived on lb1 is reloaded)',
     code: 0,
@@ -301,6 +316,7 @@ const CASES: readonly Case[] = [
   },
   ...Object.entries(REQUESTING_TRACKERS).map(([language, script]) => ({
     title: `a tracker in ${language} that sends a request promises to notice a hung proxy`,
+    live: true,
     files: { ...renderTrackingPair('/opt/ready.sh', 'weight -10'), 'haproxy.cfg': TWO_SERVERS, 'ready.sh': script },
     steps: 'haproxy on lb1 hangs',
     code: 1,

@@ -31,6 +31,8 @@ export interface ScriptRun {
   readonly missingFolders: readonly string[];
   /** The addresses that it contacted, with the port for TCP. */
   readonly contacts: readonly { readonly address: string; readonly port: number | undefined }[];
+  /** Whether it could not execute a file that exists, which means that the program in its `#!` line does not. */
+  readonly lacksInterpreter: boolean;
   /** Whether it sent data on a connection to its own node. */
   readonly sendsToLoopback: boolean;
   /** Whether it read the table of sockets. */
@@ -159,6 +161,7 @@ function classifyPaths(lines: readonly TraceLine[]) {
     foundPaths: [...found],
     missingPaths,
     missingExecutables: missingPaths.filter((path) => executed.has(path)),
+    lacksInterpreter: [...missing].some((path) => executed.has(path) && found.has(path)),
     missingFolders: [...missingFolders],
   };
 }
@@ -236,7 +239,8 @@ export function listMissingPrograms(run: ScriptRun, source: string): readonly st
     const name = posix.basename(path);
     return source.includes(name) && !isFound(name) ? name : [];
   });
-  return [...new Set(names)];
+  const interpreters = run.lacksInterpreter ? (source.match(/(?<=^#! ?)\S+/gm) ?? []) : [];
+  return [...new Set([...interpreters.slice(-1), ...names])];
 }
 
 /** Returns the paths that the script itself names, as opposed to those that its programs use. */
