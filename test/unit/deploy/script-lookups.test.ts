@@ -44,6 +44,7 @@ it('reads the commands, paths and contacts of a trace', () =>
     foundPaths: ['/usr/bin/pidof', '/proc', '/usr/bin/curl'],
     missingPaths: ['/usr/sbin/pidof'],
     missingExecutables: [],
+    lacksInterpreter: false,
     missingFolders: ['/var/log/ha'],
     contacts: ['::1', '127.0.0.1'].map((address) => ({ address, port: 81 })),
     listsSockets: false,
