@@ -32,14 +32,12 @@ export interface LintSubject {
 export type LintLocation = { readonly path: YamlPath; readonly anchor: Anchor } | ConfigLocation;
 
 /** A director's part in an election, according to its custom keepalived.conf or else to the lab file. */
-export interface ElectionCandidate extends Pick<VrrpInstance, 'advertIntervalMs' | 'version' | 'preempt'> {
+export interface ElectionCandidate {
   readonly node: string;
   /** The effective priority while all tracked items are healthy. */
   readonly priority: number;
   /** The tracked items that lower the priority when they fail, and by how much. */
   readonly weightedTracks: readonly { label: string; priorityDrop: number; location: LintLocation }[];
-  /** What must match for directors to accept each other's adverts. */
-  readonly advertSettings: readonly { keyword: string; label: string; value: string }[];
   /** Its instance in a custom keepalived.conf. */
   readonly config?: VrrpInstanceConfig;
   /** Returns where the setting of a keyword is defined, or else the instance. */

@@ -308,13 +308,6 @@ const CASES: Readonly<
     ],
     valid: [() => lintYaml(vrrpPairLab({ priorities: '{ lb1: 90, lb2: 89 }' })), () => lintCustomConf('priority 99')],
   },
-  'preempt-delay': {
-    invalid: [[() => lintYaml(vrrpPairLab({ vrrp: `, preempt: 10s${trackScript(-50)}` })), 'lab.yaml:11 {']],
-    valid: [
-      () => lintYaml(vrrpPairLab({ vrrp: trackScript(-50) })),
-      () => lintYaml(vrrpPairLab({ vrrp: ', preempt: 10s, track: [{ script: "true" }]' })),
-    ],
-  },
   'track-weight': {
     invalid: [
       [() => lintYaml(vrrpPairLab({ vrrp: trackScript(-20) })), 'lab.yaml:11 {'],
@@ -353,7 +346,6 @@ const CASES: Readonly<
         () => lintCustomConf('priority 80\n  authentication {\n    auth_type PASS\n    auth_pass x\n  }'),
         'k.conf:5 authentication {',
       ],
-      [() => lintCustomConf('priority 80\n  unicast_peer {\n    10.0.0.1\n  }'), 'k.conf:5 unicast_peer {'],
       // Another instance has the ID of this one.
       [
         () =>
@@ -362,15 +354,6 @@ const CASES: Readonly<
             'vrrp_instance W {\n  interface eth0\n  virtual_router_id 1\n  virtual_ipaddress { 10.0.0.101 }\n}\n',
           ),
         'k.conf:5 virtual_router_id 2',
-      ],
-      // The director lists itself as its peer.
-      [
-        () =>
-          lintYaml(
-            vrrpPairLab({ lb2: KEEPALIVED, vrrp: ', unicast: true' }),
-            customConf('priority 80\n  unicast_peer {\n    10.0.0.2\n  }'),
-          ),
-        'k.conf:5 unicast_peer {',
       ],
     ],
     valid: [
@@ -481,6 +464,13 @@ const CASES: Readonly<
   'ftp-address': {
     invalid: [[() => lintYaml(ftpLab('nat')), 'lab.yaml:9 port']],
     valid: [() => lintYaml(ftpLab('dr')), () => lintYaml(ftpLab('nat').replace('port: 21', 'port: 22'))],
+  },
+  'uoa-unread': {
+    invalid: [[() => lintYaml(dpvsLab(', uoa: opp', ', protocol: udp')), 'lab.yaml:9 protocol']],
+    valid: [
+      () => lintYaml(dpvsLab(', uoa: opp', ', protocol: udp, app: toa')),
+      () => lintYaml(dpvsLab('', ', protocol: udp')),
+    ],
   },
   'dpvs-forwarding': {
     invalid: ['net.ipv4.ip_forward', 'net.ipv4.conf.all.forwarding'].map((key) => [

@@ -45,6 +45,7 @@ it('reads the commands, paths and contacts of a trace', () =>
     missingPaths: ['/usr/sbin/pidof'],
     missingExecutables: [],
     lacksInterpreter: false,
+    sendsToLoopback: false,
     missingFolders: ['/var/log/ha'],
     contacts: ['::1', '127.0.0.1'].map((address) => ({ address, port: 81 })),
     listsSockets: false,

@@ -7,11 +7,23 @@ import { gcd, getEffectiveLimit, getSchedulableServers } from '../../../core/mod
 import type { RealServer } from '../../../core/model/service.ts';
 import { IPV4_FORWARDING_SYSCTLS } from '../../../nodes/base/node-config.ts';
 import { countDevices, getWorkerCount } from '../../../programs/dpvs/conf.ts';
+import { getDriver } from '../../../programs/drivers/index.ts';
 import type { LintRules } from '../rule.ts';
 
 const FORWARDING_SYSCTLS = [...IPV4_FORWARDING_SYSCTLS, 'net.ipv6.conf.all.forwarding'];
 
 export const dpvsRules = {
+  'uoa-unread': {
+    title: 'UOA headers that real servers do not read',
+    reason:
+      "With `uoa_mode opp`, which is DPVS's default, the first three datagrams of each flow use IP protocol 248. A real server without DPVS's UOA module rejects them (observed with DPVS 1.10.2).",
+    fix: 'If your real servers load the module, set `app: toa` on the service. Otherwise set `uoa_mode ipo` or `uoa_max_trail 0`.',
+    *checkService(service, { lab }) {
+      const message = `the real servers of ${service.name} drop the first datagrams of each flow`;
+      if (service.app !== 'toa' && getDirectors(lab).some((d) => getDriver(d).clientOption(service, d) === 'opp'))
+        yield { at: ['protocol'], message };
+    },
+  },
   'dpvs-forwarding': {
     title: 'IP forwarding beside DPVS on packet sockets',
     reason:

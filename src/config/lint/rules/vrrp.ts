@@ -1,24 +1,14 @@
-// Rules about VRRP elections, the addresses that they move, and BFD.
-
-import type { Lab } from '../../../core/model/lab.ts';
-import {
-  findNodeByAddress,
-  getNode,
-  getNodeVrrpInstances,
-  getVrrpMember,
-  hasAddress,
-} from '../../../core/model/lookup.ts';
-import { VRRP_OWNER_PRIORITY } from '../../../core/model/vrrp.ts';
+import { findNodeByAddress, getAdvertFamily, getNodeVrrpInstances, getVrrpMember } from '../../../core/model/lookup.ts';
+import { VRRP_OWNER_PRIORITY, type VrrpInstance } from '../../../core/model/vrrp.ts';
 import { parseAddress } from '../../../core/net/cidr.ts';
-import { formatMs } from '../../../core/net/duration.ts';
 import {
   findLastStatement,
   findStatements,
   isKeywordEnabled,
   readStringArg,
 } from '../../../programs/common/statements.ts';
-import { compareAdverts } from '../elections.ts';
-import { type ElectionCandidate, type LintRules, locateKey, locateValue } from '../rule.ts';
+import type { VrrpInstanceConfig } from '../../../programs/keepalived/config-model.ts';
+import { type LintRules, locateKey } from '../rule.ts';
 
 export const vrrpRules = {
   'equal-priorities': {
@@ -49,25 +39,20 @@ export const vrrpRules = {
       }
     },
   },
-  'preempt-delay': {
-    title: 'a track weight combined with preempt_delay',
-    reason:
-      "preempt_delay (`preempt: 30s`) delays every preemption, even when the master's priority has dropped because a tracked item failed.",
-    fix: 'Remove the weight so that the master enters the FAULT state and steps down. Alternatively, delay failback with `startup` for a restarted director and `rise` for a track script.',
-    *checkInstance({ vrrp: { name, members, preemptDelayMs, track } }) {
-      if (preemptDelayMs <= 0 || members.length < 2) return;
-      const message = `when this tracked item fails, the next director of ${name} still waits ${formatMs(preemptDelayMs)} before it takes over`;
-      for (const [i, { weight }] of track.entries())
-        if (weight !== 0) yield { at: locateValue('vrrp', name, 'track', i), message };
-    },
-  },
   'adverts-rejected': {
     title: "directors that reject each other's adverts",
     reason:
-      "keepalived accepts adverts only from a director with the same virtual_router_id, version and (in version 2) auth_pass, and only if all directors use unicast or all use the same multicast group (vrrp_check_packet in keepalived's vrrp.c). Otherwise each director assumes it is alone, becomes master and claims the addresses.",
-    fix: "Use the same settings on every director of an instance, and list the other directors' addresses in unicast_peer.",
-    checkInstance: ({ name, candidates: [best, ...backups] }, { lab }) =>
-      backups.flatMap((backup) => (best && findAdvertMismatch(lab, name, best, backup)) ?? []),
+      "keepalived accepts adverts only from a director with the same virtual_router_id, version and (in version 2) auth_pass (vrrp_check_packet in keepalived's vrrp.c). Otherwise each director assumes it is alone, becomes master and claims the addresses.",
+    fix: 'Use the same settings on every director of an instance.',
+    *checkInstance({ name, vrrp, candidates: [best, ...backups] }) {
+      const expected = listAdvertSettings(best?.config ?? vrrp, vrrp);
+      for (const { node, config, locate } of backups) {
+        const setting = listAdvertSettings(config ?? vrrp, vrrp).find(({ value }, i) => value !== expected[i]?.value);
+        if (!setting) continue;
+        const message = `${node} has a different ${setting.keyword} in ${name} than ${best?.node}: they reject each other's adverts, and both become master`;
+        yield { at: locate(setting.keyword), message };
+      }
+    },
   },
   'vip-dropped': {
     title: 'a VIP whose packets keepalived drops',
@@ -135,31 +120,13 @@ export const vrrpRules = {
   },
 } satisfies LintRules;
 
-/** Finds the first reason why one of two directors does not accept or receive the other's adverts. */
-function findAdvertMismatch(lab: Lab, name: string, best: ElectionCandidate, backup: ElectionCandidate) {
-  const effect = "they reject each other's adverts, and both become master";
-  const directions = [
-    [best, backup],
-    [backup, best],
-  ] as const;
-  for (const [from, to] of directions) {
-    // A password is among the advert settings.
-    const method = from.config?.authentication;
-    const isOneSided = (method === 'auth_hmac' || method === 'AH') && method !== to.config?.authentication;
-    const message = `${from.node} uses ${method} in ${name}, but ${to.node} does not: ${effect}`;
-    if (isOneSided) return { at: from.locate(), message };
-  }
-  for (const { label, at, values } of compareAdverts(backup, best)) {
-    const detail = values ? ` (${values.actual}, not ${values.expected})` : '';
-    return { at, message: `${backup.node} has a different ${label} in ${name} than ${best.node}${detail}: ${effect}` };
-  }
-  for (const [from, to] of directions) {
-    const receiver = getNode(lab, to.node);
-    // Generated configurations always list the correct peers, and a setup script may add more addresses.
-    const peers = from.config?.peers.map(({ address }) => address.text) ?? [];
-    if (!peers[0] || receiver.setup || receiver.manual || peers.some((peer) => hasAddress(receiver, peer))) continue;
-    const message = `${from.node} sends ${name} adverts to ${peers.join(' and ')}, not to an address of ${to.node}: ${to.node} receives none and also becomes master`;
-    return { at: from.locate('unicast_peer'), message };
-  }
-  return undefined;
+/** Lists what must match for directors to accept each other's adverts. */
+function listAdvertSettings({ id, version, password = '' }: VrrpInstance | VrrpInstanceConfig, vrrp: VrrpInstance) {
+  // keepalived automatically uses version 3 for IPv6, and only adverts of version 2 carry a password.
+  const usedVersion = getAdvertFamily(vrrp) === 6 ? 3 : (version ?? 2);
+  return [
+    { keyword: 'virtual_router_id', value: id },
+    { keyword: 'version', value: usedVersion },
+    { keyword: 'authentication', value: usedVersion === 2 ? password : '' },
+  ];
 }
