@@ -14,7 +14,7 @@ import { formatConfigLocation, formatImportWarning, toDisplayPath } from '../../
 import { includesAddress } from '../../programs/keepalived/config-model.ts';
 import { namesProgramFiles } from '../declarations.ts';
 import { getImportFolder } from '../discovery.ts';
-import { listGuesses } from '../import/guesses.ts';
+import { listGuesses } from '../guesses.ts';
 import { withStickySteps } from './affinity.ts';
 import {
   findBypassedListeners,

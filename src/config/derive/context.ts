@@ -10,9 +10,9 @@ import type { ConfigFolder } from '../../programs/common/config-folder.ts';
 import type { ConfigLocation, ImportNotes } from '../../programs/common/notes.ts';
 import { stripDeviceAlias } from '../../programs/common/statements.ts';
 import type { DeclaredLab, Sections } from '../declarations.ts';
+import { GUESS_COMMENT } from '../guesses.ts';
 import type { Host } from '../hosts/host.ts';
 import type { Cluster, ProxyFiles } from '../import/cluster.ts';
-import { GUESS_COMMENT } from '../import/guesses.ts';
 import type { RawEntry } from '../schema/lab.ts';
 import type { LabSource } from '../source.ts';
 

@@ -12,7 +12,7 @@ import { type ConfigFolder, type LocalFile, toUserFile } from '../../programs/co
 import { toDisplayPath } from '../../programs/common/notes.ts';
 import { buildLoadCommand, SCRIPT_RUNNER, SCRIPT_RUNNER_PATH } from '../../programs/netfilter/load.ts';
 import { detectFirewallFormat, listIncludes, listRuleHints, type RuleHint } from '../../programs/netfilter/read.ts';
-import { hasGuesses } from '../import/guesses.ts';
+import { hasGuesses } from '../guesses.ts';
 import { type DeriveContext, isGuessedLink } from './context.ts';
 
 /** Finds the files that nft includes, by their paths in the node. It would not complain of a wildcard without matches. */

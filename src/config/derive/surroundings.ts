@@ -20,10 +20,9 @@ import { isInNetwork } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
 import { createFile, IPV4_FORWARDING_SYSCTLS, renderLines } from '../../nodes/base/node-config.ts';
 import { formatConfigLocation } from '../../programs/common/notes.ts';
-import type { VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
 import { hasWholeDeclarations } from '../declarations.ts';
-import type { ImportedDirector } from '../import/cluster.ts';
-import { hasGuesses } from '../import/guesses.ts';
+import { hasGuesses } from '../guesses.ts';
+import type { Cluster, ImportedDirector } from '../import/cluster.ts';
 import type { DeriveContext } from './context.ts';
 import { hasStandIn } from './scripts.ts';
 
@@ -36,7 +35,11 @@ function hasMarkingScript(node: LabNode, { config }: ImportedDirector): boolean 
  * Returns whether it is up to `quorum_up` to add a service's VIP. Only with `alpha` does a service start without its quorum. The
  * user's script gets no VIP until it has run, because it might add only one that is missing.
  */
-function leavesVipToQuorum(node: LabNode, { alpha, quorum }: VirtualServerConfig, context: DeriveContext): boolean {
+function leavesVipToQuorum(
+  node: LabNode,
+  { alpha, quorum }: Cluster['services'][number],
+  context: DeriveContext,
+): boolean {
   if (!alpha || quorum?.up === undefined) return false;
   const isScript = quorum.up
     .split(/\s+/)

@@ -14,6 +14,7 @@ import { type Address, formatSubnet, getHostPrefix, subnetContains } from '../..
 import { formatList } from '../../core/text/format.ts';
 import { ImportNotes, type ImportWarning } from '../../programs/common/notes.ts';
 import { includesAddress, type TunnelConfig } from '../../programs/keepalived/config-model.ts';
+import { type Guess, renderGuess } from '../guesses.ts';
 import { findLimitViolation } from '../source.ts';
 import {
   type Cluster,
@@ -22,7 +23,6 @@ import {
   type ImportedDirector,
   type ProxyFiles,
 } from './cluster.ts';
-import { type Guess, renderGuess } from './guesses.ts';
 import { readHostCluster } from './hosts.ts';
 import { findServiceObstacle } from './obstacles.ts';
 import { type ImportRequest, readImportInput } from './read-input.ts';

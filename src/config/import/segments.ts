@@ -24,6 +24,7 @@ import {
   includesAddress,
   type VirtualServerConfig,
 } from '../../programs/keepalived/config-model.ts';
+import type { Guess } from '../guesses.ts';
 import { listRoutedVips, listSessionAddresses } from './anycast.ts';
 import {
   type Cluster,
@@ -34,7 +35,6 @@ import {
   listServers,
   resolveHostName,
 } from './cluster.ts';
-import type { Guess } from './guesses.ts';
 import { getCoveringSubnet, listSnatAddresses } from './snat.ts';
 import { findUnusedSubnet, SubnetPlanner } from './subnets.ts';
 

@@ -35,7 +35,7 @@ import type { BfdTimers, OspfSettings, RoutingProtocol } from '../../programs/co
 import { FRR, FRR_CONF, readOwnFrrConf } from '../../programs/frr/domain.ts';
 import { getRoutingProgram, ROUTING_PROGRAMS } from '../../programs/index.ts';
 import { namesProgramFiles } from '../declarations.ts';
-import { hasGuesses } from '../import/guesses.ts';
+import { hasGuesses } from '../guesses.ts';
 import type { RawEntry, RawNode } from '../schema/lab.ts';
 import {
   findNeighbours,

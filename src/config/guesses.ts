@@ -1,7 +1,7 @@
 // An import marks its guesses with comments in the lab file: `# guess: TEXT`, or `# guess (KIND): TEXT`.
 
-import { escapeToSingleLine } from '../../core/text/escape.ts';
-import type { LabSource } from '../source.ts';
+import { escapeToSingleLine } from '../core/text/escape.ts';
+import type { LabSource } from './source.ts';
 
 /**
  * A guess that a run treats specially: an `address` or subnet where another would do as well, the packets that a firewall
