@@ -140,14 +140,15 @@ http {
     steps: 'rs1 hangs',
     flags: ['--strict'],
     code: 1,
-    output: /^failed fault\.impact tcp80: .*notices a hung server/m,
+    output: /^failed fault\.impact tcp80: .*a hung server keeps getting clients/m,
   },
   {
     title: 'a textbook pair passes with its unprotected faults',
     files: renderPair((priority) => renderInstance(priority) + renderVirtualServer('delay_loop 6')),
     steps: 'is cut|hangs',
     code: 0,
-    output: /^warning return\.outage.*^warning vip\.unique.*lost its servers.*notices a hung server/ms,
+    output:
+      /^warning return\.outage.*^warning vip\.unique.*cannot reach its servers.*a hung server keeps getting clients/ms,
   },
   {
     title: 'sync daemons with the same ID keep connections',
