@@ -24,7 +24,7 @@ it('has both next hops once it is typed', async () => {
 
 it('injects no fault in real time while frr.conf has an edit that FRR has not loaded', async () => {
   await type('lb1', `echo 'ip prefix-list unloaded seq 5 permit any' >> ${FRR_FILE}`);
-  const { code, stdout, stderr } = await runLab(['test', LAB, '--clock', 'real', '--grep', 'bgpd']);
+  const { code, stdout, stderr } = await runLab(['test', LAB, '--clock', 'real']);
   await type('lb1', `sed -i /unloaded/d ${FRR_FILE}; systemctl restart frr`);
   await waitForNextHops();
   expect([code, stdout + stderr]).toEqual([3, expect.stringContaining(`lb1:${FRR_FILE}`)]);

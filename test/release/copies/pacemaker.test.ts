@@ -60,8 +60,7 @@ it('measures a failover against the limit for unknown timers', async () => {
   );
   await up({ scenario: [{ fault: 'cut:lb1' }] });
   const { verdict, metrics = {} } = (await testCluster()).find(({ fault }) => fault) ?? {};
-  const limitMs = (metrics['budgetMs'] ?? 0) + (metrics['toleranceMs'] ?? 0);
-  expect([verdict, limitMs]).toEqual(['passed', 90_000]);
+  expect([verdict, metrics['budgetMs']]).toEqual(['passed', 90_000]);
   expect(metrics['outageMs']).toBeGreaterThan(0);
 });
 
