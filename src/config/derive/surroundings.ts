@@ -22,7 +22,7 @@ import { createFile, IPV4_FORWARDING_SYSCTLS, renderLines } from '../../nodes/ba
 import { formatConfigLocation } from '../../programs/common/notes.ts';
 import { hasWholeDeclarations } from '../declarations.ts';
 import { hasGuesses } from '../guesses.ts';
-import type { Cluster, ImportedDirector } from '../import/cluster.ts';
+import type { ImportedDirector } from '../import/cluster.ts';
 import type { DeriveContext } from './context.ts';
 import { hasStandIn } from './scripts.ts';
 
@@ -37,7 +37,7 @@ function hasMarkingScript(node: LabNode, { config }: ImportedDirector): boolean 
  */
 function leavesVipToQuorum(
   node: LabNode,
-  { alpha, quorum }: Cluster['services'][number],
+  { alpha, quorum }: ImportedDirector['config']['services'][number],
   context: DeriveContext,
 ): boolean {
   if (!alpha || quorum?.up === undefined) return false;
