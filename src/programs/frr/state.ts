@@ -24,7 +24,7 @@ const NEIGHBOUR = z.object({
   prefixStats: z.object({ aspathLoop: number, invalidNextHop: number }).optional(),
   addressFamilyInfo: z.record(z.string(), ADDRESS_FAMILY).optional(),
 });
-const ROUTE = z.object({ paths: z.array(z.object({ valid: z.boolean().optional() })) });
+const ROUTE = z.object({ prefix: text, paths: z.array(z.object({ valid: z.boolean().optional() })) });
 const OSPF_INTERFACE = z.object({
   area: text,
   routerId: text,
@@ -78,10 +78,12 @@ export const FRR_QUERY: RoutingQuery = {
   parse([neighbours = '', route = '', ospf = ''], address) {
     const peers = Object.entries(parseJsonWithSchema(z.record(z.string(), NEIGHBOUR), neighbours) ?? {});
     const interfaces = Object.entries(parseJsonWithSchema(OSPF_INTERFACES, ospf)?.interfaces ?? {});
+    // FRR shows the longest match, which may be the default route.
+    const { prefix = '', paths = [] } = parseJsonWithSchema(ROUTE, route) ?? {};
     return {
       sessions: peers.map(([peer, neighbour]) => toSession(peer, neighbour, address)),
       ospfInterfaces: interfaces.map(([name, link]) => toOspfInterface(name, link)),
-      hasRoute: parseJsonWithSchema(ROUTE, route)?.paths.some(({ valid }) => valid) === true,
+      hasRoute: !prefix.endsWith('/0') && paths.some(({ valid }) => valid),
     };
   },
 };

@@ -63,7 +63,7 @@ export function parseHaproxyState(output: string): readonly ServerState[] {
       health: get('throttle') ? 'pending' : parseHealth(get('status'), get('check_status')),
       ...(/^UP \d/.test(get('status')) && { isFailing: true }),
       ...(get('cookie') && { cookie: get('cookie') }),
-      detail: [get('check_desc'), get('last_chk')].filter(Boolean).join(': '),
+      detail: [get('check_desc'), get('check_code'), get('last_chk')].filter(Boolean).join(': '),
     };
   });
 }

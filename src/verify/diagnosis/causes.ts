@@ -70,6 +70,8 @@ export interface Suspect extends Omit<SettingDifference, 'cause'> {
   /** A change of the lines that match `pattern`, which an experiment tries first. See `String.replace`. */
   readonly repair?: { readonly pattern: string; readonly replacement: string; readonly keepsLine?: true };
   readonly hint?: string;
+  /** Set if it may not have affected this packet. It is then the cause only if no other question has an answer. */
+  readonly isUncertain?: boolean;
   /** See `Diagnosis`. */
   readonly source?: string | undefined;
   /** For a route: the address that it should reach. */

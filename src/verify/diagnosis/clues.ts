@@ -20,7 +20,7 @@ export const REQUEST_CHECKS =
 const ALERT =
   /Server \S+ is DOWN.*?(?=, check duration)|\[(ALERT|emerg|alert|crit|error)\].*|\S+ Entering FAULT STATE|VRRP_Script\S+ (failed|timed).*|%NOTIFICATION.*|\S+: (Error|Received): .*/;
 /** The messages with which keepalived reports a failed check, or the script that it runs then. */
-const CHECKER_MESSAGE = /(\w+_CHECK|Misc check) .*failed.*|Executing \[.*/;
+const CHECKER_MESSAGE = /(\w+_CHECK|Misc check) .*failed.*|Executing \[\S+/;
 const MAX_QUOTED = 2;
 const MAX_TRANSITIONS = 4;
 

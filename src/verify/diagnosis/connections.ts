@@ -47,14 +47,9 @@ export function askBrokenConnection(incident: Incident): readonly Suspect[] {
       ...settings,
       ...blame('no lvs_sync_daemon shares the connections'),
     ];
-  if (healedFault)
-    return [
-      ...settings,
-      ...blame('the director takes the VIP back before it has learned the older connections from the sync daemon', [
-        fault.node,
-      ]),
-    ];
-  return [...settings, ...peers.flatMap(findMissingDaemons), ...peers.flatMap(findMissingConnections)];
+  const daemons = [...peers.flatMap(findMissingDaemons), ...peers.flatMap(findMissingConnections)];
+  const text = 'the director takes the VIP back before it has learned the older connections from the sync daemon';
+  return [...settings, ...daemons, ...(healedFault ? blame(text, [fault.node]) : [])];
 }
 
 function askIdleTimeout({ lab, step, directors }: Incident, service: VirtualService): readonly Suspect[] {

@@ -120,10 +120,10 @@ function findSnapshots(entries: readonly RecordingEntry[], checkpointIndex: numb
 
 /** Quotes the lines that the programs of these nodes have rejected. `output` has their messages. */
 export function diagnoseStartFailure(lab: Lab, nodes: readonly string[], output: string): Diagnosis | undefined {
-  const suspects = listCitedLines(lab, nodes, output);
-  if (suspects.length === 0) return undefined;
-  const lines = output.split('\n');
-  const message = lines.find((line) => listCitedLines(lab, nodes, line).length > 0) ?? '';
+  const messages = output.split('\n').filter((line) => listCitedLines(lab, nodes, line).length > 0);
+  const message = messages.find((line) => !/warn/i.test(line)) ?? messages[0];
+  if (message === undefined) return undefined;
+  const suspects = listCitedLines(lab, nodes, message);
   const quote = message.replace(/^.*?\| /, '').replaceAll(/ +/g, ' ');
   // ip(7): only a local address can be bound, unless ip_nonlocal_bind is set.
   const isNotLocal = message.includes('Cannot assign requested address');
@@ -143,12 +143,10 @@ function selectSuspects(answers: readonly Suspect[], found: SearchResult | undef
   if (suspects.length === 0) return alike;
   if (suspects[0]?.cause === 'line') {
     const effects = alike.filter(({ node }) => suspects.some((one) => one.node === node));
-    // A difference from the model only repeats the line, and an experiment overrules another setting.
-    const isEffect =
-      isObservation(observed) ||
-      (!confirmation && !observed.setting) ||
-      (observed.cause === 'health-check-port' && !observed.setting);
-    if (!isEffect) return suspects;
+    // A difference from the model only repeats the line, and a confirmed line overrules another setting.
+    const isOverruled = confirmation !== undefined && !isObservation(observed) && !observed.repair;
+    if (observed.setting || isOverruled) return suspects;
+    // The fix already quotes a line that the answer itself has suggested.
     return observed.repair && effects.length > 0 ? effects : [...effects, ...suspects];
   }
   // The request describes a wrong route better than the lab file does.

@@ -152,6 +152,8 @@ export function askTrackers(incident: Incident, vrrp: VrrpInstance): readonly Su
     reported.push(...incident.findSuspects([backup.node], 'program'), ...quoteObstacles(incident, backup.node));
   reported.push(...incident.findSuspects([node], 'vrrp-tracking'));
   if (priority >= getVrrpMember(vrrp, node).priority) {
+    const isTooEarly = incident.fault && recording.nowUs - incident.faultChangeUs < 1000 * (vrrp.trackerDelayMs ?? 0);
+    if (isTooEarly) return reported;
     const text = `no track_script, track_interface or vrrp_sync_group of ${vrrp.name} reacts when ${faultDefinitions[fault.kind].describe(fault)[0]}`;
     return [...reported, { ...suspect, text, keywords: ['vrrp_instance', vrrp.name] }];
   }

@@ -20,15 +20,20 @@ interface Flow {
   readonly timeUs?: number;
 }
 
+/** The matches of iptables and nftables that `mayMatch` does not evaluate. */
+const OTHER_MATCHES = / -[sio] |[sd]addr|[io]if|ct ?state|--state|dports|!/;
+
 /** Did the kernel or a firewall drop it? The snapshot has only the rules and counters that have dropped something. */
 export function askFilters(incident: Incident, visit: Visit): readonly Suspect[] {
   const { node, task, packet } = visit;
   const isMartian = task === 'forward' && packet.src !== undefined && incident.hasAddress(node, packet.src);
+  const rules = incident.findSuspects([node], 'firewall').filter(({ text }) => mayMatch(text, visit));
   return [
     ...(isMartian ? incident.findSuspects([node], 'accept-local') : []),
     ...(task === 'send' ? [] : incident.findSuspects([node], 'rp-filter')),
     ...(packet.dst === incident.target?.vip ? incident.findSuspects([node], 'vip-dropped') : []),
-    ...incident.findSuspects([node], 'firewall').filter(({ text }) => mayMatch(text, visit)),
+    // A policy counts every packet that it drops, whichever it is.
+    ...rules.map((rule) => ({ ...rule, isUncertain: rule.chain !== undefined || OTHER_MATCHES.test(rule.text) })),
   ];
 }
 

@@ -33,7 +33,7 @@ import type { Visit } from './filters.ts';
 import { askFilters } from './filters.ts';
 import { askRemoval, blameUseOfServer } from './health-checks.ts';
 import type { Incident } from './incident.ts';
-import { askNode, blameRoute } from './questions.ts';
+import { askNode, blameRoute, listGateways } from './questions.ts';
 import { askEarlierTable, askForwardingMethod, askTable } from './table.ts';
 
 /** Follows the latest request that got no response, and asks the node at which it has ended. */
@@ -57,7 +57,8 @@ export function followRequest(incident: Incident): Symptom | undefined {
   if (service && getServiceApp(service).oneWay) return undefined;
 
   const replies = hops.flatMap(({ frame, to }) => (frame.src === target && clients.includes(to) ? frame : []));
-  const repliesByClient = new Map(replies.reverse().map((p) => [getDestinationEndpoint(p), p]));
+  // Of several replies to one client port, the map keeps the first.
+  const repliesByClient = new Map(replies.toReversed().map((p) => [getDestinationEndpoint(p), p]));
   const rejected = packets
     .filter((p) => p.kind === 'icmp')
     .filter((p) => !isTooBig(p))
@@ -148,6 +149,7 @@ function askWrongTurn(incident: Incident, hop: ConnectionHop, earlier: readonly 
   // A director that lacks the VIP only routes the request.
   const lacksVip =
     frame.dst === incident.target.vip && incident.findRoute(from, frame.dst)?.startsWith('local') === false;
+  // DPVS forwards to port 0 if a real server was added without a port.
   if ((lacksVip && !balancer) || frame.dstPort === 0) return askDirector(incident, from, frame);
   if (!service) return [];
   if (balancer) {
@@ -194,7 +196,7 @@ function askFirstReply(incident: Incident, { frame, from, to }: Hop, balancer: s
 function askGateway(incident: Incident, { frame, from, to }: Hop, balancer: string): readonly Suspect[] {
   const { lab, target, directors, servers } = incident;
   const route = incident.findRoute(from, frame.dst, frame.src);
-  const gateway = findVrrpInstanceByAddress(lab, / via (\S+)/.exec(route ?? '')?.[1] ?? '');
+  const gateway = findVrrpInstanceByAddress(lab, listGateways(route ?? '')[0] ?? '');
   if (!directors.includes(to) && incident.hasAddress(from, target?.vip ?? '')) {
     const text = `the table forwards with NAT, but ${from} has the VIP and replies directly, as for direct routing`;
     const hint = 'set `lb_kind DR` (NAT is the default), or route the replies through the director';

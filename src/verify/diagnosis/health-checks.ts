@@ -7,6 +7,7 @@ import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import type { TcpPacket } from '../../core/net/packet.ts';
 import { MAX_TRANSIT_US, opensFlow, traceRequest } from '../analysis/hops.ts';
+import { findServerWeight } from '../analysis/tables.ts';
 import { getDestinationEndpoint, getSourceEndpoint } from '../analysis/traffic.ts';
 import type { Suspect } from './causes.ts';
 import { askFilters } from './filters.ts';
@@ -53,11 +54,14 @@ export function followToServer(incident: Incident, director: string, dst: string
 /** Why does the health check of a working server fail? */
 export function askHealthCheck(incident: Incident, node: string, server: RealServer): readonly Suspect[] {
   const { service, failure } = incident;
-  const message = incident
-    .readLog(node)
-    .findLast((line) => line.includes(`[${server.address}]`) && /fail|error|timed out/.test(line));
+  const name = `[${server.address}]:${service?.protocol}:${server.port}`;
+  const message = incident.readLog(node).findLast((line) => line.includes(name) && /fail|error|timed out/.test(line));
   // With alpha, keepalived logs nothing about a server whose health check has never passed.
   if (!service?.health || (!message && !service.alpha && !failure.id.startsWith('health.'))) return [];
+  const settings = incident.findSuspects([node], 'health-check', 'health-check-port', 'health-status', 'translation');
+  const table = incident.readTable(node);
+  const isInService = table !== undefined && Number(findServerWeight(table, service, server)) > 0;
+  if (isInService) return settings;
   const [difference] = incident.findSuspects([node], 'health-check-port');
   const configuredPort = difference?.setting?.value ?? service.health.port;
   const port = Number(configuredPort ?? findAttempt(incident, node, server.address)?.dstPort ?? server.port);
@@ -65,7 +69,7 @@ export function askHealthCheck(incident: Incident, node: string, server: RealSer
 
   const answers = [
     ...(usesTcp ? followCheck(incident, node, server, port) : incident.findSuspects([server.node], 'program')),
-    ...incident.findSuspects([node], 'health-check', 'health-check-port', 'health-status', 'translation'),
+    ...settings,
   ];
   if (message || findLastStatus(incident, node, server.address, port))
     answers.push(askCheckResponse(incident, node, server.address, port));
@@ -130,10 +134,11 @@ export function blameUseOfServer(node: string, server: string): Suspect {
 }
 
 function findBlindSpot(
-  { lab }: Incident,
+  incident: Incident,
   service: VirtualService,
   { node, address, port, healthChecks }: RealServer,
 ): Pick<Suspect, 'text' | 'keywords' | 'hint' | 'repair'> | undefined {
+  const { lab } = incident;
   const { health } = service;
   const hint = `check port ${port}, as with TCP_CHECK or HTTP_GET`;
   if (!health || (lab.sourceMap && healthChecks?.length === 0))
@@ -153,6 +158,8 @@ function findBlindSpot(
       repair: { pattern: '^(?:lb_algo|lvs_sched) ([sm]h)$', replacement: '$1-fallback', keepsLine: true },
     };
   }
+  // Any check notices a server that is off or unreachable.
+  if (incident.findFault(node)?.program === undefined) return undefined;
   if (health.probe.kind === 'ping')
     return { text: `the health check only pings ${node}`, keywords: ['PING_CHECK'], hint };
   if (health.port === undefined || health.port === port) return undefined;

@@ -193,7 +193,9 @@ export class Incident {
     const lines = ['tcp', 'udp'].includes(protocol)
       ? this.snapshots.get(node)?.output.listeners.split('\n')
       : undefined;
-    return lines?.filter((line) => line.startsWith(protocol)).flatMap((line) => /\S+:\d+/.exec(line)?.[0] ?? []);
+    return lines
+      ?.filter((line) => line.startsWith(protocol))
+      .flatMap((line) => /\S+:\d+/.exec(line.replace(/%[\w.-]+/, ''))?.[0] ?? []);
   }
 
   /** Returns the phase that has injected the latest of the active faults. */

@@ -37,7 +37,8 @@ export interface NodeSnapshot {
   readonly unresolved?: readonly string[];
   /** The kernel's drop counters that are above 0, as `NAME COUNT`. */
   readonly drops?: readonly string[];
-  readonly routing?: RoutingState | undefined;
+  /** What its routing daemon says about the first VIP whose routes are wrong. */
+  readonly routing?: (RoutingState & { readonly vip?: string }) | undefined;
   readonly proxyServers?: readonly ServerState[];
   /** How its configuration differs from the lab file. */
   readonly differences: readonly Suspect[];

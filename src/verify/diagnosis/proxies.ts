@@ -26,8 +26,12 @@ export function askProxies(incident: Incident): readonly Suspect[] {
   );
   return proxies.flatMap((proxy) => {
     const servers = incident.snapshots.get(proxy.node)?.proxyServers ?? [];
+    const hasWorkingServer = ({ backend }: ServerState) =>
+      servers.some((one) => one.backend === backend && one.health === 'up');
+    // A spare server may always be disabled.
+    const relevant = servers.filter((server) => server.health !== 'disabled' || !hasWorkingServer(server));
     return [
-      ...servers.flatMap((server) => askServer(incident, proxy, server)),
+      ...relevant.flatMap((server) => askServer(incident, proxy, server)),
       ...followFailedConnection(incident, proxy),
       ...askPersistence(incident, proxy),
       ...askLog(incident, proxy),
@@ -56,11 +60,10 @@ function askServer(incident: Incident, { node, program }: Proxy, server: ServerS
   if (health !== 'down') return [];
   const evidence = `${getProgramTitle(program)} says: "${detail}"`;
   const failedCheck = { ...suspect, text: `the health check of ${backend}/${name} fails`, evidence };
-  // The server has responded, so the request or the expectation of the check is at fault.
-  if (detail.includes('Layer7')) {
-    const isRejected = /\b[3-5]\d\d\b/.test(detail);
-    return [{ ...failedCheck, keywords: isRejected ? ['http', 'ch', ' /'] : ['http-check expect'] }];
-  }
+  // The server has accepted the connection, so the check's timeout, request or expectation is at fault.
+  if (detail.includes('Layer7 timeout')) return [{ ...failedCheck, keywords: ['timeout check'] }];
+  if (/Layer7 .*\b[3-5]\d\d\b/.test(detail)) return [{ ...failedCheck, keywords: ['http', 'ch', ' /'] }];
+  if (detail.includes('Layer7')) return [{ ...failedCheck, keywords: ['-check expect'] }];
   return [...followConnection(incident, node, address, port).map((one) => ({ ...one, evidence })), failedCheck];
 }
 

@@ -22,8 +22,7 @@ type Question = (incident: Incident, visit: Visit) => readonly Suspect[];
 export function askNode(incident: Incident, visit: Visit, askService: Question = askListener): readonly Suspect[] {
   const questions: readonly Question[] = [askRoute, askFilters, askAddress, askService, askWayBack];
   const answers = questions.flatMap((ask) => ask(incident, visit));
-  // A policy counts every packet that it drops, so it is to blame only if nothing else is.
-  return answers.toSorted((a, b) => Number(a.chain !== undefined) - Number(b.chain !== undefined));
+  return answers.toSorted((a, b) => Number(a.isUncertain === true) - Number(b.isUncertain === true));
 }
 
 function askRoute(incident: Incident, { node, task, packet }: Visit): readonly Suspect[] {
@@ -55,7 +54,8 @@ function askNextHop(incident: Incident, node: string, destination: string, sourc
   if (/^(blackhole|unreachable|prohibit|local \S+\/)/.test(route))
     return [...followAnnouncements(incident, destination, node), ...blameRoute(incident, node, destination, source)];
 
-  const gateways = route.match(/(?<= via )[\da-f.:]+\b/g) ?? [destination];
+  const nextHops = listGateways(route);
+  const gateways = nextHops.length > 0 ? nextHops : [destination];
   const entries = incident.findSuspects([node], 'neighbour');
   const wrongEntries = entries.filter(({ correction }) => gateways.some((one) => correction?.keywords?.includes(one)));
   const silent = gateways.find((gateway) => incident.isUnresolved(node, gateway));
@@ -68,12 +68,16 @@ function askNextHop(incident: Incident, node: string, destination: string, sourc
   return [...askOwner(incident, silent), { ...suspect, text, keywords: ['route', silent] }];
 }
 
+export function listGateways(route: string): readonly string[] {
+  return route.match(/(?<= via (?:inet6 )?)[\da-f]*[.:][\da-f.:]+/g) ?? [];
+}
+
 /** Names the route by which a packet has gone the wrong way. */
 export function blameRoute(incident: Incident, node: string, destination: string, source?: string): readonly Suspect[] {
   const route = incident.findRoute(node, destination, source);
   if (!route) return [];
   const text = `packets to ${destination} take the route "${route}"`;
-  const [, gateway = route.replace(/ .*/, '')] = / via (\S+)/.exec(route) ?? [];
+  const [gateway = route.replace(/ .*/, '')] = listGateways(route);
   return [{ cause: 'route', node, destination, text, keywords: [gateway] }];
 }
 
@@ -144,5 +148,5 @@ function askWayBack(incident: Incident, { node, task, packet: { src, dst } }: Vi
   const isLearned = / proto (bgp|ospf|bird)/.test(incident.findRoute(node, src) ?? '');
   if (answers.length > 0 || !isLearned || incident.healedFault?.node !== node) return answers;
   const text = `the VIP is announced before the route back to ${src} has been learned`;
-  return [{ cause: 'route', node, text, hint: 'give each director a static default route' }];
+  return [{ cause: 'route', node, text, hint: 'give each director a static default route', isUncertain: true }];
 }

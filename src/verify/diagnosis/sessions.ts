@@ -50,10 +50,10 @@ export function askDomain(incident: Incident, domain: RoutingDomain): readonly S
   );
   return [
     ...askWithdrawal(incident),
-    ...getDomainVips(lab, domain).flatMap((vip) => followAnnouncements(incident, vip)),
     ...sharing.flatMap(([id, own]) =>
       own.map((node) => blame({ node }, `the router ID is the same, ${id}`, 'router-id')),
     ),
+    ...getDomainVips(lab, domain).flatMap((vip) => followAnnouncements(incident, vip)),
     ...incident.findSuspects(nodes, 'routing'),
   ];
 }
@@ -85,7 +85,8 @@ export function followAnnouncements(incident: Incident, vip: string, router?: st
     );
   const answers = open.flatMap(({ segment, from, to }) => {
     const ends = [describeSpeaker(incident, from, to, segment), describeSpeaker(incident, to, from, segment)] as const;
-    if (ends.some(({ state }) => !state)) return [];
+    const queriedVip = incident.snapshots.get(from)?.routing?.vip ?? vip;
+    if (ends.some(({ state }) => !state) || queriedVip !== vip) return [];
     return isBgp(domain) ? askBgp(incident, vip, ...ends) : askOspf(incident, vip, ...ends);
   });
   return [
@@ -116,14 +117,15 @@ function blame({ node }: Pick<Speaker, 'node'>, text: string, ...keywords: reado
 }
 
 function askBgp(incident: Incident, vip: string, sender: Speaker, receiver: Speaker): readonly Suspect[] {
-  if (!sender.session?.isEstablished || !receiver.session) {
+  if (!sender.session?.isEstablished) {
     const evidence = sender.session && `${sender.title} on ${sender.node} says: "${sender.session.status}"`;
-    const down = blame(sender, `the BGP session with ${receiver.node} is down`, 'neighbor');
+    const down = blame(sender, `the BGP session with ${receiver.node} is down`, 'neighbor', sender.session?.peer ?? '');
     return [...askSession(incident, sender, receiver), ...askSession(incident, receiver, sender), down].map((one) => ({
       ...one,
       evidence,
     }));
   }
+  if (!receiver.session) return [];
   if (!sender.state?.hasRoute) {
     const reason = incident.hasAddress(sender.node, vip)
       ? 'no statement takes it from the kernel'
@@ -131,10 +133,10 @@ function askBgp(incident: Incident, vip: string, sender: Speaker, receiver: Spea
     return [blame(sender, `${sender.title} has no route to ${vip} that it could announce: ${reason}`, 'network')];
   }
   const { outbound } = sender.session;
-  if (
-    outbound.count === 0 ||
-    (outbound.filter && !receiver.state?.hasRoute && outbound.count === receiver.session.inbound.count)
-  )
+  // The counts are of all routes. If the receiver accepts every route that is sent, the VIP's is not among them.
+  const isFilteredOut =
+    outbound.filter && !receiver.state?.hasRoute && outbound.count === receiver.session.inbound.count;
+  if (outbound.count === 0 || isFilteredOut)
     return askPolicy(sender, outbound, `has the route to ${vip}, but does not announce it`);
   const { inbound, invalidRoutes } = receiver.session;
   if (invalidRoutes && !receiver.state?.hasRoute) {
@@ -156,9 +158,7 @@ function askBgp(incident: Incident, vip: string, sender: Speaker, receiver: Spea
 function askPolicy(speaker: Speaker, { filter, refusal }: RoutePolicy, effect: string): readonly Suspect[] {
   const text = `${speaker.title} ${effect}`;
   if (!refusal)
-    return [
-      filter ? blame(speaker, `${text} because of its filter \`${filter}\``, filter) : blame(speaker, text, 'neighbor'),
-    ];
+    return [filter ? blame(speaker, `${text} because of its filter \`${filter}\``, filter) : blame(speaker, text)];
   const repair = { pattern: '^router bgp .*', replacement: 'no bgp ebgp-requires-policy', keepsLine: true } as const;
   const hint = `add \`${repair.replacement}\`, or give each neighbour a route map`;
   return [{ ...blame(speaker, text, 'router bgp'), evidence: `${speaker.title} says: "${refusal}"`, repair, hint }];
@@ -253,7 +253,12 @@ export function askWithdrawal(incident: Incident): readonly Suspect[] {
   }
   if (fault.kind === 'kill' && targetsEntireNode(fault)) {
     const text = `the routers keep the route to ${vip} after a loss of power, until the session's timers expire`;
-    return [...settings, { ...suspect, text, keywords: ['time'], hint: 'shorten those timers, or use BFD' }];
+    const routers = getRoutingDomains(lab).flatMap((domain) => domain.routers);
+    return [
+      ...settings,
+      ...incident.findSuspects(routers, 'routing'),
+      { ...suspect, text, keywords: ['timers '], hint: 'shorten those timers, or use BFD' },
+    ];
   }
   return [...askQuorumCommand(incident, node, vip), ...settings];
 }

@@ -87,7 +87,7 @@ function askPrograms(incident: Incident): readonly Suspect[] {
   // The kernel accepts connections for a hung proxy, so no request seems to be lost.
   const isHung = incident.fault?.kind === 'hang';
   return [
-    ...(isHung ? instances.flatMap((vrrp) => [...askTrackers(incident, vrrp), ...askHungScript(incident, vrrp)]) : []),
+    ...(isHung ? instances.flatMap((vrrp) => [...askHungScript(incident, vrrp), ...askTrackers(incident, vrrp)]) : []),
     ...askResponders(incident),
     ...incident.findSuspects(directors, 'other-listener'),
     ...directors.flatMap((node) => askTable(incident, node)),

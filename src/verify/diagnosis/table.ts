@@ -41,7 +41,7 @@ export function askTable(incident: Incident, node: string): readonly Suspect[] {
   const answers = [...askMark(incident, node), ...absent.flatMap(askAbsentServer)];
   if (working.length > 0 && working.every(({ weight }) => weight === 0)) {
     const repair = { pattern: '^weight 0$', replacement: 'weight 1' };
-    answers.push({ ...blame('every real server has weight 0', 'w', ' 0'), repair });
+    answers.push({ ...blame('every real server has weight 0', 'weight 0'), repair });
   }
   const hasDeadServer = service.realServers.some((one) => !working.includes(one) && findRealServerRow(entry, one));
   if (hasDeadServer || working.length === 0) answers.push(...askRemoval(incident, node));
@@ -74,7 +74,7 @@ function askMark({ snapshots, service }: Incident, node: string): readonly Suspe
   const { vip, port } = service;
   const { mark } = service.entry;
   const setsMark = new RegExp(`mark (set )?(${mark}|0x0*${mark.toString(16)})\\b`);
-  const rules = [output.filters, output.iptables || output.nftables]
+  const rules = [output.filters, output.iptables, output.nftables]
     .join('\n')
     .split('\n')
     .filter((line) => setsMark.test(line));

@@ -1,6 +1,6 @@
 import type { CheckResult, Diagnosis, Event } from '../../core/events.ts';
 import { mapStrings } from '../../core/text/escape.ts';
-import type { Redactor } from '../../core/text/secrets.ts';
+import { maskCredentials, type Redactor } from '../../core/text/secrets.ts';
 
 /** Masks secrets in the free text of a result. IDs, verdicts and file names stay intact. */
 export function redactResult(result: CheckResult, { redact }: Redactor): CheckResult {
@@ -17,7 +17,9 @@ export function redactResult(result: CheckResult, { redact }: Redactor): CheckRe
 
 export function redactDiagnosis(diagnosis: Diagnosis, { redact }: Redactor): Diagnosis {
   const { cause, nodes, ...texts } = diagnosis;
-  return { cause, nodes, ...mapStrings(texts, redact) };
+  // These quote logs and commands, which may have credentials that no file declares.
+  const quoted = { quote: texts.quote && maskCredentials(texts.quote), evidence: texts.evidence.map(maskCredentials) };
+  return { cause, nodes, ...mapStrings({ ...texts, ...quoted }, redact) };
 }
 
 /** Masks secrets in the free text of an event. */

@@ -16,6 +16,7 @@ import {
 } from '../../core/model/lookup.ts';
 import { type BlackBoxService, getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
 import { masterDownIntervalMs } from '../../core/model/vrrp.ts';
+import { modes } from '../../core/modes/index.ts';
 import { formatList } from '../../core/text/format.ts';
 import { groupBy, listGroups, uniqueBy } from '../../core/util/lists.ts';
 import { injectFault } from '../../deploy/faults/active.ts';
@@ -453,7 +454,7 @@ function listNarrowerCures(lab: Lab, service: Service | undefined, trial: Trial,
     ...(lab.bgp?.[0] ? [{ protocol: 'tcp', port: 179 }] : []),
     ...(lab.ospf[0] ? [{ protocol: 'ospf' }] : []),
   ];
-  const isTunnelled = service && isVirtualService(service) && service.mode === 'tun';
+  const isTunnelled = service && isVirtualService(service) && modes[service.mode].forwardingPath.outer !== 'none';
   const all = [
     ...(trial.isDelayed ? control : ports),
     ...(isTunnelled ? [{ protocol: 'ipip' }, { protocol: 'gre' }] : []),

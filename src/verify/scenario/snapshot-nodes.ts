@@ -128,14 +128,20 @@ async function queryNode(testbed: Testbed, node: LabNode): Promise<Partial<NodeS
   const vip = domains
     .flatMap((domain) => listIfObserved(() => getVipRoutes(recording, domain)))
     .find(({ isExpected }) => !isExpected)?.vip;
-  const { query } = getRoutingProgram(node.routing?.program ?? 'frr');
   return {
     lookups: Object.fromEntries(lookups.map((lookup, i) => [lookup.replace(/ iif .*/, ''), routes[i] ?? ''])),
     drops: [...drops.matchAll(/^(\w+) +([1-9]\d*)/gm)].map(([, name, count]) => `${name} ${count}`),
     unresolved: neighbours.match(/^\S+/gm) ?? [],
     proxyServers: proxy?.parse(servers) ?? [],
-    routing: vip === undefined ? undefined : query.parse(await runEach(testbed, node, query.listCommands(vip)), vip),
+    routing: vip === undefined ? undefined : await queryRouting(testbed, node, vip),
   };
+}
+
+/** Returns undefined if the daemon does not respond. */
+async function queryRouting(testbed: Testbed, node: LabNode, vip: string): Promise<NodeSnapshot['routing']> {
+  const { query } = getRoutingProgram(node.routing?.program ?? 'frr');
+  const outputs = await runEach(testbed, node, query.listCommands(vip));
+  return outputs.some((output) => output.trim() !== '') ? { ...query.parse(outputs, vip), vip } : undefined;
 }
 
 export async function snapshotNode(testbed: Testbed, node: LabNode): Promise<NodeSnapshot> {
