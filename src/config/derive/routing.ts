@@ -172,9 +172,11 @@ export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFi
     notes.assume(undefined, `the directors run ${title} ${first.hints.version}, because their files have its syntax`);
   else if (first.program.defaultVersion)
     notes.assume(undefined, `the directors run ${title} ${first.program.defaultVersion}`);
-  const assumed = announced.filter((vip) =>
-    getDirectors(lab).some((node) => !node.isBlank && ![node.claimedVips, listLoopbackVips(node)].flat().includes(vip)),
-  );
+  const isSupplied = (vip: string, node: LabNode) =>
+    routed.some((one) => one.vip === vip && one.domain.members.includes(node.name)) &&
+    !node.isBlank &&
+    ![node.claimedVips, listLoopbackVips(node)].flat().includes(vip);
+  const assumed = announced.filter((vip) => getDirectors(lab).some((node) => isSupplied(vip, node)));
   const order = getDirectors(lab).some(({ loopbacks }) => loopbacks) ? ', after its own address' : '';
   if (assumed.length > 0)
     notes.assume(undefined, `each director has ${formatList(assumed)} on ${first.hints.source.device}${order}`);

@@ -142,3 +142,10 @@ it('reloads the routing daemon of each director, although their files differ onl
   );
   expect(steps.filter((step) => step.startsWith('reload:'))).toEqual(['reload:lb1/zebra', 'reload:lb2/zebra']);
 });
+
+it('assumes no VIP on a director whose file gives it another one', () => {
+  const renderDirector = (host: number, vip: string) =>
+    `interface lo\n ip address ${vip}/32\n${renderBgp(`bgp router-id 10.0.0.${host}\n network ${vip}/32`)}`;
+  const files = { 'lb1/frr.conf': renderDirector(11, '192.0.2.7'), 'lb2/frr.conf': renderDirector(12, '192.0.2.8') };
+  expect(importFixture(files).guesses.join()).not.toContain('each director has');
+});
