@@ -17,7 +17,7 @@ const print = (line) => process.stdout.write(`${line}\n`);
 const runLab = (...args) => $({ nothrow: true, quiet: true })`bin/lab ${args}`;
 
 /** Lint warnings that mean a lab cannot work as written. */
-const FATAL_LINT_RULES = /hash-drained|ovf-low-weights/;
+const FATAL_LINT_RULES = /ovf-low-weights/;
 const labs = [];
 const rejected = [];
 for (let seed = Number(from); seed <= Number(to); seed++) {

@@ -4,7 +4,6 @@ import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, getSegmentMtu } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { VirtualService } from '../../core/model/service.ts';
-import { listStepFaults } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import type { ConfigLocation, ImportNotes } from '../../programs/common/notes.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
@@ -102,11 +101,6 @@ export function forwardsInKernel(director: LabNode): boolean {
 /** Returns the directors that run upstream keepalived. A fork may behave differently. */
 export function getUpstreamDirectors(lab: Lab): readonly LabNode[] {
   return getDirectors(lab).filter((node) => !node.manual && !getDriver(node).keepalivedFork);
-}
-
-/** Lists the nodes that the scenario drains. */
-export function listDrainedNodes({ scenario }: Lab): readonly string[] {
-  return scenario.flatMap(listStepFaults).flatMap(({ kind, node }) => (kind === 'drain' ? node : []));
 }
 
 /** Returns the smallest segment MTU along a path, in bytes. */

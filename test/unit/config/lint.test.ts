@@ -416,21 +416,6 @@ const CASES: Readonly<
       () => lintYaml(persistentInhibitLab('').replace(', inhibit: true', '')),
     ],
   },
-  'hash-drained': {
-    invalid: [
-      [() => lintYaml(poolLab('sh', '{ rs1: 1, rs2: 0 }')), 'lab.yaml:9 rs2'],
-      [() => lintYaml(poolLab('dh', '{ rs1: 1, rs2: 0 }')), 'lab.yaml:9 rs2'],
-      [() => lintYaml(poolLab('mh', `{ rs1: 1, rs2: 1 }, ${INHIBIT}`)), 'lab.yaml:9 inhibit'],
-      [() => lintYaml(`${poolLab('mh', '{ rs1: 1, rs2: 1 }')}scenario: [fault: drain:rs2]\n`), 'lab.yaml:9 rs2'],
-    ],
-    valid: [
-      () => lintYaml(`${poolLab('rr', '{ rs1: 1, rs2: 1 }')}scenario: [fault: drain:rs2]\n`),
-      () => lintYaml(poolLab('sh', '{ rs1: 1, rs2: 1 }')),
-      () => lintYaml(poolLab('mh', '{ rs1: 1, rs2: 0 }')),
-      () => lintYaml(poolLab('sh', '{ rs1: 0, rs2: 0 }')),
-      () => lintYaml(fallbackLab('mh', `{ rs1: 1, rs2: 1 }, ${INHIBIT}`)),
-    ],
-  },
   'hash-weights': {
     invalid: [
       [() => lintYaml(poolLab('sh', '{ rs1: 300, rs2: 300 }')), 'lab.yaml:9 reals'],
@@ -779,10 +764,6 @@ const CASES: Readonly<
     invalid: [[() => lintBfd('neighbor_ip fd00::3'), 'k.conf:8 neighbor_ip fd00::3']],
     valid: [() => lintBfd('neighbor_ip fd00::3\nhoplimit 255'), () => lintBfd('neighbor_ip 10.0.0.3')],
   },
-  'no-break-space': {
-    invalid: [[() => lintService('\u00a0 lvs_sched rr\n\u00a0\u00a0lvs_method DR'), 'k.conf:8 lvs_sched rr']],
-    valid: [() => lintService('lvs_sched rr # round\u00a0robin')],
-  },
 };
 
 describe.each(LINT_RULE_IDS)('lint rule %s', (id) => {
@@ -842,7 +823,6 @@ describe('linter', () => {
   });
 
   it.each([
-    ['hash-drained', poolLab('mh', `{ rs1: 1, rs2: 1 }, ${INHIBIT}`)],
     ['mh-weights', poolLab('mh', '{ rs1: 10000, rs2: 1 }')],
     ['inhibit-persistent', persistentInhibitLab('')],
   ])('applies %s to kernel LVS, but not to DPVS', (id, yaml) => {
@@ -861,15 +841,15 @@ describe('linter', () => {
   };
 
   it("points at the line of the user's file from which a setting is derived", () => {
-    const settings = 'protocol TCP\nlvs_method DR\nlvs_sched mh\ninhibit_on_failure';
-    expect(lintDerivedService(settings)).toEqual(['hash-drained k.conf:5 inhibit_on_failure']);
-    expect(lintDerivedService(`${settings} # lint_ignore hash-drained: servers return at once`)).toEqual([]);
+    const settings = 'protocol TCP\nlvs_method DR\npersistence_timeout 60\ninhibit_on_failure';
+    expect(lintDerivedService(settings)).toEqual(['inhibit-persistent k.conf:5 inhibit_on_failure']);
+    expect(lintDerivedService(`${settings} # lint_ignore inhibit-persistent: servers return at once`)).toEqual([]);
   });
 
   it('names the lines with no-break spaces, and does not ask for the settings on them', () => {
     const lines = '\u00a0 lvs_sched rr\ndelay_loop 1\n\u00a0 lvs_method DR\n\u00a0\u00a0protocol TCP';
-    expect(lintDerivedService(lines)).toEqual(['no-break-space k.conf:2 lvs_sched rr']);
-    expect(lintLab(readLastLab())[0]?.message).toContain('lines 2 and 4 to 5 have no-break spaces (U+00A0)');
+    expect(lintDerivedService(lines)).toEqual([]);
+    expect(readLastLab().remarks.join()).toMatch(/k\.conf:2\b.*no-break space/);
     expect(readLastLab().remarks.join()).not.toMatch(/add protocol|unknown keyword/);
   });
 

@@ -1,13 +1,9 @@
 // Rules about a keepalived.conf that differs from the lab file, or that keepalived reads otherwise than it appears.
 
-import { formatList } from '../../../core/text/format.ts';
-import { listGroups } from '../../../core/util/lists.ts';
 import {
   type ConfigStatement,
   findLastStatement,
   findStatements,
-  flattenTree,
-  hasNoBreakSpace,
   listChildren,
   mentionsKeyword,
   readStringArg,
@@ -69,21 +65,6 @@ export const keepalivedConfRules = {
       }
     },
   },
-  'no-break-space': {
-    title: 'no-break spaces in keepalived.conf',
-    reason:
-      'Text that is copied from a web page is often indented with no-break spaces (U+00A0). keepalived splits lines only at ASCII white space, so it sees an unknown keyword and ignores the line. With such a `protocol TCP`, keepalived 2.3.3 creates a UDP service.',
-    fix: "Replace them with ordinary spaces: `sed -i 's/\\xc2\\xa0/ /g' keepalived.conf`.",
-    *checkLab({ configs }) {
-      const statements = [...configs.values()].flatMap(({ tree }) => flattenTree(tree).filter(hasNoBreakSpace));
-      for (const own of listGroups(statements, ({ location }) => location.file)) {
-        const lines = [...new Set(own.map(({ location }) => location.line))];
-        const subject = lines.length === 1 ? 'this line has' : `lines ${formatLineRanges(lines)} have`;
-        const message = `${subject} no-break spaces (U+00A0), as after a copy from a web page: keepalived ignores the settings there`;
-        yield { at: own[0].location, message };
-      }
-    },
-  },
 } satisfies LintRules;
 
 function* findIgnoredSettings({ tokens, block = [] }: ConfigStatement): Iterable<LintFinding> {
@@ -100,11 +81,4 @@ function* findIgnoredSettings({ tokens, block = [] }: ConfigStatement): Iterable
     for (const limit of findStatements(checker, 'min_reply_length', 'max_reply_length'))
       if (readStringArg(checker, 'require_reply') === undefined)
         yield { at: limit.location, message: `${limit.tokens[0]} is ignored unless require_reply has a pattern` };
-}
-
-/** Formats ascending line numbers, as in "3 and 12 to 14". */
-function formatLineRanges(lines: readonly number[]): string {
-  const ends = lines.filter((line) => !lines.includes(line + 1));
-  const starts = lines.filter((line) => !lines.includes(line - 1));
-  return formatList(starts.map((start, i) => (start === ends[i] ? `${start}` : `${start} to ${ends[i]}`)));
 }

@@ -3,7 +3,6 @@
 import { findRoutingDomain, getRealServerName, isFtp } from '../../../core/model/lookup.ts';
 import {
   countMaglevBuckets,
-  dropsClientsWhenDrained,
   getMaglevWeights,
   getSchedulableServers,
   HASH_ENTRIES,
@@ -19,7 +18,7 @@ import { findStatements, flattenTree, readStringArg } from '../../../programs/co
 import { maxConnectionLingerMs } from '../../../programs/drivers/index.ts';
 import { getServiceModes } from '../../../programs/drivers/table-entry.ts';
 import { matchesLabService } from '../../../programs/keepalived/custom-configs.ts';
-import { getUpstreamDirectors, type LintRules, type LintSubject, listDrainedNodes } from '../rule.ts';
+import { getUpstreamDirectors, type LintRules, type LintSubject } from '../rule.ts';
 
 /** Warn if a server may get less than this fraction of the share that its weight implies. */
 const MIN_SHARE_RATIO = 0.5;
@@ -49,27 +48,6 @@ export const serviceRules = {
       const message = `the FTP servers of ${service.name} advertise their own addresses for data connections, which clients cannot reach`;
       if (isFtp(service) && getServiceModes(service).some((m) => modes[m].forwardingPath.target === 'real'))
         yield { at: ['port'], message };
-    },
-  },
-  'hash-drained': {
-    title: 'a drained real server with sh, dh or mh',
-    reason:
-      'The sh and dh hash tables include every real server, even those with weight 0. Traffic that hashes to such a server gets no response, because the kernel does not try another one (ip_vs_sh.c and ip_vs_dh.c). The mh table omits servers that are added with weight 0, but keeps those whose weight later drops to 0 (`last_weight` in ip_vs_ctl.c).',
-    fix: 'Add `fallback: true` for sh and mh, or remove the server from the table instead of draining or inhibiting it.',
-    isKernelOnly: true,
-    *checkService(service, { lab }) {
-      if (!dropsClientsWhenDrained(service) || !getSchedulableServers(service)[0]) return;
-      const { scheduler, vip, health, realServers } = service;
-      const table = `stays in the ${scheduler} hash table`;
-      const effect = `${scheduler === 'dh' ? `if ${vip} hashes to it, clients get` : 'its clients get'} no response`;
-      if (health?.inhibit)
-        yield { at: ['health', 'inhibit'], message: `a failed real server ${table} with weight 0: ${effect}` };
-      for (const server of health?.inhibit ? [] : realServers) {
-        const { node, weight } = server;
-        const state = weight === 0 ? 'has weight 0' : 'is drained in the scenario';
-        if (weight === 0 ? scheduler !== 'mh' : listDrainedNodes(lab).includes(node))
-          yield { at: ['reals', getRealServerName(server)], message: `${node} ${state} but ${table}: ${effect}` };
-      }
     },
   },
   'hash-weights': {
