@@ -54,8 +54,8 @@ export function followToServer(incident: Incident, director: string, dst: string
 /** Why does the health check of a working server fail? */
 export function askHealthCheck(incident: Incident, node: string, server: RealServer): readonly Suspect[] {
   const { service, failure } = incident;
-  const name = `[${server.address}]:${service?.protocol}:${server.port}`;
-  const message = incident.readLog(node).findLast((line) => line.includes(name) && /fail|error|timed out/.test(line));
+  const isAboutServer = (line: string) => line.includes(`[${server.address}]`) && line.includes(`:${server.port}`);
+  const message = incident.readLog(node).findLast((line) => isAboutServer(line) && /fail|error|timed out/.test(line));
   // With alpha, keepalived logs nothing about a server whose health check has never passed.
   if (!service?.health || (!message && !service.alpha && !failure.id.startsWith('health.'))) return [];
   const settings = incident.findSuspects([node], 'health-check', 'health-check-port', 'health-status', 'translation');

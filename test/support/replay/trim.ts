@@ -8,8 +8,8 @@ import type { RecordedRun, VariantRecording } from './recording.ts';
 
 /** A smaller group of frames does not pay for the replay that shows whether it is needed. */
 const MIN_GROUP_SHARE = 0.1;
-/** About 100 KB in an archive. */
-const SMALL_RECORDING_BYTES = 4e6;
+/** About 25 KB in an archive, but half a megabyte with TLS, which cannot be compressed. */
+const SMALL_RECORDING_BYTES = 1e6;
 
 function filterFrames(
   recording: VariantRecording,
