@@ -112,8 +112,11 @@ export function findFirewallConfounders(lab: Lab, context: DeriveContext): reado
     if (device && action === 'pass' && isGuessed(node)) return `${node.name} has no ${device}`;
     const peers = getDirectors(lab).filter((peer) => peer !== node && (isGuessed(peer) || isDerived(node)));
     const senders = protocol === 'vrrp' ? peers : lab.nodes.filter(({ kind }) => kind === 'client' && isImported);
-    const isListed = (sender: LabNode) =>
-      getNodeAddresses(sender).some((address) => sources.some((one) => one === address || isInNetwork(address, one)));
+    const covers = (address: string) => sources.some((one) => one === address || isInNetwork(address, one));
+    const isListed = (sender: LabNode) => getNodeAddresses(sender).some(covers);
+    const hasServer = lab.nodes.some((one) => one.kind === 'realserver' && isListed(one));
+    // The clients are not on a network that only the real servers have.
+    if (hasServer && protocol !== 'vrrp' && !listServices(lab).some(({ vip }) => covers(vip))) return undefined;
     const isNegated = /! -(s|-source) |saddr != /.test(rule.text);
     const sender = senders.find((one) => sources[0] && (isListed(one) !== isNegated) === (action === 'drop'));
     return sender && `the address of ${sender.name} is the lab's choice`;

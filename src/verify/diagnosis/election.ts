@@ -6,6 +6,8 @@ import {
   findRoutingDomain,
   findVrrpInstanceByAddress,
   getAddressFamily,
+  getNode,
+  getNodeAddresses,
   getVrrpMember,
   getVrrpMemberNames,
 } from '../../core/model/lookup.ts';
@@ -50,6 +52,12 @@ export function askWrongDirector(
     : [];
   const owner = vrrp ? master?.node.name : directors.find((node) => node !== to && incident.hasAddress(node, dst));
   if (owner === undefined || owner === to) return incident.isDown(to) ? askElection(incident) : [];
+  const route = incident.findRoute(from, dst) ?? '';
+  const gateway = getNodeAddresses(getNode(lab, to)).find((address) => route.includes(` via ${address} `));
+  if (gateway !== undefined) {
+    const text = `the route to ${dst} leads to ${gateway}, ${to}'s own address, which does not move to ${owner}`;
+    return [{ cause: 'route', node: from, destination: dst, text, keywords: [gateway] }];
+  }
   const claims = findAddressClaims(recording.packets({ startUs: incident.faultChangeUs }, 'control'), [dst]);
   const method = getAddressFamily(dst) === 4 ? 'gratuitous ARP' : 'neighbour advertisement';
   if (!vrrp && !toHops(recording, claims).some((claim) => claim.from === owner)) {
@@ -155,7 +163,8 @@ export function askTrackers(incident: Incident, vrrp: VrrpInstance): readonly Su
     const isTooEarly = incident.fault && recording.nowUs - incident.faultChangeUs < 1000 * (vrrp.trackerDelayMs ?? 0);
     if (isTooEarly) return reported;
     const text = `no track_script, track_interface or vrrp_sync_group of ${vrrp.name} reacts when ${faultDefinitions[fault.kind].describe(fault)[0]}`;
-    return [...reported, { ...suspect, text, keywords: ['vrrp_instance', vrrp.name] }];
+    const keywords = vrrp.trackerDelayMs ? ['vrrp_script'] : ['vrrp_instance', vrrp.name];
+    return [...reported, { ...suspect, text, keywords }];
   }
   const isLower = priority < backup.priority;
   const obstacle = isLower

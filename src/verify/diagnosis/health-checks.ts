@@ -147,7 +147,7 @@ function findBlindSpot(
     return {
       text: `inhibit_on_failure keeps ${node} in the table, and persistence keeps sending its clients there`,
       keywords: ['inhibit_on_failure'],
-      hint: 'set net.ipv4.vs.expire_quiescent_template=1',
+      hint: 'remove it; with kernel LVS, you can instead set net.ipv4.vs.expire_quiescent_template=1',
     };
   if (health.inhibit && dropsClientsWhenDrained(service)) {
     const { scheduler } = service;

@@ -48,9 +48,6 @@ export interface LineChange {
 const MAX_COMPARISONS = 4e6;
 const FILE_START: Line = { number: 0, text: '' };
 
-/** Matches the files from which a host's boot takes its addresses and routes. */
-const NETWORK_FILE = /\/network\/interfaces|\/network-scripts\//;
-
 export function getFileName(path: string): string {
   return path.slice(path.lastIndexOf('/') + 1);
 }
@@ -64,10 +61,7 @@ export function listNodeTexts({ sourceMap }: Lab, node: LabNode): readonly NodeT
   const findSource = (name: string) => sourceMap?.files.find(({ path }) => path === name)?.lines.join('\n');
   const isQuotable = ([path, file]: readonly [string, UserFile]) =>
     findSource(toName(file.path)) ??
-    (/\.(conf|cfg|sh)$/.test(path) ||
-      NETWORK_FILE.test(path) ||
-      readFileText(file).startsWith('#!') ||
-      detectProgram(readFileText(file)));
+    (/\.(conf|cfg|sh)$/.test(path) || readFileText(file).startsWith('#!') || detectProgram(readFileText(file)));
   const files = Object.entries({
     ...Object.fromEntries(Object.entries(listOwnFiles(node)).filter(isQuotable)),
     // The lab has written the script that boots a mirrored host.
@@ -76,7 +70,7 @@ export function listNodeTexts({ sourceMap }: Lab, node: LabNode): readonly NodeT
   }).flatMap(([path, file]) => {
     if (!file || file.path === STAND_IN_PATH || isDerivedConfig(readFileText(file))) return [];
     const name = toName(file.path);
-    const isReadOnce = /^\/(etc\/firewall|lab)\//.test(path) || NETWORK_FILE.test(path);
+    const isReadOnce = /^\/(etc\/firewall|lab)\//.test(path);
     if (!isReadOnce) return { name, path, text: readFileText(file) };
     return { name, path: getFileName(path), text: findSource(name) ?? readFileText(file) };
   });
