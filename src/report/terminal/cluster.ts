@@ -64,7 +64,9 @@ function replaceNames(text: string, names: ReadonlyMap<string, string>): string 
 /** Makes the paths below the working directory relative. */
 function shortenPaths(text: string): string {
   const folder = `${process.cwd()}/`;
-  return text.replaceAll(/(?<![\w./-])\/[^\s"`]+/g, (path) => (path.startsWith(folder) ? path.slice(folder.length) : path));
+  return text.replaceAll(/(?<![\w./-])\/[^\s"`]+/g, (path) =>
+    path.startsWith(folder) ? path.slice(folder.length) : path,
+  );
 }
 
 /** Returns a function that replaces the names which lvslab has invented for services by their addresses. */

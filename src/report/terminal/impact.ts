@@ -54,7 +54,7 @@ export function describeNewConnections(results: readonly CheckResult[]): readonl
   const loss = describeLoss(injections, 'until repaired') ?? describeLosslessFault(injections);
   // After a lasting outage, the time that the repair takes is no news.
   const isReturnShown = injections.every(hasEnded) || returns.some(({ verdict }) => verdict === 'failed');
-  const returnLoss = isReturnShown ? describeLoss(returns, 'without end') : undefined;
+  const returnLoss = isReturnShown ? describeLoss(returns, 'past its limit') : undefined;
   return returnLoss ? [loss, `on return: ${returnLoss}`] : [loss];
 }
 

@@ -297,7 +297,8 @@ export function findSourceLine(
   if (!node || !keywords[0]) return undefined;
   const matches = (line: string) => keywords.every((word) => line.includes(word));
   const wanted = tokenize(text);
-  const rate = (line: Line) => sum(tokenize(line.text).map((word) => (wanted.includes(word) ? 1 : -0.1)));
+  const rateWords = (text = '') => sum(tokenize(text).map((word) => (wanted.includes(word) ? 1 : -0.1)));
+  const rate = ({ text, parent }: Line) => rateWords(text) + rateWords(parent?.text) / 2;
   const [best] = listNodeTexts(lab, node)
     .flatMap((file) => file.lines.flatMap((line) => (matches(line.text) ? { file, line } : [])))
     .reverse()

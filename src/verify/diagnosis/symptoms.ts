@@ -109,10 +109,11 @@ function followFailure(incident: Incident, check: Symptom): readonly Symptom[] {
   const { lab, failure, directors } = incident;
   // Without a lab file to say which services are intended, the test cannot tell which director is wrong.
   const isDisputed = failure.id === 'table.services' && lab.sourceMap !== undefined && directors.length > 1;
-  if (SELF_EXPLAINING.test(failure.id) || isDisputed) return [{ ...check, isCause: true }];
+  if (SELF_EXPLAINING.test(failure.id) || isDisputed || failure.metrics?.['worstCaseMs'])
+    return [{ ...check, isCause: true }];
   // Most faults lose a few requests, which says nothing about these failures.
   const timers = [...askTimers(incident), ...askStuckFlow(incident)];
-  if (timers.length > 0 || failure.metrics?.['worstCaseMs']) return [{ ...check, suspects: timers }];
+  if (timers.length > 0) return [{ ...check, suspects: timers }];
   if (failure.about?.rule === 'connections' || ['fault.connections', 'service.idle'].includes(failure.id))
     return [{ ...check, suspects: [...askWithdrawal(incident), ...askBrokenConnection(incident)] }];
 

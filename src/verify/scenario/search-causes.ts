@@ -228,9 +228,12 @@ export class CauseSearch {
         faultDefinitions[fault.kind].getNodeEffect(fault) === 'running' ? [] : fault.node,
       );
       const reloaded = faults.flatMap(({ node, configFile }) => (configFile ? node : []));
+      // Another port would only lead the requests around a failed server.
+      const avoidsFault = ({ at }: RankedChange) => faults.length > 0 && at.text.startsWith('real_server ');
+      const testable = lines.filter((line) => isTestable(line) && !(line.origin === 'sibling' && avoidsFault(line)));
       const edits = this.#options.keepsRunning
         ? []
-        : lines.filter((line) => isTestable(line) && ![...stopped, ...reloaded].includes(line.file.node));
+        : testable.filter(({ file }) => ![...stopped, ...reloaded].includes(file.node));
       if (differences.length + alternatives.length + edits.length === 0 || !this.#hasTime(2 * reactionMs)) continue;
       await testbed.probes.setPaused(true);
       for (const node of stopped) testbed.unwatchNode(node);

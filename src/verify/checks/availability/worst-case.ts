@@ -109,5 +109,5 @@ export function evaluateWorstCase(seen: OutageObservation, result: Evaluation): 
     timing: timers && timers.ms > maxMs ? undefined : timing,
   } as const;
   if (maxOutageMs === undefined) return markUnprotected(failure, { reason, hint }, phase);
-  return { ...failure, actual: `${failure.actual}; the maximum is ${formatMs(maxOutageMs)}, but ${reason}; ${hint}` };
+  return { ...failure, actual: `the maximum is ${formatMs(maxOutageMs)}, but ${reason}; ${hint}` };
 }
