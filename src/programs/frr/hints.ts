@@ -1,5 +1,5 @@
 import { getAddressFamily } from '../../core/model/lookup.ts';
-import { getHostPrefix, isInNetwork, parseSubnet, toNetworkCidr } from '../../core/net/cidr.ts';
+import { isInNetwork, parseSubnet, toNetworkCidr } from '../../core/net/cidr.ts';
 import { type AnnouncedPrefix, LOOPBACK, type OspfLink, type RoutingHints } from '../common/routing-hints.ts';
 import {
   type Block,
@@ -16,6 +16,7 @@ import {
   getBandwidthMbps,
   getImportCost,
   getRouteCost,
+  isHostRoute,
   readBfd,
   readBgpStartDelayMs,
   readFrrConf,
@@ -106,10 +107,6 @@ function listOriginated({ statements }: FrrConfig): readonly string[] {
 
 function findLoopback({ interfaces }: FrrConfig): string | undefined {
   return interfaces.find(({ name }) => name !== 'lo' && LOOPBACK.test(name))?.name;
-}
-
-function isHostRoute(network: string): boolean {
-  return network.endsWith(`/${getHostPrefix(getAddressFamily(network))}`);
 }
 
 /** Lists the interfaces that have OSPF settings, or else the networks of OSPFv2. */

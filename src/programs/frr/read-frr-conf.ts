@@ -3,7 +3,7 @@
 
 import { getAddressFamily } from '../../core/model/lookup.ts';
 import type { RoutingDaemon, VipAnnouncement } from '../../core/model/routing-protocols.ts';
-import { isInNetwork, parseAddress, parseSubnet, toPrefixLength } from '../../core/net/cidr.ts';
+import { getHostPrefix, isInNetwork, parseAddress, parseSubnet, toPrefixLength } from '../../core/net/cidr.ts';
 import { type BfdTimers, toRouteCost } from '../common/routing-hints.ts';
 import {
   type Block,
@@ -294,19 +294,29 @@ function readOspfAnnouncements(all: Block, family: 4 | 6) {
   });
 }
 
+export function isHostRoute(network: string): boolean {
+  return network.endsWith(`/${getHostPrefix(getAddressFamily(network))}`);
+}
+
+/** Exceeds the cost of any usual attribute, because routers use the longest prefix first (RFC 1812 §5.2.4.3). */
+const AGGREGATE_COST = 2 ** 50;
+
 /**
  * Returns a number that is lower for the director whose route to a VIP is preferred: by local preference, AS path length
  * and MED (RFC 4271 §9.1), or by OSPF metric. Undefined if no statement announces the VIP.
  */
 export function getRouteCost(config: FrrConfig, daemon: RoutingDaemon, vip: string, routeMapOut?: string) {
-  const announcement = config.announcements.find((a) => a.daemon === daemon && announcesVip(a, vip));
+  const announcements = config.announcements.filter((a) => a.daemon === daemon && announcesVip(a, vip));
+  const isAggregate = ({ prefix }: FrrAnnouncement) =>
+    daemon === 'bgpd' && !prefix.endsWith('/0') && !isHostRoute(prefix);
+  const announcement = announcements.find((one) => !isAggregate(one)) ?? announcements[0];
   if (!announcement) return undefined;
   const routeMaps = [announcement.routeMap, routeMapOut];
   const actions = routeMaps.flatMap((name) => findRouteMapEntry(config.statements, name, vip));
   const prepends = matchLast(actions, /^set as-path prepend (.+)/)[0]?.split(' ').length ?? 0;
   const localPreference = matchNumber(actions, /^set local-preference (\d+)/, 100);
   const metric = matchNumber(actions, /^set metric (\d+)/, announcement.metric);
-  return toRouteCost({ localPreference, prepends, metric });
+  return toRouteCost({ localPreference, prepends, metric }) + (isAggregate(announcement) ? AGGREGATE_COST : 0);
 }
 
 /** Returns what the local preference that is given to a neighbour's route to a VIP adds to its cost. */

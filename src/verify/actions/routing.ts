@@ -15,7 +15,7 @@ import {
   type RoutingDomain,
   withMemberTimers,
 } from '../../core/model/routing-protocols.ts';
-import { parseAddress } from '../../core/net/cidr.ts';
+import { isInNetwork, parseAddress } from '../../core/net/cidr.ts';
 import { sum } from '../../core/util/lists.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { hasConverged } from '../analysis/routes.ts';
@@ -120,12 +120,8 @@ export function createBfdAction(domain: RoutingDomain) {
   return { name: `BFD sessions of ${domain.name}`, run: (testbed: Testbed) => readBfdSessions(testbed, domain) };
 }
 
-const BGP_PATH = z.object({
-  valid: z.boolean().optional(),
-  stale: z.boolean().optional(),
-  peer: z.object({ peerId: z.string() }),
-});
-const BGP_ROUTE = z.object({ paths: z.array(BGP_PATH).default([]) });
+const BGP_PATH = z.object({ valid: z.boolean().optional(), stale: z.boolean().optional(), peerId: z.string() });
+const BGP_TABLE = z.object({ routes: z.record(z.string(), z.array(BGP_PATH)).default({}) });
 
 /** Returns whether the routers have a route to a VIP from a director, although they may not use it. */
 async function hasLearnedRoute(testbed: Testbed, domain: RoutingDomain, director: string, vip: string) {
@@ -152,12 +148,13 @@ async function hasLearnedRoute(testbed: Testbed, domain: RoutingDomain, director
   }
   if (!isBgp(domain)) return true;
   const hasPath = async (router: string) => {
-    const topic = `bgp ipv${domain.family} unicast ${vip} json`;
-    const route = parseJsonWithSchema(BGP_ROUTE, await queryFrr(testbed, router, 'bgpd', topic));
-    if (!route) throw new ObservationError(`could not parse the BGP routes of ${router}`);
-    return route.paths.some(
-      ({ valid, stale, peer }) => valid && !stale && findPeerName(testbed.lab, peer.peerId) === director,
+    const topic = `bgp ipv${domain.family} unicast json`;
+    const table = parseJsonWithSchema(BGP_TABLE, await queryFrr(testbed, router, 'bgpd', topic));
+    if (!table) throw new ObservationError(`could not parse the BGP routes of ${router}`);
+    const paths = Object.entries(table.routes).flatMap(([prefix, own]) =>
+      isInNetwork(vip, prefix) && !prefix.endsWith('/0') ? own : [],
     );
+    return paths.some(({ valid, stale, peerId }) => valid && !stale && findPeerName(testbed.lab, peerId) === director);
   };
   return (await Promise.all(routers.map(hasPath))).every(Boolean);
 }

@@ -38,11 +38,9 @@ export type Cause =
   | 'route'
   | 'rp-filter'
   | 'rule'
-  | 'script'
   | 'sloppy-tcp'
   | 'stray-address'
   | 'sysctl'
-  | 'table'
   | 'translation'
   | 'unknown'
   | 'vrf'
@@ -92,9 +90,7 @@ const OBSERVATIONS: readonly Cause[] = [
   'mark',
   'no-health-check',
   'other-listener',
-  'script',
   'service',
-  'table',
   'vrrp-log',
   'vrrp-tracking',
 ];

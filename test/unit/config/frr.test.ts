@@ -196,6 +196,7 @@ route-map IN permit 10
     ["the switch's local preference", { ...bgpPair('', set('metric 5')), switch: preferringLb2 }, 'lb2'],
     ['a MED for the VIP', bgpPair('', onlyFor('198.51.100.0/24 le 32')), 'lb1'],
     ['a MED for another prefix', bgpPair('', onlyFor('198.51.100.0/24')), 'lb1 lb2'],
+    ['only a shorter prefix', { ...bgpPair(), lb1: bgp('172.20.0.1', '', 'network 198.51.100.0/24') }, 'lb2'],
     ['a director that announces nothing', { ...bgpPair(), lb2: bgp('172.20.0.5', set('metric 9'), '') }, 'lb1 lb2'],
     ['no announcement at all', { lb1: bgp('172.20.0.1', '', ''), lb2: bgp('172.20.0.5', '', '') }, 'lb1 lb2'],
     ['a stated standby', { ...bgpPair(), sections: section('standby: [lb2]') }, 'lb1'],
