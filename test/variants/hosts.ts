@@ -84,6 +84,6 @@ export const HOST_VARIANTS: readonly Variant[] = [
     expect(outage?.metrics?.['budgetMs'], output).toBe(6000);
     expect(code, output).toBe(0);
   }),
-  { live: true, ...testLdirectord('schedular=rr', expectOutput(1, /ldirectord.cf:6 has `schedular=rr`/)) },
+  { live: true, ...testLdirectord('schedular=rr', expectOutput(1, /ldirectord.cf:6 +schedular=rr/)) },
   testLdirectord('checkport=22', expectOutput(1, /FAILED health.removed/)),
 ];

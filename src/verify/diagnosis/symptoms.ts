@@ -108,7 +108,7 @@ function askDetour(incident: Incident): readonly Suspect[] {
 function followFailure(incident: Incident, check: Symptom): readonly Symptom[] {
   const { lab, failure, directors } = incident;
   // Without a lab file to say which services are intended, the test cannot tell which director is wrong.
-  const isDisputed = failure.id === 'table.services' && lab.sourceMap !== undefined && directors.length > 1;
+  const isDisputed = failure.id === 'table.services' && lab.hasDerivedScenario && directors.length > 1;
   if (SELF_EXPLAINING.test(failure.id) || isDisputed || failure.metrics?.['worstCaseMs'])
     return [{ ...check, isCause: true }];
   // Most faults lose a few requests, which says nothing about these failures.
