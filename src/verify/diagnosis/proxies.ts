@@ -57,7 +57,8 @@ function askServer(incident: Incident, { node, program }: Proxy, server: ServerS
     return health === 'unchecked' ? [{ ...suspect, text, repair }] : [];
   }
   if (health === 'disabled') return [{ ...suspect, text: `${backend}/${name} is disabled` }];
-  if (health !== 'down') return [];
+  // A proxy that has just returned has not checked yet.
+  if (health !== 'down' || incident.healedFault?.node === node) return [];
   const evidence = `${getProgramTitle(program)} says: "${detail}"`;
   const failedCheck = { ...suspect, text: `the health check of ${backend}/${name} fails`, evidence };
   // The server has accepted the connection, so the check's timeout, request or expectation is at fault.
