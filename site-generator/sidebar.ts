@@ -46,6 +46,22 @@ const SECTIONS: readonly { title: string; folder?: string; names: readonly strin
     ],
   },
   {
+    title: 'Known behaviour',
+    folder: 'docs/known-behaviour',
+    names: [
+      'known-behaviour',
+      'ipvs-behaviour',
+      'keepalived-behaviour',
+      'dpvs-behaviour',
+      'routing-behaviour',
+      'proxy-behaviour',
+      'cluster-behaviour',
+      'network-behaviour',
+      'protocol-behaviour',
+      'tool-behaviour',
+    ],
+  },
+  {
     title: 'Explanation',
     folder: 'docs/explanation',
     names: ['modes', 'full-nat', 'default-test', 'verdicts', 'diagnosis'],

@@ -16,7 +16,7 @@ const folder = setUpLabSuite('dpvs', (name) => name.startsWith(PREFIX));
 /** Labs for kernel LVS with features that neither the checklist nor the catalogue tests with DPVS. */
 const labs = ['dr-bgp', 'health-checks', 'hybrid', 'kernel-selftest', 'nat-ports', 'persistence'];
 
-/** DPVS 1.10.2 forwards only the first fragment of an IPv6 datagram. See docs/reference/known-behaviour.md. */
+/** DPVS 1.10.2 forwards only the first fragment of an IPv6 datagram (docs/known-behaviour/dpvs-behaviour.md). */
 const EXPECTED_FAILURES: Readonly<Record<string, readonly unknown[]>> = {
   'kernel-selftest': [expect.stringMatching(/^service\.integrity tun6-udp: 0 of 4 large requests succeeded/)],
 };

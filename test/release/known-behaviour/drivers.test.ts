@@ -22,7 +22,7 @@ function defineTests(fixtures: string): void {
   );
 }
 
-// A failure usually means that a new version behaves differently. Update docs/reference/known-behaviour.md.
+// A failure usually means that a new version behaves differently. Update its row in docs/known-behaviour.
 describe('known behaviour of IPVS', () => defineTests('test/fixtures/known-behaviour'));
 
 describe.skipIf(drivers.dpvs.checkBuild() !== undefined)('known behaviour of DPVS', () =>
