@@ -1,4 +1,3 @@
-import { deepEqual } from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import type { TestProject } from 'vitest/node';
 import { LABEL } from '../../src/core/model/docker-labels.ts';
@@ -13,16 +12,21 @@ declare module 'vitest' {
 }
 
 /** Captures what the tests must leave unchanged: containers, volumes, links and the host's network sysctls. */
-async function snapshotHostState(): Promise<object> {
-  const containers = (await docker.listContainers({ all: true })).map((c) => c.Names[0]).sort();
-  const run = (command: string, args: string[]) =>
-    execFileSync(command, args, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] });
-  const links = run('ip', ['-o', 'link', 'show'])
-    .split('\n')
-    .map((l) => l.replace(/^\d+: ([^:@]+).*/, '$1'));
-  const sysctls = run('sysctl', ['-a', '--pattern', '^net\\.(ipv4|ipv6)\\.(ip_forward|conf|vs)']);
-  const volumes = (await docker.listVolumes()).Volumes.map((v) => v.Name).sort();
-  return { containers, volumes, links, sysctls };
+async function snapshotHostState(): Promise<readonly string[]> {
+  const readLines = (command: string, args: string[]) =>
+    execFileSync(command, args, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] })
+      .trim()
+      .split('\n');
+  const containers = await docker.listContainers({ all: true });
+  const { Volumes: volumes } = await docker.listVolumes();
+  const links = readLines('ip', ['-o', 'link', 'show']).map((line) => line.replace(/^\d+: ([^:@]+).*/, '$1'));
+  const sysctls = readLines('sysctl', ['-a', '--pattern', '^net\\.(ipv4|ipv6)\\.(ip_forward|conf|vs)']);
+  return [
+    ...containers.map(({ Names }) => `container ${Names[0]}`),
+    ...volumes.map(({ Name }) => `volume ${Name}`),
+    ...links.map((name) => `link ${name}`),
+    ...sysctls.map((setting) => `sysctl ${setting}`),
+  ];
 }
 
 /** Lists images with custom programs. Test files may share these, so those that tests build are removed at the end. */
@@ -39,6 +43,10 @@ export default async function guardHostState(project: TestProject): Promise<() =
   return failRunOnError(async () => {
     for (const id of await listCustomImages())
       if (!images.includes(id)) await docker.getImage(id).remove({ force: true });
-    deepEqual(await snapshotHostState(), before, 'the tests changed the state of the host');
+    const after = await snapshotHostState();
+    const removed = before.filter((item) => !after.includes(item)).map((item) => `- ${item}`);
+    const added = after.filter((item) => !before.includes(item)).map((item) => `+ ${item}`);
+    const changes = [...removed, ...added];
+    if (changes.length > 0) throw new Error(`the tests changed the state of the host:\n${changes.join('\n')}`);
   });
 }
