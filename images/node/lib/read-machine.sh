@@ -118,14 +118,18 @@ print_start_time() {
 
 # print_load_time NAME PID: prints the Unix time at which a program last read its files with success.
 print_load_time() {
+  print_start_time "$2"
   case $1 in
-    # These start new workers, and keep the old ones if a reload fails. Apache replaces even its oldest one, and the others log a reload.
+    # These start new workers, and keep the old ones if a reload fails. Apache replaces even its oldest one.
     haproxy | nginx) print_start_time "$(pgrep -nxP "$2" "$1" || echo "$2")" ;;
-    *)
-      print_start_time "$(pgrep -oxP "$2" "$1" || echo "$2")"
-      journalctl --quiet --unit "$1" --grep '(?i)reload|reconfigur' --lines 1 --output short-unix | awk '!/[Ff]ail/ { print $1 }'
+    apache2) print_start_time "$(pgrep -oxP "$2" "$1" || echo "$2")" ;;
+    # With autoreload, only its own log shows a reload. That has whole seconds.
+    ldirectord)
+      sed -nE "s/^\[([^|]*)\|.*\|$2\] (Added|Changed) virtual server.*/\1 1 second/p" /var/log/ldirectord*.log | tail -n 1 | date -f - +%s
+      journalctl --quiet "_PID=$2" --grep '(Added|Changed) virtual server' --lines 1 --output short-unix | cut -d ' ' -f 1
       ;;
-  esac | sort -n | tail -n 1
+    *) journalctl --quiet --unit "$1" --grep '(?i)reload|reconfigur' --lines 1 --output short-unix | awk '!/[Ff]ail/ { print $1 }' ;;
+  esac
 }
 
 # Prints those of the paths on stdin that have changed since a Unix time.
@@ -144,50 +148,66 @@ list_unit_files() {
   }'
 }
 
-# Prints the files that the words on stdin name, absolutely or from the working directory, and the folders that they are listed from.
+# resolve_paths FOLDER: prints the files that the words on stdin name, absolutely or from a folder, and its subfolders that they list.
 resolve_paths() {
+  folder=$1
   set -o noglob
   # shellcheck disable=SC2046 # `read` would make a system call for each byte
   set -- $(cat)
   set +o noglob
   for word; do
     case $word in /dev/* | /proc/* | /sys/* | /run/* | /var/run/* | /var/lock/* | /var/log/* | *log | *.pid | \* | . | .. | .\** | /\*) continue ;; esac
-    [[ $word == /* ]] || word=$PWD/$word
-    if [[ $word == "$PWD"/?* && -d $word ]]; then word="${word%/}/*"; fi
-    if [[ $word == "$PWD"/*/*\** ]]; then echo "${word%/*}"; fi
+    [[ $word == /* ]] || word=$folder/$word
+    if [[ $word == "$folder"/?* && -d $word ]]; then word="${word%/}/*"; fi
+    if [[ $word == "$folder"/*/*\** ]]; then echo "${word%/*}"; fi
     for path in $word; do [ ! -f "$path" ] || echo "$path"; done
   done
 }
 
-# list_main_files NAME PID: prints a program's arguments, and the files in its folder that an include or a list could name.
+# list_main_files NAME PID: prints a program's arguments, the files that are named after it, and those in its folder that an include
+# or a list could name.
 list_main_files() {
-  tr '\0 =' '\n' < "/proc/$2/cmdline"
-  find -L "/etc/$1" -regextype posix-extended -regex '.*\.(conf|map|lst|pem|crt|key)' || true
+  directory=$(readlink "/proc/$2/cwd")
+  tr '\0 =' '\n' < "/proc/$2/cmdline" | sed -E "s|^[^/]|${directory%/}/&|"
+  # The files in a folder such as sysctl.d are another program's, whatever their names.
+  find -L /etc /etc/ha.d /usr/local/etc -regextype posix-extended -mindepth 1 -maxdepth 2 -name '*.d' -prune \
+    -o -regex ".*/$1\.(conf|cf|cfg|ini|json|toml|ya?ml)" -print || true
+  echo "/etc/default/$1"
+  find -L {,/usr/local}/etc/"$1"{,.d} -regextype posix-extended -regex '.*\.(conf|cf|map|lst|pem|crt|key)' || true
 }
 
 # list_inputs NAME PID: prints the paths that a program may read when it starts: its configuration, and whatever that names.
 list_inputs() {
-  cd "/etc/$1"
-  paths=$(list_main_files "$@" | resolve_paths | sort -u) previous=
+  paths=$(list_main_files "$@" | resolve_paths "/etc/$1" | sort -u) previous=
   while [ "$paths" != "$previous" ]; do
     previous=$paths
     # keepalived watches the `file` of a track_file itself.
-    words=$(grep -E '\.(conf|cfg|inc|lst)$|(-enabled|\.d)/' <<< "$paths" | xargs -rd '\n' grep -shvE '^\s*([#!]|file\s)' |
+    words=$(grep -E '\.(conf|cf|cfg|inc|lst)$|(-enabled|\.d)/' <<< "$paths" | xargs -rd '\n' grep -shvE '^\s*([#!]|file\s)' |
       tr -cs '[:alnum:]._/@+*-' '\n' | sort -u)
-    paths=$({ echo "$paths"; resolve_paths <<< "$words"; } | sort -u)
+    paths=$({ echo "$paths"; resolve_paths "/etc/$1" <<< "$words"; } | sort -u)
   done
   echo "$paths"
   if awk '!/^(#|127\.|::1)/ { for (i = 2; i <= NF; i++) print $i }' /etc/hosts | grep -qxF -e "${words-}"; then echo /etc/hosts; fi
+}
+
+# Prints the PID and the name of the main process of each of the user's daemons: those that have no parent, that listen, or that
+# are named like a service. FRR is asked for its configuration instead, and a database changes its own files.
+list_main_processes() {
+  services=(/usr/lib/systemd/system/*.service)
+  ps -e -o pid=,ppid=,unit:99=,comm= | awk -v sockets="$(ss -Hlntup | xargs)" -v services=" ${services[*]##*/} " '
+    { name[$1] = $4; parent[$1] = $2 }
+    $3 ~ /^(-$|systemd-|user@|(cron|dbus|frr|ssh|mariadb|redis-server)\.|postgresql)/ || $4 ~ /^(guest-init|guest-watch|nodectl|sudo|timeout)$/ { next }
+    $2 == 1 || index(sockets, "pid=" $1 ",") || index(services, " " $4 ".service ") { daemons[$1] }
+    END { for (pid in daemons) if (name[parent[pid]] != name[pid]) print pid, name[pid] }'
 }
 
 # Prints the files that have changed since their program last read them, and the folders that have lost one.
 list_unloaded_files() {
   # In virtual time, nobody can have edited one, and the files of an image may be from the future.
   [ -z "${LAB_VIRTUAL_TIME-}" ] || return 0
-  for name in keepalived haproxy nginx apache2 bird corosync conntrackd; do
-    main=$(pgrep -ox $name) || continue
-    list_inputs $name "$main" 2> /dev/null | select_newer "$(print_load_time $name "$main")"
-  done
+  list_main_processes | while read -r pid name; do
+    list_inputs "$name" "$pid" | select_newer "$(print_load_time "$name" "$pid" | sort -n | tail -n 1)"
+  done 2> /dev/null
   list_unit_files | while read -r pid paths; do
     select_newer "$(print_start_time "$pid")" <<< "${paths// /$'\n'}"
   done
