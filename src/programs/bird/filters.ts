@@ -1,7 +1,7 @@
 // Guesses what an export filter accepts, from the networks and attributes that it names. It evaluates nothing.
 
 import { isInNetwork, parseSubnet, toNetworkCidr } from '../../core/net/cidr.ts';
-import { type AnnouncedPrefix, toRouteCost } from '../common/routing-hints.ts';
+import { AGGREGATE_COST, type AnnouncedPrefix, isHostRoute, toRouteCost } from '../common/routing-hints.ts';
 import { type Block, type ConfigStatement, findStatements } from '../common/statements.ts';
 
 /** The part of a filter up to an `accept` or a `reject`. */
@@ -42,11 +42,19 @@ export function listPrefixes(text: string): readonly AnnouncedPrefix[] {
   });
 }
 
-/** Returns the cost that the first term for a VIP gives its route. Undefined if no term seems to accept it. */
-export function getExportCost(terms: readonly FilterTerm[], vip: string): number | undefined {
-  const index = terms.findIndex(
-    ({ accepts, prefixes }) => accepts && (!prefixes[0] || prefixes.some(({ network }) => isInNetwork(vip, network))),
-  );
+/**
+ * Returns the cost that the first term for a VIP gives its route. Undefined if no term seems to accept it.
+ * @param hasHostRoute Whether BIRD may have a host route to the VIP. Without one, it can only announce a shorter prefix.
+ */
+export function getExportCost(terms: readonly FilterTerm[], vip: string, hasHostRoute: boolean): number | undefined {
+  const findTerm = (matches: (prefix: AnnouncedPrefix) => boolean) =>
+    terms.findIndex(({ accepts, prefixes }) => accepts && (prefixes.length === 0 || prefixes.some(matches)));
+  const coversVip = ({ network }: AnnouncedPrefix) => isInNetwork(vip, network);
+  const matchesHostRoute = (prefix: AnnouncedPrefix) =>
+    coversVip(prefix) && (prefix.isRange || isHostRoute(prefix.network));
+  const hostIndex = hasHostRoute ? findTerm(matchesHostRoute) : -1;
+  const isAggregate = hostIndex < 0;
+  const index = isAggregate ? findTerm(coversVip) : hostIndex;
   if (index < 0) return undefined;
   // What precedes a condition applies to the later terms too, and they may set attributes for what a guard lets through.
   const isGuard = /\bnet !|\bif (\( )?!/.test(terms[index]?.text ?? '');
@@ -56,9 +64,10 @@ export function getExportCost(terms: readonly FilterTerm[], vip: string): number
     .join(' ');
   const read = (attribute: string, defaultValue: number) =>
     Number(new RegExp(`\\b${attribute} = (\\d+)`).exec(text)?.[1] ?? defaultValue);
-  return toRouteCost({
+  const cost = toRouteCost({
     localPreference: read('bgp_local_pref', 100),
     prepends: text.match(/\bprepend\b/g)?.length ?? 0,
     metric: read('(?:bgp_med|ospf_metric[12])', 0),
   });
+  return isAggregate ? cost + AGGREGATE_COST : cost;
 }

@@ -4,7 +4,7 @@ import { getAddressFamily } from '../../core/model/lookup.ts';
 import { isInNetwork, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import { compileGlob } from '../common/files.ts';
 import type { BfdTimers, BgpNeighbour, LineRemark, OspfSettings, RoutingHints } from '../common/routing-hints.ts';
-import { LOOPBACK } from '../common/routing-hints.ts';
+import { isHostRoute, LOOPBACK } from '../common/routing-hints.ts';
 import {
   type Block,
   type ConfigStatement,
@@ -46,7 +46,8 @@ export function readBirdHints(statements: Block): RoutingHints {
     .filter(({ network }) => !accepted[0] || accepted.some((p) => isInNetwork(network.replace(/\/.*/, ''), p.network)));
   const readsAddresses = enabled.some(({ kind }) => kind === 'direct') || ospf.some(({ isStub }) => isStub);
   const lacksOwnRoutes = !readsAddresses && own.length === 0;
-  const isRoute = lacksOwnRoutes && isEnabled(getBlocks('kernel'), 'learn');
+  const learnsRoutes = isEnabled(getBlocks('kernel'), 'learn');
+  const isRoute = lacksOwnRoutes && learnsRoutes;
   const devices = [
     ...terms.flatMap((term) => (term.accepts && /\bifname [=~] "([^"]+)"/.exec(term.text)?.[1]) || []),
     ...routes.flatMap(({ tokens }) => (tokens[2] === 'via' && tokens[3]?.startsWith('"') ? unquote(tokens[3]) : [])),
@@ -70,7 +71,7 @@ export function readBirdHints(statements: Block): RoutingHints {
     ),
     prefixes: own[0] ? own : accepted,
     source: { device: toDevice(devices.find((name) => LOOPBACK.test(name)) ?? devices[0]) ?? 'lo', isRoute },
-    announcesKernelRoutes: isEnabled(getBlocks('kernel'), 'learn'),
+    announcesKernelRoutes: learnsRoutes,
     neighbours: sessions.map(({ neighbour }) => neighbour),
     startDelayMs:
       1000 * Math.max(0, ...sessions.map(({ block }) => matchNumber(block, /^connect delay time (\d+)/, 5))),
@@ -94,7 +95,10 @@ export function readBirdHints(statements: Block): RoutingHints {
       const session = sessions.find(({ neighbour }) => neighbour.address === address) ?? sessions[0];
       const speaker = protocol === 'bgp' ? session : ospf.find((one) => one.family === family)?.protocol;
       const stub = protocol === 'ospf' ? ospf.find((one) => one.family === family && one.isStub) : undefined;
-      return stub?.cost ?? (speaker && getExportCost(readTerms(speaker, family), vip));
+      const covering = own.filter(({ network }) => isInNetwork(vip, network));
+      const hasOnlyAggregates = covering.length > 0 && !covering.some(({ network }) => isHostRoute(network));
+      const hasHostRoute = !hasOnlyAggregates || readsAddresses || learnsRoutes;
+      return stub?.cost ?? (speaker && getExportCost(readTerms(speaker, family), vip, hasHostRoute));
     },
   };
 }

@@ -1,8 +1,9 @@
 // What a lab needs to know about a routing daemon's file, to build the routers that it expects. Hints may be wrong or
 // incomplete: the daemon validates the file, and the routers show what it announces.
 
-import type { Link } from '../../core/model/lookup.ts';
+import { getAddressFamily, type Link } from '../../core/model/lookup.ts';
 import type { OspfAuthentication, OspfDomain } from '../../core/model/routing-protocols.ts';
+import { getHostPrefix } from '../../core/net/cidr.ts';
 import type { ConfigLocation } from './notes.ts';
 
 export type RoutingProtocol = 'bgp' | 'ospf';
@@ -116,6 +117,13 @@ export interface RoutingHints {
   /** Returns what the policy of a router adds to the cost of a BGP neighbour's route. */
   getImportCost?(vip: string, neighbour: string): number;
 }
+
+export function isHostRoute(network: string): boolean {
+  return network.endsWith(`/${getHostPrefix(getAddressFamily(network))}`);
+}
+
+/** Exceeds the cost of any usual attribute, because routers use the longest prefix first (RFC 1812 §5.2.4.3). */
+export const AGGREGATE_COST = 2 ** 50;
 
 /** Orders routes by local preference, AS path length, and MED or OSPF metric (RFC 4271 §9.1). */
 export function toRouteCost(route: Record<'localPreference' | 'prepends' | 'metric', number>): number {

@@ -1,6 +1,12 @@
 import { getAddressFamily } from '../../core/model/lookup.ts';
 import { isInNetwork, parseSubnet, toNetworkCidr } from '../../core/net/cidr.ts';
-import { type AnnouncedPrefix, LOOPBACK, type OspfLink, type RoutingHints } from '../common/routing-hints.ts';
+import {
+  type AnnouncedPrefix,
+  isHostRoute,
+  LOOPBACK,
+  type OspfLink,
+  type RoutingHints,
+} from '../common/routing-hints.ts';
 import {
   type Block,
   findStatements,
@@ -16,7 +22,6 @@ import {
   getBandwidthMbps,
   getImportCost,
   getRouteCost,
-  isHostRoute,
   readBfd,
   readBgpStartDelayMs,
   readFrrConf,

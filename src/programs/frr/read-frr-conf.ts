@@ -3,8 +3,8 @@
 
 import { getAddressFamily } from '../../core/model/lookup.ts';
 import type { RoutingDaemon, VipAnnouncement } from '../../core/model/routing-protocols.ts';
-import { getHostPrefix, isInNetwork, parseAddress, parseSubnet, toPrefixLength } from '../../core/net/cidr.ts';
-import { type BfdTimers, toRouteCost } from '../common/routing-hints.ts';
+import { isInNetwork, parseAddress, parseSubnet, toPrefixLength } from '../../core/net/cidr.ts';
+import { AGGREGATE_COST, type BfdTimers, isHostRoute, toRouteCost } from '../common/routing-hints.ts';
 import {
   type Block,
   type ConfigStatement,
@@ -293,13 +293,6 @@ function readOspfAnnouncements(all: Block, family: 4 | 6) {
     }));
   });
 }
-
-export function isHostRoute(network: string): boolean {
-  return network.endsWith(`/${getHostPrefix(getAddressFamily(network))}`);
-}
-
-/** Exceeds the cost of any usual attribute, because routers use the longest prefix first (RFC 1812 §5.2.4.3). */
-const AGGREGATE_COST = 2 ** 50;
 
 /**
  * Returns a number that is lower for the director whose route to a VIP is preferred: by local preference, AS path length

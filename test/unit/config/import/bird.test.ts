@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { predictWithdrawals } from '../../../../src/cluster/faults/failovers.ts';
 import { buildNodeConfig } from '../../../../src/cluster/provision/build-node-config.ts';
 import { withRoutingDaemon } from '../../../../src/cluster/provision/routing.ts';
-import { getNode, getNodeAddresses, listServices } from '../../../../src/core/model/lookup.ts';
+import { getDomainVips, getNode, getNodeAddresses, listServices } from '../../../../src/core/model/lookup.ts';
 import { listNextHops } from '../../../../src/core/model/routing-protocols.ts';
 import { NODE_IMAGE } from '../../../../src/nodes/images/images.ts';
 import { bird } from '../../../../src/programs/bird/index.ts';
@@ -56,6 +56,23 @@ it.each([
     'b/bird.conf': render(`filter { ${action} accept; }`, '', 2),
   });
   expect(lab.bgp?.map((domain) => listNextHops(domain).join())).toEqual([nextHops]);
+});
+
+const AGGREGATE = 'protocol static { ipv4; route 192.0.2.0/24 blackhole; }';
+
+it.each([
+  ['a filter passes only that', render('where net = 192.0.2.0/24', AGGREGATE, 2), 'lb1'],
+  ['it has no other route', render('all', AGGREGATE, 2).replace(/protocol direct.*/, ''), 'lb1'],
+  ['it passes the host route too', render('where net ~ [ 192.0.2.0/24+ ]', AGGREGATE, 2), 'lb1,lb2'],
+  [
+    'a later term passes the host route',
+    render('filter { if net = 192.0.2.0/24 then accept; if net = 192.0.2.53/32 then accept; reject; }', AGGREGATE, 2),
+    'lb1,lb2',
+  ],
+])('has the right next hops if lb2 announces a shorter prefix, and %s', (_, conf, nextHops) => {
+  const { lab } = importFixture({ 'a/bird.conf': render(), 'b/bird.conf': conf });
+  const domain = lab.bgp?.find((one) => getDomainVips(lab, one).includes('192.0.2.53'));
+  expect(domain && listNextHops(domain).join()).toBe(nextHops);
 });
 
 it('reads OSPF', () => {
