@@ -102,6 +102,11 @@ export function findFirewallConfounders(lab: Lab, context: DeriveContext): reado
   const isDerived = ({ name }: LabNode) => context.cluster.directors.some((d) => d.name === name && d.derived);
   // An import always names its source. In another lab file, the user has chosen the clients.
   const isImported = context.file.source !== undefined || hasGuesses(context.source);
+  const covers = (source: string, address: string) => source === address || isInNetwork(address, source);
+  const serverAddresses = lab.nodes.filter(({ kind }) => kind === 'realserver').flatMap(getNodeAddresses);
+  const isServerNetwork = (source: string) =>
+    serverAddresses.some((address) => covers(source, address)) &&
+    !listServices(lab).some(({ vip }) => covers(source, vip));
   const explain = (rule: RuleHint, node: LabNode) => {
     const { action, sources, devices, protocol } = rule;
     const hasPort = rule.ports.some(([first, last]) => ports.some((port) => first <= port && port <= last));
@@ -112,11 +117,10 @@ export function findFirewallConfounders(lab: Lab, context: DeriveContext): reado
     if (device && action === 'pass' && isGuessed(node)) return `${node.name} has no ${device}`;
     const peers = getDirectors(lab).filter((peer) => peer !== node && (isGuessed(peer) || isDerived(node)));
     const senders = protocol === 'vrrp' ? peers : lab.nodes.filter(({ kind }) => kind === 'client' && isImported);
-    const covers = (address: string) => sources.some((one) => one === address || isInNetwork(address, one));
-    const isListed = (sender: LabNode) => getNodeAddresses(sender).some(covers);
-    const hasServer = lab.nodes.some((one) => one.kind === 'realserver' && isListed(one));
+    const isListed = (sender: LabNode) =>
+      getNodeAddresses(sender).some((address) => sources.some((source) => covers(source, address)));
     // The clients are not on a network that only the real servers have.
-    if (hasServer && protocol !== 'vrrp' && !listServices(lab).some(({ vip }) => covers(vip))) return undefined;
+    if (protocol !== 'vrrp' && sources.every(isServerNetwork)) return undefined;
     const isNegated = /! -(s|-source) |saddr != /.test(rule.text);
     const sender = senders.find((one) => sources[0] && (isListed(one) !== isNegated) === (action === 'drop'));
     return sender && `the address of ${sender.name} is the lab's choice`;
