@@ -21,7 +21,7 @@ const START_TIMEOUT_MS = 3000;
 /** Starts wrk on a client, and records its requests. */
 export function createLoadStartAction(service: Service, client: string, load: Load): Action {
   const run = async (testbed: Testbed) => {
-    testbed.emit({ type: 'note', text: `  ${LOAD_DISCLAIMER}` });
+    if (testbed.recording.entries('load').length === 0) testbed.emit({ type: 'note', text: `  ${LOAD_DISCLAIMER}` });
     let hasReported = false;
     await testbed.startCollector(COLLECTOR, client, buildLoadCommand(service, load), (line) => {
       const batch = parseJsonWithSchema(LOAD_BATCH_SCHEMA, line);

@@ -73,6 +73,6 @@ function summarize({ lab, counts, results }: Report) {
   const table = formatColumns([['run', ...Object.values({ ...COUNTS, ...LATENCIES })], ...rows]);
   return {
     json: { lab, counts, runs, note: LOAD_DISCLAIMER },
-    text: runs.length > 0 ? `${table}\n${LOAD_DISCLAIMER}` : 'no load was measured',
+    text: runs.length > 0 ? table : 'no load was measured',
   };
 }
