@@ -8,9 +8,8 @@ import { getDirectors, listServices } from '../../core/model/lookup.ts';
 import type { Step } from '../../core/model/step.ts';
 import type { Caveats, FileFinding, ProxyTimers } from '../../core/model/user-files.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
-import { formatList } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
-import { formatConfigLocation, formatImportWarning, toDisplayPath } from '../../programs/common/notes.ts';
+import { formatConfigLocation, formatImportWarning } from '../../programs/common/notes.ts';
 import { includesAddress } from '../../programs/keepalived/config-model.ts';
 import { namesProgramFiles } from '../declarations.ts';
 import { getImportFolder } from '../discovery.ts';
@@ -28,7 +27,7 @@ import { reviewHosts } from './hosts.ts';
 import { findAbsentServers, findFailedUnits, listMachineGaps, noteUnreadFiles, withMachineFacts } from './machines.ts';
 import { withMailServers } from './mail.ts';
 import { listBfdDependencies, noteServerSettings, noteTableManagerControl, withBfdPeers } from './nodes.ts';
-import { findVersionFallbacks, reviewBackends } from './proxies.ts';
+import { findIdleProxies, findVersionFallbacks, reviewBackends } from './proxies.ts';
 import { findReloadConfounders, noteReloadedRoutes } from './reloads.ts';
 import { reviewResponses } from './responses.ts';
 import { findVipConfounders, reviewRouting } from './routing.ts';
@@ -104,11 +103,6 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
   noteReloadedRoutes(context);
   const obstacles = reviewHosts(resolved, context);
   const untestable = findUntestable(entries, context).filter(({ subject }) => !local.subjects.includes(subject));
-  const idle = context.proxies.find(({ listeners }) => !listeners.some(({ routes }) => routes[0]))?.config;
-  if (idle) {
-    const actual = `${formatList(idle.sources.map(toDisplayPath))} has no listener that serves clients; give its other files too`;
-    untestable.push({ id: 'files.tested', subject: idle.program, verdict: 'inconclusive', actual });
-  }
   const mismatches = entries.flatMap(({ subject, mismatch }): FileFinding | [] =>
     mismatch ? { id: 'files.match', subject, verdict: 'failed', actual: mismatch } : [],
   );
@@ -135,6 +129,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     ...findRisks(context),
     ...obstacles,
     ...untestable,
+    ...findIdleProxies(resolved, context),
   ];
   const timers = cluster.directors.flatMap(({ proxy }) => proxy?.timers ?? []);
   const getLongestMs = (key: keyof ProxyTimers) => Math.max(...timers.map((t) => t[key] ?? t.removalMs));

@@ -4,6 +4,7 @@ import { posix } from 'node:path';
 import { formatHostCommand, listFileCommands } from '../../cluster/proxy-stand-ins.ts';
 import { extendNode, type NodeExtension, SAFE_NAME, SAFE_PATH } from '../../cluster/stand-ins.ts';
 import type { App } from '../../core/model/keywords.ts';
+import type { Lab } from '../../core/model/lab.ts';
 import {
   findNodeByAddress,
   findRoute,
@@ -12,6 +13,7 @@ import {
   getNode,
   getNodeAddresses,
   hasAddress,
+  listServices,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import {
@@ -238,6 +240,35 @@ export function reviewBackends(entries: readonly Definition[], context: DeriveCo
       return { id: 'files.tested', subject, verdict: 'inconclusive', actual };
     });
   });
+}
+
+/** Finds the proxy of a VRRP cluster that listens only beside the VIPs, unless something else may serve them. */
+function findMisplacedListener(lab: Lab, { proxies, cluster, firewalls }: DeriveContext): FileFinding | undefined {
+  const own = proxies.filter(({ node }) => getNode(lab, node).kind === 'director');
+  const vips = [
+    ...new Set([...cluster.vips.map(({ address }) => address.text), ...own.flatMap(({ hints }) => hints.vips)]),
+  ];
+  const listeners = own.flatMap(({ program, hints }) => hints.listeners.map((listener) => ({ ...listener, program })));
+  const serving = listeners.filter(({ rules, isStatusPage }) => !isStatusPage || rules.some(({ backend }) => backend));
+  const isOnVip = serving.some((listener) => vips.some((vip) => listensOn(listener, vip)));
+  const isTranslated = [...firewalls.values()].flat().some(({ text }) => /dnat|redirect/i.test(text));
+  const hasOtherService = listServices(lab).some((service) => !listeners.some(({ port }) => port === service.port));
+  const [first] = serving;
+  if (!first || cluster.vips.length === 0 || lab.services.length > 0) return undefined;
+  if (isOnVip || isTranslated || hasOtherService) return undefined;
+  const { location, program, address, port } = first;
+  const actual = `${formatConfigLocation(location)}: ${program} listens on ${formatEndpoint(address, port)}, and on no VIP (${formatList(vips)})`;
+  return { id: 'files.match', subject: program, verdict: 'failed', actual };
+}
+
+/** Finds a proxy that serves no client. */
+export function findIdleProxies(lab: Lab, context: DeriveContext): readonly FileFinding[] {
+  const misplaced = findMisplacedListener(lab, context);
+  if (misplaced) return [misplaced];
+  const idle = context.proxies.find(({ listeners }) => listeners.every(({ routes }) => routes.length === 0))?.config;
+  if (!idle) return [];
+  const actual = `${formatList(idle.sources.map(toDisplayPath))} has no listener that serves clients; give its other files too`;
+  return [{ id: 'files.tested', subject: idle.program, verdict: 'inconclusive', actual }];
 }
 
 /** Finds the proxies that run in a version which the lab has chosen. Their files fail on a machine with the default one. */

@@ -173,6 +173,8 @@ export interface Affinity {
   readonly kind: 'hash' | 'table' | 'shared-table' | 'cookie';
   readonly cookie?: {
     readonly name: string;
+    /** Set if it also leads to a server that is down, and nothing then tries another. */
+    readonly ignoresHealth?: true;
     /** For a cookie that only an application's session brings: its value, by the endpoint of the server. */
     readonly valuesByServer?: Readonly<Record<string, string>>;
   };

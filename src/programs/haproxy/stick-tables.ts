@@ -47,6 +47,10 @@ export function readSessionCookie(
   return options.includes('dynamic') ? { dynamicCookieSuffix: suffix } : {};
 }
 
+function hasOption(backend: Section, name: string): boolean {
+  return findLines(backend, new RegExp(`^(no )?option ${name}( |$)`)).at(-1)?.[0] === 'option';
+}
+
 /** Returns how a backend keeps a client on one server. */
 export function readAffinity(backend: Section, all: readonly Section[]): Affinity | undefined {
   const byAddress = readAddressAffinity(backend, all);
@@ -60,7 +64,9 @@ export function readAffinity(backend: Section, all: readonly Section[]): Affinit
   if (!isMeant) return byAddress;
   const lifetimesMs = ['maxidle', 'maxlife'].map((key) => parseProxyDurationMs(getValue(options, key), 1000));
   const timeoutMs = Math.min(...[...lifetimesMs, byAddress?.timeoutMs].filter((ms) => ms !== undefined));
-  return { kind: byAddress?.kind ?? 'cookie', cookie: { name }, ...(Number.isFinite(timeoutMs) && { timeoutMs }) };
+  const ignoresHealth = hasOption(backend, 'persist') && !hasOption(backend, 'redispatch');
+  const cookie = { name, ...(ignoresHealth && { ignoresHealth }) };
+  return { kind: byAddress?.kind ?? 'cookie', cookie, ...(Number.isFinite(timeoutMs) && { timeoutMs }) };
 }
 
 /** Returns how a backend keeps a client without cookies on one server, if it always does (§4.2, balance and stick on). */

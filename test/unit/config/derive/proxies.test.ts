@@ -61,6 +61,16 @@ describe('a pair of proxies', () => {
     renderNginx('', 'hash $remote_addr$remote_port;'),
   ])('need not keep its clients on their servers (%#)', (text) => expect(listStickyFaults(text)).toEqual([]));
 
+  it.each([
+    ['option  persist', true],
+    ['option persist\nno option persist', undefined],
+    ['option persist\noption redispatch', undefined],
+    ['# option persist', undefined],
+  ])('with %j, has a cookie that leads to a failed server: %s', (lines, ignoresHealth) => {
+    const { lab } = importPair(renderHaproxy('', `cookie S insert\n${lines}`));
+    expect(lab.blackBoxServices?.[0]?.affinity?.cookie).toEqual({ name: 'S', valuesByServer: {}, ignoresHealth });
+  });
+
   const renderLimit = (count: number) =>
     `${renderHaproxy(`http-request track-sc0 src table t\nacl fast sc0_conn_rate gt ${count}\nhttp-request deny if fast`)}backend t\n  stick-table type ip size 1k store conn_rate(10s),http_req_rate(1m)\n`;
   const renderZone = (options: string) =>
@@ -103,6 +113,35 @@ describe('a pair of proxies', () => {
       { id: 'files.tested', subject, verdict: 'inconclusive', actual: expect.stringContaining(reason) },
     ]),
   );
+
+  it.each([
+    ['haproxy', renderHaproxy('', '', '10.40.0.101:80'), '10.40.0.101:80'],
+    ['haproxy', renderHaproxy('', '', '127.0.0.1:80'), '127.0.0.1:80'],
+    [
+      'haproxy',
+      `${renderHaproxy('', '', '10.40.0.11:80')}listen stats\n  bind :9000\n  stats enable\n`,
+      '10.40.0.11:80',
+    ],
+    ['nginx', renderNginx('listen [::]:80;'), '[::]:80'],
+  ])('fails if %s listens on no VIP (%#)', (subject, text, endpoint) =>
+    expect(importPair(text).lab.findings).toContainEqual({
+      id: 'files.match',
+      subject,
+      verdict: 'failed',
+      actual: expect.stringContaining(`listens on ${endpoint}, and on no VIP (10.40.0.100)`),
+    }),
+  );
+
+  it('does not fail if its firewall may pass the VIP on to a listener', () => {
+    const rules = '*nat\n-A PREROUTING -d 10.40.0.100 -p tcp -j DNAT --to-destination 10.40.0.11\nCOMMIT\n';
+    const files = {
+      ...renderPair(renderInstance),
+      'proxy.cfg': renderHaproxy('', '', '10.40.0.11:80'),
+      'rules.v4': rules,
+    };
+    const verdicts = importFixture(files).lab.findings?.map(({ verdict }) => verdict);
+    expect(new Set(verdicts)).toEqual(new Set(['inconclusive']));
+  });
 
   it('is still suspended if the lab file accepts that', () => {
     const imported = importPair(renderHaproxy(), (yaml) => `${yaml}accept: [hung haproxy]\n`);
