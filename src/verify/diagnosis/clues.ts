@@ -9,12 +9,9 @@ import { getCurrentMasters } from '../analysis/directors.ts';
 import { getVipRoutes } from '../analysis/routes.ts';
 import { readTransitions } from '../analysis/transitions.ts';
 import type { Symptom } from './causes.ts';
+import { CHECKS } from './check-groups.ts';
 import type { Incident } from './incident.ts';
 import type { Clues } from './rank-lines.ts';
-
-/** The checks that fail when a request gets no response. */
-export const REQUEST_CHECKS =
-  /^service\.(?!integrity|affinity|idle)|\.(responds|outage|impact|clients|requests|replies|retransmissions|spread)$|^snat\./;
 
 /** The messages with which HAProxy, nginx, keepalived, FRR and BIRD report trouble. */
 const ALERT =
@@ -66,12 +63,11 @@ export function describeEvents(incident: Incident): readonly string[] {
 /** Returns the directors that a failure singles out, if any. */
 function findMisbehavingDirectors(incident: Incident, symptoms: readonly Symptom[]): readonly string[] {
   const { lab, recording, failure, directors, instances } = incident;
-  // These compare a director with a model that may come from its peer's error.
-  if (/^(table\.|files\.|vrrp\.(id|adverts))/.test(failure.id) && lab.sourceMap) return failure.about?.nodes ?? [];
+  if (CHECKS.model.test(failure.id) && lab.sourceMap) return failure.about?.nodes ?? [];
   const unaffected = directors.filter((node) => !incident.isFaulty(node));
   const suspects = symptoms.flatMap((symptom) => symptom.suspects).filter(({ setting }) => !(setting && lab.sourceMap));
   const routes = getRoutingDomains(lab).flatMap((domain) => getVipRoutes(recording, domain));
-  const usesMaster = REQUEST_CHECKS.test(failure.id) || /^(service|dr|tun|f?nat|scheduler)\.|sticky/.test(failure.id);
+  const usesMaster = CHECKS.request.test(failure.id) || CHECKS.forwarding.test(failure.id);
   const lists = [
     failure.about?.nodes ?? [],
     unaffected.filter((node) => routes.some((route) => route.missing.includes(node))),
@@ -99,7 +95,7 @@ export function readClues(incident: Incident, symptoms: readonly Symptom[]): Clu
   const misbehaving = findMisbehavingDirectors(incident, symptoms);
   // A session has two ends. If no director has a route, they more often share an error.
   const routers = getRoutingDomains(lab).flatMap((domain) => domain.routers);
-  const isRouting = failure.id.endsWith('.nexthops');
+  const isRouting = CHECKS.nextHops.test(failure.id);
   const ends = misbehaving[0] ? routers : directors;
   const named = [...others, ...lab.nodes.filter(({ name }) => isRouting && misbehaving.includes(name))];
   return {

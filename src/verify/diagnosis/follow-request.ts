@@ -28,6 +28,7 @@ import {
 } from '../analysis/hops.ts';
 import { getDestinationEndpoint, getSourceEndpoint, isTooBig } from '../analysis/traffic.ts';
 import type { Suspect, Symptom } from './causes.ts';
+import { CHECKS } from './check-groups.ts';
 import { askElection, askWrongDirector } from './election.ts';
 import type { Visit } from './filters.ts';
 import { askFilters } from './filters.ts';
@@ -80,7 +81,7 @@ export function followRequest(incident: Incident): Symptom | undefined {
 /** Returns the time before which a lost request has broken no rule: the end of the budget, or of an outage that was judged earlier. */
 function findPermittedOutageEndUs(incident: Incident): number {
   const { recording, failure, faultChangeUs } = incident;
-  const { budgetMs = /\.(outage|impact)$/.test(failure.id) ? incident.findBudget()?.ms : undefined, errorMs = 0 } =
+  const { budgetMs = CHECKS.outage.test(failure.id) ? incident.findBudget()?.ms : undefined, errorMs = 0 } =
     failure.metrics ?? {};
   if (budgetMs !== undefined) return faultChangeUs + 1000 * (budgetMs - errorMs);
   const judged = recording

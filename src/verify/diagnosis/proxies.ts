@@ -8,6 +8,7 @@ import { findOpenFailures, isFailureOf, listCurrentEvents, listEvents } from '..
 import { formatStatus } from '../analysis/responses.ts';
 import { getDestinationEndpoint } from '../analysis/traffic.ts';
 import type { Suspect } from './causes.ts';
+import { CHECKS } from './check-groups.ts';
 import { followToServer, listAttempts } from './health-checks.ts';
 import type { Incident } from './incident.ts';
 
@@ -92,9 +93,9 @@ function followFailedConnection(incident: Incident, { node }: Proxy): readonly S
   return failed ? followConnection(incident, node, failed.syn.dst, failed.syn.dstPort) : [];
 }
 
-function askPersistence({ lab, fault, failure }: Incident, { node }: Proxy): readonly Suspect[] {
-  const isSet = lab.sourceMap?.files.some(({ lines }) => lines.some((line) => /^\s*option persist\b/.test(line)));
-  if (!fault || !failure.id.endsWith('.sticky') || !isSet) return [];
+function askPersistence({ target, fault, failure }: Incident, { node }: Proxy): readonly Suspect[] {
+  const { affinity } = (target ?? {}) as Partial<BlackBoxService>;
+  if (!fault || !CHECKS.sticky.test(failure.id) || !affinity?.cookie?.ignoresHealth) return [];
   const text = '`option persist` sends the clients that have a cookie to a server that is down';
   return [
     { cause: 'backend', node, text, keywords: ['option persist'], hint: 'remove it, or add `option redispatch`' },

@@ -7,6 +7,7 @@ import { maskCredentials } from '../../core/text/secrets.ts';
 import { groupBy, listGroups, sum, uniqueBy } from '../../core/util/lists.ts';
 import type { Line } from '../../programs/common/lines.ts';
 import type { Suspect } from './causes.ts';
+import { CHECKS } from './check-groups.ts';
 import {
   getFileName,
   isIdentityLine,
@@ -174,7 +175,7 @@ function rankChange(change: LineChange, context: RankingContext): RankedChange |
 
 /** Returns whether a change only names or ranks its node, or has no words. */
 function isIdentityChange({ removed, added }: LineChange, clues: Clues): boolean {
-  const lacksNextHop = clues.topics.some((id) => /^(bgp|ospf)\.nexthops/.test(id));
+  const lacksNextHop = clues.topics.some((id) => CHECKS.nextHops.test(id));
   const mayHideRoute = lacksNextHop && removed.length > 0;
   return [...removed, ...added].every(
     (line) =>
@@ -297,12 +298,12 @@ export function findSourceLine(
   if (!node || !keywords[0]) return undefined;
   const matches = (line: string) => keywords.every((word) => line.includes(word));
   const wanted = tokenize(text);
-  const rateWords = (text = '') => sum(tokenize(text).map((word) => (wanted.includes(word) ? 1 : -0.1)));
-  const rate = ({ text, parent }: Line) => rateWords(text) + rateWords(parent?.text) / 2;
+  const scoreOverlap = (text = '') => sum(tokenize(text).map((word) => (wanted.includes(word) ? 1 : -0.1)));
+  const scoreLine = ({ text, parent }: Line) => scoreOverlap(text) + scoreOverlap(parent?.text) / 2;
   const [best] = listNodeTexts(lab, node)
     .flatMap((file) => file.lines.flatMap((line) => (matches(line.text) ? { file, line } : [])))
     .reverse()
-    .sort((a, b) => rate(b.line) - rate(a.line));
+    .sort((a, b) => scoreLine(b.line) - scoreLine(a.line));
   if (best) return formatSource(best.file, best.line);
   return Object.entries(node.sysctls).some((entry) => matches(entry.join('=')))
     ? `The lab file sets it in \`sysctls\` of ${name}`

@@ -73,6 +73,7 @@ export function followAnnouncements(incident: Incident, vip: string, router?: st
   const missing = domain.members.filter(
     (node) => !incident.isFaulty(node) && routes.some((route) => !route.directors.includes(node)),
   );
+  const working = domain.members.filter((node) => !missing.includes(node));
   const hasRoute = (node: string) => incident.snapshots.get(node)?.routing?.hasRoute === true;
   const links = domain.adjacencies.flatMap(({ segment, nodes: [a, b] }) => [
     { segment, from: b, to: a },
@@ -87,7 +88,7 @@ export function followAnnouncements(incident: Incident, vip: string, router?: st
     const ends = [describeSpeaker(incident, from, to, segment), describeSpeaker(incident, to, from, segment)] as const;
     const queriedVip = incident.snapshots.get(from)?.routing?.vip ?? vip;
     if (ends.some(({ state }) => !state) || queriedVip !== vip) return [];
-    return isBgp(domain) ? askBgp(incident, vip, ...ends) : askOspf(incident, vip, ...ends);
+    return isBgp(domain) ? askBgp(incident, vip, ...ends) : askOspf(incident, vip, ...ends, working);
   });
   return [
     ...incident.findSuspects(missing, 'program', 'link', 'routing', 'address'),
@@ -184,7 +185,30 @@ function askSession(incident: Incident, own: Speaker, other: Speaker): readonly 
   return [{ ...blame(own, text, 'neighbor', String(session.remoteAs)), repair }];
 }
 
-function askOspf(incident: Incident, vip: string, sender: Speaker, receiver: Speaker): readonly Suspect[] {
+/** Blames the end of a director's link that differs from the `working` directors. If that leaves a doubt, it blames both. */
+function compareOspf({ lab, snapshots }: Incident, sender: Speaker, receiver: Speaker, working: readonly string[]) {
+  const examples = isDirector(lab, sender.node) ? working : [];
+  const links = examples.flatMap((node) => snapshots.get(node)?.routing?.ospfInterfaces ?? []);
+  return Object.keys(sender.ospf?.settings ?? {}).flatMap((name) => {
+    const getValue = ({ ospf }: Speaker) => ospf?.settings[name];
+    if (getValue(sender) === getValue(receiver)) return [];
+    const label = { area: 'area', network: 'network type' }[name] ?? `${name} interval`;
+    const isProven = (end: Speaker) => links.some((link) => link.isAdjacent && link.settings[name] === getValue(end));
+    const [wrong, other] = isProven(sender) ? [receiver, sender] : [sender, receiver];
+    if (isProven(sender) !== isProven(receiver))
+      return blame(wrong, `the OSPF ${label} is ${getValue(wrong)}, but ${other.node} has ${getValue(other)}`, name);
+    const text = `the OSPF ${label} differs: ${sender.node} has ${getValue(sender)}, and ${receiver.node} has ${getValue(receiver)}`;
+    return [blame(sender, text, name), blame(receiver, text, name)];
+  });
+}
+
+function askOspf(
+  incident: Incident,
+  vip: string,
+  sender: Speaker,
+  receiver: Speaker,
+  working: readonly string[],
+): readonly Suspect[] {
   const ends = [sender, receiver];
   // OSPFv3 and static routes have no such interfaces.
   if (!sender.ospf && !receiver.ospf) return [];
@@ -195,13 +219,7 @@ function askOspf(incident: Incident, vip: string, sender: Speaker, receiver: Spe
         ? blame(end, `OSPF is passive on ${end.ospf.name}`, 'passive')
         : blame(end, `OSPF does not run on the link to ${end === sender ? receiver.node : sender.node}`, 'area'),
     );
-  const mismatches = Object.entries(sender.ospf?.settings ?? {}).flatMap(([name, value]) => {
-    const expected = receiver.ospf?.settings[name];
-    const label = { area: 'area', network: 'network type' }[name] ?? `${name} interval`;
-    return value === expected
-      ? []
-      : blame(sender, `the OSPF ${label} is ${value}, but ${receiver.node} has ${expected}`, name);
-  });
+  const mismatches = compareOspf(incident, sender, receiver, working);
   if (mismatches.length > 0) return mismatches;
   if (!sender.ospf?.isAdjacent) {
     const packet = { kind: 'ospf', dst: '224.0.0.5' } as const;

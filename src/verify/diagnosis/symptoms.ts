@@ -5,7 +5,7 @@ import { findRoutingDomain, getRoutingDomains, listServices } from '../../core/m
 import { formatMs } from '../../core/net/duration.ts';
 import { toHops } from '../analysis/hops.ts';
 import type { Cause, Suspect, Symptom } from './causes.ts';
-import { REQUEST_CHECKS } from './clues.ts';
+import { CHECKS } from './check-groups.ts';
 import { askBrokenConnection, askStuckFlow } from './connections.ts';
 import { askElection, askHungScript, askTrackers } from './election.ts';
 import { askReplySource, followRequest } from './follow-request.ts';
@@ -17,10 +17,10 @@ import { askDomain, askHash, askWithdrawal } from './sessions.ts';
 import { askTable, blameEmptyTable } from './table.ts';
 
 /** The checks that read a setting, or see its effect on packets that do arrive, with the kinds of those settings. */
-const MEASURED_SETTINGS: readonly (readonly [checks: RegExp, ...Cause[]])[] = [
+export const MEASURED_SETTINGS: readonly (readonly [checks: RegExp, ...Cause[]])[] = [
   [/^table\.forward/, 'forwarding-method'],
   [/^(table|scheduler|persistence)\.|^service\.affinity|\.sticky$/, 'scheduling', 'service'],
-  [/\.sticky$/, 'connection-sync'],
+  [CHECKS.sticky, 'connection-sync'],
   [/^vrrp\.(id|adverts)/, 'vrrp-advert'],
   [/\.(source|lip|ports|ttl|opp)$|^snat\./, 'forwarding-method', 'translation', 'dpvs-network', 'address'],
   [/^table\.snat/, 'program'],
@@ -31,12 +31,6 @@ const MEASURED_SETTINGS: readonly (readonly [checks: RegExp, ...Cause[]])[] = [
   [/^traffic\.(closes|retransmissions)/, 'firewall'],
   [/^nodes\.config/, 'link', 'address', 'duplicate-address', 'dpvs-network', 'program', 'mtu'],
 ];
-
-/** The checks that fail when a table or a proxy has the wrong servers. */
-const SERVER_CHECKS = /^table\.(servers|match|weight)|\.(table|weight|sticky)$|^proxy\.(?!rule)/;
-
-/** The checks whose own message names the cause. */
-const SELF_EXPLAINING = /^(files|script|program|reboot)\.|^(proxy\.rule|fault\.routes)$/;
 
 /** Returns a failed check as a symptom of the nodes that it names. */
 export function describeFailedCheck({ lab, failure, fault }: Incident): Symptom {
@@ -75,15 +69,15 @@ function askPrograms(incident: Incident): readonly Suspect[] {
   const directors = incident.directors.filter((node) => !incident.isDown(node));
   const servers = service?.realServers.filter(({ node }) => !incident.isFaulty(node)) ?? [];
   const domain = getRoutingDomains(lab).find(({ name }) => name === subject);
-  const routed = target && id.endsWith('.spread') ? findRoutingDomain(lab, target.name) : undefined;
+  const routed = target && CHECKS.spread.test(id) ? findRoutingDomain(lab, target.name) : undefined;
   if (routed) return askHash(incident, routed);
   if (domain) return askDomain(incident, domain);
-  if (/^vrrp\.|\.(master|garp)$|^cluster\.stable/.test(id)) return askElection(incident);
+  if (CHECKS.election.test(id)) return askElection(incident);
   if (id === 'vip.arp') return askOwner(incident, target?.vip ?? subject);
   if (id === 'health.removed') return directors.flatMap((node) => askRemoval(incident, node));
-  if (id.startsWith('health.'))
+  if (CHECKS.health.test(id))
     return directors.flatMap((node) => servers.flatMap((server) => askHealthCheck(incident, node, server)));
-  if (!REQUEST_CHECKS.test(id) && !SERVER_CHECKS.test(id) && !requestsVip(incident)) return [];
+  if (!CHECKS.request.test(id) && !CHECKS.servers.test(id) && !requestsVip(incident)) return [];
   // The kernel accepts connections for a hung proxy, so no request seems to be lost.
   const isHung = incident.fault?.kind === 'hang';
   return [
@@ -98,10 +92,10 @@ function askPrograms(incident: Incident): readonly Suspect[] {
 /** Names the route of a reply that has arrived, but by the wrong way. */
 function askDetour(incident: Incident): readonly Suspect[] {
   const { recording, failure } = incident;
-  const timeUs = /\.(return|bypass)$/.test(failure.id) && failure.frames?.find(({ unexpected }) => unexpected)?.timeUs;
+  const timeUs = CHECKS.detour.test(failure.id) && failure.frames?.find(({ unexpected }) => unexpected)?.timeUs;
   const [reply] = toHops(recording, timeUs ? recording.packets({ startUs: timeUs, endUs: timeUs }) : []);
   if (!reply || !('dst' in reply.frame)) return [];
-  const sources = failure.id.endsWith('.bypass') ? askReplySource(incident, reply.from, reply.frame.src) : [];
+  const sources = CHECKS.bypass.test(failure.id) ? askReplySource(incident, reply.from, reply.frame.src) : [];
   return [...sources, ...askElection(incident), ...blameRoute(incident, reply.from, reply.frame.dst)];
 }
 
@@ -109,12 +103,12 @@ function followFailure(incident: Incident, check: Symptom): readonly Symptom[] {
   const { lab, failure, directors } = incident;
   // Without a lab file to say which services are intended, the test cannot tell which director is wrong.
   const isDisputed = failure.id === 'table.services' && lab.hasDerivedScenario && directors.length > 1;
-  if (SELF_EXPLAINING.test(failure.id) || isDisputed || failure.metrics?.['worstCaseMs'])
+  if (CHECKS.selfExplaining.test(failure.id) || isDisputed || failure.metrics?.['worstCaseMs'])
     return [{ ...check, isCause: true }];
   // Most faults lose a few requests, which says nothing about these failures.
   const timers = [...askTimers(incident), ...askStuckFlow(incident)];
   if (timers.length > 0) return [{ ...check, suspects: timers }];
-  if (failure.about?.rule === 'connections' || ['fault.connections', 'service.idle'].includes(failure.id))
+  if (failure.about?.rule === 'connections' || CHECKS.connections.test(failure.id))
     return [{ ...check, suspects: [...askWithdrawal(incident), ...askBrokenConnection(incident)] }];
 
   const causes = MEASURED_SETTINGS.flatMap(([checks, ...own]) => (checks.test(failure.id) ? own : []));
@@ -124,14 +118,11 @@ function followFailure(incident: Incident, check: Symptom): readonly Symptom[] {
     ...directors,
     ...(causes.includes('firewall') ? [...routers, ...incident.servers] : []),
   ];
-  const measured = incident.findSuspects(
-    /^(vip|arp|nodes|traffic\.errors)/.test(failure.id) ? check.nodes : involved,
-    ...causes,
-  );
+  const measured = incident.findSuspects(CHECKS.node.test(failure.id) ? check.nodes : involved, ...causes);
   const suspects = [...measured, ...askPrograms(incident), ...askDetour(incident)];
   // A VIP that moves for no reason also explains the connections that break.
   const state = { ...check, suspects, isUrgent: failure.id === 'cluster.stable' };
-  const request = REQUEST_CHECKS.test(failure.id) ? followRequest(incident) : undefined;
+  const request = CHECKS.request.test(failure.id) ? followRequest(incident) : undefined;
   return request ? [{ ...request, isUrgent: failure.id === 'service.responds' }, state] : [state];
 }
 

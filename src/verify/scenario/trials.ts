@@ -62,7 +62,7 @@ export interface Reproduction {
 }
 
 /** What is repeated for which checks, the most direct first. Other checks get no experiment. */
-const TRIAL_CHECKS = {
+export const TRIAL_CHECKS = {
   election: /^vrrp\.(master|standby)|^failover\.master/,
   routes: /\.nexthops$/,
   connections: /^health\.result|^table\.(servers|weight)|^service\.(responds|servers)/,

@@ -12,7 +12,15 @@ import { compareConfigFiles, type NodeSnapshot } from '../../../src/verify/diagn
 import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
 import { USER_FILE, withNode } from '../../support/check-cases.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
-import { actionEntry, logEntry, tableEntry, tcpPacket, vrrpPacket } from '../../support/recording.ts';
+import {
+  actionEntry,
+  collectorEntry,
+  logEntry,
+  routeEntry,
+  tableEntry,
+  tcpPacket,
+  vrrpPacket,
+} from '../../support/recording.ts';
 
 const createLab = (step = 'contract: web', health = 'health: { tcp: 1s, interval: 2s }') =>
   labFromYaml(`lab: x
@@ -55,6 +63,8 @@ interface FailedRun {
   readonly isInjected?: boolean;
   readonly result?: Partial<CheckResult>;
   readonly nodes?: Readonly<Record<string, NodeChanges>>;
+  /** What the kernels and the programs of the nodes answer. */
+  readonly answers?: Readonly<Record<string, Partial<NodeSnapshot>>>;
 }
 
 function createSnapshot(lab: Lab, name: string, { conf = ['', ''], ...changes }: NodeChanges = {}): NodeSnapshot {
@@ -88,7 +98,8 @@ function createSnapshot(lab: Lab, name: string, { conf = ['', ''], ...changes }:
 }
 
 /** Diagnoses a run in which the same check fails in two steps. */
-function diagnose({ lab = LAB, packets = TO_SERVER, entries = [], isInjected, result, nodes = {} }: FailedRun) {
+function diagnose(run: FailedRun) {
+  const { lab = LAB, packets = TO_SERVER, entries = [], isInjected, result, nodes = {}, answers = {} } = run;
   const failure: CheckResult = {
     id: 'service.responds',
     subject: 'web',
@@ -108,7 +119,7 @@ function diagnose({ lab = LAB, packets = TO_SERVER, entries = [], isInjected, re
     { kind: 'checkpoint', startUs: 0, timeUs: 2_000_000, checks: [failure.id] },
     actionEntry(
       SNAPSHOT_ACTION_NAME,
-      lab.nodes.map(({ name }) => createSnapshot(lab, name, nodes[name])),
+      lab.nodes.map(({ name }) => ({ ...createSnapshot(lab, name, nodes[name]), ...answers[name] })),
     ),
   ];
   const capture = { packetsSince: (timeUs: number) => packets.filter((p) => p.timeUs >= timeUs) };
@@ -167,7 +178,23 @@ describe('a failed request to a proxy', () => {
       },
     ]));
 
+  const logRequest = (state: string) =>
+    `haproxy: 10.0.0.9:40000 [04/Jan/2027:04:00:00.000] web app/web1 0/0/0/-1/20 504 198 - - ${state} 1/1/0/0/0 0/0 "GET / HTTP/1.1"`;
+
   it.each([
+    [logRequest('sH--'), 'reaches its timeout before the server responds (termination state sH)'],
+    [logRequest('PR--'), 'denies the request (termination state PR)'],
+    [
+      'haproxy: 10.0.0.9:40000 [04/Jan/2027:04:00:00.000] web app/web1 1/-1/20 0 sC 1/1/0/0/+3 0/0',
+      'reaches its timeout before the server accepts the connection (termination state sC)',
+    ],
+  ])('is explained by the termination state in its log (%#)', (line, text) =>
+    expect(diagnoseRequest('10.0.0.100', [line])).toMatchObject([{ summary: `On lb1, HAProxy ${text}.` }]),
+  );
+
+  it.each([
+    ['the request has ended normally', '10.0.0.100', [logRequest('----')]],
+    ['the client has aborted it', '10.0.0.100', [logRequest('CD--')]],
     ['a server is up again', '10.0.0.100', [...down, 'haproxy: [WARNING]  (27) : Server app/web1 is UP, reason: ok']],
     ['HAProxy has reloaded', '10.0.0.100', [...down, 'haproxy: [NOTICE]   (25) : New worker (28) forked']],
     ['the request went elsewhere', '10.0.0.3', down],
@@ -176,7 +203,111 @@ describe('a failed request to a proxy', () => {
   );
 });
 
+describe('a server that a proxy has marked as down', () => {
+  const lab = withNode(createLab('{ fault: "kill:lb1" }'), 'lb1', {
+    programs: [{ name: 'haproxy', command: 'haproxy', ready: [] }],
+  });
+  const server = {
+    backend: 'app',
+    name: 'web1',
+    address: '10.0.0.3',
+    port: 80,
+    health: 'down',
+    detail: 'Layer7 timeout',
+  } as const;
+  const run = { lab, packets: [], answers: { lb1: { proxyServers: [server] } } };
+
+  it('is blamed on its health check', () =>
+    expect(summarize(run)).toEqual(['On lb1, the health check of app/web1 fails.']));
+
+  it('is not if the proxy has just returned', () => {
+    const entries = [{ kind: 'fault', timeUs: 2, spec: 'kill:lb1', text: 'lb1 returns', healed: true }] as const;
+    expect(summarize({ ...run, isInjected: true, entries }).join()).not.toContain('health check');
+  });
+});
+
+describe('different OSPF areas', () => {
+  const lab = labFromYaml(`lab: x
+segments: { net: 10.1.0.0/24, link1: 10.2.0.0/30, link2: 10.2.0.4/30, lan: 10.0.0.0/24 }
+nodes:
+  c: { kind: client, net: 10.1.0.9, routes: { default: 10.1.0.1 } }
+  sw: { kind: switch, net: 10.1.0.1, link1: 10.2.0.1, link2: 10.2.0.5, lan: 10.0.0.254 }
+  lb1: { kind: director, link1: 10.2.0.2, lan: 10.0.0.1, routes: { default: 10.2.0.1 } }
+  lb2: { kind: director, link2: 10.2.0.6, lan: 10.0.0.2, routes: { default: 10.2.0.5 } }
+  rs: { kind: realserver, lan: 10.0.0.3, routes: { default: 10.0.0.254 } }
+services:
+  web: { vip: 10.9.0.100, port: 80, mode: dr, reals: { rs: 1 }, health: { tcp: 1s, interval: 2s } }
+ospf:
+  anycast: { on: [link1, link2], addresses: [web] }
+scenario: [contract: web]
+`);
+
+  function describeLinks(node: string): NodeChanges {
+    const { interfaces } = getNode(lab, node);
+    const addresses = interfaces.map(
+      ({ name, addresses: [own] }) => `2: ${name}    inet ${own?.address}/${own?.prefix}`,
+    );
+    return {
+      links: interfaces.map(({ name }) => `2: ${name}@if7: <BROADCAST,UP,LOWER_UP> mtu 1500`).join('\n'),
+      addresses: ['1: lo    inet 10.9.0.100/32', ...addresses].join('\n'),
+    };
+  }
+
+  /** Each link has the area of its director, and that of the router. */
+  function diagnoseAreas(...links: readonly (readonly [director: number, router: number])[]) {
+    const listInterfaces = (node: string, end: 0 | 1) =>
+      getNode(lab, node).interfaces.flatMap(({ name, segment }) => {
+        const areas = links[['link1', 'link2'].indexOf(segment)];
+        return areas
+          ? { name, isPassive: false, isAdjacent: areas[0] === areas[1], settings: { area: areas[end] } }
+          : [];
+      });
+    const answer = (node: string, end: 0 | 1) => ({
+      routing: { sessions: [], hasRoute: false, ospfInterfaces: listInterfaces(node, end) },
+    });
+    const gateways = ['10.2.0.2', '10.2.0.6'].filter((_, i) => links[i]?.[0] === links[i]?.[1]);
+    return diagnose({
+      lab,
+      packets: [],
+      entries: [collectorEntry('route', 'sw', 'started'), routeEntry('sw', '10.9.0.100', gateways)],
+      nodes: { lb1: describeLinks('lb1'), lb2: describeLinks('lb2') },
+      result: { id: 'ospf.nexthops', subject: 'anycast' },
+      answers: { lb1: answer('lb1', 0), lb2: answer('lb2', 0), sw: answer('sw', 1) },
+    });
+  }
+
+  it('are blamed on a director that differs from a working one', () =>
+    expect(diagnoseAreas([0, 0], [1, 0])).toMatchObject([{ summary: 'On lb2, the OSPF area is 1, but sw has 0.' }]));
+
+  it('are blamed on the router if the director is like a working one', () =>
+    expect(diagnoseAreas([0, 0], [0, 1])).toMatchObject([{ summary: 'On sw, the OSPF area is 1, but lb2 has 0.' }]));
+
+  it('are blamed on both ends if no director works', () =>
+    expect(diagnoseAreas([1, 0], [1, 0])).toMatchObject([
+      { nodes: ['lb1', 'sw'], summary: 'On lb1 and sw, the OSPF area differs: lb1 has 1, and sw has 0.' },
+    ]));
+});
+
 describe('a lost request', () => {
+  it('is explained by the route that the kernel chooses for the source of its response', () => {
+    const lookups = { '10.0.0.9': '10.0.0.0/24 dev eth0', '10.0.0.9 from 10.0.0.100': 'blackhole default table 7' };
+    expect(summarize({ answers: { rs: { lookups } } })).toEqual([
+      'On rs, packets to 10.0.0.9 take the route "blackhole default table 7".',
+    ]);
+  });
+
+  it('is not explained by the route for another source', () => {
+    const lookups = { '10.0.0.9': '10.0.0.0/24 dev eth0', '10.0.0.9 from 10.0.0.3': 'blackhole default table 7' };
+    expect(diagnose({ answers: { rs: { lookups } } })).toMatchObject([{ cause: 'unknown' }]);
+  });
+
+  it('has the drop counters of only the node at which it ended', () => {
+    const answers = { rs: { drops: ['TcpExtListenDrops 4'] }, lb1: { drops: ['IpInAddrErrors 1'] } };
+    const text = JSON.stringify(diagnose({ answers }));
+    expect(text).toContain('the kernel of rs counts dropped packets: TcpExtListenDrops 4');
+    expect(text).not.toContain('IpInAddrErrors');
+  });
+
   it.each<[NodeChanges, string]>([
     [{ addresses: '2: eth0    inet 10.0.0.3/24' }, 'the kernel is missing VIP 10.0.0.100'],
     [{ rpFilterDrops: 'TcpExtIPReversePathFilter  3  0.0' }, 'net.ipv4.conf.all.rp_filter is 1'],
