@@ -187,3 +187,8 @@ export interface GuestCounts {
   /** How often the guest and this process have handed over to each other. */
   readonly turns: number;
 }
+
+/** Returns a sink for the events of an auxiliary lab, whose progress is of no interest. */
+export function passOnlyNotes(emit: EventSink): EventSink {
+  return (event) => event.type === 'note' && emit(event);
+}

@@ -17,7 +17,7 @@ import { listBlockedSteps, runVersion, type VersionRun } from '../../verify/chan
 import { getStepKey, selectServices } from '../../verify/change/scenarios.ts';
 import { chooseClock } from '../../verify/scenario/choose-clock.ts';
 import { observeLab } from '../../verify/scenario/observe-lab.ts';
-import type { TestRun } from '../../verify/scenario/test-lab.ts';
+import type { TestRun } from '../../verify/scenario/plan-run.ts';
 
 export interface RunOptions
   extends Pick<TestRun, 'argument' | 'strict' | 'maxOutageMs' | 'bootTimeoutMs' | 'clock' | 'seed'> {

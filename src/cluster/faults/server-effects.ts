@@ -66,6 +66,10 @@ export function isNodeResponsive(fault: Fault): boolean {
   return faultDefinitions[fault.kind].getNodeEffect(fault) === 'running';
 }
 
+export function listUnresponsiveNodes(faults: readonly Fault[]): readonly string[] {
+  return faults.filter((fault) => !isNodeResponsive(fault)).map(({ node }) => node);
+}
+
 /** Returns whether a service is persistent, and leaves a failed real server in the table with weight 0 (inhibit). */
 export function mayPinClients({ health, persistence }: VirtualService): boolean {
   return Boolean(health?.inhibit && persistence);

@@ -6,6 +6,7 @@ import {
   getLinkSegment,
   getNode,
   listServices,
+  listVrrpAddresses,
 } from '../../core/model/lookup.ts';
 import type { Confounder, FileFinding } from '../../core/model/user-files.ts';
 import { VRRP_OWNER_PRIORITY, type VrrpInstance, type VrrpMember } from '../../core/model/vrrp.ts';
@@ -88,7 +89,7 @@ export function noteMissingTakeoverScripts({ cluster, notes }: DeriveContext): v
 
 /** Notes the addresses of the directors' instances that a declared list of addresses leaves out. */
 export function noteUndeclaredAddresses({ vrrp }: Lab, { cluster, notes }: DeriveContext): void {
-  const tested = vrrp.flatMap(({ addresses }) => addresses.map(({ address }) => address));
+  const tested = listVrrpAddresses({ vrrp });
   for (const { name, instance } of cluster.sharedInstances.filter((shared) => vrrp.some((v) => v.name === shared.name)))
     for (const { address, location } of instance.vips.filter((vip) => !tested.includes(vip.address.text)))
       notes.omit(location, `vrrp.${name}.addresses of the lab file lacks it`, `address ${address.text}`);

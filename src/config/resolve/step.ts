@@ -11,6 +11,7 @@ import {
   getRealServerName,
   getVrrpMemberNames,
   listServices,
+  listVrrpAddresses,
 } from '../../core/model/lookup.ts';
 import type { UserFile } from '../../core/model/node.ts';
 import { isSocket } from '../../core/model/proxy.ts';
@@ -116,7 +117,7 @@ function resolveSelection(
 /** A director's own script or program may move an address, or listen on a port, that the lab file does not show. */
 function validateVip(scope: Resolver, vip: string, selected: readonly Service[]): void {
   const directors = listVipDirectors(scope.lab, vip);
-  const floating = scope.lab.vrrp.flatMap((v) => v.addresses.map((a) => a.address));
+  const floating = listVrrpAddresses(scope.lab);
   const vips = [...new Set([...listServices(scope.lab).map((s) => s.vip), ...floating])];
   if (scope.lacks('client')) scope.reject(NO_CLIENT_MESSAGE);
   else if (directors.some((d) => d.setup || d.programs)) return;

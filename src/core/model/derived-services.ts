@@ -2,7 +2,14 @@ import { formatEndpoint } from '../net/cidr.ts';
 import { uniqueBy } from '../util/lists.ts';
 import type { App, Protocol, ServedProtocol } from './keywords.ts';
 import type { Lab } from './lab.ts';
-import { findRoute, findSubnetLink, findVrrpInstanceByAddress, getDirectors, listServices } from './lookup.ts';
+import {
+  findRoute,
+  findSubnetLink,
+  findVrrpInstanceByAddress,
+  getDirectors,
+  listServices,
+  listVrrpAddresses,
+} from './lookup.ts';
 import type { LabNode } from './node.ts';
 import type { BlackBoxService, Service } from './service.ts';
 
@@ -21,7 +28,7 @@ export function listUndeclaredVips(lab: LabView): readonly string[] {
   const clients = lab.nodes.filter(({ kind }) => kind === 'client');
   const isReachable = (address: string) => clients.some((n) => findSubnetLink(n, address) ?? findRoute(n, address));
   const vips = [
-    ...(declared.length > 0 ? [] : lab.vrrp.flatMap((v) => v.addresses.map((a) => a.address)).filter(isReachable)),
+    ...(declared.length > 0 ? [] : listVrrpAddresses(lab).filter(isReachable)),
     ...derived.map((s) => s.vip),
     ...lab.scenario.flatMap((step) => ('vip' in step && step.vip) || []),
   ];

@@ -285,12 +285,20 @@ export function getService(lab: Lab, name: string): VirtualService {
   return getByName(lab.services, 'service', name);
 }
 
+export function listVrrpAddresses({ vrrp }: Pick<Lab, 'vrrp'>): readonly string[] {
+  return vrrp.flatMap(({ addresses }) => addresses.map(({ address }) => address));
+}
+
 /** Returns the VRRP instances of which a director is a member. */
 export function getNodeVrrpInstances(lab: Pick<Lab, 'vrrp'>, node: LabNode): readonly VrrpInstance[] {
   return lab.vrrp.filter((v) => v.members.some((m) => m.node === node.name));
 }
 
 export type RoutingSections = Pick<Lab, 'ospf' | 'bgp' | 'staticDomains'>;
+
+export function listRouters(lab: RoutingSections): readonly string[] {
+  return getRoutingDomains(lab).flatMap(({ routers }) => routers);
+}
 
 /** Returns all OSPF, BGP and static domains. */
 export function getRoutingDomains({ ospf, bgp = [], staticDomains = [] }: RoutingSections): readonly RoutingDomain[] {

@@ -4,7 +4,14 @@ import type { TimestampUs } from '../../cluster/faults/fault.ts';
 import { isNodeResponsive } from '../../cluster/faults/server-effects.ts';
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getAddressFamily, getDirectors, getNode, getNodeAddresses, hasAddress } from '../../core/model/lookup.ts';
+import {
+  getAddressFamily,
+  getDirectors,
+  getNode,
+  getNodeAddresses,
+  hasAddress,
+  listVrrpAddresses,
+} from '../../core/model/lookup.ts';
 import type { UserProxy } from '../../core/model/proxy.ts';
 import type { Fault } from '../../core/model/step.ts';
 import { userShellCommand } from '../../core/util/shell.ts';
@@ -67,10 +74,9 @@ export async function changeProxyServers(
 export function buildHealthCheckDropRules(lab: Lab, { node }: Fault): readonly string[] {
   const memberships = findServerMemberships(lab, node);
   const lips = getDirectors(lab).flatMap((director) => director.lips.map(({ address }) => address));
-  const sources = [
-    ...getDirectors(lab).flatMap(getNodeAddresses),
-    ...lab.vrrp.flatMap(({ addresses }) => addresses.map(({ address }) => address)),
-  ].filter((address) => !lips.includes(address));
+  const sources = [...getDirectors(lab).flatMap(getNodeAddresses), ...listVrrpAddresses(lab)].filter(
+    (address) => !lips.includes(address),
+  );
   const hasTunnel = memberships.some(({ service }) => service.tunnel);
   return [...new Set(memberships.map(({ realServer }) => realServer.address))].flatMap((address) => {
     const own = new Set(sources.filter((source) => getAddressFamily(source) === getAddressFamily(address)));

@@ -6,7 +6,7 @@ import type { BlackBoxService } from '../../core/model/service.ts';
 import { getRequestTimeoutMs, type RequestBatch, type RequestResult, toRequestResult } from '../analysis/requests.ts';
 import { REQUEST_TIMEOUT_MS } from '../analysis/traffic.ts';
 import type { Testbed } from '../collect/testbed.ts';
-import { formatCurlCommand, getTransferOptions } from './requests.ts';
+import { formatCurlCommand, getTransferOptions, listRateOptions } from './requests.ts';
 
 const WRITE_OUT = '\\n>%{exitcode} %{http_code} %{local_port} %{time_total} %{size_download}\\n';
 /** The headers of a response, and then `WRITE_OUT`. */
@@ -24,7 +24,7 @@ export async function sendWithCookies(
   const getRequest = (source: string) => withCookie(service, earlier.find((one) => one.source === source)?.cookie);
   const transfers = sources.map((source) => [
     ...getTransferOptions(getRequest(source), options, JSON.stringify),
-    ...(service.requestPauseMs ? [`--rate ${Math.floor(60_000 / service.requestPauseMs)}/m`] : []),
+    ...listRateOptions(service.requestPauseMs),
     `--interface ${source}`,
     '--output /dev/null',
     '--dump-header -',

@@ -11,7 +11,7 @@ import {
 } from '../../core/model/derived-services.ts';
 import type { App, Protocol } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getNodeAddresses, getPrimaryClient, listServices } from '../../core/model/lookup.ts';
+import { getNodeAddresses, getPrimaryClient, listServices, listVrrpAddresses } from '../../core/model/lookup.ts';
 import { hasUnreadNodes } from '../../core/model/machine.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { isVirtualService, type Service } from '../../core/model/service.ts';
@@ -90,7 +90,7 @@ export async function discoverExpectedServices(executor: LabExecutor, declared =
 
 /** Lists the ports that the directors serve on VRRP addresses beside the declared services, such as `tcp 10.0.0.100:8080`. */
 async function listUndeclaredPorts(executor: LabExecutor, lab: Lab, derivedVips: readonly string[]) {
-  const vips = lab.vrrp.flatMap((v) => v.addresses.map((a) => a.address)).filter((vip) => !derivedVips.includes(vip));
+  const vips = listVrrpAddresses(lab).filter((vip) => !derivedVips.includes(vip));
   const lists = vips.map(async (vip) =>
     (await listServedPorts(executor, lab, vip))
       .filter((port) => !listServices(lab).some((s) => s.vip === vip && isSamePort(s, port)))

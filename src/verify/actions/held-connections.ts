@@ -23,7 +23,7 @@ import { getActiveDirectors } from '../analysis/directors.ts';
 import { createFaultPathTest } from '../analysis/fault-path.ts';
 import { getRequestTimeoutMs } from '../analysis/requests.ts';
 import { listExpectedServers } from '../analysis/responses.ts';
-import { isHeld, listHeldConnections, type ProbeSeries, readSeries } from '../analysis/samples.ts';
+import { isHeld, listHeldConnections, type ProbeSeries, readSeries, readStepSamples } from '../analysis/samples.ts';
 import { listServersInService } from '../analysis/tables.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { SCHEDULING_MARGIN_MS } from '../prediction/budget.ts';
@@ -58,7 +58,7 @@ export async function holdConnectionsOpen(
   const startUs = await testbed.sync();
   await Promise.all(wanted.map(({ active, idle, ...series }) => testbed.probes.hold(series, active, idle)));
   const isOpen = (recording: Recording, series: (typeof wanted)[number]) => {
-    const { samples } = readSeries(recording, series, { startUs: recording.stepStartUs, endUs: Infinity });
+    const samples = readStepSamples(recording, series);
     if (series.service.protocol === 'udp') return groupByConnection(recording, series, startUs).size >= series.active;
     const ended = samples.filter((s) => isHeld(s) && s.at >= startUs && (!s.ok || s.why === 'finished'));
     return listHeldConnections(samples).filter(({ ok }) => ok).length + ended.length >= series.active + series.idle;
@@ -69,7 +69,7 @@ export async function holdConnectionsOpen(
 
 /** Returns the samples of each open active connection, or of each UDP flow since `startUs`, by its source port. */
 function groupByConnection(recording: Recording, series: ProbeSeries, startUs: number) {
-  const { samples } = readSeries(recording, series, { startUs: recording.stepStartUs, endUs: Infinity });
+  const samples = readStepSamples(recording, series);
   const open = new Set(listHeldConnections(samples).flatMap(({ ok, port }) => (ok ? port : [])));
   const own = samples.filter(
     (s) => (s.kind === 'held' && open.has(s.port)) || (s.kind === 'stream' && s.at >= startUs),
@@ -304,7 +304,7 @@ export async function testHeldConnections(
   const wakeUs = await testbed.sync();
   for (const series of held) testbed.probes.wake(series);
   const hasSilent = (recording: Recording, series: ProbeSeries) => {
-    const { samples } = readSeries(recording, series, { startUs: recording.stepStartUs, endUs: Infinity });
+    const samples = readStepSamples(recording, series);
     return listHeldConnections(samples).some((s) => s.ok && s.end < wakeUs);
   };
   const isDecided = (recording: Recording) =>
@@ -336,7 +336,7 @@ export function createShutdownWaitAction(phase: Phase): Action<ShutdownTimer | u
     if (!timer) return undefined;
     const { recording } = testbed;
     const open = listProbeSeries(lab, step).flatMap((series) => {
-      const { samples } = readSeries(recording, series, { startUs: recording.stepStartUs, endUs: Infinity });
+      const samples = readStepSamples(recording, series);
       return listHeldConnections(samples).flatMap(({ ok, port = 0 }) => (ok ? { series, port } : []));
     });
     const remainingMs = timer.timeoutMs - (recording.nowUs - readChange(recording, phase).endUs) / 1000;

@@ -1,6 +1,6 @@
 // Follows many idle connections through a change of a service's active directors or real servers.
 
-import { isNodeResponsive } from '../../cluster/faults/server-effects.ts';
+import { listUnresponsiveNodes } from '../../cluster/faults/server-effects.ts';
 import { findRoutingDomain, getPrimaryClient, isDirector, parseRealServerKey } from '../../core/model/lookup.ts';
 import type { VirtualService } from '../../core/model/service.ts';
 import type { TakeoverSettings } from '../../programs/drivers/driver.ts';
@@ -99,7 +99,7 @@ export function createPeerSyncAction(
 ): Action<readonly PeerState[]> {
   const run = async (testbed: Testbed) => {
     const { lab, recording } = testbed;
-    const down = recording.faultsAt().flatMap((fault) => (isNodeResponsive(fault) ? [] : fault.node));
+    const down = listUnresponsiveNodes(recording.faultsAt());
     const members = services.flatMap(({ name }) => findRoutingDomain(lab, name)?.members ?? []);
     const directors = [...new Set(members)].filter((name) => !down.includes(name));
     let peers: readonly PeerState[] = await Promise.all(

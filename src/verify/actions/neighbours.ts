@@ -1,5 +1,5 @@
 import type { Lab } from '../../core/model/lab.ts';
-import { getEgressLinkOrFirst, getRoutingDomains, listServices } from '../../core/model/lookup.ts';
+import { getEgressLinkOrFirst, getRoutingDomains, listServices, listVrrpAddresses } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { isFabric } from '../../core/model/routing-graph.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
@@ -63,7 +63,7 @@ function listNeighbours(lab: Lab, node: string): readonly string[] {
     )
   )
     return ['all'];
-  const vrrpAddresses = lab.vrrp.flatMap((v) => v.addresses.map((a) => a.address));
+  const vrrpAddresses = listVrrpAddresses(lab);
   return [...new Set([...listServices(lab).map((s) => s.vip), ...vrrpAddresses])];
 }
 

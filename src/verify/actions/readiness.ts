@@ -212,6 +212,13 @@ export async function waitForRoutes(testbed: Testbed, domain: RoutingDomain): Pr
   await waitForDomain(testbed, domain, timeoutMs).catch(ignoreObservationError);
 }
 
+export async function waitForMastersAndRoutes(testbed: Testbed): Promise<void> {
+  await Promise.all([
+    ...testbed.lab.vrrp.map((vrrp) => waitForSoleMaster(testbed, vrrp).catch(ignoreObservationError)),
+    ...getRoutingDomains(testbed.lab).map((domain) => waitForRoutes(testbed, domain)),
+  ]);
+}
+
 /**
  * Waits until the lab has come up, or has settled after a change that it is not tested for: servers, bonds, masters,
  * routes and health checks. It then starts the probes, and waits for their first responses.
@@ -222,8 +229,7 @@ export async function waitForLab(testbed: Testbed): Promise<void> {
     waitForServersListening(testbed, lab.services),
     waitForProxyServers(testbed),
     ...lab.nodes.map((node) => waitForBonds(testbed, node, LACP_STARTUP_MS)),
-    ...lab.vrrp.map((vrrp) => waitForSoleMaster(testbed, vrrp)),
-    ...getRoutingDomains(lab).map((domain) => waitForRoutes(testbed, domain)),
+    waitForMastersAndRoutes(testbed),
   ];
   await Promise.all(waits.map((wait) => wait.catch(ignoreObservationError)));
   await waitForHealthResults(testbed, lab.services, { bail: true }).catch(ignoreObservationError);

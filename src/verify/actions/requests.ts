@@ -75,12 +75,16 @@ export function getTransferOptions(
   ];
 }
 
+export function listRateOptions(pauseMs: number | undefined): readonly string[] {
+  return pauseMs ? [`--rate ${Math.floor(60_000 / pauseMs)}/m`] : [];
+}
+
 /** Builds the command that sends requests from one curl process, up to the first failure. */
 function buildCurlBatchCommand(service: Service, options: CurlOptions): readonly string[] {
   const summary = service.hasCustomServers ? `=${service.response?.contains ?? ''}` : '';
   const config = [
     ...getTransferOptions(service, options, JSON.stringify),
-    ...(service.requestPauseMs ? [`--rate ${Math.floor(60_000 / service.requestPauseMs)}/m`] : []),
+    ...listRateOptions(service.requestPauseMs),
     `--write-out "${summary ? '' : END_OF_BODY}${WRITE_OUT}"`,
   ];
   return scriptCommand('curl-batch', service.vip, String(options.count), summary, config.join('\n'));

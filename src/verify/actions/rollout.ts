@@ -5,7 +5,7 @@ import { Failure } from '../../core/errors/failure.ts';
 import { ignoreObservationError, ObservationError } from '../../core/errors/observation-error.ts';
 import { mapVersions, type Snapshot, type Version, type Versions } from '../../core/model/change.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getNode, getRoutingDomains, listServices, requireDefined } from '../../core/model/lookup.ts';
+import { getNode, listServices, requireDefined } from '../../core/model/lookup.ts';
 import { userShellCommand } from '../../core/util/shell.ts';
 import { recreateNode } from '../../deploy/edit/apply-edit.ts';
 import { createRejection } from '../../deploy/edit/confirm-reloads.ts';
@@ -31,7 +31,7 @@ import { findShutdownTimer } from './held-connections.ts';
 import { readVipOwners } from './node-state.ts';
 import { handOver } from './prepare-fault.ts';
 import { waitForProxyServers } from './proxies.ts';
-import { waitForHealthResults, waitForKeepalivedStartup, waitForRoutes, waitForSoleMaster } from './readiness.ts';
+import { waitForHealthResults, waitForKeepalivedStartup, waitForMastersAndRoutes } from './readiness.ts';
 import { closeWindow } from './settle.ts';
 import { takeSnapshot } from './snapshot.ts';
 
@@ -98,14 +98,9 @@ async function waitForEffects(testbed: Testbed, minMs: number): Promise<void> {
 
 /** Waits until a restarted node has its place in the cluster again. */
 export async function waitForRejoin(testbed: Testbed, node: string): Promise<void> {
-  const { lab } = testbed;
   await testbed.watchNodes();
   await waitForKeepalivedStartup(testbed, [node]);
-  const waits = [
-    ...lab.vrrp.map((vrrp) => waitForSoleMaster(testbed, vrrp)),
-    ...getRoutingDomains(lab).map((domain) => waitForRoutes(testbed, domain)),
-  ];
-  await Promise.all(waits.map((wait) => wait.catch(ignoreObservationError)));
+  await waitForMastersAndRoutes(testbed);
 }
 
 function planNode(testbed: Testbed, version: Version, node: string) {

@@ -44,7 +44,7 @@ import type { Testbed } from '../collect/testbed.ts';
 import { explainUnprobedService } from '../prediction/probe-series.ts';
 import { readVipOwners } from './node-state.ts';
 import { readCheckerStates } from './readiness.ts';
-import { buildRequestCommand, getTransferOptions, withExtraClientAddresses } from './requests.ts';
+import { buildRequestCommand, getTransferOptions, listRateOptions, withExtraClientAddresses } from './requests.ts';
 
 /** Each client sends two requests. Sixty divide evenly among up to six servers. */
 const CLIENT_COUNT = 30;
@@ -118,7 +118,7 @@ async function runCurl(testbed: Testbed, lab: Lab, requests: readonly [Service, 
   });
   const transfers = requests.map((service, i) => [
     ...getTransferOptions(service, getOptions(service), JSON.stringify),
-    ...(pauseMs ? [`--rate ${Math.floor(60_000 / pauseMs)}/m`] : []),
+    ...listRateOptions(pauseMs),
     `--header "${MARKER}: ${i}"`,
     ...(service.request?.data ? [`--data-raw ${JSON.stringify(service.request.data)}`] : []),
     '--output /dev/null',

@@ -226,3 +226,8 @@ export function measureStream(samples: readonly ProbeSample[], faultUs: number) 
 export function describeSeries(lab: Lab, { service, client }: ProbeSeries): string {
   return listExpectedClients(lab, service).length > 1 ? `${service.name}, ${client}` : service.name;
 }
+
+/** Returns the samples of a series since the step began. */
+export function readStepSamples(recording: Recording, series: ProbeSeries) {
+  return readSeries(recording, series, { startUs: recording.stepStartUs, endUs: Infinity }).samples;
+}

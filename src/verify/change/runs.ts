@@ -7,7 +7,8 @@ import { SNAPSHOT_FILE, type Snapshot } from '../../core/model/change.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { Step } from '../../core/model/step.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
-import { type TestOutcome, type TestRun, testLab } from '../scenario/test-lab.ts';
+import type { TestRun } from '../scenario/plan-run.ts';
+import { type TestOutcome, testLab } from '../scenario/test-lab.ts';
 import { getStepKey, withServiceLabels } from './scenarios.ts';
 
 /** A result whose `subject` names a service by its label. */

@@ -5,7 +5,7 @@ import { listRolloutOrder } from '../../cluster/versions.ts';
 import { createFaultStep } from '../../config/derive/scenario.ts';
 import { getRequestLabel, mapVersions, type Versions } from '../../core/model/change.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getNode, getRoutingDomains, isDirector, listServices } from '../../core/model/lookup.ts';
+import { getNode, getRoutingDomains, isDirector, listServices, listVrrpAddresses } from '../../core/model/lookup.ts';
 import { type BlackBoxService, getRealServers, type Service } from '../../core/model/service.ts';
 import { type FaultStep, getExpectations, type Step } from '../../core/model/step.ts';
 import { substituteNames } from '../../core/text/output-diff.ts';
@@ -152,7 +152,7 @@ export function planComparison(labs: Versions<Lab>, lines: readonly ChangedLine[
     return [...own, ...lists.flatMap((nodes) => (own.some((node) => nodes.includes(node)) ? [] : nodes.slice(0, 1)))];
   });
   const requests = uniqueBy(both.flatMap(listRequests), getRequestLabel);
-  const vips = both.flatMap(({ vrrp }) => vrrp.flatMap(({ addresses }) => addresses.map(({ address }) => address)));
+  const vips = both.flatMap(listVrrpAddresses);
   return mapVersions((version, other): Lab => {
     const full = withStepsOfBoth(labs[version], labs[other]);
     const affected = listAffected(full);

@@ -1,4 +1,4 @@
-import { isNodeResponsive } from '../../cluster/faults/server-effects.ts';
+import { listUnresponsiveNodes } from '../../cluster/faults/server-effects.ts';
 import type { Service } from '../../core/model/service.ts';
 import { getServiceApp, getServiceRequest, listRequestOptions, speaksHttp } from '../../nodes/apps/index.ts';
 import { getExpectedStatus, getRequestTimeoutMs } from '../analysis/requests.ts';
@@ -92,7 +92,7 @@ export class Probes {
   /** Starts the probes that are not running, and sets how often they send requests. */
   async setRates(rates: ProbeRates): Promise<void> {
     this.#rates = rates;
-    const down = this.#recorder.recording.faultsAt().flatMap((fault) => (isNodeResponsive(fault) ? [] : fault.node));
+    const down = listUnresponsiveNodes(this.#recorder.recording.faultsAt());
     const clients = listClients(rates.series).filter((client) => !down.includes(client));
     await Promise.all(clients.map((client) => this.#start(client)));
     this.#sendRates();

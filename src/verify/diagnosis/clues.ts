@@ -1,7 +1,7 @@
 // Reads what took part in a failure: the nodes that misbehaved, their programs' alerts and the order of events.
 
 import { listIfObserved } from '../../core/errors/observation-error.ts';
-import { getNodeAddresses, getRoutingDomains, listUnpooledNodes } from '../../core/model/lookup.ts';
+import { getNodeAddresses, getRoutingDomains, listRouters, listUnpooledNodes } from '../../core/model/lookup.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { listBootFailures } from '../analysis/boot.ts';
@@ -94,7 +94,7 @@ export function readClues(incident: Incident, symptoms: readonly Symptom[]): Clu
   const statuses = samples.flatMap(({ sample }) => (!sample.ok && sample.status) || []);
   const misbehaving = findMisbehavingDirectors(incident, symptoms);
   // A session has two ends. If no director has a route, they more often share an error.
-  const routers = getRoutingDomains(lab).flatMap((domain) => domain.routers);
+  const routers = listRouters(lab);
   const isRouting = CHECKS.nextHops.test(failure.id);
   const ends = misbehaving[0] ? routers : directors;
   const named = [...others, ...lab.nodes.filter(({ name }) => isRouting && misbehaving.includes(name))];

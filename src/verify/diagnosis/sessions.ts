@@ -2,7 +2,14 @@
 
 import { targetsEntireNode } from '../../cluster/faults/fault.ts';
 import { readRoutingHints } from '../../cluster/provision/routing.ts';
-import { getDomainVips, getNode, getRoutingDomains, hasAddress, isDirector } from '../../core/model/lookup.ts';
+import {
+  getDomainVips,
+  getNode,
+  getRoutingDomains,
+  hasAddress,
+  isDirector,
+  listRouters,
+} from '../../core/model/lookup.ts';
 import { listShortestHops } from '../../core/model/routing-graph.ts';
 import type { RoutingDomain } from '../../core/model/routing-protocols.ts';
 import { isBgp, listNextHops } from '../../core/model/routing-protocols.ts';
@@ -271,7 +278,7 @@ export function askWithdrawal(incident: Incident): readonly Suspect[] {
   }
   if (fault.kind === 'kill' && targetsEntireNode(fault)) {
     const text = `the routers keep the route to ${vip} after a loss of power, until the session's timers expire`;
-    const routers = getRoutingDomains(lab).flatMap((domain) => domain.routers);
+    const routers = listRouters(lab);
     return [
       ...settings,
       ...incident.findSuspects(routers, 'routing'),

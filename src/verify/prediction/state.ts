@@ -1,4 +1,4 @@
-import { isNodeResponsive } from '../../cluster/faults/server-effects.ts';
+import { listUnresponsiveNodes } from '../../cluster/faults/server-effects.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { type Fault, listStepFaults } from '../../core/model/step.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
@@ -49,7 +49,7 @@ export function predictState(initial: State, phase: Phase, allowances: readonly 
   const isCovered = (series: ProbeSeries) => allowances.some((d) => isSameSeries(d, series));
   const isDegraded = (series: ProbeSeries) => findLastingAllowance(phase.active, series) !== undefined;
   const degraded = allowances.filter(({ laterLosses }) => laterLosses);
-  const stopped = faults.flatMap((fault) => (isNodeResponsive(fault) ? [] : fault.node));
+  const stopped = listUnresponsiveNodes(faults);
   const keepsServers = !faults.some(({ configFile }) => configFile) && !changesTables(phase);
   return {
     lab: phase.active.reduce(withoutDisabledParts, initial.lab),

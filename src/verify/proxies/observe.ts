@@ -10,7 +10,7 @@ import { withProxyObservations } from '../../config/read.ts';
 import { Failure } from '../../core/errors/failure.ts';
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import { fail, ok, type Result } from '../../core/errors/result.ts';
-import type { EventSink } from '../../core/events.ts';
+import { passOnlyNotes } from '../../core/events.ts';
 import { findClientAddress, findFreeAddresses, SOURCE_ADDRESS_COUNT } from '../../core/model/client-addresses.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
@@ -205,7 +205,7 @@ async function rehearse<T>(
   work: (rehearsal: Rehearsal) => Promise<T>,
 ): Promise<T> {
   const { signal = new AbortController().signal } = options;
-  const emit: EventSink = (event) => event.type === 'note' && options.emit(event);
+  const emit = passOnlyNotes(options.emit);
   const copy = toRehearsalLab(lab, subject);
   try {
     const { running } = await bringUp(engine, copy, { ...options, emit, recreate: true });

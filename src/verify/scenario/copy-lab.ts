@@ -2,7 +2,7 @@
 
 import { Failure } from '../../core/errors/failure.ts';
 import { ObservationError } from '../../core/errors/observation-error.ts';
-import type { EventSink } from '../../core/events.ts';
+import { passOnlyNotes } from '../../core/events.ts';
 import { LABEL } from '../../core/model/docker-labels.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getPrimaryClient, getRoutingDomains, listServices } from '../../core/model/lookup.ts';
@@ -13,6 +13,7 @@ import { describeJournalEntry, readJournal } from '../../deploy/changes.ts';
 import { getNodeImage } from '../../deploy/kernels/choose-kernels.ts';
 import { requireKernelFeatures } from '../../deploy/kernels/missing-features.ts';
 import { LabExecutor } from '../../deploy/lab-executor.ts';
+import type { LeaseOptions } from '../../deploy/lab-lease.ts';
 import { acquireTestLock } from '../../deploy/lab-lock.ts';
 import { bringUp } from '../../deploy/lifecycle.ts';
 import { completeCopies, type StartupTimes } from '../../deploy/machines/copy.ts';
@@ -50,13 +51,8 @@ interface ServiceResponses {
   readonly description: string;
 }
 
-interface CopyOptions {
-  readonly alreadyRunning: boolean;
-  readonly keep: boolean;
-  readonly bootTimeoutMs: number;
+interface CopyOptions extends LeaseOptions {
   readonly seed: number;
-  readonly emit: EventSink;
-  readonly signal: AbortSignal;
 }
 
 /** Time allowed for a program to set itself up once systemd has started it. */
@@ -128,7 +124,7 @@ async function readRunningLab(host: Engine, declared: Lab, { emit, signal }: Cop
 /** Starts a saved lab in a guest, where it is its own original. */
 async function readSavedLab(host: Engine, declared: Lab, options: CopyOptions): Promise<LabCopy> {
   const { seed, bootTimeoutMs, signal } = options;
-  const emit: EventSink = (event) => event.type === 'note' && options.emit(event);
+  const emit = passOnlyNotes(options.emit);
   const engine = await startLabGuest(host, declared, emit, { seed, timeoutMs: bootTimeoutMs });
   try {
     const upOptions = { emit, signal, bootTimeoutMs, recreate: false };

@@ -1,15 +1,14 @@
 // The entry point of a thread that tests one part of a scenario. See `runInWorker`.
 
-import { setMaxListeners } from 'node:events';
 import { parentPort, workerData } from 'node:worker_threads';
 import { Failure, INTERRUPTED } from '../../core/errors/failure.ts';
+import { createSharedController } from '../../core/util/abort.ts';
 import { createDockerEngine } from '../../runtime/engine/docker.ts';
 import type { WorkerMessage } from './run-parts.ts';
 import { type PartOutcome, testPart } from './test-lab.ts';
 
 const send = (message: WorkerMessage<PartOutcome>) => parentPort?.postMessage(message);
-const controller = new AbortController();
-setMaxListeners(0, controller.signal); // every concurrent operation adds a listener
+const controller = createSharedController();
 parentPort?.once('message', () => controller.abort(INTERRUPTED));
 
 const engine = createDockerEngine(controller.signal);

@@ -6,7 +6,8 @@ import type { EventSink } from '../../core/events.ts';
 import { ensureFolder, prepareOutputPath } from '../../core/util/safe-files.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { getRunVerdict, type Report } from '../results/history.ts';
-import { type TestOutcome, type TestRun, testLab } from './test-lab.ts';
+import type { TestRun } from './plan-run.ts';
+import { type TestOutcome, testLab } from './test-lab.ts';
 
 export interface RepeatOptions {
   /** Number of runs. */

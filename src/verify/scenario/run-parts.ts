@@ -1,8 +1,9 @@
-import { addAbortListener, EventEmitter, on, setMaxListeners } from 'node:events';
+import { addAbortListener, EventEmitter, on } from 'node:events';
 import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { Failure, INTERRUPTED } from '../../core/errors/failure.ts';
 import type { Event, EventSink } from '../../core/events.ts';
+import { createSharedController } from '../../core/util/abort.ts';
 import { PACKAGE_ROOT } from '../../core/util/folders.ts';
 
 /** Where a part runs and reports. */
@@ -25,8 +26,7 @@ interface PartHandlers<T> {
 export async function runParts<T>(count: number, jobs: number, handlers: PartHandlers<T>, signal: AbortSignal) {
   const parts = Array.from({ length: count }, (_, index) => {
     const emitter = new EventEmitter();
-    const controller = new AbortController();
-    setMaxListeners(0, controller.signal); // every concurrent operation adds a listener
+    const controller = createSharedController();
     const messages = on(emitter, 'message') as AsyncIterable<[PartMessage<T> | { readonly error: unknown }]>;
     return { index, emitter, controller, messages };
   });

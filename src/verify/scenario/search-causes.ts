@@ -13,6 +13,7 @@ import {
   getRoutingDomains,
   isDirector,
   listServices,
+  listVrrpAddresses,
 } from '../../core/model/lookup.ts';
 import { type BlackBoxService, getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
 import { masterDownIntervalMs } from '../../core/model/vrrp.ts';
@@ -504,7 +505,7 @@ function listAlternativeRoutes(lab: Lab, suspect: Suspect): readonly Suspect[] {
   // Another route on a router could lead around the error.
   if (!destination || getNode(lab, node).kind === 'switch') return [];
   const routers = lab.nodes.filter(({ name, kind }) => name !== node && (kind === 'director' || kind === 'switch'));
-  const vrrpAddresses = lab.vrrp.flatMap((v) => v.addresses.map((a) => a.address));
+  const vrrpAddresses = listVrrpAddresses(lab);
   return [...vrrpAddresses, ...routers.flatMap(getNodeAddresses)]
     .filter((via) => getAddressFamily(via) === getAddressFamily(destination) && findSubnetLink(getNode(lab, node), via))
     .filter((via) => !listServices(lab).some(({ vip }) => vip === via))

@@ -1,5 +1,5 @@
 import { listNodePrograms } from '../../cluster/faults/enumerate.ts';
-import { isNodeResponsive } from '../../cluster/faults/server-effects.ts';
+import { listUnresponsiveNodes } from '../../cluster/faults/server-effects.ts';
 import { ignoreObservationError, listIfObserved } from '../../core/errors/observation-error.ts';
 import { getNodeAddresses, getRoutingDomains, listServices } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
@@ -50,7 +50,7 @@ const FILE_COMMANDS = Object.fromEntries(
 export const snapshotNodesAction: Action<readonly (NodeSnapshot | OfflineSnapshot)[]> = {
   name: SNAPSHOT_ACTION_NAME,
   run: async (testbed) => {
-    const downNodes = testbed.recording.faultsAt().flatMap((fault) => (isNodeResponsive(fault) ? [] : fault.node));
+    const downNodes = listUnresponsiveNodes(testbed.recording.faultsAt());
     const snapshots = testbed.lab.nodes.map(async (node): Promise<OfflineSnapshot | undefined> => {
       if (!downNodes.includes(node.name))
         return Promise.all([snapshotNode(testbed, node), queryNode(testbed, node)]).then(

@@ -11,7 +11,7 @@ import { withServerPools } from '../../cluster/server-pools.ts';
 import { findListeningProgram, getPortProgram, withStandIns } from '../../cluster/stand-ins.ts';
 import { withObservedScripts } from '../../config/read.ts';
 import { getErrorMessage } from '../../core/errors/failure.ts';
-import type { EventSink } from '../../core/events.ts';
+import { passOnlyNotes } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { findNodeByAddress, findVrrpInstanceByAddress, getNode } from '../../core/model/lookup.ts';
 import { type Fault, KEEPALIVED } from '../../core/model/step.ts';
@@ -147,7 +147,7 @@ async function runRehearsals(engine: Engine, lab: Lab, options: ObserveOptions):
   const { scripts = [] } = lab;
   const name = `${lab.name.slice(0, 33)}-scripts`;
   const { signal = new AbortController().signal, bootTimeoutMs } = options;
-  const emit: EventSink = (event) => event.type === 'note' && options.emit(event);
+  const emit = passOnlyNotes(options.emit);
   options.emit({ type: 'wait', lab: lab.name, text: 'the scripts to show what they need' });
   const testScripts = scripts.filter(({ role }) => role !== 'notify');
   const notifyScripts = scripts.filter(({ role }) => role === 'notify');

@@ -20,7 +20,7 @@ import {
 } from '../actions/rollout.ts';
 import { closeWindow, readChange } from '../actions/settle.ts';
 import { takeSnapshot } from '../actions/snapshot.ts';
-import { isHeld, type ProbeSeries, readSeries } from '../analysis/samples.ts';
+import { isHeld, type ProbeSeries, readStepSamples } from '../analysis/samples.ts';
 import type { WindowRules } from '../checks/availability/invariants.ts';
 import { buildOutageCheck, getPhaseStartUs } from '../checks/availability/outage.ts';
 import {
@@ -128,7 +128,7 @@ function planUpdate<T extends TimeRange>(
 
 function leadsToAddedServer(recording: Recording, series: ProbeSeries, { port }: ProbeSample): boolean {
   const { service } = series;
-  const { samples } = readSeries(recording, series, { startUs: recording.stepStartUs, endUs: Infinity });
+  const samples = readStepSamples(recording, series);
   const server = samples.find((sample) => sample.kind !== 'new' && sample.port === port && sample.server)?.server;
   if (!server || !isVirtualService(service)) return false;
   return !service.realServers.some(({ node }) => node === parseRealServerKey(server).node);

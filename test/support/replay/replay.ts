@@ -33,7 +33,9 @@ import type { SavedRun } from '../../../src/verify/recording/saved-run.ts';
 import { redactLab } from '../../../src/verify/results/evidence.ts';
 import type { Report } from '../../../src/verify/results/history.ts';
 import { redactDiagnosis } from '../../../src/verify/results/redact.ts';
+import { collectCaveats } from '../../../src/verify/results/write-report.ts';
 import { toCopy } from '../../../src/verify/scenario/copy-lab.ts';
+import { type TestRun, withRunLimits } from '../../../src/verify/scenario/plan-run.ts';
 import { replayRun } from '../../../src/verify/scenario/replay.ts';
 import { CauseSearch } from '../../../src/verify/scenario/search-causes.ts';
 import { selectDiscoveredSteps } from '../../../src/verify/scenario/select-steps.ts';
@@ -127,7 +129,7 @@ class Replay {
   }
 
   /** Takes the place of `testLab`, and follows the stages of its class LabTest. */
-  async testLab(run: tests.TestRun, emit: EventSink, signal: AbortSignal): Promise<tests.TestOutcome> {
+  async testLab(run: TestRun, emit: EventSink, signal: AbortSignal): Promise<tests.TestOutcome> {
     const recorded = this.#runs.shift();
     if (!recorded) throw this.#createMismatch(`no run of ${run.lab.name}`);
     let lab = run.lab;
@@ -163,7 +165,7 @@ class Replay {
     return { name: lab.name, lab, fabric: toContainer('fabric'), nodes, containers: [...nodes.values()] };
   }
 
-  async #completeLab(run: tests.TestRun, recorded: RecordedRun, signal: AbortSignal): Promise<Lab> {
+  async #completeLab(run: TestRun, recorded: RecordedRun, signal: AbortSignal): Promise<Lab> {
     const named = { ...run.lab, lab: recorded.importedName ?? run.lab.lab };
     const pooled = recorded.alreadyRunning ? named : withServerPools(named);
     const planned = recorded.original ? await this.#readOriginal(run, recorded.original, signal) : pooled;
@@ -171,15 +173,15 @@ class Replay {
     const executor = new LabExecutor(this.engine, this.#start(started, recorded.discovery), signal);
     const discovered = await discoverExpectedServices(executor, started);
     const selected = hasUnreadNodes(planned) ? selectDiscoveredSteps(discovered, run.grep) : discovered;
-    return tests.withRunLimits(selected, run);
+    return withRunLimits(selected, run);
   }
 
-  async #readOriginal({ lab, grep }: tests.TestRun, commands: Tape, signal: AbortSignal): Promise<Lab> {
+  async #readOriginal({ lab, grep }: TestRun, commands: Tape, signal: AbortSignal): Promise<Lab> {
     const executor = new LabExecutor(this.engine, this.#start(lab, commands), signal);
     return selectDiscoveredSteps(await discoverMachines(executor, toCopy(lab), true), grep);
   }
 
-  async #judge(lab: Lab, run: tests.TestRun, recorded: RecordedRun, emit: EventSink) {
+  async #judge(lab: Lab, run: TestRun, recorded: RecordedRun, emit: EventSink) {
     const steps = listSteps(lab).join(', ');
     if (steps !== recorded.steps.join(', '))
       throw this.#createMismatch(`the steps were ${recorded.steps.join(', ')}, and are now ${steps}`);
@@ -197,7 +199,7 @@ class Replay {
   }
 
   /** Repeats each search for a cause with the recorded trials. Returns the entries with the new results. */
-  async #searchCauses(saved: SavedRun, results: readonly CheckResult[], run: tests.TestRun, recorded: RecordedRun) {
+  async #searchCauses(saved: SavedRun, results: readonly CheckResult[], run: TestRun, recorded: RecordedRun) {
     const player = new TapePlayer(recorded.experiments, this.#clock);
     // A search also does without the trials for which it has no time.
     const createError = (request: string) => new ObservationError(`not recorded: ${request}`);
@@ -268,12 +270,12 @@ function emitResults({ lab, entries }: SavedRun, results: readonly CheckResult[]
 
 function buildReport(
   lab: Lab,
-  run: tests.TestRun,
+  run: TestRun,
   { results, diagnoses }: Pick<Report, 'results' | 'diagnoses'>,
   failure: Failure | undefined,
 ): Report {
   const redactor = collectLabSecrets(lab);
-  const caveats = tests.collectCaveats(lab, results);
+  const caveats = collectCaveats(lab, results);
   return {
     lab: lab.name,
     file: run.argument,

@@ -7,9 +7,10 @@ import { getLabImages, UnsupportedLabError } from '../../../deploy/kernels/choos
 import { estimateResourceDemand, measureCapacity, runWithinCapacity } from '../../../deploy/pool.ts';
 import { describeAbsentDriver } from '../../../programs/drivers/index.ts';
 import { ensureImages } from '../../../runtime/images/ensure-images.ts';
+import type { TestRun } from '../../../verify/scenario/plan-run.ts';
 import { hasRunFailed, testRepeatedly } from '../../../verify/scenario/repeat.ts';
 import { createNoMatchFailure, grepLab } from '../../../verify/scenario/select-steps.ts';
-import type { TestOutcome, TestRun } from '../../../verify/scenario/test-lab.ts';
+import type { TestOutcome } from '../../../verify/scenario/test-lab.ts';
 import { applyBuildOverrides, loadLab } from '../../library/load-lab.ts';
 import { expandMatrix, formatCellName, type MatrixAxis } from '../matrix.ts';
 import type { TestTarget } from '../select.ts';

@@ -1,10 +1,10 @@
-import { setMaxListeners } from 'node:events';
 import { readdirSync } from 'node:fs';
 import { dirname, isAbsolute, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { findLabFile } from '../../../config/read.ts';
 import { Failure, INTERRUPTED } from '../../../core/errors/failure.ts';
 import type { Lab } from '../../../core/model/lab.ts';
+import { createSharedController } from '../../../core/util/abort.ts';
 import { realClock } from '../../../core/util/clock.ts';
 import { recordAccesses, tryStat } from '../../../core/util/safe-read.ts';
 import { takeDown } from '../../../deploy/lifecycle.ts';
@@ -91,8 +91,7 @@ function readChangeTimes(paths: readonly string[]): ReadonlyMap<string, number> 
 
 /** The returned signal aborts, and `done` resolves, when a file's time differs or `stop` aborts. */
 function watchFiles(times: ReadonlyMap<string, number>, stop: AbortSignal) {
-  const controller = new AbortController();
-  setMaxListeners(0, controller.signal); // every concurrent operation adds a listener
+  const controller = createSharedController();
   const abort = () => controller.abort(INTERRUPTED);
   const hasChanged = () => !isDeepStrictEqual(readChangeTimes([...times.keys()]), times) || undefined;
   const done = realClock

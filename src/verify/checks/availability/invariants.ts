@@ -6,7 +6,7 @@ import { describeSnatGaps } from '../../../cluster/provision/build-node-config.t
 import { ObservationError } from '../../../core/errors/observation-error.ts';
 import { describeCloudGaps } from '../../../core/model/cloud.ts';
 import type { Lab } from '../../../core/model/lab.ts';
-import { findRoutingDomain, getDirectors, getRoutingDomains, listServices } from '../../../core/model/lookup.ts';
+import { findRoutingDomain, getDirectors, listRouters, listServices } from '../../../core/model/lookup.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { formatFirstItems, pluralize } from '../../../core/text/format.ts';
 import { formatTally } from '../../analysis/requests.ts';
@@ -106,7 +106,7 @@ function buildStabilityCheck<S extends ProbeSeries>(lab: Lab, rules: WindowRules
   const evaluate = (recording: Recording): Evaluation => {
     const { startUs } = readWindow(recording);
     const stopped = recording.faultsAt().flatMap(listFaultNodes);
-    const routers = getRoutingDomains(lab).flatMap((domain) => domain.routers);
+    const routers = listRouters(lab);
     const watched = { table: lab.services[0] ? getDirectors(lab).map((d) => d.name) : [], route: routers };
     for (const [collector, nodes] of permitsAnyChange ? [] : Object.entries(watched))
       for (const node of nodes) if (!stopped.includes(node)) recording.requireCollector(collector, node);

@@ -22,7 +22,7 @@ import {
 } from '../../actions/moved-connections.ts';
 import { readChange } from '../../actions/settle.ts';
 import { formatTally } from '../../analysis/requests.ts';
-import { measureHeldConnections, readSeries } from '../../analysis/samples.ts';
+import { measureHeldConnections, readStepSamples } from '../../analysis/samples.ts';
 import { canChangeDirector, getStatedFlow } from '../../prediction/allowances.ts';
 import { minFailureDetectionMs } from '../../prediction/budget.ts';
 import { IDLE_CONNECTION_COUNT } from '../../prediction/moved-connections.ts';
@@ -160,7 +160,7 @@ function evaluateSurvival(observed: Observation, result: Evaluation, doubt: stri
 
 function hasBrokenHeldConnection(recording: Recording, { phase, service }: Observation): boolean {
   const series = { service, client: getPrimaryClient(phase.lab, service).name };
-  const { samples } = readSeries(recording, series, { startUs: recording.stepStartUs, endUs: Infinity });
+  const samples = readStepSamples(recording, series);
   const held = measureHeldConnections(samples, readChange(recording, phase).startUs);
   return held !== undefined && held.metrics.flowsBroken > 0;
 }

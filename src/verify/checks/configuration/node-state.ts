@@ -8,6 +8,7 @@ import {
   getNodeVrrpInstances,
   getVrrpMember,
   type Link,
+  listVrrpAddresses,
   requireDefined,
 } from '../../../core/model/lookup.ts';
 import { type Device, findRouteClaim, type Interface, type LabNode, type Route } from '../../../core/model/node.ts';
@@ -130,7 +131,7 @@ function listUnusedForwardingSysctls(lab: Lab): readonly string[] {
 function getAllowedAddresses(lab: Lab, node: LabNode): ReadonlySet<string> {
   const { ip: commands } = getExpectedConfig(lab, node);
   const roleAddresses = commands.flatMap((line) => /^addr\S* \S+ ([^ /]+)\//.exec(line)?.[1] ?? []);
-  const shared = [...lab.services.map((s) => s.vip), ...lab.vrrp.flatMap((v) => v.addresses.map((a) => a.address))];
+  const shared = [...lab.services.map((s) => s.vip), ...listVrrpAddresses(lab)];
   return new Set([
     ...getNodeAddresses(node),
     ...node.lips.map((l) => l.address),

@@ -1,0 +1,41 @@
+import type { CheckResult, EventSink } from '../../core/events.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { toPrintableJson } from '../../core/text/escape.ts';
+import type { RunningLab } from '../../deploy/lab-state.ts';
+import type { Engine } from '../../runtime/engine/engine.ts';
+import { readContainerLog } from '../../runtime/engine/streams.ts';
+import type { Evidence } from './evidence.ts';
+import { getRunVerdict, type Report } from './history.ts';
+import { formatJunit } from './report.ts';
+
+/** Returns the caveats of a lab, with what its checks could not cover. */
+export function collectCaveats({ caveats }: Lab, results: readonly CheckResult[]): Lab['caveats'] {
+  const untested = new Set([...(caveats?.untested ?? []), ...results.flatMap((result) => result.untested ?? [])]);
+  return untested.size > 0 ? { ...caveats, untested: [...untested] } : caveats;
+}
+
+export async function saveLogs(engine: Engine, evidence: Evidence, nodes: RunningLab['nodes']): Promise<void> {
+  await Promise.all(
+    [...nodes].map(async ([name, container]) => {
+      const text = await readContainerLog(engine, container.id, { timestamps: true });
+      evidence.write(`log-${name}.txt`, text.replaceAll('\r\n', '\n'));
+    }),
+  );
+}
+
+/** Writes the report's files and closes the folder. `compressible` are the files to compress if the run had no problem. */
+export async function writeReport(
+  evidence: Evidence,
+  report: Report,
+  emit: EventSink,
+  compressible?: readonly string[],
+): Promise<void> {
+  const { lab, counts, ms, interrupted, virtualTime } = report;
+  emit({ type: 'summary', lab, counts, ms, interrupted, ...(virtualTime && { virtualTime }) });
+  evidence.write('results.json', toPrintableJson(report, 2));
+  evidence.write('junit.xml', formatJunit([report]));
+  emit({ type: 'note', text: `report: ${evidence.folder}`, isDetail: true });
+  evidence.close();
+  const hadProblem = !['passed', 'skipped'].includes(getRunVerdict(report)) || report.attempts || evidence.writeError;
+  if (compressible && !hadProblem) await evidence.compress(compressible);
+}

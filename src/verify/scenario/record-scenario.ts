@@ -1,0 +1,61 @@
+import type { CheckResult, EventSink } from '../../core/events.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { formatMs } from '../../core/net/duration.ts';
+import { createRedactingSink } from '../../core/net/pcap.ts';
+import { ABORT_GRACE_MS, UNDO_TIMEOUT_MS } from '../../deploy/changes.ts';
+import type { LabLease } from '../../deploy/lab-lease.ts';
+import type { RunningLab } from '../../deploy/lab-state.ts';
+import type { Engine } from '../../runtime/engine/engine.ts';
+import { startPacketCapture } from '../../runtime/fabric/capture.ts';
+import { forgetFormerMasters } from '../actions/neighbours.ts';
+import { Testbed } from '../collect/testbed.ts';
+import type { Evidence } from '../results/evidence.ts';
+import type { TestRun } from './plan-run.ts';
+import { runScenario } from './run-scenario.ts';
+
+interface ScenarioContext {
+  readonly lab: Lab;
+  readonly running: RunningLab;
+  readonly lease: LabLease;
+  readonly hadLeftovers: boolean;
+  readonly evidence: Evidence;
+  readonly emit: EventSink;
+  /** Both grow during the run, so that they outlast an error. */
+  readonly results: CheckResult[];
+  readonly leftoverChanges: string[];
+}
+
+/** Runs the scenario while its packets are captured. If the lab keeps running, it notes the changes that could not be undone. */
+export async function recordScenario(
+  engine: Engine,
+  run: TestRun,
+  context: ScenarioContext,
+  signal: AbortSignal,
+): Promise<void> {
+  const { lab, running, lease, hadLeftovers, evidence, emit, results, leftoverChanges } = context;
+  const { keepsRunning, removed: labRemoved } = lease;
+  const { bootTimeoutMs } = run;
+  const segments = running.lab.segments.map((s) => s.name);
+  const savePackets = createRedactingSink(evidence.appendPacket, evidence.redactor);
+  const capture = await startPacketCapture(engine, running.fabric.id, segments, savePackets, { signal, labRemoved });
+  const undoTimeoutMs = Math.max(UNDO_TIMEOUT_MS, bootTimeoutMs);
+  const options = { capture, evidence, emit, bootTimeoutMs, labRemoved, undoTimeoutMs, isTest: true };
+  const testbed = new Testbed(engine, { ...running, lab }, signal, options);
+  try {
+    if (lease.existed) testbed.record({ kind: 'attach', timeUs: await testbed.sync() });
+    if (hadLeftovers) await forgetFormerMasters(testbed);
+    await runScenario(testbed, run.bail, results, { ...run, keepsRunning });
+  } finally {
+    const { activeDescriptions } = testbed.changes;
+    if (keepsRunning && activeDescriptions.length > 0) {
+      const text = `changes to be undone: ${activeDescriptions.join(', ')} (up to ${formatMs(ABORT_GRACE_MS + undoTimeoutMs)})`;
+      emit({ type: 'wait', lab: running.name, text });
+      leftoverChanges.push(...(await testbed.changes.undoAll()));
+    }
+    await testbed.release();
+    const droppedPackets = await capture.close(labRemoved);
+    testbed.recordEnd();
+    const text = `${droppedPackets} packets are missing from the captures of ${running.name}: the machine was too busy`;
+    if (droppedPackets > 0) emit({ type: 'note', text });
+  }
+}
