@@ -365,9 +365,9 @@ export function getPreemptionBudget({ syncGroup, from, restarts, dataPlane, link
 /**
  * How long a client that gets no announcement can keep sending to the old master. Its neighbour entry is reachable for
  * up to 45 s, delayed for 5 s, then probed three times (arp(7): base_reachable_time, delay_first_probe_time,
- * ucast_solicit).
+ * ucast_solicit). Each of these timers may be an eighth late (kernel/time/timer.c).
  */
-const NEIGHBOUR_LIFETIME_MS = 53_000;
+const NEIGHBOUR_LIFETIME_MS = 60_000;
 
 /**
  * Returns the allowed outage during failback: the current master yields on the next advert, then clients must learn the

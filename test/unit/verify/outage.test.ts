@@ -506,8 +506,8 @@ describe('with a backup', () => {
   );
 
   it.each([
-    ['partition:lb+lb2', 56_500, 'passed'],
-    ['partition:lb+lb2', 56_600, 'failed'],
+    ['partition:lb+lb2', 63_500, 'passed'],
+    ['partition:lb+lb2', 63_600, 'failed'],
     ['partition:lb+lb2, outage: 1s', 3000, 'failed'],
     ['kill:lb, outage: until-healed', 6000, 'passed'],
     ['kill:lb, outage: until-healed', 6100, 'failed'],
@@ -517,7 +517,7 @@ describe('with a backup', () => {
       edits: [lose(0, endMs)],
       packets: adverts('lb', 4000),
       settledMs: endMs,
-      untilMs: 60_000,
+      untilMs: 67_000,
     };
     expect(await runPair(step, options)).toMatchObject({ verdict });
   });
@@ -617,4 +617,14 @@ it.each([
     { entries: [collector, weightsEntry(1500, weights)] },
   );
   expect(evaluate('cluster.stable')).toMatchObject({ verdict });
+});
+
+it.each([
+  ['cut:lb', '', 'set `garp_master_refresh`'],
+  ['cut:lb', 'refresh: 2s', 'set a shorter `advert_int`'],
+  ['kill:lb', '', 'set a shorter `advert_int`'],
+])('a long outage on the return from %s with "%s" gets the advice: %s', async (fault, vrrp, advice) => {
+  const lab = { ...faultLab(fault, { vrrp }), maxOutageMs: 500 };
+  const { outage } = await runPhase(lab, { phase: 1, settledMs: 2000, edits: [lose(1000, 1900)] });
+  expect(outage).toMatchObject({ verdict: 'failed', actual: expect.stringContaining(advice) });
 });

@@ -321,7 +321,7 @@ describe('budgets', () => {
         [1000, 5000],
         [1000, 0],
       ],
-      `54000 = advert interval 1.00 s + neighbour entry lifetime ${formatMs(53_000)}`,
+      `61000 = advert interval 1.00 s + neighbour entry lifetime ${formatMs(60_000)}`,
     ],
   ])('of the handover after %s with advert and refresh intervals %j', (text, timers, expected) => {
     const instances = timers.flatMap(([advertIntervalMs = 0, garpRefreshMs = 0]) =>

@@ -8,6 +8,7 @@ import type { OutageObservation } from '../../actions/outage.ts';
 import { getProbedNodes } from '../../analysis/stalls.ts';
 import { findWithdrawal } from '../../analysis/transitions.ts';
 import { isPromised } from '../../prediction/allowances.ts';
+import { reconnectsDirector } from '../../prediction/phases.ts';
 import { WATCH_MS } from '../../prediction/transitions.ts';
 import type { Evaluation } from '../check.ts';
 import { markUnprotected } from '../unprotected.ts';
@@ -25,6 +26,10 @@ const TIMERS = {
     ],
   },
   vrrp: { advice: 'set a shorter `advert_int`, or faster trackers', patterns: [/\badvert_int\b/] },
+  refresh: {
+    advice: 'set `garp_master_refresh`: a master that was cut off sends no gratuitous ARP when it returns',
+    patterns: [],
+  },
   health: {
     advice: 'check the servers more often, or with fewer retries',
     patterns: [/\b(delay_loop|checkinterval|inter)\b/],
@@ -62,7 +67,11 @@ function describeRemedy({ phase, allowance }: OutageObservation): string {
     const moving = getServiceVrrpInstances(lab, allowance.service);
     const [slowest] = moving.toSorted((a, b) => b.advertIntervalMs - a.advertIntervalMs);
     const instances = items.filter(({ kind, instance }) => kind === 'instance' && instance === slowest?.name);
-    return describe(TIMERS.vrrp, instances.find(({ node }) => node === fault.node) ?? instances[0]);
+    const returnsSilently = reconnectsDirector(phase) && moving.some(({ garpRefreshMs }) => garpRefreshMs === 0);
+    return describe(
+      returnsSilently ? TIMERS.refresh : TIMERS.vrrp,
+      instances.find(({ node }) => node === fault.node) ?? instances[0],
+    );
   }
   const service = items.find(({ kind, services }) => kind === 'service' && services.includes(allowance.service.name));
   return describe(TIMERS.health, service);
