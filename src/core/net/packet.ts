@@ -75,6 +75,8 @@ export interface TcpPacket extends IpPacket, Ports {
   readonly ackSeq?: number;
   /** What the first SACK block reports: data beyond a gap (RFC 2018), or data that arrived twice (RFC 2883). */
   readonly sack?: 'gap' | 'duplicate';
+  /** The sequence numbers of that block. `end` is the first one after it. */
+  readonly sackBlock?: { readonly start: number; readonly end: number };
   readonly syn: boolean;
   readonly ack: boolean;
   readonly rst: boolean;

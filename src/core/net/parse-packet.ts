@@ -329,7 +329,9 @@ function parseTcp(data: Buffer, ip: IpHeader, ipId?: number): Packet {
   if (!tcp.ack) return tcp;
   tcp.ackSeq = data.readUInt32BE(8);
   const sack = findOption(options, OPTION_SACK, [10, 18, 26, 34]);
-  if (sack) tcp.sack = ((sack.readUInt32BE(2) - tcp.ackSeq) | 0) < 0 ? 'duplicate' : 'gap';
+  if (!sack) return tcp;
+  tcp.sackBlock = { start: sack.readUInt32BE(2), end: sack.readUInt32BE(6) };
+  tcp.sack = ((tcp.sackBlock.start - tcp.ackSeq) | 0) < 0 ? 'duplicate' : 'gap';
   return tcp;
 }
 

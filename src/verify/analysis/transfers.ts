@@ -97,5 +97,16 @@ function hasTcpLoss(data: readonly TcpPacket[], acks: readonly TcpPacket[], roun
     const reports = acks.filter((p) => p.ackSeq === late.seq && p.payload.length === 0);
     return reports.some((p) => p.sack === 'gap') || reports.length > DUPLICATE_ACK_THRESHOLD;
   });
-  return retransmissions.length > acks.filter((p) => p.sack === 'duplicate').length;
+  const seqs = [...new Set(retransmissions.map(({ seq }) => seq))];
+  const duplicateCount = acks.reduce((sum, ack) => sum + countReportedDuplicates(ack, seqs), 0);
+  return retransmissions.length > duplicateCount;
+}
+
+/** A receiver that merges consecutive segments reports all of them in one D-SACK block. */
+function countReportedDuplicates({ sack, sackBlock }: TcpPacket, seqs: readonly number[]): number {
+  if (sack !== 'duplicate') return 0;
+  const covered = seqs.filter(
+    (seq) => sackBlock && getSequenceDistance(sackBlock.start, seq) >= 0 && getSequenceDistance(seq, sackBlock.end) > 0,
+  );
+  return Math.max(1, covered.length);
 }

@@ -36,7 +36,12 @@ describe.each([
 ])('packet loss: %s', (_direction, data, ack) => {
   const gap = ack(10, { ackSeq: 100, sack: 'gap' });
   const late = data(11, { seq: 100, payload });
+  const twoGaps = [gap, late, ack(11, { ackSeq: 101, sack: 'gap' }), data(12, { seq: 101, payload })];
+  const duplicate = (start: number, end: number) => ack(13, { sack: 'duplicate', sackBlock: { start, end } });
   it.each([
+    ['one D-SACK covers both retransmissions', 0, [...twoGaps, duplicate(100, 102)]],
+    ['a D-SACK covers only the first retransmission', 1, [...twoGaps, duplicate(0, 101)]],
+    ['a D-SACK covers only the second retransmission', 1, [...twoGaps, duplicate(101, 200)]],
     ['a reported gap is filled', 1, [gap, late]],
     ['the gap closes faster than a retransmission', 0, [gap, data(10.9, { seq: 100, payload })]],
     ['the retransmission was spurious', 0, [gap, late, ack(12, { sack: 'duplicate' })]],
