@@ -19,6 +19,7 @@ import { formatEndpoint, formatNetmask, getHostPrefix, getHostRange } from '../.
 import { uniqueBy } from '../../core/util/lists.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import { LATE_SETUP_FILES, readFileText } from '../../nodes/base/node-config.ts';
+import { formatServerGroupName } from '../drivers/checkers.ts';
 import type { AccessLists, ExpectedSnatEntry, UnsupportedLabSetting } from '../drivers/driver.ts';
 import { PROTOCOL_OPTIONS, type ServerCommandBuilder, splitEndpoint } from '../drivers/ipvsadm.ts';
 import { type ForwardingMethod, getForwardingMethod, getHashFlags } from '../drivers/methods.ts';
@@ -345,7 +346,7 @@ export const DPVS_DIALECT: KeepalivedDialect = {
   address: formatKeepalivedAddress,
   notify: buildSnatPoolScript,
   server({ vip, port, protocol }) {
-    const name = `${vip}-${port}${protocol === 'tcp' ? '' : `-${protocol}`}`;
+    const name = formatServerGroupName({ protocol, address: vip, port });
     return { head: `group ${name}`, group: [`virtual_server_group ${name}`, [`${vip} ${port}`]] };
   },
   balancing(lab, node, service) {

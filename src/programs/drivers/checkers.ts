@@ -26,9 +26,14 @@ export interface CheckerProcess {
   readonly checkers?: readonly CheckerStatus[];
 }
 
+/** Returns the name of the virtual_server_group that lvslab writes for a single service. */
+export function formatServerGroupName({ protocol, address, port }: TableEntryKey): string {
+  return `${address}-${port}${protocol === 'tcp' ? '' : `-${protocol}`}`;
+}
+
 /**
  * Selects the checkers of a table entry. Those of a virtual_server_group carry only the group's name, so they are
- * matched by real server.
+ * matched by real server unless lvslab named the group.
  */
 export function selectEntryCheckers(
   checkers: readonly CheckerStatus[],
@@ -36,7 +41,8 @@ export function selectEntryCheckers(
   realServers: readonly { readonly address: string; readonly port: number }[],
 ): CheckerStatus[] {
   const name = protocol === 'fwm' ? `FWM ${address}` : `[${address}]:${protocol}:${port}`;
-  const direct = checkers.filter((c) => c.virtualServer === name);
+  const groupPrefix = `[${formatServerGroupName({ protocol, address, port })}]:`;
+  const direct = checkers.filter((c) => c.virtualServer === name || c.virtualServer.startsWith(groupPrefix));
   if (direct.length > 0) return direct;
   const grouped = checkers.filter((c) => /\]:\d+$/.test(c.virtualServer));
   return realServers.flatMap((server) => {

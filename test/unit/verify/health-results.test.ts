@@ -52,6 +52,13 @@ describe("keepalived's checker dump", () => {
       selectEntryCheckers(checkers, { protocol, address, port: 80 }, [serverRow(3)]);
     expect([...select('tcp', '10.0.0.100'), ...select('fwm', '7'), ...select('tcp', '10.0.0.101')]).toEqual(checkers);
   });
+  it('keeps apart the checkers of DPVS services that share a real server', () => {
+    const groups = ['[10.0.0.100-80]:0', '[10.0.0.100-8080]:0', '[10.0.0.100-80-udp]:0'];
+    const checkers = groups.map((virtualServer) => ({ ...checkerStatus(3, 'down'), virtualServer }));
+    const select = (protocol: string, port: number) =>
+      selectEntryCheckers(checkers, { protocol, address: '10.0.0.100', port }, [serverRow(3)]);
+    expect([select('tcp', 80), select('tcp', 8080), select('udp', 80)]).toEqual(checkers.map((checker) => [checker]));
+  });
 });
 
 describe('health.result', () => {
