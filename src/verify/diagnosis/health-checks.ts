@@ -6,6 +6,7 @@ import { dropsClientsWhenDrained } from '../../core/model/scheduling.ts';
 import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import type { TcpPacket } from '../../core/net/packet.ts';
+import { findSeparateHealthProgram } from '../../nodes/apps/index.ts';
 import { MAX_TRANSIT_US, opensFlow, traceRequest } from '../analysis/hops.ts';
 import { findServerWeight } from '../analysis/tables.ts';
 import { getDestinationEndpoint, getSourceEndpoint } from '../analysis/traffic.ts';
@@ -160,7 +161,10 @@ function findBlindSpot(
     };
   }
   // Any check notices a server that is off or unreachable.
-  if (incident.findFault(node)?.program === undefined) return undefined;
+  const program = incident.findFault(node)?.program;
+  if (program === undefined) return undefined;
+  // A check of another port does ask the program that listens there.
+  if (program === findSeparateHealthProgram(lab, service, node)) return undefined;
   if (health.probe.kind === 'ping')
     return { text: `the health check only pings ${node}`, keywords: ['PING_CHECK'], hint };
   if (health.port === undefined || health.port === port) return undefined;

@@ -471,6 +471,24 @@ describe('an outage', () => {
       }),
     ).toEqual(['On lb1, rs has no health check, so it stays in the table after it fails.']));
 
+  it.each([
+    ['nginx', true],
+    ['dnsmasq', false],
+  ])('after %s stops is blamed on a health check of the DNS port: %s', (program, isBlamed) => {
+    const lab = labFromYaml(`lab: x
+segments: { lan: 10.0.0.0/24 }
+nodes:
+  c: { kind: client, lan: 10.0.0.9 }
+  lb1: { kind: director, lan: 10.0.0.1 }
+  rs: { kind: realserver, lan: 10.0.0.3, serve: [53/dns] }
+services:
+  web: { vip: 10.0.0.100, port: 80, mode: dr, reals: { rs: 1 }, health: { tcp: 1s, interval: 2s, port: 53 } }
+scenario: [fault: "stop:rs/${program}"]
+`);
+    const summaries = summarize({ ...outage, lab, nodes: { rs: { programs: `${program} stopped`, listeners: '' } } });
+    expect(summaries.some((summary) => summary.includes('asks port 53'))).toBe(isBlamed);
+  });
+
   const overdue = { ...outage, result: { ...outage.result, metrics: { budgetMs: 5 } } };
 
   it('is not traced through a request that the budget allows to be lost', () =>
