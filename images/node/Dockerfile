@@ -7,7 +7,7 @@ ARG BUILD
 LABEL lvslab.build=${BUILD}
 RUN echo 'Acquire::Check-Valid-Until "false";' > /etc/apt/apt.conf.d/90lag \
  && apt-get update -q \
- && apt-get install -yq --no-install-recommends -o Dpkg::Options::=--force-unsafe-io gcc libc6-dev libmbedtls-dev libnghttp2-dev libpcap0.8-dev kmod openssl
+ && apt-get install -yq --no-install-recommends -o Dpkg::Options::=--force-unsafe-io gcc libc6-dev libcurl4-openssl-dev libmbedtls-dev libnghttp2-dev libpcap0.8-dev kmod openssl
 
 # Extracts the User-Mode Linux kernel (uml/install.sh) and builds the programs in src/.
 FROM compiler AS build

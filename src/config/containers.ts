@@ -4,7 +4,9 @@ import type { Lab } from '../core/model/lab.ts';
 import { createNoNodeFailure } from '../core/model/lookup.ts';
 import type { LabNode } from '../core/model/node.ts';
 import type { VirtualService } from '../core/model/service.ts';
+import { ftpApp, VSFTPD_CONF } from '../nodes/apps/ftp.ts';
 import { httpApp, NGINX_CONF } from '../nodes/apps/http.ts';
+import { http3App } from '../nodes/apps/http3.ts';
 import { getAppServer, getServiceApp } from '../nodes/apps/index.ts';
 import { HOST_KERNEL } from '../nodes/kernels/index.ts';
 import { runsFrr } from '../programs/frr/domain.ts';
@@ -40,7 +42,11 @@ export function withContainers(lab: Lab, containers: ContainersByNode): Lab {
 
 /** Sets `hasCustomServers` if a real server runs the user's container, program or site. */
 export function markCustomServers(service: VirtualService, nodes: readonly LabNode[]): VirtualService {
-  const hasOwnSite = (node: LabNode) => getAppServer(getServiceApp(service)) === httpApp && NGINX_CONF in node.files;
+  const server = getAppServer(getServiceApp(service));
+  const hasOwnSite = (node: LabNode) =>
+    server === ftpApp
+      ? VSFTPD_CONF in node.files
+      : [httpApp, http3App].some((app) => app === server) && NGINX_CONF in node.files;
   const isCustom = service.realServers.some(({ node: name, port }) =>
     nodes.some(
       (n) => n.name === name && (n.container || n.isBlank || hasOwnSite(n) || hasOwnServer(n, service.protocol, port)),

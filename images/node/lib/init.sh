@@ -38,6 +38,9 @@ if [ -d /lab/copy ]; then
   "$lib/copy.sh" unpack
 fi
 
+# A blank node does this earlier.
+[ -z "${LAB_VIRTUAL_TIME-}" ] || [ -d /lab/machine ] || ln -sf "$lib/log-modprobe.sh" /usr/sbin/modprobe
+
 # Load the required kernel modules; the file has one command per line.
 step modules
 while read -r command; do $command; done < /lab/modules > /dev/null

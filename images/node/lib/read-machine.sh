@@ -21,7 +21,7 @@ read_sysctls() {
   find /proc/sys/net -type f -perm -600 -exec grep -s '' {} + || true
 }
 
-# In a guest with virtual time, those that this node has asked for. See images/machine/lib/log-modprobe.sh.
+# In a guest with virtual time, those that this node has asked for. See log-modprobe.sh.
 list_modules() {
   if [ -n "${LAB_VIRTUAL_TIME-}" ]; then cat /run/lab/modules; else cat /proc/modules; fi 2> /dev/null || true
 }

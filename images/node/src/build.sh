@@ -21,10 +21,14 @@ program() {
 }
 tls="-lmbedtls -lmbedx509 -lmbedcrypto"
 program nodectl "$@" nodectl/*.c common/buf.c common/numbers.c common/die.c -lutil
-# shellcheck disable=SC2086 # word splitting is intended
-program request "$@" request/request.c common/address.c common/response.c common/buf.c common/dns.c common/numbers.c common/request-options.c common/stream.c common/tls-config.c common/die.c $tls
-# shellcheck disable=SC2086 # word splitting is intended
-program probe "$@" probe/probe.c common/address.c common/response.c common/buf.c common/die.c common/dns.c common/numbers.c common/request-options.c common/stream.c common/tls-config.c common/websocket.c $tls
+client="common/address.c common/response.c common/buf.c common/die.c common/dns.c common/numbers.c common/request-options.c common/stream.c common/tls-config.c common/websocket.c"
+# Each client has a second build with libcurl. See common/http3.h.
+for name in request probe; do
+  # shellcheck disable=SC2086 # word splitting is intended
+  program $name "$@" -DPROGRAM="\"$name\"" $name/$name.c $client common/no-http3.c $tls
+  # shellcheck disable=SC2086 # word splitting is intended
+  compile "$@" -o "$out/bin/$name-http3" $name/$name.c $client common/http3.c -Wl,-Bstatic $tls -Wl,-Bdynamic -lcurl
+done
 program summarize "$@" summarize/summarize.c common/response.c common/buf.c common/numbers.c common/die.c
 program udp-server "$@" udp-server/udp-server.c common/address.c common/clients.c common/option.c common/numbers.c
 program netctl "$@" netctl/*.c common/address.c common/buf.c common/numbers.c common/die.c

@@ -204,8 +204,10 @@ function renderBootScript(node: LabNode, host: Host, context: DeriveContext): st
   const formatCommand = ({ file, steps }: BootCommand) =>
     steps.map(({ script, label }) => formatRun(file.target, script, label)).join(' &&\n  ');
   const bootCommands = host.bootCommands.filter(({ steps }) => steps.length > 0);
+  const moduleLists = host.helperFiles.filter(({ target }) => !target.startsWith('/etc/modprobe.d/'));
   const commands = [
     ...[...listInheritedSysctls(node, host), ...preparation].map((command) => formatRun('lvslab', command)),
+    ...moduleLists.map(({ target }) => formatRun(target, 'modprobe ip_vs_ftp')),
     ...host.sysctlFiles.map(({ target }) => formatRun(target, `sysctl -qep ${quoteArgument(target)}`)),
     ...bootCommands.filter(({ file }) => precedesNetwork(file)).map(formatCommand),
     ...host.interfaces.flatMap((link) => listInterfaceCommands(link, node, context)),
@@ -230,7 +232,11 @@ function listVips(context: DeriveContext): readonly string[] {
 export function withHostFolder(node: LabNode, context: DeriveContext): LabNode {
   const host = context.hosts.get(node.name);
   if (!host) return node;
-  const files = [...host.copied, ...host.sysctlFiles.map((file) => keepNetworkSysctls(file, context))];
+  const files = [
+    ...host.copied,
+    ...host.helperFiles,
+    ...host.sysctlFiles.map((file) => keepNetworkSysctls(file, context)),
+  ];
   return {
     ...node,
     isMirrored: true,
@@ -248,12 +254,12 @@ export function withHostFolder(node: LabNode, context: DeriveContext): LabNode {
 
 /** Lists the files of a machine that have no effect on its node, each with the reason if that is not obvious. */
 export function listUnappliedFiles(host: Host, node: LabNode): readonly string[] {
-  const { folder, interfaces, bootCommands, sysctlFiles, copied, used } = host;
+  const { folder, interfaces, bootCommands, sysctlFiles, helperFiles, copied, used } = host;
   const read = [...interfaces, ...bootCommands].map(({ file }) => file);
   const mainFiles = [...host.programs].flatMap(([program, files]) => (findMainFile(node, program) ? files : []));
   const installed = Object.values(node.files).map(({ path }) => attempt(() => realpathSync(path)));
   const isApplied = (file: HostFile) => {
-    if ([...read, ...sysctlFiles, ...mainFiles].some(({ path }) => path === file.path)) return true;
+    if ([...read, ...sysctlFiles, ...helperFiles, ...mainFiles].some(({ path }) => path === file.path)) return true;
     if (copied.includes(file)) return used.includes(file) || isIncludedByName(file, node);
     return (
       installed.includes(file.path) ||

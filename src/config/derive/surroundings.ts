@@ -71,14 +71,19 @@ function listClaimedVips(
 /** Returns a director on which the lab leaves to the files what they set up. A route that the user has declared stays. */
 export function withClaims(node: LabNode, director: ImportedDirector, context: DeriveContext): LabNode {
   const declared = hasGuesses(context.source) ? [] : node.routes.map(({ to }) => to);
-  const { sysctls = [], addresses = [] } = director.config.rules ?? {};
+  const { sysctls = [], addresses = [], helpers = [] } = director.config.rules ?? {};
   const onLoopback = addresses.filter(({ isOnLoopback }) => isOnLoopback).map(({ address }) => address);
   const claimedVips = [...(node.claimedVips ?? []), ...listClaimedVips(node, director, context), ...onLoopback];
   const claimedRoutes = director.config.routes
     .filter(({ to }) => !declared.includes(to))
     .map(({ location, ...route }) => ({ ...route, origin: formatConfigLocation(location) }));
+  const preparation = [
+    ...onLoopback.map((address) => `ip address replace ${address} dev lo`),
+    // A container may not load modules into the host's kernel, and only FTP needs this one.
+    ...helpers.map(({ command }) => `${command} || true`),
+  ];
   return {
-    ...extendNode(node, { preparation: onLoopback.map((address) => `ip address replace ${address} dev lo`) }),
+    ...extendNode(node, { preparation }),
     sysctls: { ...Object.fromEntries(sysctls.map(({ name, value }) => [name, value])), ...node.sysctls },
     ...(hasMarkingScript(node, director) && { hasFirewall: true }),
     ...(claimedVips.length > 0 && { claimedVips }),

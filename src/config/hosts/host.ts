@@ -156,6 +156,12 @@ function listSysctlFiles(folder: HostFolder): readonly HostFile[] {
   return uniqueBy(files, getName).toSorted((a, b) => (getName(a) < getName(b) ? -1 : 1));
 }
 
+/** Lists the files that load ip_vs_ftp at boot, or give it options. The kernel loads all other modules of IPVS on demand. */
+function listHelperFiles(folder: HostFolder): readonly HostFile[] {
+  const files = selectHostFiles(folder, /^\/etc\/(modules|(modules-load|modprobe)\.d\/[^/]+\.conf)$/);
+  return files.filter(({ text }) => /^\s*(options\s+)?ip[_-]vs[_-]ftp\b/m.test(text));
+}
+
 /** Lists the sites that nginx's reader cannot find from the main file, because there is none or their links are absolute. */
 function listNginxSites(folder: HostFolder, main: HostFile | undefined): readonly HostFile[] {
   const sites = selectHostFiles(folder, /^\/etc\/nginx\/(conf\.d\/[^/]+\.conf|sites-enabled\/[^/]+)$/);
@@ -242,6 +248,7 @@ export function readHost(path: string) {
     interfaces,
     names: readHostNames(folder),
     sysctlFiles: listSysctlFiles(folder),
+    helperFiles: listHelperFiles(folder),
     bootCommands,
     /** Those commands and the hooks of the interfaces, with the text of the files that they use. */
     bootCode,

@@ -1,6 +1,14 @@
 import { describeCustomApp } from '../../core/model/derived-services.ts';
-import { type App, MODES, type Protocol, SERVED_PROTOCOLS, type ServedProtocol } from '../../core/model/keywords.ts';
 import {
+  type App,
+  FTP_MODES,
+  MODES,
+  type Protocol,
+  SERVED_PROTOCOLS,
+  type ServedProtocol,
+} from '../../core/model/keywords.ts';
+import {
+  findWellKnownApp,
   getDirectors,
   getNode,
   getRealServerName,
@@ -12,6 +20,7 @@ import type { LabNode } from '../../core/model/node.ts';
 import type { BlackBoxService, RealServer, Service, VirtualService } from '../../core/model/service.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
 import type { PortKind, ServerDefinition } from '../../nodes/apps/app.ts';
+import { listFtpModes } from '../../nodes/apps/ftp.ts';
 import {
   getAppServer,
   getNodeServer,
@@ -41,8 +50,8 @@ const HEALTH_CHECK_APPS = [
 ] as const;
 
 /**
- * Determines the app of a service from, in order: the `app` key, what its real servers serve on the port, and its
- * health check type. Defaults to HTTP.
+ * Determines the app of a service from, in order: the `app` key, what its real servers serve on the port, its
+ * health check type, and its ports. Defaults to HTTP.
  */
 export function resolveApp(raw: RawService, realServers: readonly RealServer[], { nodes, raw: lab }: Resolver): App {
   if (raw.app !== undefined) return raw.app;
@@ -56,7 +65,9 @@ export function resolveApp(raw: RawService, realServers: readonly RealServer[], 
   const impliedByCheck = HEALTH_CHECK_APPS.find(
     ({ check }) => health?.[check] !== undefined && health.port === undefined,
   );
-  if (impliedByCheck) return supportsProtocol(impliedByCheck.app) ? impliedByCheck.app : 'http';
+  if (impliedByCheck && supportsProtocol(impliedByCheck.app)) return impliedByCheck.app;
+  const wellKnownApp = findWellKnownApp({ port: raw.port, protocol, realServers });
+  if (wellKnownApp ?? impliedByCheck) return wellKnownApp ?? 'http';
   // A DNS server binds both UDP and TCP, so a web server cannot share its port.
   const sharesDnsPort = Object.values(lab.services).some(
     (s) => s !== raw && s.port === raw.port && isNameServer(s) && sharesServer(s, raw),
@@ -113,7 +124,7 @@ export function isSameEndpoint(a: Endpoint, b: Endpoint): boolean {
 
 export const NO_CLIENT_MESSAGE = 'the lab has no client; add a node of kind client';
 
-const BLACK_BOX_KEYS: readonly string[] = ['vip', 'port', 'protocol', 'app', 'request', 'response', 'servers'];
+const BLACK_BOX_KEYS: readonly string[] = ['vip', 'port', 'protocol', 'app', 'request', 'response', 'ftp', 'servers'];
 
 /** Resolves a service that has no forwarding mode. */
 export function resolveBlackBoxService(scope: Resolver, name: string, raw: RawEntry<'services'>): BlackBoxService {
@@ -131,7 +142,7 @@ export function resolveBlackBoxService(scope: Resolver, name: string, raw: RawEn
   if (scope.lacks('client') && !balancingKey) scope.rejectKey(NO_CLIENT_MESSAGE);
   for (const [server, item] of scope.at('servers').listItems(servers)) item.resolveNodeName(server);
   scope.at('vip').validateAssignable(vip);
-  const app = raw.app ?? (request?.data === undefined ? undefined : 'raw');
+  const app = raw.app ?? (request?.data === undefined ? findWellKnownApp({ port, protocol }) : 'raw');
   const service = { name, vip: vip.text, port, protocol, ...describeCustomApp(protocol, app) };
   if (validateTransport(scope, service) && getServiceApp(service).oneWay && !servers)
     scope.reject(
@@ -141,15 +152,15 @@ export function resolveBlackBoxService(scope: Resolver, name: string, raw: RawEn
   return { ...service, ...(servers && { servers }), ...resolveExchange(scope, service, raw) };
 }
 
-/** Resolves the `request` and `response` of a service. With either, the built-in pages no longer apply. */
+/** Resolves the `ftp`, `request` and `response` of a service. With either of the last two, the built-in pages no longer apply. */
 export function resolveExchange(
   scope: Resolver,
   service: Service,
-  { request, response }: RawEntry<'services'>,
-): Pick<Service, 'request' | 'response' | 'hasCustomServers'> {
+  { request, response, ftp }: RawEntry<'services'>,
+): Pick<Service, 'request' | 'response' | 'ftp' | 'hasCustomServers'> {
   const { name, app } = service;
   const isHttp = speaksHttp(service);
-  const hasText = app === 'dns' ? request?.host !== undefined : !['connect', 'syslog'].includes(app);
+  const hasText = app === 'dns' ? request?.host !== undefined : !['connect', 'syslog', 'ftp'].includes(app);
   const rules = [
     ['request', 'host', request?.host, isHttp || app === 'dns', 'HTTP and the app dns'],
     ['request', 'path', request?.path, isHttp, 'HTTP'],
@@ -165,11 +176,14 @@ export function resolveExchange(
   for (const [section, key, value, applies, uses] of rules)
     if (value !== undefined && !applies)
       scope.rejectKey([section, key], `"${key}" applies only to ${uses}, but ${actual}`);
+  if (ftp && app !== 'ftp') scope.rejectKey('ftp', `"ftp" applies only to the app ftp, but ${actual}`);
+  else if (ftp && listFtpModes({ ...service, ftp: { modes: ftp.modes ?? FTP_MODES } }).length === 0)
+    scope.reject(['ftp', 'modes'], 'PASV does not work over IPv6; use epsv');
   const isCustom = request || response || app === 'raw' || app === 'connect';
   const { proxy_protocol: sendsProxyHeader, client_certificate: hasCertificate, ...rest } = request ?? {};
   const resolved = request && { ...rest, sendsProxyHeader, hasCertificate };
   // Parsing drops the keys that the schema allows to be undefined.
-  return isCustom ? JSON.parse(JSON.stringify({ request: resolved, response, hasCustomServers: true })) : {};
+  return JSON.parse(JSON.stringify({ ftp, ...(isCustom && { request: resolved, response, hasCustomServers: true }) }));
 }
 
 /** A listening port on a node, and where the lab file declares it. */

@@ -38,7 +38,7 @@ import { formatMs } from '../../core/net/duration.ts';
 import { formatList } from '../../core/text/format.ts';
 import { isParentLine, normalizeOutputLines, substituteNames, subtractLines } from '../../core/text/output-diff.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
-import { canHoldIdleConnections } from '../../nodes/apps/index.ts';
+import { canHoldIdleConnections, isConnectionless } from '../../nodes/apps/index.ts';
 import { findLoadProblem } from '../../nodes/apps/load.ts';
 import { toUserFile } from '../../programs/common/config-folder.ts';
 import { getDriversOrDefault } from '../../programs/drivers/index.ts';
@@ -308,7 +308,7 @@ function validateOptions(scope: Resolver, raw: RawOptions, faults: Fault[], sele
       'flow',
       'established connections are not checked when the outage lasts until the fault is healed; remove flow',
     );
-  const hasOnlyUdp = selected.length > 0 && selected.every(({ protocol }) => protocol === 'udp');
+  const hasOnlyUdp = selected.length > 0 && selected.every(isConnectionless);
   if (hasOnlyUdp && [raw.flow, raw.failback?.flow].includes('breaks'))
     scope.rejectKey(
       raw.flow === 'breaks' ? 'flow' : 'failback',
@@ -382,7 +382,7 @@ function resolveExpectation(scope: Resolver, raw: RawExpectation): Expectation |
     for (const name of by) scope.at('by').resolveNodeName(name);
     const service = scope.at('responds').resolveServiceName(raw.responds);
     if (!service) return undefined;
-    if (from === 'one-port' && service.protocol !== 'udp')
+    if (from === 'one-port' && !isConnectionless(service))
       scope.reject(
         'from',
         `"${service.name}" is not a UDP service; a client cannot immediately reuse a TCP or SCTP port`,

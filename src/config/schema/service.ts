@@ -2,6 +2,7 @@ import * as z from 'zod';
 import {
   APPS,
   DNS_TYPES,
+  FTP_MODES,
   HEALTH_PROBES,
   MODES,
   PORT_BACKENDS,
@@ -339,6 +340,20 @@ const requestSchema = mappingSchema('{ host: NAME, path: PATH } or { data: TEXT 
   ).optional(),
 }).meta({ description: 'What clients send', examples: [{ host: 'shop.example.com', path: '/health' }] });
 
+const ftpSchema = mappingSchema('{ modes: [pasv, epsv], user: "NAME:PASSWORD", path: /FILE }', {
+  modes: listSchema(enumSchema('A mode', FTP_MODES), 'a list of modes', 'mode')
+    .describe('The kinds of data connection that must work (default: all)')
+    .optional(),
+  user: stringSchema('NAME:PASSWORD', 'The account with which clients log in (default: anonymous)', (v) =>
+    /^[!-9;-~]{1,100}:[ -~]{0,100}$/.test(v),
+  ).optional(),
+  path: stringSchema(
+    'a path that starts with / and has no spaces',
+    'The file that clients download from servers of your own (default: they list the folder in which they start)',
+    (v) => /^\/[!-~]{0,1000}$/.test(v),
+  ).optional(),
+}).describe('What the clients of the app `ftp` do');
+
 const responseSchema = mappingSchema('{ status: STATUS, contains: TEXT }', {
   status: integerSchema(
     'The HTTP status (default: any below 500). For DNS: 200 with records, 204 without, 403 for REFUSED, 404 for NXDOMAIN',
@@ -423,9 +438,10 @@ export const serviceSchema = mappingSchema('a service: { vip: ..., port: ..., mo
     (v) => LOOPBACK_ADDRESSES.includes(v) || nodeNameSchema('').safeParse(v).success,
   ).optional(),
   app: enumSchema(
-    "Application on the real servers: http (default), https or dns (default if the real servers serve the port as tls or dns, or the health check uses that protocol), toa (HTTP that reads the client address from TOA or UOA), websocket or download (HTTP with long-lived connections, to show how faults affect them), syslog (one-way datagrams), mysql (MariaDB), smtp (a mail sink), banner (a custom server that sends a greeting, such as sshd or an FTP server, started by the real servers' `setup`), raw (a custom server that replies to `request.data`), connect (a custom server that only has to accept connections). Without `mode`, the default is detected when a test begins",
+    "Application on the real servers: http (default), http3 (default for UDP port 443), ftp (default if the service or its real servers are on port 21), https or dns (default if the real servers serve the port as tls or dns, or the health check uses that protocol), toa (HTTP that reads the client address from TOA or UOA), websocket or download (HTTP with long-lived connections, to show how faults affect them), syslog (one-way datagrams), mysql (MariaDB), smtp (a mail sink), banner (a custom server that sends a greeting, such as sshd, started by the real servers' `setup`), raw (a custom server that replies to `request.data`), connect (a custom server that only has to accept connections). Without `mode`, the default is detected when a test begins",
     APPS,
   ).optional(),
+  ftp: ftpSchema.optional(),
   ...dpvsServiceKeys,
 }).meta({
   description:

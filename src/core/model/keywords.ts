@@ -109,6 +109,8 @@ export type Scheduler = (typeof SCHEDULERS)[number];
 export const APPS = [
   'http',
   'https',
+  'http3',
+  'ftp',
   'dns',
   'banner',
   'mysql',
@@ -121,6 +123,10 @@ export const APPS = [
   'connect',
 ] as const;
 export type App = (typeof APPS)[number];
+
+/** How an FTP client gets a data connection: by PASV (RFC 959), by EPSV (RFC 2428), or from the server. */
+export const FTP_MODES = ['pasv', 'epsv', 'active'] as const;
+export type FtpMode = (typeof FTP_MODES)[number];
 
 /**
  * Health check types. Each is a keepalived checker (keepalived.conf(5)), except `custom`, which stands for the checks in a
@@ -178,7 +184,6 @@ export const LINT_RULE_IDS = [
   'announced-too-soon',
   'next-hop-weight',
   'bgp-bandwidth',
-  'ftp-address',
   'haproxy-agent-weight',
   'haproxy-stick-on-dst',
   'haproxy-hash-key',

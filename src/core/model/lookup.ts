@@ -148,10 +148,20 @@ export function getRealServerFamily({ vip, realServers }: VirtualService): 4 | 6
   return getAddressFamily(realServers[0]?.address ?? vip);
 }
 
-/** Returns whether a service carries FTP control connections. */
-export function isFtp({ port, protocol }: Pick<VirtualService, 'port' | 'protocol'>): boolean {
-  return port === 21 && protocol === 'tcp';
+/** Returns whether a service or its real servers are on the port of FTP's control connections. */
+export function isFtp({ port, protocol, realServers = [] }: ServicePorts): boolean {
+  return protocol === 'tcp' && [port, ...realServers.map((server) => server.port)].includes(21);
 }
+
+/** Returns the app that the ports of a service imply: FTP on TCP port 21, and HTTP/3 on UDP port 443. */
+export function findWellKnownApp(service: ServicePorts): 'ftp' | 'http3' | undefined {
+  if (isFtp(service)) return 'ftp';
+  return service.protocol === 'udp' && service.port === 443 ? 'http3' : undefined;
+}
+
+type ServicePorts = Pick<VirtualService, 'port' | 'protocol'> & {
+  readonly realServers?: readonly { readonly port: number }[];
+};
 
 /** Returns whether an IPVS sysctl (ipvs-sysctl.rst) is enabled in the kernel of a blank node, or else by the lab file. */
 export function isIpvsSysctlEnabled(node: Pick<LabNode, 'sysctls' | 'ipvsSysctls'>, name: string): boolean {

@@ -1,5 +1,5 @@
 import type { TunnelKind } from '../net/packet.ts';
-import type { App, DnsType, HealthProbeKind, Mode, Protocol, ProxyVersion, Scheduler } from './keywords.ts';
+import type { App, DnsType, FtpMode, HealthProbeKind, Mode, Protocol, ProxyVersion, Scheduler } from './keywords.ts';
 
 /** A page that a health check requests. */
 export interface HealthCheckPage {
@@ -131,6 +131,8 @@ export interface Service {
   readonly request?: ServiceRequest;
   /** The expected response. Custom servers must otherwise respond as they did when the test began. */
   readonly response?: { readonly status?: number; readonly contains?: string };
+  /** What FTP clients do. `user` is `NAME:PASSWORD`. By default, they are anonymous and use every mode. */
+  readonly ftp?: { readonly modes?: readonly FtpMode[]; readonly user?: string; readonly path?: string };
   /** How long custom servers took to respond when the test began. */
   readonly latencyMs?: number;
   /** The size of their largest response at that time. */

@@ -14,6 +14,7 @@ import { hasTypedWork } from '../../core/model/machine.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { KEEPALIVED } from '../../core/model/step.ts';
 import { DiskCache } from '../../core/util/disk-cache.ts';
+import { listFtpModes } from '../../nodes/apps/ftp.ts';
 import { addMachine, getImageTag, type Image, insertBelowCustomFiles, NODE_IMAGE } from '../../nodes/images/images.ts';
 import { GUEST_KERNEL, HOST_KERNEL, kernels, PASSTHROUGH_KERNEL } from '../../nodes/kernels/index.ts';
 import { buildKernelProbeTarget, type KernelAvailability, type KernelProbeTarget } from '../../nodes/kernels/kernel.ts';
@@ -249,7 +250,7 @@ export async function explainKernels(engine: Engine, lab: Lab, provideImage: Ima
     const target = getProbeTarget(lab, node);
     if (requested !== 'auto' || !target)
       return verifyFixedKernel(context, node, requested === 'auto' ? HOST_KERNEL : requested, target);
-    const key = [target.name, node.isBlank].join();
+    const key = [target.name, needsOwnKernel(lab, node)].join();
     const best = bestByTarget.get(key) ?? (await findUsableKernel(context, node, target));
     bestByTarget.set(key, best);
     const needs = getKernelRequirements(lab, node).map(({ need, reason }) => `it needs ${need}, because ${reason}`);
@@ -341,7 +342,7 @@ async function buildAndProbe({ engine, lab, provideImage }: ProbeContext, name: 
 async function findUsableKernel(context: ProbeContext, node: LabNode, target: KernelProbeTarget) {
   const rejections: string[] = [];
   for (const { name, isGuest } of Object.values(kernels)) {
-    if (node.isBlank && !isGuest) continue;
+    if (needsOwnKernel(context.lab, node) && !isGuest) continue;
     const { usable, reason } = await buildAndProbe(context, name, target);
     if (usable) return { kernel: name, reason: [...rejections, `${name}: ${reason}`].join('; ') };
     rejections.push(`${name}: ${reason}`);
@@ -352,6 +353,11 @@ async function findUsableKernel(context: ProbeContext, node: LabNode, target: Ke
     `no available kernel can ${hasOwnRequirements ? `meet the requirements of "${node.name}"` : 'run a director'} (${rejections.join('; ')})`,
     target.capabilityProbe.requirementHint,
   );
+}
+
+/** Whether FTP works depends on a director's own modules, and a container cannot choose those of the host. */
+function needsOwnKernel(lab: Lab, node: LabNode): boolean {
+  return node.isBlank === true || (node.kind === 'director' && lab.services.some((s) => listFtpModes(s).length > 0));
 }
 
 /** Returns whether a node gets a guest kernel on a host that lacks what it needs, or has asked for one. */

@@ -40,9 +40,9 @@ export interface ServerDefinition {
   readonly startTimeoutMs?: number;
 }
 
-type HttpProbeMode = 'http' | 'https' | 'websocket' | 'download' | 'sctp';
+type HttpProbeMode = 'http' | 'https' | 'http3' | 'websocket' | 'download' | 'sctp';
 /** The mode argument of `probe` (images/node/src/probe/probe.c). */
-export type ProbeMode = HttpProbeMode | 'raw' | 'connect' | 'udp' | 'syslog' | 'dns-udp' | 'dns-tcp';
+export type ProbeMode = HttpProbeMode | 'raw' | 'ftp' | 'connect' | 'udp' | 'syslog' | 'dns-udp' | 'dns-tcp';
 
 /** How the client tools talk to an app: by HTTP request, DNS query or datagram, or by just reading its banner. */
 interface AppClientOptions {

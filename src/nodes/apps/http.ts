@@ -2,6 +2,7 @@ import type { LabNode, Page } from '../../core/model/node.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { shellCommand } from '../../core/util/shell.ts';
+import type { NodeConfig } from '../base/node-config.ts';
 import type { AppDefinition, PortKind, ServerPort } from './app.ts';
 import { buildPageFiles } from './responder.ts';
 
@@ -20,29 +21,7 @@ export const httpApp: AppDefinition = {
   transports: ['tcp'],
   portKind: 'tcp',
   program: PROGRAM,
-  buildConfig(node, ports) {
-    return {
-      // nginx drops root, and its folders belong to the user that it switches to.
-      // Faults need KILL to signal processes that have dropped root.
-      capabilities: ['CHOWN', 'KILL', 'SETGID', 'SETUID', 'NET_BIND_SERVICE'],
-      checks: node.files[NGINX_CONF] ? [{ program: PROGRAM, file: NGINX_CONF, command: ['nginx', '-t', '-q'] }] : [],
-      files: {
-        [NGINX_CONF]: renderNginxConf(node, ports),
-        '/lab/www/big': `${'x'.repeat(LARGE_RESPONSE_BYTES - 1)}\n`,
-        ...buildPageFiles(node),
-      },
-      programs: {
-        [PROGRAM]: {
-          // Tracked scripts look for the full path, which systemd would put in the command line.
-          command: ['/usr/sbin/nginx', '-g', 'daemon off;'],
-          // The ports of a configuration supplied by the user are unknown.
-          ready: node.files[NGINX_CONF] ? [] : ports.map(({ port }) => `tcp:${port}`),
-          after: [],
-          configPaths: [NGINX_CONF],
-        },
-      },
-    };
-  },
+  buildConfig: (node, ports) => buildNginxConfig(node, ports, { program: PROGRAM, confPath: NGINX_CONF, settings: '' }),
   portLimits: [{ max: MAX_PORTS, portKinds: ['tcp', 'tls'], label: 'TCP' }],
   client: { requestArgs: [], probeMode: 'http' },
   identifiesServer: true,
@@ -64,6 +43,40 @@ export const httpsApp: AppDefinition = {
     shellCommand('until curl -s -k -g -m 1 "$1"; do sleep 0.05; done', `https://${formatEndpoint(vip, port)}`),
 };
 
+/** One nginx process of a node. `settings` are further lines of its `server` block. */
+interface NginxInstance {
+  readonly program: string;
+  readonly confPath: string;
+  readonly settings: string;
+}
+
+export function buildNginxConfig(node: LabNode, ports: readonly ServerPort[], instance: NginxInstance) {
+  const { program, confPath } = instance;
+  const isCustom = confPath in node.files;
+  const conditions = ports.map(({ port, portKind }) => `${portKind === 'http3' ? 'udp' : 'tcp'}:${port}`);
+  return {
+    // nginx drops root, and its folders belong to the user that it switches to.
+    // Faults need KILL to signal processes that have dropped root.
+    capabilities: ['CHOWN', 'KILL', 'SETGID', 'SETUID', 'NET_BIND_SERVICE'],
+    checks: isCustom ? [{ program, file: confPath, command: ['nginx', '-t', '-q'] }] : [],
+    files: {
+      [confPath]: renderNginxConf(node, ports, instance),
+      '/lab/www/big': `${'x'.repeat(LARGE_RESPONSE_BYTES - 1)}\n`,
+      ...buildPageFiles(node),
+    },
+    programs: {
+      [program]: {
+        // Tracked scripts look for the full path, which systemd would put in the command line.
+        command: ['/usr/sbin/nginx', ...(confPath === NGINX_CONF ? [] : ['-c', confPath]), '-g', 'daemon off;'],
+        // The ports of a configuration supplied by the user are unknown.
+        ready: isCustom ? [] : conditions,
+        after: [],
+        configPaths: [confPath],
+      },
+    },
+  } satisfies Partial<NodeConfig>;
+}
+
 /** Returns the variant of an nginx app that expects a PROXY protocol header. Other apps have none. */
 export function withProxyProtocol(app: AppDefinition): AppDefinition {
   if (app !== httpApp && app !== httpsApp) return app;
@@ -73,6 +86,7 @@ export function withProxyProtocol(app: AppDefinition): AppDefinition {
 const LISTEN_OPTIONS: Readonly<Partial<Record<PortKind, string>>> = {
   tcp: 'reuseport',
   tls: 'ssl',
+  http3: 'quic',
   'tcp with PROXY protocol': 'proxy_protocol',
   'tls with PROXY protocol': 'ssl proxy_protocol',
 };
@@ -94,15 +108,16 @@ function renderPages(pages: readonly Page[]): readonly string[] {
   );
 }
 
-function renderNginxConf(node: LabNode, ports: readonly ServerPort[]): string {
+function renderNginxConf(node: LabNode, ports: readonly ServerPort[], { program, settings }: NginxInstance): string {
   const { name, pages = [], pageTexts = [] } = node;
   const listeners = ports.flatMap(({ port, portKind }) =>
     [port, `[::]:${port}`].map((endpoint) => `        listen ${endpoint} ${LISTEN_OPTIONS[portKind]};\n`),
   );
+  const usesTls = ports.some(({ portKind }) => portKind.startsWith('tls') || portKind === 'http3');
   const texts = JSON.stringify(pageTexts.map((text) => `${text}\n`).join('')).slice(1, -1);
   return `worker_processes 1;
 error_log stderr notice;
-pid /run/nginx.pid;
+pid /run/${program}.pid;
 events { worker_connections 4096; }
 http {
     access_log off;
@@ -118,7 +133,7 @@ http {
         default ',"proxy":"$proxy_protocol_addr:$proxy_protocol_port"';
     }
     server {
-${listeners.join('')}${ports.some(({ portKind }) => portKind.startsWith('tls')) ? TLS_SETTINGS : ''}        add_header X-Lab-Server ${name} always;
+${listeners.join('')}${usesTls ? TLS_SETTINGS : ''}${settings}        add_header X-Lab-Server ${name} always;
         client_max_body_size 0;
         location = /json {
             default_type application/json;

@@ -17,7 +17,9 @@ import {
   type ServerDefinition,
   type ServerPort,
 } from './app.ts';
-import { httpApp, httpsApp, withProxyProtocol } from './http.ts';
+import { ftpApp } from './ftp.ts';
+import { httpApp, httpsApp, NGINX_CONF, withProxyProtocol } from './http.ts';
+import { http3App } from './http3.ts';
 import { RESPONDER, responderServer } from './responder.ts';
 
 /** Defines a server that is one program, and is ready once it listens on every port with its first transport. */
@@ -170,6 +172,8 @@ const dnsApp: AppDefinition = {
 const APPS_BY_NAME: Readonly<Record<AppName, AppDefinition>> = {
   http: httpApp,
   https: httpsApp,
+  http3: http3App,
+  ftp: ftpApp,
   dns: dnsApp,
   banner: bannerApp,
   /** A MariaDB server that identifies itself as @@report_host; its account is `lab`, without a password. */
@@ -264,6 +268,8 @@ export const serverDefinitions: readonly ServerDefinition[] = [
 
 /** Returns the server that a node runs for a built-in one. */
 export function getNodeServer(node: LabNode, server: ServerDefinition): ServerDefinition {
+  // Only the user's nginx.conf can say how that node serves HTTP/3.
+  if (server === http3App && NGINX_CONF in node.files) return httpApp;
   return node.responder && (server === httpApp || server === APPS_BY_NAME.smtp) ? responderServer : server;
 }
 
@@ -291,7 +297,9 @@ const adaptForCustomServer = memoize((builtIn: AppDefinition): AppDefinition => 
     identifiesServer: app.oneWay === true,
     clientClosesEarly: true,
     // The others need a reply that only the built-in server gives.
-    countPersistentFlows: ['http', 'https', 'dns-udp'].includes(probeMode) ? app.countPersistentFlows : () => 0,
+    countPersistentFlows: ['http', 'https', 'http3', 'dns-udp'].includes(probeMode)
+      ? app.countPersistentFlows
+      : () => 0,
   };
 });
 
@@ -304,10 +312,15 @@ export function getServiceApp(
   return service.proxyProtocol ? withProxyProtocol(builtIn) : builtIn;
 }
 
-/** Returns whether a service serves HTTP or HTTPS over TCP, so that curl can be its client. */
+/** Returns whether a service serves HTTP over TCP or QUIC, so that curl can be its client. */
 export function speaksHttp(service: Service): boolean {
   const { probeMode } = getServiceApp(service).client;
-  return ['http', 'https', 'websocket', 'download'].includes(probeMode);
+  return ['http', 'https', 'http3', 'websocket', 'download'].includes(probeMode);
+}
+
+/** Returns whether each request to a service is one datagram. QUIC has connections, although it uses UDP. */
+export function isConnectionless({ protocol, app }: Pick<Service, 'protocol' | 'app'>): boolean {
+  return protocol === 'udp' && app !== 'http3';
 }
 
 /** What clients send to a service of the app `raw`, unless the lab file says otherwise. */
@@ -315,11 +328,11 @@ const DEFAULT_MESSAGE = 'lvslab\n';
 
 /** Returns what clients send: a Host header and path for HTTP, a name for DNS, and otherwise any message. */
 export function getServiceRequest(service: Service): { host: string; path: string; message: string } {
-  const { vip, port, protocol, app, hasCustomServers, request = {} } = service;
+  const { vip, port, app, hasCustomServers, request = {} } = service;
   const authority = request.host ? `${request.host}:${port}` : formatEndpoint(vip, port);
-  const defaultMessage = app === 'raw' || (protocol === 'udp' && app !== 'dns') ? DEFAULT_MESSAGE : '';
+  const defaultMessage = app === 'raw' || (isConnectionless(service) && app !== 'dns') ? DEFAULT_MESSAGE : '';
   return {
-    host: port === (app === 'https' ? 443 : 80) ? authority.replace(/:\d+$/, '') : authority,
+    host: port === (getServiceApp(service).scheme === 'https' ? 443 : 80) ? authority.replace(/:\d+$/, '') : authority,
     path: request.path ?? (hasCustomServers ? '/' : '/json'),
     message: (app === 'dns' ? request.host : request.data) ?? defaultMessage,
   };
@@ -349,7 +362,7 @@ export function listRequestOptions(service: Service): readonly string[] {
 }
 
 export function canHoldIdleConnections(service: Service): boolean {
-  return service.protocol !== 'udp' && getServiceApp(service).countPersistentFlows(1) > 0;
+  return !isConnectionless(service) && getServiceApp(service).countPersistentFlows(1) > 0;
 }
 
 /**

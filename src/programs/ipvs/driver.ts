@@ -9,7 +9,6 @@ import {
   getLocalServices,
   getNodeVrrpInstances,
   hasAddress,
-  isFtp,
   splitServiceByMode,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
@@ -159,12 +158,8 @@ function validateService(service: VirtualService, services: readonly VirtualServ
   const lipMode = getServiceModes(service).find((m) => modes[m].needsLips);
   const otherModes = describeMatchingModes((m) => !m.needsLips, 'or');
   const onePort = (mode: string) => `the ipvs driver only translates the configured port in ${mode} mode`;
-  // IPVS needs persistence to send FTP's data connections to the same server as the control connection
-  // (ip_vs_service_find and ip_vs_sched_persist), and this driver's Full-NAT does not translate the data ports.
-  const ftp = 'FTP opens data connections to other ports';
-  if (isFtp(service) && lipMode) reject('port', `${ftp}, but ${onePort(lipMode)}; use ${otherModes} with persistence`);
-  else if (isFtp(service) && !service.persistence)
-    reject('port', `${ftp}: without persistence they go to another real server`);
+  if (service.app === 'ftp' && lipMode)
+    reject('port', `FTP opens data connections to other ports, but ${onePort(lipMode)}; use ${otherModes}`);
   // The filters of Full-NAT match on the real server's port, so it cannot be 0.
   if (service.entry?.kind === 'ports' && modes[service.mode].needsLips)
     reject('port', `${onePort(service.mode)}, so it cannot balance all ports; specify a port or use ${otherModes}`);

@@ -406,7 +406,7 @@ export function readIpvsadmRules(
   }
   const setup = readScriptSetup(normalizeRuleLines(text), trace);
   const isSetup = ({ location }: Rule) =>
-    [...setup.sysctls, ...setup.addresses].some(({ line }) => line === location.line);
+    [...setup.sysctls, ...setup.addresses, ...setup.helpers].some(({ line }) => line === location.line);
   const [first, ...more] = rules.filter((rule) => !rule.service && !isDeletion(rule) && !isSetup(rule) && !isRun);
   const subject = more[0] ? ` and ${pluralize(more.length, 'more line')}: they do` : ': it does';
   if (first && !runsWhole)

@@ -21,6 +21,13 @@ function parseSysctls({ line, text }: ScriptLine): ScriptSetup['sysctls'] {
     .filter(({ name }) => PORTABLE_SYSCTLS.some((pattern) => pattern.test(name)));
 }
 
+function parseHelper({ line, text }: ScriptLine): ScriptSetup['helpers'] {
+  const [command = ''] = text.split(/[;&|>#]/);
+  if (!/^modprobe (?!.*(-r|--remove)\b).*\bip[_-]vs[_-]ftp\b/.test(command)) return [];
+  const ports = /\bports=[\d,]+/.exec(command)?.[0];
+  return [{ line, command: `modprobe ip_vs_ftp${ports ? ` ${ports}` : ''}` }];
+}
+
 function parseAssignment({ line, text }: ScriptLine): ScriptSetup['addresses'] {
   if (!/^ip (-\S+ )*a\w* (a|add|replace) |^ifconfig \S+ (?!.*\b(down|del)\b)/.test(text)) return [];
   const [address] = text.split(/[ /]/).flatMap((word) => parseAddress(word)?.text ?? []);
@@ -49,5 +56,6 @@ export function readScriptSetup(written: readonly ScriptLine[], traced = written
     const isAmbiguous = hasBranches && new Set(writes.map(({ value }) => value)).size > 1;
     return isAmbiguous ? [] : writes;
   });
-  return { sysctls, addresses: listStartCommands(traced).flatMap(parseAssignment) };
+  const run = listStartCommands(traced);
+  return { sysctls, addresses: run.flatMap(parseAssignment), helpers: run.flatMap(parseHelper) };
 }

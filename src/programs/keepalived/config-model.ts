@@ -209,6 +209,8 @@ export function findFloatingGateway(
 
 /** What a script of ipvsadm commands sets up besides the table. */
 export interface ScriptSetup {
+  /** The commands that load protocol helpers, which nothing loads on demand. */
+  readonly helpers: readonly { readonly line: number; readonly command: string }[];
   readonly sysctls: readonly { readonly line: number; readonly name: string; readonly value: string }[];
   readonly addresses: readonly { readonly line: number; readonly address: string; readonly isOnLoopback: boolean }[];
 }

@@ -34,8 +34,8 @@ const SLOWER_SERVER_MS = 3000;
 /** A shorter latency changes no timeout or number of requests that matters. */
 const MIN_LATENCY_MS = 100;
 
-/** Over TCP, only this port is tried with DNS. Other servers would wait for the rest of the request, or log an error. */
-const DNS_PORT = 53;
+/** These apps are tried first, and only on their own ports. Other servers would wait for more, or log an error. */
+const APPS_BY_PORT: Readonly<Record<string, App>> = { 'tcp 53': 'dns', 'udp 53': 'dns', 'udp 443': 'http3' };
 /** The apps to try, each with its timeout. TLS comes before HTTP, because servers answer HTTP on a TLS port with an error page. */
 const CANDIDATES: Readonly<Record<Protocol, readonly (readonly [App, number])[]>> = {
   tcp: [
@@ -129,7 +129,8 @@ async function observeService<S extends Service>(executor: LabExecutor, lab: Lab
   const wait = { timeoutMs: maxStartupMs(lab, service), intervalMs: 100, signal: executor.signal };
   const connect = async () => (await send('connect', 500))[0]?.status || undefined;
   if (service.protocol === 'tcp' && !(await executor.clock.pollUntil(connect, wait))) return service;
-  const possible = [...(service.port === DNS_PORT ? [['dns', 1000] as const] : []), ...CANDIDATES[service.protocol]];
+  const usualApp = APPS_BY_PORT[`${service.protocol} ${service.port}`];
+  const possible = [...(usualApp ? [[usualApp, 1000] as const] : []), ...CANDIDATES[service.protocol]];
   const candidates = needsDetection
     ? possible.filter(([app]) => fitsDeclaration(service, app))
     : [[service.app, SLOW_RESPONSE_MS] as const];

@@ -15,7 +15,7 @@ import type { Fault, FaultStep } from '../../core/model/step.ts';
 import { groupBy, sum } from '../../core/util/lists.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import { createCommandChange } from '../../deploy/changes.ts';
-import { canHoldIdleConnections, getServiceApp } from '../../nodes/apps/index.ts';
+import { canHoldIdleConnections, getServiceApp, isConnectionless } from '../../nodes/apps/index.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { parseProxyDurationMs } from '../../programs/common/proxy-config.ts';
 import { PROXY_PROGRAMS } from '../../programs/index.ts';
@@ -59,7 +59,7 @@ export async function holdConnectionsOpen(
   await Promise.all(wanted.map(({ active, idle, ...series }) => testbed.probes.hold(series, active, idle)));
   const isOpen = (recording: Recording, series: (typeof wanted)[number]) => {
     const samples = readStepSamples(recording, series);
-    if (series.service.protocol === 'udp') return groupByConnection(recording, series, startUs).size >= series.active;
+    if (isConnectionless(series.service)) return groupByConnection(recording, series, startUs).size >= series.active;
     const ended = samples.filter((s) => isHeld(s) && s.at >= startUs && (!s.ok || s.why === 'finished'));
     return listHeldConnections(samples).filter(({ ok }) => ok).length + ended.length >= series.active + series.idle;
   };
@@ -215,7 +215,7 @@ async function holdToMissedNodes(
       const flowCount = 1 + (round % 3);
       // Each round reads the capture, which grows meanwhile, so a path that needs several connections gets them together.
       const connectionCount = listMissed(sought).length > 0 ? 1 : MIN_RESCHEDULED_CONNECTIONS;
-      const count = service.protocol === 'udp' ? flowCount : connectionCount;
+      const count = isConnectionless(service) ? flowCount : connectionCount;
       const areOpen = await addConnections(testbed, series, sources.splice(0, count), startUs);
       for (const [port, names] of await readReached()) {
         if (reached.has(port)) continue;
@@ -230,7 +230,7 @@ async function holdToMissedNodes(
   const missesTarget = () => listMissed(nodes).some(isTarget);
   const mayVaryByPort = recent.length > 1 || listMissed(recent).length > 0 || missesTarget();
   if (mayVaryByPort || maySurviveByChance(phase, series)) await trySources(Array(SOURCE_ADDRESS_COUNT).fill(''));
-  const isJudged = (step.flow ?? step.failback?.flow) !== undefined || service.protocol === 'udp';
+  const isJudged = (step.flow ?? step.failback?.flow) !== undefined || isConnectionless(service);
   const probeMissesTarget = missesTarget();
   const isFailure = !phase.heals && !isGraceful(fault);
   const needsTarget = isFailure || forwarder !== undefined || (step.outage !== undefined && !isVirtualService(service));

@@ -10,7 +10,7 @@ import {
 } from '../../core/model/lookup.ts';
 import { getRealServers, isVirtualService, type Service, type VirtualService } from '../../core/model/service.ts';
 import { getForwardingPath } from '../../core/modes/index.ts';
-import { getServiceApp, speaksHttp } from '../../nodes/apps/index.ts';
+import { getServiceApp, isConnectionless, speaksHttp } from '../../nodes/apps/index.ts';
 import { dependsOnClientAddress, hasCustomEcmpHash } from '../analysis/client-addresses.ts';
 import { getEgressSegment } from '../analysis/directors.ts';
 import { limitRequestCount, type RequestBatch, type RequestOptions } from '../analysis/requests.ts';
@@ -56,7 +56,7 @@ function countLargeRequests(lab: Lab, service: Service, perServer = REQUESTS_PER
 /** Returns the size of a large request. */
 export function getLargeRequestBytes(lab: Lab, service: Service, client = getPrimaryClient(lab, service)): number {
   const { largeResponseBytes, oneWay } = getServiceApp(service);
-  if (service.protocol !== 'udp') return largeResponseBytes ?? PADDING_BYTES;
+  if (!isConnectionless(service)) return largeResponseBytes ?? PADDING_BYTES;
   if (service.app === 'dns' && service.hasCustomServers) return MAX_DNS_DATAGRAM_BYTES;
   const segmentMtu = getSegmentMtu(lab, getEgressSegment(client, service.vip));
   const mtu = Math.min(segmentMtu, ...client.interfaces.map((i) => getInterfaceMtu(client, i)));
@@ -121,6 +121,9 @@ async function transfer(testbed: Testbed, service: Service, options: RequestOpti
     await Promise.all(servers.map((node) => faulty.includes(node) || testbed.tryRun(node, ['netctl', 'flush'])));
     downloads.push(await send({ path: '/big', count: 1 }));
   }
+  // nginx responds before it has read a body, and QUIC encrypts the acknowledgements that would show its arrival.
+  if (service.protocol === 'udp')
+    return { payloadBytes, downloads, uploads: [await send({ headerBytes: PADDING_BYTES })] };
   const uploads = await send({ postBytes: payloadBytes });
   const isFinished = (recording: Recording) =>
     findTransfers(lab, uploads, recording.packets({ startUs: uploads.startUs })).every(
@@ -162,7 +165,7 @@ async function sendOverMissedPaths(testbed: Testbed, service: VirtualService, ea
     };
     return reachMissedServers(testbed, service, sent, send, [...shares.keys()]);
   };
-  const padding = getPaddingOptions(service, service.protocol === 'udp' ? earlier.payloadBytes : PADDING_BYTES);
+  const padding = getPaddingOptions(service, isConnectionless(service) ? earlier.payloadBytes : PADDING_BYTES);
   await reach(earlier.uploads, padding, findBaseline(recording, service)?.paddedStatus);
   const forwardsReplies = splitServiceByMode(service).some((s) => getForwardingPath(s).replySender === 'director');
   if (forwardsReplies && earlier.downloads.length > 0)

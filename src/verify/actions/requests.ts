@@ -62,7 +62,7 @@ export function getTransferOptions(
   const length = method?.startsWith('P') && !postBytes ? ['Content-Length: 0'] : [];
   return [
     `--max-time ${timeoutMs / 1000}`,
-    ...(scheme === 'https' ? ['--insecure', '--http1.1'] : []),
+    ...(scheme === 'https' ? ['--insecure', service.app === 'http3' ? '--http3-only' : '--http1.1'] : []),
     ...(offersCertificate(service) ? [`--cert ${AUTHORITY.certificate}`, `--key ${AUTHORITY.key}`] : []),
     ...(sendsProxyHeader ? ['--haproxy-protocol'] : []),
     ...(method ? [`--request ${method}`] : []),
@@ -120,7 +120,7 @@ export function parseCurlBatch(service: Service, output: { stdout: string; stder
   });
 }
 
-type BatchOptions = RequestOptions & Pick<RequestBatch, 'client' | 'count' | 'timeoutMs'>;
+export type BatchOptions = RequestOptions & Pick<RequestBatch, 'client' | 'count' | 'timeoutMs'>;
 
 /** A batch stops after this many requests without a response, as in request.c. */
 const MAX_FAILURES = 3;
@@ -157,27 +157,38 @@ export function buildRequestCommand(service: Service, options: RequestOptions): 
 }
 
 /** Sends sequential requests, each on a new connection. */
-export async function sendBatch(
+export function sendBatch(
   testbed: Testbed,
   service: Service,
   overrides: RequestOptions = {},
   runClient = (node: string, command: readonly string[]) => testbed.run(node, command),
 ): Promise<RequestBatch> {
+  return recordBatch(testbed, service, overrides, async (options) =>
+    speaksHttp(service) && options.usesCurl
+      ? runCurl(testbed, service, options)
+      : parseRequests(await runClient(options.client, buildRequestCommand(service, options)), service),
+  );
+}
+
+/** Has `send` make the requests of a batch, and completes their results from the capture. */
+export async function recordBatch<Result extends RequestResult>(
+  testbed: Testbed,
+  service: Service,
+  overrides: RequestOptions,
+  send: (options: BatchOptions) => Promise<readonly Result[]>,
+): Promise<RequestBatch<Result>> {
   const { client = getPrimaryClient(testbed.lab, service).name, description = 'directly' } = overrides;
   const { count = limitRequestCount(service, REQUESTS_PER_BATCH), sources = [] } = overrides;
   const timeoutMs = Math.ceil(getRequestTimeoutMs(service, overrides.timeoutMs ?? REQUEST_TIMEOUT_MS));
   const options = { ...overrides, client, count, timeoutMs };
   const startUs = await testbed.sync();
-  const sent =
-    speaksHttp(service) && options.usesCurl
-      ? await runCurl(testbed, service, options)
-      : parseRequests(await runClient(client, buildRequestCommand(service, options)), service);
+  const sent = await send(options);
   const resolve = (recording: Recording) => readRequests(recording, service, { client, startUs, requests: sent });
   if (getServiceApp(service).oneWay)
     await testbed.waitUntil((recording) => resolve(recording).every((r) => r.ok), timeoutMs);
   const endUs = await testbed.sync();
   const requests = resolve(testbed.recording).map((r, i) =>
-    r.ok ? r : { ...r, command: formatReproduction(testbed.lab, service, options, sources[i % sources.length]) },
+    r.ok ? r : { command: formatReproduction(testbed.lab, service, options, sources[i % sources.length]), ...r },
   );
   // Without a master, the requests must be recorded all the same.
   const directors = listIfObserved(() => getActiveDirectors(testbed.recording, service)).map(({ name }) => name);

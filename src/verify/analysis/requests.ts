@@ -95,7 +95,7 @@ export interface RequestResult extends Omit<RequestLine, 'digest' | 'hasText' | 
 }
 
 /** Requests sent sequentially under the same conditions. */
-export interface RequestBatch extends TimeRange {
+export interface RequestBatch<Result extends RequestResult = RequestResult> extends TimeRange {
   readonly service: string;
   /** Describes the conditions, such as "on port 8080". */
   readonly description: string;
@@ -105,7 +105,7 @@ export interface RequestBatch extends TimeRange {
   readonly timeoutMs: number;
   /** The active directors at the time: one, unless all announce the VIP. */
   readonly directors: readonly string[];
-  readonly requests: readonly RequestResult[];
+  readonly requests: readonly Result[];
 }
 
 const MAX_TIMEOUT_MS = 30_000;

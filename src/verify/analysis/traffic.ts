@@ -350,11 +350,11 @@ export function describeServiceEndpoints(service: Service): string {
 }
 
 /** A proxy sends a datagram on from a port of its own, so only its text, which is unique, shows where it has arrived. */
-function findRelayedDatagrams(
+function findRelayedDatagrams<Result extends RequestResult>(
   recording: Recording,
   { servers = [] }: BlackBoxService,
-  batch: Pick<RequestBatch, 'startUs' | 'requests'>,
-): readonly RequestResult[] {
+  batch: Pick<RequestBatch<Result>, 'startUs' | 'requests'>,
+): readonly Result[] {
   const arrivals = recording.packets(batch).flatMap((packet) => {
     const server = packet.kind === 'udp' && findNodeByAddress(recording.lab, packet.dst)?.name;
     return server && servers.includes(server) ? { server, text: packet.payload.toString() } : [];
@@ -369,11 +369,11 @@ function findRelayedDatagrams(
  * Completes the client's results from the capture: the source address of a failed connection, and the real server if
  * responses do not name it. A one-way datagram succeeds only if a real server received it.
  */
-export function readRequests(
+export function readRequests<Result extends RequestResult>(
   recording: Recording,
   service: Service,
-  batch: Pick<RequestBatch, 'client' | 'startUs' | 'requests'>,
-): readonly RequestResult[] {
+  batch: Pick<RequestBatch<Result>, 'client' | 'startUs' | 'requests'>,
+): readonly Result[] {
   const { oneWay, identifiesServer } = getServiceApp(service);
   if (!isVirtualService(service)) return oneWay ? findRelayedDatagrams(recording, service, batch) : batch.requests;
   if (!oneWay && identifiesServer && batch.requests.every(({ source }) => source)) return batch.requests;

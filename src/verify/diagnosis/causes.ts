@@ -19,6 +19,7 @@ export type Cause =
   | 'firewall'
   | 'firewalld-invalid'
   | 'forwarding'
+  | 'ftp'
   | 'icmp-scheduling'
   | 'line'
   | 'link'

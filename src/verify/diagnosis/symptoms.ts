@@ -9,6 +9,7 @@ import { CHECKS } from './check-groups.ts';
 import { askBrokenConnection, askStuckFlow } from './connections.ts';
 import { askElection, askHungScript, askTrackers } from './election.ts';
 import { askReplySource, followRequest } from './follow-request.ts';
+import { askDataConnection } from './ftp.ts';
 import { askHealthCheck, askRemoval } from './health-checks.ts';
 import type { Incident } from './incident.ts';
 import { askProxies, askResponders } from './proxies.ts';
@@ -105,6 +106,7 @@ function followFailure(incident: Incident, check: Symptom): readonly Symptom[] {
   const isDisputed = failure.id === 'table.services' && lab.hasDerivedScenario && directors.length > 1;
   if (CHECKS.selfExplaining.test(failure.id) || isDisputed || failure.metrics?.['worstCaseMs'])
     return [{ ...check, isCause: true }];
+  if (failure.id.startsWith('ftp.')) return [{ ...check, suspects: askDataConnection(incident) }];
   // Most faults lose a few requests, which says nothing about these failures.
   const timers = [...askTimers(incident), ...askStuckFlow(incident)];
   if (timers.length > 0) return [{ ...check, suspects: timers }];

@@ -28,6 +28,7 @@ import {
   withPrerequisites,
   withProbesPaused,
 } from '../checks/check.ts';
+import { planFtpChecks } from '../checks/forwarding/ftp.ts';
 import { buildModeChecks } from '../checks/forwarding/mode.ts';
 import { planLargeTransferCheck } from '../checks/forwarding/mtu.ts';
 import { buildCloseChecks } from '../checks/forwarding/network-errors.ts';
@@ -157,6 +158,7 @@ function planServiceChecks(
   const otherClients = [
     ...planClientsCheck(service, clients),
     ...planCertificateCheck(service),
+    ...planFtpChecks(service, state),
     ...(domain ? [planEcmpCheck(lab, domain, service, state.faults.length > 0 || !state.isAsDeclared)] : []),
   ];
   const large = isSampled ? {} : { ...planLargeTransferCheck(lab, service, clients, state), requires: [works] };

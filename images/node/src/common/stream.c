@@ -11,6 +11,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "http3.h"
 #include "tls-config.h"
 
 static int socket_send(void *fd, const unsigned char *data, size_t len) {
@@ -49,10 +50,11 @@ int sctp_connect_with_data(int fd, const struct sockaddr_storage *to, socklen_t 
   return -1;
 }
 
-int stream_open(struct stream *s, int fd, int tls, int has_certificate, const char *authority) {
+int stream_open(struct stream *s, int fd, enum stream_kind kind, int has_certificate, const char *authority) {
   int on = 1;
   *s = (struct stream){.fd = fd, .poll_events = POLLIN};
-  if (!tls) return 0;
+  if (kind == STREAM_HTTP3) s->http3 = http3_open(fd);
+  if (kind != STREAM_TLS) return 0;
   setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
   const mbedtls_ssl_config *config = get_tls_config(has_certificate);
   s->tls = malloc(sizeof *s->tls);
@@ -102,18 +104,25 @@ static mbedtls_ssl_context *begin_tls_call(struct stream *s) {
 }
 
 ssize_t stream_send(struct stream *s, const void *data, size_t len) {
+  if (s->http3) return http3_send(s->http3, data, len);
   s->poll_events = POLLOUT;
   return s->tls ? finish_tls_call(s, mbedtls_ssl_write(begin_tls_call(s), data, len)) : send(s->fd, data, len, MSG_NOSIGNAL);
 }
 
 ssize_t stream_recv(struct stream *s, void *data, size_t len) {
   s->poll_events = POLLIN;
+  if (s->http3) return http3_recv(s->http3, data, len);
   ssize_t n = s->tls ? finish_tls_call(s, mbedtls_ssl_read(begin_tls_call(s), data, len)) : recv(s->fd, data, len, 0);
   if (n == 0) s->ended = 1;
   return n;
 }
 
+long stream_timeout_ms(const struct stream *s) {
+  return s->http3 ? http3_timeout_ms(s->http3) : -1;
+}
+
 void stream_close(struct stream *s) {
+  if (s->http3) http3_close(s->http3);
   if (s->tls) {
     /* A peer that has already closed would respond with a reset. */
     if (!s->ended) mbedtls_ssl_close_notify(begin_tls_call(s));

@@ -24,8 +24,8 @@
  * schedule the request started. A held connection is never reopened. Its last response has "why":"finished" if the
  * server announced that it would close the connection.
  *
- * Over UDP, each new request uses a new source port. In place of each held connection there is a stream of numbered
- * datagrams from one port, of kind "stream". Duplicate responses to them are reported as "again".
+ * Over UDP, each new request uses a new source port. Except with HTTP/3, in place of each held connection there is a
+ * stream of numbered datagrams from one port, of kind "stream". Duplicate responses to them are reported as "again".
  */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -46,6 +46,7 @@
 #include "../common/buf.h"
 #include "../common/die.h"
 #include "../common/dns.h"
+#include "../common/http3.h"
 #include "../common/numbers.h"
 #include "../common/ports.h"
 #include "../common/request-options.h"
@@ -66,6 +67,8 @@
 /* The example key from RFC 6455 section 1.3 and its accept value. */
 #define KEY "dGhlIHNhbXBsZSBub25jZQ=="
 #define ACCEPTED "\r\nSec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n"
+/* A server replies to it even before a login (RFC 959 section 5.4). */
+#define FTP_COMMAND "NOOP\r\n"
 #define WEBSOCKET_MESSAGE "\x81\x81\0\0\0\0?"
 
 /* Not a failure, unlike the other reasons. */
@@ -77,15 +80,18 @@ static const char *const kinds[] = {"new", "held", "idle", "stream", "again"};
 static const struct mode {
   const char *name;
   enum { HTTP, RAW, DNS, CONNECT } protocol;
-  enum { HOLD_REQUESTS, HOLD_WEBSOCKET, HOLD_DOWNLOAD } holding;
-  int udp, encrypted, sctp, one_way;
+  enum { HOLD_REQUESTS, HOLD_WEBSOCKET, HOLD_DOWNLOAD, HOLD_FTP } holding;
+  enum stream_kind stream;
+  int udp, sctp, one_way;
 } modes[] = {
     {.name = "http"},
-    {.name = "https", .encrypted = 1},
+    {.name = "https", .stream = STREAM_TLS},
+    {.name = "http3", .stream = STREAM_HTTP3, .udp = 1},
     {.name = "websocket", .holding = HOLD_WEBSOCKET},
     {.name = "download", .holding = HOLD_DOWNLOAD}, /* an active connection receives an endless response */
     {.name = "sctp", .sctp = 1},
     {.name = "raw", .protocol = RAW}, /* the server's first bytes are the response */
+    {.name = "ftp", .protocol = RAW, .holding = HOLD_FTP}, /* after the greeting, a held connection sends commands */
     {.name = "connect", .protocol = CONNECT},
     {.name = "udp", .protocol = RAW, .udp = 1},
     {.name = "syslog", .protocol = RAW, .udp = 1, .one_way = 1}, /* printed with "why":"unconfirmed" */
@@ -128,7 +134,8 @@ static struct connection {
   /* RESTING: a held connection between requests. CLOSING: a new one that was reported, until the server closes it. */
   enum { CONNECTING, SENDING, RECEIVING, RESTING, CLOSING } state;
   int port;
-  int upgraded; /* it has become a WebSocket or started its download */
+  int upgraded; /* it has become a WebSocket, started its download or received its FTP greeting */
+  char server[SERVER_NAME_MAX + 1]; /* as the FTP greeting names it */
   long long n, start_us, lag_us;
   long long last_turn; /* the target's count of new connections when this one last had its turn, or 0 */
   struct buf response;
@@ -193,8 +200,9 @@ static int connect_target(int fd, const struct target *t) { return connect(fd, (
 
 static const struct buf *get_request(const struct connection *c) {
   static const struct buf message = {WEBSOCKET_MESSAGE, sizeof WEBSOCKET_MESSAGE - 1, 0};
+  static const struct buf command = {FTP_COMMAND, sizeof FTP_COMMAND - 1, 0};
   if (c->kind == NEW) return &c->target->request;
-  if (c->upgraded) return &message;
+  if (c->upgraded) return c->target->mode->holding == HOLD_FTP ? &command : &message;
   /* A download is never idle. */
   return c->kind == IDLE && c->target->mode->holding == HOLD_DOWNLOAD ? &c->target->keep_alive_request : &c->target->held_request;
 }
@@ -212,7 +220,7 @@ static void open_connection(struct target *t, enum kind kind, long long lag_us, 
   if (c == connections + used_slots && ++used_slots > MAX_CONNECTIONS) die("more than %d connections are open", MAX_CONNECTIONS);
   *c = (struct connection){.target = t, .kind = kind, .n = kind == NEW ? ++t->new_count : t->held_count++, .start_us = wall_us(), .lag_us = lag_us};
   int fd = open_socket(t, kind, source, &c->port);
-  if (stream_open(&c->conn, fd, t->mode->encrypted, t->options.has_certificate, t->host) < 0) die("out of memory");
+  if (stream_open(&c->conn, fd, t->mode->stream, t->options.has_certificate, t->host) < 0) die("out of memory");
   c->conn.poll_events = POLLOUT;
   int result = t->mode->sctp ? sctp_connect_with_data(fd, &t->address, t->address_len, get_request(c)->data, get_request(c)->len) : connect_target(fd, t);
   if (result < 0 && errno != EINPROGRESS) {
@@ -220,7 +228,7 @@ static void open_connection(struct target *t, enum kind kind, long long lag_us, 
   } else if (t->mode->one_way) {
     send_line(fd, kind, c->start_us);
     end_connection(c, "unconfirmed");
-  } else if (is_virtual && t->mode->protocol == HTTP && !t->mode->encrypted && !t->mode->sctp && !t->options.sends_proxy_header) {
+  } else if (is_virtual && t->mode->protocol == HTTP && t->mode->stream == STREAM_PLAIN && !t->mode->sctp && !t->options.sends_proxy_header) {
     /* Within one kernel, the handshake is usually over by now. */
     if (stream_send(&c->conn, get_request(c)->data, get_request(c)->len) >= 0) c->state = RECEIVING;
     else if (errno != EAGAIN) end_connection(c, describe_errno(errno));
@@ -235,12 +243,27 @@ static void send_request(struct connection *c) {
   else if (errno != EAGAIN) end_connection(c, describe_errno(errno));
 }
 
+/* Parses an FTP reply, whose last line begins with its code and a space (RFC 959 section 4.2). Returns like parse_response. */
+static int parse_ftp_reply(struct connection *c, struct response_summary *out) {
+  const char *data = c->response.data, *end = data + c->response.len - 1;
+  if (*end != '\n') return 0;
+  const char *previous_end = memrchr(data, '\n', (size_t)(end - data)), *line = previous_end ? previous_end + 1 : data;
+  if (end - line < 4 || memcmp(line, data, 3) != 0 || line[3] != ' ') return 0;
+  if (!c->upgraded) parse_server_name(data, c->response.len, c->server);
+  strcpy(out->server, c->server);
+  int is_greeting = !c->upgraded;
+  c->upgraded = 1;
+  /* 421 says that the service is not available. */
+  return (is_greeting ? memcmp(data, "220", 3) == 0 : memcmp(data, "421", 3) != 0) ? 1 : -1;
+}
+
 /* Parses what a connection has received. Returns more than 0 for a complete response, 0 if more is needed, -1 if it is invalid. */
 static int parse_response(struct connection *c, int ended, struct response_summary *out) {
   const struct target *t = c->target;
   char *data = c->response.data;
   size_t len = c->response.len;
   *out = (struct response_summary){.status = t->status ? t->status : 200, .has_text = 1};
+  if (t->mode->holding == HOLD_FTP) return parse_ftp_reply(c, out);
   if (t->mode->protocol == RAW) {
     summarize_raw_response(data, len, t->text, out);
     return 1;
@@ -285,7 +308,7 @@ static int receive(struct connection *c, short events) {
   if (c->state != RECEIVING || is_downloading(c)) return 0;
   buf_add(&c->response, part, (size_t)n);
   int parsed = c->response.len > MAX_RESPONSE ? -1 : parse_response(c, n == 0, &summary);
-  if (parsed == 0 && n > 0) return c->conn.tls != NULL;
+  if (parsed == 0 && n > 0) return c->target->mode->stream != STREAM_PLAIN;
   if (parsed <= 0) {
     end_connection(c, n == 0 ? "closed" : "invalid response");
     return 0;
@@ -294,7 +317,7 @@ static int receive(struct connection *c, short events) {
   buf_free(&c->response);
   /* The server closes first, so that the client sends no reset and keeps no port in TIME-WAIT. */
   int has_ended = n == 0 || (events & POLLRDHUP && !c->conn.tls && n < (ssize_t)sizeof part);
-  if (c->kind == NEW && c->target->mode->protocol == HTTP && !has_ended) c->state = CLOSING;
+  if (c->kind == NEW && c->target->mode->protocol == HTTP && !c->conn.http3 && !has_ended) c->state = CLOSING;
   else if (c->kind == NEW || !is_accepted || summary.closes) close_connection(c);
   else c->state = is_downloading(c) ? RECEIVING : RESTING;
   return 0;
@@ -404,8 +427,8 @@ static void send_due_requests(struct target *t, long long lag_us) {
 }
 
 static void add_held(struct target *t, enum kind kind, const char *source) {
-  if (t->mode->udp && kind == HELD) open_flow(t, source);
-  if (t->mode->protocol == HTTP) open_connection(t, kind, 0, source);
+  if (t->mode->protocol == HTTP || t->mode->holding == HOLD_FTP) open_connection(t, kind, 0, source);
+  else if (t->mode->udp && kind == HELD) open_flow(t, source);
 }
 
 static void hold_connections(struct target *t, long long active, long long idle) {
@@ -517,9 +540,17 @@ static long long get_deadline_us(const struct connection *c) {
   return c->kind != NEW ? LLONG_MAX : c->start_us + (c->state == CONNECTING ? c->target->connect_us : c->target->timeout_us);
 }
 
+/* Between requests, libcurl does not read its socket. What arrives meanwhile waits for the next request. */
+static struct pollfd get_poll(const struct connection *c) {
+  if (c->conn.http3 && c->state == RESTING) return (struct pollfd){-1, 0, 0};
+  return (struct pollfd){c->conn.fd, c->state <= SENDING ? c->conn.poll_events : POLLIN | POLLRDHUP, 0};
+}
+
 int main(int argc, char **argv) {
   if (!(targets = calloc((size_t)argc / TARGET_ARGS + 1, sizeof *targets))) die("out of memory");
   for (int i = 1; i < argc || target_count == 0;) i += parse_target(argc - i, argv + i, &targets[target_count++]);
+  for (const struct target *t = targets; t < targets + target_count; t++)
+    if (t->mode->stream == STREAM_HTTP3) http3_require(argv);
   /* One for each connection and stream, and stdin. */
   static struct pollfd *polls;
   if (!(polls = calloc(MAX_CONNECTIONS + MAX_FLOWS + 1, sizeof *polls))) die("out of memory");
@@ -539,7 +570,11 @@ int main(int argc, char **argv) {
       if (t->next_us - time_us < wait_us) wait_us = t->next_us - time_us;
     }
     int slots = used_slots;
-    for (int i = 0; i < slots; i++) polls[i] = (struct pollfd){connections[i].conn.fd, connections[i].state <= SENDING ? connections[i].conn.poll_events : POLLIN | POLLRDHUP, 0};
+    for (int i = 0; i < slots; i++) {
+      polls[i] = get_poll(&connections[i]);
+      long timer_ms = stream_timeout_ms(&connections[i].conn);
+      if (timer_ms >= 0 && 1000 * (timer_ms + 1) < wait_us) wait_us = 1000 * (timer_ms + 1);
+    }
     for (int i = 0; i < used_flows; i++) polls[slots + i] = (struct pollfd){flows[i].fd, POLLIN, 0};
     polls[slots + used_flows] = (struct pollfd){0, POLLIN, 0};
     if (!is_virtual || time_us - command_us < COMMAND_WINDOW_US || time_us + wait_us - flushed_us > FLUSH_INTERVAL_US) fflush(stdout), flushed_us = time_us;
@@ -554,6 +589,7 @@ int main(int argc, char **argv) {
     for (struct connection *c = connections; c < connections + slots; c++) {
       if (polls[c - connections].revents) advance_connection(c, polls[c - connections].revents);
       else if (c->conn.fd >= 0 && now_us > get_deadline_us(c)) end_connection(c, "timeout");
+      else if (stream_timeout_ms(&c->conn) == 0) advance_connection(c, 0);
       if (c->conn.fd >= 0 && c->kind == NEW && c->state != CLOSING && c->start_us < oldest_us) oldest_us = c->start_us;
     }
     for (int i = 0; i < used_flows; i++) {

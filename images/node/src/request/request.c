@@ -4,7 +4,7 @@
  * response size, unacknowledged SCTP chunks, its summary (common/response.h), the response, and why there was none.
  * Stops after three failures to avoid further timeouts.
  *
- *   request [-u [-o] [-w]] [-p] [-d] [-e] [-r] [-l] [-c] [-n COUNT] [-k] [-t MS] [-i MS] [-s SOURCE]... [-g PATH] [-H HOST]
+ *   request [-u [-o] [-w]] [-p] [-d] [-e] [-3] [-r] [-l] [-c] [-n COUNT] [-k] [-t MS] [-i MS] [-s SOURCE]... [-g PATH] [-H HOST]
  *           [-m MESSAGE] [-x TEXT] [-b BYTES] [-P BYTES] [-X METHOD] [-A HEADER]... [-y] [-C] ADDRESS PORT
  *
  *   -u  use UDP, with a new source port for each datagram
@@ -13,6 +13,7 @@
  *   -p  use SCTP, for HTTP only
  *   -d  send a DNS query (dns.h), over TCP unless -u is given
  *   -e  use TLS, without verifying the certificate
+ *   -3  use HTTP/3, without verifying the certificate
  *   -r  send nothing; print the source ports to use (ports.h), one per line
  *   -k  keep all connections open until stdin closes
  *   -i  wait this long before each request
@@ -48,6 +49,7 @@
 #include "../common/buf.h"
 #include "../common/die.h"
 #include "../common/dns.h"
+#include "../common/http3.h"
 #include "../common/numbers.h"
 #include "../common/ports.h"
 #include "../common/request-options.h"
@@ -67,7 +69,8 @@ struct result {
 };
 
 static char data[MAX_RESPONSE];
-static int datagram, sctp, one_port, one_way, dns, encrypted, reserve_ports, keep_open, read_banner, connect_only;
+static int datagram, sctp, one_port, one_way, dns, reserve_ports, keep_open, read_banner, connect_only;
+static enum stream_kind stream_kind;
 static long long timeout_ms = 3000, post_bytes = -1, padding_bytes, pause_ms;
 static const char *path = "/json", *host, *message, *wanted_text = "";
 static struct sockaddr_storage target;
@@ -94,6 +97,14 @@ static int wait_for(int fd, short events, double deadline_ms) {
     if (n > 0) return 1;
     if (left <= 0 || (n < 0 && errno != EINTR)) return errno = ETIMEDOUT, 0;
   }
+}
+
+/* Like wait_for, but also returns when a timer of the stream expires. */
+static int wait_for_stream(const struct stream *s, double deadline_ms) {
+  long timer_ms = stream_timeout_ms(s);
+  if (timer_ms < 0 || now_ms() + (double)timer_ms >= deadline_ms) return wait_for(s->fd, s->poll_events, deadline_ms);
+  poll(&(struct pollfd){s->fd, s->poll_events, 0}, 1, (int)timer_ms + 1);
+  return 1;
 }
 
 static int send_all(struct stream *to_server, const char *payload, size_t size, double deadline_ms) {
@@ -126,7 +137,7 @@ static void read_response(struct stream *from, struct result *r, double deadline
   for (size_t received = 0; received < sizeof data;) {
     struct http_response response;
     ssize_t n = stream_recv(from, data + received, sizeof data - received);
-    if (n < 0 && errno == EAGAIN && wait_for(from->fd, from->poll_events, deadline_ms)) continue;
+    if (n < 0 && errno == EAGAIN && wait_for_stream(from, deadline_ms)) continue;
     failure = n < 0 ? describe_errno(errno) : n == 0 ? "closed" : "invalid response";
     if (n < 0 || (n == 0 && (dns || read_banner || message))) return;
     received += (size_t)n;
@@ -262,13 +273,14 @@ int main(int argc, char **argv) {
   long long count = 1;
   int n_sources = 0, failed = 0, option, fd = -1;
   if (!sources) die("out of memory");
-  while ((option = getopt(argc, argv, "+uowpderklcn:t:i:s:g:b:P:H:m:x:" REQUEST_OPTIONS)) != -1) {
+  while ((option = getopt(argc, argv, "+uowpde3rklcn:t:i:s:g:b:P:H:m:x:" REQUEST_OPTIONS)) != -1) {
     if (option == 'u') datagram = 1;
     else if (option == 'o') one_port = 1;
     else if (option == 'w') one_way = 1;
     else if (option == 'p') sctp = 1;
     else if (option == 'd') dns = 1;
-    else if (option == 'e') encrypted = 1;
+    else if (option == 'e') stream_kind = STREAM_TLS;
+    else if (option == '3') stream_kind = STREAM_HTTP3;
     else if (option == 'r') reserve_ports = 1;
     else if (option == 'k') keep_open = 1;
     else if (option == 'l') read_banner = 1;
@@ -286,17 +298,23 @@ int main(int argc, char **argv) {
     else if (!set_request_option(&options, option, optarg)) return 2;
   }
   if (argc - optind != 2) {
-    fputs("usage: request [-uowpderklcyC] [-n COUNT] [-t MS] [-i MS] [-s SOURCE]... [-g PATH] [-H HOST] [-m MESSAGE] [-x TEXT] [-b BYTES] [-P BYTES] [-X METHOD] [-A HEADER]... ADDRESS PORT\n", stderr);
+    fputs("usage: request [-uowpde3rklcyC] [-n COUNT] [-t MS] [-i MS] [-s SOURCE]... [-g PATH] [-H HOST] [-m MESSAGE] [-x TEXT] [-b BYTES] [-P BYTES] [-X METHOD] [-A HEADER]... ADDRESS PORT\n", stderr);
     return 2;
   }
-  if (sctp && (datagram || one_way || dns || encrypted || read_banner)) {
-    fputs("request: -p sends plain HTTP, so it cannot be combined with -u, -w, -d, -e or -l\n", stderr);
+  if (sctp && (datagram || one_way || dns || stream_kind != STREAM_PLAIN || read_banner)) {
+    fputs("request: -p sends plain HTTP, so it cannot be combined with -u, -w, -d, -e, -3 or -l\n", stderr);
     return 2;
   }
   if (parse_address(argv[optind], (unsigned short)require_int_argument("PORT", argv[optind + 1], 1, 65535), &target, &target_len) < 0) {
     fprintf(stderr, "request: ADDRESS: expected an IPv4 or IPv6 address, not \"%s\"\n", argv[optind]);
     return 2;
   }
+  if (stream_kind == STREAM_HTTP3 && (datagram || dns || read_banner || message || post_bytes >= 0)) {
+    fputs("request: -3 sends HTTP requests without a body, so it cannot be combined with -u, -d, -l, -m or -b\n", stderr);
+    return 2;
+  }
+  if (stream_kind == STREAM_HTTP3) http3_require(argv);
+  int socket_type = datagram || stream_kind == STREAM_HTTP3 ? SOCK_DGRAM : SOCK_STREAM;
   if (!host) host = argv[optind];
   build_http_head();
   if (keep_open) setvbuf(stdout, NULL, _IOLBF, 0);
@@ -308,7 +326,7 @@ int main(int argc, char **argv) {
     double start_ms = now_ms(), deadline_ms = start_ms + (double)timeout_ms;
     struct result r = {0};
     int reuse_socket = one_port && fd >= 0;
-    if (!reuse_socket) fd = socket(target.ss_family, (datagram ? SOCK_DGRAM : SOCK_STREAM) | SOCK_NONBLOCK | SOCK_CLOEXEC, sctp ? IPPROTO_SCTP : 0);
+    if (!reuse_socket) fd = socket(target.ss_family, socket_type | SOCK_NONBLOCK | SOCK_CLOEXEC, sctp ? IPPROTO_SCTP : 0);
     if (fd < 0) {
       perror("request: socket");
       return 1;
@@ -343,7 +361,7 @@ int main(int argc, char **argv) {
     if (local.ss_family == AF_INET) inet_ntop(AF_INET, &((struct sockaddr_in *)&local)->sin_addr, text, sizeof text);
     else inet_ntop(AF_INET6, &((struct sockaddr_in6 *)&local)->sin6_addr, text, sizeof text);
     struct stream s;
-    if (stream_open(&s, fd, encrypted, options.has_certificate, host) < 0) die("out of memory");
+    if (stream_open(&s, fd, stream_kind, options.has_certificate, host) < 0) die("out of memory");
     if (connected) send_proxy_header(fd, &options);
     if (connected && one_way) send_syslog(fd, &r);
     else if (connected && datagram) request_udp(fd, &r, deadline_ms);

@@ -1,6 +1,6 @@
 // Rules about what a service forwards, and how it chooses a real server.
 
-import { findRoutingDomain, getRealServerName, isFtp } from '../../../core/model/lookup.ts';
+import { findRoutingDomain, getRealServerName } from '../../../core/model/lookup.ts';
 import {
   countMaglevBuckets,
   getMaglevWeights,
@@ -12,11 +12,9 @@ import {
   remapsOthersWhenDrained,
 } from '../../../core/model/scheduling.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
-import { modes } from '../../../core/modes/index.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { findStatements, flattenTree, readStringArg } from '../../../programs/common/statements.ts';
 import { maxConnectionLingerMs } from '../../../programs/drivers/index.ts';
-import { getServiceModes } from '../../../programs/drivers/table-entry.ts';
 import { matchesLabService } from '../../../programs/keepalived/custom-configs.ts';
 import { getUpstreamDirectors, type LintRules, type LintSubject } from '../rule.ts';
 
@@ -39,17 +37,6 @@ const MIN_CONNECTIONS_PER_SECOND = 10;
 const MAX_PRINTABLE_MARK = 2 ** 31 - 1;
 
 export const serviceRules = {
-  'ftp-address': {
-    title: 'FTP servers behind NAT',
-    reason:
-      'By default, an FTP server advertises its own address for the data connection. A NAT director rewrites that address only if the ip_vs_ftp module is loaded.',
-    fix: 'Configure the FTP servers to advertise the VIP (`pasv_address` in vsftpd, `MasqueradeAddress` in ProFTPD), or use DR or tunnel mode, where they accept connections on the VIP.',
-    *checkService(service) {
-      const message = `the FTP servers of ${service.name} advertise their own addresses for data connections, which clients cannot reach`;
-      if (isFtp(service) && getServiceModes(service).some((m) => modes[m].forwardingPath.target === 'real'))
-        yield { at: ['port'], message };
-    },
-  },
   'hash-weights': {
     title: 'weights too large for the sh hash table',
     reason: `The kernel fills a table of ${HASH_ENTRIES} buckets by giving each real server in turn as many buckets as its weight (ip_vs_sh.c). If the weights add up to more than that, the last servers get few buckets or none.`,

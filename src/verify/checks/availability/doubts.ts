@@ -4,6 +4,7 @@ import { isOfStandby } from '../../../cluster/faults/failovers.ts';
 import { getNode, getServiceVrrpInstances } from '../../../core/model/lookup.ts';
 import type { Service } from '../../../core/model/service.ts';
 import { formatMs } from '../../../core/net/duration.ts';
+import { isConnectionless } from '../../../nodes/apps/index.ts';
 import { createWorstMomentAction } from '../../actions/fault-timing.ts';
 import { createHoldAction, createShutdownWaitAction } from '../../actions/held-connections.ts';
 import { explainIncompleteRecovery, type OutageObservation } from '../../actions/outage.ts';
@@ -122,7 +123,7 @@ function explainUntestedSurvival(seen: OutageObservation, held: Survival): strin
   const { service, connections, limit, isSelected } = allowance;
   if (!connections || !isSelected) return undefined;
   if (!held) {
-    const needsConnection = service.protocol !== 'udp' && (connections === 'breaks' || limit?.ms !== 0);
+    const needsConnection = !isConnectionless(service) && (connections === 'breaks' || limit?.ms !== 0);
     return needsConnection && getStatedFlow(phase) ? `no connection to ${service.name} could be held open` : undefined;
   }
   const { flowsBroken, flowsSurvived } = held.metrics;

@@ -11,7 +11,7 @@ import {
   type VirtualService,
 } from '../../../core/model/service.ts';
 import { formatList } from '../../../core/text/format.ts';
-import { getServiceApp, getServiceRequest, speaksHttp } from '../../../nodes/apps/index.ts';
+import { getServiceApp, getServiceRequest, isConnectionless, speaksHttp } from '../../../nodes/apps/index.ts';
 import type { Action } from '../../actions/action.ts';
 import { createServerBaselineAction, findCertificateProblems } from '../../actions/baseline.ts';
 import { createBatchAction, holdConnections, sendBatch, withExtraClientAddresses } from '../../actions/requests.ts';
@@ -100,7 +100,7 @@ export function buildResponseCheck(service: Service, send: ActionRef<Batches>, s
     const untested = listUntestedContent(recording, service);
     return { ...result, ...(untested[0] && { untested }) };
   };
-  const requests = service.protocol === 'udp' ? 'datagrams' : 'connections';
+  const requests = isConnectionless(service) ? 'datagrams' : 'connections';
   const expected = `${count} ${requests} to ${describeServiceEndpoints(service)} ${describeExpectedResponse(service)}${state.description}`;
   return { id: 'service.responds', subject: service.name, expected, evaluate };
 }

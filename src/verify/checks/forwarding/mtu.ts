@@ -14,6 +14,7 @@ import {
 import { getRealServers, type Service, type VirtualService } from '../../../core/model/service.ts';
 import { modes } from '../../../core/modes/index.ts';
 import type { IpPacket, Packet } from '../../../core/net/packet.ts';
+import { fetchesBuiltInFile } from '../../../nodes/apps/ftp.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
 import type { Action } from '../../actions/action.ts';
 import {
@@ -56,11 +57,12 @@ function evaluateTransfer(recording: Recording, result: ActionResult<LargeTransf
   if (packets.length === 0) throw new ObservationError('no packets were captured');
   // Only the built-in HTTP servers have a page of a known size, and respond before an upload is complete.
   const hasPage = getServiceApp(service).largeResponseBytes !== undefined;
-  const posts = hasPage ? uploads.flatMap((batch) => findTransfers(lab, batch, packets)) : [];
+  const hasPosts = hasPage && service.protocol !== 'udp';
+  const posts = hasPosts ? uploads.flatMap((batch) => findTransfers(lab, batch, packets)) : [];
   const listRequests = (batches: readonly RequestBatch[]) => batches.flatMap((batch) => batch.requests);
   const countPlanned = (batches: readonly RequestBatch[]) => batches.reduce((sum, batch) => sum + batch.count, 0);
   const downloaded = listRequests(downloads).filter((r) => r.ok && (!hasPage || r.bytes === payloadBytes)).length;
-  const uploaded = hasPage
+  const uploaded = hasPosts
     ? posts.filter((t) => t.request.ok && isUploadAcknowledged(t, payloadBytes)).length
     : listRequests(uploads).filter((r) => r.ok).length;
   const [downloadCount, uploadCount] = [countPlanned(downloads), countPlanned(uploads)];
@@ -71,7 +73,7 @@ function evaluateTransfer(recording: Recording, result: ActionResult<LargeTransf
   const parts = [
     downloadCount > 0 &&
       `${downloaded} of ${downloadCount} ${hasPage || service.app === 'dns' ? 'responses' : 'downloads of /big'} intact`,
-    `${uploaded} of ${uploadCount} ${hasPage ? 'POSTs intact' : 'large requests succeeded'}`,
+    `${uploaded} of ${uploadCount} ${hasPosts ? 'POSTs intact' : 'large requests succeeded'}`,
     paddedCount > 0 && `${answered} of ${paddedCount} succeeded on the other paths between directors and servers`,
     rejected[0] && formatTally(rejected.map((r) => formatStatus(service, r.status))),
   ].filter(Boolean);
@@ -79,7 +81,7 @@ function evaluateTransfer(recording: Recording, result: ActionResult<LargeTransf
     ok: downloaded === downloadCount && uploaded === uploadCount && answered === paddedCount,
     description: parts.join('; '),
     failure: explainFailedRequests(lab, batches),
-    transfers: hasPage ? [...downloads.flatMap((batch) => findTransfers(lab, batch, packets)), ...posts] : [],
+    transfers: hasPosts ? [...downloads.flatMap((batch) => findTransfers(lab, batch, packets)), ...posts] : [],
     packets,
   };
 }
@@ -123,6 +125,7 @@ export function planLargeTransferCheck(lab: Lab, service: Service, clients: read
   // The reordering of a round-robin bond or of netem looks like packet loss.
   const detectsLoss =
     largeResponseBytes !== undefined &&
+    service.protocol !== 'udp' &&
     !lab.nodes.some((n) => n.devices.some((d) => d.kind === 'bond' && d.mode === 0)) &&
     !state.faults.some(({ kind }) => faultDefinitions[kind].netem);
   const action = createAllPathsTransferAction(service, clients, state.description !== '');
@@ -152,7 +155,9 @@ export function planLargeTransferCheck(lab: Lab, service: Service, clients: read
     if (needsAnother && rounds.length < ROUNDS) return { verdict: 'inconclusive', actual };
     const evidence = describeFrames(rounds.flatMap((round) => round.lossy).flatMap((t) => [...t.sent, ...t.received]));
     const hasLargeResponse =
-      oneWay || [...downloads, ...uploads].some((b) => b.requests.some((r) => r.bytes >= MIN_LARGE_RESPONSE_BYTES));
+      oneWay ||
+      fetchesBuiltInFile(service) ||
+      [...downloads, ...uploads].some((b) => b.requests.some((r) => r.bytes >= MIN_LARGE_RESPONSE_BYTES));
     const untested = [`full-size packets from ${service.name} to its clients: it has no large response`];
     const verdict = passIf(ok && lossyRounds < 2);
     return { verdict, final: true, actual, evidence, ...failure, ...(ok && !hasLargeResponse && { untested }) };
@@ -165,7 +170,8 @@ export function planLargeTransferCheck(lab: Lab, service: Service, clients: read
 /** Plans the checks of path MTU discovery that a tunnel or custom MTUs call for. */
 export function planMtuChecks(lab: Lab, service: VirtualService): readonly Stage[] {
   const payloadBytes = getServiceApp(service).largeResponseBytes;
-  if (payloadBytes === undefined) return [];
+  // QUIC finds the path MTU without ICMP (RFC 9000, section 14.3).
+  if (payloadBytes === undefined || service.protocol === 'udp') return [];
   // Locally served connections bypass the tunnel, so its MTU does not apply.
   const hasLocalServer = service.realServers.some((r) => getNode(lab, r.node).kind === 'director');
   const usesTunnel = !hasLocalServer && modes[service.mode].forwardingPath.outer !== 'none';

@@ -1,0 +1,112 @@
+// Finds why the data connections of an FTP service fail although its control connections work.
+
+import { FTP_MODES } from '../../core/model/keywords.ts';
+import { getForwardingMode } from '../../core/model/lookup.ts';
+import type { VirtualService } from '../../core/model/service.ts';
+import { modes } from '../../core/modes/index.ts';
+import { createFtpAction } from '../actions/ftp-transfers.ts';
+import { type FtpTransfer, listAnnouncements, listOpeningHops } from '../analysis/ftp.ts';
+import { isBatchSuccessful, type RequestBatch } from '../analysis/requests.ts';
+import type { Suspect } from './causes.ts';
+import type { Incident } from './incident.ts';
+
+const FTP_PORT = 21;
+const FTP_DATA_PORT = 20;
+const EITHER =
+  'either load ip_vs_ftp on the directors, or set pasv_address to the VIP and make the service persistent, but not both';
+
+/** What is known about a transfer that failed. */
+interface Facts {
+  readonly incident: Incident;
+  readonly service: VirtualService;
+  readonly director: string;
+  /** Undefined if the director does not have ip_vs_ftp. */
+  readonly helperPorts: readonly number[] | undefined;
+  readonly batch: RequestBatch<FtpTransfer>;
+}
+
+/** Asks the director and the server why the transfer of a failed `ftp.*` check has no data connection through the VIP. */
+export function askDataConnection(incident: Incident): readonly Suspect[] {
+  const { service, recording, failure } = incident;
+  const mode = FTP_MODES.find((name) => failure.id === `ftp.${name}`);
+  if (!service || !mode) return [];
+  const { batches, helperPorts } = recording.result(createFtpAction(service, mode)).value;
+  const batch = batches.find((one) => !isBatchSuccessful(one)) ?? batches[0];
+  const [director, ...others] = batch?.directors ?? [];
+  // With several active directors, the two connections may have met different ones.
+  if (!batch || !director || others.length > 0 || batch.requests.some(({ refusal }) => refusal)) return [];
+  const facts = { incident, service, director, helperPorts: helperPorts[director], batch };
+  const isTranslated = service.realServers.every((server) => {
+    const { target, source } = modes[getForwardingMode(service, server)].forwardingPath;
+    return target === 'real' && source === 'client';
+  });
+  if (!isTranslated) return askPersistence(facts);
+  if (!facts.helperPorts) return mode === 'epsv' ? askPersistence(facts, EITHER) : askMissingHelper(facts, mode);
+  if (!facts.helperPorts.includes(service.port)) return [blameHelperPorts(facts)];
+  return mode === 'active' ? askDataPort(facts) : askAnnouncement(facts);
+}
+
+/** Without the helper, only a persistent service on port 21 also takes the data ports (ip_vs_service_find in ip_vs_ctl.c). */
+function askPersistence({ service, director }: Facts, hint = 'add persistence to the service'): readonly Suspect[] {
+  const keywords = [service.vip, String(service.port)];
+  if (!service.persistence) {
+    const text = `${service.name} is not persistent, so no data connection follows its control connection to the server`;
+    return [{ cause: 'ftp', node: director, text, keywords, hint }];
+  }
+  if (service.port === FTP_PORT || service.entry) return [];
+  const text = `persistence covers the data ports only for a service on port ${FTP_PORT}, but ${service.name} is on ${service.port}`;
+  return [
+    { cause: 'ftp', node: director, text, keywords, hint: 'balance port 0, or a firewall mark with the data ports' },
+  ];
+}
+
+function askMissingHelper(facts: Facts, mode: 'pasv' | 'active'): readonly Suspect[] {
+  const { incident, service, director, batch } = facts;
+  if (mode === 'active') {
+    const text = 'ip_vs_ftp is not loaded, so the connections that a server opens are not translated to the VIP';
+    return [{ cause: 'ftp', node: director, text, hint: 'load ip_vs_ftp on the directors' }];
+  }
+  const [announced] = listAnnouncements(incident.recording, batch);
+  if (!announced) return [];
+  if (announced.address === service.vip) return askPersistence(facts);
+  const text = `ip_vs_ftp is not loaded, so the client is told to connect to ${announced.address}`;
+  return [{ cause: 'ftp', node: director, text, hint: EITHER }];
+}
+
+/** IPVS starts connection tracking only for a NAT service on port 21 (ip_vs_ftp.c, and ip_vs_register_conntrack). */
+const TRACKING_HINT = 'start connection tracking too, for example with a firewall rule that matches `ct state`';
+
+function blameHelperPorts({ service, director, helperPorts = [] }: Facts): Suspect {
+  const text = `ip_vs_ftp looks for FTP only on port ${helperPorts.join(', ')}, but ${service.name} is on port ${service.port}`;
+  const hint = `load it with \`ports=${service.port}\`${service.port === FTP_PORT ? '' : `, and ${TRACKING_HINT}`}`;
+  return { cause: 'ftp', node: director, text, keywords: ['ip_vs_ftp'], hint };
+}
+
+function askAnnouncement({ incident, service, director, batch }: Facts): readonly Suspect[] {
+  const announcements = listAnnouncements(incident.recording, batch);
+  const [announced] = announcements;
+  if (announced?.address === service.vip) {
+    const text = `the server announces the VIP, so ip_vs_ftp on ${director} forwards the data connection to the VIP itself: pasv_address and ip_vs_ftp exclude each other`;
+    const hint = 'remove pasv_address, or do not load ip_vs_ftp; pasv_address alone needs persistence';
+    return [{ cause: 'ftp', node: announced.node, text, keywords: ['pasv_address'], hint }];
+  }
+  if (!announced || announcements.at(-1)?.address === service.vip) return [];
+  const text = `ip_vs_ftp is loaded, but has not replaced ${announced.address} in the server's reply`;
+  const mayLackTracking = service.port !== FTP_PORT || service.entry !== undefined;
+  return [
+    { cause: 'ftp', node: director, text, keywords: ['ip_vs_ftp'], ...(mayLackTracking && { hint: TRACKING_HINT }) },
+  ];
+}
+
+/** ip_vs_ftp expects the server to connect from the port below that of its control connections. */
+function askDataPort({ incident, service, batch }: Facts): readonly Suspect[] {
+  const sources = batch.requests.map(({ source }) => source);
+  const hop = listOpeningHops(incident.recording, batch).findLast(
+    ({ frame, from }) => incident.servers.includes(from) && sources.includes(frame.dst),
+  );
+  const server = service.realServers.find(({ node }) => node === hop?.from);
+  if (!hop || !server || hop.frame.srcPort === server.port - 1) return [];
+  const text = `the server connects from port ${hop.frame.srcPort}, but ip_vs_ftp translates only port ${server.port - 1}`;
+  const hint = `set connect_from_port_20=YES${server.port - 1 === FTP_DATA_PORT ? '' : ` and ftp_data_port=${server.port - 1}`}`;
+  return [{ cause: 'ftp', node: server.node, text, keywords: ['connect_from_port_20'], hint }];
+}
