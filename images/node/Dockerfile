@@ -7,7 +7,7 @@ ARG BUILD
 LABEL lvslab.build=${BUILD}
 RUN echo 'Acquire::Check-Valid-Until "false";' > /etc/apt/apt.conf.d/90lag \
  && apt-get update -q \
- && apt-get install -yq --no-install-recommends -o Dpkg::Options::=--force-unsafe-io gcc libc6-dev libcurl4-openssl-dev libmbedtls-dev libnghttp2-dev libpcap0.8-dev kmod openssl
+ && apt-get install -yq --no-install-recommends -o Dpkg::Options::=--force-unsafe-io gcc libc6-dev libcurl4-gnutls-dev libmbedtls-dev libnghttp2-dev libpcap0.8-dev kmod openssl
 
 # Extracts the User-Mode Linux kernel (uml/install.sh) and builds the programs in src/.
 FROM compiler AS build
@@ -29,7 +29,7 @@ RUN echo 'Acquire::Check-Valid-Until "false";' > /etc/apt/apt.conf.d/90lag \
  && printf '#!/bin/sh\nexit 101\n' > /usr/sbin/policy-rc.d && chmod 755 /usr/sbin/policy-rc.d \
  && apt-get update -q \
  && DEBIAN_FRONTEND=noninteractive apt-get install -yq --no-install-recommends -o Dpkg::Options::=--force-unsafe-io \
-    iproute2 iputils-ping iputils-arping curl tcpdump ethtool kmod procps psmisc netcat-openbsd nano vim-tiny telnet less wrk strace openssl \
+    iproute2 iputils-ping iputils-arping curl libcurl3t64-gnutls tcpdump ethtool kmod procps psmisc netcat-openbsd nano vim-tiny telnet less wrk strace openssl \
     keepalived ipvsadm nginx-light net-tools iptables nftables dropbear-bin \
     dnsmasq-base mariadb-client-core frr \
  && printf '[client]\nuser = lab\nskip-ssl\n' > /etc/mysql/my.cnf \

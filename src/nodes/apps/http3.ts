@@ -17,7 +17,7 @@ const SETTINGS = `        quic_host_key ${HOST_KEY};\n`;
 
 /**
  * HTTP/3 (RFC 9114), served by an nginx of its own. Clients use libcurl as `curl --http3-only` does: with `--http3`, curl
- * would hide a dead service by using TCP.
+ * would hide a dead service by using TCP. See images/node/src/common/http3.h.
  */
 export const http3App: AppDefinition = {
   ...httpApp,

@@ -164,7 +164,8 @@ export function sendBatch(
   runClient = (node: string, command: readonly string[]) => testbed.run(node, command),
 ): Promise<RequestBatch> {
   return recordBatch(testbed, service, overrides, async (options) =>
-    speaksHttp(service) && options.usesCurl
+    // Over HTTP/3, `request` has a more reliable build of libcurl than the curl command. See common/http3.h.
+    speaksHttp(service) && service.app !== 'http3' && options.usesCurl
       ? runCurl(testbed, service, options)
       : parseRequests(await runClient(options.client, buildRequestCommand(service, options)), service),
   );

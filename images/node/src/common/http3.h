@@ -2,6 +2,9 @@
  * One HTTP/3 connection (RFC 9114), made by libcurl as with `curl --http3-only`. Requests and responses are written as in
  * HTTP/1.1, so that the callers need no other parser.
  *
+ * This is Debian's build with ngtcp2. The build with OpenSSL's QUIC, which the curl command uses, leaves about one request in
+ * a few hundred without a response (docs/known-behaviour/protocol-behaviour.md).
+ *
  * libcurl takes twenty times as long to load as a static program takes to start. Each client is therefore built twice:
  * statically with no-http3.c, and dynamically with http3.c, as NAME-http3.
  */

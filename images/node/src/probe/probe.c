@@ -67,8 +67,8 @@
 /* The example key from RFC 6455 section 1.3 and its accept value. */
 #define KEY "dGhlIHNhbXBsZSBub25jZQ=="
 #define ACCEPTED "\r\nSec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n"
-/* A server replies to it even before a login (RFC 959 section 5.4). */
-#define FTP_COMMAND "NOOP\r\n"
+/* RFC 2389. Before a login, vsftpd counts NOOP as an error, and closes the connection after ten. */
+#define FTP_COMMAND "FEAT\r\n"
 #define WEBSOCKET_MESSAGE "\x81\x81\0\0\0\0?"
 
 /* Not a failure, unlike the other reasons. */
