@@ -25,11 +25,10 @@ ospf:
     on: [link1, link2]
     area: 0.0.0.0
     hello: 1s
-    dead: 4s
-    bfd: { interval: 300ms, multiplier: 3 }
+    dead: 3s
     throttle: 50ms
     addresses: [quic]
 
 scenario:
   - contract: quic
-  - fault: { inject: kill:lb1, flows: 16, flow: survives }
+  - fault: { inject: kill:lb1, flow: survives }

@@ -47,7 +47,8 @@ function getListeners(lab: Lab, node: LabNode): readonly Listener[] {
     return realServers.flatMap((r) => {
       const address = modes[getForwardingMode(service, r)].forwardingPath.target === 'vip' ? service.vip : r.address;
       const ports = getRealServerPorts(service, r).filter((port) => !hasOwnServer(node, service.protocol, port));
-      return ports.map((port) => ({ server: getAppServer(app), port, portKind: app.portKind, addresses: [address] }));
+      const listener = { server: getAppServer(app), portKind: app.portKind, passivePorts: service.ftp?.passivePorts };
+      return ports.map((port) => ({ ...listener, port, addresses: [address] }));
     });
   });
   const listed = node.serve.map(({ port, protocol, expectsProxyHeader }) => {

@@ -43,6 +43,7 @@ import {
   deriveSnatRules,
   deriveVirtualServices,
   getServiceSubject,
+  listFtpDataSubjects,
   withCheckRounds,
   withServerHealthChecks,
 } from './services.ts';
@@ -190,7 +191,7 @@ function deriveLab(original: DeclaredLab, errors: LabErrors, access: FileAccess,
   const context: DeriveContext = {
     ...topology,
     proxies: listProxies(topology, overrides.proxyObservations),
-    accepted: file.untested ?? [],
+    accepted: [...(file.untested ?? []), ...listFtpDataSubjects(cluster)],
     proxyProcess: file.proxy_process,
     notes,
     plans: new Map(),

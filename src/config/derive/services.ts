@@ -54,6 +54,13 @@ export function getServiceSubject({ vip, port, protocol, mark }: VirtualServerCo
   );
 }
 
+/** Returns the subjects of the services on port 20 beside one for FTP. Nothing listens there; active transfers use them. */
+export function listFtpDataSubjects({ services }: Cluster): readonly string[] {
+  const vips = services.flatMap(({ vip, port, protocol }) => (port === 21 && protocol === 'tcp' ? vip.text : []));
+  const dataServices = services.filter(({ vip, port, mark }) => port === 20 && !mark && vips.includes(vip.text));
+  return dataServices.map(getServiceSubject);
+}
+
 export function deriveVirtualServices(context: DeriveContext): readonly Definition<'services'>[] {
   const { cluster } = context;
   const services = cluster.services.map((service): Definition<'services'> => {

@@ -131,22 +131,39 @@ function convertIpJson(text: string): string {
  * nft(8)). Calls `warn` for ports that are skipped.
  */
 export function parseFirewallMarks(text: string, warn: (line: number, reason: string) => void): FirewallMark[] {
-  return text.split('\n').flatMap((line, i): FirewallMark[] => {
+  const rules = text.split('\n').flatMap((line, i) => {
     if (PARTIAL_MATCH.test(line.replace(/ -m comment --comment ("[^"]*"|\S+)/, ''))) return [];
     const rule = / -j MARK /.test(line) ? parseIptablesRule(line) : parseNftRule(line);
     const mark = Number(rule.mark?.replace(/\/.*$/, '')); // without the mask
-    if (!Number.isInteger(mark) || mark <= 0) return [];
+    return Number.isInteger(mark) && mark > 0 ? { ...rule, mark, line: i + 1 } : [];
+  });
+  return rules.flatMap((rule) => {
+    const { mark, protocol } = rule;
+    const markedPorts = rules.flatMap((other) => (other.mark === mark ? listPortTokens(other.ports) : []));
+    // Beside port 21, a range and port 20 are for FTP's data connections. Nothing listens there in advance.
+    const dataPorts = markedPorts.includes('21')
+      ? markedPorts.filter((token) => /^(20|\d{4,}[:-]\d+)$/.test(token))
+      : [];
+    const passivePorts = dataPorts.find((token) => token !== '20')?.replace(':', '-');
     const readPorts = (token: string) => {
+      if (dataPorts.includes(token)) return [];
       const ports = expandPortRange(token);
       const limit = describeImportLimit(IMPORT_LIMITS.range, 'ports in one range');
       const reason = /^\d/.test(token) ? limit : 'only numeric ports are supported';
-      if (ports.length === 0) warn(i + 1, `ports ${token} of mark ${mark} were not imported: ${reason}`);
+      if (ports.length === 0) warn(rule.line, `ports ${token} of mark ${mark} were not imported: ${reason}`);
       return ports;
     };
-    const ports = rule.ports === undefined ? [undefined] : splitList(rule.ports).flatMap(readPorts);
+    const ports = rule.ports === undefined ? [undefined] : listPortTokens(rule.ports).flatMap(readPorts);
     const vips = splitList(rule.to).flatMap((token) => parseHostAddress(token) ?? []);
-    return vips.flatMap((vip) => ports.map((port) => ({ mark, vip, port, protocol: rule.protocol })));
+    return vips.flatMap((vip) =>
+      ports.map((port) => ({ mark, vip, port, protocol, ...(port === 21 && passivePorts && { passivePorts }) })),
+    );
   });
+}
+
+/** Splits a list of ports and ranges. FTP's two ports are often written as a range. */
+function listPortTokens(text: string | undefined): readonly string[] {
+  return splitList(text).flatMap((token) => (/^20[:-]21$/.test(token) ? ['20', '21'] : token));
 }
 
 /** Conditions that restrict a rule to some clients or packets. A lab can only mark all of them. */

@@ -182,8 +182,12 @@ export function resolveExchange(
   const isCustom = request || response || app === 'raw' || app === 'connect';
   const { proxy_protocol: sendsProxyHeader, client_certificate: hasCertificate, ...rest } = request ?? {};
   const resolved = request && { ...rest, sendsProxyHeader, hasCertificate };
+  const { passive_ports: passivePorts, ...clientSettings } = ftp ?? {};
+  const settings = { ftp: ftp && { ...clientSettings, passivePorts } };
   // Parsing drops the keys that the schema allows to be undefined.
-  return JSON.parse(JSON.stringify({ ftp, ...(isCustom && { request: resolved, response, hasCustomServers: true }) }));
+  return JSON.parse(
+    JSON.stringify({ ...settings, ...(isCustom && { request: resolved, response, hasCustomServers: true }) }),
+  );
 }
 
 /** A listening port on a node, and where the lab file declares it. */

@@ -340,6 +340,11 @@ const requestSchema = mappingSchema('{ host: NAME, path: PATH } or { data: TEXT 
   ).optional(),
 }).meta({ description: 'What clients send', examples: [{ host: 'shop.example.com', path: '/health' }] });
 
+function isPortRange(text: string): boolean {
+  const [, first = 0, last = 0] = /^(\d+)-(\d+)$/.exec(text)?.map(Number) ?? [];
+  return first > 0 && first < last && last <= 65_535;
+}
+
 const ftpSchema = mappingSchema('{ modes: [pasv, epsv], user: "NAME:PASSWORD", path: /FILE }', {
   modes: listSchema(enumSchema('A mode', FTP_MODES), 'a list of modes', 'mode')
     .describe('The kinds of data connection that must work (default: all)')
@@ -352,7 +357,12 @@ const ftpSchema = mappingSchema('{ modes: [pasv, epsv], user: "NAME:PASSWORD", p
     'The file that clients download from servers of your own (default: they list the folder in which they start)',
     (v) => /^\/[!-~]{0,1000}$/.test(v),
   ).optional(),
-}).describe('What the clients of the app `ftp` do');
+  passive_ports: stringSchema(
+    'a range of ports such as 10000-20000',
+    "The ports that the built-in servers use for passive data connections. They also get the service's `mark`",
+    isPortRange,
+  ).optional(),
+}).describe('Settings of the app `ftp`');
 
 const responseSchema = mappingSchema('{ status: STATUS, contains: TEXT }', {
   status: integerSchema(

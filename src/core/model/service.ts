@@ -115,6 +115,16 @@ interface ServiceRequest {
   readonly hasCertificate?: boolean;
 }
 
+/** How FTP is used. By default, clients are anonymous and use every mode, and servers choose any port. */
+interface FtpSettings {
+  readonly modes?: readonly FtpMode[];
+  /** As `NAME:PASSWORD`. */
+  readonly user?: string;
+  readonly path?: string;
+  /** The ports of passive data connections, as `FIRST-LAST`. */
+  readonly passivePorts?: string;
+}
+
 /** What clients see of a service: where it is, what they send, and what they must get back. */
 export interface Service {
   readonly name: string;
@@ -131,8 +141,7 @@ export interface Service {
   readonly request?: ServiceRequest;
   /** The expected response. Custom servers must otherwise respond as they did when the test began. */
   readonly response?: { readonly status?: number; readonly contains?: string };
-  /** What FTP clients do. `user` is `NAME:PASSWORD`. By default, they are anonymous and use every mode. */
-  readonly ftp?: { readonly modes?: readonly FtpMode[]; readonly user?: string; readonly path?: string };
+  readonly ftp?: FtpSettings;
   /** How long custom servers took to respond when the test began. */
   readonly latencyMs?: number;
   /** The size of their largest response at that time. */

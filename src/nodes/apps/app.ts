@@ -15,6 +15,8 @@ export interface ServerPort {
    * The destination addresses of service traffic. Empty for a port from the `serve` list, which accepts any address.
    */
   readonly addresses: readonly string[];
+  /** For FTP, the ports of passive data connections, as `FIRST-LAST`. */
+  readonly passivePorts?: string | undefined;
 }
 
 /**

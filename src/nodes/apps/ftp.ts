@@ -53,6 +53,7 @@ export const ftpApp: AppDefinition = {
 
 /** See vsftpd.conf(5). As with Debian's file, the server announces the address to which the client has connected. */
 function renderVsftpdConf({ name }: LabNode, [first]: readonly ServerPort[]): string {
+  const [minPort = 0, maxPort = 0] = first?.passivePorts?.split('-') ?? [];
   return renderLines([
     // This socket accepts IPv4 too.
     'listen=NO',
@@ -62,6 +63,8 @@ function renderVsftpdConf({ name }: LabNode, [first]: readonly ServerPort[]): st
     'anonymous_enable=YES',
     'anon_root=/srv/ftp',
     'connect_from_port_20=YES',
+    `pasv_min_port=${minPort}`,
+    `pasv_max_port=${maxPort}`,
     // Each session is then one process.
     'run_as_launching_user=YES',
     // The probe's connections never log in.

@@ -149,9 +149,14 @@ export function configureFwmark(lab: Lab, service: VirtualService, node: LabNode
   const peerMacs = getDirectors(lab).flatMap((d) => (isRealServer && d !== node ? getNodeMacs(d) : []));
   const enslaved = new Set(node.devices.flatMap((d) => (d.kind === 'bond' || d.kind === 'bridge' ? d.over : [])));
   const links = getLinks(node).filter((l) => !enslaved.has(l.name));
+  // In active mode, the client's packets go to port 20.
+  const dataPorts = service.ftp?.passivePorts ? [20, service.ftp.passivePorts] : [];
   const rules = [
     ...peerMacs.map((mac) => `prio ${bypassPriority} protocol ${family} flower src_mac ${mac} dst_ip ${vip}`),
-    `prio ${markPriority} protocol ${family} flower dst_ip ${vip} ip_proto ${protocol} dst_port ${port} action skbedit mark ${entry.mark} pipe`,
+    ...[port, ...dataPorts].map(
+      (ports) =>
+        `prio ${markPriority} protocol ${family} flower dst_ip ${vip} ip_proto ${protocol} dst_port ${ports} action skbedit mark ${entry.mark} pipe`,
+    ),
   ];
   const tc = links.flatMap(({ name }) => [
     `qdisc replace dev ${name} clsact`,

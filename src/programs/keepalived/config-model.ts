@@ -105,6 +105,8 @@ export interface VirtualServerConfig {
   readonly port: number;
   /** The firewall mark, for an fwmark service. */
   readonly mark: number | undefined;
+  /** See `FirewallMark`. */
+  readonly passivePorts?: string | undefined;
   readonly protocol: string;
   readonly mode: Mode;
   readonly scheduler: string;

@@ -12,6 +12,8 @@ export interface FirewallMark {
   readonly port: number | undefined;
   /** Undefined if the rule marks packets of all protocols. */
   readonly protocol: string | undefined;
+  /** For FTP, the range of ports that gets the same mark, as `FIRST-LAST`. */
+  readonly passivePorts?: string | undefined;
 }
 
 /** Returns a placeholder rule, with which a mark's service can be read although its address is unknown. */
@@ -20,7 +22,7 @@ export function markAnyAddress(mark: number, port: number | undefined): Firewall
 }
 
 /** What a virtual server matches. With `mark`, that comes from a firewall rule. */
-export type Endpoint = Pick<VirtualServerConfig, 'vip' | 'port' | 'mark' | 'protocol'>;
+export type Endpoint = Pick<VirtualServerConfig, 'vip' | 'port' | 'mark' | 'protocol' | 'passivePorts'>;
 
 /** Like the kernel, keepalived defaults to UDP (validate_check_config in check_data.c). */
 const DEFAULT_PROTOCOL = 'udp';
@@ -36,8 +38,8 @@ export function listMarkedEndpoints(
 ): readonly Endpoint[] {
   return marks
     .filter((m) => m.mark === mark)
-    .flatMap(({ vip, port = defaults.port, protocol = defaults.protocol ?? 'tcp' }) =>
-      port === undefined ? [] : { vip, port, mark, protocol },
+    .flatMap(({ vip, port = defaults.port, protocol = defaults.protocol ?? 'tcp', passivePorts }) =>
+      port === undefined ? [] : { vip, port, mark, protocol, ...(passivePorts && { passivePorts }) },
     );
 }
 

@@ -59,7 +59,7 @@ type SentBatch = Pick<RequestBatch, 'startUs' | 'endUs' | 'requests'>;
  * allowed:
  * - resets that end a health check (with SCTP, also from the server)
  * - resets from a client that has read enough of a banner
- * - resets of a closed connection
+ * - resets of a closed connection, and their counterpart for QUIC
  * - path MTU discovery messages
  * - IPv6 redirects, which Linux always sends and lab hosts ignore
  */
@@ -71,7 +71,7 @@ export function buildErrorPacketsCheck(
   const evaluate = (recording: Recording): Evaluation => {
     const packets = [...new Set(getPackets(recording))].sort((a, b) => a.timeUs - b.timeUs);
     if (packets.length === 0) return { verdict: 'inconclusive', actual: 'no packets were captured' };
-    const icmp = packets.filter((p) => p.kind === 'icmp');
+    const icmp = packets.filter((p) => p.kind === 'icmp').filter((p) => !endsQuicConnection(lab, p));
     const icmpErrors = icmp.filter((p) => ICMP_ERROR_NAMES[p.family][p.type] && !isPathMtuDiscovery(lab, subject, p));
     const errors = [...icmpErrors, ...findUnexpectedResets(lab, subject, packets)];
     const descriptions = errors.map((p) => describeError(lab, p));
@@ -109,6 +109,17 @@ function isPathMtuDiscovery(lab: Lab, subject: string, p: IcmpPacket): boolean {
   const hasMatchingLink = getLinks(sender).some((l) => l.mtu === p.mtu);
   const hasLargerInterface = sender.interfaces.some((i) => getInterfaceMtu(sender, i) > p.mtu);
   return (hasMatchingLink && hasLargerInterface) || !isUnmodifiedNode(sender, getStepsBeforeContract(lab, subject));
+}
+
+/**
+ * Returns whether a client reports that it has closed the socket of a QUIC connection. It need not wait for the server's
+ * last packets (RFC 9000, section 10.2).
+ */
+function endsQuicConnection(lab: Lab, { family, type, code, quotedPacket }: IcmpPacket): boolean {
+  const isPortUnreachable = family === 4 ? type === 3 && code === 3 : type === 1 && code === 4;
+  const services = lab.services.filter(({ app }) => app === 'http3');
+  const serverPorts = services.flatMap(({ port, realServers }) => [port, ...realServers.map((server) => server.port)]);
+  return isPortUnreachable && serverPorts.includes(quotedPacket?.srcPort ?? 0);
 }
 
 function findUnexpectedResets(lab: Lab, subject: string, packets: readonly Packet[]): readonly TransportPacket[] {
