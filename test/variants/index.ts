@@ -20,6 +20,7 @@ import { NETWORK_VARIANTS } from './networks.ts';
 import { OUTAGE_VARIANTS } from './outage.ts';
 import { OWN_FILE_VARIANTS } from './own-files.ts';
 import { PROMISE_VARIANTS } from './promises.ts';
+import { PROTOCOL_VARIANTS } from './protocols.ts';
 import { PROXY_VARIANTS } from './proxies.ts';
 import { ROUTING_VARIANTS } from './routing.ts';
 import { RUNNING_CLUSTER_VARIANTS } from './running-cluster.ts';
@@ -51,6 +52,7 @@ const GROUPS = {
   outage: OUTAGE_VARIANTS,
   'own-files': OWN_FILE_VARIANTS,
   promises: PROMISE_VARIANTS,
+  protocols: PROTOCOL_VARIANTS,
   proxies: PROXY_VARIANTS,
   routing: ROUTING_VARIANTS,
   'running-cluster': RUNNING_CLUSTER_VARIANTS,

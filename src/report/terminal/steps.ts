@@ -79,6 +79,7 @@ function describeContract({ results, outcome }: StepResult, service: Service): s
   const responses = results.filter(({ id }) => id === 'service.responds');
   const failure = responses.find(({ verdict }) => verdict === 'failed');
   if (failure) return 'requests fail';
+  if (results.some(({ id, verdict }) => id.startsWith('ftp.') && verdict === 'failed')) return 'file transfers fail';
   const responds = responses.length > 0 && responses.every(({ verdict }) => verdict === 'passed');
   const activity = isVirtualService(service) ? 'forwards traffic' : 'responds';
   if (outcome === 'failed') return responds ? `${activity}, but has a problem` : 'is not ready for traffic';

@@ -82,11 +82,12 @@ async function readHelperPorts(testbed: Testbed): Promise<FtpTransfers['helperPo
     return { name, ports, request };
   };
   const loaded = (await Promise.all(names.map(read))).filter(({ ports }) => ports !== '');
-  const isImposed = loaded.some(({ request }) => !request.includes('ip_vs_ftp') || request !== loaded[0]?.request);
-  if (testbed.clock.isVirtual && isImposed)
+  const firstRequest = loaded.find(({ request }) => request.includes('ip_vs_ftp'))?.request;
+  const others = loaded.flatMap(({ name, request }) => (request === firstRequest ? [] : name));
+  if (testbed.clock.isVirtual && others.length > 0)
     throw new GuestFailure(
       'needs-real-time',
-      `${formatList(names)} would get ip_vs_ftp from another node, because all share one kernel in virtual time`,
+      `${formatList(others)} would have the ip_vs_ftp of another node, because all share one kernel in virtual time`,
       'use `--clock auto`, which repeats the lab in real time',
     );
   return Object.fromEntries(loaded.map(({ name, ports }) => [name, ports.split(',').map(Number)]));

@@ -14,6 +14,7 @@ export const CHECKS = {
   forwarding: /^(service|dr|tun|f?nat|scheduler)\.|sticky/,
   election: /^vrrp\.|\.(master|garp)$|^cluster\.stable/,
   connections: /^(fault\.connections|service\.idle)$/,
+  ftp: /^ftp\./,
   health: /^health\./,
   detour: /\.(return|bypass)$/,
   bypass: /\.bypass$/,

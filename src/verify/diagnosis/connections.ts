@@ -3,12 +3,15 @@
 import { findRoutingDomain, getNode } from '../../core/model/lookup.ts';
 import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import { JITTER_MS } from '../../core/model/vrrp.ts';
+import { modes } from '../../core/modes/index.ts';
 import { formatMs } from '../../core/net/duration.ts';
+import { listGroups } from '../../core/util/lists.ts';
 import { getDriver, getEffectiveTimeouts } from '../../programs/drivers/index.ts';
 import { createShutdownWaitAction } from '../actions/held-connections.ts';
 import type { PeerState } from '../actions/moved-connections.ts';
 import { createPeerSyncAction } from '../actions/moved-connections.ts';
 import { findServerWeight } from '../analysis/tables.ts';
+import { getSourceEndpoint, traceService } from '../analysis/traffic.ts';
 import { isGraceful } from '../prediction/phases.ts';
 import type { Suspect } from './causes.ts';
 import type { Incident } from './incident.ts';
@@ -35,6 +38,8 @@ export function askBrokenConnection(incident: Incident): readonly Suspect[] {
       fault.node,
     ]);
 
+  if (service.protocol === 'udp') return askMovedQuicConnection(incident, service);
+
   const peers = phase ? (recording.results(createPeerSyncAction(phase))[0]?.value ?? []) : [];
   const usesSync =
     lab.syncSegment !== undefined ||
@@ -50,6 +55,31 @@ export function askBrokenConnection(incident: Incident): readonly Suspect[] {
   const daemons = [...peers.flatMap(findMissingDaemons), ...peers.flatMap(findMissingConnections)];
   const text = 'the director takes the VIP back before it has learned the older connections from the sync daemon';
   return [...settings, ...daemons, ...(healedFault ? blame(text, [fault.node]) : [])];
+}
+
+/** A director schedules every UDP datagram that it does not know, so the connection lasts if it chooses the same server. */
+function askMovedQuicConnection({ directors }: Incident, service: VirtualService): readonly Suspect[] {
+  if (schedulesByHash(service) || modes[service.mode].needsLips) return [];
+  const text = `the scheduler ${service.scheduler} can give a QUIC connection that comes from another director to another server, which does not know it`;
+  const hint = 'use mh or sh, with the same servers on all directors';
+  return directors.map((node) => ({ cause: 'scheduling', node, text, keywords: [service.scheduler], hint }));
+}
+
+function schedulesByHash({ scheduler }: VirtualService): boolean {
+  return scheduler === 'sh' || scheduler === 'mh' || scheduler === 'conhash';
+}
+
+/** Did a director send the datagrams of one QUIC handshake to several servers? */
+export function askSplitHandshake(incident: Incident): readonly Suspect[] {
+  const { recording, service } = incident;
+  if (service?.app !== 'http3' || !service.ops) return [];
+  const { arrivals } = traceService(recording, service, recording.packets({ startUs: recording.stepStartUs }));
+  const connections = listGroups(arrivals, ({ from, origin }) => `${from} ${getSourceEndpoint(origin)}`);
+  const split = connections.find((hops) => hops.some(({ to }) => to !== hops[0].to));
+  if (!split) return [];
+  const text = `one-packet scheduling sends the datagrams of one client to several servers, but UDP port ${service.port} carries QUIC, whose handshake needs them all on one`;
+  const hint = 'remove ops, or use the scheduler sh or mh';
+  return [{ cause: 'scheduling', node: split[0].from, text, keywords: ['ops'], hint }];
 }
 
 function askIdleTimeout({ lab, step, directors }: Incident, service: VirtualService): readonly Suspect[] {

@@ -69,7 +69,7 @@ function askMissingHelper(facts: Facts, mode: 'pasv' | 'active'): readonly Suspe
   const [announced] = listAnnouncements(incident.recording, batch);
   if (!announced) return [];
   if (announced.address === service.vip) return askPersistence(facts);
-  const text = `ip_vs_ftp is not loaded, so the client is told to connect to ${announced.address}`;
+  const text = `ip_vs_ftp is not loaded, so PASV tells the client to connect to ${announced.address}`;
   return [{ cause: 'ftp', node: director, text, hint: EITHER }];
 }
 

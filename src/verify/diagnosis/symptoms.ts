@@ -6,7 +6,7 @@ import { formatMs } from '../../core/net/duration.ts';
 import { toHops } from '../analysis/hops.ts';
 import type { Cause, Suspect, Symptom } from './causes.ts';
 import { CHECKS } from './check-groups.ts';
-import { askBrokenConnection, askStuckFlow } from './connections.ts';
+import { askBrokenConnection, askSplitHandshake, askStuckFlow } from './connections.ts';
 import { askElection, askHungScript, askTrackers } from './election.ts';
 import { askReplySource, followRequest } from './follow-request.ts';
 import { askDataConnection } from './ftp.ts';
@@ -106,7 +106,9 @@ function followFailure(incident: Incident, check: Symptom): readonly Symptom[] {
   const isDisputed = failure.id === 'table.services' && lab.hasDerivedScenario && directors.length > 1;
   if (CHECKS.selfExplaining.test(failure.id) || isDisputed || failure.metrics?.['worstCaseMs'])
     return [{ ...check, isCause: true }];
-  if (failure.id.startsWith('ftp.')) return [{ ...check, suspects: askDataConnection(incident) }];
+  if (CHECKS.ftp.test(failure.id)) return [{ ...check, suspects: askDataConnection(incident) }];
+  const handshakes = CHECKS.request.test(failure.id) ? askSplitHandshake(incident) : [];
+  if (handshakes.length > 0) return [{ ...check, suspects: handshakes, isUrgent: true }];
   // Most faults lose a few requests, which says nothing about these failures.
   const timers = [...askTimers(incident), ...askStuckFlow(incident)];
   if (timers.length > 0) return [{ ...check, suspects: timers }];

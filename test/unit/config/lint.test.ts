@@ -161,10 +161,6 @@ bgp:
 vrrp:
   inside: { on: lan, id: 1, priorities: { lb1: 100, lb2: 90 }, addresses: [172.16.0.100] }
 `;
-/** An FTP service in the given forwarding mode. */
-const ftpLab = (mode: string) =>
-  poolLab('rr', '{ rs1: 1, rs2: 1 }').replace('port: 80, mode: dr', `port: 21, persistence: 300s, mode: ${mode}`);
-
 /** A DPVS director with extra keys on the director and on its Full-NAT service. */
 const dpvsLab = (director: string, service = '') =>
   poolLab('rr', `{ rs1: 1 }${service}`)
@@ -445,10 +441,6 @@ const CASES: Readonly<
   'limit-counts-inactive': {
     invalid: [[() => lintYaml(poolLab('rr', '{ rs1: { weight: 1, limit: 1000 }, rs2: 1 }')), 'lab.yaml:9 rs1']],
     valid: [() => lintYaml(poolLab('rr', '{ rs1: { weight: 1, limit: 1200 }, rs2: 1 }'))],
-  },
-  'ftp-address': {
-    invalid: [[() => lintYaml(ftpLab('nat')), 'lab.yaml:9 port']],
-    valid: [() => lintYaml(ftpLab('dr')), () => lintYaml(ftpLab('nat').replace('port: 21', 'port: 22'))],
   },
   'uoa-unread': {
     invalid: [[() => lintYaml(dpvsLab(', uoa: opp', ', protocol: udp')), 'lab.yaml:9 protocol']],

@@ -21,6 +21,7 @@ struct http3 {
   struct buf head, body, response;
   int socket_requests;
   int is_waiting;  /* for a response */
+  int has_responded;
   int is_running;  /* libcurl has not finished the request */
 };
 
@@ -130,7 +131,7 @@ static int to_errno(const struct http3 *h, CURLcode result) {
   if (error == ECONNREFUSED || error == EHOSTUNREACH || error == ENETUNREACH) return (int)error;
   if (result == CURLE_OPERATION_TIMEDOUT) return ETIMEDOUT;
   if (result == CURLE_COULDNT_CONNECT) return ECONNREFUSED;
-  return result == CURLE_SSL_CONNECT_ERROR ? EPROTO : ECONNRESET;
+  return h->has_responded ? ECONNRESET : ECONNABORTED;
 }
 
 /* Lets libcurl work. Returns 0 once the response is complete, or else an errno. */
@@ -142,6 +143,7 @@ static int await_response(struct http3 *h) {
   curl_multi_remove_handle(h->multi, h->easy);
   h->is_waiting = 0;
   if (result != CURLE_OK) return to_errno(h, result);
+  h->has_responded = 1;
   buf_add(&h->response, h->head.data, h->head.len);
   buf_print(&h->response, "content-length: %zu\r\n\r\n", h->body.len);
   if (h->body.len > 0) buf_add(&h->response, h->body.data, h->body.len);

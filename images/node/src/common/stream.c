@@ -40,6 +40,7 @@ const char *describe_errno(int error) {
     case ECONNRESET: case EPIPE: return "reset";
     case EHOSTUNREACH: case ENETUNREACH: return "unreachable";
     case ETIMEDOUT: return "timeout";
+    case ECONNABORTED: return "connection aborted";
     case EPROTO: return "TLS error";
     default: return "error";
   }

@@ -1,0 +1,226 @@
+// FTP and HTTP/3, whose services can greet a client or pass a datagram although no transfer works.
+import { cpSync, mkdirSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { expect } from 'vitest';
+import { stringify } from 'yaml';
+import type { Variant } from '../support/variant.ts';
+
+interface ProtocolCase extends Pick<Variant, 'title' | 'fails' | 'live'> {
+  /** The files by their paths. The first is the argument of `lab test`. */
+  readonly files: Readonly<Record<string, string>>;
+  readonly exitCode: number;
+  readonly output: RegExp;
+  /** Matches the summary, the line and the hint of the first diagnosis. */
+  readonly cause?: RegExp;
+}
+
+const VIP = '192.0.2.100';
+const LOAD_HELPER = 'modprobe ip_vs_ftp';
+
+function renderScript(port: number, ...commands: readonly string[]): string {
+  return `#!/bin/sh
+${commands.join('\n')}
+sysctl -w net.ipv4.ip_forward=1
+ip address add ${VIP}/32 dev lo
+ipvsadm -A -t ${VIP}:${port} -s rr
+ipvsadm -a -t ${VIP}:${port} -r 10.21.0.2:21 -m
+ipvsadm -a -t ${VIP}:${port} -r 10.21.0.3:21 -m
+`;
+}
+
+interface FtpLab {
+  readonly service?: object;
+  readonly loadsHelper?: boolean;
+  /** Lines of a vsftpd.conf for the server. */
+  readonly settings?: readonly string[];
+}
+
+function renderFtpLab({ service, loadsHelper, settings }: FtpLab): ProtocolCase['files'] {
+  const server = { kind: 'realserver', lan: '10.21.0.2', routes: { default: '10.21.0.1' } };
+  const lab = {
+    lab: 'ftp',
+    segments: { wan: '192.0.2.0/24', lan: '10.21.0.0/24' },
+    nodes: {
+      // With this route, a data connection that avoids the VIP would work.
+      client: { kind: 'client', wan: '192.0.2.48', routes: { default: '192.0.2.1' } },
+      lb: { kind: 'director', wan: '192.0.2.1', lan: '10.21.0.1', ...(loadsHelper && { setup: './helper.sh' }) },
+      rs1: { ...server, ...(settings && { files: { '/etc/vsftpd.conf': './vsftpd.conf' } }) },
+    },
+    services: { ftp: { vip: VIP, port: 21, mode: 'nat', reals: { rs1: 1 }, ...service } },
+    scenario: [{ contract: 'ftp' }],
+  };
+  const conf = ['listen=YES', 'anonymous_enable=YES', 'connect_from_port_20=YES', ...(settings ?? [])];
+  return { 'lab.yaml': stringify(lab), 'helper.sh': `${LOAD_HELPER}\n`, 'vsftpd.conf': `${conf.join('\n')}\n` };
+}
+
+function renderVirtualServer(port: number, settings: string): string {
+  const servers = ['192.0.2.11', '192.0.2.12'].map((address) => `  real_server ${address} ${port} {\n  }\n`);
+  return `virtual_server ${VIP} ${port} {\n  lvs_method DR\n  ${settings}\n${servers.join('')}}\n`;
+}
+
+const ALL_MODES_PASS = /^passed ftp.pasv.*^passed ftp.epsv.*^passed ftp.active/ms;
+
+const CASES: readonly ProtocolCase[] = [
+  {
+    title: 'a script loads ip_vs_ftp',
+    files: { 'director.sh': renderScript(21, LOAD_HELPER) },
+    exitCode: 0,
+    output: ALL_MODES_PASS,
+  },
+  {
+    title: 'NAT without ip_vs_ftp or persistence',
+    files: renderFtpLab({}),
+    fails: ['ftp.pasv', 'ftp.epsv', 'ftp.active'],
+    exitCode: 1,
+    output: /^failed ftp.pasv ftp: .*data connections use 10.21.0.2 instead of the VIP/m,
+    cause: /ip_vs_ftp is not loaded, so PASV tells the client to connect to 10.21.0.2/,
+  },
+  {
+    title: 'FTP on another port than the helper watches',
+    files: { 'director.sh': renderScript(2121, LOAD_HELPER) },
+    exitCode: 1,
+    output: /^failed ftp.pasv/m,
+    cause: /only on port 21.*director.sh:2.*ports=2121.*connection tracking/s,
+  },
+  {
+    title: 'the helper watches another port without connection tracking',
+    files: { 'director.sh': renderScript(2121, `${LOAD_HELPER} ports=21,2121`) },
+    exitCode: 1,
+    output: /^failed ftp.pasv/m,
+    cause: /has not replaced 10.21.0.\d.*connection tracking/s,
+  },
+  {
+    title: 'pasv_address with ip_vs_ftp',
+    files: renderFtpLab({ loadsHelper: true, service: { persistence: '60s' }, settings: [`pasv_address=${VIP}`] }),
+    exitCode: 1,
+    output: /^failed ftp.pasv.*^passed ftp.epsv/ms,
+    cause: /pasv_address and ip_vs_ftp exclude each other.*vsftpd.conf:4.*needs persistence/s,
+  },
+  {
+    title: 'pasv_address with persistence',
+    files: renderFtpLab({
+      service: { persistence: '60s', ftp: { modes: ['pasv', 'epsv'] } },
+      settings: [`pasv_address=${VIP}`],
+    }),
+    exitCode: 0,
+    output: /^passed ftp.pasv.*^passed ftp.epsv/ms,
+  },
+  {
+    title: 'active FTP from an ephemeral port',
+    files: renderFtpLab({ loadsHelper: true, settings: ['connect_from_port_20=NO'] }),
+    exitCode: 1,
+    output: /^passed ftp.epsv.*^failed ftp.active/ms,
+    cause: /translates only port 20.*connect_from_port_20=YES/s,
+  },
+  {
+    title: 'a server refuses active FTP',
+    files: renderFtpLab({ loadsHelper: true, settings: ['port_enable=NO'] }),
+    exitCode: 0,
+    output: /^warning ftp.active ftp: .*the servers refuse active FTP/m,
+  },
+  {
+    title: 'a server refuses anonymous users',
+    files: renderFtpLab({ loadsHelper: true, settings: ['anonymous_enable=NO', 'local_enable=YES'] }),
+    exitCode: 3,
+    output: /^inconclusive ftp.pasv ftp: .*530.*set ftp.user/m,
+  },
+  {
+    title: 'FTP with direct routing and no persistence',
+    files: { 'keepalived.conf': renderVirtualServer(21, 'protocol TCP\n  lvs_sched rr') },
+    exitCode: 1,
+    output: /^failed ftp.pasv.*^failed ftp.epsv [^\n]*after "229/ms,
+    cause: /is not persistent/,
+  },
+  {
+    title: 'FTP with direct routing and a service for port 20',
+    files: {
+      'keepalived.conf': [20, 21]
+        .map((port) => renderVirtualServer(port, 'protocol TCP\n  lvs_sched rr\n  persistence_timeout 60'))
+        .join(''),
+    },
+    exitCode: 0,
+    output: /^passed ftp.pasv.*^passed ftp.epsv.*^passed ftp.active/ms,
+  },
+  {
+    title: 'FTP with a mark for its passive ports',
+    files: {
+      'director.sh': `#!/bin/sh
+iptables -t mangle -A PREROUTING -d ${VIP} -p tcp --dport 20:21 -j MARK --set-mark 21
+iptables -t mangle -A PREROUTING -d ${VIP} -p tcp --dport 10000:20000 -j MARK --set-mark 21
+ipvsadm -A -f 21 -s rr -p 60
+ipvsadm -a -f 21 -r 192.0.2.11 -g
+ipvsadm -a -f 21 -r 192.0.2.12 -g
+`,
+    },
+    exitCode: 0,
+    output: ALL_MODES_PASS,
+  },
+  {
+    title: 'HTTP/3 with one-packet scheduling',
+    files: { 'keepalived.conf': renderVirtualServer(443, 'protocol UDP\n  lvs_sched rr\n  ops') },
+    exitCode: 1,
+    output: /^failed service.responds/m,
+    cause: /QUIC, whose handshake needs them all on one.*keepalived.conf:5.*sh or mh/s,
+  },
+  {
+    title: 'HTTP/3 with one-packet scheduling and a hash',
+    // Its encrypted transfers would make a large recording.
+    live: true,
+    files: { 'keepalived.conf': renderVirtualServer(443, 'protocol UDP\n  lvs_sched sh\n  ops') },
+    exitCode: 0,
+    output: /^passed service.responds.*^passed dr.reply.*^passed service.integrity/ms,
+  },
+];
+
+function toVariant({ files, exitCode, output, cause, ...variant }: ProtocolCase): Variant {
+  return {
+    ...variant,
+    write(folder) {
+      for (const [path, text] of Object.entries(files)) {
+        mkdirSync(dirname(join(folder, path)), { recursive: true });
+        writeFileSync(join(folder, path), text);
+      }
+      return [...Object.keys(files).slice(0, 1), '--grep', 'forwards traffic'];
+    },
+    verify: (outcome) => verifyOutcome(outcome, { exitCode, output, ...(cause && { cause }) }),
+  };
+}
+
+function verifyOutcome(
+  { code, output, diagnoses: [diagnosis] }: Parameters<Variant['verify']>[0],
+  expected: Pick<ProtocolCase, 'exitCode' | 'output' | 'cause'>,
+): void {
+  expect(output).toMatch(expected.output);
+  expect(code, output).toBe(expected.exitCode);
+  if (expected.cause)
+    expect([diagnosis?.summary, diagnosis?.source, diagnosis?.hint].join('\n')).toMatch(expected.cause);
+}
+
+/** Runs a further file of a bundled lab. The FTP lab changes its clock, and those with HTTP/3 would make large recordings. */
+function defineLabVariant(lab: string, file: string, expected: Parameters<typeof verifyOutcome>[1]): Variant {
+  return {
+    title: `${file} of ${lab}`,
+    live: true,
+    needsDpvs: file === 'dpvs.yaml',
+    write(folder) {
+      cpSync(join('labs', lab), folder, { recursive: true });
+      return [file];
+    },
+    verify: (outcome) => verifyOutcome(outcome, expected),
+  };
+}
+
+export const PROTOCOL_VARIANTS: readonly Variant[] = [
+  ...CASES.map(toVariant),
+  defineLabVariant('nat-ftp', 'broken.yaml', {
+    exitCode: 1,
+    output: /lb2 would have the ip_vs_ftp of another node.*^passed ftp.pasv.*^failed ftp.pasv/ms,
+    cause: /lb2, ip_vs_ftp is not loaded/,
+  }),
+  defineLabVariant('dr-http3', 'broken.yaml', {
+    exitCode: 1,
+    output: /^failed fault.outage quic: .*open connections survived/m,
+    cause: /the scheduler rr can give a QUIC connection/,
+  }),
+  defineLabVariant('dr-http3', 'dpvs.yaml', { exitCode: 0, output: /^passed fnat.source.*^passed fault.outage/ms }),
+];
