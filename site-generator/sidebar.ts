@@ -13,6 +13,7 @@ const SECTIONS: readonly { title: string; folder?: string; names: readonly strin
       'tutorials',
       'ansible',
       'writing',
+      'protocols',
       'edit',
       'report',
       'live',

@@ -58,6 +58,7 @@ function renderVirtualServer(port: number, settings: string): string {
   return `virtual_server ${VIP} ${port} {\n  lvs_method DR\n  ${settings}\n${servers.join('')}}\n`;
 }
 
+const PERSISTENT = 'protocol TCP\n  lvs_sched rr\n  persistence_timeout 60';
 const ALL_MODES_PASS = /^passed ftp.pasv.*^passed ftp.epsv.*^passed ftp.active/ms;
 
 const CASES: readonly ProtocolCase[] = [
@@ -70,7 +71,7 @@ const CASES: readonly ProtocolCase[] = [
   {
     title: 'NAT without ip_vs_ftp or persistence',
     files: renderFtpLab({}),
-    fails: ['ftp.pasv', 'ftp.epsv', 'ftp.active'],
+    fails: ['ftp.pasv', 'ftp.epsv'],
     exitCode: 1,
     output: /^failed ftp.pasv ftp: .*data connections use 10.21.0.2 instead of the VIP/m,
     cause: /ip_vs_ftp is not loaded, so PASV tells the client to connect to 10.21.0.2/,
@@ -99,14 +100,15 @@ const CASES: readonly ProtocolCase[] = [
   {
     title: 'pasv_address with persistence',
     files: renderFtpLab({
-      service: { persistence: '60s', ftp: { modes: ['pasv', 'epsv'] } },
+      service: { persistence: '60s' },
       settings: [`pasv_address=${VIP}`],
     }),
     exitCode: 0,
-    output: /^passed ftp.pasv.*^passed ftp.epsv/ms,
+    output: /^passed ftp.pasv.*^passed ftp.epsv.*^warning ftp.active [^\n]*needs ip_vs_ftp/ms,
   },
   {
     title: 'active FTP from an ephemeral port',
+    fails: ['ftp.active'],
     files: renderFtpLab({ loadsHelper: true, settings: ['connect_from_port_20=NO'] }),
     exitCode: 1,
     output: /^passed ftp.epsv.*^failed ftp.active/ms,
@@ -132,14 +134,17 @@ const CASES: readonly ProtocolCase[] = [
     cause: /is not persistent/,
   },
   {
-    title: 'FTP with direct routing and a service for port 20',
-    files: {
-      'keepalived.conf': [20, 21]
-        .map((port) => renderVirtualServer(port, 'protocol TCP\n  lvs_sched rr\n  persistence_timeout 60'))
-        .join(''),
-    },
+    title: 'FTP with direct routing and persistence',
+    files: { 'keepalived.conf': renderVirtualServer(21, PERSISTENT) },
     exitCode: 0,
-    output: /^passed ftp.pasv.*^passed ftp.epsv.*^passed ftp.active/ms,
+    output: ALL_MODES_PASS,
+  },
+  {
+    title: 'FTP with direct routing and a service for port 20',
+    files: { 'keepalived.conf': renderVirtualServer(20, PERSISTENT) + renderVirtualServer(21, PERSISTENT) },
+    exitCode: 1,
+    output: /^passed ftp.pasv.*^passed ftp.epsv.*^failed ftp.active/ms,
+    cause: /the service on port 20 has sent the data connection.*keepalived.conf:1 /s,
   },
   {
     title: 'FTP with a mark for its passive ports',

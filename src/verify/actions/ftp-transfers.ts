@@ -16,13 +16,15 @@ import { type BatchOptions, recordBatch, withExtraClientAddresses } from './requ
 
 /** Of more servers, those that the transfers have missed are then put in service alone. */
 const MAX_TRANSFERS = 8;
+/** A server of the user's may look up the client's name, or delay the refusal of a login by several seconds. */
+const LOGIN_TIMEOUT_MS = 10_000;
 
 /** Downloads a file from each real server in service, with data connections of one mode. */
 export function createFtpAction(service: Service, mode: FtpMode): Action<FtpTransfers> {
   const run = async (testbed: Testbed) => {
     const batches: RequestBatch<FtpTransfer>[] = [];
     const send = async (count: number, description: string, sources: readonly string[] = []) => {
-      const options = { count, description, sources };
+      const options = { count, description, sources, ...(service.hasCustomServers && { timeoutMs: LOGIN_TIMEOUT_MS }) };
       const batch = await recordBatch(testbed, service, options, (all) => runCurl(testbed, service, mode, all));
       batches.push(batch);
       return [batch];

@@ -1,7 +1,9 @@
 // Reads FTP transfers: what curl reports, and their data connections in the capture.
 
 import type { FtpMode } from '../../core/model/keywords.ts';
-import type { Service } from '../../core/model/service.ts';
+import { getForwardingMode } from '../../core/model/lookup.ts';
+import { isVirtualService, type Service } from '../../core/model/service.ts';
+import { modes } from '../../core/modes/index.ts';
 import type { TcpPacket } from '../../core/net/packet.ts';
 import { FTP_FILE_BYTES, fetchesBuiltInFile } from '../../nodes/apps/ftp.ts';
 import type { Recording } from '../recording/recording.ts';
@@ -90,6 +92,15 @@ function findProblem(
   if (fetchesBuiltInFile(service) && bytes !== FTP_FILE_BYTES)
     return { error: `${bytes} of ${FTP_FILE_BYTES} bytes arrived` };
   return undefined;
+}
+
+/** Returns whether a director translates the servers' addresses, but not the client's: NAT, for which ip_vs_ftp is made. */
+export function needsHelper(service: Service): boolean {
+  if (!isVirtualService(service)) return false;
+  return service.realServers.every((server) => {
+    const { target, source } = modes[getForwardingMode(service, server)].forwardingPath;
+    return target === 'real' && source === 'client';
+  });
 }
 
 /** Returns the frames that open connections during a batch, on every link. */

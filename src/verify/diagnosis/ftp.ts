@@ -1,11 +1,11 @@
 // Finds why the data connections of an FTP service fail although its control connections work.
 
 import { FTP_MODES } from '../../core/model/keywords.ts';
-import { getForwardingMode } from '../../core/model/lookup.ts';
 import type { VirtualService } from '../../core/model/service.ts';
-import { modes } from '../../core/modes/index.ts';
+import { formatEndpoint } from '../../core/net/cidr.ts';
+import { toHops } from '../analysis/hops.ts';
 import { createFtpAction } from '../actions/ftp-transfers.ts';
-import { type FtpTransfer, listAnnouncements, listOpeningHops } from '../analysis/ftp.ts';
+import { type FtpTransfer, listAnnouncements, listOpeningHops, needsHelper } from '../analysis/ftp.ts';
 import { isBatchSuccessful, type RequestBatch } from '../analysis/requests.ts';
 import type { Suspect } from './causes.ts';
 import type { Incident } from './incident.ts';
@@ -36,11 +36,7 @@ export function askDataConnection(incident: Incident): readonly Suspect[] {
   // With several active directors, the two connections may have met different ones.
   if (!batch || !director || others.length > 0 || batch.requests.some(({ refusal }) => refusal)) return [];
   const facts = { incident, service, director, helperPorts: helperPorts[director], batch };
-  const isTranslated = service.realServers.every((server) => {
-    const { target, source } = modes[getForwardingMode(service, server)].forwardingPath;
-    return target === 'real' && source === 'client';
-  });
-  if (!isTranslated) return askPersistence(facts);
+  if (!needsHelper(service)) return [...askPersistence(facts), ...(mode === 'active' ? askDataService(facts) : [])];
   if (!facts.helperPorts) return mode === 'epsv' ? askPersistence(facts, EITHER) : askMissingHelper(facts, mode);
   if (!facts.helperPorts.includes(service.port)) return [blameHelperPorts(facts)];
   return mode === 'active' ? askDataPort(facts) : askAnnouncement(facts);
@@ -58,6 +54,18 @@ function askPersistence({ service, director }: Facts, hint = 'add persistence to
   return [
     { cause: 'ftp', node: director, text, keywords, hint: 'balance port 0, or a firewall mark with the data ports' },
   ];
+}
+
+/** With direct routing, the client's reply to the server's SYN is the first packet that the director sees, and it schedules that. */
+function askDataService({ incident, service, director, batch }: Facts): readonly Suspect[] {
+  const { server } = batch.requests.at(-1) ?? {};
+  const frames = incident.recording.packets(batch).filter((p) => p.kind === 'tcp' && p.syn && p.dstPort === FTP_DATA_PORT);
+  const forwarded = toHops(incident.recording, frames).findLast(({ from }) => from === director);
+  const hasDataService = incident.lab.untestedServices?.includes(`tcp ${formatEndpoint(service.vip, FTP_DATA_PORT)}`);
+  if (!server || !forwarded || forwarded.to === server || !hasDataService) return [];
+  const text = `the service on port ${FTP_DATA_PORT} has sent the data connection of ${server} to ${forwarded.to}`;
+  const hint = `remove it: the persistence of port ${FTP_PORT} also covers port ${FTP_DATA_PORT}`;
+  return [{ cause: 'ftp', node: director, text, keywords: [service.vip, String(FTP_DATA_PORT)], hint }];
 }
 
 function askMissingHelper(facts: Facts, mode: 'pasv' | 'active'): readonly Suspect[] {

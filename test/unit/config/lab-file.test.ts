@@ -308,12 +308,17 @@ ${extraYaml}`;
     [
       'FTP over fnat',
       labYaml('{ vip: 10.0.0.100, port: 21, mode: fnat, persistence: 60s, reals: { rs1: 1 } }'),
-      /only translates the configured port in fnat mode; use nat, dr or tun with persistence/,
+      /only translates the configured port in fnat mode; use nat, dr or tun/,
     ],
     [
-      'FTP over dr without persistence',
-      labYaml('{ vip: 10.0.0.100, port: 21, mode: dr, reals: { rs1: 1 } }'),
-      /without persistence they go to another real server/,
+      'FTP settings for another app',
+      labYaml('{ vip: 10.0.0.100, port: 80, mode: dr, ftp: { modes: [pasv] }, reals: { rs1: 1 } }'),
+      /"ftp" applies only to the app ftp, but "\w+" runs http over tcp/,
+    ],
+    [
+      'HTTP/3 over TCP',
+      labYaml('{ vip: 10.0.0.100, port: 443, mode: dr, app: http3, reals: { rs1: 1 } }'),
+      /http3 needs UDP; the service is TCP/,
     ],
     [
       'port mapping in dr',

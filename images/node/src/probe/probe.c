@@ -135,7 +135,7 @@ static struct connection {
   enum { CONNECTING, SENDING, RECEIVING, RESTING, CLOSING } state;
   int port;
   int upgraded; /* it has become a WebSocket, started its download or received its FTP greeting */
-  char server[SERVER_NAME_MAX + 1]; /* as the FTP greeting names it */
+  struct response_summary greeting; /* with FTP, it stands for every reply, because only it names the server */
   long long n, start_us, lag_us;
   long long last_turn; /* the target's count of new connections when this one last had its turn, or 0 */
   struct buf response;
@@ -249,9 +249,10 @@ static int parse_ftp_reply(struct connection *c, struct response_summary *out) {
   if (*end != '\n') return 0;
   const char *previous_end = memrchr(data, '\n', (size_t)(end - data)), *line = previous_end ? previous_end + 1 : data;
   if (end - line < 4 || memcmp(line, data, 3) != 0 || line[3] != ' ') return 0;
-  if (!c->upgraded) parse_server_name(data, c->response.len, c->server);
-  strcpy(out->server, c->server);
   int is_greeting = !c->upgraded;
+  if (is_greeting) summarize_raw_response(data, c->response.len, "", &c->greeting);
+  *out = c->greeting;
+  out->closes = 0;
   c->upgraded = 1;
   /* 421 says that the service is not available. */
   return (is_greeting ? memcmp(data, "220", 3) == 0 : memcmp(data, "421", 3) != 0) ? 1 : -1;

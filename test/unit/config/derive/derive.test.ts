@@ -126,7 +126,7 @@ describe('a service or an instance that the resolver rejects', () => {
 
   it('leaves the others to kernel LVS if it alone needed DPVS', () => {
     const nat46 = renderVirtualServer('lb_kind NAT', '10.40.0.101', ['fd00::21']);
-    const ftp = renderVirtualServer('', '10.40.0.102').replaceAll(' 80 ', ' 21 ');
+    const ftp = renderVirtualServer('lb_kind FNAT', '10.40.0.102').replaceAll(' 80 ', ' 21 ');
     const { lab } = importFixture({ 'k.conf': SERVICE + nat46 + ftp });
     expect(listReasons(lab)).toEqual([expect.stringContaining('NAT64'), expect.stringContaining('FTP')]);
     expect(getNode(lab, 'lb1').driver).toBe('ipvs');
