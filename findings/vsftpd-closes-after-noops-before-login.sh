@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Version: vsftpd 3.0.5 (Debian's 3.0.5-0.2).
-# Behaviour: before a login, vsftpd counts each NOOP as an error, and ends the connection after the eleventh. A client or health check
+# Behaviour: before a login, vsftpd counts each NOOP as an error, and ends the connection at the eleventh. A client or health check
 #   that keeps a control connection alive in this way loses it. FEAT is not counted. vsftpd.conf(5) has no setting for this limit.
 # Guessed: a control connection stays open for as long as its client keeps sending commands.
-# Seen: 11 of 20 NOOP commands got a reply, and 20 of 20 FEAT commands.
+# Seen: 10 of 20 NOOP commands got their usual reply, and 20 of 20 FEAT commands.
 . "$(dirname "$0")/lib/namespace.bash"
 guest_install root trixie vsftpd=3.0.5-0.2
 
@@ -27,6 +27,6 @@ done
 SCRIPT
 )
 expect "$seen" << 'SEEN'
-NOOP: 11 of 20
+NOOP: 10 of 20
 FEAT: 20 of 20
 SEEN

@@ -6,7 +6,7 @@ import { stringify } from 'yaml';
 import type { Variant } from '../support/variant.ts';
 
 interface ProtocolCase extends Pick<Variant, 'title' | 'fails' | 'live'> {
-  /** The files by their paths. The first is the argument of `lab test`. */
+  /** The files by their paths. The lab file is the argument of `lab test`, or else all are. */
   readonly files: Readonly<Record<string, string>>;
   readonly exitCode: number;
   readonly output: RegExp;
@@ -150,11 +150,14 @@ const CASES: readonly ProtocolCase[] = [
     title: 'FTP with a mark for its passive ports',
     files: {
       'director.sh': `#!/bin/sh
-iptables -t mangle -A PREROUTING -d ${VIP} -p tcp --dport 20:21 -j MARK --set-mark 21
-iptables -t mangle -A PREROUTING -d ${VIP} -p tcp --dport 10000:20000 -j MARK --set-mark 21
 ipvsadm -A -f 21 -s rr -p 60
 ipvsadm -a -f 21 -r 192.0.2.11 -g
 ipvsadm -a -f 21 -r 192.0.2.12 -g
+`,
+      'rules.v4': `*mangle
+-A PREROUTING -d ${VIP}/32 -p tcp -m tcp --dport 20:21 -j MARK --set-mark 21
+-A PREROUTING -d ${VIP}/32 -p tcp -m tcp --dport 10000:20000 -j MARK --set-mark 21
+COMMIT
 `,
     },
     exitCode: 0,
@@ -162,6 +165,8 @@ ipvsadm -a -f 21 -r 192.0.2.12 -g
   },
   {
     title: 'HTTP/3 with one-packet scheduling',
+    // Encrypted packets make a large recording.
+    live: true,
     files: { 'keepalived.conf': renderVirtualServer(443, 'protocol UDP\n  lvs_sched rr\n  ops') },
     exitCode: 1,
     output: /^failed service.responds/m,
@@ -169,7 +174,6 @@ ipvsadm -a -f 21 -r 192.0.2.12 -g
   },
   {
     title: 'HTTP/3 with one-packet scheduling and a hash',
-    // Its encrypted transfers would make a large recording.
     live: true,
     files: { 'keepalived.conf': renderVirtualServer(443, 'protocol UDP\n  lvs_sched sh\n  ops') },
     exitCode: 0,
@@ -185,7 +189,7 @@ function toVariant({ files, exitCode, output, cause, ...variant }: ProtocolCase)
         mkdirSync(dirname(join(folder, path)), { recursive: true });
         writeFileSync(join(folder, path), text);
       }
-      return [...Object.keys(files).slice(0, 1), '--grep', 'forwards traffic'];
+      return [...('lab.yaml' in files ? ['lab.yaml'] : Object.keys(files)), '--grep', 'forwards traffic'];
     },
     verify: (outcome) => verifyOutcome(outcome, { exitCode, output, ...(cause && { cause }) }),
   };

@@ -66,7 +66,7 @@ export function resolveApp(raw: RawService, realServers: readonly RealServer[], 
     ({ check }) => health?.[check] !== undefined && health.port === undefined,
   );
   if (impliedByCheck && supportsProtocol(impliedByCheck.app)) return impliedByCheck.app;
-  const wellKnownApp = findWellKnownApp({ port: raw.port, protocol, realServers });
+  const wellKnownApp = raw.port === 0 ? undefined : findWellKnownApp({ port: raw.port, protocol, realServers });
   if (wellKnownApp ?? impliedByCheck) return wellKnownApp ?? 'http';
   // A DNS server binds both UDP and TCP, so a web server cannot share its port.
   const sharesDnsPort = Object.values(lab.services).some(

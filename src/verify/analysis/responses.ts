@@ -15,6 +15,7 @@ import {
   type VirtualService,
 } from '../../core/model/service.ts';
 import { type Fault, listStepFaults } from '../../core/model/step.ts';
+import { VSFTPD_CONF } from '../../nodes/apps/ftp.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { findTableEntry } from '../../programs/drivers/table-entry.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
@@ -178,7 +179,7 @@ export function isBuiltInServer(lab: Lab, name: string): boolean {
   const { node: nodeName } = parseRealServerKey(name);
   const node = listUnpooledNodes(lab).find((n) => n.name === nodeName);
   if (!node || node.programs || node.isBlank || node.container) return false;
-  return !Object.keys(node.files).some((path) => path.startsWith('/etc/nginx/'));
+  return !Object.keys(node.files).some((path) => path.startsWith('/etc/nginx/') || path === VSFTPD_CONF);
 }
 
 /** @param redirect The URL of a request, the location in its response, and the cookie that may end a loop. */

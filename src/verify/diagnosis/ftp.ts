@@ -3,9 +3,9 @@
 import { FTP_MODES } from '../../core/model/keywords.ts';
 import type { VirtualService } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
-import { toHops } from '../analysis/hops.ts';
 import { createFtpAction } from '../actions/ftp-transfers.ts';
 import { type FtpTransfer, listAnnouncements, listOpeningHops, needsHelper } from '../analysis/ftp.ts';
+import { toHops } from '../analysis/hops.ts';
 import { isBatchSuccessful, type RequestBatch } from '../analysis/requests.ts';
 import type { Suspect } from './causes.ts';
 import type { Incident } from './incident.ts';
@@ -59,7 +59,9 @@ function askPersistence({ service, director }: Facts, hint = 'add persistence to
 /** With direct routing, the client's reply to the server's SYN is the first packet that the director sees, and it schedules that. */
 function askDataService({ incident, service, director, batch }: Facts): readonly Suspect[] {
   const { server } = batch.requests.at(-1) ?? {};
-  const frames = incident.recording.packets(batch).filter((p) => p.kind === 'tcp' && p.syn && p.dstPort === FTP_DATA_PORT);
+  const frames = incident.recording
+    .packets(batch)
+    .filter((p) => p.kind === 'tcp' && p.syn && p.dstPort === FTP_DATA_PORT);
   const forwarded = toHops(incident.recording, frames).findLast(({ from }) => from === director);
   const hasDataService = incident.lab.untestedServices?.includes(`tcp ${formatEndpoint(service.vip, FTP_DATA_PORT)}`);
   if (!server || !forwarded || forwarded.to === server || !hasDataService) return [];

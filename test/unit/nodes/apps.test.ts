@@ -115,7 +115,8 @@ describe('apps', () => {
     expect(inferredApp('port: 443', '444/tls')).toBe('http');
     expect(inferredApp('port: 53', '53/dns')).toBe('dns');
     expect(inferredApp('port: 53, protocol: udp', '53/dns')).toBe('dns');
-    expect(inferredApp('port: 443, protocol: udp', '443/tls')).toBe('http');
+    expect(inferredApp('port: 443, protocol: udp', '443/tls')).toBe('http3');
+    expect(inferredApp('port: 8443, protocol: udp', '8443/tls')).toBe('http');
     expect(inferredApp('port: 80', '80/tcp')).toBe('http');
   });
   it('infers the app from a health check on the same port', () => {

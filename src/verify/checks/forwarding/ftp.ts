@@ -4,7 +4,12 @@ import { formatList } from '../../../core/text/format.ts';
 import { listFtpModes } from '../../../nodes/apps/ftp.ts';
 import { createFtpAction } from '../../actions/ftp-transfers.ts';
 import { type FtpTransfers, listBypassAddresses, needsHelper } from '../../analysis/ftp.ts';
-import { explainFailedRequests, formatTally, getRespondingServers, type RequestBatch } from '../../analysis/requests.ts';
+import {
+  explainFailedRequests,
+  formatTally,
+  getRespondingServers,
+  type RequestBatch,
+} from '../../analysis/requests.ts';
 import type { State } from '../../prediction/state.ts';
 import type { Recording } from '../../recording/recording.ts';
 import { type Evaluation, planCheck, type Stage } from '../check.ts';
@@ -67,7 +72,10 @@ function evaluateTransfers(
   }
   const bypass = findBypass(recording, service, batches);
   if (bypass.length > 0)
-    return { verdict: 'failed', actual: `${MODE_NAMES[mode]}, data connections use ${formatList(bypass)} instead of the VIP` };
+    return {
+      verdict: 'failed',
+      actual: `${MODE_NAMES[mode]}, data connections use ${formatList(bypass)} instead of the VIP`,
+    };
   const servers = getRespondingServers(transfers).filter(Boolean);
   const value = `${transfers.length} transfers`;
   return { verdict: 'passed', value, actual: `${value} succeeded (${formatTally(servers, 'unknown servers')})` };

@@ -126,18 +126,19 @@ describe('a service or an instance that the resolver rejects', () => {
 
   it('leaves the others to kernel LVS if it alone needed DPVS', () => {
     const nat46 = renderVirtualServer('lb_kind NAT', '10.40.0.101', ['fd00::21']);
-    const ftp = renderVirtualServer('lb_kind FNAT', '10.40.0.102').replaceAll(' 80 ', ' 21 ');
-    const { lab } = importFixture({ 'k.conf': SERVICE + nat46 + ftp });
-    expect(listReasons(lab)).toEqual([expect.stringContaining('NAT64'), expect.stringContaining('FTP')]);
+    const linkLocal = renderVirtualServer('', 'fe80::102', ['fd00::22']);
+    const { lab } = importFixture({ 'k.conf': SERVICE + nat46 + linkLocal });
+    expect(listReasons(lab)).toEqual([expect.stringContaining('NAT64'), expect.stringContaining('link-local')]);
     expect(getNode(lab, 'lb1').driver).toBe('ipvs');
   });
 
   it('leaves nothing behind on the nodes', () => {
-    const rejected = renderVirtualServer('', '10.40.0.101')
-      .replaceAll(' 80 ', ' 21 ')
-      .replaceAll('connect_timeout 1', 'connect_port 82');
+    const rejected = renderVirtualServer('', 'fe80::101', ['fd00::22']).replaceAll(
+      'connect_timeout 1',
+      'connect_port 82',
+    );
     const { lab } = importFixture({ 'k.conf': SERVICE + rejected });
-    expect(listReasons(lab)).toEqual([expect.stringContaining('FTP')]);
+    expect(listReasons(lab)).toEqual([expect.stringContaining('link-local')]);
     expect(getNode(lab, 'rs1').serve).toEqual([]);
   });
 });
