@@ -113,7 +113,9 @@ programs() {
 
 # Prints the Unix time at which a process started. The kernel counts it in hundredths of a second (proc_pid_stat(5)).
 print_start_time() {
-  awk -v now="$EPOCHREALTIME" 'NR == 1 { uptime = $1 } NR == 2 { printf "%.2f\n", now - uptime + $22 / 100 + 0.05 }' /proc/uptime "/proc/$1/stat"
+  # Both clocks are read before awk starts, which can take longer than a daemon does after an edit.
+  read -r uptime _ < /proc/uptime
+  awk -v now="$EPOCHREALTIME" -v uptime="$uptime" '{ printf "%.2f\n", now - uptime + $22 / 100 + 0.05 }' "/proc/$1/stat"
 }
 
 # print_load_time NAME PID: prints the Unix time at which a program last read its files with success.

@@ -41,7 +41,7 @@ it('is inconclusive if the health check is only in the file of ldirectord', asyn
 
   // ldirectord's log has whole seconds.
   await type('lb1', `sleep 1; sed -i 's/checktype=on/checktype=connect/; s/autoreload=no/autoreload=yes/' ${CONFIG}`);
-  const { code, stdout } = await runLab(['test', LAB, '--grep', 'forwards traffic|rs1 is killed']);
+  const { code, stdout } = await runLab(['test', LAB, '--grep', 'rs1 is killed']);
   expect([code, stdout]).toEqual([3, expect.stringContaining(`lb1 has not loaded ${CONFIG}`)]);
 });
 
