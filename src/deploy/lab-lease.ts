@@ -3,8 +3,6 @@ import type { EventSink } from '../core/events.ts';
 import type { Lab } from '../core/model/lab.ts';
 import type { Engine } from '../runtime/engine/engine.ts';
 import { retryWhileEngineDown } from '../runtime/engine/engine-error.ts';
-import { undoLeftoverChanges } from './faults/heal.ts';
-import { LabExecutor } from './lab-executor.ts';
 import { acquireTestLock } from './lab-lock.ts';
 import type { RunningLab } from './lab-state.ts';
 import { bringUp, createTakenDownFailure, takeDown } from './lifecycle.ts';
@@ -91,17 +89,11 @@ export class LabLease {
     return locked;
   }
 
-  /** Undoes what an earlier process has left in a lab that existed before, and begins to watch for the lab's removal. */
-  async prepare(engine: Engine, locked: RunningLab): Promise<{ running: RunningLab; hadLeftovers: boolean }> {
-    const { bootTimeoutMs, emit, signal } = this.#options;
-    const executor = new LabExecutor(engine, locked, signal);
-    const hadLeftovers = this.existed && (await undoLeftoverChanges(executor, bootTimeoutMs, emit));
-    const running = this.existed ? await this.refresh(engine) : locked;
+  watchForRemoval(engine: Engine, running: RunningLab): void {
     engine.waitForExit(running.fabric.id, this.#fabricWatch.signal).then(
       () => this.#removal.abort(createTakenDownFailure(this.#name, 'tested')),
       () => undefined,
     );
-    return { running, hadLeftovers };
   }
 
   /** Looks up the lab's containers again. */

@@ -18,6 +18,7 @@ import { withCombinedSignal } from '../../core/util/abort.ts';
 import { sum, uniqueBy } from '../../core/util/lists.ts';
 import { createUndoFailure } from '../../deploy/changes.ts';
 import { saveBaseline } from '../../deploy/faults/baseline.ts';
+import { undoLeftoverChanges } from '../../deploy/faults/heal.ts';
 import { UnsupportedLabError } from '../../deploy/kernels/choose-kernels.ts';
 import { LabExecutor } from '../../deploy/lab-executor.ts';
 import { LabLease } from '../../deploy/lab-lease.ts';
@@ -167,10 +168,7 @@ class LabTest {
       const guestOptions = { seed: this.#seed, timeoutMs: bootTimeoutMs, filesBytes: 2 * sum(archivesBytes) };
       if (clock !== 'real')
         this.#virtual = await startLabGuest(this.#host, copy?.declared ?? lab, this.#record, guestOptions);
-      const started = copy ? withSharedKernel(copy.declared) : this.#lab;
-      const locked = await this.#lease.acquire(this.#engine, started, copy?.snapshots);
-      if (this.#run.alreadyRunning) collectLabSecrets(locked.lab, this.#evidence.redactor);
-      const { running, hadLeftovers } = await this.#lease.prepare(this.#engine, locked);
+      const { running, hadLeftovers } = await this.#acquireLab();
       await this.#completeCopy(running);
       await this.#completeScenario(running);
       await this.#runScenario(running, hadLeftovers);
@@ -326,6 +324,19 @@ class LabTest {
     const run = { ...settings, part, report, seed: this.#seed };
     if (context.job > 0) return runInWorker(run, context);
     return testPart(this.#host, run, context.emit, context.signal);
+  }
+
+  /** Also undoes what an earlier process has left in a lab that existed before this test. */
+  async #acquireLab(): Promise<{ running: RunningLab; hadLeftovers: boolean }> {
+    const { copy, alreadyRunning, bootTimeoutMs } = this.#run;
+    const [engine, lease] = [this.#engine, this.#lease];
+    const locked = await lease.acquire(engine, copy ? withSharedKernel(copy.declared) : this.#lab, copy?.snapshots);
+    if (alreadyRunning) collectLabSecrets(locked.lab, this.#evidence.redactor);
+    const executor = new LabExecutor(engine, locked, this.#signal);
+    const hadLeftovers = lease.existed && (await undoLeftoverChanges(executor, bootTimeoutMs, this.#record));
+    const running = lease.existed ? await lease.refresh(engine) : locked;
+    lease.watchForRemoval(engine, running);
+    return { running, hadLeftovers };
   }
 
   async #completeCopy(running: RunningLab): Promise<void> {
