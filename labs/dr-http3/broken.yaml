@@ -31,4 +31,4 @@ ospf:
 
 scenario:
   - contract: quic
-  - fault: { inject: kill:lb1, flows: 16, flow: survives }
+  - fault: { inject: kill:lb1, flow: survives }

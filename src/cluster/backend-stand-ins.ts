@@ -1,5 +1,6 @@
 // The stand-ins for the servers behind a proxy.
 
+import { findWellKnownApp } from '../core/model/lookup.ts';
 import type { Page, StandInPort } from '../core/model/node.ts';
 import { type BackendServer, type CheckResponses, isSocket, type ObservedBackend } from '../core/model/proxy.ts';
 import { listGroups } from '../core/util/lists.ts';
@@ -65,7 +66,7 @@ export function buildBackendStandIns(
     }),
   );
   const serve = uses.flatMap(({ server: { port, protocol }, address }) =>
-    protocol === 'udp' && !address ? { port, protocol } : [],
+    protocol === 'udp' && !address ? { port, protocol: findWellKnownApp({ port, protocol }) ?? protocol } : [],
   );
   return { pages: listPages(uses), serve, standIns };
 }

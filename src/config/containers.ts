@@ -43,10 +43,9 @@ export function withContainers(lab: Lab, containers: ContainersByNode): Lab {
 /** Sets `hasCustomServers` if a real server runs the user's container, program or site. */
 export function markCustomServers(service: VirtualService, nodes: readonly LabNode[]): VirtualService {
   const server = getAppServer(getServiceApp(service));
-  const hasOwnSite = (node: LabNode) =>
-    server === ftpApp
-      ? VSFTPD_CONF in node.files
-      : [httpApp, http3App].some((app) => app === server) && NGINX_CONF in node.files;
+  const usesNginx = server === httpApp || server === http3App;
+  const hasOwnSite = ({ files }: LabNode) =>
+    (usesNginx && NGINX_CONF in files) || (server === ftpApp && VSFTPD_CONF in files);
   const isCustom = service.realServers.some(({ node: name, port }) =>
     nodes.some(
       (n) => n.name === name && (n.container || n.isBlank || hasOwnSite(n) || hasOwnServer(n, service.protocol, port)),

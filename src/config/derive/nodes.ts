@@ -7,7 +7,14 @@ import { hasOwnServer } from '../../core/model/derived-services.ts';
 import { parseKniName } from '../../core/model/dpvs.ts';
 import type { Protocol } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { findEgressLink, findNodeByAddress, getAddressFamily, getNode, hasAddress } from '../../core/model/lookup.ts';
+import {
+  findEgressLink,
+  findNodeByAddress,
+  findWellKnownApp,
+  getAddressFamily,
+  getNode,
+  hasAddress,
+} from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { type Dependency, RULES_SCRIPT } from '../../core/model/user-files.ts';
 import { modes } from '../../core/modes/index.ts';
@@ -68,8 +75,9 @@ export function withServerPorts(node: LabNode, services: readonly VirtualServerC
   );
   const sorry = services.flatMap((service): (typeof checked)[number] | [] => {
     if (!service.sorry || !isOwn(service.sorry)) return [];
-    const app = inferServiceApp(service) ?? 'http';
-    const protocol = toServedProtocol(app, service.protocol as Protocol);
+    const ports = { ...service, protocol: service.protocol as Protocol };
+    const app = inferServiceApp(service) ?? findWellKnownApp(ports) ?? 'http';
+    const protocol = toServedProtocol(app, ports.protocol);
     return { port: service.sorry.port, protocol, speaksSmtp: app === 'smtp' };
   });
   const ports = [...checked, ...sorry].filter(({ port }) => !hasOwnServer(node, 'tcp', port));

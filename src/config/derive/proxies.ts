@@ -9,6 +9,7 @@ import {
   findNodeByAddress,
   findRoute,
   findSubnetLink,
+  findWellKnownApp,
   getDirectors,
   getNode,
   getNodeAddresses,
@@ -373,7 +374,8 @@ function describeRoute(route: Route, listener: Listener, proxy: DerivedProxy, co
       vip,
       port,
       protocol,
-      app: protocol === 'tcp' ? tcpApp : (hint?.isOneWay && 'syslog') || undefined,
+      app:
+        protocol === 'tcp' ? tcpApp : (hint?.isOneWay && 'syslog') || findUdpApp(port, servers, ownServers.length > 0),
       request: Object.keys(fullRequest)[0] ? fullRequest : undefined,
       response: ownServers[0] || protocol === 'udp' ? undefined : buildPortExpectation(own, request.path ?? '/', proxy),
       servers:
@@ -394,6 +396,13 @@ function describeRoute(route: Route, listener: Listener, proxy: DerivedProxy, co
 }
 
 type RouteEntry = ReturnType<typeof describeRoute>;
+
+/** Returns the app behind a UDP listener, unless it must be detected. A stand-in speaks HTTP/3 only on its usual port. */
+function findUdpApp(port: number, servers: readonly BackendServer[], hasOwnServers: boolean): App | undefined {
+  const [app] = servers.map(findWellKnownApp);
+  const isStandInOnOtherPort = !hasOwnServers && findWellKnownApp({ port, protocol: 'udp' });
+  return app ?? (isStandInOnOtherPort ? 'raw' : undefined);
+}
 
 /** Lists the services of a listener. One that the lab cannot use gets an entry with an obstacle. */
 function describeListener(

@@ -139,7 +139,9 @@ export function parseFirewallMarks(text: string, warn: (line: number, reason: st
   });
   return rules.flatMap((rule) => {
     const { mark, protocol } = rule;
-    const markedPorts = rules.flatMap((other) => (other.mark === mark ? listPortTokens(other.ports) : []));
+    const isSameTarget = (other: typeof rule) =>
+      other.mark === mark && other.to === rule.to && other.protocol === protocol;
+    const markedPorts = rules.flatMap((other) => (isSameTarget(other) ? listPortTokens(other.ports) : []));
     // Beside port 21, a range and port 20 are for FTP's data connections. Nothing listens there in advance.
     const dataPorts = markedPorts.includes('21')
       ? markedPorts.filter((token) => /^(20|\d{4,}[:-]\d+)$/.test(token))

@@ -35,7 +35,12 @@ import type { YamlPath } from '../source.ts';
 import { type Resolver, requireAddress } from './resolver.ts';
 
 /** A service's `app` is its application protocol. This maps the protocols in a node's `serve` list, except HTTP, to it. */
-const APP_BY_PROTOCOL: Readonly<Partial<Record<ServedProtocol, App>>> = { tls: 'https', dns: 'dns' };
+const APP_BY_PROTOCOL: Readonly<Partial<Record<ServedProtocol, App>>> = {
+  tls: 'https',
+  dns: 'dns',
+  http3: 'http3',
+  ftp: 'ftp',
+};
 
 /** Returns the `serve` protocol that provides an app. A sorry server can only provide the app through `serve`. */
 export function toServedProtocol<P extends string>(app: App, protocol: P): ServedProtocol | P {
@@ -67,7 +72,8 @@ export function resolveApp(raw: RawService, realServers: readonly RealServer[], 
   );
   if (impliedByCheck && supportsProtocol(impliedByCheck.app)) return impliedByCheck.app;
   const wellKnownApp = raw.port === 0 ? undefined : findWellKnownApp({ port: raw.port, protocol, realServers });
-  if (wellKnownApp ?? impliedByCheck) return wellKnownApp ?? 'http';
+  if (wellKnownApp) return wellKnownApp;
+  if (impliedByCheck) return 'http';
   // A DNS server binds both UDP and TCP, so a web server cannot share its port.
   const sharesDnsPort = Object.values(lab.services).some(
     (s) => s !== raw && s.port === raw.port && isNameServer(s) && sharesServer(s, raw),
@@ -167,7 +173,7 @@ export function resolveExchange(
     ['request', 'method', request?.method, isHttp, 'HTTP'],
     ['request', 'headers', request?.headers, isHttp, 'HTTP'],
     ['request', 'proxy_protocol', request?.proxy_protocol, service.protocol === 'tcp', 'TCP'],
-    ['request', 'client_certificate', request?.client_certificate, isHttp, 'HTTP'],
+    ['request', 'client_certificate', request?.client_certificate, isHttp && app !== 'http3', 'HTTP over TCP'],
     ['request', 'data', request?.data, app === 'raw', 'the app raw'],
     ['response', 'status', response?.status, isHttp || app === 'dns', 'HTTP and the app dns'],
     ['response', 'contains', response?.contains, hasText, 'responses with text'],

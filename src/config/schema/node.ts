@@ -255,7 +255,7 @@ export const nodeSchema = mappingSchema('a node: { kind: ..., SEGMENT: ADDRESS }
   serve: arraySchema(
     'a list of ports',
     stringSchema(
-      'a port such as 80/tcp, 80/udp, 443/tls, 53/dns or 80/tcp+proxy',
+      'a port such as 80/tcp, 80/udp, 443/tls, 443/http3, 21/ftp, 53/dns or 80/tcp+proxy',
       'A port',
       new RegExp(`^[1-9]\\d{0,4}/(${SERVED_PROTOCOLS.join('|')}|(tcp|tls)\\+proxy)$`),
       (v) => Number.parseInt(v, 10) <= 65535,

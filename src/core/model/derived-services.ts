@@ -47,6 +47,8 @@ const SERVED_PORTS: Readonly<Record<ServedProtocol, Pick<Service, 'protocol' | '
   udp: { protocol: 'udp', app: 'http' },
   dns: { protocol: 'udp', app: 'dns' },
   sctp: { protocol: 'sctp', app: 'http' },
+  http3: { protocol: 'udp', app: 'http3' },
+  ftp: { protocol: 'tcp', app: 'ftp' },
 };
 
 /** Returns the ports that a node's `programs` are declared to listen on. */

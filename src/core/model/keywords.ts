@@ -76,8 +76,8 @@ export type Protocol = (typeof PROTOCOLS)[number];
 /** The protocols that SNAT can translate. */
 export const SNAT_PROTOCOLS = ['tcp', 'udp', 'icmp'] as const;
 export type SnatProtocol = (typeof SNAT_PROTOCOLS)[number];
-/** Protocols for a node's extra ports: a plain, TLS or DNS server. */
-export const SERVED_PROTOCOLS = [...PROTOCOLS, 'tls', 'dns'] as const;
+/** Protocols for a node's extra ports: a plain, TLS, DNS, HTTP/3 or FTP server. */
+export const SERVED_PROTOCOLS = [...PROTOCOLS, 'tls', 'dns', 'http3', 'ftp'] as const;
 export type ServedProtocol = (typeof SERVED_PROTOCOLS)[number];
 
 /** Schedulers, by their names in ipvsadm(8), option -s. */

@@ -29,6 +29,8 @@ export function collectLabSecrets(lab: Lab, redactor = new Redactor()): Redactor
   for (const { password } of [...lab.vrrp, ...routing]) if (password !== undefined) redactor.addSecret(password);
   for (const [name, value] of listServices(lab).flatMap(({ request }) => Object.entries(request?.headers ?? {})))
     if (/auth|token|secret|key|pass/i.test(name)) redactor.addSecret(value);
+  const ftpUsers = listServices(lab).flatMap(({ ftp }) => ftp?.user ?? []);
+  for (const user of ftpUsers) redactor.addSecret(user.slice(user.indexOf(':') + 1));
   // auth_hmac can read a key from a file: `key 1 file:/etc/keepalived/key`.
   const keyPaths = new Set(texts.flatMap((text) => text.match(/(?<=\bfile:)[^\s"']+/g) ?? []));
   for (const [path, file] of lab.nodes.flatMap((node) => Object.entries(node.files)))
@@ -36,7 +38,7 @@ export function collectLabSecrets(lab: Lab, redactor = new Redactor()): Redactor
 
   const names = new Set<string>();
   const visit = (value: unknown): void => {
-    if (typeof value === 'string') {
+    if (typeof value === 'string' && !ftpUsers.includes(value)) {
       if (/[\s=]/.test(value)) texts.push(value);
       else names.add(value);
     }

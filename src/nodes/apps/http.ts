@@ -10,7 +10,7 @@ const PROGRAM = 'nginx';
 /** A lab file can replace the generated configuration by providing a file at this path. */
 export const NGINX_CONF = '/etc/nginx/nginx.conf';
 /** Maximum number of ports: nginx uses two sockets per port, and a program in a guest may open 1024. */
-const MAX_PORTS = 400;
+export const MAX_PORTS = 400;
 /** Size of the /big response. */
 const LARGE_RESPONSE_BYTES = 60_000;
 

@@ -1,13 +1,11 @@
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import type { AppDefinition } from './app.ts';
-import { buildNginxConfig, httpApp } from './http.ts';
+import { buildNginxConfig, httpApp, MAX_PORTS } from './http.ts';
 
 const PROGRAM = 'nginx-http3';
 const CONF = '/lab/http3/nginx.conf';
 const HOST_KEY = '/lab/http3/host.key';
-/** As for HTTP over TCP. */
-const MAX_PORTS = 400;
 
 /**
  * With the same key, any server can reset a connection of another (RFC 9000, section 10.3), as TCP does. Its client would

@@ -253,6 +253,8 @@ export const serversByProtocol: Readonly<Record<ServedProtocol, ServerDefinition
   sctp: sctpApp,
   tls: httpApp,
   dns: dnsApp,
+  http3: http3App,
+  ftp: ftpApp,
 };
 
 /** Returns the server that implements an app. */

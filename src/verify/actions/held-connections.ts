@@ -162,9 +162,10 @@ const MIN_RESCHEDULED_CONNECTIONS = 6;
 
 /** Returns whether open connections must survive a fault that may make another director schedule them again. */
 function maySurviveByChance({ lab, step, fault }: Phase, { service }: ProbeSeries): boolean {
-  if (step.flow !== 'survives' || !isVirtualService(service) || service.protocol !== 'tcp') return false;
+  if (step.flow !== 'survives' || !isVirtualService(service)) return false;
   const directors = getDirectors(lab);
-  return directors.some(({ name }) => name === fault.node) && directors.some(mayEnableSloppyTcp);
+  const isRescheduled = service.protocol === 'tcp' ? directors.some(mayEnableSloppyTcp) : service.app === 'http3';
+  return isRescheduled && directors.some(({ name }) => name === fault.node);
 }
 
 /** Opens more connections until a series reaches these servers and the target of the fault. */

@@ -122,7 +122,7 @@ async function transfer(testbed: Testbed, service: Service, options: RequestOpti
     downloads.push(await send({ path: '/big', count: 1 }));
   }
   // nginx responds before it has read a body, and QUIC encrypts the acknowledgements that would show its arrival.
-  if (service.protocol === 'udp')
+  if (service.app === 'http3')
     return { payloadBytes, downloads, uploads: [await send({ headerBytes: PADDING_BYTES })] };
   const uploads = await send({ postBytes: payloadBytes });
   const isFinished = (recording: Recording) =>

@@ -217,17 +217,28 @@ async function runCurl(testbed: Testbed, service: Service, options: BatchOptions
   return requests;
 }
 
-/** Returns the shell command that sends one request again, after adding its source address if that was temporary. */
+/** Returns the shell command that sends one request again. */
 function formatReproduction(lab: Lab, service: Service, options: BatchOptions, source: string | undefined): string {
-  const client = getNode(lab, options.client);
-  const exec = `lab exec ${lab.name} ${client.name} --`;
   const single = { ...options, count: 1, sources: source ? [source] : [] };
-  const device = `${getEgressLinkOrFirst(client, service.vip).name}${getAddressFamily(service.vip) === 6 ? ' nodad' : ''}`;
+  const command = speaksHttp(service)
+    ? formatCurlCommand(service, single)
+    : buildRequestCommand(service, single).map(quoteArgument).join(' ');
+  const input = speaksHttp(service) && options.postBytes ? `head -c ${options.postBytes} /dev/zero | ` : '';
+  return formatClientCommand(lab, service, { client: options.client, source, input }, command);
+}
+
+/** Returns the shell command that runs a command on a client, after adding its source address if that was temporary. */
+export function formatClientCommand(
+  lab: Lab,
+  { vip }: Service,
+  { client: name, source, input = '' }: { client: string; source: string | undefined; input?: string },
+  command: string,
+): string {
+  const client = getNode(lab, name);
+  const exec = `lab exec ${lab.name} ${name} --`;
+  const device = `${getEgressLinkOrFirst(client, vip).name}${getAddressFamily(vip) === 6 ? ' nodad' : ''}`;
   const setup = source && !hasAddress(client, source) ? `${exec} ip addr replace ${source} dev ${device} && ` : '';
-  if (!speaksHttp(service))
-    return `${setup}${exec} ${buildRequestCommand(service, single).map(quoteArgument).join(' ')}`;
-  const body = options.postBytes ? `head -c ${options.postBytes} /dev/zero | ` : '';
-  return `${setup}${body}${exec} ${formatCurlCommand(service, single)}`;
+  return `${setup}${input}${exec} ${command}`;
 }
 
 /** Runs `work` with `count` extra addresses on the client's interface towards the service, then removes them. */

@@ -98,7 +98,9 @@ async function send(testbed: Testbed, service: Service, options: RequestOptions)
 async function requestPort(testbed: Testbed, lab: Lab, requests: readonly [Service, ...Service[]]) {
   const responses = new Map<Service, ObservedResponse>();
   const sendOne = async (service: Service) => (await send(testbed, service, { count: 1 }))[0]?.status ?? 0;
-  const proxied = requests.filter((service) => speaksHttp(service) && !isVirtualService(service));
+  const proxied = requests.filter(
+    (service) => speaksHttp(service) && service.protocol === 'tcp' && !isVirtualService(service),
+  );
   // Each request to a port that is gone would wait for its timeout.
   const isClosed = proxied[1] && !(await sendOne({ ...requests[0], app: 'connect' }));
   const getBatchNumber = (service: Service) => Math.floor(proxied.indexOf(service) / REQUESTS_PER_CURL);

@@ -1,23 +1,27 @@
 // Reads FTP transfers: what curl reports, and their data connections in the capture.
 
 import type { FtpMode } from '../../core/model/keywords.ts';
-import { getForwardingMode } from '../../core/model/lookup.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { getDirectors } from '../../core/model/lookup.ts';
 import { isVirtualService, type Service } from '../../core/model/service.ts';
 import { modes } from '../../core/modes/index.ts';
 import type { TcpPacket } from '../../core/net/packet.ts';
 import { FTP_FILE_BYTES, fetchesBuiltInFile } from '../../nodes/apps/ftp.ts';
+import { getDriver } from '../../programs/drivers/index.ts';
+import { getServiceModes } from '../../programs/drivers/table-entry.ts';
 import type { Recording } from '../recording/recording.ts';
 import { type Hop, opensFlow, toHops } from './hops.ts';
 import { type RequestBatch, type RequestResult, toRequestResult } from './requests.ts';
 
 export interface FtpTransfer extends RequestResult {
-  /** How far a transfer that failed has come: no login, a mode that the server does not offer, or neither. */
+  readonly mode: FtpMode;
+  /** What the server has refused: the login or the path, or a mode that it does not offer. */
   readonly refusal?: 'login' | 'mode';
 }
 
 export interface FtpTransfers {
   readonly batches: readonly RequestBatch<FtpTransfer>[];
-  /** The ports on which ip_vs_ftp looks for FTP, by the name of each director that has the module. */
+  /** The ports on which ip_vs_ftp looks for FTP, by director. Empty if it has not loaded the module. */
   readonly helperPorts: Readonly<Record<string, readonly number[]>>;
 }
 
@@ -34,7 +38,7 @@ const MODE_EXIT_CODES = [13, 30];
 /** Parses the output of images/node/lib/ftp-batch.sh. */
 export function parseFtpBatch(
   service: Service,
-  mode: FtpMode,
+  planned: readonly { readonly mode: FtpMode }[],
   output: { stdout: string; stderr: string },
 ): FtpTransfer[] {
   const [portsLine = ''] = output.stdout.split('\n', 1);
@@ -43,6 +47,7 @@ export function parseFtpBatch(
   return [...output.stderr.matchAll(TRANSFER_LINE)].map(([, exitCode, seconds, bytes, message], i) => {
     const replies = (dialogues[i] ?? '').split(/\r?\n/).filter(Boolean);
     const outcome = { exitCode: Number(exitCode), bytes: Number(bytes), message, replies };
+    const mode = planned[i]?.mode ?? 'pasv';
     const problem = findProblem(service, mode, outcome);
     const result = toRequestResult({
       status: problem ? 0 : 200,
@@ -56,7 +61,7 @@ export function parseFtpBatch(
       hasText: true,
       answer: '',
     });
-    return { ...result, ...problem };
+    return { ...result, mode, ...problem };
   });
 }
 
@@ -84,6 +89,8 @@ function findProblem(
   }
   const refused = `the server replied ${quote(replies.findLast((reply) => /^[45]/.test(reply)) ?? replies.at(-1))}`;
   if (LOGIN_EXIT_CODES.includes(exitCode)) return { error: refused, refusal: 'login' };
+  // With this reply, a server that offers active mode rejects an address that is not its peer's, as behind masquerading.
+  if (replies.some((reply) => /^50[01] Illegal (PORT|EPRT)/i.test(reply))) return { error: refused };
   if (MODE_EXIT_CODES.includes(exitCode)) return { error: refused, refusal: 'mode' };
   if (exitCode !== 0) {
     const reply = passiveReply ?? replies.at(-1);
@@ -94,13 +101,31 @@ function findProblem(
   return undefined;
 }
 
-/** Returns whether a director translates the servers' addresses, but not the client's: NAT, for which ip_vs_ftp is made. */
-export function needsHelper(service: Service): boolean {
-  if (!isVirtualService(service)) return false;
-  return service.realServers.every((server) => {
-    const { target, source } = modes[getForwardingMode(service, server)].forwardingPath;
-    return target === 'real' && source === 'client';
-  });
+/** Returns the part of a batch that has the transfers of one mode. They follow each other, each beginning with its own SYN. */
+export function selectMode(
+  recording: Recording,
+  batch: RequestBatch<FtpTransfer>,
+  mode: FtpMode,
+): RequestBatch<FtpTransfer> {
+  const requests = batch.requests.filter((transfer) => transfer.mode === mode);
+  const next = batch.requests[batch.requests.findLastIndex((transfer) => transfer.mode === mode) + 1];
+  const findStartUs = (transfer: FtpTransfer | undefined) =>
+    recording.packets(batch).find((p) => p.kind === 'tcp' && p.syn && p.srcPort === transfer?.port)?.timeUs;
+  const startUs = findStartUs(requests[0]) ?? batch.startUs;
+  const endUs = findStartUs(next) ?? batch.endUs;
+  return { ...batch, requests, count: requests.length, startUs, endUs };
+}
+
+/**
+ * Returns what FTP's data connections need from the Linux kernel: its helper behind NAT, and persistence if the servers have the
+ * VIP. Undefined for any other kind of forwarding, and for a mix.
+ */
+export function findDataConnectionNeed(lab: Lab, service: Service): 'helper' | 'persistence' | undefined {
+  if (!isVirtualService(service) || service.masquerades) return undefined;
+  if (getDirectors(lab).some((node) => getDriver(node).dataPlane)) return undefined;
+  const paths = getServiceModes(service).map((mode) => modes[mode].forwardingPath);
+  if (paths.every(({ target }) => target === 'vip')) return 'persistence';
+  return paths.every(({ target, source }) => target === 'real' && source === 'client') ? 'helper' : undefined;
 }
 
 /** Returns the frames that open connections during a batch, on every link. */
@@ -125,9 +150,9 @@ interface Announcement {
   readonly address: string;
 }
 
-/** Returns the last reply to PASV of a batch, on each link from the server to the client. */
+/** Returns the reply to PASV of a batch's first failed transfer, on each link from the server to the client. */
 export function listAnnouncements(recording: Recording, batch: RequestBatch): readonly Announcement[] {
-  const clientPort = batch.requests.at(-1)?.port;
+  const clientPort = (batch.requests.find(({ ok }) => !ok) ?? batch.requests[0])?.port;
   const segments = recording.packets(batch).filter((packet) => packet.kind === 'tcp');
   const replies = segments.filter(({ dstPort }) => dstPort === clientPort);
   return toHops(recording, replies).flatMap(({ frame, from }) => {

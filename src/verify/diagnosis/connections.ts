@@ -3,13 +3,13 @@
 import { findRoutingDomain, getNode } from '../../core/model/lookup.ts';
 import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import { JITTER_MS } from '../../core/model/vrrp.ts';
-import { modes } from '../../core/modes/index.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { listGroups } from '../../core/util/lists.ts';
 import { getDriver, getEffectiveTimeouts } from '../../programs/drivers/index.ts';
 import { createShutdownWaitAction } from '../actions/held-connections.ts';
 import type { PeerState } from '../actions/moved-connections.ts';
 import { createPeerSyncAction } from '../actions/moved-connections.ts';
+import type { ConnectionHop } from '../analysis/hops.ts';
 import { findServerWeight } from '../analysis/tables.ts';
 import { getSourceEndpoint, traceService } from '../analysis/traffic.ts';
 import { isGraceful } from '../prediction/phases.ts';
@@ -38,14 +38,13 @@ export function askBrokenConnection(incident: Incident): readonly Suspect[] {
       fault.node,
     ]);
 
-  if (service.protocol === 'udp') return askMovedQuicConnection(incident, service);
-
   const peers = phase ? (recording.results(createPeerSyncAction(phase))[0]?.value ?? []) : [];
   const usesSync =
     lab.syncSegment !== undefined ||
     lab.vrrp.some(({ syncDaemon }) => syncDaemon) ||
     peers.some(({ syncDaemons }) => syncDaemons.length > 0);
   const settings = incident.findSuspects(directors, 'connection-sync', 'scheduling');
+  if (!usesSync && service.app === 'http3') return [...askMovedQuicConnection(incident, service), ...settings];
   if (!usesSync)
     return [
       ...incident.findSuspects(directors, 'sloppy-tcp'),
@@ -58,28 +57,33 @@ export function askBrokenConnection(incident: Incident): readonly Suspect[] {
 }
 
 /** A director schedules every UDP datagram that it does not know, so the connection lasts if it chooses the same server. */
-function askMovedQuicConnection({ directors }: Incident, service: VirtualService): readonly Suspect[] {
-  if (schedulesByHash(service) || modes[service.mode].needsLips) return [];
-  const text = `the scheduler ${service.scheduler} can give a QUIC connection that comes from another director to another server, which does not know it`;
-  const hint = 'use mh or sh, with the same servers on all directors';
-  return directors.map((node) => ({ cause: 'scheduling', node, text, keywords: [service.scheduler], hint }));
+function askMovedQuicConnection(incident: Incident, service: VirtualService): readonly Suspect[] {
+  const split = findSplitConnection(incident, service, ({ origin }) => getSourceEndpoint(origin));
+  if (!split) return [];
+  const text = `the scheduler ${service.scheduler} has moved a QUIC connection from ${split.first.to} to ${split.stray.to}, which does not know it`;
+  const hint = 'use mh or sh, with the same servers in the same order on all directors';
+  return [{ cause: 'scheduling', node: split.stray.from, text, keywords: [service.scheduler], hint }];
 }
 
-function schedulesByHash({ scheduler }: VirtualService): boolean {
-  return scheduler === 'sh' || scheduler === 'mh' || scheduler === 'conhash';
+/** Finds a connection that has reached several servers in this step: its first datagram, and one that went elsewhere. */
+function findSplitConnection({ recording }: Incident, service: VirtualService, getKey: (hop: ConnectionHop) => string) {
+  const { arrivals } = traceService(recording, service, recording.packets({ startUs: recording.stepStartUs }));
+  for (const [first, ...rest] of listGroups(arrivals, getKey)) {
+    const stray = rest.find(({ to }) => to !== first.to);
+    if (stray) return { first, stray };
+  }
+  return undefined;
 }
 
 /** Did a director send the datagrams of one QUIC handshake to several servers? */
 export function askSplitHandshake(incident: Incident): readonly Suspect[] {
-  const { recording, service } = incident;
+  const { service } = incident;
   if (service?.app !== 'http3' || !service.ops) return [];
-  const { arrivals } = traceService(recording, service, recording.packets({ startUs: recording.stepStartUs }));
-  const connections = listGroups(arrivals, ({ from, origin }) => `${from} ${getSourceEndpoint(origin)}`);
-  const split = connections.find((hops) => hops.some(({ to }) => to !== hops[0].to));
+  const split = findSplitConnection(incident, service, ({ from, origin }) => `${from} ${getSourceEndpoint(origin)}`);
   if (!split) return [];
   const text = `one-packet scheduling sends the datagrams of one client to several servers, but UDP port ${service.port} carries QUIC, whose handshake needs them all on one`;
   const hint = 'remove ops, or use the scheduler sh or mh';
-  return [{ cause: 'scheduling', node: split[0].from, text, keywords: ['ops'], hint }];
+  return [{ cause: 'scheduling', node: split.stray.from, text, keywords: ['ops'], hint }];
 }
 
 function askIdleTimeout({ lab, step, directors }: Incident, service: VirtualService): readonly Suspect[] {

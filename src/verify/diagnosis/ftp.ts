@@ -4,7 +4,13 @@ import { FTP_MODES } from '../../core/model/keywords.ts';
 import type { VirtualService } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { createFtpAction } from '../actions/ftp-transfers.ts';
-import { type FtpTransfer, listAnnouncements, listOpeningHops, needsHelper } from '../analysis/ftp.ts';
+import {
+  type FtpTransfer,
+  findDataConnectionNeed,
+  listAnnouncements,
+  listOpeningHops,
+  selectMode,
+} from '../analysis/ftp.ts';
 import { toHops } from '../analysis/hops.ts';
 import { isBatchSuccessful, type RequestBatch } from '../analysis/requests.ts';
 import type { Suspect } from './causes.ts';
@@ -12,7 +18,7 @@ import type { Incident } from './incident.ts';
 
 const FTP_PORT = 21;
 const FTP_DATA_PORT = 20;
-const EITHER =
+const HELPER_OR_ADDRESS_HINT =
   'either load ip_vs_ftp on the directors, or set pasv_address to the VIP and make the service persistent, but not both';
 
 /** What is known about a transfer that failed. */
@@ -20,25 +26,29 @@ interface Facts {
   readonly incident: Incident;
   readonly service: VirtualService;
   readonly director: string;
-  /** Undefined if the director does not have ip_vs_ftp. */
-  readonly helperPorts: readonly number[] | undefined;
+  /** Empty if the director has not loaded ip_vs_ftp. */
+  readonly helperPorts: readonly number[];
   readonly batch: RequestBatch<FtpTransfer>;
 }
 
 /** Asks the director and the server why the transfer of a failed `ftp.*` check has no data connection through the VIP. */
 export function askDataConnection(incident: Incident): readonly Suspect[] {
-  const { service, recording, failure } = incident;
+  const { lab, service, recording, failure } = incident;
   const mode = FTP_MODES.find((name) => failure.id === `ftp.${name}`);
-  if (!service || !mode) return [];
-  const { batches, helperPorts } = recording.result(createFtpAction(service, mode)).value;
+  const need = service && findDataConnectionNeed(lab, service);
+  if (!service || !mode || !need) return [];
+  const transfers = recording.result(createFtpAction(service)).value;
+  const batches = transfers.batches.map((one) => selectMode(recording, one, mode));
   const batch = batches.find((one) => !isBatchSuccessful(one)) ?? batches[0];
-  const [director, ...others] = batch?.directors ?? [];
+  const [director = '', ...others] = batch?.directors ?? [];
+  const helperPorts = transfers.helperPorts[director];
   // With several active directors, the two connections may have met different ones.
-  if (!batch || !director || others.length > 0 || batch.requests.some(({ refusal }) => refusal)) return [];
-  const facts = { incident, service, director, helperPorts: helperPorts[director], batch };
-  if (!needsHelper(service)) return [...askPersistence(facts), ...(mode === 'active' ? askDataService(facts) : [])];
-  if (!facts.helperPorts) return mode === 'epsv' ? askPersistence(facts, EITHER) : askMissingHelper(facts, mode);
-  if (!facts.helperPorts.includes(service.port)) return [blameHelperPorts(facts)];
+  if (!batch || !helperPorts || others.length > 0 || batch.requests.some(({ refusal }) => refusal)) return [];
+  const facts = { incident, service, director, helperPorts, batch };
+  if (need === 'persistence') return [...askPersistence(facts), ...(mode === 'active' ? askDataService(facts) : [])];
+  if (helperPorts.length === 0)
+    return mode === 'epsv' ? askPersistence(facts, HELPER_OR_ADDRESS_HINT) : askMissingHelper(facts, mode);
+  if (!helperPorts.includes(service.port)) return [blameHelperPorts(facts)];
   return mode === 'active' ? askDataPort(facts) : askAnnouncement(facts);
 }
 
@@ -58,10 +68,10 @@ function askPersistence({ service, director }: Facts, hint = 'add persistence to
 
 /** With direct routing, the client's reply to the server's SYN is the first packet that the director sees, and it schedules that. */
 function askDataService({ incident, service, director, batch }: Facts): readonly Suspect[] {
-  const { server } = batch.requests.at(-1) ?? {};
+  const { server, source } = batch.requests.find(({ ok }) => !ok) ?? {};
   const frames = incident.recording
     .packets(batch)
-    .filter((p) => p.kind === 'tcp' && p.syn && p.dstPort === FTP_DATA_PORT);
+    .filter((p) => p.kind === 'tcp' && p.syn && p.src === source && p.dstPort === FTP_DATA_PORT);
   const forwarded = toHops(incident.recording, frames).findLast(({ from }) => from === director);
   const hasDataService = incident.lab.untestedServices?.includes(`tcp ${formatEndpoint(service.vip, FTP_DATA_PORT)}`);
   if (!server || !forwarded || forwarded.to === server || !hasDataService) return [];
@@ -80,13 +90,13 @@ function askMissingHelper(facts: Facts, mode: 'pasv' | 'active'): readonly Suspe
   if (!announced) return [];
   if (announced.address === service.vip) return askPersistence(facts);
   const text = `ip_vs_ftp is not loaded, so PASV tells the client to connect to ${announced.address}`;
-  return [{ cause: 'ftp', node: director, text, hint: EITHER }];
+  return [{ cause: 'ftp', node: director, text, hint: HELPER_OR_ADDRESS_HINT }];
 }
 
 /** IPVS starts connection tracking only for a NAT service on port 21 (ip_vs_ftp.c, and ip_vs_register_conntrack). */
 const TRACKING_HINT = 'start connection tracking too, for example with a firewall rule that matches `ct state`';
 
-function blameHelperPorts({ service, director, helperPorts = [] }: Facts): Suspect {
+function blameHelperPorts({ service, director, helperPorts }: Facts): Suspect {
   const text = `ip_vs_ftp looks for FTP only on port ${helperPorts.join(', ')}, but ${service.name} is on port ${service.port}`;
   const hint = `load it with \`ports=${service.port}\`${service.port === FTP_PORT ? '' : `, and ${TRACKING_HINT}`}`;
   return { cause: 'ftp', node: director, text, keywords: ['ip_vs_ftp'], hint };

@@ -3,7 +3,7 @@ import { isVirtualService, type Service } from '../../../core/model/service.ts';
 import { formatList } from '../../../core/text/format.ts';
 import { listFtpModes } from '../../../nodes/apps/ftp.ts';
 import { createFtpAction } from '../../actions/ftp-transfers.ts';
-import { type FtpTransfers, listBypassAddresses, needsHelper } from '../../analysis/ftp.ts';
+import { type FtpTransfer, findDataConnectionNeed, listBypassAddresses, selectMode } from '../../analysis/ftp.ts';
 import {
   explainFailedRequests,
   formatTally,
@@ -12,8 +12,10 @@ import {
 } from '../../analysis/requests.ts';
 import type { State } from '../../prediction/state.ts';
 import type { Recording } from '../../recording/recording.ts';
-import { type Evaluation, planCheck, type Stage } from '../check.ts';
+import type { Check, Evaluation, Stage } from '../check.ts';
 import { markUnprotected } from '../unprotected.ts';
+
+type Batches = readonly RequestBatch<FtpTransfer>[];
 
 const MODE_NAMES: Readonly<Record<FtpMode, string>> = {
   pasv: 'with PASV',
@@ -23,47 +25,51 @@ const MODE_NAMES: Readonly<Record<FtpMode, string>> = {
 
 /** Checks that a file can be downloaded in each mode. An FTP service can greet its clients although no data connection works. */
 export function planFtpChecks(service: Service, { description }: State): readonly Stage[] {
-  return listFtpModes(service).map((mode) => {
-    const expected = `curl downloads from each server ${MODE_NAMES[mode]}, over a data connection with ${service.vip}${description}`;
-    const check = { id: `ftp.${mode}`, subject: service.name, expected };
-    return planCheck(createFtpAction(service, mode), check, ({ value }, recording) =>
-      evaluateMode(recording, service, mode, value),
-    );
-  });
+  const checks = listFtpModes(service).map(
+    (mode): Check => ({
+      id: `ftp.${mode}`,
+      subject: service.name,
+      expected: `curl downloads from each server ${MODE_NAMES[mode]}, over a data connection with ${service.vip}${description}`,
+      evaluate: (recording) => evaluateMode(recording, service, mode),
+    }),
+  );
+  return checks.length > 0 ? [{ actions: [createFtpAction(service)], checks }] : [];
 }
 
-function evaluateMode(recording: Recording, service: Service, mode: FtpMode, transfers: FtpTransfers): Evaluation {
+function evaluateMode(recording: Recording, service: Service, mode: FtpMode): Evaluation {
   const { lab } = recording;
-  const result = evaluateTransfers(recording, service, mode, transfers.batches);
+  const action = createFtpAction(service);
+  const select = (all: Batches) => all.map((batch) => selectMode(recording, batch, mode));
+  const latest = recording.result(action).value;
+  const batches = select(latest.batches);
+  const result = evaluateTransfers(recording, service, mode, batches);
   if (result.verdict === 'passed') return result;
   // What has worked in an earlier state, or on another server, is no policy of the cluster.
-  const earlier = recording.results(createFtpAction(service, mode)).flatMap(({ value }) => value.batches);
-  const usesVip = (batch: RequestBatch) => findBypass(recording, service, [batch]).length === 0;
-  if (earlier.some((batch) => batch.requests.some(({ ok }) => ok) && usesVip(batch))) return result;
+  const all = select(recording.results(action).flatMap(({ value }) => value.batches));
+  const hasWorked = (batch: Batches[number]) =>
+    batch.requests.some(({ ok }) => ok) && findBypass(recording, service, [batch]).length === 0;
+  if (all.some(hasWorked)) return result;
 
-  const refusal = service.hasCustomServers && transfers.batches.at(-1)?.requests.at(-1)?.refusal;
-  if (refusal === 'login' && !service.ftp?.user && !service.ftp?.path)
+  const isRefused = (refusal: FtpTransfer['refusal']) =>
+    service.hasCustomServers && batches.every(({ requests }) => requests.every((one) => one.refusal === refusal));
+  if (isRefused('login') && !service.ftp?.user && !service.ftp?.path)
     return { verdict: 'inconclusive', actual: `${result.actual}; set ftp.user of ${service.name} to NAME:PASSWORD` };
   if (mode !== 'active' || service.ftp?.modes) return result;
   const hint = `if clients do not need it, set ftp.modes of ${service.name} to [pasv, epsv]`;
-  if (refusal === 'mode') return markUnprotected(result, { reason: 'the servers refuse active FTP', hint }, { lab });
-  const lacksHelper = needsHelper(service) && Object.keys(transfers.helperPorts).length === 0;
+  if (isRefused('mode')) return markUnprotected(result, { reason: 'the servers refuse active FTP', hint }, { lab });
+  const lacksHelper =
+    findDataConnectionNeed(lab, service) === 'helper' && Object.values(latest.helperPorts).flat().length === 0;
   if (!lacksHelper) return result;
   return markUnprotected(result, { reason: 'active FTP through NAT needs ip_vs_ftp', hint }, { lab });
 }
 
 /** A lab's client may have a route to the real servers, which those outside do not have. A proxy may intend such a path. */
-function findBypass(recording: Recording, service: Service, batches: readonly RequestBatch[]): readonly string[] {
+function findBypass(recording: Recording, service: Service, batches: Batches): readonly string[] {
   if (!isVirtualService(service)) return [];
   return [...new Set(batches.flatMap((batch) => listBypassAddresses(recording, service, batch)))];
 }
 
-function evaluateTransfers(
-  recording: Recording,
-  service: Service,
-  mode: FtpMode,
-  batches: readonly RequestBatch[],
-): Evaluation {
+function evaluateTransfers(recording: Recording, service: Service, mode: FtpMode, batches: Batches): Evaluation {
   const transfers = batches.flatMap(({ requests }) => requests);
   const failed = transfers.find(({ ok }) => !ok);
   if (failed) {

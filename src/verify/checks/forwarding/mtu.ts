@@ -57,7 +57,7 @@ function evaluateTransfer(recording: Recording, result: ActionResult<LargeTransf
   if (packets.length === 0) throw new ObservationError('no packets were captured');
   // Only the built-in HTTP servers have a page of a known size, and respond before an upload is complete.
   const hasPage = getServiceApp(service).largeResponseBytes !== undefined;
-  const hasPosts = hasPage && service.protocol !== 'udp';
+  const hasPosts = hasPage && service.app !== 'http3';
   const posts = hasPosts ? uploads.flatMap((batch) => findTransfers(lab, batch, packets)) : [];
   const listRequests = (batches: readonly RequestBatch[]) => batches.flatMap((batch) => batch.requests);
   const countPlanned = (batches: readonly RequestBatch[]) => batches.reduce((sum, batch) => sum + batch.count, 0);
@@ -125,7 +125,7 @@ export function planLargeTransferCheck(lab: Lab, service: Service, clients: read
   // The reordering of a round-robin bond or of netem looks like packet loss.
   const detectsLoss =
     largeResponseBytes !== undefined &&
-    service.protocol !== 'udp' &&
+    service.app !== 'http3' &&
     !lab.nodes.some((n) => n.devices.some((d) => d.kind === 'bond' && d.mode === 0)) &&
     !state.faults.some(({ kind }) => faultDefinitions[kind].netem);
   const action = createAllPathsTransferAction(service, clients, state.description !== '');
@@ -171,7 +171,7 @@ export function planLargeTransferCheck(lab: Lab, service: Service, clients: read
 export function planMtuChecks(lab: Lab, service: VirtualService): readonly Stage[] {
   const payloadBytes = getServiceApp(service).largeResponseBytes;
   // QUIC finds the path MTU without ICMP (RFC 9000, section 14.3).
-  if (payloadBytes === undefined || service.protocol === 'udp') return [];
+  if (payloadBytes === undefined || service.app === 'http3') return [];
   // Locally served connections bypass the tunnel, so its MTU does not apply.
   const hasLocalServer = service.realServers.some((r) => getNode(lab, r.node).kind === 'director');
   const usesTunnel = !hasLocalServer && modes[service.mode].forwardingPath.outer !== 'none';

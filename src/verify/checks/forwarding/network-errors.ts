@@ -115,11 +115,12 @@ function isPathMtuDiscovery(lab: Lab, subject: string, p: IcmpPacket): boolean {
  * Returns whether a client reports that it has closed the socket of a QUIC connection. It need not wait for the server's
  * last packets (RFC 9000, section 10.2).
  */
-function endsQuicConnection(lab: Lab, { family, type, code, quotedPacket }: IcmpPacket): boolean {
+function endsQuicConnection(lab: Lab, { family, type, code, src, quotedPacket }: IcmpPacket): boolean {
   const isPortUnreachable = family === 4 ? type === 3 && code === 3 : type === 1 && code === 4;
+  if (!isPortUnreachable || quotedPacket?.kind !== 'udp' || quotedPacket.dst !== src) return false;
   const services = lab.services.filter(({ app }) => app === 'http3');
-  const serverPorts = services.flatMap(({ port, realServers }) => [port, ...realServers.map((server) => server.port)]);
-  return isPortUnreachable && serverPorts.includes(quotedPacket?.srcPort ?? 0);
+  const senders = services.flatMap(({ vip, port, realServers }) => [{ address: vip, port }, ...realServers]);
+  return senders.some(({ address, port }) => address === quotedPacket.src && port === quotedPacket.srcPort);
 }
 
 function findUnexpectedResets(lab: Lab, subject: string, packets: readonly Packet[]): readonly TransportPacket[] {
