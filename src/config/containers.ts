@@ -6,7 +6,6 @@ import type { LabNode } from '../core/model/node.ts';
 import type { VirtualService } from '../core/model/service.ts';
 import { ftpApp, VSFTPD_CONF } from '../nodes/apps/ftp.ts';
 import { httpApp, NGINX_CONF } from '../nodes/apps/http.ts';
-import { http3App } from '../nodes/apps/http3.ts';
 import { getAppServer, getServiceApp } from '../nodes/apps/index.ts';
 import { HOST_KERNEL } from '../nodes/kernels/index.ts';
 import { runsFrr } from '../programs/frr/domain.ts';
@@ -43,9 +42,8 @@ export function withContainers(lab: Lab, containers: ContainersByNode): Lab {
 /** Sets `hasCustomServers` if a real server runs the user's container, program or site. */
 export function markCustomServers(service: VirtualService, nodes: readonly LabNode[]): VirtualService {
   const server = getAppServer(getServiceApp(service));
-  const usesNginx = server === httpApp || server === http3App;
   const hasOwnSite = ({ files }: LabNode) =>
-    (usesNginx && NGINX_CONF in files) || (server === ftpApp && VSFTPD_CONF in files);
+    (server === httpApp && NGINX_CONF in files) || (server === ftpApp && VSFTPD_CONF in files);
   const isCustom = service.realServers.some(({ node: name, port }) =>
     nodes.some(
       (n) => n.name === name && (n.container || n.isBlank || hasOwnSite(n) || hasOwnServer(n, service.protocol, port)),

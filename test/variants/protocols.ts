@@ -229,7 +229,7 @@ export const PROTOCOL_VARIANTS: readonly Variant[] = [
   defineLabVariant('dr-http3', 'broken.yaml', {
     exitCode: 1,
     output: /^failed fault.outage quic: .*open connections survived/m,
-    cause: /the scheduler rr can give a QUIC connection/,
+    cause: /the scheduler rr has moved a QUIC connection from rs\d to rs\d/,
   }),
   defineLabVariant('dr-http3', 'dpvs.yaml', { exitCode: 0, output: /^passed fnat.source.*^passed fault.outage/ms }),
 ];

@@ -53,14 +53,15 @@ function getListeners(lab: Lab, node: LabNode): readonly Listener[] {
   });
   const listed = node.serve.map(({ port, protocol, expectsProxyHeader }) => {
     const portKind = getPortKind(protocol, expectsProxyHeader);
-    return { server: serversByProtocol[protocol], port, portKind, addresses: [] };
+    return { server: getAppServer(serversByProtocol[protocol]), port, portKind, addresses: [] };
   });
   // An nginx.conf of the user's replaces the stand-ins too.
   const own = (NGINX_CONF in node.files ? (node.standIns ?? []) : []).flatMap(({ port, program }): Listener | [] =>
     port && !program ? { server: httpApp, port, portKind: 'tcp', addresses: [] } : [],
   );
   const listeners = [...balanced, ...listed, ...own];
-  return listeners.map((listener) => ({ ...listener, server: getNodeServer(node, listener.server) }));
+  // The responder does not speak QUIC.
+  return listeners.map((one) => (one.portKind === 'http3' ? one : { ...one, server: getNodeServer(node, one.server) }));
 }
 
 /** Adds the image layers that a node's servers require. */

@@ -5,7 +5,7 @@ import { getCommandEffects } from '../../cluster/script-effects.ts';
 import { extendNode, extendNodes, SAFE_NAME, SAFE_PATH, withStandIns } from '../../cluster/stand-ins.ts';
 import { hasOwnServer } from '../../core/model/derived-services.ts';
 import { parseKniName } from '../../core/model/dpvs.ts';
-import type { Protocol } from '../../core/model/keywords.ts';
+import type { App, Protocol } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findEgressLink,
@@ -37,7 +37,7 @@ import {
 import { type LoadedConfigFile, toLocalFile } from '../../programs/keepalived/preprocessor.ts';
 import { hasWholeDeclarations } from '../declarations.ts';
 import { type ImportedDirector, listServers } from '../import/cluster.ts';
-import { toServedProtocol } from '../resolve/app.ts';
+import { isSameEndpoint, toServedProtocol } from '../resolve/app.ts';
 import type { RawNode } from '../schema/lab.ts';
 import type { DeriveContext } from './context.ts';
 import { findWholeService } from './declared.ts';
@@ -46,7 +46,7 @@ import { inferServiceApp, listExpectedPages, listHealthCheckPorts, listUsedLips 
 
 /**
  * Returns a node whose web and mail servers are the responder. nginx stays where it is the user's, where only the lab file
- * asks for a server, and on a director without other servers, whose scripts usually track it.
+ * asks for a server, where it serves HTTP/3, and on a director without other servers, whose scripts usually track it.
  */
 export function withResponder(
   node: LabNode,
@@ -59,11 +59,23 @@ export function withResponder(
     proxies.length > 0 || services.flatMap(listServers).some(({ address }) => hasAddress(node, address.text));
   // The user's own steps know the built-in web server under that name.
   const isNamed = /\bnginx\b/.test(JSON.stringify(file.scenario ?? ''));
+  const servesHttp3 = services.some(
+    (service) =>
+      getApp(service, context) === 'http3' &&
+      listServers(service).some(({ address }) => hasAddress(node, address.text)),
+  );
   const keepsNginx =
+    servesHttp3 ||
     (hasWholeDeclarations(file) && !isStandIn) ||
     Object.keys(node.files).some((path) => path.startsWith('/etc/nginx/')) ||
     (node.kind === 'director' && (isNamed || probePorts.length + node.serve.length > 0));
   return keepsNginx ? node : { ...node, responder: isNamed ? 'nginx' : RESPONDER };
+}
+
+function getApp(service: VirtualServerConfig, { file }: DeriveContext): App {
+  const endpoint = { ...service, vip: service.vip.text, protocol: service.protocol as Protocol };
+  const declared = Object.values(file.services ?? {}).find((other) => isSameEndpoint(other, endpoint));
+  return declared?.app ?? inferServiceApp(service) ?? findWellKnownApp(endpoint) ?? 'http';
 }
 
 /** Returns a node with the ports and pages that these services' health checks and sorry servers need. */
@@ -75,9 +87,8 @@ export function withServerPorts(node: LabNode, services: readonly VirtualServerC
   );
   const sorry = services.flatMap((service): (typeof checked)[number] | [] => {
     if (!service.sorry || !isOwn(service.sorry)) return [];
-    const ports = { ...service, protocol: service.protocol as Protocol };
-    const app = inferServiceApp(service) ?? findWellKnownApp(ports) ?? 'http';
-    const protocol = toServedProtocol(app, ports.protocol);
+    const app = getApp(service, context);
+    const protocol = toServedProtocol(app, service.protocol as Protocol);
     return { port: service.sorry.port, protocol, speaksSmtp: app === 'smtp' };
   });
   const ports = [...checked, ...sorry].filter(({ port }) => !hasOwnServer(node, 'tcp', port));

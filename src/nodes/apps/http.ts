@@ -2,7 +2,6 @@ import type { LabNode, Page } from '../../core/model/node.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { shellCommand } from '../../core/util/shell.ts';
-import type { NodeConfig } from '../base/node-config.ts';
 import type { AppDefinition, PortKind, ServerPort } from './app.ts';
 import { buildPageFiles } from './responder.ts';
 
@@ -10,9 +9,14 @@ const PROGRAM = 'nginx';
 /** A lab file can replace the generated configuration by providing a file at this path. */
 export const NGINX_CONF = '/etc/nginx/nginx.conf';
 /** Maximum number of ports: nginx uses two sockets per port, and a program in a guest may open 1024. */
-export const MAX_PORTS = 400;
+const MAX_PORTS = 400;
 /** Size of the /big response. */
 const LARGE_RESPONSE_BYTES = 60_000;
+/**
+ * With the same key, any server can reset a QUIC connection of another (RFC 9000, section 10.3), as in TCP. Its client would
+ * otherwise wait for its idle timeout.
+ */
+const QUIC_HOST_KEY = '/lab/quic-host.key';
 
 /**
  * HTTP served by nginx. Responses show the client address, as text in the DPVS tutorial's format or as JSON for checks.
@@ -21,8 +25,31 @@ export const httpApp: AppDefinition = {
   transports: ['tcp'],
   portKind: 'tcp',
   program: PROGRAM,
-  buildConfig: (node, ports) => buildNginxConfig(node, ports, { program: PROGRAM, confPath: NGINX_CONF, settings: '' }),
-  portLimits: [{ max: MAX_PORTS, portKinds: ['tcp', 'tls'], label: 'TCP' }],
+  buildConfig(node, ports) {
+    return {
+      // nginx drops root, and its folders belong to the user that it switches to.
+      // Faults need KILL to signal processes that have dropped root.
+      capabilities: ['CHOWN', 'KILL', 'SETGID', 'SETUID', 'NET_BIND_SERVICE'],
+      checks: node.files[NGINX_CONF] ? [{ program: PROGRAM, file: NGINX_CONF, command: ['nginx', '-t', '-q'] }] : [],
+      files: {
+        [NGINX_CONF]: renderNginxConf(node, ports),
+        '/lab/www/big': `${'x'.repeat(LARGE_RESPONSE_BYTES - 1)}\n`,
+        ...(ports.some(isQuic) && { [QUIC_HOST_KEY]: 'the key of all lab servers\n' }),
+        ...buildPageFiles(node),
+      },
+      programs: {
+        [PROGRAM]: {
+          // Tracked scripts look for the full path, which systemd would put in the command line.
+          command: ['/usr/sbin/nginx', '-g', 'daemon off;'],
+          // The ports of a configuration supplied by the user are unknown.
+          ready: node.files[NGINX_CONF] ? [] : ports.map((one) => `${isQuic(one) ? 'udp' : 'tcp'}:${one.port}`),
+          after: [],
+          configPaths: [NGINX_CONF],
+        },
+      },
+    };
+  },
+  portLimits: [{ max: MAX_PORTS, portKinds: ['tcp', 'tls', 'http3'], label: 'TCP' }],
   client: { requestArgs: [], probeMode: 'http' },
   identifiesServer: true,
   clientClosesEarly: false,
@@ -43,40 +70,6 @@ export const httpsApp: AppDefinition = {
     shellCommand('until curl -s -k -g -m 1 "$1"; do sleep 0.05; done', `https://${formatEndpoint(vip, port)}`),
 };
 
-/** One nginx process of a node. `settings` are further lines of its `server` block. */
-interface NginxInstance {
-  readonly program: string;
-  readonly confPath: string;
-  readonly settings: string;
-}
-
-export function buildNginxConfig(node: LabNode, ports: readonly ServerPort[], instance: NginxInstance) {
-  const { program, confPath } = instance;
-  const isCustom = confPath in node.files;
-  const conditions = ports.map(({ port, portKind }) => `${portKind === 'http3' ? 'udp' : 'tcp'}:${port}`);
-  return {
-    // nginx drops root, and its folders belong to the user that it switches to.
-    // Faults need KILL to signal processes that have dropped root.
-    capabilities: ['CHOWN', 'KILL', 'SETGID', 'SETUID', 'NET_BIND_SERVICE'],
-    checks: isCustom ? [{ program, file: confPath, command: ['nginx', '-t', '-q'] }] : [],
-    files: {
-      [confPath]: renderNginxConf(node, ports, instance),
-      '/lab/www/big': `${'x'.repeat(LARGE_RESPONSE_BYTES - 1)}\n`,
-      ...buildPageFiles(node),
-    },
-    programs: {
-      [program]: {
-        // Tracked scripts look for the full path, which systemd would put in the command line.
-        command: ['/usr/sbin/nginx', ...(confPath === NGINX_CONF ? [] : ['-c', confPath]), '-g', 'daemon off;'],
-        // The ports of a configuration supplied by the user are unknown.
-        ready: isCustom ? [] : conditions,
-        after: [],
-        configPaths: [confPath],
-      },
-    },
-  } satisfies Partial<NodeConfig>;
-}
-
 /** Returns the variant of an nginx app that expects a PROXY protocol header. Other apps have none. */
 export function withProxyProtocol(app: AppDefinition): AppDefinition {
   if (app !== httpApp && app !== httpsApp) return app;
@@ -96,6 +89,10 @@ const TLS_SETTINGS = `        ssl_certificate /lab/tls/cert.pem;
         http2 on;
 `;
 
+function isQuic({ portKind }: ServerPort): boolean {
+  return portKind === 'http3';
+}
+
 function renderPage({ status, content }: Page, index: number): string {
   if (typeof content !== 'string') return `root /lab/www; try_files /${index} =404;`;
   // For a redirect, the text is the location.
@@ -108,16 +105,17 @@ function renderPages(pages: readonly Page[]): readonly string[] {
   );
 }
 
-function renderNginxConf(node: LabNode, ports: readonly ServerPort[], { program, settings }: NginxInstance): string {
+function renderNginxConf(node: LabNode, ports: readonly ServerPort[]): string {
   const { name, pages = [], pageTexts = [] } = node;
   const listeners = ports.flatMap(({ port, portKind }) =>
     [port, `[::]:${port}`].map((endpoint) => `        listen ${endpoint} ${LISTEN_OPTIONS[portKind]};\n`),
   );
-  const usesTls = ports.some(({ portKind }) => portKind.startsWith('tls') || portKind === 'http3');
+  const usesTls = ports.some((port) => port.portKind.startsWith('tls') || isQuic(port));
+  const quicSettings = ports.some(isQuic) ? `        quic_host_key ${QUIC_HOST_KEY};\n` : '';
   const texts = JSON.stringify(pageTexts.map((text) => `${text}\n`).join('')).slice(1, -1);
   return `worker_processes 1;
 error_log stderr notice;
-pid /run/${program}.pid;
+pid /run/nginx.pid;
 events { worker_connections 4096; }
 http {
     access_log off;
@@ -133,7 +131,7 @@ http {
         default ',"proxy":"$proxy_protocol_addr:$proxy_protocol_port"';
     }
     server {
-${listeners.join('')}${usesTls ? TLS_SETTINGS : ''}${settings}        add_header X-Lab-Server ${name} always;
+${listeners.join('')}${usesTls ? TLS_SETTINGS : ''}${quicSettings}        add_header X-Lab-Server ${name} always;
         client_max_body_size 0;
         location = /json {
             default_type application/json;

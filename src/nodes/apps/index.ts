@@ -18,7 +18,7 @@ import {
   type ServerPort,
 } from './app.ts';
 import { ftpApp } from './ftp.ts';
-import { httpApp, httpsApp, NGINX_CONF, withProxyProtocol } from './http.ts';
+import { httpApp, httpsApp, withProxyProtocol } from './http.ts';
 import { http3App } from './http3.ts';
 import { RESPONDER, responderServer } from './responder.ts';
 
@@ -247,7 +247,7 @@ const APPS_BY_TRANSPORT: Record<Protocol, typeof UDP_APPS> = {
 };
 
 /** The server for each protocol in a node's `serve` list. */
-export const serversByProtocol: Readonly<Record<ServedProtocol, ServerDefinition>> = {
+export const serversByProtocol: Readonly<Record<ServedProtocol, AppDefinition>> = {
   tcp: httpApp,
   udp: echoApp,
   sctp: sctpApp,
@@ -270,8 +270,6 @@ export const serverDefinitions: readonly ServerDefinition[] = [
 
 /** Returns the server that a node runs for a built-in one. */
 export function getNodeServer(node: LabNode, server: ServerDefinition): ServerDefinition {
-  // Only the user's nginx.conf can say how that node serves HTTP/3.
-  if (server === http3App && NGINX_CONF in node.files) return httpApp;
   return node.responder && (server === httpApp || server === APPS_BY_NAME.smtp) ? responderServer : server;
 }
 

@@ -75,13 +75,16 @@ function countRows(omitted: readonly StepResult[], noun: string): string {
   return `  ${total}: ${counts.join(', ')}`;
 }
 
+/** A port implies these apps, so the user may not expect them. */
+const TRAFFIC_NAMES: Readonly<Partial<Record<Service['app'], string>>> = { ftp: 'FTP', http3: 'HTTP/3' };
+
 function describeContract({ results, outcome }: StepResult, service: Service): string {
   const responses = results.filter(({ id }) => id === 'service.responds');
   const failure = responses.find(({ verdict }) => verdict === 'failed');
   if (failure) return 'requests fail';
   if (results.some(({ id, verdict }) => id.startsWith('ftp.') && verdict === 'failed')) return 'file transfers fail';
   const responds = responses.length > 0 && responses.every(({ verdict }) => verdict === 'passed');
-  const activity = isVirtualService(service) ? 'forwards traffic' : 'responds';
+  const activity = isVirtualService(service) ? `forwards ${TRAFFIC_NAMES[service.app] ?? 'traffic'}` : 'responds';
   if (outcome === 'failed') return responds ? `${activity}, but has a problem` : 'is not ready for traffic';
   if (outcome === 'inconclusive') return responds ? `${activity}, but was not fully tested` : 'could not be tested';
   return activity;

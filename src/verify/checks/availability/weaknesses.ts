@@ -181,7 +181,7 @@ function findConnectionWeakness(
     return { reason, isAlwaysReported: true };
   }
   // Behind ECMP, a hash is chosen so that another director can take a connection over (ipvs-sysctl.rst, sloppy_tcp).
-  const hashes = withdrawals.length > 0 && ['mh', 'sh'].includes(service.scheduler);
+  const hashes = service.protocol === 'tcp' && withdrawals.length > 0 && ['mh', 'sh'].includes(service.scheduler);
   if (!hashes || !held?.metrics.flowsBroken || getDirectors(lab).every(mayEnableSloppyTcp)) return undefined;
   const reason = `${service.scheduler} keeps the connections that move to another director only with net.ipv4.vs.sloppy_tcp=1`;
   return { reason, isAlwaysReported: true };

@@ -14,9 +14,9 @@ import {
 import { getRealServers, type Service, type VirtualService } from '../../../core/model/service.ts';
 import { modes } from '../../../core/modes/index.ts';
 import type { IpPacket, Packet } from '../../../core/net/packet.ts';
-import { fetchesBuiltInFile } from '../../../nodes/apps/ftp.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
 import type { Action } from '../../actions/action.ts';
+import { createFtpAction } from '../../actions/ftp-transfers.ts';
 import {
   createAllPathsTransferAction,
   createTransferAction,
@@ -156,7 +156,7 @@ export function planLargeTransferCheck(lab: Lab, service: Service, clients: read
     const evidence = describeFrames(rounds.flatMap((round) => round.lossy).flatMap((t) => [...t.sent, ...t.received]));
     const hasLargeResponse =
       oneWay ||
-      fetchesBuiltInFile(service) ||
+      hasLargeFile(recording, service) ||
       [...downloads, ...uploads].some((b) => b.requests.some((r) => r.bytes >= MIN_LARGE_RESPONSE_BYTES));
     const untested = [`full-size packets from ${service.name} to its clients: it has no large response`];
     const verdict = passIf(ok && lossyRounds < 2);
@@ -165,6 +165,11 @@ export function planLargeTransferCheck(lab: Lab, service: Service, clients: read
   const expected = `${payloadBytes}-byte requests and their responses arrive intact${detectsLoss ? `, with packet loss in at most one of ${ROUNDS} rounds` : ''}`;
   const check = { id: 'service.integrity', subject: service.name, expected, waitMs: EXTRA_ROUNDS_WAIT_MS, evaluate };
   return { actions: [action], checks: [check] };
+}
+
+function hasLargeFile(recording: Recording, service: Service): boolean {
+  const batches = recording.results(createFtpAction(service)).flatMap(({ value }) => value.batches);
+  return batches.some(({ requests }) => requests.some(({ bytes }) => bytes >= MIN_LARGE_RESPONSE_BYTES));
 }
 
 /** Plans the checks of path MTU discovery that a tunnel or custom MTUs call for. */

@@ -117,7 +117,7 @@ function isPathMtuDiscovery(lab: Lab, subject: string, p: IcmpPacket): boolean {
  */
 function endsQuicConnection(lab: Lab, { family, type, code, src, quotedPacket }: IcmpPacket): boolean {
   const isPortUnreachable = family === 4 ? type === 3 && code === 3 : type === 1 && code === 4;
-  if (!isPortUnreachable || quotedPacket?.kind !== 'udp' || quotedPacket.dst !== src) return false;
+  if (!isPortUnreachable || quotedPacket?.dst !== src) return false;
   const services = lab.services.filter(({ app }) => app === 'http3');
   const senders = services.flatMap(({ vip, port, realServers }) => [{ address: vip, port }, ...realServers]);
   return senders.some(({ address, port }) => address === quotedPacket.src && port === quotedPacket.srcPort);
