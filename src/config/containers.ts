@@ -3,8 +3,8 @@ import { hasOwnServer } from '../core/model/derived-services.ts';
 import type { Lab } from '../core/model/lab.ts';
 import { createNoNodeFailure } from '../core/model/lookup.ts';
 import type { LabNode } from '../core/model/node.ts';
-import type { VirtualService } from '../core/model/service.ts';
-import { ftpApp, VSFTPD_CONF } from '../nodes/apps/ftp.ts';
+import type { RealServer, VirtualService } from '../core/model/service.ts';
+import { FTP_FILE, ftpApp, VSFTPD_CONF } from '../nodes/apps/ftp.ts';
 import { httpApp, NGINX_CONF } from '../nodes/apps/http.ts';
 import { getAppServer, getServiceApp } from '../nodes/apps/index.ts';
 import { HOST_KERNEL } from '../nodes/kernels/index.ts';
@@ -49,7 +49,12 @@ export function markCustomServers(service: VirtualService, nodes: readonly LabNo
       (n) => n.name === name && (n.container || n.isBlank || hasOwnSite(n) || hasOwnServer(n, service.protocol, port)),
     ),
   );
-  return isCustom ? { ...service, hasCustomServers: true } : service;
+  if (!isCustom) return service;
+  // With a vsftpd.conf of the user's, anonymous clients still find the built-in file.
+  const runsBuiltInFtp = ({ node: name, port }: RealServer) =>
+    nodes.some((n) => n.name === name && !n.container && !n.isBlank && !hasOwnServer(n, 'tcp', port));
+  const hasBuiltInFile = server === ftpApp && !service.ftp?.user && service.realServers.every(runsBuiltInFtp);
+  return { ...service, hasCustomServers: true, ...(hasBuiltInFile && { ftp: { path: FTP_FILE, ...service.ftp } }) };
 }
 
 /** Returns a clause that explains why a container cannot replace the node, or undefined if it can. */

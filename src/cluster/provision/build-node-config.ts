@@ -7,6 +7,7 @@ import { modes } from '../../core/modes/index.ts';
 import { listGroups } from '../../core/util/lists.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import { getPortKind, type ServerDefinition, type ServerPort } from '../../nodes/apps/app.ts';
+import { findPassivePorts } from '../../nodes/apps/ftp.ts';
 import { httpApp, NGINX_CONF } from '../../nodes/apps/http.ts';
 import {
   getAppServer,
@@ -43,11 +44,12 @@ function getListeners(lab: Lab, node: LabNode): readonly Listener[] {
   const hasBuiltInServers = node.container === undefined && !node.isBlank;
   const balanced = (hasBuiltInServers ? (lab.preparedServices ?? lab.services) : []).flatMap((service) => {
     const app = getServiceApp(service);
+    const passivePorts = service.app === 'ftp' ? findPassivePorts(lab, service) : undefined;
     const realServers = service.realServers.filter((r) => r.node === node.name);
     return realServers.flatMap((r) => {
       const address = modes[getForwardingMode(service, r)].forwardingPath.target === 'vip' ? service.vip : r.address;
       const ports = getRealServerPorts(service, r).filter((port) => !hasOwnServer(node, service.protocol, port));
-      const listener = { server: getAppServer(app), portKind: app.portKind, passivePorts: service.ftp?.passivePorts };
+      const listener = { server: getAppServer(app), portKind: app.portKind, passivePorts };
       return ports.map((port) => ({ ...listener, port, addresses: [address] }));
     });
   });

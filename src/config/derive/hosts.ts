@@ -26,6 +26,7 @@ import {
 import { formatList } from '../../core/text/format.ts';
 import { attempt } from '../../core/util/safe-read.ts';
 import { quoteArgument } from '../../core/util/shell.ts';
+import { VSFTPD_CONF } from '../../nodes/apps/ftp.ts';
 import { createFile } from '../../nodes/base/node-config.ts';
 import { toUserFile } from '../../programs/common/config-folder.ts';
 import { toDisplayPath } from '../../programs/common/notes.ts';
@@ -207,7 +208,7 @@ function renderBootScript(node: LabNode, host: Host, context: DeriveContext): st
   const moduleLists = host.helperFiles.filter(({ target }) => !target.startsWith('/etc/modprobe.d/'));
   const commands = [
     ...[...listInheritedSysctls(node, host), ...preparation].map((command) => formatRun('lvslab', command)),
-    ...moduleLists.map(({ target }) => formatRun(target, 'modprobe ip_vs_ftp')),
+    ...moduleLists.map(({ target }) => formatRun(target, 'modprobe --use-blacklist ip_vs_ftp')),
     ...host.sysctlFiles.map(({ target }) => formatRun(target, `sysctl -qep ${quoteArgument(target)}`)),
     ...bootCommands.filter(({ file }) => precedesNetwork(file)).map(formatCommand),
     ...host.interfaces.flatMap((link) => listInterfaceCommands(link, node, context)),
@@ -241,7 +242,11 @@ export function withHostFolder(node: LabNode, context: DeriveContext): LabNode {
     ...node,
     isMirrored: true,
     preparation: [RESET_COMMAND],
-    files: { ...Object.fromEntries(files.map((file) => [file.target, toUserFile(file)])), ...node.files },
+    files: {
+      ...Object.fromEntries(files.map((file) => [file.target, toUserFile(file)])),
+      ...(host.vsftpdConf && { [VSFTPD_CONF]: toUserFile(host.vsftpdConf) }),
+      ...node.files,
+    },
     setup: {
       ...createFile(renderBootScript(node, host, context)),
       path: `the boot of ${toDisplayPath(host.folder.path)}`,
@@ -260,6 +265,7 @@ export function listUnappliedFiles(host: Host, node: LabNode): readonly string[]
   const installed = Object.values(node.files).map(({ path }) => attempt(() => realpathSync(path)));
   const isApplied = (file: HostFile) => {
     if ([...read, ...sysctlFiles, ...helperFiles, ...mainFiles].some(({ path }) => path === file.path)) return true;
+    if (file === host.vsftpdConf) return true;
     if (copied.includes(file)) return used.includes(file) || isIncludedByName(file, node);
     return (
       installed.includes(file.path) ||

@@ -74,7 +74,9 @@ export function withResponder(
 
 function getApp(service: VirtualServerConfig, { file }: DeriveContext): App {
   const endpoint = { ...service, vip: service.vip.text, protocol: service.protocol as Protocol };
-  const declared = Object.values(file.services ?? {}).find((other) => isSameEndpoint(other, endpoint));
+  const declared = Object.values(file.services ?? {}).find(({ vip = '', ...other }) =>
+    isSameEndpoint({ vip, ...other }, endpoint),
+  );
   return declared?.app ?? inferServiceApp(service) ?? findWellKnownApp(endpoint) ?? 'http';
 }
 

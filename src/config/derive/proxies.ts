@@ -14,6 +14,7 @@ import {
   getNode,
   getNodeAddresses,
   hasAddress,
+  isFtp,
   listServices,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
@@ -352,7 +353,10 @@ function describeRoute(route: Route, listener: Listener, proxy: DerivedProxy, co
   );
   const missing = servers.find(({ node }) => !node);
   const failing = own.find((backend) => backend.obstacle && ownServers.length < servers.length);
+  const lacksFtpServers = hint?.isTransparent && !ownServers[0] && isFtp({ port, protocol, realServers: servers });
   const obstacle = [
+    lacksFtpServers &&
+      "the data connections of FTP depend on the servers' settings; give their nodes an `image`, or `programs` with `ready`",
     missing && `no node of the lab is ${missing.host}; add one with that address`,
     failing &&
       `backend ${failing.name}: ${failing.obstacle}; give its nodes an \`image\`, or \`programs\` with \`ready\``,

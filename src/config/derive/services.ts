@@ -371,6 +371,8 @@ export function inferServiceApp({ protocol, port, realServers, ops, mode }: Virt
     realServer.checkers.filter((c) => checksServicePort(c, realServer)).map((c) => c.kind),
   );
   if (kinds.includes('ssl') && protocol === 'tcp') return 'https';
+  // keepalived has no check for QUIC, so that of HTTPS on the same port takes its place.
+  if (kinds.includes('ssl') && protocol === 'udp') return 'http3';
   if (kinds.includes('smtp') && protocol === 'tcp') return 'smtp';
   // A script probably asks a name server, which then has the port for both protocols.
   const isNameServer = realServers.every((r) => r.port === 53) && !kinds.some((kind) => ['http', 'udp'].includes(kind));

@@ -2,6 +2,7 @@
 
 import { posix } from 'node:path';
 import { uniqueBy } from '../../core/util/lists.ts';
+import { VSFTPD_CONF } from '../../nodes/apps/ftp.ts';
 import { selectFiles } from '../../programs/common/syntax.ts';
 import { detectProgram, FIREWALL_PROGRAM, getProgram, listInstalledFiles } from '../../programs/index.ts';
 import {
@@ -35,6 +36,7 @@ const UNSUPPORTED_FILES: readonly (readonly [path: RegExp, content: RegExp, desc
     'configures a daemon that the lab does not start',
   ],
   [/^\/etc\/firewalld\/(zones\/.*|direct)\.xml$/, /./, 'configures firewalld'],
+  [/^\/etc\/(proftpd(\.conf|\/)|pure-ftpd\/)/, /./, 'configures an FTP server other than vsftpd'],
   [/^\/etc\/ufw\/ufw\.conf$/, /^ENABLED=yes/m, 'turns ufw on'],
   [
     /^\/etc\/systemd\/system\/(keepalived|haproxy|nginx|ldirectord|frr|bird)\.service/,
@@ -156,10 +158,10 @@ function listSysctlFiles(folder: HostFolder): readonly HostFile[] {
   return uniqueBy(files, getName).toSorted((a, b) => (getName(a) < getName(b) ? -1 : 1));
 }
 
-/** Lists the files that load ip_vs_ftp at boot, or give it options. The kernel loads all other modules of IPVS on demand. */
+/** Lists the files that load ip_vs_ftp at boot, or say how it is loaded. The kernel loads all other modules of IPVS on demand. */
 function listHelperFiles(folder: HostFolder): readonly HostFile[] {
   const files = selectHostFiles(folder, /^\/etc\/(modules|(modules-load|modprobe)\.d\/[^/]+\.conf)$/);
-  return files.filter(({ text }) => /^\s*(options\s+)?ip[_-]vs[_-]ftp\b/m.test(text));
+  return files.filter(({ text }) => /^\s*((options|install|blacklist)\s+)?ip[_-]vs[_-]ftp\b/m.test(text));
 }
 
 /** Lists the sites that nginx's reader cannot find from the main file, because there is none or their links are absolute. */
@@ -249,6 +251,8 @@ export function readHost(path: string) {
     names: readHostNames(folder),
     sysctlFiles: listSysctlFiles(folder),
     helperFiles: listHelperFiles(folder),
+    /** At Debian's path or Red Hat's. */
+    vsftpdConf: findHostFile(folder, VSFTPD_CONF) ?? findHostFile(folder, '/etc/vsftpd/vsftpd.conf'),
     bootCommands,
     /** Those commands and the hooks of the interfaces, with the text of the files that they use. */
     bootCode,

@@ -1,9 +1,10 @@
 import { FTP_MODES, type FtpMode } from '../../core/model/keywords.ts';
-import { getAddressFamily, isFtp } from '../../core/model/lookup.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { getAddressFamily, getDirectors, isFtp } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { BlackBoxService, Service } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
-import { renderLines } from '../base/node-config.ts';
+import { readFileText, renderLines } from '../base/node-config.ts';
 import { addPackages } from '../images/images.ts';
 import type { AppDefinition, ServerPort } from './app.ts';
 
@@ -11,7 +12,8 @@ const PROGRAM = 'vsftpd';
 /** A lab file can replace the generated configuration by providing a file at this path. */
 export const VSFTPD_CONF = '/etc/vsftpd.conf';
 const GENERATED_CONF = '/lab/ftp/vsftpd.conf';
-const FILE = '/big';
+/** The path of the file that every vsftpd of a lab offers to anonymous users. */
+export const FTP_FILE = '/big';
 /** The size of the built-in server's file. It spans many packets to exercise the path MTU. */
 export const FTP_FILE_BYTES = 60_000;
 
@@ -27,13 +29,14 @@ export const ftpApp: AppDefinition = {
   image: (parent) => addPackages(parent, [PROGRAM]),
   buildConfig(node, ports) {
     const confPath = VSFTPD_CONF in node.files ? VSFTPD_CONF : GENERATED_CONF;
+    const [, root = '/srv/ftp'] = /^anon_root=(\/\S*?)\/?\s*$/m.exec(readFileText(node.files[VSFTPD_CONF])) ?? [];
     const command = ['/usr/sbin/vsftpd', confPath, ...CONTAINER_OPTIONS.map((option) => `-o${option}`)];
     return {
       // With a file of the user's, vsftpd drops root in an empty folder. Faults need KILL to signal such a process.
       capabilities: ['CHOWN', 'KILL', 'SETGID', 'SETUID', 'SYS_CHROOT', 'NET_BIND_SERVICE'],
       files: {
         [GENERATED_CONF]: renderVsftpdConf(node, ports),
-        [`/srv/ftp${FILE}`]: `${'x'.repeat(FTP_FILE_BYTES - 1)}\n`,
+        [`${root}${FTP_FILE}`]: `${'x'.repeat(FTP_FILE_BYTES - 1)}\n`,
         // Debian's service creates this folder.
         '/run/vsftpd/empty/.keep': '',
       },
@@ -73,6 +76,17 @@ function renderVsftpdConf({ name }: LabNode, [first]: readonly ServerPort[]): st
   ]);
 }
 
+/**
+ * Returns the ports that a built-in server uses for passive data connections, as `FIRST-LAST`, or undefined for any. A
+ * director's firewall that accepts a range shows which ones the user's servers have.
+ */
+export function findPassivePorts(lab: Lab, { ftp }: Service): string | undefined {
+  const files = getDirectors(lab).flatMap((node) => (node.hasFirewall ? Object.values(node.files) : []));
+  const rules = files.map((file) => readFileText(file)).join('\n');
+  const [, first, last] = /^[^#\n]*\bdports? [^#\n]*?\b(\d{4,5})[:-](\d{4,5})\b.*\baccept/im.exec(rules) ?? [];
+  return ftp?.passivePorts ?? (first && `${first}-${last}`);
+}
+
 /** Returns the modes in which clients transfer a file. Empty unless the service is FTP. */
 export function listFtpModes(service: Service): readonly FtpMode[] {
   const hasOwnFtpServer = service.app === 'banner' && isFtp(service) && !(service as BlackBoxService).reachesStandIns;
@@ -97,10 +111,12 @@ const MODE_OPTIONS: Readonly<Record<FtpMode, readonly string[]>> = {
 
 /** Returns curl's options for one transfer, each with its value. `quote` protects a value that may have any character. */
 export function getFtpOptions(service: Service, mode: FtpMode, quote: (text: string) => string): readonly string[] {
-  const { user, path = fetchesBuiltInFile(service) ? FILE : '/' } = service.ftp ?? {};
+  const { user, path = fetchesBuiltInFile(service) ? FTP_FILE : '/' } = service.ftp ?? {};
   return [
     ...MODE_OPTIONS[mode],
     ...(user ? [`--user ${quote(user)}`] : []),
+    // Like FileZilla, clients use TLS if the server offers it.
+    ...(service.hasCustomServers ? ['--ssl', '--insecure'] : []),
     '--globoff',
     `--url ${quote(`ftp://${formatEndpoint(service.vip, service.port)}${path}`)}`,
   ];

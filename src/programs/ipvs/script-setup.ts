@@ -21,9 +21,12 @@ function parseSysctls({ line, text }: ScriptLine): ScriptSetup['sysctls'] {
     .filter(({ name }) => PORTABLE_SYSCTLS.some((pattern) => pattern.test(name)));
 }
 
-function parseHelper({ line, text }: ScriptLine): ScriptSetup['helpers'] {
+function parseHelper({ line, text }: ScriptLine, _index: number, all: readonly ScriptLine[]): ScriptSetup['helpers'] {
   const [command = ''] = text.split(/[;&|>#]/);
-  if (!/^modprobe (?!.*(-r|--remove)\b).*\bip[_-]vs[_-]ftp\b/.test(command)) return [];
+  const loadsVariable = all.some((other) => /modprobe (?!.*(-r|--remove)\b)[^;]*\$/.test(other.text));
+  const listsModules = loadsVariable && /^(for \w+ in |\w+=)/.test(command);
+  const loadsModules = /^modprobe (?!.*(-r|--remove)\b)/.test(command);
+  if (!(loadsModules || listsModules) || !/\bip[_-]vs[_-]ftp\b/.test(command)) return [];
   const ports = /\bports=[\d,]+/.exec(command)?.[0];
   return [{ line, command: `modprobe ip_vs_ftp${ports ? ` ${ports}` : ''}` }];
 }

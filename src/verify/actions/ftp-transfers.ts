@@ -98,7 +98,7 @@ function withoutPassword(service: Service): Service {
 const HELPER_SCRIPT = `read -r ports < /sys/module/ip_vs_ftp/parameters/ports || exit 0
 echo "$ports"
 [ -z "$LAB_VIRTUAL_TIME" ] ||
-  exec grep -hsE '^(options +)?ip.vs.ftp|^ports=' /etc/modules-load.d/*.conf /etc/modules /etc/modprobe.d/*.conf /run/lab/modules`;
+  exec grep -hsE '^([a-z]+ +)?ip.vs.ftp|^ports=' /etc/modules-load.d/*.conf /etc/modules /etc/modprobe.d/*.conf /run/lab/modules`;
 
 /** @throws GuestFailure if directors that share a kernel would not all have the same module on their own machines. */
 async function readHelperPorts(testbed: Testbed): Promise<FtpTransfers['helperPorts']> {
@@ -107,7 +107,8 @@ async function readHelperPorts(testbed: Testbed): Promise<FtpTransfers['helperPo
   const read = async (name: string) => {
     const { stdout } = await testbed.tryRun(name, shellCommand(HELPER_SCRIPT));
     const [ports = '', ...lines] = stdout.split('\n');
-    const isRequested = lines.some((line) => /^ip.vs.ftp\b/.test(line));
+    const isBlocked = lines.some((line) => /^(install|blacklist) /.test(line));
+    const isRequested = !isBlocked && lines.some((line) => /^ip.vs.ftp\b/.test(line));
     const requestedPorts = /ports=([\d,]+)/.exec(lines.join(' '))?.[1] ?? '21';
     return { name, ports, ownPorts: isRequested ? requestedPorts : '' };
   };

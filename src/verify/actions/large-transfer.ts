@@ -91,6 +91,17 @@ function expectStatus(service: Service, status: number | undefined): Service {
   return status ? { ...service, response: { status } } : service;
 }
 
+/** Chrome begins a QUIC connection with datagrams of this size, while libcurl's have the minimum of 1200 bytes. */
+const BROWSER_DATAGRAM_BYTES = 1250;
+
+/**
+ * Returns an HTTP/3 service whose request is one datagram, to which a server responds with its versions (RFC 9000, section 6). In
+ * UTF-8, the datagram has a long header, the reserved version 0x8a4a4a4a and two connection IDs.
+ */
+function toVersionProbe(service: Service): Service {
+  return { ...service, app: 'raw', hasCustomServers: true, request: { data: '\u00caJJJ\x08lvslab-d\x08lvslab-s' } };
+}
+
 /** Downloads and uploads large payloads. The client can exit while an upload is still in its socket, so this waits for it. */
 async function transfer(testbed: Testbed, service: Service, options: RequestOptions): Promise<LargeTransfer> {
   const { lab } = testbed;
@@ -122,8 +133,15 @@ async function transfer(testbed: Testbed, service: Service, options: RequestOpti
     downloads.push(await send({ path: '/big', count: 1 }));
   }
   // nginx responds before it has read a body, and QUIC encrypts the acknowledgements that would show its arrival.
-  if (service.app === 'http3')
-    return { payloadBytes, downloads, uploads: [await send({ headerBytes: PADDING_BYTES })] };
+  if (service.app === 'http3') {
+    const requests = await send({ headerBytes: PADDING_BYTES });
+    const datagrams = await sendBatch(testbed, toVersionProbe(service), {
+      count,
+      ...options,
+      postBytes: BROWSER_DATAGRAM_BYTES,
+    });
+    return { payloadBytes, downloads, uploads: [requests, datagrams] };
+  }
   const uploads = await send({ postBytes: payloadBytes });
   const isFinished = (recording: Recording) =>
     findTransfers(lab, uploads, recording.packets({ startUs: uploads.startUs })).every(

@@ -15,6 +15,8 @@ import { type RequestBatch, type RequestResult, toRequestResult } from './reques
 
 export interface FtpTransfer extends RequestResult {
   readonly mode: FtpMode;
+  /** Whether the server has accepted AUTH TLS (RFC 4217). */
+  readonly usesTls?: boolean;
   /** What the server has refused: the login or the path, or a mode that it does not offer. */
   readonly refusal?: 'login' | 'mode';
 }
@@ -61,7 +63,7 @@ export function parseFtpBatch(
       hasText: true,
       answer: '',
     });
-    return { ...result, mode, ...problem };
+    return { ...result, mode, usesTls: replies.some((reply) => reply.startsWith('234 ')), ...problem };
   });
 }
 

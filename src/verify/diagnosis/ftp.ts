@@ -45,11 +45,31 @@ export function askDataConnection(incident: Incident): readonly Suspect[] {
   // With several active directors, the two connections may have met different ones.
   if (!batch || !helperPorts || others.length > 0 || batch.requests.some(({ refusal }) => refusal)) return [];
   const facts = { incident, service, director, helperPorts, batch };
+  const foreign = askForeignAddress(facts);
+  if (foreign.length > 0) return foreign;
   if (need === 'persistence') return [...askPersistence(facts), ...(mode === 'active' ? askDataService(facts) : [])];
   if (helperPorts.length === 0)
-    return mode === 'epsv' ? askPersistence(facts, HELPER_OR_ADDRESS_HINT) : askMissingHelper(facts, mode);
+    return mode === 'epsv'
+      ? askPersistence(facts, 'load ip_vs_ftp on the directors, or add persistence')
+      : askMissingHelper(facts, mode);
+  if (batch.requests.some(({ ok, usesTls }) => !ok && usesTls)) return [blameEncryption(facts)];
   if (!helperPorts.includes(service.port)) return [blameHelperPorts(facts)];
   return mode === 'active' ? askDataPort(facts) : askAnnouncement(facts);
+}
+
+/** Does a server announce an address that is neither its own nor the VIP? */
+function askForeignAddress({ incident, service, batch }: Facts): readonly Suspect[] {
+  const [announced] = listAnnouncements(incident.recording, batch);
+  if (!announced || announced.address === service.vip || incident.hasAddress(announced.node, announced.address))
+    return [];
+  const text = `the server tells clients to connect to ${announced.address}, which is neither VIP ${service.vip} nor its own address`;
+  return [{ cause: 'ftp', node: announced.node, text, keywords: ['pasv_address'] }];
+}
+
+function blameEncryption({ director }: Facts): Suspect {
+  const text = 'ip_vs_ftp cannot read a control connection that uses TLS, so it does not learn of the data connection';
+  const hint = 'instead of the module, use persistence and set pasv_address to the VIP';
+  return { cause: 'ftp', node: director, text, keywords: ['ip_vs_ftp'], hint };
 }
 
 /** Without the helper, only a persistent service on port 21 also takes the data ports (ip_vs_service_find in ip_vs_ctl.c). */

@@ -52,7 +52,7 @@ function evaluateMode(recording: Recording, service: Service, mode: FtpMode): Ev
 
   const isRefused = (refusal: FtpTransfer['refusal']) =>
     service.hasCustomServers && batches.every(({ requests }) => requests.every((one) => one.refusal === refusal));
-  if (isRefused('login') && !service.ftp?.user && !service.ftp?.path)
+  if (isRefused('login') && !service.ftp?.user)
     return { verdict: 'inconclusive', actual: `${result.actual}; set ftp.user of ${service.name} to NAME:PASSWORD` };
   if (mode !== 'active' || service.ftp?.modes) return result;
   const hint = `if clients do not need it, set ftp.modes of ${service.name} to [pasv, epsv]`;
