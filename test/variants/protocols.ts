@@ -6,7 +6,7 @@ import { stringify } from 'yaml';
 import type { Variant } from '../support/variant.ts';
 
 interface ProtocolCase extends Pick<Variant, 'title' | 'fails' | 'live'> {
-  /** The files by their paths. The lab file is the argument of `lab test`, or else all are. */
+  /** The files by their paths. The argument of `lab test` is the lab file, or else each top-level entry. */
   readonly files: Readonly<Record<string, string>>;
   readonly exitCode: number;
   readonly output: RegExp;
@@ -58,13 +58,31 @@ function renderVirtualServer(port: number, settings: string): string {
   return `virtual_server ${VIP} ${port} {\n  lvs_method DR\n  ${settings}\n${servers.join('')}}\n`;
 }
 
+function renderInterfaces(address: string, ...commands: readonly string[]): string {
+  return `auto eth0\niface eth0 inet static\n  address ${address}/24\n  gateway 192.0.2.1\n  ${commands.join('\n  ')}\n`;
+}
+
+function renderServerHost(name: string, address: string, setting: string): ProtocolCase['files'] {
+  return {
+    [`hosts/${name}/etc/network/interfaces`]: renderInterfaces(address, `up ip address add ${VIP}/32 dev lo`),
+    [`hosts/${name}/etc/sysctl.conf`]: 'net.ipv4.conf.all.arp_ignore=1\nnet.ipv4.conf.all.arp_announce=2\n',
+    [`hosts/${name}/etc/vsftpd.conf`]: `listen=YES\nanonymous_enable=YES\nconnect_from_port_20=YES\n${setting}\n`,
+  };
+}
+
+const TLS_SETTINGS = [
+  'ssl_enable=YES',
+  'allow_anon_ssl=YES',
+  'rsa_cert_file=/lab/tls/cert.pem',
+  'rsa_private_key_file=/lab/tls/key.pem',
+];
 const PERSISTENT = 'protocol TCP\n  lvs_sched rr\n  persistence_timeout 60';
 const ALL_MODES_PASS = /^passed ftp.pasv.*^passed ftp.epsv.*^passed ftp.active/ms;
 
 const CASES: readonly ProtocolCase[] = [
   {
     title: 'a script loads ip_vs_ftp',
-    files: { 'director.sh': renderScript(21, LOAD_HELPER) },
+    files: { 'director.sh': renderScript(21, 'for name in ip_vs ip_vs_ftp; do modprobe $name; done') },
     exitCode: 0,
     output: ALL_MODES_PASS,
   },
@@ -121,6 +139,46 @@ const CASES: readonly ProtocolCase[] = [
     output: /^warning ftp.active ftp: .*the servers refuse active FTP/m,
   },
   {
+    title: 'a server announces an old address',
+    files: renderFtpLab({ service: { persistence: '60s' }, settings: ['pasv_address=192.0.2.99'] }),
+    exitCode: 1,
+    output: /^failed ftp.pasv/m,
+    cause: /rs1, the server tells clients to connect to 192.0.2.99.*vsftpd.conf:4/s,
+  },
+  {
+    title: 'FTP over TLS with ip_vs_ftp',
+    files: renderFtpLab({ loadsHelper: true, settings: TLS_SETTINGS }),
+    exitCode: 1,
+    output: /^failed ftp.pasv/m,
+    cause: /cannot read a control connection that uses TLS/,
+  },
+  {
+    title: 'the last passive port is not forwarded',
+    files: {
+      ...renderFtpLab({
+        loadsHelper: true,
+        service: { persistence: '60s', ftp: { modes: ['epsv'] } },
+        settings: ['pasv_min_port=50000', 'pasv_max_port=59999'],
+      }),
+      // In place of the helper.
+      'helper.sh': `tc qdisc add dev eth0 clsact
+tc filter add dev eth0 ingress protocol ip u32 match ip dport 59999 0xffff action drop\n`,
+    },
+    exitCode: 1,
+    output: /^failed ftp.epsv ftp: some transfers with EPSV fail: the servers can choose port 59999,/m,
+  },
+  {
+    title: 'one of two servers refuses active FTP',
+    files: {
+      'hosts/lb1/etc/keepalived/keepalived.conf': renderVirtualServer(21, PERSISTENT),
+      'hosts/lb1/etc/network/interfaces': renderInterfaces('192.0.2.2', `up ip address add ${VIP}/32 dev eth0`),
+      ...renderServerHost('rs1', '192.0.2.11', 'port_enable=YES'),
+      ...renderServerHost('rs2', '192.0.2.12', 'port_enable=NO'),
+    },
+    exitCode: 1,
+    output: /^failed ftp.active [^\n]* from rs2 failed: the server replied "550/m,
+  },
+  {
     title: 'a server refuses anonymous users',
     files: renderFtpLab({ loadsHelper: true, settings: ['anonymous_enable=NO', 'local_enable=YES'] }),
     exitCode: 3,
@@ -173,6 +231,16 @@ COMMIT
     cause: /QUIC, whose handshake needs them all on one.*keepalived.conf:5.*sh or mh/s,
   },
   {
+    title: 'a director drops the first datagram of a browser',
+    live: true,
+    files: {
+      'keepalived.conf': renderVirtualServer(443, 'protocol UDP\n  lvs_sched rr'),
+      'rules.v4': '*filter\n-A INPUT -p udp -m length --length 1250:65535 -j DROP\nCOMMIT\n',
+    },
+    exitCode: 1,
+    output: /^passed service.responds.*^failed service.integrity/ms,
+  },
+  {
     title: 'HTTP/3 with one-packet scheduling and a hash',
     live: true,
     files: { 'keepalived.conf': renderVirtualServer(443, 'protocol UDP\n  lvs_sched sh\n  ops') },
@@ -189,7 +257,8 @@ function toVariant({ files, exitCode, output, cause, ...variant }: ProtocolCase)
         mkdirSync(dirname(join(folder, path)), { recursive: true });
         writeFileSync(join(folder, path), text);
       }
-      return [...('lab.yaml' in files ? ['lab.yaml'] : Object.keys(files)), '--grep', 'forwards traffic'];
+      const entries = new Set(Object.keys(files).map((path) => path.replace(/\/.*/, '')));
+      return [...(entries.has('lab.yaml') ? ['lab.yaml'] : entries), '--grep', 'forwards traffic'];
     },
     verify: (outcome) => verifyOutcome(outcome, { exitCode, output, ...(cause && { cause }) }),
   };

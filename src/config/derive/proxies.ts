@@ -355,8 +355,9 @@ function describeRoute(route: Route, listener: Listener, proxy: DerivedProxy, co
   const failing = own.find((backend) => backend.obstacle && ownServers.length < servers.length);
   const lacksFtpServers = hint?.isTransparent && !ownServers[0] && isFtp({ port, protocol, realServers: servers });
   const obstacle = [
-    lacksFtpServers &&
-      "the data connections of FTP depend on the servers' settings; give their nodes an `image`, or `programs` with `ready`",
+    lacksFtpServers
+      ? "the data connections of FTP depend on the servers' settings; give their nodes an `image`, or `programs` with `ready`"
+      : undefined,
     missing && `no node of the lab is ${missing.host}; add one with that address`,
     failing &&
       `backend ${failing.name}: ${failing.obstacle}; give its nodes an \`image\`, or \`programs\` with \`ready\``,

@@ -1,8 +1,8 @@
 import { FTP_MODES, type FtpMode } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getAddressFamily, getDirectors, isFtp } from '../../core/model/lookup.ts';
+import { getAddressFamily, getDirectors, getNode, isFtp } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { BlackBoxService, Service } from '../../core/model/service.ts';
+import { type BlackBoxService, getRealServers, type Service } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { readFileText, renderLines } from '../base/node-config.ts';
 import { addPackages } from '../images/images.ts';
@@ -85,6 +85,13 @@ export function findPassivePorts(lab: Lab, { ftp }: Service): string | undefined
   const rules = files.map((file) => readFileText(file)).join('\n');
   const [, first, last] = /^[^#\n]*\bdports? [^#\n]*?\b(\d{4,5})[:-](\d{4,5})\b.*\baccept/im.exec(rules) ?? [];
   return ftp?.passivePorts ?? (first && `${first}-${last}`);
+}
+
+/** Returns the first and the last passive port that the vsftpd.conf of each of a service's servers allows. */
+export function listPassivePortLimits(lab: Lab, service: Service): readonly number[] {
+  const texts = getRealServers(service).map(({ node }) => readFileText(getNode(lab, node).files[VSFTPD_CONF]));
+  const limits = texts.flatMap((text) => [...text.matchAll(/^pasv_m(?:in|ax)_port=([1-9]\d*)/gm)]);
+  return [...new Set(limits.map(([, port]) => Number(port)))];
 }
 
 /** Returns the modes in which clients transfer a file. Empty unless the service is FTP. */

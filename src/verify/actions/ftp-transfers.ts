@@ -5,15 +5,29 @@ import { getDirectors } from '../../core/model/lookup.ts';
 import { getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
 import { formatList } from '../../core/text/format.ts';
 import { quoteArgument, scriptCommand, shellCommand } from '../../core/util/shell.ts';
-import { getFtpOptions, listFtpModes } from '../../nodes/apps/ftp.ts';
+import { getFtpOptions, listFtpModes, listPassivePortLimits } from '../../nodes/apps/ftp.ts';
 import { GuestFailure } from '../../runtime/virtual/guest.ts';
 import { dependsOnClientAddress } from '../analysis/client-addresses.ts';
-import { type FtpTransfer, type FtpTransfers, parseFtpBatch, selectMode, TRANSFER_WRITE_OUT } from '../analysis/ftp.ts';
+import {
+  type FtpTransfer,
+  type FtpTransfers,
+  findDataConnectionNeed,
+  parseFtpBatch,
+  selectMode,
+  TRANSFER_WRITE_OUT,
+} from '../analysis/ftp.ts';
 import type { RequestBatch } from '../analysis/requests.ts';
 import type { Testbed } from '../collect/testbed.ts';
+import { PROBE_TIMEOUT_MS } from '../recording/entries.ts';
 import type { Action } from './action.ts';
 import { reachMissedServers } from './reach-servers.ts';
-import { type BatchOptions, formatClientCommand, recordBatch, withExtraClientAddresses } from './requests.ts';
+import {
+  type BatchOptions,
+  formatClientCommand,
+  recordBatch,
+  sendBatch,
+  withExtraClientAddresses,
+} from './requests.ts';
 
 /** For each mode in one batch. Even if all time out, curl ends before the timeout of a command. */
 const MAX_TRANSFERS = 4;
@@ -43,7 +57,8 @@ export function createFtpAction(service: Service): Action<FtpTransfers> {
           select(await send(count, description), mode),
         ]);
       }
-    return { batches, helperPorts: await readHelperPorts(testbed) };
+    const helperPorts = await readHelperPorts(testbed);
+    return { batches, helperPorts, limitAttempts: await tryPortLimits(testbed, service, helperPorts) };
   };
   return { name: `transfer files from ${service.name}`, run };
 }
@@ -83,6 +98,18 @@ async function runCurl(testbed: Testbed, service: Service, options: BatchOptions
       ? result
       : { ...result, command: formatClientCommand(testbed.lab, service, { client, source }, curl) };
   });
+}
+
+async function tryPortLimits(testbed: Testbed, service: Service, helperPorts: FtpTransfers['helperPorts']) {
+  const need = findDataConnectionNeed(testbed.lab, service);
+  // The helper forwards only a port that a server has announced.
+  const usesHelper = need === 'helper' && Object.values(helperPorts).flat().length > 0;
+  const attempts: RequestBatch[] = [];
+  for (const port of need && !usesHelper ? listPassivePortLimits(testbed.lab, service) : [])
+    attempts.push(
+      await sendBatch(testbed, { ...service, app: 'connect' }, { port, count: 1, timeoutMs: PROBE_TIMEOUT_MS }),
+    );
+  return attempts;
 }
 
 /** Given only a name, curl asks for the password. */

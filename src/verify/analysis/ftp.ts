@@ -3,7 +3,7 @@
 import type { FtpMode } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors } from '../../core/model/lookup.ts';
-import { isVirtualService, type Service } from '../../core/model/service.ts';
+import { getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
 import { modes } from '../../core/modes/index.ts';
 import type { TcpPacket } from '../../core/net/packet.ts';
 import { FTP_FILE_BYTES, fetchesBuiltInFile } from '../../nodes/apps/ftp.ts';
@@ -23,6 +23,8 @@ export interface FtpTransfer extends RequestResult {
 
 export interface FtpTransfers {
   readonly batches: readonly RequestBatch<FtpTransfer>[];
+  /** One connection attempt to each end of the servers' range of passive ports. Transfers use only a few ports of it. */
+  readonly limitAttempts: readonly RequestBatch[];
   /** The ports on which ip_vs_ftp looks for FTP, by director. Empty if it has not loaded the module. */
   readonly helperPorts: Readonly<Record<string, readonly number[]>>;
 }
@@ -144,6 +146,19 @@ export function listBypassAddresses(recording: Recording, { vip }: Service, batc
     return to === batch.client && sources.includes(frame.dst) ? frame.src : [];
   });
   return [...new Set(peers)].filter((address) => address !== vip);
+}
+
+/** Returns the ports of the VIP to which these attempts were made, and which no real server has received. */
+export function listUnforwardedPorts(
+  recording: Recording,
+  service: Service,
+  attempts: readonly RequestBatch[],
+): readonly number[] {
+  const servers = getRealServers(service).map(({ node }) => node);
+  return attempts.flatMap((batch) => {
+    const hops = listOpeningHops(recording, batch).filter(({ frame }) => frame.srcPort === batch.requests[0]?.port);
+    return hops.some(({ to }) => servers.includes(to)) ? [] : (hops[0]?.frame.dstPort ?? []);
+  });
 }
 
 /** A reply to PASV as it left a node (RFC 959, section 4.1.2). */

@@ -3,7 +3,13 @@ import { isVirtualService, type Service } from '../../../core/model/service.ts';
 import { formatList } from '../../../core/text/format.ts';
 import { listFtpModes } from '../../../nodes/apps/ftp.ts';
 import { createFtpAction } from '../../actions/ftp-transfers.ts';
-import { type FtpTransfer, findDataConnectionNeed, listBypassAddresses, selectMode } from '../../analysis/ftp.ts';
+import {
+  type FtpTransfer,
+  findDataConnectionNeed,
+  listBypassAddresses,
+  listUnforwardedPorts,
+  selectMode,
+} from '../../analysis/ftp.ts';
 import {
   explainFailedRequests,
   formatTally,
@@ -43,6 +49,11 @@ function evaluateMode(recording: Recording, service: Service, mode: FtpMode): Ev
   const latest = recording.result(action).value;
   const batches = select(latest.batches);
   const result = evaluateTransfers(recording, service, mode, batches);
+  const closedPorts = mode === 'active' ? [] : listUnforwardedPorts(recording, service, latest.limitAttempts);
+  if (result.verdict === 'passed' && closedPorts.length > 0) {
+    const actual = `some transfers ${MODE_NAMES[mode]} fail: the servers can choose port ${closedPorts.join(' or ')}, but a connection to it reaches none of them`;
+    return { verdict: 'failed', actual };
+  }
   if (result.verdict === 'passed') return result;
   // What has worked in an earlier state, or on another server, is no policy of the cluster.
   const all = select(recording.results(action).flatMap(({ value }) => value.batches));
