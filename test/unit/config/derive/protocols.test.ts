@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { collectLabSecrets } from '../../../../src/core/model/lab-secrets.ts';
 import { getNode } from '../../../../src/core/model/lookup.ts';
-import { importFixture } from '../../../support/import.ts';
+import { importFixture } from '../../../support/import-fixtures.ts';
 import { labFromYaml } from '../../../support/lab-fixtures.ts';
 
 function renderVirtualServer(protocol: string, port: number, check = '', more = ''): string {
