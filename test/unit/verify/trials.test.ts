@@ -1,17 +1,16 @@
-import { expect, it, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { getNode } from '../../../src/core/model/lookup.ts';
 import type { Testbed } from '../../../src/verify/collect/testbed.ts';
 import { listTrials } from '../../../src/verify/scenario/trials.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
 import { arpPacket, buildRecording } from '../../support/recording.ts';
 
-vi.mock('../../../src/verify/actions/neighbours.ts', () => ({
-  createCacheFlushAction: () => ({ run: () => undefined }),
-}));
-vi.mock('../../../src/verify/actions/requests.ts', () => ({
-  sendBatch: () => ({ requests: [{ ok: true, server: 'rs' }], endUs: 0 }),
-}));
-vi.mock('../../../src/verify/analysis/responses.ts', () => ({ describeUnexpectedResponse: () => undefined }));
+const RESPONSE = { status: 200, port: 10_000, source: '10.0.0.9', ms: 1, bytes: 1, unsent: 0, server: 'rs' };
+
+/** Answers a client's batch with one successful request, and any other command with nothing. */
+async function run(_node: string, [program]: readonly string[]): Promise<string> {
+  return program === 'request' ? JSON.stringify({ ...RESPONSE, digest: 0, hasText: true, answer: '' }) : '';
+}
 
 const LAB = labFromYaml(`lab: x
 segments: { lan: 10.0.0.0/24 }
@@ -32,7 +31,13 @@ it.each([
   async (node, success) => {
     const srcMac = getNode(LAB, node).interfaces[0]?.mac ?? '';
     const recording = buildRecording(LAB, { packets: [arpPacket(1, { srcMac, sender: '10.0.0.100' })], nowMs: 10 });
-    const testbed = { lab: LAB, recording, sync: async () => 0, refresh: async () => undefined } as unknown as Testbed;
+    const testbed = {
+      lab: LAB,
+      recording,
+      run,
+      sync: async () => 0,
+      refresh: async () => undefined,
+    } as unknown as Testbed;
     const failure = {
       checks: ['service.responds'],
       service: LAB.services[0],
