@@ -280,6 +280,15 @@ export function listUnappliedFiles(host: Host, node: LabNode): readonly string[]
   return [...folder.files.filter((file) => !isApplied(file)).map(describe), ...unreadable];
 }
 
+/** Lists the files of the FTP servers that the lab does not run, each with that reason, if a host is a real server for FTP. */
+function listOtherFtpServers(lab: Lab, name: string, { folder }: Host): readonly (readonly [string, string])[] {
+  const servesFtp = lab.services.some(
+    ({ app, realServers }) => app === 'ftp' && realServers.some((r) => r.node === name),
+  );
+  const files = folder.files.filter(({ target }) => /^\/etc\/(proftpd(\.conf|\/)|pure-ftpd\/)/.test(target));
+  return servesFtp ? files.map(({ target }) => [target, 'configures an FTP server other than vsftpd']) : [];
+}
+
 /** Returns whether a file has statements that keepalived has read, as through a relative `include`. */
 function isIncludedByName({ path }: HostFile, node: LabNode): boolean {
   return flattenTree(parseProgramFiles(KEEPALIVED, node)).some(({ location }) => resolve(location.file) === path);
@@ -401,12 +410,14 @@ export function reviewHosts(lab: Lab, context: DeriveContext): readonly FileFind
         path in node.files && !findHostFile(host.folder, path) && !/^(\/usr)?\/s?bin\/[\w-]+$/.test(path);
       if (isSupplied) notes.omit(statement.location, `the folder of ${name} lacks ${path}`, `script ${path}`);
     }
-    return [...host.obstacles].flatMap(([target, reason]): FileFinding | [] => {
-      const subject = `file ${name}:${target}`;
-      const actual = `it ${reason}; use blank nodes, or to test the rest, remove it or add \`untested: ["${subject}"]\` to the lab file`;
-      return accepted.includes(subject)
-        ? []
-        : { id: 'files.tested', subject, verdict: 'inconclusive', actual, isFatal: true };
-    });
+    return [...host.obstacles, ...listOtherFtpServers(lab, name, host)].flatMap(
+      ([target, reason]): FileFinding | [] => {
+        const subject = `file ${name}:${target}`;
+        const actual = `it ${reason}; use blank nodes, or to test the rest, remove it or add \`untested: ["${subject}"]\` to the lab file`;
+        return accepted.includes(subject)
+          ? []
+          : { id: 'files.tested', subject, verdict: 'inconclusive', actual, isFatal: true };
+      },
+    );
   });
 }

@@ -36,7 +36,6 @@ const UNSUPPORTED_FILES: readonly (readonly [path: RegExp, content: RegExp, desc
     'configures a daemon that the lab does not start',
   ],
   [/^\/etc\/firewalld\/(zones\/.*|direct)\.xml$/, /./, 'configures firewalld'],
-  [/^\/etc\/(proftpd(\.conf|\/)|pure-ftpd\/)/, /./, 'configures an FTP server other than vsftpd'],
   [/^\/etc\/ufw\/ufw\.conf$/, /^ENABLED=yes/m, 'turns ufw on'],
   [
     /^\/etc\/systemd\/system\/(keepalived|haproxy|nginx|ldirectord|frr|bird)\.service/,

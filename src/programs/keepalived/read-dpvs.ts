@@ -183,7 +183,9 @@ export function toDpvsOptions(location: ConfigLocation, stated: StatedOptions, d
   };
   const reject = (text: string) => ({ dpvs, importBlocker: { location, text } });
   if (protocol === 'udp' && (quic !== undefined || (scheduler === 'conhash' && stated['hash-target'] === 'qid')))
-    return reject("the service is set up for QUIC, which the lab's clients do not send");
+    return reject(
+      "the service chooses servers by QUIC connection IDs, which the lab's servers do not issue in DPVS's format",
+    );
   if (proxyProtocol || version.toLowerCase() === 'disable') return { dpvs, importBlocker: undefined };
   return reject(`the lab tests the PROXY protocol ${PROXY_VERSIONS.join(' and ')}, not ${version}`);
 }

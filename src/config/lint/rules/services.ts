@@ -183,7 +183,7 @@ export const serviceRules = {
   'udp-remote-checksum': {
     title: 'remote checksum offload for a UDP service',
     reason:
-      'With GUE and `remcsum`, Linux 6.12 delivers datagrams that were sent as a batch with wrong checksums. QUIC implementations send such batches; the clients of a lab do not.',
+      'With GUE and `remcsum`, Linux 6.12 delivers datagrams that were sent as a batch with wrong checksums. QUIC implementations send such batches. The default kernel of a lab is newer.',
     fix: 'Use `csum` or `nocsum`.',
     isKernelOnly: true,
     *checkConfig({ tree }) {

@@ -45,6 +45,16 @@ describe('the app of a virtual server', () => {
   });
 });
 
+describe('a server that the lab cannot run for FTP', () => {
+  it('leaves a proxy in front of it untested', () => {
+    const config = 'defaults\n  mode tcp\nlisten files\n  bind 10.40.0.100:21\n  server a 10.40.0.21:21\n';
+    const { lab } = importFixture({ 'haproxy.cfg': config });
+    expect(lab.findings?.map(({ actual }) => actual).join()).toMatch(
+      /data connections of FTP depend on the servers' settings/,
+    );
+  });
+});
+
 it('redacts the password of an FTP user', () => {
   const lab = labFromYaml(`lab: t
 segments: { lan: 10.0.0.0/24 }
