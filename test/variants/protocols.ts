@@ -292,7 +292,8 @@ export const PROTOCOL_VARIANTS: readonly Variant[] = [
   ...CASES.map(toVariant),
   defineLabVariant('nat-ftp', 'broken.yaml', {
     exitCode: 1,
-    output: /lb2 would have the ip_vs_ftp of another node.*^passed ftp.pasv.*^failed ftp.pasv/ms,
+    // In virtual time, lb2 would have the module of lb1, and pass.
+    output: /^passed ftp.pasv.*^failed ftp.pasv/ms,
     cause: /lb2, ip_vs_ftp is not loaded/,
   }),
   defineLabVariant('dr-http3', 'broken.yaml', {

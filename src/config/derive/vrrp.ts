@@ -235,11 +235,13 @@ function listAdvertSegments(
 }
 
 /**
- * A BFD session comes up with three packets, and sends one a second until then (RFC 5880 §6.2, §6.8.3). It goes down after
- * three missed ones, which is the usual multiplier and that of the lab's peers.
+ * A BFD session comes up with three packets, and sends one a second until then (RFC 5880 §6.2, §6.8.3). After a one-way
+ * outage, an Init state can expire just as the peer receives it (§6.8.4), and the handshake then begins again after two packets.
+ * The session goes down after three missed ones, which is the usual multiplier and that of the lab's peers.
  */
 function maxBfdDelayMs({ minRxMs }: { readonly minRxMs: number }): number {
-  return 3 * Math.max(1000, minRxMs);
+  const [abortedPackets, handshakePackets] = [2, 3];
+  return (abortedPackets + handshakePackets) * Math.max(1000, minRxMs);
 }
 
 /** Lists how long each tracker of a member can take to change state. Its scripts cannot be slower than those of the model. */

@@ -328,11 +328,11 @@ it('makes only its own stand-in fail on each master, if the trackers have differ
   ]);
 });
 
-it('cuts the master off from its BFD peer, and allows three of its intervals', () => {
+it('cuts the master off from its BFD peer, and allows for a handshake that begins again', () => {
   const bfd = 'bfd_instance UPLINK {\n  neighbor_ip 10.40.0.1\n  min_rx 2000\n}\n';
   const fixture = importFixture(renderPair((p) => bfd + renderInstance(p, 'track_bfd {\n    UPLINK\n  }')));
   expect(listImportedSteps(fixture).at(-1)).toMatch(/^partition:lb1\+/);
-  expect(fixture.lab.vrrp[0]?.trackerDelayMs).toBe(6000);
+  expect(fixture.lab.vrrp[0]?.trackerDelayMs).toBe(10_000);
 });
 
 it('allows no time for a BFD session that a sync group does not track', () => {
