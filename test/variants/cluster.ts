@@ -22,6 +22,7 @@ const EXPECTED: Record<string, readonly [code: number, result: RegExp, diagnosis
   'backup-rejects-large': [1, /^failed service.integrity .*status 400/m],
   'backup-serves-sorry-page': [1, /^failed failover.outage web: .*status 200 from lb2/m, /sets mark 1/],
   'backup-wrong-certificate': [1, /^failed service.certificate shop: .* not valid for shop.example.com/m],
+  'certificate-invalid': [1, /^failed service.certificate shop: .* not valid for shop.example.com and has expired/m],
   'close-not-forwarded': [1, /^failed traffic.closes web: 0 of 19 closes/m, /FIN -j DROP/],
   'delay-counts-as-loss': [0, /^measured fault.impact web: .* median latency 9\d\d ms/m],
   'delayed-for-ever': [1, /^failed fault.outage .*responses up to 6\d\d ms late/m, /responses up to 6\d\d ms late/],

@@ -25,6 +25,11 @@ import { formatCurlCommand, sendBatch, sendFromClients } from './requests.ts';
 /** Enough for a proxy to use a server with 2% of the weight, with a probability of 98%. */
 const BASELINE_REQUESTS = 200;
 
+/** The certificate in /lab/tls is built into the image, so it cannot have the host names of a lab. */
+const LAB_CERTIFICATE_SUBJECT = 'CN=lvslab';
+
+export const CERTIFICATE_EXPIRED = 'has expired';
+
 /**
  * Records how a service with custom servers responds, unless that is known or no request succeeds.
  * @param standInCount How many requests each client sends if the servers are stand-ins, whose content does not vary.
@@ -85,10 +90,11 @@ export async function findCertificateProblems(testbed: Testbed, service: Service
   const [pem] = /-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----/s.exec(stdout) ?? [];
   if (!pem) throw new ObservationError(`${service.name} presented no certificate`);
   const certificate = new X509Certificate(pem);
-  const host = service.request?.host;
+  const host = certificate.subject === LAB_CERTIFICATE_SUBJECT ? undefined : service.request?.host;
+  const hasExpired = 1000 * Date.parse(certificate.validTo) < testbed.recording.nowUs;
   return [
     ...(host && !certificate.checkHost(host) ? [`is not valid for ${host}`] : []),
-    ...(1000 * Date.parse(certificate.validTo) < testbed.recording.nowUs ? ['has expired'] : []),
+    ...(hasExpired ? [CERTIFICATE_EXPIRED] : []),
   ];
 }
 

@@ -13,7 +13,7 @@ import {
 import { formatList } from '../../../core/text/format.ts';
 import { getServiceApp, getServiceRequest, isConnectionless, speaksHttp } from '../../../nodes/apps/index.ts';
 import type { Action } from '../../actions/action.ts';
-import { createServerBaselineAction, findCertificateProblems } from '../../actions/baseline.ts';
+import { CERTIFICATE_EXPIRED, createServerBaselineAction, findCertificateProblems } from '../../actions/baseline.ts';
 import { createBatchAction, holdConnections, sendBatch, withExtraClientAddresses } from '../../actions/requests.ts';
 import { readChange } from '../../actions/settle.ts';
 import { countAvailableClients } from '../../analysis/client-addresses.ts';
@@ -336,7 +336,7 @@ export function planHashedClientsCheck(phase: Phase, { service, client, gap }: S
   return [{ actions: [send], checks: [withProtectionGap(check, phase, gap)] }];
 }
 
-/** Checks that the certificate of a TLS service is as acceptable as it was at the start. Its issuer is not verified. */
+/** Checks the expiry date and the host name of a TLS service's certificate. Its issuer is not verified. */
 export function planCertificateCheck(service: Service): readonly Stage[] {
   if (service.app !== 'https' || !service.hasCustomServers) return [];
   const read: Action<readonly string[]> = {
@@ -344,12 +344,17 @@ export function planCertificateCheck(service: Service): readonly Stage[] {
     run: (testbed) => findCertificateProblems(testbed, service),
   };
   const evaluate = (recording: Recording): Evaluation => {
-    const known = findBaseline(recording, service)?.certificateProblems ?? [];
+    // A name that was made up to match a proxy's rule may be one that no client uses.
+    const isNameDerived = (service as BlackBoxService).backends !== undefined;
+    const initial = findBaseline(recording, service)?.certificateProblems ?? [];
+    const excused = isNameDerived ? initial.filter((problem) => problem !== CERTIFICATE_EXPIRED) : [];
     const problems = recording.result(read).value;
     return {
-      verdict: passIf(problems.every((problem) => known.includes(problem))),
+      verdict: passIf(problems.every((problem) => excused.includes(problem))),
       actual: `the certificate ${formatList(problems) || 'is valid'}`,
-      ...(known[0] && { untested: [`the certificate of ${service.name}: it ${formatList(known)} from the start`] }),
+      ...(excused.length > 0 && {
+        untested: [`the certificate of ${service.name}: it ${formatList(excused)} from the start`],
+      }),
     };
   };
   const expected = `the certificate has not expired${service.request?.host ? `, and is valid for ${service.request.host}` : ''}`;
