@@ -78,6 +78,15 @@ function countRows(omitted: readonly StepResult[], noun: string): string {
 /** A port implies these apps, so the user may not expect them. */
 const TRAFFIC_NAMES: Readonly<Partial<Record<Service['app'], string>>> = { ftp: 'FTP', http3: 'HTTP/3' };
 
+/** Every step watches all services. Returns the other services that lost requests, unless more than that has failed. */
+function listOtherFailingServices(results: readonly CheckResult[], { name }: Service): readonly string[] {
+  const failures = results.filter(({ verdict }) => verdict === 'failed');
+  const others = failures.flatMap(({ id, about }) =>
+    id === 'service.available' && about?.service && about.service !== name ? about.service : [],
+  );
+  return others.length === failures.length ? [...new Set(others)] : [];
+}
+
 function describeContract({ results, outcome }: StepResult, service: Service): string {
   const responses = results.filter(({ id }) => id === 'service.responds');
   const failure = responses.find(({ verdict }) => verdict === 'failed');
@@ -85,6 +94,8 @@ function describeContract({ results, outcome }: StepResult, service: Service): s
   if (results.some(({ id, verdict }) => id.startsWith('ftp.') && verdict === 'failed')) return 'file transfers fail';
   const responds = responses.length > 0 && responses.every(({ verdict }) => verdict === 'passed');
   const activity = isVirtualService(service) ? `forwards ${TRAFFIC_NAMES[service.app] ?? 'traffic'}` : 'responds';
+  const others = listOtherFailingServices(results, service);
+  if (responds && others.length > 0) return `${activity}, but requests to ${formatList(others)} fail`;
   if (outcome === 'failed') return responds ? `${activity}, but has a problem` : 'is not ready for traffic';
   if (outcome === 'inconclusive') return responds ? `${activity}, but was not fully tested` : 'could not be tested';
   return activity;

@@ -42,6 +42,14 @@ it('names the driver, the versions and an emulated mode', () =>
     '  ✓ forwards traffic',
   ]));
 
+it.each([
+  ['dns', '  ✗ forwards traffic, but requests to dns fail'],
+  ['web', '  ✗ forwards traffic, but has a problem'],
+])('says which service has lost requests during the contract of web: %s', (service, line) => {
+  const loss = createResult(CONTRACT, { id: 'service.available', verdict: 'failed', about: { service } });
+  expect(format([createResult(CONTRACT), loss], {}, { exitCode: 1 })).toContain(line);
+});
+
 it('counts the caveats that do not fit, and gives up stand-ins before untested parts', () => {
   const createTexts = (count: number) => Array.from({ length: count }, (_, i) => 'x'.repeat(i + 1));
   const lines = format(PASSING, { caveats: { untested: createTexts(12), replaced: createTexts(30) } });
