@@ -309,10 +309,11 @@ class TemplateBuilder {
 
   #renderInstances(addresses: string): readonly string[] {
     const priorities = this.#directors.map(({ name, priority }) => `${name}: ${priority}`).join(', ');
+    const sync = this.#isGateway ? ', sync: VG_1' : '';
     const render = (number: number, segment: string, floating: string) =>
-      `VI_${number}: { on: ${segment}, id: ${50 + number}, priorities: { ${priorities} }, addresses: [${floating}] }`;
+      `VI_${number}: { on: ${segment}, id: ${50 + number}, priorities: { ${priorities} }, addresses: [${floating}]${sync} }`;
     const gateway = [
-      '# the inside gateway fails over too',
+      '# the inside gateway fails over together with it',
       render(2, 'lan', this.#address('lan', HOST_NUMBERS.gateway)),
     ];
     return [render(1, this.#front.segment, addresses), ...(this.#isGateway ? gateway : [])];

@@ -217,7 +217,7 @@ function askGateway(incident: Incident, { frame, from, to }: Hop, balancer: stri
   const addresses = incident.findSuspects(directors, 'vrrp-address');
   if (!isApart || !incident.isFaulty(to) || addresses.length > 0) return [...addresses, ...askElection(incident)];
   const text = `${gateway.name} has not failed over with ${front.name}, so the real servers reply to the wrong director`;
-  const hint = 'put both instances in a vrrp_sync_group';
+  const hint = 'put both instances in a vrrp_sync_group (`sync` in a lab file)';
   return [{ cause: 'vrrp-sync', node: to, text, keywords: ['vrrp_instance', gateway.name], hint }];
 }
 
