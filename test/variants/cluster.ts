@@ -19,10 +19,13 @@ const EXPECTED: Record<string, readonly [code: number, result: RegExp, diagnosis
   'backup-ignores-arp': [1, /^failed vip.arp web: no node replied; the active director is lb2/m],
   'backup-in-fault': [1, /^failed vrrp.standby VI: lb1 is master; lb2 is in the FAULT state/m],
   'backup-misses-idle-server': [1, /^failed service.servers web: .* no request reached rs2/m, /no route/],
+  'backup-lab-certificate': [1, /^failed service.certificate shop: .* the lab's own, and not valid for shop/m],
   'backup-rejects-large': [1, /^failed service.integrity .*status 400/m],
   'backup-serves-sorry-page': [1, /^failed failover.outage web: .*status 200 from lb2/m, /sets mark 1/],
   'backup-wrong-certificate': [1, /^failed service.certificate shop: .* not valid for shop.example.com/m],
+  'certificate-declared-host': [1, /^failed service.certificate shop: .* not valid for api.example.com/m],
   'certificate-invalid': [1, /^failed service.certificate shop: .* not valid for shop.example.com and has expired/m],
+  'certificate-not-yet-valid': [1, /^failed service.certificate shop: .* is not valid yet/m],
   'close-not-forwarded': [1, /^failed traffic.closes web: 0 of 19 closes/m, /FIN -j DROP/],
   'delay-counts-as-loss': [0, /^measured fault.impact web: .* median latency 9\d\d ms/m],
   'delayed-for-ever': [1, /^failed fault.outage .*responses up to 6\d\d ms late/m, /responses up to 6\d\d ms late/],
@@ -143,6 +146,9 @@ const FAILING_CHECKS: Readonly<Record<string, readonly string[]>> = {
 
 /** These test how a step drives the lab, which a replay does not repeat. */
 const LIVE = [
+  'backup-lab-certificate',
+  'certificate-declared-host',
+  'certificate-not-yet-valid',
   'drain-by-command',
   'ecmp-hash-hides-director',
   'ecmp-resilient-group',

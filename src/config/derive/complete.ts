@@ -158,8 +158,11 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
       blackBoxServices: resolved.blackBoxServices.map((service) => {
         const { reachesStandIns, backends, alternateServers, affinity, requestPauseMs, stalledPauseMs } =
           entries.find((e) => e.name === service.name) ?? {};
+        const declaredHost = context.file.services?.[service.name]?.request?.host;
+        const isHostDerived = service.app === 'https' && service.request?.host !== declaredHost;
         return {
           ...service,
+          ...(isHostDerived && { isHostDerived }),
           ...(reachesStandIns && { reachesStandIns }),
           ...(backends && { backends }),
           ...(alternateServers && { alternateServers }),

@@ -169,6 +169,8 @@ export interface BlackBoxService extends Service {
   readonly servers?: readonly string[];
   /** Set if it is not declared, but a port of the directors' programs. */
   readonly isDerived?: true;
+  /** Set if the host name of its HTTPS request comes from a proxy's rules, not from the lab file. */
+  readonly isHostDerived?: true;
   /** Set if a proxy should pass the request to the lab's web servers, whose responses name them. */
   readonly reachesStandIns?: true;
   /** The nodes to which the proxies' files send its requests. A director may be one of them. */

@@ -28,8 +28,6 @@ const BASELINE_REQUESTS = 200;
 /** The certificate in /lab/tls is built into the image, so it cannot have the host names of a lab. */
 const LAB_CERTIFICATE_SUBJECT = 'CN=lvslab';
 
-export const CERTIFICATE_EXPIRED = 'has expired';
-
 /**
  * Records how a service with custom servers responds, unless that is known or no request succeeds.
  * @param standInCount How many requests each client sends if the servers are stand-ins, whose content does not vary.
@@ -90,11 +88,36 @@ export async function findCertificateProblems(testbed: Testbed, service: Service
   const [pem] = /-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----/s.exec(stdout) ?? [];
   if (!pem) throw new ObservationError(`${service.name} presented no certificate`);
   const certificate = new X509Certificate(pem);
-  const host = certificate.subject === LAB_CERTIFICATE_SUBJECT ? undefined : service.request?.host;
-  const hasExpired = 1000 * Date.parse(certificate.validTo) < testbed.recording.nowUs;
+  const host = service.request?.host;
+  const isLabCertificate = certificate.subject === LAB_CERTIFICATE_SUBJECT;
   return [
-    ...(host && !certificate.checkHost(host) ? [`is not valid for ${host}`] : []),
-    ...(hasExpired ? [CERTIFICATE_EXPIRED] : []),
+    ...(host && !certificate.checkHost(host) ? [describeNameMismatch(host, { isLabCertificate })] : []),
+    ...findValidityProblems(certificate, testbed.recording.nowUs / 1000),
+  ];
+}
+
+/** `--seed` sets the lab's date. A certificate that was issued in the lab follows that date, and any other the real one. */
+function findValidityProblems({ validFrom, validTo }: X509Certificate, labTimeMs: number): readonly string[] {
+  const startMs = Date.parse(validFrom);
+  const endMs = Date.parse(validTo);
+  const realTimeMs = Date.now();
+  const isValid = [labTimeMs, realTimeMs].some((timeMs) => startMs <= timeMs && timeMs <= endMs);
+  if (isValid) return [];
+  return [realTimeMs < startMs ? 'is not valid yet' : 'has expired'];
+}
+
+function describeNameMismatch(host: string, { isLabCertificate }: { isLabCertificate: boolean }): string {
+  return isLabCertificate ? `is the lab's own, and not valid for ${host}` : `is not valid for ${host}`;
+}
+
+/** Lists the certificate problems that lvslab may have caused: it supplied the certificate, or chose the host name. */
+export function listLabCertificateProblems(service: BlackBoxService): readonly string[] {
+  const host = service.request?.host;
+  if (host === undefined) return [];
+  return [
+    describeNameMismatch(host, { isLabCertificate: true }),
+    // A name that was made up to match a proxy's rule may be one that no client uses.
+    ...(service.isHostDerived ? [describeNameMismatch(host, { isLabCertificate: false })] : []),
   ];
 }
 

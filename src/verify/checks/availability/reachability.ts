@@ -13,7 +13,11 @@ import {
 import { formatList } from '../../../core/text/format.ts';
 import { getServiceApp, getServiceRequest, isConnectionless, speaksHttp } from '../../../nodes/apps/index.ts';
 import type { Action } from '../../actions/action.ts';
-import { CERTIFICATE_EXPIRED, createServerBaselineAction, findCertificateProblems } from '../../actions/baseline.ts';
+import {
+  createServerBaselineAction,
+  findCertificateProblems,
+  listLabCertificateProblems,
+} from '../../actions/baseline.ts';
 import { createBatchAction, holdConnections, sendBatch, withExtraClientAddresses } from '../../actions/requests.ts';
 import { readChange } from '../../actions/settle.ts';
 import { countAvailableClients } from '../../analysis/client-addresses.ts';
@@ -336,7 +340,7 @@ export function planHashedClientsCheck(phase: Phase, { service, client, gap }: S
   return [{ actions: [send], checks: [withProtectionGap(check, phase, gap)] }];
 }
 
-/** Checks the expiry date and the host name of a TLS service's certificate. Its issuer is not verified. */
+/** Checks the validity period and the host name of a TLS service's certificate. Its issuer is not verified. */
 export function planCertificateCheck(service: Service): readonly Stage[] {
   if (service.app !== 'https' || !service.hasCustomServers) return [];
   const read: Action<readonly string[]> = {
@@ -344,10 +348,8 @@ export function planCertificateCheck(service: Service): readonly Stage[] {
     run: (testbed) => findCertificateProblems(testbed, service),
   };
   const evaluate = (recording: Recording): Evaluation => {
-    // A name that was made up to match a proxy's rule may be one that no client uses.
-    const isNameDerived = (service as BlackBoxService).backends !== undefined;
     const initial = findBaseline(recording, service)?.certificateProblems ?? [];
-    const excused = isNameDerived ? initial.filter((problem) => problem !== CERTIFICATE_EXPIRED) : [];
+    const excused = listLabCertificateProblems(service).filter((problem) => initial.includes(problem));
     const problems = recording.result(read).value;
     return {
       verdict: passIf(problems.every((problem) => excused.includes(problem))),
@@ -357,6 +359,6 @@ export function planCertificateCheck(service: Service): readonly Stage[] {
       }),
     };
   };
-  const expected = `the certificate has not expired${service.request?.host ? `, and is valid for ${service.request.host}` : ''}`;
+  const expected = `the certificate is within its validity period${service.request?.host ? `, and is valid for ${service.request.host}` : ''}`;
   return [{ actions: [read], checks: [{ id: 'service.certificate', subject: service.name, expected, evaluate }] }];
 }
