@@ -23,6 +23,9 @@ export interface Variant {
   readonly live?: boolean | undefined;
   /** The IDs of checks that must get their worst verdict. */
   readonly fails?: readonly string[] | undefined;
+  /** The warnings that it must report, and those that it must have cured. Set by the functions in warning-pairs.ts. */
+  readonly warnings?: readonly WarningSite[];
+  readonly cures?: readonly WarningSite[];
   readonly needsDpvs?: boolean | undefined;
   /** Writes all files of the lab to an empty folder. Returns the arguments of `lab test`, which runs in that folder. */
   write(folder: string): readonly string[] | Promise<readonly string[]>;
@@ -30,6 +33,15 @@ export interface Variant {
   readonly changes?: readonly (readonly [node: string, ...command: string[]])[];
   /** Asserts everything apart from `fails`. */
   verify(outcome: Outcome): void;
+}
+
+/** Where a warning appears, or would appear without its cure. */
+export interface WarningSite {
+  readonly warning: string;
+  /** A pattern for the title of the step, which ignores case. */
+  readonly step: string;
+  /** The ID of the check. */
+  readonly check: string;
 }
 
 /** What `lab test` reports, live or in a replay. */

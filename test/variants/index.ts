@@ -1,6 +1,7 @@
 import type { NamedVariant, Variant } from '../support/variant.ts';
 import { BLANK_NODE_VARIANTS } from './blank-nodes.ts';
 import { CHANGE_VARIANTS } from './changes.ts';
+import { CHECK_WARNING_VARIANTS } from './check-warnings.ts';
 import { CLUSTER_VARIANTS } from './cluster.ts';
 import { DIAGNOSIS_VARIANTS } from './diagnosis.ts';
 import { DPVS_DIRECTOR_VARIANTS } from './dpvs-director.ts';
@@ -28,11 +29,13 @@ import { RUNTIME_CHANGE_VARIANTS } from './runtime-changes.ts';
 import { SAMPLE_VARIANTS } from './sample.ts';
 import { STATE_VARIANTS } from './state.ts';
 import { UNWATCHED_VARIANTS } from './unwatched.ts';
+import { WARNING_VARIANTS } from './warnings.ts';
 
 /** Each group has a file in test/replay. */
 const GROUPS = {
   'blank-nodes': BLANK_NODE_VARIANTS,
   changes: CHANGE_VARIANTS,
+  'check-warnings': CHECK_WARNING_VARIANTS,
   cluster: CLUSTER_VARIANTS,
   diagnosis: DIAGNOSIS_VARIANTS,
   'dpvs-director': DPVS_DIRECTOR_VARIANTS,
@@ -59,6 +62,7 @@ const GROUPS = {
   'runtime-changes': RUNTIME_CHANGE_VARIANTS,
   state: STATE_VARIANTS,
   unwatched: UNWATCHED_VARIANTS,
+  warnings: WARNING_VARIANTS,
 };
 
 export type VariantGroup = keyof typeof GROUPS;
