@@ -1,4 +1,5 @@
 import type { LoadSecond } from './model/step.ts';
+import type { WarningId } from './model/warnings.ts';
 import { sum } from './util/lists.ts';
 
 /** A progress event. The output layer renders events as text, and reports store them unchanged. */
@@ -111,7 +112,9 @@ export interface CheckResult {
   readonly fault?: { readonly text: string; readonly hazard?: string };
   /** For a count of moved and broken connections: what has happened, such as `lb1 is drained`. */
   readonly change?: string;
-  /** Why nothing promised to prevent the harm that the check has seen. */
+  /** Identifies why nothing has prevented the harm that the check has seen. Every warning has it, and some failures. */
+  readonly warning?: WarningId;
+  /** Why nothing promised to prevent that harm, in words. */
   readonly gap?: string;
   /** General advice that closes the gap. */
   readonly hint?: string;

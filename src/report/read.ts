@@ -3,6 +3,7 @@ import { dirname, join } from 'node:path';
 import * as z from 'zod';
 import { EXIT_CODES, type Failure, usageError } from '../core/errors/failure.ts';
 import { countResults, VERDICTS } from '../core/events.ts';
+import { WARNINGS, type WarningId } from '../core/model/warnings.ts';
 import { listRegularFiles } from '../core/util/safe-files.ts';
 import { getWorstRunVerdict, type Report } from '../verify/results/history.ts';
 import { CHANGE_FILE, CHANGE_SCHEMA, type ChangeReport } from './change/entries.ts';
@@ -25,6 +26,7 @@ const resultSchema = z.looseObject({
   actual: z.string(),
   value: z.string().optional(),
   fault: z.object({ text: z.string(), hazard: z.string().exactOptional() }).exactOptional(),
+  warning: z.enum(Object.keys(WARNINGS) as WarningId[]).exactOptional(),
   gap: z.string().exactOptional(),
   hint: z.string().exactOptional(),
   change: z.string().exactOptional(),

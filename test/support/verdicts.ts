@@ -1,11 +1,11 @@
 /** Formats results for snapshots. They have no message, so that a new wording cannot hide a changed verdict. */
 import type { CheckResult, Diagnosis } from '../../src/core/events.ts';
 
-/** Formats a result as `failed failover.outage web (limit 3690 ms)`. */
-export function formatVerdict({ verdict, id, subject, metrics }: CheckResult): string {
+/** Formats a result as `failed failover.outage web (limit 3690 ms)` or `warning fault.impact web (untracked-link)`. */
+export function formatVerdict({ verdict, id, subject, warning, metrics }: CheckResult): string {
   const limitMs = metrics?.['budgetMs'];
   const limit = limitMs === undefined ? '' : ` (limit ${Math.round(limitMs)} ms)`;
-  return `${verdict} ${id} ${subject}${limit}`;
+  return `${verdict} ${id} ${subject}${warning ? ` (${warning})` : ''}${limit}`;
 }
 
 interface ReplayedRun {

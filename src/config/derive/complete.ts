@@ -7,7 +7,9 @@ import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, listServices } from '../../core/model/lookup.ts';
 import type { Step } from '../../core/model/step.ts';
 import type { Caveats, FileFinding, ProxyTimers } from '../../core/model/user-files.ts';
+import { formatWarning, type Warning } from '../../core/model/warnings.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
+import { mapStrings } from '../../core/text/escape.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { formatConfigLocation, formatImportWarning } from '../../programs/common/notes.ts';
 import { includesAddress } from '../../programs/keepalived/config-model.ts';
@@ -80,11 +82,11 @@ function findRisks({ cluster, proxies, notes, accepted }: DeriveContext): readon
     ...proxies.flatMap(({ config }) => config.risks ?? []),
     ...cluster.directors.flatMap(({ routing, derived }) => (derived ? [] : (routing?.hints.risks ?? []))),
   ];
-  return risks.flatMap(({ location, text }): FileFinding | [] => {
+  return risks.flatMap(({ location, warning: unmasked }): FileFinding | [] => {
     const subject = formatConfigLocation(location);
-    return accepted.includes(subject)
-      ? []
-      : { id: 'files.safe', subject, verdict: 'warning', actual: notes.redact(text) };
+    if (accepted.includes(subject)) return [];
+    const warning = { ...mapStrings(unmasked, (text) => notes.redact(text)), id: unmasked.id } as Warning;
+    return { id: 'files.safe', subject, verdict: 'warning', warning, actual: formatWarning(warning) };
   });
 }
 

@@ -30,6 +30,7 @@ import {
   type VirtualService,
 } from '../../core/model/service.ts';
 import type { FileFinding } from '../../core/model/user-files.ts';
+import { formatWarning } from '../../core/model/warnings.ts';
 import { formatEndpoint, isLoopback, parseAddress } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
@@ -187,8 +188,8 @@ function listUnconfiguredServers(lab: Lab, { cluster, machines }: Topology): rea
 }
 
 function describeUnconfiguredServer(node: string): FileFinding {
-  const actual = `${node} gets no requests, because no director's file names it; add it, or give it \`kind: host\``;
-  return { id: 'files.safe', subject: node, verdict: 'warning', actual };
+  const warning = { id: 'unused-server', node } as const;
+  return { id: 'files.safe', subject: node, verdict: 'warning', warning, actual: formatWarning(warning) };
 }
 
 /** Lists the real servers that no virtual service uses, each with the ports that a proxy's files name. */

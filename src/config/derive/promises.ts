@@ -4,14 +4,7 @@ import { listStrandedServers, predictFailovers, predictWithdrawals } from '../..
 import { getSilentServerBudget } from '../../cluster/faults/server-effects.ts';
 import { getCommandEffects } from '../../cluster/script-effects.ts';
 import { getAddressMoveBudget } from '../../core/model/cloud.ts';
-import {
-  ACCEPTED_GAP,
-  GAPS,
-  type Hazard,
-  isServerHazard,
-  type ProtectionGap,
-  type Waiver,
-} from '../../core/model/hazard.ts';
+import { type Hazard, isServerHazard, type Waiver } from '../../core/model/hazard.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { findRoutingDomain, findSubnetLink, getNode, getNodeAddresses, listServices } from '../../core/model/lookup.ts';
 import { isFabric, measureDistances, predictDirectors } from '../../core/model/routing-graph.ts';
@@ -19,6 +12,7 @@ import { isBgp } from '../../core/model/routing-protocols.ts';
 import { getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
 import { type Fault, type FaultStep, KEEPALIVED, listStepFaults } from '../../core/model/step.ts';
 import type { FileFinding } from '../../core/model/user-files.ts';
+import type { ProtectionGap } from '../../core/model/warnings.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import type { Cluster } from '../import/cluster.ts';
 import { maxMasterChangeMs } from '../resolve/step.ts';
@@ -48,7 +42,7 @@ export function withPromises(step: FaultStep, row: FaultRow, context: ScenarioCo
   const [fault] = step.faults;
   const isAccepted = file.accept?.includes(hazard) === true;
   const gaps = listServices(lab).flatMap((service) => {
-    const gap = isAccepted ? ACCEPTED_GAP : findGap(step, row, service, context);
+    const gap: ProtectionGap | undefined = isAccepted ? { id: 'accepted' } : findGap(step, row, service, context);
     if (!gap) return [];
     // Without a health check, the losses only pause until the proxy tries the server again.
     return [[service.name, hazard === 'lost server' ? { ...gap, permitsNoLoss: true as const } : gap] as const];
@@ -84,24 +78,19 @@ function findGap(
   const [fault] = step.faults;
   const roles = context.servers.filter((role) => role.service.name === service.name);
   const failed = roles.filter((role) => listStepFaults(step).some((one) => disables(one, role)));
-  if (fault.kind === 'crash')
-    return { reason: `systemd's restart of ${fault.program} did not end the outage`, breaksPromise: true };
-  if (row.service) return failed.length > 0 ? describeFallbackGap(roles, failed) : undefined;
+  if (fault.kind === 'crash') return { id: 'failed-restart', program: fault.program ?? '' };
+  if (row.service) return failed.length > 0 ? getFallbackGap(roles, failed) : undefined;
   if (getNode(context.lab, fault.node).kind === 'switch') return findSwitchGap(fault, service, roles, context);
-  if (yieldsWithoutQuorum(fault, service, context))
-    return { reason: `the quorum_down command did not move the traffic away from ${fault.node}`, breaksPromise: true };
+  if (yieldsWithoutQuorum(fault, service, context)) return { id: 'failed-quorum-down', node: fault.node };
   const gap =
-    (isServerHazard(row.hazard) ? undefined : findDirectorGap(fault, row, context)) ??
+    (isServerHazard(row.hazard) ? undefined : findDirectorGap(fault, row, service, context)) ??
     failed.map((role) => findHealthCheckGap(fault, role)).find(Boolean);
   if (gap) return gap;
   const hasSorryServer = isVirtualService(service) && service.sorry !== undefined;
   const isLastServer = failed.length > 0 && failed.length === roles.length && !hasSorryServer;
   if (!isLastServer) return undefined;
   const idle = getRealServers(service).find(({ weight }) => weight === 0);
-  const lack = idle
-    ? `${idle.node} has weight 0, and unlike a sorry server never takes over`
-    : 'the service has no other server';
-  return { reason: lack, removesServer: true };
+  return idle ? { id: 'zero-weight-spare', spare: idle.node } : { id: 'last-server' };
 }
 
 /** A second path of the same length promises that a service outlives a switch or its link. */
@@ -112,7 +101,7 @@ function findSwitchGap(
   { lab }: ScenarioContext,
 ): ProtectionGap | undefined {
   const withdrawal = predictWithdrawals(lab, fault).find(({ domain }) => domain.services.includes(service.name));
-  if (!withdrawal) return { reason: 'the clients have no other path' };
+  if (!withdrawal) return { id: 'single-path' };
   const { domain, remaining } = withdrawal;
   const stranded = listStrandedServers(lab, withdrawal, service);
   const isOnLink = (server: string) =>
@@ -120,8 +109,8 @@ function findSwitchGap(
       remaining.members.some((name) => findSubnetLink(getNode(lab, name), address)),
     );
   const lost = roles.filter(({ node }) => stranded.includes(node));
-  if (lost.length > 0 && lost.length === roles.length) return { reason: `all servers depend on ${fault.node}` };
-  if (stranded.some(isOnLink)) return { reason: 'no health check notices that a server has lost its gateway' };
+  if (lost.length > 0 && lost.length === roles.length) return { id: 'servers-behind-switch', node: fault.node };
+  if (stranded.some(isOnLink)) return { id: 'unchecked-gateway' };
   const gap = lost.map((role) => findHealthCheckGap(fault, role)).find(Boolean);
   if (gap) return gap;
   // Spines that share an AS refuse a detour through a leaf on purpose (RFC 7938 §5.2.1).
@@ -129,17 +118,15 @@ function findSwitchGap(
     const { required, minDistance } = predictDirectors(remaining, router);
     return required.every((name) => Number(measureDistances(domain, [router]).get(name)) < minDistance);
   };
-  return isBgp(domain) && domain.ingressRouters.some(isDetour)
-    ? { reason: 'the routers do not use the longer path that remains' }
-    : undefined;
+  return isBgp(domain) && domain.ingressRouters.some(isDetour) ? { id: 'unused-detour' } : undefined;
 }
 
 /** A proxy's backup server promises to take over when the others fail. */
-function describeFallbackGap(roles: readonly ServerRole[], failed: readonly ServerRole[]): ProtectionGap {
+function getFallbackGap(roles: readonly ServerRole[], failed: readonly ServerRole[]): ProtectionGap {
   const isBackupUp = roles.some((role) => role.isBackup && !failed.includes(role));
   return isBackupUp && failed.every(({ hasBackup }) => hasBackup)
-    ? { reason: 'its backup server did not take over', breaksPromise: true }
-    : { reason: 'no sorry or backup server took over when all servers were down' };
+    ? { id: 'failed-backup-server' }
+    : { id: 'no-fallback-server' };
 }
 
 /** Returns whether `quorum_down` is meant to hand a service to another director, in a way whose duration is not predicted. */
@@ -165,19 +152,25 @@ function disables({ kind, node, program, amount }: Fault, role: ServerRole): boo
 }
 
 /** A health check promises that a server which is off, or whose service port is closed, gets no more clients. */
-function findHealthCheckGap({ kind }: Fault, { checkTarget, needsResponse }: ServerRole): ProtectionGap | undefined {
-  if (checkTarget === 'none') return GAPS.noHealthCheck;
-  if (checkTarget === 'unknown') return GAPS.unknownHealthCheck;
+function findHealthCheckGap({ kind, node }: Fault, role: ServerRole): ProtectionGap | undefined {
+  const { checkTarget, needsResponse, service } = role;
+  if (checkTarget === 'none') return { id: 'no-health-check' };
+  if (checkTarget === 'unknown') return { id: 'unknown-health-check' };
   const noticesHang = checkTarget === 'service' && needsResponse;
-  if (kind === 'hang' && !noticesHang) return GAPS.hungServer;
+  if (kind === 'hang' && !noticesHang) return { id: 'hung-server', service: service.name, node };
   const isOff = kind === 'kill' || kind === 'cut';
-  if (isOff && checkTarget === 'requests') return GAPS.passiveHealthCheck;
-  if (!isOff && checkTarget === 'agent') return GAPS.indirectHealthCheck;
+  if (isOff && checkTarget === 'requests') return { id: 'passive-health-check' };
+  if (!isOff && checkTarget === 'agent') return { id: 'indirect-health-check' };
   return undefined;
 }
 
 /** VRRP or routing promises that a service outlives a director or its proxy. */
-function findDirectorGap(fault: Fault, { hazard }: FaultRow, context: ScenarioContext): ProtectionGap | undefined {
+function findDirectorGap(
+  fault: Fault,
+  { hazard }: FaultRow,
+  { name: service }: Service,
+  context: ScenarioContext,
+): ProtectionGap | undefined {
   const { lab } = context;
   const { kind, node, program = '' } = fault;
   if (kind === 'drain' && predictWithdrawals(lab, fault).some(({ remaining }) => remaining.members.length > 0))
@@ -185,25 +178,17 @@ function findDirectorGap(fault: Fault, { hazard }: FaultRow, context: ScenarioCo
   const hasOtherUplink = predictWithdrawals(lab, fault).some(
     ({ domain, remaining }) => isFabric(domain) && remaining.members.includes(node),
   );
-  if (!listRedundantDirectors(lab).includes(node) && !hasOtherUplink) return GAPS.singleDirector;
+  if (!listRedundantDirectors(lab).includes(node) && !hasOtherUplink) return { id: 'single-director' };
   if (hazard === 'lost director' || predictWithdrawals(lab, fault).length > 0) return undefined;
-  if (kind === 'isolate') return GAPS.isolatedDirector;
-  if (kind === 'cut')
-    return mustSurviveCut(fault, context)
-      ? undefined
-      : { reason: `nothing tracks that link of ${node}`, hint: 'add it to track_interface' };
+  if (kind === 'isolate') return { id: 'isolated-director', service, node };
+  if (kind === 'cut') return mustSurviveCut(fault, context) ? undefined : { id: 'untracked-link', service, node };
   if (kind === 'hang' && listServingPrograms(getNode(lab, node), context).includes(program))
-    return tracksLocalRequest(node, context)
-      ? undefined
-      : {
-          reason: `no tracker moved the traffic away from the hung ${program}`,
-          hint: 'track a request, such as `curl -fsS -m 1 http://127.0.0.1/`',
-        };
-  const unmoved = { reason: `${node} keeps its traffic without ${program}` };
+    return tracksLocalRequest(node, context) ? undefined : { id: 'untracked-hang', program };
+  const unmoved = { id: 'untracked-program', node, program } as const;
   if (program === getNode(lab, node).tableManager?.program) return unmoved;
   if (program !== KEEPALIVED) return undefined;
   if (predictFailovers(lab, fault).length === 0) return unmoved;
-  return kind === 'stop' ? undefined : GAPS.staleAddress;
+  return kind === 'stop' ? undefined : { id: 'stale-address' };
 }
 
 /** Returns whether a tracked script sends a request to its own director, which a hung proxy does not answer. */

@@ -5,6 +5,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Mode } from '../../core/model/keywords.ts';
 import { isSocket } from '../../core/model/proxy.ts';
 import { VRRP_OWNER_PRIORITY } from '../../core/model/vrrp.ts';
+import { formatWarning } from '../../core/model/warnings.ts';
 import { modes } from '../../core/modes/index.ts';
 import {
   type Address,
@@ -18,6 +19,7 @@ import { uniqueBy } from '../../core/util/lists.ts';
 import { createFile } from '../../nodes/base/node-config.ts';
 import { ConfigFolder, type LocalFile } from '../../programs/common/config-folder.ts';
 import type { InputAccess } from '../../programs/common/files.ts';
+import type { Risk } from '../../programs/common/notes.ts';
 import { ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
 import type { ProxyConfig } from '../../programs/common/proxy-config.ts';
 import type { RoutingHints } from '../../programs/common/routing-hints.ts';
@@ -64,7 +66,7 @@ export function buildCluster(
   for (const { config } of given) reportMissingLips(config, notes);
   reportSharedSources(given, notes);
   const risks = findSharedLips(given);
-  if (!isRunning) for (const { location, text } of risks) notes.addError(location, text);
+  if (!isRunning) for (const { location, warning } of risks) notes.addError(location, formatWarning(warning));
   const directors = buildImportedDirectors(sources, machines);
   const configs = directors.map(({ config }) => config);
   const sharedInstances = groupVrrpInstances(directors, notes);
@@ -183,7 +185,7 @@ function reportSharedSources(sources: readonly DirectorSource[], notes: ImportNo
 }
 
 /** Finds the LIPs that two directors have. The backup would answer ARP requests for them too (DPVS tutorial, keepalived). */
-function findSharedLips(sources: readonly DirectorSource[]) {
+function findSharedLips(sources: readonly DirectorSource[]): readonly Risk[] {
   const configs = sources.map(({ config }) => config).filter(({ driver }) => driver);
   const findOwner = (lip: string) =>
     configs.find(({ services }) => services.some(({ lips }) => lips.some(({ text }) => text === lip)));
@@ -192,8 +194,7 @@ function findSharedLips(sources: readonly DirectorSource[]) {
       const lip = lips.find(({ text }) => findOwner(text) !== config);
       const owner = lip && findOwner(lip.text);
       if (!owner) return [];
-      const text = `${lip.text} is also a LIP of the director in ${toDisplayPath(owner.file)}, so replies can reach the backup; give each director its own LIPs`;
-      return { location, text };
+      return { location, warning: { id: 'shared-lip', address: lip.text, otherFile: toDisplayPath(owner.file) } };
     }),
   );
 }

@@ -25,42 +25,6 @@ export function isServerHazard(hazard: Hazard): boolean {
   return SERVER_HAZARDS.some((name) => name === hazard);
 }
 
-/** Why a service may not survive a fault. No timer limits its outage. */
-export interface ProtectionGap {
-  /** A clause, such as "it has no health check". */
-  readonly reason: string;
-  /** General advice that closes the gap. */
-  readonly hint?: string | undefined;
-  /** Set if its health check must still remove the server. */
-  readonly removesServer?: true;
-  /** Set if any loss is harm, because it can return for as long as the fault lasts. */
-  readonly permitsNoLoss?: true;
-  /** Set if the files promise to close the gap, so that lasting harm is a failure. Otherwise it is a warning. */
-  readonly breaksPromise?: true;
-}
-
-export const ACCEPTED_GAP: ProtectionGap = { reason: 'the lab file accepts this' };
-
-/** The gaps that read the same in every cluster. */
-export const GAPS = {
-  singleDirector: { reason: 'no other director can take over' },
-  staleAddress: { reason: 'a killed or hung keepalived leaves the VIP behind, so two directors have it' },
-  isolatedDirector: {
-    reason: 'a director keeps its traffic when it cannot reach its servers',
-    hint: 'track them with a vrrp_script, or withdraw the VIP in quorum_down',
-  },
-  noHealthCheck: { reason: 'the service has no health check' },
-  unknownHealthCheck: { reason: 'lvslab knows of no health check for the servers' },
-  passiveHealthCheck: { reason: 'without a health check, requests wait for the connect timeout' },
-  indirectHealthCheck: {
-    reason: 'the health check asks a script or another port, which did not report that the service is down',
-  },
-  hungServer: {
-    reason: 'a hung server keeps getting clients, because no health check sends it a request',
-    hint: 'check with a request, such as HTTP_GET or `option httpchk`',
-  },
-} satisfies Record<string, ProtectionGap>;
-
 /**
  * Something that a fault step does not demand, because no file promises it or another step shows it. A step that the user has
  * written waives nothing.

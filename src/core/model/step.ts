@@ -1,10 +1,11 @@
 import { formatFirstItems } from '../text/format.ts';
 import type { Version } from './change.ts';
-import type { Hazard, ProtectionGap, Waiver } from './hazard.ts';
+import type { Hazard, Waiver } from './hazard.ts';
 import type { ExpectationKind, FlowOutcome } from './keywords.ts';
 import type { UserFile } from './node.ts';
 import type { ServerState } from './proxy.ts';
 import type { Service } from './service.ts';
+import type { ProtectionGap } from './warnings.ts';
 
 /**
  * Has a key for each kind of fault. `cluster/faults/definitions.ts` adds them, because core cannot import that table.

@@ -1,5 +1,7 @@
 // What a lab knows about the user's own files: the scripts that they run, what those depend on, and what cannot be tested.
 
+import type { Warning } from './warnings.ts';
+
 /** What the lab does with a file or a host's folder from the command line. */
 export interface InputRole {
   readonly file: string;
@@ -66,7 +68,13 @@ export interface Dependency {
 }
 
 /** A verdict on a part of the user's files that is reached before the scenario begins. */
-export interface FileFinding {
+export type FileFinding = FindingBase &
+  (
+    | { readonly verdict: 'passed' | 'failed' | 'inconclusive' }
+    | { readonly verdict: 'warning'; readonly warning: Warning }
+  );
+
+interface FindingBase {
   readonly id:
     | 'files.loaded'
     | 'files.match'
@@ -77,7 +85,6 @@ export interface FileFinding {
     | 'script.works';
   /** What `untested` calls it, such as `tcp 10.0.0.100:80` or `script /etc/keepalived/check.sh`. */
   readonly subject: string;
-  readonly verdict: 'passed' | 'failed' | 'inconclusive' | 'warning';
   readonly actual: string;
   /** The node whose files are at fault, if that is known. */
   readonly node?: string;

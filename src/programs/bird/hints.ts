@@ -3,6 +3,7 @@
 import { getAddressFamily } from '../../core/model/lookup.ts';
 import { isInNetwork, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import { compileGlob } from '../common/files.ts';
+import type { Risk } from '../common/notes.ts';
 import type { BfdTimers, BgpNeighbour, LineRemark, OspfSettings, RoutingHints } from '../common/routing-hints.ts';
 import { isHostRoute, LOOPBACK } from '../common/routing-hints.ts';
 import {
@@ -130,11 +131,10 @@ function detectVersion(statements: Block, protocols: readonly Protocol[]): strin
 /** Names that BIRD 2.17 accepts, and that are keywords in 3.1.8. 3.4.0 only warns of them. */
 const RESERVED_NAMES = ['external', 'gateway', 'internal', 'peer', 'primary', 'router', 'secondary', 'transit'];
 
-function findReservedNames(statements: Block): readonly LineRemark[] {
+function findReservedNames(statements: Block): readonly Risk[] {
   return findStatements(statements, 'protocol', 'template', 'filter').flatMap(({ tokens, location }) => {
     const name = tokens[tokens[0] === 'filter' ? 1 : 2] ?? '';
-    const text = `the lab runs BIRD 2, but BIRD 3.1, which is Debian 13's bird3, refuses the name \`${name}\``;
-    return RESERVED_NAMES.includes(name) ? { location, text } : [];
+    return RESERVED_NAMES.includes(name) ? { location, warning: { id: 'reserved-name', name } } : [];
   });
 }
 

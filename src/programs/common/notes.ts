@@ -1,11 +1,18 @@
 import { basename, relative } from 'node:path';
 import { type Diagnostic, DiagnosticCollector, redactDiagnostic } from '../../core/errors/diagnostic.ts';
+import type { Warning } from '../../core/model/warnings.ts';
 import { Redactor } from '../../core/text/secrets.ts';
 
 /** A location in an imported file. Line numbers start at 1. */
 export interface ConfigLocation {
   readonly file: string;
   readonly line: number;
+}
+
+/** A statement that harms clients in a way that no step shows. */
+export interface Risk {
+  readonly location: ConfigLocation;
+  readonly warning: Warning;
 }
 
 /** Returns the path relative to the working directory if the file is inside it. */

@@ -4,7 +4,7 @@ import { MAX_GUESSES_PER_RULE, type ProxyHints, type RouteRequest } from '../../
 import type { ProxyTimers } from '../../core/model/user-files.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
 import type { LocalFile } from './config-folder.ts';
-import type { ConfigLocation } from './notes.ts';
+import type { ConfigLocation, Risk } from './notes.ts';
 import type { Block } from './statements.ts';
 
 export interface Endpoint {
@@ -45,8 +45,7 @@ export interface ProxyConfig extends ProxyHints {
   /** The HTTP status with which it rejects a client that exceeds a rate limit, if it has one. */
   readonly rateLimitStatus: number | undefined;
   readonly timers: ProxyTimers;
-  /** Statements that harm clients in a way that no step shows. */
-  readonly risks?: ProxyConfig['remarks'];
+  readonly risks?: readonly Risk[];
   /** Where the proxy reads its files otherwise than their author may expect. */
   readonly remarks: readonly { readonly location: ConfigLocation; readonly text: string }[];
 }

@@ -4,7 +4,7 @@
 import { getAddressFamily, type Link } from '../../core/model/lookup.ts';
 import type { OspfAuthentication, OspfDomain } from '../../core/model/routing-protocols.ts';
 import { getHostPrefix } from '../../core/net/cidr.ts';
-import type { ConfigLocation } from './notes.ts';
+import type { ConfigLocation, Risk } from './notes.ts';
 
 export type RoutingProtocol = 'bgp' | 'ospf';
 
@@ -76,7 +76,7 @@ export interface LineRemark {
 
 export interface RoutingHints {
   /** Lines that work in the lab's version of the daemon, and not in another. */
-  readonly risks?: readonly LineRemark[];
+  readonly risks?: readonly Risk[];
   /** Why no lab can run the file. */
   readonly obstacle: LineRemark | undefined;
   /** The keywords that need a counterpart on the neighbour, which a generated configuration lacks. */

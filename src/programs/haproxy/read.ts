@@ -3,8 +3,8 @@
 import { basename, posix } from 'node:path';
 import type { Backend, BackendServer, ListenerHint, RouteHint, RouteRequest } from '../../core/model/proxy.ts';
 import type { ProxyTimers } from '../../core/model/user-files.ts';
-import { formatMs } from '../../core/net/duration.ts';
 import type { ConfigFolder, LocalFile } from '../common/config-folder.ts';
+import type { Risk } from '../common/notes.ts';
 import {
   combineRequests,
   guessHostRequests,
@@ -202,11 +202,7 @@ function readTimers(backends: readonly Section[]): ProxyTimers {
 const MIN_TUNNEL_TIMEOUT_MS = 10 * 60_000;
 
 /** Without `timeout tunnel`, an upgraded connection has the shorter of the client's and the server's timeout (§4.2). */
-function findIdleTunnels(
-  frontend: Section,
-  pools: readonly Section[],
-  rules: readonly RouteHint[],
-): ProxyConfig['remarks'] {
+function findIdleTunnels(frontend: Section, pools: readonly Section[], rules: readonly RouteHint[]): readonly Risk[] {
   const isUpgrade = ({ headers = {} }: RouteRequest) => /upgrade|websocket/i.test(JSON.stringify(headers));
   const readTimeout = (section: Section, name: string) => {
     const statement = matchStatements(section, new RegExp(`^timeout ${name} `)).at(-1);
@@ -223,8 +219,8 @@ function findIdleTunnels(
       .flat()
       .sort((a, b) => a.ms - b.ms);
     if (!first || first.ms >= MIN_TUNNEL_TIMEOUT_MS) return [];
-    const text = `\`timeout ${first.name}\` closes an idle WebSocket of backend ${backend.name} after ${formatMs(first.ms)}, because it has no \`timeout tunnel\``;
-    return { location: first.location, text };
+    const warning = { id: 'idle-tunnel', side: first.name, backend: backend.name, timeoutMs: first.ms } as const;
+    return { location: first.location, warning };
   });
 }
 

@@ -7,6 +7,7 @@ import type { Failure } from '../../core/errors/failure.ts';
 import type { CheckResult, Diagnosis } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { Step } from '../../core/model/step.ts';
+import { WARNINGS, type WarningId } from '../../core/model/warnings.ts';
 import { listGroups, uniqueBy } from '../../core/util/lists.ts';
 import { toDisplayPath } from '../../programs/common/notes.ts';
 import type { Report } from '../../verify/results/history.ts';
@@ -92,10 +93,14 @@ export function listDoubts({ results }: Report): readonly Message[] {
 }
 
 /** Quotes the health check that has let the fault of a server go unnoticed, if that is the gap. */
-function findHealthCheckLine({ sourceMap }: Lab, step: Step | undefined, reason: string): string | undefined {
+function findHealthCheckLine(
+  { sourceMap }: Lab,
+  step: Step | undefined,
+  id: WarningId | undefined,
+): string | undefined {
   if (step?.kind !== 'fault' || !step.targetsServers || step.simultaneousFaults || step.isAccepted) return undefined;
   const [service] =
-    Object.entries(step.gaps ?? {}).find(([, gap]) => gap.reason === reason && !gap.removesServer) ?? [];
+    Object.entries(step.gaps ?? {}).find(([, gap]) => gap.id === id && !WARNINGS[id].removesServer) ?? [];
   if (service === undefined || step.hazard === 'all servers down') return undefined;
   const item = sourceMap?.items.find(
     ({ kind, server, services }) => kind === 'check' && server === step.faults[0].node && services.includes(service),
@@ -108,11 +113,11 @@ function findHealthCheckLine({ sourceMap }: Lab, step: Step | undefined, reason:
 export function listWarnings(lab: Lab, report: Report, stepResults: readonly StepResult[]): readonly Message[] {
   const warnings = report.results
     .filter(({ verdict }) => verdict === 'warning')
-    .map(({ id, step, subject, actual, gap = actual, hint }): Message => {
-      if (id === 'files.safe') return { label: 'warning', text: `${subject}: ${gap}` };
+    .map(({ id, step, subject, actual, warning, gap = actual, hint }): Message => {
+      if (id === 'files.safe') return { label: 'warning', text: `${subject}: ${gap}`, hint };
       if (id === 'reboot.persists') return { label: 'warning', text: `after a reboot, ${gap}` };
       const definition = stepResults.find(({ title }) => title === step)?.steps[0];
-      return { label: 'warning', text: gap, source: findHealthCheckLine(lab, definition, gap), hint };
+      return { label: 'warning', text: gap, source: findHealthCheckLine(lab, definition, warning), hint };
     });
   return mergeAlike(warnings, ({ text }) => text).map(({ item, text }) => ({ ...item, text }));
 }

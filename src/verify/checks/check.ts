@@ -6,6 +6,11 @@ import type { TimingFailure } from '../analysis/stalls.ts';
 import type { Traffic } from '../analysis/traffic.ts';
 import type { ActionResult, Recording } from '../recording/recording.ts';
 
+declare const hasWarningId: unique symbol;
+
+/** Only `markUnprotected` makes this verdict, so that every warning has a row in `WARNINGS`. */
+export type WarningVerdict = 'warning' & { readonly [hasWarningId]: true };
+
 /** What the recording shows about one check. */
 export interface Evaluation
   extends Partial<
@@ -14,6 +19,7 @@ export interface Evaluation
       | 'about'
       | 'change'
       | 'fault'
+      | 'warning'
       | 'gap'
       | 'hint'
       | 'value'
@@ -27,7 +33,7 @@ export interface Evaluation
     >
   > {
   /** The verdict if the recording ended here. `passed` needs positive evidence that covers the whole time window. */
-  readonly verdict: 'passed' | 'failed' | 'inconclusive' | 'warning' | 'measured';
+  readonly verdict: 'passed' | 'failed' | 'inconclusive' | WarningVerdict | 'measured';
   readonly actual: string;
   /** Set if recording for longer cannot turn the verdict into a pass. */
   readonly final?: boolean;

@@ -1,34 +1,36 @@
-import { ACCEPTED_GAP, type ProtectionGap } from '../../core/model/hazard.ts';
+import type { Lab } from '../../core/model/lab.ts';
 import { waives } from '../../core/model/step.ts';
+import { describeWarning, WARNINGS, type Warning } from '../../core/model/warnings.ts';
 import type { Phase } from '../prediction/phases.ts';
-import type { Check, Evaluation } from './check.ts';
+import type { Check, Evaluation, WarningVerdict } from './check.ts';
 
-/** Turns a failure into harm that nothing promised to prevent. It stays a failure with `--strict`, unless it is accepted. */
+/**
+ * Turns a failure into harm that nothing promised to prevent. It stays a failure with `--strict`, unless it is accepted, and
+ * if the warning's row says that it breaks a promise. Nothing else gives a check the verdict `warning`.
+ */
 export function markUnprotected(
   result: Evaluation,
-  { reason, hint }: ProtectionGap,
-  { lab, step }: Pick<Phase, 'lab'> & Partial<Phase>,
+  warning: Warning,
+  { lab, step }: { readonly lab: Lab; readonly step?: { readonly isAccepted?: boolean } },
 ): Evaluation {
   if (result.verdict !== 'failed') return result;
-  const verdict = lab.isStrict && !step?.isAccepted ? 'failed' : 'warning';
+  const { reason, hint } = describeWarning(warning, lab);
   const actual = [result.actual, reason, hint].filter(Boolean).join('; ');
-  return { ...result, verdict, actual, gap: reason, ...(hint && { hint }) };
+  if (WARNINGS[warning.id].breaksPromise) return { ...result, actual, warning: warning.id };
+  const verdict = lab.isStrict && !step?.isAccepted ? 'failed' : ('warning' as WarningVerdict);
+  // The hint of an earlier warning would not fit this reason.
+  const { hint: _, ...rest } = result;
+  return { ...rest, verdict, actual, warning: warning.id, gap: reason, ...(hint && { hint }) };
 }
 
 /** Returns a check whose failure is a warning if there is a reason for that, or if the lab file accepts the fault. */
-export function withProtectionGap(check: Check, phase: Phase, knownGap?: ProtectionGap): Check {
-  const gap = phase.step.isAccepted && !phase.heals ? ACCEPTED_GAP : knownGap;
+export function withProtectionGap(check: Check, phase: Phase, knownGap?: Warning): Check {
+  const gap: Warning | undefined = phase.step.isAccepted && !phase.heals ? { id: 'accepted' } : knownGap;
   if (!gap) return check;
-  const evaluate: Check['evaluate'] = (recording) => {
-    const result = check.evaluate(recording);
-    const marked = markUnprotected(result, gap, phase);
-    return gap.breaksPromise ? { ...result, actual: marked.actual } : marked;
-  };
-  return { ...check, evaluate };
+  return { ...check, evaluate: (recording) => markUnprotected(check.evaluate(recording), gap, phase) };
 }
 
 /** The files do not promise that the drain which lvslab has chosen is the one that their routers honour. */
-export function findDrainGap({ step, fault, heals }: Phase): ProtectionGap | undefined {
-  const gap = { reason: "the routers ignore lvslab's drain", hint: `give ${fault.node} your own \`drain\` commands` };
-  return waives(step, 'honoured drain') && !heals ? gap : undefined;
+export function findDrainGap({ step, fault, heals }: Phase): Warning | undefined {
+  return waives(step, 'honoured drain') && !heals ? { id: 'ignored-drain', node: fault.node } : undefined;
 }

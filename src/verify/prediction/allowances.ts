@@ -18,7 +18,6 @@ import {
 import type { Allowance } from '../../core/model/allowance.ts';
 import { addBudgets, type Budget, createBudget, getLongerBudget } from '../../core/model/budget.ts';
 import { getAddressMoveBudget } from '../../core/model/cloud.ts';
-import type { ProtectionGap } from '../../core/model/hazard.ts';
 import type { FlowOutcome } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
@@ -50,6 +49,7 @@ import {
   listStepFaults,
   waives,
 } from '../../core/model/step.ts';
+import { type ProtectionGap, WARNINGS } from '../../core/model/warnings.ts';
 import { modes } from '../../core/modes/index.ts';
 import { schedulesBySource } from '../analysis/client-addresses.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
@@ -400,5 +400,5 @@ function disablesLastServer(lab: Lab, service: Service, fault: Fault): boolean {
 
 /** Returns whether the cluster must recover from a phase by itself, whether or not its timers are known. */
 export function isPromised({ afterwards, gap, continues }: SeriesAllowance): boolean {
-  return afterwards === 'all' && !continues && (!gap || gap.breaksPromise === true);
+  return afterwards === 'all' && !continues && (!gap || WARNINGS[gap.id].breaksPromise === true);
 }

@@ -31,6 +31,7 @@ import {
 } from '../../core/model/service.ts';
 import { type Expectation, type Fault, getServiceOutage, listStepFaults } from '../../core/model/step.ts';
 import { masterDownIntervalMs } from '../../core/model/vrrp.ts';
+import { WARNINGS } from '../../core/model/warnings.ts';
 import { parseDuration } from '../../core/net/duration.ts';
 import { ANY_NEXT_HOP, type TransitionPattern } from '../analysis/transitions.ts';
 import {
@@ -73,7 +74,7 @@ export function predictServerRemovals(phase: Phase): readonly ServerRemoval[] {
     // The user accepts that the server stays in service.
     if (getServiceOutage(step, service) === 'partial') return [];
     const gap = step.gaps?.[service.name];
-    if (gap && !gap.removesServer) return [];
+    if (gap && !WARNINGS[gap.id].removesServer) return [];
     const budget = getFailureDetectionBudget(lab, withQueuedChecks(service, phase), fault);
     const servers = listDisabledServers(lab, service, fault).filter(({ weight }) => weight > 0);
     return budget && budget.ms > 0 ? servers.map((server) => ({ service, server, budget })) : [];

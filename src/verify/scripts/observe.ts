@@ -561,7 +561,7 @@ function judgeScripts(evidence: Evidence): readonly FileFinding[] {
   return uniqueBy(sorted, ({ subject }) => subject);
 }
 
-type Judgement = readonly [verdict: FileFinding['verdict'], text: string];
+type Judgement = readonly [verdict: Exclude<FileFinding['verdict'], 'warning'>, text: string];
 
 /** A test may succeed only while keepalived runs, as when it needs the VIP or a file from a notify script. */
 function preferOwnSuccess(result: ScriptResult, { ownRuns }: Evidence): ScriptResult {

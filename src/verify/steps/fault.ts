@@ -1,6 +1,5 @@
 import { faultDefinitions, reloadsProxy } from '../../cluster/faults/definitions.ts';
 import { isBehindKni } from '../../core/model/dpvs.ts';
-import { ACCEPTED_GAP } from '../../core/model/hazard.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode, isDirector, isVipManaged, listServices, requireDefined } from '../../core/model/lookup.ts';
 import { listStickyServices } from '../../core/model/scheduling.ts';
@@ -275,7 +274,7 @@ function planMovedConnections(lab: Lab, { phase, allowances }: PhasePlan) {
   const surviving =
     getStatedFlow(phase) === 'survives' ? lab.services.filter(({ name }) => rerouted.includes(name)) : [];
   const synced = isDirector(lab, phase.fault.node) ? uniqueBy([...counted, ...surviving], ({ name }) => name) : [];
-  const gap = phase.step.isAccepted && ACCEPTED_GAP;
+  const gap = phase.step.isAccepted && ({ id: 'accepted' } as const);
   const checks = counted.map((service) => withProtectionGap(buildMovedConnectionsCheck(phase, service), phase, gap));
   return {
     before: withProbesPaused([{ actions: counted.map((service) => createOpenAction(phase, service)) }]),

@@ -192,6 +192,6 @@ describe('the health checks in a fabric', () => {
       .replace(/(lb(\d): \{.*) \}/g, '$1, back: 10.0.4.1$2 }')
       .replace(/rs2: \{ kind.*/, 'rs2: { kind: realserver, back: 10.0.4.102, routes: { default: 10.0.4.1 } }');
     const step = findFaultStep({ lab: load({ 'lab.yaml': yaml }) }, 'kill:leaf3');
-    expect(step?.gaps).toMatchObject({ web: { reason: 'no health check notices that a server has lost its gateway' } });
+    expect(step?.gaps).toMatchObject({ web: { id: 'unchecked-gateway' } });
   });
 });

@@ -596,8 +596,8 @@ it.each([
 );
 
 it.each([
-  [{ reason: 'nothing protects it' }, false],
-  [{ reason: 'it was not restarted', breaksPromise: true }, true],
+  [{ id: 'single-director' }, false],
+  [{ id: 'failed-restart', program: 'haproxy' }, true],
 ] as const)('with the gap %j, an outage beyond the maximum fails: %s', async (gap, fails) => {
   const lab = { ...faultLab('cut:lb'), maxOutageMs: 200 };
   const options = { settledMs: 2000, allowance: { limit: undefined, gap }, edits: [lose(1000, 1500)] };
@@ -610,7 +610,7 @@ it.each([
   [[0, 5], 'failed'],
 ])('during an unprotected fault of rs1, a change of the weights to %j has %s', async (weights, verdict) => {
   const lab = faultLab('kill:rs1', { service: HEALTH });
-  const step = { ...getPhases(lab)[0].step, gaps: { web: { reason: 'nothing protects it' } } };
+  const step = { ...getPhases(lab)[0].step, gaps: { web: { id: 'no-health-check' } as const } };
   const collector = { kind: 'collector', name: 'table', node: 'lb', state: 'started', timeUs: 0 } as const;
   const { evaluate } = await runPhase(
     { ...lab, scenario: [step] },
@@ -620,9 +620,9 @@ it.each([
 });
 
 it.each([
-  ['cut:lb', '', 'set `garp_master_refresh`'],
-  ['cut:lb', 'refresh: 2s', 'set a shorter `advert_int`'],
-  ['kill:lb', '', 'set a shorter `advert_int`'],
+  ['cut:lb', '', 'set `refresh`'],
+  ['cut:lb', 'refresh: 2s', 'set a shorter `advert`'],
+  ['kill:lb', '', 'set a shorter `advert`'],
 ])('a long outage on the return from %s with "%s" gets the advice: %s', async (fault, vrrp, advice) => {
   const lab = { ...faultLab(fault, { vrrp }), maxOutageMs: 500 };
   const { outage } = await runPhase(lab, { phase: 1, settledMs: 2000, edits: [lose(1000, 1900)] });

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import type { Lab } from '../../../src/core/model/lab.ts';
 import type { RebootStep } from '../../../src/core/model/step.ts';
 import { describeDifference, listChanges, type Original } from '../../../src/deploy/machines/differences.ts';
 import { renderRestoreScript } from '../../../src/deploy/machines/restore-script.ts';
@@ -166,20 +167,22 @@ describe('a saved node', () => {
 
 describe('the verdict of a reboot', () => {
   const step: RebootStep = { kind: 'reboot', hazard: 'rebooted server', nodes: ['a', 'b'], isAccepted: false };
+  const lab = {} as Lab;
+  const strictLab = { isStrict: true } as Lab;
   const toResults = (...losses: string[][]) => losses.map((lost) => ({ lost, untested: [] }));
 
-  it('passes if all lasts', () => expect(evaluatePersistence({}, step, toResults([], [])).verdict).toBe('passed'));
+  it('passes if all lasts', () => expect(evaluatePersistence(lab, step, toResults([], [])).verdict).toBe('passed'));
 
   it('names the nodes with the same losses together', () =>
-    expect(evaluatePersistence({}, step, toResults(['x'], ['x'])).actual).toBe('a and b lost x'));
+    expect(evaluatePersistence(lab, step, toResults(['x'], ['x'])).actual).toBe('a and b lost x'));
 
   it('cannot pass with --strict if the nodes themselves are tested', () =>
-    expect(evaluatePersistence({ isStrict: true }, step, undefined).verdict).toBe('inconclusive'));
+    expect(evaluatePersistence(strictLab, step, undefined).verdict).toBe('inconclusive'));
 
   it('fails for a loss only with --strict, unless it is accepted', () => {
     const results = toResults([], ['x']);
-    expect(evaluatePersistence({}, step, results)).toMatchObject({ verdict: 'warning', gap: 'b lost x' });
-    expect(evaluatePersistence({ isStrict: true }, step, results).verdict).toBe('failed');
-    expect(evaluatePersistence({ isStrict: true }, { ...step, isAccepted: true }, results).verdict).toBe('warning');
+    expect(evaluatePersistence(lab, step, results)).toMatchObject({ verdict: 'warning', gap: 'b lost x' });
+    expect(evaluatePersistence(strictLab, step, results).verdict).toBe('failed');
+    expect(evaluatePersistence(strictLab, { ...step, isAccepted: true }, results).verdict).toBe('warning');
   });
 });

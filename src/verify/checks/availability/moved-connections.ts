@@ -10,6 +10,7 @@ import {
 import { DETERMINISTIC_SCHEDULERS } from '../../../core/model/scheduling.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
 import { waives } from '../../../core/model/step.ts';
+import type { Warning } from '../../../core/model/warnings.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { formatList, formatPercentOf } from '../../../core/text/format.ts';
 import { getDriver, getEffectiveTimeouts } from '../../../programs/drivers/index.ts';
@@ -128,11 +129,10 @@ function isSyncPromised({ phase: { lab, step, fault, heals }, takeover }: Observ
   return !heals || fault.kind === 'drain';
 }
 
-function describeTakeoverGap({ phase, service, takeover }: Observation): string {
-  if (takeover === 'sync') return 'a sync daemon does not send idle connections again to a director that starts later';
-  if (phase.active.length > 1 && service.fallsBack)
-    return `with ${service.scheduler}-fallback, a director sends a connection that it takes over from a drained server to another one`;
-  return `${service.scheduler} keeps a connection that moves only if its new director has sloppy_tcp, and picks the same server`;
+function getTakeoverGap({ phase, service: { scheduler, fallsBack }, takeover }: Observation): Warning {
+  if (takeover === 'sync') return { id: 'unsynced-idle-connections' };
+  if (phase.active.length > 1 && fallsBack) return { id: 'fallback-moves-connections', scheduler };
+  return { id: 'hash-moves-connections', scheduler };
 }
 
 /** Returns whether the change had connections to act on. A resilient group is meant to give a returning director none. */
@@ -155,7 +155,7 @@ function evaluateSurvival(observed: Observation, result: Evaluation, doubt: stri
     return addReason(result, 'inconclusive', `none went through ${phase.fault.node}`);
   const isAvoidable = takeover !== undefined && moved > 0 && broken > minBroken;
   if (!isAvoidable || !waives(phase.step, 'moved connections')) return result;
-  return markUnprotected({ ...result, verdict: 'failed' }, { reason: describeTakeoverGap(observed) }, phase);
+  return markUnprotected({ ...result, verdict: 'failed' }, getTakeoverGap(observed), phase);
 }
 
 function hasBrokenHeldConnection(recording: Recording, { phase, service }: Observation): boolean {

@@ -283,8 +283,8 @@ export function planHostPortCheck(lab: Lab, service: BlackBoxService): readonly 
   const host = `${name}:${service.port}`;
   const send = createBatchAction('send requests whose host has a port', service, { host, count: 2 });
   const evaluate = ({ value }: ActionResult<RequestBatch>, recording: Recording) => {
-    const reason = `\`Host: ${host}\` does not reach the backend of ${name}; in HAProxy, match \`hdr(host),field(1,:)\``;
-    return markUnprotected(evaluateResponses(recording, service, [value]), { reason }, { lab });
+    const warning = { id: 'host-with-port', service: service.name, host: name ?? '', port: service.port } as const;
+    return markUnprotected(evaluateResponses(recording, service, [value]), warning, { lab });
   };
   const expected = `a request with \`Host: ${host}\` gets the same response`;
   const requires = [{ id: 'service.responds', subject: service.name, mustPass: true } as const];

@@ -5,7 +5,6 @@ import { isNodeLoss } from '../../../cluster/faults/enumerate.ts';
 import { isOfStandby } from '../../../cluster/faults/failovers.ts';
 import { mayEnableSloppyTcp } from '../../../cluster/provision/sloppy-tcp.ts';
 import { findFloatingAddress } from '../../../core/model/cloud.ts';
-import type { ProtectionGap } from '../../../core/model/hazard.ts';
 import {
   findSubnetLink,
   getDirectors,
@@ -17,8 +16,8 @@ import { isFabric } from '../../../core/model/routing-graph.ts';
 import { getSchedulableServers } from '../../../core/model/scheduling.ts';
 import { isVirtualService, type RealServer, type VirtualService } from '../../../core/model/service.ts';
 import { waives } from '../../../core/model/step.ts';
+import { describeWarning, type Warning } from '../../../core/model/warnings.ts';
 import { formatMs } from '../../../core/net/duration.ts';
-import { getDriver } from '../../../programs/drivers/index.ts';
 import { findFailbackAdvert } from '../../actions/faults.ts';
 import type { OutageObservation } from '../../actions/outage.ts';
 import { readChange } from '../../actions/settle.ts';
@@ -37,7 +36,8 @@ import type { Evaluation } from '../check.ts';
 import { markUnprotected } from '../unprotected.ts';
 import type { Survival } from './impact.ts';
 
-interface Weakness extends ProtectionGap {
+interface Weakness {
+  readonly warning: Warning;
   /** Set if it is reported even when the allowance was kept. */
   readonly isAlwaysReported?: boolean;
   /** The time in which it explains lost requests. */
@@ -94,8 +94,9 @@ export function evaluateWithWeaknesses(
   if (!reported) return result;
   const rest = hasFailed ? evaluate(withoutLosses(seen, explaining)) : result;
   if (rest.verdict === 'failed') return result;
-  if (rest.verdict === 'inconclusive') return { ...rest, actual: `${rest.actual}; ${reported.reason}` };
-  return markUnprotected({ ...result, verdict: 'failed' }, reported, phase);
+  if (rest.verdict === 'inconclusive')
+    return { ...rest, actual: `${rest.actual}; ${describeWarning(reported.warning).reason}` };
+  return markUnprotected({ ...result, verdict: 'failed' }, reported.warning, phase);
 }
 
 /** Returns an observation in which the requests and datagrams that these weaknesses explain have succeeded. */
@@ -134,7 +135,7 @@ function findEarlyReturn(seen: OutageObservation, probability: number | undefine
     ? outage.lost.filter((request) => isLostWithoutServer(seen, service, request))
     : listProxyRejections(seen);
   return {
-    reason: 'a director that returns can get traffic before its health checks have restored a server',
+    warning: { id: 'early-return' },
     isAlwaysReported: isRouted || probability >= PROBABILITY.possible,
     period: getLossPeriod(seen, lost, maxEmptyTableMs(seen)),
   };
@@ -145,7 +146,7 @@ function findPrematureLink(seen: OutageObservation): Weakness | undefined {
   const { lost } = seen.outage;
   if (!fabric || seen.allowance.limit?.exact || lost.length === 0 || !wasLinkUsedAtOnce(seen)) return undefined;
   return {
-    reason: 'FRR can use a link that returns before the node behind it has learned its routes again',
+    warning: { id: 'premature-link' },
     isAlwaysReported: true,
     period: getLossPeriod(seen, lost, getAdjacencyBudget(fabric).ms),
   };
@@ -162,7 +163,7 @@ function findAnnouncementRace(seen: OutageObservation): Weakness | undefined {
     .find(({ vrrp, from, to }) => hasAnnouncementRace(vrrp, to, from, packets));
   if (!race) return undefined;
   return {
-    reason: `${race.to.name} announced the addresses after the new master did, which repeats that only after garp_master_delay`,
+    warning: { id: 'announcement-race', service: service.name, node: race.from.name, oldMaster: race.to.name },
     period: getLossPeriod(seen, outage.lost, GARP_DELAY_MS),
   };
 }
@@ -175,27 +176,17 @@ function findConnectionWeakness(
   const { lab, step, heals, withdrawals } = phase;
   if (!losesDirector(phase) || !waives(step, 'moved connections') || heals || !isVirtualService(service))
     return undefined;
-  if (mayBlockLipPorts(phase, service)) {
-    const reason =
-      'open connections break, and with synproxy each can make a later one time out; the test therefore holds none';
-    return { reason, isAlwaysReported: true };
-  }
+  if (mayBlockLipPorts(phase, service)) return { warning: { id: 'synproxy-port-reuse' }, isAlwaysReported: true };
   // Behind ECMP, a hash is chosen so that another director can take a connection over (ipvs-sysctl.rst, sloppy_tcp).
   const hashes = service.protocol === 'tcp' && withdrawals.length > 0 && ['mh', 'sh'].includes(service.scheduler);
   if (!hashes || !held?.metrics.flowsBroken || getDirectors(lab).every(mayEnableSloppyTcp)) return undefined;
-  const reason = `${service.scheduler} keeps the connections that move to another director only with net.ipv4.vs.sloppy_tcp=1`;
-  return { reason, isAlwaysReported: true };
+  return { warning: { id: 'no-sloppy-tcp', scheduler: service.scheduler }, isAlwaysReported: true };
 }
 
 function describeHangingConnections({ phase, allowance: { service } }: OutageObservation): Weakness {
-  const usesKernel = getDirectors(phase.lab).some((node) => !getDriver(node).dataPlane);
-  const usesHaproxy = phase.lab.proxies?.some(({ program }) => program === 'haproxy');
-  const gap = { reason: 'open connections to a dead server hang, and get no reset', isAlwaysReported: true };
-  const shutdownHint = usesHaproxy ? 'add `on-marked-down shutdown-sessions` to the servers' : undefined;
-  if (!isVirtualService(service)) return { ...gap, hint: shutdownHint };
-  const hints = usesKernel ? ['set net.ipv4.vs.expire_nodest_conn=1'] : [];
-  if (service.health?.inhibit) hints.unshift('remove `inhibit_on_failure` or `quiescent=yes`, which keep its entry');
-  return { ...gap, hint: hints.join(', and ') };
+  const keepsEntry = isVirtualService(service) && service.health?.inhibit === true;
+  const warning = { id: 'hanging-connections', service: service.name, node: phase.fault.node, keepsEntry } as const;
+  return { warning, isAlwaysReported: true };
 }
 
 /** A proxy has no table. Without a server, it accepts a connection and then sends an error or closes it, or it drops a datagram. */

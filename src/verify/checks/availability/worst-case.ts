@@ -2,7 +2,9 @@
 
 import type { Lab } from '../../../core/model/lab.ts';
 import { getNode, getServiceVrrpInstances } from '../../../core/model/lookup.ts';
+import { isBgp, isStatic } from '../../../core/model/routing-protocols.ts';
 import type { SourceItem } from '../../../core/model/source-map.ts';
+import { describeWarning, type LongOutage, type Warning } from '../../../core/model/warnings.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import type { OutageObservation } from '../../actions/outage.ts';
 import { getProbedNodes } from '../../analysis/stalls.ts';
@@ -16,24 +18,14 @@ import { markUnprotected } from '../unprotected.ts';
 /** Without `max_outage`, a longer worst case is a warning. */
 const DEFAULT_MAX_OUTAGE_MS = 30_000;
 
-/** The settings that decide how soon a mechanism notices a failure. */
-const TIMERS = {
-  routing: {
-    advice: 'set shorter `timers`, or use BFD',
-    patterns: [
-      /^\s*(timers bgp|neighbor \S+ timers \d|hold time|dead )|dead-interval/,
-      /^\s*(router|protocol) (bgp|ospf)/,
-    ],
-  },
-  vrrp: { advice: 'set a shorter `advert_int`, or faster trackers', patterns: [/\badvert_int\b/] },
-  refresh: {
-    advice: 'set `garp_master_refresh`: a master that was cut off sends no gratuitous ARP when it returns',
-    patterns: [],
-  },
-  health: {
-    advice: 'check the servers more often, or with fewer retries',
-    patterns: [/\b(delay_loop|checkinterval|inter)\b/],
-  },
+/** The statements that decide how soon a mechanism notices a failure, the most specific first. */
+const TIMER_PATTERNS = {
+  routing: [
+    /^\s*(timers bgp|neighbor \S+ timers \d|hold time|dead )|dead-interval/,
+    /^\s*(router|protocol) (bgp|ospf)/,
+  ],
+  vrrp: [/\badvert_int\b/],
+  health: [/\b(delay_loop|checkinterval|inter)\b/],
 };
 
 /** Returns `FILE:LINE` of the first statement that sets the timers, from the start of a block to that of the next one. */
@@ -51,30 +43,29 @@ function findLine(
   return `${file.path}:${block.line + (offsets.find((offset) => offset >= 0) ?? 0)}`;
 }
 
-/** Says how to shorten the outage of a phase, and in which line. */
-function describeRemedy({ phase, allowance }: OutageObservation): string {
+/** Finds the mechanism whose timers decide the outage of a phase, and the line that sets them. */
+function findTimers({ phase, allowance }: OutageObservation): Pick<LongOutage, 'mechanism' | 'line'> {
   const { lab, fault, withdrawals, failovers } = phase;
   const items = lab.sourceMap?.items ?? [];
-  const describe = ({ advice, patterns }: typeof TIMERS.vrrp, block: Parameters<typeof findLine>[2] | undefined) => {
-    const line = block && findLine(lab, patterns, block);
-    return line ? `${advice} (${line})` : advice;
-  };
-  if (withdrawals.length > 0) {
+  const [withdrawal] = withdrawals;
+  if (withdrawal) {
     const file = getNode(lab, fault.node).routing?.file.path;
-    return describe(TIMERS.routing, file === undefined ? undefined : { file, line: 1 });
+    const line = file === undefined ? undefined : findLine(lab, TIMER_PATTERNS.routing, { file, line: 1 });
+    if (isStatic(withdrawal.domain)) return { mechanism: 'static', line };
+    return { mechanism: isBgp(withdrawal.domain) ? 'bgp' : 'ospf', line };
   }
   if (failovers.length > 0) {
     const moving = getServiceVrrpInstances(lab, allowance.service);
     const [slowest] = moving.toSorted((a, b) => b.advertIntervalMs - a.advertIntervalMs);
     const instances = items.filter(({ kind, instance }) => kind === 'instance' && instance === slowest?.name);
+    const block = instances.find(({ node }) => node === fault.node) ?? instances[0];
     const returnsSilently = reconnectsDirector(phase) && moving.some(({ garpRefreshMs }) => garpRefreshMs === 0);
-    return describe(
-      returnsSilently ? TIMERS.refresh : TIMERS.vrrp,
-      instances.find(({ node }) => node === fault.node) ?? instances[0],
-    );
+    const line = block && findLine(lab, returnsSilently ? [] : TIMER_PATTERNS.vrrp, block);
+    return { mechanism: returnsSilently ? 'refresh' : 'failover', line };
   }
+  if (allowance.service.unknownTimers?.balancers.includes(fault.node)) return { mechanism: 'failover' };
   const service = items.find(({ kind, services }) => kind === 'service' && services.includes(allowance.service.name));
-  return describe(TIMERS.health, service);
+  return { mechanism: 'health', line: service && findLine(lab, TIMER_PATTERNS.health, service) };
 }
 
 /** Returns whether requests succeeded again while the routers still had the failed next hop. */
@@ -101,12 +92,15 @@ export function evaluateWorstCase(seen: OutageObservation, result: Evaluation): 
   const worstCaseMs = Math.max(outageMs, timers?.ms ?? 0);
   const maxMs = maxOutageMs ?? DEFAULT_MAX_OUTAGE_MS;
   if (worstCaseMs <= maxMs) return result;
-  const cause = timers ? ` (${timers.description})` : '';
-  const remark = hasEndedBeforeWithdrawal(seen)
-    ? `, and ended after ${formatMs(outageMs)} only because the lab's Linux router gave up on ARP`
-    : '';
-  const reason = `the outage can last for ${formatMs(worstCaseMs)}${cause}${remark}`;
-  const hint = describeRemedy(seen);
+  const warning: Warning = {
+    id: 'long-outage',
+    service: service.name,
+    node: phase.fault.node,
+    worstCaseMs,
+    budget: timers?.description,
+    arpTimeoutMs: hasEndedBeforeWithdrawal(seen) ? outageMs : undefined,
+    ...findTimers(seen),
+  };
   // A stall can lengthen a measured outage, but not the timers.
   const nodes = getProbedNodes(recording, service, client);
   const timing = { startUs: outage.startUs, endUs: outage.endUs, nodes, delayMs: outageMs - maxMs };
@@ -117,6 +111,7 @@ export function evaluateWorstCase(seen: OutageObservation, result: Evaluation): 
     metrics: { ...result.metrics, worstCaseMs },
     timing: timers && timers.ms > maxMs ? undefined : timing,
   } as const;
-  if (maxOutageMs === undefined) return markUnprotected(failure, { reason, hint }, phase);
+  if (maxOutageMs === undefined) return markUnprotected(failure, warning, phase);
+  const { reason, hint } = describeWarning(warning, phase.lab);
   return { ...failure, actual: `the maximum is ${formatMs(maxOutageMs)}, but ${reason}; ${hint}` };
 }

@@ -140,12 +140,13 @@ const FINDING_EXPECTATIONS: Readonly<Record<FileFinding['id'], string>> = {
   'script.works': 'the script succeeds with everything that it looks for, and a tracked one fails without any of it',
 };
 
-export function buildFindingCheck(lab: Lab, { id, subject, verdict, actual, node }: FileFinding): Check {
+export function buildFindingCheck(lab: Lab, finding: FileFinding): Check {
+  const { id, subject, actual, node } = finding;
   const about = { nodes: [node ?? []].flat(), messages: [actual] };
   const evaluate = (): Evaluation =>
-    verdict === 'warning'
-      ? markUnprotected({ verdict: 'failed', actual: 'no step shows this' }, { reason: actual }, { lab })
-      : { verdict, actual, ...(verdict === 'failed' && { about }) };
+    finding.verdict === 'warning'
+      ? markUnprotected({ verdict: 'failed', actual: 'no step shows this' }, finding.warning, { lab })
+      : { verdict: finding.verdict, actual, ...(finding.verdict === 'failed' && { about }) };
   return { id, subject, expected: FINDING_EXPECTATIONS[id], evaluate };
 }
 

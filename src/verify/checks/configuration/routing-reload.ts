@@ -26,8 +26,8 @@ export function planRoutingReload(phase: Phase): {
     if (withdrawal) return { verdict: 'failed', actual: [withdrawal.text, ...rewrites].join('; ') };
     const actual = 'no route is withdrawn';
     if (value.problem === undefined) return { verdict: 'passed', actual };
-    const reason = [`a reload of the unchanged file ends with an error: ${value.problem}`, ...rewrites].join('; ');
-    return markUnprotected({ verdict: 'failed', actual }, { reason }, phase);
+    const warning = { id: 'routing-reload-error', error: value.problem, rewrites } as const;
+    return markUnprotected({ verdict: 'failed', actual }, warning, phase);
   };
   const check = { id: 'fault.routes', subject: node, expected: 'the reload withdraws no route', evaluate };
   return { actions: [readRewrites], checks: [check] };

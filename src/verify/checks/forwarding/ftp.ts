@@ -66,12 +66,11 @@ function evaluateMode(recording: Recording, service: Service, mode: FtpMode): Ev
   if (isRefused('login') && !service.ftp?.user)
     return { verdict: 'inconclusive', actual: `${result.actual}; set ftp.user of ${service.name} to NAME:PASSWORD` };
   if (mode !== 'active' || service.ftp?.modes) return result;
-  const hint = `if clients do not need it, set ftp.modes of ${service.name} to [pasv, epsv]`;
-  if (isRefused('mode')) return markUnprotected(result, { reason: 'the servers refuse active FTP', hint }, { lab });
+  if (isRefused('mode')) return markUnprotected(result, { id: 'active-ftp-refused', service: service.name }, { lab });
   const lacksHelper =
     findDataConnectionNeed(lab, service) === 'helper' && Object.values(latest.helperPorts).flat().length === 0;
   if (!lacksHelper) return result;
-  return markUnprotected(result, { reason: 'active FTP through NAT needs ip_vs_ftp', hint }, { lab });
+  return markUnprotected(result, { id: 'no-ftp-helper', service: service.name }, { lab });
 }
 
 /** A lab's client may have a route to the real servers, which those outside do not have. A proxy may intend such a path. */

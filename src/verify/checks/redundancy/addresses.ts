@@ -2,7 +2,6 @@
 
 import { getTargetedDataPlane } from '../../../cluster/faults/definitions.ts';
 import { isNodeResponsive } from '../../../cluster/faults/server-effects.ts';
-import { GAPS } from '../../../core/model/hazard.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { getNode, getVrrpMemberNames } from '../../../core/model/lookup.ts';
 import { type Fault, type FaultStep, waives } from '../../../core/model/step.ts';
@@ -80,6 +79,6 @@ export function planUniqueAddressCheck(lab: Lab, phase: Phase): Stage {
   };
   return {
     actions: [read],
-    checks: [withProtectionGap(check, phase, hasSplitBrain ? GAPS.staleAddress : undefined)],
+    checks: [withProtectionGap(check, phase, hasSplitBrain ? { id: 'stale-address' } : undefined)],
   };
 }

@@ -109,10 +109,10 @@ export function planRecoveredHashTableCheck(phase: Phase, service: VirtualServic
   if (!changesDirectors(phase, service) && !changesServers(phase, service)) return [];
   if (waives(step, 'hash comparison')) return [];
   const action = createHashQueryAction(service, CLIENT_COUNT.afterRecovery);
-  const reason = `the table of ${service.scheduler} depends on the order in which a director has added the servers, and on their earlier weights`;
+  const warning = { id: 'hash-table-order', scheduler: service.scheduler } as const;
   const stage = planCheck(action, defineCheck(service, AGREEMENT), ({ value: tables }) => {
     const result = evaluateHashTables(service, tables, []);
-    return waives(step, 'hash agreement') ? markUnprotected(result, { reason }, phase) : result;
+    return waives(step, 'hash agreement') ? markUnprotected(result, warning, phase) : result;
   });
   return withProbesPaused([stage]);
 }

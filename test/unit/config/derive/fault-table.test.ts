@@ -137,7 +137,7 @@ it.each([
 
 it('says that a server with weight 0 is no spare', () => {
   const { lab } = importPair(renderVirtualServer().replace(/real_server 10.40.0.22 80 \{/, '$&\nweight 0'));
-  expect(findFaultStep({ lab }, 'kill:rs1')?.gaps?.['tcp80']?.reason).toMatch(/^rs2 has weight 0/);
+  expect(findFaultStep({ lab }, 'kill:rs1')?.gaps?.['tcp80']).toMatchObject({ id: 'zero-weight-spare', spare: 'rs2' });
 });
 
 it('requires the connections that conntrackd copies to survive a failover', () => {

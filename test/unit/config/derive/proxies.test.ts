@@ -152,7 +152,7 @@ describe('a pair of proxies', () => {
 
 it('lets a single proxy be unavailable while it is killed', () =>
   expect(findFaultStep(importFixture({ 'haproxy.cfg': renderHaproxy() }), 'disable:lb1/haproxy')).toMatchObject({
-    gaps: { port80: { reason: 'no other director can take over' } },
+    gaps: { port80: { id: 'single-director' } },
   }));
 
 describe('a backup', () => {

@@ -53,12 +53,8 @@ describe('stopping a real server', () => {
     renderService(81, '', servers).replaceAll(/TCP_CHECK \{[^}]*\}/g, check);
 
   it.each([
-    ['has no health check', withCheck(''), { tcp81: { reason: 'the service has no health check' } }],
-    [
-      'has no health check and no other server',
-      withCheck('', ['10.40.0.21']),
-      { tcp81: { reason: 'the service has no health check' } },
-    ],
+    ['has no health check', withCheck(''), { tcp81: { id: 'no-health-check' } }],
+    ['has no health check and no other server', withCheck('', ['10.40.0.21']), { tcp81: { id: 'no-health-check' } }],
     ['is checked on its port', renderService(81), undefined],
     ['has other real servers', withCheck('', ['10.40.0.23']), undefined],
   ])('may interrupt another service only if nothing can notice: it %s', (_, service, gaps) => {
