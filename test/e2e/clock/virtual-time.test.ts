@@ -6,6 +6,7 @@ import { getRunVerdict, Lab, type Report } from '../../../src/app/library/index.
 import { LABEL } from '../../../src/core/model/docker-labels.ts';
 import { type LabFile, listProblems, runLab, runLabOk, spawnLab, testLabFiles, writeLab } from '../../support/cli.ts';
 import { docker, setUpLabSuite } from '../../support/docker.ts';
+import { hash } from '../../support/replay/recording.ts';
 
 const folder = setUpLabSuite('clock', (lab) => lab.startsWith('clock-'));
 
@@ -37,6 +38,18 @@ it('repeats a run from its seed', async () => {
   expect(describe(second)).toEqual(describe(first));
   expect(second.virtualTime).toEqual(first.virtualTime);
   expect(await listGuests('seed')).toEqual([]);
+});
+
+it('repeats every packet from its seed, while the kernel writes to its console', async () => {
+  const log = "for i in $(seq 200); do echo '<2>a line for the console' > /dev/kmsg; sleep 0.01; done";
+  const path = writePair('console', [{ run: { on: 'rs1', command: log, within: '60s' } }, { contract: 'web' }]);
+  const digests: string[] = [];
+  for (const run of ['a', 'b', 'c']) {
+    const report = join(folder, `console-${run}`);
+    await runLabOk(['test', path, '--seed', '1799000001', '--report', report]);
+    digests.push(hash(readFileSync(join(report, 'lan.pcap'))));
+  }
+  expect(new Set(digests).size).toBe(1);
 });
 
 it('measures the best and worst case that RFC 5798 allows', async () => {

@@ -135,7 +135,13 @@ static void handle_timer_without_registers(int signal, siginfo_t *info, void *co
 }
 
 int sigaction(int signal, const struct sigaction *action, struct sigaction *previous) {
-  if (signal != SIGALRM || !action || !(action->sa_flags & SA_SIGINFO)) return next_sigaction(signal, action, previous);
+  if (!action || !(action->sa_flags & SA_SIGINFO)) return next_sigaction(signal, action, previous);
+  /*
+   * The only device that raises SIGIO is the console, a pipe, whenever the host has read from it. No seed repeats that moment.
+   * The kernel writes to its console without waiting for this interrupt (console_write_chan, arch/um/drivers/chan_kern.c).
+   */
+  if (signal == SIGIO) return next_sigaction(signal, &(struct sigaction){.sa_handler = SIG_IGN}, previous);
+  if (signal != SIGALRM) return next_sigaction(signal, action, previous);
   struct sigaction wrapped = *action;
   handle_timer = action->sa_sigaction;
   wrapped.sa_sigaction = handle_timer_without_registers;
