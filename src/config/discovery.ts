@@ -1,7 +1,6 @@
-import { readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { getStateFolder, PACKAGE_ROOT } from '../core/util/folders.ts';
-import { attempt, isFile } from '../core/util/safe-read.ts';
+import { attempt, isFile, listFolder } from '../core/util/safe-read.ts';
 
 /** The catalogue that comes with lvslab. */
 export const BUNDLED_LABS_FOLDER = join(PACKAGE_ROOT, 'labs');
@@ -16,9 +15,13 @@ export function listLabNames(): readonly string[] {
   return [...new Set(getLabFolders().flatMap((folder) => listLabsInFolder(folder)))].sort();
 }
 
-/** Lists the names of the subfolders that have a lab.yaml. */
+/**
+ * Lists the names of the subfolders that have a lab.yaml, or may have one but are closed, which loading them reports.
+ * @throws InputError if the folder itself cannot be read.
+ */
 export function listLabsInFolder(folder: string): string[] {
-  return (attempt(() => readdirSync(folder)) ?? []).filter((name) => isFile(join(folder, name, 'lab.yaml'))).sort();
+  const names = listFolder(folder, undefined).map(({ name }) => name);
+  return names.filter((name) => attempt(() => isFile(join(folder, name, 'lab.yaml'))) ?? true);
 }
 
 /** Returns the folder for the labs that commands import on the fly, and for the records of what each import was given. */

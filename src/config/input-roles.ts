@@ -1,6 +1,5 @@
 // The role of each file that the user has given. It is read from the finished lab, so a file that any reader drops has none.
 
-import { realpathSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { Diagnostic } from '../core/errors/diagnostic.ts';
 import { fail, ok, type Result } from '../core/errors/result.ts';
@@ -8,7 +7,7 @@ import { getLocalServices, getNode } from '../core/model/lookup.ts';
 import type { InputRole } from '../core/model/user-files.ts';
 import { formatList } from '../core/text/format.ts';
 import { groupBy } from '../core/util/lists.ts';
-import { attempt, tryStat } from '../core/util/safe-read.ts';
+import { attempt, getRealPath, isFolder } from '../core/util/safe-read.ts';
 import { tryReadConfigText } from '../programs/common/files.ts';
 import { toDisplayPath } from '../programs/common/notes.ts';
 import { getProgramTitle } from '../programs/index.ts';
@@ -26,7 +25,7 @@ interface FileUse {
 }
 
 function toRealPath(file: string): string {
-  return attempt(() => realpathSync(file)) ?? resolve(file);
+  return attempt(() => getRealPath(file)) ?? resolve(file);
 }
 
 /** Lists the files that the keys of the nodes name. A derived backup has those of its original. */
@@ -77,7 +76,7 @@ export function describeInputRoles(
   const [named, copied] = [listNamedFiles(labFile), listCopiedFiles(labFile)];
   const inputs = files.map((file) => {
     const path = toRealPath(file);
-    if (tryStat(path)?.isDirectory()) {
+    if (isFolder(path)) {
       const role = describeHostRole(labFile, path, named) || 'not applied, because the lab cannot test its services';
       return { file: toDisplayPath(file), text: undefined, role };
     }

@@ -1,8 +1,9 @@
 import { createHash } from 'node:crypto';
-import { realpathSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { basename, dirname, join, relative, resolve as resolvePath } from 'node:path';
 import { type Diagnostic, formatDiagnostic } from '../core/errors/diagnostic.ts';
 import { environmentError, usageError } from '../core/errors/failure.ts';
+import { InputError } from '../core/errors/input-error.ts';
 import { fail, ok, type Result } from '../core/errors/result.ts';
 import type { Lab } from '../core/model/lab.ts';
 import { getNode, requireDefined } from '../core/model/lookup.ts';
@@ -13,7 +14,16 @@ import { runsCustomCommand } from '../core/model/step.ts';
 import type { FileFinding, ScriptObservation } from '../core/model/user-files.ts';
 import { didYouMean } from '../core/text/suggest.ts';
 import { ensureFolder } from '../core/util/safe-files.ts';
-import { formatFileSize, isFile, locateCustomBuild, readFileSafely, tryStat } from '../core/util/safe-read.ts';
+import {
+  formatFileSize,
+  getRealPath,
+  isFile,
+  isFolder,
+  isInsideFolder,
+  locateCustomBuild,
+  readFileSafely,
+  statPath,
+} from '../core/util/safe-read.ts';
 import { readConfigFile, resolveConfigFolder } from '../programs/common/files.ts';
 import { loadLab } from './derive/derive.ts';
 import type { RulesFile } from './derive/directors.ts';
@@ -35,7 +45,7 @@ export function isLabPath(argument: string): boolean {
  */
 export function findLabFile(argument: string): string {
   if (isLabPath(argument)) {
-    const stats = tryStat(argument);
+    const stats = statPath(argument);
     if (stats && !stats.isDirectory()) return argument; // A non-regular file is reported when it is read.
     if (isFile(join(argument, 'lab.yaml'))) return join(argument, 'lab.yaml');
     throw usageError(
@@ -64,7 +74,7 @@ export function findLabFile(argument: string): string {
 /** Returns whether an argument is the name of a bundled lab that no lab in the working directory's labs/ hides. */
 export function isBundledLabName(argument: string): boolean {
   const bundled = join(BUNDLED_LABS_FOLDER, argument, 'lab.yaml');
-  return !isLabPath(argument) && isFile(bundled) && realpathSync(findLabFile(argument)) === realpathSync(bundled);
+  return !isLabPath(argument) && isFile(bundled) && getRealPath(findLabFile(argument)) === getRealPath(bundled);
 }
 
 /** Options for reading a lab file. */
@@ -186,8 +196,17 @@ export interface LabFile {
 
 /** Like `readLab`, but also returns the source, which maps parts of the lab to file locations. */
 export function readLabFile(file: string, options: ReadOptions = {}): Result<LabFile, readonly Diagnostic[]> {
+  try {
+    return loadLabFile(file, options);
+  } catch (error) {
+    if (error instanceof InputError) return fail([error.diagnostic]);
+    throw error;
+  }
+}
+
+function loadLabFile(file: string, options: ReadOptions): Result<LabFile, readonly Diagnostic[]> {
   const displayPath = relative('', file).startsWith('..') ? file : relative('', file) || basename(file);
-  const folder = realpathSync(dirname(file));
+  const folder = getRealPath(dirname(file));
   const rootDir = options.allowOutside ? undefined : folder;
   const content = options.bytes
     ? ok({ bytes: options.bytes })
@@ -222,9 +241,9 @@ export function locateConfig(path: string, labFile: string, rootDir: string | un
   const inside = read(rootDir);
   if (inside.ok) return ok(path);
   const imported = listImportedFiles(labFile);
-  const hostFolders = imported.filter((one) => tryStat(one)?.isDirectory());
+  const hostFolders = imported.filter((one) => isFolder(one));
   if (hostFolders.some((root) => read(root).ok)) return ok(path);
-  const outside = [realpathSync('.'), ...imported.map(dirname)].map(read).find((result) => result.ok);
+  const outside = [getRealPath('.'), ...imported.map(dirname)].map(read).find((result) => result.ok);
   return outside?.ok && isBalancerConfig(outside.value.bytes.toString()) ? ok(path) : inside;
 }
 
@@ -234,7 +253,7 @@ function locateInputFile(
   labFile: string,
   folders: readonly (string | undefined)[],
 ): Result<string, string> {
-  const isImported = isFile(path) && listImportedFiles(labFile).includes(realpathSync(path));
+  const isImported = isFile(path) && listImportedFiles(labFile).includes(getRealPath(path));
   const results = (isImported ? [undefined] : folders).map((folder) => readConfigFile(path, folder));
   const [failure] = results.flatMap((result) => (result.ok ? [] : result));
   return failure && !results.some((result) => result.ok) ? failure : ok(path);
@@ -242,15 +261,15 @@ function locateInputFile(
 
 /** Returns the path of a host's folder if it is in the lab's folder, or was given to the import of this lab. */
 function locateHostFolder(path: string, labFile: string, rootDir: string | undefined): Result<string, string> {
-  if (!tryStat(path)?.isDirectory()) return fail('is not a folder');
-  const realPath = realpathSync(path);
-  const isInside = rootDir === undefined || `${realPath}/`.startsWith(`${rootDir}/`);
+  if (!isFolder(path)) return fail('is not a folder');
+  const realPath = getRealPath(path);
+  const isInside = rootDir === undefined || isInsideFolder(realPath, rootDir);
   if (isInside || listImportedFiles(labFile).includes(realPath)) return ok(realPath);
   return fail("is outside the lab's folder; move it there, or use --allow-outside");
 }
 
 function getImportRecord(labFile: string): string {
-  const digest = createHash('sha256').update(realpathSync(labFile)).digest('hex');
+  const digest = createHash('sha256').update(getRealPath(labFile)).digest('hex');
   return join(getImportFolder(), digest.slice(0, 32));
 }
 
@@ -263,7 +282,7 @@ function listImportedFiles(labFile: string): readonly string[] {
 export function recordImport(labFile: string, files: readonly string[]): void {
   const record = getImportRecord(labFile);
   ensureFolder(dirname(record), 0o700);
-  writeFileSync(record, files.map((path) => realpathSync(path)).join('\n'));
+  writeFileSync(record, files.map((path) => getRealPath(path)).join('\n'));
 }
 
 /** Creates a reader for the files that a lab references, which keeps track of their total size. */

@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, readFileSync, realpathSync, statSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import * as z from 'zod';
 import { usageError } from '../core/errors/failure.ts';
@@ -6,6 +6,7 @@ import { toPrintableJson } from '../core/text/escape.ts';
 import { compareStrings, groupBy, listGroups } from '../core/util/lists.ts';
 import { parseJsonWithSchema } from '../core/util/parse-json.ts';
 import { copyRestricted, ensureFolder, getDerivedModes, listRegularFiles } from '../core/util/safe-files.ts';
+import { getRealPath, isFolder, listFolder, pathExists, statEntry } from '../core/util/safe-read.ts';
 import { buildRunHistory, getWorstRunVerdict, type Report } from '../verify/results/history.ts';
 import { formatJunit } from '../verify/results/report.ts';
 import {
@@ -14,6 +15,7 @@ import {
   listFolders,
   REPORT_LAB_NAME,
   REPORT_SCHEMA,
+  readReportText,
   readStoredReports,
   type StoredReport,
 } from './read.ts';
@@ -152,9 +154,8 @@ export function mergeReportFolders(folders: readonly string[]): MergedReports {
 
 /** Finds reports and shard manifests recursively, stopping at any folder that has a results.json. */
 function scanFolder(root: string): { stored: readonly StoredReport[]; shards: readonly ShardManifest[] } {
-  if (!statSync(resolve(root), { throwIfNoEntry: false })?.isDirectory())
-    throw createNoReportFailure(root, 'no such folder');
-  const hasResults = (folder: string) => existsSync(join(folder, 'results.json'));
+  if (!isFolder(resolve(root))) throw createNoReportFailure(root, 'no such folder');
+  const hasResults = (folder: string) => statEntry(join(folder, 'results.json')) !== undefined;
   const folders = listFolders(resolve(root), hasResults);
   const shards = folders.flatMap((folder) => readShardManifest(folder) ?? []);
   const stored = folders.filter(hasResults).flatMap((folder) => readStoredReports(join(folder, 'results.json')));
@@ -164,7 +165,8 @@ function scanFolder(root: string): { stored: readonly StoredReport[]; shards: re
 
 /** @throws Failure if a folder for a merged report is given and has entries. */
 export function assertEmptyFolder(folder: string | undefined, option = '--out'): void {
-  if (folder === undefined || !existsSync(folder) || readdirSync(folder).length === 0) return;
+  if (folder === undefined || !pathExists(folder) || (isFolder(folder) && listFolder(folder, undefined).length === 0))
+    return;
   throw usageError(
     'folder-not-empty',
     `${folder} is not empty`,
@@ -177,29 +179,32 @@ export function writeMergedFolder(out: string, { stored, missing }: MergedReport
   assertEmptyFolder(out);
   const reports = [...stored.map((run) => run.report), ...missing].sort((a, b) => compareStrings(a.lab, b.lab));
   // A merged report that was saved without evidence has its results in the parent folder.
-  const sources = stored.flatMap(({ folder }) => listRegularFiles(existsSync(folder) ? folder : dirname(folder)));
+  const sources = stored.flatMap(({ folder }) => listRegularFiles(pathExists(folder) ? folder : dirname(folder)));
+  const events = mergeEventLogs(stored);
   const modes = getDerivedModes(sources, out);
   const options = { mode: modes.file, flag: 'wx' };
   ensureFolder(out, modes.folder);
   for (const { report, folder } of stored) {
-    if (!existsSync(folder)) continue; // the report has no saved evidence
-    copyRestricted(realpathSync(folder), join(out, getReportSubfolder(report)), modes);
+    if (!pathExists(folder)) continue; // the report has no saved evidence
+    copyRestricted(getRealPath(folder), join(out, getReportSubfolder(report)), modes);
   }
   writeFileSync(join(out, 'results.json'), toPrintableJson(reports, 2), options);
   writeFileSync(join(out, 'junit.xml'), formatJunit(reports), options);
-  writeFileSync(join(out, 'events.ndjson'), mergeEventLogs(stored), options);
+  writeFileSync(join(out, 'events.ndjson'), events, options);
   const durations = getLabDurationsMs(stored.map((run) => run.report));
   writeFileSync(join(out, DURATIONS_FILE), formatDurations(durations), options);
   return reports;
 }
+
+/** About the longest string that Node can hold. */
+const MAX_EVENT_LOG_BYTES = 500 * 1024 * 1024;
 
 const eventLineSchema = z.looseObject({ at: z.string() });
 
 /** Merges the events of all runs chronologically, tagging each with its report folder. */
 function mergeEventLogs(stored: readonly StoredReport[]): string {
   const events = stored.flatMap(({ report, folder }) => {
-    const path = join(folder, 'events.ndjson');
-    const lines = existsSync(path) ? readFileSync(path, 'utf8').split('\n') : [];
+    const lines = readReportText(folder, 'events.ndjson', MAX_EVENT_LOG_BYTES)?.split('\n') ?? [];
     // The last line of a killed run may be truncated.
     const valid = lines.map((line) => parseJsonWithSchema(eventLineSchema, line)).filter((e) => e !== undefined);
     return valid.map((event) => ({ ...event, report: getReportSubfolder(report) }));

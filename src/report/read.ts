@@ -1,10 +1,17 @@
-import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import * as z from 'zod';
 import { EXIT_CODES, type Failure, usageError } from '../core/errors/failure.ts';
 import { countResults, VERDICTS } from '../core/events.ts';
 import { WARNINGS, type WarningId } from '../core/model/warnings.ts';
-import { listRegularFiles } from '../core/util/safe-files.ts';
+import {
+  getRealPath,
+  listFolder,
+  readFileInFolder,
+  readLink,
+  resolveInFolder,
+  statEntry,
+  statPath,
+} from '../core/util/safe-read.ts';
 import { getWorstRunVerdict, type Report } from '../verify/results/history.ts';
 import { CHANGE_FILE, CHANGE_SCHEMA, type ChangeReport } from './change/entries.ts';
 
@@ -111,25 +118,26 @@ const reportFileSchema = z.union([REPORT_SCHEMA.transform((report) => [report]),
  * @throws Failure if there is no report or a file is invalid.
  */
 export function readReports(path: string): readonly Report[] {
-  const stat = statSync(path, { throwIfNoEntry: false });
-  if (!stat) throw createNoReportFailure(path, 'no such file or folder');
-  if (!stat.isDirectory()) return readReportFile(path);
+  const stats = statPath(path);
+  if (!stats) throw createNoReportFailure(path, 'no such file or folder');
+  // The user has named this file, so it may be a link.
+  if (!stats.isDirectory()) return readReportFile(stats.isFile() && readLink(path) ? getRealPath(path) : path);
   const found = findResultsFiles(path);
   if (found.length === 0) throw createNoReportFailure(path, 'the folder has no results.json');
   return found.flatMap(readReportFile);
 }
 
-/** Lists a folder and its subfolders, in order of name. Does not descend into those for which `isLeaf` is true. */
+/** Lists a folder and its subfolders, in order of name. Follows no link, and stops where `isLeaf` is true. */
 export function listFolders(folder: string, isLeaf: (folder: string) => boolean, depth = MAX_REPORT_DEPTH): string[] {
   if (depth === 0 || isLeaf(folder)) return [folder];
-  const names = readdirSync(folder, { withFileTypes: true }).flatMap((e) => (e.isDirectory() ? e.name : []));
-  return [folder, ...names.sort().flatMap((name) => listFolders(join(folder, name), isLeaf, depth - 1))];
+  const names = listFolder(folder, undefined).flatMap((e) => (e.isDirectory() ? e.name : []));
+  return [folder, ...names.flatMap((name) => listFolders(join(folder, name), isLeaf, depth - 1))];
 }
 
 /** Finds results.json files recursively. A merged report already includes the results of its subfolders. */
 export function findResultsFiles(root: string): readonly string[] {
   const toPath = (folder: string) => join(folder, 'results.json');
-  const hasResults = (folder: string) => listRegularFiles(folder).includes(toPath(folder));
+  const hasResults = (folder: string) => statEntry(toPath(folder)) !== undefined;
   return listFolders(root, hasResults).filter(hasResults).map(toPath);
 }
 
@@ -157,7 +165,7 @@ export function getReportSubfolder(report: Report): string {
 
 /**
  * Reads a results.json, and locates the evidence of each report: next to the file, or in a subfolder if it was merged.
- * @throws Failure if the file is invalid.
+ * @throws Failure if the file is invalid, or a link leads out of its folder.
  */
 export function readStoredReports(path: string): readonly StoredReport[] {
   const reports = readReportFile(path);
@@ -165,19 +173,26 @@ export function readStoredReports(path: string): readonly StoredReport[] {
     const hasValidName = REPORT_LAB_NAME.test(report.lab);
     if (reports.length > 1 && !hasValidName)
       throw createNoReportFailure(path, `"${report.lab}" is not a valid lab name`);
-    const subfolder = join(dirname(path), getReportSubfolder(report));
-    const isMerged = reports.length > 1 || (hasValidName && existsSync(subfolder));
-    return { report, folder: isMerged ? subfolder : dirname(path) };
+    const [root, subfolder] = [dirname(path), getReportSubfolder(report)];
+    // Either level may be a link.
+    const hasSubfolder = hasValidName && [report.lab, subfolder].every((name) => resolveInFolder(root, name));
+    return { report, folder: reports.length > 1 || hasSubfolder ? join(root, subfolder) : root };
   });
+}
+
+/**
+ * Reads a text file of a report folder. Undefined if there is none.
+ * @throws Failure if it leads out of the folder, cannot be read, or is larger than `maxBytes`.
+ */
+export function readReportText(folder: string, name: string, maxBytes = MAX_FILE_BYTES): string | undefined {
+  return readFileInFolder(folder, name, maxBytes)?.toString();
 }
 
 /** @param writer Names the command that writes such files. */
 function readJson<T>(path: string, schema: z.ZodType<T>, writer: string): T {
-  const stat = statSync(path);
-  if (!stat.isFile()) throw createNoReportFailure(path, 'not a regular file');
-  if (stat.size > MAX_FILE_BYTES) throw createNoReportFailure(path, `the file is larger than ${MAX_FILE_BYTES} bytes`);
+  const text = readReportText(dirname(path), basename(path));
   try {
-    return schema.parse(JSON.parse(readFileSync(path, 'utf8')));
+    return schema.parse(JSON.parse(text ?? ''));
   } catch (error) {
     const reason = error instanceof z.ZodError ? `not in the format written by ${writer}` : 'not valid JSON';
     throw createNoReportFailure(path, reason);
@@ -190,7 +205,7 @@ function readJson<T>(path: string, schema: z.ZodType<T>, writer: string): T {
  */
 export function readChange(folder: string): ChangeReport | undefined {
   const path = join(folder, CHANGE_FILE);
-  return existsSync(path) ? readJson(path, CHANGE_SCHEMA, '`lab test --since`') : undefined;
+  return statEntry(path) ? readJson(path, CHANGE_SCHEMA, '`lab test --since`') : undefined;
 }
 
 /**

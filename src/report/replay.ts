@@ -1,6 +1,6 @@
-import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { type CheckResult, countResults } from '../core/events.ts';
+import { statEntry } from '../core/util/safe-read.ts';
 import { diagnoseRun } from '../verify/diagnosis/diagnose-run.ts';
 import { createReplayFailure, loadSavedRun } from '../verify/recording/saved-run.ts';
 import { SAVED_LAB_FILE } from '../verify/results/evidence.ts';
@@ -17,7 +17,7 @@ export interface ReplayedReport {
 
 /** Finds the folders of single runs. Earlier attempts of a run are left out. */
 export function findRunFolders(root: string): readonly string[] {
-  const isRun = (folder: string) => existsSync(join(folder, SAVED_LAB_FILE));
+  const isRun = (folder: string) => statEntry(join(folder, SAVED_LAB_FILE)) !== undefined;
   return listFolders(root, isRun).filter(isRun);
 }
 

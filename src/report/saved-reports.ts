@@ -4,7 +4,7 @@ import * as z from 'zod';
 import { getStateFolder } from '../core/util/folders.ts';
 import { groupBy, sum } from '../core/util/lists.ts';
 import { ensureFolder, PRIVATE_MODES } from '../core/util/safe-files.ts';
-import { attempt, tryStat } from '../core/util/safe-read.ts';
+import { attempt, isFolder } from '../core/util/safe-read.ts';
 import { buildRunHistory, type Report } from '../verify/results/history.ts';
 
 /** Limits for the reports of runs without `--report`. The newest one is kept whatever its size. */
@@ -72,7 +72,7 @@ export function setLastReport(folder: string): void {
 /** Returns the report folder of the run that ended last, if it still exists. */
 export function findLastReport(): string | undefined {
   const folder = attempt(() => readFileSync(getStatePath('last-report'), 'utf8'));
-  return folder && tryStat(folder)?.isDirectory() ? folder : undefined;
+  return folder && attempt(() => isFolder(folder)) ? folder : undefined;
 }
 
 const stateSchema = z.record(z.string(), z.record(z.string(), z.object({ argument: z.string(), passed: z.boolean() })));

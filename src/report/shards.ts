@@ -1,11 +1,12 @@
-import { readFileSync, statSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import * as z from 'zod';
 import { usageError } from '../core/errors/failure.ts';
 import { compareStrings } from '../core/util/lists.ts';
 import { ensureFolder, prepareOutputPath } from '../core/util/safe-files.ts';
+import { isFile, requireFile } from '../core/util/safe-read.ts';
 import type { Report } from '../verify/results/history.ts';
-import { createNoReportFailure, readReports } from './read.ts';
+import { createNoReportFailure, readReports, readReportText } from './read.ts';
 
 /** One of several parts of a set of labs. `index` goes from 1 to `of`. */
 export type Shard = ShardManifest['shard'];
@@ -64,9 +65,10 @@ export function writeShardManifest(folder: string, manifest: ShardManifest): voi
  */
 export function readShardManifest(folder: string): ShardManifest | undefined {
   const path = join(folder, SHARD_FILE);
-  if (!statSync(path, { throwIfNoEntry: false })?.isFile()) return undefined;
+  const text = readReportText(folder, SHARD_FILE);
+  if (text === undefined) return undefined;
   try {
-    return manifestSchema.parse(JSON.parse(readFileSync(path, 'utf8')));
+    return manifestSchema.parse(JSON.parse(text));
   } catch {
     throw createNoReportFailure(path, 'not in the format written by `lab test --shard`');
   }
@@ -74,6 +76,8 @@ export function readShardManifest(folder: string): ShardManifest | undefined {
 
 /** Maps lab names to seconds. Found in merged reports and in labs/. */
 export const DURATIONS_FILE = 'durations.json';
+
+const MAX_DURATIONS_BYTES = 64 * 1024 * 1024;
 
 const durationsSchema = z.record(z.string(), z.number().nonnegative());
 
@@ -95,10 +99,10 @@ export function formatDurations(durations: ReadonlyMap<string, number>): string 
  * @throws Failure if the path is neither.
  */
 export function readDurations(path: string): ReadonlyMap<string, number> {
-  const stat = statSync(path, { throwIfNoEntry: false });
-  if (!stat?.isFile()) return getLabDurationsMs(readReports(path));
+  if (!isFile(path)) return getLabDurationsMs(readReports(path));
+  const text = requireFile(path, { rootDir: undefined, maxBytes: MAX_DURATIONS_BYTES }).bytes.toString();
   try {
-    const parsed = durationsSchema.safeParse(JSON.parse(readFileSync(path, 'utf8')));
+    const parsed = durationsSchema.safeParse(JSON.parse(text));
     if (!parsed.success) throw new Error('expected an object that maps lab names to seconds');
     return new Map(Object.entries(parsed.data).map(([lab, seconds]) => [lab, seconds * 1000]));
   } catch (error) {

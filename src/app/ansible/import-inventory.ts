@@ -1,9 +1,10 @@
 // Makes a lab of blank nodes from the user's inventory. Only Ansible parses that.
 
 import { spawnSync } from 'node:child_process';
-import { existsSync, realpathSync, statSync, symlinkSync } from 'node:fs';
+import { symlinkSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { commandError, environmentError } from '../../core/errors/failure.ts';
+import { getRealPath, isFolder, pathExists } from '../../core/util/safe-read.ts';
 import { type InventoryHost, parseInventory } from './hosts.ts';
 import { PROGRAM_VARIABLES } from './inventory.ts';
 import { renderInventoryLab } from './topology.ts';
@@ -55,7 +56,7 @@ function requireOverridableConnection({ name, variables }: InventoryHost, inFile
  * @throws Failure if Ansible cannot read it, or if it has no host.
  */
 export function importInventory(name: string, path: string) {
-  if (!existsSync(path)) throw commandError(`cannot find the inventory ${path}`, 'give a file or a folder');
+  if (!pathExists(path)) throw commandError(`cannot find the inventory ${path}`, 'give a file or a folder');
   const complete = exportInventory(path, { readsFolders: true });
   const copy = exportInventory(path, { readsFolders: false });
   const hosts = parseHosts(complete);
@@ -70,8 +71,8 @@ export function importInventory(name: string, path: string) {
 
 /** Links an inventory's group_vars and host_vars into a lab's folder. A copy would go stale, and would hold decrypted secrets. */
 export function linkVariableFolders(inventory: string, labFolder: string): void {
-  const source = realpathSync(statSync(inventory).isDirectory() ? inventory : dirname(inventory));
+  const source = getRealPath(isFolder(inventory) ? inventory : dirname(inventory));
   for (const name of ['group_vars', 'host_vars'])
-    if (existsSync(join(source, name)) && !existsSync(join(labFolder, name)))
-      symlinkSync(relative(realpathSync(labFolder), realpathSync(join(source, name))), join(labFolder, name));
+    if (pathExists(join(source, name)) && !pathExists(join(labFolder, name)))
+      symlinkSync(relative(getRealPath(labFolder), getRealPath(join(source, name))), join(labFolder, name));
 }

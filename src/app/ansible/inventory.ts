@@ -1,6 +1,6 @@
 // Writes the inventory with which Ansible reaches a lab's blank nodes, and no other host.
 
-import { accessSync, constants, lstatSync, readFileSync, writeFileSync } from 'node:fs';
+import { accessSync, constants, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { type Document, isMap, parseDocument, Scalar, stringify, visit } from 'yaml';
 import type { Lab } from '../../core/model/lab.ts';
@@ -9,7 +9,8 @@ import type { LabNode } from '../../core/model/node.ts';
 import { getStateFolder } from '../../core/util/folders.ts';
 import { groupBy } from '../../core/util/lists.ts';
 import { PRIVATE_MODES } from '../../core/util/safe-files.ts';
-import { attempt } from '../../core/util/safe-read.ts';
+import { attempt, statEntry } from '../../core/util/safe-read.ts';
+import { getRootDir, readConfigText } from '../../programs/common/files.ts';
 import { type InventoryHost, parseInventory } from './hosts.ts';
 import { listNodeAliases, renderSshConfig, writeSshPrograms } from './ssh.ts';
 
@@ -42,7 +43,8 @@ function buildConnectionVariables(folder: string): Readonly<Record<string, strin
 
 /** Returns the user's inventory as JSON, or else one with a group for each kind of node. */
 function readInventory({ inventory, origin }: Lab, nodes: readonly LabNode[]): string {
-  if (inventory && origin) return readFileSync(resolve(dirname(origin.file), inventory), 'utf8');
+  if (inventory && origin)
+    return readConfigText(resolve(dirname(origin.file), inventory), getRootDir(origin.file, origin));
   const groups = [...groupBy(nodes, ({ kind }) => kind)].map(
     ([kind, members]) =>
       [kind === 'switch' ? 'switches' : `${kind}s`, { hosts: members.map(({ name }) => name) }] as const,
@@ -98,8 +100,8 @@ function renderInventory(lab: Lab, folder: string): string {
 function mayWrite(path: string): boolean {
   const check = () => {
     accessSync(dirname(path), constants.W_OK);
-    const stats = lstatSync(path, { throwIfNoEntry: false });
-    return !stats || (stats.isFile() && readFileSync(path, 'utf8').startsWith(HEADER));
+    const stats = statEntry(path);
+    return !stats || (stats.isFile() && readConfigText(path, undefined).startsWith(HEADER));
   };
   return attempt(check) ?? false;
 }

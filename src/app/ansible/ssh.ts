@@ -1,13 +1,13 @@
 // OpenSSH reaches blank nodes through `lab exec`, so no port is open.
 
 import { generateKeyPairSync } from 'node:crypto';
-import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNodeAddresses } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { PACKAGE_ROOT } from '../../core/util/folders.ts';
 import { ensureFolder, PRIVATE_MODES, writeRestricted } from '../../core/util/safe-files.ts';
+import { pathExists } from '../../core/util/safe-read.ts';
 import { quoteArgument, scriptCommand } from '../../core/util/shell.ts';
 
 /** The path of a Unix socket has 104 bytes on macOS. ssh adds the user, the node and a temporary suffix. */
@@ -58,7 +58,7 @@ export function renderSshConfig({ name, nodes }: Lab, folder: string): string {
 export function writeSshPrograms(lab: Lab, folder: string): void {
   ensureFolder(folder, PRIVATE_MODES.folder);
   const keyPath = join(folder, 'key');
-  if (!existsSync(keyPath)) {
+  if (!pathExists(keyPath)) {
     const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
     writeRestricted(keyPath, String(privateKey.export({ type: 'sec1', format: 'pem' })), PRIVATE_MODES.file);
   }

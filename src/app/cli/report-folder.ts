@@ -1,9 +1,10 @@
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Failure } from '../../core/errors/failure.ts';
 import type { EventSink } from '../../core/events.ts';
 import { toReportWriteError } from '../../core/util/safe-files.ts';
+import { pathExists } from '../../core/util/safe-read.ts';
 import { writeHtml } from '../../report/page/write.ts';
 import { findResultsFiles } from '../../report/read.ts';
 import { createSavedReport, finishSavedReport, setLastReport } from '../../report/saved-reports.ts';
@@ -33,7 +34,7 @@ export async function withReportFolder<T>(
     throw toReportWriteError(error, report);
   } finally {
     attempt(() => {
-      if (!existsSync(report) || findResultsFiles(report).length === 0) {
+      if (!pathExists(report) || findResultsFiles(report).length === 0) {
         if (requested === undefined) rmSync(report, { recursive: true, force: true });
         return;
       }

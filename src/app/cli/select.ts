@@ -1,9 +1,9 @@
-import { readFileSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { BUNDLED_LABS_FOLDER, listLabsInFolder } from '../../config/discovery.ts';
 import { findLabFile, isBundledLabName } from '../../config/read.ts';
+import { LAB_FILE_LIMITS } from '../../config/source.ts';
 import { commandError, Failure } from '../../core/errors/failure.ts';
-import { isFile } from '../../core/util/safe-read.ts';
+import { isFile, requireFile, statPath } from '../../core/util/safe-read.ts';
 import { readReports } from '../../report/read.ts';
 import { type LastRun, readLastRuns, toLastRuns } from '../../report/saved-reports.ts';
 import { DURATIONS_FILE, readDurations, type ShardManifest, splitIntoShards } from '../../report/shards.ts';
@@ -100,7 +100,7 @@ function resolveTarget(target: TestTarget): { readonly name: string; readonly la
 export function loadLabDurations(path: string | undefined): ReadonlyMap<string, number> {
   if (path !== undefined) return readDurations(path);
   const defaultPath = join('labs', DURATIONS_FILE);
-  return statSync(defaultPath, { throwIfNoEntry: false }) ? readDurations(defaultPath) : new Map();
+  return statPath(defaultPath) ? readDurations(defaultPath) : new Map();
 }
 
 /**
@@ -118,7 +118,7 @@ export function getCurrentLab(): string {
  * @throws Failure if there is no lab file, or it has no name.
  */
 export function readLabName(path = getCurrentLab()): string {
-  const text = readFileSync(findLabFile(path), 'utf8');
+  const text = requireFile(findLabFile(path), { rootDir: undefined, maxBytes: LAB_FILE_LIMITS.bytes }).bytes.toString();
   const name = /^lab:[ \t]*["']?([a-z][a-z0-9-]*)["']?[ \t]*(#.*)?\r?$/m.exec(text)?.[1];
   if (name !== undefined) return name;
   throw path === '.' ? createNoLabFailure() : commandError(`${path} names no lab`, '`lab ls` lists running labs');

@@ -26,7 +26,7 @@ interface TraceOptions {
 function readScripts(argument: string, { allowOutside = false, args }: TraceOptions) {
   const read = (path: string) => tryReadConfigText(path, { allowOutside }) ?? '';
   const file = isFile(argument) ? argument : join(argument, 'lab.yaml');
-  const hosts = isFile(file) ? [] : listHostFolders(argument).map(readHost);
+  const hosts = isFile(file) ? [] : listHostFolders(argument, { allowOutside }).map(readHost);
   if (hosts.length > 0)
     return hosts.flatMap(({ programs }) => programs.get('ipvsadm') ?? []).map(({ text }) => ({ text, args }));
   if (!/\.ya?ml$/.test(file)) return [{ text: read(file), args }];

@@ -1,23 +1,31 @@
 // What a job's tasks get from the user's machine. It travels in a Secret, because the files may contain passwords and keys.
 
-import {
-  chmodSync,
-  existsSync,
-  readdirSync,
-  readFileSync,
-  realpathSync,
-  statSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { chmodSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join, sep } from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import * as z from 'zod';
 import { commandError, environmentError, type Failure } from '../../core/errors/failure.ts';
 import { ensureFolder } from '../../core/util/safe-files.ts';
-import { formatFileSize, isFile, type PathAccess, walkFiles } from '../../core/util/safe-read.ts';
+import {
+  attempt,
+  formatFileSize,
+  getRealPath,
+  isFile,
+  listFolder,
+  type PathAccess,
+  pathExists,
+  statPath,
+  walkFiles,
+} from '../../core/util/safe-read.ts';
 import { toDisplayPath } from '../../programs/common/notes.ts';
-import { MAX_FILE_BYTES, type PackedFile, packedFileSchema, packFile, unpackContent } from './packed-file.ts';
+import {
+  MAX_FILE_BYTES,
+  type PackedFile,
+  packedFileSchema,
+  packFile,
+  readWholeFile,
+  unpackContent,
+} from './packed-file.ts';
 
 /** The most data that Kubernetes stores in a Secret. */
 const MAX_SECRET_BYTES = 1024 * 1024;
@@ -51,13 +59,13 @@ export type JobFiles = Pick<JobInput, 'files' | 'links'>;
 export function packAccessedFiles(accesses: readonly PathAccess[]): JobFiles {
   const usedPaths = new Set(accesses.filter(({ error }) => error === undefined).map(({ path }) => path));
   // A task would take such a file for a missing one, and could come to another verdict.
-  const unreadable = accesses.find(({ path }) => !usedPaths.has(path) && isFile(path));
+  const unreadable = accesses.find(({ path }) => !usedPaths.has(path) && attempt(() => isFile(path)));
   if (unreadable)
     throw commandError(`cannot send a file to the cluster: ${toDisplayPath(unreadable.path)} ${unreadable.error}`);
 
   const paths = [...usedPaths].flatMap((path) => (isFile(path) ? [path] : [...walkFiles(path)].filter(isFile)));
-  const realPaths = [...new Set(paths.map((path) => realpathSync(path)))];
-  const totalBytes = realPaths.reduce((sum, path) => sum + statSync(path).size, 0);
+  const realPaths = [...new Set(paths.map((path) => getRealPath(path)))];
+  const totalBytes = realPaths.reduce((sum, path) => sum + (statPath(path)?.size ?? 0), 0);
   if (totalBytes > MAX_FILE_BYTES) throw createTooLargeFailure(realPaths, formatFileSize(totalBytes));
   return { files: realPaths.map((path) => packFile(path)), links: Object.fromEntries(paths.flatMap(listLinks)) };
 }
@@ -68,7 +76,7 @@ function listLinks(path: string): readonly (readonly [link: string, target: stri
   let realPath: string = sep;
   for (const name of path.split(sep)) {
     const entry = join(realPath, name);
-    realPath = realpathSync(entry);
+    realPath = getRealPath(entry);
     if (realPath !== entry) links.push([entry, realPath]);
   }
   return links;
@@ -76,7 +84,7 @@ function listLinks(path: string): readonly (readonly [link: string, target: stri
 
 function createTooLargeFailure(paths: readonly string[], size: string): Failure {
   const largest = paths
-    .map((path) => ({ path, bytes: statSync(path).size }))
+    .map((path) => ({ path, bytes: statPath(path)?.size ?? 0 }))
     .sort((a, b) => b.bytes - a.bytes)
     .slice(0, 3)
     .map(({ path, bytes }) => `\n  ${toDisplayPath(path)} (${Math.ceil(bytes / 1024)} kB)`);
@@ -97,7 +105,7 @@ export function encodeJobInput(input: JobInput): Buffer {
 /** @throws Failure if the file is missing, or was not written by `encodeJobInput`. */
 export function readJobInput(file: string): JobInput {
   try {
-    return inputSchema.parse(JSON.parse(gunzipSync(readFileSync(file)).toString()));
+    return inputSchema.parse(JSON.parse(gunzipSync(readWholeFile(file)).toString()));
   } catch (error) {
     const reason = error instanceof z.ZodError ? 'it has another format' : (error as Error).message;
     throw commandError(`cannot read the job from ${file}: ${reason}`, 'start tasks with `lab test --on kubernetes`');
@@ -116,8 +124,8 @@ export function restoreFiles({ files, links }: JobFiles): void {
 function restoreFile(file: PackedFile): void {
   const { path, mode } = file;
   const bytes = unpackContent(file);
-  if (isFile(path) && readFileSync(path).equals(bytes)) return;
-  if (existsSync(path)) throw createConflictFailure(path);
+  if (isFile(path) && readWholeFile(path).equals(bytes)) return;
+  if (pathExists(path)) throw createConflictFailure(path);
   ensureFolder(dirname(path));
   writeFileSync(path, bytes, { flag: 'wx', mode });
   chmodSync(path, mode); // regardless of the umask
@@ -125,11 +133,11 @@ function restoreFile(file: PackedFile): void {
 
 function restoreLink(path: string, target: string): void {
   ensureFolder(dirname(path));
-  if (!existsSync(path)) symlinkSync(target, path);
-  if (!existsSync(path) || realpathSync(path) === target) return;
+  if (!pathExists(path)) symlinkSync(target, path);
+  if (!pathExists(path) || getRealPath(path) === target) return;
   if (isFile(path)) throw createConflictFailure(path);
   // The image has a folder where the user's machine has a link, such as /tmp on macOS.
-  for (const name of readdirSync(target)) restoreLink(join(path, name), join(target, name));
+  for (const { name } of listFolder(target, undefined)) restoreLink(join(path, name), join(target, name));
 }
 
 function createConflictFailure(path: string): Failure {

@@ -1,13 +1,13 @@
 // How a task's report folder gets to the user: as one line of the pod's log, which needs no shared storage.
 
-import { readdirSync, statSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
 import * as z from 'zod';
 import { environmentError } from '../../core/errors/failure.ts';
 import { encodePcap, type Frame } from '../../core/net/pcap.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { ensureFolder } from '../../core/util/safe-files.ts';
-import { attempt, formatFileSize, isFile, walkFiles } from '../../core/util/safe-read.ts';
+import { attempt, formatFileSize, isFile, listFolder, statPath, walkFiles } from '../../core/util/safe-read.ts';
 import { toExcerptName } from '../../report/page/frames.ts';
 import { readReports } from '../../report/read.ts';
 import { SHARD_FILE } from '../../report/shards.ts';
@@ -55,7 +55,7 @@ export function packTaskReport(folder: string, maxPackedBytes = MAX_PACKED_BYTES
     return true;
   };
   const tryAddWhole = (source: string) =>
-    statSync(source).size <= MAX_FILE_BYTES && tryAdd(packFile(source, relative(folder, source)));
+    (statPath(source)?.size ?? 0) <= MAX_FILE_BYTES && tryAdd(packFile(source, relative(folder, source)));
 
   const resultsFiles = [...walkFiles(folder)].filter((path) => basename(path) === RESULTS_FILE);
   if (![join(folder, SHARD_FILE), ...resultsFiles].every(tryAddWhole))
@@ -78,7 +78,7 @@ export function packTaskReport(folder: string, maxPackedBytes = MAX_PACKED_BYTES
 function listEvidence(resultsFile: string): readonly RunFile[] {
   const folder = dirname(resultsFile);
   const reports = readReports(resultsFile);
-  const sources = readdirSync(folder).map((name) => join(folder, name));
+  const sources = listFolder(folder, undefined).map(({ name }) => join(folder, name));
   return sources.filter((source) => source !== resultsFile && isFile(source)).map((source) => ({ source, reports }));
 }
 

@@ -1,4 +1,4 @@
-import { chmodSync, createWriteStream, readFileSync, writeFileSync } from 'node:fs';
+import { chmodSync, createWriteStream, writeFileSync } from 'node:fs';
 import { dirname, join, normalize } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
@@ -10,12 +10,13 @@ import { ignoreObservationError, ObservationError } from '../../core/errors/obse
 import type { LabNode } from '../../core/model/node.ts';
 import { formatList, pluralize } from '../../core/text/format.ts';
 import { copyRestricted, ensureFolder, PRIVATE_MODES } from '../../core/util/safe-files.ts';
-import { isFile } from '../../core/util/safe-read.ts';
+import { isFile, resolvePathSafely } from '../../core/util/safe-read.ts';
 import { describeJournalEntry, readJournal } from '../../deploy/changes.ts';
 import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import { listUnsupportedState, renderRestoreScript } from '../../deploy/machines/restore-script.ts';
 import { parseFileChanges } from '../../deploy/machines/state.ts';
 import { markSaved, readTypedState } from '../../deploy/machines/unsaved.ts';
+import { getRootDir, readConfigText } from '../../programs/common/files.ts';
 import { linkVariableFolders } from '../ansible/import-inventory.ts';
 import { loadLab } from './load-lab.ts';
 import { readTypedRoutes } from './typed-routes.ts';
@@ -35,7 +36,8 @@ export async function saveLab(executor: LabExecutor, folder: string, note: (text
   const faults = (await readJournal(executor)).map(describeJournalEntry);
   if (faults[0])
     throw commandError(`${name} has active faults: ${faults.join(', ')}`, `run \`lab heal ${name}\` first`);
-  const document = parseDocument(readFileSync(origin.file, 'utf8'), { merge: true });
+  const rootDir = getRootDir(origin.file, origin);
+  const document = parseDocument(readConfigText(origin.file, rootDir), { merge: true });
   const states = await Promise.all(names.map(async (node) => ({ node, ...(await readTypedState(executor, node)) })));
   ensureFolder(folder);
   chmodSync(folder, PRIVATE_MODES.folder);
@@ -69,7 +71,7 @@ export async function saveLab(executor: LabExecutor, folder: string, note: (text
     (flag) => flag ?? [],
   );
   if (flags[0]) note(`${formatList(flags)}: not saved, so pass the same to \`lab up\` again`);
-  copyReferencedFiles(document, dirname(origin.file), folder);
+  copyReferencedFiles(document, dirname(origin.file), folder, rootDir);
   if (executor.lab.inventory) linkVariableFolders(origin.file, folder);
   const yaml = document
     .toString({ lineWidth: 0 })
@@ -118,13 +120,16 @@ async function downloadFiles(executor: LabExecutor, node: string, paths: readonl
 }
 
 /** Copies the files that the other nodes and the scenario name. */
-function copyReferencedFiles(document: Document, from: string, to: string): void {
+function copyReferencedFiles(document: Document, from: string, to: string, rootDir: string | undefined): void {
   visit(document, {
     Scalar(_, { value }) {
       const path = normalize(String(value));
       if (/^(\.\.)?\//.test(path) || !isFile(join(from, path)) || isFile(join(to, path))) return;
+      const source = resolvePathSafely(join(from, path), rootDir);
+      // Any text may happen to be a path. The lab would not have loaded if it referred to a file outside.
+      if (!source.ok) return;
       ensureFolder(dirname(join(to, path)));
-      copyRestricted(join(from, path), join(to, path));
+      copyRestricted(source.value, join(to, path));
     },
   });
 }

@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs';
 import { basename, dirname, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { faultDefinitions } from '../../cluster/faults/definitions.ts';
@@ -10,6 +9,7 @@ import type { EventSink } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { isDirector } from '../../core/model/lookup.ts';
 import { runsCustomCommand } from '../../core/model/step.ts';
+import { pathExists } from '../../core/util/safe-read.ts';
 import { describeJournalEntry, type JournalEntry, readJournal } from '../../deploy/changes.ts';
 import { applyEdit } from '../../deploy/edit/apply-edit.ts';
 import { describeNodeEdit, type EditPlan, listNodes, planEdit } from '../../deploy/edit/plan-edit.ts';
@@ -88,7 +88,7 @@ function findOriginalArgument({ lab, from, origin }: Lab): string | undefined {
   const folderName = origin ? basename(dirname(origin.file)) : lab;
   if (from === undefined && listLabNames().includes(folderName)) return folderName;
   const path = origin?.file ?? from;
-  return path !== undefined && existsSync(path) ? (from ?? path) : undefined;
+  return path !== undefined && pathExists(path) ? (from ?? path) : undefined;
 }
 
 type UpdateOptions = DeployOptions & { readonly signal: AbortSignal };

@@ -1,10 +1,9 @@
-import { readFileSync, realpathSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { BUNDLED_LABS_FOLDER, getLabFolders, listLabNames } from '../../config/discovery.ts';
 import { findLabFile, readLabFile } from '../../config/read.ts';
 import { LAB_FILE_LIMITS } from '../../config/source.ts';
-import { PACKAGE_ROOT } from '../../core/util/folders.ts';
-import { attempt, isFile, readFileSafely } from '../../core/util/safe-read.ts';
+import { readPackageFile } from '../../core/util/folders.ts';
+import { attempt, getRealPath, isFile, readFileSafely } from '../../core/util/safe-read.ts';
 import type { AvailableLab } from './messages.ts';
 
 /** The only lab files that the UI may start: those that `lab` finds by name, and those given on the command line. */
@@ -45,7 +44,7 @@ export class LabFiles {
 
 /** Maps each bundled lab to the heading under which the manual first lists it, in that order. */
 function readLabGroups(): ReadonlyMap<string, string> {
-  const manual = attempt(() => readFileSync(join(PACKAGE_ROOT, 'docs/reference/labs.md'), 'utf8')) ?? '';
+  const manual = attempt(() => readPackageFile('docs/reference/labs.md')) ?? '';
   const groups = new Map<string, string>();
   for (const section of manual.split(/^## /m).slice(1)) {
     const [heading = ''] = section.split('\n');
@@ -56,7 +55,7 @@ function readLabGroups(): ReadonlyMap<string, string> {
 }
 
 function readTitle(folder: string): string {
-  const limits = { rootDir: realpathSync(folder), maxBytes: LAB_FILE_LIMITS.bytes };
+  const limits = { rootDir: getRealPath(folder), maxBytes: LAB_FILE_LIMITS.bytes };
   const readme = readFileSafely(join(folder, 'README.md'), limits);
   return (readme.ok && /^# (.+)/.exec(readme.value.bytes.toString())?.[1]) || '';
 }

@@ -9,8 +9,9 @@ import { hasUnreadNodes } from '../../core/model/machine.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
+import { isInsideFolder } from '../../core/util/safe-read.ts';
 import { ConfigFolder } from '../../programs/common/config-folder.ts';
-import { tryReadConfigText } from '../../programs/common/files.ts';
+import { readConfigText } from '../../programs/common/files.ts';
 import { formatConfigLocation, formatImportWarning, ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
 import { flattenTree, hasNoBreakSpace } from '../../programs/common/statements.ts';
 import { includesAddress, type VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
@@ -121,8 +122,7 @@ function createReader({ cluster, file }: DeriveContext, access: FileAccess): Ref
       const own = file.nodes[node];
       if (routing && listRoutingKeys(own)[0]?.name === name) return ok(routing.file);
       if (derived) continue;
-      const text =
-        dpvsConf && own?.dpvs_conf === name ? tryReadConfigText(dpvsConf, { allowOutside: true }) : undefined;
+      const text = dpvsConf && own?.dpvs_conf === name ? readConfigText(dpvsConf, undefined) : undefined;
       if (text !== undefined) return ok({ bytes: Buffer.from(text), mode: 0o644 });
       const main = own?.keepalived === name && conf?.files[0];
       if (main) return ok(toLocalFile(main));
@@ -199,7 +199,10 @@ function deriveLab(original: DeclaredLab, errors: LabErrors, access: FileAccess,
     inputs,
     firewalls,
     reloads,
-    openFolder: (path) => new ConfigFolder(path, { allowOutside: access.allowOutside, inputs }),
+    openFolder(path) {
+      const isMirrored = [...hosts.values()].some(({ folder }) => isInsideFolder(path, folder.path));
+      return new ConfigFolder(path, { allowOutside: access.allowOutside, inputs, isMirrored });
+    },
   };
   const candidates = applyDeclarations(listDefinitions(context), context);
   if (notes.diagnostics.count > 0) return fail(notes.listErrors());

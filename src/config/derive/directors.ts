@@ -6,7 +6,7 @@ import { getDirectors, getLinks, getNode, getNodeAddresses, type Link } from '..
 import type { LabNode } from '../../core/model/node.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
 import { splitArguments } from '../../core/util/shell.ts';
-import { tryReadConfigText } from '../../programs/common/files.ts';
+import { readConfigText, tryReadConfigText } from '../../programs/common/files.ts';
 import { ImportNotes } from '../../programs/common/notes.ts';
 import { CUSTOM_BUILD_DRIVER } from '../../programs/drivers/index.ts';
 import { detectProgram, PROXY_PROGRAMS, TABLE_MANAGERS } from '../../programs/index.ts';
@@ -89,6 +89,11 @@ function selectInputs(inputs: readonly string[], program: string): readonly stri
   return inputs.filter((file) => (detect(file)?.name ?? program) === program);
 }
 
+/** Reads a file that `FileAccess.locate` has permitted. */
+function readLocatedFile(path: string): string {
+  return readConfigText(path, undefined);
+}
+
 /** Reads the files of every director. Errors in the lab file go to `errors`, and those in the files to `notes`. */
 export function readDirectors(
   { source, file, nodes, machines }: Pick<DeriveContext, 'source' | 'file' | 'nodes' | 'machines'>,
@@ -131,7 +136,12 @@ export function readDirectors(
     [...listKeys(source.value, ['nodes', name]), ...Object.keys(copies.get(name) ?? {})]
       .flatMap((key) => PROXY_PROGRAMS.filter((program) => program.name === key))
       .flatMap((program) => {
-        const options = { allowOutside, inputs: selectInputs(inputs, program.name), environment };
+        const options = {
+          allowOutside,
+          inputs: selectInputs(inputs, program.name),
+          environment,
+          isMirrored: hosts.has(name),
+        };
         const paths = locateKey(name, program.name);
         const proxy = readProxy(program, paths, options, notes);
         for (const path of paths.filter((one) => proxy && !proxy.sources.includes(one)))
@@ -145,7 +155,12 @@ export function readDirectors(
         // The resolver reports a file that cannot be read.
         const path = access.locate(name);
         const paths = path.ok ? [path.value, ...locateKey(node, program.name).slice(1)] : [];
-        const proxy = readProxy(program, paths, { allowOutside, inputs: [], environment }, new ImportNotes());
+        const proxy = readProxy(
+          program,
+          paths,
+          { allowOutside, inputs: [], environment, isMirrored: hosts.has(node) },
+          new ImportNotes(),
+        );
         return proxy ? { node, file: name, proxy } : [];
       }),
     ),
@@ -163,7 +178,7 @@ export function readDirectors(
   const readManagedTables = (node: string) =>
     TABLE_MANAGERS.flatMap((manager) =>
       locateKey(node, manager.name).map((path) => {
-        const text = tryReadConfigText(path, access) ?? '';
+        const text = readLocatedFile(path);
         notes.inputs.set(path, text);
         const context = { marks, notes, resolveHost, hasStandIns: !copies.has(node) };
         return manager.readTable({ path, bytes: Buffer.from(text) }, context);
@@ -180,7 +195,7 @@ export function readDirectors(
       return preprocessConfigFrom(includes, path, options, notes);
     };
     const conf = keepalived ? preprocess(keepalived) : undefined;
-    const text = (rules && tryReadConfigText(rules, access)) ?? '';
+    const text = rules ? readLocatedFile(rules) : '';
     const call = { args: splitArguments(file.nodes[name]?.arguments), runsWhole: hosts.has(name) };
     const table = rules && readIpvsadmRules(rules, text, marks, notes, call);
     if (table) tables.push({ node: name, file: rules, text, services: table.services });
@@ -189,7 +204,9 @@ export function readDirectors(
     const config = parts.length > 0 ? parts.reduce(addTableServices) : createEmptyConfig('');
     const proxy = proxies.get(name)?.[0];
     const [routing] = listRoutingKeys(copies.get(name) ?? file.nodes[name]).flatMap(({ program }) =>
-      locate(program.name).map((path) => readRoutingFiles(program, path, { allowOutside, inputs }, notes)),
+      locate(program.name).map((path) =>
+        readRoutingFiles(program, path, { allowOutside, inputs, isMirrored: hosts.has(name) }, notes),
+      ),
     );
     const [dpvsConf] = locate('dpvs_conf');
     const driver = dpvsConf ? CUSTOM_BUILD_DRIVER : config.driver;
@@ -234,7 +251,7 @@ export function readDirectors(
     const [key, node] = [['nodes', name, 'firewall'], file.nodes[name]];
     return [node?.firewall ?? file.nodes[node?.backup_of ?? '']?.firewall ?? []].flat().flatMap((given) =>
       locateFiles(key, given).flatMap((path) => {
-        const text = tryReadConfigText(path, access) ?? '';
+        const text = readLocatedFile(path);
         if (!hasFirewallRules(text))
           errors.push(source.createDiagnostic(key, `the file "${given}" has no firewall rules`));
         return { file: path, text };

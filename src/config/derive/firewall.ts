@@ -22,7 +22,7 @@ function findIncludes(text: string, folder: ConfigFolder) {
   const patterns = new Set(listIncludes(text));
   // Iterating over a set also visits what is added meanwhile.
   for (const pattern of patterns) {
-    const matches = [...folder.findAll(pattern)];
+    const matches = [...folder.findIncludes(pattern)];
     if (matches.length === 0) missing.push(pattern);
     for (const [name, file] of matches) {
       const path = posix.resolve(FIREWALL_FOLDER, name);

@@ -1,6 +1,5 @@
 // A node with a `root` boots from the files of that folder. The lab sets up nothing that they could have.
 
-import { realpathSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { Lab } from '../../core/model/lab.ts';
 import {
@@ -24,7 +23,7 @@ import {
   toNetworkCidr,
 } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
-import { attempt } from '../../core/util/safe-read.ts';
+import { attempt, getRealPath } from '../../core/util/safe-read.ts';
 import { quoteArgument } from '../../core/util/shell.ts';
 import { VSFTPD_CONF } from '../../nodes/apps/ftp.ts';
 import { createFile } from '../../nodes/base/node-config.ts';
@@ -262,7 +261,7 @@ export function listUnappliedFiles(host: Host, node: LabNode): readonly string[]
   const { folder, interfaces, bootCommands, sysctlFiles, helperFiles, copied, used } = host;
   const read = [...interfaces, ...bootCommands].map(({ file }) => file);
   const mainFiles = [...host.programs].flatMap(([program, files]) => (findMainFile(node, program) ? files : []));
-  const installed = Object.values(node.files).map(({ path }) => attempt(() => realpathSync(path)));
+  const installed = Object.values(node.files).map(({ path }) => attempt(() => getRealPath(path)));
   const isApplied = (file: HostFile) => {
     if ([...read, ...sysctlFiles, ...helperFiles, ...mainFiles].some(({ path }) => path === file.path)) return true;
     if (file === host.vsftpdConf) return true;

@@ -1,10 +1,21 @@
 // Reads a folder that mirrors the file system of a machine.
 
-import { readdirSync, readlinkSync, realpathSync } from 'node:fs';
-import { join, posix } from 'node:path';
-import { attempt, isFile, tryStat } from '../../core/util/safe-read.ts';
+import { dirname, join, posix, resolve } from 'node:path';
+import {
+  createReadError,
+  getRealPath,
+  isAccessError,
+  isFile,
+  isFolder,
+  isInsideFolder,
+  isOutsideError,
+  listFolder,
+  pathExists,
+  readLink,
+  resolvePathSafely,
+} from '../../core/util/safe-read.ts';
 import type { LocalFile } from '../../programs/common/config-folder.ts';
-import { readConfigFile } from '../../programs/common/files.ts';
+import { getRootDir, readConfigFile } from '../../programs/common/files.ts';
 
 export interface HostFile extends LocalFile {
   /** Its path on the machine. For a link, `path` and the content are those of the destination. */
@@ -23,38 +34,62 @@ export interface HostFolder {
 }
 
 function listEntries(folder: string) {
-  const entries = attempt(() => readdirSync(folder, { withFileTypes: true })) ?? [];
-  return entries.filter(({ name }) => !name.startsWith('.git')).sort((a, b) => (a.name < b.name ? -1 : 1));
+  return listFolder(folder, undefined).filter(({ name }) => !name.startsWith('.git'));
 }
 
-function isFolder(path: string): boolean {
-  return tryStat(path)?.isDirectory() === true;
+/**
+ * Lists the machines that an argument stands for: itself if it has an `etc`, or its subfolders if one of them has.
+ * @throws InputError if a folder cannot be read, or that of a machine is a link that leads outside or to nothing.
+ */
+export function listHostFolders(argument: string, access: { readonly allowOutside: boolean }): readonly string[] {
+  const hosts = findHostFolders(argument);
+  for (const host of hosts) {
+    const result = resolvePathSafely(host, getRootDir(host, access));
+    if (result.ok) continue;
+    const destination = isOutsideError(result.error) ? `outside ${dirname(host)}` : 'nowhere';
+    const advice = isOutsideError(result.error)
+      ? 'copy the folder there, or use --allow-outside'
+      : 'correct or remove it';
+    throw createReadError(host, `is a link that leads ${destination}, to ${readLink(resolve(host))}; ${advice}`);
+  }
+  return hosts;
 }
 
-/** Lists the machines that an argument stands for: itself if it has an `etc`, or its subfolders if one of them has. */
-export function listHostFolders(argument: string): readonly string[] {
+function findHostFolders(argument: string): readonly string[] {
   const isHost = (path: string) => isFolder(join(path, 'etc'));
   if (isHost(argument)) return [argument];
   const visible = listEntries(argument).filter(({ name }) => !name.startsWith('.'));
-  const folders = visible.map(({ name }) => join(argument, name)).filter(isFolder);
+  // A dangling link may have been a machine.
+  const folders = visible.map(({ name }) => join(argument, name)).filter((path) => isFolder(path) || !pathExists(path));
   const isOutput = (path: string) => ['lab.yaml', 'results.json'].some((name) => isFile(join(path, name)));
   return folders.some(isHost) ? folders.filter((path) => !isOutput(path)) : [];
 }
 
-/** A link leads to a file of the mirrored machine, and never to one of this machine. */
+/**
+ * A link leads to a file of the mirrored machine, and never to one of this machine.
+ * @throws InputError if a folder or file cannot be read, or a relative link leads out of the folder.
+ */
 export function readHostFolder(folder: string): HostFolder {
-  const root = realpathSync(folder);
+  const root = getRealPath(folder);
   const links = new Map<string, string>();
   const unreadable = new Map<string, string>();
   const walk = (parent: string): readonly HostFile[] =>
     listEntries(join(root, parent)).flatMap((entry) => {
       const target = posix.join(parent, entry.name);
       if (entry.isDirectory()) return walk(target);
-      if (entry.isSymbolicLink()) links.set(target, readlinkSync(join(root, target)));
-      const path = join(root, posix.resolve(parent, links.get(target) ?? entry.name));
+      const link = entry.isSymbolicLink() ? readLink(join(root, target)) : undefined;
+      if (link !== undefined) links.set(target, link);
+      if (link !== undefined && !posix.isAbsolute(link) && !isInsideFolder(join(root, parent, link), root))
+        throw createReadError(
+          join(root, target),
+          `is a link that leads outside the host's folder, to ${link}; replace it with a copy`,
+        );
+      const path = join(root, posix.resolve(parent, link ?? entry.name));
       const content = readConfigFile(path, root);
       if (content.ok) return { ...content.value, path, target, text: content.value.bytes.toString() };
-      unreadable.set(target, links.has(target) ? "is a link to no file in the host's folder" : content.error);
+      // A further link may lead to a closed folder of this machine.
+      if (isAccessError(content.error) && link === undefined) throw createReadError(path, content.error);
+      unreadable.set(target, link === undefined ? content.error : "is a link to no file in the host's folder");
       return [];
     });
   return { path: root, files: walk('/'), links, unreadable };

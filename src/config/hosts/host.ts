@@ -66,6 +66,33 @@ const UNSUPPORTED_FILES: readonly (readonly [path: RegExp, content: RegExp, desc
   [/^\/(etc|var\/spool)\/cron/, /^@reboot/m, 'has a job that runs at boot'],
 ];
 
+/** The files that decide how a machine forwards. A path that ends with a slash stands for all that is below it. */
+const BOOT_PATHS = [
+  ...[
+    'keepalived/',
+    'haproxy/',
+    'ha.d/',
+    'ldirectord.cf',
+    'frr/',
+    'bird/',
+    'bird.conf',
+    'ipvsadm.rules',
+    'sysconfig/ipvsadm',
+  ],
+  ...['nginx/nginx.conf', 'nginx/conf.d/', 'nginx/stream.d/', 'nginx/sites-enabled/', 'nginx/streams-enabled/'],
+  ...['sysctl.conf', 'sysctl.d/', 'iptables/', 'nftables/', 'nftables.d/', 'rc.local', 'rc.d/rc.local', 'hosts'],
+  ...['netplan/', 'network/interfaces', 'network/interfaces.d/', 'NetworkManager/system-connections/'],
+].map((path) => `/etc/${path}`);
+/** These have links to the distribution's own files, which a copy lacks. */
+const BOOT_FOLDERS = ['/etc/systemd/system/', '/etc/systemd/network/', '/etc/sysconfig/network-scripts/'];
+
+/** Returns whether a path is such a file, or a folder that could have one. */
+function isReadAtBoot(target: string): boolean {
+  const isFolderAbove = [...BOOT_PATHS, ...BOOT_FOLDERS].some((path) => path.startsWith(`${target}/`));
+  const isListed = BOOT_PATHS.some((path) => (path.endsWith('/') ? target.startsWith(path) : target === path));
+  return isFolderAbove || isListed || FIREWALL_FILE.test(target) || /\/ifcfg-[^/]+$|\.network$/.test(target);
+}
+
 /** The commands that a file asks for at boot. The first that fails ends them. */
 export interface BootCommand {
   readonly file: HostFile;
@@ -217,10 +244,7 @@ function findObstacles(
     if (daemons && listValues(daemons.text, `${protocol}d`).at(-1) !== 'yes')
       obstacles.set(daemons.target, `does not turn ${protocol}d on, which frr.conf needs`);
   for (const [target, reason] of folder.unreadable) {
-    const isRead =
-      /^\/etc\/(keepalived|haproxy|sysctl|netplan|network\/interfaces|rc\.local)/.test(target) ||
-      FIREWALL_FILE.test(target);
-    if (isRead && !target.endsWith('/99-sysctl.conf')) obstacles.set(target, reason);
+    if (isReadAtBoot(target) && !target.endsWith('/99-sysctl.conf')) obstacles.set(target, reason);
     const isMask = folder.links.get(target) === '/dev/null';
     if (isMask && programs.has(posix.basename(target, '.service'))) obstacles.set(target, 'masks its program');
   }

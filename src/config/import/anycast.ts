@@ -35,7 +35,9 @@ export function readRoutingFiles(program: RoutingProgram, path: string, access: 
   const find = (pattern: string) => {
     if (pattern === program.path) return new Map([[pattern, main.value]]);
     // A wildcard in the folder of the main file would match that too.
-    const found = [...folder.findAll(posix.normalize(pattern))].filter(([, file]) => file.path !== main.value.path);
+    const found = [...folder.findIncludes(posix.normalize(pattern))].filter(
+      ([, file]) => file.path !== main.value.path,
+    );
     for (const [target, file] of found) included.set(target, file);
     return new Map(found);
   };

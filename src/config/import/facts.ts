@@ -1,4 +1,3 @@
-import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import {
   type Address,
@@ -10,8 +9,8 @@ import {
   parseSubnet,
   type Subnet,
 } from '../../core/net/cidr.ts';
-import { attempt } from '../../core/util/safe-read.ts';
-import { describeImportLimit, IMPORT_LIMITS, readConfigFile } from '../../programs/common/files.ts';
+import { attempt, getRealPath, isFolder, listFolder, pathExists } from '../../core/util/safe-read.ts';
+import { describeImportLimit, IMPORT_LIMITS, type InputAccess, readConfigFile } from '../../programs/common/files.ts';
 import type { ImportNotes } from '../../programs/common/notes.ts';
 import type { FirewallMark } from '../../programs/keepalived/read-endpoints.ts';
 import { hasFirewallRules } from '../../programs/netfilter/read.ts';
@@ -40,10 +39,19 @@ const CONTENT_SUFFIX =
  * Reads a folder of `ip addr` and `ip route` output (text or JSON) and firewall rules. Each file or subfolder name
  * starts with the machine's name: `lb1.txt`, `lb1-addr.json`, `lb1/route`.
  */
-export function readMachineFacts(folder: string, notes: ImportNotes): readonly MachineFacts[] {
+export function readMachineFacts(
+  folder: string,
+  { allowOutside }: InputAccess,
+  notes: ImportNotes,
+): readonly MachineFacts[] {
+  if (!isFolder(folder)) {
+    notes.addFileError(folder, pathExists(folder) ? 'is not a folder' : 'does not exist');
+    return [];
+  }
+  const rootDir = allowOutside ? undefined : getRealPath(folder);
   const machines = new Map<string, MutableFacts>();
-  for (const { machine, file } of listFactFiles(folder, notes)) {
-    const result = readConfigFile(file, undefined);
+  for (const { machine, file } of listFactFiles(folder, rootDir)) {
+    const result = readConfigFile(file, rootDir);
     if (!result.ok) {
       notes.addFileError(file, result.error);
       continue;
@@ -68,23 +76,18 @@ export function readMachineFacts(folder: string, notes: ImportNotes): readonly M
   return [...machines].map(([name, facts]) => ({ name, ...facts }));
 }
 
-function listFactFiles(folder: string, notes: ImportNotes): readonly { machine: string; file: string }[] {
-  try {
-    return readdirSync(folder, { withFileTypes: true })
-      .slice(0, IMPORT_LIMITS.files)
-      .sort((a, b) => a.name.localeCompare(b.name))
-      .flatMap((entry) =>
-        entry.isDirectory()
-          ? readdirSync(join(folder, entry.name))
-              .slice(0, IMPORT_LIMITS.files)
-              .map((name) => ({ machine: entry.name, file: join(folder, entry.name, name) }))
-          : [{ machine: getMachineName(entry.name), file: join(folder, entry.name) }],
-      );
-  } catch (error) {
-    const reasons: Record<string, string> = { ENOENT: 'does not exist', ENOTDIR: 'is not a folder' };
-    notes.addFileError(folder, reasons[(error as NodeJS.ErrnoException).code ?? ''] ?? 'cannot be read');
-    return [];
-  }
+function listFactFiles(folder: string, rootDir: string | undefined): readonly { machine: string; file: string }[] {
+  const listNames = (path: string) =>
+    listFolder(path, rootDir)
+      .map(({ name }) => name)
+      .slice(0, IMPORT_LIMITS.files);
+  return listNames(folder)
+    .sort((a, b) => a.localeCompare(b))
+    .flatMap((entry) => {
+      const path = join(folder, entry);
+      if (!isFolder(path)) return { machine: getMachineName(entry), file: path };
+      return listNames(path).map((name) => ({ machine: entry, file: join(path, name) }));
+    });
 }
 
 function getMachineName(name: string): string {

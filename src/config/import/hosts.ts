@@ -72,7 +72,7 @@ function readMarks({ firewalls, bootCode }: Host): MachineFacts['marks'] {
 
 function readPrograms(host: NamedHost, marks: MachineFacts['marks'], request: ImportRequest, notes: ImportNotes) {
   const listPaths = (program: string) => (host.programs.get(program) ?? []).map(({ path }) => path);
-  const access = { allowOutside: false };
+  const access = { allowOutside: false, isMirrored: true };
   const proxies = PROXY_PROGRAMS.flatMap((program) => readProxy(program, listPaths(program.name), access, notes) ?? []);
   const [routing] = ROUTING_PROGRAMS.flatMap((program) =>
     listPaths(program.name).map((path) => readRoutingFiles(program, path, access, notes)),

@@ -188,7 +188,7 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Clu
   const selectFiles = sortFiles(request, notes);
   if (notes.diagnostics.count > 0) return undefined;
   const own = selectFiles('director');
-  const machines = request.facts === undefined ? [] : readMachineFacts(request.facts, notes);
+  const machines = request.facts === undefined ? [] : readMachineFacts(request.facts, request, notes);
   // Directors in a cluster usually have the same rules.
   const firewalls = selectFiles('firewall').files;
   const readMarks = (file: string) =>

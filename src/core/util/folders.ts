@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -22,4 +22,9 @@ export async function withTemporaryFolder<T>(purpose: string, work: (folder: str
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
+}
+
+/** Reads a text file that comes with lvslab, by its path in the package. */
+export function readPackageFile(path: string): string {
+  return readFileSync(join(PACKAGE_ROOT, path), 'utf8');
 }

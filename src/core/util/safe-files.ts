@@ -1,27 +1,14 @@
-import {
-  closeSync,
-  constants,
-  fchmodSync,
-  fstatSync,
-  lstatSync,
-  mkdirSync,
-  openSync,
-  readdirSync,
-  readSync,
-  realpathSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs';
-import { dirname, join, resolve, sep } from 'node:path';
+import { closeSync, fchmodSync, fstatSync, mkdirSync, openSync, rmSync, writeFileSync } from 'node:fs';
+import { basename, dirname, join, resolve, sep } from 'node:path';
 import { environmentError, type Failure, usageError } from '../errors/failure.ts';
+import { attempt, getRealPath, isFolder, listFolder, readChunksInFolder, statEntry, statPath } from './safe-read.ts';
 
 /**
  * Makes a path in an untrusted folder safe to write to, and returns it. Removes a symlink, which would redirect the
  * write, and a FIFO or device, which could block it. Regular files and folders are left alone.
  */
 export function prepareOutputPath(path: string): string {
-  const stats = lstatSync(path, { throwIfNoEntry: false });
+  const stats = attempt(() => statEntry(path));
   if (stats && !stats.isFile() && !stats.isDirectory()) rmSync(path);
   return path;
 }
@@ -48,14 +35,13 @@ export function toReportWriteError(error: unknown, folder: string): unknown {
  * @throws Failure if the folder cannot be created.
  */
 export function ensureFolder(path: string, mode = 0o777): void {
-  if (statSync(path, { throwIfNoEntry: false })?.isDirectory()) return;
+  if (attempt(() => isFolder(path))) return;
   if (dirname(path) !== path) ensureFolder(dirname(path), mode);
   try {
     mkdirSync(path, mode);
   } catch (error) {
     // Another process may have just created it.
-    if (!statSync(path, { throwIfNoEntry: false })?.isDirectory())
-      throw toFileAccessFailure(error as NodeJS.ErrnoException) ?? error;
+    if (!attempt(() => isFolder(path))) throw toFileAccessFailure(error as NodeJS.ErrnoException) ?? error;
   }
 }
 
@@ -88,20 +74,19 @@ export function getDerivedModes(sources: readonly string[], destination: string)
 }
 
 function isPrivate(source: string, destination: string): boolean {
-  const stats = statSync(source, { throwIfNoEntry: false });
+  const stats = statPath(source);
   if (!stats) return false;
   if (!isWorldReadable(stats.mode)) return true;
   // A folder that also contains the destination protects both alike.
   const containsDestination = (folder: string) => join(destination, sep).startsWith(join(folder, sep));
-  for (let folder = dirname(realpathSync(source)); folder !== dirname(folder); folder = dirname(folder))
-    if (!containsDestination(folder) && (statSync(folder).mode & 0o011) !== 0o011) return true;
+  for (let folder = dirname(getRealPath(source)); folder !== dirname(folder); folder = dirname(folder))
+    if (!containsDestination(folder) && ((statPath(folder)?.mode ?? 0) & 0o011) !== 0o011) return true;
   return false;
 }
 
 /** Returns the paths of the regular files directly in a folder; none if it is not a folder. */
 export function listRegularFiles(folder: string): readonly string[] {
-  if (!statSync(folder, { throwIfNoEntry: false })?.isDirectory()) return [];
-  return readdirSync(folder, { withFileTypes: true })
+  return listFolder(folder, undefined)
     .filter((entry) => entry.isFile())
     .map((entry) => join(folder, entry.name));
 }
@@ -132,32 +117,29 @@ export function writeRestricted(path: string, content: string, maxMode: number):
 /**
  * Copies a file, or a folder recursively, without adding permissions. Skips links, which could lead out of a folder that another
  * machine has sent, and special files.
+ * @throws InputError if a part of it cannot be read.
  */
 export function copyRestricted(source: string, destination: string, modes = DEFAULT_MODES): void {
-  const stats = lstatSync(source);
+  const stats = statEntry(source);
+  if (!stats) return;
   const mode = getCopyMode(stats.mode);
   if (stats.isFile()) copyContent(source, destination, mode & modes.file);
   if (!stats.isDirectory()) return;
-  const entries = readdirSync(source).filter(
-    (name) => !join(resolve(destination), sep).startsWith(resolve(source, name) + sep),
-  );
+  const entries = listFolder(source, undefined)
+    .map(({ name }) => name)
+    .filter((name) => !join(resolve(destination), sep).startsWith(resolve(source, name) + sep));
   ensureFolder(destination, (mode | 0o700) & modes.folder);
   for (const name of entries) copyRestricted(join(source, name), join(destination, name), modes);
 }
 
 /** fs.copyFile would give the copy the original's mode, including setuid, before it could be restricted. */
 function copyContent(source: string, destination: string, mode: number): void {
-  const input = openSync(source, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
-  let output: number | undefined;
+  rmSync(destination, { force: true });
+  const output = openSync(destination, 'wx', mode);
   try {
-    rmSync(destination, { force: true });
-    output = openSync(destination, 'wx', mode);
-    const buffer = Buffer.allocUnsafe(256 * 1024);
-    for (let length = readSync(input, buffer); length > 0; length = readSync(input, buffer))
-      writeFileSync(output, buffer.subarray(0, length));
+    for (const chunk of readChunksInFolder(dirname(source), basename(source))) writeFileSync(output, chunk);
   } finally {
-    closeSync(input);
-    if (output !== undefined) closeSync(output);
+    closeSync(output);
   }
 }
 

@@ -1,7 +1,7 @@
-import { closeSync, openSync, readdirSync, readSync, statSync } from 'node:fs';
-import { basename, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { BUNDLED_BUILD, PROGRAM_VERSION_PATTERN } from '../../core/model/keywords.ts';
 import type { CustomBuilds } from '../../core/model/lab.ts';
+import { getRealPath, listFolder, readChunksInFolder, statPath } from '../../core/util/safe-read.ts';
 
 /** Returns the environment variable that the flag `--NAME` sets, such as LAB_KEEPALIVED. */
 export function getBuildVariable(name: string): string {
@@ -31,7 +31,7 @@ export function formatBuild(build: string): string {
 
 /** Returns whether a path is a file or a folder, following symlinks, or undefined if it is neither. */
 export function getPathKind(path: string): 'file' | 'folder' | undefined {
-  const stats = statSync(path, { throwIfNoEntry: false });
+  const stats = statPath(path);
   if (stats?.isFile()) return 'file';
   return stats?.isDirectory() ? 'folder' : undefined;
 }
@@ -50,7 +50,7 @@ const ELF_MAGIC = '\x7fELF';
 export function findBuildArtifacts(folder: string, programs: readonly string[]): Readonly<Record<string, string>> {
   const found: Record<string, string> = {};
   const scan = (directory: string, depth: number): void => {
-    for (const entry of readdirSync(directory, { withFileTypes: true }).sort((a, b) => (a.name < b.name ? -1 : 1))) {
+    for (const entry of listFolder(directory, undefined)) {
       const path = join(directory, entry.name);
       const isWanted = (programs.includes(entry.name) || SONAME_PATTERN.test(entry.name)) && !found[entry.name];
       if (entry.isDirectory() && depth < MAX_DEPTH) scan(path, depth + 1);
@@ -62,12 +62,7 @@ export function findBuildArtifacts(folder: string, programs: readonly string[]):
 }
 
 export function isElfFile(path: string): boolean {
-  const file = openSync(path, 'r');
-  try {
-    const header = Buffer.alloc(ELF_MAGIC.length);
-    readSync(file, header, 0, header.length, 0);
-    return header.toString('latin1') === ELF_MAGIC;
-  } finally {
-    closeSync(file);
-  }
+  const realPath = getRealPath(path);
+  const [start] = readChunksInFolder(dirname(realPath), basename(realPath));
+  return start?.toString('latin1', 0, ELF_MAGIC.length) === ELF_MAGIC;
 }

@@ -1,7 +1,7 @@
-import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { KERNEL_VERSION_PATTERN, STOCK_KERNELS } from '../../core/model/keywords.ts';
 import type { CustomBuilds } from '../../core/model/lab.ts';
+import { pathExists } from '../../core/util/safe-read.ts';
 import { resolveProgramOverride } from '../images/custom-build.ts';
 import type { Image } from '../images/images.ts';
 import { defineGuest } from './guest.ts';
@@ -36,7 +36,7 @@ function validateCustomKernel(builds?: CustomBuilds): string | undefined {
   if (KERNEL_VERSION_PATTERN.test(override.value))
     return `${override.origin} kernel ${override.value}, which is not in any known Debian release; specify ${stock}, or a folder with a custom kernel`;
   const folder = resolve(override.value);
-  const has = (name: string) => existsSync(join(folder, name));
+  const has = (name: string) => pathExists(join(folder, name));
   if ((has('bzImage') || has('vmlinux')) && has('lib/modules')) return undefined;
   return `${override.origin} ${folder}, which is missing bzImage or lib/modules; specify ${stock}, or a folder with both (make modules_install INSTALL_MOD_PATH=${folder})`;
 }

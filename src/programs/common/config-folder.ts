@@ -1,7 +1,18 @@
 import { basename, dirname, posix, resolve } from 'node:path';
 import { ok, type Result } from '../../core/errors/result.ts';
 import type { UserFile } from '../../core/model/node.ts';
-import { type FileContent, tryStat } from '../../core/util/safe-read.ts';
+import {
+  createReadError,
+  type FileContent,
+  isAccessError,
+  isFolder,
+  isMissingError,
+  isOutsideError,
+  pathExists,
+  readLink,
+  resolvePathSafely,
+  statEntry,
+} from '../../core/util/safe-read.ts';
 import type { InputAccess } from './files.ts';
 import { expandGlob, findInputs, listPlaces, readReferencedFile, resolveConfigFolder } from './files.ts';
 import { toDisplayPath } from './notes.ts';
@@ -27,32 +38,76 @@ export class ConfigFolder {
     return result.ok ? ok({ ...result.value, path: resolve(path) }) : result;
   }
 
-  /** Finds the user's copy of a director's file. */
+  /**
+   * Finds the user's copy of a director's file. What is no file or too large may only happen to have its name.
+   * @throws InputError if it leads out of the folder, or cannot be read.
+   */
   find(path: string): LocalFile | undefined {
-    return this.#readAll([...listPlaces(path, this.#folder), ...findInputs(path, this.#folder, this.#access)])[0];
+    return this.#find(path, false);
   }
 
   /** Like `find`, for a path whose last part may have wildcards. The keys are the paths on the director. */
   findAll(pattern: string): ReadonlyMap<string, LocalFile> {
-    const matches = listPlaces(pattern, this.#folder).flatMap(expandGlob);
-    // A wildcard alone would match every given file.
-    const given = findInputs(pattern, this.#folder, this.#access).filter(
-      (file) => basename(pattern) !== '*' || basename(dirname(file)) === basename(dirname(pattern)),
-    );
-    const files = matches.length > 0 ? matches : given;
-    const found = pattern.includes('*') ? this.#readAll(files) : [this.find(pattern) ?? []].flat();
-    return new Map(found.map((file) => [posix.join(posix.dirname(pattern), basename(file.path)), file]));
+    return this.#findAll(pattern, false);
   }
 
-  /** Returns why a file that is there cannot be read, such as a link that leads out of the folder. */
+  /**
+   * Like `findAll`, for the files that a configuration includes. Without one of them, it would mean something else.
+   * @throws InputError if one cannot be read for any reason.
+   */
+  findIncludes(pattern: string): ReadonlyMap<string, LocalFile> {
+    return this.#findAll(pattern, true);
+  }
+
+  /** Returns why a file that is there cannot be used, such as its size. */
   explainUnreadable(path: string): string | undefined {
-    const place = listPlaces(path, this.#folder).find((candidate) => tryStat(candidate)?.isFile());
+    const place = listPlaces(path, this.#folder).find((candidate) => pathExists(candidate) && !isFolder(candidate));
     const result = place === undefined ? undefined : this.read(place);
     return result?.ok === false ? `${toDisplayPath(place ?? '')} ${result.error}` : undefined;
   }
 
-  #readAll(paths: readonly string[]): readonly LocalFile[] {
-    return paths.map((path) => this.read(path)).flatMap((result) => (result.ok ? result.value : []));
+  #find(path: string, isRequired: boolean): LocalFile | undefined {
+    for (const place of [...listPlaces(path, this.#folder), ...findInputs(path, this.#folder, this.#access)]) {
+      const file = this.#readMatch(place, isRequired);
+      if (file) return file;
+    }
+    return undefined;
+  }
+
+  #findAll(pattern: string, isRequired: boolean): ReadonlyMap<string, LocalFile> {
+    const found = pattern.includes('*')
+      ? this.#expand(pattern).map((path) => this.#readMatch(path, isRequired))
+      : [this.#find(pattern, isRequired)];
+    const files = found.filter((file) => file !== undefined);
+    return new Map(files.map((file) => [posix.join(posix.dirname(pattern), basename(file.path)), file]));
+  }
+
+  #expand(pattern: string): readonly string[] {
+    const isLeftToHost = (place: string) =>
+      this.#access.isMirrored && !resolvePathSafely(dirname(place), this.#folder).ok;
+    const places = listPlaces(pattern, this.#folder).filter((place) => !isLeftToHost(place));
+    const matches = places.flatMap((place) => expandGlob(place, this.#folder, this.#access));
+    if (matches.length > 0) return matches;
+    // A wildcard alone would match every given file.
+    return findInputs(pattern, this.#folder, this.#access).filter(
+      (file) => basename(pattern) !== '*' || basename(dirname(file)) === basename(dirname(pattern)),
+    );
+  }
+
+  #readMatch(path: string, isRequired: boolean): LocalFile | undefined {
+    const result = this.read(path);
+    if (result.ok) return result.value;
+    const { error } = result;
+    const { isMirrored, inputs = [] } = this.#access;
+    if (isAccessError(error) && !isMirrored) throw createReadError(path, error);
+    if (isMirrored || !statEntry(path) || isFolder(path)) return undefined;
+    const destination = readLink(path);
+    // A copy of sites-enabled has links to the director's paths. The user may have given those files.
+    if (destination && inputs.some((file) => basename(file) === basename(destination))) return undefined;
+    if (isRequired && isMissingError(error))
+      throw createReadError(path, `is a link to ${destination}, which does not exist; give that file as an argument`);
+    if (isRequired || isOutsideError(error)) throw createReadError(path, error);
+    return undefined;
   }
 }
 

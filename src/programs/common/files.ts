@@ -1,8 +1,16 @@
-import { existsSync, readdirSync, realpathSync } from 'node:fs';
 import { basename, dirname, join, posix, relative, resolve } from 'node:path';
 import { fail, type Result } from '../../core/errors/result.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
-import { attempt, type FileContent, readFileSafely } from '../../core/util/safe-read.ts';
+import {
+  attempt,
+  type FileContent,
+  getRealPath,
+  isOutsideError,
+  listFolder,
+  pathExists,
+  readFileSafely,
+  requireFile,
+} from '../../core/util/safe-read.ts';
 
 /** Input limits for `lab import`. A configuration with 300 services uses about 5% of them. */
 export const IMPORT_LIMITS = {
@@ -38,9 +46,22 @@ export function readConfigFile(path: string, rootDir: string | undefined): Resul
   return readFileSafely(path, { rootDir, maxBytes: IMPORT_LIMITS.bytes });
 }
 
+/**
+ * Like `readConfigFile`, for a caller that cannot continue without the text.
+ * @throws InputError
+ */
+export function readConfigText(path: string, rootDir: string | undefined): string {
+  return requireFile(path, { rootDir, maxBytes: IMPORT_LIMITS.bytes }).bytes.toString();
+}
+
+/** Returns the folder that a file, and those that it refers to, must be in. Undefined if they may be anywhere. */
+export function getRootDir(file: string, { allowOutside }: { readonly allowOutside: boolean }): string | undefined {
+  return allowOutside ? undefined : resolveConfigFolder(file);
+}
+
 /** Returns the text of a file that the user has named. If it is unreadable, that is reported when it is parsed. */
 export function tryReadConfigText(file: string, { allowOutside }: { readonly allowOutside: boolean }) {
-  const result = readConfigFile(file, allowOutside ? undefined : resolveConfigFolder(file));
+  const result = readConfigFile(file, getRootDir(file, { allowOutside }));
   return result.ok ? result.value.bytes.toString() : undefined;
 }
 
@@ -49,12 +70,14 @@ export interface InputAccess {
   readonly allowOutside: boolean;
   /** The absolute paths of further files that the user has given. */
   readonly inputs?: readonly string[] | undefined;
+  /** Set in a host's folder, whose own reader follows the links as that machine would, and reports those that it cannot. */
+  readonly isMirrored?: boolean | undefined;
 }
 
 /** Reads a file that a configuration in `folder` refers to. */
 export function readReferencedFile(path: string, folder: string, { allowOutside, inputs }: InputAccess) {
   const result = readConfigFile(path, allowOutside || inputs?.includes(resolve(path)) ? undefined : folder);
-  const isOutside = !result.ok && result.error.startsWith('is outside the lab');
+  const isOutside = !result.ok && isOutsideError(result.error);
   return isOutside ? fail('is outside the configuration folder; use --allow-outside to permit this') : result;
 }
 
@@ -91,19 +114,26 @@ export function findInputs(pattern: string, folder: string, { inputs = [] }: Inp
 /** Returns a file's folder with symlinks resolved, or unresolved if it does not exist. */
 export function resolveConfigFolder(file: string): string {
   const folder = dirname(resolve(file));
-  return attempt(() => realpathSync(folder)) ?? folder;
+  return attempt(() => getRealPath(folder)) ?? folder;
 }
 
 export const WILDCARD = /[*?[{]/;
 
-/** Expands wildcards in the last path component, in shell order. */
-export function expandGlob(path: string): readonly string[] {
-  if (!WILDCARD.test(basename(path))) return existsSync(path) ? [path] : [];
+/**
+ * Expands wildcards in the last component of a path that a configuration in `folder` refers to, in shell order.
+ * @throws InputError if the folder of that path is outside, or cannot be read.
+ */
+export function expandGlob(
+  path: string,
+  folder: string,
+  { allowOutside, inputs = [] }: InputAccess,
+): readonly string[] {
+  if (!WILDCARD.test(basename(path))) return pathExists(path) ? [path] : [];
+  const isGiven = inputs.some((file) => dirname(file) === dirname(resolve(path)));
   const pattern = compileGlob(basename(path));
-  return (attempt(() => readdirSync(dirname(path), { withFileTypes: true })) ?? [])
+  return listFolder(dirname(path), allowOutside || isGiven ? undefined : folder)
     .filter((entry) => !entry.isDirectory() && pattern?.test(entry.name) && !entry.name.startsWith('.'))
-    .map((entry) => join(dirname(path), entry.name))
-    .sort();
+    .map((entry) => join(dirname(path), entry.name));
 }
 
 /**

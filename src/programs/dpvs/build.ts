@@ -1,6 +1,7 @@
-import { accessSync, constants, existsSync, statSync } from 'node:fs';
+import { accessSync, constants } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { ImageDetails, ImageInspector } from '../../core/model/node.ts';
+import { attempt, isFile, isFolder, pathExists } from '../../core/util/safe-read.ts';
 import { type Image, NODE_IMAGE } from '../../nodes/images/images.ts';
 import type { Driver } from '../drivers/driver.ts';
 
@@ -33,7 +34,7 @@ export type DpvsBuild =
  */
 export function getConfiguredDpvsBuild(): DpvsBuild {
   const setting = process.env['LAB_DPVS'] || DEFAULT_FOLDER;
-  return /^[./~]/.test(setting) || existsSync(setting)
+  return /^[./~]/.test(setting) || attempt(() => pathExists(setting))
     ? { kind: 'folder', folder: resolve(setting) }
     : { kind: 'image', reference: setting };
 }
@@ -60,8 +61,7 @@ export function checkDpvsBuild(build = getConfiguredDpvsBuild()): string | undef
 
 function checkBuildFolder(folder: string): string | undefined {
   const subject = process.env['LAB_DPVS'] ? `LAB_DPVS or --dpvs is set to ${folder}, which is` : `${folder} is`;
-  const isFolder = statSync(folder, { throwIfNoEntry: false })?.isDirectory() ?? false;
-  if (!isFolder)
+  if (!isFolder(folder))
     return `no DPVS build found: ${subject} not a folder; set LAB_DPVS or --dpvs to the bin folder of your build or to an image that contains it`;
   const missing = DPVS_PROGRAMS.filter((program) => !isReadable(join(folder, program)));
   return missing.length > 0 ? `the DPVS build in ${folder} is missing ${missing.join(', ')}` : undefined;
@@ -70,7 +70,7 @@ function checkBuildFolder(folder: string): string | undefined {
 function isReadable(file: string): boolean {
   try {
     accessSync(file, constants.R_OK);
-    return statSync(file).isFile();
+    return isFile(file);
   } catch {
     return false;
   }
@@ -187,7 +187,7 @@ export function explainDpvsStartFailure(output: string): string | undefined {
 /** The members of the driver that find, check and package the user's build. */
 export const dpvsBuild = {
   checkBuild: () => checkDpvsBuild(),
-  isBuildAbsent: () => !process.env['LAB_DPVS'] && !existsSync(DEFAULT_FOLDER),
+  isBuildAbsent: () => !process.env['LAB_DPVS'] && !attempt(() => pathExists(DEFAULT_FOLDER)),
   inspectBuild: inspectDpvsBuild,
   describeBuild: describeDpvsBuild,
   runtime: DPVS_RUNTIME_IMAGE,

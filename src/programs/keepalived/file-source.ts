@@ -1,6 +1,7 @@
 import { basename, dirname, isAbsolute, join, resolve } from 'node:path';
 import { fail, ok, type Result } from '../../core/errors/result.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import { attempt, isInsideFolder } from '../../core/util/safe-read.ts';
 import type { InputAccess } from '../common/files.ts';
 import {
   expandGlob,
@@ -38,11 +39,24 @@ export function createDiskFileSource(main: string, access: InputAccess): ConfigF
   const folder = resolveConfigFolder(main);
   const toLocalPath = (path: string) =>
     path.startsWith(`${KEEPALIVED_CONF_DIR}/`) ? resolve(folder, path.slice(KEEPALIVED_CONF_DIR.length + 1)) : path;
-  // keepalived may be installed elsewhere, as in /usr/local/etc.
-  const listCopies = (path: string) => (toLocalPath(path) === path ? listPlaces(path, folder).map(expandGlob) : []);
-  const findLocalPaths = (path: string) =>
-    [expandGlob(toLocalPath(path)), findInputs(path, folder, access), ...listCopies(path)].find((paths) => paths[0]) ??
-    [];
+  const expand = (path: string) => expandGlob(path, folder, access);
+  const findLocalPaths = (path: string) => {
+    const localPath = toLocalPath(path);
+    const isOwn = isInsideFolder(localPath, folder);
+    const lookups = [
+      () => (isOwn || access.allowOutside ? expand(localPath) : []),
+      () => findInputs(path, folder, access),
+      // keepalived may be installed elsewhere, as in /usr/local/etc.
+      ...(localPath === path ? listPlaces(path, folder) : []).map((place) => () => expand(place)),
+      // The path is the director's, so it is no error if this machine has it closed. Reading it is refused, with a hint.
+      () => attempt(() => expand(localPath)) ?? [],
+    ];
+    for (const lookUp of lookups) {
+      const paths = lookUp();
+      if (paths.length > 0) return paths;
+    }
+    return [];
+  };
   return {
     find: (path) =>
       findLocalPaths(path).map((localPath) => ({

@@ -1,6 +1,6 @@
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { requireDefined } from '../../core/model/lookup.ts';
-import { tryStat } from '../../core/util/safe-read.ts';
+import { statPath } from '../../core/util/safe-read.ts';
 import type { LocalFile } from '../common/config-folder.ts';
 import { describeImportLimit, IMPORT_LIMITS, type InputAccess, WILDCARD } from '../common/files.ts';
 import { listLineOrigins } from '../common/line-markers.ts';
@@ -85,7 +85,7 @@ export interface LoadedConfigFile extends ConfigFilePath {
 
 /** keepalived rejects a configuration file that is executable. */
 export function toLocalFile({ localPath, bytes }: LoadedConfigFile): LocalFile {
-  return { path: resolve(localPath), bytes, mode: (tryStat(localPath)?.mode ?? 0o600) & 0o644 };
+  return { path: resolve(localPath), bytes, mode: (statPath(localPath)?.mode ?? 0o600) & 0o644 };
 }
 
 /** A configuration's expanded lines and the files they came from. */

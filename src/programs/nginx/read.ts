@@ -4,6 +4,7 @@ import { basename, dirname, posix } from 'node:path';
 import { distance } from 'fastest-levenshtein';
 import type { ListenerHint } from '../../core/model/proxy.ts';
 import { listGroups, uniqueBy } from '../../core/util/lists.ts';
+import { attempt } from '../../core/util/safe-read.ts';
 import { NGINX_CONF } from '../../nodes/apps/http.ts';
 import type { ConfigFolder, LocalFile } from '../common/config-folder.ts';
 import { compileGlob } from '../common/files.ts';
@@ -153,6 +154,12 @@ function isNearMiss({ path }: LocalFile, pattern: string): boolean {
   return own === wanted ? !compileGlob(basename(pattern))?.test(basename(path)) : distance(own, wanted) === 1;
 }
 
+/** Debian's modules-enabled has links into /usr/share. Without them, the lab loads the modules that the files use. */
+function findIncludes(pattern: string, folder: ConfigFolder): ReadonlyMap<string, LocalFile> {
+  if (!pattern.includes('/modules-enabled/')) return folder.findIncludes(pattern);
+  return attempt(() => folder.findAll(pattern)) ?? new Map();
+}
+
 /** Parses the main file and its includes. A given file that none of them finds goes into the first folder that `http` includes. */
 function parseFiles(given: readonly LocalFile[], folder: ConfigFolder) {
   const own = given.find(({ bytes }) => isMainFile(bytes.toString()));
@@ -169,7 +176,7 @@ function parseFiles(given: readonly LocalFile[], folder: ConfigFolder) {
       const placed = takesLooseFiles ? loose.filter(fits).map((file) => [getTarget(file), file] as const) : [];
       const isByName = !path.includes('*');
       // Of the files next to a fragment, only those that it includes by name are known to belong to it.
-      const matches = own || isByName ? [...folder.findAll(path)] : [];
+      const matches = own || isByName ? [...findIncludes(path, folder)] : [];
       const found = matches.filter(([, file]) => isByName || !isNearMiss(file, path));
       const included = [...found, ...placed].filter(([, file]) => file.path !== own?.path);
       for (const [target, file] of included) if (!files.has(target)) files.set(target, file);

@@ -1,5 +1,5 @@
-import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { InputError } from '../../core/errors/input-error.ts';
 import type { FrameRef } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { describeMacOwner } from '../../core/model/lookup.ts';
@@ -7,6 +7,7 @@ import { formatEndpoint } from '../../core/net/cidr.ts';
 import type { Packet } from '../../core/net/packet.ts';
 import { parsePacket } from '../../core/net/parse-packet.ts';
 import type { Frame } from '../../core/net/pcap.ts';
+import { statEntry } from '../../core/util/safe-read.ts';
 import { isRequestFrame } from '../../verify/analysis/hops.ts';
 import { readReportFrames } from '../../verify/recording/saved-run.ts';
 import { getPcapFileName } from '../../verify/results/evidence.ts';
@@ -59,11 +60,12 @@ function isPlainTcpData(bytes: Buffer): boolean {
 /** Yields the frames of a segment's capture, or else of its excerpt, up to the first error. */
 function* readFrames(folder: string, segment: string): Generator<Frame> {
   const name = getPcapFileName(segment);
-  const isComplete = [name, `${name}.gz`].some((file) => existsSync(join(folder, file)));
+  const isComplete = [name, `${name}.gz`].some((file) => statEntry(join(folder, file)));
   try {
     yield* readReportFrames(folder, isComplete ? name : toExcerptName(name));
-  } catch {
-    // The page is still useful without the rest.
+  } catch (error) {
+    // The page is still useful without the rest of a damaged capture.
+    if (error instanceof InputError) throw error;
   }
 }
 

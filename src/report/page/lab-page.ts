@@ -1,6 +1,6 @@
-import { existsSync, readFileSync, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import * as z from 'zod';
+import { InputError } from '../../core/errors/input-error.ts';
 import type { CheckResult } from '../../core/events.ts';
 import { DEVICE_KINDS, MODES, NODE_KINDS, PROTOCOLS, SCHEDULERS } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
@@ -8,13 +8,14 @@ import { KEEPALIVED } from '../../core/model/step.ts';
 import { listCaveats } from '../../core/model/user-files.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { listRegularFiles } from '../../core/util/safe-files.ts';
-import { attempt } from '../../core/util/safe-read.ts';
+import { attempt, statEntry } from '../../core/util/safe-read.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import { withObservedRoutes } from '../../verify/analysis/routes.ts';
 import { RECORDING_FILE } from '../../verify/recording/entries.ts';
 import { parseRecording, readReportData } from '../../verify/recording/saved-run.ts';
 import { SAVED_LAB_FILE } from '../../verify/results/evidence.ts';
 import { describeRunError, describeRunHistory, getRunVerdict, type Report } from '../../verify/results/history.ts';
+import { readReportText } from '../read.ts';
 import { createServiceTranslator, describeSoftware } from '../terminal/cluster.ts';
 import type { CheckViewModel, EvidenceViewModel, FileViewModel, LabPage } from './data.ts';
 import { buildDiagram } from './diagram.ts';
@@ -75,11 +76,11 @@ function listReportFiles(folder: string, prefix: string, maxEmbeddedBytes: numbe
   const names = listRegularFiles(folder).map((path) => basename(path));
   return names.sort().flatMap((name) => {
     if (name === 'report.html') return [];
-    const bytes = statSync(join(folder, name)).size;
+    const bytes = statEntry(join(folder, name))?.size ?? 0;
     const file = { name, href: toRelativeHref(prefix, name), bytes };
     const shouldEmbed =
       bytes > 0 && bytes <= maxEmbeddedBytes && TEXT_EXTENSIONS.test(name) && !NEVER_EMBEDDED.has(name);
-    return shouldEmbed ? { ...file, text: readFileSync(join(folder, name), 'utf8') } : file;
+    return shouldEmbed ? { ...file, text: readReportText(folder, name) ?? '' } : file;
   });
 }
 
@@ -103,14 +104,22 @@ export interface PageLimits {
   readonly maxSamples: number;
 }
 
+/** A missing or damaged recording must not prevent the page from showing the results. */
+function readRecordingText(folder: string): string {
+  try {
+    return readReportData(folder, RECORDING_FILE)?.toString() ?? '';
+  } catch (error) {
+    if (error instanceof InputError) throw error;
+    return '';
+  }
+}
+
 /** Builds the page data for one lab. `prefix` is the path of its folder relative to the page. */
 export function buildLabPage(folder: string, prefix: string, report: Report, limits: PageLimits): LabPage {
-  const labFile = join(folder, SAVED_LAB_FILE);
-  const lab = existsSync(labFile) ? parseJsonWithSchema(SAVED_LAB_SCHEMA, readFileSync(labFile, 'utf8')) : undefined;
+  const lab = parseJsonWithSchema(SAVED_LAB_SCHEMA, readReportText(folder, SAVED_LAB_FILE) ?? '');
   const sourceMap = lab?.sourceMap;
   const files = listReportFiles(folder, prefix, limits.maxFileBytes);
-  // A missing or damaged recording must not prevent the page from showing the results.
-  const entries = parseRecording(attempt(() => readReportData(folder, RECORDING_FILE)?.toString()) ?? '');
+  const entries = parseRecording(readRecordingText(folder));
   const faults = entries.filter((entry) => entry.kind === 'fault');
   const abortReason = describeRunError(report);
   const frames = report.results.flatMap((r) => r.frames ?? []);

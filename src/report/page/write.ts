@@ -1,10 +1,10 @@
-import { existsSync, readFileSync, statSync } from 'node:fs';
 import { join, relative, sep } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { Failure } from '../../core/errors/failure.ts';
 import { escapeUnprintable, mapStrings } from '../../core/text/escape.ts';
-import { PACKAGE_ROOT } from '../../core/util/folders.ts';
+import { readPackageFile } from '../../core/util/folders.ts';
 import { compareStrings } from '../../core/util/lists.ts';
+import { isFolder } from '../../core/util/safe-read.ts';
 import { createNoReportFailure, findResultsFiles, readChange, readStoredReports } from '../read.ts';
 import { writeSummaryFile } from '../summary.ts';
 import { buildChangePage } from './change.ts';
@@ -26,7 +26,7 @@ export function renderPageHtml(data: PageData, template: string): string {
  * @throws Failure if the folder has no report or a file is invalid.
  */
 export function buildPageData(folder: string, generatedAt: string, limits: PageLimits): PageData {
-  const resultPaths = existsSync(folder) && statSync(folder).isDirectory() ? findResultsFiles(folder) : [];
+  const resultPaths = isFolder(folder) ? findResultsFiles(folder) : [];
   if (resultPaths.length === 0) throw createNoReportFailure(folder, 'the folder has no results.json');
   const allRuns = resultPaths.flatMap(readStoredReports);
   const labLimits = { ...limits, maxSamples: limits.maxSamples / allRuns.length };
@@ -74,13 +74,13 @@ const LIMITS: readonly (PageLimits & { readonly notice?: string })[] = [
 ];
 
 /** The HTML template produced by the build. */
-const TEMPLATE_PATH = join(PACKAGE_ROOT, 'dist', PAGE_FILE);
+const TEMPLATE_PATH = join('dist', PAGE_FILE);
 
 /**
  * Generates report.html in the report folder of one or more labs and returns its path.
  * @throws Failure if the folder contains no report.
  */
-export function writeHtml(folder: string, template = readFileSync(TEMPLATE_PATH, 'utf8')): string {
+export function writeHtml(folder: string, template = readPackageFile(TEMPLATE_PATH)): string {
   const generatedAt = new Date().toISOString();
   let html = '';
   for (const { notice, ...limits } of LIMITS) {

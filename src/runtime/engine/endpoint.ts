@@ -6,7 +6,7 @@ import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { environmentError, type Failure } from '../../core/errors/failure.ts';
 import { realClock } from '../../core/util/clock.ts';
-import { attempt, tryStat } from '../../core/util/safe-read.ts';
+import { attempt, statPath } from '../../core/util/safe-read.ts';
 
 /** The address of an engine and, for TLS, the folder with ca.pem, cert.pem and key.pem. */
 export interface EngineEndpoint {
@@ -84,7 +84,7 @@ function getConnectionHint(code: string, socketGroup: string | undefined): strin
 
 /** Returns the name of the group whose members may use an engine's Unix socket. Undefined if that is none or root's. */
 function findSocketGroup(address: string): string | undefined {
-  const socket = tryStat(address.replace(/^unix:\/\//, ''));
+  const socket = attempt(() => statPath(address.replace(/^unix:\/\//, '')));
   if (!socket || socket.gid === 0 || (socket.mode & constants.S_IWGRP) === 0) return undefined;
   const groups = attempt(() => readFileSync('/etc/group', 'utf8')) ?? '';
   return new RegExp(`^([^:\\n]+):[^:\\n]*:${socket.gid}:`, 'm').exec(groups)?.[1];

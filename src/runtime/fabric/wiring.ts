@@ -1,10 +1,10 @@
 import { createHash } from 'node:crypto';
-import { existsSync, readFileSync } from 'node:fs';
 import { pack } from 'tar-stream';
 import { usageError } from '../../core/errors/failure.ts';
 import { getFabricPortName } from '../../core/model/dpvs.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
+import { readFileSafely } from '../../core/util/safe-read.ts';
 import type { NodeFile } from '../../nodes/base/node-config.ts';
 
 /**
@@ -116,7 +116,8 @@ export async function packFiles(files: Readonly<Record<string, NodeFile>>): Prom
 function readUserFile({ base64, external }: UserFile): Buffer {
   if (!external) return Buffer.from(base64, 'base64');
   // Virtual time would pass during an asynchronous read.
-  const bytes = existsSync(external.path) && readFileSync(external.path);
+  const content = readFileSafely(external.path, { rootDir: undefined, maxBytes: Infinity });
+  const bytes = content.ok && content.value.bytes;
   if (!bytes || createHash('sha256').update(bytes).digest('hex') !== external.sha256)
     throw usageError(
       'external-file-changed',

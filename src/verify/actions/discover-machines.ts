@@ -1,6 +1,6 @@
 // Copies the files and the state of blank nodes out of a running lab, and loads the lab again with them.
 
-import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
@@ -12,6 +12,7 @@ import { hasUnreadNodes, type Machine } from '../../core/model/machine.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { FIRST_EPHEMERAL_PORT } from '../../core/net/ports.ts';
 import { mapStrings } from '../../core/text/escape.ts';
+import { getRealPath } from '../../core/util/safe-read.ts';
 import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import {
   parseContents,
@@ -122,7 +123,7 @@ function toMachine(node: LabNode, state: Sections, folder: string): Machine {
 
 /** Loads a lab again with what its blank nodes have reported. Its messages name their files as `NODE:PATH`. */
 export function withMachineStates(lab: Lab, states: ReadonlyMap<LabNode, Sections>) {
-  const folder = realpathSync(mkdtempSync(join(tmpdir(), 'lvslab-nodes-')));
+  const folder = getRealPath(mkdtempSync(join(tmpdir(), 'lvslab-nodes-')));
   try {
     const machines = [...states].map(([node, state]) => toMachine(node, state, folder));
     const copyPath = new RegExp(String.raw`[\w./-]*${basename(folder)}/([\w-]+)/`, 'g');

@@ -1,4 +1,3 @@
-import { closeSync, lstatSync, openSync, readFileSync, readSync } from 'node:fs';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import * as z from 'zod';
@@ -9,6 +8,7 @@ import { PacketStore } from '../../core/net/packet-store.ts';
 import { parsePacket } from '../../core/net/parse-packet.ts';
 import { type Frame, PcapReader } from '../../core/net/pcap.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
+import { readChunksInFolder, readFileInFolder, statEntry } from '../../core/util/safe-read.ts';
 import { getPcapFileName, SAVED_LAB_FILE } from '../results/evidence.ts';
 import { type EntryKind, LOAD_BATCH_SCHEMA, RECORDING_FILE, type RecordingEntry } from './entries.ts';
 import { type PacketSource, packetHistoryUs, type TimeRange } from './recording.ts';
@@ -127,18 +127,14 @@ function requireCount(what: string, expected: number | undefined, actual: number
 }
 
 /**
- * Reads NAME or NAME.gz from a report folder. Returns undefined if neither is a regular file.
- * @throws Error if the file is too large or cannot be decompressed.
+ * Reads NAME or NAME.gz from a report folder. Returns undefined if there is neither.
+ * @throws InputError if it leads out of the folder, is too large or cannot be read. Error if it cannot be decompressed.
  */
 export function readReportData(folder: string, name: string): Buffer | undefined {
-  for (const path of [join(folder, name), join(folder, `${name}.gz`)]) {
-    const stat = lstatSync(path, { throwIfNoEntry: false });
-    if (!stat?.isFile()) continue;
-    if (stat.size > MAX_FILE_BYTES) throw new Error('the file is too large');
-    const bytes = readFileSync(path);
-    return path.endsWith('.gz') ? gunzipSync(bytes, { maxOutputLength: MAX_FILE_BYTES }) : bytes;
-  }
-  return undefined;
+  const plain = readFileInFolder(folder, name, MAX_FILE_BYTES);
+  if (plain) return plain;
+  const compressed = readFileInFolder(folder, `${name}.gz`, MAX_FILE_BYTES);
+  return compressed && gunzipSync(compressed, { maxOutputLength: MAX_FILE_BYTES });
 }
 
 function requireReportData(folder: string, name: string): Buffer {
@@ -157,22 +153,9 @@ export function* readReportFrames(folder: string, name: string): Generator<Frame
 }
 
 function* readChunks(folder: string, name: string): Generator<Buffer> {
-  if (!lstatSync(join(folder, name), { throwIfNoEntry: false })?.isFile()) {
-    const data = requireReportData(folder, name);
-    for (let offset = 0; offset < data.length; offset += CHUNK_BYTES) yield data.subarray(offset, offset + CHUNK_BYTES);
-    return;
-  }
-  const file = openSync(join(folder, name), 'r');
-  try {
-    for (let length = CHUNK_BYTES; length > 0; ) {
-      // Frames are views of their chunk, so it cannot be reused.
-      const chunk = Buffer.allocUnsafe(CHUNK_BYTES);
-      length = readSync(file, chunk);
-      yield chunk.subarray(0, length);
-    }
-  } finally {
-    closeSync(file);
-  }
+  if (statEntry(join(folder, name))) return yield* readChunksInFolder(folder, name);
+  const data = requireReportData(folder, name);
+  for (let offset = 0; offset < data.length; offset += CHUNK_BYTES) yield data.subarray(offset, offset + CHUNK_BYTES);
 }
 
 function readRunFile<T>(folder: string, name: string, read: (name: string) => T): T {

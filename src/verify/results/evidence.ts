@@ -1,4 +1,4 @@
-import { appendFileSync, closeSync, createReadStream, createWriteStream, existsSync, rmSync, statSync } from 'node:fs';
+import { appendFileSync, closeSync, createReadStream, createWriteStream, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { constants, createGzip } from 'node:zlib';
@@ -20,6 +20,7 @@ import {
   toReportWriteError,
   writeRestricted,
 } from '../../core/util/safe-files.ts';
+import { attempt, isFile, statPath } from '../../core/util/safe-read.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 
 /**
@@ -122,10 +123,14 @@ export class Evidence {
 /** Returns the modes for a lab's report: private if the lab file, or any file that it uses, is private. */
 export function getReportModes(lab: Lab): OutputModes {
   const modes = listUserFiles(lab).map((file) => file.mode);
-  for (const { path } of lab.sourceMap?.files ?? []) if (existsSync(path)) modes.push(statSync(path).mode);
-  if (lab.from !== undefined && existsSync(lab.from)) {
+  const addMode = (path: string) => {
+    const stats = attempt(() => statPath(path));
+    if (stats) modes.push(stats.mode);
+  };
+  for (const { path } of lab.sourceMap?.files ?? []) addMode(path);
+  if (lab.from !== undefined) {
     const inFolder = join(lab.from, 'lab.yaml');
-    modes.push(statSync(existsSync(inFolder) ? inFolder : lab.from).mode);
+    addMode(attempt(() => isFile(inFolder)) ? inFolder : lab.from);
   }
   return modes.every(isWorldReadable) ? DEFAULT_MODES : PRIVATE_MODES;
 }

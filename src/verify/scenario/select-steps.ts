@@ -1,11 +1,10 @@
-import { readFileSync } from 'node:fs';
 import { parseFault } from '../../cluster/faults/parse.ts';
-import { getStepPath, parseLabSource } from '../../config/source.ts';
+import { getStepPath, LAB_FILE_LIMITS, parseLabSource } from '../../config/source.ts';
 import { commandError, Failure, usageError } from '../../core/errors/failure.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { hasUnreadNodes } from '../../core/model/machine.ts';
 import { listStepFaults } from '../../core/model/step.ts';
-import { attempt } from '../../core/util/safe-read.ts';
+import { readFileSafely } from '../../core/util/safe-read.ts';
 import { declareStepChecks, getStepHandler } from '../steps/plan.ts';
 
 /**
@@ -61,7 +60,8 @@ export function createNoMatchFailure(pattern: string, labs: number): Failure {
 /** Maps step titles to line numbers in the lab file. Empty if the file cannot be read. */
 export function findStepLines(file: string, lab: Lab): ReadonlyMap<string, number> {
   const lines = new Map<string, number>();
-  const source = attempt(() => parseLabSource(file, readFileSync(file)));
+  const content = readFileSafely(file, { rootDir: undefined, maxBytes: LAB_FILE_LIMITS.bytes });
+  const source = content.ok ? parseLabSource(file, content.value.bytes) : undefined;
   if (!source?.ok) return lines;
   for (const step of lab.scenario) {
     const title = getStepHandler(step).title(lab, step);

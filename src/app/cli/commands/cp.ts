@@ -1,11 +1,12 @@
-import { createReadStream, createWriteStream, statSync } from 'node:fs';
-import { basename, join } from 'node:path';
+import { createWriteStream } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { commandError } from '../../../core/errors/failure.ts';
 import { raceWithAbort } from '../../../core/util/abort.ts';
 import { createNoAccessFailure, openRestricted, PRIVATE_MODES } from '../../../core/util/safe-files.ts';
+import { getRealPath, isFile, isFolder, readChunksInFolder, statPath } from '../../../core/util/safe-read.ts';
 import { shellCommand } from '../../../core/util/shell.ts';
 import { requireNodeContainer, requireRunningLab } from '../../../deploy/observe.ts';
 import type { ExecStream } from '../../../runtime/engine/engine.ts';
@@ -30,8 +31,7 @@ export const cpCommand = defineCommand({
     const remote = from ?? to;
     if (!remote || (from && to))
       throw commandError(`cannot copy ${source}: exactly one of the paths must be NODE:PATH`);
-    if (to && !statSync(source, { throwIfNoEntry: false })?.isFile())
-      throw commandError(`cannot copy ${source}: not a file`);
+    if (to && !isFile(source)) throw commandError(`cannot copy ${source}: not a file`);
     await withSession({ quiet: true }, async ({ engine, signal }) => {
       const { id } = await requireNodeContainer(await requireRunningLab(engine, lab), remote.node);
       const run: NodeRunner = async (command, input = Readable.from([]), readOutput = text) => {
@@ -56,16 +56,17 @@ type NodeRunner = (command: readonly string[], input?: Readable, readOutput?: Ou
 /** Writes a local file to a node, with its permissions. */
 function upload(run: NodeRunner, file: string, path: string): Promise<void> {
   const script = 'file=$1; if [ -d "$1" ]; then file=$1/$2; fi; cat > "$file" && chmod "$3" -- "$file"';
-  const mode = (statSync(file).mode & 0o777).toString(8);
-  return run(shellCommand(script, path, basename(file), mode), createReadStream(file));
+  const realPath = getRealPath(file);
+  const mode = ((statPath(realPath)?.mode ?? 0) & 0o777).toString(8);
+  const content = Readable.from(readChunksInFolder(dirname(realPath), basename(realPath)), { objectMode: false });
+  return run(shellCommand(script, path, basename(file), mode), content);
 }
 
 /** Writes a node's file to this machine. */
 async function download(run: NodeRunner, path: string, destination: string): Promise<void> {
   // A mistyped path must not empty the destination.
   await run(shellCommand('[ -f "$1" ] || { echo not a file >&2; exit 1; }', path));
-  const isFolder = statSync(destination, { throwIfNoEntry: false })?.isDirectory();
-  const file = isFolder ? join(destination, basename(path)) : destination;
+  const file = isFolder(destination) ? join(destination, basename(path)) : destination;
   const output = createWriteStream(file, { fd: openRestricted(file, 'w', PRIVATE_MODES.file) });
   await run(['cat', '--', path], Readable.from([]), (stdout) =>
     pipeline(stdout, output).catch((error: Error) => {

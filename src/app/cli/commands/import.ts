@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { existsSync, lstatSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { getImportFolder, listLabNames } from '../../../config/discovery.ts';
 import { listHostFolders } from '../../../config/hosts/folder.ts';
@@ -17,7 +17,7 @@ import { escapeToSingleLine } from '../../../core/text/escape.ts';
 import { formatList, pluralize } from '../../../core/text/format.ts';
 import { uniqueBy } from '../../../core/util/lists.ts';
 import { createFileExistsFailure, ensureFolder, getDerivedModes } from '../../../core/util/safe-files.ts';
-import { isFile } from '../../../core/util/safe-read.ts';
+import { getRealPath, isFile, pathExists, statEntry } from '../../../core/util/safe-read.ts';
 import { quoteArgument } from '../../../core/util/shell.ts';
 import { tryReadConfigText } from '../../../programs/common/files.ts';
 import { formatImportWarning } from '../../../programs/common/notes.ts';
@@ -66,9 +66,9 @@ export const importCommand = defineCommand({
     const { dir, allowOutside } = options;
     const file = join(dir, 'lab.yaml');
     // A dangling symlink could point outside the folder.
-    if (lstatSync(file, { throwIfNoEntry: false })) throw createFileExistsFailure(file);
+    if (statEntry(file)) throw createFileExistsFailure(file);
     await traceRuleScripts(confs, options);
-    const isNewFolder = !existsSync(dir);
+    const isNewFolder = !pathExists(dir);
     const { files, warnings } = writeLab(confs, { file, lab: deriveLabName(dir), isMovable: true }, options);
     let loaded: LabFile;
     try {
@@ -119,9 +119,11 @@ function writeLab(
   { file, lab, isMovable }: { readonly file: string; readonly lab: string; readonly isMovable: boolean },
   options: ImportOptions,
 ) {
-  const hosts = confs.flatMap(listHostFolders);
+  const { versions, facts, args, env: environment, allowOutside = false } = options;
+  const listHosts = (conf: string) => listHostFolders(conf, { allowOutside });
+  const hosts = confs.flatMap(listHosts);
   const hasHostFolders = hosts.length > 0;
-  const loose = confs.find((conf) => listHostFolders(conf).length === 0) ?? options.facts;
+  const loose = confs.find((conf) => listHosts(conf).length === 0) ?? options.facts;
   if (hasHostFolders && loose !== undefined)
     throw commandError(
       `${loose} is not the folder of a host`,
@@ -129,10 +131,9 @@ function writeLab(
     );
   const files = sortByRole(hasHostFolders ? hosts : confs, options.role);
   const folder = dirname(resolve(file));
-  const { versions, facts, args, env: environment, allowOutside = false } = options;
   // A relative path must start from the real folder, which may not exist yet.
   const toRealPath = (path: string): string =>
-    existsSync(path) ? realpathSync(path) : join(toRealPath(dirname(path)), basename(path));
+    pathExists(path) ? getRealPath(path) : join(toRealPath(dirname(path)), basename(path));
   const realFolder = isMovable ? toRealPath(folder) : undefined;
   const imported = importLab({
     files,
@@ -228,7 +229,8 @@ export function importVersions(versions: Versions<readonly string[]>, labFile: s
 export function isImportable(argument: string): boolean {
   if (isConfigFile(argument)) return true;
   const isLab = isFile(join(argument, 'lab.yaml')) || listLabNames().includes(argument);
-  return !isLab && listHostFolders(argument).length > 0;
+  // The import decides whether their links may lead outside.
+  return !isLab && listHostFolders(argument, { allowOutside: true }).length > 0;
 }
 
 export function isConfigFile(argument: string): boolean {

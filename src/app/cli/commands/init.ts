@@ -1,4 +1,4 @@
-import { lstatSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { renderFabricTemplate, validateFabricTemplate } from '../../../config/fabric-template.ts';
@@ -22,6 +22,7 @@ import { commandError } from '../../../core/errors/failure.ts';
 import { DRIVERS } from '../../../core/model/keywords.ts';
 import { formatColumns } from '../../../core/text/format.ts';
 import { createFileExistsFailure, DEFAULT_MODES, ensureFolder, PRIVATE_MODES } from '../../../core/util/safe-files.ts';
+import { statEntry } from '../../../core/util/safe-read.ts';
 import { quoteArgument } from '../../../core/util/shell.ts';
 import { print } from '../../../report/terminal/print.ts';
 import { INVENTORY_COPY, importInventory, linkVariableFolders } from '../../ansible/import-inventory.ts';
@@ -112,7 +113,7 @@ async function runInit(name: string, dir: string | undefined, files: LabFiles): 
   const folder = dir ?? join('labs', name);
   const file = join(folder, 'lab.yaml');
   const paths = Object.keys(files).map((fileName) => join(folder, fileName));
-  const existing = paths.find((path) => lstatSync(path, { throwIfNoEntry: false }));
+  const existing = paths.find((path) => statEntry(path));
   if (existing !== undefined) throw createFileExistsFailure(existing);
   ensureFolder(folder);
   for (const [fileName, text] of Object.entries(files))

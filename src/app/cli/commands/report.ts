@@ -1,8 +1,8 @@
-import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { commandError, EXIT_CODES } from '../../../core/errors/failure.ts';
 import type { EventSink } from '../../../core/events.ts';
+import { isFile, isFolder } from '../../../core/util/safe-read.ts';
 import { getReportsSpanMs, mergeReportFolders, writeMergedFolder } from '../../../report/merge.ts';
 import { PAGE_FILE, writeHtml } from '../../../report/page/write.ts';
 import { createNoReportFailure, getReportsExitCode } from '../../../report/read.ts';
@@ -66,10 +66,9 @@ export const reportOpenCommand = defineCommand({
         'there is no report of an earlier run',
         'run `lab test LAB` first, or specify a report folder: `lab report open DIR`',
       );
-    if (!statSync(folder, { throwIfNoEntry: false })?.isDirectory())
-      throw createNoReportFailure(folder, 'no such folder');
+    if (!isFolder(folder)) throw createNoReportFailure(folder, 'no such folder');
     const page = resolve(folder, PAGE_FILE);
-    if (!statSync(page, { throwIfNoEntry: false })?.isFile()) writeHtml(folder);
+    if (!isFile(page)) writeHtml(folder);
     const url = pathToFileURL(page).href;
     print(url);
     if (isTerminal('stdout')) await openBrowser(url);

@@ -1,6 +1,6 @@
-import { existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { commandError } from '../../../core/errors/failure.ts';
+import { isFile, listFolder, pathExists } from '../../../core/util/safe-read.ts';
 import { quoteArgument } from '../../../core/util/shell.ts';
 import { LabExecutor } from '../../../deploy/lab-executor.ts';
 import { requireRunningLab } from '../../../deploy/observe.ts';
@@ -19,7 +19,7 @@ export const saveCommand = defineCommand({
   notes: ['The folder may have keys and password hashes, so only you can read it.'],
   examples: ['lab save mine', 'lab save mine --dir labs/dr-tutorial'],
   async run({ lab: name = readLabName() }, { dir = findUnusedFolder(`${name}-saved`) }) {
-    if (existsSync(dir) && readdirSync(dir)[0]) throw commandError(`${dir} is not empty`, 'choose another --dir');
+    if (isFile(dir) || listFolder(dir, undefined)[0]) throw commandError(`${dir} is not empty`, 'choose another --dir');
     await withSession({}, async ({ engine, signal, note }) => {
       await saveLab(new LabExecutor(engine, await requireRunningLab(engine, name), signal), resolve(dir), note);
     });
@@ -30,5 +30,5 @@ export const saveCommand = defineCommand({
 
 function findUnusedFolder(prefix: string, number = 1): string {
   const folder = number > 1 ? `${prefix}-${number}` : prefix;
-  return existsSync(folder) ? findUnusedFolder(prefix, number + 1) : folder;
+  return pathExists(folder) ? findUnusedFolder(prefix, number + 1) : folder;
 }

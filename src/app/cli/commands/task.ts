@@ -1,11 +1,12 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { commandError, EXIT_CODES, environmentError } from '../../../core/errors/failure.ts';
 import { PACKAGE_ROOT, withTemporaryFolder } from '../../../core/util/folders.ts';
 import { ensureFolder } from '../../../core/util/safe-files.ts';
+import { pathExists } from '../../../core/util/safe-read.ts';
 import { findResultsFiles, getReportsExitCode, readReports } from '../../../report/read.ts';
 import { printRaw } from '../../../report/terminal/print.ts';
 import type { Report } from '../../../verify/results/history.ts';
@@ -31,7 +32,7 @@ export const taskCommand = defineCommand({
     await withTemporaryFolder('task', async (folder) => {
       const report = options.report ?? join(folder, 'report');
       const { exitCode, errorOutput } = await runShard(input, index, report, folder);
-      const reports = existsSync(report) ? findResultsFiles(report).flatMap(readReports) : [];
+      const reports = pathExists(report) ? findResultsFiles(report).flatMap(readReports) : [];
       if (!hasVerdict(reports, exitCode)) {
         const ending = exitCode === null ? 'was killed' : `exited with code ${exitCode}`;
         throw environmentError('no-verdict', `\`lab test\` ${ending}\n${errorOutput}`.trim());

@@ -1,13 +1,12 @@
 // Turns the command line of `lab test --on kubernetes` into a job with one shard for each lab and matrix cell.
 
-import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { commandError, Failure } from '../../../core/errors/failure.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import { runsCustomCommand } from '../../../core/model/step.ts';
 import { getStateFolder } from '../../../core/util/folders.ts';
-import { recordAccesses } from '../../../core/util/safe-read.ts';
+import { pathExists, recordAccesses } from '../../../core/util/safe-read.ts';
 import { estimateLabMemoryMb } from '../../../deploy/pool.ts';
 import { getBuildVariable } from '../../../nodes/images/custom-build.ts';
 import { CLI_IMAGE, getImageTag } from '../../../nodes/images/images.ts';
@@ -128,7 +127,7 @@ function listLocalBuilds(options: TestCommandOptions): readonly string[] {
   const values = BUILD_OPTIONS.flatMap((name) =>
     cells.map((cell) => cell.options[name] ?? options[name] ?? process.env[getBuildVariable(name)] ?? ''),
   );
-  return values.filter((value) => existsSync(value)).map((value) => resolve(value));
+  return values.filter((value) => pathExists(value)).map((value) => resolve(value));
 }
 
 /** A task gets only files, so it would test empty nodes in place of those that run on this machine. */

@@ -1,4 +1,4 @@
-import { existsSync, mkdirSync, rmSync } from 'node:fs';
+import { mkdirSync, rmSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { explainDifferentMachines } from '../../../cluster/versions.ts';
 import { findLabFile, recordImport } from '../../../config/read.ts';
@@ -9,7 +9,7 @@ import { collectLabSecrets } from '../../../core/model/lab-secrets.ts';
 import { getNodeAddresses } from '../../../core/model/lookup.ts';
 import { escapeToSingleLine, mapStrings, toPrintableJson } from '../../../core/text/escape.ts';
 import { wrapLine } from '../../../core/text/format.ts';
-import { isFile } from '../../../core/util/safe-read.ts';
+import { isFile, pathExists } from '../../../core/util/safe-read.ts';
 import { resolveJobs } from '../../../deploy/pool.ts';
 import { CHANGE_FILE, type ChangeEntry, type ChangeReport } from '../../../report/change/entries.ts';
 import {
@@ -74,9 +74,11 @@ export async function testSince(
       "give the directors' configuration files instead",
     );
   const configs = args.filter(isConfigFile);
-  const oldFiles = new OldFiles(since, configs[0] ? configs : [findLabFile(argument)]);
+  const oldFiles = new OldFiles(since, configs[0] ? configs : [findLabFile(argument)], options);
   try {
     oldFiles.complete(current);
+    // An old file that is refused is no reason to fall back to a plain test.
+    oldFiles.listExisting([...configs, ...listLabFiles(current)]);
     const labs = await loadVersions(current, configs, oldFiles, labOptions).catch(blameBaseline);
     const uncompared = listUncomparedFiles(labs.old, oldFiles, configs);
     return await compareVersions(labs, oldFiles, uncompared, { ...options, since, argument });
@@ -114,7 +116,7 @@ function listUncomparedFiles(old: Lab, oldFiles: OldFiles, configs: readonly str
 /** Loads both versions on one network, which has the servers of both. */
 async function loadVersions(current: Lab, configs: readonly string[], oldFiles: OldFiles, options: LabOptions) {
   const labFile = current.origin?.file ?? '';
-  const listOld = (files: readonly string[]) => files.map((file) => oldFiles.locate(file)).filter(isFile);
+  const listOld = (files: readonly string[]) => oldFiles.listExisting(files);
   const mayBeRenamed = listOld(configs).length < configs.length;
   const deleted = mayBeRenamed ? listDeletedConfigs(oldFiles, configs) : [];
   const old = listOld(configs[0] ? [...configs, ...deleted] : [labFile]);
@@ -156,7 +158,7 @@ async function compareVersions(
   const { change, exitCode } = await withSession(display, (session) =>
     withReportFolder(options.report, session.emit, async (folder) => {
       // The page would show the runs of an earlier test in this folder.
-      for (const run of existsSync(folder) ? listFolders(folder, () => false, 1) : [])
+      for (const run of pathExists(folder) ? listFolders(folder, () => false, 1) : [])
         if (/^(|rollout|(old|new)-\d+)$/.test(relative(folder, run)) && isFile(join(run, SAVED_LAB_FILE)))
           rmSync(join(run, 'results.json'), { force: true });
       const settings = { ...session, ...getRunSettings(options), argument, folder, jobs, accepted, grep: options.grep };

@@ -1,4 +1,3 @@
-import { readdirSync } from 'node:fs';
 import { dirname, isAbsolute, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { findLabFile } from '../../../config/read.ts';
@@ -6,7 +5,7 @@ import { Failure, INTERRUPTED } from '../../../core/errors/failure.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { createSharedController } from '../../../core/util/abort.ts';
 import { realClock } from '../../../core/util/clock.ts';
-import { recordAccesses, tryStat } from '../../../core/util/safe-read.ts';
+import { attempt, listFolder, recordAccesses, statPath } from '../../../core/util/safe-read.ts';
 import { takeDown } from '../../../deploy/lifecycle.ts';
 import { requireSavedWork } from '../../../deploy/machines/unsaved.ts';
 import { inspectDeployment } from '../../../deploy/observe.ts';
@@ -66,7 +65,11 @@ export async function watchLab(
       const timesBeforeLoad = readChangeTimes(paths);
       const loaded = await loadWithPaths().catch(report);
       // An invalid lab does not say which files it needs.
-      const names = loaded?.paths ?? ['.', ...readdirSync(dirname(labFile)), ...paths];
+      const names = loaded?.paths ?? [
+        '.',
+        ...listFolder(dirname(labFile), undefined).map(({ name }) => name),
+        ...paths,
+      ];
       paths = [...new Set([labFile, ...names.map((name) => resolve(dirname(labFile), name))])];
       const times = new Map([...readChangeTimes(paths)].map(([path, ms]) => [path, timesBeforeLoad.get(path) ?? ms]));
       const saved = watchFiles(times, AbortSignal.any([signal, stopped.signal]));
@@ -84,9 +87,9 @@ export async function watchLab(
   }
 }
 
-/** A missing file has the time 0. */
+/** A missing file has the time 0, and so has one that cannot be read, which loading the lab reports. */
 function readChangeTimes(paths: readonly string[]): ReadonlyMap<string, number> {
-  return new Map(paths.map((path) => [path, tryStat(path)?.ctimeMs ?? 0]));
+  return new Map(paths.map((path) => [path, attempt(() => statPath(path))?.ctimeMs ?? 0]));
 }
 
 /** The returned signal aborts, and `done` resolves, when a file's time differs or `stop` aborts. */

@@ -1,6 +1,4 @@
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { PACKAGE_ROOT } from '../../../core/util/folders.ts';
+import { readPackageFile } from '../../../core/util/folders.ts';
 import { isTerminal, print } from '../../../report/terminal/print.ts';
 import { UiHub } from '../../live/hub.ts';
 import { LabFiles } from '../../live/lab-files.ts';
@@ -26,7 +24,7 @@ export const uiCommand = defineCommand({
     return withSession({ quiet: true }, async ({ engine, signal }) => {
       const hub = new UiHub({ engine, signal, probe, files });
       try {
-        const server = await startUiServer(hub, readFileSync(join(PACKAGE_ROOT, 'dist', 'live.html'), 'utf8'), port);
+        const server = await startUiServer(hub, readPackageFile('dist/live.html'), port);
         print(server.url);
         if (open && isTerminal('stdout')) await openSecretUrl(server.url);
         await new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve(), { once: true }));

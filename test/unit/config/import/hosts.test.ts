@@ -31,7 +31,7 @@ function load(files: Files, edit = (yaml: string) => yaml, options: ReadOptions 
   const folder = writeFiles(mkdtempSync(join(tmpdir(), 'hosts-')), files);
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const imported = importLab({
-    files: listHostFolders(folder),
+    files: listHostFolders(folder, { allowOutside: false }),
     hasHostFolders: true,
     facts: undefined,
     lab: 'hosts',
