@@ -1,7 +1,7 @@
 /** Fixtures that are slow to load. The test files of a worker share them, as do the runs of a mutation test. */
 import { loadLab } from '../../src/app/library/load-lab.ts';
 import { listLabNames } from '../../src/config/discovery.ts';
-import { readExample, toSavedRun } from './archive.ts';
+import { readArchive, toSavedRun } from './archive.ts';
 
 function memoize<T>(load: (name: string) => T): (name: string) => T {
   const loaded = new Map<string, T>();
@@ -13,7 +13,7 @@ function memoize<T>(load: (name: string) => T): (name: string) => T {
 }
 
 export const getCatalogueLab = memoize(loadLab);
-export const getArchivedRun = memoize((path) => toSavedRun(readExample(path)));
+export const getArchivedRun = memoize((path) => toSavedRun(readArchive(path)));
 
 export function listDpvsOnlyLabs(): readonly string[] {
   return listLabNames().filter((name) => getCatalogueLab(name).nodes.some(({ driver }) => driver === 'dpvs'));

@@ -19,7 +19,7 @@ import {
   type ArchivedRun,
   listArchives,
   RECORDINGS_FOLDER,
-  readExample,
+  readArchive,
   toSavedRun,
   writeArchive,
 } from './archive.ts';
@@ -174,10 +174,10 @@ function getPacketGroup(packet: Packet): string {
 
 /** Writes a trimmed run and its results, which it returns as a replay of the archive gives them. */
 function writeRecording(path: string, source: string, run: SavedRun): readonly CheckResult[] {
-  writeArchive(path, { header: { lab: run.lab }, runs: [toArchivedRun(run, source)] }, (text) =>
+  writeArchive(path, toArchivedRun(run, source), (text) =>
     text.replaceAll(`${process.cwd()}/`, '').replaceAll(new RegExp(`${tmpdir()}(/lvslab-[\\w-]+)+/`, 'g'), ''),
   );
-  const results = replayRun(toSavedRun(readExample(path)));
+  const results = replayRun(toSavedRun(readArchive(path)));
   writeFileSync(getResultsPath(path), formatResults(results));
   return results;
 }
@@ -190,7 +190,7 @@ function toArchivedRun({ lab, entries, capture }: SavedRun, source: string): Arc
     const numbers = new Set(packets.map(({ frameNumber }) => frameNumber));
     frames[name] = [...readReportFrames(source, getPcapFileName(name))].filter((_, index) => numbers.has(index + 1));
   }
-  return { entries: entries.filter(({ kind }) => kind !== 'end'), frames };
+  return { lab, entries: entries.filter(({ kind }) => kind !== 'end'), frames };
 }
 
 function groupBy<T>(items: readonly T[], getKey: (item: T) => unknown): T[][] {

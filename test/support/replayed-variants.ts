@@ -37,6 +37,9 @@ async function replayVariant(named: NamedVariant, parent: string): Promise<void>
   const variant = await prepareVariant(named, parent);
   let recording = RECORDING_MODE === 'all' ? undefined : findRecording(variant);
   if (RECORDING_MODE) recording ??= await recordVariant(variant);
-  if (!recording) throw new Error('its files have changed since its recording; run `node scripts/record-variants.mjs`');
+  if (!recording)
+    throw new Error(
+      `its files have changed since its recording, and now have the digest ${variant.digest}; run \`node scripts/record-variants.mjs\``,
+    );
   expect(formatRunVerdicts(await testRecorded(variant, recording))).toMatchSnapshot();
 }

@@ -1,5 +1,5 @@
 /** Runs variants live, records them and replays them. See "Variants" in CONTRIBUTING.md. */
-import { cpSync, existsSync, lstatSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { cpSync, existsSync, lstatSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'vitest';
@@ -9,12 +9,16 @@ import { replayReports } from '../../src/report/replay.ts';
 import { ARCHIVE_EXTENSION, VARIANT_RECORDINGS_FOLDER } from './archive.ts';
 import { assertCliSuccess, CLOCK_FLAGS, type CliResult, formatOutput, keepReport, runLab, runLabOk } from './cli.ts';
 import { getWorstVerdict, toExample } from './recorded.ts';
+import { findDigest, saveDigest } from './replay/digests.ts';
 import { runLabInProcess } from './replay/in-process.ts';
 import { recordObservations } from './replay/record.ts';
 import { hash, readRecording, type VariantRecording, writeRecording } from './replay/recording.ts';
 import { replayCommand } from './replay/replay.ts';
-import { keepReadFrames, removeLargeGroups } from './replay/trim.ts';
+import { keepReadPackets, mapPackets, removeRandomness } from './replay/trim.ts';
 import { formatVerdict } from './verdicts.ts';
+
+/** Every version of a recording stays in the repository's history. */
+export const MAX_RECORDING_BYTES = 300 * 1024;
 
 /** A lab, usually broken in one way, and what its test must report. */
 export interface Variant {
@@ -124,8 +128,7 @@ export function hasRecording({ name }: NamedVariant): boolean {
 /** Returns undefined if a variant has no recording, or its files have changed since. */
 export function findRecording({ name, digest }: PreparedVariant): VariantRecording | undefined {
   const path = getRecordingPath(name);
-  const recording = existsSync(path) ? readRecording(path) : undefined;
-  return recording?.digest === digest ? recording : undefined;
+  return existsSync(path) && findDigest(name) === digest ? readRecording(path) : undefined;
 }
 
 function verifyOutcome(variant: Variant, outcome: Outcome): void {
@@ -183,12 +186,6 @@ export async function testRecorded(variant: PreparedVariant, recording: VariantR
   return outcome;
 }
 
-/** Returns what trimming a recording must not change: the verdicts, the messages of failures, and the diagnoses. */
-function summarize({ results, diagnoses }: Outcome): string {
-  const failures = results.filter(({ verdict }) => verdict !== 'passed').map(({ actual }) => actual);
-  return JSON.stringify([results.map(formatVerdict), failures, diagnoses]);
-}
-
 /**
  * Tests a variant in a real lab, and saves its recording.
  * @throws Error if it does not pass its assertions, or if its replay differs.
@@ -200,7 +197,7 @@ export async function recordVariant(variant: PreparedVariant): Promise<VariantRe
     rmSync(join(cache, 'lvslab', name), { recursive: true, force: true });
   const run = (args: readonly string[]) => runLabInProcess(args, variant.folder, { XDG_CACHE_HOME: cache });
   const { result: live, observations } = await recordObservations(() => testInLab(variant, run));
-  return saveRecording(variant, { ...observations, digest: variant.digest }, live);
+  return saveRecording(variant, observations, live);
 }
 
 async function saveRecording(
@@ -208,7 +205,7 @@ async function saveRecording(
   complete: VariantRecording,
   live: Outcome,
 ): Promise<VariantRecording> {
-  const [replayed, read] = await keepReadFrames(complete, () => testRecorded(variant, complete));
+  const [replayed, read] = await keepReadPackets(complete, () => testRecorded(variant, complete));
   const listFindings = ({ results, diagnoses }: Outcome) => [
     results.map(formatVerdict),
     diagnoses.map(({ cause, nodes, fix }) => [cause, nodes, fix !== '']),
@@ -217,19 +214,16 @@ async function saveRecording(
   // The runs of `--since` have no common report.
   if (complete.runs.length === 1) expect(listFindings(replayed)).toEqual(listFindings(live));
 
-  const expected = summarize(replayed);
-  const isEquivalent = (trimmed: VariantRecording) =>
-    testRecorded(variant, trimmed).then(
-      (outcome) => summarize(outcome) === expected,
-      () => false,
-    );
   const removePaths = (text: string) =>
     [variant.folder, tmpdir(), process.cwd()].reduce((rest, folder) => rest.replaceAll(folder, '.'), text);
   // An earlier recording stays until this one has passed in the form in which it is stored.
   const draft = variant.folder + ARCHIVE_EXTENSION;
-  writeRecording(draft, await removeLargeGroups(read, isEquivalent), removePaths);
+  writeRecording(draft, mapPackets(read, removeRandomness), removePaths);
+  const advice = 'the recording is too large; select its steps with `--grep`, or give the variant `live: true`';
+  expect(statSync(draft).size, advice).toBeLessThanOrEqual(MAX_RECORDING_BYTES);
   const stored = readRecording(draft);
-  await testRecorded(variant, stored);
+  expect(listFindings(await testRecorded(variant, stored))).toEqual(listFindings(replayed));
   cpSync(draft, getRecordingPath(variant.name));
+  saveDigest(variant.name, variant.digest);
   return stored;
 }

@@ -23,6 +23,7 @@ import * as observation from '../../../src/verify/scenario/observe-lab.ts';
 import * as snapshots from '../../../src/verify/scenario/snapshot-nodes.ts';
 import * as tests from '../../../src/verify/scenario/test-lab.ts';
 import * as trials from '../../../src/verify/scenario/trials.ts';
+import { parseFrames } from '../archive.ts';
 import { removeSpies } from './in-process.ts';
 import { describeCommand, describeTrial, listSteps, type RecordedRun, type VariantRecording } from './recording.ts';
 import { type Tape, TapeRecorder } from './tape.ts';
@@ -30,7 +31,7 @@ import { type Tape, TapeRecorder } from './tape.ts';
 /** What `work` has returned, and what was observed meanwhile. */
 interface Recorded<T> {
   readonly result: T;
-  readonly observations: Omit<VariantRecording, 'digest'>;
+  readonly observations: VariantRecording;
 }
 
 /** Records the commands that `work` runs with `runLabInProcess`. */
@@ -159,14 +160,14 @@ function recordRuns(): readonly RecordedRun[] {
   return runs;
 }
 
-function readReportFolder(folder: string): Pick<RecordedRun, 'steps' | 'entries' | 'frames' | 'snapshot'> {
+function readReportFolder(folder: string): Pick<RecordedRun, 'steps' | 'entries' | 'packets' | 'snapshot'> {
   const read = (name: string) => readFileSync(join(folder, name), 'utf8');
   const lab = JSON.parse(read(SAVED_LAB_FILE)) as Lab;
   const captures = lab.segments.map(({ name }) => [name, [...readReportFrames(folder, getPcapFileName(name))]]);
   return {
     steps: listSteps(lab),
     entries: parseRecording(read(RECORDING_FILE)).filter(({ kind }) => kind !== 'end'),
-    frames: Object.fromEntries(captures),
+    packets: parseFrames(Object.fromEntries(captures)),
     snapshot: existsSync(join(folder, SNAPSHOT_FILE)) ? read(SNAPSHOT_FILE) : undefined,
   };
 }

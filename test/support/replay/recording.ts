@@ -6,12 +6,18 @@ import { createHash } from 'node:crypto';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { listStepFaults } from '../../../src/core/model/step.ts';
 import type { ExecOptions } from '../../../src/runtime/engine/engine.ts';
+import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
 import type { Candidate } from '../../../src/verify/scenario/trials.ts';
-import { type ArchivedRun, readArchive, writeArchive } from '../archive.ts';
+import type { PacketsBySegment } from '../archive.ts';
+import { readCompressedFile, writeCompressedFile } from '../compressed-file.ts';
+import { decodePackets, encodePackets, type PacketColumns } from './packet-columns.ts';
 import type { Tape } from './tape.ts';
 
 /** One test of a lab. `--since` has several. */
-export interface RecordedRun extends ArchivedRun {
+export interface RecordedRun {
+  /** Without the entry `end`. */
+  readonly entries: readonly RecordingEntry[];
+  readonly packets: PacketsBySegment;
   /** The name that the lab got from the path of loose files, which differs in a replay. Some checks have it as their subject. */
   readonly importedName?: string | undefined;
   readonly isVirtual: boolean;
@@ -29,8 +35,6 @@ export interface RecordedRun extends ArchivedRun {
 }
 
 export interface VariantRecording {
-  /** Of the files and arguments that were tested. */
-  readonly digest: string;
   /** The commands in containers of their own, which expand scripts of ipvsadm commands. */
   readonly traces: Tape;
   /** The commands in each copy of the lab in which proxies or scripts were observed. */
@@ -38,17 +42,33 @@ export interface VariantRecording {
   readonly runs: readonly RecordedRun[];
 }
 
-type Header = Omit<VariantRecording, 'runs'> & { readonly runs: readonly Omit<RecordedRun, keyof ArchivedRun>[] };
+/** The payloads of all runs are the buffers of the file. */
+type StoredRun = Omit<RecordedRun, 'packets'> & {
+  readonly packets: Omit<PacketColumns, 'payloads'>;
+  readonly payloadCount: number;
+};
+type StoredRecording = Omit<VariantRecording, 'runs'> & { readonly runs: readonly StoredRun[] };
 
-/** @param editText See `writeArchive`. */
+/** @param editText See `writeCompressedFile`. */
 export function writeRecording(path: string, recording: VariantRecording, editText?: (text: string) => string): void {
-  const header: Header = { ...recording, runs: recording.runs.map(({ entries: _, frames: __, ...rest }) => rest) };
-  writeArchive(path, { header, runs: recording.runs }, editText);
+  const payloadsByRun: (readonly Buffer[])[] = [];
+  const runs = recording.runs.map((run): StoredRun => {
+    const { payloads, ...packets } = encodePackets(run.packets);
+    payloadsByRun.push(payloads);
+    return { ...run, packets, payloadCount: payloads.length };
+  });
+  const value: StoredRecording = { ...recording, runs };
+  writeCompressedFile(path, { value, buffers: payloadsByRun.flat() }, editText);
 }
 
 export function readRecording(path: string): VariantRecording {
-  const { header, runs } = readArchive<Header>(path);
-  return { ...header, runs: header.runs.map((run, i) => ({ ...run, ...(runs[i] as ArchivedRun) })) };
+  const { value, buffers } = readCompressedFile<StoredRecording>(path);
+  const remaining = [...buffers];
+  const runs = value.runs.map(({ packets, payloadCount, ...run }) => {
+    const payloads = remaining.splice(0, payloadCount);
+    return { ...run, packets: decodePackets({ ...packets, payloads }) };
+  });
+  return { ...value, runs };
 }
 
 /** Describes the steps of a scenario without their wording, as in `fault kill:lb1`. */

@@ -44,7 +44,7 @@ import { splitScenario } from '../../../src/verify/scenario/split-scenario.ts';
 import * as tests from '../../../src/verify/scenario/test-lab.ts';
 import * as trials from '../../../src/verify/scenario/trials.ts';
 import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
-import { toSavedRun } from '../archive.ts';
+import { buildSavedRun } from '../archive.ts';
 import type { CliResult } from '../cli.ts';
 import { removeSpies, runLabInProcess } from './in-process.ts';
 import { describeCommand, describeTrial, listSteps, type RecordedRun, type VariantRecording } from './recording.ts';
@@ -186,7 +186,8 @@ class Replay {
     if (steps !== recorded.steps.join(', '))
       throw this.#createMismatch(`the steps were ${recorded.steps.join(', ')}, and are now ${steps}`);
     // The entries have no secrets, so they are compared with a lab that has none either.
-    const saved = toSavedRun({ ...recorded, lab: mapStrings(lab, collectLabSecrets(lab).redact) });
+    const redacted = mapStrings(lab, collectLabSecrets(lab).redact);
+    const saved = buildSavedRun(redacted, recorded.entries, recorded.packets);
     const results = replayRun(saved);
     const keys = saved.entries.flatMap((entry) => (entry.kind === 'checkpoint' ? entry.checks : []));
     const unplanned = keys.find((key, i) => !key.startsWith(`${results[i]?.id} `));

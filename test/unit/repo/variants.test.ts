@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { listArchives, VARIANT_RECORDINGS_FOLDER } from '../../support/archive.ts';
 import { listCheckIds } from '../../support/check-ids.ts';
+import { readDigests } from '../../support/replay/digests.ts';
 import { getRecordingPath } from '../../support/variant.ts';
 import { FULL_VARIANTS, SMOKE_VARIANTS, VARIANT_GROUPS } from '../../variants/index.ts';
 
@@ -25,4 +26,9 @@ it('has a file in test/replay for every group', () => {
 it('has a variant that is not live for every recording', () => {
   const paths = variants.filter(({ live }) => !live).map(({ name }) => getRecordingPath(name));
   expect(listArchives(VARIANT_RECORDINGS_FOLDER).filter((path) => !paths.includes(path))).toEqual([]);
+});
+
+it('has a digest for every recording, and no other', () => {
+  const names = VARIANT_GROUPS.flatMap((group) => Object.keys(readDigests(group)).map((title) => `${group}/${title}`));
+  expect(names.map(getRecordingPath).sort()).toEqual(listArchives(VARIANT_RECORDINGS_FOLDER).toSorted());
 });
