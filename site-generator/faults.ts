@@ -2,6 +2,7 @@ import { buildMeasurementStep } from '../src/app/library/measurement.ts';
 import { FAULT_KINDS, faultDefinitions } from '../src/cluster/faults/definitions.ts';
 import type { FaultDefinition } from '../src/cluster/faults/fault.ts';
 import { formatFaultSyntax, parseFault } from '../src/cluster/faults/parse.ts';
+import { CHECKS } from '../src/core/model/checks.ts';
 import type { Lab } from '../src/core/model/lab.ts';
 import type { FaultKind } from '../src/core/model/step.ts';
 import { listStepFaults } from '../src/core/model/step.ts';
@@ -67,7 +68,7 @@ function renderExample(kind: FaultKind, definition: FaultDefinition, names: read
         : [`no request may be lost, because ${definition.losslessReason}`]),
     ];
     const expectations = declareStepChecks(lab, buildMeasurementStep(lab, { fault: text, runs: 1, flows: 1 })).filter(
-      (p) => !p.id.startsWith('table.'), // table checks run in every step
+      (p) => CHECKS[p.id].kind !== 'table', // table checks run in every step
     );
     return joinBlocks(
       renderCode('sh', `lab fault ${name} ${text}`),

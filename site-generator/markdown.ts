@@ -1,4 +1,5 @@
 import Slugger, { slug } from 'github-slugger';
+import type { CheckId } from '../src/core/model/checks.ts';
 
 /** Joins Markdown blocks and omits empty ones. */
 export function joinBlocks(...blocks: readonly string[]): string {
@@ -14,7 +15,7 @@ export function renderList(introduction: string, items: readonly string[]): stri
   return items.length === 0 ? '' : joinBlocks(introduction, items.map((item) => `- ${item}`).join('\n'));
 }
 
-export function linkToCheck(id: string): string {
+export function linkToCheck(id: CheckId): string {
   return `[${id}](/checks.md#${slug(id)})`;
 }
 

@@ -1,3 +1,4 @@
+import type { CheckId } from './model/checks.ts';
 import type { LoadSecond } from './model/step.ts';
 import type { WarningId } from './model/warnings.ts';
 import { sum } from './util/lists.ts';
@@ -31,7 +32,7 @@ type LabEvent =
   /** Changes of a run that could not be undone. */
   | { readonly type: 'cleanup-failed'; readonly changes: readonly string[] }
   /** A check has started. `timeoutMs` is 0 if it is evaluated only once. */
-  | { readonly type: 'checking'; readonly id: string; readonly subject: string; readonly timeoutMs: number }
+  | { readonly type: 'checking'; readonly id: CheckId; readonly subject: string; readonly timeoutMs: number }
   | { readonly type: 'check'; readonly result: CheckResult }
   | {
       readonly type: 'summary';
@@ -99,9 +100,13 @@ export interface Diagnosis {
 /** The result of a check: the expected and actual behaviour, and the evidence. */
 export interface CheckResult {
   /** The check ID, such as `fnat.source`. */
-  readonly id: string;
+  readonly id: CheckId;
   /** What was checked, such as a service or a director. */
   readonly subject: string;
+  /** The name of the service, if the subject is one. */
+  readonly service?: string;
+  /** The client, if the check judges only its requests to that service. */
+  readonly client?: string;
   readonly step: string;
   readonly verdict: Verdict;
   readonly expected: string;

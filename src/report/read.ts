@@ -2,6 +2,7 @@ import { basename, dirname, join } from 'node:path';
 import * as z from 'zod';
 import { EXIT_CODES, type Failure, usageError } from '../core/errors/failure.ts';
 import { countResults, VERDICTS } from '../core/events.ts';
+import { listCheckIds } from '../core/model/checks.ts';
 import { WARNINGS, type WarningId } from '../core/model/warnings.ts';
 import {
   getRealPath,
@@ -25,8 +26,10 @@ const latency = z.number().exactOptional();
 const loadSecondSchema = z.object({ responses: z.number(), errors: z.number(), p50Ms: latency, p99Ms: latency });
 const frameSchema = z.object({ segment: z.string(), timeUs: z.number(), unexpected: z.literal(true).optional() });
 const resultSchema = z.looseObject({
-  id: z.string(),
+  id: z.enum(listCheckIds()),
   subject: z.string(),
+  service: z.string().exactOptional(),
+  client: z.string().exactOptional(),
   step: z.string(),
   verdict: verdictSchema,
   expected: z.string().default(''),

@@ -21,7 +21,13 @@ function writeLastRuns(runs: Readonly<Record<string, boolean>>): void {
 }
 
 function writeEarlierReport(name: string, failed: number): void {
-  const result = { id: 'x', subject: 'web', step: 'it answers', verdict: failed > 0 ? 'failed' : 'passed', actual: '' };
+  const result = {
+    id: 'run',
+    subject: 'web',
+    step: 'it answers',
+    verdict: failed > 0 ? 'failed' : 'passed',
+    actual: '',
+  };
   const report = { lab: name, file: name, ms: 1000, interrupted: false, results: [result], nodes: [], software: [] };
   mkdirSync(join(folder, 'earlier', name), { recursive: true });
   writeFileSync(join(folder, 'earlier', name, 'results.json'), JSON.stringify({ ...report, engine: { version: '1' } }));

@@ -23,7 +23,7 @@ function writeRun(
 ): void {
   const startedAt = `2026-01-01T${started}:00.000Z`;
   const result = {
-    id: 'x',
+    id: 'run',
     subject: 'web',
     step: 'it answers',
     verdict,

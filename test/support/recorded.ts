@@ -4,6 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import type { CheckResult, Verdict } from '../../src/core/events.ts';
+import { CHECKS, isCheckId } from '../../src/core/model/checks.ts';
 import type { Packet } from '../../src/core/net/packet.ts';
 import { PacketStore } from '../../src/core/net/packet-store.ts';
 import type { Frame } from '../../src/core/net/pcap.ts';
@@ -36,8 +37,13 @@ export function getResultsPath(archivePath: string): string {
   return `${archivePath.slice(0, -ARCHIVE_EXTENSION.length)}.snap`;
 }
 
+interface Example {
+  readonly id: string;
+  readonly verdict: Verdict;
+}
+
 /** Lists the ID and verdict of every result in test/recorded. */
-export function readRecordedResults(): readonly Pick<CheckResult, 'id' | 'verdict'>[] {
+export function readRecordedResults(): readonly Example[] {
   const lines = listArchives(RECORDINGS_FOLDER).flatMap(
     (path) => readFileSync(getResultsPath(path), 'utf8').match(/.+/g) ?? [],
   );
@@ -52,13 +58,14 @@ export function formatResults(results: readonly CheckResult[]): string {
 }
 
 /** Names what a result is an example of, such as `vrrp.master failed`. */
-export function toExample({ id, verdict }: Pick<CheckResult, 'id' | 'verdict'>): string {
+export function toExample({ id, verdict }: Example): string {
   return `${id} ${verdict}`;
 }
 
-/** A fault that proves nothing says nothing about the cluster, so its checks are inconclusive instead of failing. */
+/** @throws Error if there is no such check. */
 export function getWorstVerdict(id: string): Verdict {
-  return ['fault.ready', 'fault.effect', 'fault.silence'].includes(id) ? 'inconclusive' : 'failed';
+  if (!isCheckId(id)) throw new Error(`${id} is not a check`);
+  return CHECKS[id].worstVerdict ?? 'failed';
 }
 
 /** One step of a run. `stepUs` is its start. */

@@ -39,11 +39,10 @@ export function selectStep(
   if (!trace || !period) return { timeMs: trace?.timeline.endMs ?? 0, stepIndex };
   const fault = trace.timeline.markers.find(({ timeMs }) => timeMs >= period.startMs && timeMs < period.endMs);
   const timeMs = check?.timeMs ?? fault?.timeMs ?? period.endMs;
-  const service = check?.subject.split(', ')[0];
   return {
     timeMs,
     stepIndex,
-    request: trace.lostRequests.items.find((r) => r.timeMs === timeMs && r.service === service),
+    request: trace.lostRequests.items.find((r) => r.timeMs === timeMs && r.service === check?.service),
   };
 }
 

@@ -268,7 +268,7 @@ async function measureOutage(
   validateMeasurement(spec);
   const step = buildMeasurementStep(lab, spec);
   const report = await test({ ...lab, scenario: [step] });
-  const { measured, budgetMs, uncertaintyMs } = summarizeMeasurement(lab, step, report);
+  const { measured, budgetMs, uncertaintyMs } = summarizeMeasurement(step, report);
   const metrics = Object.fromEntries(measured.map((m) => [m.name, m.distribution]));
   return { report, budgetMs, uncertaintyMs, metrics };
 }

@@ -1,11 +1,12 @@
 import { parseFaultOrThrow } from '../../cluster/faults/enumerate.ts';
 import { usageError } from '../../core/errors/failure.ts';
+import type { CheckResult } from '../../core/events.ts';
+import { CHECKS } from '../../core/model/checks.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getPrimaryClient, listServices } from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
 import { type FaultStep, MAX_FLOWS } from '../../core/model/step.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
-import { describeSeries } from '../../verify/analysis/samples.ts';
 import type { Report } from '../../verify/results/history.ts';
 import { type OutageStatistics, summarizeOutages } from '../../verify/results/statistics.ts';
 import type { OutageOptions } from './options.ts';
@@ -16,12 +17,12 @@ type MeasurementStep = FaultStep & { readonly services: readonly [string]; reado
 
 /** Summarizes the outages that the measured clients and service saw. The others are checked, but not measured. */
 export function summarizeMeasurement(
-  lab: Lab,
   { services: [name], clients }: MeasurementStep,
   { results }: Report,
 ): OutageStatistics {
-  const subjects = clients.map((client) => describeSeries(lab, { service: selectService(lab, name), client }));
-  return summarizeOutages(results.filter(({ id, subject }) => id.endsWith('.master') || subjects.includes(subject)));
+  const isMeasured = ({ id, service, client = '' }: CheckResult) =>
+    CHECKS[id].kind === 'election' || (service === name && clients.includes(client));
+  return summarizeOutages(results.filter(isMeasured));
 }
 
 /** @throws Failure if `runs` or `flows` is out of range. */

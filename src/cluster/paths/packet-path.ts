@@ -1,4 +1,6 @@
 import type { CheckExpectation } from '../../core/model/check-summary.ts';
+import type { CheckId, CheckName } from '../../core/model/checks.ts';
+import type { Mode } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findRoutingDomain,
@@ -58,7 +60,7 @@ export function traceBlackBoxPath(
   expectations: readonly CheckExpectation[],
 ): PacketWalkthrough {
   const { director, vip, request, answer } = traceClientSide(lab, service);
-  const selectChecks = (...ids: readonly string[]) => expectations.filter(({ id }) => ids.includes(id));
+  const selectChecks = (...ids: readonly CheckId[]) => expectations.filter(({ id }) => ids.includes(id));
   const action = `${director.name} responds from ${vip}; the lab file does not say how it handles the request`;
   const legs: PathLeg[] = [
     { ...request, checks: selectChecks('vip.arp', 'vip.assigned', 'service.responds') },
@@ -93,7 +95,9 @@ function traceClientSide(lab: Lab, service: Service) {
   return { routing, client, clientAddress, director, vip, request, answer };
 }
 
-const ROUTING_CHECKS = ['ospf', 'bgp', 'static'].flatMap((name) => [`${name}.nexthops`, `${name}.spread`]);
+const ROUTING_CHECKS = (['ospf', 'bgp', 'static'] as const).flatMap(
+  (name) => [`${name}.nexthops`, `${name}.spread`] as const,
+);
 
 function buildWalkthrough(lab: Lab, service: VirtualService, realServer: RealServer, all: readonly CheckExpectation[]) {
   const { routing, client, clientAddress, director, vip, request, answer } = traceClientSide(lab, service);
@@ -102,16 +106,17 @@ function buildWalkthrough(lab: Lab, service: VirtualService, realServer: RealSer
   const lip = getServiceLips(director, service)[0]?.address ?? '';
   const sources = { client: clientAddress, lip, director: findSourceAddress(director, realServer.address) ?? '' };
   const destination = target === 'vip' ? vip : formatEndpoint(realServer.address, realServer.port);
-  const selectChecks = (...ids: readonly string[]) =>
-    all.filter((p) => ids.map((id) => (id.startsWith('.') ? `${service.mode}${id}` : id)).includes(p.id));
+  const selectChecks = (...ids: readonly CheckId[]) => all.filter(({ id }) => ids.includes(id));
+  const selectModeChecks = (...names: readonly CheckName<Mode>[]) =>
+    all.filter(({ id }) => names.some((name) => id === `${service.mode}.${name}`));
   const legs: PathLeg[] = [
     { ...request, checks: selectChecks('vip.arp', 'vip.assigned', ...ROUTING_CHECKS, 'service.responds') },
   ];
   const addForwarded = (path: TracedPath, action: string) => {
-    const checks = selectChecks('.source', '.ttl', '.toa', '.uoa', '.localnode');
+    const checks = selectModeChecks('source', 'ttl', 'toa', 'uoa', 'localnode');
     legs.push({ ...path, name: 'forwarded', direction: 'request', action, checks });
   };
-  const addAnswer = (action: string) => legs.push({ ...answer, action, checks: selectChecks('.reply') });
+  const addAnswer = (action: string) => legs.push({ ...answer, action, checks: selectModeChecks('reply') });
   const title = `${service.name}: ${service.protocol} ${vip}, ${service.mode}, to ${getRealServerName(realServer)}`;
   const walkthrough = { title, legs, realServer };
   const { oneWay } = getServiceApp(service);
@@ -139,7 +144,7 @@ function buildWalkthrough(lab: Lab, service: VirtualService, realServer: RealSer
   const action = bypassesDirector
     ? `${server.name} replies to ${recipient}, bypassing ${director.name}, so the source is not rewritten to ${vip}: ${client.name} has no connection to ${destination} and rejects the packet`
     : describeReply(service, realServer, recipient);
-  const checks = selectChecks('.return', '.bypass', '.lip', ...(isTranslated ? [] : ['.reply']));
+  const checks = selectModeChecks('return', 'bypass', 'lip', ...(isTranslated ? [] : (['reply'] as const)));
   legs.push({ ...replyPath, name: 'reply', direction: 'reply', action, checks });
   if (isTranslated && !bypassesDirector) {
     const destinationNote = replyTo === 'client' ? '' : " and the client's address as the destination";

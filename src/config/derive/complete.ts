@@ -224,7 +224,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     ...findGatewayConfounders(tested, context),
     ...findMarkConfounders(tested, context),
     ...partial.map(({ name, rejection }) => ({
-      scope: { service: name, checks: 'service.responds' },
+      scope: { service: name, checks: ['service.responds'] as const },
       text: `a setting that the lab cannot follow (${rejection})`,
     })),
     ...findReloadConfounders(tested, context),

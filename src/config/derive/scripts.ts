@@ -9,6 +9,7 @@ import {
   SAFE_NAME,
   SAFE_PATH,
 } from '../../cluster/stand-ins.ts';
+import { listCheckIds } from '../../core/model/checks.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
 import { KEEPALIVED } from '../../core/model/step.ts';
@@ -233,7 +234,7 @@ export function findStandInConfounders({ services }: Lab, { cluster, plans }: De
     const path = paths.find((one) => [...plans.values()].some((plan) => hasStandIn(plan, one)));
     const affected = path ? services.filter((s) => s.vip === vip.text && (s.port === port || port === 0)) : [];
     return affected.map(({ name }) => ({
-      scope: { service: name, checks: 'health.' },
+      scope: { service: name, checks: listCheckIds('health') },
       text: `the stand-in for ${path}; give that script too`,
     }));
   });

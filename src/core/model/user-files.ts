@@ -1,3 +1,5 @@
+import type { CheckId } from './checks.ts';
+
 // What a lab knows about the user's own files: the scripts that they run, what those depend on, and what cannot be tested.
 
 import type { Warning } from './warnings.ts';
@@ -98,8 +100,8 @@ interface FindingBase {
 export interface Confounder {
   /** Completes "this may be due to ...". */
   readonly text: string;
-  /** Set if it can only affect this service, and only the checks whose IDs begin with `checks`. */
-  readonly scope?: { readonly service: string; readonly checks: string };
+  /** Set if it can only affect this service, and only these checks. */
+  readonly scope?: { readonly service: string; readonly checks: readonly CheckId[] };
 }
 
 /** What a command does, or tries to do, to its director. */

@@ -3,6 +3,7 @@
 import { faultDefinitions } from '../../cluster/faults/definitions.ts';
 import { listRolloutOrder } from '../../cluster/versions.ts';
 import { getRequestLabel, type Versions } from '../../core/model/change.ts';
+import { CHECKS, type CheckId } from '../../core/model/checks.ts';
 import { getRoutingDomains } from '../../core/model/lookup.ts';
 import { listStepFaults } from '../../core/model/step.ts';
 import { formatMs } from '../../core/net/duration.ts';
@@ -16,12 +17,17 @@ import { formatLocations } from './behaviour.ts';
 import type { ChangeEntry } from './entries.ts';
 
 /** The ID of the check that measures an outage depends on what the version is expected to do. */
-const OUTAGE_CHECK = /\.(outage|impact)$|^fault\.unreachable$/;
+function isOutageCheck(id: CheckId): boolean {
+  return CHECKS[id].kind === 'outage' || id === 'fault.unreachable';
+}
+
 /** These checks read files, logs and tables, so they say the same in every run. */
-const STATIC_CHECK = /^(files|script|configuration|proxy|table)\./;
+function isStaticCheck(id: CheckId): boolean {
+  return ['files', 'table'].includes(CHECKS[id].kind);
+}
 
 function getKind({ id, isHealed }: KeyedResult): string {
-  return `${OUTAGE_CHECK.test(id) ? 'outage' : id} ${isHealed}`;
+  return `${isOutageCheck(id) ? 'outage' : id} ${isHealed}`;
 }
 
 function pairChecks(runs: Versions<VersionRun>) {
@@ -30,7 +36,7 @@ function pairChecks(runs: Versions<VersionRun>) {
 
 /** Returns Infinity for a service that stays down, and undefined for another check. */
 export function getOutageMs(result: KeyedResult | undefined): number | undefined {
-  if (!result || !OUTAGE_CHECK.test(result.id) || result.verdict === 'blocked') return undefined;
+  if (!result || !isOutageCheck(result.id) || result.verdict === 'blocked') return undefined;
   const { outageMs, lost } = result.metrics ?? {};
   return result.id === 'fault.unreachable' || (outageMs === undefined && lost) ? Number.POSITIVE_INFINITY : outageMs;
 }
@@ -47,14 +53,14 @@ function isWorse(
   nodes: readonly string[],
   servers: readonly string[] = [],
 ): boolean {
-  if (OUTAGE_CHECK.test(after.id)) return isClearlyLonger(getOutageMs(after), getOutageMs(before));
+  if (isOutageCheck(after.id)) return isClearlyLonger(getOutageMs(after), getOutageMs(before));
   const listTerms = ({ actual }: KeyedResult) =>
     actual.replaceAll(/\S*\/\S*|\S+\.[a-z]+:\d+|\bline \d+/gi, '').match(/\w+(?:[.-]\w+)*/g) ?? ([] as string[]);
   const isNewCulprit = (node: string) => servers.includes(node) && before.about?.nodes?.includes(node) === false;
   if (after.about?.nodes?.some(isNewCulprit)) return true;
   const known = listTerms(before);
   return listTerms(after).some(
-    (term) => !known.includes(term) && (STATIC_CHECK.test(after.id) ? /\D/.test(term) : nodes.includes(term)),
+    (term) => !known.includes(term) && (isStaticCheck(after.id) ? /\D/.test(term) : nodes.includes(term)),
   );
 }
 
@@ -87,14 +93,14 @@ function classifyChecks(runs: Versions<VersionRun>, lines: readonly ChangedLine[
         getKind(old) === getKind(after) &&
         (after.definition.kind === 'fault'
           ? old.definition.kind === 'fault' && getTarget(old) === getTarget(after)
-          : STATIC_CHECK.test(after.id) && !isWorse(old, after, nodes)),
+          : isStaticCheck(after.id) && !isWorse(old, after, nodes)),
     );
   const classify = (before: KeyedResult | undefined, after: KeyedResult) => {
     if (after.verdict === 'inconclusive') {
       // A part that cannot be tested is no obstacle to a change of another part.
       const subject = after.subject.replace(/^\S+ /, '');
       const isUntouched = lines.every((line) => scoreLine(line, subject) === 0);
-      const isKnown = before?.verdict === 'inconclusive' && STATIC_CHECK.test(after.id) && isUntouched;
+      const isKnown = before?.verdict === 'inconclusive' && isStaticCheck(after.id) && isUntouched;
       return isKnown ? 'known' : 'inconclusive';
     }
     if (!before) return isInherited(after) ? 'known' : 'failed';
@@ -121,14 +127,14 @@ function classifyChecks(runs: Versions<VersionRun>, lines: readonly ChangedLine[
 export function compareChecks(runs: Versions<VersionRun>, lines: readonly ChangedLine[]): readonly ChangeEntry[] {
   const classified = classifyChecks(runs, lines);
   const isBroken = classified.some(
-    ({ kind, after }) => kind === 'failed' && !getFaultName(after) && !STATIC_CHECK.test(after.id),
+    ({ kind, after }) => kind === 'failed' && !getFaultName(after) && !isStaticCheck(after.id),
   );
   const all = uniqueBy(
     // A cluster that fails without any fault also fails under each.
     classified.filter(({ after }) => !isBroken || !getFaultName(after)),
     ({ kind, after }) => `${kind} ${getFaultName(after)} ${after.id} ${after.actual}`,
   );
-  const getGroup = (r: KeyedResult) => (STATIC_CHECK.test(r.id) ? r.actual : r.stepKey);
+  const getGroup = (r: KeyedResult) => (isStaticCheck(r.id) ? r.actual : r.stepKey);
   const entries = listGroups(all, ({ kind, after }) => `${kind} ${getGroup(after)}`).map((same): ChangeEntry => {
     const [{ kind, before, after }, ...others] = same;
     const { id, subject, actual, expected } = after;

@@ -130,11 +130,13 @@ export function formatChangeSummary(change: ChangeReport): string {
 /** Returns a run whose checks are the entries of a change, for JUnit and annotations. */
 export function toRunReport({ entries, since, summary }: ChangeReport, run: Report): Report {
   const base = { expected: '', evidence: [], ms: 0 };
-  const compared = { ...base, id: 'change.compared', subject: since, actual: summary };
+  const compared = { ...base, id: 'change.compared', subject: since, actual: summary } as const;
   const results: CheckResult[] = [{ ...compared, step: SECTION_HEADINGS.behaviour, verdict: 'passed' }];
   for (const entry of entries) {
     const { kind: verdict, section, text } = entry;
     if (verdict !== 'passed' && verdict !== 'failed' && verdict !== 'inconclusive') continue;
+    if (section === 'lines' || section === 'known' || section === 'assumed')
+      throw new Error(`the section ${section} has no check for "${text}"`);
     const actual = [text, ...listDetails(entry)].join('\n');
     const texts = { subject: text, expected: 'what has worked still works', actual };
     results.push({ ...base, ...texts, id: `change.${section}`, step: SECTION_HEADINGS[section], verdict });

@@ -1,5 +1,6 @@
 // Sums up each step of a rollout in one entry.
 
+import { CHECKS } from '../../core/model/checks.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { pluralize } from '../../core/text/format.ts';
 import { listGroups, sum, uniqueBy } from '../../core/util/lists.ts';
@@ -73,7 +74,7 @@ function describeStep(results: StepResults): ChangeEntry {
 
 /** The rollout's own checks come first, because they name causes. */
 function describeProblems(problems: readonly KeyedResult[]): readonly string[] {
-  const isCause = ({ id }: KeyedResult) => Number(id.startsWith('rollout.'));
+  const isCause = ({ id }: KeyedResult) => Number(CHECKS[id].kind === 'rollout');
   const distinct = uniqueBy(problems, ({ actual }) => actual).toSorted((a, b) => isCause(b) - isCause(a));
   return listGroups(distinct, ({ id }) => id)
     .flatMap((same) => same.slice(0, MAX_RESULTS_PER_CHECK))

@@ -65,6 +65,7 @@ export interface StepViewModel {
 export interface CheckViewModel extends Pick<CheckResult, 'id' | 'subject' | 'verdict' | 'expected' | 'actual'> {
   /** Identifies the check in deep links. Unique within the step. */
   readonly key: string;
+  readonly service?: string | undefined;
   readonly evidence: readonly EvidenceViewModel[];
   readonly value: string | undefined;
   readonly reproduce: string | undefined;

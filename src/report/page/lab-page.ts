@@ -134,6 +134,7 @@ export function buildLabPage(folder: string, prefix: string, report: Report, lim
     key,
     id: result.id,
     subject: result.subject,
+    service: result.service,
     verdict: result.verdict,
     expected: result.expected,
     actual: result.actual,

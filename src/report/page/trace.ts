@@ -187,34 +187,32 @@ function findLastChange({ entries, timeUs }: ResultContext) {
   return entries.filter((entry) => entry.kind === 'fault').findLast((fault) => fault.timeUs <= timeUs);
 }
 
-/** @param subject `SERVICE` or `SERVICE, CLIENT`. */
-function findSampleRow(rows: readonly SampleRow[], subject: string): SampleRow | undefined {
-  const [service, client] = subject.split(', ');
+function findSampleRow(rows: readonly SampleRow[], { service, client }: CheckResult): SampleRow | undefined {
   return rows.find((row) => row.service === service && row.client === (client ?? row.client));
 }
 
 /** Returns undefined if the check counted no loss: requests that were lost before it belong to another check. */
-function findFirstLossUs({ subject, metrics }: CheckResult, context: ResultContext, rows: readonly SampleRow[]) {
-  if (!metrics?.['lost']) return undefined;
+function findFirstLossUs(result: CheckResult, context: ResultContext, rows: readonly SampleRow[]) {
+  if (!result.metrics?.['lost']) return undefined;
   const sinceUs = findLastChange(context)?.timeUs ?? context.startUs;
-  return findSampleRow(rows, subject)?.samples.find(
+  return findSampleRow(rows, result)?.samples.find(
     ({ kind, ok, at }) => kind === 'new' && !ok && at >= sinceUs && at <= context.timeUs,
   )?.at;
 }
 
 /** Returns undefined if the check did not measure the outage of a fault. */
 function toOutage(
-  { key, result: { subject, verdict, metrics } }: KeyedResult,
+  { key, result }: KeyedResult,
   context: ResultContext,
   rows: readonly SampleRow[],
   toMs: (timeUs: number) => number,
 ): OutageViewModel | undefined {
+  const { subject, service = '', client, verdict, metrics } = result;
   const { outageMs, budgetMs, toleranceMs = 0 } = metrics ?? {};
   if (outageMs === undefined) return undefined;
   const change = findLastChange(context);
   if (!change) return undefined;
-  const [service = '', client] = subject.split(', ');
-  const row = findSampleRow(rows, subject);
+  const row = findSampleRow(rows, result);
   // An outage ends with the first response after the last loss.
   const requests = row?.samples.filter(({ kind, end }) => kind === 'new' && end <= context.timeUs) ?? [];
   const lastLost = requests.findLastIndex(({ ok }) => !ok);

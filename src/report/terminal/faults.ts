@@ -1,12 +1,12 @@
 // What the clients suffered in each fault of a run.
 
 import type { CheckResult } from '../../core/events.ts';
+import { CHECKS } from '../../core/model/checks.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { escapeToSingleLine } from '../../core/text/escape.ts';
 import { formatColumns, formatFirstItems, formatPercentOf } from '../../core/text/format.ts';
 import { listGroups, sum } from '../../core/util/lists.ts';
 import type { Report } from '../../verify/results/history.ts';
-import { RECOVERY_OUTAGE_IDS } from '../../verify/results/statistics.ts';
 
 type Run = Pick<Report, 'lab' | 'results'>;
 
@@ -19,7 +19,7 @@ export function formatFaultTable({ lab, results }: Run): readonly string[] {
     const outages = own.filter(({ fault }) => fault);
     const name = outages[0]?.fault?.text;
     if (name === undefined) return [];
-    const returns = outages.filter(({ id }) => RECOVERY_OUTAGE_IDS.includes(id));
+    const returns = outages.filter(({ id }) => CHECKS[id].isRecovery);
     const injections = outages.filter((result) => !returns.includes(result));
     const problem = WORST_FIRST.find((one) => own.some((result) => result.verdict === one));
     const verdict = problem ?? (returns.length > 0 ? 'passed' : 'unfinished');

@@ -8,6 +8,7 @@ import {
   VERDICTS,
   type Verdict,
 } from '../../core/events.ts';
+import { CHECKS } from '../../core/model/checks.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { escapeToSingleLine, escapeUnprintable, mapStrings } from '../../core/text/escape.ts';
 import { formatColumns, formatPercentOf, pluralize, wrapLine } from '../../core/text/format.ts';
@@ -22,7 +23,7 @@ import {
   type Report,
   type RunHistory,
 } from '../../verify/results/history.ts';
-import { RECOVERY_OUTAGE_IDS, summarizeOutages } from '../../verify/results/statistics.ts';
+import { summarizeOutages } from '../../verify/results/statistics.ts';
 import type { Style } from './print.ts';
 
 /** A failure stands out without colours too. */
@@ -336,7 +337,7 @@ export class EventFormatter {
       return this.#release();
     }
     // One cause usually fails several checks. The user's own checks differ only in what they expect.
-    if (verdict === 'failed' && this.#hasStepFailed && !verbose && !/^(run$|expect\.)/.test(result.id))
+    if (verdict === 'failed' && this.#hasStepFailed && !verbose && CHECKS[result.id].kind !== 'expectation')
       return [formatCheckLine({ ...result, value: actual }, this.#style)];
     this.#hasStepFailed ||= verdict === 'failed';
     const isValueRepeated = !verbose && result.value !== undefined && actual.includes(result.value);
@@ -381,8 +382,8 @@ function describeMeasurements(results: readonly CheckResult[]): string {
       : ` (limit ${formatMs(metrics['budgetMs'] + (metrics['toleranceMs'] ?? 0))})`;
     return [`${outage}${limit}`, ...sideEffects].join(', ');
   };
-  const fault = outages.find(({ id }) => !RECOVERY_OUTAGE_IDS.includes(id));
-  const recovery = outages.find((result) => RECOVERY_OUTAGE_IDS.includes(result.id) && getOutageMs(result) > 0);
+  const fault = outages.find(({ id }) => !CHECKS[id].isRecovery);
+  const recovery = outages.find((result) => CHECKS[result.id].isRecovery && getOutageMs(result) > 0);
   const others = results.filter(
     (r) =>
       !outages.includes(r) &&

@@ -1,9 +1,9 @@
 // Words what the clients have seen in a fault.
 
 import type { CheckResult } from '../../core/events.ts';
+import { CHECKS } from '../../core/model/checks.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { sum } from '../../core/util/lists.ts';
-import { RECOVERY_OUTAGE_IDS } from '../../verify/results/statistics.ts';
 import { listMetrics } from './faults.ts';
 
 function describeShare(share: number): string {
@@ -22,7 +22,7 @@ function findMax(results: readonly CheckResult[], name: string): number {
 }
 
 function isReturn({ id }: CheckResult): boolean {
-  return RECOVERY_OUTAGE_IDS.includes(id);
+  return CHECKS[id].isRecovery === true;
 }
 
 function hasEnded({ metrics }: CheckResult): boolean {

@@ -1,6 +1,7 @@
 // The steps of a test's result: a line for each service, and a table of the faults.
 
 import type { CheckResult, Outcome, Verdict } from '../../core/events.ts';
+import { CHECKS } from '../../core/model/checks.ts';
 import { isServerHazard } from '../../core/model/hazard.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
@@ -91,7 +92,8 @@ function describeContract({ results, outcome }: StepResult, service: Service): s
   const responses = results.filter(({ id }) => id === 'service.responds');
   const failure = responses.find(({ verdict }) => verdict === 'failed');
   if (failure) return 'requests fail';
-  if (results.some(({ id, verdict }) => id.startsWith('ftp.') && verdict === 'failed')) return 'file transfers fail';
+  if (results.some(({ id, verdict }) => CHECKS[id].kind === 'ftp' && verdict === 'failed'))
+    return 'file transfers fail';
   const responds = responses.length > 0 && responses.every(({ verdict }) => verdict === 'passed');
   const activity = isVirtualService(service) ? `forwards ${TRAFFIC_NAMES[service.app] ?? 'traffic'}` : 'responds';
   const others = listOtherFailingServices(results, service);

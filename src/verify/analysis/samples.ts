@@ -222,9 +222,10 @@ export function measureStream(samples: readonly ProbeSample[], faultUs: number) 
   };
 }
 
-/** Returns the subject of a result: the service, and the client if there are several. */
-export function describeSeries(lab: Lab, { service, client }: ProbeSeries): string {
-  return listExpectedClients(lab, service).length > 1 ? `${service.name}, ${client}` : service.name;
+/** Returns what a result about a series concerns. Its subject is the service, and the client if there are several. */
+export function describeSeries(lab: Lab, { service, client }: ProbeSeries) {
+  const subject = listExpectedClients(lab, service).length > 1 ? `${service.name}, ${client}` : service.name;
+  return { subject, service: service.name, client };
 }
 
 /** Returns the samples of a series since the step began. */

@@ -56,7 +56,7 @@ function findSurvivor(label: string, runs: readonly VersionRun[]): RolloutServic
   const outages = runs.flatMap(({ lab, results }) => {
     const step = createFailoverStep(lab);
     const key = step && getStepKey(lab, step);
-    return results.filter((r) => r.stepKey === key && !r.isHealed && r.subject.split(', ')[0] === label);
+    return results.filter((r) => r.stepKey === key && !r.isHealed && r.service === label);
   });
   if (outages.some(({ id, verdict }) => verdict === 'failed' || id === 'fault.unreachable')) return 'nothing';
   const failovers = outages.filter(({ id }) => id === 'failover.outage');

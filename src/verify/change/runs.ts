@@ -11,7 +11,7 @@ import type { TestRun } from '../scenario/plan-run.ts';
 import { type TestOutcome, testLab } from '../scenario/test-lab.ts';
 import { getStepKey, withServiceLabels } from './scenarios.ts';
 
-/** A result whose `subject` names a service by its label. */
+/** A result whose `subject` and `service` name a service by its label. */
 export interface KeyedResult extends CheckResult {
   readonly stepKey: string;
   readonly definition: Step;
@@ -42,14 +42,18 @@ export async function runVersion(
       context = definition && { definition, stepKey: getStepKey(lab, definition), isHealed: false };
     }
     if (event.type === 'fault' && event.healed && context) context = { ...context, isHealed: true };
-    if (event.type === 'check' && context)
-      results.push({ ...event.result, ...context, subject: withServiceLabels(lab, event.result.subject) });
+    if (event.type === 'check' && context) results.push({ ...labelResult(lab, event.result), ...context });
   };
   const outcome = await testLab(engine, run, collect, signal);
   signal.throwIfAborted();
   const hasSnapshot = outcome.files.includes(SNAPSHOT_FILE);
   const snapshot = hasSnapshot ? JSON.parse(readFileSync(join(run.report, SNAPSHOT_FILE), 'utf8')) : undefined;
   return { ...outcome, lab, results, snapshot };
+}
+
+function labelResult(lab: Lab, result: CheckResult): CheckResult {
+  const subject = withServiceLabels(lab, result.subject);
+  return { ...result, subject, ...(result.service && { service: withServiceLabels(lab, result.service) }) };
 }
 
 /** Lists the keys of the fault steps that did not run, because an earlier check had failed. */

@@ -1,5 +1,6 @@
 import type { CheckResult } from '../../core/events.ts';
 import type { CheckExpectation } from '../../core/model/check-summary.ts';
+import type { CheckId } from '../../core/model/checks.ts';
 import type { VirtualService } from '../../core/model/service.ts';
 import type { Action } from '../actions/action.ts';
 import type { TimingFailure } from '../analysis/stalls.ts';
@@ -100,7 +101,7 @@ export type GetTraffic = (recording: Recording) => Traffic;
 
 /** Defines a check of completed batches of requests. */
 export function defineTrafficCheck(
-  id: string,
+  id: CheckId,
   service: VirtualService,
   expected: string,
   traffic: GetTraffic,

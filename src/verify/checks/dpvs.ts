@@ -125,7 +125,11 @@ function planListCheck(service: VirtualService, directors: readonly LabNode[]): 
         ),
       ),
   };
-  const check = { id: 'table.access', subject: service.name, expected: `each director ${describeLists(service)}` };
+  const check = {
+    id: 'table.access',
+    subject: service.name,
+    expected: `each director ${describeLists(service)}`,
+  } as const;
   return planCheck(action, check, ({ value: lists }, recording) => {
     const checked = service.suspends === 'table' ? getHealthCheckingDirectors(recording, service) : directors;
     const isCorrect = directors.every(
@@ -316,14 +320,14 @@ export function planPassiveHealthChecks(lab: Lab, service: VirtualService): read
   };
   const subject = service.name;
   const expected = `when ${name} stops listening, at most ${maxFailures} of ${count} requests fail and it gets weight 0`;
-  const removal = { id: 'passive.down', subject, expected, waitMs: INHIBIT_MS / 2, evaluate: evaluateRemoval };
+  const removal = { id: 'passive.down', subject, expected, waitMs: INHIBIT_MS / 2, evaluate: evaluateRemoval } as const;
   const restoration = {
     id: 'passive.up',
     subject,
     expected: `${name} gets requests again after it has started`,
     // A server that is still down when it is tried again stays out for twice as long.
     waitMs: 4 * INHIBIT_MS,
-  };
+  } as const;
   return [
     { actions: [createInjectAction(fault.value), whileStopped], checks: [removal] },
     { actions: [createHealAction(fault.value)] },

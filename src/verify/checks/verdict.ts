@@ -1,5 +1,7 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { CheckResult } from '../../core/events.ts';
+import { type CheckExpectation, toExpectation } from '../../core/model/check-summary.ts';
+import { CHECKS } from '../../core/model/checks.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { Service } from '../../core/model/service.ts';
 import { formatMs } from '../../core/net/duration.ts';
@@ -19,9 +21,7 @@ import { type Check, type Evaluation, type Prerequisite, passIf } from './check.
 type PriorResult = Pick<CheckResult, 'id' | 'subject' | 'verdict' | 'actual' | 'stalled' | 'confounder'>;
 
 /** An evaluation after prerequisites have been applied. */
-export interface Outcome extends Omit<Evaluation, 'verdict' | 'explainedBy'>, PriorResult {
-  readonly expected: string;
-}
+export interface Outcome extends Omit<Evaluation, 'verdict' | 'explainedBy'>, PriorResult, CheckExpectation {}
 
 /** Names the failed check that blocks these prerequisites, or returns undefined if none does. */
 export function describeBlocker(required: readonly Prerequisite[], prior: readonly PriorResult[]): string | undefined {
@@ -54,26 +54,24 @@ export function evaluateStage(
 ): readonly Outcome[] {
   const outcomes: Outcome[] = [];
   for (const check of checks) {
-    const { id, subject, expected, requires = [] } = check;
+    const { requires = [] } = check;
+    const expectation = toExpectation(check);
     const blocker = requires.length > 0 && describeBlocker(requires, prior.concat(outcomes));
-    if (blocker) outcomes.push({ id, subject, expected, verdict: 'blocked', actual: blocker });
-    else if (captureError) outcomes.push({ id, subject, expected, verdict: 'inconclusive', actual: captureError });
+    if (blocker) outcomes.push({ ...expectation, verdict: 'blocked', actual: blocker });
+    else if (captureError) outcomes.push({ ...expectation, verdict: 'inconclusive', actual: captureError });
     else {
       const { explainedBy, ...evaluation } = evaluateCheck(check, recording);
       const cause = explainedBy && describeBlocker(explainedBy, prior.concat(outcomes));
-      if (cause) outcomes.push({ id, subject, expected, verdict: 'blocked', actual: cause });
-      else outcomes.push(applyLockout({ id, subject, expected, ...evaluation }, recording));
+      if (cause) outcomes.push({ ...expectation, verdict: 'blocked', actual: cause });
+      else outcomes.push(applyLockout({ ...expectation, ...evaluation }, recording));
     }
   }
   return outcomes;
 }
 
-/** The checks that judge the user's files without sending traffic. */
-const FILE_CHECKS = /^(files|script|configuration)\./;
-
 /** Makes a result inconclusive if a server has locked out the lab's clients. */
 function applyLockout(outcome: Outcome, recording: Recording): Outcome {
-  const hasFailed = outcome.verdict === 'failed' && !FILE_CHECKS.test(outcome.id);
+  const hasFailed = outcome.verdict === 'failed' && CHECKS[outcome.id].kind !== 'files';
   // If the lockout began before the test, its message has been taken for the service's usual response.
   const mayBeMisled = outcome.verdict === 'passed' && outcome.id === 'service.responds';
   const confounder =
@@ -94,9 +92,9 @@ export function applyConfounders(
   prior: readonly CheckResult[],
 ): CheckResult {
   const { id, subject, step, verdict } = result;
-  if (verdict !== 'failed' || FILE_CHECKS.test(id)) return result;
+  if (verdict !== 'failed' || CHECKS[id].kind === 'files') return result;
   const confounder =
-    confounders.find(({ scope }) => !scope || (scope.service === subject && id.startsWith(scope.checks)))?.text ??
+    confounders.find(({ scope }) => !scope || (scope.service === subject && scope.checks.includes(id)))?.text ??
     prior.find((earlier) => earlier.step === step && earlier.confounder)?.confounder;
   if (!confounder) return result;
   const isRepeated =

@@ -8,8 +8,8 @@ import { listBootFailures } from '../analysis/boot.ts';
 import { getCurrentMasters } from '../analysis/directors.ts';
 import { getVipRoutes } from '../analysis/routes.ts';
 import { readTransitions } from '../analysis/transitions.ts';
+import { DIAGNOSES, follows } from './by-check.ts';
 import type { Symptom } from './causes.ts';
-import { CHECKS } from './check-groups.ts';
 import type { Incident } from './incident.ts';
 import type { Clues } from './rank-lines.ts';
 
@@ -63,11 +63,12 @@ export function describeEvents(incident: Incident): readonly string[] {
 /** Returns the directors that a failure singles out, if any. */
 function findMisbehavingDirectors(incident: Incident, symptoms: readonly Symptom[]): readonly string[] {
   const { lab, recording, failure, directors, instances } = incident;
-  if (CHECKS.model.test(failure.id) && lab.sourceMap) return failure.about?.nodes ?? [];
+  const { blames } = DIAGNOSES[failure.id];
+  if (blames === 'differing-director' && lab.sourceMap) return failure.about?.nodes ?? [];
   const unaffected = directors.filter((node) => !incident.isFaulty(node));
   const suspects = symptoms.flatMap((symptom) => symptom.suspects).filter(({ setting }) => !(setting && lab.sourceMap));
   const routes = getRoutingDomains(lab).flatMap((domain) => getVipRoutes(recording, domain));
-  const usesMaster = CHECKS.request.test(failure.id) || CHECKS.forwarding.test(failure.id);
+  const usesMaster = blames === 'master' || follows(failure.id, 'request');
   const lists = [
     failure.about?.nodes ?? [],
     unaffected.filter((node) => routes.some((route) => route.missing.includes(node))),
@@ -95,7 +96,7 @@ export function readClues(incident: Incident, symptoms: readonly Symptom[]): Clu
   const misbehaving = findMisbehavingDirectors(incident, symptoms);
   // A session has two ends. If no director has a route, they more often share an error.
   const routers = listRouters(lab);
-  const isRouting = CHECKS.nextHops.test(failure.id);
+  const isRouting = follows(failure.id, 'next-hops');
   const ends = misbehaving[0] ? routers : directors;
   const named = [...others, ...lab.nodes.filter(({ name }) => isRouting && misbehaving.includes(name))];
   return {
@@ -106,11 +107,11 @@ export function readClues(incident: Incident, symptoms: readonly Symptom[]): Clu
       ...others.flatMap(({ name }) => (incident.isFaulty(name) ? [] : name)),
     ],
     topics: [
-      suspect?.cause ?? [],
-      hasFailedServer ? 'no-health-check' : [],
-      hasUnhealthyServer ? 'backend' : [],
+      ...(suspect ? [suspect.cause] : []),
+      ...(hasFailedServer ? (['no-health-check'] as const) : []),
+      ...(hasUnhealthyServer ? (['backend'] as const) : []),
       failure.id,
-    ].flat(),
+    ],
     words: [failure.subject, target?.vip, target?.port, ...named.flatMap(getNodeAddresses)].map((word) =>
       String(word ?? ''),
     ),

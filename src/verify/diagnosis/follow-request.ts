@@ -1,5 +1,6 @@
 // Finds in the capture where a request, or its response, has ended.
 
+import { CHECKS, listCheckIds } from '../../core/model/checks.ts';
 import { listExpectedClients } from '../../core/model/client-addresses.ts';
 import { findFloatingAddress } from '../../core/model/cloud.ts';
 import type { Lab } from '../../core/model/lab.ts';
@@ -28,7 +29,6 @@ import {
 } from '../analysis/hops.ts';
 import { getDestinationEndpoint, getSourceEndpoint, isTooBig } from '../analysis/traffic.ts';
 import type { Suspect, Symptom } from './causes.ts';
-import { CHECKS } from './check-groups.ts';
 import { askElection, askWrongDirector } from './election.ts';
 import type { Visit } from './filters.ts';
 import { askFilters } from './filters.ts';
@@ -81,12 +81,15 @@ export function followRequest(incident: Incident): Symptom | undefined {
 /** Returns the time before which a lost request has broken no rule: the end of the budget, or of an outage that was judged earlier. */
 function findPermittedOutageEndUs(incident: Incident): number {
   const { recording, failure, faultChangeUs } = incident;
-  const { budgetMs = CHECKS.outage.test(failure.id) ? incident.findBudget()?.ms : undefined, errorMs = 0 } =
-    failure.metrics ?? {};
+  const isOutage = CHECKS[failure.id].kind === 'outage';
+  const { budgetMs = isOutage ? incident.findBudget()?.ms : undefined, errorMs = 0 } = failure.metrics ?? {};
   if (budgetMs !== undefined) return faultChangeUs + 1000 * (budgetMs - errorMs);
+  const limited = listCheckIds('outage').filter((id) => id !== 'fault.impact');
+  // The key of a check is its ID and its subject.
+  const judgesOutage = (key: string) => limited.some((id) => key.startsWith(`${id} `));
   const judged = recording
     .entries('checkpoint')
-    .findLast(({ timeUs, checks }) => timeUs < recording.nowUs && checks.some((key) => /^\w+\.outage /.test(key)));
+    .findLast(({ timeUs, checks }) => timeUs < recording.nowUs && checks.some(judgesOutage));
   return judged?.timeUs ?? 0;
 }
 

@@ -10,8 +10,8 @@ import { findSeparateHealthProgram } from '../../nodes/apps/index.ts';
 import { MAX_TRANSIT_US, opensFlow, traceRequest } from '../analysis/hops.ts';
 import { findServerWeight } from '../analysis/tables.ts';
 import { getDestinationEndpoint, getSourceEndpoint } from '../analysis/traffic.ts';
+import { follows } from './by-check.ts';
 import type { Suspect } from './causes.ts';
-import { CHECKS } from './check-groups.ts';
 import { askFilters } from './filters.ts';
 import type { Incident } from './incident.ts';
 import { askNode, blameRoute } from './questions.ts';
@@ -59,7 +59,7 @@ export function askHealthCheck(incident: Incident, node: string, server: RealSer
   const isAboutServer = (line: string) => line.includes(`[${server.address}]`) && line.includes(`:${server.port}`);
   const message = incident.readLog(node).findLast((line) => isAboutServer(line) && /fail|error|timed out/.test(line));
   // With alpha, keepalived logs nothing about a server whose health check has never passed.
-  if (!service?.health || (!message && !service.alpha && !CHECKS.health.test(failure.id))) return [];
+  if (!service?.health || (!message && !service.alpha && !follows(failure.id, 'health-check'))) return [];
   const settings = incident.findSuspects([node], 'health-check', 'health-check-port', 'health-status', 'translation');
   const table = incident.readTable(node);
   const isInService = table !== undefined && Number(findServerWeight(table, service, server)) > 0;

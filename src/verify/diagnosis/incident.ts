@@ -98,11 +98,7 @@ export class Incident {
     this.snapshots = new Map(snapshots.filter((s) => 'output' in s).map((snapshot) => [snapshot.node, snapshot]));
 
     const target = step?.kind === 'check' ? step.expect : step;
-    const names = [
-      ...failure.subject.split(', ', 1),
-      failure.about?.service,
-      target && 'service' in target ? target.service : '',
-    ];
+    const names = [failure.service, failure.about?.service, target && 'service' in target ? target.service : ''];
     const selected = step?.kind === 'fault' ? listServices(lab).filter((s) => isSelected(step, s)) : [];
     const [service] = [...names.flatMap((name) => listServices(lab).filter((s) => s.name === name)), ...selected];
     const subjectInstances = lab.vrrp.filter((instance) => instance.name === failure.subject);

@@ -7,8 +7,8 @@ import { getProgramTitle, PROGRAMS } from '../../programs/index.ts';
 import { findOpenFailures, isFailureOf, listCurrentEvents, listEvents } from '../analysis/logs.ts';
 import { formatStatus } from '../analysis/responses.ts';
 import { getDestinationEndpoint } from '../analysis/traffic.ts';
+import { follows } from './by-check.ts';
 import type { Suspect } from './causes.ts';
-import { CHECKS } from './check-groups.ts';
 import { followToServer, listAttempts } from './health-checks.ts';
 import type { Incident } from './incident.ts';
 
@@ -95,7 +95,7 @@ function followFailedConnection(incident: Incident, { node }: Proxy): readonly S
 
 function askPersistence({ target, fault, failure }: Incident, { node }: Proxy): readonly Suspect[] {
   const { affinity } = (target ?? {}) as Partial<BlackBoxService>;
-  if (!fault || !CHECKS.sticky.test(failure.id) || !affinity?.cookie?.ignoresHealth) return [];
+  if (!fault || !follows(failure.id, 'cookie') || !affinity?.cookie?.ignoresHealth) return [];
   const text = '`option persist` sends the clients that have a cookie to a server that is down';
   return [
     { cause: 'backend', node, text, keywords: ['option persist'], hint: 'remove it, or add `option redispatch`' },

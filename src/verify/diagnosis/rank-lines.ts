@@ -1,13 +1,14 @@
 // Orders the changes of lines for the experiments, and words those that have helped.
 
+import { type CheckId, isCheckId } from '../../core/model/checks.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode, getNodeAddresses, listServices, listUnpooledNodes } from '../../core/model/lookup.ts';
 import { subtractLines } from '../../core/text/output-diff.ts';
 import { maskCredentials } from '../../core/text/secrets.ts';
 import { groupBy, listGroups, sum, uniqueBy } from '../../core/util/lists.ts';
 import type { Line } from '../../programs/common/lines.ts';
-import type { Suspect } from './causes.ts';
-import { CHECKS } from './check-groups.ts';
+import { DIAGNOSES, follows, type Topic } from './by-check.ts';
+import type { Cause, Suspect } from './causes.ts';
 import {
   getFileName,
   isIdentityLine,
@@ -25,7 +26,7 @@ export interface Clues {
   /** The nodes that misbehaved. */
   readonly nodes: readonly string[];
   /** The IDs of the failed checks and the kinds of cause that were observed, the most telling first. */
-  readonly topics: readonly string[];
+  readonly topics: readonly (CheckId | Cause)[];
   /** Names, addresses and ports that took part. */
   readonly words: readonly string[];
   /** The HTTP statuses of the failed requests. */
@@ -34,45 +35,80 @@ export interface Clues {
   readonly alerts: readonly string[];
 }
 
-/** For each topic, the statements that usually decide it, and others that take part in it. They only set the order of the search. */
-const TOPICS: readonly (readonly [topic: RegExp, deciding: RegExp, related: RegExp])[] = [
-  [
-    /no-health-check|^health\.removed/,
-    /^(real_)?server |next_upstream|^retries 0/,
-    /check|_GET|redispatch|retr|inter |fall |delay_loop/i,
-  ],
-  [
-    /^health|^backend|^table\.servers/,
-    /httpchk|-check |connect_(port|ip)|path |status_code|digest|check.* port /,
-    /check|_GET|server /i,
-  ],
-  [
-    /tracking|^script|vrrp-log|standby|hung-program/,
-    /^(script |weight |process |exit)|curl|pidof|pgrep|killall/,
-    /track|vrrp_script|notify|interface/,
-  ],
-  [
-    /^vrrp|\.(master|garp)|^vip|^cluster/,
-    /virtual_router_id|auth_|unicast|advert_int|preempt|vrrp_strict|\b(vrrp|112)\b/,
-    /vrrp/,
-  ],
-  [
-    /nexthops|^(bgp|ospf|announcement|routing|multipath)/,
-    /^ip(v6)? (prefix-list|route)|^export|^network|redistribute|\bnet\b|passive|shutdown|\b(deny|stub|disabled)\b|maximum-paths 1$/,
-    /neighbor|route|filter|protocol|ospf|bgp|match/,
-  ],
-  [/sticky|affinity|^persistence|^schedul/, /stick|hash|balance|persistence|lb_algo|cookie/, /peer|server /],
-  [/connection-sync/, /sync_daemon/, /preempt/],
-  [/integrity|mtu|idle|connections/, /size|buffer|mtu|mss|timeout|maxconn|_connections/i, /limit/],
-  [/certificate/, /crt|certificate/, /ssl/],
-  [/^(firewall|translation|mark)/, /accept|masquerade|nat\b|mark/i, /drop|reject/i],
-  [/^(proxy|files)\./, /use_backend|^acl|location|server_name|proxy_pass/, /backend|server|listen|bind|virtual/],
-  [
-    /^(service|table|listener|forwarding|dr|tun|f?nat)|outage|responds/,
-    /deny|reject|return [45]|-proxy|proxy_protocol|\b(ssl|https|disabled|down|source|proxy_bind)\b|weight 0|timeout \w+ \d\d?$| \d\d?ms/,
-    /^(bind|listen|mode|timeout|proxy_|http-|\w+_backend|(\w+_)?server |virtual_ip|ip |sysctl|tc )|-[aA] -/,
-  ],
-];
+interface TopicStatements {
+  /** The observed causes that point to the topic. by-check.ts has the topic of each check. */
+  readonly causes: readonly Cause[];
+  /** The statements that usually decide it. */
+  readonly deciding: RegExp;
+  /** Others that take part in it. */
+  readonly related: RegExp;
+}
+
+/** The topics only set the order of the search. */
+const TOPICS: Readonly<Record<Topic, TopicStatements>> = {
+  removal: {
+    causes: ['no-health-check'],
+    deciding: /^(real_)?server |next_upstream|^retries 0/,
+    related: /check|_GET|redispatch|retr|inter |fall |delay_loop/i,
+  },
+  health: {
+    causes: ['backend', 'health-check', 'health-check-port', 'health-status'],
+    deciding: /httpchk|-check |connect_(port|ip)|path |status_code|digest|check.* port /,
+    related: /check|_GET|server /i,
+  },
+  tracking: {
+    causes: ['vrrp-log', 'vrrp-tracking'],
+    deciding: /^(script |weight |process |exit)|curl|pidof|pgrep|killall/,
+    related: /track|vrrp_script|notify|interface/,
+  },
+  vrrp: {
+    causes: ['vip-dropped', 'vrrp-address', 'vrrp-advert', 'vrrp-priority', 'vrrp-sync'],
+    deciding: /virtual_router_id|auth_|unicast|advert_int|preempt|vrrp_strict|\b(vrrp|112)\b/,
+    related: /vrrp/,
+  },
+  routing: {
+    causes: ['announcement', 'routing'],
+    deciding:
+      /^ip(v6)? (prefix-list|route)|^export|^network|redistribute|\bnet\b|passive|shutdown|\b(deny|stub|disabled)\b|maximum-paths 1$/,
+    related: /neighbor|route|filter|protocol|ospf|bgp|match/,
+  },
+  scheduling: {
+    causes: ['scheduling'],
+    deciding: /stick|hash|balance|persistence|lb_algo|cookie/,
+    related: /peer|server /,
+  },
+  sync: {
+    causes: ['connection-sync'],
+    deciding: /sync_daemon/,
+    related: /preempt/,
+  },
+  limits: {
+    causes: ['mtu', 'path-mtu'],
+    deciding: /size|buffer|mtu|mss|timeout|maxconn|_connections/i,
+    related: /limit/,
+  },
+  certificate: {
+    causes: [],
+    deciding: /crt|certificate/,
+    related: /ssl/,
+  },
+  firewall: {
+    causes: ['firewall', 'firewalld-invalid', 'mark', 'translation'],
+    deciding: /accept|masquerade|nat\b|mark/i,
+    related: /drop|reject/i,
+  },
+  rules: {
+    causes: [],
+    deciding: /use_backend|^acl|location|server_name|proxy_pass/,
+    related: /backend|server|listen|bind|virtual/,
+  },
+  forwarding: {
+    causes: ['forwarding', 'forwarding-method', 'listener', 'nat-rule', 'service'],
+    deciding:
+      /deny|reject|return [45]|-proxy|proxy_protocol|\b(ssl|https|disabled|down|source|proxy_bind)\b|weight 0|timeout \w+ \d\d?$| \d\d?ms/,
+    related: /^(bind|listen|mode|timeout|proxy_|http-|\w+_backend|(\w+_)?server |virtual_ip|ip |sysctl|tc )|-[aA] -/,
+  },
+};
 
 const LOGGING = /^(log|notification_\w+)\b/;
 /** These rank a node's routes. They count only if a healthy lab lacks a next hop. */
@@ -122,10 +158,16 @@ export function rankLineChanges(lab: Lab, clues: Clues, previous?: Lab): readonl
   return uniqueBy(ranked, (change) => `${getPlace(change)} ${change.added.map(({ text }) => text)}`);
 }
 
+function findTopic(clue: CheckId | Cause): TopicStatements | undefined {
+  if (!isCheckId(clue)) return Object.values(TOPICS).find(({ causes }) => causes.includes(clue));
+  const { topic } = DIAGNOSES[clue];
+  return topic && TOPICS[topic];
+}
+
 type RankingContext = ReturnType<typeof buildRankingContext>;
 
 function buildRankingContext(lab: Lab, clues: Clues, changes: readonly LineChange[]) {
-  const topics = clues.topics.map((id) => TOPICS.find(([pattern]) => pattern.test(id)));
+  const topics = clues.topics.map(findTopic);
   const addresses = [...listServices(lab).map(({ vip }) => vip), ...listUnpooledNodes(lab).flatMap(getNodeAddresses)];
   const texts = lab.nodes.flatMap((node) => listNodeTexts(lab, node));
   const files = uniqueBy(texts, ({ name }) => name);
@@ -175,7 +217,7 @@ function rankChange(change: LineChange, context: RankingContext): RankedChange |
 
 /** Returns whether a change only names or ranks its node, or has no words. */
 function isIdentityChange({ removed, added }: LineChange, clues: Clues): boolean {
-  const lacksNextHop = clues.topics.some((id) => CHECKS.nextHops.test(id));
+  const lacksNextHop = clues.topics.filter(isCheckId).some((id) => follows(id, 'next-hops'));
   const mayHideRoute = lacksNextHop && removed.length > 0;
   return [...removed, ...added].every(
     (line) =>
@@ -190,7 +232,7 @@ function isIdentityChange({ removed, added }: LineChange, clues: Clues): boolean
 function getTopicFit(change: LineChange, { topics }: RankingContext): number {
   const lines = [...change.removed, ...change.added];
   const surroundings = change.origin === 'default' ? lines : [...lines, ...listChangeAncestors(change)];
-  const fits = topics.map(([, deciding, related], index) => {
+  const fits = topics.map(({ deciding, related }, index) => {
     const fit = matchesAny(deciding, lines) ? 3 : Number(matchesAny(related, surroundings));
     return fit * 0.7 ** index;
   });

@@ -4,8 +4,8 @@ import { listIfObserved } from '../../core/errors/observation-error.ts';
 import { findRoutingDomain, getRoutingDomains, listServices } from '../../core/model/lookup.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { toHops } from '../analysis/hops.ts';
-import type { Cause, Suspect, Symptom } from './causes.ts';
-import { CHECKS } from './check-groups.ts';
+import { DIAGNOSES, follows } from './by-check.ts';
+import type { Suspect, Symptom } from './causes.ts';
 import { askBrokenConnection, askSplitHandshake, askStuckFlow } from './connections.ts';
 import { askElection, askHungScript, askTrackers } from './election.ts';
 import { askReplySource, followRequest } from './follow-request.ts';
@@ -16,22 +16,6 @@ import { askProxies, askResponders } from './proxies.ts';
 import { askOwner, blameRoute } from './questions.ts';
 import { askDomain, askHash, askWithdrawal } from './sessions.ts';
 import { askTable, blameEmptyTable } from './table.ts';
-
-/** The checks that read a setting, or see its effect on packets that do arrive, with the kinds of those settings. */
-export const MEASURED_SETTINGS: readonly (readonly [checks: RegExp, ...Cause[]])[] = [
-  [/^table\.forward/, 'forwarding-method'],
-  [/^(table|scheduler|persistence)\.|^service\.affinity|\.sticky$/, 'scheduling', 'service'],
-  [CHECKS.sticky, 'connection-sync'],
-  [/^vrrp\.(id|adverts)/, 'vrrp-advert'],
-  [/\.(source|lip|ports|ttl|opp)$|^snat\./, 'forwarding-method', 'translation', 'dpvs-network', 'address'],
-  [/^table\.snat/, 'program'],
-  [/^nat\.source/, 'nat-rule'],
-  [/^(vip\.arp|arp\.)/, 'duplicate-address', 'arp-ignore', 'arp-announce'],
-  [/^traffic\.errors/, 'redirects'],
-  [/\.mtu$|^service\.integrity/, 'path-mtu', 'mtu', 'firewalld-invalid', 'firewall'],
-  [/^traffic\.(closes|retransmissions)/, 'firewall'],
-  [/^nodes\.config/, 'link', 'address', 'duplicate-address', 'dpvs-network', 'program', 'mtu'],
-];
 
 /** Returns a failed check as a symptom of the nodes that it names. */
 export function describeFailedCheck({ lab, failure, fault }: Incident): Symptom {
@@ -70,15 +54,15 @@ function askPrograms(incident: Incident): readonly Suspect[] {
   const directors = incident.directors.filter((node) => !incident.isDown(node));
   const servers = service?.realServers.filter(({ node }) => !incident.isFaulty(node)) ?? [];
   const domain = getRoutingDomains(lab).find(({ name }) => name === subject);
-  const routed = target && CHECKS.spread.test(id) ? findRoutingDomain(lab, target.name) : undefined;
+  const routed = target && follows(id, 'hash') ? findRoutingDomain(lab, target.name) : undefined;
   if (routed) return askHash(incident, routed);
   if (domain) return askDomain(incident, domain);
-  if (CHECKS.election.test(id)) return askElection(incident);
+  if (follows(id, 'election')) return askElection(incident);
   if (id === 'vip.arp') return askOwner(incident, target?.vip ?? subject);
   if (id === 'health.removed') return directors.flatMap((node) => askRemoval(incident, node));
-  if (CHECKS.health.test(id))
+  if (follows(id, 'health-check'))
     return directors.flatMap((node) => servers.flatMap((server) => askHealthCheck(incident, node, server)));
-  if (!CHECKS.request.test(id) && !CHECKS.servers.test(id) && !requestsVip(incident)) return [];
+  if (!follows(id, 'request') && !follows(id, 'servers') && !requestsVip(incident)) return [];
   // The kernel accepts connections for a hung proxy, so no request seems to be lost.
   const isHung = incident.fault?.kind === 'hang';
   return [
@@ -93,10 +77,10 @@ function askPrograms(incident: Incident): readonly Suspect[] {
 /** Names the route of a reply that has arrived, but by the wrong way. */
 function askDetour(incident: Incident): readonly Suspect[] {
   const { recording, failure } = incident;
-  const timeUs = CHECKS.detour.test(failure.id) && failure.frames?.find(({ unexpected }) => unexpected)?.timeUs;
+  const timeUs = follows(failure.id, 'detour') && failure.frames?.find(({ unexpected }) => unexpected)?.timeUs;
   const [reply] = toHops(recording, timeUs ? recording.packets({ startUs: timeUs, endUs: timeUs }) : []);
   if (!reply || !('dst' in reply.frame)) return [];
-  const sources = CHECKS.bypass.test(failure.id) ? askReplySource(incident, reply.from, reply.frame.src) : [];
+  const sources = follows(failure.id, 'reply-source') ? askReplySource(incident, reply.from, reply.frame.src) : [];
   return [...sources, ...askElection(incident), ...blameRoute(incident, reply.from, reply.frame.dst)];
 }
 
@@ -104,29 +88,29 @@ function followFailure(incident: Incident, check: Symptom): readonly Symptom[] {
   const { lab, failure, directors } = incident;
   // Without a lab file to say which services are intended, the test cannot tell which director is wrong.
   const isDisputed = failure.id === 'table.services' && lab.hasDerivedScenario && directors.length > 1;
-  if (CHECKS.selfExplaining.test(failure.id) || isDisputed || failure.metrics?.['worstCaseMs'])
+  if (follows(failure.id, 'message') || isDisputed || failure.metrics?.['worstCaseMs'])
     return [{ ...check, isCause: true }];
-  if (CHECKS.ftp.test(failure.id)) return [{ ...check, suspects: askDataConnection(incident) }];
-  const handshakes = CHECKS.request.test(failure.id) ? askSplitHandshake(incident) : [];
+  if (follows(failure.id, 'data-connection')) return [{ ...check, suspects: askDataConnection(incident) }];
+  const handshakes = follows(failure.id, 'request') ? askSplitHandshake(incident) : [];
   if (handshakes.length > 0) return [{ ...check, suspects: handshakes, isUrgent: true }];
   // Most faults lose a few requests, which says nothing about these failures.
   const timers = [...askTimers(incident), ...askStuckFlow(incident)];
   if (timers.length > 0) return [{ ...check, suspects: timers }];
-  if (failure.about?.rule === 'connections' || CHECKS.connections.test(failure.id))
+  if (failure.about?.rule === 'connections' || follows(failure.id, 'connection'))
     return [{ ...check, suspects: [...askWithdrawal(incident), ...askBrokenConnection(incident)] }];
 
-  const causes = MEASURED_SETTINGS.flatMap(([checks, ...own]) => (checks.test(failure.id) ? own : []));
+  const { causes, blames } = DIAGNOSES[failure.id];
   const routers = lab.nodes.filter(({ kind }) => kind === 'switch').map(({ name }) => name);
   const involved = [
     ...check.nodes,
     ...directors,
     ...(causes.includes('firewall') ? [...routers, ...incident.servers] : []),
   ];
-  const measured = incident.findSuspects(CHECKS.node.test(failure.id) ? check.nodes : involved, ...causes);
+  const measured = incident.findSuspects(blames === 'named-nodes' ? check.nodes : involved, ...causes);
   const suspects = [...measured, ...askPrograms(incident), ...askDetour(incident)];
   // A VIP that moves for no reason also explains the connections that break.
   const state = { ...check, suspects, isUrgent: failure.id === 'cluster.stable' };
-  const request = CHECKS.request.test(failure.id) ? followRequest(incident) : undefined;
+  const request = follows(failure.id, 'request') ? followRequest(incident) : undefined;
   return request ? [{ ...request, isUrgent: failure.id === 'service.responds' }, state] : [state];
 }
 

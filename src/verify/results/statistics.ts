@@ -1,4 +1,5 @@
 import type { CheckResult } from '../../core/events.ts';
+import { CHECKS, type CheckId, listCheckIds } from '../../core/model/checks.ts';
 import { PROBE_INTERVAL_MS } from '../recording/entries.ts';
 
 /** Summary statistics of repeated measurements. */
@@ -50,16 +51,15 @@ export function buildHistogram({ values, min, max }: Distribution, binCount: num
 }
 
 interface MetricDefinition {
-  readonly ids: readonly string[];
+  readonly ids: readonly CheckId[];
   readonly metric: string;
   readonly name: string;
   /** The metric that this one is a percentage of. Omitted for durations. */
   readonly denominator?: string;
 }
 
-const FAULT_IDS = ['failover.outage', 'fault.outage', 'fault.impact'];
-/** The checks of the outage when a fault is healed. */
-export const RECOVERY_OUTAGE_IDS = ['return.outage', 'heal.outage'];
+const FAULT_IDS = listCheckIds('outage').filter((id) => !CHECKS[id].isRecovery);
+const RECOVERY_OUTAGE_IDS = listCheckIds('outage').filter((id) => CHECKS[id].isRecovery);
 
 /** The metrics collected from each run, and the checks that report them. */
 const METRICS: readonly MetricDefinition[] = [
@@ -116,6 +116,6 @@ export function summarizeOutages(results: readonly CheckResult[]): OutageStatist
   };
 }
 
-function collectMetric(results: readonly CheckResult[], ids: readonly string[], metric: string): number[] {
+function collectMetric(results: readonly CheckResult[], ids: readonly CheckId[], metric: string): number[] {
   return results.filter((r) => ids.includes(r.id)).flatMap((r) => r.metrics?.[metric] ?? []);
 }

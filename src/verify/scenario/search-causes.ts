@@ -178,12 +178,11 @@ export class CauseSearch {
     if (step === undefined) return undefined;
     const first = this.#failures.filter((failure) => failure.step <= step);
     const all = this.#failures.map(({ clues }) => clues);
-    const collect = (key: keyof Clues) => first.flatMap(({ clues }) => clues[key]);
+    const collect = (key: Exclude<keyof Clues, 'topics'>) => first.flatMap(({ clues }) => clues[key]);
+    const topics = first.flatMap(({ clues }) => clues.topics);
     // The lab expects the services of all directors, so each fails the one that only its peer has.
     const isRequested =
-      !lab.hasDerivedScenario &&
-      lab.scenario[step]?.kind === 'contract' &&
-      collect('topics').includes('service.responds');
+      !lab.hasDerivedScenario && lab.scenario[step]?.kind === 'contract' && topics.includes('service.responds');
     const isDisputed = lab.sourceMap !== undefined && !isRequested && first.some((failure) => failure.isDisputed);
     const nodes = isDisputed
       ? []
@@ -191,7 +190,7 @@ export class CauseSearch {
         collect('nodes'));
     const firstClues = {
       nodes,
-      topics: collect('topics'),
+      topics,
       words: collect('words'),
       statuses: collect('statuses'),
       alerts: collect('alerts'),

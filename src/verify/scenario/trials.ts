@@ -2,6 +2,7 @@
 
 import { buildNodeConfig } from '../../cluster/provision/build-node-config.ts';
 import { ObservationError } from '../../core/errors/observation-error.ts';
+import type { CheckId } from '../../core/model/checks.ts';
 import { listExpectedClients } from '../../core/model/client-addresses.ts';
 import {
   describeMacOwner,
@@ -33,6 +34,7 @@ import { limitRequestCount, type RequestOptions } from '../analysis/requests.ts'
 import { describeUnexpectedResponse } from '../analysis/responses.ts';
 import { getVipRoutes, type VipRoute } from '../analysis/routes.ts';
 import type { Testbed } from '../collect/testbed.ts';
+import { DIAGNOSES, TRIAL_KINDS, type TrialKind } from '../diagnosis/by-check.ts';
 import type { Suspect } from '../diagnosis/causes.ts';
 import { applyLineChanges, type NodeText } from '../diagnosis/line-changes.ts';
 import { CORRECTION_PROTOCOL } from '../diagnosis/node-settings.ts';
@@ -52,7 +54,7 @@ export interface Candidate extends Suspect {
 /** A failure to reproduce. */
 export interface Reproduction {
   /** The IDs of the checks that failed. */
-  readonly checks: string[];
+  readonly checks: CheckId[];
   readonly service: Service | undefined;
   readonly faults: readonly Fault[];
   /** The nodes on which the scenario has broken something on purpose. */
@@ -61,20 +63,8 @@ export interface Reproduction {
   readonly missedServers: string[];
 }
 
-/** What is repeated for which checks, the most direct first. Other checks get no experiment. */
-export const TRIAL_CHECKS = {
-  election: /^vrrp\.(master|standby)|^failover\.master/,
-  routes: /\.nexthops$/,
-  connections: /^health\.result|^table\.(servers|weight)|^service\.(responds|servers)/,
-  healthChecks: /^health\.result/,
-  requests:
-    /^service\.(responds|clients|servers|available)|\.(outage|impact|return|reply)$|^expect\.responds|^failover\.master|^health\.result|^table\.forward|\.nexthops$|^vrrp\.(master|standby)/,
-  vipOwner: /^vip\.arp|^(dr|tun)\.source/,
-  largeRequests: /\.(mtu|integrity)$/,
-} as const;
-
-export function isRepeatable(checkId: string): boolean {
-  return Object.values(TRIAL_CHECKS).some((pattern) => pattern.test(checkId));
+export function isRepeatable(id: CheckId): boolean {
+  return DIAGNOSES[id].trials.length > 0;
 }
 
 export interface TrialResult {
@@ -190,9 +180,9 @@ export function listTrials(testbed: Testbed, reproduction: Reproduction): readon
     routes,
     ...(service && !getServiceApp(service).oneWay && listServiceAttempts(testbed, service, reproduction)),
   };
-  return Object.entries(TRIAL_CHECKS).flatMap(([kind, pattern]) => {
-    const attempt = attempts[kind as keyof Attempts];
-    if (!attempt || !checks.some((id) => pattern.test(id))) return [];
+  return TRIAL_KINDS.flatMap((kind) => {
+    const attempt = attempts[kind];
+    if (!attempt || !checks.some((id) => DIAGNOSES[id].trials.includes(kind))) return [];
     const run = async () => {
       const servers = new Set<string>();
       await testbed.refresh();
@@ -215,7 +205,7 @@ export function listTrials(testbed: Testbed, reproduction: Reproduction): readon
 
 /** Returns the `success` of a trial, and adds the servers that respond to `responders`. */
 type Attempt = (responders: Set<string>) => Promise<string | undefined>;
-type Attempts = Partial<Record<keyof typeof TRIAL_CHECKS, Attempt | undefined>>;
+type Attempts = Partial<Record<TrialKind, Attempt | undefined>>;
 
 function listServiceAttempts(
   testbed: Testbed,

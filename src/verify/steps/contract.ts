@@ -1,3 +1,4 @@
+import type { CheckId } from '../../core/model/checks.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findRoutingDomain,
@@ -39,7 +40,7 @@ import { planSampledService, planSteadyState, type ServiceTraffic } from './stea
 import type { StepHandler } from './step-handler.ts';
 
 /** These checks explain why a service does not respond, so that must not block them. */
-const EXPLANATORY_CHECKS = ['table.match', 'fnat.ports'];
+const EXPLANATORY_CHECKS: readonly CheckId[] = ['table.match', 'fnat.ports'];
 
 /** Checks the steady state of a service. For a virtual one, it adds the configuration, the scheduler and the mode's details. */
 export const contractStepHandler: StepHandler<StepOf<'contract'>> = {
@@ -136,7 +137,7 @@ function planVrrpStep(lab: Lab, { instance }: StepOf<'vrrp'>): readonly Stage[] 
   const vrrp = getByName(lab.vrrp, 'instance', instance);
   const state = createHealthyState(lab);
   const owners = vrrp.addresses.map(({ address }) => planVipOwnerCheck(lab, { name: address, vip: address }, state));
-  const master = { id: 'vrrp.master', subject: instance };
+  const master = { id: 'vrrp.master', subject: instance } as const;
   return [
     { checks: buildConfigurationChecks(lab, instance) },
     { waitingFor: 'a master', checks: buildVrrpChecks(lab, vrrp) },

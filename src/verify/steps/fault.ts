@@ -169,7 +169,7 @@ function planFaultPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]
   const outages = allowances.filter(hasOutageCheck).map((allowance): Check => {
     const check = withProtectionGap(buildOutageCheck(phase, allowance, end), phase, allowance.gap);
     // If the service never recovered, this would only measure the same outage again.
-    const explainedBy = [
+    const explainedBy: readonly Prerequisite[] = [
       ...listOutageKeys(earlier.slice(-1), (d) => isSameSeries(d, allowance)),
       { id: 'service.responds', subject: allowance.service.name },
     ];

@@ -1,5 +1,6 @@
-import type { CheckExpectation } from '../../core/model/check-summary.ts';
+import { type CheckExpectation, toExpectation } from '../../core/model/check-summary.ts';
 import type { Lab } from '../../core/model/lab.ts';
+import { listServices } from '../../core/model/lookup.ts';
 import type { Step, StepOf } from '../../core/model/step.ts';
 import { describeExpectation, planExpectation } from '../checks/availability/expectations.ts';
 import { type Check, type Stage, withPrerequisites } from '../checks/check.ts';
@@ -26,6 +27,8 @@ export interface StepPlan {
 export function planStep(lab: Lab, step: Step): StepPlan {
   const handler = getStepHandler(step);
   const occurrences = new Map<string, number>();
+  const serviceNames = new Set(listServices(lab).map(({ name }) => name));
+  const addService = (check: Check) => (serviceNames.has(check.subject) ? { ...check, service: check.subject } : check);
   const addKey = (check: Check) => {
     const name = `${check.id} ${check.subject}`;
     const count = (occurrences.get(name) ?? 0) + 1;
@@ -38,7 +41,12 @@ export function planStep(lab: Lab, step: Step): StepPlan {
     repetitions: step.kind === 'fault' ? step.repeat : 1,
     stages: withFileFindings(lab, step, stages)
       .filter(({ actions, checks }) => actions?.[0] ?? checks?.[0])
-      .map((stage) => ({ ...stage, checks: withPrerequisites(stage.requires ?? [], stage.checks ?? []).map(addKey) })),
+      .map((stage) => ({
+        ...stage,
+        checks: withPrerequisites(stage.requires ?? [], stage.checks ?? [])
+          .map(addService)
+          .map(addKey),
+      })),
   };
 }
 
@@ -65,7 +73,7 @@ export function declareStepChecks(lab: Lab, step: Step): readonly CheckExpectati
   const runs = Array.from({ length: repetitions }, (_, i) =>
     stages.filter(({ isFirstRunOnly }) => i === 0 || !isFirstRunOnly),
   );
-  return runs.flat().flatMap((stage) => stage.checks.map(({ id, subject, expected }) => ({ id, subject, expected })));
+  return runs.flat().flatMap((stage) => stage.checks.map(toExpectation));
 }
 
 const STEP_HANDLERS: { readonly [K in Step['kind']]: StepHandler<StepOf<K>> } = {

@@ -1,3 +1,4 @@
+import type { CheckId } from '../../core/model/checks.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode, getService } from '../../core/model/lookup.ts';
 import { getRealServers } from '../../core/model/service.ts';
@@ -27,7 +28,7 @@ function findSeries(lab: Lab, step: ServiceSelection): ProbeSeries | undefined {
   return listAllSeries(lab).find(({ service }) => isSelected(step, service));
 }
 
-function planNothingSelected(id: string, { vip = '' }: ServiceSelection): readonly Stage[] {
+function planNothingSelected(id: CheckId, { vip = '' }: ServiceSelection): readonly Stage[] {
   const actual = `no suitable service responds on ${vip || 'any VIP'}`;
   const evaluate = (): Evaluation => ({ verdict: 'inconclusive', actual });
   return [{ checks: [{ id, subject: vip, expected: 'the step has a service to send requests to', evaluate }] }];
@@ -78,7 +79,7 @@ export const idleStepHandler: StepHandler<StepOf<'idle'>> = {
       },
     };
     const checks = selected.map((series) => buildIdleCheck(lab, step, series, idle));
-    const requires = selected.map(({ service }) => ({ id: 'service.responds', subject: service.name }));
+    const requires = selected.map(({ service }) => ({ id: 'service.responds', subject: service.name }) as const);
     return [
       { waitingFor: 'the end of the idle time', requires, actions: [idle], checks },
       { actions: [releaseAction] },

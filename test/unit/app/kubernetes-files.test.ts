@@ -96,7 +96,9 @@ describe("the user's files", () => {
 });
 
 function createReport(verdict: Verdict, overrides = {}) {
-  const results = [{ id: 'a', subject: 's', step: 'x', actual: '', verdict, frames: [{ segment: 'lan', timeUs: 2 }] }];
+  const results = [
+    { id: 'run', subject: 's', step: 'x', actual: '', verdict, frames: [{ segment: 'lan', timeUs: 2 }] },
+  ];
   return REPORT_SCHEMA.parse({ lab: 'x', engine: { version: '' }, nodes: [], software: [], results, ...overrides });
 }
 

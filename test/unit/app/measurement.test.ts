@@ -16,10 +16,11 @@ it('summarizes only the outages of the measured service', () => {
   const step = buildMeasurementStep(lab, { fault: 'kill:lb1', runs: 1, flows: 1, service: '10.20.0.10:443' });
   const results = [80, 443].map((port) => ({
     id: 'failover.outage',
-    subject: `10.20.0.10:${port}`,
+    service: `10.20.0.10:${port}`,
+    client: step.clients[0],
     metrics: { outageMs: port },
   }));
-  expect(summarizeMeasurement(lab, step, { results } as unknown as Report).measured).toMatchObject([
+  expect(summarizeMeasurement(step, { results } as unknown as Report).measured).toMatchObject([
     { name: 'outage', distribution: { min: 443, max: 443 } },
   ]);
 });

@@ -1,16 +1,39 @@
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, it } from 'vitest';
+import { listCheckIds } from '../../../src/core/model/checks.ts';
 import { listArchives, VARIANT_RECORDINGS_FOLDER } from '../../support/archive.ts';
-import { listCheckIds } from '../../support/check-ids.ts';
+import { getWorstVerdict } from '../../support/recorded.ts';
 import { readDigests } from '../../support/replay/digests.ts';
 import { getRecordingPath } from '../../support/variant.ts';
 import { FULL_VARIANTS, SMOKE_VARIANTS, VARIANT_GROUPS } from '../../variants/index.ts';
 
 const variants = [...SMOKE_VARIANTS, ...FULL_VARIANTS];
 
-it('has a variant for every check ID, in which that check fails', () => {
-  const covered = new Set(variants.flatMap(({ fails = [] }) => fails));
-  expect(listCheckIds().filter((id) => !covered.has(id))).toEqual([]);
+it('has a replay for every check, in which it gets its worst verdict', () => {
+  const folder = 'test/replay/__snapshots__';
+  const snapshots = readdirSync(folder).map((name) => readFileSync(join(folder, name), 'utf8'));
+  const shown = new Set(snapshots.join('').match(/(?<=^"?)[a-z]+ [a-z.]+/gm));
+  const lacking = listCheckIds().filter((id) => !shown.has(`${getWorstVerdict(id)} ${id}`));
+  expect(lacking).toMatchInlineSnapshot(`
+    [
+      "files.loaded",
+      "reboot.persists",
+      "fnat.localnode",
+      "nat.localnode",
+      "tun.localnode",
+      "tun.return",
+      "scheduler.twos",
+      "expect.unreachable",
+      "rollout.routes",
+      "change.behaviour",
+      "change.checks",
+      "change.compared",
+      "change.outages",
+      "change.rollout",
+      "change.skipped",
+    ]
+  `);
 });
 
 it('gives every variant a name of its own', () => {

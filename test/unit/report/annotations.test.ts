@@ -5,7 +5,7 @@ import { formatMarkdownSummary } from '../../../src/report/summary.ts';
 import type { Report } from '../../../src/verify/results/history.ts';
 
 function makeResult(verdict: Verdict, actual: string, subject = 'web'): CheckResult {
-  const defaults = { id: 'dr.source', step: 'web, fulfils: it', expected: '100 %', evidence: [], ms: 1 };
+  const defaults = { id: 'dr.source' as const, step: 'web, fulfils: it', expected: '100 %', evidence: [], ms: 1 };
   return { ...defaults, subject, verdict, actual };
 }
 

@@ -170,7 +170,7 @@ describe('checks', () => {
       ['table.servers', 'rs1 is missing', 'note'],
       ['table.servers', 'rs2 is missing', 'failed'],
       ['service.responds', 'rs1 is missing', 'failed'],
-    ])('judges %s of another service with "%s" as %s', (id, actual, kind) => {
+    ] as const)('judges %s of another service with "%s" as %s', (id, actual, kind) => {
       const contract = { id, definition: { kind: 'contract', service: 'web' } } as const;
       const old = failing({ ...contract, actual: 'rs1 is missing' });
       const current = failing({ ...contract, subject: 'api', actual });

@@ -41,7 +41,7 @@ describe('rank-sum test', () => {
 
 function makeResult(verdict: Verdict, metrics?: Record<string, number>): CheckResult {
   const defaults = {
-    id: 'fault.outage',
+    id: 'fault.outage' as const,
     subject: 'web',
     step: 'lb1 is killed',
     expected: 'little',
@@ -112,7 +112,7 @@ describe('report comparison', () => {
   });
 
   it('reports a lab without results once, with the reason', () => {
-    const tested = makeReport([makeResult('passed'), { ...makeResult('passed'), id: 'other' }]);
+    const tested = makeReport([makeResult('passed'), { ...makeResult('passed'), id: 'heal.outage' }]);
     const abortedReport = (overrides: Partial<Report>): Report => ({ ...makeReport([]), ...overrides });
     const compareWith = (reports: readonly Report[]) => compareReports([tested], reports);
     const change = { kind: 'lab', lab: 'vrrp', before: undefined };
@@ -129,8 +129,8 @@ describe('report comparison', () => {
   });
 
   it('does not treat checks missed by an interrupted run as worse', () => {
-    const after = { ...makeReport([{ ...makeResult('passed'), id: 'first' }]), interrupted: true };
-    const before = makeReport([{ ...makeResult('passed'), id: 'first' }, makeResult('passed')]);
+    const after = { ...makeReport([{ ...makeResult('passed'), id: 'fault.ready' }]), interrupted: true };
+    const before = makeReport([{ ...makeResult('passed'), id: 'fault.ready' }, makeResult('passed')]);
     expect(compareReports([before], [after]).changes).toMatchObject([
       { kind: 'verdict', direction: 'other', after: undefined },
     ]);

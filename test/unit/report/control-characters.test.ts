@@ -52,7 +52,7 @@ function fakeStream(isTTY: boolean): { stream: NodeJS.WriteStream; text: () => s
 }
 
 const result: CheckResult = {
-  id: 'x.y',
+  id: 'service.responds',
   subject: 'web',
   step: 'a step',
   verdict: 'failed',
@@ -76,7 +76,7 @@ const EVENTS: readonly Event[] = [
   { type: 'step', lab: 'mine', title: 'title' },
   { type: 'wait', lab: 'mine', text: 'the service' },
   { type: 'fault', lab: 'mine', text: 'some fault', timeUs: 1 },
-  { type: 'checking', lab: 'mine', id: 'x.y', subject: 'web', timeoutMs: 1000 },
+  { type: 'checking', lab: 'mine', id: 'service.responds', subject: 'web', timeoutMs: 1000 },
   { type: 'check', lab: 'mine', result },
   {
     type: 'summary',

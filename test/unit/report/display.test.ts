@@ -1,6 +1,7 @@
 import xterm from '@xterm/headless';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { type CheckResult, countResults, type Event, type Verdict } from '../../../src/core/events.ts';
+import type { CheckId } from '../../../src/core/model/checks.ts';
 import { createDisplay } from '../../../src/report/terminal/display.ts';
 import { abbreviateFrames, type FormatOptions } from '../../../src/report/terminal/format.ts';
 
@@ -28,7 +29,7 @@ function createFakeTerminal(isTTY = true) {
   };
 }
 
-function makeResult(id: string, verdict: Verdict): CheckResult {
+function makeResult(id: CheckId, verdict: Verdict): CheckResult {
   return { id, subject: 'web', step: 's', verdict, expected: 'much', actual: 'little', evidence: [], ms: 80 };
 }
 const EVENTS: readonly Event[] = [
@@ -74,7 +75,7 @@ it.each([
 it.each([true, false])('prints the reason for skipped checks once (TTY: %s)', async (isTTY) => {
   const { stream, visibleLines } = createFakeTerminal(isTTY);
   const display = await createDisplay(stream);
-  for (const id of ['dr.source', 'traffic.errors'])
+  for (const id of ['dr.source', 'traffic.errors'] as const)
     display.emit({ type: 'check', lab: 'x', result: makeResult(id, 'skipped') });
   display.close();
   expect(await visibleLines()).toEqual(['  skipped dr.source web', ...DETAIL_LINES, '  skipped traffic.errors web']);
@@ -104,7 +105,7 @@ it.each([true, false])('shows the reproduce command and one line for blocked che
 
 describe.each([true, false])('a step (TTY: %s)', (isTTY) => {
   const END: Event = { type: 'step-end', lab: 'x' };
-  const makeOutage = (id: string, outageMs: number, budgetMs: number): CheckResult => ({
+  const makeOutage = (id: CheckId, outageMs: number, budgetMs: number): CheckResult => ({
     ...makeResult(id, 'passed'),
     value: `outage ${outageMs} ms`,
     metrics: { outageMs, budgetMs },

@@ -1,8 +1,9 @@
 import { expect, it } from 'vitest';
 import type { CheckResult } from '../../../src/core/events.ts';
+import type { CheckId } from '../../../src/core/model/checks.ts';
 import { formatFaultTable, formatProtectionGaps } from '../../../src/report/terminal/faults.ts';
 
-function createResult(text: string, id: string, fields: Partial<CheckResult>): CheckResult {
+function createResult(text: string, id: CheckId, fields: Partial<CheckResult>): CheckResult {
   const texts = { subject: 'web', step: text, expected: '', actual: '' };
   return { id, ...texts, verdict: 'passed', evidence: [], ms: 0, fault: { text }, ...fields };
 }

@@ -13,7 +13,7 @@ const [CONTRACT = '', SERVER_FAULT = '', FAILOVER = ''] = lab.scenario.map((step
 );
 
 function createResult(step: string, fields: Partial<CheckResult> = {}): CheckResult {
-  const texts = { id: 'service.responds', subject: 'web', expected: '', actual: 'no response' };
+  const texts = { id: 'service.responds', subject: 'web', expected: '', actual: 'no response' } as const;
   return { ...texts, step, verdict: 'passed', evidence: [], ms: 0, ...fields };
 }
 

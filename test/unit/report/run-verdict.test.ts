@@ -14,8 +14,8 @@ import { formatJunit } from '../../../src/verify/results/report.ts';
 
 function makeReport(verdicts: readonly Verdict[], overrides: Partial<Report> = {}): Report {
   const results = verdicts.map((verdict, i) => ({
-    id: `c${i}`,
-    subject: 'web',
+    id: 'run',
+    subject: `c${i}`,
     step: 's',
     actual: 'a',
     verdict,

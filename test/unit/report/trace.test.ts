@@ -26,8 +26,8 @@ const recordFault = (timeMs: number, text: string, healed = false): RecordingEnt
   healed,
 });
 
-const measure = (subject: string, outageMs: number, timeMs = 1000) => ({
-  result: { id: 'fault.outage', subject, verdict: 'passed', metrics: { outageMs } } as unknown as CheckResult,
+const measure = (series: { service: string; client?: string }, outageMs: number, timeMs = 1000) => ({
+  result: { id: 'fault.outage', ...series, verdict: 'passed', metrics: { outageMs } } as unknown as CheckResult,
   timeUs: 1000 * timeMs,
 });
 
@@ -57,7 +57,7 @@ it('gives each client and service its own row and outage', () => {
       ...recordSamples('far', HTTP, '..xx.'),
       ...recordSamples('near', HTTPS, '.....'),
     ],
-    [measure(`${HTTP}, near`, 100), measure(`${HTTP}, far`, 200)],
+    [measure({ service: HTTP, client: 'near' }, 100), measure({ service: HTTP, client: 'far' }, 200)],
   );
   expect(probes.map((p) => [p.service, p.client, p.newConnections.lostIndexes])).toEqual([
     [HTTP, 'far', [2, 3]],
@@ -91,7 +91,7 @@ it('shows idle connections among the held ones, and when the probe was paused', 
 it('attributes each outage to the injection or heal before it', () => {
   const { outages } = draw(
     [recordFault(450, 'lb1 is restarted', true), ...recordSamples('client', HTTP, '.x..xx.')],
-    [measure(HTTP, 100, 400), measure(HTTP, 200, 700)],
+    [measure({ service: HTTP }, 100, 400), measure({ service: HTTP }, 200, 700)],
   );
   expect(outages).toMatchObject([
     { change: 'lb1 is killed', startMs: 200 },
@@ -103,7 +103,7 @@ it('limits the rows of a large lab, and keeps those with losses and every outage
   const clients = Array.from({ length: 16 }, (_, i) => `c${i}`);
   const { probes, outages, omittedRows } = draw(
     clients.flatMap((client) => recordSamples(client, HTTP, client === 'c15' ? '.x.' : '...')),
-    clients.map((client) => measure(`${HTTP}, ${client}`, 100)),
+    clients.map((client) => measure({ service: HTTP, client }, 100)),
   );
   expect([probes[0]?.client, probes.length, outages.length, omittedRows]).toEqual(['c15', 12, 16, 4]);
 });

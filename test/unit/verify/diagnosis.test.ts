@@ -109,6 +109,7 @@ function diagnose(run: FailedRun) {
     actual: 'no response',
     evidence: [],
     ms: 0,
+    ...(result?.subject === undefined && { service: 'web' }),
     ...result,
   };
   const faults = isInjected ? lab.scenario.flatMap(listStepFaults) : [];
@@ -150,7 +151,7 @@ it('says that nothing removes a dead server if the health checks have no reader'
   const declared = createLab("fault: 'kill:rs'");
   const unknownTimers = { recoveryMs: 90_000, balancers: ['lb1', 'lb2'], checksServers: true };
   const lab = { ...declared, services: declared.services.map((service) => ({ ...service, unknownTimers })) };
-  const result = { id: 'fault.outage', actual: 'the service did not recover (timeout)' };
+  const result = { id: 'fault.outage', actual: 'the service did not recover (timeout)' } as const;
   expect(summarize({ lab, isInjected: true, result: { ...result, metrics: { budgetMs: 5 } } })).toEqual([
     'On lb1, requests still go to rs, although it has failed.',
   ]);
@@ -460,7 +461,7 @@ describe('the options of the sync daemon', () => {
 });
 
 describe('an outage', () => {
-  const outage = { isInjected: true, result: { id: 'fault.outage' } };
+  const outage = { isInjected: true, result: { id: 'fault.outage' } } as const;
 
   it('is blamed on the missing health check rather than the injected fault', () =>
     expect(
@@ -509,7 +510,7 @@ scenario: [fault: "stop:rs/${program}"]
     [9000, 'unknown'],
   ])('of %i ms with a limit of 1 s has the cause %s', (outageMs, cause) => {
     const lab = createLab('fault: { inject: "kill:lb1", outage: 1s }');
-    const result = { id: 'failover.outage', metrics: { outageMs, budgetMs: 1000 } };
+    const result = { id: 'failover.outage', metrics: { outageMs, budgetMs: 1000 } } as const;
     expect(diagnose({ ...outage, lab, result, packets: TO_DIRECTOR })).toMatchObject([{ cause }]);
   });
 
@@ -547,7 +548,7 @@ scenario: [fault: "stop:rs/${program}"]
 });
 
 describe('a failed election', () => {
-  const result = { id: 'vrrp.master', subject: 'VI' };
+  const result = { id: 'vrrp.master', subject: 'VI' } as const;
   const otherPassword: NodeChanges = { conf: ['sesame', 'barley'] };
 
   it('is explained by a password without recording it', () => {

@@ -13,7 +13,7 @@ describe('step expectations', () => {
     for (const step of lab.scenario) {
       const expectations = declareStepChecks(lab, step);
       expect(expectations.length).toBeGreaterThan(0);
-      expect(expectations.every((p) => p.id !== '' && p.subject !== '' && p.expected !== '')).toBe(true);
+      expect(expectations.every((p) => p.subject !== '' && p.expected !== '')).toBe(true);
     }
   });
 

@@ -308,7 +308,11 @@ it('TOA counts only in the segments that directly follow the SYN', () => {
   const opening = { ...forwarded, src: OTHER, seq: 2 ** 32 - 1 };
   const ack = { ...opening, syn: false, ack: true, seq: 0 };
   const run = (packets: Packet[], fields: Partial<RequestResult> = {}) => {
-    const check = buildClientOptionCheck(nat, (r) => readTraffic(r, nat, [buildServedBatch('aa a', fields)]), 'toa');
+    const check = buildClientOptionCheck(
+      { ...nat, mode: 'fnat' },
+      (r) => readTraffic(r, nat, [buildServedBatch('aa a', fields)]),
+      'toa',
+    );
     return evaluateFirstCheck(lab, { checks: [check] }, [], [opening, ...packets]);
   };
   const carry = (fields: Fields) => run([{ ...ack, toa, ...fields }]);

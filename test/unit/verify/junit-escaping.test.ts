@@ -27,7 +27,7 @@ describe('a JUnit report', () => {
     cleanupFailures: [],
     results: (['passed', 'failed', 'inconclusive', 'skipped'] as const).map((verdict) => ({
       ...base,
-      id: verdict,
+      id: 'service.responds',
       verdict,
     })),
   };

@@ -4,7 +4,7 @@ import type { Lab } from '../../../src/core/model/lab.ts';
 import { createFile } from '../../../src/nodes/base/node-config.ts';
 import { diagnoseStartFailure, toDiagnosis } from '../../../src/verify/diagnosis/diagnose-run.ts';
 import { applyLineChanges, listLineChanges } from '../../../src/verify/diagnosis/line-changes.ts';
-import { describeLineChange, rankLineChanges } from '../../../src/verify/diagnosis/rank-lines.ts';
+import { type Clues, describeLineChange, rankLineChanges } from '../../../src/verify/diagnosis/rank-lines.ts';
 import { toSearchResult } from '../../../src/verify/scenario/search-causes.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
 
@@ -29,7 +29,7 @@ function createLab(...texts: readonly string[]): Lab {
   return { ...LAB, nodes };
 }
 
-function findBest(lab: Lab, topic: string, previous?: Lab): string | undefined {
+function findBest(lab: Lab, topic: Clues['topics'][number], previous?: Lab): string | undefined {
   const [best] = rankLineChanges(
     lab,
     { nodes: ['lb1'], topics: [topic], words: [], statuses: [], alerts: [] },
@@ -74,7 +74,7 @@ it.each([
   ],
   ['health.result', 'virtual_server 10.0.0.100 80 {\nreal_server 10.0.0.3 {\n}\n}', /instead of `real_server \S+ 80/],
   ['bgp.nexthops', 'router bgp 1\n network 10.0.0.10/32', /:2 .* instead of `network 10.0.0.100\/32`/],
-])('without a peer, explains %s by a line of %j', (topic, text, expected) =>
+] as const)('without a peer, explains %s by a line of %j', (topic, text, expected) =>
   expect(findBest(createLab(text), topic)).toMatch(expected),
 );
 

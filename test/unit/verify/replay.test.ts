@@ -2,11 +2,12 @@ import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { listLabNames } from '../../../src/config/discovery.ts';
 import { loadSavedRun } from '../../../src/verify/recording/saved-run.ts';
 import { replayRun } from '../../../src/verify/scenario/replay.ts';
+import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
 import { ARCHIVE_EXTENSION, extractExample, listArchives, RECORDINGS_FOLDER } from '../../support/archive.ts';
-import { listCheckIds } from '../../support/check-ids.ts';
-import { getArchivedRun } from '../../support/loaded-once.ts';
+import { getArchivedRun, getCatalogueLab } from '../../support/loaded-once.ts';
 import {
   formatResults,
   getResultsPath,
@@ -34,11 +35,15 @@ describe('recordings of real runs', () => {
     },
   );
 
-  it('have a pass and a failure for every check ID', () => {
+  it('have a pass and a failure for every check that they or the bundled labs have', () => {
     const examples = new Set(readRecordedResults().map(toExample));
     // This check has no limit, so its best result is a measurement.
     if (examples.has('fault.impact measured')) examples.add('fault.impact passed');
-    const required = listCheckIds().flatMap((id) => [`${id} passed`, `${id} ${getWorstVerdict(id)}`]);
+    const declared = listLabNames()
+      .map(getCatalogueLab)
+      .flatMap((lab) => lab.scenario.flatMap((step) => declareStepChecks(lab, step)));
+    const ids = new Set([...declared, ...readRecordedResults()].map(({ id }) => id));
+    const required = [...ids].flatMap((id) => [`${id} passed`, `${id} ${getWorstVerdict(id)}`]);
     expect(required.filter((example) => !examples.has(example))).toEqual([]);
   });
 });

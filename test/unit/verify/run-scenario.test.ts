@@ -1,6 +1,7 @@
 import { afterEach, expect, it, vi } from 'vitest';
 import { ObservationError } from '../../../src/core/errors/observation-error.ts';
 import type { CheckResult } from '../../../src/core/events.ts';
+import type { CheckId } from '../../../src/core/model/checks.ts';
 import { requireDefined } from '../../../src/core/model/lookup.ts';
 import type { Check, Evaluation, Stage } from '../../../src/verify/checks/check.ts';
 import type { Testbed } from '../../../src/verify/collect/testbed.ts';
@@ -18,7 +19,7 @@ const FAILED: Evaluation = { verdict: 'failed', actual: '' };
 afterEach(() => vi.restoreAllMocks());
 
 /** Builds a check that has the given evaluations at 1 s, 2 s and so on. The last one persists. */
-function buildCheck(id: string, waitMs: number, ...evaluations: Evaluation[]): Check {
+function buildCheck(id: CheckId, waitMs: number, ...evaluations: Evaluation[]): Check {
   const evaluate: Check['evaluate'] = ({ nowUs }) => requireDefined(evaluations.slice(0, nowUs / 1e6).at(-1), id);
   return { id, subject: 'web', expected: '', waitMs, evaluate };
 }
@@ -83,17 +84,17 @@ it.each<[string, number, Evaluation[], string]>([
     'inconclusive after 1000',
   ],
 ])('a stage ends with %s', async (_, waitMs, evaluations, summary) =>
-  expect(await run([{ checks: [buildCheck('a', waitMs, ...evaluations)] }])).toMatchObject({ summary }),
+  expect(await run([{ checks: [buildCheck('run', waitMs, ...evaluations)] }])).toMatchObject({ summary }),
 );
 
 it('refreshes the tables before the first and the last evaluation of a wait', async () => {
-  const { refreshesMs } = await run([{ checks: [buildCheck('a', 9000, FAILED, FAILED, FAILED, PASSED)] }]);
+  const { refreshesMs } = await run([{ checks: [buildCheck('run', 9000, FAILED, FAILED, FAILED, PASSED)] }]);
   expect(refreshesMs).toEqual([1000, 4000]);
 });
 
 it('keeps recording if the latest stall reports reopen a check', async () => {
   const late: Evaluation = { ...FAILED, final: true, timing: { startUs: 0, endUs: 1e6, nodes: [], delayMs: 1 } };
-  const reopened = buildCheck('a', 9000, { verdict: 'inconclusive', actual: '' }, PASSED);
+  const reopened = buildCheck('run', 9000, { verdict: 'inconclusive', actual: '' }, PASSED);
   const evaluate: Check['evaluate'] = (recording) =>
     recording.entries('stall')[0] ? reopened.evaluate(recording) : late;
   expect(await run([{ checks: [{ ...reopened, evaluate }] }])).toMatchObject({ summary: 'passed after 2000' });
@@ -105,31 +106,31 @@ it('decides all checks at the same moment, and repeats only repeatable actions',
     { name: 'repeated', repeatMs: 0, run: vi.fn() },
   ];
   const { summary } = await run([
-    { actions, checks: [buildCheck('a', 0, PASSED, FAILED), buildCheck('b', 9000, FAILED, PASSED)] },
+    { actions, checks: [buildCheck('run', 0, PASSED, FAILED), buildCheck('expect.output', 9000, FAILED, PASSED)] },
   ]);
   expect(summary).toBe('failed after 2000, passed after 2000');
   expect(actions.map((action) => action.run.mock.calls.length)).toEqual([1, 2]);
 });
 
 it('neither acts nor waits in a blocked stage', async () => {
-  const [failing, action] = [buildCheck('a', 0, FAILED), { name: 'send', run: vi.fn() }];
+  const [failing, action] = [buildCheck('run', 0, FAILED), { name: 'send', run: vi.fn() }];
   const { summary } = await run([
     { checks: [failing] },
-    { requires: [failing], actions: [action], checks: [buildCheck('b', 9000, PASSED)] },
+    { requires: [failing], actions: [action], checks: [buildCheck('expect.output', 9000, PASSED)] },
   ]);
   expect(summary).toBe('failed after 1000, blocked after 1000');
   expect(action.run).not.toHaveBeenCalled();
 });
 
 it('pauses the probes only for the stages that ask for it', async () => {
-  const checks = [buildCheck('a', 0, PASSED)];
+  const checks = [buildCheck('run', 0, PASSED)];
   expect((await run([{ checks }, { checks, pausesProbes: true }, { checks }])).pauses).toEqual([false, true, false]);
 });
 
 it('records a capture error without waiting', async () => {
-  const { summary, entries } = await run([{ checks: [buildCheck('a', 9000, PASSED)] }], { captureError: 'lost' });
+  const { summary, entries } = await run([{ checks: [buildCheck('run', 9000, PASSED)] }], { captureError: 'lost' });
   expect(summary).toBe('inconclusive after 1000');
-  expect(entries.at(-1)).toEqual({ kind: 'checkpoint', startUs: 0, timeUs: 1e6, checks: ['a web'], error: 'lost' });
+  expect(entries.at(-1)).toEqual({ kind: 'checkpoint', startUs: 0, timeUs: 1e6, checks: ['run web'], error: 'lost' });
 });
 
 it('records a failed observation, but throws other errors', async () => {
@@ -142,7 +143,7 @@ it.each([
   [true, 2],
   [false, 3],
 ])('with bail %s and a failure in the second step, runs %i steps', async (bail, count) =>
-  expect((await run([{ checks: [buildCheck('a', 0, PASSED, FAILED)] }], { steps: 3, bail })).results).toHaveLength(
+  expect((await run([{ checks: [buildCheck('run', 0, PASSED, FAILED)] }], { steps: 3, bail })).results).toHaveLength(
     count,
   ),
 );

@@ -12,7 +12,7 @@ import { fnatLab } from '../../support/lab-fixtures.ts';
 
 function fakeResult(verdict: Verdict, subject = 'web'): CheckResult {
   const defaults = {
-    id: 'dr.source',
+    id: 'dr.source' as const,
     step: 'web forwards traffic the contract',
     expected: 'the client',
     evidence: [],

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import type { CheckId } from '../../../src/core/model/checks.ts';
 import { describeFrames, selectEvidenceFrames } from '../../../src/verify/analysis/traffic.ts';
 import { type Check, type Evaluation, withPrerequisites } from '../../../src/verify/checks/check.ts';
 import { describeBlocker, evaluateCheck, evaluateStage, toCheckResult } from '../../../src/verify/checks/verdict.ts';
@@ -9,7 +10,7 @@ const recording = buildRecording(oneServerLab(''), {
   entries: [{ kind: 'gap', segment: 'lan', startUs: 10, timeUs: 20, count: 7 }],
   nowMs: 1,
 });
-const createCheck = (id: string, verdict: Evaluation['verdict']): Check => ({
+const createCheck = (id: CheckId, verdict: Evaluation['verdict']): Check => ({
   id,
   subject: 'web',
   expected: '',
@@ -17,19 +18,23 @@ const createCheck = (id: string, verdict: Evaluation['verdict']): Check => ({
 });
 const evaluateAfter = (read: () => unknown) =>
   evaluateCheck(
-    { ...createCheck('a', 'passed'), evaluate: () => ({ verdict: 'passed', actual: `${read()}` }) },
+    { ...createCheck('vip.arp', 'passed'), evaluate: () => ({ verdict: 'passed', actual: `${read()}` }) },
     recording,
   );
 
 describe('a stage', () => {
   it('blocks the direct and indirect dependents of a failed check', () => {
-    const [a, b, c] = [createCheck('a', 'failed'), createCheck('b', 'passed'), createCheck('c', 'passed')];
+    const [a, b, c] = [
+      createCheck('vip.arp', 'failed'),
+      createCheck('dr.source', 'passed'),
+      createCheck('dr.reply', 'passed'),
+    ];
     const checks = [a, ...withPrerequisites([], withPrerequisites([a], [b])), ...withPrerequisites([b], [c]), c];
     expect(evaluateStage(checks, recording, []).map((o) => `${o.verdict}: ${o.actual}`)).toEqual([
-      'failed: a',
-      'blocked: blocked by a web',
-      'blocked: blocked by a web',
-      'passed: c',
+      'failed: vip.arp',
+      'blocked: blocked by vip.arp web',
+      'blocked: blocked by vip.arp web',
+      'passed: dr.reply',
     ]);
   });
 
@@ -37,23 +42,23 @@ describe('a stage', () => {
     ['failed', 'blocked'],
     ['passed', 'failed'],
   ] as const)('reports a failure whose possible cause %s as %s', (causeVerdict, verdict) => {
-    const cause = createCheck('a', causeVerdict);
+    const cause = createCheck('vip.arp', causeVerdict);
     const effect: Check = {
       ...cause,
-      id: 'b',
+      id: 'dr.source',
       evaluate: () => ({ verdict: 'failed', actual: '', explainedBy: [cause] }),
     };
     expect(evaluateStage([cause, effect], recording, [])[1]?.verdict).toBe(verdict);
   });
 
   it('considers only the latest result with the same ID and subject', () => {
-    const failed = { id: 'a', subject: 'web', verdict: 'failed', actual: '' } as const;
+    const failed = { id: 'vip.arp', subject: 'web', verdict: 'failed', actual: '' } as const;
     expect(describeBlocker([failed], [failed, { ...failed, verdict: 'passed' }])).toBeUndefined();
     expect(
       describeBlocker(
         [failed],
         [
-          { ...failed, id: 'b' },
+          { ...failed, id: 'dr.source' },
           { ...failed, subject: 'dns' },
         ],
       ),
@@ -61,7 +66,7 @@ describe('a stage', () => {
   });
 
   it('decides nothing without a capture', () =>
-    expect(evaluateStage([createCheck('a', 'passed')], recording, [], 'ended')).toMatchObject([
+    expect(evaluateStage([createCheck('vip.arp', 'passed')], recording, [], 'ended')).toMatchObject([
       { verdict: 'inconclusive', actual: 'ended' },
     ]));
 });
@@ -97,7 +102,7 @@ describe('a check', () => {
     ['failed', 2000, { verdict: 'failed', actual: 'late' }],
     ['passed', 1000, { verdict: 'passed', actual: 'late' }],
   ] as const)('that %s at 2 s is reported after a stall at %i ms', (verdict, stallMs, expected) => {
-    const names = { id: 'a', subject: 'web', expected: '' };
+    const names = { id: 'vip.arp', subject: 'web', expected: '' } as const;
     const timing = { startUs: 0, endUs: 9e6, nodes: ['lb'], delayMs: 100 };
     const checkpoint = { kind: 'checkpoint', checks: [], startUs: 5e5, timeUs: 2e6 } as const;
     expect(

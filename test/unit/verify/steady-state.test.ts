@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
+import type { CheckId } from '../../../src/core/model/checks.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { requireDefined } from '../../../src/core/model/lookup.ts';
 import { evaluateCheck, evaluateStage } from '../../../src/verify/checks/verdict.ts';
@@ -127,7 +128,7 @@ it.each([
 });
 
 describe('fault.ready', () => {
-  const failure = (id: string, subject: string) => ({ id, subject, verdict: 'failed', actual: '' }) as const;
+  const failure = (id: CheckId, subject: string) => ({ id, subject, verdict: 'failed', actual: '' }) as const;
 
   it.each([
     ['', [], 'passed: probing web, api'],

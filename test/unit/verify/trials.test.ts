@@ -39,7 +39,7 @@ it.each([
       refresh: async () => undefined,
     } as unknown as Testbed;
     const failure = {
-      checks: ['service.responds'],
+      checks: ['service.responds' as const],
       service: LAB.services[0],
       faults: [],
       faultyNodes: [],

@@ -106,7 +106,7 @@ const HISTOGRAM_BINS = 10;
 const BAR_WIDTH = 40;
 
 function summarizeRuns(lab: Lab, step: ReturnType<typeof buildMeasurementStep>, report: Report, verbose = false) {
-  const { measured, ...statistics } = summarizeMeasurement(lab, step, report);
+  const { measured, ...statistics } = summarizeMeasurement(step, report);
   const { budgetMs, uncertaintyMs, unrecovered } = statistics;
   const { counts, virtualTime } = report;
   const { faults, services, clients } = step;

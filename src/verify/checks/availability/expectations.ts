@@ -73,7 +73,7 @@ export function planExpectation(lab: Lab, expectation: Expectation, key: string)
   const { kind, timeoutMs, durationMs } = expectation;
   const { title, subject, actions = [], observe } = createObserver(lab, expectation, key);
   const check = {
-    id: kind === 'run' ? kind : `expect.${kind}`,
+    id: kind === 'run' ? kind : (`expect.${kind}` as const),
     subject,
     expected: `${kind === 'run' ? describeRun(expectation) : title}${timeoutMs > 0 ? ` within ${formatMs(timeoutMs)}` : ''}${durationMs > 0 ? `, for ${formatMs(durationMs)}` : ''}`,
     waitMs: timeoutMs + durationMs > 0 ? timeoutMs + durationMs + SCHEDULING_MARGIN_MS : 0,
@@ -87,7 +87,7 @@ export function planExpectation(lab: Lab, expectation: Expectation, key: string)
       const hasTitle = kind === 'run' && !title.endsWith(expectation.run.command);
       return hasTitle && result.verdict !== 'passed' ? { ...result, value: title } : result;
     },
-  };
+  } as const;
   return { waitingFor: title, actions, checks: [check] };
 }
 

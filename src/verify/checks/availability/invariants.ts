@@ -71,7 +71,7 @@ function buildAvailabilityCheck<S extends ProbeSeries>(subject: string, rules: W
       });
       const timings = failed.map(({ service, client, lost }) => getLossTiming(recording, service, client, lost));
       const causes = failed.flatMap((one) => [
-        { id: 'service.responds', subject: one.service.name },
+        { id: 'service.responds', subject: one.service.name } as const,
         ...(explainedBy?.(one) ?? []),
       ]);
       const actual = formatFirstItems(descriptions, MAX_LISTED);

@@ -65,7 +65,7 @@ export function getPhaseStartUs(recording: Recording, phase: Phase, { continues 
 /** Returns the ID and subject of the check of a series' outage. */
 export function getOutageCheckKey({ lab, heals, failovers }: Phase, allowance: SeriesAllowance): Prerequisite {
   const { limit, afterwards, laterLosses } = allowance;
-  const subject = describeSeries(lab, allowance);
+  const { subject } = describeSeries(lab, allowance);
   const hasFailover = failovers.length > 0;
   if (afterwards === 'none') return { id: 'fault.unreachable', subject };
   if (heals) return { id: hasFailover ? 'return.outage' : 'heal.outage', subject };
@@ -85,7 +85,8 @@ export function buildOutageCheck(phase: Phase, allowance: SeriesAllowance, end: 
     const result = evaluateWithWeaknesses(seen, held, (observation) => evaluateOutage(observation, held));
     return evaluateWorstCase(seen, result);
   };
-  return { ...getOutageCheckKey(phase, allowance), expected: describeAllowance(phase, allowance), evaluate };
+  const { id } = getOutageCheckKey(phase, allowance);
+  return { id, ...describeSeries(phase.lab, allowance), expected: describeAllowance(phase, allowance), evaluate };
 }
 
 /** A broken rule fails the check, unless the evidence for it is in doubt. Any doubt prevents a pass. */
@@ -308,5 +309,5 @@ export function buildIdleCheck(
     return { verdict, actual: held.description, metrics: held.metrics, evidence: [RECORDING_FILE] };
   };
   const expected = `${flow === 'survives' ? 'all connections work' : 'some connections have broken'} after ${formatMs(durationMs)} without traffic`;
-  return { id: 'service.idle', subject: describeSeries(lab, series), expected, evaluate };
+  return { id: 'service.idle', ...describeSeries(lab, series), expected, evaluate };
 }

@@ -336,7 +336,7 @@ export function planHashedClientsCheck(phase: Phase, { service, client, gap }: S
   };
   const expected = `the service responds to every client address ${describePhase(phase)}`;
   const evaluate = (recording: Recording) => evaluateResponses(recording, service, [recording.result(send).value]);
-  const check = { id: 'service.clients', subject: service.name, expected, evaluate };
+  const check = { id: 'service.clients', subject: service.name, expected, evaluate } as const;
   return [{ actions: [send], checks: [withProtectionGap(check, phase, gap)] }];
 }
 

@@ -209,7 +209,7 @@ export function planReloadChecks(change: Phase): Record<'before' | 'after', read
     expected: `the table of ${node} matches the reloaded configuration, no service flaps, no health check starts to fail, and services with unchanged configuration stay the same`,
     waitMs: 2 * SETTLED_MS + Math.max(0, ...lab.services.map((s) => (s.health ? maxHealthSettleMs(s.health) : 0))),
     evaluate,
-  };
+  } as const;
   const fileChecks = buildReloadedFileChecks(change, { old: readOld, new: readNew });
   const after = [
     { actions: [readNew, readCheckers], checks: [check] },
@@ -256,7 +256,7 @@ export function planUpgrade(lab: Lab, stop: Fault, build: string): Record<'copy'
     return { verdict: 'passed', actual, value: actual };
   };
   const expected = `${node} changes to keepalived ${formatBuild(build)}, which keeps running`;
-  const check = { id: UPGRADE_CHECK_ID, subject: node, expected, evaluate };
+  const check = { id: UPGRADE_CHECK_ID, subject: node, expected, evaluate } as const;
   const warningChecks = buildKeepalivedChecks([getNode(lab, node)], node, lab.isStrict);
   return {
     copy: { waitingFor: 'the new keepalived', actions: [identifyOld, copy] },

@@ -57,7 +57,7 @@ export function planNodeStateCheck(lab: Lab, subject: string): Stage {
     return { verdict: passIf(problems.length === 0), actual: problems.join('; ') || `all ${nodes.length} nodes match` };
   };
   const expected = `links, addresses, routes, sysctls, programs and configuration files match the lab file on ${nodes.map((n) => n.name).join(', ') || '0 nodes'}${customized.length > 0 ? `; skipped ${customized.join(', ')} (configured by a custom script)` : ''}`;
-  const check = { id: 'nodes.config', subject, expected, waitMs: SETTLE_TIMEOUT_MS, evaluate };
+  const check = { id: 'nodes.config', subject, expected, waitMs: SETTLE_TIMEOUT_MS, evaluate } as const;
   return { actions: [inspect], checks: [check] };
 }
 
@@ -71,7 +71,7 @@ export function planProgramCheck(lab: Lab, subject: string): readonly Stage[] {
     .filter(({ isStandIn, check }) => !isStandIn && check === undefined);
   if (programs.length === 0) return [];
   const findEnded = createEndedProgramsAction(programs.map(({ node, name }) => ({ node, program: name })));
-  const check = { id: 'program.running', subject, expected: 'the programs of the lab file are running' };
+  const check = { id: 'program.running', subject, expected: 'the programs of the lab file are running' } as const;
   const evaluate = ({ value: ended }: ActionResult<readonly string[]>): Evaluation =>
     ended.length > 0
       ? { verdict: 'failed', actual: `${formatList(ended)} has ended; see the log of that node` }

@@ -58,6 +58,6 @@ export function planProxyReload(phase: Phase, path: string): Stage {
     return { verdict: 'passed', actual: 'applied', untested };
   };
   const expected = `${getProgramTitle(program)} accepts ${path}, and has its servers`;
-  const check = { id: 'fault.applied', subject: node, expected, evaluate };
+  const check = { id: 'fault.applied', subject: node, expected, evaluate } as const;
   return { actions: [compare], checks: [check] };
 }

@@ -29,6 +29,6 @@ export function planRoutingReload(phase: Phase): {
     const warning = { id: 'routing-reload-error', error: value.problem, rewrites } as const;
     return markUnprotected({ verdict: 'failed', actual }, warning, phase);
   };
-  const check = { id: 'fault.routes', subject: node, expected: 'the reload withdraws no route', evaluate };
+  const check = { id: 'fault.routes', subject: node, expected: 'the reload withdraws no route', evaluate } as const;
   return { actions: [readRewrites], checks: [check] };
 }

@@ -1,3 +1,4 @@
+import type { CheckId } from '../../../core/model/checks.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import {
   findVrrpInstanceByAddress,
@@ -37,7 +38,7 @@ const MAX_ENTRIES_SHOWN = 5;
 
 /** A property of a director's table. Expected and actual values are compared as strings. */
 interface TableProperty {
-  readonly id: string;
+  readonly id: CheckId;
   readonly label: string;
   /** The value is a list, so extra and missing items are reported individually. */
   readonly isList?: boolean;
@@ -240,7 +241,7 @@ function buildServiceListCheck(lab: Lab, subject: string, nodes: readonly LabNod
       const others = covered.filter((name) => name !== key);
       return others.length > 0 ? `${key} on ${director} covers ${others.join(', ')}` : [];
     });
-  const property = { id: 'table.services', label, isList: true, getExpected, getActual, notes };
+  const property = { id: 'table.services', label, isList: true, getExpected, getActual, notes } as const;
   return buildPropertyCheck(subject, nodes, waitMs, property);
 }
 
@@ -299,7 +300,7 @@ function buildCustomSnatCheck(lab: Lab, rule: SnatRule, entries: readonly Expect
     return formatSorted(protocols.filter((protocol) => active.some((s) => getProtocol(s) === protocol)));
   };
   const label = `protocols translated to ${rule.to}`;
-  const property = { id: 'table.snat', label, getExpected: () => formatSorted(protocols), getActual };
+  const property = { id: 'table.snat', label, getExpected: () => formatSorted(protocols), getActual } as const;
   return buildPropertyCheck(rule.name, directors, waitMs, property);
 }
 
@@ -337,7 +338,7 @@ export function planTableEntryChecks(lab: Lab, service: VirtualService): readonl
     return { verdict: 'failed', actual, ...explainFailedRequests(lab, [batch]) };
   };
   const expected = `connections to ${describeServiceEndpoints(service)} match table entry ${formatTableEntryKey(getTableEntryKey(service))}${service.entry ? '' : ', a wildcard-port entry for the VIP, or a firewall mark entry'}`;
-  const check = { id: 'table.match', subject: service.name, expected, waitMs: 2000, evaluate };
+  const check = { id: 'table.match', subject: service.name, expected, waitMs: 2000, evaluate } as const;
   return [{ actions: [action], checks: [check] }];
 }
 

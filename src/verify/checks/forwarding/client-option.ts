@@ -1,3 +1,4 @@
+import { getCheckId } from '../../../core/model/checks.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { getDirectors } from '../../../core/model/lookup.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
@@ -99,7 +100,7 @@ function followsSyn(syn: TcpPacket, p: TransportPacket): boolean {
 export function buildClientOptionCheck(service: VirtualService, getTraffic: GetTraffic, option: ClientOption): Check {
   const flowNoun = service.protocol === 'udp' ? 'UDP flow' : 'connection';
   const expected = `every ${flowNoun} to a real server carries the client's address and port ${OPTIONS[option].description}`;
-  return defineTrafficCheck(`${service.mode}.${option}`, service, expected, getTraffic, (batch) => {
+  return defineTrafficCheck(getCheckId(service.mode, option), service, expected, getTraffic, (batch) => {
     const connections = findArrivedConnections(service, batch, option);
     const getPossibleClients = ({ frame }: Hop) => {
       const matching = batch.requests.filter(

@@ -1,5 +1,6 @@
 // Checks that traffic follows the path of a forwarding mode: first the requests, then the replies.
 
+import { getCheckId } from '../../../core/model/checks.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import {
   getDirectors,
@@ -95,15 +96,19 @@ function planLipPortsCheck(service: VirtualService): Stage {
   const { mode, name: subject, vip, port } = service;
   const action = createLipPortsAction(service, REQUESTS_PER_BATCH);
   const expected = `${REQUESTS_PER_BATCH} concurrent connections to ${formatEndpoint(vip, port)} each get a free LIP port`;
-  return planCheck(action, { id: `${mode}.ports`, subject, expected }, ({ value: { batch, dropped } }, { lab }) => {
-    const succeeded = getRespondingServers(batch.requests).length;
-    return {
-      verdict: passIf(dropped === 0 && succeeded === batch.count),
-      actual: `${batch.directors.join(', ')}: ${dropped} connections found no free port, ${succeeded} of ${batch.count} succeeded`,
-      ...(dropped === 0 && explainFailedRequests(lab, [batch])),
-      ...(dropped === 0 && succeeded < batch.count && { explainedBy: [{ id: 'service.responds', subject }] }),
-    };
-  });
+  return planCheck(
+    action,
+    { id: getCheckId(mode, 'ports'), subject, expected },
+    ({ value: { batch, dropped } }, { lab }) => {
+      const succeeded = getRespondingServers(batch.requests).length;
+      return {
+        verdict: passIf(dropped === 0 && succeeded === batch.count),
+        actual: `${batch.directors.join(', ')}: ${dropped} connections found no free port, ${succeeded} of ${batch.count} succeeded`,
+        ...(dropped === 0 && explainFailedRequests(lab, [batch])),
+        ...(dropped === 0 && succeeded < batch.count && { explainedBy: [{ id: 'service.responds', subject }] }),
+      };
+    },
+  );
 }
 
 /** Passes if no hop is wrong and none is missing. Only missing hops can be the result of a timeout. */
@@ -266,7 +271,7 @@ function describePath(hops: readonly Hop[]): string {
 function buildTunnelTtlCheck(lab: Lab, service: VirtualService, traffic: GetTraffic): Check {
   const decrementsTtl = getDirectors(lab).every((d) => getDriver(d).tunnelDecrementsTtl);
   const expected = `the director ${decrementsTtl ? 'decrements' : 'preserves'} the inner packet's TTL; the outer packet has its own TTL`;
-  return defineTrafficCheck(`${service.mode}.ttl`, service, expected, traffic, (batch) => {
+  return defineTrafficCheck(getCheckId(service.mode, 'ttl'), service, expected, traffic, (batch) => {
     const { arrivals, local } = batch;
     const received = batch.hops
       .filter(({ frame }) => isServiceRequest(service, frame) && frame.dst === service.vip && !frame.outer)
@@ -379,7 +384,7 @@ function isFromVipToClient(service: VirtualService, traffic: Traffic, hop: Hop):
 
 /** Requires each sender that got requests to reply, and every reply to be correct. */
 function buildServerReplyCheck(lab: Lab, service: VirtualService, getTraffic: GetTraffic, rule: ReplyRule): Check {
-  return defineTrafficCheck(`${service.mode}.${rule.name}`, service, rule.expected, getTraffic, (traffic) => {
+  return defineTrafficCheck(getCheckId(service.mode, rule.name), service, rule.expected, getTraffic, (traffic) => {
     const senders = service.realServers.filter(({ node }) => rule.appliesTo(node, traffic));
     const misrouted = traffic.hops.filter((hop) => rule.isMisrouted?.(hop));
     const sentBy = ({ node }: RealServer) => traffic.departures.filter(({ from }) => from === node);

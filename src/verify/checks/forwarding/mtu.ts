@@ -1,6 +1,7 @@
 import { faultDefinitions } from '../../../cluster/faults/definitions.ts';
 import { ObservationError } from '../../../core/errors/observation-error.ts';
 import type { CheckExpectation } from '../../../core/model/check-summary.ts';
+import { getCheckId } from '../../../core/model/checks.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import {
   getAnyService,
@@ -163,7 +164,13 @@ export function planLargeTransferCheck(lab: Lab, service: Service, clients: read
     return { verdict, final: true, actual, evidence, ...failure, ...(ok && !hasLargeResponse && { untested }) };
   };
   const expected = `${payloadBytes}-byte requests and their responses arrive intact${detectsLoss ? `, with packet loss in at most one of ${ROUNDS} rounds` : ''}`;
-  const check = { id: 'service.integrity', subject: service.name, expected, waitMs: EXTRA_ROUNDS_WAIT_MS, evaluate };
+  const check = {
+    id: 'service.integrity',
+    subject: service.name,
+    expected,
+    waitMs: EXTRA_ROUNDS_WAIT_MS,
+    evaluate,
+  } as const;
   return { actions: [action], checks: [check] };
 }
 
@@ -296,7 +303,7 @@ const LARGE_REQUEST_TIMEOUT_MS = 9000;
  * director must report to the client.
  */
 export function planTunnelMtuCheck(lab: Lab, service: VirtualService, payloadBytes: number): Stage {
-  const id = `${service.mode}.mtu`;
+  const id = getCheckId(service.mode, 'mtu');
   const expected = `a ${payloadBytes}-byte POST and response arrive intact; the director reports the path MTU to the client, and no packet exceeds its link's MTU`;
   const action = createTransferAction(id, service, { count: 1, timeoutMs: LARGE_REQUEST_TIMEOUT_MS });
   const directorAddresses = getDirectorAddresses(lab);

@@ -1,3 +1,4 @@
+import type { CheckName } from '../../../core/model/checks.ts';
 import type { SnatProtocol } from '../../../core/model/keywords.ts';
 import { listSnatSources, type SnatRule } from '../../../core/model/snat.ts';
 import type { Packet } from '../../../core/net/packet.ts';
@@ -22,7 +23,11 @@ export function buildSnatChecks(rule: SnatRule): readonly Check[] {
   const to = addresses.join(' or ');
   const requestCount = countSnatRequests(rule);
   const directorLabel = rule.backups ? 'the active director' : rule.director;
-  const define = (name: string, expected: string, evaluate: (traffic: SnatTraffic) => Evaluation): Check => ({
+  const define = (
+    name: CheckName<'snat'>,
+    expected: string,
+    evaluate: (traffic: SnatTraffic) => Evaluation,
+  ): Check => ({
     id: `snat.${name}`,
     subject,
     expected,

@@ -76,7 +76,7 @@ export function planUniqueAddressCheck(lab: Lab, phase: Phase): Stage {
     expected,
     waitMs: hasSplitBrain ? 0 : SCRIPT_TIMEOUT_MS,
     evaluate,
-  };
+  } as const;
   return {
     actions: [read],
     checks: [withProtectionGap(check, phase, hasSplitBrain ? { id: 'stale-address' } : undefined)],

@@ -215,7 +215,9 @@ export function buildStandbyCheck(vrrp: VrrpInstance, { faults, isAsDeclared, de
       ...(unready[0] && { about: { nodes: unready } }),
       actual: [summary, ...descriptions].join('; '),
       timing: masters.length === 1 ? undefined : getMissedAdvertsTiming(recording, vrrp),
-      ...(!isElected && { explainedBy: ['vrrp.master', 'failover.master'].map((id) => ({ id, subject: vrrp.name })) }),
+      ...(!isElected && {
+        explainedBy: (['vrrp.master', 'failover.master'] as const).map((id) => ({ id, subject: vrrp.name })),
+      }),
     };
   };
   const master = eligible.length === 1 ? eligible.join() : 'one director';

@@ -1,4 +1,5 @@
 import { ObservationError } from '../../../core/errors/observation-error.ts';
+import { getCheckId } from '../../../core/model/checks.ts';
 import { findFloatingAddress, getAddressMoveBudget } from '../../../core/model/cloud.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import {
@@ -58,7 +59,7 @@ export function planLipOwnerCheck(lab: Lab, service: VirtualService): Stage {
   );
   if (lips.length === 0) return {};
   const expected = `each LIP resolves to its own director: ${lips.map((l) => `${l.address} on ${l.director.name}`).join(', ')}`;
-  const check = { id: `${service.mode}.lip`, subject: service.name, expected, waitMs: RESOLVE_TIMEOUT_MS };
+  const check = { id: getCheckId(service.mode, 'lip'), subject: service.name, expected, waitMs: RESOLVE_TIMEOUT_MS };
   return planCheck(createNeighbourQueryAction(lips), check, (query, recording) => {
     const packets = recording.packets(query);
     const results = lips.map(({ director, address, querier }) => {
@@ -114,7 +115,7 @@ function getAllowedVipMacs(lab: Lab, vip: string, director: LabNode, segment: st
 function planAssignmentCheck(lab: Lab, subject: string, vip: string, description: string): Stage {
   if (!findVrrpInstanceByAddress(lab, vip)) return {};
   const expected = `the cloud delivers ${vip} to the active director${description}`;
-  const check = { id: 'vip.assigned', subject, expected, waitMs: getAddressMoveBudget(lab, [vip])?.ms ?? 0 };
+  const check = { id: 'vip.assigned', subject, expected, waitMs: getAddressMoveBudget(lab, [vip])?.ms ?? 0 } as const;
   return planCheck(readOwnersAction, check, ({ value }, recording) => {
     const [owner = 'no node', next] = value[vip] ?? [];
     const { name } = getActiveDirector(recording, { vip });
@@ -153,7 +154,7 @@ export function planVipOwnerCheck(
     };
   };
   const expected = `only the active director replies to ${getAddressFamily(vip) === 4 ? 'ARP' : 'neighbour discovery'} for ${vip}${description}`;
-  const check = { id: 'vip.arp', subject: name, expected, waitMs: RESOLVE_TIMEOUT_MS, evaluate };
+  const check = { id: 'vip.arp', subject: name, expected, waitMs: RESOLVE_TIMEOUT_MS, evaluate } as const;
   return { actions: [query], checks: [check] };
 }
 
@@ -177,6 +178,6 @@ export function planArpRepliesCheck(lab: Lab, querier: LabNode, address: string,
     };
   };
   const expected = `one ARP request from ${querier.name} for ${address} gets ${count === 1 ? 'one reply' : `${count} replies`}`;
-  const check = { id: 'arp.replies', subject: address, expected, waitMs: ARP_REPLY_TIMEOUT_MS, evaluate };
+  const check = { id: 'arp.replies', subject: address, expected, waitMs: ARP_REPLY_TIMEOUT_MS, evaluate } as const;
   return { waitingFor: `ARP replies for ${address}`, actions: [request], checks: [check] };
 }

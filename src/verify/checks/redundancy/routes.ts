@@ -3,6 +3,7 @@ import { isOfStandby, type Withdrawal } from '../../../cluster/faults/failovers.
 import { targetsEntireNode } from '../../../cluster/faults/fault.ts';
 import { readRoutingHints } from '../../../cluster/provision/routing.ts';
 import type { Budget } from '../../../core/model/budget.ts';
+import { getCheckId } from '../../../core/model/checks.ts';
 import { isUnmodifiedNode } from '../../../core/model/customization.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { getDomainVips, getNode, isPointToPoint } from '../../../core/model/lookup.ts';
@@ -269,7 +270,7 @@ function buildUpdateDelayCheck(domain: RoutingDomain, nodes: readonly string[]):
     };
   };
   const expected = `${formatList(nodes)} ${isBgp(domain) && maxDelayMs === 0 ? 'send BGP updates immediately' : `announce changes and recalculate routes within ${formatMs(maxDelayMs)}`}`;
-  return { id: `${getRoutingProtocol(domain)}.pace`, subject: domain.name, expected, evaluate };
+  return { id: getCheckId(getRoutingProtocol(domain), 'pace'), subject: domain.name, expected, evaluate };
 }
 
 function buildBfdCheck(domain: RoutingDomain, bfd: Bfd, directors: readonly string[]): Check {

@@ -34,7 +34,7 @@ export function planEcmpCheck(lab: Lab, domain: RoutingDomain, service: Service,
     name: 'send requests over every route',
     run: (testbed) => sendOverEveryRoute(testbed, domain, service, minSamplesToReachAll),
   };
-  const id = `${getRoutingProtocol(domain)}.spread`;
+  const id = `${getRoutingProtocol(domain)}.spread` as const;
   const nearest = mayWithdraw ? [] : [...walkDomain(lab, domain, { from, vip }).shares.keys()];
   const expected = `connections are spread over ${formatList(nearest.sort()) || 'the next hops'} by the weights of the routes, and all succeed`;
   return planCheck(send, { id, subject: service.name, expected }, ({ value: batch }, recording) => {

@@ -195,7 +195,7 @@ function buildFailbackChecks(phase: Phase, failover: VrrpFailover): readonly Che
   };
   const expected = `${from.name} becomes the only master within ${formatMs(election.ms)} of rejoining the election (${election.description})`;
   const waitMs = (vrrp.trackerDelayMs ?? 0) + 2 * totalMs + maxElectionMs(vrrp);
-  const check = { id: 'return.master', subject: vrrp.name, expected, waitMs, evaluate };
+  const check = { id: 'return.master', subject: vrrp.name, expected, waitMs, evaluate } as const;
   const maySkipGarp = faultDefinitions[fault.kind].maySkipGarpOnRecovery(fault, lab);
   if (maySkipGarp && vrrp.garpRefreshMs === 0) return [check];
   const timeoutMs = (vrrp.trackerDelayMs ?? 0) + totalMs + (maySkipGarp ? vrrp.garpRefreshMs : 0);

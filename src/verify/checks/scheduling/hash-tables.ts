@@ -13,7 +13,7 @@ import { createHashQueryAction, type HashChoices } from '../../actions/schedulin
 import { listServersInService } from '../../analysis/tables.ts';
 import { changesDirectors, changesServers } from '../../prediction/moved-connections.ts';
 import type { Phase } from '../../prediction/phases.ts';
-import { type Evaluation, passIf, planCheck, type Stage, withProbesPaused } from '../check.ts';
+import { type Check, type Evaluation, passIf, planCheck, type Stage, withProbesPaused } from '../check.ts';
 import { markUnprotected } from '../unprotected.ts';
 import { binomialUpperBound, FALSE_FAILURE_PROBABILITY } from './probability.ts';
 
@@ -82,7 +82,7 @@ export function evaluateHashTables(
   };
 }
 
-function defineCheck({ name }: VirtualService, expected: string) {
+function defineCheck({ name }: VirtualService, expected: string): Omit<Check, 'evaluate'> {
   return { id: 'scheduler.table', subject: name, expected, requires: [{ id: 'service.responds', subject: name }] };
 }
 

@@ -85,7 +85,7 @@ export function planAffinityCheck(
   };
   const [change] = faultDefinitions[fault.kind].describe(fault);
   const expected = `${describeEachClient(clients)} keeps its real server after ${change}`;
-  const check = { id: 'fault.sticky', subject: service.name, expected, evaluate };
+  const check = { id: 'fault.sticky', subject: service.name, expected, evaluate } as const;
   return { before, after: { actions: [after], checks: [check] } };
 }
 
@@ -98,7 +98,7 @@ export function planRoutedPersistenceCheck(lab: Lab, service: VirtualService): r
   const directors = domain ? listNextHops(domain) : [];
   if (!service.persistence || directors.length < 2 || getSchedulableServers(service).length < 2) return [];
   const expected = `each client keeps its real server through ${formatList(directors)}`;
-  const check = { id: 'persistence.sticky', subject: service.name, expected };
+  const check = { id: 'persistence.sticky', subject: service.name, expected } as const;
   const stage = planCheck(createRoutedAffinityAction(lab, service), check, ({ value: batches }) => {
     const [first = [], ...later] = batches.map(({ requests }) => requests);
     const moves = listMovedClients(first, later.flat());

@@ -67,7 +67,7 @@ export function planProxyAffinityCheck(
     return evaluateProxyAffinity(lab, service, batches, !step.stickyServices, faulty);
   };
   const expected = `each client keeps its server after ${faultDefinitions[fault.kind].describe(fault)[0]}`;
-  const check = { id: 'fault.sticky', subject: service.name, expected, evaluate };
+  const check = { id: 'fault.sticky', subject: service.name, expected, evaluate } as const;
   return { before, after: { actions: [after], checks: [check] } };
 }
 
@@ -79,7 +79,7 @@ export function planProxyPersistenceCheck(lab: Lab, service: BlackBoxService): r
   const evaluate = (recording: Recording) =>
     evaluateProxyAffinity(lab, service, [recording.result(before).value, recording.result(after).value], false);
   const expected = `each client gets the same server again${service.affinity.kind === 'cookie' ? ' when it sends its cookie back' : ''}`;
-  const check = { id: 'persistence.sticky', subject: service.name, expected, evaluate };
+  const check = { id: 'persistence.sticky', subject: service.name, expected, evaluate } as const;
   const requires = [{ id: 'service.responds', subject: service.name, mustPass: true } as const];
   return withProbesPaused([{ requires, actions: [before, after], checks: [check] }]);
 }

@@ -1,4 +1,5 @@
 import { ObservationError } from '../../../core/errors/observation-error.ts';
+import type { CheckId } from '../../../core/model/checks.ts';
 import type { Scheduler } from '../../../core/model/keywords.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { findRoutingDomain, getDirectors, getRealServerName } from '../../../core/model/lookup.ts';
@@ -133,7 +134,7 @@ function getSchedulableNames(service: VirtualService): readonly string[] {
 }
 
 /** Besides the test's own rule, requests must get responses, and only from servers with a weight above 0. */
-function planSchedulerTest(id: string, service: VirtualService, test: SchedulerTest): Stage {
+function planSchedulerTest(id: CheckId, service: VirtualService, test: SchedulerTest): Stage {
   const action = createSchedulerAction(`test ${id}`, service, test);
   return planCheck(action, { id, subject: service.name, expected: test.expected }, (result, { lab }) => {
     const { batches, excluded = '' } = result.value;
@@ -182,12 +183,14 @@ export function planSchedulerChecks(lab: Lab, service: VirtualService): readonly
   const defineTest = hashesPort ? definePortHashTest : TEST_FACTORIES[scheduler];
   // UDP has no open connections for a scheduler to count.
   const isTestable = protocol !== 'udp' || (scheduler === 'wrr' && !getServiceApp(service).oneWay);
-  return Object.entries({
-    [`scheduler.${scheduler}`]: isTestable && realServers.length > 1 && defineTest?.(service, lab),
-    'scheduler.limit': protocol === 'tcp' && defineLimitTest(service, lab),
-    'scheduler.fallback': protocol === 'tcp' && defineFallbackTest(service, lab),
-    'scheduler.ops': service.ops && defineOnePacketTest(service),
-  }).flatMap(([id, test]) => (test ? [planSchedulerTest(id, service, test)] : []));
+  const plan = (id: CheckId, test: SchedulerTest | false | undefined) =>
+    test ? [planSchedulerTest(id, service, test)] : [];
+  return [
+    ...plan(`scheduler.${scheduler}`, isTestable && realServers.length > 1 && defineTest?.(service, lab)),
+    ...plan('scheduler.limit', protocol === 'tcp' && defineLimitTest(service, lab)),
+    ...plan('scheduler.fallback', protocol === 'tcp' && defineFallbackTest(service, lab)),
+    ...plan('scheduler.ops', service.ops && defineOnePacketTest(service)),
+  ];
 }
 
 /** Expects each server to get a given number of connections. */

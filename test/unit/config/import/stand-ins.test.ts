@@ -1,6 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { describe, expect, it } from 'vitest';
 import type { CheckResult } from '../../../../src/core/events.ts';
+import type { CheckId } from '../../../../src/core/model/checks.ts';
 import { applyConfounders } from '../../../../src/verify/checks/verdict.ts';
 import { importFixture, readNodeFile } from '../../../support/import-fixtures.ts';
 
@@ -28,7 +29,7 @@ describe('the stand-in of a health check', () => {
 
   it('makes the failure of a health check inconclusive, and those that follow in its step', () => {
     const { lab } = importChecks((address) => address);
-    const fail = (id: string, step: string): CheckResult => ({
+    const fail = (id: CheckId, step: string): CheckResult => ({
       ...{ id, step, subject: 'tcp80', verdict: 'failed' },
       ...{ expected: '', actual: '', evidence: [], ms: 0 },
     });
