@@ -192,7 +192,7 @@ function listAncestors(path: string): readonly string[] {
 /** Lists the absolute paths of the user's files that a lab is made of. */
 export function listLabFiles(lab: Lab): readonly string[] {
   const labFile = lab.origin?.file ?? '';
-  const files = [...listUserFiles(lab), ...lab.nodes.flatMap(({ dpvsConf }) => dpvsConf ?? [])];
+  const files = listUserFiles(lab);
   const paths = [
     ...(isInsideFolder(labFile, getImportFolder()) ? [] : [labFile]),
     ...(lab.sourceMap?.files ?? []).map(({ path }) => resolve(path)),

@@ -1,21 +1,17 @@
 import { Redactor } from '../text/secrets.ts';
 import type { Lab } from './lab.ts';
 import { listServices } from './lookup.ts';
-import type { UserFile } from './node.ts';
-import { listFaultFiles } from './step.ts';
+import { isUserFile, type UserFile } from './node.ts';
 
-/** Returns the user's files that a lab contains. */
-export function listUserFiles(lab: Lab): readonly UserFile[] {
-  return [
-    ...lab.nodes.flatMap((node) => [
-      node.setup,
-      node.keepalived,
-      node.routing?.file,
-      node.tableManager?.file,
-      ...Object.values(node.files),
-    ]),
-    ...listFaultFiles(lab.scenario),
-  ].filter((file) => file !== undefined);
+/** Returns the user's files in a lab's nodes and steps, whichever field has them. */
+export function listUserFiles({ nodes, scenario }: Lab): readonly UserFile[] {
+  const files: UserFile[] = [];
+  const visit = (value: unknown): void => {
+    if (isUserFile(value)) files.push(value);
+    else if (typeof value === 'object' && value !== null) Object.values(value).forEach(visit);
+  };
+  visit([nodes, scenario]);
+  return files;
 }
 
 /** Returns a redactor for the secrets in a lab's definition, files and commands. Extends `redactor` if one is given. */
@@ -42,7 +38,7 @@ export function collectLabSecrets(lab: Lab, redactor = new Redactor()): Redactor
       if (/[\s=]/.test(value)) texts.push(value);
       else names.add(value);
     }
-    if (typeof value !== 'object' || value === null || 'base64' in value) return;
+    if (typeof value !== 'object' || value === null || isUserFile(value)) return;
     // The expected output of a command may be a bare secret, which must not pass for a name.
     if ('command' in value) texts.push(Object.values(value).flat().join('\n'));
     else Object.values(value).forEach(visit);

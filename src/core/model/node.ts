@@ -288,6 +288,10 @@ export interface UserFile {
   readonly mode: number;
 }
 
+export function isUserFile(value: unknown): value is UserFile {
+  return typeof value === 'object' && value !== null && 'base64' in value && 'mode' in value;
+}
+
 /** The privileges, devices and resource limits of a container. */
 export interface ContainerRequirements {
   /** Linux capabilities to keep. All others are dropped. */

@@ -1,5 +1,5 @@
 /** Replaces a secret in text. */
-const MASK = '********';
+export const MASK = '********';
 /** keepalived uses only this many bytes of auth_pass, as OSPF does of a simple password. */
 const TRUNCATED_BYTES = 8;
 /** Shorter values occur by chance too often to be masked wherever they appear. */

@@ -1,14 +1,12 @@
 import { appendFileSync, closeSync, createReadStream, createWriteStream, rmSync } from 'node:fs';
-import { basename, join } from 'node:path';
+import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { constants, createGzip } from 'node:zlib';
 import type { Event } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { collectLabSecrets, listUserFiles } from '../../core/model/lab-secrets.ts';
-import type { UserFile } from '../../core/model/node.ts';
-import type { Fault } from '../../core/model/step.ts';
-import { escapeUnprintable, mapStrings, toPrintableJson } from '../../core/text/escape.ts';
-import { maskCredentials, Redactor } from '../../core/text/secrets.ts';
+import { listUserFiles } from '../../core/model/lab-secrets.ts';
+import { escapeUnprintable, toPrintableJson } from '../../core/text/escape.ts';
+import { Redactor } from '../../core/text/secrets.ts';
 import {
   DEFAULT_MODES,
   ensureFolder,
@@ -21,7 +19,6 @@ import {
   writeRestricted,
 } from '../../core/util/safe-files.ts';
 import { attempt, isFile, statPath } from '../../core/util/safe-read.ts';
-import { readFileText } from '../../nodes/base/node-config.ts';
 
 /**
  * The evidence folder of a test run. Data is written as it arrives, so it survives an interruption. Write errors do not
@@ -144,44 +141,3 @@ export const EVENTS_FILE = 'events.ndjson';
 
 /** The file in a report folder that holds the tested lab. */
 export const SAVED_LAB_FILE = 'lab.json';
-
-/**
- * Prepares a lab for a report by removing the contents of custom files, the paths of the lab file and custom builds,
- * and passwords.
- */
-export function redactLab(lab: Lab): Lab {
-  const withoutContent = ({ path, mode }: UserFile): UserFile => ({ path, base64: '', mode });
-  // A diagnosis reads the routing files.
-  const withoutSecrets = (file: UserFile): UserFile => {
-    const text = readFileText(file).split('\n').map(maskCredentials).join('\n');
-    return { ...file, base64: Buffer.from(text).toString('base64') };
-  };
-  const redactFault = ({ includedFiles: _, ...fault }: Fault): Fault =>
-    fault.configFile ? { ...fault, configFile: withoutContent(fault.configFile) } : fault;
-  const { builds: _, from: __, origin: ___, proxyObservations: ____, change, ...rest } = lab;
-  const stripped: Lab = {
-    ...rest,
-    ...(change?.rollout && { change: { rollout: change.rollout, affected: change.affected ?? [] } }),
-    nodes: lab.nodes.map(({ setup, keepalived, builds: _, ...node }) => ({
-      ...node,
-      ...(node.routing && { routing: { ...node.routing, file: withoutSecrets(node.routing.file) } }),
-      ...(setup ? { setup: withoutContent(setup) } : {}),
-      ...(keepalived ? { keepalived: withoutContent(keepalived) } : {}),
-      files: Object.fromEntries(Object.entries(node.files).map(([path, file]) => [path, withoutContent(file)])),
-    })),
-    ...(lab.proxies && { proxies: lab.proxies.map(({ node, program }) => ({ node, program })) }),
-    vrrp: lab.vrrp.map(({ password: _, ...instance }) => instance),
-    scenario: lab.scenario.map((step) => {
-      if (step.kind !== 'fault') return step;
-      const { interruption, upgrade } = step;
-      const [first, ...others] = step.faults;
-      return {
-        ...step,
-        faults: [redactFault(first), ...others.map(redactFault)],
-        ...(interruption && { interruption: { ...interruption, fault: redactFault(interruption.fault) } }),
-        ...(upgrade && { upgrade: basename(upgrade) }),
-      };
-    }),
-  };
-  return mapStrings(stripped, collectLabSecrets(lab).redact);
-}

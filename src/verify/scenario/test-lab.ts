@@ -38,16 +38,10 @@ import { diagnoseRun, diagnoseStartFailure } from '../diagnosis/diagnose-run.ts'
 import { RECORDING_FILE } from '../recording/entries.ts';
 import { JoinedRun } from '../recording/joined-run.ts';
 import { loadSavedRun } from '../recording/saved-run.ts';
-import {
-  EVENTS_FILE,
-  Evidence,
-  getPcapFileName,
-  getReportModes,
-  redactLab,
-  SAVED_LAB_FILE,
-} from '../results/evidence.ts';
+import { EVENTS_FILE, Evidence, getPcapFileName, getReportModes, SAVED_LAB_FILE } from '../results/evidence.ts';
 import { buildRunHistory, type Report } from '../results/history.ts';
 import { redactDiagnosis, redactEvent, redactResult } from '../results/redact.ts';
+import { redactLab } from '../results/saved-lab.ts';
 import { collectCaveats, saveLogs, writeReport } from '../results/write-report.ts';
 import { createSeed } from './choose-clock.ts';
 import { completeCopy } from './copy-lab.ts';

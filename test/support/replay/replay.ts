@@ -30,9 +30,9 @@ import { diagnoseRun, diagnoseStartFailure, listIncidents } from '../../../src/v
 import { SEARCH_ACTION_NAME } from '../../../src/verify/diagnosis/incident.ts';
 import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
 import type { SavedRun } from '../../../src/verify/recording/saved-run.ts';
-import { redactLab } from '../../../src/verify/results/evidence.ts';
 import type { Report } from '../../../src/verify/results/history.ts';
 import { redactDiagnosis } from '../../../src/verify/results/redact.ts';
+import { redactLab } from '../../../src/verify/results/saved-lab.ts';
 import { collectCaveats } from '../../../src/verify/results/write-report.ts';
 import { toCopy } from '../../../src/verify/scenario/copy-lab.ts';
 import { type TestRun, withRunLimits } from '../../../src/verify/scenario/plan-run.ts';

@@ -4,7 +4,7 @@ import { expect, it, vi } from 'vitest';
 import { type LabOptions, loadLab } from '../../../src/app/library/load-lab.ts';
 import { reloadRunningLab } from '../../../src/app/library/update-lab.ts';
 import { withContainers } from '../../../src/config/containers.ts';
-import { redactLab } from '../../../src/verify/results/evidence.ts';
+import { redactLab } from '../../../src/verify/results/saved-lab.ts';
 import { writeTempFiles } from '../../support/import-fixtures.ts';
 
 const LAB = `lab: stale

@@ -16,7 +16,7 @@ import { formatDiagnostic } from '../../../src/core/errors/diagnostic.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNodeImage } from '../../../src/deploy/kernels/choose-kernels.ts';
 import { LIBRARY_CHECK_FILES, NODE_IMAGE } from '../../../src/nodes/images/images.ts';
-import { redactLab } from '../../../src/verify/results/evidence.ts';
+import { redactLab } from '../../../src/verify/results/saved-lab.ts';
 
 const outside = realpathSync(mkdtempSync(join(tmpdir(), 'lvslab-builds-')));
 const folder = join(outside, 'lab');

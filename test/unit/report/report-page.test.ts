@@ -16,7 +16,7 @@ import type { Diagram, PageData } from '../../../src/report/page/data.ts';
 import { buildDiagram, getRoundTripHops } from '../../../src/report/page/diagram.ts';
 import { SAVED_LAB_SCHEMA, toRelativeHref } from '../../../src/report/page/lab-page.ts';
 import { buildPageData, writeHtml } from '../../../src/report/page/write.ts';
-import { redactLab } from '../../../src/verify/results/evidence.ts';
+import { redactLab } from '../../../src/verify/results/saved-lab.ts';
 
 const RECORDED_REPORT = 'test/report';
 const LIMITS = { maxFileBytes: 64 * 1024, maxSamples: 80_000 };
