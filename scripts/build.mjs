@@ -10,6 +10,7 @@ await build({
   entryPoints: {
     main: 'src/main.ts',
     'part-worker': 'src/verify/scenario/part-worker.ts',
+    reaper: 'src/deploy/reaper-main.ts',
     library: 'src/app/library/index.ts',
     testcontainers: 'src/app/library/testcontainers.ts',
   },

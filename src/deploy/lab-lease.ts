@@ -64,7 +64,7 @@ export class LabLease {
    * @throws Failure if the lab was edited during the wait.
    */
   async acquire(engine: Engine, lab: Lab, snapshots: Snapshots | undefined): Promise<RunningLab> {
-    const { alreadyRunning, bootTimeoutMs, emit, signal } = this.#options;
+    const { alreadyRunning, keep, bootTimeoutMs, emit, signal } = this.#options;
     let locked: RunningLab;
     do {
       if (alreadyRunning && !this.#running) locked = await this.refresh(engine);
@@ -75,6 +75,7 @@ export class LabLease {
           bootTimeoutMs,
           snapshots,
           recreate: false,
+          isPersistent: keep,
         });
         locked = running;
         this.#running = running;

@@ -27,6 +27,12 @@ export function describeCurrentProcess(): string {
   return `process ${process.pid} on ${hostname()}, since ${new Date().toISOString().replace(/\.\d+Z$/, 'Z')}`;
 }
 
+/** Returns the PID in a text of `describeCurrentProcess`, or undefined if the process is on another machine. */
+export function findLocalPid(identity: string): number | undefined {
+  const [, pid, host] = /^process (\d+) on (\S+), since /.exec(identity) ?? [];
+  return host === hostname() ? Number(pid) : undefined;
+}
+
 /** No other process can reach a lab in virtual time, and the length of a PID would change the timing of its guest. */
 function describeLockHolder(engine: Engine): string {
   return engine.clock.isVirtual ? 'this test' : describeCurrentProcess();
@@ -37,10 +43,10 @@ function describeLockHolder(engine: Engine): string {
  * machine. A timeout alone cannot tell, because a busy engine can be very slow.
  */
 export function getProcessLiveness(identity: string): keyof typeof ABANDONED_AFTER_MS {
-  const [, pid, host] = /^process (\d+) on (\S+), since /.exec(identity) ?? [];
-  if (pid === undefined || host !== hostname()) return 'unknown';
+  const pid = findLocalPid(identity);
+  if (pid === undefined) return 'unknown';
   try {
-    process.kill(Number(pid), 0);
+    process.kill(pid, 0);
     return 'running';
   } catch (error) {
     return (error as NodeJS.ErrnoException).code === 'EPERM' ? 'running' : 'exited';
@@ -246,7 +252,7 @@ async function tryLock(engine: Engine, fabric: string, timeoutArgs: readonly str
  */
 export async function acquireTestLock(
   engine: Engine,
-  { name, fabric }: RunningLab,
+  { name, fabric }: Pick<RunningLab, 'name' | 'fabric'>,
   emit: EventSink,
   signal: AbortSignal,
 ): Promise<(() => void) | undefined> {

@@ -17,6 +17,7 @@ import type { KernelsByNode, LabDeployment, RunningLab } from './lab-state.ts';
 import { requireSavedWork } from './machines/unsaved.ts';
 import { formatUpCommand, inspectDeployment, requireRunningLab } from './observe.ts';
 import { ConcurrentCreationError, type ExecuteOptions, PlanRunner } from './plan-runner.ts';
+import { dismissReaper, startReaper } from './reaper.ts';
 import { type DeploymentPlan, diffLabs, getStartedNodes, planRemoval, reconcile } from './reconcile.ts';
 import { requireProxiesStart } from './start-failure.ts';
 import { waitFor } from './wait.ts';
@@ -29,6 +30,11 @@ export interface DeployOptions extends Pick<ExecuteOptions, 'snapshots'> {
   readonly force?: boolean | undefined;
   /** Timeout for nodes to boot, and for waiting on other processes that are starting the same lab. */
   readonly bootTimeoutMs: number;
+}
+
+interface UpOptions extends DeployOptions {
+  /** Set if a lab that this call creates stays up when this process ends. Any other is removed then, even after SIGKILL. */
+  readonly isPersistent?: boolean;
 }
 
 /** The outcome of starting a lab, and its resulting state. */
@@ -109,7 +115,7 @@ function buildPlan(lab: Lab, kernels: KernelsByNode, { running, unfinished }: Lo
  * name decides which one creates the lab, and the lab lock decides which one repairs it. On failure or abort, only the
  * containers of a newly created lab are removed.
  */
-export async function bringUp(engine: Engine, lab: Lab, options: DeployOptions): Promise<LabUpResult> {
+export async function bringUp(engine: Engine, lab: Lab, options: UpOptions): Promise<LabUpResult> {
   const report = createStateReporter(lab.name, options.emit);
   const nodeCount = pluralize(lab.nodes.length, 'node');
   const [kernels, initial] = await Promise.all([
@@ -169,11 +175,13 @@ async function executePlan(
   engine: Engine,
   { lab, kernels, plan }: { readonly lab: Lab; readonly kernels: KernelsByNode; readonly plan: DeploymentPlan },
   state: LockedLabState,
-  options: DeployOptions,
+  options: UpOptions,
 ): Promise<LabUpResult> {
   const { running } = state;
   const isNewLab = plan.flat().some((op) => op.op === 'create-fabric');
   options.emit({ type: 'plan', lab: lab.name, nodes: lab.nodes.map((n) => n.name) });
+  if (isNewLab && options.isPersistent) dismissReaper(engine, lab.name);
+  else if (isNewLab) startReaper(engine, lab.name);
   if (!isNewLab) await state.lock?.begin(getStartedNodes(plan));
   const runner = new PlanRunner(engine, lab, kernels, running, options);
   const getCurrentFabricId = () => (isNewLab ? runner.createdIds[0] : running.fabric?.id);
@@ -190,7 +198,7 @@ async function executePlan(
       fabric !== undefined &&
       !options.signal?.aborted &&
       (await isBeingTakenDown(engine, lab.name, fabric, nodes, error));
-    if (isNewLab) await rollBack(engine, runner.createdIds);
+    if (isNewLab) await rollBack(engine, lab.name, runner.createdIds);
     throw wasRemoved ? createTakenDownFailure(lab.name, 'started') : error;
   } finally {
     runner.lock?.release();
@@ -241,11 +249,13 @@ export async function isBeingTakenDown(
 }
 
 /** Removes the created containers, the fabric last. */
-async function rollBack(engine: Engine, createdIds: readonly string[]): Promise<void> {
+async function rollBack(engine: Engine, name: string, createdIds: readonly string[]): Promise<void> {
   const [fabric, ...nodes] = createdIds;
   // The original error is reported, not these.
   await forEachContainer(engine, nodes, (id) => engine.remove(id)).catch(() => undefined);
-  if (fabric !== undefined) await engine.remove(fabric).catch(() => undefined);
+  if (fabric === undefined) return;
+  await engine.remove(fabric).catch(() => undefined);
+  dismissReaper(engine, name);
 }
 
 /** How long teardown watches for containers that an interrupted `lab up` had already requested. */
@@ -286,6 +296,7 @@ export async function takeDown(engine: Engine, name: string, emit: EventSink, fa
   const foundMore = async () => !(await sweep());
   while (isIncomplete && engine.clock.nowMs() < deadlineMs)
     await waitFor(engine, foundMore, { timeoutMs: deadlineMs - engine.clock.nowMs(), intervalMs: 100 });
+  dismissReaper(engine, name);
   if (removed > 0) report('down', `${pluralize(removed, 'container')} removed`);
   return removed;
 }

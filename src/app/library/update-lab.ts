@@ -97,7 +97,7 @@ type UpdateOptions = DeployOptions & { readonly signal: AbortSignal };
  * Like `bringUp`, but also clears the faults that had killed a restarted node and re-injects its other active faults.
  */
 export async function startLab(engine: Engine, lab: Lab, options: UpdateOptions): Promise<LabUpResult> {
-  const up = await bringUp(engine, await observeLab(engine, lab, options), options);
+  const up = await bringUp(engine, await observeLab(engine, lab, options), { ...options, isPersistent: true });
   if (up.outcome !== 'completed') return up;
   const executor = new LabExecutor(engine, up.running, options.signal);
   for (const fault of await listActiveFaults(executor)) {
