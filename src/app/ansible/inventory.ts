@@ -1,6 +1,6 @@
 // Writes the inventory with which Ansible reaches a lab's blank nodes, and no other host.
 
-import { accessSync, constants, writeFileSync } from 'node:fs';
+import { accessSync, constants } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { type Document, isMap, parseDocument, Scalar, stringify, visit } from 'yaml';
 import type { Lab } from '../../core/model/lab.ts';
@@ -8,7 +8,7 @@ import { getNodeAddresses } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { getStateFolder } from '../../core/util/folders.ts';
 import { groupBy } from '../../core/util/lists.ts';
-import { PRIVATE_MODES } from '../../core/util/safe-files.ts';
+import { PRIVATE_MODES, writeRestricted } from '../../core/util/safe-files.ts';
 import { attempt, statEntry } from '../../core/util/safe-read.ts';
 import { getRootDir, readConfigText } from '../../programs/common/files.ts';
 import { type InventoryHost, parseInventory } from './hosts.ts';
@@ -117,7 +117,7 @@ export function writeAccessFiles(lab: Lab, note: (text: string) => void) {
     const usualPath = join(lab.origin ? dirname(lab.origin.file) : folder, name);
     const path = mayWrite(usualPath) ? usualPath : join(folder, name);
     if (path !== usualPath) note(`${usualPath} is yours or read-only, and does not lead to the lab`);
-    writeFileSync(path, HEADER + text, { mode: PRIVATE_MODES.file });
+    writeRestricted(path, HEADER + text, PRIVATE_MODES.file);
     return path;
   };
   return {

@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs';
+import { chmodSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { parseInventory } from '../../../src/app/ansible/hosts.ts';
@@ -55,4 +55,13 @@ it("keeps a secret encrypted, and leaves the user's own inventory.yml alone", ()
   expect(readFileSync(join(folder, 'inventory.yml'), 'utf8')).toBe('mine');
   expect(notes).toEqual([expect.stringContaining('does not lead to the lab')]);
   expect(readFileSync(inventory, 'utf8')).toContain('key: !vault "x\\n"');
+});
+
+it('makes an inventory private when it receives a password', () => {
+  const { lab } = createLab({ lb: ['a'] }, { a: { ansible_become_password: 'example' } });
+  const { inventory } = writeAccessFiles(lab, () => undefined);
+  chmodSync(inventory, 0o644);
+  writeAccessFiles(lab, () => undefined);
+  expect(readFileSync(inventory, 'utf8')).toContain('example');
+  expect(statSync(inventory).mode & 0o777).toBe(0o600);
 });
