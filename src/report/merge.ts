@@ -1,5 +1,5 @@
 import { writeFileSync } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 import * as z from 'zod';
 import { usageError } from '../core/errors/failure.ts';
 import { toPrintableJson } from '../core/text/escape.ts';
@@ -10,11 +10,14 @@ import { getRealPath, isFolder, listFolder, pathExists, statEntry } from '../cor
 import { buildRunHistory, getWorstRunVerdict, type Report } from '../verify/results/history.ts';
 import { formatJunit } from '../verify/results/report.ts';
 import {
+  createIncompleteReport,
   createNoReportFailure,
+  createPlaceholderReport,
   getReportSubfolder,
+  INCOMPLETE_REASON,
   listFolders,
+  listIncompleteFolders,
   REPORT_LAB_NAME,
-  REPORT_SCHEMA,
   readReportText,
   readStoredReports,
   type StoredReport,
@@ -93,12 +96,6 @@ function getTestFolder({ report, folder }: StoredReport): string {
   return report.run === undefined ? folder : folder.replace(/[\\/][^\\/]*$/, '');
 }
 
-/** Creates an error report for a lab that has no results. */
-export function createPlaceholderReport(lab: string, reason: string): Report {
-  const empty = { engine: { version: '' }, nodes: [], software: [], results: [] };
-  return REPORT_SCHEMA.parse({ ...empty, lab, file: lab, error: reason, errorKind: 'environment' });
-}
-
 /**
  * Returns an error message if shards disagree on the shard count or the set of labs, or if they overlap. A rerun shard
  * may appear twice.
@@ -149,18 +146,28 @@ export function mergeReportFolders(folders: readonly string[]): MergedReports {
       `these reports are not from the same run: ${reason}`,
       'every machine must use the same labs, the same N in --shard I/N, and the same --durations',
     );
-  return mergeStoredReports(stored, shards);
+  const merged = mergeStoredReports(stored, shards);
+  const incomplete = [...new Set(scans.flatMap((scan) => scan.incomplete))];
+  // The manifest of a shard says which labs are missing, and a second run of that shard can supply them.
+  const withoutManifest = incomplete.filter((folder) => !readShardManifest(folder));
+  return {
+    ...merged,
+    missing: [...merged.missing, ...withoutManifest.map((folder) => createIncompleteReport(basename(folder)))],
+    notes: [...incomplete.map((folder) => `${folder}: ${INCOMPLETE_REASON}`), ...merged.notes],
+  };
 }
 
 /** Finds reports and shard manifests recursively, stopping at any folder that has a results.json. */
-function scanFolder(root: string): { stored: readonly StoredReport[]; shards: readonly ShardManifest[] } {
+function scanFolder(root: string) {
   if (!isFolder(resolve(root))) throw createNoReportFailure(root, 'no such folder');
   const hasResults = (folder: string) => statEntry(join(folder, 'results.json')) !== undefined;
   const folders = listFolders(resolve(root), hasResults);
   const shards = folders.flatMap((folder) => readShardManifest(folder) ?? []);
   const stored = folders.filter(hasResults).flatMap((folder) => readStoredReports(join(folder, 'results.json')));
-  if (stored.length + shards.length === 0) throw createNoReportFailure(root, 'the folder has no results.json');
-  return { stored, shards };
+  const incomplete = listIncompleteFolders(resolve(root));
+  if (stored.length + shards.length + incomplete.length === 0)
+    throw createNoReportFailure(root, 'the folder has no results.json');
+  return { stored, shards, incomplete };
 }
 
 /** @throws Failure if a folder for a merged report is given and has entries. */

@@ -125,6 +125,9 @@ export function readReports(path: string): readonly Report[] {
   if (!stats) throw createNoReportFailure(path, 'no such file or folder');
   // The user has named this file, so it may be a link.
   if (!stats.isDirectory()) return readReportFile(stats.isFile() && readLink(path) ? getRealPath(path) : path);
+  const [incomplete] = listIncompleteFolders(path);
+  if (incomplete !== undefined)
+    throw usageError('incomplete-report', `${incomplete}: ${INCOMPLETE_REASON}`, 'wait for it, or test again');
   const found = findResultsFiles(path);
   if (found.length === 0) throw createNoReportFailure(path, 'the folder has no results.json');
   return found.flatMap(readReportFile);
@@ -142,6 +145,32 @@ export function findResultsFiles(root: string): readonly string[] {
   const toPath = (folder: string) => join(folder, 'results.json');
   const hasResults = (folder: string) => statEntry(toPath(folder)) !== undefined;
   return listFolders(root, hasResults).filter(hasResults).map(toPath);
+}
+
+/** Is in a report folder from the start of a run until its end. See incomplete.ts. */
+export const INCOMPLETE_FILE = 'incomplete.txt';
+export const INCOMPLETE_REASON = 'the run is incomplete: it is still going, was killed, or ended early';
+
+function isIncomplete(folder: string): boolean {
+  return statEntry(join(folder, INCOMPLETE_FILE)) !== undefined;
+}
+
+/** Finds the report folders of runs that have not finished. */
+export function listIncompleteFolders(root: string): readonly string[] {
+  const isLeaf = (folder: string) => isIncomplete(folder) || statEntry(join(folder, 'results.json')) !== undefined;
+  return listFolders(root, isLeaf).filter(isIncomplete);
+}
+
+/** Creates an error report for a lab that has no results. */
+export function createPlaceholderReport(lab: string, reason: string): Report {
+  const empty = { engine: { version: '' }, nodes: [], software: [], results: [] };
+  return REPORT_SCHEMA.parse({ ...empty, lab, file: lab, error: reason, errorKind: 'environment' });
+}
+
+/** Creates the error report that stands for whatever an incomplete run has not tested. */
+export function createIncompleteReport(folder?: string): Report {
+  const reason = folder === undefined ? INCOMPLETE_REASON : `${folder}: ${INCOMPLETE_REASON}`;
+  return createPlaceholderReport('incomplete-run', reason);
 }
 
 /**

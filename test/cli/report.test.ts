@@ -1,7 +1,8 @@
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
+import { decodeLayers, findInReport } from '../support/decode-report.ts';
 import { runLab } from '../support/warm-lab.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-report-'));
@@ -157,16 +158,85 @@ describe('lab report merge', () => {
   });
 });
 
+describe('a run that does not finish', () => {
+  const PASS = /"verdict": ?"passed"/;
+  const runInvalidTest = (path: string, ...flags: string[]) =>
+    runLab(['test', join(folder, 'missing.yaml'), '--report', join(folder, path), ...flags], NO_ENGINE);
+
+  it.each([
+    ['one lab', { '': 'a' }],
+    ['several labs', { a: 'a', 'b-2': 'b-2' }],
+    ['--repeat', { 'run-1': 'a', 'run-2/attempt-1': 'a' }],
+    ['several repeated labs', { 'a/run-1': 'a', 'a/run-2/attempt-1': 'a' }],
+    ['--since', { old: 'a-old', 'new-2': 'a-new-2', rollout: 'a-rollout' }],
+  ])('leaves no pass of an earlier test of %s', async (_, runs) => {
+    const path = basename(mkdtempSync(join(folder, 'stale-')));
+    for (const [subfolder, lab] of Object.entries(runs)) writeRun(join(path, subfolder), lab);
+    await runLab(['report', 'open', join(folder, path)], NO_ENGINE);
+    expect(findInReport(join(folder, path), PASS)).toContain('report.html');
+
+    expect((await runInvalidTest(path)).code).toBe(2);
+    expect(findInReport(join(folder, path), PASS)).toEqual([]);
+    expect(readFileSync(join(folder, path, 'junit.xml'), 'utf8')).toContain('<error message="the run is incomplete');
+    expect(await merge(path)).toMatchObject({ code: 3, stdout: expect.stringContaining('the run is incomplete') });
+  });
+
+  it('is no pass even if the labs that it has finished are', async () => {
+    writeRun('partial/a', 'a');
+    await runInvalidTest('partial');
+    writeRun('partial/a', 'a');
+    expect((await merge('partial')).code).toBe(3);
+    const replayed = await runLab(['report', 'replay', join(folder, 'partial')], NO_ENGINE);
+    expect(replayed).toMatchObject({ code: 2, stderr: expect.stringContaining('the run is incomplete') });
+    await runLab(['report', 'open', join(folder, 'partial')], NO_ENGINE);
+    expect(findInReport(join(folder, 'partial'), /the run is incomplete/)).toContain('report.html');
+  });
+
+  it("keeps the user's files, and a report that the user keeps in a subfolder", async () => {
+    writeRun('shared', 'a');
+    writeRun('shared/baseline', 'a');
+    mkdirSync(join(folder, 'shared', 'unit'));
+    const ownFiles = ['notes.txt', 'unit/junit.xml', 'unit/results.json'];
+    for (const name of ownFiles) writeFileSync(join(folder, 'shared', name), '{}');
+    await runInvalidTest('shared');
+    for (const name of [...ownFiles, 'baseline/results.json'])
+      expect(existsSync(join(folder, 'shared', name)), name).toBe(true);
+
+    await runInvalidTest('shared/unit');
+    expect(readFileSync(join(folder, 'shared/unit/junit.xml'), 'utf8')).toBe('{}');
+  });
+
+  it('reads --last-failed before it discards that report', async () => {
+    writeRun('again/gone', 'gone', { verdict: 'failed' });
+    const again = join(folder, 'again');
+    const { stderr } = await runLab(['test', '--last-failed', again, '--report', again], NO_ENGINE);
+    expect(stderr).not.toMatch(/incomplete|not a report|nothing to test/);
+  });
+});
+
 describe('lab report open', () => {
-  it('prints the URL of the page, which it writes only if it is missing', async () => {
+  it('builds its own page in place of one that came with the report, and links no other page', async () => {
     writeRun('page', 'a');
     const page = join(folder, 'page', 'report.html');
-    const open = () => runLab(['report', 'open', join(folder, 'page')], NO_ENGINE);
-    expect(await open()).toMatchObject({ code: 0, stdout: `file://${page}\n` });
+    for (const name of ['report.html', 'other.html', 'picture.svg'])
+      writeFileSync(join(folder, 'page', name), 'foreign');
+    const opened = await runLab(['report', 'open', join(folder, 'page')], NO_ENGINE);
+    expect(opened).toMatchObject({ code: 0, stdout: `file://${page}\n` });
     expect(readFileSync(page, 'utf8')).toContain('<title>lvslab test report</title>');
-    writeFileSync(page, 'existing');
-    expect(await open()).toMatchObject({ code: 0, stdout: `file://${page}\n` });
-    expect(readFileSync(page, 'utf8')).toBe('existing');
+    const data = decodeLayers(readFileSync(page)).join('\n');
+    expect(data).toContain('"href":"./lan.pcap"');
+    expect(data).not.toMatch(/other\.html|picture\.svg/);
+  });
+
+  it('builds the page in the state folder if it cannot replace the one in the report', async () => {
+    writeRun('read-only', 'a');
+    // Permissions would not stop root.
+    mkdirSync(join(folder, 'read-only', 'report.html'));
+    const env = { XDG_STATE_HOME: join(folder, 'state') };
+    const { stdout } = await runLab(['report', 'open', join(folder, 'read-only')], { env });
+    expect(stdout).toContain(`file://${env.XDG_STATE_HOME}/`);
+    const data = decodeLayers(readFileSync(new URL(stdout.trim()))).join('\n');
+    expect(data).toContain('"href":"./../../../../read-only/lan.pcap"');
   });
 
   it('fails if there is no report', async () => {

@@ -5,15 +5,28 @@ import { Failure } from '../../core/errors/failure.ts';
 import type { EventSink } from '../../core/events.ts';
 import { toReportWriteError } from '../../core/util/safe-files.ts';
 import { pathExists } from '../../core/util/safe-read.ts';
+import { withIncompleteMark } from '../../report/incomplete.ts';
 import { writeHtml } from '../../report/page/write.ts';
 import { findResultsFiles } from '../../report/read.ts';
 import { createSavedReport, finishSavedReport, setLastReport } from '../../report/saved-reports.ts';
 
 /**
  * Runs `work` with the `--report` folder, or else with a new one in the state folder, and records it for
- * `lab report open`. Problems with the state folder are reported as notes and do not fail the run.
+ * `lab report open`. The folder loses the results of an earlier run, and is marked as incomplete until `work` returns.
  */
-export async function withReportFolder<T>(
+export function withReportFolder<T>(
+  requested: string | undefined,
+  emit: EventSink,
+  work: (folder: string) => T | Promise<T>,
+): Promise<T> {
+  return withUnmarkedReportFolder(requested, emit, (folder) => withIncompleteMark(folder, () => work(folder)));
+}
+
+/**
+ * Like `withReportFolder`, for a merge, which needs an empty folder. Problems with the state folder are reported as notes and
+ * do not fail the run.
+ */
+export async function withUnmarkedReportFolder<T>(
   requested: string | undefined,
   emit: EventSink,
   work: (folder: string) => T | Promise<T>,

@@ -53,11 +53,17 @@ export function findPreviousFailures({ lastFailed }: TestCommandOptions): readon
   return runs.filter((run) => !run.passed);
 }
 
+/** What `--last-failed` and `--shard` need to know about earlier runs. */
+export interface EarlierResults {
+  readonly failed: readonly LastRun[] | undefined;
+  readonly durationsMs: ReadonlyMap<string, number>;
+}
+
 /** Applies the filters and sharding. Does not need an engine. */
 export function selectTestTargets(
   targets: readonly TestTarget[],
   selection: TestCommandOptions,
-  failed: readonly LastRun[] | undefined,
+  { failed, durationsMs }: EarlierResults,
 ): { readonly targets: readonly TestTarget[]; readonly sharding?: ShardManifest } {
   const { grep, shard } = selection;
   if (selection.durations !== undefined && !shard && selection.on === undefined)
@@ -74,7 +80,7 @@ export function selectTestTargets(
   const cells = selection.matrix && expandMatrix(selection.matrix, {});
   const listCopies = (name: string) => cells?.map((cell) => formatCellName(name, cell)) ?? [name];
   const allNames = matching.flatMap(({ name }) => listCopies(name)).sort();
-  const labs = splitIntoShards(allNames, shard.of, loadLabDurations(selection.durations))[shard.index - 1] ?? [];
+  const labs = splitIntoShards(allNames, shard.of, durationsMs)[shard.index - 1] ?? [];
   const own = matching.filter(({ name }) => listCopies(name).some((copy) => labs.includes(copy)));
   return {
     targets: own.map(({ target }) => ({ ...target, shardLabs: labs })),

@@ -15,6 +15,7 @@ import { takeDown } from '../../deploy/lifecycle.ts';
 import { requireSavedWork } from '../../deploy/machines/unsaved.ts';
 import { inspectDeployment, requireRunningLab, requireRunningNode } from '../../deploy/observe.ts';
 import { drivers } from '../../programs/drivers/index.ts';
+import { withIncompleteMark } from '../../report/incomplete.ts';
 import { createDockerEngine } from '../../runtime/engine/docker.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { discoverExpectedServices } from '../../verify/actions/discover-services.ts';
@@ -278,7 +279,8 @@ async function runTest(
   { engine, events, signal, bootTimeoutMs }: LabContext,
   run: Omit<Parameters<typeof testLab>[1], 'bootTimeoutMs'>,
 ): Promise<Report> {
-  const { report, failure } = await testLab(engine, { ...run, bootTimeoutMs }, events.send, signal);
+  const test = () => testLab(engine, { ...run, bootTimeoutMs }, events.send, signal);
+  const { report, failure } = await (run.report === undefined ? test() : withIncompleteMark(run.report, test));
   if (failure !== undefined) throw failure;
   return report;
 }

@@ -64,10 +64,13 @@ export const SAVED_LAB_SCHEMA = z.looseObject({
 }) as unknown as z.ZodType<Lab>;
 
 /** File types that can be embedded in the page. */
-const TEXT_EXTENSIONS = /\.(txt|json|diff|xml|log)$/;
+const TEXT_EXTENSIONS = /\.(txt|json|diff|log)$/;
+
+/** File types that the page links. A report may come from anyone, and a browser runs the scripts in HTML, SVG and XML. */
+const LINKED_EXTENSIONS = /\.(txt|json|ndjson|diff|log|pcap|gz)$/;
 
 /** Files that the page already presents in another form, or that are only meant for tools. */
-const NEVER_EMBEDDED = new Set(['results.json', 'lab.json', 'junit.xml']);
+const NEVER_EMBEDDED = new Set(['results.json', 'lab.json']);
 
 /**
  * Lists the files in a report folder and embeds small text files. `prefix` is the folder's path relative to the page.
@@ -75,7 +78,7 @@ const NEVER_EMBEDDED = new Set(['results.json', 'lab.json', 'junit.xml']);
 function listReportFiles(folder: string, prefix: string, maxEmbeddedBytes: number): readonly FileViewModel[] {
   const names = listRegularFiles(folder).map((path) => basename(path));
   return names.sort().flatMap((name) => {
-    if (name === 'report.html') return [];
+    if (!LINKED_EXTENSIONS.test(name)) return [];
     const bytes = statEntry(join(folder, name))?.size ?? 0;
     const file = { name, href: toRelativeHref(prefix, name), bytes };
     const shouldEmbed =
@@ -114,11 +117,21 @@ function readRecordingText(folder: string): string {
   }
 }
 
-/** Builds the page data for one lab. `prefix` is the path of its folder relative to the page. */
-export function buildLabPage(folder: string, prefix: string, report: Report, limits: PageLimits): LabPage {
+/**
+ * Builds the page data for one lab.
+ * @param prefix The path of its folder in the report.
+ * @param linkPrefix The path of that folder from the page, if the page is elsewhere.
+ */
+export function buildLabPage(
+  folder: string,
+  prefix: string,
+  report: Report,
+  limits: PageLimits,
+  linkPrefix = prefix,
+): LabPage {
   const lab = parseJsonWithSchema(SAVED_LAB_SCHEMA, readReportText(folder, SAVED_LAB_FILE) ?? '');
   const sourceMap = lab?.sourceMap;
-  const files = listReportFiles(folder, prefix, limits.maxFileBytes);
+  const files = listReportFiles(folder, linkPrefix, limits.maxFileBytes);
   const entries = parseRecording(readRecordingText(folder));
   const faults = entries.filter((entry) => entry.kind === 'fault');
   const abortReason = describeRunError(report);

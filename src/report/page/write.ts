@@ -4,8 +4,18 @@ import { Failure } from '../../core/errors/failure.ts';
 import { escapeUnprintable, mapStrings } from '../../core/text/escape.ts';
 import { readPackageFile } from '../../core/util/folders.ts';
 import { compareStrings } from '../../core/util/lists.ts';
+import { PRIVATE_MODES, writeRestricted } from '../../core/util/safe-files.ts';
 import { isFolder } from '../../core/util/safe-read.ts';
-import { createNoReportFailure, findResultsFiles, readChange, readStoredReports } from '../read.ts';
+import {
+  createIncompleteReport,
+  createNoReportFailure,
+  findResultsFiles,
+  getReportSubfolder,
+  listIncompleteFolders,
+  readChange,
+  readStoredReports,
+  type StoredReport,
+} from '../read.ts';
 import { writeSummaryFile } from '../summary.ts';
 import { buildChangePage } from './change.ts';
 import type { PageData } from './data.ts';
@@ -25,14 +35,14 @@ export function renderPageHtml(data: PageData, template: string): string {
  * are made visible. The labs share `limits.maxSamples`.
  * @throws Failure if the folder has no report or a file is invalid.
  */
-export function buildPageData(folder: string, generatedAt: string, limits: PageLimits): PageData {
-  const resultPaths = isFolder(folder) ? findResultsFiles(folder) : [];
-  if (resultPaths.length === 0) throw createNoReportFailure(folder, 'the folder has no results.json');
-  const allRuns = resultPaths.flatMap(readStoredReports);
+export function buildPageData(folder: string, generatedAt: string, limits: PageLimits, pageFolder = folder): PageData {
+  const allRuns = isFolder(folder) ? readRuns(folder) : [];
+  if (allRuns.length === 0) throw createNoReportFailure(folder, 'the folder has no results.json');
   const labLimits = { ...limits, maxSamples: limits.maxSamples / allRuns.length };
   const labs = allRuns.map(({ report, folder: runFolder }) => {
     try {
-      return buildLabPage(runFolder, relative(folder, runFolder).split(sep).join('/'), report, labLimits);
+      const getPathFrom = (base: string) => relative(base, runFolder).split(sep).join('/');
+      return buildLabPage(runFolder, getPathFrom(folder), report, labLimits, getPathFrom(pageFolder));
     } catch (error) {
       // The files may have been edited since the run, for example to refer to an unknown node.
       if (error instanceof Failure) throw error;
@@ -58,6 +68,15 @@ export function buildPageData(folder: string, generatedAt: string, limits: PageL
   );
 }
 
+/** Reads the runs in a folder. One that is incomplete has an error, so that its page is not a pass. */
+function readRuns(root: string): readonly StoredReport[] {
+  const incomplete = listIncompleteFolders(root).map((folder) => {
+    const report = createIncompleteReport();
+    return { report, folder: join(folder, getReportSubfolder(report)) };
+  });
+  return [...findResultsFiles(root).flatMap(readStoredReports), ...incomplete];
+}
+
 export const PAGE_FILE = 'report.html';
 
 const MAX_PAGE_BYTES = 5_000_000;
@@ -81,12 +100,26 @@ const TEMPLATE_PATH = join('dist', PAGE_FILE);
  * @throws Failure if the folder contains no report.
  */
 export function writeHtml(folder: string, template = readPackageFile(TEMPLATE_PATH)): string {
+  return writeSummaryFile(folder, PAGE_FILE, renderReport(folder, folder, template));
+}
+
+/**
+ * Like `writeHtml`, but writes the page to another folder, as a private file.
+ * @throws Failure if `folder` contains no report.
+ */
+export function writeHtmlElsewhere(folder: string, pageFolder: string): string {
+  const path = join(pageFolder, PAGE_FILE);
+  writeRestricted(path, renderReport(folder, pageFolder, readPackageFile(TEMPLATE_PATH)), PRIVATE_MODES.file);
+  return path;
+}
+
+function renderReport(folder: string, pageFolder: string, template: string): string {
   const generatedAt = new Date().toISOString();
   let html = '';
   for (const { notice, ...limits } of LIMITS) {
-    const data: PageData = buildPageData(folder, generatedAt, limits);
+    const data: PageData = buildPageData(folder, generatedAt, limits, pageFolder);
     html = renderPageHtml(notice === undefined ? data : { ...data, truncationNotice: notice }, template);
     if (html.length <= MAX_PAGE_BYTES) break;
   }
-  return writeSummaryFile(folder, PAGE_FILE, html);
+  return html;
 }

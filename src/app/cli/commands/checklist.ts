@@ -8,6 +8,7 @@ import {
   listChecklistLabFiles,
   readChecklistItems,
 } from '../../../report/checklist.ts';
+import { discardEarlierReport } from '../../../report/incomplete.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import { loadLab } from '../../library/load-lab.ts';
 import { commonFlags, defineCommand, flag } from '../define-command.ts';
@@ -33,6 +34,7 @@ export const checklistCommand = defineCommand({
     'lab checklist --items synproxy denied',
   ],
   async run(_, { items: ids, virtio, ...options }) {
+    discardEarlierReport(options.report);
     const allIds = readChecklistItems().map(({ id }) => id);
     const unknown = ids?.find((id) => !allIds.includes(id));
     if (unknown !== undefined)

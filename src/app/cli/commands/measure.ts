@@ -7,6 +7,7 @@ import { formatLatencyMs, formatMs } from '../../../core/net/duration.ts';
 import { formatColumns, pluralize } from '../../../core/text/format.ts';
 import { LabExecutor } from '../../../deploy/lab-executor.ts';
 import { requireRunningLab } from '../../../deploy/observe.ts';
+import { discardEarlierReport } from '../../../report/incomplete.ts';
 import { getReportsExitCode } from '../../../report/read.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import { printFindings } from '../../../report/terminal/verdict.ts';
@@ -47,6 +48,7 @@ export async function runMeasurement(
   options: TestCommandOptions & LabOptions,
   plan: (lab: Lab) => Measurement,
 ): Promise<number> {
+  discardEarlierReport(options.report);
   applyBuildOverrides(options);
   return withSession({ quiet: options.json, verbose: options.verbose }, async (session) => {
     const { engine, emit, signal } = session;

@@ -1,13 +1,12 @@
-import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { commandError, EXIT_CODES } from '../../../core/errors/failure.ts';
 import type { EventSink } from '../../../core/events.ts';
-import { isFile, isFolder } from '../../../core/util/safe-read.ts';
+import { isFolder } from '../../../core/util/safe-read.ts';
 import { getReportsSpanMs, mergeReportFolders, writeMergedFolder } from '../../../report/merge.ts';
-import { PAGE_FILE, writeHtml } from '../../../report/page/write.ts';
+import { writeHtml, writeHtmlElsewhere } from '../../../report/page/write.ts';
 import { createNoReportFailure, getReportsExitCode } from '../../../report/read.ts';
 import { replayReports } from '../../../report/replay.ts';
-import { findLastReport } from '../../../report/saved-reports.ts';
+import { createSavedReport, findLastReport, finishSavedReport } from '../../../report/saved-reports.ts';
 import { formatMarkdownSummary } from '../../../report/summary.ts';
 import { openDisplay } from '../../../report/terminal/display.ts';
 import { formatBatchSummary, formatRunSummary } from '../../../report/terminal/format.ts';
@@ -31,7 +30,7 @@ export const reportMergeCommand = defineCommand({
   notes: [
     'If a lab appears in several folders, its most recent test is used, with all its runs. It is marked flaky if one',
     'passed and another failed. Every lab of every shard must be present.',
-    'Exit codes: 0, 1 or 3 as for a single `lab test` run of all the labs; 3 also if a shard or lab is missing;',
+    'Exit codes: 0, 1 or 3 as for a single `lab test` run of all the labs; 3 also if a shard or lab is missing, or a run is incomplete;',
     '2 if the shards do not belong together.',
   ],
   examples: ['lab report merge ./shard-1 ./shard-2 --out ./report', 'lab report merge ./artifacts --out ./report'],
@@ -50,12 +49,13 @@ export const reportMergeCommand = defineCommand({
 });
 
 /**
- * `lab report open`: prints the URL of an HTML report and opens it in the browser if possible. A run without `--report`
- * does not spend time on the page, so it is written here.
+ * `lab report open`: builds the page of a report, prints its URL and opens it in the browser if possible. A report.html that
+ * is already in the folder may come from anyone, so it is never opened.
  */
 export const reportOpenCommand = defineCommand({
   arguments: { folder: positional('[folder]', 'Report folder (default: that of the last run)', 'folder') },
   notes: [
+    'The page is built from the results and the recording. It replaces any report.html that came with them.',
     'Without --report, `lab test`, `lab measure` and `lab checklist` save their report in $XDG_STATE_HOME/lvslab/reports',
     '(default: ~/.local/state). It keeps those of the last day, up to 2 GB, and otherwise the last 20, up to 200 MB.',
   ],
@@ -67,13 +67,24 @@ export const reportOpenCommand = defineCommand({
         'run `lab test LAB` first, or specify a report folder: `lab report open DIR`',
       );
     if (!isFolder(folder)) throw createNoReportFailure(folder, 'no such folder');
-    const page = resolve(folder, PAGE_FILE);
-    if (!isFile(page)) writeHtml(folder);
-    const url = pathToFileURL(page).href;
+    const url = pathToFileURL(writeOwnPage(folder)).href;
     print(url);
     if (isTerminal('stdout')) await openBrowser(url);
   },
 });
+
+/** Replaces the page in a report folder, and returns its path. If that is impossible, the page goes into the state folder. */
+function writeOwnPage(folder: string): string {
+  try {
+    return writeHtml(folder);
+  } catch (error) {
+    if (!['EACCES', 'EPERM', 'EROFS', 'EISDIR'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
+  }
+  const pageFolder = createSavedReport();
+  const page = writeHtmlElsewhere(folder, pageFolder);
+  finishSavedReport(pageFolder);
+  return page;
+}
 
 /** `lab report replay`: evaluates saved recordings again, and returns the exit code that `lab test` would. */
 export const reportReplayCommand = defineCommand({

@@ -6,14 +6,8 @@ import { getStateFolder, withTemporaryFolder } from '../../../core/util/folders.
 import { ensureFolder, PRIVATE_MODES, writeRestricted } from '../../../core/util/safe-files.ts';
 import { quoteArgument } from '../../../core/util/shell.ts';
 import { toDisplayPath } from '../../../programs/common/notes.ts';
-import {
-  assertEmptyFolder,
-  createPlaceholderReport,
-  type MergedReports,
-  mergeReportFolders,
-  writeMergedFolder,
-} from '../../../report/merge.ts';
-import { getReportsExitCode } from '../../../report/read.ts';
+import { assertEmptyFolder, type MergedReports, mergeReportFolders, writeMergedFolder } from '../../../report/merge.ts';
+import { createPlaceholderReport, getReportsExitCode } from '../../../report/read.ts';
 import { formatBatchSummary } from '../../../report/terminal/format.ts';
 import { print, printError, printJson } from '../../../report/terminal/print.ts';
 import { printVerdict } from '../../../report/terminal/verdict.ts';
@@ -22,7 +16,7 @@ import { type JobListener, JobRun } from '../../kubernetes/job-run.ts';
 import { buildJob, buildSecret } from '../../kubernetes/manifests.ts';
 import { type TaskReport, unpackTaskReport } from '../../kubernetes/task-report.ts';
 import { createPublisher } from '../ci.ts';
-import { withReportFolder } from '../report-folder.ts';
+import { withUnmarkedReportFolder } from '../report-folder.ts';
 import type { TestTarget } from '../select.ts';
 import { type CommandSession, withSession } from '../session.ts';
 import { emitReport } from './report.ts';
@@ -83,7 +77,9 @@ async function followJob(
     const run = await openJob(client, session);
     const merged = await collectReports(run, folder, session);
     const elapsedMs = performance.now() - startMs;
-    const reports = await withReportFolder(options.report, session.emit, (out) => writeMergedFolder(out, merged));
+    const reports = await withUnmarkedReportFolder(options.report, session.emit, (out) =>
+      writeMergedFolder(out, merged),
+    );
     await removeJob(run, session);
     if (options.json) printJson(reports);
     const isMatrix = options.matrix !== undefined || reports.some(({ cell }) => cell !== undefined);

@@ -1,5 +1,3 @@
-import { mkdirSync, rmSync } from 'node:fs';
-import { join, relative } from 'node:path';
 import { explainDifferentMachines } from '../../../cluster/versions.ts';
 import { findLabFile, recordImport } from '../../../config/read.ts';
 import { commandError, EXIT_CODES } from '../../../core/errors/failure.ts';
@@ -9,7 +7,6 @@ import { collectLabSecrets } from '../../../core/model/lab-secrets.ts';
 import { getNodeAddresses } from '../../../core/model/lookup.ts';
 import { escapeToSingleLine, mapStrings, toPrintableJson } from '../../../core/text/escape.ts';
 import { wrapLine } from '../../../core/text/format.ts';
-import { isFile, pathExists } from '../../../core/util/safe-read.ts';
 import { resolveJobs } from '../../../deploy/pool.ts';
 import { CHANGE_FILE, type ChangeEntry, type ChangeReport } from '../../../report/change/entries.ts';
 import {
@@ -19,12 +16,10 @@ import {
   listSections,
   toRunReport,
 } from '../../../report/change/format.ts';
-import { listFolders } from '../../../report/read.ts';
 import { writeSummaryFile } from '../../../report/summary.ts';
 import { silentDisplay } from '../../../report/terminal/display.ts';
 import { MAX_COLUMNS, printError, printJson, printResult } from '../../../report/terminal/print.ts';
 import { planRolloutSteps } from '../../../verify/change/rollout.ts';
-import { SAVED_LAB_FILE } from '../../../verify/results/evidence.ts';
 import type { Report } from '../../../verify/results/history.ts';
 import { formatJunit } from '../../../verify/results/report.ts';
 import { blameBaseline, InvalidBaselineError } from '../../change/run-versions.ts';
@@ -157,10 +152,6 @@ async function compareVersions(
   const display = { quiet: json, stream: 'stdout', isBrief: !options.verbose } as const;
   const { change, exitCode } = await withSession(display, (session) =>
     withReportFolder(options.report, session.emit, async (folder) => {
-      // The page would show the runs of an earlier test in this folder.
-      for (const run of pathExists(folder) ? listFolders(folder, () => false, 1) : [])
-        if (/^(|rollout|(old|new)-\d+)$/.test(relative(folder, run)) && isFile(join(run, SAVED_LAB_FILE)))
-          rmSync(join(run, 'results.json'), { force: true });
       const settings = { ...session, ...getRunSettings(options), argument, folder, jobs, accepted, grep: options.grep };
       const { entries, report } = await testChange(labs, files, settings);
       const shown = mapStrings([...entries, ...uncompared], (text) => redact(oldFiles.describePaths(text)));
@@ -176,7 +167,6 @@ async function compareVersions(
 }
 
 function writeChange(folder: string, change: ChangeReport, reports: readonly Report[]): void {
-  mkdirSync(folder, { recursive: true });
   writeSummaryFile(folder, CHANGE_FILE, toPrintableJson(change, 2));
   writeSummaryFile(folder, 'junit.xml', formatJunit(reports));
 }

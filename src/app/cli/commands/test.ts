@@ -1,10 +1,9 @@
-import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { commandError, EXIT_CODES, Failure, INTERRUPTED } from '../../../core/errors/failure.ts';
 import { DRIVERS } from '../../../core/model/keywords.ts';
 import type { InputRole } from '../../../core/model/user-files.ts';
-import { prepareOutputPath } from '../../../core/util/safe-files.ts';
 import { DEFAULT_DRIVER } from '../../../programs/drivers/index.ts';
+import { discardEarlierReport, withIncompleteMark } from '../../../report/incomplete.ts';
 import { PAGE_FILE } from '../../../report/page/write.ts';
 import { getReportsExitCode } from '../../../report/read.ts';
 import { type ShardManifest, writeShardManifest } from '../../../report/shards.ts';
@@ -26,7 +25,15 @@ import { applyBuildOverrides, listLintWarnings, loadLab } from '../../library/lo
 import { createPublisher } from '../ci.ts';
 import { defineCommand, positional } from '../define-command.ts';
 import { isReportFolderFull, withReportFolder } from '../report-folder.ts';
-import { findPreviousFailures, getCurrentLab, listAllLabs, selectTestTargets, type TestTarget } from '../select.ts';
+import {
+  type EarlierResults,
+  findPreviousFailures,
+  getCurrentLab,
+  listAllLabs,
+  loadLabDurations,
+  selectTestTargets,
+  type TestTarget,
+} from '../select.ts';
 import { type CommandSession, withSession } from '../session.ts';
 import { traceRuleScripts } from '../trace-rules.ts';
 import { importArguments, printRoles } from './import.ts';
@@ -79,6 +86,7 @@ export const testCommand = defineCommand({
  * A running lab is tested only if it still matches its files, apart from the scenario.
  */
 async function runTest(args: readonly string[], options: TestCommandOptions): Promise<number> {
+  const earlier = takeEarlierResults(options);
   validateFlagsForMode(options);
   if (options.since !== undefined) {
     const exitCode = await (await import('./test-since.ts')).testSince(args, options.since, options);
@@ -89,7 +97,7 @@ async function runTest(args: readonly string[], options: TestCommandOptions): Pr
       throw commandError('--attach follows an existing job and cannot be combined with lab names');
     return (await import('./test-remote.ts')).attachToJob(options.attach, options);
   }
-  const { targets, sharding, isSingleLab, roles } = await selectLabs(args, options);
+  const { targets, sharding, isSingleLab, roles } = await selectLabs(args, options, earlier);
   const isSingleRun = isSingleLab && !isRepeated(getRepeatPolicy(options));
   const isBrief = isSingleRun && !options.verbose && !options.json && !options.on;
   if (!isBrief) printRoles(roles);
@@ -127,27 +135,37 @@ async function runTest(args: readonly string[], options: TestCommandOptions): Pr
   );
 }
 
+/** Reads what the flags need of earlier runs, which may be in the `--report` folder, and then discards that folder's results. */
+function takeEarlierResults(options: TestCommandOptions): EarlierResults {
+  const { shard, durations, on, attach, report } = options;
+  try {
+    return { failed: findPreviousFailures(options), durationsMs: shard ? loadLabDurations(durations) : new Map() };
+  } finally {
+    // A job refuses a folder that is not empty.
+    if (!on && attach === undefined) discardEarlierReport(report);
+  }
+}
+
 function selectsAll({ all, bundled }: TestCommandOptions): boolean {
   return Boolean(all || bundled);
 }
 
 /** Returns the labs to test. `isSingleLab` is false if the flags can select several, even if they select only one. */
-async function selectLabs(args: readonly string[], options: TestCommandOptions) {
+async function selectLabs(args: readonly string[], options: TestCommandOptions, earlier: EarlierResults) {
   const all = selectsAll(options);
   if (all && args.length > 0) throw commandError('--all and --bundled cannot be combined with lab names');
-  const failed = findPreviousFailures(options);
   await traceRuleScripts(args, options);
   const roles: InputRole[] = [];
   let labArguments = importArguments(args, options, (found) => roles.push(...found));
   if (all) labArguments = listAllLabs(options);
-  else if (args.length === 0) labArguments = failed?.map((run) => run.argument) ?? [getCurrentLab()];
+  else if (args.length === 0) labArguments = earlier.failed?.map((run) => run.argument) ?? [getCurrentLab()];
   if ((labArguments.length > 1 || options.matrix) && options.name !== undefined)
     throw commandError('--name can only be used with a single lab', 'several labs cannot share one name');
   const { driver, ...rest } = options;
   const requested = labArguments.flatMap((argument) =>
     driver === 'both' ? expandDrivers(argument, rest) : [{ ...rest, argument, ...(driver && { driver }) }],
   );
-  const { targets, sharding } = selectTestTargets(requested, options, failed);
+  const { targets, sharding } = selectTestTargets(requested, options, earlier);
   const isSingleLab = labArguments.length === 1 && !all && driver !== 'both' && !sharding && !options.matrix;
   return { targets, sharding, isSingleLab, roles };
 }
@@ -209,6 +227,8 @@ async function runBatch(session: CommandSession, test: LocalTest, folder: string
   else if (options.matrix) outcomes = await batch.testMatrix(targets, options.matrix);
   else outcomes = await batch.testInParallel(targets);
   const reports = outcomes.map(({ report }) => report);
+  // After an interruption between two runs, no report says that the others are missing.
+  if (!isSingleRun && session.signal.aborted && getReportsExitCode(reports) === EXIT_CODES.ok) throw INTERRUPTED;
   if (!isSingleRun) writeSummaryFile(folder, 'junit.xml', formatJunit(reports));
   if (options.json) printJson(isSingleRun ? reports[0] : reports);
   else if (batch.untested.length > 0) print(`not tested: ${batch.untested.join(', ')}`);
@@ -236,8 +256,12 @@ function validateFlagsForMode(options: TestCommandOptions): void {
  * A shard may be empty because there are more shards than labs.
  * @throws Failure if no shard has a lab.
  */
-function reportNothingToTest({ json, report }: TestCommandOptions, sharding: ShardManifest | undefined): number {
-  if (report !== undefined && sharding) writeFileSync(prepareOutputPath(join(report, 'junit.xml')), formatJunit([]));
+async function reportNothingToTest(
+  { json, report }: TestCommandOptions,
+  sharding: ShardManifest | undefined,
+): Promise<number> {
+  if (report !== undefined && sharding)
+    await withIncompleteMark(report, () => writeSummaryFile(report, 'junit.xml', formatJunit([])));
   if (json) printJson([]);
   if (!sharding?.all[0]) throw commandError('nothing to test: no lab failed when it was last tested');
   if (!json)
