@@ -40,6 +40,7 @@ const SECTIONS: readonly { title: string; folder?: string; names: readonly strin
       'labs',
       'faults',
       'checks',
+      'warnings',
       'schedulers',
       'lint',
       'api',

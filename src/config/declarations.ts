@@ -1,6 +1,7 @@
 // What a lab file declares about the services, VRRP instances and SNAT rules of its nodes' files.
 
 import * as z from 'zod';
+import { type Fact, toFact } from '../core/model/facts.ts';
 import { parseAddress } from '../core/net/cidr.ts';
 import { formatLabDuration } from '../core/net/duration.ts';
 import { PROXY_PROGRAMS, ROUTING_PROGRAMS, TABLE_MANAGERS } from '../programs/index.ts';
@@ -100,12 +101,18 @@ export function validateSections(errors: LabErrors, sections: object): Sections 
 /** What a service's files cannot say, or only suggest. The lab file overrides these keys instead of asserting them. */
 const OWN_KEYS: readonly string[] = ['app', 'request', 'response', 'servers', 'inside', 'outside'];
 
+/** A value of the lab file that the files contradict. */
+export interface Mismatch {
+  readonly text: string;
+  readonly fact: Fact;
+}
+
 /**
  * Merges the declaration at a path of the lab file into a derived one, which comes from `origin`. Where both have a value, the
- * derived one stays and `mismatch` describes a difference.
+ * derived one stays and `mismatches` lists the differences.
  */
 export function mergeDeclaration<T>(source: LabSource, root: YamlPath, value: T, own: unknown, origin: string) {
-  const differences: string[] = [];
+  const mismatches: Mismatch[] = [];
   const normalize = (scalar: unknown) => parseAddress(String(scalar))?.text ?? scalar;
   const merge = (derived: unknown, declared: unknown, path: YamlPath): unknown => {
     if (derived === undefined || declared === undefined) return derived ?? declared;
@@ -119,9 +126,13 @@ export function mergeDeclaration<T>(source: LabSource, root: YamlPath, value: T,
     const written = getValueAt(source.value, path);
     // Only a duration is text in the file and a number here.
     const actual = typeof derived === 'number' && typeof written !== 'number' ? formatLabDuration(derived) : derived;
-    const text = path.at(-1) === 'password' ? 'differs' : `is ${written} in the lab file, but ${actual} in ${origin}`;
-    if (normalize(derived) !== normalize(declared)) differences.push(`${path.join('.')} ${text}`);
+    if (normalize(derived) === normalize(declared)) return derived;
+    const isSecret = path.at(-1) === 'password';
+    const key = path.join('.');
+    const text = isSecret ? 'differs' : `is ${written} in the lab file, but ${actual} in ${origin}`;
+    const values = isSecret ? [] : [String(declared), String(derived)];
+    mismatches.push({ text: `${key} ${text}`, fact: toFact('mismatch', key, ...values) });
     return derived;
   };
-  return { value: merge(value, own, root) as T, mismatch: differences.join('; ') };
+  return { value: merge(value, own, root) as T, mismatches };
 }

@@ -137,6 +137,11 @@ export interface CheckResult {
     /** The HTTP status of each server that responded only with an error, while another server responded correctly. */
     readonly errorStatuses?: Readonly<Record<string, number>>;
   };
+  /**
+   * What a warning, or a failure of the files or tables, consists of. Each is a kind of problem and its values. `--since`
+   * reports a check that fails in both versions if the new one has a further fact.
+   */
+  readonly facts?: readonly string[];
   /** What the check could not cover. The report lists it among its caveats. */
   readonly untested?: readonly string[];
   /** A shell command that reproduces a failure. */

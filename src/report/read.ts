@@ -37,6 +37,7 @@ const resultSchema = z.looseObject({
   value: z.string().optional(),
   fault: z.object({ text: z.string(), hazard: z.string().exactOptional() }).exactOptional(),
   warning: z.enum(Object.keys(WARNINGS) as WarningId[]).exactOptional(),
+  facts: z.array(z.string()).exactOptional(),
   gap: z.string().exactOptional(),
   hint: z.string().exactOptional(),
   change: z.string().exactOptional(),

@@ -4,6 +4,7 @@ import { basename } from 'node:path';
 import { buildBackendStandIns, listServerPorts, listServerUses } from '../../cluster/backend-stand-ins.ts';
 import type { NodeExtension } from '../../cluster/stand-ins.ts';
 import { hasOwnServer } from '../../core/model/derived-services.ts';
+import { toFact } from '../../core/model/facts.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { type BackendServer, isSocket, listensOn } from '../../core/model/proxy.ts';
 import { findServerNode, getServerAddress, listCounterparts } from '../../core/model/proxy-servers.ts';
@@ -88,7 +89,8 @@ export function findMissingServers(context: DeriveContext): readonly FileFinding
       const endpoint = isSocket(server) ? server.host : formatEndpoint(server.host, port);
       const advice = `if that server exists, add \`serve: [${port}/${server.protocol}]\` to ${node.name} in the lab file`;
       const actual = `${proxy.node} uses it and ${first.node} does not, so the lab has no server there${isSocket(server) ? '' : `; ${advice}`}`;
-      return { id: 'files.match', subject: `server ${endpoint}`, verdict: 'failed', actual };
+      const facts = [toFact('unshared-server', proxy.node, first.node, node.name)];
+      return { id: 'files.match', subject: `server ${endpoint}`, verdict: 'failed', actual, facts };
     });
   });
 }
@@ -120,7 +122,8 @@ export function findTransportMismatches(context: DeriveContext): readonly FileFi
         );
       if (!other) return [];
       const actual = `${proxy.node} uses ${name} (${formatConfigLocation(statement.location)}) and ${other.node} does not, for the same servers; if they accept both, add \`untested: ["${subject}"]\` to the lab file`;
-      return { id: 'files.match', subject, verdict: 'failed', actual, node: proxy.node };
+      const facts = [toFact('transport', name, proxy.node, other.node)];
+      return { id: 'files.match', subject, verdict: 'failed', actual, facts, node: proxy.node };
     }),
   );
 }
@@ -143,7 +146,8 @@ export function findCheckerMismatches({ cluster, accepted }: DeriveContext): rea
     const subject = 'backend protocol';
     if (!tls || !plain || tls.node === plain.node || accepted.includes(subject)) return [];
     const actual = `${tls.node} checks ${endpoint} with TLS (${formatConfigLocation(tls.location)}) and ${plain.node} without; if it accepts both, add \`untested: ["${subject}"]\` to the lab file`;
-    return { id: 'files.match', subject, verdict: 'failed', actual, node: tls.node };
+    const facts = [toFact('tls-check', endpoint, tls.node, plain.node)];
+    return { id: 'files.match', subject, verdict: 'failed', actual, facts, node: tls.node };
   });
 }
 

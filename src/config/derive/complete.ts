@@ -90,6 +90,18 @@ function findRisks({ cluster, proxies, notes, accepted }: DeriveContext): readon
   });
 }
 
+function findMismatches({ subject, mismatches = [] }: Definition): FileFinding | [] {
+  if (mismatches.length === 0) return [];
+  const actual = mismatches.map(({ text }) => text).join('; ');
+  return { id: 'files.match', subject, verdict: 'failed', actual, facts: mismatches.map(({ fact }) => fact) };
+}
+
+function redactFinding(finding: FileFinding, { notes }: DeriveContext): FileFinding {
+  const actual = notes.redact(finding.actual);
+  if (finding.verdict !== 'failed') return { ...finding, actual };
+  return { ...finding, actual, facts: finding.facts.map((fact) => notes.redact(fact)) };
+}
+
 export function completeLab(resolved: Lab, entries: readonly Definition[], context: DeriveContext): Lab {
   const { cluster, notes, accepted, source, plans } = context;
   const collect = <K extends 'scripts' | 'standIns' | 'dependencies' | 'findings'>(key: K) =>
@@ -105,11 +117,8 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
   noteReloadedRoutes(context);
   const obstacles = reviewHosts(resolved, context);
   const untestable = findUntestable(entries, context).filter(({ subject }) => !local.subjects.includes(subject));
-  const mismatches = entries.flatMap(({ subject, mismatch }): FileFinding | [] =>
-    mismatch ? { id: 'files.match', subject, verdict: 'failed', actual: mismatch } : [],
-  );
   const differences = [
-    ...mismatches,
+    ...entries.flatMap(findMismatches),
     ...findFailedUnits(context.machines),
     ...findAbsentServers(context),
     ...findMissingServers(context),
@@ -120,7 +129,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     ...findBypassedListeners(context),
   ];
   const findings = [
-    ...differences.map((finding) => ({ ...finding, actual: notes.redact(finding.actual) })),
+    ...differences.map((finding) => redactFinding(finding, context)),
     ...findVersionFallbacks(context),
     ...collect('findings'),
     ...findLoneInstances(context),

@@ -9,7 +9,7 @@ import type { Dependency, FileFinding, StandIn, UserScript } from '../../core/mo
 import type { ConfigFolder } from '../../programs/common/config-folder.ts';
 import type { ConfigLocation, ImportNotes } from '../../programs/common/notes.ts';
 import { stripDeviceAlias } from '../../programs/common/statements.ts';
-import type { DeclaredLab, Sections } from '../declarations.ts';
+import type { DeclaredLab, Mismatch, Sections } from '../declarations.ts';
 import { GUESS_COMMENT } from '../guesses.ts';
 import type { Host } from '../hosts/host.ts';
 import type { Cluster, ProxyFiles } from '../import/cluster.ts';
@@ -59,7 +59,7 @@ export interface Definition<Section extends keyof Sections = keyof Sections>
   readonly probePort?: number;
   /** Whether the lab file has settings of its own for it, and how those differ from the directors' files. */
   readonly isDeclared?: boolean;
-  readonly mismatch?: string;
+  readonly mismatches?: readonly Mismatch[];
 }
 
 /** What a director needs for the programs in its keepalived.conf. */

@@ -1,5 +1,6 @@
 // Compares the statements of two directors.
 
+import { toFact } from '../../core/model/facts.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, getNode, getNodeAddresses, isDirector } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
@@ -91,7 +92,8 @@ export function findMissingListeners(lab: Lab, standIns: readonly StandIn[]): re
     const lacking = proxies.find((proxy) => proxy.program === owners[0]?.program && !owners.includes(proxy));
     if (!lacking) return findMistypedPort(lab, standIn.port) ?? [];
     const actual = `a script connects to it, and ${lacking.program} listens there on ${owners[0]?.node} but not on ${lacking.node}; give both the same listener`;
-    return { id: 'files.match', subject: `port ${standIn.port}`, verdict: 'failed', actual, node: lacking.node };
+    const facts = [toFact('missing-listener', lacking.program, lacking.node, owners[0]?.node)];
+    return { id: 'files.match', subject: `port ${standIn.port}`, verdict: 'failed', actual, facts, node: lacking.node };
   });
 }
 
@@ -107,5 +109,6 @@ function findMistypedPort(lab: Lab, port: number): FileFinding | undefined {
   const meant = proxy?.listeners.find((listener) => peer?.numbers.includes(listener.port));
   if (!own || !proxy || !meant) return undefined;
   const actual = `the tracker ${own.name} on ${own.node} connects to it, but ${proxy.program} does not listen there; that on ${proxy.node} uses port ${meant.port}`;
-  return { id: 'files.match', subject: `port ${port}`, verdict: 'failed', actual, node: own.node };
+  const facts = [toFact('mistyped-port', own.name, own.node, proxy.program, proxy.node)];
+  return { id: 'files.match', subject: `port ${port}`, verdict: 'failed', actual, facts, node: own.node };
 }

@@ -2,6 +2,7 @@
 // nodes say what is intended: every real server serves, and every director can take over.
 
 import { describeCustomApp } from '../../core/model/derived-services.ts';
+import { toFact } from '../../core/model/facts.ts';
 import { PROTOCOLS } from '../../core/model/keywords.ts';
 import type { Lab, RequiredServer } from '../../core/model/lab.ts';
 import {
@@ -316,7 +317,8 @@ export function findFailedUnits(machines: readonly Machine[]): readonly FileFind
       .filter(({ name, hasFailed }) => hasFailed && BALANCER_UNIT.test(name))
       .map(({ name }): FileFinding => {
         const actual = `${name} has failed; run \`journalctl -u ${name}\` on ${node}`;
-        return { id: 'program.running', subject: `${node}/${name}`, verdict: 'failed', actual, node };
+        const facts = [toFact('failed-unit', node, name)];
+        return { id: 'program.running', subject: `${node}/${name}`, verdict: 'failed', actual, facts, node };
       }),
   );
 }
@@ -335,7 +337,8 @@ export function findAbsentServers({ cluster, nodes, machines }: Topology): reado
       .filter(({ text }) => !cluster.vips.some(({ address }) => address.text === text))
       .map(({ text }): FileFinding => {
         const actual = `${name} uses it, but no node of the lab file has that address`;
-        return { id: 'files.match', subject: `server ${text}`, verdict: 'failed', actual, node: name };
+        const facts = [toFact('absent-server', name)];
+        return { id: 'files.match', subject: `server ${text}`, verdict: 'failed', actual, facts, node: name };
       });
   });
 }

@@ -3,6 +3,7 @@
 import { posix } from 'node:path';
 import { formatHostCommand, listFileCommands } from '../../cluster/proxy-stand-ins.ts';
 import { extendNode, type NodeExtension, SAFE_NAME, SAFE_PATH } from '../../cluster/stand-ins.ts';
+import { toFact } from '../../core/model/facts.ts';
 import type { App } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
@@ -60,7 +61,7 @@ import type { RawEntry } from '../schema/lab.ts';
 import { hasUserServer } from './backends.ts';
 import type { Definition, DeriveContext, DerivedProxy, NextHop, Topology } from './context.ts';
 import { listMachineVips } from './machines.ts';
-import { describeRequest, describeResponse } from './responses.ts';
+import { describeRequest, describeResponse, toResponseFact } from './responses.ts';
 import { listAnycastVips } from './routing.ts';
 import { findStageRoutes, isShadowed, listReachedBackends, listRealServerHops } from './stages.ts';
 
@@ -201,6 +202,7 @@ export function reviewBackends(entries: readonly Definition[], context: DeriveCo
         ...rule,
         port,
         text: `${describeRequest(rule, port)} gets ${describeResponse(rule)}`,
+        fact: toResponseFact(proxy.node, { ...rule, port }),
       })),
     );
     const absent = misses.flatMap(({ backend: name }) =>
@@ -214,10 +216,17 @@ export function reviewBackends(entries: readonly Definition[], context: DeriveCo
       if (context.accepted.includes(subject)) return [];
       if (flawed && !obstacle) {
         const actual = `on ${proxy.node}, ${flawed.text} without passing through it: ${flawed.flaw}`;
-        return { id: 'proxy.rule', subject, verdict: 'failed', actual };
+        const facts = [
+          flawed.fact,
+          toFact(proxy.backends.some((one) => one.name === name) ? 'flawed-rule' : 'absent-backend'),
+        ];
+        return { id: 'proxy.rule', subject, verdict: 'failed', actual, facts };
       }
       const shadow = miss && !obstacle && !reached.includes(name) ? describeShadow(miss, proxy) : undefined;
-      if (shadow) return { id: 'proxy.rule', subject, verdict: 'failed', actual: `${miss?.text}: ${shadow}` };
+      if (miss && shadow) {
+        const facts = [miss.fact, toFact('shadowed-rule')];
+        return { id: 'proxy.rule', subject, verdict: 'failed', actual: `${miss.text}: ${shadow}`, facts };
+      }
       if (reached.includes(name) && !miss) {
         for (const { text } of misses.filter(({ backend }) => backend === name))
           context.notes.warn(undefined, `a rule for ${subject}: ${text}`);
@@ -260,7 +269,8 @@ function findMisplacedListener(lab: Lab, { proxies, cluster, firewalls }: Derive
   if (isOnVip || isTranslated || hasOtherService) return undefined;
   const { location, program, address, port } = first;
   const actual = `${formatConfigLocation(location)}: ${program} listens on ${formatEndpoint(address, port)}, and on no VIP (${formatList(vips)})`;
-  return { id: 'files.match', subject: program, verdict: 'failed', actual };
+  const facts = [toFact('misplaced-listener', program, address), ...vips.map((vip) => toFact('unserved-vip', vip))];
+  return { id: 'files.match', subject: program, verdict: 'failed', actual, facts };
 }
 
 /** Finds a proxy that serves no client. */

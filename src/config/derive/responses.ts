@@ -1,6 +1,7 @@
 // Judges how the proxies have responded to the host names and paths that their files name.
 
 import { isDeepStrictEqual } from 'node:util';
+import { type Fact, toFact } from '../../core/model/facts.ts';
 import {
   findListenerHints,
   getRequestKey,
@@ -31,6 +32,16 @@ export function describeResponse({ status, isLoop, redirect, backends = [] }: Pa
   if (isLoop) return 'a redirect to itself';
   const source = backends[0] ? ` from backend ${formatList(backends)}` : '';
   return status ? `status ${status}${redirect ? ` to ${maskCredentials(redirect)}` : ''}${source}` : 'no response';
+}
+
+/** Returns what a proxy did with a request, as data. */
+export function toResponseFact(
+  node: string,
+  response: Partial<NamedResponse> & Pick<NamedResponse, 'vip' | 'request'> & { port: number },
+): Fact {
+  const { port, status, isLoop = false, redirect, backends = [] } = response;
+  const request = describeRequest(response, port);
+  return toFact('response', node, request, status, isLoop, redirect && maskCredentials(redirect), ...backends);
 }
 
 /** Returns false for a response that the lab may have caused. */
@@ -89,10 +100,11 @@ function findMismatches(first: DerivedProxy, other: DerivedProxy, context: Deriv
     if (!b || anonymize(a.vip) !== a.vip || areAlike(a, b)) return [];
     const subject = `request ${describeRequest(a, a.port)}`;
     const actual = `it gets ${describeResponse(a)} on ${first.node}, but ${describeResponse(b)} on ${other.node}; give both the same rules, or add \`untested: ["${subject}"]\` to the lab file`;
+    const facts = [toResponseFact(first.node, a), toResponseFact(other.node, b)];
     return {
       id: 'files.match',
       subject,
-      verdict: isTrusted(a, first) && isTrusted(b, other) ? 'failed' : 'inconclusive',
+      ...(isTrusted(a, first) && isTrusted(b, other) ? { verdict: 'failed', facts } : { verdict: 'inconclusive' }),
       actual,
       ...(isServed(a) !== isServed(b) && { node: isServed(a) ? other.node : first.node }),
     };

@@ -10,6 +10,7 @@ import {
   SAFE_PATH,
 } from '../../cluster/stand-ins.ts';
 import { listCheckIds } from '../../core/model/checks.ts';
+import { toFact } from '../../core/model/facts.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
 import { KEEPALIVED } from '../../core/model/step.ts';
@@ -351,8 +352,10 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
       ),
     ],
     findings: given.flatMap(({ name, defect }): FileFinding | [] => {
+      if (!defect) return [];
       const actual = `keepalived on ${node.name} cannot execute it, and counts that as success: ${defect}`;
-      return defect ? { id: 'script.works', subject: `script ${name}`, verdict: 'failed', actual } : [];
+      const facts = [toFact('unexecutable', node.name, defect)];
+      return { id: 'script.works', subject: `script ${name}`, verdict: 'failed', actual, facts };
     }),
     missingScripts: missingScripts.map(([path]) => path),
   };

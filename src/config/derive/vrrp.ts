@@ -1,3 +1,4 @@
+import { toFact } from '../../core/model/facts.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findEgressLink,
@@ -67,7 +68,8 @@ export function findLoneInstances(context: DeriveContext): readonly FileFinding[
     if (describeAbsentPeers(shared, context)) return [];
     if (other || !instance.vips[0] || !hasPeers(member?.director) || accepted.includes(subject)) return [];
     const actual = `only ${member?.director} has it, so ${instance.vips[0].address.text} cannot fail over; if that is intended, add \`untested: ["${subject}"]\` to the lab file`;
-    return { id: 'files.match', subject, verdict: 'failed', actual };
+    const facts = [toFact('lone-instance', member?.director, instance.vips[0].address.text)];
+    return { id: 'files.match', subject, verdict: 'failed', actual, facts };
   });
 }
 

@@ -12,7 +12,7 @@ import { isVirtualService, type Service } from './service.ts';
  * - `lab-file` and `dpvs-lab-file` mean that lvslab generates the program's files, so the user can only edit the lab file.
  * - `unknown` is a program without a reader, such as Pacemaker.
  */
-const PROGRAMS_BY_ROLE = {
+export const PROGRAMS_BY_ROLE = {
   failover: ['keepalived', 'dpvs', 'lab-file', 'dpvs-lab-file', 'unknown'],
   routing: ['frr', 'bird', 'lab-file', 'unknown'],
   balancer: ['keepalived', 'dpvs', 'ldirectord', 'ipvsadm', 'haproxy', 'nginx', 'lab-file', 'dpvs-lab-file', 'unknown'],

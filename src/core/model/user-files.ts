@@ -2,6 +2,7 @@ import type { CheckId } from './checks.ts';
 
 // What a lab knows about the user's own files: the scripts that they run, what those depend on, and what cannot be tested.
 
+import type { Fact } from './facts.ts';
 import type { Warning } from './warnings.ts';
 
 /** What the lab does with a file or a host's folder from the command line. */
@@ -72,7 +73,8 @@ export interface Dependency {
 /** A verdict on a part of the user's files that is reached before the scenario begins. */
 export type FileFinding = FindingBase &
   (
-    | { readonly verdict: 'passed' | 'failed' | 'inconclusive' }
+    | { readonly verdict: 'passed' | 'inconclusive' }
+    | { readonly verdict: 'failed'; readonly facts: readonly Fact[] }
     | { readonly verdict: 'warning'; readonly warning: Warning }
   );
 

@@ -14,6 +14,8 @@ export interface WarningDefinition<Values> {
   readonly description: string;
   /** A clause, such as "the service has no health check". */
   readonly reason: (values: Values) => string;
+  /** The values by which `--since` tells two warnings with this ID apart. Without them, all are the same. */
+  readonly identify?: (values: Values) => readonly (string | number)[];
   /** Advice that names no program's setting. It is given if `hints` has none for the programs that run. */
   readonly hint?: Hint<Values>;
   readonly hints?: HintsByRole<Values>;

@@ -4,6 +4,7 @@
 import { formatMs } from '../net/duration.ts';
 import { formatList } from '../text/format.ts';
 import { groupBy } from '../util/lists.ts';
+import { type Fact, toFact, withoutNumbers } from './facts.ts';
 import type { Lab } from './lab.ts';
 import { findProgramsInUse, type ProgramsInUse, type Role } from './programs-in-use.ts';
 import {
@@ -16,6 +17,8 @@ import {
 
 export interface LongOutage {
   readonly worstCaseMs: number;
+  /** The kind of the fault, such as `kill`. */
+  readonly fault: string;
   /** The timers that add up to it, if they are known. */
   readonly budget?: string | undefined;
   /** The measured outage, if the lab's router has ended it before the timers did. */
@@ -136,12 +139,14 @@ export const WARNINGS = {
   }),
   'untracked-hang': defineWarning<{ program: string }>({
     description: 'A proxy hangs, and its tracker, such as `killall -0`, sends it no request.',
+    identify: ({ program }) => [program],
     reason: ({ program }) => `no tracker moved the traffic away from the hung ${program}`,
     hint: 'track a request, such as `curl -fsS -m 1 http://127.0.0.1/`',
     cure: { setting: 'Track a request with a timeout, such as `curl -fsS -m 1 http://127.0.0.1/`.' },
   }),
   'untracked-program': defineWarning<{ node: string; program: string }>({
     description: 'A director keeps its traffic without the program that maintains its table.',
+    identify: ({ program }) => [program],
     reason: ({ node, program }) => `${node} keeps its traffic without ${program}`,
     cure: { setting: 'Track that program, and give up the VIP or its route without it.' },
   }),
@@ -208,6 +213,7 @@ export const WARNINGS = {
   }),
   'zero-weight-spare': defineWarning<{ spare: string }>({
     description: 'A server fails, and the remaining one has weight 0.',
+    identify: ({ spare }) => [spare],
     reason: ({ spare }) => `${spare} has weight 0, and unlike a sorry server never takes over`,
     cure: { setting: 'Make the spare a sorry server, or give it a weight.' },
     removesServer: true,
@@ -221,6 +227,7 @@ export const WARNINGS = {
   }),
   'unused-server': defineWarning<{ node: string }>({
     description: "A blank node is a real server, but no director's file names it.",
+    identify: ({ node }) => [node],
     reason: ({ node }) => `${node} gets no requests, because no director's file names it`,
     hint: 'add it, or give it `kind: host`',
     cure: { setting: 'Add it to the files, or give it `kind: host` in the lab file.' },
@@ -234,6 +241,7 @@ export const WARNINGS = {
   }),
   'servers-behind-switch': defineWarning<{ node: string }>({
     description: 'A switch or its link fails, and all servers of a service are behind it.',
+    identify: ({ node }) => [node],
     reason: ({ node }) => `all servers depend on ${node}`,
     cure: { setting: 'Put the servers behind different switches.' },
   }),
@@ -254,6 +262,7 @@ export const WARNINGS = {
   }),
   'routing-reload-error': defineWarning<{ error: string; rewrites: readonly string[] }>({
     description: "A reload of a routing daemon's unchanged file ends with an error, although no route is withdrawn.",
+    identify: ({ error }) => [withoutNumbers(error)],
     reason: ({ error, rewrites }) =>
       [`a reload of the unchanged file ends with an error: ${error}`, ...rewrites].join('; '),
     cure: { setting: 'Write the statements as the daemon prints them.' },
@@ -262,6 +271,7 @@ export const WARNINGS = {
   // Outages and recoveries
   'long-outage': defineWarningWithHints<LongOutage>({
     description: 'The timers allow an outage of more than 30 s.',
+    identify: ({ mechanism, fault }) => [mechanism, fault],
     reason: ({ worstCaseMs, budget, arpTimeoutMs }) => {
       const cause = budget === undefined ? '' : ` (${budget})`;
       const remark =
@@ -366,18 +376,21 @@ export const WARNINGS = {
   }),
   'no-sloppy-tcp': defineWarning<{ scheduler: string }>({
     description: 'Connections move to another active director, which has the same hash but does not accept them.',
+    identify: ({ scheduler }) => [scheduler],
     reason: ({ scheduler }) =>
       `${scheduler} keeps the connections that move to another director only with net.ipv4.vs.sloppy_tcp=1`,
     cure: { setting: 'Set `net.ipv4.vs.sloppy_tcp=1` on every director.' },
   }),
   'hash-moves-connections': defineWarning<{ scheduler: string }>({
     description: 'Connections move between active directors, and break despite a hash.',
+    identify: ({ scheduler }) => [scheduler],
     reason: ({ scheduler }) =>
       `${scheduler} keeps a connection that moves only if its new director has sloppy_tcp, and picks the same server`,
     cure: { setting: 'Use `mh` with equal weights and `sloppy_tcp` on every director, or run sync daemons.' },
   }),
   'fallback-moves-connections': defineWarning<{ scheduler: string }>({
     description: 'A director takes over the connections of a drained server, and its hash falls back to another one.',
+    identify: ({ scheduler }) => [scheduler],
     reason: ({ scheduler }) =>
       `with ${scheduler}-fallback, a director sends a connection that it takes over from a drained server to another one`,
     cure: { setting: 'Run sync daemons.' },
@@ -389,6 +402,7 @@ export const WARNINGS = {
   }),
   'hash-table-order': defineWarning<{ scheduler: string }>({
     description: 'After a recovery, the active directors pick different servers for the same client.',
+    identify: ({ scheduler }) => [scheduler],
     reason: ({ scheduler }) =>
       `the table of ${scheduler} depends on the order in which a director has added the servers, and on their earlier weights`,
     cure: { setting: 'Use equal weights, and keep failed servers in the table, as `inhibit_on_failure` does.' },
@@ -397,6 +411,7 @@ export const WARNINGS = {
   // Protocols
   'host-with-port': defineWarningWithHints<{ host: string; port: number }>({
     description: 'A request whose `Host` header has the default port reaches no backend.',
+    identify: ({ host }) => [host],
     reason: ({ host, port }) => `\`Host: ${host}:${port}\` does not reach the backend of ${host}`,
     hint: 'ignore the port when you match the host',
     hints: {
@@ -416,6 +431,7 @@ export const WARNINGS = {
   }),
   'idle-tunnel': defineWarning<{ side: string; backend: string; timeoutMs: number }>({
     description: 'HAProxy closes an idle WebSocket within ten minutes.',
+    identify: ({ side, backend, timeoutMs }) => [side, backend, timeoutMs],
     reason: ({ side, backend, timeoutMs }) =>
       `\`timeout ${side}\` closes an idle WebSocket of backend ${backend} after ${formatMs(timeoutMs)}, because it has no \`timeout tunnel\``,
     cure: { setting: 'Set `timeout tunnel`.' },
@@ -436,6 +452,7 @@ export const WARNINGS = {
   // Statements whose harm no step shows
   'shared-lip': defineWarning<{ address: string; otherFile: string }>({
     description: 'Two running DPVS directors have the same local address.',
+    identify: ({ address }) => [address],
     reason: ({ address, otherFile }) =>
       `${address} is also a LIP of the director in ${otherFile}, so replies can reach the backup`,
     hint: 'give each director its own LIPs',
@@ -443,6 +460,7 @@ export const WARNINGS = {
   }),
   'reserved-name': defineWarning<{ name: string }>({
     description: 'A name in bird.conf is a keyword of BIRD 3.1.',
+    identify: ({ name }) => [name],
     reason: ({ name }) => `the lab runs BIRD 2, but BIRD 3.1, which is Debian 13's bird3, refuses the name \`${name}\``,
     cure: { setting: 'Choose another name.' },
   }),
@@ -450,6 +468,7 @@ export const WARNINGS = {
   // Promises whose timers are unknown. Lasting harm fails the test.
   'failed-restart': defineWarning<{ program: string }>({
     description: 'systemd is set to restart a killed program, and the service stays down.',
+    identify: ({ program }) => [program],
     reason: ({ program }) => `systemd's restart of ${program} did not end the outage`,
     cure: { setting: 'Make sure that the program can start again after it was killed.' },
     breaksPromise: true,
@@ -505,6 +524,12 @@ export function describeWarningFor(warning: Warning, programs: ProgramsInUse): W
 export function describeWarning(warning: Warning, lab?: Lab): WarningText {
   const { service, node } = warning as Partial<HintScope>;
   return describeWarningFor(warning, lab && service !== undefined ? findProgramsInUse(lab, service, node) : {});
+}
+
+/** Returns what identifies a warning in every version of a cluster. */
+export function toWarningFact(warning: Warning): Fact {
+  const { identify } = WARNINGS[warning.id] as WarningDefinition<Warning>;
+  return toFact(warning.id, ...(identify?.(warning) ?? []));
 }
 
 /** Formats a warning about a statement in one line. */

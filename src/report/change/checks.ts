@@ -46,22 +46,20 @@ function isClearlyLonger(ms = 0, otherMs = 0): boolean {
   return ms > 1.5 * otherMs + 1000;
 }
 
-/** Returns whether a check that fails in both versions has found something new: a longer outage, or another culprit. */
+/** Returns whether a check that fails in both versions has found something new: a longer outage, another fact or another culprit. */
 function isWorse(
   before: KeyedResult,
   after: KeyedResult,
-  nodes: readonly string[],
+  directors: readonly string[],
   servers: readonly string[] = [],
 ): boolean {
   if (isOutageCheck(after.id)) return isClearlyLonger(getOutageMs(after), getOutageMs(before));
-  const listTerms = ({ actual }: KeyedResult) =>
-    actual.replaceAll(/\S*\/\S*|\S+\.[a-z]+:\d+|\bline \d+/gi, '').match(/\w+(?:[.-]\w+)*/g) ?? ([] as string[]);
-  const isNewCulprit = (node: string) => servers.includes(node) && before.about?.nodes?.includes(node) === false;
-  if (after.about?.nodes?.some(isNewCulprit)) return true;
-  const known = listTerms(before);
-  return listTerms(after).some(
-    (term) => !known.includes(term) && (isStaticCheck(after.id) ? /\D/.test(term) : nodes.includes(term)),
-  );
+  if (after.facts?.some((fact) => !before.facts?.includes(fact))) return true;
+  const isNewServer = (node: string) => servers.includes(node) && before.about?.nodes?.includes(node) === false;
+  if (after.about?.nodes?.some(isNewServer)) return true;
+  // The facts of a static check have its nodes.
+  if (isStaticCheck(after.id)) return false;
+  return after.nodes.some((node) => directors.includes(node) && !before.nodes.includes(node));
 }
 
 function describeMoment({ definition, isHealed, step }: KeyedResult): string {
@@ -134,7 +132,8 @@ export function compareChecks(runs: Versions<VersionRun>, lines: readonly Change
     classified.filter(({ after }) => !isBroken || !getFaultName(after)),
     ({ kind, after }) => `${kind} ${getFaultName(after)} ${after.id} ${after.actual}`,
   );
-  const getGroup = (r: KeyedResult) => (isStaticCheck(r.id) ? r.actual : r.stepKey);
+  // Equal messages share an entry only within a fault, because `--accept` names the fault.
+  const getGroup = (r: KeyedResult) => (isStaticCheck(r.id) ? `${getFaultName(r)} ${r.actual}` : r.stepKey);
   const entries = listGroups(all, ({ kind, after }) => `${kind} ${getGroup(after)}`).map((same): ChangeEntry => {
     const [{ kind, before, after }, ...others] = same;
     const { id, subject, actual, expected } = after;
@@ -170,16 +169,16 @@ export function compareChecks(runs: Versions<VersionRun>, lines: readonly Change
 
 /** Lists the warnings that only one version has, where the other has completed the same step. */
 function compareWarnings(runs: Versions<VersionRun>): readonly ChangeEntry[] {
-  // The figures of a warning vary, and the outages already show them.
-  const getGap = ({ gap = '' }: KeyedResult) => gap.replaceAll(/[\d.]+/g, '');
+  // The figures of a warning vary, so its facts leave them out. The outages already show them.
+  const identify = ({ warning, facts = [] }: KeyedResult) => [warning, ...facts].join();
   const listOwn = (own: VersionRun, other: VersionRun) => {
-    const otherGaps = other.results.map(getGap);
+    const known = other.results.map(identify);
     const hasPassed = ({ stepKey }: KeyedResult) => {
       const verdicts = other.results.filter((result) => result.stepKey === stepKey).map(({ verdict }) => verdict);
       return verdicts.length > 0 && verdicts.every((verdict) => ['passed', 'measured', 'warning'].includes(verdict));
     };
-    const warnings = own.results.filter((r) => r.verdict === 'warning' && !otherGaps.includes(getGap(r)));
-    return uniqueBy(warnings.filter(hasPassed), getGap);
+    const warnings = own.results.filter((r) => r.verdict === 'warning' && !known.includes(identify(r)));
+    return uniqueBy(warnings.filter(hasPassed), ({ gap }) => gap);
   };
   const base = { section: 'behaviour', kind: 'changed' } as const;
   return [

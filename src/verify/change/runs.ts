@@ -17,12 +17,24 @@ export interface KeyedResult extends CheckResult {
   readonly definition: Step;
   /** Whether it follows the step's first recovery. */
   readonly isHealed: boolean;
+  /** The nodes that it names. */
+  readonly nodes: readonly string[];
 }
 
 export interface VersionRun extends TestOutcome {
   readonly lab: Lab;
   readonly snapshot: Snapshot | undefined;
   readonly results: readonly KeyedResult[];
+}
+
+/** Most checks have no `facts`, and name a node that is at fault only in their message. Nothing else is taken from it. */
+export function listNamedNodes(
+  { nodes }: Pick<Lab, 'nodes'>,
+  { actual }: Pick<CheckResult, 'actual'>,
+): readonly string[] {
+  const withoutPaths = actual.replaceAll(/\S*\/\S*/g, '');
+  const tokens = new Set(withoutPaths.match(/\w+(?:[.-]\w+)*/g));
+  return nodes.flatMap(({ name }) => (tokens.has(name) ? name : []));
 }
 
 export async function runVersion(
@@ -33,7 +45,7 @@ export async function runVersion(
 ): Promise<VersionRun> {
   const { lab } = run;
   const results: KeyedResult[] = [];
-  let context: Omit<KeyedResult, keyof CheckResult> | undefined;
+  let context: Omit<KeyedResult, keyof CheckResult | 'nodes'> | undefined;
   const collect: EventSink = (event) => {
     emit(event);
     if (event.type === 'retry') results.length = 0;
@@ -42,7 +54,8 @@ export async function runVersion(
       context = definition && { definition, stepKey: getStepKey(lab, definition), isHealed: false };
     }
     if (event.type === 'fault' && event.healed && context) context = { ...context, isHealed: true };
-    if (event.type === 'check' && context) results.push({ ...labelResult(lab, event.result), ...context });
+    if (event.type === 'check' && context)
+      results.push({ ...labelResult(lab, event.result), ...context, nodes: listNamedNodes(lab, event.result) });
   };
   const outcome = await testLab(engine, run, collect, signal);
   signal.throwIfAborted();

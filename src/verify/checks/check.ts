@@ -20,6 +20,7 @@ export interface Evaluation
       | 'about'
       | 'change'
       | 'fault'
+      | 'facts'
       | 'warning'
       | 'gap'
       | 'hint'

@@ -7,6 +7,7 @@ import {
   findFreeAddresses,
   isClientAdmitted,
 } from '../../core/model/client-addresses.ts';
+import { toFact } from '../../core/model/facts.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   getAddressFamily,
@@ -136,7 +137,10 @@ function planListCheck(service: VirtualService, directors: readonly LabNode[]): 
       (d, i) => lists[i] === describeLists(service) || !checked.some((c) => c.name === d.name),
     );
     const actual = directors.map(({ name }, i) => `${name} ${lists[i]}`).join('; ');
-    return { verdict: passIf(checked.length > 0 && isCorrect), actual };
+    const facts = directors.flatMap(({ name }, i) =>
+      lists[i] === describeLists(service) ? [] : toFact('lists', name, lists[i]),
+    );
+    return { verdict: passIf(checked.length > 0 && isCorrect), actual, ...(!isCorrect && { facts }) };
   });
 }
 

@@ -1,6 +1,6 @@
 import type { Lab } from '../../core/model/lab.ts';
 import { waives } from '../../core/model/step.ts';
-import { describeWarning, WARNINGS, type Warning } from '../../core/model/warnings.ts';
+import { describeWarning, toWarningFact, WARNINGS, type Warning } from '../../core/model/warnings.ts';
 import type { Phase } from '../prediction/phases.ts';
 import type { Check, Evaluation, WarningVerdict } from './check.ts';
 
@@ -16,11 +16,12 @@ export function markUnprotected(
   if (result.verdict !== 'failed') return result;
   const { reason, hint } = describeWarning(warning, lab);
   const actual = [result.actual, reason, hint].filter(Boolean).join('; ');
-  if (WARNINGS[warning.id].breaksPromise) return { ...result, actual, warning: warning.id };
+  const identity = { warning: warning.id, facts: [toWarningFact(warning)] };
+  if (WARNINGS[warning.id].breaksPromise) return { ...result, ...identity, actual };
   const verdict = lab.isStrict && !step?.isAccepted ? 'failed' : ('warning' as WarningVerdict);
   // The hint of an earlier warning would not fit this reason.
   const { hint: _, ...rest } = result;
-  return { ...rest, verdict, actual, warning: warning.id, gap: reason, ...(hint && { hint }) };
+  return { ...rest, ...identity, verdict, actual, gap: reason, ...(hint && { hint }) };
 }
 
 /** Returns a check whose failure is a warning if there is a reason for that, or if the lab file accepts the fault. */

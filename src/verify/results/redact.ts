@@ -4,11 +4,12 @@ import { maskCredentials, type Redactor } from '../../core/text/secrets.ts';
 
 /** Masks secrets in the free text of a result. IDs, verdicts and file names stay intact. */
 export function redactResult(result: CheckResult, { redact }: Redactor): CheckResult {
-  const { step, expected, actual, value, reproduce, about, gap } = result;
+  const { step, expected, actual, value, reproduce, about, gap, facts } = result;
   return {
     ...result,
     ...(about?.messages && { about: { ...about, messages: about.messages.map(redact) } }),
     ...mapStrings({ step, expected, actual }, redact),
+    ...(facts && { facts: facts.map(redact) }),
     ...(gap === undefined ? {} : { gap: redact(gap) }),
     ...(value === undefined ? {} : { value: redact(value) }),
     ...(reproduce === undefined ? {} : { reproduce: redact(reproduce) }),

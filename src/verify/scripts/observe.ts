@@ -12,6 +12,7 @@ import { findListeningProgram, getPortProgram, withStandIns } from '../../cluste
 import { withObservedScripts } from '../../config/read.ts';
 import { getErrorMessage } from '../../core/errors/failure.ts';
 import { passOnlyNotes } from '../../core/events.ts';
+import { type Fact, toFact, toQuotedFact } from '../../core/model/facts.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { findNodeByAddress, findVrrpInstanceByAddress, getNode } from '../../core/model/lookup.ts';
 import { type Fault, KEEPALIVED } from '../../core/model/step.ts';
@@ -64,7 +65,12 @@ interface ScriptResult {
   readonly run: ScriptRun;
   readonly effects: readonly Effect[];
   /** Why it fails with any stand-in. */
-  readonly defect?: string | undefined;
+  readonly defect?: Defect | undefined;
+}
+
+interface Defect {
+  readonly text: string;
+  readonly fact: Fact;
 }
 
 /**
@@ -323,7 +329,9 @@ async function findSyntaxError(
     const error = output
       .split('\n')
       .find((line) => /syntax error|unexpected EOF|^(Syntax|Indentation|Tab)Error/.test(line));
-    if (error) return `its interpreter rejects it: ${error.includes(path) ? error : `${path}: ${error}`}`;
+    if (!error) continue;
+    const text = `its interpreter rejects it: ${error.includes(path) ? error : `${path}: ${error}`}`;
+    return { text, fact: toQuotedFact(node, error) };
   }
   return undefined;
 }
@@ -334,9 +342,12 @@ async function findStrayOperator({ executor }: Rehearsal, script: UserScript) {
   const index = argv.findIndex((word) => /^(\|\|?|&&|;|([\d&]?[<>]|\$\(|`)\S*)$/.test(word));
   if (index < 1) return undefined;
   const attempts = { 'without them': argv.slice(0, index), 'in a shell': shellCommand('exec bash -c "$*"', ...argv) };
-  for (const [how, other] of Object.entries(attempts))
-    if ((await traceScript(executor, { ...script, argv: other })).succeeded)
-      return `keepalived runs it without a shell, so it gets \`${argv.slice(index).join(' ')}\` as arguments and fails; it succeeds ${how}`;
+  const stray = argv.slice(index).join(' ');
+  for (const [how, other] of Object.entries(attempts)) {
+    if (!(await traceScript(executor, { ...script, argv: other })).succeeded) continue;
+    const text = `keepalived runs it without a shell, so it gets \`${stray}\` as arguments and fails; it succeeds ${how}`;
+    return { text, fact: toFact('stray-operator', script.node, stray) };
+  }
   return undefined;
 }
 
@@ -541,7 +552,7 @@ function judgeScripts(evidence: Evidence): readonly FileFinding[] {
     const subject = `script ${script.name}`;
     const judgement = judgeScript(result, evidence);
     if (!judgement) return [];
-    const [verdict, description] = judgement;
+    const [verdict, description, facts] = judgement;
     const text = script.isReversed ? `with \`reverse\`, exit code 0 counts as failure: ${description}` : description;
     const isFatal =
       (!run.succeeded && script.role !== 'notify') ||
@@ -550,7 +561,7 @@ function judgeScripts(evidence: Evidence): readonly FileFinding[] {
     return {
       id: 'script.works',
       subject,
-      verdict,
+      ...(verdict === 'failed' ? { verdict, facts } : { verdict }),
       actual: verdict === 'inconclusive' ? `${text}, or add \`untested: ["${subject}"]\` to the lab file` : text,
       ...(isFatal && { isFatal: true }),
     };
@@ -561,7 +572,9 @@ function judgeScripts(evidence: Evidence): readonly FileFinding[] {
   return uniqueBy(sorted, ({ subject }) => subject);
 }
 
-type Judgement = readonly [verdict: Exclude<FileFinding['verdict'], 'warning'>, text: string];
+type Judgement =
+  | readonly [verdict: 'passed' | 'inconclusive', text: string]
+  | readonly [verdict: 'failed', text: string, facts: readonly Fact[]];
 
 /** A test may succeed only while keepalived runs, as when it needs the VIP or a file from a notify script. */
 function preferOwnSuccess(result: ScriptResult, { ownRuns }: Evidence): ScriptResult {
@@ -583,6 +596,7 @@ function judgeNotifyRun(run: KeepalivedRun, lab: Lab): Judgement {
     return [
       'failed',
       `keepalived on ${script.node} ended its notify_stop after ${STOP_TIMEOUT_SECONDS} s, before it had finished`,
+      [toFact('killed-notify', script.node)],
     ];
   // keepalived ignores the exit code, which may be that of a condition or of an unhandled state.
   const hasFailedCommand = stderr !== '' || commands.slice(1).some((command) => command.exitCode);
@@ -593,7 +607,7 @@ function judgeNotifyRun(run: KeepalivedRun, lab: Lab): Judgement {
 function judgeScript(result: ScriptResult, evidence: Evidence): Judgement | undefined {
   const { script, run, defect } = result;
   const { ownRuns, lab } = evidence;
-  if (defect) return ['failed', `on ${script.node}, ${defect}`];
+  if (defect) return ['failed', `on ${script.node}, ${defect.text}`, [defect.fact]];
   const ownStart = describeOwnStart(result, lab);
   if (ownStart) return ['inconclusive', ownStart];
   // The exit code of these does not show that a program is missing.
@@ -626,12 +640,16 @@ function judgeTest(result: ScriptResult, { results, ownRuns, succeededAtFirst, l
     ];
   if (run.succeeded) return judgeEffects(result, results);
   const difference = run.exitCode ? compareWithPeers(result, results, lab) : undefined;
-  if (difference) return ['failed', difference];
+  if (difference) return ['failed', difference, [toFact('differs-from-peer', script.node)]];
   const deadlock = describeDeadlock(result, lab);
-  if (deadlock) return ['failed', deadlock];
+  if (deadlock) return ['failed', deadlock, [toFact('asks-own-vip', script.node, run.contacts.at(-1)?.address)]];
   // A reversed script may look for something that a healthy director lacks.
   return succeededAtFirst.has(script) && !script.isReversed
-    ? ['failed', `on ${script.node}, it succeeds while what it looks for is missing, and fails once that exists`]
+    ? [
+        'failed',
+        `on ${script.node}, it succeeds while what it looks for is missing, and fails once that exists`,
+        [toFact('inverted', script.node)],
+      ]
     : ['inconclusive', explainFailure(result, lab)];
 }
 
@@ -644,7 +662,11 @@ function judgeEffects({ script, run, effects }: ScriptResult, results: readonly 
     peers.some((peer) => peer.effects.some((e) => e.fault === fault && e.outcome === 'fails'));
   const ignored = selectDependencies(effects).filter((e) => e.outcome === 'ignored' && !isNoticed(e.fault));
   if (ignored.length > 0)
-    return ['failed', `on ${node}, it checks ${listLabels(ignored)}, but exits with 0 even if that is down`];
+    return [
+      'failed',
+      `on ${node}, it checks ${listLabels(ignored)}, but exits with 0 even if that is down`,
+      ignored.map(({ fault }) => toFact('ignored', node, fault)),
+    ];
   const itself = listProcessLookups(run).find(
     (process) =>
       process.isFound &&
@@ -652,13 +674,22 @@ function judgeEffects({ script, run, effects }: ScriptResult, results: readonly 
       run.commands.some(({ argv }) => argv.includes(process.name) && argv.some((word) => /^-\w*f/.test(word))) &&
       !isNoticed(`disable:NODE/${process.name}`),
   );
-  if (itself) return ['failed', `on ${node}, it finds ${itself.name} in its own command line`];
+  if (itself)
+    return [
+      'failed',
+      `on ${node}, it finds ${itself.name} in its own command line`,
+      [toFact('finds-itself', node, itself.name)],
+    ];
   const required = effects.filter(({ outcome }) => outcome === 'fails' || outcome === 'redundant');
   if (required.length > 0) return ['passed', `it succeeds, and fails without ${listLabels(required)}`];
   if (role === 'check' && run.contacts.length > 0) return ['passed', 'it succeeds'];
   const processes = [...new Set(listProcessLookups(run).map((process) => process.name))];
   if (processes.length > 0 && effects.every(({ outcome }) => outcome === 'none'))
-    return ['failed', `on ${node}, it succeeds with and without ${formatList(processes)}`];
+    return [
+      'failed',
+      `on ${node}, it succeeds with and without ${formatList(processes)}`,
+      processes.map((name) => toFact('unaffected', node, name)),
+    ];
   if (effects.some(({ outcome }) => outcome === 'ignored')) return ['passed', 'it succeeds'];
   return [
     'inconclusive',

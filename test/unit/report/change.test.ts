@@ -3,13 +3,14 @@ import { describeStartFailure } from '../../../src/app/change/test-change.ts';
 import { loadLab } from '../../../src/app/library/load-lab.ts';
 import { Failure } from '../../../src/core/errors/failure.ts';
 import type { ObservedResponse, Snapshot } from '../../../src/core/model/change.ts';
+import { toWarningFact, type Warning } from '../../../src/core/model/warnings.ts';
 import { compareBehaviour } from '../../../src/report/change/behaviour.ts';
 import { compareChecks, compareOutages } from '../../../src/report/change/checks.ts';
 import type { ChangeEntry } from '../../../src/report/change/entries.ts';
 import { buildChangeReport, formatChangeSummary, listSections } from '../../../src/report/change/format.ts';
 import { compareNodeSettings, findUnappliedChanges } from '../../../src/verify/analysis/snapshots.ts';
 import { findLinesBehind, listChangedLines } from '../../../src/verify/change/lines.ts';
-import type { KeyedResult, VersionRun } from '../../../src/verify/change/runs.ts';
+import { type KeyedResult, listNamedNodes, type VersionRun } from '../../../src/verify/change/runs.ts';
 import { createFailoverStep, getStepKey } from '../../../src/verify/change/scenarios.ts';
 import { getPhases } from '../../support/phases.ts';
 
@@ -107,6 +108,7 @@ describe('checks', () => {
       id: 'failover.outage',
       subject: 'web',
       actual: '',
+      nodes: [],
       isHealed: false,
       verdict,
       metrics,
@@ -139,10 +141,53 @@ describe('checks', () => {
   });
 
   it('reports a warning that only one version has, unless the other has not completed the step', () => {
-    const warned = { lab, results: [{ ...run('warning').results[0], gap: 'it hangs' }] } as unknown as VersionRun;
+    const warned = {
+      lab,
+      results: [{ ...run('warning').results[0], warning: 'hung-server', gap: 'it hangs' }],
+    } as unknown as VersionRun;
     expect(compareChecks({ old: run('passed'), new: warned }, [])).toMatchObject([{ trend: 'worse' }]);
     expect(compareChecks({ old: warned, new: run('passed') }, [])).toMatchObject([{ trend: 'better' }]);
     expect(compareChecks({ old: warned, new: run('blocked') }, [])).toEqual([]);
+  });
+
+  describe('of both versions', () => {
+    const withResult = (fields: Partial<KeyedResult>) =>
+      ({ lab, results: [{ ...run('failed').results[0], ...fields }] }) as unknown as VersionRun;
+    const judge = (shared: Partial<KeyedResult>, before: Partial<KeyedResult>, after: Partial<KeyedResult>) => {
+      const old = withResult({ ...shared, ...before, actual: 'one wording', gap: 'one wording' });
+      const current = withResult({ ...shared, ...after, actual: 'another text', gap: 'another text' });
+      return compareChecks({ old, new: current }, []).map(({ kind, trend }) => trend ?? kind);
+    };
+
+    it.each([
+      [['a', 'b'], ['a', 'b'], 'note'],
+      [['a', 'b'], ['a'], 'note'],
+      [['a'], ['a', 'b'], 'failed'],
+      [['a'], ['b'], 'failed'],
+    ])('judges the facts %j and then %j as %s, whatever the messages say', (before, after, kind) =>
+      expect(judge({ id: 'files.match' }, { facts: before }, { facts: after })).toEqual([kind]),
+    );
+
+    it.each([
+      [['lb1'], 'note'],
+      [['lb1', 'rs1'], 'note'],
+      [['lb2'], 'failed'],
+    ])('judges a failure on lb1 and then on %j as %s', (nodes, kind) =>
+      expect(judge({ id: 'vip.arp' }, { nodes: ['lb1'] }, { nodes })).toEqual([kind]),
+    );
+
+    it.each<[Warning, readonly string[]]>([
+      [{ id: 'untracked-hang', program: 'haproxy' }, []],
+      [{ id: 'untracked-hang', program: 'nginx' }, ['worse', 'better']],
+      [{ id: 'single-director' }, ['worse', 'better']],
+    ])('compares a warning with %j by its ID and values', (warning, trends) => {
+      const toFields = (one: Warning) => ({ warning: one.id, facts: [toWarningFact(one)] });
+      const before = toFields({ id: 'untracked-hang', program: 'haproxy' });
+      expect(judge({ verdict: 'warning' }, before, toFields(warning))).toEqual(trends);
+    });
+
+    it('takes only the names of nodes from a message', () =>
+      expect(listNamedNodes(lab, { actual: 'lb2 answers for lb10 (lb1/keepalived.conf:3)' })).toEqual(['lb2']));
   });
 
   it('counts the failures of both versions, and does not list them', () => {
@@ -167,13 +212,13 @@ describe('checks', () => {
     });
 
     it.each([
-      ['table.servers', 'rs1 is missing', 'note'],
-      ['table.servers', 'rs2 is missing', 'failed'],
-      ['service.responds', 'rs1 is missing', 'failed'],
-    ] as const)('judges %s of another service with "%s" as %s', (id, actual, kind) => {
+      ['table.servers', 'missing rs1', 'note'],
+      ['table.servers', 'missing rs2', 'failed'],
+      ['service.responds', 'missing rs1', 'failed'],
+    ] as const)('judges %s of another service with "%s" as %s', (id, fact, kind) => {
       const contract = { id, definition: { kind: 'contract', service: 'web' } } as const;
-      const old = failing({ ...contract, actual: 'rs1 is missing' });
-      const current = failing({ ...contract, subject: 'api', actual });
+      const old = failing({ ...contract, facts: ['missing rs1'] });
+      const current = failing({ ...contract, subject: 'api', facts: [fact] });
       expect(listKinds(compareChecks({ old, new: current }, []))).toEqual([kind]);
     });
   });

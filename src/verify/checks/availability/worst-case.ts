@@ -96,6 +96,7 @@ export function evaluateWorstCase(seen: OutageObservation, result: Evaluation): 
     id: 'long-outage',
     service: service.name,
     node: phase.fault.node,
+    fault: phase.fault.kind,
     worstCaseMs,
     budget: timers?.description,
     arpTimeoutMs: hasEndedBeforeWithdrawal(seen) ? outageMs : undefined,

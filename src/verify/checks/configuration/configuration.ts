@@ -1,5 +1,6 @@
 import { reloadsProxy } from '../../../cluster/faults/definitions.ts';
 import type { Versions } from '../../../core/model/change.ts';
+import { toQuotedFact } from '../../../core/model/facts.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { getDirectors, getNode } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
@@ -70,7 +71,9 @@ function buildDataPlaneChecks(lab: Lab): readonly Check[] {
       recording.requireCollector('log', node.name);
       const log = recording.logs(node.name).map(({ text }) => text);
       const { warnings, hidingSettings = [] } = getConfigLog('dpvs_conf').read(node, log);
-      if (warnings.length > 0) return { verdict: 'failed', actual: warnings.map(({ message }) => message).join('; ') };
+      const messages = warnings.map(({ message }) => message);
+      const facts = messages.map((message) => toQuotedFact(node.name, message));
+      if (messages.length > 0) return { verdict: 'failed', actual: messages.join('; '), facts };
       if (hidingSettings.length === 0) return { verdict: 'passed', actual: 'no warnings' };
       const actual = `warnings cannot be seen with ${hidingSettings.join(' and ')}`;
       return { verdict: 'measured', value: 'not checked', actual };
@@ -102,6 +105,8 @@ export function buildKeepalivedChecks(
         ...warning,
         message: restoreSourcePaths(node, warning.message),
         node: node.name,
+        // A statement that moves to another file is the same mistake.
+        fact: toQuotedFact(node.name, warning.message.replace(/^\([^)]*Line \d+\) /, '')),
       }));
       // The absence of warnings proves something only while keepalived runs.
       const last = lines.at(-1);
@@ -118,6 +123,7 @@ export function buildKeepalivedChecks(
         verdict: 'failed',
         actual: hint ? `${actual} (${hint})` : actual,
         final: !starting,
+        facts: all.map(({ fact }) => fact),
         about: { nodes: [...new Set(all.map(({ node }) => node))], messages: all.map(({ message }) => message) },
       };
     if (starting)
@@ -146,7 +152,7 @@ export function buildFindingCheck(lab: Lab, finding: FileFinding): Check {
   const evaluate = (): Evaluation =>
     finding.verdict === 'warning'
       ? markUnprotected({ verdict: 'failed', actual: 'no step shows this' }, finding.warning, { lab })
-      : { verdict: finding.verdict, actual, ...(finding.verdict === 'failed' && { about }) };
+      : { verdict: finding.verdict, actual, ...(finding.verdict === 'failed' && { about, facts: finding.facts }) };
   return { id, subject, expected: FINDING_EXPECTATIONS[id], evaluate };
 }
 

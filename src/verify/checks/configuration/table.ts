@@ -1,4 +1,5 @@
 import type { CheckId } from '../../../core/model/checks.ts';
+import { type Fact, toFact } from '../../../core/model/facts.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import {
   findVrrpInstanceByAddress,
@@ -96,18 +97,29 @@ function getExpectedEntry(lab: Lab, service: VirtualService, director: LabNode):
 
 const ABSENT = 'no such service';
 
+/** Lists the items of a list that another does not have. */
+function subtractList(list: string, other: string): readonly string[] {
+  const others = new Set(['', ...other.split(', ')]);
+  return [...new Set(list.split(', '))].filter((item) => !others.has(item));
+}
+
 /** Describes the extra and missing items in a director's list. */
 function describeListDifference({ name }: LabNode, expected: string, actual: string): readonly string[] {
   if (actual.startsWith(ABSENT)) return [];
-  const subtract = (list: string, other: string) => {
-    const others = new Set(['', ...other.split(', ')]);
-    return [...new Set(list.split(', '))].filter((item) => !others.has(item)).join(', ');
-  };
-  const [extra, missing] = [subtract(actual, expected), subtract(expected, actual)];
+  const extra = subtractList(actual, expected).join(', ');
+  const missing = subtractList(expected, actual).join(', ');
   return [
     extra && `${name} has ${extra}, which is not in the lab file`,
     missing && `${name} is missing ${missing}`,
   ].filter(Boolean);
+}
+
+function listDifferenceFacts({ name }: LabNode, expected: string, actual: string): readonly Fact[] {
+  if (actual.startsWith(ABSENT)) return [toFact('absent', name)];
+  return [
+    ...subtractList(actual, expected).map((item) => toFact('extra', name, item)),
+    ...subtractList(expected, actual).map((item) => toFact('missing', name, item)),
+  ];
 }
 
 function formatSorted(values: readonly string[]): string {
@@ -155,8 +167,12 @@ function buildPropertyCheck(
     const actual = nodes.map(({ name }) => getActual(recording.table(name)));
     const checked = (selectDirectors?.(recording) ?? nodes).map(({ name }) => name);
     const isCorrect = nodes.every((node, i) => actual[i] === getExpected(node) || !checked.includes(node.name));
+    const facts = nodes.flatMap((node, i) =>
+      checked.includes(node.name) ? listDifferenceFacts(node, getExpected(node), actual[i] ?? '') : [],
+    );
     return {
       verdict: passIf(checked.length > 0 && isCorrect),
+      ...(!isCorrect && { facts }),
       actual: [
         describe(actual, (value, names) => `${value} on ${names}`),
         ...(isList ? nodes.flatMap((n, i) => describeListDifference(n, getExpected(n), actual[i] ?? '')) : []),
@@ -335,7 +351,12 @@ export function planTableEntryChecks(lab: Lab, service: VirtualService): readonl
     const summary = `of ${MATCH_CONNECTION_COUNT} connections, ${added.map(([key, n]) => `${n} matched ${key}`).join(', ') || 'none matched an entry'} on ${batch.directors.join(', ')}`;
     if (matched) return { verdict: 'passed', actual: summary + describeEntryScope(service, matched), value: matched };
     const actual = summary + diagnoseUnmatched(lab, service, candidates);
-    return { verdict: 'failed', actual, ...explainFailedRequests(lab, [batch]) };
+    const facts = [
+      toFact('candidates', ...[...candidates].sort()),
+      ...added.map(([key]) => toFact('matched', key)),
+      ...batch.directors.map((name) => toFact('director', name)),
+    ];
+    return { verdict: 'failed', actual, facts, ...explainFailedRequests(lab, [batch]) };
   };
   const expected = `connections to ${describeServiceEndpoints(service)} match table entry ${formatTableEntryKey(getTableEntryKey(service))}${service.entry ? '' : ', a wildcard-port entry for the VIP, or a firewall mark entry'}`;
   const check = { id: 'table.match', subject: service.name, expected, waitMs: 2000, evaluate } as const;
