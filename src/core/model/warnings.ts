@@ -5,15 +5,8 @@ import { formatMs } from '../net/duration.ts';
 import { formatList } from '../text/format.ts';
 import { groupBy } from '../util/lists.ts';
 import { type Fact, toFact, withoutNumbers } from './facts.ts';
-import type { Lab } from './lab.ts';
-import { findProgramsInUse, type ProgramsInUse, type Role } from './programs-in-use.ts';
-import {
-  defineWarning,
-  defineWarningWithHints,
-  type Hint,
-  type HintScope,
-  type WarningDefinition,
-} from './warning-definition.ts';
+import type { ProgramsInUse, Role } from './programs-in-use.ts';
+import { defineWarning, defineWarningWithHints, type Hint, type WarningDefinition } from './warning-definition.ts';
 
 export interface LongOutage {
   readonly worstCaseMs: number;
@@ -101,14 +94,14 @@ export const WARNINGS = {
     hints: {
       failover: {
         keepalived: 'track them with a vrrp_script',
-        dpvs: 'track them with a vrrp_script',
+        'dpvs-keepalived': 'track them with a vrrp_script',
         'lab-file': 'track them with a `script` in `track`',
         'dpvs-lab-file': 'track them with a `script` in `track`',
         unknown: undefined,
       },
       balancer: {
         keepalived: 'withdraw the VIP in quorum_down',
-        dpvs: 'withdraw the VIP in quorum_down',
+        'dpvs-keepalived': 'withdraw the VIP in quorum_down',
         ldirectord: undefined,
         ipvsadm: undefined,
         haproxy: undefined,
@@ -129,7 +122,7 @@ export const WARNINGS = {
       // A KNI device does not show the failure of its link.
       failover: {
         keepalived: 'add it to track_interface',
-        dpvs: 'track it with a vrrp_script that pings a neighbour',
+        'dpvs-keepalived': 'track it with a vrrp_script that pings a neighbour',
         'lab-file': 'add its `segment` to `track`',
         'dpvs-lab-file': 'add a `script` that pings a neighbour to `track`',
         unknown: undefined,
@@ -190,7 +183,7 @@ export const WARNINGS = {
     hints: {
       balancer: {
         keepalived: 'check with a request, such as HTTP_GET',
-        dpvs: 'check with a request, such as HTTP_GET',
+        'dpvs-keepalived': 'check with a request, such as HTTP_GET',
         ldirectord: 'check with a request, by `checktype=negotiate`',
         ipvsadm: 'ipvsadm checks no servers, so add a daemon that does',
         haproxy: 'check with a request, such as `option httpchk`',
@@ -291,7 +284,7 @@ export const WARNINGS = {
     hints: {
       failover: {
         keepalived: KEEPALIVED_TIMERS,
-        dpvs: KEEPALIVED_TIMERS,
+        'dpvs-keepalived': KEEPALIVED_TIMERS,
         'lab-file': LAB_FILE_TIMERS,
         'dpvs-lab-file': LAB_FILE_TIMERS,
         unknown: undefined,
@@ -307,7 +300,7 @@ export const WARNINGS = {
       },
       balancer: {
         keepalived: undefined,
-        dpvs: undefined,
+        'dpvs-keepalived': undefined,
         ldirectord: undefined,
         ipvsadm: undefined,
         haproxy: undefined,
@@ -332,7 +325,7 @@ export const WARNINGS = {
     hints: {
       failover: {
         keepalived: 'set a short `garp_master_delay`',
-        dpvs: 'set a short `garp_master_delay`',
+        'dpvs-keepalived': 'set a short `garp_master_delay`',
         'lab-file': 'set a short `refresh`',
         'dpvs-lab-file': 'set a short `refresh`',
         unknown: undefined,
@@ -353,7 +346,7 @@ export const WARNINGS = {
     hints: {
       balancer: {
         keepalived: adviseReset(REMOVE_INHIBIT_ON_FAILURE, SET_EXPIRE_NODEST_CONN),
-        dpvs: adviseReset(REMOVE_INHIBIT_ON_FAILURE),
+        'dpvs-keepalived': adviseReset(REMOVE_INHIBIT_ON_FAILURE),
         ldirectord: adviseReset('set `quiescent=no`, which removes its entry', SET_EXPIRE_NODEST_CONN),
         ipvsadm: SET_EXPIRE_NODEST_CONN,
         haproxy: 'add `on-marked-down shutdown-sessions` to the servers',
@@ -417,7 +410,7 @@ export const WARNINGS = {
     hints: {
       balancer: {
         keepalived: undefined,
-        dpvs: undefined,
+        'dpvs-keepalived': undefined,
         ldirectord: undefined,
         ipvsadm: undefined,
         haproxy: 'match `hdr(host),field(1,:)`',
@@ -507,8 +500,8 @@ export interface WarningText {
 
 const ROLES: readonly Role[] = ['failover', 'routing', 'balancer'];
 
-/** Returns the texts of a warning, with the hints of these programs. */
-export function describeWarningFor(warning: Warning, programs: ProgramsInUse): WarningText {
+/** Returns the texts of a warning, with the hints of these programs. Without any, its hint names no program's setting. */
+export function describeWarning(warning: Warning, programs: ProgramsInUse = {}): WarningText {
   // TypeScript cannot see that the values of a union's member fit the row with the same ID.
   const { reason, hint, hints = {} } = WARNINGS[warning.id] as WarningDefinition<Warning>;
   const format = (own: Hint<Warning>) => (typeof own === 'function' ? own(warning) : own) || undefined;
@@ -518,12 +511,6 @@ export function describeWarningFor(warning: Warning, programs: ProgramsInUse): W
     return (program && format(byProgram[program])) ?? [];
   });
   return { reason: reason(warning), hint: advice.length > 0 ? advice.join(', or ') : format(hint) };
-}
-
-/** Returns the texts of a warning. Without a lab, its hint names no program's setting. */
-export function describeWarning(warning: Warning, lab?: Lab): WarningText {
-  const { service, node } = warning as Partial<HintScope>;
-  return describeWarningFor(warning, lab && service !== undefined ? findProgramsInUse(lab, service, node) : {});
 }
 
 /** Returns what identifies a warning in every version of a cluster. */

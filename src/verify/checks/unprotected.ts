@@ -1,6 +1,7 @@
 import type { Lab } from '../../core/model/lab.ts';
 import { waives } from '../../core/model/step.ts';
-import { describeWarning, toWarningFact, WARNINGS, type Warning } from '../../core/model/warnings.ts';
+import { toWarningFact, WARNINGS, type Warning } from '../../core/model/warnings.ts';
+import { describeWarningIn } from '../../programs/in-use.ts';
 import type { Phase } from '../prediction/phases.ts';
 import type { Check, Evaluation, WarningVerdict } from './check.ts';
 
@@ -14,7 +15,7 @@ export function markUnprotected(
   { lab, step }: { readonly lab: Lab; readonly step?: { readonly isAccepted?: boolean } },
 ): Evaluation {
   if (result.verdict !== 'failed') return result;
-  const { reason, hint } = describeWarning(warning, lab);
+  const { reason, hint } = describeWarningIn(lab, warning);
   const actual = [result.actual, reason, hint].filter(Boolean).join('; ');
   const identity = { warning: warning.id, facts: [toWarningFact(warning)] };
   if (WARNINGS[warning.id].breaksPromise) return { ...result, ...identity, actual };

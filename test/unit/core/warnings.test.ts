@@ -4,13 +4,9 @@ import { renderWarningReference } from '../../../site-generator/warnings.ts';
 import { loadLab } from '../../../src/app/library/load-lab.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { listServices } from '../../../src/core/model/lookup.ts';
-import {
-  findProgramsInUse,
-  PROGRAMS_BY_ROLE,
-  type ProgramIn,
-  type Role,
-} from '../../../src/core/model/programs-in-use.ts';
-import { describeWarning, describeWarningFor, WARNINGS, type Warning } from '../../../src/core/model/warnings.ts';
+import { PROGRAMS_BY_ROLE, type ProgramIn, type Role } from '../../../src/core/model/programs-in-use.ts';
+import { describeWarning, WARNINGS, type Warning } from '../../../src/core/model/warnings.ts';
+import { describeWarningIn, findProgramsInUse } from '../../../src/programs/in-use.ts';
 import { findHazardStep, importFixture } from '../../support/import-fixtures.ts';
 import { renderInstance, renderPair, renderVirtualServer } from '../../support/keepalived-configs.ts';
 import { renderHaproxy, renderNginx } from '../../support/proxy-configs.ts';
@@ -43,7 +39,7 @@ const LAB_FILE_KEYS = [...readFileSync('docs/generated/lab-file.md', 'utf8').mat
 /** The settings that a hint may name, from each program's manual. */
 const SETTINGS: Readonly<Record<ProgramIn<Role>, readonly string[]>> = {
   keepalived: [...DPVS_SETTINGS, 'track_interface', ...KERNEL_SETTINGS],
-  dpvs: DPVS_SETTINGS,
+  'dpvs-keepalived': DPVS_SETTINGS,
   ldirectord: ['checktype=negotiate', 'quiescent=no', ...KERNEL_SETTINGS],
   ipvsadm: KERNEL_SETTINGS,
   haproxy: ['option httpchk', 'on-marked-down shutdown-sessions', 'hdr(host),field(1,:)'],
@@ -68,7 +64,7 @@ describe('a hint', () => {
   );
 
   it.each(cases)('for $program as $role names only its settings', ({ role, program }) => {
-    const named = ALL_WARNINGS.flatMap((one) => listSettings(describeWarningFor(one, { [role]: program }).hint));
+    const named = ALL_WARNINGS.flatMap((one) => listSettings(describeWarning(one, { [role]: program }).hint));
     const allowed = [...SETTINGS[program], ...GENERAL_SETTINGS];
     expect(named.filter((setting) => !allowed.includes(setting))).toEqual([]);
   });
@@ -88,10 +84,10 @@ describe('a hint', () => {
 
   it('joins the advice for each program that runs', () => {
     const warning = { id: 'isolated-director', service: 'web' } as const;
-    expect(describeWarningFor(warning, { failover: 'keepalived', balancer: 'keepalived' }).hint).toBe(
+    expect(describeWarning(warning, { failover: 'keepalived', balancer: 'keepalived' }).hint).toBe(
       'track them with a vrrp_script, or withdraw the VIP in quorum_down',
     );
-    expect(describeWarningFor(warning, { failover: 'keepalived', balancer: 'nginx' }).hint).toBe(
+    expect(describeWarning(warning, { failover: 'keepalived', balancer: 'nginx' }).hint).toBe(
       'track them with a vrrp_script',
     );
   });
@@ -102,7 +98,7 @@ describe('a hint', () => {
   ])('about a hung server is for the proxy of %s', (name, text, hint) => {
     const { lab } = importFixture({ [name]: text });
     const [gap] = Object.values(findHazardStep({ lab }, 'hung server')?.gaps ?? {});
-    expect(gap && describeWarning(gap, lab).hint).toMatch(hint);
+    expect(gap && describeWarningIn(lab, gap).hint).toMatch(hint);
   });
 });
 
@@ -125,6 +121,7 @@ describe('the programs in use', () => {
   it.each([
     ['dr-keepalived', { balancer: 'lab-file', failover: 'lab-file' }],
     ['fnat-ospf', { balancer: 'lab-file', routing: 'lab-file' }],
+    ['dpvs-ospf', { balancer: 'dpvs-lab-file', routing: 'lab-file' }],
   ])('of the declared lab %s are the lab file', (name, programs) =>
     expect(findPrograms(loadLab(name, {}))).toEqual(programs),
   );

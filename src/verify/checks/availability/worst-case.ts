@@ -4,8 +4,9 @@ import type { Lab } from '../../../core/model/lab.ts';
 import { getNode, getServiceVrrpInstances } from '../../../core/model/lookup.ts';
 import { isBgp, isStatic } from '../../../core/model/routing-protocols.ts';
 import type { SourceItem } from '../../../core/model/source-map.ts';
-import { describeWarning, type LongOutage, type Warning } from '../../../core/model/warnings.ts';
+import type { LongOutage, Warning } from '../../../core/model/warnings.ts';
 import { formatMs } from '../../../core/net/duration.ts';
+import { describeWarningIn } from '../../../programs/in-use.ts';
 import type { OutageObservation } from '../../actions/outage.ts';
 import { getProbedNodes } from '../../analysis/stalls.ts';
 import { findWithdrawal } from '../../analysis/transitions.ts';
@@ -113,6 +114,6 @@ export function evaluateWorstCase(seen: OutageObservation, result: Evaluation): 
     timing: timers && timers.ms > maxMs ? undefined : timing,
   } as const;
   if (maxOutageMs === undefined) return markUnprotected(failure, warning, phase);
-  const { reason, hint } = describeWarning(warning, phase.lab);
+  const { reason, hint } = describeWarningIn(phase.lab, warning);
   return { ...failure, actual: `the maximum is ${formatMs(maxOutageMs)}, but ${reason}; ${hint}` };
 }
