@@ -127,6 +127,7 @@ describe('a pair of proxies', () => {
     expect(importPair(text).lab.findings).toContainEqual({
       id: 'files.match',
       subject,
+      facts: expect.arrayContaining(['unserved-vip 10.40.0.100']),
       verdict: 'failed',
       actual: expect.stringContaining(`listens on ${endpoint}, and on no VIP (10.40.0.100)`),
     }),
