@@ -146,9 +146,6 @@ const FAILING_CHECKS: Readonly<Record<string, readonly string[]>> = {
 
 /** These test how a step drives the lab, which a replay does not repeat. */
 const LIVE = [
-  'backup-lab-certificate',
-  'certificate-declared-host',
-  'certificate-not-yet-valid',
   'drain-by-command',
   'ecmp-hash-hides-director',
   'ecmp-resilient-group',
