@@ -13,7 +13,7 @@ import { toDisplayPath } from '../programs/common/notes.ts';
 import { getProgramTitle } from '../programs/index.ts';
 import { listUnappliedFiles } from './derive/hosts.ts';
 import { readHost } from './hosts/host.ts';
-import { describeUnusedFile } from './import/formats.ts';
+import { createUnusedFileError } from './import/formats.ts';
 import { getValueAt, listKeys } from './load.ts';
 import type { LabFile } from './read.ts';
 
@@ -93,7 +93,7 @@ export function describeInputRoles(
   const roles = inputs.map(({ file, text, role }) => {
     // The machines of a cluster often have copies of one file.
     const original = role ? undefined : inputs.find((other) => other.role && other.text === text);
-    if (!role && !original) errors.push({ file, message: describeUnusedFile(text ?? '') });
+    if (!role && !original) errors.push(createUnusedFileError(file, text ?? ''));
     return { file, role: original ? `a copy of ${original.file}` : role };
   });
   return errors[0] ? fail(errors) : ok(roles);

@@ -1,8 +1,11 @@
+import { readFileText } from '../nodes/base/node-config.ts';
+import { listOwnFiles, PROGRAMS } from '../programs/index.ts';
+import { rejectTemplate, hasTemplateSuffix } from '../programs/common/template.ts';
 import { createHash } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
-import { basename, dirname, join, relative, resolve as resolvePath } from 'node:path';
+import { basename, dirname, join, relative, resolve as resolvePath, normalize } from 'node:path';
 import { type Diagnostic, formatDiagnostic } from '../core/errors/diagnostic.ts';
-import { environmentError, usageError } from '../core/errors/failure.ts';
+import { environmentError, usageError, type Failure } from '../core/errors/failure.ts';
 import { InputError } from '../core/errors/input-error.ts';
 import { fail, ok, type Result } from '../core/errors/result.ts';
 import type { Lab } from '../core/model/lab.ts';
@@ -12,18 +15,9 @@ import type { LabNode } from '../core/model/node.ts';
 import type { ProxyObservation } from '../core/model/proxy.ts';
 import { runsCustomCommand } from '../core/model/step.ts';
 import type { FileFinding, ScriptObservation } from '../core/model/user-files.ts';
-import { didYouMean } from '../core/text/suggest.ts';
+import { didYouMean, findClosestMatch } from '../core/text/suggest.ts';
 import { ensureFolder } from '../core/util/safe-files.ts';
-import {
-  formatFileSize,
-  getRealPath,
-  isFile,
-  isFolder,
-  isInsideFolder,
-  locateCustomBuild,
-  readFileSafely,
-  statPath,
-} from '../core/util/safe-read.ts';
+import { formatFileSize, getRealPath, isFile, isFolder, isInsideFolder, locateCustomBuild, readFileSafely, statPath, attempt, pathExists, listFolder, readLink } from '../core/util/safe-read.ts';
 import { readConfigFile, resolveConfigFolder } from '../programs/common/files.ts';
 import { loadLab } from './derive/derive.ts';
 import type { RulesFile } from './derive/directors.ts';
@@ -39,15 +33,41 @@ export function isLabPath(argument: string): boolean {
   return /\/|^\.\.?$|\.ya?ml$/.test(argument);
 }
 
+/** Returns whether an argument can only be the name of a file or folder, because no lab could have it. */
+export function isFileName(argument: string): boolean {
+  return /[/.]/.test(argument);
+}
+
+function listNames(folder: string): readonly string[] {
+  return attempt(() => listFolder(folder, undefined).map(({ name }) => name)) ?? [];
+}
+
+/** Creates the error for an argument that does not exist. It suggests a similar name for the first part that is missing. */
+export function createMissingFileFailure(argument: string): Failure {
+  let missing = normalize(argument).replace(/\/$/, '');
+  while (!pathExists(dirname(missing)) && dirname(missing) !== missing) missing = dirname(missing);
+  const destination = readLink(missing);
+  const match = findClosestMatch(basename(missing), listNames(dirname(missing)));
+  const corrected = match && join(dirname(missing), match, relative(missing, argument));
+  const suggestion = corrected && pathExists(corrected) ? `; did you mean ${corrected}?` : '';
+  const detail = destination === undefined ? suggestion : `; ${missing} is a link to ${destination}`;
+  return usageError(
+    'no-such-file',
+    `${argument}: no such file or folder${detail}`,
+    'specify configuration files, a folder of hosts, a lab file, or the name of a lab in labs/',
+  );
+}
+
 /**
  * Resolves a lab name, a folder containing lab.yaml, or a file path to a lab file.
- * @throws Failure if there is none. The message suggests the closest lab name.
+ * @throws Failure if there is none. The message suggests the closest name of a lab or file.
  */
 export function findLabFile(argument: string): string {
   if (isLabPath(argument)) {
     const stats = statPath(argument);
     if (stats && !stats.isDirectory()) return argument; // A non-regular file is reported when it is read.
     if (isFile(join(argument, 'lab.yaml'))) return join(argument, 'lab.yaml');
+    if (!stats) throw createMissingFileFailure(argument);
     throw usageError(
       'no-lab-file',
       `no lab file found at ${argument}`,
@@ -63,6 +83,14 @@ export function findLabFile(argument: string): string {
       'no-such-lab',
       `lab "${argument}" not found in labs/; did you mean ./${argument}?`,
       'an argument is only treated as a path if it contains a slash',
+    );
+  const resemblesFile = !findClosestMatch(argument, listLabNames()) && findClosestMatch(argument, listNames('.'));
+  if (!pathExists(argument) && (isFileName(argument) || resemblesFile)) throw createMissingFileFailure(argument);
+  if (isFolder(argument))
+    throw usageError(
+      'no-lab-file',
+      `the folder ${argument} has neither a lab.yaml nor a folder for each host`,
+      'to test the configuration files in it, name them',
     );
   throw usageError(
     'no-such-lab',
@@ -220,6 +248,11 @@ function loadLabFile(file: string, options: ReadOptions): Result<LabFile, readon
     findBuild: (path, kind) => locateCustomBuild(resolvePath(folder, path), kind, rootDir),
     readReloadFiles(program, names, node) {
       const paths = names.map((name) => resolvePath(folder, name));
+      for (const path of paths) {
+        // The resolver reports a file that cannot be read.
+        const content = readConfigFile(path, rootDir);
+        if (content.ok) rejectTemplate(path, content.value.bytes.toString());
+      }
       return readReloadFiles(program, paths, node, { allowOutside: !rootDir });
     },
   };
@@ -229,7 +262,27 @@ function loadLabFile(file: string, options: ReadOptions): Result<LabFile, readon
   const locateRoot = (name: string) => locateHostFolder(resolvePath(folder, name), file, rootDir);
   const access = { folder, locateRoot, locate, locateInput, createReader, allowOutside: !rootDir };
   const loaded = loadLab(source.value, access, overrides);
-  return loaded.ok ? ok({ ...loaded.value, source: source.value, folder }) : loaded;
+  if (!loaded.ok) return loaded;
+  for (const node of loaded.value.lab.nodes) rejectInstalledTemplates(node, folder);
+  return ok({ ...loaded.value, source: source.value, folder });
+}
+
+/**
+ * Checks the files that no reader has seen, such as one that `files` puts in a program's place. Any other file may be a
+ * template that the node renders itself.
+ * @throws InputError if a program would load a template.
+ */
+function rejectInstalledTemplates(node: LabNode, folder: string): void {
+  const files = listOwnFiles(node);
+  const mainFiles = PROGRAMS.map(({ path }) => (path === undefined ? undefined : files[path]));
+  // A script may write a template, so its name decides.
+  const script = node.setup && hasTemplateSuffix(node.setup.path) ? node.setup : undefined;
+  for (const file of [...mainFiles, node.dpvsConf, script]) {
+    if (!file) continue;
+    // The path is relative to the lab file if that names it, and otherwise to the working directory.
+    const named = resolvePath(folder, file.path);
+    rejectTemplate(isFile(named) ? named : file.path, readFileText(file));
+  }
 }
 
 /**

@@ -1,3 +1,4 @@
+import { findTemplateError } from '../../programs/common/template.ts';
 import { join, resolve } from 'node:path';
 import { listHostFolders } from '../../config/hosts/folder.ts';
 import { readHost } from '../../config/hosts/host.ts';
@@ -49,7 +50,8 @@ export async function traceRuleScripts(paths: readonly string[], options: TraceO
   const scripts = (paths.length > 0 ? paths : ['.'])
     .flatMap((path) => readScripts(path, options))
     .flatMap((script) => {
-      const program = detectProgram(script.text);
+      // Reading the files refuses a template.
+      const program = findTemplateError('', script.text) ? undefined : detectProgram(script.text);
       return program?.role === 'director' && program.trace ? { ...script, trace: program.trace } : [];
     });
   if (options.args !== undefined) {

@@ -1,5 +1,6 @@
 // Reads the files that the nodes of a lab file name.
 
+import { rejectTemplate } from '../../programs/common/template.ts';
 import type { Diagnostic } from '../../core/errors/diagnostic.ts';
 import type { Result } from '../../core/errors/result.ts';
 import { getDirectors, getLinks, getNode, getNodeAddresses, type Link } from '../../core/model/lookup.ts';
@@ -89,9 +90,14 @@ function selectInputs(inputs: readonly string[], program: string): readonly stri
   return inputs.filter((file) => (detect(file)?.name ?? program) === program);
 }
 
-/** Reads a file that `FileAccess.locate` has permitted. */
+/**
+ * Reads a program's file that `FileAccess.locate` has permitted.
+ * @throws InputError if it is a template.
+ */
 function readLocatedFile(path: string): string {
-  return readConfigText(path, undefined);
+  const text = readConfigText(path, undefined);
+  rejectTemplate(path, text);
+  return text;
 }
 
 /** Reads the files of every director. Errors in the lab file go to `errors`, and those in the files to `notes`. */
@@ -209,6 +215,7 @@ export function readDirectors(
       ),
     );
     const [dpvsConf] = locate('dpvs_conf');
+    if (dpvsConf) rejectTemplate(dpvsConf, readConfigText(dpvsConf, undefined));
     const driver = dpvsConf ? CUSTOM_BUILD_DRIVER : config.driver;
     // A mirrored machine loads its rules itself.
     const own = { ...config, host: name, driver, ...(hosts.has(name) && { rules: undefined }) };

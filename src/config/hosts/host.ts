@@ -1,5 +1,6 @@
 // What a machine does with its files when it boots. Their paths decide that, as they do on the machine.
 
+import { rejectTemplate, removeTemplateSuffix } from '../../programs/common/template.ts';
 import { posix } from 'node:path';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { VSFTPD_CONF } from '../../nodes/apps/ftp.ts';
@@ -251,8 +252,19 @@ function findObstacles(
   return obstacles;
 }
 
+/** Returns whether a file of a host's folder configures a program or the network, or is a template that stands for one. */
+function isConfiguration(folder: HostFolder, { target }: HostFile): boolean {
+  const rendered = removeTemplateSuffix(target);
+  if (rendered !== target) return isReadAtBoot(rendered) && !findHostFile(folder, rendered);
+  // The folder of a program also has pages and scripts. Its reader checks what it includes.
+  const isInProgramFolder = /^\/etc\/(keepalived|haproxy|ha\.d|frr|bird|nginx)\//.test(target);
+  return !isInProgramFolder && isReadAtBoot(target);
+}
+
+/** @throws InputError if a part of the folder cannot be read, or the machine would load a template. */
 export function readHost(path: string) {
   const folder = readHostFolder(path);
+  for (const file of folder.files.filter((one) => isConfiguration(folder, one))) rejectTemplate(file.path, file.text);
   const interfaces = readHostInterfaces(folder);
   const bootCommands = listBootCommands(folder);
   const commands = [
@@ -266,6 +278,7 @@ export function readHost(path: string) {
   // nftables.conf usually begins by flushing all rules, including those of iptables.
   firewalls.sort((a, b) => Number(b.target.endsWith('.conf')) - Number(a.target.endsWith('.conf')));
   const configs = [...programs.values(), firewalls].flat();
+  for (const file of configs) rejectTemplate(file.path, file.text);
   const named = listNamedFiles(folder, configs.map(getCode));
   const others = [...selectHostFiles(folder, OWN_FOLDER), ...named].filter((file) => !configs.includes(file));
   return {

@@ -1,3 +1,6 @@
+import { toDisplayPath } from '../../programs/common/notes.ts';
+import { findTemplateError } from '../../programs/common/template.ts';
+import type { Diagnostic } from '../../core/errors/diagnostic.ts';
 import { detectProgram } from '../../programs/index.ts';
 import type { ProxyProgram } from '../../programs/program.ts';
 
@@ -8,8 +11,6 @@ const FOREIGN_FORMATS: readonly (readonly [description: string, pattern: RegExp]
 
 /** Names the format of a file that `lab import` cannot read, or returns undefined if it may be able to. */
 export function describeForeignFormat(text: string): string | undefined {
-  if (/^[^#!\n]*<%/m.test(text))
-    return 'this is an ERB template, not a configuration; import the rendered file instead';
   const [description] = FOREIGN_FORMATS.find(([, pattern]) => pattern.test(text)) ?? [];
   return (
     description &&
@@ -18,7 +19,13 @@ export function describeForeignFormat(text: string): string | undefined {
 }
 
 /** Explains why a lab has no use for a file that the user has given. */
-export function describeUnusedFile(text: string): string {
+export function createUnusedFileError(file: string, text: string): Diagnostic {
+  // A tag can hide the statement by which a program would have recognized its file.
+  const templateError = describeForeignFormat(text) ? undefined : findTemplateError(file, text);
+  return templateError ?? { file: toDisplayPath(file), message: describeUnusedFile(text) };
+}
+
+function describeUnusedFile(text: string): string {
   if (/^net\.[\w.-]+ *=/m.test(text))
     return 'these are sysctls; run `lab import` on the other files, and add them to the `sysctls` of their node';
   const program = detectProgram(text);

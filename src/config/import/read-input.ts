@@ -1,3 +1,4 @@
+import { addTemplateError, hasTemplateSuffix } from '../../programs/common/template.ts';
 import { basename, dirname, relative, resolve, sep } from 'node:path';
 import type { Versions } from '../../core/model/change.ts';
 import { modes, requiresSharedLink } from '../../core/modes/index.ts';
@@ -57,7 +58,7 @@ import {
 } from './cluster.ts';
 import { derivePeerConfigs } from './derive-peers.ts';
 import { type MachineFacts, parseFirewallMarks, readMachineFacts } from './facts.ts';
-import { describeForeignFormat, describeUnusedFile, detectProxyProgram } from './formats.ts';
+import { describeForeignFormat, detectProxyProgram, createUnusedFileError } from './formats.ts';
 import { type ProxyGroup, placeProxies } from './stages.ts';
 import { guessSubnet } from './subnets.ts';
 import { rejectSwitchFiles } from './switches.ts';
@@ -154,6 +155,9 @@ function sortFiles(request: ImportRequest, notes: ImportNotes) {
   const isCalledScript = ({ file, text }: (typeof files)[number]) =>
     /^#! ?\//.test(text) && files.some((other) => other.file !== file && other.text.includes(`/${basename(file)}`));
   const detected = files.map((one) => ({ ...one, program: isCalledScript(one) ? undefined : detectProgram(one.text) }));
+  // Other files may be pages that a browser renders. The reader of an include checks that file.
+  for (const { file, text, program } of detected)
+    if (program || hasTemplateSuffix(file)) addTemplateError(file, text, notes);
   const listPaths = (some: typeof detected) => some.map(({ file }) => resolve(file));
   const included = detected
     .filter(({ program }) => program === keepalived)
@@ -211,7 +215,7 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Clu
   const given = separateRoutedVips(addRoutingFiles(directors, routing, notes), notes);
   if (!given[0] && notes.diagnostics.count === 0)
     for (const file of request.files)
-      notes.addFileError(file, describeUnusedFile(tryReadConfigText(file, request) ?? ''));
+      notes.diagnostics.add(() => createUnusedFileError(file, tryReadConfigText(file, request) ?? ''));
   if (notes.diagnostics.count > 0) return undefined;
   const [first, second] = given;
   const texts = first && !second ? derivePeerConfigs(first.config, machines) : [];

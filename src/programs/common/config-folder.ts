@@ -1,3 +1,4 @@
+import { rejectTemplate, rejectUnrenderedIncludes } from './template.ts';
 import { basename, dirname, posix, resolve } from 'node:path';
 import { ok, type Result } from '../../core/errors/result.ts';
 import type { UserFile } from '../../core/model/node.ts';
@@ -33,7 +34,17 @@ export class ConfigFolder {
     this.#access = access;
   }
 
+  /**
+   * Reads a file that a program loads as its configuration.
+   * @throws InputError if it is a template.
+   */
   read(path: string): Result<LocalFile, string> {
+    const result = this.#read(path);
+    if (result.ok) rejectTemplate(path, result.value.bytes.toString());
+    return result;
+  }
+
+  #read(path: string): Result<LocalFile, string> {
     const result = readReferencedFile(path, this.#folder, this.#access);
     return result.ok ? ok({ ...result.value, path: resolve(path) }) : result;
   }
@@ -53,7 +64,7 @@ export class ConfigFolder {
 
   /**
    * Like `findAll`, for the files that a configuration includes. Without one of them, it would mean something else.
-   * @throws InputError if one cannot be read for any reason.
+   * @throws InputError if one is a template, or cannot be read for any reason.
    */
   findIncludes(pattern: string): ReadonlyMap<string, LocalFile> {
     return this.#findAll(pattern, true);
@@ -62,7 +73,7 @@ export class ConfigFolder {
   /** Returns why a file that is there cannot be used, such as its size. */
   explainUnreadable(path: string): string | undefined {
     const place = listPlaces(path, this.#folder).find((candidate) => pathExists(candidate) && !isFolder(candidate));
-    const result = place === undefined ? undefined : this.read(place);
+    const result = place === undefined ? undefined : this.#read(place);
     return result?.ok === false ? `${toDisplayPath(place ?? '')} ${result.error}` : undefined;
   }
 
@@ -71,6 +82,7 @@ export class ConfigFolder {
       const file = this.#readMatch(place, isRequired);
       if (file) return file;
     }
+    if (isRequired) this.#rejectUnrendered(path);
     return undefined;
   }
 
@@ -78,8 +90,13 @@ export class ConfigFolder {
     const found = pattern.includes('*')
       ? this.#expand(pattern).map((path) => this.#readMatch(path, isRequired))
       : [this.#find(pattern, isRequired)];
+    if (isRequired && pattern.includes('*')) this.#rejectUnrendered(pattern);
     const files = found.filter((file) => file !== undefined);
     return new Map(files.map((file) => [posix.join(posix.dirname(pattern), basename(file.path)), file]));
+  }
+
+  #rejectUnrendered(pattern: string): void {
+    for (const place of listPlaces(pattern, this.#folder)) rejectUnrenderedIncludes(place, this.#folder, this.#access);
   }
 
   #expand(pattern: string): readonly string[] {
@@ -95,7 +112,7 @@ export class ConfigFolder {
   }
 
   #readMatch(path: string, isRequired: boolean): LocalFile | undefined {
-    const result = this.read(path);
+    const result = isRequired ? this.read(path) : this.#read(path);
     if (result.ok) return result.value;
     const { error } = result;
     const { isMirrored, inputs = [] } = this.#access;

@@ -15,6 +15,17 @@ export interface Risk {
   readonly warning: Warning;
 }
 
+/** An `include` for which the user has given no file. */
+export interface MissingInclude {
+  readonly location: ConfigLocation;
+  /** Its argument, as it is written. */
+  readonly pattern: string;
+  /** The absolute path on the machine. It may have wildcards. */
+  readonly path: string;
+  /** Says what is missing, and what to do. */
+  readonly text: string;
+}
+
 /** Returns the path relative to the working directory if the file is inside it. */
 export function toDisplayPath(file: string): string {
   const relativePath = relative('', file);

@@ -1,3 +1,4 @@
+import { rejectUnrenderedIncludes } from '../common/template.ts';
 import { basename, dirname, isAbsolute, join, resolve } from 'node:path';
 import { fail, ok, type Result } from '../../core/errors/result.ts';
 import type { LabNode } from '../../core/model/node.ts';
@@ -43,6 +44,7 @@ export function createDiskFileSource(main: string, access: InputAccess): ConfigF
   const findLocalPaths = (path: string) => {
     const localPath = toLocalPath(path);
     const isOwn = isInsideFolder(localPath, folder);
+    if (isOwn) rejectUnrenderedIncludes(localPath, folder, access);
     const lookups = [
       () => (isOwn || access.allowOutside ? expand(localPath) : []),
       () => findInputs(path, folder, access),

@@ -101,12 +101,6 @@ function lacksOpeningBrace({ tokens, block }: ConfigStatement, next: ConfigToken
   return !block && IMPLICIT_BLOCKS.includes(tokens[0] ?? '') && next !== undefined && 'word' in next;
 }
 
-/** Detects the start of an unquoted template tag: {{ or {%. */
-function isTemplateTag(token: ConfigToken, next: ConfigToken | undefined): boolean {
-  if (!next || !('brace' in token) || token.brace !== '{') return false;
-  return 'brace' in next ? next.brace === '{' : next.word.startsWith('%');
-}
-
 /**
  * Parses lines into nested statements. An unclosed block, an unnamed block and excessive nesting are errors. As in
  * keepalived, an unmatched closing brace is only a warning, and so is the missing opening brace of an implicit block.
@@ -121,8 +115,6 @@ export function parseConfigTree(lines: readonly ConfigLine[], notes: ImportNotes
     };
     const { tokens, hasUnclosedQuote } = tokenizeConfigLine(text);
     if (hasUnclosedQuote) notes.remark(location, 'unterminated quote (keepalived also warns about this)');
-    if (tokens.some((token, i) => isTemplateTag(token, tokens[i + 1])))
-      return abort('this is a template, not a configuration; import the rendered file instead');
     let pendingTokens: string[] = [];
     const currentBlock = () => openBlocks.at(-1)?.block ?? top;
     const finishStatement = () => {

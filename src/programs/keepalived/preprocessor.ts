@@ -1,10 +1,11 @@
+import { addTemplateError } from '../common/template.ts';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { requireDefined } from '../../core/model/lookup.ts';
 import { statPath } from '../../core/util/safe-read.ts';
 import type { LocalFile } from '../common/config-folder.ts';
 import { describeImportLimit, IMPORT_LIMITS, type InputAccess, WILDCARD } from '../common/files.ts';
 import { listLineOrigins } from '../common/line-markers.ts';
-import { type ConfigLocation, type ImportNotes, toDisplayPath } from '../common/notes.ts';
+import { type ConfigLocation, type ImportNotes, toDisplayPath, type MissingInclude } from '../common/notes.ts';
 import { KEEPALIVED_CONF } from './conf.ts';
 import { type ConfigFilePath, type ConfigFileSource, createDiskFileSource } from './file-source.ts';
 import { type ConfigLine, stripConfigComment, trimAsciiWhitespace } from './parser.ts';
@@ -93,6 +94,8 @@ export interface PreprocessedConfig {
   readonly lines: readonly ConfigLine[];
   /** The main file first. */
   readonly files: readonly LoadedConfigFile[];
+  /** The includes that match no file. */
+  readonly missingIncludes: readonly MissingInclude[];
   /** The host names used in `@` and `@^` conditionals. */
   readonly hosts: readonly string[];
   /** The first use of each environment variable, by name. */
@@ -140,13 +143,14 @@ export function preprocessConfigFrom(
 ): PreprocessedConfig {
   const preprocessor = new Preprocessor(files, context, notes);
   preprocessor.readFile({ localPath, originalPath: KEEPALIVED_CONF }, []);
-  const { lines, hosts, environmentUses } = preprocessor;
-  return { lines, files: preprocessor.files, hosts: [...hosts], environmentUses };
+  const { lines, hosts, environmentUses, missingIncludes } = preprocessor;
+  return { lines, files: preprocessor.files, missingIncludes, hosts: [...hosts], environmentUses };
 }
 
 class Preprocessor {
   readonly lines: ConfigLine[] = [];
   readonly files: LoadedConfigFile[] = [];
+  readonly missingIncludes: MissingInclude[] = [];
   readonly hosts = new Set<string>();
   readonly environmentUses = new Map<string, ConfigLocation>();
   /** The parameters defined so far, by name. */
@@ -181,6 +185,10 @@ class Preprocessor {
     }
     this.files.push({ localPath, originalPath, bytes: result.value });
     this.#notes.inputs.set(localPath, result.value.toString());
+    if (addTemplateError(localPath, result.value.toString(), this.#notes)) {
+      this.#aborted = true;
+      return;
+    }
     const parentDir = this.#variables.get('_PWD');
     this.#variables.set('_PWD', dirname(originalPath));
     const raw = result.value.toString().split(/\r?\n/);
@@ -274,6 +282,7 @@ class Preprocessor {
     const matches = this.#files.find(absolutePattern);
     if (!matches[0]) {
       const text = `include ${pattern}: ${this.#files.describeMissing(absolutePattern)}`;
+      this.missingIncludes.push({ location, pattern, path: absolutePattern, text });
       if (WILDCARD.test(pattern)) this.#notes.warn(location, text);
       else this.#notes.omit(location, text, `include ${pattern}`);
     }

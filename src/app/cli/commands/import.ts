@@ -7,7 +7,7 @@ import type { EnvironmentValue } from '../../../config/import/read-input.ts';
 import { importLab } from '../../../config/import/render-lab.ts';
 import { describeInputRoles } from '../../../config/input-roles.ts';
 import { lintLab } from '../../../config/lint/lint.ts';
-import { type LabFile, readLabFile, recordImport } from '../../../config/read.ts';
+import { type LabFile, readLabFile, recordImport, createMissingFileFailure, isFileName } from '../../../config/read.ts';
 import { formatSchemaComment } from '../../../config/template.ts';
 import { commandError, environmentError, Failure } from '../../../core/errors/failure.ts';
 import { mapVersions, type Versions } from '../../../core/model/change.ts';
@@ -17,9 +17,9 @@ import { escapeToSingleLine } from '../../../core/text/escape.ts';
 import { formatList, pluralize } from '../../../core/text/format.ts';
 import { uniqueBy } from '../../../core/util/lists.ts';
 import { createFileExistsFailure, ensureFolder, getDerivedModes } from '../../../core/util/safe-files.ts';
-import { getRealPath, isFile, pathExists, statEntry } from '../../../core/util/safe-read.ts';
+import { getRealPath, isFile, pathExists, statEntry, isFolder } from '../../../core/util/safe-read.ts';
 import { quoteArgument } from '../../../core/util/shell.ts';
-import { tryReadConfigText } from '../../../programs/common/files.ts';
+import { tryReadConfigText, readConfigText } from '../../../programs/common/files.ts';
 import { formatImportWarning } from '../../../programs/common/notes.ts';
 import { formatLintWarnings } from '../../../report/terminal/lint-warnings.ts';
 import { print, printError } from '../../../report/terminal/print.ts';
@@ -180,7 +180,7 @@ export function printRoles(roles: readonly InputRole[], write = printError): voi
 /**
  * Replaces the arguments that are configuration files, rather than labs, by one lab file that is imported from them, and
  * reports their roles. The lab file is kept with lvslab's state, so that the same files give the same lab in a later command.
- * @throws Failure if the files have errors.
+ * @throws Failure if one of the files is missing, or they have errors.
  */
 export function importArguments(
   args: readonly string[],
@@ -189,6 +189,8 @@ export function importArguments(
 ): readonly string[] {
   const files = args.filter(isImportable);
   const [first] = files;
+  // Without one of its files, a lab would be another one, or have errors that mislead.
+  for (const argument of args.filter((arg) => !files.includes(arg))) rejectUnreadableArgument(argument, first !== undefined);
   if (first === undefined) return args;
   const id = createHash('sha256')
     .update(files.map((file) => resolve(file)).join('\0'))
@@ -201,6 +203,15 @@ export function importArguments(
   return [file, ...args.filter((arg) => !files.includes(arg))];
 }
 
+/** @throws Failure if an argument is meant as a file or folder, but is missing or cannot be read. */
+function rejectUnreadableArgument(argument: string, isAmongFiles: boolean): void {
+  if (listLabNames().includes(argument)) return;
+  if (!pathExists(argument)) {
+    // A name on its own may be that of a running lab.
+    if (isFileName(argument) || isAmongFiles) throw createMissingFileFailure(argument);
+  } else if (isAmongFiles && !isFolder(argument)) readConfigText(argument, undefined);
+}
+
 /** Like `importArguments`, for a command that takes one lab. Traces its scripts of ipvsadm commands first. */
 export async function importSingleLab(args: readonly string[], options: ImportOptions): Promise<string> {
   await traceRuleScripts(args, options);
@@ -208,7 +219,7 @@ export async function importSingleLab(args: readonly string[], options: ImportOp
   if (other !== undefined)
     throw commandError(
       `expected one lab, or the files of one, but got ${lab} and ${other}`,
-      'check that every file exists',
+      'name only one of them',
     );
   return lab;
 }

@@ -381,7 +381,7 @@ it('lists what was assumed, replaced and not tested, each with its location', ()
 });
 
 it.each([
-  ['vrrp_instance V {\n  priority <%= @priority %>\n}\n', 'an ERB template'],
+  ['vrrp_instance V {\n  priority <%= @priority %>\n}\n', 'a template'],
   ['vrrp_instance V {\n  priority {{ priority }}\n}\n', 'a template'],
 ])('names the format of %j in one sentence', (text, format) =>
   expect(String(tryImportFixture({ file: text })).match(/^file.*/gm)).toEqual([
