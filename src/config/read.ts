@@ -1,11 +1,8 @@
-import { readFileText } from '../nodes/base/node-config.ts';
-import { listOwnFiles, PROGRAMS } from '../programs/index.ts';
-import { rejectTemplate, hasTemplateSuffix } from '../programs/common/template.ts';
 import { createHash } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
-import { basename, dirname, join, relative, resolve as resolvePath, normalize } from 'node:path';
+import { basename, dirname, join, normalize, relative, resolve as resolvePath } from 'node:path';
 import { type Diagnostic, formatDiagnostic } from '../core/errors/diagnostic.ts';
-import { environmentError, usageError, type Failure } from '../core/errors/failure.ts';
+import { environmentError, type Failure, usageError } from '../core/errors/failure.ts';
 import { InputError } from '../core/errors/input-error.ts';
 import { fail, ok, type Result } from '../core/errors/result.ts';
 import type { Lab } from '../core/model/lab.ts';
@@ -17,8 +14,24 @@ import { runsCustomCommand } from '../core/model/step.ts';
 import type { FileFinding, ScriptObservation } from '../core/model/user-files.ts';
 import { didYouMean, findClosestMatch } from '../core/text/suggest.ts';
 import { ensureFolder } from '../core/util/safe-files.ts';
-import { formatFileSize, getRealPath, isFile, isFolder, isInsideFolder, locateCustomBuild, readFileSafely, statPath, attempt, pathExists, listFolder, readLink } from '../core/util/safe-read.ts';
+import {
+  attempt,
+  formatFileSize,
+  getRealPath,
+  isFile,
+  isFolder,
+  isInsideFolder,
+  listFolder,
+  locateCustomBuild,
+  pathExists,
+  readFileSafely,
+  readLink,
+  statPath,
+} from '../core/util/safe-read.ts';
+import { readFileText } from '../nodes/base/node-config.ts';
 import { readConfigFile, resolveConfigFolder } from '../programs/common/files.ts';
+import { hasTemplateSuffix, rejectTemplate } from '../programs/common/template.ts';
+import { listOwnFiles, PROGRAMS } from '../programs/index.ts';
 import { loadLab } from './derive/derive.ts';
 import type { RulesFile } from './derive/directors.ts';
 import { readReloadFiles } from './derive/reloads.ts';

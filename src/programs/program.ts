@@ -16,7 +16,7 @@ import type { Reloader } from './common/reloader.ts';
 import type { RoutingHints } from './common/routing-hints.ts';
 import type { RoutingQuery } from './common/routing-state.ts';
 import type { Block } from './common/statements.ts';
-import type { SourceFile, Syntax } from './common/syntax.ts';
+import type { ProgramFiles, SourceFile, Syntax } from './common/syntax.ts';
 import type { DirectorConfig } from './keepalived/config-model.ts';
 import type { FirewallMark } from './keepalived/read-endpoints.ts';
 /** The programs that a lab can replace: the keys of `builds`, and the names of their flags and matrix axes. */
@@ -129,6 +129,8 @@ export interface ProxyProgram extends Omit<ProgramBase, keyof Syntax>, Syntax {
   readonly errorPattern: RegExp;
   /** Matches such a line if the statement is one that an older version or another distribution has. */
   readonly otherBuildPattern: RegExp;
+  /** Returns the includes of a node's files that match nothing, if such lines complain of a name that those could define. */
+  findAbsentDefinitions?(errors: readonly string[], files: ProgramFiles): readonly string[];
   /** A shell command that succeeds once it serves. */
   readonly readyCommand: string;
   /** The statement that limits how long old workers serve after a reload. The group is its duration, by default in `unitMs`. */

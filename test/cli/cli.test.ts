@@ -153,7 +153,7 @@ describe('lab', () => {
       ['validate', 'fnat-keepalivd'],
       /unknown lab "fnat-keepalivd"; did you mean "fnat-keepalived"\?/,
     ],
-    ['an unknown path', ['validate', './nope/lab.yaml'], /no lab file found at \.\/nope\/lab\.yaml/],
+    ['an unknown path', ['validate', './nope/lab.yaml'], /\.\/nope\/lab\.yaml: no such file or folder/],
     ['a bad name', ['up', 'fnat-keepalived', '--name', 'A B'], /invalid lab name "A B"/],
     ['an unknown kernel', ['up', 'fnat-keepalived', '--kernel', 'vms'], /Allowed choices are auto, host, uml/],
     ['an invalid duration', ['up', 'fnat-keepalived', '--timeout', 'soon'], /expected a duration such as/],

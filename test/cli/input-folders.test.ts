@@ -174,6 +174,23 @@ describe('a closed folder or file', () => {
   });
 });
 
+describe('a mistyped name', () => {
+  const files = { ...DIRECTOR, 'lb1/keepalived.conf': KEEPALIVED, 'haproxy.cfg': '', firewall: FIREWALL };
+
+  it.each([
+    ['test lb1/keepalivd.conf', 'lb1/keepalivd.conf: no such file or folder; did you mean lb1/keepalived.conf?'],
+    ['test lb7/keepalived.conf', 'lb7/keepalived.conf: no such file or folder; did you mean lb1/keepalived.conf?'],
+    ['validate haproxy.cgf', 'haproxy.cgf: no such file or folder; did you mean haproxy.cfg?'],
+    ['test lb1/keepalived.conf firewal', 'firewal: no such file or folder; did you mean firewall?'],
+    ['up lb1/keepalived.conf nginx.conf', 'nginx.conf: no such file or folder\n'],
+    ['test hots/', 'hots/: no such file or folder; did you mean hosts?'],
+    ['validate hots', 'hots: no such file or folder; did you mean hosts?'],
+  ])('is called a missing file: lab %s', async (command, message) => {
+    const { code, output } = await run(createFolder(files), command);
+    expect([code, output.slice(0, `lab: ${message}`.length)]).toEqual([2, `lab: ${message}`]);
+  });
+});
+
 describe('a received report', () => {
   const report = { lab: 'demo', engine: { version: '' }, nodes: [], software: [], results: [] };
   const received = { 'received/results.json': JSON.stringify(report), 'private/notes.txt': MARKER };

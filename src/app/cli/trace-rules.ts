@@ -1,4 +1,3 @@
-import { findTemplateError } from '../../programs/common/template.ts';
 import { join, resolve } from 'node:path';
 import { listHostFolders } from '../../config/hosts/folder.ts';
 import { readHost } from '../../config/hosts/host.ts';
@@ -10,6 +9,7 @@ import { isFile } from '../../core/util/safe-read.ts';
 import { PLAIN_ARGUMENTS, splitArguments } from '../../core/util/shell.ts';
 import { getImageTag, NODE_IMAGE } from '../../nodes/images/images.ts';
 import { resolveConfigFolder, tryReadConfigText } from '../../programs/common/files.ts';
+import { findTemplateError } from '../../programs/common/template.ts';
 import { detectProgram } from '../../programs/index.ts';
 import { UNPRIVILEGED } from '../../runtime/engine/engine.ts';
 import { ensureImages } from '../../runtime/images/ensure-images.ts';

@@ -28,6 +28,7 @@ import { findFirewallConfounders, findUnloadableRules } from './firewall.ts';
 import { reviewHosts } from './hosts.ts';
 import { findAbsentServers, findFailedUnits, listMachineGaps, noteUnreadFiles, withMachineFacts } from './machines.ts';
 import { withMailServers } from './mail.ts';
+import { findMissingFileConfounders, noteMissingIncludes } from './missing-files.ts';
 import { listBfdDependencies, noteServerSettings, noteTableManagerControl, withBfdPeers } from './nodes.ts';
 import { findIdleProxies, findVersionFallbacks, reviewBackends } from './proxies.ts';
 import { findReloadConfounders, noteReloadedRoutes } from './reloads.ts';
@@ -114,6 +115,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
   noteUnservedAddresses(resolved, context);
   noteMissingTakeoverScripts(context);
   noteUnreadFiles(context);
+  noteMissingIncludes(context);
   noteReloadedRoutes(context);
   const obstacles = reviewHosts(resolved, context);
   const untestable = findUntestable(entries, context).filter(({ subject }) => !local.subjects.includes(subject));
@@ -225,6 +227,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     .map((subject) => `${subject}: the lab file lists it as untested`);
   const rateLimitStatus = context.proxies[0]?.config.rateLimitStatus;
   const confounders = [
+    ...findMissingFileConfounders(context),
     ...findFirewallConfounders(tested, context),
     ...findLinkConfounders(tested, context),
     ...findStandInConfounders(tested, context),

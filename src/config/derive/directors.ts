@@ -1,6 +1,5 @@
 // Reads the files that the nodes of a lab file name.
 
-import { rejectTemplate } from '../../programs/common/template.ts';
 import type { Diagnostic } from '../../core/errors/diagnostic.ts';
 import type { Result } from '../../core/errors/result.ts';
 import { getDirectors, getLinks, getNode, getNodeAddresses, type Link } from '../../core/model/lookup.ts';
@@ -9,6 +8,7 @@ import { parseAddress } from '../../core/net/cidr.ts';
 import { splitArguments } from '../../core/util/shell.ts';
 import { readConfigText, tryReadConfigText } from '../../programs/common/files.ts';
 import { ImportNotes } from '../../programs/common/notes.ts';
+import { rejectTemplate } from '../../programs/common/template.ts';
 import { CUSTOM_BUILD_DRIVER } from '../../programs/drivers/index.ts';
 import { detectProgram, PROXY_PROGRAMS, TABLE_MANAGERS } from '../../programs/index.ts';
 import { readIpvsadmRules } from '../../programs/ipvs/read-rules.ts';

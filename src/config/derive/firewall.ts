@@ -54,8 +54,9 @@ export function withFirewall(node: LabNode, context: DeriveContext): LabNode {
   const files = listMainFiles(node.name, context).toSorted(
     (a, b) => Number(b.format === 'ipset') - Number(a.format === 'ipset'),
   );
-  return files.reduce((extended, { file, text, format, included }, i): LabNode => {
-    if (format === undefined) return extended;
+  return files.reduce((extended, { file, text, format, included, missing }, i): LabNode => {
+    // nft would refuse the whole file.
+    if (format === undefined || missing.length > 0) return extended;
     const path = `${FIREWALL_FOLDER}${i + 1}.rules`;
     const isScript = format.endsWith('script');
     const extension = {
@@ -69,6 +70,13 @@ export function withFirewall(node: LabNode, context: DeriveContext): LabNode {
     };
     return { ...extendNode(extended, extension), hasFirewall: true };
   }, node);
+}
+
+/** Lists the files that the rules of any node include, and the user has not given. */
+export function listMissingRuleFiles(context: DeriveContext): readonly string[] {
+  return [...context.firewalls.keys()]
+    .flatMap((node) => listMainFiles(node, context))
+    .flatMap(({ missing }) => missing);
 }
 
 export function findUnloadableRules(context: DeriveContext): readonly FileFinding[] {

@@ -41,6 +41,7 @@ import { isSameEndpoint, toServedProtocol } from '../resolve/app.ts';
 import type { RawNode } from '../schema/lab.ts';
 import type { DeriveContext } from './context.ts';
 import { findWholeService } from './declared.ts';
+import { buildIncludeStandIns } from './missing-files.ts';
 import { formatAccountCommand } from './proxies.ts';
 import { inferServiceApp, listExpectedPages, listHealthCheckPorts, listUsedLips } from './services.ts';
 
@@ -142,7 +143,10 @@ export function withBalancerFiles(node: LabNode, director: ImportedDirector, con
   if (!main) return withRulesScript(node, config.file, context);
   const toFile = (file: LoadedConfigFile) => ({ ...toUserFile(toLocalFile(file)), path: resolve(file.localPath) });
   const extension = {
-    files: Object.fromEntries(included.map((file) => [posix.normalize(file.originalPath), toFile(file)])),
+    files: {
+      ...buildIncludeStandIns(conf?.missingIncludes ?? []),
+      ...Object.fromEntries(included.map((file) => [posix.normalize(file.originalPath), toFile(file)])),
+    },
     preparation: [...listPreparation(config, context.notes), ...listTableCommands(config)],
   };
   const isDescribed = hasWholeDeclarations(context.file);

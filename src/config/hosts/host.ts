@@ -1,10 +1,10 @@
 // What a machine does with its files when it boots. Their paths decide that, as they do on the machine.
 
-import { rejectTemplate, removeTemplateSuffix } from '../../programs/common/template.ts';
 import { posix } from 'node:path';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { VSFTPD_CONF } from '../../nodes/apps/ftp.ts';
 import { selectFiles } from '../../programs/common/syntax.ts';
+import { rejectTemplate, removeTemplateSuffix } from '../../programs/common/template.ts';
 import { detectProgram, FIREWALL_PROGRAM, getProgram, listInstalledFiles } from '../../programs/index.ts';
 import {
   findHostFile,

@@ -1,6 +1,6 @@
+import type { Diagnostic } from '../../core/errors/diagnostic.ts';
 import { toDisplayPath } from '../../programs/common/notes.ts';
 import { findTemplateError } from '../../programs/common/template.ts';
-import type { Diagnostic } from '../../core/errors/diagnostic.ts';
 import { detectProgram } from '../../programs/index.ts';
 import type { ProxyProgram } from '../../programs/program.ts';
 

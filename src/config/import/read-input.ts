@@ -1,4 +1,3 @@
-import { addTemplateError, hasTemplateSuffix } from '../../programs/common/template.ts';
 import { basename, dirname, relative, resolve, sep } from 'node:path';
 import type { Versions } from '../../core/model/change.ts';
 import { modes, requiresSharedLink } from '../../core/modes/index.ts';
@@ -22,6 +21,7 @@ import {
   tryReadConfigText,
 } from '../../programs/common/files.ts';
 import { ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
+import { addTemplateError, hasTemplateSuffix } from '../../programs/common/template.ts';
 import { CUSTOM_BUILD_DRIVER } from '../../programs/drivers/index.ts';
 import { detectProgram, findTableManager, getProxyProgram } from '../../programs/index.ts';
 import { containsIpvsadmRules, readIpvsadmRules } from '../../programs/ipvs/read-rules.ts';
@@ -58,7 +58,7 @@ import {
 } from './cluster.ts';
 import { derivePeerConfigs } from './derive-peers.ts';
 import { type MachineFacts, parseFirewallMarks, readMachineFacts } from './facts.ts';
-import { describeForeignFormat, detectProxyProgram, createUnusedFileError } from './formats.ts';
+import { createUnusedFileError, describeForeignFormat, detectProxyProgram } from './formats.ts';
 import { type ProxyGroup, placeProxies } from './stages.ts';
 import { guessSubnet } from './subnets.ts';
 import { rejectSwitchFiles } from './switches.ts';

@@ -102,6 +102,8 @@ interface FindingBase {
 export interface Confounder {
   /** Completes "this may be due to ...". */
   readonly text: string;
+  /** Set if it may also cause a failure of the checks on the user's files, such as a warning of keepalived. */
+  readonly affectsFiles?: true;
   /** Set if it can only affect this service, and only these checks. */
   readonly scope?: { readonly service: string; readonly checks: readonly CheckId[] };
 }

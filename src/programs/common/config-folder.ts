@@ -1,4 +1,3 @@
-import { rejectTemplate, rejectUnrenderedIncludes } from './template.ts';
 import { basename, dirname, posix, resolve } from 'node:path';
 import { ok, type Result } from '../../core/errors/result.ts';
 import type { UserFile } from '../../core/model/node.ts';
@@ -17,6 +16,7 @@ import {
 import type { InputAccess } from './files.ts';
 import { expandGlob, findInputs, listPlaces, readReferencedFile, resolveConfigFolder } from './files.ts';
 import { toDisplayPath } from './notes.ts';
+import { rejectTemplate, rejectUnrenderedIncludes } from './template.ts';
 
 /** A file on this machine. */
 export interface LocalFile extends FileContent {

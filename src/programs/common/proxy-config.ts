@@ -4,7 +4,7 @@ import { MAX_GUESSES_PER_RULE, type ProxyHints, type RouteRequest } from '../../
 import type { ProxyTimers } from '../../core/model/user-files.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
 import type { LocalFile } from './config-folder.ts';
-import type { ConfigLocation, Risk } from './notes.ts';
+import type { ConfigLocation, MissingInclude, Risk } from './notes.ts';
 import type { Block } from './statements.ts';
 
 export interface Endpoint {
@@ -40,6 +40,8 @@ export interface ProxyConfig extends ProxyHints {
   readonly allowedClients: readonly string[];
   /** The paths of the Unix sockets on which it accepts requests. */
   readonly sockets: readonly string[];
+  /** The includes without a wildcard that match none of the user's files. */
+  readonly missingIncludes?: readonly MissingInclude[];
   /** What the reader has assumed about the user's machines. */
   readonly assumptions?: readonly string[];
   /** The HTTP status with which it rejects a client that exceeds a rate limit, if it has one. */

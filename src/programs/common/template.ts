@@ -1,11 +1,11 @@
 // Tells a template (Jinja, ERB, EPP, Go, Mustache, Terraform) from the configuration that is rendered from it.
 
-import { pathExists, resolvePathSafely } from '../../core/util/safe-read.ts';
-import { compileGlob, expandGlob, readReferencedFile, type InputAccess } from './files.ts';
 import { basename, dirname } from 'node:path';
 import { type Diagnostic, redactDiagnostic } from '../../core/errors/diagnostic.ts';
 import { InputError } from '../../core/errors/input-error.ts';
 import { Redactor } from '../../core/text/secrets.ts';
+import { pathExists, resolvePathSafely } from '../../core/util/safe-read.ts';
+import { compileGlob, expandGlob, type InputAccess, readReferencedFile } from './files.ts';
 import { createLineDiagnostic, type ImportNotes } from './notes.ts';
 
 const TEMPLATE_SUFFIX = /\.(j2|jinja2?|erb|epp|tmpl|ctmpl|gotmpl|tpl|tftpl|template|mustache|hbs)$/;

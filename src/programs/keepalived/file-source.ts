@@ -1,4 +1,3 @@
-import { rejectUnrenderedIncludes } from '../common/template.ts';
 import { basename, dirname, isAbsolute, join, resolve } from 'node:path';
 import { fail, ok, type Result } from '../../core/errors/result.ts';
 import type { LabNode } from '../../core/model/node.ts';
@@ -14,6 +13,7 @@ import {
 } from '../common/files.ts';
 import { toDisplayPath } from '../common/notes.ts';
 import { selectFiles } from '../common/syntax.ts';
+import { rejectUnrenderedIncludes } from '../common/template.ts';
 import { KEEPALIVED_CONF } from './conf.ts';
 
 /** keepalived's configuration folder on the original machine. It maps to the folder of the imported file. */

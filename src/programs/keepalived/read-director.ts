@@ -54,6 +54,6 @@ function isForkStatement(text: string, starts: readonly string[]): boolean {
 
 /** Returns the configuration of a director that has no keepalived.conf. */
 export function createEmptyConfig(file: string): DirectorConfig {
-  const conf = { lines: [], files: [], hosts: [], environmentUses: new Map() };
+  const conf = { lines: [], files: [], missingIncludes: [], hosts: [], environmentUses: new Map() };
   return { ...readDirectorConfig(conf, { host: undefined, marks: [] }, new ImportNotes()), file };
 }

@@ -2,6 +2,7 @@ import { matchLogPatterns } from '../common/log.ts';
 import { createWorkerReloader } from '../common/reloader.ts';
 import type { ProxyProgram } from '../program.ts';
 import { NGINX_BUILDS } from './builds.ts';
+import { findAbsentDefinitions } from './directives.ts';
 import { isMainFile, NGINX_SYNTAX, readNginxConfig } from './read.ts';
 
 export const nginx: ProxyProgram = {
@@ -18,6 +19,7 @@ export const nginx: ProxyProgram = {
   // Removed directives, then those of Tengine, NGINX Plus, OpenResty and modules that Debian does not package.
   otherBuildPattern:
     /unknown directive "(ssl|spdy_\w+|limit_zone|check(_\w+)?|(session_)?sticky|health_check|status_zone|least_time|consistent_hash|(req_status|vhost_traffic_status|upsync|dyups|pagespeed|passenger|modsecurity)\w*)"|invalid parameter "(spdy|slow_start=\w+)"|module '[\w.]+' not found|dlopen\(\)/,
+  findAbsentDefinitions,
   shutdownTimeout: { pattern: /\bworker_shutdown_timeout\s+([^;]+)/, unitMs: 1000 },
   readyCommand: "pgrep -f '^nginx: worker' > /dev/null",
 };

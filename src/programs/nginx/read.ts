@@ -8,7 +8,7 @@ import { attempt } from '../../core/util/safe-read.ts';
 import { NGINX_CONF } from '../../nodes/apps/http.ts';
 import type { ConfigFolder, LocalFile } from '../common/config-folder.ts';
 import { compileGlob } from '../common/files.ts';
-import { toDisplayPath } from '../common/notes.ts';
+import { type MissingInclude, toDisplayPath } from '../common/notes.ts';
 import { type ProxyConfig, parseProxyDurationMs, splitEndpoint, TLS_PORTS } from '../common/proxy-config.ts';
 import {
   type Block,
@@ -182,7 +182,9 @@ function parseFiles(given: readonly LocalFile[], folder: ConfigFolder) {
       for (const [target, file] of included) if (!files.has(target)) files.set(target, file);
       return new Map(uniqueBy(included, ([target]) => target));
     };
-    return { root: parseWithIncludes(main, find), files, unused: () => given.filter((file) => !isUsed(file)) };
+    const missingIncludes: MissingInclude[] = [];
+    const root = parseWithIncludes(main, find, (include) => missingIncludes.push(include));
+    return { root, files, missingIncludes, unused: () => given.filter((file) => !isUsed(file)) };
   };
   const first = parse([]);
   return first.unused()[0] ? parse(first.unused()) : first;
@@ -201,7 +203,7 @@ function findNamedFiles(block: Block, folder: ConfigFolder): readonly (readonly 
 
 /** Reads an nginx.conf, files for its conf.d, or both. */
 export function readNginxConfig(given: readonly LocalFile[], folder: ConfigFolder): ProxyConfig {
-  const { root, files, unused } = parseFiles(given, folder);
+  const { root, files, missingIncludes, unused } = parseFiles(given, folder);
   const all = flattenTree(root);
   for (const [path, file] of findNamedFiles(root, folder)) files.set(path, file);
   const isUsed = (directive: RegExp) => all.some(({ tokens }) => directive.test(tokens[0] ?? ''));
@@ -259,6 +261,7 @@ export function readNginxConfig(given: readonly LocalFile[], folder: ConfigFolde
     rateLimitStatus: findLastStatement(all, 'limit_req') && Number(readStringArg(all, 'limit_req_status') ?? 503),
     sockets: listeners.filter(isInner).map(({ address }) => address.slice('unix:'.length)),
     assumptions,
+    missingIncludes,
     listeners: outerListeners.map((listener) => ({ ...listener, rules: listener.rules.map(toHint) })),
     backends,
     requests: [

@@ -92,10 +92,12 @@ export function applyConfounders(
   prior: readonly CheckResult[],
 ): CheckResult {
   const { id, subject, step, verdict } = result;
-  if (verdict !== 'failed' || CHECKS[id].kind === 'files') return result;
-  const confounder =
+  if (verdict !== 'failed') return result;
+  const ofFiles = confounders.find(({ affectsFiles }) => affectsFiles)?.text;
+  const ofCluster =
     confounders.find(({ scope }) => !scope || (scope.service === subject && scope.checks.includes(id)))?.text ??
     prior.find((earlier) => earlier.step === step && earlier.confounder)?.confounder;
+  const confounder = CHECKS[id].kind === 'files' ? ofFiles : ofCluster;
   if (!confounder) return result;
   const isRepeated =
     prior.findLast((earlier) => earlier.step === step && earlier.confounder)?.confounder === confounder;

@@ -50,6 +50,7 @@ import { createFile, readFileText, renderLines } from '../../nodes/base/node-con
 import { resolveProgramOverride } from '../../nodes/images/custom-build.ts';
 import { getImageTag } from '../../nodes/images/images.ts';
 import { getNodeVersion } from '../../programs/builds.ts';
+import { toProgramFiles } from '../../programs/common/syntax.ts';
 import { getProgramTitle, getProxyProgram } from '../../programs/index.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { readProgramSettings } from '../actions/snapshot.ts';
@@ -400,7 +401,7 @@ async function explainRejection(
   { errors, files, release }: FailedStart,
 ): Promise<ProxyRejection> {
   const { node: name, hints } = subject;
-  const { builds, otherBuildPattern, name: program } = getProxyProgram(subject.program);
+  const { builds, otherBuildPattern, findAbsentDefinitions, name: program } = getProxyProgram(subject.program);
   const node = getNode(lab, name);
   const version = getNodeVersion(builds, lab, node);
   const toUserPaths = (line: string) => line.replace(/\/[\w./@+-]+/g, (path) => hints.sources[path] ?? path);
@@ -409,6 +410,12 @@ async function explainRejection(
   const reject = (kind: ProxyRejection['kind'], hint: string): ProxyRejection => ({ kind, message, hint });
   const [variable] = listUnsetVariables(node, errors);
   if (variable) return reject('environment', `${variable} is not set; add --env ${variable}=VALUE`);
+  const absent = findAbsentDefinitions?.(errors, toProgramFiles(node, node.files)) ?? [];
+  if (absent[0])
+    return reject(
+      'environment',
+      `no file was given for ${formatList(absent)}, which may define that; put them next to the configuration`,
+    );
   const accepts = (other: string) => {
     options.emit({ type: 'wait', lab: lab.name, text: `${builds.title} ${other} to read the same files` });
     return rehearse(engine, withVersion(lab, subject, other), subject, options, startProxy).then(

@@ -7,7 +7,7 @@ import type { EnvironmentValue } from '../../../config/import/read-input.ts';
 import { importLab } from '../../../config/import/render-lab.ts';
 import { describeInputRoles } from '../../../config/input-roles.ts';
 import { lintLab } from '../../../config/lint/lint.ts';
-import { type LabFile, readLabFile, recordImport, createMissingFileFailure, isFileName } from '../../../config/read.ts';
+import { createMissingFileFailure, isFileName, type LabFile, readLabFile, recordImport } from '../../../config/read.ts';
 import { formatSchemaComment } from '../../../config/template.ts';
 import { commandError, environmentError, Failure } from '../../../core/errors/failure.ts';
 import { mapVersions, type Versions } from '../../../core/model/change.ts';
@@ -17,9 +17,9 @@ import { escapeToSingleLine } from '../../../core/text/escape.ts';
 import { formatList, pluralize } from '../../../core/text/format.ts';
 import { uniqueBy } from '../../../core/util/lists.ts';
 import { createFileExistsFailure, ensureFolder, getDerivedModes } from '../../../core/util/safe-files.ts';
-import { getRealPath, isFile, pathExists, statEntry, isFolder } from '../../../core/util/safe-read.ts';
+import { getRealPath, isFile, isFolder, pathExists, statEntry } from '../../../core/util/safe-read.ts';
 import { quoteArgument } from '../../../core/util/shell.ts';
-import { tryReadConfigText, readConfigText } from '../../../programs/common/files.ts';
+import { readConfigText, tryReadConfigText } from '../../../programs/common/files.ts';
 import { formatImportWarning } from '../../../programs/common/notes.ts';
 import { formatLintWarnings } from '../../../report/terminal/lint-warnings.ts';
 import { print, printError } from '../../../report/terminal/print.ts';
@@ -190,7 +190,8 @@ export function importArguments(
   const files = args.filter(isImportable);
   const [first] = files;
   // Without one of its files, a lab would be another one, or have errors that mislead.
-  for (const argument of args.filter((arg) => !files.includes(arg))) rejectUnreadableArgument(argument, first !== undefined);
+  for (const argument of args.filter((arg) => !files.includes(arg)))
+    rejectUnreadableArgument(argument, first !== undefined);
   if (first === undefined) return args;
   const id = createHash('sha256')
     .update(files.map((file) => resolve(file)).join('\0'))
@@ -217,10 +218,7 @@ export async function importSingleLab(args: readonly string[], options: ImportOp
   await traceRuleScripts(args, options);
   const [lab = getCurrentLab(), other] = importArguments(args, options);
   if (other !== undefined)
-    throw commandError(
-      `expected one lab, or the files of one, but got ${lab} and ${other}`,
-      'name only one of them',
-    );
+    throw commandError(`expected one lab, or the files of one, but got ${lab} and ${other}`, 'name only one of them');
   return lab;
 }
 

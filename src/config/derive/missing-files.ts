@@ -1,0 +1,56 @@
+// The files that a configuration includes, and the user has not given. The cluster is not to blame for their absence.
+
+import { posix } from 'node:path';
+import { SAFE_PATH } from '../../cluster/stand-ins.ts';
+import type { UserFile } from '../../core/model/node.ts';
+import type { Confounder } from '../../core/model/user-files.ts';
+import { formatList } from '../../core/text/format.ts';
+import { createFile } from '../../nodes/base/node-config.ts';
+import type { MissingInclude } from '../../programs/common/notes.ts';
+import type { DeriveContext } from './context.ts';
+import { listMissingRuleFiles } from './firewall.ts';
+
+/** certbot writes this file. It only chooses the versions and ciphers of TLS. */
+const CERTBOT_OPTIONS = '/etc/letsencrypt/options-ssl-nginx.conf';
+
+/** Returns a path that a pattern matches. */
+function fillWildcards(pattern: string): string {
+  return pattern
+    .replaceAll(/\[(\w)[^\]]*\]|\{([^,}]*)[^}]*\}/g, '$1$2')
+    .replaceAll('?', 'x')
+    .replaceAll(/\*+/g, 'stand-in');
+}
+
+/** Returns an empty file for each include, by its path in the node. keepalived would warn without it, or exit. */
+export function buildIncludeStandIns(includes: readonly MissingInclude[]): Record<string, UserFile> {
+  const paths = includes.map(({ path }) => posix.normalize(fillWildcards(path)));
+  return Object.fromEntries(paths.filter((path) => SAFE_PATH.test(path)).map((path) => [path, createFile('')]));
+}
+
+/** On a blank node, such a file really is missing. A proxy's is missing only if its package lacks it too. */
+function listMissingIncludes({ cluster, proxies, machines }: DeriveContext): readonly MissingInclude[] {
+  if (machines.length > 0) return [];
+  const ofDirectors = cluster.directors.flatMap(({ conf }) => conf?.missingIncludes ?? []);
+  const ofProxies = proxies.flatMap(({ config, files }) =>
+    (config.missingIncludes ?? []).filter(({ path }) => files[path] === 'empty' && path !== CERTBOT_OPTIONS),
+  );
+  return [...ofDirectors, ...ofProxies];
+}
+
+function getSubject({ pattern }: MissingInclude): string {
+  return `include ${pattern}`;
+}
+
+/** A lab that lacks a part of a configuration cannot pass, unless its lab file accepts that. */
+export function noteMissingIncludes(context: DeriveContext): void {
+  for (const include of listMissingIncludes(context))
+    context.notes.omit(include.location, include.text, getSubject(include));
+}
+
+/** Nor can it fail, because the missing part may define what the rest refers to. */
+export function findMissingFileConfounders(context: DeriveContext): readonly Confounder[] {
+  const includes = listMissingIncludes(context).filter((include) => !context.accepted.includes(getSubject(include)));
+  const paths = [...new Set([...includes.map(({ path }) => path), ...listMissingRuleFiles(context)])];
+  if (paths.length === 0) return [];
+  return [{ text: `the absence of ${formatList(paths)}`, affectsFiles: true }];
+}
