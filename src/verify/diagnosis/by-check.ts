@@ -189,7 +189,7 @@ export const DIAGNOSES: Readonly<Record<CheckId, DiagnosisPlan>> = {
   'upgrade.version': NO_QUESTIONS,
 
   // What clients see
-  'cluster.servers': { ...NO_QUESTIONS, topic: 'vrrp' },
+  'cluster.servers': { ...NO_QUESTIONS, topic: 'health' },
   'load.requests': { ...NO_QUESTIONS, follows: ['request'] },
   'service.access': REQUEST,
   'service.available': { ...REQUEST, trials: ['requests'] },
@@ -235,7 +235,7 @@ export const DIAGNOSES: Readonly<Record<CheckId, DiagnosisPlan>> = {
   },
   'snat.icmp': SNAT,
   'snat.out': SNAT,
-  'snat.return': { ...SNAT, follows: ['request', 'detour'], trials: ['requests'] },
+  'snat.return': { ...SNAT, follows: ['request', 'detour'] },
   'snat.source': SNAT,
   'snat.tcp': SNAT,
   'snat.udp': SNAT,
@@ -324,13 +324,13 @@ export const DIAGNOSES: Readonly<Record<CheckId, DiagnosisPlan>> = {
   'ospf.pace': ROUTING_TIMERS,
   'ospf.spread': SPREAD,
   'return.nexthops': NEXT_HOPS,
-  'static.bfd': NO_QUESTIONS,
+  'static.bfd': ROUTING_TIMERS,
   'static.nexthops': NEXT_HOPS,
-  'static.spread': { ...NO_QUESTIONS, follows: ['request', 'hash'] },
+  'static.spread': SPREAD,
 
   // Outages
   'failover.outage': OUTAGE,
-  'fault.impact': { ...NO_QUESTIONS, follows: ['request'], trials: ['requests'] },
+  'fault.impact': OUTAGE,
   'fault.outage': OUTAGE,
   'heal.outage': OUTAGE,
   'return.outage': OUTAGE,
@@ -364,7 +364,7 @@ export const DIAGNOSES: Readonly<Record<CheckId, DiagnosisPlan>> = {
   'change.behaviour': NO_QUESTIONS,
   'change.checks': NO_QUESTIONS,
   'change.compared': NO_QUESTIONS,
-  'change.outages': { ...NO_QUESTIONS, topic: 'forwarding' },
+  'change.outages': NO_QUESTIONS,
   'change.rollout': NO_QUESTIONS,
   'change.skipped': NO_QUESTIONS,
 };
