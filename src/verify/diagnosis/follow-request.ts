@@ -84,9 +84,8 @@ function findPermittedOutageEndUs(incident: Incident): number {
   const isOutage = CHECKS[failure.id].kind === 'outage';
   const { budgetMs = isOutage ? incident.findBudget()?.ms : undefined, errorMs = 0 } = failure.metrics ?? {};
   if (budgetMs !== undefined) return faultChangeUs + 1000 * (budgetMs - errorMs);
-  const limited = listCheckIds('outage').filter((id) => id !== 'fault.impact');
   // The key of a check is its ID and its subject.
-  const judgesOutage = (key: string) => limited.some((id) => key.startsWith(`${id} `));
+  const judgesOutage = (key: string) => listCheckIds('outage').some((id) => key.startsWith(`${id} `));
   const judged = recording
     .entries('checkpoint')
     .findLast(({ timeUs, checks }) => timeUs < recording.nowUs && checks.some(judgesOutage));
