@@ -1,6 +1,6 @@
 import type { CheckId } from './model/checks.ts';
+import type { WarningId } from './model/keywords.ts';
 import type { LoadSecond } from './model/step.ts';
-import type { WarningId } from './model/warnings.ts';
 import { sum } from './util/lists.ts';
 
 /** A progress event. The output layer renders events as text, and reports store them unchanged. */

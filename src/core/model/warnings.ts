@@ -5,6 +5,7 @@ import { formatMs } from '../net/duration.ts';
 import { formatList } from '../text/format.ts';
 import { groupBy } from '../util/lists.ts';
 import { type Fact, toFact, withoutNumbers } from './facts.ts';
+import type { WarningId } from './keywords.ts';
 import type { ProgramsInUse, Role } from './programs-in-use.ts';
 import { defineWarning, defineWarningWithHints, type Hint, type WarningDefinition } from './warning-definition.ts';
 
@@ -478,9 +479,9 @@ export const WARNINGS = {
     cure: { setting: "Correct the backup server's address, port or health check." },
     breaksPromise: true,
   }),
-};
+} satisfies Record<WarningId, unknown>;
 
-export type WarningId = keyof typeof WARNINGS;
+export type { WarningId };
 
 type ValuesOf<Id extends WarningId> = (typeof WARNINGS)[Id] extends WarningDefinition<infer Values> ? Values : never;
 
