@@ -17,6 +17,8 @@ interface WarningCase extends WarningSite {
   readonly flags?: readonly string[];
   /** `failed` if the files promise to prevent the harm. The default is `warning`. */
   readonly verdict?: 'warning' | 'failed';
+  /** Set if another check fails. */
+  readonly exitCode?: 1;
 }
 
 /** The edit that the table of warnings recommends. */
@@ -37,6 +39,18 @@ function getWarningId(result: CheckResult): string | undefined {
 function listResults({ results }: Outcome, { step, check }: WarningSite): readonly CheckResult[] {
   const title = new RegExp(step, 'i');
   return results.filter((result) => result.id === check && title.test(result.step));
+}
+
+/** What a case in the table of another group shows about a warning. */
+export interface WarningRole {
+  readonly warns?: WarningSite | undefined;
+  readonly cures?: WarningSite | undefined;
+}
+
+/** Returns a variant that must also report the warning that its case names, or have cured it. */
+export function withWarningRole(variant: Variant, { warns, cures }: WarningRole): Variant {
+  if (warns) return withWarning(variant, warns);
+  return cures ? withCure(variant, cures) : variant;
 }
 
 /** Returns a variant that must also report a warning. */
@@ -60,6 +74,8 @@ export function withCure(variant: Variant, site: WarningSite, verdict: Cure['ver
     cures: [...(variant.cures ?? []), site],
     verify(outcome) {
       const verdicts = new Set(listResults(outcome, site).map((result) => result.verdict));
+      // A check that may only measure can also pass, in another phase or in another run.
+      if (verdict === 'measured' && verdicts.delete('passed')) verdicts.add('measured');
       expect([...verdicts], outcome.output).toEqual([verdict]);
       expect(outcome.results.map(getWarningId), outcome.output).not.toContain(site.warning);
       expect(outcome.code, outcome.output).toBe(0);
@@ -89,7 +105,7 @@ function createVariant(
 /** Defines the variant `WARNING appears`. Alone, it is for a warning that no setting can cure. */
 export function defineWarning(warningCase: WarningCase): Variant {
   const { warning, step, check, verdict } = warningCase;
-  const variant = createVariant(warningCase, 'appears', verdict === 'failed' ? 1 : 0);
+  const variant = createVariant(warningCase, 'appears', warningCase.exitCode ?? (verdict === 'failed' ? 1 : 0));
   return withWarning(variant, { warning, step, check }, verdict);
 }
 

@@ -5,9 +5,10 @@ import { renderFabricTemplate } from '../../src/config/fabric-template.ts';
 import { DEFAULT_TEMPLATE, type LabTemplate } from '../../src/config/template.ts';
 import { FABRIC_VIP, type FabricEdit, ONE_SPINE, renderFabric, TWO_SPINES } from '../support/fabrics.ts';
 import { type Files, writeOwnFiles } from '../support/own-files.ts';
-import type { Variant } from '../support/variant.ts';
+import type { Variant, WarningSite } from '../support/variant.ts';
+import { type WarningRole, withWarningRole } from '../support/warning-pairs.ts';
 
-interface Case {
+interface Case extends WarningRole {
   readonly title: string;
   readonly files: Files;
   /** A pattern for the steps to run after the contract. */
@@ -31,6 +32,19 @@ const HASTY_DRAIN = {
   command: `ip route add blackhole 10.21.0.48; sleep 2; ip address del ${FABRIC_VIP}/32 dev lo`,
   undo: `ip route del 10.21.0.48; ip address add ${FABRIC_VIP}/32 dev lo`,
 };
+
+const AGGREGATES = ['l1.conf', 'l2.conf'].map(
+  (file): FabricEdit => [file, /$/, 'aggregate-address 198.51.100.0/24 summary-only\n'],
+);
+
+const CONFIGURE_BGP = "vtysh -c configure -c 'router bgp' -c 'address-family ipv4 unicast'";
+const WITHDRAWING_DRAIN = {
+  command: `${CONFIGURE_BGP} -c 'no network ${FABRIC_VIP}/32'`,
+  undo: `${CONFIGURE_BGP} -c 'network ${FABRIC_VIP}/32'`,
+};
+
+const PREMATURE_LINK: WarningSite = { warning: 'premature-link', step: 'edge-l2 is cut', check: 'heal.outage' };
+const IGNORED_DRAIN: WarningSite = { warning: 'ignored-drain', step: 'lb1 is drained', check: 'failover.nexthops' };
 
 function announceBandwidth(mbps: number, index: number): FabricEdit {
   return [
@@ -72,6 +86,15 @@ const CASES: readonly Case[] = [
     faults: 'edge-l2 is cut',
     code: 0,
     output: /^warning heal.outage .*FRR can use a link that returns/m,
+    warns: PREMATURE_LINK,
+  },
+  {
+    title: 'a leaf with a second uplink keeps its routes',
+    files: renderFabric('unnumbered', `${ONE_SPINE} l1-l2`),
+    faults: 'edge-l2 is cut',
+    code: 0,
+    output: /^passed heal.outage /m,
+    cures: PREMATURE_LINK,
   },
   {
     title: 'a spine lacks multipath-relax',
@@ -121,16 +144,23 @@ const CASES: readonly Case[] = [
   },
   {
     title: 'aggregates hide a graceful shutdown',
-    files: renderFabric(
-      'unnumbered',
-      ONE_SPINE,
-      ...['l1.conf', 'l2.conf'].map(
-        (file): FabricEdit => [file, /$/, 'aggregate-address 198.51.100.0/24 summary-only\n'],
-      ),
-    ),
+    files: renderFabric('unnumbered', ONE_SPINE, ...AGGREGATES),
     faults: 'lb1 is drained',
     code: 0,
     output: /^warning failover.nexthops .*the routers ignore lvslab's drain/m,
+    warns: IGNORED_DRAIN,
+  },
+  {
+    title: 'a drain that withdraws the VIP ends an aggregate',
+    files: renderFabric('unnumbered', ONE_SPINE, ...AGGREGATES, [
+      'lab.yaml',
+      /frr: lb1.conf/,
+      `$&, drain: ${JSON.stringify(WITHDRAWING_DRAIN)}`,
+    ]),
+    faults: 'lb1 is drained',
+    code: 0,
+    output: /^passed failover.nexthops /m,
+    cures: IGNORED_DRAIN,
   },
   {
     title: 'directors prepend on their second uplinks',
@@ -177,8 +207,8 @@ const CASES: readonly Case[] = [
   },
 ];
 
-export const FABRIC_VARIANTS = CASES.map(
-  ({ title, files, faults, ...expected }): Variant => ({
+function toVariant({ title, files, faults, ...expected }: Case): Variant {
+  const variant: Variant = {
     title,
 
     write(folder) {
@@ -189,5 +219,8 @@ export const FABRIC_VARIANTS = CASES.map(
       expect(output).toMatch(expected.output);
       expect(code, output).toBe(expected.code);
     },
-  }),
-);
+  };
+  return withWarningRole(variant, expected);
+}
+
+export const FABRIC_VARIANTS = CASES.map(toVariant);

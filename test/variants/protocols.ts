@@ -3,9 +3,10 @@ import { cpSync, mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect } from 'vitest';
 import { stringify } from 'yaml';
-import type { Variant } from '../support/variant.ts';
+import type { Variant, WarningSite } from '../support/variant.ts';
+import { type WarningRole, withWarningRole } from '../support/warning-pairs.ts';
 
-interface ProtocolCase extends Pick<Variant, 'title' | 'fails' | 'live'> {
+interface ProtocolCase extends Pick<Variant, 'title' | 'fails' | 'live'>, WarningRole {
   /** The files by their paths. The argument of `lab test` is the lab file, or else each top-level entry. */
   readonly files: Readonly<Record<string, string>>;
   readonly exitCode: number;
@@ -79,6 +80,9 @@ const TLS_SETTINGS = [
 const PERSISTENT = 'protocol TCP\n  lvs_sched rr\n  persistence_timeout 60';
 const ALL_MODES_PASS = /^passed ftp.pasv.*^passed ftp.epsv.*^passed ftp.active/ms;
 
+const NO_FTP_HELPER: WarningSite = { warning: 'no-ftp-helper', step: 'forwards traffic', check: 'ftp.active' };
+const ACTIVE_FTP_REFUSED: WarningSite = { ...NO_FTP_HELPER, warning: 'active-ftp-refused' };
+
 const CASES: readonly ProtocolCase[] = [
   {
     title: 'a script loads ip_vs_ftp',
@@ -123,6 +127,14 @@ const CASES: readonly ProtocolCase[] = [
     }),
     exitCode: 0,
     output: /^passed ftp.pasv.*^passed ftp.epsv.*^warning ftp.active [^\n]*needs ip_vs_ftp/ms,
+    warns: NO_FTP_HELPER,
+  },
+  {
+    title: 'ip_vs_ftp takes the place of pasv_address',
+    files: renderFtpLab({ loadsHelper: true, service: { persistence: '60s' }, settings: [] }),
+    exitCode: 0,
+    output: ALL_MODES_PASS,
+    cures: NO_FTP_HELPER,
   },
   {
     title: 'active FTP from an ephemeral port',
@@ -137,6 +149,14 @@ const CASES: readonly ProtocolCase[] = [
     files: renderFtpLab({ loadsHelper: true, settings: ['port_enable=NO'] }),
     exitCode: 0,
     output: /^warning ftp.active ftp: .*the servers refuse active FTP/m,
+    warns: ACTIVE_FTP_REFUSED,
+  },
+  {
+    title: 'a server allows active FTP',
+    files: renderFtpLab({ loadsHelper: true, settings: ['port_enable=YES'] }),
+    exitCode: 0,
+    output: ALL_MODES_PASS,
+    cures: ACTIVE_FTP_REFUSED,
   },
   {
     title: 'a server announces an old address',
@@ -249,9 +269,9 @@ COMMIT
   },
 ];
 
-function toVariant({ files, exitCode, output, cause, ...variant }: ProtocolCase): Variant {
-  return {
-    ...variant,
+function toVariant({ files, exitCode, output, cause, warns, cures, ...rest }: ProtocolCase): Variant {
+  const variant: Variant = {
+    ...rest,
     write(folder) {
       for (const [path, text] of Object.entries(files)) {
         mkdirSync(dirname(join(folder, path)), { recursive: true });
@@ -262,6 +282,7 @@ function toVariant({ files, exitCode, output, cause, ...variant }: ProtocolCase)
     },
     verify: (outcome) => verifyOutcome(outcome, { exitCode, output, ...(cause && { cause }) }),
   };
+  return withWarningRole(variant, { warns, cures });
 }
 
 function verifyOutcome(

@@ -1,9 +1,10 @@
 /** Clusters whose files mislead: only the running programs, or a client that uses the failed part, show the right verdict. */
 import { renderInstance, renderPair, renderTrackingPair, renderVirtualServer } from '../support/keepalived-configs.ts';
 import { type Files, HAPROXY_CFG, writeOwnFiles } from '../support/own-files.ts';
-import { expectOutput, type Variant } from '../support/variant.ts';
+import { expectOutput, type Variant, type WarningSite } from '../support/variant.ts';
+import { type WarningRole, withWarningRole } from '../support/warning-pairs.ts';
 
-interface Case extends Pick<Variant, 'title' | 'fails' | 'live'> {
+interface Case extends Pick<Variant, 'title' | 'fails' | 'live'>, WarningRole {
   readonly files: Files;
   /** A pattern for the steps to run. */
   readonly steps: string;
@@ -130,6 +131,13 @@ services:
   return { 'lab.yaml': lab, 'setup.sh': `#!/bin/sh\nip address add ${ROUTED_VIP}/32 dev lo\n` };
 }
 
+const HANGING_CONNECTIONS = {
+  warning: 'hanging-connections',
+  step: 'when rs1 is killed',
+  check: 'fault.outage',
+} as const;
+const LONG_OUTAGE: WarningSite = { warning: 'long-outage', step: 'when lb1 is killed', check: 'fault.outage' };
+
 const CASES: readonly Case[] = [
   {
     title: 'the probe follows a persistent client to each failed server',
@@ -145,6 +153,7 @@ const CASES: readonly Case[] = [
     steps: 'when rs1 is killed',
     code: 0,
     output: [/1 hanging/, /lost server \(tcp80\): open connections to a dead server hang.*expire_nodest_conn=1/],
+    warns: HANGING_CONNECTIONS,
   },
   {
     title: 'expire_nodest_conn resets them',
@@ -156,6 +165,7 @@ const CASES: readonly Case[] = [
     flags: ['--strict'],
     code: 0,
     output: [/first break: reset/],
+    cures: HANGING_CONNECTIONS,
   },
   {
     title: 'a long hold time is a warning that names its line',
@@ -163,6 +173,15 @@ const CASES: readonly Case[] = [
     steps: 'when lb1 is killed',
     code: 0,
     output: [/kill:lb1 +up to 33\.11 s/, /the outage can last for 33\.11 s \(hold time.*use BFD \(lb1\/frr\.conf:5\)/],
+    warns: LONG_OUTAGE,
+  },
+  {
+    title: 'a short hold time is no warning',
+    files: renderBgpPair('neighbor 10.40.0.1 timers 1 3', 'address-family ipv4 unicast', `network ${ROUTED_VIP}/32`),
+    steps: 'when lb1 is killed',
+    code: 0,
+    output: [],
+    cures: LONG_OUTAGE,
   },
   {
     title: 'a worst case beyond --max-outage fails',
@@ -343,13 +362,16 @@ const CASES: readonly Case[] = [
   },
 ];
 
-export const RUNNING_CLUSTER_VARIANTS = CASES.map(
-  ({ files, steps, flags = [], code, output, ...rest }): Variant => ({
+function toVariant({ files, steps, flags = [], code, output, warns, cures, ...rest }: Case): Variant {
+  const variant: Variant = {
     ...rest,
     write(folder) {
       const configs = writeOwnFiles(folder, files);
       return [...('lab.yaml' in files ? ['.'] : configs), '--grep', steps, ...flags];
     },
     verify: expectOutput(code, ...output),
-  }),
-);
+  };
+  return withWarningRole(variant, { warns, cures });
+}
+
+export const RUNNING_CLUSTER_VARIANTS = CASES.map(toVariant);

@@ -242,7 +242,9 @@ export const WARNINGS = {
   'unchecked-gateway': defineWarning({
     description: 'A server loses its gateway, while the directors still reach it on their own link.',
     reason: () => 'no health check notices that a server has lost its gateway',
-    cure: { setting: 'Give the server a second gateway.' },
+    cure: {
+      setting: 'Let the directors reach the server only through its gateway, so that their health checks fail with it.',
+    },
   }),
   'unused-detour': defineWarning({
     description: 'A switch or its link fails, and BGP refuses the longer path that remains.',
@@ -392,14 +394,14 @@ export const WARNINGS = {
   'unsynced-idle-connections': defineWarning({
     description: 'Idle connections move to a director that has restarted, and break despite sync daemons.',
     reason: () => 'a sync daemon does not send idle connections again to a director that starts later',
-    cure: { impossible: 'A sync daemon sends a connection only when it has packets.' },
+    cure: { setting: 'Also use `mh` with equal weights, and `sloppy_tcp` on every director.' },
   }),
   'hash-table-order': defineWarning<{ scheduler: string }>({
     description: 'After a recovery, the active directors pick different servers for the same client.',
     identify: ({ scheduler }) => [scheduler],
     reason: ({ scheduler }) =>
       `the table of ${scheduler} depends on the order in which a director has added the servers, and on their earlier weights`,
-    cure: { setting: 'Use equal weights, and keep failed servers in the table, as `inhibit_on_failure` does.' },
+    cure: { setting: 'Use `mh` with equal weights.' },
   }),
 
   // Protocols
