@@ -55,8 +55,9 @@ export function withFirewall(node: LabNode, context: DeriveContext): LabNode {
     (a, b) => Number(b.format === 'ipset') - Number(a.format === 'ipset'),
   );
   return files.reduce((extended, { file, text, format, included, missing }, i): LabNode => {
-    // nft would refuse the whole file.
-    if (format === undefined || missing.length > 0) return extended;
+    // nft would refuse the whole file, but it skips a wildcard without matches.
+    const lacksNamedFile = missing.some((pattern) => !pattern.includes('*'));
+    if (format === undefined || lacksNamedFile) return extended;
     const path = `${FIREWALL_FOLDER}${i + 1}.rules`;
     const isScript = format.endsWith('script');
     const extension = {

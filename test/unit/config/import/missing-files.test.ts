@@ -36,6 +36,14 @@ it('does not load rules that include a missing file, which nft would refuse', ()
   expect(getNode(lab, 'lb1').hasFirewall).toBeUndefined();
 });
 
+it('loads rules whose wildcard matches nothing, as nft does', () => {
+  const rules =
+    'include "/etc/nftables.d/*.nft"\ntable inet filter {\n  chain input {\n    tcp dport 80 drop\n  }\n}\n';
+  const { lab } = importFixture({ 'keepalived.conf': CONF, 'nftables.conf': rules });
+  expect(lab.findings).toMatchObject([{ subject: 'firewall', verdict: 'inconclusive' }]);
+  expect(getNode(lab, 'lb1').hasFirewall).toBe(true);
+});
+
 it.each([
   ['unknown log format "mine"', {}, ['/etc/nginx/conf.d/*.conf']],
   ['unknown log format "mine"', { '/etc/nginx/conf.d/a.conf': '' }, []],
