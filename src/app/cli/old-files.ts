@@ -152,6 +152,12 @@ export class OldFiles {
     return listLabFiles(old).flatMap((file) => (isInsideFolder(getRealPath(file), root) ? [] : toDisplayPath(file)));
   }
 
+  /** Returns whether a current file is new, or differs from its old version. */
+  hasChanged(file: string): boolean {
+    const [old] = this.listExisting([file]);
+    return old === undefined || !readLabPart(old).bytes.equals(readLabPart(file).bytes);
+  }
+
   /** Reads the files that either version uses. One that a version does not use is empty there. */
   pair(labs: Versions<Lab>): readonly FilePair[] {
     const [old, current] = [listLabFiles(labs.old), listLabFiles(labs.new)];
@@ -192,14 +198,26 @@ function listAncestors(path: string): readonly string[] {
 /** Lists the absolute paths of the user's files that a lab is made of. */
 export function listLabFiles(lab: Lab): readonly string[] {
   const labFile = lab.origin?.file ?? '';
-  const files = listUserFiles(lab);
   const paths = [
     ...(isInsideFolder(labFile, getImportFolder()) ? [] : [labFile]),
     ...(lab.sourceMap?.files ?? []).map(({ path }) => resolve(path)),
-    // A path is relative to the lab file if that names it, and otherwise to the working directory.
-    ...files.flatMap(({ path }) => [resolve(dirname(labFile), path), resolve(path)].find(isFile) ?? []),
+    ...listNodeFiles(lab),
   ];
   return [...new Set(paths)].filter(isFile);
+}
+
+/** Lists the files that the nodes of a lab get. */
+function listNodeFiles(lab: Lab): readonly string[] {
+  const labFolder = dirname(lab.origin?.file ?? '');
+  // A path is relative to the lab file if that names it, and otherwise to the working directory.
+  return listUserFiles(lab).flatMap(({ path }) => [resolve(labFolder, path), resolve(path)].find(isFile) ?? []);
+}
+
+/** Lists the configuration files that the lab leaves out because it cannot test them, such as rules with a missing include. */
+export function listUnloadedFiles(lab: Lab): readonly string[] {
+  if (!lab.findings?.some(({ verdict }) => verdict === 'inconclusive')) return [];
+  const loaded = [lab.origin?.file, ...listNodeFiles(lab)];
+  return listLabFiles(lab).filter((file) => !loaded.includes(file));
 }
 
 /** Reads a file of a loaded lab, whose place and size have been checked. */

@@ -98,8 +98,10 @@ function classifyChecks(runs: Versions<VersionRun>, lines: readonly ChangedLine[
       // A part that cannot be tested is no obstacle to a change of another part.
       const subject = after.subject.replace(/^\S+ /, '');
       const isUntouched = lines.every((line) => scoreLine(line, subject) === 0);
-      const isKnown = before?.verdict === 'inconclusive' && isStaticCheck(after.id) && isUntouched;
-      return isKnown ? 'known' : 'inconclusive';
+      if (before?.verdict !== 'inconclusive' || !isStaticCheck(after.id) || !isUntouched) return 'inconclusive';
+      // A check with a confounder has failed, and may have found more than before.
+      const hasNewFailure = after.confounder !== undefined && isWorse(before, after, nodes, servers);
+      return hasNewFailure ? 'inconclusive' : 'known';
     }
     if (!before) return isInherited(after) ? 'known' : 'failed';
     if (before.verdict === 'failed') return isWorse(before, after, nodes, servers) ? 'failed' : 'known';

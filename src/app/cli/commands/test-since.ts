@@ -8,6 +8,7 @@ import { getNodeAddresses } from '../../../core/model/lookup.ts';
 import { escapeToSingleLine, mapStrings, toPrintableJson } from '../../../core/text/escape.ts';
 import { wrapLine } from '../../../core/text/format.ts';
 import { resolveJobs } from '../../../deploy/pool.ts';
+import { toDisplayPath } from '../../../programs/common/notes.ts';
 import { CHANGE_FILE, type ChangeEntry, type ChangeReport } from '../../../report/change/entries.ts';
 import {
   buildChangeReport,
@@ -26,7 +27,7 @@ import { blameBaseline, InvalidBaselineError } from '../../change/run-versions.t
 import { testChange } from '../../change/test-change.ts';
 import { type LabOptions, loadLab } from '../../library/load-lab.ts';
 import { appendSummary, createPublisher } from '../ci.ts';
-import { listLabFiles, OldFiles } from '../old-files.ts';
+import { listLabFiles, listUnloadedFiles, OldFiles } from '../old-files.ts';
 import { withReportFolder } from '../report-folder.ts';
 import { withSession } from '../session.ts';
 import { traceRuleScripts } from '../trace-rules.ts';
@@ -75,7 +76,7 @@ export async function testSince(
     // An old file that is refused is no reason to fall back to a plain test.
     oldFiles.listExisting([...configs, ...listLabFiles(current)]);
     const labs = await loadVersions(current, configs, oldFiles, labOptions).catch(blameBaseline);
-    const uncompared = listUncomparedFiles(labs.old, oldFiles, configs);
+    const uncompared = listUncomparedFiles(labs, oldFiles, configs);
     return await compareVersions(labs, oldFiles, uncompared, { ...options, since, argument });
   } catch (error) {
     if (!(error instanceof InvalidBaselineError)) throw error;
@@ -93,9 +94,15 @@ function listDeletedConfigs(oldFiles: OldFiles, configs: readonly string[]): rea
 }
 
 /** Lists the files whose change the comparison would miss. A shell pattern, for example, does not match a deleted file. */
-function listUncomparedFiles(old: Lab, oldFiles: OldFiles, configs: readonly string[]): readonly ChangeEntry[] {
+function listUncomparedFiles(
+  labs: Versions<Lab>,
+  oldFiles: OldFiles,
+  configs: readonly string[],
+): readonly ChangeEntry[] {
+  const { old } = labs;
   const isUsed = (file: string) => listLabFiles(old).includes(oldFiles.locate(file));
   const deleted = listDeletedConfigs(oldFiles, configs).filter((file) => !isUsed(file));
+  const unloaded = listUnloadedFiles(labs.new).filter((file) => oldFiles.hasChanged(file));
   const toEntry = (file: string, reason: string): ChangeEntry => ({
     section: 'skipped',
     kind: 'inconclusive',
@@ -105,6 +112,7 @@ function listUncomparedFiles(old: Lab, oldFiles: OldFiles, configs: readonly str
   return [
     ...oldFiles.listCurrentFiles(old).map((file) => toEntry(file, 'the old version refers to the current file')),
     ...deleted.map((file) => toEntry(file, 'it was deleted, and may have been a part of the old version')),
+    ...unloaded.map((file) => toEntry(toDisplayPath(file), 'it has changed, but the lab cannot load it')),
   ];
 }
 
