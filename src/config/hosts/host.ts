@@ -255,10 +255,14 @@ function findObstacles(
 /** Returns whether a file of a host's folder configures a program or the network, or is a template that stands for one. */
 function isConfiguration(folder: HostFolder, { target }: HostFile): boolean {
   const rendered = removeTemplateSuffix(target);
-  if (rendered !== target) return isReadAtBoot(rendered) && !findHostFile(folder, rendered);
-  // The folder of a program also has pages and scripts. Its reader checks what it includes.
-  const isInProgramFolder = /^\/etc\/(keepalived|haproxy|ha\.d|frr|bird|nginx)\//.test(target);
-  return !isInProgramFolder && isReadAtBoot(target);
+  const isTemplate = rendered !== target;
+  if (!isReadAtBoot(rendered) || (isTemplate && findHostFile(folder, rendered))) return false;
+  const [programFolder] = /^\/etc\/(keepalived|haproxy|ha\.d|frr|bird|nginx)\//.exec(target) ?? [];
+  if (programFolder === undefined) return true;
+  // The folder of a program also has pages, scripts and their templates. Its reader checks what its main file includes.
+  const mainFiles = Object.values(listInstalledFiles()).flat();
+  const hasMainFile = mainFiles.some((path) => path.startsWith(programFolder) && findHostFile(folder, path));
+  return isTemplate && !hasMainFile;
 }
 
 /** @throws InputError if a part of the folder cannot be read, or the machine would load a template. */

@@ -102,6 +102,7 @@ describe('a template is refused with exit code 2', () => {
     ],
     ['a.conf.j2', '{{ instances }}\n', ['k.conf'], { 'k.conf': `include a.conf\n${renderVirtualServer()}` }],
     ['lb1/etc/haproxy/haproxy.cfg', HAPROXY, ['.'], DR_HOSTS],
+    ['lb1/etc/haproxy/haproxy.ctmpl', HAPROXY, ['.'], DR_HOSTS],
     ['lb1/etc/iptables/rules.v4.j2', FIREWALL, ['.'], DR_HOSTS],
     ['web2/etc/sysctl.conf', 'net.ipv4.conf.all.arp_ignore = {{ level }}\n', ['.'], DR_HOSTS],
     ['a.cfg', HAPROXY, ['lab.yaml'], nameInLab('haproxy: ./a.cfg')],
@@ -115,4 +116,11 @@ describe('a template is refused with exit code 2', () => {
     const message = `${template}:\\d+:\\d+ this is a template, not a configuration; import the rendered file instead`;
     expect(load).toThrow(expect.objectContaining({ exitCode: 2, message: expect.stringMatching(message) }));
   });
+});
+
+it("accepts a template that nothing loads beside a program's file in the folder of a host", () => {
+  const files = { ...DR_HOSTS, 'lb1/etc/keepalived/mail.tmpl': '{{ .Node }} is now {{ .State }}\n' };
+  const folder = writeFiles(mkdtempSync(join(tmpdir(), 'templates-')), files);
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  expect(() => importArguments([folder], {}, () => undefined).map((argument) => loadLab(argument))).not.toThrow();
 });
