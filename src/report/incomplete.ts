@@ -24,8 +24,10 @@ import {
 import { readShardManifest, SHARD_FILE } from './shards.ts';
 
 const JUNIT_FILE = 'junit.xml';
-/** The files that have verdicts. results.json is last, because it shows whose the others are. */
-const VERDICT_FILES = [JUNIT_FILE, PAGE_FILE, EVENTS_FILE, CHANGE_FILE, 'results.json'];
+/** The files that sum up a whole report, which may have several runs. */
+const SUMMARY_FILES = [JUNIT_FILE, PAGE_FILE];
+/** The files of a run that have verdicts. results.json is last, because it shows whose the others are. */
+const VERDICT_FILES = [...SUMMARY_FILES, EVENTS_FILE, 'results.json'];
 /** The files from which `lab report replay` computes verdicts. */
 const RECORDED_FILES = [RECORDING_FILE, `${RECORDING_FILE}.gz`, SNAPSHOT_FILE, SAVED_LAB_FILE];
 
@@ -70,7 +72,8 @@ function markIncomplete(folder: string): void {
   const runFolders = listRunFolders(folder);
   // The mark comes first, in case this process is killed during the removal.
   write(INCOMPLETE_FILE, `${INCOMPLETE_REASON}\n`);
-  if (hasEarlierReport) removeFiles(folder, VERDICT_FILES);
+  if (hasEarlierReport) removeFiles(folder, SUMMARY_FILES);
+  if (attempt(() => readChange(folder))) removeFiles(folder, [CHANGE_FILE]);
   for (const runFolder of runFolders) removeFiles(runFolder, [...VERDICT_FILES, ...RECORDED_FILES]);
   // Without this, a CI server would find only the labs that have passed so far. A file that is still there is the user's.
   if (!isFile(join(folder, JUNIT_FILE))) write(JUNIT_FILE, formatIncompleteJunit());

@@ -206,6 +206,21 @@ describe('a run that does not finish', () => {
     expect(readFileSync(join(folder, 'shared/unit/junit.xml'), 'utf8')).toBe('{}');
   });
 
+  it("keeps another program's results.json beside the folders of several labs", async () => {
+    writeRun('build/a', 'a');
+    writeFileSync(join(folder, 'build', 'results.json'), '{}');
+    await runInvalidTest('build');
+    expect(existsSync(join(folder, 'build', 'results.json'))).toBe(true);
+    expect(existsSync(join(folder, 'build', 'a', 'results.json'))).toBe(false);
+  });
+
+  it('keeps a report in which --last-failed finds nothing to test', async () => {
+    writeRun('sound/a', 'a');
+    const sound = join(folder, 'sound');
+    await runLab(['test', '--last-failed', sound, '--report', sound], NO_ENGINE);
+    expect((await merge('sound')).code).toBe(0);
+  });
+
   it('reads --last-failed before it discards that report', async () => {
     writeRun('again/gone', 'gone', { verdict: 'failed' });
     const again = join(folder, 'again');

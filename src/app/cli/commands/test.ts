@@ -1,4 +1,4 @@
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { commandError, EXIT_CODES, Failure, INTERRUPTED } from '../../../core/errors/failure.ts';
 import { DRIVERS } from '../../../core/model/keywords.ts';
 import type { InputRole } from '../../../core/model/user-files.ts';
@@ -137,12 +137,15 @@ async function runTest(args: readonly string[], options: TestCommandOptions): Pr
 
 /** Reads what the flags need of earlier runs, which may be in the `--report` folder, and then discards that folder's results. */
 function takeEarlierResults(options: TestCommandOptions): EarlierResults {
-  const { shard, durations, on, attach, report } = options;
+  const { shard, durations, on, attach, report, lastFailed } = options;
+  // Such a folder either has a failure, or leaves nothing to test. It is discarded only when a lab starts.
+  const isRetryInPlace =
+    typeof lastFailed === 'string' && report !== undefined && resolve(lastFailed) === resolve(report);
   try {
     return { failed: findPreviousFailures(options), durationsMs: shard ? loadLabDurations(durations) : new Map() };
   } finally {
     // A job refuses a folder that is not empty.
-    if (!on && attach === undefined) discardEarlierReport(report);
+    if (!on && attach === undefined && !isRetryInPlace) discardEarlierReport(report);
   }
 }
 
