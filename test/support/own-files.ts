@@ -15,7 +15,7 @@ export function writeOwnFiles(folder: string, files: Files): readonly string[] {
       mode: file.endsWith('.sh') && file !== 'unexecutable.sh' ? 0o755 : 0o644,
     });
   }
-  return Object.keys(files).filter((file) => /\.(conf|cfg)$/.test(file));
+  return Object.keys(files).filter((file) => /\.(conf|cfg|cf)$/.test(file));
 }
 
 /** Imports files in `folder`, and returns the folder of the lab. */

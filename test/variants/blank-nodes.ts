@@ -1,6 +1,7 @@
 /** Clusters that are typed into blank nodes. */
 import { type LabFile, writeLab } from '../support/cli.ts';
-import { expectOutput, type Variant } from '../support/variant.ts';
+import { expectOutput, type Variant, type WarningSite } from '../support/variant.ts';
+import { withCure, withWarning } from '../support/warning-pairs.ts';
 
 /** The commands to type, by node. */
 type Commands = Readonly<Record<string, string>>;
@@ -28,6 +29,17 @@ function typeProxy(lines: readonly string[], ...flags: readonly string[]) {
 
 const RS1 = 'server rs1 10.47.0.21:80 check';
 const RS2 = 'server rs2 10.47.0.22:80 check';
+
+const PROXY_CRASH: WarningSite = { warning: 'failed-restart', step: 'haproxy on lb crashes', check: 'fault.impact' };
+
+/** Types a proxy that systemd may start only so many times in an hour. Its unit has `Restart=always`. */
+function typeStartLimit(burst: number): Pick<Variant, 'write' | 'changes'> {
+  const { write, changes = [] } = typeProxy([RS1, RS2], '--grep', PROXY_CRASH.step);
+  const folder = '/etc/systemd/system/haproxy.service.d';
+  const limit = `[Unit]\nStartLimitIntervalSec=1h\nStartLimitBurst=${burst}`;
+  const command = `mkdir ${folder}; echo '${limit}' > ${folder}/limit.conf; systemctl daemon-reload`;
+  return { write, changes: [...changes, ['lb', 'bash', '-ec', command]] };
+}
 
 /** Types keepalived into three web servers that share a VIP. The last one does not start its nginx. */
 function typeThreeDirectors() {
@@ -90,6 +102,16 @@ export const BLANK_NODE_VARIANTS: readonly Variant[] = [
     ...typeProxy([RS1, RS2.replace(' check', '')], '--grep', 'nginx on rs2 is stopped'),
     verify: expectOutput(1, /nginx on rs2 is stopped.*FAILED fault\.impact/s),
   },
+  withWarning(
+    { title: 'a start limit prevents the restart of a proxy', ...typeStartLimit(1), verify: expectOutput(1) },
+    PROXY_CRASH,
+    'failed',
+  ),
+  withCure(
+    { title: 'systemd restarts a proxy that has crashed', ...typeStartLimit(5), verify: expectOutput(0) },
+    PROXY_CRASH,
+    'measured',
+  ),
   {
     title: 'only the second backup cannot serve',
     ...typeThreeDirectors(),

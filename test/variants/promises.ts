@@ -4,7 +4,8 @@ import { join } from 'node:path';
 import { expect } from 'vitest';
 import { renderInstance, renderPair, renderVirtualServer } from '../support/keepalived-configs.ts';
 import { type Files, HAPROXY_CFG, importOwnFiles, writeOwnFiles } from '../support/own-files.ts';
-import type { Variant } from '../support/variant.ts';
+import type { Variant, WarningSite } from '../support/variant.ts';
+import { withCure, withWarning } from '../support/warning-pairs.ts';
 
 interface Case extends Pick<Variant, 'title' | 'fails'> {
   readonly files: Files;
@@ -14,7 +15,22 @@ interface Case extends Pick<Variant, 'title' | 'fails'> {
   readonly flags?: readonly string[];
   readonly code: number;
   readonly output: RegExp;
+  /** Makes the variant one half of a warning's pair. */
+  readonly extend?: (variant: Variant) => Variant;
 }
+
+const ACCEPTED: WarningSite = { warning: 'accepted', step: 'port 80 of rs1 is closed', check: 'fault.impact' };
+const STALE_ADDRESS: WarningSite = { warning: 'stale-address', step: 'keepalived on lb1 hangs', check: 'vip.unique' };
+const QUORUM_DOWN: WarningSite = {
+  warning: 'failed-quorum-down',
+  step: 'cut off from its servers',
+  check: 'fault.impact',
+};
+const BACKUP_SERVER: WarningSite = {
+  warning: 'failed-backup-server',
+  step: 'on rs2 is stopped$',
+  check: 'fault.impact',
+};
 
 const SERVICE = renderVirtualServer();
 const CHECKS_SSH = { 'a.conf': SERVICE.replaceAll('connect_timeout 1', 'connect_port 22') };
@@ -98,6 +114,7 @@ const CASES: readonly Case[] = [
     flags: ['--strict'],
     code: 0,
     output: /^warning fault\.impact tcp80: .*still sends connections to rs1.*the lab file accepts this/m,
+    extend: (variant) => withWarning(variant, ACCEPTED),
   },
   {
     title: 'a UDP check misses a server that is off',
@@ -149,6 +166,7 @@ http {
     code: 0,
     output:
       /^warning return\.outage.*^warning vip\.unique.*cannot reach its servers.*a hung server keeps getting clients/ms,
+    extend: (variant) => withWarning(variant, STALE_ADDRESS),
   },
   {
     title: 'sync daemons with the same ID keep connections',
@@ -170,6 +188,7 @@ http {
     steps: 'cut off from its servers',
     code: 0,
     output: /^measured fault\.impact tcp80: outage/m,
+    extend: (variant) => withCure(variant, QUORUM_DOWN, 'measured'),
   },
   {
     title: 'a quorum script lowers the priority too little',
@@ -177,6 +196,7 @@ http {
     steps: 'cut off from its servers',
     code: 1,
     output: /^failed fault\.impact tcp80: .*quorum_down command did not move the traffic away from lb1/m,
+    extend: (variant) => withWarning(variant, QUORUM_DOWN, 'failed'),
   },
   {
     title: 'a script frees the persistent clients of a failed server',
@@ -199,6 +219,7 @@ http {
     steps: 'is stopped and responder on rs[23]',
     code: 0,
     output: /^measured fault\.impact \S+: outage.*^warning fault\.impact .*no sorry or backup server/ms,
+    extend: (variant) => withCure(variant, BACKUP_SERVER, 'measured'),
   },
   {
     title: 'a backup server with weight 0 does not take over',
@@ -206,6 +227,7 @@ http {
     steps: 'is stopped and responder on rs2',
     code: 1,
     output: /^failed fault\.impact .*its backup server did not take over/m,
+    extend: (variant) => withWarning(variant, BACKUP_SERVER, 'failed'),
   },
   {
     title: 'a spare backend takes over, and a restarted server breaks no connection of a later step',
@@ -244,8 +266,8 @@ http {
   },
 ];
 
-export const PROMISE_VARIANTS = CASES.map(
-  ({ title, fails, files, steps, accept, flags = [], ...expected }): Variant => ({
+function createVariant({ title, fails, files, steps, accept, flags = [], ...expected }: Case): Variant {
+  return {
     title,
     fails,
 
@@ -258,5 +280,10 @@ export const PROMISE_VARIANTS = CASES.map(
       expect(output).toMatch(expected.output);
       expect(code, output).toBe(expected.code);
     },
-  }),
-);
+  };
+}
+
+export const PROMISE_VARIANTS = CASES.map((testCase) => {
+  const variant = createVariant(testCase);
+  return testCase.extend?.(variant) ?? variant;
+});
