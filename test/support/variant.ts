@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'vitest';
 import type { CheckResult, Diagnosis } from '../../src/core/events.ts';
+import type { WarningId } from '../../src/core/model/warnings.ts';
 import { readReports } from '../../src/report/read.ts';
 import { replayReports } from '../../src/report/replay.ts';
 import { ARCHIVE_EXTENSION, VARIANT_RECORDINGS_FOLDER } from './archive.ts';
@@ -41,7 +42,7 @@ export interface Variant {
 
 /** Where a warning appears, or would appear without its cure. */
 export interface WarningSite {
-  readonly warning: string;
+  readonly warning: WarningId;
   /** A pattern for the title of the step, which ignores case. */
   readonly step: string;
   /** The ID of the check. */

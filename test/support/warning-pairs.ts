@@ -32,10 +32,6 @@ interface Cure {
   readonly verdict?: 'passed' | 'measured';
 }
 
-function getWarningId(result: CheckResult): string | undefined {
-  return (result as { warning?: string }).warning;
-}
-
 function listResults({ results }: Outcome, { step, check }: WarningSite): readonly CheckResult[] {
   const title = new RegExp(step, 'i');
   return results.filter((result) => result.id === check && title.test(result.step));
@@ -60,7 +56,7 @@ export function withWarning(variant: Variant, site: WarningSite, verdict: Warnin
     warnings: [...(variant.warnings ?? []), site],
     verify(outcome) {
       const results = listResults(outcome, site).filter((result) => result.verdict === verdict);
-      const warnings = results.map((result) => getWarningId(result) ?? site.warning);
+      const warnings = results.map((result) => result.warning);
       expect(warnings, outcome.output).toContain(site.warning);
       variant.verify(outcome);
     },
@@ -77,7 +73,10 @@ export function withCure(variant: Variant, site: WarningSite, verdict: Cure['ver
       // A check that may only measure can also pass, in another phase or in another run.
       if (verdict === 'measured' && verdicts.delete('passed')) verdicts.add('measured');
       expect([...verdicts], outcome.output).toEqual([verdict]);
-      expect(outcome.results.map(getWarningId), outcome.output).not.toContain(site.warning);
+      expect(
+        outcome.results.map((result) => result.warning),
+        outcome.output,
+      ).not.toContain(site.warning);
       expect(outcome.code, outcome.output).toBe(0);
       variant.verify(outcome);
     },

@@ -166,7 +166,8 @@ export const WARNINGS = {
     description: "A server of nginx is off, and only the clients' requests find that out.",
     reason: () => 'without a health check, requests wait for the connect timeout',
     cure: {
-      impossible: 'Open-source nginx has no active health checks. `proxy_connect_timeout` only limits the wait.',
+      setting:
+        'Set a short `proxy_connect_timeout`, such as 200ms, so that nginx tries the next server before the client gives up.',
     },
   }),
   'indirect-health-check': defineWarning({
@@ -196,7 +197,7 @@ export const WARNINGS = {
     },
     cure: {
       setting:
-        'Check with a request: `HTTP_GET` in keepalived, `checktype=negotiate` in ldirectord, or `option httpchk` in HAProxy. Open-source nginx cannot.',
+        'Check with a request: `HTTP_GET` in keepalived, `checktype=negotiate` in ldirectord, or `option httpchk` in HAProxy. In nginx, set a short `proxy_read_timeout`.',
     },
   }),
   'last-server': defineWarning({
