@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'vitest';
 import type { CheckResult, Diagnosis } from '../../src/core/events.ts';
+import type { CheckId } from '../../src/core/model/checks.ts';
 import type { WarningId } from '../../src/core/model/warnings.ts';
 import { readReports } from '../../src/report/read.ts';
 import { replayReports } from '../../src/report/replay.ts';
@@ -45,8 +46,7 @@ export interface WarningSite {
   readonly warning: WarningId;
   /** A pattern for the title of the step, which ignores case. */
   readonly step: string;
-  /** The ID of the check. */
-  readonly check: string;
+  readonly check: CheckId;
 }
 
 /** What `lab test` reports, live or in a replay. */

@@ -3,6 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
 import type { CheckResult } from '../../src/core/events.ts';
+import type { CheckId } from '../../src/core/model/checks.ts';
 import { type Files, importOwnFiles, writeOwnFiles } from './own-files.ts';
 import type { Outcome, Variant, WarningSite } from './variant.ts';
 
@@ -27,7 +28,7 @@ interface Cure {
   /** Runs after the `editLabFile` of the case. */
   readonly editLabFile?: (text: string) => string;
   /** The ID that the check has once its outage has a limit, such as `fault.outage` for `fault.impact`. */
-  readonly check?: string;
+  readonly check?: CheckId;
   /** `measured` if no timer limits the outage of the cured lab. The default is `passed`. */
   readonly verdict?: 'passed' | 'measured';
 }
