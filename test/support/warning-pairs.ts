@@ -33,6 +33,9 @@ interface Cure {
   readonly verdict?: 'passed' | 'measured';
 }
 
+/** A measured outage has no limit, but one as long as that of the warning `long-outage` is no cure. */
+const MAX_CURED_OUTAGE_MS = 30_000;
+
 function listResults({ results }: Outcome, { step, check }: WarningSite): readonly CheckResult[] {
   const title = new RegExp(step, 'i');
   return results.filter((result) => result.id === check && title.test(result.step));
@@ -78,6 +81,9 @@ export function withCure(variant: Variant, site: WarningSite, verdict: Cure['ver
         outcome.results.map((result) => result.warning),
         outcome.output,
       ).not.toContain(site.warning);
+      const measured = listResults(outcome, site).filter((result) => result.verdict === 'measured');
+      for (const { metrics } of measured)
+        expect(metrics?.['outageMs'] ?? 0, outcome.output).toBeLessThan(MAX_CURED_OUTAGE_MS);
       expect(outcome.code, outcome.output).toBe(0);
       variant.verify(outcome);
     },

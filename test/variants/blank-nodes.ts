@@ -38,7 +38,7 @@ function typeStartLimit(burst: number): Pick<Variant, 'write' | 'changes'> {
   const folder = '/etc/systemd/system/haproxy.service.d';
   const limit = `[Unit]\nStartLimitIntervalSec=1h\nStartLimitBurst=${burst}`;
   const command = `mkdir ${folder}; echo '${limit}' > ${folder}/limit.conf; systemctl daemon-reload`;
-  return { write, changes: [...changes, ['lb', 'bash', '-ec', command]] };
+  return { write, changes: [['lb', 'bash', '-ec', command], ...changes] };
 }
 
 /** Types keepalived into three web servers that share a VIP. The last one does not start its nginx. */

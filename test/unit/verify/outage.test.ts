@@ -530,6 +530,7 @@ describe('with a backup', () => {
   ])('a long failback keeps its limit if %s', async (_, packets, endMs, verdict) =>
     expect(await runPair('kill:lb', { phase: 1, packets, edits: [lose(1600, endMs)] })).toMatchObject({
       verdict,
+      ...(verdict === 'warning' && { warning: 'announcement-race' }),
       metrics: { budgetMs: 1000 },
     }),
   );
