@@ -27,6 +27,8 @@ export type NegativeTest = BrokenLab & ExpectedFailure & { readonly clock?: 'rea
 /** A way to break a catalogue lab using ordinary lab-file settings. */
 interface BrokenLab {
   readonly lab: string;
+  /** Replaces settings of the service `web`, such as its mode. */
+  readonly web?: Readonly<Record<string, unknown>>;
   /** The node or nodes to break. */
   readonly node?: string | readonly string[];
   /** A setup script that runs after the node's generated setup. */
@@ -46,6 +48,7 @@ export function writeBrokenLab(folder: string, testCase: BrokenLab, name = 'brok
   const file = parse(readFileSync(`labs/${testCase.lab}/lab.yaml`, 'utf8')) as LabFile;
   file.lab = name;
   file.scenario = [...(testCase.scenario ?? [{ contract: 'web' }])];
+  if (testCase.web) Object.assign((file['services'] as { web: object }).web, testCase.web);
   const extraFiles = Object.fromEntries(
     readdirSync(`labs/${testCase.lab}`)
       .filter((f) => f !== 'lab.yaml')

@@ -11,6 +11,7 @@ export function formatVerdict({ verdict, id, subject, warning, metrics }: CheckR
 interface ReplayedRun {
   readonly code: number | null;
   readonly results: readonly CheckResult[];
+  readonly changeResults: readonly CheckResult[];
   readonly diagnoses: readonly Diagnosis[];
   readonly unrecordedCheckCount: number;
 }
@@ -20,11 +21,19 @@ function formatCause({ cause, nodes, fix }: Diagnosis): string {
 }
 
 /** Formats a whole run. Blocked checks, and passed ones without a limit, are only counted. */
-export function formatRunVerdicts({ code, results, diagnoses, unrecordedCheckCount }: ReplayedRun): string {
+export function formatRunVerdicts({
+  code,
+  results,
+  changeResults,
+  diagnoses,
+  unrecordedCheckCount,
+}: ReplayedRun): string {
   const blocked = results.filter(({ verdict }) => verdict === 'blocked');
   const passed = results.filter(({ verdict, metrics }) => verdict === 'passed' && metrics?.['budgetMs'] === undefined);
   const listed = results.filter((result) => !blocked.includes(result) && !passed.includes(result));
   const unrecorded = unrecordedCheckCount === 0 ? '' : `, ${unrecordedCheckCount} not recorded`;
   const summary = `exit code ${code}; ${passed.length} more passed, ${blocked.length} blocked${unrecorded}`;
-  return [...listed.map(formatVerdict), ...diagnoses.map(formatCause), summary].join('\n');
+  // Their subjects are messages.
+  const sections = new Set(changeResults.map(({ verdict, id }) => `${verdict} ${id}`));
+  return [...sections, ...listed.map(formatVerdict), ...diagnoses.map(formatCause), summary].join('\n');
 }

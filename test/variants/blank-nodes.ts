@@ -27,6 +27,11 @@ function typeProxy(lines: readonly string[], ...flags: readonly string[]) {
   return typeInto(nodes, { lb }, ...flags);
 }
 
+/** Types one more command into the proxy's node. */
+function typeAfter({ write, changes = [] }: ReturnType<typeof typeInto>, command: string): ReturnType<typeof typeInto> {
+  return { write, changes: [...changes, ['lb', 'bash', '-ec', command]] };
+}
+
 const RS1 = 'server rs1 10.47.0.21:80 check';
 const RS2 = 'server rs2 10.47.0.22:80 check';
 
@@ -112,6 +117,24 @@ export const BLANK_NODE_VARIANTS: readonly Variant[] = [
     PROXY_CRASH,
     'measured',
   ),
+  {
+    title: 'a typed address does not last, which fails with --strict',
+    fails: ['reboot.persists'],
+    ...typeAfter(
+      typeProxy([RS1, RS2], '--strict', '--grep', 'keeps its settings'),
+      'ip address add 10.47.0.100 dev eth0',
+    ),
+    verify: expectOutput(1, /lb lost .*10\.47\.0\.100/),
+  },
+  {
+    title: 'a proxy has not loaded an edit of its file',
+    fails: ['files.loaded'],
+    ...typeAfter(
+      typeProxy([RS1, RS2], '--clock', 'real', '--grep', 'correctly|is stopped'),
+      `echo 'maxconn 50' >> /etc/haproxy/haproxy.cfg`,
+    ),
+    verify: expectOutput(3, /lb does not run what is now in this file/),
+  },
   {
     title: 'only the second backup cannot serve',
     ...typeThreeDirectors(),

@@ -74,6 +74,13 @@ const CHANGES: Readonly<Record<string, Change>> = {
     code: 1,
     output: [/10.0.0.21 is stopped: [\d.]+ m?s → no recovery/],
   },
+  'no fault is tested if no service works in either version': {
+    files: editFiles(UNCHECKED, [/weight 1/g, 'weight 0']),
+    edits: [['advert_int 1', 'advert_int 2']],
+    options: ['--grep', 'correctly|lb1 is killed'],
+    code: 3,
+    output: [/because no service works without one/],
+  },
   'lost persistence fails': {
     files: editFiles(UNCHECKED, ['lb_kind', 'persistence_timeout 60\n    $&']),
     edits: [[/persistence_timeout 60\n +/, '']],
@@ -187,8 +194,6 @@ const CHANGES: Readonly<Record<string, Change>> = {
     output: [/✓ update lb1: reload frr \(0 of/],
   },
   'FRR withdraws a route at every reload, if the file spells a line differently': {
-    // The gap exists only if the clock charges for work, which a replay would not test.
-    live: true,
     files: editFiles(
       readChangeFixture('frr'),
       [/ +neighbor .* route-map .*\n/, ''],

@@ -7,7 +7,9 @@ import { renderKeepalivedConf } from '../../src/programs/keepalived/conf.ts';
 import { type LabFile, writeLab } from '../support/cli.ts';
 import { getCatalogueLab } from '../support/loaded-once.ts';
 import { type NegativeTest, toVariant, writeBrokenLab } from '../support/negative.ts';
-import type { Variant } from '../support/variant.ts';
+import { expectOutput, type Variant } from '../support/variant.ts';
+
+const BALANCE_ON_BACKUP = 'sysctl net.ipv4.vs.backup_only=0';
 
 const NEGATIVE_TESTS: readonly NegativeTest[] = [
   // Multi-port services and per-server forwarding modes
@@ -276,6 +278,42 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     actual: /forwarded again: .* lb1 to lb2, then lb2 to lb1/,
     node: 'lb2',
     conf: [/ *notify ".*"\n/, ''],
+  },
+  {
+    lab: 'dr-localnode',
+    web: { mode: 'tun' },
+    broken: 'the backup balances tunnelled packets again',
+    diagnosis: { node: 'lb2', setting: /a second time, so they loop/ },
+    caughtBy: 'tun.localnode',
+    actual: /forwarded again: .* lb1 to lb2, then lb2 to lb1/,
+    scenario: [{ run: { on: 'lb2', command: BALANCE_ON_BACKUP }, probe: false }, { contract: 'web' }],
+  },
+  {
+    lab: 'dr-gateway',
+    web: { mode: 'tun' },
+    broken: 'replies from rs1 bypass its gateway',
+    diagnosis: { setting: /route/ },
+    caughtBy: 'tun.return',
+    actual: /via rs2/,
+    node: 'rs1',
+    setup: 'ip route replace default via 10.30.0.3',
+  },
+  {
+    lab: 'dr-one-arm',
+    broken: 'one of the two servers still responds',
+    diagnosis: { node: 'rs2', setting: /requests succeeded/ },
+    caughtBy: 'expect.unreachable',
+    actual: /requests succeeded \(rs2/,
+    scenario: [{ run: { on: 'rs1', command: 'svc stop nginx' }, probe: false }, { check: { unreachable: 'web' } }],
+  },
+  {
+    lab: 'dr-one-arm',
+    web: { scheduler: 'twos' },
+    broken: 'the director has another scheduler',
+    diagnosis: { node: 'lb', setting: /\bfo\b/ },
+    caughtBy: 'scheduler.twos',
+    actual: /rs\d ×200/,
+    scenario: [{ run: { on: 'lb', command: 'ipvsadm -E -t 192.168.100.254:80 -s fo' } }, { contract: 'web' }],
   },
   {
     lab: 'dr-gateway',
@@ -956,7 +994,23 @@ function changeByHand(
 const configureFrr = (node: string, ...lines: readonly string[]) =>
   [node, 'vtysh', ...['conf t', ...lines].flatMap((line) => ['-c', line])] as const;
 
+const NAT_TO_BACKUP: Variant = {
+  title: 'nat.localnode fails when the backup has a service on its own address',
+  fails: ['nat.localnode'],
+  write(folder) {
+    const command = `${BALANCE_ON_BACKUP}; ipvsadm -A -t 10.20.0.12:80; ipvsadm -a -t 10.20.0.12:80 -r 10.20.0.11 -m`;
+    const scenario = [{ run: { on: 'lb2', command }, probe: false }, { contract: 'web' }];
+    // NAT needs the backup's replies to pass through the master.
+    const backup = { node: 'lb2', routes: { '10.20.0.48/32': '10.20.0.11' } };
+    return [
+      writeBrokenLab(folder, { lab: 'dr-localnode', web: { mode: 'nat', health: undefined }, ...backup, scenario }),
+    ];
+  },
+  verify: expectOutput(1, /forwarded again: .* lb1 to lb2, then lb2 to lb1/),
+};
+
 export const FORWARDING_VARIANTS: readonly Variant[] = [
+  NAT_TO_BACKUP,
   ...SCHEDULER_VARIANTS,
   changeByHand(
     'dr-two-arm',

@@ -114,10 +114,6 @@ const DEFINITIONS = {
   'dr.return': { kind: 'forwarding', summary: 'Real servers whose gateway is a director reply through it' },
   'dr.source': { kind: 'forwarding', summary: "Real servers see the client's address and the VIP" },
   'fnat.lip': { kind: 'forwarding', summary: 'Each LIP resolves to its own director' },
-  'fnat.localnode': {
-    kind: 'forwarding',
-    summary: 'A connection is balanced only once, although a director is also a real server',
-  },
   'fnat.opp': { kind: 'forwarding', summary: "Each UDP flow carries the client's address in a UOA header" },
   'fnat.ports': { kind: 'forwarding', summary: 'Concurrent connections each get a free LIP port' },
   'fnat.proxy': {

@@ -214,7 +214,6 @@ export const DIAGNOSES: Readonly<Record<CheckId, DiagnosisPlan>> = {
   'dr.return': RETURN_PATH,
   'dr.source': { ...TRANSLATION, trials: ['vipOwner'] },
   'fnat.lip': TRANSLATION,
-  'fnat.localnode': FORWARDING,
   'fnat.opp': TRANSLATION,
   'fnat.ports': TRANSLATION,
   'fnat.proxy': TRANSLATION,

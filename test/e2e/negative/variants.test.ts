@@ -5,6 +5,7 @@ import { FULL_VARIANTS } from '../../variants/index.ts';
 
 /** A replay reads the result of an action from its recording. These also run live, because no other lab has their action. */
 const ALSO_LIVE = [
+  'changes/frr-withdraws-a-route-at-every-reload-if-the-file-spells-a-line-differently', // needs a clock that charges for work
   'cluster/anycast-one-next-hop', // waits for BGP peers
   'cluster/ecmp-persistence', // reconnects clients through another director
   'cluster/probe-false-disarms', // finds the servers of a service that has no probe

@@ -10,6 +10,7 @@ import { hasUnreadNodes } from '../../../src/core/model/machine.ts';
 import { realClock } from '../../../src/core/util/clock.ts';
 import type { RunningLab } from '../../../src/deploy/lab-state.ts';
 import * as lifecycle from '../../../src/deploy/lifecycle.ts';
+import * as unloaded from '../../../src/deploy/machines/unloaded.ts';
 import { isStartFailure } from '../../../src/deploy/start-failure.ts';
 import * as page from '../../../src/report/page/write.ts';
 import * as docker from '../../../src/runtime/engine/docker.ts';
@@ -103,10 +104,12 @@ function recordRuns(): readonly RecordedRun[] {
   const runs: RecordedRun[] = [];
   let original: Tape | undefined;
   let discoveries: Tape[] = [];
+  let editSearch: Tape | undefined;
   let experiments = new TapeRecorder(realClock);
   const startAttempt = () => {
     original = undefined;
     discoveries = [];
+    editSearch = undefined;
     experiments = new TapeRecorder(realClock);
   };
 
@@ -124,6 +127,13 @@ function recordRuns(): readonly RecordedRun[] {
     const { tape, stop } = recordCommands(executor.engine, executor.running);
     discoveries.push(tape);
     return discoverExpectedServices(executor, lab).finally(stop);
+  });
+
+  const { protectUnloadedEdits } = unloaded;
+  vi.spyOn(unloaded, 'protectUnloadedEdits').mockImplementation((executor, lab) => {
+    const { tape, stop } = recordCommands(executor.engine, executor.running);
+    editSearch = tape;
+    return protectUnloadedEdits(executor, lab).finally(stop);
   });
 
   const { snapshotNode } = snapshots;
@@ -153,6 +163,7 @@ function recordRuns(): readonly RecordedRun[] {
       original: outcome.report.virtualTime && original,
       // Every part of a scenario reads its own guest. The report has the lab of the first.
       discovery: discoveries[0] ?? [],
+      editSearch: editSearch?.[0] && editSearch,
       experiments: experiments.tape,
     });
     return outcome;

@@ -26,6 +26,8 @@ export interface RecordedRun {
   readonly original?: Tape | undefined;
   /** The commands that read the running lab before its first step. */
   readonly discovery: Tape;
+  /** The commands that have searched blank nodes for edits that are not loaded, if there were any such commands. */
+  readonly editSearch?: Tape | undefined;
   /** The result of `listSteps`. The entries refer to steps by their index. */
   readonly steps: readonly string[];
   /** The trials of the diagnosis. */

@@ -19,8 +19,10 @@ import * as faults from '../../../src/deploy/faults/active.ts';
 import { LabExecutor } from '../../../src/deploy/lab-executor.ts';
 import type { RunningLab } from '../../../src/deploy/lab-state.ts';
 import * as lifecycle from '../../../src/deploy/lifecycle.ts';
+import { protectUnloadedEdits } from '../../../src/deploy/machines/unloaded.ts';
 import { requireProxiesStart } from '../../../src/deploy/start-failure.ts';
 import { withSharedKernel } from '../../../src/deploy/virtual-lab.ts';
+import * as changeFormat from '../../../src/report/change/format.ts';
 import * as docker from '../../../src/runtime/engine/docker.ts';
 import type { Engine } from '../../../src/runtime/engine/engine.ts';
 import { discoverMachines } from '../../../src/verify/actions/discover-machines.ts';
@@ -53,6 +55,8 @@ import { ReplayClock, type Tape, TapePlayer } from './tape.ts';
 /** What the command has printed, and the report of each of its runs. */
 export interface Replayed extends CliResult {
   readonly reports: readonly Report[];
+  /** The answer of `--since`, as JUnit gets it. */
+  readonly changeResults: readonly CheckResult[];
   /** How many checks the recorded steps have gained since. They cannot be evaluated. */
   readonly unrecordedCheckCount: number;
 }
@@ -75,13 +79,17 @@ export async function replayCommand(
   }));
   vi.spyOn(lifecycle, 'takeDown').mockResolvedValue(0);
   vi.spyOn(tests, 'testLab').mockImplementation((_, run, emit, signal) => replay.testLab(run, emit, signal));
+  const toRunReport = vi.spyOn(changeFormat, 'toRunReport');
   // A cached observation would take the place of the recorded one.
   const cache = mkdtempSync(join(tmpdir(), 'lvslab-cache-'));
   try {
     const result = await runLabInProcess(args, cwd, { XDG_CACHE_HOME: cache });
     const advice = 'the recording does not fit; run `node scripts/record-variants.mjs NAME`';
     expect([...replay.mismatches, ...replay.listUnusedLabs()], `${advice}\n${result.stderr}`).toEqual([]);
-    return { ...result, reports: replay.reports, unrecordedCheckCount: replay.unrecordedCheckCount };
+    const changeResults = toRunReport.mock.results.flatMap((call) =>
+      call.type === 'return' ? call.value.results : [],
+    );
+    return { ...result, changeResults, reports: replay.reports, unrecordedCheckCount: replay.unrecordedCheckCount };
   } finally {
     removeSpies();
     rmSync(cache, { recursive: true });
@@ -173,7 +181,9 @@ class Replay {
     const executor = new LabExecutor(this.engine, this.#start(started, recorded.discovery), signal);
     const discovered = await discoverExpectedServices(executor, started);
     const selected = hasUnreadNodes(planned) ? selectDiscoveredSteps(discovered, run.grep) : discovered;
-    return withRunLimits(selected, run);
+    if (!recorded.editSearch) return withRunLimits(selected, run);
+    const searcher = new LabExecutor(this.engine, this.#start(started, recorded.editSearch), signal);
+    return withRunLimits(await protectUnloadedEdits(searcher, selected), run);
   }
 
   async #readOriginal({ lab, grep }: TestRun, commands: Tape, signal: AbortSignal): Promise<Lab> {

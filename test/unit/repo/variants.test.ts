@@ -15,25 +15,7 @@ it('has a replay for every check, in which it gets its worst verdict', () => {
   const snapshots = readdirSync(folder).map((name) => readFileSync(join(folder, name), 'utf8'));
   const shown = new Set(snapshots.join('').match(/(?<=^"?)[a-z]+ [a-z.]+/gm));
   const lacking = listCheckIds().filter((id) => !shown.has(`${getWorstVerdict(id)} ${id}`));
-  expect(lacking).toMatchInlineSnapshot(`
-    [
-      "files.loaded",
-      "reboot.persists",
-      "fnat.localnode",
-      "nat.localnode",
-      "tun.localnode",
-      "tun.return",
-      "scheduler.twos",
-      "expect.unreachable",
-      "rollout.routes",
-      "change.behaviour",
-      "change.checks",
-      "change.compared",
-      "change.outages",
-      "change.rollout",
-      "change.skipped",
-    ]
-  `);
+  expect(lacking).toEqual([]);
 });
 
 it('gives every variant a name of its own', () => {

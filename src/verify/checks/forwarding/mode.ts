@@ -256,7 +256,7 @@ export function buildLocalNodeChecks(lab: Lab, service: VirtualService, traffic:
       evidence: citeHops([...forwarded, ...local]).evidence,
     };
   };
-  return [defineTrafficCheck(`${service.mode}.localnode`, service, expected, traffic, evaluate)];
+  return [defineTrafficCheck(getCheckId(service.mode, 'localnode'), service, expected, traffic, evaluate)];
 }
 
 const MAX_HOPS_SHOWN = 3;
