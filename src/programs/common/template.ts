@@ -8,7 +8,9 @@ import { pathExists, resolvePathSafely } from '../../core/util/safe-read.ts';
 import { compileGlob, expandGlob, type InputAccess, readReferencedFile } from './files.ts';
 import { createLineDiagnostic, type ImportNotes } from './notes.ts';
 
-const TEMPLATE_SUFFIX = /\.(j2|jinja2?|erb|epp|tmpl|ctmpl|gotmpl|tpl|tftpl|template|mustache|hbs)$/;
+/** `.in` alone may be the domain in the name of a site's file. */
+const TEMPLATE_SUFFIX =
+  /\.(j2|jinja2?|erb|epp|tmpl|ctmpl|gotmpl|tpl|tftpl|template|mustache|hbs|(?<=\.(?:conf|cfg|cf|sh)\.)in)$/;
 
 /** A tag is searched to its end for at most this many characters, so that a long line takes linear time. */
 const REST_OF_TAG = String.raw`[^;\n]{0,500}?`;
@@ -68,10 +70,13 @@ function isOutputFormat(statement: string): boolean {
 /** Returns the offset of the first tag. In a file that is named as a template, any tag in a string counts too. */
 function findTag(text: string, isNamedAsTemplate: boolean): number | undefined {
   const tokens = new RegExp(TOKEN);
+  const lastErbEnd = text.lastIndexOf('%>');
   for (let match = tokens.exec(text); match; match = tokens.exec(text)) {
     const { tag, string, lua } = match.groups ?? {};
     if (lua) tokens.lastIndex = skipLuaBlock(text, tokens.lastIndex);
     if (!tag && !(string && /\{[{%]|<%/.test(string))) continue;
+    // Without its end, this is a pattern, such as that of a rule against template injection.
+    if (tag?.startsWith('<%') && lastErbEnd < match.index) continue;
     const statement = getStatementStart(text, match.index);
     if (isOutputFormat(statement + match[0].slice(0, 500))) continue;
     if (!string) return match.index;
@@ -90,6 +95,12 @@ function findPlaceholder(text: string): number | undefined {
   return [...matches].find(([, name]) => name !== undefined && !defined.has(name))?.index;
 }
 
+/** Returns the offset of the first `@NAME@`, `__NAME__` or `%%NAME%%` outside a comment, which autoconf, CMake or sed would replace. */
+function findMarker(text: string): number | undefined {
+  const matches = text.matchAll(/(?<!\S)#.*|^[ \t]*!.*|(?<!\w)(@|__|%%)[A-Z]\w{0,100}\1(?!\w)/gm);
+  return [...matches].find(([, delimiter]) => delimiter !== undefined)?.index;
+}
+
 /** Returns whether a file has the suffix of a template, such as `haproxy.cfg.j2`. It may have been rendered in place. */
 export function hasTemplateSuffix(file: string): boolean {
   return TEMPLATE_SUFFIX.test(file);
@@ -103,7 +114,8 @@ export function removeTemplateSuffix(file: string): string {
 /** Returns the error for the first tag of a program's file, with its secrets masked. Undefined if it is no template. */
 export function findTemplateError(file: string, text: string): Diagnostic | undefined {
   const isNamedAsTemplate = hasTemplateSuffix(file);
-  const offset = findTag(text, isNamedAsTemplate) ?? (isNamedAsTemplate ? findPlaceholder(text) : undefined);
+  const offset =
+    findTag(text, isNamedAsTemplate) ?? (isNamedAsTemplate ? (findPlaceholder(text) ?? findMarker(text)) : undefined);
   if (offset === undefined) return undefined;
   const line = text.slice(0, offset).split('\n').length;
   const message = 'this is a template, not a configuration; import the rendered file instead';

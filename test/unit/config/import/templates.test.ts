@@ -43,6 +43,7 @@ describe('a line', () => {
     "sub_filter '{{ name }}' 'a';",
     'add_header X-Example "{{name}}";',
     "return 200 '<p>\n{{ message }} {% if a %}</p>';",
+    'http-request deny if { path -m sub <% }',
     'server {# a comment, {{ name }}',
     'log-format %{+Q}o\\ %[src]\\ {%ci}\\ <%ci>\\ {%[var(txn.a)]}\\ %{+json}o',
     'http-request return lf-string "{\\"a\\":{\\"b\\":\\"%[src]\\"}}"',
@@ -66,6 +67,13 @@ describe('a line', () => {
   it.each(['listen ${PORT};', 'script "/opt/check.sh {{ vip }}"'])('is a template only by its name: %s', (line) =>
     expect(['a.conf', 'a.conf.template'].map((file) => Boolean(findTemplateError(file, line)))).toEqual([false, true]),
   );
+
+  it.each(['priority @PRIORITY@', 'bind __VIP__:80', 'server a %%ADDRESS%%:80'])('has a placeholder: %s', (line) =>
+    expect(['a.conf', 'a.conf.in'].map((file) => Boolean(findTemplateError(file, line)))).toEqual([false, true]),
+  );
+
+  it('has no placeholder in a condition of keepalived, or in a comment', () =>
+    expect(findTemplateError('a.conf.in', '@LB1 priority 100 # was @PRIORITY@')).toBeUndefined());
 
   it('is shown without its secrets', () =>
     expect(findTemplateError('a.conf', 'auth_pass Zq7x9Kp2 {{ more }}')?.source).not.toContain('Zq7x9Kp2'));
