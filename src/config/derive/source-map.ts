@@ -6,7 +6,8 @@ import type { UserFile } from '../../core/model/node.ts';
 import { findListenerHints, getRequestKey, type ListenerHint } from '../../core/model/proxy.ts';
 import { findServerNode, formatServerEndpoint } from '../../core/model/proxy-servers.ts';
 import type { SourceDifference, SourceItem, SourceMap, SourceSection } from '../../core/model/source-map.ts';
-import { maskCredentials, Redactor } from '../../core/text/secrets.ts';
+import { maskConfigFiles } from '../../core/text/mask-config.ts';
+import { Redactor } from '../../core/text/secrets.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { readFileText, STAND_IN_PATH } from '../../nodes/base/node-config.ts';
 import { tryReadConfigText } from '../../programs/common/files.ts';
@@ -161,10 +162,8 @@ export function buildSourceMap(lab: Lab, context: DeriveContext): SourceMap {
   const paths = [...new Set(flattenTree(trees.flat()).map(({ location }) => location.file))];
   const texts = paths.map((path) => readText(path, context));
   const { redact } = new Redactor().scan([...texts, ...context.notes.inputs.values()]);
-  const files = paths.map((path, i) => ({
-    path: toDisplayPath(path),
-    lines: (texts[i] ?? '').trimEnd().split(/\r?\n/).map(redact).map(maskCredentials),
-  }));
+  const masked = maskConfigFiles(texts.map((text) => text.trimEnd().split(/\r?\n/).map(redact)));
+  const files = paths.map((path, i) => ({ path: toDisplayPath(path), lines: masked[i] ?? [] }));
   const [first, ...others] = blocks.filter(({ block }) => block[0]);
   const differences = first
     ? others.flatMap((other) => [

@@ -27,6 +27,8 @@ const SECRET_SETTING = new RegExp(
   String.raw`(?<![a-z])(?:(${DIRECTIVES})[ \t:=]+|(${ASSIGNED_NAMES})["']?[ \t]*[:=][ \t]*|(--password) +)(?=(\S.{0,1023}))`,
   'gim',
 );
+/** A credential in the query of a URL, such as that of a health check. A variable or a sample of HAProxy is none. */
+const SECRET_PARAMETER = /(?<=[?&])([\w-]{0,40}(?:token|key|auth|secret|signature|pwd))=(?!\$|%\[)([^\s&"';#\\]+)/gi;
 /** The last word before a value, apart from separators, quotes and a YAML anchor. */
 const PRECEDING_KEYWORD = /([\w-]+)[\s:=,"'\\]+(?:&\w+ +["']?)?$/;
 const VARIABLE_USE = /\$(?:\{(\w+)\}|(\w+))/;
@@ -134,6 +136,7 @@ const CREDENTIALS = [
   /((?:(?:set|add)[-_]headers?|(?:pre)?setenv|[a-z]_param|(?<!link )\bset(?![ \t]+(?:metric|local-preference|as-path|weight|(?:ext|large-)?community)\b))[ \t]+\S+[ \t]+)(?!\s|[$%][\w[\]]+;?$).+/,
   /((?:hdr\w{0,4}\((?!host\))[\w-]+\)|\$(?:http|arg)_\w+ !?[=~]|-check send(?:-binary)?(?! meth))[ \t]+).+/i,
   /((?:(?:cook|urlp|url_param)\([\w-]+\)|\bhdr (?!host )[\w-]+|\bcurl\b.* (?:-u|--user))[ \t]+).+/i,
+  /(\b(?:(?:mysql|mariadb)[\w-]{0,20}\b.{0,200}? -p|redis-cli\b.{0,200}? -a[ \t])).+/,
   /()\b[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}\b/gi,
   /((?:^|[\s#!{])(?:script|misc_path|notify\w*|quorum_\w+)\s+\S+\s+).+/,
   /(:\/\/)[^\s/@]+(?=@)/g,
@@ -146,6 +149,11 @@ const CREDENTIALS = [
  */
 export function maskCredentials(line: string): string {
   return CREDENTIALS.reduce((text, pattern) => text.replace(pattern, `$1${MASK}`), line);
+}
+
+/** Returns whether two texts are equal apart from the length of their masks, which in a saved packet is that of the secret. */
+export function equalsIgnoringMaskLength(a: string, b: string): boolean {
+  return a.replaceAll(/\*+/g, MASK) === b.replaceAll(/\*+/g, MASK);
 }
 
 interface SecretSetting {
@@ -168,6 +176,7 @@ function findSecretSettings(text: string): SecretSetting[] {
     const isReference = /^(?:file:|\/(?:etc|lab|tmp|run)\/|[|>]-?(?:\s|$))/.test(rest);
     if (!isProse && !isReference) add(directive ?? name ?? option ?? '', rest);
   }
+  for (const [, keyword = '', value = ''] of text.matchAll(SECRET_PARAMETER)) settings.push({ keyword, value });
   // In an authentication block, anything but the type is the password, however its keyword is spelled.
   for (const [, block = ''] of text.matchAll(/\bauthentication\s*\{([^{}]*)\}/g))
     for (const [, keyword = '', rest] of block.matchAll(/^[ \t]*(\w\S*)(?:[ \t]+(\S.*))?/gm)) {

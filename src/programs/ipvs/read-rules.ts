@@ -10,6 +10,7 @@ import {
   toPrefixLength,
 } from '../../core/net/cidr.ts';
 import { pluralize } from '../../core/text/format.ts';
+import { maskCredentials } from '../../core/text/secrets.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { stripShellComments } from '../../core/util/shell.ts';
 import { IMPORT_LIMITS } from '../common/files.ts';
@@ -409,8 +410,10 @@ export function readIpvsadmRules(
     [...setup.sysctls, ...setup.addresses, ...setup.helpers].some(({ line }) => line === location.line);
   const [first, ...more] = rules.filter((rule) => !rule.service && !isDeletion(rule) && !isSetup(rule) && !isRun);
   const subject = more[0] ? ` and ${pluralize(more.length, 'more line')}: they do` : ': it does';
-  if (first && !runsWhole)
-    notes.warn(first.location, `ignored "${first.text.slice(0, 60)}"${subject} not add a service or real server`);
+  if (first && !runsWhole) {
+    const command = maskCredentials(first.text).slice(0, 60);
+    notes.warn(first.location, `ignored "${command}"${subject} not add a service or real server`);
+  }
   const { addresses, networks, gateways, ipsets, tunnels } = readDpipCommands(rules);
   const isSnat = ({ rule }: TableEntry) => rule.service?.protocol === 'match';
   const entries = [...table.values()];

@@ -30,6 +30,7 @@ import { formatEndpoint } from '../../core/net/cidr.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import type { Packet, TcpPacket } from '../../core/net/packet.ts';
 import { formatList, pluralize } from '../../core/text/format.ts';
+import { equalsIgnoringMaskLength } from '../../core/text/secrets.ts';
 import { groupBy } from '../../core/util/lists.ts';
 import type { Action } from '../actions/action.ts';
 import { createInjectAction } from '../actions/faults.ts';
@@ -135,7 +136,7 @@ function describeHttpRequest(p: TcpPacket): string {
 function requestsPage(page: HealthCheckPage, p: TcpPacket): boolean {
   const { path, host = '' } = parseHttpRequest(p) ?? {};
   const hostMatches = page.host === undefined || normalizeHost(host) === normalizeHost(page.host);
-  return path === page.path && hostMatches;
+  return path !== undefined && equalsIgnoringMaskLength(path, page.path) && hostMatches;
 }
 
 function normalizeHost(host: string): string {

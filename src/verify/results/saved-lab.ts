@@ -7,7 +7,8 @@ import { getNode } from '../../core/model/lookup.ts';
 import { isUserFile, type LabNode, type StandInPort, type UserProgram } from '../../core/model/node.ts';
 import type { Step } from '../../core/model/step.ts';
 import { mapStrings } from '../../core/text/escape.ts';
-import { MASK, maskCredentials } from '../../core/text/secrets.ts';
+import { maskConfigFiles } from '../../core/text/mask-config.ts';
+import { MASK } from '../../core/text/secrets.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 
 /**
@@ -161,7 +162,9 @@ export function redactLab(lab: Lab): Lab {
   const nodes = saved.nodes.map((node, i) => {
     if (!node.routing) return node;
     const lines = readFileText(lab.nodes[i]?.routing?.file).split('\n');
-    const text = lines.map(redact).map(maskCredentials).join('\n');
+    const text = maskConfigFiles([lines.map(redact)])
+      .flat()
+      .join('\n');
     const file = { ...node.routing.file, base64: Buffer.from(text).toString('base64') };
     return { ...node, routing: { ...node.routing, file } };
   });

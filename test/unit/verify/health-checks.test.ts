@@ -117,6 +117,12 @@ vrrp:
     expect(run(getService(lab, 'web'), [probe], lab).verdict).toBe(verdict);
   });
 
+  it('finds a page whose secret is masked in a saved report', () => {
+    const service = withHealth({ probe: { kind: 'http', pages: [{ path: '/?token=********' }] } });
+    const request = sent({ syn: false, payload: Buffer.from('GET /?token=*********** HTTP/1.1\r\n') });
+    expect(run(service, [sent(), request, reply()]).verdict).toBe('passed');
+  });
+
   it('needs every page of an HTTP check', () => {
     const service = withHealth({ probe: { kind: 'http', pages: [{ path: '/', host: 'a' }, { path: '/b' }] } });
     const get = (text: string, fields: Partial<TcpPacket> = {}) =>

@@ -1,6 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { withScriptObservation } from '../../../../src/config/derive/scenario.ts';
+import { maskConfigFiles } from '../../../../src/core/text/mask-config.ts';
 import { maskCredentials } from '../../../../src/core/text/secrets.ts';
+import { redactLab } from '../../../../src/verify/results/saved-lab.ts';
 import { importFixture } from '../../../support/import-fixtures.ts';
 import { renderInstance } from '../../../support/keepalived-configs.ts';
 import { type Files, HAPROXY_CFG } from '../../../support/own-files.ts';
@@ -95,6 +97,48 @@ describe('the shown source', () => {
     'keeps %s',
     (line) => expect(maskCredentials(line)).toBe(line),
   );
+
+  const renderNginx = (http: string, location = '') => ({
+    'nginx.conf': `events {}\nhttp {\n${http}\nserver {\nlisten 80;\nlocation / {\n${location}\nproxy_pass http://10.40.0.21;\n}\n}\n}\n`,
+  });
+  const renderKeepalived = (head: string) => ({ 'keepalived.conf': `${head}\n${renderInstance(100)}` });
+  const renderScript = (line: string) => ({
+    'rules.sh': `#!/bin/sh\n${line}\nipvsadm -A -t 10.40.0.100:80 -s rr\nipvsadm -a -t 10.40.0.100:80 -r 10.40.0.21 -g\n`,
+  });
+
+  it.each<[string, Files]>([
+    ['a variable of a script argument', renderKeepalived('$A=hunter2\nvrrp_script a {\nscript "/bin/true $A"\n}')],
+    ['a variable of such a variable', renderKeepalived('$B=hunter2\n$A=$B\nvrrp_script a {\nscript "/bin/true $A"\n}')],
+    ['a variable of a shell', renderScript('A=hunter2\ncurl -u "admin:$A" http://a.test/')],
+    ['an option of a database client', renderScript('mysqladmin -uroot -phunter2 ping')],
+    ['a continued command', renderScript('curl --user \\\n  admin:hunter2 http://a.test/')],
+    ['a continued directive', renderNginx('', 'proxy_set_header Authorization\n  "Basic hunter2";')],
+    ['the keys of a map', renderNginx('map $http_x_api_key $client {\ndefault "";\n"hunter2" shop;\n}')],
+    [
+      'the values of a map',
+      renderNginx('map $host $a {\ndefault "hunter2";\n}', 'proxy_set_header Authorization "Bearer $a";'),
+    ],
+    ['the URL of a health check', { 'haproxy.cfg': `${CFG}  option httpchk GET /health?token=hunter2&full=1\n` }],
+    [
+      'the URL of HTTP_GET',
+      renderKeepalived(
+        'virtual_server 10.40.0.100 80 {\nprotocol TCP\nlb_kind DR\nreal_server 10.40.0.21 80 {\nHTTP_GET {\nurl {\npath /?api_key=hunter2\n}\n}\n}\n}',
+      ),
+    ],
+  ])('is saved without a credential in %s', (_, files) =>
+    expect(JSON.stringify(redactLab(importFixture(files).lab))).not.toContain('hunter2'),
+  );
+
+  it.each([
+    '$VIP=10.0.0.100\nnotify_master "/x.sh $VIP"',
+    'ipvsadm -A \\\n  -t 10.0.0.100:80',
+    'map $http_upgrade $connection_upgrade {\n  default upgrade;\n}',
+    'map $http_x_api_key $a {\n  hunter2 1;\n}\nserver_name a.test\n  b.test;',
+  ])('keeps the lines around a credential in %j', (text) => {
+    const isHarmless = (line: string) => line === maskCredentials(line) && !line.includes('hunter2');
+    const lines = text.split('\n');
+    expect(maskConfigFiles([lines])[0]).toEqual(expect.arrayContaining(lines.filter(isHarmless)));
+  });
 
   it('has no secret, even one that differs', () => {
     const render = (word: string) => ({ 'haproxy.cfg': `${CFG}  stats auth admin:${word}\n` });
