@@ -108,8 +108,8 @@ function createVariant(
   };
 }
 
-/** Defines the variant `WARNING appears`. Alone, it is for a warning that no setting can cure. */
-export function defineWarning(warningCase: WarningCase): Variant {
+/** Defines the variant `WARNING appears`. */
+function defineWarning(warningCase: WarningCase): Variant {
   const { warning, step, check, verdict } = warningCase;
   const variant = createVariant(warningCase, 'appears', warningCase.exitCode ?? (verdict === 'failed' ? 1 : 0));
   return withWarning(variant, { warning, step, check }, verdict);
