@@ -194,10 +194,10 @@ const HEALTH_CHECK_VARIANTS = [
   defineWarningPair({
     warning: 'hung-server',
     title: 'in nginx',
-    files: { 'nginx.conf': NGINX_CONF.replace('proxy_pass', 'proxy_read_timeout 1h; $&') },
+    files: { 'nginx.conf': NGINX_CONF },
     step: 'rs1 hangs',
     check: 'fault.impact',
-    cure: { editFiles: replaceInFiles('proxy_read_timeout 1h', 'proxy_read_timeout 500ms'), verdict: 'measured' },
+    cure: { editFiles: replaceInFiles('proxy_pass', 'proxy_read_timeout 500ms; $&'), verdict: 'measured' },
   }),
 ];
 

@@ -6,7 +6,7 @@ import type { ProgramIn, Role } from './programs-in-use.ts';
 export type Hint<Values> = string | undefined | ((values: Values) => string | undefined);
 
 /** Every program in a role needs an entry, so none can get the advice of another by default. */
-export type HintsByRole<Values> = { readonly [R in Role]?: Readonly<Record<ProgramIn<R>, Hint<Values>>> };
+type HintsByRole<Values> = { readonly [R in Role]?: Readonly<Record<ProgramIn<R>, Hint<Values>>> };
 
 /** A reason why clients may be harmed. `Values` are plain data, because the model stores them. */
 export interface WarningDefinition<Values> {

@@ -8,7 +8,7 @@ import type { LongOutage, Warning } from '../../../core/model/warnings.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { describeWarningIn } from '../../../programs/in-use.ts';
 import type { OutageObservation } from '../../actions/outage.ts';
-import { getProbedNodes } from '../../analysis/stalls.ts';
+import { getProbedNodes, type TimingFailure } from '../../analysis/stalls.ts';
 import { findWithdrawal } from '../../analysis/transitions.ts';
 import { isPromised } from '../../prediction/allowances.ts';
 import { reconnectsDirector } from '../../prediction/phases.ts';
@@ -76,16 +76,34 @@ function hasEndedBeforeWithdrawal({ recording, phase, outage, startUs }: OutageO
   return timeUs > outage.endUs + 1000 * WATCH_MS;
 }
 
+/** Returns which stall could have made an outage longer than the maximum. */
+function getExcessTiming({ recording, allowance, outage }: OutageObservation, excessMs: number): TimingFailure {
+  const nodes = getProbedNodes(recording, allowance.service, allowance.client);
+  return { startUs: outage.startUs, endUs: outage.endUs, nodes, delayMs: excessMs };
+}
+
+/**
+ * An outage that nothing promised to prevent may end by itself, as when a proxy's requests to a hung server time out. Beyond the
+ * maximum, it counts like one that does not end: `withProtectionGap` turns the failure into the warning of its gap.
+ */
+function evaluateUnprotectedOutage(seen: OutageObservation, result: Evaluation, outageMs: number): Evaluation {
+  const maxMs = seen.phase.lab.maxOutageMs ?? DEFAULT_MAX_OUTAGE_MS;
+  const isReported = !['passed', 'measured'].includes(result.verdict);
+  if (!seen.allowance.gap || isReported || outageMs <= maxMs) return result;
+  return { ...result, verdict: 'failed', timing: getExcessTiming(seen, outageMs - maxMs) };
+}
+
 /**
  * Compares the longest outage that a promised fault can cause with `max_outage`. That is the limit which follows from the timers,
  * or else the measured outage.
  */
 export function evaluateWorstCase(seen: OutageObservation, result: Evaluation): Evaluation {
-  const { recording, phase, allowance, outage } = seen;
+  const { phase, allowance } = seen;
   const { maxOutageMs } = phase.lab;
-  const { limit, service, client } = allowance;
+  const { limit, service } = allowance;
   const outageMs = result.metrics?.['outageMs'];
-  if (!isPromised(allowance) || outageMs === undefined || result.verdict === 'failed') return result;
+  if (outageMs === undefined || result.verdict === 'failed') return result;
+  if (!isPromised(allowance)) return evaluateUnprotectedOutage(seen, result, outageMs);
   const isUsersLimit = limit?.exact === true && !phase.step.isOutageDerived;
   if (maxOutageMs === undefined && (isUsersLimit || result.verdict === 'inconclusive')) return result;
 
@@ -103,15 +121,13 @@ export function evaluateWorstCase(seen: OutageObservation, result: Evaluation): 
     arpTimeoutMs: hasEndedBeforeWithdrawal(seen) ? outageMs : undefined,
     ...findTimers(seen),
   };
-  // A stall can lengthen a measured outage, but not the timers.
-  const nodes = getProbedNodes(recording, service, client);
-  const timing = { startUs: outage.startUs, endUs: outage.endUs, nodes, delayMs: outageMs - maxMs };
   const failure = {
     ...result,
     verdict: 'failed',
     value: `outage up to ${formatMs(worstCaseMs)}`,
     metrics: { ...result.metrics, worstCaseMs },
-    timing: timers && timers.ms > maxMs ? undefined : timing,
+    // A stall can lengthen a measured outage, but not the timers.
+    timing: timers && timers.ms > maxMs ? undefined : getExcessTiming(seen, outageMs - maxMs),
   } as const;
   if (maxOutageMs === undefined) return markUnprotected(failure, warning, phase);
   const { reason, hint } = describeWarningIn(phase.lab, warning);
