@@ -14,6 +14,7 @@ import { hasTypedWork } from '../../core/model/machine.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { KEEPALIVED } from '../../core/model/step.ts';
 import { DiskCache } from '../../core/util/disk-cache.ts';
+import { memoize } from '../../core/util/memoize.ts';
 import { listFtpModes } from '../../nodes/apps/ftp.ts';
 import { addMachine, getImageTag, type Image, insertBelowCustomFiles, NODE_IMAGE } from '../../nodes/images/images.ts';
 import { GUEST_KERNEL, HOST_KERNEL, kernels, PASSTHROUGH_KERNEL } from '../../nodes/kernels/index.ts';
@@ -36,7 +37,22 @@ import { hasHttpStatus } from '../../runtime/engine/engine-error.ts';
 import type { KernelsByNode } from '../lab-state.ts';
 import type { ImageProvider } from './kernel-images.ts';
 
-const PROBE_RESULTS = new DiskCache<KernelAvailability>('kernels');
+type ProbeCache = Pick<DiskCache<KernelAvailability>, 'read' | 'write'>;
+
+const DISK_CACHE = new DiskCache<KernelAvailability>('kernels');
+
+/**
+ * A probe in a guest with virtual time advances its clock and uses its random numbers. Every such guest therefore has a cache
+ * of its own, or a seed would give another run on a machine that has not probed yet.
+ */
+const getProbeCache = memoize((engine: Engine): ProbeCache => {
+  if (!engine.clock.isVirtual) return DISK_CACHE;
+  const results = new Map<string, KernelAvailability>();
+  return {
+    read: (key) => results.get(JSON.stringify(key)),
+    write: (key, availability) => results.set(JSON.stringify(key), availability),
+  };
+});
 
 /** Shortens a container creation error if it is caused by a device missing on the host. */
 function simplifyDeviceError(message: string, devices: readonly string[]): string {
@@ -71,7 +87,8 @@ export async function probeKernel(
   const info = await engine.info();
   const image = getImageTag(getImageWithKernel(name, target, options.builds));
   const key = [info.id, info.kernel, image, name, target.name];
-  const cached = PROBE_RESULTS.read(key);
+  const cache = getProbeCache(engine);
+  const cached = cache.read(key);
   if (cached && !options.skipCache) return cached;
   const kernel = kernels[name];
   const needs = {
@@ -92,7 +109,7 @@ export async function probeKernel(
     : (rest.filter((l) => l.trim() !== '').at(-1) ?? (version || 'the probe printed nothing'));
   const availability: KernelAvailability = { usable, version, reason };
   // Failures are not cached, because a missing device or module may be fixed at any time.
-  if (usable) PROBE_RESULTS.write(key, availability);
+  if (usable) cache.write(key, availability);
   return availability;
 }
 

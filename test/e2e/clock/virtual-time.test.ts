@@ -40,13 +40,14 @@ it('repeats a run from its seed', async () => {
   expect(await listGuests('seed')).toEqual([]);
 });
 
-it('repeats every packet from its seed, while the kernel writes to its console', async () => {
+it('repeats every packet from its seed, with or without a cache, while the kernel writes to its console', async () => {
   const log = "for i in $(seq 200); do echo '<2>a line for the console' > /dev/kmsg; sleep 0.01; done";
   const path = writePair('console', [{ run: { on: 'rs1', command: log, within: '60s' } }, { contract: 'web' }]);
+  const env = { XDG_CACHE_HOME: join(folder, 'empty-cache') };
   const digests: string[] = [];
   for (const run of ['a', 'b', 'c']) {
     const report = join(folder, `console-${run}`);
-    await runLabOk(['test', path, '--seed', '1799000001', '--report', report]);
+    await runLabOk(['test', path, '--seed', '1799000001', '--report', report], { env });
     digests.push(hash(readFileSync(join(report, 'lan.pcap'))));
   }
   expect(new Set(digests).size).toBe(1);

@@ -8,6 +8,7 @@ import { readLab } from '../../../src/config/read.ts';
 import { EXIT_CODES } from '../../../src/core/errors/failure.ts';
 import type { Event } from '../../../src/core/events.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
+import { realClock } from '../../../src/core/util/clock.ts';
 import { chooseKernels, getLabImages, UnsupportedLabError } from '../../../src/deploy/kernels/choose-kernels.ts';
 import { getImageTag, NODE_IMAGE } from '../../../src/nodes/images/images.ts';
 import {
@@ -176,6 +177,7 @@ function createFakeEngine(works: (image: string, command: string) => boolean): {
     info: async () => ({ id: 'none', kernel: '1.0', version: '1', apiVersion: '1', address: 'nowhere' }),
     hasImage: async () => true,
     list: async () => [],
+    clock: realClock,
     runOnce: async (image: string, command: readonly string[]) => {
       probes.push(`${image} ${command.join(' ')}`);
       return works(image, command.join(' '))

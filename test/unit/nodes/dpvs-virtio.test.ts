@@ -8,6 +8,7 @@ import type { PortBackend } from '../../../src/core/model/keywords.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
 import type { ContainerRequirements } from '../../../src/core/model/node.ts';
+import { realClock } from '../../../src/core/util/clock.ts';
 import { explainKernels, UnsupportedLabError } from '../../../src/deploy/kernels/choose-kernels.ts';
 import { kernels } from '../../../src/nodes/kernels/index.ts';
 import type { Engine } from '../../../src/runtime/engine/engine.ts';
@@ -184,6 +185,7 @@ describe('kernel selection for virtio ports', () => {
         apiVersion: '1',
         address: 'nowhere',
       }),
+      clock: realClock,
       runOnce: async (_image: string, command: readonly string[], _needs: ContainerRequirements) =>
         !supportsHugePages && command.includes('1088,704')
           ? { code: 1, stdout: '6.12\nDPVS does not start', stderr: '' }

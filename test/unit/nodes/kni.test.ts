@@ -5,6 +5,7 @@ import { parseLabSource } from '../../../src/config/source.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
 import type { ContainerRequirements } from '../../../src/core/model/node.ts';
+import { realClock } from '../../../src/core/util/clock.ts';
 import { chooseKernels, UnsupportedLabError } from '../../../src/deploy/kernels/choose-kernels.ts';
 import { renderDpvsConf } from '../../../src/programs/dpvs/conf.ts';
 import { dpvs } from '../../../src/programs/dpvs/driver.ts';
@@ -116,6 +117,7 @@ describe('a lab with KNI on packet sockets', () => {
     const probeCommands: string[] = [];
     const engine = {
       info: async () => ({ id: 'none', kernel: '1.0', version: '1', apiVersion: '1', address: 'nowhere' }),
+      clock: realClock,
       runOnce: async (_image: string, command: readonly string[], needs: ContainerRequirements) => {
         const missingDevice = needs.devices.find((device) => !devices.includes(device));
         if (missingDevice !== undefined)

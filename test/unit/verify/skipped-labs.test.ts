@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { environmentError } from '../../../src/core/errors/failure.ts';
 import type { Event } from '../../../src/core/events.ts';
+import { realClock } from '../../../src/core/util/clock.ts';
 import type { Engine } from '../../../src/runtime/engine/engine.ts';
 import { testLab } from '../../../src/verify/scenario/test-lab.ts';
 import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
@@ -25,6 +26,7 @@ const engine = {
   info: async () => ({ id: 'none', kernel: '1.0', version: '1', apiVersion: '1', address: 'nowhere' }),
   hasImage: async () => true,
   list: async () => [],
+  clock: realClock,
   runOnce: async () => ({ code: 1, stdout: '1.0\nip_vs: no such module', stderr: '' }),
 } as unknown as Engine;
 
