@@ -24,6 +24,12 @@ function editBoth(pattern: RegExp, replacement = ''): readonly Edit[] {
   return ['lb1.conf', 'lb2.conf'].map((file) => [file, pattern, replacement]);
 }
 
+const DIRECT_ROUTING_BEHIND_FIREWALLD: readonly Edit[] = [
+  ['lab.yaml', /^ +(lb2|programs|haproxy|VI):.*\n|^vrrp:/gm, ''],
+  ['lab.yaml', /kind: host(.*), serve: \S+/g, 'kind: realserver$1'],
+  ['lab.yaml', /port: 80/, '$&, mode: dr, reals: { rs1: 1, rs2: 1 }'],
+];
+
 const CASES: readonly NetworkCase[] = [
   {
     title: 'multicast VRRP in a cloud',
@@ -108,12 +114,17 @@ const CASES: readonly NetworkCase[] = [
     title: 'firewalld breaks uploads through direct routing',
     source: 'labs/firewalld',
     step: 'contract: web',
-    edits: [
-      ['lab.yaml', /^ +(lb2|programs|haproxy|VI):.*\n|^vrrp:/gm, ''],
-      ['lab.yaml', /kind: host(.*), serve: \S+/g, 'kind: realserver$1'],
-      ['lab.yaml', /port: 80/, '$&, mode: dr, reals: { rs1: 1, rs2: 1 }'],
-    ],
+    // The uploads fail with Debian's stock kernel, and arrive with that of virtual time.
+    edits: [...DIRECT_ROUTING_BEHIND_FIREWALLD, ['lab.yaml', /kind: director/, '$&\n    kernel: qemu']],
     output: /^failed service.integrity web/m,
+    diagnosis: /firewalld drops packets of IPVS connections as invalid/,
+  },
+  {
+    title: 'firewalld drops closes through direct routing',
+    source: 'labs/firewalld',
+    step: 'contract: web',
+    edits: DIRECT_ROUTING_BEHIND_FIREWALLD,
+    output: /^failed traffic.closes web/m,
     diagnosis: /firewalld drops packets of IPVS connections as invalid/,
   },
   {

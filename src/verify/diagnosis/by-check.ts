@@ -238,7 +238,7 @@ export const DIAGNOSES: Readonly<Record<CheckId, DiagnosisPlan>> = {
   'snat.source': SNAT,
   'snat.tcp': SNAT,
   'snat.udp': SNAT,
-  'traffic.closes': { ...NO_QUESTIONS, causes: ['firewall'] },
+  'traffic.closes': { ...NO_QUESTIONS, causes: ['firewalld-invalid', 'firewall'] },
   'traffic.errors': { ...NO_QUESTIONS, causes: ['redirects'], blames: 'named-nodes' },
   'traffic.retransmissions': { ...NO_QUESTIONS, follows: ['request'], causes: ['firewall'] },
   'tun.bypass': BYPASS,
