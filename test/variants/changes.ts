@@ -71,6 +71,7 @@ const CHANGES: Readonly<Record<string, Change>> = {
   'lost health checks fail, although an old failure blocks the faults at first': {
     files: editFiles(LVS, DEAD_SERVICE),
     edits: [NO_CHECKS],
+    options: ['--grep', 'forwards|rs1 is stopped|rollout'],
     code: 1,
     output: [/10.0.0.21 is stopped: [\d.]+ m?s → no recovery/],
   },

@@ -8,13 +8,13 @@ import type { Variant } from '../support/variant.ts';
 const read = (fixture: string) => readFileSync(`test/fixtures/dpvs/${fixture}`, 'utf8');
 
 /** `problems` must match the lines `ID SUBJECT: ACTUAL` of the checks that did not pass. Without it, there are none. */
-function toVariant(title: string, files: Files, problems?: RegExp): Variant {
+function toVariant(title: string, files: Files, problems?: RegExp, options: readonly string[] = []): Variant {
   return {
     title,
     needsDpvs: true,
     async write(folder) {
       writeOwnFiles(folder, files);
-      return [await importOwnFiles(folder, Object.keys(files)), '--bail'];
+      return [await importOwnFiles(folder, Object.keys(files)), '--bail', ...options];
     },
     verify({ code, results, output }) {
       expect(listProblems({ results }).join('\n'), output).toMatch(problems ?? /^$/);
@@ -36,10 +36,12 @@ function renderPair(fixture: string, change: (backup: string) => string): Files 
 const renderFixedSnatPair = (last: string) =>
   renderPair('snat-fixed.conf', (backup) => backup.replace('113.7', '113.8').replace('10.7.0.31', last));
 
+/** With the hang of rs1 and the failure of rs2 alone, the recording would be too large. */
+const FEWER_SERVER_FAULTS = ['--grep', '^(?!.*on rs1 hangs|(?!.*on rs1).*on rs2 is stopped)'];
+
 export const DPVS_IMPORTED_VARIANTS: readonly Variant[] = [
-  ...['keepalived.conf', 'snat.conf', 'snat-pair.conf', 'rules.sh'].map((file) =>
-    toVariant(`${file} passes`, { [file]: read(file) }),
-  ),
+  toVariant('keepalived.conf passes', { 'keepalived.conf': read('keepalived.conf') }, undefined, FEWER_SERVER_FAULTS),
+  ...['snat.conf', 'snat-pair.conf', 'rules.sh'].map((file) => toVariant(`${file} passes`, { [file]: read(file) })),
   omitLines('a service has no group of LIPs', 'keepalived.conf', /.*laddr_group_name.*/, /service\.responds/),
   omitLines('a service has no LIP', 'rules.sh', /.* -Pt .*/, /service\.responds/),
   omitLines('an address has no port pool', 'rules.sh', / sapool/, /snat\.tcp/),

@@ -378,7 +378,7 @@ const BROKEN: readonly Case[] = [
 ];
 
 /** Importing the first needs an engine, and the recordings of the others would take megabytes. */
-const LIVE = ['computed-rules', 'many-backends', 'mixed-checks'];
+const LIVE = ['computed-rules', 'many-backends', 'many-services', 'mixed-checks'];
 
 function toVariant([name, files, expected]: Case, expectedCode: number): Variant {
   return {

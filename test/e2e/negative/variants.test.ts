@@ -12,7 +12,6 @@ const ALSO_LIVE = [
   'fabrics/a-spine-lacks-multipath-relax', // compares bgpd's paths with the kernel's
   'fabrics/ospf-with-the-addresses-in-its-files', // reads OSPF sessions
   'imported/anycast-policy-fails', // tries corrections of routes
-  'imported/many-services-passes', // reads the tables only after a change
   'promises/a-script-frees-the-persistent-clients-of-a-failed-server', // reads expire_quiescent_template
   'proxies/peers-on-a-loopback-address-lose-their-clients-in-a-failover', // waits for HAProxy's peers
   'proxies/servers-with-the-same-cookie-lose-their-clients', // returns cookies

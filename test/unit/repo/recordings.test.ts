@@ -1,11 +1,24 @@
-import { mkdtempSync } from 'node:fs';
+import { mkdtempSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { Packet, TcpPacket } from '../../../src/core/net/packet.ts';
-import { listArchives, parseFrames, RECORDINGS_FOLDER, readArchive, writeArchive } from '../../support/archive.ts';
+import {
+  listArchives,
+  parseFrames,
+  RECORDINGS_FOLDER,
+  readArchive,
+  VARIANT_RECORDINGS_FOLDER,
+  writeArchive,
+} from '../../support/archive.ts';
 import { decodePackets, encodePackets } from '../../support/replay/packet-columns.ts';
 import { removeRandomness } from '../../support/replay/trim.ts';
+import { MAX_RECORDING_BYTES } from '../../support/variant.ts';
+
+it('keeps each recording of a variant within 300 KB', () => {
+  const large = listArchives(VARIANT_RECORDINGS_FOLDER).filter((path) => statSync(path).size > MAX_RECORDING_BYTES);
+  expect(large).toEqual([]);
+});
 
 it('reads back the run that it has written to an archive', () => {
   const run = readArchive(listArchives(RECORDINGS_FOLDER)[0] ?? '');
