@@ -14,7 +14,8 @@ export function markUnprotected(
   warning: Warning,
   { lab, step }: { readonly lab: Lab; readonly step?: { readonly isAccepted?: boolean } },
 ): Evaluation {
-  if (result.verdict !== 'failed') return result;
+  // With `--strict`, a result that has this warning already is still a failure.
+  if (result.verdict !== 'failed' || result.warning === warning.id) return result;
   const { reason, hint } = describeWarningIn(lab, warning);
   const actual = [result.actual, reason, hint].filter(Boolean).join('; ');
   const identity = { warning: warning.id, facts: [toWarningFact(warning)] };

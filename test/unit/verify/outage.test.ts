@@ -607,6 +607,16 @@ it.each([
 });
 
 it.each([
+  [200, 'warning'],
+  [2000, 'measured'],
+])('with a maximum of %d ms, an outage of 500 ms that nothing prevents is %s', async (maxOutageMs, verdict) => {
+  const lab = { ...faultLab('cut:lb'), maxOutageMs };
+  const allowance = { limit: undefined, gap: { id: 'single-director' } } as const;
+  const { outage } = await runPhase(lab, { settledMs: 2000, allowance, edits: [lose(1000, 1500)] });
+  expect(outage.verdict).toBe(verdict);
+});
+
+it.each([
   [[0, 1], 'passed'],
   [[0, 5], 'failed'],
 ])('during an unprotected fault of rs1, a change of the weights to %j has %s', async (weights, verdict) => {

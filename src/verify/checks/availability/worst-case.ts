@@ -84,13 +84,15 @@ function getExcessTiming({ recording, allowance, outage }: OutageObservation, ex
 
 /**
  * An outage that nothing promised to prevent may end by itself, as when a proxy's requests to a hung server time out. Beyond the
- * maximum, it counts like one that does not end: `withProtectionGap` turns the failure into the warning of its gap.
+ * maximum, it gets the same warning as one that does not end.
  */
 function evaluateUnprotectedOutage(seen: OutageObservation, result: Evaluation, outageMs: number): Evaluation {
-  const maxMs = seen.phase.lab.maxOutageMs ?? DEFAULT_MAX_OUTAGE_MS;
+  const { phase, allowance } = seen;
+  const maxMs = phase.lab.maxOutageMs ?? DEFAULT_MAX_OUTAGE_MS;
   const isReported = !['passed', 'measured'].includes(result.verdict);
-  if (!seen.allowance.gap || isReported || outageMs <= maxMs) return result;
-  return { ...result, verdict: 'failed', timing: getExcessTiming(seen, outageMs - maxMs) };
+  if (!allowance.gap || isReported || outageMs <= maxMs) return result;
+  const timing = getExcessTiming(seen, outageMs - maxMs);
+  return markUnprotected({ ...result, verdict: 'failed', timing }, allowance.gap, phase);
 }
 
 /**
