@@ -5,16 +5,16 @@ import type { LabSource } from './source.ts';
 
 /**
  * A guess that a run treats specially: an `address` or subnet where another would do as well, the packets that a firewall
- * `mark`s, or a `gateway` that does not fail over.
+ * `mark`s, a `gateway` that does not fail over, or a whole `node` that no file describes.
  */
-type GuessKind = 'address' | 'mark' | 'gateway';
+type GuessKind = 'address' | 'mark' | 'gateway' | 'node';
 
 export interface Guess {
   readonly text: string;
   readonly kind?: GuessKind | undefined;
 }
 
-export const GUESS_COMMENT = /# guess(?: \((address|mark|gateway)\))?: ?(.*)/;
+export const GUESS_COMMENT = /# guess(?: \((address|mark|gateway|node)\))?: ?(.*)/;
 
 export function renderGuess(guess: Guess | string): string {
   const { kind, text }: Guess = typeof guess === 'string' ? { text: guess } : guess;

@@ -241,8 +241,10 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     })),
     ...findReloadConfounders(tested, context),
   ];
+  const inventedParts = notes.listInventedParts();
   return {
     ...tested,
+    ...(inventedParts.length > 0 && { inventedParts }),
     ...(sourceMap && { sourceMap }),
     ...(confounders[0] && { confounders }),
     ...(rateLimitStatus && { rateLimitStatus }),

@@ -1,4 +1,5 @@
 import type { RolloutService, Snapshot, Versions } from './change.ts';
+import type { InventedPart } from './invented-parts.ts';
 import type { ClockChoice, DriverName, KernelChoice, LintRuleId, PortBackend } from './keywords.ts';
 import type { LabNode } from './node.ts';
 import type { ProxyObservation, ProxyRejection, UserProxy } from './proxy.ts';
@@ -83,6 +84,7 @@ export interface Lab {
   /** Set once they have run, and the lab has what they need. */
   readonly scriptObservation?: ScriptObservation;
   readonly findings?: readonly FileFinding[];
+  readonly inventedParts?: readonly InventedPart[];
   readonly confounders?: readonly Confounder[];
   readonly proxies?: readonly UserProxy[];
   /** Set once they have run, and the lab's services are those that they were seen to serve. */

@@ -1,5 +1,6 @@
 import { basename, relative } from 'node:path';
 import { type Diagnostic, DiagnosticCollector, redactDiagnostic } from '../../core/errors/diagnostic.ts';
+import { describeInventedPart, type InventedPart } from '../../core/model/invented-parts.ts';
 import type { Warning } from '../../core/model/warnings.ts';
 import { Redactor } from '../../core/text/secrets.ts';
 
@@ -68,6 +69,7 @@ export class ImportNotes {
   readonly omissions: { location: ConfigLocation; text: string; subject: string }[] = [];
   /** The text of every file that was read, by path. */
   readonly inputs = new Map<string, string>();
+  readonly #inventedParts = new Map<string, InventedPart>();
   readonly #warnings = new Map<string, ImportWarning>();
 
   /** Adds an error at a specific line. */
@@ -94,6 +96,22 @@ export class ImportNotes {
   omit(location: ConfigLocation, text: string, subject = `line ${basename(location.file)}:${location.line}`): void {
     this.warn(location, text);
     this.omissions.push({ location, text, subject });
+  }
+
+  /** Records a part that the lab makes up, and lists it after the verdict as a stand-in or as an assumption. */
+  invent(location: ConfigLocation | undefined, part: InventedPart): void {
+    this.#inventedParts.set(JSON.stringify(part), part);
+    const isStandIn = ['server', 'file', 'certificate', 'program'].includes(part.kind);
+    this.#add({ kind: isStandIn ? 'replaced' : 'assumed', location, text: describeInventedPart(part) });
+  }
+
+  /** Returns the invented parts, without the secrets of the files. */
+  listInventedParts(): readonly InventedPart[] {
+    const redactor = new Redactor().scan([...this.inputs.values()]);
+    return [...this.#inventedParts.values()].map((part) => ({
+      ...part,
+      description: redactor.redact(part.description),
+    }));
   }
 
   /** Records something that a stand-in replaces. */

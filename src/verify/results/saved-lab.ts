@@ -126,6 +126,7 @@ const LAB_FIELDS: FieldRules<Lab> = {
   replacedTrackers: 'keep',
   partStarts: 'keep',
   findings: 'keep',
+  inventedParts: 'keep',
   confounders: 'keep',
   rateLimitStatus: 'keep',
   proxyTimers: 'keep',

@@ -1,0 +1,46 @@
+// What a lab has made up because the user's files do not say it. No error, fix, row of the table or stage of a rollout rests on it.
+
+import type { CheckId } from './checks.ts';
+
+/** What an invented part is, and what identifies it. Without `node`, a part is on every node that needs it. */
+type PartIdentity =
+  /** A service that no file defines, such as the port on which the lab probes a bare VIP. */
+  | { readonly kind: 'service'; readonly service: string }
+  /** A machine that no file describes or names as a server: a router, a peer or a derived backup. */
+  | { readonly kind: 'node'; readonly node: string }
+  /** The stand-in of a server that the files name. The server is the user's, so its failure is tested. */
+  | { readonly kind: 'server'; readonly node: string }
+  /** An interface that no file of its node names. */
+  | { readonly kind: 'link'; readonly node: string; readonly segment: string }
+  | { readonly kind: 'address'; readonly node?: string; readonly address: string }
+  /** `to` is a network in CIDR form, or `default`. */
+  | { readonly kind: 'route'; readonly node?: string; readonly to: string }
+  /** `path` is the path in the node. */
+  | { readonly kind: 'file' | 'certificate'; readonly node?: string; readonly path: string }
+  /** A package, a module, or a process that stands in for one of the user's. */
+  | { readonly kind: 'program'; readonly node?: string; readonly name: string }
+  /** Anything else that the lab has chosen, such as a firewall mark or the text of a page. */
+  | { readonly kind: 'setting'; readonly node?: string };
+
+/**
+ * The checks that a part may make fail: those of the running `cluster`, those and the checks on the user's `files`, or
+ * some checks of one service.
+ */
+export type FailureScope = 'cluster' | 'files' | { readonly service: string; readonly checks: readonly CheckId[] };
+
+export type InventedPart = PartIdentity & {
+  /** A noun phrase that completes "this may be due to ...", such as "the lab's certificate in place of /etc/ssl/site.pem". */
+  readonly description: string;
+  /** What the owner can do to replace it, as an imperative: "give the router's configuration too". */
+  readonly remedy?: string;
+  /**
+   * Set if there is a reason to think that it behaves otherwise than the real thing. A failure in this scope is then
+   * inconclusive, which also hides a real mistake, so keep it narrow.
+   */
+  readonly mayFail?: FailureScope;
+};
+
+/** Returns the description of a part with its remedy. */
+export function describeInventedPart({ description, remedy }: InventedPart): string {
+  return remedy === undefined ? description : `${description}; ${remedy}`;
+}
