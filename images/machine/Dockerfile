@@ -19,8 +19,8 @@ RUN cd /usr/local/bin && rm apt apt-get yum dnf apk journalctl tcpdump svc guest
  && rm -f /tmp/*.deb /var/cache/apt/archives/*.deb
 COPY lib /usr/local/lib/lab
 COPY etc /etc
-# Debian 13 no longer reads /etc/sysctl.conf, which most tutorials edit. Each unit and generator costs up to a second on an
-# emulated CPU, so those for disks and consoles are masked, and D-Bus starts on demand.
+# Each unit and generator costs up to a second on an emulated CPU, so those for disks and consoles are masked, and D-Bus starts
+# on demand. docs/reference/blank-nodes.md must name every difference from Debian that can hide a mistake.
 RUN lib=/usr/local/lib/lab && cd $lib && chmod 755 ./*.sh ./*.py && mkdir -p /lab/machine/guest-upper /etc/sysconfig/network-scripts \
  && ln -s /usr/local/bin/nodectl guest-init && ln -s "$lib/machine-init.sh" /usr/local/bin/guest-init \
  && for script in $lib/svc.sh $lib/yum.sh $lib/firewall-cmd.sh $lib/chkconfig.sh $lib/rpm.sh $lib/hostnamectl.sh; do \
@@ -32,8 +32,6 @@ RUN lib=/usr/local/lib/lab && cd $lib && chmod 755 ./*.sh ./*.py && mkdir -p /la
  && ln -s ssh.service /usr/lib/systemd/system/sshd.service \
  && ln -s yum /usr/local/bin/dnf && ln -s yum /usr/local/bin/repoquery \
  && ln -sf "$lib/policy-rc.sh" /usr/sbin/policy-rc.d \
- && printf '#net.ipv4.ip_forward=1\n#net.ipv6.conf.all.forwarding=1\n' > /etc/sysctl.conf \
- && ln -s ../sysctl.conf /etc/sysctl.d/99-sysctl.conf \
  && ln -s /lab/sysctl.conf /etc/sysctl.d/51-lab.conf && ln -s /lab/sysctl-links.conf /etc/sysctl.d/52-lab-links.conf \
  && useradd --create-home --shell /bin/bash lab && chmod 440 /etc/sudoers.d/lab \
  && systemctl enable lab-shutdown.service network.service && systemctl disable firewalld ssh && rm /etc/systemd/system/timers.target.wants/* && systemctl set-default multi-user.target \

@@ -32,7 +32,10 @@ it('names a forgotten gateway, although the server has a default route', async (
 
 it('reports what a reboot loses, including a module, and fails for that with --strict', async () => {
   await type('rs', 'ip route add default via 10.52.1.1');
-  await type('lb', 'modprobe ip_vs_ftp; echo net.ipv4.vs.expire_nodest_conn=1 >> /etc/sysctl.conf; sysctl -p');
+  await type(
+    'lb',
+    'modprobe ip_vs_ftp; echo net.ipv4.vs.expire_nodest_conn=1 >> /etc/sysctl.d/lvs.conf; sysctl -p /etc/sysctl.d/lvs.conf',
+  );
   const { code, stdout } = await runLab(['test', LAB, '--strict', '--grep', 'rebooted', '--json']);
   const problems = listProblems(JSON.parse(stdout) as Report).join('\n');
   const losses = [

@@ -43,7 +43,7 @@ const { type, saveAndRestart, expectVerdict } = setUpTutorial(
 
 it('reproduces the saved cluster, which survives every fault', async () => {
   const server = `hostname > /var/www/html/index.html
-    printf 'net.ipv4.conf.all.arp_%s\\n' ignore=1 announce=2 >> /etc/sysctl.conf; sysctl -p`;
+    printf 'net.ipv4.conf.all.arp_%s\\n' ignore=1 announce=2 >> /etc/sysctl.d/lvs.conf; sysctl -p /etc/sysctl.d/lvs.conf`;
   await type('rs1', `sudo apt install -y nginx; ${server}; ifconfig lo:0 ${VIP} netmask 255.255.255.255`);
   await type('rs2', `service nginx start; ${server}; modprobe ipip; ifconfig tunl0 ${VIP} netmask 255.255.255.255 up`);
   for (const [node, priority] of Object.entries({ lb1: 150, lb2: 100 }))

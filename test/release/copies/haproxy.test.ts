@@ -25,7 +25,7 @@ const HAPROXY_LISTENER = `listen web
   server rs2 10.61.0.22:80 check inter 1s`;
 
 it('responds once it is typed', async () => {
-  const commands = `echo net.ipv4.ip_nonlocal_bind=1 >> /etc/sysctl.conf; sysctl -p
+  const commands = `echo net.ipv4.ip_nonlocal_bind=1 >> /etc/sysctl.d/lvs.conf; sysctl -p /etc/sysctl.d/lvs.conf
     echo '${HAPROXY_LISTENER}' >> /etc/haproxy/haproxy.cfg
     echo '${renderVrrpPair(VIP, 'haproxy')}' > /etc/keepalived/keepalived.conf
     systemctl enable --now haproxy keepalived`;
