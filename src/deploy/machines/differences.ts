@@ -1,5 +1,6 @@
 // Compares a node with its copy: which commands the copy still needs, and what differs that no command can make.
 
+import { posix } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { FIRST_EPHEMERAL_PORT } from '../../core/net/ports.ts';
 import { quoteArgument } from '../../core/util/shell.ts';
@@ -60,6 +61,9 @@ const DEFAULT_IPVS_TIMEOUTS = 'ipvsadm --set 900 120 300';
 /** Matches the creation of a device that has settings beyond those of `listLinkCommands`. */
 const COMPLEX_DEVICE = /^ip link add .* type (?!(dummy|vlan|macvlan|ipip|gre|gretap|sit|ip6tnl|ip6gre)\b)/;
 
+/** See "/etc/sysctl.conf is no longer honored" in the release notes of Debian 13. */
+const SYSCTL_CONF_REASON = 'Debian 13 does not read /etc/sysctl.conf at boot, so move it to /etc/sysctl.d';
+
 function toChange(stage: Stage, command: string): Change {
   const shortened = command.replace(/ (broadcast|scope) \S+| << .*/gs, '').replace(' append ', ' add ');
   const lost = command.startsWith('vtysh ') ? "FRR's running configuration" : `\`${shortened}\``;
@@ -95,7 +99,12 @@ function compareSysctls(original: Original, copy: Sections): readonly Change[] {
   const lateModules = (copy['late-modules'] ?? []).map((line) => line.split(' '));
   const describe = ([key, value]: [string, string]) => {
     const [module] = lateModules.find(([, folder]) => key.startsWith(`${folder}/`)) ?? [];
-    return `${key.replaceAll('/', '.')} = ${value}${module ? ` (${module} is not in modules-load.d)` : ''}`;
+    const name = key.replaceAll('/', '.');
+    const reasons = [
+      ...(state['sysctl-conf']?.includes(name) ? [SYSCTL_CONF_REASON] : []),
+      ...(module ? [`${module} is not in modules-load.d`] : []),
+    ];
+    return reasons.length > 0 ? `${name} = ${value} (${reasons.join('; ')})` : `${name} = ${value}`;
   };
   const lines = changed.map(([key, value]) => `${key} = ${value}`);
   const commands = formatHereDocument('sysctl --quiet --ignore --load=-', lines);
@@ -279,6 +288,18 @@ export function listGlobalSysctls(original: Original, copy: Sections) {
   });
 }
 
+/**
+ * Lists the files in /run and /dev/shm that the copy has not created again. A program may give its scratch file a random name, so
+ * a file that a process holds may be replaced by a new one that is held in the same folder.
+ */
+function listMissingRuntimeFiles(original: Sections, copy: Sections): readonly string[] {
+  const paths = original['runtime-files'] ?? [];
+  const newFolders = subtract(copy['held-files'] ?? [], paths).map((path) => posix.dirname(path));
+  const isRenamed = (path: string) =>
+    original['held-files']?.includes(path) && newFolders.includes(posix.dirname(path));
+  return subtract(paths, copy['runtime-files'] ?? []).filter((path) => !isRenamed(path));
+}
+
 /** Describes the first difference between a node and its copy, such as "lacks the address 10.0.0.100". Undefined if there is none. */
 export function describeDifference(original: Original, copy: Sections): string | undefined {
   const [expected, actual] = [listEffects(original, original.state), listEffects(original, copy)];
@@ -287,7 +308,7 @@ export function describeDifference(original: Original, copy: Sections): string |
   const [missing] = [
     ...listChanges(original, copy).flatMap(({ lost }) => lost),
     ...subtract(expected, actual),
-    ...subtract(original.state['runtime-files'] ?? [], copy['runtime-files'] ?? []),
+    ...listMissingRuntimeFiles(original.state, copy),
     ...lowered.map(({ name }) => `its own ${name}`),
   ];
   const [extra] = subtract(actual, expected);

@@ -10,7 +10,14 @@ import { GuestFailure } from '../../runtime/virtual/guest.ts';
 import type { LabExecutor } from '../lab-executor.ts';
 import type { Original } from './differences.ts';
 import { listModuleCommands, subtract } from './restore-script.ts';
-import { parseManagedState, parseUnits, readInitialNetwork, readParts, readRuntimeFiles } from './state.ts';
+import {
+  parseManagedState,
+  parseUnits,
+  readInitialNetwork,
+  readParts,
+  readRuntimeFiles,
+  readSysctlConf,
+} from './state.ts';
 
 /** The state and the files of a node. It can be sent to another thread. */
 export interface NodeSnapshot extends Original {
@@ -75,8 +82,10 @@ async function snapshotNode(executor: LabExecutor, node: LabNode): Promise<NodeS
   requireRestartable(name, { state });
   const initial = isBlank ? await readInitialNetwork(executor, name) : {};
   const runtimeFiles = isBlank ? await readRuntimeFiles(executor, name) : {};
+  const sysctlConf = isBlank ? await readSysctlConf(executor, name) : {};
   const files = await readFiles(executor, node);
-  return { isBlank, state: { ...state, ...runtimeFiles }, initial, managed: parseManagedState(state), ...files };
+  const managed = parseManagedState(state);
+  return { isBlank, state: { ...state, ...runtimeFiles, ...sysctlConf }, initial, managed, ...files };
 }
 
 /** In a shared kernel, the protocol helper of one node would work for every director. */

@@ -7,7 +7,7 @@ import { getNode } from '../../core/model/lookup.ts';
 import type { Machine } from '../../core/model/machine.ts';
 import { sum } from '../../core/util/lists.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
-import { scriptCommand } from '../../core/util/shell.ts';
+import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
 import { findMachineSupport } from '../../programs/drivers/index.ts';
 import { findManagedState, MANAGER_PATHS, type ManagedState } from '../../programs/managed-state.ts';
 import type { LabExecutor } from '../lab-executor.ts';
@@ -65,12 +65,23 @@ const AUTOMATIC_FILE =
 
 /**
  * Lists the files in /dev/shm and in the subfolders of /run. A copy does not get them, because a daemon would take its old
- * ones for a running instance. It must create them itself.
+ * ones for a running instance. It must create them itself. `held-files` are those that a process has open or mapped.
  */
 export async function readRuntimeFiles(executor: LabExecutor, node: string): Promise<Sections> {
   const command = ['find', '/run', '/dev/shm', '-ignore_readdir_race', '-type', 'f', '-path', '/*/*/*'];
-  const paths = (await executor.run(node, command)).split('\n');
-  return { 'runtime-files': paths.filter((path) => path !== '' && !AUTOMATIC_FILE.test(path)) };
+  const found = (await executor.run(node, command)).split('\n');
+  const paths = found.filter((path) => path !== '' && !AUTOMATIC_FILE.test(path));
+  if (paths.length === 0) return {};
+  const selectHeld = shellCommand('for path; do ! fuser -s "$path" 2> /dev/null || echo "$path"; done', ...paths);
+  const held = (await executor.run(node, selectHeld)).split('\n');
+  return { 'runtime-files': paths, 'held-files': paths.filter((path) => held.includes(path)) };
+}
+
+/** Lists the keys in /etc/sysctl.conf, with dots. Many tutorials edit that file, but Debian 13 does not read it when it boots. */
+export async function readSysctlConf(executor: LabExecutor, node: string): Promise<Sections> {
+  const { stdout } = await executor.tryRun(node, ['cat', '/etc/sysctl.conf']);
+  const keys = stdout.match(/(?<=^[ \t-]*)\w[^\s=]*(?=\s*=)/gm) ?? [];
+  return { 'sysctl-conf': keys.map((key) => key.replaceAll('/', '.')) };
 }
 
 /** Reads the network that a blank node had when it booted. */

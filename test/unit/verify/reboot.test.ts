@@ -48,6 +48,12 @@ it.each<[string, Sections, Sections, string[]]>([
     ['net.ipv4.vs.conntrack = 1 (ip_vs is not in modules-load.d)'],
   ],
   [
+    'a sysctl that is only in /etc/sysctl.conf',
+    { ...setSysctl('ip_forward:1'), 'sysctl-conf': ['net.ipv4.ip_forward'] },
+    setSysctl('ip_forward:0'),
+    ['net.ipv4.ip_forward = 1 (Debian 13 does not read /etc/sysctl.conf at boot, so move it to /etc/sysctl.d)'],
+  ],
+  [
     'a sysctl that was never applied',
     setSysctl('ip_forward:0'),
     setSysctl('ip_forward:1'),
@@ -55,6 +61,20 @@ it.each<[string, Sections, Sections, string[]]>([
   ],
 ])('compares %s across a reboot', (_, before, after, lost) =>
   expect(listChanges(toOriginal(before), toState(after)).flatMap((change) => change.lost)).toEqual(lost),
+);
+
+const toRuntimeFile = (path: string, isHeld: boolean) => ({
+  'runtime-files': [path],
+  'held-files': isHeld ? [path] : [],
+});
+
+it.each([
+  ['a held file under another name', true, toRuntimeFile('/dev/shm/sem.b', true), undefined],
+  ['a held file in another folder', true, toRuntimeFile('/run/app/sem.b', true), 'lacks /dev/shm/sem.a'],
+  ['another file that nothing holds', true, toRuntimeFile('/dev/shm/sem.b', false), 'lacks /dev/shm/sem.a'],
+  ['a held file in place of a flag file', false, toRuntimeFile('/dev/shm/sem.b', true), 'lacks /dev/shm/sem.a'],
+])('compares a copy that has %s', (_, isHeld, copy, difference) =>
+  expect(describeDifference(toOriginal(toRuntimeFile('/dev/shm/sem.a', isHeld)), toState(copy))).toBe(difference),
 );
 
 const encode = (path: string, text: string) => `${path}\t${Buffer.from(text).toString('base64')}`;
