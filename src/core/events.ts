@@ -157,7 +157,7 @@ export interface CheckResult {
   readonly frames?: readonly FrameRef[];
   /** The check is inconclusive because a node stalled or the machine was too busy. A re-run may reach a verdict. */
   readonly stalled?: true;
-  /** The check is inconclusive because its failure may be due to this guess or stand-in. */
+  /** The check is inconclusive because its failure may be due to this invented part, or to a limit on the lab's clients. */
   readonly confounder?: string;
 }
 

@@ -24,27 +24,22 @@ import {
   findTransportMismatches,
 } from './backends.ts';
 import type { Definition, DeriveContext, ScriptPlan } from './context.ts';
-import { findFirewallConfounders, findUnloadableRules } from './firewall.ts';
+import { findUnloadableRules } from './firewall.ts';
 import { reviewHosts } from './hosts.ts';
+import { listInventedParts } from './invented-parts.ts';
 import { findAbsentServers, findFailedUnits, listMachineGaps, noteUnreadFiles, withMachineFacts } from './machines.ts';
 import { withMailServers } from './mail.ts';
-import { findMissingFileConfounders, noteMissingIncludes } from './missing-files.ts';
+import { noteMissingIncludes } from './missing-files.ts';
 import { listBfdDependencies, noteServerSettings, noteTableManagerControl, withBfdPeers } from './nodes.ts';
 import { findIdleProxies, findVersionFallbacks, reviewBackends } from './proxies.ts';
-import { findReloadConfounders, noteReloadedRoutes } from './reloads.ts';
+import { noteReloadedRoutes } from './reloads.ts';
 import { reviewResponses } from './responses.ts';
-import { findVipConfounders, reviewRouting } from './routing.ts';
+import { reviewRouting } from './routing.ts';
 import { withDependencySteps, withDerivedScenario } from './scenario.ts';
-import { findStandInConfounders, hasStandIn } from './scripts.ts';
+import { hasStandIn } from './scripts.ts';
 import { buildSourceMap } from './source-map.ts';
+import { noteMachineSettings } from './surroundings.ts';
 import {
-  findGatewayConfounders,
-  findMarkConfounders,
-  findRouteConfounders,
-  noteMachineSettings,
-} from './surroundings.ts';
-import {
-  findLinkConfounders,
   findLoneInstances,
   findTwoWayScripts,
   noteMissingTakeoverScripts,
@@ -205,6 +200,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
         ...local.dependencies,
         ...listBfdDependencies(lab, context),
       ]);
+  const inventedParts = listInventedParts(tested, partial, context);
   const gaps = context.machines.length > 0 && !context.file.scenario ? listMachineGaps(tested, context.machines) : [];
   const hasFiles = namesProgramFiles(context.file) || context.machines.length > 0;
   const sourceMap = hasFiles ? buildSourceMap(tested, context) : undefined;
@@ -226,27 +222,10 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     .filter((subject) => /^firewall$|^(script|instance|snat|backend|file|request) /.test(subject))
     .map((subject) => `${subject}: the lab file lists it as untested`);
   const rateLimitStatus = context.proxies[0]?.config.rateLimitStatus;
-  const confounders = [
-    ...findMissingFileConfounders(context),
-    ...findFirewallConfounders(tested, context),
-    ...findLinkConfounders(tested, context),
-    ...findStandInConfounders(tested, context),
-    ...findVipConfounders(context),
-    ...findRouteConfounders(tested, context),
-    ...findGatewayConfounders(tested, context),
-    ...findMarkConfounders(tested, context),
-    ...partial.map(({ name, rejection }) => ({
-      scope: { service: name, checks: ['service.responds'] as const },
-      text: `a setting that the lab cannot follow (${rejection})`,
-    })),
-    ...findReloadConfounders(tested, context),
-  ];
-  const inventedParts = notes.listInventedParts();
   return {
     ...tested,
     ...(inventedParts.length > 0 && { inventedParts }),
     ...(sourceMap && { sourceMap }),
-    ...(confounders[0] && { confounders }),
     ...(rateLimitStatus && { rateLimitStatus }),
     caveats: {
       assumed: listCaveats('assumed', guesses.filter(({ kind }) => kind !== 'address').map(formatGuess)),

@@ -2,10 +2,11 @@
 
 import { posix, resolve } from 'node:path';
 import { extendNode, SAFE_PATH } from '../../cluster/stand-ins.ts';
+import type { InventedPart } from '../../core/model/invented-parts.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, getLinks, getNode, getNodeAddresses, listServices } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import { type Confounder, FIREWALL_FOLDER, type FileFinding } from '../../core/model/user-files.ts';
+import { FIREWALL_FOLDER, type FileFinding } from '../../core/model/user-files.ts';
 import { isInNetwork } from '../../core/net/cidr.ts';
 import { createFile } from '../../nodes/base/node-config.ts';
 import { type ConfigFolder, type LocalFile, toUserFile } from '../../programs/common/config-folder.ts';
@@ -104,7 +105,7 @@ function listLoadedRules(node: string, context: DeriveContext) {
 }
 
 /** Describes a rule that may treat the lab's packets otherwise than the real ones, because it tests something that the lab has guessed. */
-export function findFirewallConfounders(lab: Lab, context: DeriveContext): readonly Confounder[] {
+export function findGuessesInRules(lab: Lab, context: DeriveContext): readonly InventedPart[] {
   const ports = [...listServices(lab), ...lab.services.flatMap((s) => s.realServers)].map(({ port }) => port);
   const isGuessed = ({ name, interfaces }: LabNode) =>
     interfaces.some(({ segment }) => isGuessedLink(context.source, name, segment));
@@ -135,13 +136,14 @@ export function findFirewallConfounders(lab: Lab, context: DeriveContext): reado
     return sender && `the address of ${sender.name} is the lab's choice`;
   };
   const unloaded = findUnloadableRules(context);
-  if (unloaded.length > 0) return [{ text: 'the firewall rules that the lab has not loaded' }];
+  const toParts = (description: string) => [{ kind: 'setting', description, mayFail: 'cluster' }] as const;
+  if (unloaded.length > 0) return toParts('the firewall rules that the lab has not loaded');
   for (const name of context.firewalls.keys())
     for (const rules of listLoadedRules(name, context))
       for (const rule of listRuleHints(rules.text)) {
         const reason = explain(rule, getNode(lab, name));
         if (reason)
-          return [{ text: `lvslab's guess: ${reason}, and ${toDisplayPath(rules.file)} has the rule "${rule.text}"` }];
+          return toParts(`lvslab's guess: ${reason}, and ${toDisplayPath(rules.file)} has the rule "${rule.text}"`);
       }
   return [];
 }

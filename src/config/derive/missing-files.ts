@@ -2,8 +2,8 @@
 
 import { posix } from 'node:path';
 import { SAFE_PATH } from '../../cluster/stand-ins.ts';
+import type { InventedPart } from '../../core/model/invented-parts.ts';
 import type { UserFile } from '../../core/model/node.ts';
-import type { Confounder } from '../../core/model/user-files.ts';
 import { formatList } from '../../core/text/format.ts';
 import { createFile } from '../../nodes/base/node-config.ts';
 import type { MissingInclude } from '../../programs/common/notes.ts';
@@ -48,9 +48,9 @@ export function noteMissingIncludes(context: DeriveContext): void {
 }
 
 /** Nor can it fail, because the missing part may define what the rest refers to. */
-export function findMissingFileConfounders(context: DeriveContext): readonly Confounder[] {
+export function listAbsentFiles(context: DeriveContext): readonly InventedPart[] {
   const includes = listMissingIncludes(context).filter((include) => !context.accepted.includes(getSubject(include)));
   const paths = [...new Set([...includes.map(({ path }) => path), ...listMissingRuleFiles(context)])];
-  if (paths.length === 0) return [];
-  return [{ text: `the absence of ${formatList(paths)}`, affectsFiles: true }];
+  const description = `the absence of ${formatList(paths)}`;
+  return paths.map((path) => ({ kind: 'file', path, description, mayFail: 'files' }));
 }

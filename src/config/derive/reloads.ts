@@ -1,12 +1,12 @@
 // The files with which the scenario reloads a program.
 
+import type { InventedPart } from '../../core/model/invented-parts.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { ListenerHint } from '../../core/model/proxy.ts';
 import { findServerNode } from '../../core/model/proxy-servers.ts';
 import { type Fault, KEEPALIVED, listStepFaults } from '../../core/model/step.ts';
-import type { Confounder } from '../../core/model/user-files.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import type { LocalFile } from '../../programs/common/config-folder.ts';
 import type { InputAccess } from '../../programs/common/files.ts';
@@ -69,17 +69,17 @@ export function noteReloadedRoutes({ reloads, proxies, notes }: DeriveContext): 
 }
 
 /** Finds the servers of those files that the lab lacks: a proxy's that are on none of its segments, and keepalived's new ones. */
-export function findReloadConfounders(lab: Lab, context: DeriveContext): readonly Confounder[] {
+export function findUnpreparedServers(lab: Lab, context: DeriveContext): readonly InventedPart[] {
   const backends = context.reloads.flatMap(({ node, file, proxy }) =>
     proxy.backends
       .flatMap(({ servers }) => servers.filter((server) => !findServerNode(context, server, node)))
-      .map(({ host }) => ({ text: `the lab, which has no node for ${host} of ${file}; add one` })),
+      .map(({ host }) => toMissingServer(`the lab, which has no node for ${host} of ${file}`, 'add one')),
   );
   const faults = lab.scenario.flatMap(listStepFaults);
   return [...backends, ...faults.flatMap((fault) => findNewRealServers(lab, fault))];
 }
 
-function findNewRealServers(lab: Lab, { node, program, configFile, includedFiles }: Fault): readonly Confounder[] {
+function findNewRealServers(lab: Lab, { node, program, configFile, includedFiles }: Fault): readonly InventedPart[] {
   if (program !== KEEPALIVED || !configFile) return [];
   const director = getNode(lab, node);
   const reloaded = { ...director, files: { ...director.files, ...includedFiles } };
@@ -87,8 +87,15 @@ function findNewRealServers(lab: Lab, { node, program, configFile, includedFiles
   return lab.services.flatMap((service) => {
     const { realServers = [] } = findByKey(table, formatTableEntryKey(getTableEntryKey(service))) ?? {};
     const added = realServers.filter(({ address }) => !service.realServers.some((old) => old.address === address));
-    return added.map(({ address }) => ({
-      text: `the lab, which has not set up the new real server ${address} of ${configFile.path}; use \`lab test --since\``,
-    }));
+    return added.map(({ address }) =>
+      toMissingServer(
+        `the lab, which has not set up the new real server ${address} of ${configFile.path}`,
+        'use `lab test --since`',
+      ),
+    );
   });
+}
+
+function toMissingServer(description: string, remedy: string): InventedPart {
+  return { kind: 'setting', description, remedy, mayFail: 'cluster' };
 }

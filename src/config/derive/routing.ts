@@ -2,6 +2,7 @@
 
 import { readRoutingHints } from '../../cluster/provision/routing.ts';
 import { extendNode } from '../../cluster/stand-ins.ts';
+import type { InventedPart } from '../../core/model/invented-parts.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findNodeByAddress,
@@ -17,7 +18,7 @@ import {
 import type { LabNode } from '../../core/model/node.ts';
 import { listNearestDirectors, listNeighbours } from '../../core/model/routing-graph.ts';
 import { isStatic, listNextHops, listStandbys } from '../../core/model/routing-protocols.ts';
-import type { Confounder, FileFinding } from '../../core/model/user-files.ts';
+import type { FileFinding } from '../../core/model/user-files.ts';
 import { type Address, formatEndpoint, getHostRange, isInNetwork, parseAddress } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
@@ -58,13 +59,17 @@ export function listAnycastVips({ cluster, nodes, file }: Topology): readonly Ad
 }
 
 /** Finds whether the user's routing files must announce an address that the lab has made up. */
-export function findVipConfounders(context: Topology): readonly Confounder[] {
+export function findInventedVips(context: Topology): readonly InventedPart[] {
   const files = context.cluster.directors.flatMap(({ routing }) => routing ?? []);
   const isGuessed = files[0] && !files.some(({ file }) => file.bytes.includes(DEFAULT_VIP));
   return isGuessed && listAnycastVips(context).some(({ text }) => text === DEFAULT_VIP)
     ? [
         {
-          text: `the lab's guess that the directors announce ${DEFAULT_VIP}; their files name no VIP, so give the file of the service too`,
+          kind: 'address',
+          address: DEFAULT_VIP,
+          description: `the lab's guess that the directors announce ${DEFAULT_VIP}`,
+          remedy: 'their files name no VIP, so give the file of the service too',
+          mayFail: 'cluster',
         },
       ]
     : [];

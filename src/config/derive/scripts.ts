@@ -11,10 +11,11 @@ import {
 } from '../../cluster/stand-ins.ts';
 import { listCheckIds } from '../../core/model/checks.ts';
 import { toFact } from '../../core/model/facts.ts';
+import type { InventedPart } from '../../core/model/invented-parts.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
 import { KEEPALIVED } from '../../core/model/step.ts';
-import type { Confounder, FileFinding, ScriptObservation, StandIn, UserScript } from '../../core/model/user-files.ts';
+import type { FileFinding, ScriptObservation, StandIn, UserScript } from '../../core/model/user-files.ts';
 import { groupBy } from '../../core/util/lists.ts';
 import { createFile, readFileText } from '../../nodes/base/node-config.ts';
 import { resolveProgramOverride } from '../../nodes/images/custom-build.ts';
@@ -227,17 +228,26 @@ function renderStandIn(calls: readonly Call[], proxy: ProxyFiles | undefined): s
 }
 
 /** A health check that fails to notice a change says nothing about the user's script if a stand-in runs in its place. */
-export function findStandInConfounders({ services }: Lab, { cluster, plans }: DeriveContext): readonly Confounder[] {
+export function findReplacedHealthChecks(
+  { services }: Lab,
+  { cluster, plans }: DeriveContext,
+): readonly InventedPart[] {
   return cluster.services.flatMap(({ vip, port, realServers }) => {
     const paths = realServers.flatMap(({ checkers }) =>
       checkers.map(({ kind, target }) => (kind === 'misc' ? getScriptPath(target) : '')),
     );
     const path = paths.find((one) => [...plans.values()].some((plan) => hasStandIn(plan, one)));
-    const affected = path ? services.filter((s) => s.vip === vip.text && (s.port === port || port === 0)) : [];
-    return affected.map(({ name }) => ({
-      scope: { service: name, checks: listCheckIds('health') },
-      text: `the stand-in for ${path}; give that script too`,
-    }));
+    if (!path) return [];
+    const affected = services.filter((s) => s.vip === vip.text && (s.port === port || port === 0));
+    return affected.map(
+      ({ name }): InventedPart => ({
+        kind: 'file',
+        path,
+        description: `the stand-in for ${path}`,
+        remedy: 'give that script too',
+        mayFail: { service: name, checks: listCheckIds('health') },
+      }),
+    );
   });
 }
 

@@ -3,6 +3,7 @@
 import { readRoutingHints } from '../../cluster/provision/routing.ts';
 import { findScriptTrace, getCommandEffects } from '../../cluster/script-effects.ts';
 import { extendNode, SAFE_NAME } from '../../cluster/stand-ins.ts';
+import type { InventedPart } from '../../core/model/invented-parts.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   getDirectors,
@@ -14,7 +15,6 @@ import {
 } from '../../core/model/lookup.ts';
 import { findRouteClaim, type LabNode } from '../../core/model/node.ts';
 import { isStatic, type RoutingDomain } from '../../core/model/routing-protocols.ts';
-import type { Confounder } from '../../core/model/user-files.ts';
 import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
 import { isInNetwork } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
@@ -148,11 +148,16 @@ function noteSuppliedMarks(directors: readonly LabNode[], { cluster, notes, sour
 }
 
 /** A script may mark other packets than those that the lab has guessed. */
-export function findMarkConfounders(lab: Lab, { source }: DeriveContext): readonly Confounder[] {
+export function findGuessedMarks(lab: Lab, { source }: DeriveContext): readonly InventedPart[] {
   if (!hasGuesses(source, 'mark') || !getDirectors(lab).some(({ hasFirewall }) => hasFirewall)) return [];
-  const text =
-    "lvslab's guess of the packets that the directors mark; run `lab import`, correct `services` and remove the guess";
-  return [{ text }];
+  return [
+    {
+      kind: 'setting',
+      description: "lvslab's guess of the packets that the directors mark",
+      remedy: 'run `lab import`, correct `services` and remove the guess',
+      mayFail: 'cluster',
+    },
+  ];
 }
 
 /** Notes the settings of the directors' machines that no file has, and without which the cluster would not work. */
@@ -193,33 +198,48 @@ function findMissingRoute(node: LabNode, { routing, config }: ImportedDirector, 
 }
 
 /** Finds the VIPs that a director announces only if its machine has a route that the lab does not know of. */
-export function findRouteConfounders(lab: Lab, { cluster }: DeriveContext): readonly Confounder[] {
+export function findGuessedAnnouncements(lab: Lab, { cluster }: DeriveContext): readonly InventedPart[] {
   const domains = getRoutingDomains(lab).filter((domain) => !isStatic(domain));
   return domains.flatMap((domain) =>
-    getDomainVips(lab, domain).flatMap((vip) => {
+    getDomainVips(lab, domain).flatMap((vip): InventedPart | [] => {
       const isDisplaced = (node: LabNode) =>
         !node.setup &&
         ![node.claimedVips, listLoopbackVips(node)].flat().includes(vip) &&
         readRoutingHints(node)?.needsStaticRoute?.(vip);
       if (getDirectors(lab).every(isDisplaced))
         return {
-          text: `lvslab's guess that the directors have ${vip} on lo, which displaces the static route that they announce. If your machines have it there, list it in \`loopbacks\`. If not, deliver it in a \`setup\` script, such as with \`ip route add local ${vip} dev lo\``,
+          kind: 'address',
+          address: vip,
+          description: `lvslab's guess that the directors have ${vip} on lo, which displaces the static route that they announce`,
+          remedy: `if your machines have it there, list it in \`loopbacks\`. If not, deliver it in a \`setup\` script, such as with \`ip route add local ${vip} dev lo\``,
+          mayFail: 'cluster',
         };
       const missing = cluster.directors.map((own) => findMissingRoute(getNode(lab, own.name), own, domain, vip));
       // If the files of one director have the route, those of the others should too.
       if (missing.includes(undefined)) return [];
       return {
-        text: `lvslab's guess that the directors have no route to ${missing[0]}: their routing daemon needs one to announce it, and nothing in the files adds it. If your machines have it, run \`lab import\` and add the route and the VIP in a \`setup\` script`,
+        kind: 'setting',
+        description: `lvslab's guess that the directors have no route to ${missing[0]}: their routing daemon needs one to announce it, and nothing in the files adds it`,
+        remedy: 'if your machines have it, run `lab import` and add the route and the VIP in a `setup` script',
+        mayFail: 'cluster',
       };
     }),
   );
 }
 
 /** A NAT reply must find the director of its connection. With a fixed gateway, that takes masquerading. */
-export function findGatewayConfounders(lab: Lab, { source }: DeriveContext): readonly Confounder[] {
+export function findGuessedGateways(lab: Lab, { source }: DeriveContext): readonly InventedPart[] {
   const mayMasquerade = (node: LabNode) => node.setup ?? (node.hasFirewall && isIpvsSysctlEnabled(node, 'conntrack'));
   if (!hasGuesses(source, 'gateway') || getDirectors(lab).some(mayMasquerade)) return [];
-  const text =
-    "lvslab's guess that the real servers reply through one director: the files have no gateway address that fails over. If your directors masquerade, run `lab import` and give them their `firewall` and the sysctl net.ipv4.vs.conntrack";
-  return [{ text }];
+  return [
+    {
+      kind: 'route',
+      to: 'default',
+      description:
+        "lvslab's guess that the real servers reply through one director: the files have no gateway address that fails over",
+      remedy:
+        'if your directors masquerade, run `lab import` and give them their `firewall` and the sysctl net.ipv4.vs.conntrack',
+      mayFail: 'cluster',
+    },
+  ];
 }

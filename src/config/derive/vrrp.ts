@@ -1,4 +1,5 @@
 import { toFact } from '../../core/model/facts.ts';
+import type { InventedPart } from '../../core/model/invented-parts.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findEgressLink,
@@ -9,7 +10,7 @@ import {
   listServices,
   listVrrpAddresses,
 } from '../../core/model/lookup.ts';
-import type { Confounder, FileFinding } from '../../core/model/user-files.ts';
+import type { FileFinding } from '../../core/model/user-files.ts';
 import { VRRP_OWNER_PRIORITY, type VrrpInstance, type VrrpMember } from '../../core/model/vrrp.ts';
 import { isInNetwork, isLinkLocal } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
@@ -279,16 +280,21 @@ function describeDerivedBackup({ instance, members }: SharedVrrpInstance, { clus
 }
 
 /** Finds the VIPs that clients resolve on another link than the one on which keepalived announces them, because of a guess. */
-export function findLinkConfounders(lab: Lab, context: DeriveContext): readonly Confounder[] {
+export function findMisplacedVips(lab: Lab, context: DeriveContext): readonly InventedPart[] {
   return context.cluster.sharedInstances.flatMap(({ instance, members: [member] }) =>
-    instance.vips.flatMap(({ address, dev = getInstanceDevice(instance), location }) => {
+    instance.vips.flatMap(({ address, dev = getInstanceDevice(instance), location }): InventedPart | [] => {
       const segment = lab.segments.find(({ subnets }) => subnets.some((subnet) => isInNetwork(address.text, subnet)));
       const own = findDeviceSegment(context, member?.director, dev);
       const isElsewhere = dev === 'lo' || (own !== undefined && own !== segment?.name);
       if (!segment || !member || !isElsewhere) return [];
       if (member.config.driver || !isGuessedLink(context.source, member.director, segment.name)) return [];
       return {
-        text: `lvslab's guess that ${address.text} (${formatConfigLocation(location)}) is reached by another link than ${dev}; run \`lab import\` and correct the links of ${member.director}`,
+        kind: 'link',
+        node: member.director,
+        segment: segment.name,
+        description: `lvslab's guess that ${address.text} (${formatConfigLocation(location)}) is reached by another link than ${dev}`,
+        remedy: `run \`lab import\` and correct the links of ${member.director}`,
+        mayFail: 'cluster',
       };
     }),
   );

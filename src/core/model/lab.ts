@@ -9,15 +9,7 @@ import type { BlackBoxService, IpvsTimeouts, Service, VirtualService } from './s
 import type { SnatRule } from './snat.ts';
 import type { SourceMap } from './source-map.ts';
 import type { Step } from './step.ts';
-import type {
-  Caveats,
-  Confounder,
-  Dependency,
-  FileFinding,
-  ProxyTimers,
-  ScriptObservation,
-  UserScript,
-} from './user-files.ts';
+import type { Caveats, Dependency, FileFinding, ProxyTimers, ScriptObservation, UserScript } from './user-files.ts';
 import type { VrrpInstance } from './vrrp.ts';
 
 /**
@@ -85,7 +77,6 @@ export interface Lab {
   readonly scriptObservation?: ScriptObservation;
   readonly findings?: readonly FileFinding[];
   readonly inventedParts?: readonly InventedPart[];
-  readonly confounders?: readonly Confounder[];
   readonly proxies?: readonly UserProxy[];
   /** Set once they have run, and the lab's services are those that they were seen to serve. */
   readonly proxyObservations?: readonly ProxyObservation[];

@@ -1,5 +1,3 @@
-import type { CheckId } from './checks.ts';
-
 // What a lab knows about the user's own files: the scripts that they run, what those depend on, and what cannot be tested.
 
 import type { Fact } from './facts.ts';
@@ -96,16 +94,6 @@ interface FindingBase {
   readonly isFatal?: true;
   /** Set if it must not keep a test with `--bail` from running its steps. */
   readonly isReportedLast?: true;
-}
-
-/** A guess or a stand-in that may cause a failure, which is then inconclusive. */
-export interface Confounder {
-  /** Completes "this may be due to ...". */
-  readonly text: string;
-  /** Set if it may also cause a failure of the checks on the user's files, such as a warning of keepalived. */
-  readonly affectsFiles?: true;
-  /** Set if it can only affect this service, and only these checks. */
-  readonly scope?: { readonly service: string; readonly checks: readonly CheckId[] };
 }
 
 /** What a command does, or tries to do, to its director. */

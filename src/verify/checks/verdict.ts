@@ -2,7 +2,6 @@ import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { CheckResult } from '../../core/events.ts';
 import { type CheckExpectation, toExpectation } from '../../core/model/check-summary.ts';
 import { CHECKS } from '../../core/model/checks.ts';
-import type { Lab } from '../../core/model/lab.ts';
 import type { Service } from '../../core/model/service.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { describeLockout, describeRateLimit } from '../analysis/lockouts.ts';
@@ -83,26 +82,6 @@ function applyLockout(outcome: Outcome, recording: Recording): Outcome {
     actual: `${outcome.actual}; this may be due to ${confounder}`,
     confounder,
   };
-}
-
-/** Makes a failure inconclusive if a guess or a stand-in may have caused it, or has caused an earlier one in its step. */
-export function applyConfounders(
-  result: CheckResult,
-  { confounders = [] }: Pick<Lab, 'confounders'>,
-  prior: readonly CheckResult[],
-): CheckResult {
-  const { id, subject, step, verdict } = result;
-  if (verdict !== 'failed') return result;
-  const ofFiles = confounders.find(({ affectsFiles }) => affectsFiles)?.text;
-  const ofCluster =
-    confounders.find(({ scope }) => !scope || (scope.service === subject && scope.checks.includes(id)))?.text ??
-    prior.find((earlier) => earlier.step === step && earlier.confounder)?.confounder;
-  const confounder = CHECKS[id].kind === 'files' ? ofFiles : ofCluster;
-  if (!confounder) return result;
-  const isRepeated =
-    prior.findLast((earlier) => earlier.step === step && earlier.confounder)?.confounder === confounder;
-  const actual = `${result.actual}; this may be due to ${isRepeated ? 'the same cause' : confounder}`;
-  return { ...result, verdict: 'inconclusive', actual, confounder };
 }
 
 /** Builds the reported result. A failure that a stall explains becomes inconclusive. */

@@ -127,7 +127,6 @@ const LAB_FIELDS: FieldRules<Lab> = {
   partStarts: 'keep',
   findings: 'keep',
   inventedParts: 'keep',
-  confounders: 'keep',
   rateLimitStatus: 'keep',
   proxyTimers: 'keep',
   isStrict: 'keep',

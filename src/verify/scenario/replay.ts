@@ -1,5 +1,6 @@
 import type { CheckResult } from '../../core/events.ts';
-import { applyConfounders, evaluateStage, toCheckResult } from '../checks/verdict.ts';
+import { excuseInventedParts } from '../checks/invented-parts.ts';
+import { evaluateStage, toCheckResult } from '../checks/verdict.ts';
 import { EntryLog, Recording } from '../recording/recording.ts';
 import type { SavedRun } from '../recording/saved-run.ts';
 import { planStep, type StepPlan } from '../steps/plan.ts';
@@ -20,7 +21,7 @@ export function replayRun({ lab, entries, capture }: SavedRun): readonly CheckRe
     if (entry.kind !== 'checkpoint' || !plan) continue;
     const checks = plan.stages.flatMap((stage) => stage.checks).filter(({ key }) => entry.checks.includes(key));
     for (const outcome of evaluateStage(checks, new Recording(lab, log, capture, entry), results, entry.error))
-      results.push(applyConfounders(toCheckResult(outcome, plan.title, entry, stalls), lab, results));
+      results.push(excuseInventedParts(toCheckResult(outcome, plan.title, entry, stalls), lab, results));
   }
   return [...earlierParts.flat(), ...results];
 }

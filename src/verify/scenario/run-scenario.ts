@@ -4,7 +4,8 @@ import type { Lab } from '../../core/model/lab.ts';
 import { listServices } from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
 import type { Action } from '../actions/action.ts';
-import { applyConfounders, describeBlocker, evaluateStage, type Outcome, toCheckResult } from '../checks/verdict.ts';
+import { excuseInventedParts } from '../checks/invented-parts.ts';
+import { describeBlocker, evaluateStage, type Outcome, toCheckResult } from '../checks/verdict.ts';
 import { getEvaluationDelayMs, type Testbed } from '../collect/testbed.ts';
 import type { Symptom } from '../diagnosis/causes.ts';
 import { listStepSymptoms, toDiagnosis } from '../diagnosis/diagnose-run.ts';
@@ -52,7 +53,7 @@ export async function runScenario(
       await testbed.beginStep(index);
       for (const stage of stages.filter(({ isFirstRunOnly }) => repetition === 0 || !isFirstRunOnly))
         for (const evaluated of await runStage(testbed, stage, title, results)) {
-          const result = applyConfounders(evaluated, lab, results);
+          const result = excuseInventedParts(evaluated, lab, results);
           results.push(result);
           emit({ type: 'check', lab: lab.name, result });
           if (result.verdict === 'failed') diagnose(result);

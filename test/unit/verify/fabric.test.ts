@@ -16,6 +16,7 @@ import { reroutesHealthChecks } from '../../../src/verify/prediction/phases.ts';
 import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
 import { FABRIC_VIP, ONE_SPINE, renderFabric, TWO_SPINES } from '../../support/fabrics.ts';
 import { findFaultStep, writeTempFiles } from '../../support/import-fixtures.ts';
+import { listExcuses } from '../../support/invented-parts.ts';
 import type { Files } from '../../support/own-files.ts';
 import { getFault, getPhases } from '../../support/phases.ts';
 import { buildRecording } from '../../support/recording.ts';
@@ -144,7 +145,7 @@ describe('the files of a fabric', () => {
 
   it("are not blamed if the lab's address on lo displaces their static route", () => {
     const edits = editDirectors(/network.*/, `redistribute static\nip route ${FABRIC_VIP}/32 Null0`);
-    expect(load(renderFabric('unnumbered', ONE_SPINE, ...edits)).confounders?.[0]?.text).toContain(
+    expect(listExcuses(load(renderFabric('unnumbered', ONE_SPINE, ...edits)))[0]).toContain(
       'displaces the static route',
     );
   });

@@ -4,6 +4,7 @@ import type { Packet } from '../../../src/core/net/packet.ts';
 import { parseConfiguredTable } from '../../../src/programs/keepalived/configured-table.ts';
 import { evaluateReloadedTable } from '../../../src/verify/checks/configuration/reloaded-table.ts';
 import { writeTempFiles } from '../../support/import-fixtures.ts';
+import { listExcuses } from '../../support/invented-parts.ts';
 import { renderInstance, renderVirtualServer } from '../../support/keepalived-configs.ts';
 import { getPhases } from '../../support/phases.ts';
 import { actionEntry, buildRecording, tcpPacket } from '../../support/recording.ts';
@@ -60,6 +61,6 @@ it.each([
 });
 
 it('does not blame the files for a real server that the lab has not set up', () => {
-  expect(loadReloadLab(SERVICE, [RELOAD]).confounders).toBeUndefined();
-  expect(loadReloadLab(OTHER_SERVER, [RELOAD]).confounders).toEqual([{ text: expect.stringContaining('10.40.0.23') }]);
+  expect(listExcuses(loadReloadLab(SERVICE, [RELOAD]))).toEqual([]);
+  expect(listExcuses(loadReloadLab(OTHER_SERVER, [RELOAD]))).toEqual([expect.stringContaining('10.40.0.23')]);
 });

@@ -5,6 +5,7 @@ import { netfilter } from '../../../../src/programs/netfilter/index.ts';
 import { buildLoadCommand, explainRefusal, SCRIPT_RUNNER } from '../../../../src/programs/netfilter/load.ts';
 import { detectFirewallFormat } from '../../../../src/programs/netfilter/read.ts';
 import { importFixture, readNodeFile, writeTempFiles } from '../../../support/import-fixtures.ts';
+import { listExcuses } from '../../../support/invented-parts.ts';
 import { renderInstance, renderVirtualServer } from '../../../support/keepalived-configs.ts';
 import { runInShell } from '../../../support/shells.ts';
 
@@ -58,7 +59,7 @@ it('loads the rules from the facts on their director, and on its derived backup'
   const imported = importFixture({ 'k.conf': CONF, 'facts/lb1.txt': renderDump() }, { confs: ['k.conf'], facts: true });
   expect(imported.roles[1]).toBe('facts/lb1.txt: the firewall on lb1 and lb2');
   expect(readNodeFile(imported, 'lb2', '/etc/firewall/1.rules')).toBe(renderDump());
-  expect(imported.lab.confounders).toBeUndefined();
+  expect(listExcuses(imported.lab)).toEqual([]);
 });
 
 it('gives a file of rules to the closest director', () => {
@@ -88,7 +89,7 @@ it.each([
   ['-A INPUT -s 10.40.0.0/24 -i eth+ -p vrrp -j ACCEPT', undefined],
 ])('with the rule %s, makes a failure inconclusive because: %s', (rule, reason) => {
   const { lab } = importFixture({ 'k.conf': CONF, 'rules.v4': renderDump(rule) });
-  expect(lab.confounders?.[0]?.text.replace(/^.*?: (.*), and .*/, '$1')).toBe(reason);
+  expect(listExcuses(lab)[0]?.replace(/^.*?: (.*), and .*/, '$1')).toBe(reason);
 });
 
 it.each([
@@ -107,7 +108,7 @@ command() { case "$*" in *-C* | *'list table '* | *BAD) echo No such file >&2; r
 it('does not blame its own guess for a rule about a device that keepalived creates', () => {
   const conf = CONF.replace('virtual_router_id', 'use_vmac\n$&');
   const { lab } = importFixture({ 'k.conf': conf, 'rules.v4': renderDump('-A INPUT -i vrrp+ -j ACCEPT') });
-  expect(lab.confounders).toBeUndefined();
+  expect(listExcuses(lab)).toEqual([]);
 });
 
 it('blames its own address for a VRRP rule only on a backup that it has derived', () => {
@@ -117,7 +118,7 @@ it('blames its own address for a VRRP rule only on a backup that it has derived'
     'rules.v4': renderDump('-A INPUT -s 10.40.0.12 -p vrrp -j ACCEPT'),
   };
   const { lab } = importFixture(files, { confs: ['k.conf', 'rules.v4'], facts: true });
-  expect(lab.confounders).toMatchObject([{ text: expect.stringContaining("the address of lb1 is the lab's choice") }]);
+  expect(listExcuses(lab)).toEqual([expect.stringContaining("the address of lb1 is the lab's choice")]);
 });
 
 it.each([

@@ -3,7 +3,7 @@ import type { CheckResult } from '../../../../src/core/events.ts';
 import { getNode } from '../../../../src/core/model/lookup.ts';
 import { toProgramFiles } from '../../../../src/programs/common/syntax.ts';
 import { nginx } from '../../../../src/programs/nginx/index.ts';
-import { applyConfounders } from '../../../../src/verify/checks/verdict.ts';
+import { excuseInventedParts } from '../../../../src/verify/checks/invented-parts.ts';
 import { importFixture } from '../../../support/import-fixtures.ts';
 import { renderInstance, renderVirtualServer } from '../../../support/keepalived-configs.ts';
 
@@ -20,7 +20,7 @@ it.each([
 
 it('does not blame the files for what a missing include may define', () => {
   const failure = { id: 'configuration.clean', verdict: 'failed', actual: 'script chk not found' } as CheckResult;
-  const judge = (text: string) => applyConfounders(failure, importFixture({ 'keepalived.conf': text }).lab, []);
+  const judge = (text: string) => excuseInventedParts(failure, importFixture({ 'keepalived.conf': text }).lab, []);
   expect(judge(`include scripts.conf\n${CONF}`)).toMatchObject({
     verdict: 'inconclusive',
     actual: 'script chk not found; this may be due to the absence of /etc/keepalived/scripts.conf',

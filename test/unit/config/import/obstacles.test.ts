@@ -4,6 +4,7 @@ import { importLab } from '../../../../src/config/import/render-lab.ts';
 import { readLab } from '../../../../src/config/read.ts';
 import { getNode } from '../../../../src/core/model/lookup.ts';
 import { importFixture, writeTempFiles } from '../../../support/import-fixtures.ts';
+import { listExcuses } from '../../../support/invented-parts.ts';
 
 const renderInstance = (vips = '10.0.0.100', extra = '') =>
   `vrrp_instance V {\ninterface eth0\nvirtual_router_id 1\npriority 100\nvirtual_ipaddress {\n${vips}\n}\n${extra}\n}\n`;
@@ -54,9 +55,9 @@ describe('a VIP on lo', () => {
     const lab = importConf(text, service);
     expect(getNode(lab, 'gw').routes).toEqual([{ to: '198.51.100.1/32', via: '10.0.0.1' }]);
     expect(lab.vrrp).toMatchObject([{ services: ['tcp80'], routedAddresses: ['198.51.100.1'], members: [{}, {}] }]);
-    expect([lab.findings, lab.confounders]).toEqual([[], undefined]);
+    expect([lab.findings, listExcuses(lab)]).toEqual([[], []]);
   });
 
   it('makes a failure inconclusive if nothing shows how clients reach it', () =>
-    expect(importConf(renderInstance('198.51.100.1/32 dev lo'), service).confounders?.[0]?.text).toContain('than lo'));
+    expect(listExcuses(importConf(renderInstance('198.51.100.1/32 dev lo'), service))[0]).toContain('than lo'));
 });

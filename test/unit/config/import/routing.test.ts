@@ -7,6 +7,7 @@ import { listBfdMembers } from '../../../../src/core/model/routing-protocols.ts'
 import { readFileText } from '../../../../src/nodes/base/node-config.ts';
 import { getWithdrawalBudget } from '../../../../src/verify/prediction/budget.ts';
 import { findFaultStep, importFixture, listImportedSteps, tryImportFixture } from '../../../support/import-fixtures.ts';
+import { listExcuses } from '../../../support/invented-parts.ts';
 
 const VIP = '198.51.100.53';
 
@@ -48,7 +49,7 @@ describe('directors without VRRP', () => {
   it('get no masquerading from the lab in NAT mode, so a failure is inconclusive', () => {
     const { lab } = importFixture(pair('keepalived.conf', renderLvs(VIP, 'NAT')));
     expect(getNode(lab, 'lb2').preparation).toBeUndefined();
-    expect(lab.confounders).toEqual([{ text: expect.stringContaining('If your directors masquerade') }]);
+    expect(listExcuses(lab)).toEqual([expect.stringContaining('if your directors masquerade')]);
   });
 
   it('must have something in common', () =>
@@ -104,7 +105,7 @@ describe('a routing file', () => {
     const { lab } = fixture;
     expect([listVips(lab), lab.findings, lab.staticDomains]).toEqual([[vip], [], undefined]);
     expect(getRoutingDomains(lab)).toMatchObject([{ members: ['lb1', 'lb2'] }]);
-    expect(lab.confounders !== undefined).toBe(['192.0.2.1', '192.0.2.10'].includes(vip));
+    expect(listExcuses(lab).length > 0).toBe(['192.0.2.1', '192.0.2.10'].includes(vip));
     expect(listImportedSteps(fixture).slice(0, 2)).toEqual(['contract', 'kill:lb1']);
   });
 

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { describe, expect, it } from 'vitest';
 import type { CheckResult } from '../../../../src/core/events.ts';
 import type { CheckId } from '../../../../src/core/model/checks.ts';
-import { applyConfounders } from '../../../../src/verify/checks/verdict.ts';
+import { excuseInventedParts } from '../../../../src/verify/checks/invented-parts.ts';
 import { importFixture, readNodeFile } from '../../../support/import-fixtures.ts';
 
 /** Imports a service whose servers 10.7.0.2 and 10.7.0.21 run a missing script. */
@@ -33,8 +33,8 @@ describe('the stand-in of a health check', () => {
       ...{ id, step, subject: 'tcp80', verdict: 'failed' },
       ...{ expected: '', actual: '', evidence: [], ms: 0 },
     });
-    const health = applyConfounders(fail('health.removed', 'a'), lab, []);
-    const later = ['a', 'b'].map((step) => applyConfounders(fail('failover.outage', step), lab, [health]).verdict);
+    const health = excuseInventedParts(fail('health.removed', 'a'), lab, []);
+    const later = ['a', 'b'].map((step) => excuseInventedParts(fail('failover.outage', step), lab, [health]).verdict);
     expect([health.verdict, ...later]).toEqual(['inconclusive', 'inconclusive', 'failed']);
     expect(health.actual).toContain('stand-in for /opt/check');
   });

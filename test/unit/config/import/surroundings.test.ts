@@ -6,6 +6,7 @@ import type { Lab } from '../../../../src/core/model/lab.ts';
 import { getNode, listServices } from '../../../../src/core/model/lookup.ts';
 import { findNetworkDifferences, planDpvsNetwork } from '../../../../src/programs/dpvs/network.ts';
 import { importFixture, listImportedSteps, readNodeFile, traceScriptsAs } from '../../../support/import-fixtures.ts';
+import { listExcuses } from '../../../support/invented-parts.ts';
 
 const renderService = (vip: string, options = 'lb_kind DR') =>
   `virtual_server ${vip} 80 {\n lb_algo rr\n ${options}\n protocol TCP\n real_server 10.0.0.21 80 {\n TCP_CHECK {\n }\n }\n}\n`;
@@ -22,7 +23,7 @@ it.each([
 ])('adds no route for %j, and names one that is missing', (lines, missing) => {
   const { lab } = importFixture({ 'frr.conf': renderBgp(lines), 'k.conf': renderService('192.0.2.7') });
   expect(listCommands(lab)).toEqual(['addr replace 192.0.2.7/32 dev lo']);
-  expect(lab.confounders?.[0]?.text.match(/no route to (\S+):/)?.[1]).toBe(missing);
+  expect(listExcuses(lab)[0]?.match(/no route to (\S+):/)?.[1]).toBe(missing);
 });
 
 it.each([
@@ -132,7 +133,7 @@ it('leaves a mark to the notify script that was seen to set it', () => {
   assert(traced.ok);
   const lab = traced.value;
   expect(buildNodeConfig(lab, getNode(lab, 'lb1')).tc).toEqual([]);
-  expect(lab.confounders).toHaveLength(1);
+  expect(listExcuses(lab)).toHaveLength(1);
 });
 
 it('reloads the routing daemon of each director, although their files differ only in numbers', () => {

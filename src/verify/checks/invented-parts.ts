@@ -1,0 +1,30 @@
+// The one place that keeps a test from judging a cluster by what the lab has invented. No check asks about that itself.
+
+import type { CheckResult } from '../../core/events.ts';
+import { CHECKS } from '../../core/model/checks.ts';
+import { describeInventedPart, type InventedPart } from '../../core/model/invented-parts.ts';
+import type { Lab } from '../../core/model/lab.ts';
+
+function mayCause({ mayFail }: InventedPart, { id, subject }: CheckResult): boolean {
+  if (mayFail === undefined) return false;
+  if (mayFail === 'files') return true;
+  if (CHECKS[id].kind === 'files') return false;
+  return mayFail === 'cluster' || (mayFail.service === subject && mayFail.checks.includes(id));
+}
+
+/** Makes a failure inconclusive if an invented part may have caused it, or an earlier one in its step. */
+export function excuseInventedParts(
+  result: CheckResult,
+  { inventedParts = [] }: Pick<Lab, 'inventedParts'>,
+  prior: readonly CheckResult[],
+): CheckResult {
+  if (result.verdict !== 'failed') return result;
+  const part = inventedParts.find((one) => mayCause(one, result));
+  const excused = prior.filter((earlier) => earlier.step === result.step && earlier.confounder);
+  const inherited = CHECKS[result.id].kind === 'files' ? undefined : excused[0]?.confounder;
+  const confounder = part ? describeInventedPart(part) : inherited;
+  if (confounder === undefined) return result;
+  const isRepeated = excused.at(-1)?.confounder === confounder;
+  const actual = `${result.actual}; this may be due to ${isRepeated ? 'the same cause' : confounder}`;
+  return { ...result, verdict: 'inconclusive', actual, confounder };
+}
