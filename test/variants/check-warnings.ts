@@ -215,8 +215,6 @@ const SWITCH_VARIANTS = [
     files: renderDetour(65_002),
     step: 'edge-s1 is cut',
     check: 'fault.impact',
-    // failover.nexthops demands the detour.
-    exitCode: 1,
     cure: { editFiles: () => renderDetour(65_003), verdict: 'measured' },
   }),
 ];

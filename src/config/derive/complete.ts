@@ -17,6 +17,7 @@ import { namesProgramFiles } from '../declarations.ts';
 import { getImportFolder } from '../discovery.ts';
 import { listGuesses } from '../guesses.ts';
 import { withStickySteps } from './affinity.ts';
+import { withAnnouncedRoutes } from './announced-routes.ts';
 import {
   findBypassedListeners,
   findCheckerMismatches,
@@ -112,6 +113,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
   noteUnreadFiles(context);
   noteMissingIncludes(context);
   noteReloadedRoutes(context);
+  const routed = withAnnouncedRoutes(resolved, context);
   const obstacles = reviewHosts(resolved, context);
   const untestable = findUntestable(entries, context).filter(({ subject }) => !local.subjects.includes(subject));
   const differences = [
@@ -133,7 +135,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     ...findTwoWayScripts(context),
     ...findUnrequestedServices(resolved, context),
     ...findUnloadableRules(context),
-    ...reviewRouting(resolved, context),
+    ...reviewRouting(routed, context),
     ...findRisks(context),
     ...obstacles,
     ...untestable,
@@ -154,7 +156,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
   for (const { location, subject, rejection } of partial)
     notes.warn(location, `the table, the timers and the packet path of ${subject}: ${rejection}`);
   const described: Lab = {
-    ...withMailServers(withBfdPeers(withStandIns(resolved, standIns), configured), configured),
+    ...withMailServers(withBfdPeers(withStandIns(routed, standIns), configured), configured),
     vrrp: resolved.vrrp.map((vrrp) =>
       local.delayMs > 0 ? { ...vrrp, trackerDelayMs: Math.max(vrrp.trackerDelayMs ?? 0, local.delayMs) } : vrrp,
     ),

@@ -10,6 +10,7 @@ import { FIREWALL_FOLDER, type FileFinding } from '../../core/model/user-files.t
 import { isInNetwork } from '../../core/net/cidr.ts';
 import { createFile } from '../../nodes/base/node-config.ts';
 import { type ConfigFolder, type LocalFile, toUserFile } from '../../programs/common/config-folder.ts';
+import { hasWildcard } from '../../programs/common/files.ts';
 import { toDisplayPath } from '../../programs/common/notes.ts';
 import { buildLoadCommand, SCRIPT_RUNNER, SCRIPT_RUNNER_PATH } from '../../programs/netfilter/load.ts';
 import { detectFirewallFormat, listIncludes, listRuleHints, type RuleHint } from '../../programs/netfilter/read.ts';
@@ -57,7 +58,7 @@ export function withFirewall(node: LabNode, context: DeriveContext): LabNode {
   );
   return files.reduce((extended, { file, text, format, included, missing }, i): LabNode => {
     // nft would refuse the whole file, but it skips a wildcard without matches.
-    const lacksNamedFile = missing.some((pattern) => !pattern.includes('*'));
+    const lacksNamedFile = missing.some((pattern) => !hasWildcard(pattern));
     if (format === undefined || lacksNamedFile) return extended;
     const path = `${FIREWALL_FOLDER}${i + 1}.rules`;
     const isScript = format.endsWith('script');

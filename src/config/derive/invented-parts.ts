@@ -6,9 +6,8 @@ import type { Definition, DeriveContext } from './context.ts';
 import { findGuessesInRules } from './firewall.ts';
 import { listAbsentFiles } from './missing-files.ts';
 import { findUnpreparedServers } from './reloads.ts';
-import { findInventedVips } from './routing.ts';
 import { findReplacedHealthChecks } from './scripts.ts';
-import { findGuessedAnnouncements, findGuessedGateways, findGuessedMarks } from './surroundings.ts';
+import { findGuessedGateways, findGuessedMarks } from './surroundings.ts';
 import { findMisplacedVips } from './vrrp.ts';
 
 function describeOutline({ name, rejection }: Definition): InventedPart {
@@ -33,8 +32,6 @@ export function listInventedParts(
     ...findGuessesInRules(lab, context),
     ...findMisplacedVips(lab, context),
     ...findReplacedHealthChecks(lab, context),
-    ...findInventedVips(context),
-    ...findGuessedAnnouncements(lab, context),
     ...findGuessedGateways(lab, context),
     ...findGuessedMarks(lab, context),
     ...outlined.map(describeOutline),

@@ -30,7 +30,10 @@ export function buildIncludeStandIns(includes: readonly MissingInclude[]): Recor
 /** On a blank node, such a file really is missing. A proxy's is missing only if its package lacks it too. */
 function listMissingIncludes({ cluster, proxies, machines }: DeriveContext): readonly MissingInclude[] {
   if (machines.length > 0) return [];
-  const ofDirectors = cluster.directors.flatMap(({ conf }) => conf?.missingIncludes ?? []);
+  const ofDirectors = cluster.directors.flatMap(({ conf, routing }) => [
+    ...(conf?.missingIncludes ?? []),
+    ...(routing?.hints.missingIncludes ?? []),
+  ]);
   const ofProxies = proxies.flatMap(({ config, files }) =>
     (config.missingIncludes ?? []).filter(({ path }) => files[path] === 'empty' && path !== CERTBOT_OPTIONS),
   );

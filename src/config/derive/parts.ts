@@ -25,7 +25,7 @@ import { getScriptPath } from '../../programs/common/statements.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import { getProxyProgram } from '../../programs/index.ts';
 import type { DeriveContext } from './context.ts';
-import { listRedundantNextHops } from './routing.ts';
+import { hasStandInRoute, listRedundantNextHops } from './routing.ts';
 import { hasStandIn } from './scripts.ts';
 import { type Checker, checksApplication } from './services.ts';
 import { listUnknownPeers } from './unknown-timers.ts';
@@ -238,7 +238,11 @@ export function sampleDirectors({ lab, proxies }: ScenarioContext): readonly Lab
   const redundant = listRedundantDirectors(lab).map((name) => getNode(lab, name));
   // Without a failover or a request, a fault would show nothing.
   const hasService = listServices(lab).length + proxies.length > 0;
-  return redundant.length > 0 || !hasService ? redundant : getDirectors(lab).slice(0, 1);
+  return redundant.length > 0 || !hasService
+    ? redundant
+    : getDirectors(lab)
+        .filter((node) => !hasStandInRoute(lab, node))
+        .slice(0, 1);
 }
 
 /** Lists the user's programs that serve a VIP on a director: proxies, and others such as a web server. */

@@ -7,7 +7,7 @@ import { getAddressMoveBudget } from '../../core/model/cloud.ts';
 import { type Hazard, isServerHazard, type Waiver } from '../../core/model/hazard.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { findRoutingDomain, findSubnetLink, getNode, getNodeAddresses, listServices } from '../../core/model/lookup.ts';
-import { isFabric, measureDistances, predictDirectors } from '../../core/model/routing-graph.ts';
+import { isFabric, listDetouredRouters } from '../../core/model/routing-graph.ts';
 import { isBgp } from '../../core/model/routing-protocols.ts';
 import { getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
 import { type Fault, type FaultStep, KEEPALIVED, listStepFaults } from '../../core/model/step.ts';
@@ -114,11 +114,7 @@ function findSwitchGap(
   const gap = lost.map((role) => findHealthCheckGap(fault, role)).find(Boolean);
   if (gap) return gap;
   // Spines that share an AS refuse a detour through a leaf on purpose (RFC 7938 §5.2.1).
-  const isDetour = (router: string) => {
-    const { required, minDistance } = predictDirectors(remaining, router);
-    return required.every((name) => Number(measureDistances(domain, [router]).get(name)) < minDistance);
-  };
-  return isBgp(domain) && domain.ingressRouters.some(isDetour) ? { id: 'unused-detour' } : undefined;
+  return isBgp(domain) && listDetouredRouters(domain, remaining).length > 0 ? { id: 'unused-detour' } : undefined;
 }
 
 /** A proxy's backup server promises to take over when the others fail. */

@@ -2,7 +2,6 @@
 
 import { readRoutingHints } from '../../cluster/provision/routing.ts';
 import { extendNode } from '../../cluster/stand-ins.ts';
-import type { InventedPart } from '../../core/model/invented-parts.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findNodeByAddress,
@@ -21,14 +20,23 @@ import { isStatic, listNextHops, listStandbys } from '../../core/model/routing-p
 import type { FileFinding } from '../../core/model/user-files.ts';
 import { type Address, formatEndpoint, getHostRange, isInNetwork, parseAddress } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
-import { uniqueBy } from '../../core/util/lists.ts';
+import { groupBy, uniqueBy } from '../../core/util/lists.ts';
+import { readFileText } from '../../nodes/base/node-config.ts';
 import { toUserFile } from '../../programs/common/config-folder.ts';
 import { formatConfigLocation, toDisplayPath } from '../../programs/common/notes.ts';
 import { listDeclaredAddresses, listDeclaredVips } from '../declarations.ts';
-import { DEFAULT_VIP, findRoutingObstacle, listBoundAddresses, listRoutedVips } from '../import/anycast.ts';
+import { hasGuesses } from '../guesses.ts';
+import {
+  DEFAULT_VIP,
+  findPeeringObstacle,
+  listBoundAddresses,
+  listLoneVips,
+  listRoutedVips,
+} from '../import/anycast.ts';
 import type { ImportedDirector } from '../import/cluster.ts';
-import { listPeeringSegments } from '../resolve/fabric.ts';
+import { listSpeakers } from '../resolve/fabric.ts';
 import type { Definition, DeriveContext, Topology } from './context.ts';
+import { buildIncludeStandIns } from './missing-files.ts';
 
 /** Lists the VIPs of the directors' files to which a routing protocol or a switch's route leads in this lab. */
 export function listAnycastVips({ cluster, nodes, file }: Topology): readonly Address[] {
@@ -58,21 +66,18 @@ export function listAnycastVips({ cluster, nodes, file }: Topology): readonly Ad
     .filter((vip) => !findNodeByAddress({ nodes }, vip.text) && (isAnnounced || hasRoute(vip)));
 }
 
-/** Finds whether the user's routing files must announce an address that the lab has made up. */
-export function findInventedVips(context: Topology): readonly InventedPart[] {
+/** Notes whether the user's routing files must announce an address that the lab has made up. */
+function noteInventedVip(context: DeriveContext): void {
   const files = context.cluster.directors.flatMap(({ routing }) => routing ?? []);
-  const isGuessed = files[0] && !files.some(({ file }) => file.bytes.includes(DEFAULT_VIP));
-  return isGuessed && listAnycastVips(context).some(({ text }) => text === DEFAULT_VIP)
-    ? [
-        {
-          kind: 'address',
-          address: DEFAULT_VIP,
-          description: `the lab's guess that the directors announce ${DEFAULT_VIP}`,
-          remedy: 'their files name no VIP, so give the file of the service too',
-          mayFail: 'cluster',
-        },
-      ]
-    : [];
+  if (files.some(({ file }) => file.bytes.includes(DEFAULT_VIP))) return;
+  if (!listAnycastVips(context).some(({ text }) => text === DEFAULT_VIP)) return;
+  context.notes.invent(undefined, {
+    kind: 'address',
+    address: DEFAULT_VIP,
+    description: `the lab's guess that the directors announce ${DEFAULT_VIP}`,
+    remedy: 'their files name no VIP, so give the file of the service too',
+    mayFail: 'cluster',
+  });
 }
 
 /** The port of the web server that stands in for whatever a routing file announces. */
@@ -92,25 +97,54 @@ export function deriveAnycastProbes(context: DeriveContext): readonly Definition
   }));
 }
 
-/** Finds why the lab runs without the directors' routing daemons: they have an obstacle, and no router to talk to. */
-function findUnusableRouting({ cluster, nodes }: DeriveContext) {
-  const hasRouter = ([4, 6] as const).some((family) =>
-    (['bgp', 'ospf'] as const).some((protocol) => listPeeringSegments(nodes, protocol, family).length > 0),
-  );
-  const hasStaticRoutes = nodes.some(
-    ({ kind, routes }) => kind === 'switch' && routes.some(({ gateways }) => gateways),
-  );
-  return hasRouter && !hasStaticRoutes ? undefined : findRoutingObstacle(cluster.directors);
-}
-
-/** Returns a director with the files that its routing file includes, or without a daemon that the lab cannot run. */
+/** Returns a director with the files that its routing file includes, and with empty ones for those that are missing. */
 export function withRoutingFiles(node: LabNode, director: ImportedDirector, context: DeriveContext): LabNode {
   const { routing } = director;
   if (!routing) return hasKniVip(director) ? withKernelVips(node, director, context) : node;
-  const files = Object.fromEntries([...routing.included].map(([path, file]) => [path, toUserFile(file)]));
-  if (!findUnusableRouting(context)) return withKernelVips(extendNode(node, { files }), director, context);
-  const { routing: _, ...rest } = node;
-  return extendNode(rest, { files });
+  const included = Object.fromEntries([...routing.included].map(([path, file]) => [path, toUserFile(file)]));
+  const files = { ...buildIncludeStandIns(routing.hints.missingIncludes ?? []), ...included };
+  const { directors } = context.cluster;
+  const foreignVips = directors
+    .filter((other) => other !== director)
+    .flatMap((other) => listLoneVips(other, directors))
+    .map(({ text }) => text);
+  const enabledProtocols = enableDormantProtocols(node, director, context);
+  const own = node.routing && {
+    ...node.routing,
+    ...(foreignVips.length > 0 && { foreignVips }),
+    ...(enabledProtocols.length > 0 && { enabledProtocols }),
+  };
+  return withKernelVips(extendNode({ ...node, ...(own && { routing: own }) }, { files }), director, context);
+}
+
+const ENABLE_COMMAND = /\bbirdc\w*\b.*\benable\b/;
+
+/** Returns the protocols that the lab enables in place of a health check. One that only some directors disable is a mistake. */
+function enableDormantProtocols(node: LabNode, { routing }: ImportedDirector, { cluster, notes }: DeriveContext) {
+  const isDormantEverywhere = cluster.directors.every((other) => other.routing?.hints.dormantProtocols?.length);
+  const ownFiles = [...Object.values(node.files), node.keepalived, node.setup];
+  if (!isDormantEverywhere || ownFiles.some((file) => ENABLE_COMMAND.test(readFileText(file)))) return [];
+  const protocols = routing?.hints.dormantProtocols ?? [];
+  for (const { name, location } of protocols)
+    notes.invent(location, {
+      kind: 'setting',
+      description: `the lab's guess that something enables the disabled protocol ${name} whenever the daemon starts`,
+      remedy: 'give the script that does',
+      mayFail: 'cluster',
+    });
+  return protocols.map(({ name }) => name);
+}
+
+/**
+ * Notes the statements that have no effect in the lab. A topology that the user has written may depend on them, whereas a
+ * guessed one was built without them.
+ */
+function noteUnsupportedStatements({ nodes, notes, source }: DeriveContext): void {
+  for (const { node, hints } of listSpeakers(nodes))
+    for (const { location, text } of hints.unsupported) {
+      if (hasGuesses(source) || node.isBlank) notes.warn(location, text);
+      else notes.invent(location, { kind: 'setting', description: `a limit of the lab: ${text}`, mayFail: 'cluster' });
+    }
 }
 
 function hasKniVip({ config: { kniAddresses = [], services } }: ImportedDirector): boolean {
@@ -154,17 +188,14 @@ export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFi
   const [first] = cluster.directors.flatMap(({ routing }) => routing ?? []);
   if (domains.some((domain) => isStatic(domain) && !domain.bfd && domain.members[1]))
     notes.warn(undefined, 'the loss of a director: no routing daemon tells the router');
+  noteUnsupportedStatements({ ...context, nodes: lab.nodes });
   if (!first) return [];
+  noteInventedVip(context);
   const toFindings = (gaps: readonly (readonly [subject: string, text: string])[]): FileFinding[] =>
     gaps
       .filter(([subject]) => !accepted.includes(subject))
       .map(([subject, text]) => ({ id: 'files.tested', subject, verdict: 'inconclusive', actual: notes.redact(text) }));
   const { name: program, title = program } = first.program;
-  const obstacle = findUnusableRouting(context);
-  if (obstacle) {
-    const actual = `${formatConfigLocation(obstacle.location)}: ${obstacle.text}; the lab runs without ${title}`;
-    return toFindings([[obstacle.program.name, actual]]);
-  }
   const routed = listServices(lab).flatMap(({ name, vip }) => {
     const domain = findRoutingDomain(lab, name);
     return domain ? { vip, domain } : [];
@@ -183,8 +214,14 @@ export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFi
     ![node.claimedVips, listLoopbackVips(node)].flat().includes(vip);
   const assumed = announced.filter((vip) => getDirectors(lab).some((node) => isSupplied(vip, node)));
   const order = getDirectors(lab).some(({ loopbacks }) => loopbacks) ? ', after its own address' : '';
-  if (assumed.length > 0)
-    notes.assume(undefined, `each director has ${formatList(assumed)} on ${first.hints.source.device}${order}`);
+  const listOwners = (vip: string) => getDirectors(lab).filter((node) => isSupplied(vip, node));
+  const describeOwners = (vip: string) => {
+    const names = listOwners(vip).map(({ name }) => name);
+    if (names.length === getDirectors(lab).length) return 'each director has';
+    return `${formatList(names)} ${names.length > 1 ? 'have' : 'has'}`;
+  };
+  for (const [owners, vips] of groupBy(assumed, describeOwners))
+    notes.assume(undefined, `${owners} ${formatList(vips)} on ${first.hints.source.device}${order}`);
   const proxy = cluster.directors.find((director) => director.proxy)?.proxy?.program;
   if (proxy && announced[0]) notes.warn(undefined, `a withdrawal when only ${proxy} fails: no given file does that`);
   for (const domain of domains) {
@@ -204,12 +241,22 @@ export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFi
   if (lacking[0] && announced[0]) notes.warn(undefined, `the session with the neighbour ${formatList(lacking)}`);
   const explainUnserved = (vip: string) =>
     `the directors announce it, but the lab has no service there; declare one, or add \`untested: ["route ${vip}"]\``;
-  const explainUnannounced = (vip: string) =>
-    `not every director has a BGP neighbour or an OSPF link in the address family of ${vip}; the lab has a static route instead`;
+  const [unsupported] = cluster.directors.flatMap(({ routing }) => routing?.hints.unsupported ?? []);
+  const obstacle = findPeeringObstacle(cluster.directors) ?? unsupported;
+  const explainUnannounced = (vip: string) => {
+    const reason = obstacle
+      ? `${formatConfigLocation(obstacle.location)}: ${obstacle.text}`
+      : `not every director has a BGP neighbour or an OSPF link in the address family of ${vip}`;
+    return `${reason}; the lab has a static route instead`;
+  };
+  const idleReason =
+    lab.vrrp.length > 0
+      ? `${title} runs, but a lab does not follow the routes of addresses that VRRP moves`
+      : `${file} announces no address of a service that the lab tests`;
   return [
     ...toFindings(listUnservedVips(lab, context).map(({ text }) => [`route ${text}`, explainUnserved(text)])),
     ...toFindings(unannounced.map((vip) => [`route ${vip}`, explainUnannounced(vip)])),
-    ...toFindings(routed[0] ? [] : [[program, `${file} announces no address of a service that the lab tests`]]),
+    ...toFindings(routed[0] ? [] : [[program, idleReason]]),
   ];
 }
 
@@ -228,4 +275,10 @@ export function listRedundantNextHops(lab: Lab): readonly string[] {
     );
   });
   return [...new Set(samples)];
+}
+
+/** Returns whether a static route of the lab stands in for a director's daemon. Its faults would then show those of another cluster. */
+export function hasStandInRoute(lab: Lab, node: LabNode): boolean {
+  const domains = getRoutingDomains(lab).filter(({ members }) => members.includes(node.name));
+  return node.routing !== undefined && domains.length > 0 && domains.every((domain) => isStatic(domain) && !domain.bfd);
 }

@@ -1,22 +1,12 @@
 // The lab supplies the machines around the directors' files, but nothing that those set up or need from each other.
 
-import { readRoutingHints } from '../../cluster/provision/routing.ts';
 import { findScriptTrace, getCommandEffects } from '../../cluster/script-effects.ts';
 import { extendNode, SAFE_NAME } from '../../cluster/stand-ins.ts';
 import type { InventedPart } from '../../core/model/invented-parts.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import {
-  getDirectors,
-  getDomainVips,
-  getNode,
-  getRoutingDomains,
-  isIpvsSysctlEnabled,
-  listLoopbackVips,
-} from '../../core/model/lookup.ts';
+import { getDirectors, isIpvsSysctlEnabled } from '../../core/model/lookup.ts';
 import { findRouteClaim, type LabNode } from '../../core/model/node.ts';
-import { isStatic, type RoutingDomain } from '../../core/model/routing-protocols.ts';
 import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
-import { isInNetwork } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
 import { createFile, IPV4_FORWARDING_SYSCTLS, renderLines } from '../../nodes/base/node-config.ts';
 import { formatConfigLocation } from '../../programs/common/notes.ts';
@@ -185,46 +175,6 @@ export function noteMachineSettings(lab: Lab, context: DeriveContext): void {
       const text = `no file of ${node.name} sets up this route, so it is only lvslab's guess that ${node.name} has it`;
       notes.omit(claim.location, text, `route ${route.to}`);
     }
-}
-
-/** Finds the route that a director's daemon needs from its machine to announce a VIP, if no file sets it up. */
-function findMissingRoute(node: LabNode, { routing, config }: ImportedDirector, domain: RoutingDomain, vip: string) {
-  if (!routing || config.driver || node.setup || node.isBlank) return undefined;
-  const { originated, source } = routing.hints;
-  const network = domain.aggregates?.find((aggregate) => isInNetwork(vip, aggregate));
-  const known = [...originated, ...[...node.routes, ...config.routes].map(({ to }) => to)];
-  if (network) return known.includes(network) ? undefined : network;
-  return source.isRoute && !known.some((to) => to.split('/')[0] === vip) ? vip : undefined;
-}
-
-/** Finds the VIPs that a director announces only if its machine has a route that the lab does not know of. */
-export function findGuessedAnnouncements(lab: Lab, { cluster }: DeriveContext): readonly InventedPart[] {
-  const domains = getRoutingDomains(lab).filter((domain) => !isStatic(domain));
-  return domains.flatMap((domain) =>
-    getDomainVips(lab, domain).flatMap((vip): InventedPart | [] => {
-      const isDisplaced = (node: LabNode) =>
-        !node.setup &&
-        ![node.claimedVips, listLoopbackVips(node)].flat().includes(vip) &&
-        readRoutingHints(node)?.needsStaticRoute?.(vip);
-      if (getDirectors(lab).every(isDisplaced))
-        return {
-          kind: 'address',
-          address: vip,
-          description: `lvslab's guess that the directors have ${vip} on lo, which displaces the static route that they announce`,
-          remedy: `if your machines have it there, list it in \`loopbacks\`. If not, deliver it in a \`setup\` script, such as with \`ip route add local ${vip} dev lo\``,
-          mayFail: 'cluster',
-        };
-      const missing = cluster.directors.map((own) => findMissingRoute(getNode(lab, own.name), own, domain, vip));
-      // If the files of one director have the route, those of the others should too.
-      if (missing.includes(undefined)) return [];
-      return {
-        kind: 'setting',
-        description: `lvslab's guess that the directors have no route to ${missing[0]}: their routing daemon needs one to announce it, and nothing in the files adds it`,
-        remedy: 'if your machines have it, run `lab import` and add the route and the VIP in a `setup` script',
-        mayFail: 'cluster',
-      };
-    }),
-  );
 }
 
 /** A NAT reply must find the director of its connection. With a fixed gateway, that takes masquerading. */

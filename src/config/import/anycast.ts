@@ -17,6 +17,7 @@ import { uniqueBy } from '../../core/util/lists.ts';
 import { ConfigFolder, type LocalFile } from '../../programs/common/config-folder.ts';
 import { type InputAccess, tryReadConfigText } from '../../programs/common/files.ts';
 import { type ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
+import type { LineRemark } from '../../programs/common/routing-hints.ts';
 import { detectProgram } from '../../programs/index.ts';
 import { createEmptyConfig } from '../../programs/keepalived/read-director.ts';
 import type { RoutingProgram } from '../../programs/program.ts';
@@ -174,6 +175,29 @@ function listAnnouncedAddresses({ routing }: DirectorSource, sessionAddresses: r
 }
 
 /**
+ * Lists the VIPs that one director announces besides the common ones, and that no other has a service on. If every director
+ * has such an address, those are their own.
+ */
+export function listLoneVips(director: DirectorSource, directors: readonly DirectorSource[]): readonly Address[] {
+  const sessions = listSessionAddresses(directors);
+  const isKnownTo = (other: DirectorSource, { text }: Address) =>
+    listBoundAddresses(other).includes(text) ||
+    other.config.services.some(({ vip }) => vip.text === text) ||
+    (other.routing?.hints.prefixes ?? []).some(({ network }) => isInNetwork(text, network));
+  const listUnshared = (own: DirectorSource) =>
+    listAnnouncedAddresses(own, sessions).filter(
+      (address) => !directors.some((other) => other !== own && isKnownTo(other, address)),
+    );
+  const others = directors.filter((other) => other !== director);
+  const hasOnlyCommonVips = (other: DirectorSource) =>
+    listAnnouncedAddresses(other, sessions).length > 0 && listUnshared(other).length === 0;
+  // A larger network may be that of a link.
+  const isHostRoute = ({ text, family }: Address) =>
+    director.routing?.hints.prefixes.some(({ network }) => network === `${text}/${getHostPrefix(family)}`);
+  return others.some(hasOnlyCommonVips) ? listUnshared(director).filter(isHostRoute) : [];
+}
+
+/**
  * Lists the VIPs that only a route leads to: those of the virtual servers and the listeners, and the announced addresses
  * if anything listens on every address. It is empty with VRRP, and for a single director that nothing announces.
  */
@@ -203,7 +227,8 @@ export function listRoutedVips(directors: readonly DirectorSource[], isAnnounced
   const shared = announced.filter((address) => countDirectors(listAnnounced, address) > 1);
   const isCovered = ({ text }: Address) =>
     networks.some((network) => isInNetwork(text, network) && named.some((vip) => isInNetwork(vip.text, network)));
-  const others = (shared[0] ? shared : announced).filter((address) => !isCovered(address));
+  const lone = directors.flatMap((director) => listLoneVips(director, directors));
+  const others = (shared[0] ? [...shared, ...lone] : announced).filter((address) => !isCovered(address));
   const vips = uniqueBy([...named, ...others], ({ text }) => text);
   const needsVip = hasRouting || directors.some((director) => !listBound(director).some(Boolean));
   return vips[0] || !needsVip ? vips : [parseAddress(DEFAULT_VIP) ?? []].flat();
@@ -234,22 +259,16 @@ export function separateRoutedVips(
   });
 }
 
-/** Returns why a lab cannot run the directors' routing daemons, and the line that it concerns. */
-export function findRoutingObstacle(directors: readonly DirectorSource[]) {
-  const hasVrrp = directors.some(({ config }) => config.instances[0]);
+/** Returns why the lab's router cannot be the neighbour of the directors' daemons, and the line that it concerns. */
+export function findPeeringObstacle(directors: readonly DirectorSource[]): LineRemark | undefined {
   return directors.flatMap(({ routing, config }) => {
     if (!routing) return [];
-    const { hints, file, program } = routing;
+    const { hints, file } = routing;
     const [unmatched] = hints.unmatched;
-    if (hints.obstacle) return { program, ...hints.obstacle };
-    if (unmatched)
-      return { program, location: unmatched.location, text: `the lab's router cannot match ${unmatched.text}` };
-    const location = { file: file.path, line: 1 };
+    if (unmatched) return { location: unmatched.location, text: `the lab's router cannot match ${unmatched.text}` };
     const isUnnumbered = ({ address, isV6Only }: (typeof hints.neighbours)[number]) =>
       isV6Only || !(parseDestination(address, 4) ?? hints.addresses.find(({ device }) => device === address));
-    if (config.driver && hints.neighbours.some(isUnnumbered))
-      return { program, location, text: 'a lab has no unnumbered link to DPVS, whose routes need a gateway address' };
-    const text = 'a lab does not follow the routes of addresses that VRRP moves';
-    return hasVrrp ? { program, location, text } : [];
+    const text = 'a lab has no unnumbered link to DPVS, whose routes need a gateway address';
+    return config.driver && hints.neighbours.some(isUnnumbered) ? { location: { file: file.path, line: 1 }, text } : [];
   })[0];
 }

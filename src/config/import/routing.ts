@@ -16,7 +16,7 @@ import {
 } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
-import { findRoutingObstacle, listRoutedVips, listSessionAddresses } from './anycast.ts';
+import { findPeeringObstacle, listRoutedVips, listSessionAddresses } from './anycast.ts';
 import { type Cluster, findUnusedName, type ImportedDirector } from './cluster.ts';
 import { type AddressAssignment, findUnusedDevice, type InferredSegment, locateAddress } from './segments.ts';
 import { findUnusedSubnet, guessSubnet } from './subnets.ts';
@@ -47,7 +47,7 @@ function listUplinks(
   cluster: Cluster,
   vips: readonly Address[],
 ): readonly Uplink[] {
-  if (!routing || findRoutingObstacle(cluster.directors)) return [];
+  if (!routing || findPeeringObstacle(cluster.directors)) return [];
   const { neighbours, addresses, ospfLinks, findOspfSettings } = routing.hints;
   const id = parseAddress(routing.hints.routerId ?? '');
   const isNextTo = (other?: Address) =>

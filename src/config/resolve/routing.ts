@@ -353,8 +353,6 @@ export function resolveRoutingFile(resolver: Resolver, node: LabNode, raw: RawNo
 /** Reports what a daemon would accept without any effect in this lab. */
 function validateRoutingFile(resolver: Resolver, { node, hints, path }: Speaker): void {
   const scope = atRoutingFile(resolver, node.name);
-  const { obstacle } = hints;
-  if (obstacle) scope.reject(`${obstacle.location.file}:${obstacle.location.line}: ${obstacle.text}`);
   // A setup script or the user may create interfaces, and a guessed topology has only those that lead to the routers.
   if (node.setup || node.isBlank || hasGuesses(resolver.errors.source)) return;
   const links = ['lo', ...getLinks(node).map((link) => link.name)];
@@ -409,12 +407,18 @@ function listOutsiders({ nodes, lab }: Resolver, protocol: RoutingProtocol, vip:
     [...listLoopbackVips(node), ...listFileLoopbacks(node)].filter((address) => vips.includes(address));
   const directors = getDirectors({ nodes });
   const owners = directors.filter((node) => listOwnVips(node).includes(vip));
-  const hasOtherVip = (node: LabNode) =>
-    listOwnVips(node).some((own) => owners.every((owner) => !listOwnVips(owner).includes(own)));
-  const outsiders = directors.filter(
-    (node) => !owners.includes(node) && costs[node.name] === undefined && hasOtherVip(node),
-  );
-  return owners.length > 0 ? outsiders.map(({ name }) => name) : [];
+  const seemsToAnnounce = (node: LabNode) => {
+    const prefixes = listSpeakers([node]).flatMap(({ hints }) => hints.prefixes);
+    const mayNameVip = prefixes.length === 0 || prefixes.some(({ network }) => isInNetwork(vip, network));
+    return costs[node.name] !== undefined && mayNameVip;
+  };
+  // A director that only has fewer VIPs than an owner may have forgotten this one.
+  const hasOtherVips = (node: LabNode) =>
+    owners.length > 0 && owners.every((owner) => listOwnVips(node).some((own) => !listOwnVips(owner).includes(own)));
+  const isOutsider = (node: LabNode) =>
+    node.routing?.foreignVips?.includes(vip) ||
+    (!owners.includes(node) && !seemsToAnnounce(node) && hasOtherVips(node));
+  return directors.filter(isOutsider).map(({ name }) => name);
 }
 
 /** Returns lab-file entries for the services of a protocol. Services with different standbys get different entries. */

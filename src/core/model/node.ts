@@ -102,7 +102,14 @@ export interface LabNode {
   /** The user's file for a daemon that fills the table in place of keepalived. `program` is its name in the registry. */
   readonly tableManager?: { readonly program: string; readonly file: UserFile };
   /** The user's file for a routing daemon. `program` is its name in the registry. */
-  readonly routing?: { readonly program: string; readonly file: UserFile };
+  readonly routing?: {
+    readonly program: string;
+    readonly file: UserFile;
+    /** The VIPs that another director announces, and of which this one's files know nothing. */
+    readonly foreignVips?: readonly string[];
+    /** The protocols that the file disables, and that the lab enables after each start. */
+    readonly enabledProtocols?: readonly string[];
+  };
   /** Overrides `Lab.builds` and the flags for this node. */
   readonly builds?: Readonly<Record<string, string>>;
   /** The name that keepalived compares with `@` conditionals. Defaults to the node's name. */

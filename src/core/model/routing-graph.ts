@@ -65,6 +65,14 @@ export function predictDirectors(domain: DomainBase, router: string) {
   return { allowed, required, minDistance };
 }
 
+/** Lists the ingress routers that have only a longer path in `remaining` than in the healthy `domain`. */
+export function listDetouredRouters(domain: DomainBase, remaining: DomainBase): readonly string[] {
+  return domain.ingressRouters.filter((router) => {
+    const { required, minDistance } = predictDirectors(remaining, router);
+    return required.every((name) => Number(measureDistances(domain, [router]).get(name)) < minDistance);
+  });
+}
+
 export function listDirectorsWithBackupUplink({ adjacencies }: Graph): readonly string[] {
   return adjacencies.flatMap(({ isBackup, nodes: [, director] }) => (isBackup ? director : []));
 }

@@ -23,6 +23,8 @@ export interface DomainBase {
   readonly routers: readonly string[];
   /** The routers at which the requests of clients arrive. */
   readonly ingressRouters: readonly string[];
+  /** Those of them that may have no route at all. Only a prediction's copy of a domain has any. */
+  readonly optionalRouters?: readonly string[];
   readonly adjacencies: readonly Adjacency[];
   /** The slowest timers of each protocol between routers with their own files. Generated ones have the domain's. */
   readonly transitTimers?: readonly SessionTimers[];

@@ -2,8 +2,8 @@
 
 import { getAddressFamily } from '../../core/model/lookup.ts';
 import { isInNetwork, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
-import { compileGlob } from '../common/files.ts';
-import type { Risk } from '../common/notes.ts';
+import { compileGlob, hasWildcard } from '../common/files.ts';
+import type { MissingInclude, Risk } from '../common/notes.ts';
 import type { BfdTimers, BgpNeighbour, LineRemark, OspfSettings, RoutingHints } from '../common/routing-hints.ts';
 import { isHostRoute, LOOPBACK } from '../common/routing-hints.ts';
 import {
@@ -22,13 +22,16 @@ import { isEnabled, resolveInclude, unquote } from './parser.ts';
 /** A `protocol`, whose block begins with the statements of its templates. */
 interface Protocol extends ConfigStatement {
   readonly kind: string;
+  readonly name: string;
   readonly block: Block;
 }
 
 export function readBirdHints(statements: Block): RoutingHints {
   const all = listProtocols(statements);
   const version = detectVersion(statements, all);
-  const enabled = all.filter(({ block }) => !isEnabled(block, 'disabled'));
+  const dormant = listDormantProtocols(all);
+  const running = all.filter((protocol) => !isDisabled(protocol) || dormant.includes(protocol));
+  const enabled = running.filter((protocol) => !findUnsupported(protocol));
   const getBlocks = (kind: string) => enabled.flatMap((protocol) => (protocol.kind === kind ? protocol.block : []));
   const bfd = getBlocks('bfd');
   const sessions = enabled.flatMap((p) => (p.kind === 'bgp' ? { ...p, neighbour: readNeighbour(p, bfd) } : []));
@@ -47,7 +50,7 @@ export function readBirdHints(statements: Block): RoutingHints {
     .filter(({ network }) => !accepted[0] || accepted.some((p) => isInNetwork(network.replace(/\/.*/, ''), p.network)));
   const readsAddresses = enabled.some(({ kind }) => kind === 'direct') || ospf.some(({ isStub }) => isStub);
   const lacksOwnRoutes = !readsAddresses && own.length === 0;
-  const learnsRoutes = isEnabled(getBlocks('kernel'), 'learn');
+  const learnsRoutes = enabled.some(isLearner);
   const isRoute = lacksOwnRoutes && learnsRoutes;
   const devices = [
     ...terms.flatMap((term) => (term.accepts && /\bifname [=~] "([^"]+)"/.exec(term.text)?.[1]) || []),
@@ -56,11 +59,12 @@ export function readBirdHints(statements: Block): RoutingHints {
     ...ospf.flatMap(({ isStub, patterns }) => (isStub ? patterns : [])),
   ];
   const [routerId] = matchLast(statements, /^router id ([\d.]+)$/);
-  const switched = all.find((p) => lacksOwnRoutes && /^(static|direct)$/.test(p.kind) && !enabled.includes(p));
-  const text = 'this protocol is disabled, and no given file enables it';
-  const disabled = switched && { location: switched.location, text };
+  const learner = enabled.find(isLearner);
+  const [table] = matchLast(learner?.block ?? [], /^kernel table (\d+)$/);
   return {
-    obstacle: findObstacle(all.flatMap(({ block }) => block)) ?? findMissingInclude(statements) ?? disabled,
+    unsupported: running.flatMap((protocol) => findUnsupported(protocol) ?? []),
+    missingIncludes: listMissingIncludes(statements),
+    dormantProtocols: dormant.map(({ name, location }) => ({ name, location })),
     version,
     risks: version === undefined ? findReservedNames(statements) : [],
     unmatched: [],
@@ -71,7 +75,7 @@ export function readBirdHints(statements: Block): RoutingHints {
       tokens.flatMap((word) => /^ipt_(\w+)$/.exec(word)?.[1] ?? []),
     ),
     prefixes: own[0] ? own : accepted,
-    source: { device: toDevice(devices.find((name) => LOOPBACK.test(name)) ?? devices[0]) ?? 'lo', isRoute },
+    source: { device: toDevice(devices.find((name) => LOOPBACK.test(name)) ?? devices[0]) ?? 'lo', isRoute, table },
     announcesKernelRoutes: learnsRoutes,
     neighbours: sessions.map(({ neighbour }) => neighbour),
     startDelayMs:
@@ -106,14 +110,40 @@ export function readBirdHints(statements: Block): RoutingHints {
 
 function listProtocols(statements: Block): readonly Protocol[] {
   const blocks = new Map<string | undefined, Block>();
+  const unnamedCounts = new Map<string, number>();
+  const generateName = (kind: string) => {
+    unnamedCounts.set(kind, (unnamedCounts.get(kind) ?? 0) + 1);
+    return `${kind}${unnamedCounts.get(kind)}`;
+  };
   return statements.flatMap((statement) => {
     const { tokens } = statement;
     if (tokens[0] !== 'protocol' && tokens[0] !== 'template') return [];
     const from = tokens.indexOf('from');
     const block = [...((from > 0 && blocks.get(tokens[from + 1])) || []), ...(statement.block ?? [])];
-    blocks.set(tokens[from > 0 ? from - 1 : tokens.length - 1], block);
-    return tokens[0] === 'protocol' ? { ...statement, kind: tokens[1] ?? '', block } : [];
+    const [, kind = '', ...words] = from > 0 ? tokens.slice(0, from) : tokens;
+    const name = words.findLast((word) => !/^v[23]$/.test(word)) ?? generateName(kind);
+    blocks.set(name, block);
+    return tokens[0] === 'protocol' ? { ...statement, kind, name, block } : [];
   });
+}
+
+function isDisabled({ block }: Protocol): boolean {
+  return isEnabled(block, 'disabled');
+}
+
+function isLearner({ kind, block }: Protocol): boolean {
+  return kind === 'kernel' && isEnabled(block, 'learn');
+}
+
+/** Lists the disabled protocols without which BIRD has no route or no neighbour. A health check usually enables them. */
+function listDormantProtocols(protocols: readonly Protocol[]): readonly Protocol[] {
+  const isSource = (protocol: Protocol) =>
+    protocol.kind === 'direct' || isLearner(protocol) || findStatements(protocol.block, 'route').length > 0;
+  const isSpeaker = ({ kind }: Protocol) => kind === 'bgp' || kind === 'ospf';
+  const hasOspf = protocols.some((protocol) => protocol.kind === 'ospf');
+  // OSPF reads the addresses of its interfaces itself.
+  const groups = [hasOspf ? [] : protocols.filter(isSource), protocols.filter(isSpeaker)];
+  return groups.filter((group) => group.every(isDisabled)).flat();
 }
 
 function find(statements: Block, pattern: RegExp): ConfigStatement | undefined {
@@ -138,21 +168,32 @@ function findReservedNames(statements: Block): readonly Risk[] {
   });
 }
 
-function findMissingInclude(tree: Block): LineRemark | undefined {
-  for (const { tokens, location } of findStatements(flattenTree(tree), 'include')) {
-    const path = resolveInclude(tokens[1] ?? '');
-    if (!path.includes('*')) return { location, text: `it includes ${path}, which is not next to it` };
-  }
-  return undefined;
+function listMissingIncludes(tree: Block): readonly MissingInclude[] {
+  return findStatements(flattenTree(tree), 'include').flatMap(({ tokens: [, argument = ''], location }) => {
+    const [pattern, path] = [unquote(argument), resolveInclude(argument)];
+    const text = `include ${pattern}: file not found; copy it next to the configuration, or give it as an argument`;
+    return hasWildcard(path) ? [] : { location, pattern, path, text };
+  });
 }
 
-function findObstacle(options: Block): LineRemark | undefined {
-  const obstacles = [
-    [find(options, /^neighbor (range )?fe80:/i), 'labs have no sessions between link-local addresses'],
-    [find(options, /^(neighbor|local) .*\bport (?!179\b)/), "the lab's router speaks BGP only on port 179"],
-    [find(options, /^vrf "/), 'labs have no VRFs'],
-  ] as const;
-  return obstacles.flatMap(([statement, text]) => (statement ? { location: statement.location, text } : []))[0];
+const UNSUPPORTED_OPTIONS = [
+  [/^neighbor (range )?fe80:/i, 'names a link-local address, which no router of a lab has'],
+  [/^neighbor .*\bport (?!179\b)/, "needs another port than 179, on which the lab's routers speak BGP"],
+  [/^vrf "/, 'is in a VRF, which no lab has'],
+] as const;
+
+/** Finds why a protocol stays down in a lab, or has nobody to talk to. */
+function findUnsupported({ kind, name, block, location }: Protocol): LineRemark | undefined {
+  if (kind === 'rip' || kind === 'babel')
+    return {
+      location,
+      text: `protocol ${name} needs a neighbour that speaks ${kind}; the lab's routers speak BGP and OSPF`,
+    };
+  for (const [pattern, reason] of UNSUPPORTED_OPTIONS) {
+    const statement = find(block, pattern);
+    if (statement) return { location: statement.location, text: `protocol ${name} ${reason}` };
+  }
+  return undefined;
 }
 
 /** Lists the names, wildcards and networks that an `interface` statement includes. */

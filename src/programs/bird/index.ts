@@ -14,6 +14,10 @@ const CONTROL_SOCKET = '/run/bird/bird.ctl';
 
 const DEFAULT_VERSION = '2';
 
+/** The arguments are the daemon, its socket, its file, and the protocols to enable as soon as it answers. */
+const START_SCRIPT =
+  'mkdir -p "$(dirname "$2")"; if [ $# -gt 3 ]; then (shift 3; for name; do until birdc enable "$name" > /dev/null 2>&1; do kill -0 $$; sleep 0.05; done; done) & fi; exec "$1" -f -s "$2" -c "$3"';
+
 const BIRD_1 = {
   program: 'bird',
   version: '1.6',
@@ -49,8 +53,8 @@ export const bird: RoutingProgram = {
     // BIRD opens its log files as it parses the configuration.
     const logs = matchAll(parseNodeFiles(bird, node), /^(?:log|mrtdump) "(\/(?!dev\/)[\w./-]+)"/);
     const folders = logs.map((path) => [posix.join(posix.dirname(path), '.keep'), '']);
-    const start = 'mkdir -p "$(dirname "$2")"; exec "$1" -f -s "$2" -c "$3"';
-    const command = shellCommand(start, daemon, CONTROL_SOCKET, BIRD_CONF);
+    const enabled = node.routing?.enabledProtocols ?? [];
+    const command = shellCommand(START_SCRIPT, daemon, CONTROL_SOCKET, BIRD_CONF, ...enabled);
     return {
       capabilities: ['NET_BIND_SERVICE'],
       files: { ...Object.fromEntries(folders), [BIRD_CONF]: file },

@@ -14,7 +14,7 @@ import {
   statEntry,
 } from '../../core/util/safe-read.ts';
 import type { InputAccess } from './files.ts';
-import { expandGlob, findInputs, listPlaces, readReferencedFile, resolveConfigFolder } from './files.ts';
+import { expandGlob, findInputs, hasWildcard, listPlaces, readReferencedFile, resolveConfigFolder } from './files.ts';
 import { toDisplayPath } from './notes.ts';
 import { rejectTemplate, rejectUnrenderedIncludes } from './template.ts';
 
@@ -87,10 +87,10 @@ export class ConfigFolder {
   }
 
   #findAll(pattern: string, isRequired: boolean): ReadonlyMap<string, LocalFile> {
-    const found = pattern.includes('*')
+    const found = hasWildcard(pattern)
       ? this.#expand(pattern).map((path) => this.#readMatch(path, isRequired))
       : [this.#find(pattern, isRequired)];
-    if (isRequired && pattern.includes('*')) this.#rejectUnrendered(pattern);
+    if (isRequired && hasWildcard(pattern)) this.#rejectUnrendered(pattern);
     const files = found.filter((file) => file !== undefined);
     return new Map(files.map((file) => [posix.join(posix.dirname(pattern), basename(file.path)), file]));
   }

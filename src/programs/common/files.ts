@@ -84,8 +84,9 @@ export function readReferencedFile(path: string, folder: string, { allowOutside,
 /** Lists where a folder may have a director's file: under its full path, or ever shorter ends of it, down to its name. */
 export function listPlaces(path: string, folder: string): readonly string[] {
   const parts = posix.normalize(path).split('/').filter(Boolean);
-  // A wildcard alone would match the configuration's own folder.
-  const count = parts.length - Number(path.includes('*'));
+  // A name that begins with a wildcard would match unrelated files in the configuration's own folder.
+  const isSpecific = !hasWildcard(path) || /^\w/.test(parts.at(-1) ?? '');
+  const count = isSpecific ? parts.length : parts.length - 1;
   return parts.slice(0, count).map((_, i) => join(folder, ...parts.slice(i)));
 }
 
@@ -118,6 +119,11 @@ export function resolveConfigFolder(file: string): string {
 }
 
 export const WILDCARD = /[*?[{]/;
+
+/** Returns whether a path is a pattern of glob(3), which may match any number of files. */
+export function hasWildcard(path: string): boolean {
+  return /[*?]|\[.+\]|(?<!\$)\{.*,.*\}/.test(path);
+}
 
 /**
  * Expands wildcards in the last component of a path that a configuration in `folder` refers to, in shell order.

@@ -4,7 +4,7 @@
 import { getAddressFamily, type Link } from '../../core/model/lookup.ts';
 import type { OspfAuthentication, OspfDomain } from '../../core/model/routing-protocols.ts';
 import { getHostPrefix } from '../../core/net/cidr.ts';
-import type { ConfigLocation, Risk } from './notes.ts';
+import type { ConfigLocation, MissingInclude, Risk } from './notes.ts';
 
 export type RoutingProtocol = 'bgp' | 'ospf';
 
@@ -77,8 +77,11 @@ export interface LineRemark {
 export interface RoutingHints {
   /** Lines that work in the lab's version of the daemon, and not in another. */
   readonly risks?: readonly Risk[];
-  /** Why no lab can run the file. */
-  readonly obstacle: LineRemark | undefined;
+  /** The statements that have no effect in a lab. The daemon still runs, and `neighbours` lacks the sessions that need them. */
+  readonly unsupported: readonly LineRemark[];
+  readonly missingIncludes?: readonly MissingInclude[];
+  /** The protocols that the file disables, although it announces nothing without them. The other hints count them as enabled. */
+  readonly dormantProtocols?: readonly { readonly name: string; readonly location: ConfigLocation }[];
   /** The keywords that need a counterpart on the neighbour, which a generated configuration lacks. */
   readonly unmatched: readonly (LineRemark & { readonly protocol: RoutingProtocol })[];
   /** The major version whose syntax the file has, unless that is the usual one. */
@@ -91,8 +94,8 @@ export interface RoutingHints {
   readonly originated: readonly string[];
   /** The kernel's routing tables that it refers to by name. */
   readonly tableNames: readonly string[];
-  /** Where it looks for what to announce: at the addresses of `device`, or at the kernel's routes. */
-  readonly source: { readonly device: string; readonly isRoute: boolean };
+  /** Where it looks for what to announce: at the addresses of `device`, or at the kernel's routes in `table`, by default the main one. */
+  readonly source: { readonly device: string; readonly isRoute: boolean; readonly table?: string | undefined };
   /** Whether a kernel route can make it announce a VIP that no interface has. */
   readonly announcesKernelRoutes: boolean;
   readonly neighbours: readonly BgpNeighbour[];
@@ -108,8 +111,8 @@ export interface RoutingHints {
   findOspfSettings(link: Pick<Link, 'name' | 'addresses'>, family: 4 | 6): OspfSettings | undefined;
   /** Returns the timers of a BFD session that the file has with an address, whatever uses it. */
   findBfdPeer(address: string): BfdTimers | undefined;
-  /** Returns whether it announces a VIP only as a static host route, which an address on an interface would displace. */
-  needsStaticRoute?(vip: string): boolean;
+  /** Returns whether it announces a VIP only as a static or kernel route, which an address on an interface would displace. */
+  isDisplacedByAddress?(vip: string): boolean;
   /** Returns the link bandwidth with which BGP announces a VIP, if the file states one. */
   getBandwidthMbps?(vip: string): number | undefined;
   /** Returns a number that is lower for the director whose route is preferred. Undefined if nothing announces the VIP. */

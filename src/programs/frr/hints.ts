@@ -1,5 +1,6 @@
 import { getAddressFamily } from '../../core/model/lookup.ts';
 import { isInNetwork, parseSubnet, toNetworkCidr } from '../../core/net/cidr.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
 import {
   type AnnouncedPrefix,
   isHostRoute,
@@ -30,13 +31,13 @@ import {
   readRouterId,
 } from './read-frr-conf.ts';
 
-const OBSTACLES: readonly (readonly [pattern: RegExp, reason: string])[] = [
+const UNSUPPORTED: readonly (readonly [pattern: RegExp, reason: string])[] = [
   // vtysh silently skips the statements of a daemon that is not running.
   [
     /^(router (?!bgp|ospf)|router ospf \d|(ip|ipv6) (router|rip|ripng|pim|igmp|mld|nhrp) |(vrrp|isis|babel|pbr-map|mpls ldp|segment-routing)\b)/,
     'needs a daemon that nodes do not have; they run BGP, OSPF, BFD and static routes',
   ],
-  [/^neighbor fe80:/i, 'names a link-local address, which no node of a lab has; use `neighbor INTERFACE interface`'],
+  [/^neighbor fe80:\S* (remote-as|peer-group)/i, 'names a link-local address, which no router of a lab has'],
 ];
 
 const UNMATCHED =
@@ -47,9 +48,9 @@ export function readFrrHints(tree: Block): RoutingHints {
   const { statements, neighbours, announcements } = config;
   const addresses = config.interfaces.flatMap((i) => i.addresses.map((address) => ({ device: i.name, address })));
   const texts = statements.map((statement) => ({ text: formatStatement(statement), location: statement.location }));
-  const obstacles = texts.flatMap(({ text, location }) => {
-    const [, reason] = OBSTACLES.find(([pattern]) => pattern.test(text)) ?? [];
-    return reason ? { location, text: `"${text}" ${reason}` } : [];
+  const unsupported = texts.flatMap(({ text, location }) => {
+    const [, reason] = UNSUPPORTED.find(([pattern]) => pattern.test(text)) ?? [];
+    return reason ? { location, reason, text: `"${text}" ${reason}` } : [];
   });
   const findOspfSettings: RoutingHints['findOspfSettings'] = ({ name, addresses }, family) => {
     const { isPassive, ...settings } = readOspfInterface(statements, name, family);
@@ -63,7 +64,7 @@ export function readFrrHints(tree: Block): RoutingHints {
   };
   const lines = announcements.map(({ line }) => line);
   return {
-    obstacle: obstacles[0],
+    unsupported: uniqueBy(unsupported, ({ reason }) => reason),
     unmatched: texts.flatMap(({ text, location }) => {
       const keyword = UNMATCHED.exec(text)?.slice(1).find(Boolean);
       return keyword ? { protocol: 'ospf' as const, location, text: keyword } : [];
@@ -75,20 +76,24 @@ export function readFrrHints(tree: Block): RoutingHints {
     tableNames: [],
     source: {
       device: matchLast(statements, /^match interface (\S+)/)[0] ?? findLoopback(config) ?? 'lo',
-      isRoute: lines.length > 0 && lines.every((line) => line.startsWith('redistribute kernel')),
+      isRoute:
+        lines.some((line) => line.startsWith('redistribute kernel')) &&
+        lines.every((line) => /^redistribute (kernel|static)/.test(line)),
     },
     announcesKernelRoutes: lines.some((line) => /^(redistribute kernel|network (?!.* area ))/.test(line)),
-    neighbours,
+    neighbours: neighbours.filter(({ address }) => !/^fe80:/i.test(address)),
     startDelayMs: readBgpStartDelayMs(statements),
     ospfLinks: listOspfLinks(config),
     staticRoutes: config.staticRoutes,
     findOspfSettings,
     findBfdPeer: (address) => readBfd(statements, [], address),
-    needsStaticRoute: (vip) =>
-      matchAll(statements, /^ip(?:v6)? route (\S+)/).some(
-        (prefix) => isHostRoute(prefix) && isInNetwork(vip, prefix),
-      ) &&
-      announcements.filter((one) => announcesVip(one, vip)).every(({ line }) => line.startsWith('redistribute static')),
+    isDisplacedByAddress(vip) {
+      const staticRoutes = matchAll(statements, /^ip(?:v6)? route (\S+)/);
+      const hasStaticRoute = staticRoutes.some((prefix) => isHostRoute(prefix) && isInNetwork(vip, prefix));
+      const sources = announcements.filter((one) => announcesVip(one, vip)).map(({ line }) => line);
+      const isOnlyFrom = (pattern: RegExp) => sources.length > 0 && sources.every((line) => pattern.test(line));
+      return isOnlyFrom(/^redistribute (static|kernel)/) && (hasStaticRoute || !isOnlyFrom(/^redistribute static/));
+    },
     getBandwidthMbps: (vip) => getBandwidthMbps(config, vip),
     getImportCost: (vip, neighbour) => getImportCost(config, vip, neighbour),
     getRouteCost(protocol, vip, neighbour) {

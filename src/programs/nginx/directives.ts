@@ -1,6 +1,6 @@
 import { posix } from 'node:path';
 import { NGINX_CONF } from '../../nodes/apps/http.ts';
-import { IMPORT_LIMITS } from '../common/files.ts';
+import { hasWildcard, IMPORT_LIMITS } from '../common/files.ts';
 import type { ConfigLocation, MissingInclude } from '../common/notes.ts';
 import type { Block, ConfigStatement } from '../common/statements.ts';
 import type { ProgramFiles, SourceFile } from '../common/syntax.ts';
@@ -45,7 +45,7 @@ export function parseWithIncludes(
     parseDirectives(file, (pattern, location) => {
       const path = posix.resolve(posix.dirname(NGINX_CONF), pattern);
       const found = find(path);
-      if (found.size === 0 && !path.includes('*')) {
+      if (found.size === 0 && !hasWildcard(path)) {
         const text = `include ${pattern}: file not found; copy it next to the configuration, or give it as an argument`;
         onMissing?.({ location, pattern, path, text });
       }
@@ -65,7 +65,7 @@ export function findAbsentDefinitions(errors: readonly string[], files: ProgramF
   if (!main || !errors.some((error) => UNDEFINED_NAME.test(error))) return [];
   const wildcards = new Set<string>();
   parseWithIncludes(main, (pattern) => {
-    if (pattern.includes('*') && !pattern.includes('modules')) wildcards.add(pattern);
+    if (hasWildcard(pattern) && !pattern.includes('modules')) wildcards.add(pattern);
     return files.find(pattern);
   });
   return [...wildcards].some((pattern) => files.find(pattern).size > 0) ? [] : [...wildcards];

@@ -7,7 +7,7 @@ import { listGroups, uniqueBy } from '../../core/util/lists.ts';
 import { attempt } from '../../core/util/safe-read.ts';
 import { NGINX_CONF } from '../../nodes/apps/http.ts';
 import type { ConfigFolder, LocalFile } from '../common/config-folder.ts';
-import { compileGlob } from '../common/files.ts';
+import { compileGlob, hasWildcard } from '../common/files.ts';
 import { type MissingInclude, toDisplayPath } from '../common/notes.ts';
 import { type ProxyConfig, parseProxyDurationMs, splitEndpoint, TLS_PORTS } from '../common/proxy-config.ts';
 import {
@@ -174,7 +174,7 @@ function parseFiles(given: readonly LocalFile[], folder: ConfigFolder) {
         !isUsed(file) && isStreamFile(file) === /stream|tcp/.test(path) && !(own && isNearMiss(file, path));
       const getTarget = (file: LocalFile) => `${posix.dirname(path)}/${basename(file.path, '.conf')}.conf`;
       const placed = takesLooseFiles ? loose.filter(fits).map((file) => [getTarget(file), file] as const) : [];
-      const isByName = !path.includes('*');
+      const isByName = !hasWildcard(path);
       // Of the files next to a fragment, only those that it includes by name are known to belong to it.
       const matches = own || isByName ? [...findIncludes(path, folder)] : [];
       const found = matches.filter(([, file]) => isByName || !isNearMiss(file, path));

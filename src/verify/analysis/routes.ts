@@ -93,7 +93,8 @@ export function getVipRoutes(recording: Recording, domain: RoutingDomain): reado
       const walk = readRouteWalk(recording, domain, router, vip);
       const { allowed, required } = predictDirectors(domain, router);
       const directors = [...walk.shares.keys()].sort();
-      const missing = required.filter((name) => !directors.includes(name));
+      const mayLackRoute = walk.hops.length === 0 && domain.optionalRouters?.includes(router);
+      const missing = mayLackRoute ? [] : required.filter((name) => !directors.includes(name));
       const unexpected = directors.filter((name) => !allowed.includes(name));
       const staleLinks = walk.hops
         .filter(({ from }) => domain.routers.includes(from))

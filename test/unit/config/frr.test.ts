@@ -242,8 +242,6 @@ it.each<[Design, RegExp]>([
   ],
   [{ ...bgpPair(), sections: section('graceful_restart: 9s') }, /graceful_restart is none for lb1/],
   [{ ...bgpPair(), lb2: 'hostname lb2' }, /no routing file connects "lb2" to a switch/],
-  [bgpPair('router isis x'), /lb1:6: "router isis x" needs a daemon/],
-  [bgpPair('neighbor fe80::1 remote-as external'), /names a link-local address/],
   [
     { lb1: ospf('interface eth0\n ip ospf network non-broadcast'), lb2: ospf() },
     /lb1:4: the generated configuration of "switch" cannot match network non-broadcast/,
@@ -256,3 +254,12 @@ it.each<[Design, RegExp]>([
   [{ route: '[172.20.0.2, 10.9.9.9]' }, /10.9.9.9 is not on any subnet/],
   [{ route: '{ via: [10.20.0.2], bfd: {} }' }, /bfd needs a host route/],
 ])('rejects design %#', (design, message) => expect(() => load(design)).toThrow(message));
+
+it.each([
+  ['router isis x', '"router isis x" needs a daemon'],
+  ['neighbor fe80::1 remote-as external', 'names a link-local address'],
+])('runs a file with `%s`, and does not blame it for a failure', (statement, text) =>
+  expect(load(bgpPair(statement)).inventedParts).toContainEqual(
+    expect.objectContaining({ description: expect.stringContaining(text), mayFail: 'cluster' }),
+  ),
+);

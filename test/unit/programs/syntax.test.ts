@@ -96,7 +96,7 @@ it('finds a statement in a file that BIRD includes', () => {
   const tree = parseText(bird, 'include "kernel.conf";', files);
   expect(bird.findMultipathLimit(tree, 2, 1)).toBeUndefined();
   expect(bird.findMultipathLimit(parseText(bird, '', files), 2, 1)).toMatch(/lacks "merge paths on"/);
-  expect(bird.read(tree).obstacle?.location).toEqual({ file: '/etc/bird/kernel.conf', line: 3 });
+  expect(bird.read(tree).unsupported[0]?.location).toEqual({ file: '/etc/bird/kernel.conf', line: 3 });
 });
 
 describe('compareTrees', () => {

@@ -16,7 +16,6 @@ import { reroutesHealthChecks } from '../../../src/verify/prediction/phases.ts';
 import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
 import { FABRIC_VIP, ONE_SPINE, renderFabric, TWO_SPINES } from '../../support/fabrics.ts';
 import { findFaultStep, writeTempFiles } from '../../support/import-fixtures.ts';
-import { listExcuses } from '../../support/invented-parts.ts';
 import type { Files } from '../../support/own-files.ts';
 import { getFault, getPhases } from '../../support/phases.ts';
 import { buildRecording } from '../../support/recording.ts';
@@ -143,11 +142,11 @@ describe('the files of a fabric', () => {
     expect(getNode(load(renderFabric('ospf', ONE_SPINE, addresses)), 'l1').loopbacks).toContain('10.8.0.1');
   });
 
-  it("are not blamed if the lab's address on lo displaces their static route", () => {
+  it('get a local route, because an address on lo would displace their static route', () => {
     const edits = editDirectors(/network.*/, `redistribute static\nip route ${FABRIC_VIP}/32 Null0`);
-    expect(listExcuses(load(renderFabric('unnumbered', ONE_SPINE, ...edits)))[0]).toContain(
-      'displaces the static route',
-    );
+    const director = getNode(load(renderFabric('unnumbered', ONE_SPINE, ...edits)), 'lb1');
+    expect(director.preparation).toEqual([`ip route replace local ${FABRIC_VIP} dev lo`]);
+    expect(director.claimedVips).toEqual([FABRIC_VIP]);
   });
 });
 

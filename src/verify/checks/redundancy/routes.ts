@@ -9,7 +9,12 @@ import type { Lab } from '../../../core/model/lab.ts';
 import { getDomainVips, getNode, isPointToPoint } from '../../../core/model/lookup.ts';
 import type { Interface } from '../../../core/model/node.ts';
 import { areUnequal, formatShare, formatTiers } from '../../../core/model/route-walk.ts';
-import { isFabric, listNearestDirectors, predictDirectors } from '../../../core/model/routing-graph.ts';
+import {
+  isFabric,
+  listDetouredRouters,
+  listNearestDirectors,
+  predictDirectors,
+} from '../../../core/model/routing-graph.ts';
 import {
   type Bfd,
   isBgp,
@@ -171,17 +176,28 @@ function buildConvergenceCheck(
   return { subject: domain.name, expected, waitMs, evaluate };
 }
 
-/** Checks that the routers stop using a failed director, switch or link on time. */
-export function buildWithdrawalCheck(lab: Lab, fault: Fault, withdrawal: Withdrawal): Check {
-  const { domain, from } = withdrawal;
+/**
+ * Checks that the routers stop using a failed director, switch or link on time.
+ * @param mayRefuseDetour Whether a router that has only a longer path left may have no route instead.
+ */
+export function buildWithdrawalCheck(lab: Lab, fault: Fault, withdrawal: Withdrawal, mayRefuseDetour = false): Check {
+  const { domain, from, remaining } = withdrawal;
   const inject = createInjectAction(fault);
   const budget = { ...getWithdrawalBudget(withdrawal), minMs: minWithdrawalMs(lab, fault, withdrawal) };
-  const check = buildConvergenceCheck(lab, withdrawal.remaining, from, inject, budget);
+  const check = buildConvergenceCheck(lab, remaining, from, inject, budget);
+  const evaluateRoutes = (recording: Recording): Evaluation => {
+    const evaluation = check.evaluate(recording);
+    // A detour that is late is not refused, so the routers get the whole limit to find one.
+    const hasWaited = recording.nowUs >= recording.result(inject).value.endUs + 1000 * budget.ms;
+    if (!mayRefuseDetour || !hasWaited || hasConverged(recording, remaining)) return evaluation;
+    const withoutDetours = { ...remaining, optionalRouters: listDetouredRouters(domain, remaining) };
+    return buildConvergenceCheck(lab, withoutDetours, from, inject, budget).evaluate(recording);
+  };
   const wasNextHop = (recording: Recording) =>
     getDomainVips(lab, domain).some((vip) => isNextHop(recording, domain, from, vip, recording.result(inject).startUs));
   const evaluate = (recording: Recording): Evaluation =>
     domain.routers.includes(from) || wasNextHop(recording)
-      ? withLackingSettings(check.evaluate(recording), withdrawal)
+      ? withLackingSettings(evaluateRoutes(recording), withdrawal)
       : { verdict: 'inconclusive', final: true, actual: `${from} was not a next hop before the fault` };
   return { ...check, id: 'failover.nexthops', evaluate };
 }

@@ -4,6 +4,7 @@ import {
   getPossibleSuccessors,
   isOfStandby,
   type VrrpFailover,
+  type Withdrawal,
 } from '../../../cluster/faults/failovers.ts';
 import { ObservationError } from '../../../core/errors/observation-error.ts';
 import { findFloatingAddress } from '../../../core/model/cloud.ts';
@@ -65,9 +66,11 @@ export function buildTransitionChecks(phase: Phase): readonly Check[] {
       ...failovers.filter(({ failsBack }) => failsBack).flatMap((failover) => buildFailbackChecks(phase, failover)),
       ...withdrawals.map((w) => buildRouteRecoveryCheck(lab, fault, w)),
     ];
+  const mayRefuseDetour = ({ domain }: Withdrawal) =>
+    domain.services.some((service) => phase.step.gaps?.[service]?.id === 'unused-detour');
   return [
     ...failovers.flatMap((failover) => buildTakeoverChecks(phase, failover)),
-    ...withdrawals.filter((w) => !isOfStandby(w)).map((w) => buildWithdrawalCheck(lab, fault, w)),
+    ...withdrawals.filter((w) => !isOfStandby(w)).map((w) => buildWithdrawalCheck(lab, fault, w, mayRefuseDetour(w))),
     ...findSplitBrainInstances(lab, fault).map((vrrp) => buildSplitBrainCheck(phase, vrrp)),
   ];
 }

@@ -90,13 +90,58 @@ protocol bfd { interface "*" { interval 200 ms; }; }`;
   ]);
 });
 
+it('runs BIRD with an empty file for a missing include, and is inconclusive', () => {
+  const { lab } = importFixture({ 'bird.conf': render(undefined, 'include "missing.conf";') });
+  const actual = expect.stringContaining('bird.conf:4: include missing.conf: file not found');
+  expect(lab.findings).toMatchObject([{ verdict: 'inconclusive', actual }]);
+  expect(Object.keys(getNode(lab, 'lb1').files)).toContain('/etc/bird/missing.conf');
+  expect(lab.bgp).toMatchObject([{ program: 'bird' }]);
+});
+
+it.each(['vips.con?', 'vip[rs].conf', 'v*.conf'])('reads the include %s', (pattern) => {
+  const files = {
+    'bird.conf': render('where net ~ VIPS', `include "${pattern}";`),
+    'vips.conf': 'define VIPS = [ 192.0.2.7/32 ];',
+  };
+  const { lab } = importFixture(files, { confs: ['bird.conf'] });
+  expect([listServices(lab).map(({ vip }) => vip), lab.findings]).toEqual([['192.0.2.7'], []]);
+});
+
+const withoutDirect = (conf: string) => conf.replace('ipv4; interface', 'disabled; $&');
+
 it.each([
-  [render('all', 'include "missing.conf";'), /bird.conf:4: it includes \/etc\/bird\/missing.conf/],
-  [render().replace('ipv4; interface', 'disabled; $&'), /bird.conf:3: this protocol is disabled/],
-])('is inconclusive, and tests the rest, if it cannot run file %#', (conf, actual) => {
-  const { lab } = importFixture({ 'bird.conf': conf });
-  expect(lab.findings).toMatchObject([{ verdict: 'inconclusive', actual: expect.stringMatching(actual) }]);
-  expect([getNode(lab, 'lb1').routing, listServices(lab).length]).toEqual([undefined, 1]);
+  ['', 'main'],
+  ['kernel table 70;', '70'],
+])('adds the kernel route that `learn` needs, with "%s"', (option, table) => {
+  const { lab } = importFixture({
+    'bird.conf': withoutDirect(render(undefined, `protocol kernel { learn; ${option} }`)),
+  });
+  expect(getNode(lab, 'lb1').preparation).toEqual([`ip route replace 192.0.2.53 dev lo table ${table}`]);
+  expect(lab.inventedParts).toContainEqual(expect.objectContaining({ kind: 'route', to: '192.0.2.53/32' }));
+  expect(lab.findings).toEqual([]);
+});
+
+it.each([
+  ['every director disables it', withoutDirect(render(undefined, '', 2)), ['direct1']],
+  ['its peer does not disable it', render(undefined, '', 2), undefined],
+])('enables the only source of routes, or not, if %s', (_, peer, enabled) => {
+  const { lab } = importFixture({ 'a/bird.conf': withoutDirect(render()), 'b/bird.conf': peer });
+  expect(getNode(lab, 'lb1').routing?.enabledProtocols).toEqual(enabled);
+});
+
+it('drops only the session that no router of a lab can have', () => {
+  const linkLocal = 'protocol bgp six from tor { neighbor fe80::1 as 64513; interface "eth0"; }';
+  const { lab, warnings } = importFixture({ 'bird.conf': render() + linkLocal });
+  expect([lab.bgp?.length, lab.findings]).toEqual([1, []]);
+  expect(warnings.join()).toContain('protocol six names a link-local address');
+});
+
+it('runs BIRD, and loses no director, if a static route stands in for its only session', () => {
+  const renderPort = (n: number) => render(undefined, '', n).replace('10.8.0.1 as', '10.8.0.1 port 1179 as');
+  const fixture = importFixture({ 'a/bird.conf': renderPort(1), 'b/bird.conf': renderPort(2) });
+  expect(getNode(fixture.lab, 'lb1').routing).toBeDefined();
+  expect(fixture.lab.findings).toMatchObject([{ actual: expect.stringContaining('another port than 179') }]);
+  expect(findFaultStep(fixture, 'kill:lb1')).toBeUndefined();
 });
 
 it.each([

@@ -105,8 +105,51 @@ describe('a routing file', () => {
     const { lab } = fixture;
     expect([listVips(lab), lab.findings, lab.staticDomains]).toEqual([[vip], [], undefined]);
     expect(getRoutingDomains(lab)).toMatchObject([{ members: ['lb1', 'lb2'] }]);
-    expect(listExcuses(lab).length > 0).toBe(['192.0.2.1', '192.0.2.10'].includes(vip));
+    expect(listExcuses(lab).length > 0).toBe(vip === '192.0.2.10');
     expect(listImportedSteps(fixture).slice(0, 2)).toEqual(['contract', 'kill:lb1']);
+  });
+
+  it.each([
+    ['network 192.0.2.0/24', ['ip route replace blackhole 192.0.2.0/24 table main metric 4096']],
+    ['network 192.0.2.0/24\n no bgp network import-check', undefined],
+    [
+      `redistribute kernel route-map A\nip prefix-list L permit ${VIP}/32\nroute-map A permit 10\n match ip address prefix-list L`,
+      [`ip route replace ${VIP} dev lo table main`, `ip route replace local ${VIP} dev lo`],
+    ],
+  ])('gets the routes that it needs from its machine (%#)', (statements, commands) => {
+    const { lab } = importFixture(pair('frr.conf', renderBgp('10.8.0.1', statements)));
+    expect(getNode(lab, 'lb2').preparation).toEqual(commands);
+  });
+
+  it('gets no route that only the file of its peer has', () => {
+    const text = renderBgp('10.8.0.1', 'network 192.0.2.0/24');
+    const { lab } = importFixture(pair('frr.conf', `${text}ip route 192.0.2.0/24 blackhole`, text));
+    expect(getNode(lab, 'lb2').preparation).toBeUndefined();
+  });
+
+  it('runs although a statement needs another daemon', () => {
+    const { lab, warnings } = importFixture({ 'frr.conf': `${renderBgp()}router isis x` });
+    expect([lab.bgp?.length, lab.findings]).toEqual([1, []]);
+    expect(warnings.join()).toContain('"router isis x" needs a daemon');
+  });
+
+  it.each([
+    ['', { [VIP]: 'lb1,lb2', '198.51.100.54': 'lb1' }],
+    [' network 198.51.100.55/32', { [VIP]: 'lb1,lb2' }],
+  ])('has a VIP of its own unless every director has such an address (%#)', (more, members) => {
+    const { lab } = importFixture(pair('frr.conf', `${renderBgp()} network 198.51.100.54/32`, renderBgp() + more));
+    const domains = getRoutingDomains(lab).map((domain) => [domain.name, domain.members.join()]);
+    expect(Object.fromEntries(domains)).toEqual(members);
+  });
+
+  it('need not announce the VIP that the other two of three directors share', () => {
+    const render = (...hosts: number[]) => {
+      const vips = hosts.map((host) => `198.51.100.${host}/32`);
+      const addresses = vips.map((vip) => ` ip address ${vip}\n`).join('');
+      return `interface lo\n${addresses}${renderBgp('10.8.0.1', vips.map((vip) => `network ${vip}`).join('\n '))}`;
+    };
+    const { lab } = importFixture({ ...pair('frr.conf', render(1, 2), render(2, 3)), 'c/frr.conf': render(3, 1) });
+    expect(getRoutingDomains(lab).map(({ members }) => members.join())).toEqual(['lb1,lb3', 'lb1,lb2', 'lb2,lb3']);
   });
 
   it('lets a router in the AS of a director accept its routes from an external session', () => {
@@ -162,7 +205,6 @@ describe('a routing file', () => {
   const vrrp =
     'vrrp_instance V {\n interface eth0\n virtual_router_id 1\n virtual_ipaddress {\n 10.1.1.100/24\n }\n}\n';
   it.each([
-    [{ 'frr.conf': `${renderBgp()}router isis x` }, /frr.conf:4: "router isis x" needs a daemon/],
     [{ 'frr.conf': renderBgp(), 'keepalived.conf': vrrp }, /addresses that VRRP moves/],
     [{ 'frr.conf': renderBgp(), 'haproxy.cfg': renderProxy('[fd00::53]:80') }, /in the address family of fd00::53/],
     [{ 'frr.conf': renderBgp(), 'haproxy.cfg': renderProxy('10.8.0.11:80') }, /announces no address of a service/],

@@ -17,13 +17,12 @@ const listCommands = (lab: Lab) => buildNodeConfig(lab, getNode(lab, 'lb1')).ip;
 
 it.each([
   ['network 192.0.2.0/24', '192.0.2.0/24'],
-  ['redistribute kernel', '192.0.2.7'],
+  ['redistribute kernel', '192.0.2.7/32'],
   ['network 192.0.2.0/24\n no bgp network import-check', undefined],
   ['network 192.0.2.0/24\nip route 192.0.2.0/24 blackhole', undefined],
-])('adds no route for %j, and names one that is missing', (lines, missing) => {
+])('names the route that it adds for %j', (lines, added) => {
   const { lab } = importFixture({ 'frr.conf': renderBgp(lines), 'k.conf': renderService('192.0.2.7') });
-  expect(listCommands(lab)).toEqual(['addr replace 192.0.2.7/32 dev lo']);
-  expect(listExcuses(lab)[0]?.match(/no route to (\S+):/)?.[1]).toBe(missing);
+  expect(lab.inventedParts?.find((part) => part.kind === 'route')?.to).toBe(added);
 });
 
 it.each([
