@@ -12,7 +12,7 @@ const PLACEHOLDERS = [
 ];
 
 /** Returns a message without what is particular to one cluster. */
-export function toPattern(message) {
+function toPattern(message) {
   const pattern = PLACEHOLDERS.reduce((text, [search, placeholder]) => text.replace(search, placeholder), message);
   return pattern.slice(0, MAX_PATTERN_LENGTH);
 }
