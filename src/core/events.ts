@@ -128,6 +128,8 @@ export interface CheckResult {
     readonly service?: string;
     readonly nodes?: readonly string[];
     readonly messages?: readonly string[];
+    /** What the first message means. */
+    readonly explanation?: string;
     /** The rule that an outage has broken. */
     readonly rule?: 'end state' | 'limit' | 'connections';
     /** Examples of clients that have changed their server. */

@@ -254,6 +254,16 @@ const WORKING: readonly Case[] = [
 
 const BROKEN: readonly Case[] = [
   [
+    'long-preempt-delay',
+    { 'a.conf': renderInstance(100, 'preempt_delay 1800') },
+    /Line 8\)[\s\S]*keepalived ignores "preempt_delay 1800"[\s\S]*preempts\s+without\s+a\s+delay/,
+  ],
+  [
+    'host-name-as-vip',
+    { 'a.conf': renderInstance(100, '', 'FRONT', 'vip.example.org') },
+    /invalid IP vip\.example\.org/,
+  ],
+  [
     'anycast-policy',
     { 'a.conf': renderAnycast(), 'b.conf': renderAnycast('') },
     /FAILED bgp\.nexthops[\s\S]*On lb2, FRR has the route to 192.0.2.53, but does not announce it/,
@@ -390,4 +400,52 @@ function toVariant([name, files, expected]: Case, expectedCode: number): Variant
   };
 }
 
-export const IMPORTED_VARIANTS = [...WORKING.map((c) => toVariant(c, 0)), ...BROKEN.map((c) => toVariant(c, 1))];
+/** Files that keepalived or the firewall reads otherwise than it seems, each with the step that shows it. */
+const MISLEADING: readonly (readonly [...Case, step: string])[] = [
+  [
+    'semicolon-after-vip',
+    { 'a.conf': renderInstance(100, '', 'FRONT', '10.40.0.100/24;') + renderVirtualServer() },
+    /Line 6\)[\s\S]*remove\s+the\s+semicolon/,
+    'forwards traffic',
+  ],
+  [
+    'computed-mark',
+    {
+      'a.conf': renderInstance(100) + renderVirtualServer().replace('10.40.0.100 80', 'fwmark 80'),
+      'rules.conf':
+        'table ip marks {\n chain in {\n  type filter hook prerouting priority mangle;\n  tcp dport 80 meta mark set tcp dport\n }\n}\n',
+    },
+    /PASSED/,
+    'forwards traffic',
+  ],
+  [
+    'automatic-mark',
+    {
+      'a.conf': `global_defs {\n  nftables_ipvs\n}\nvirtual_server_group sites {\n  10.40.0.100 80\n}\n${renderVirtualServer().replace('10.40.0.100 80', 'group sites')}`,
+    },
+    /PASSED/,
+    'reload',
+  ],
+  [
+    'servers-on-one-host',
+    {
+      'a.conf': renderVirtualServer('lb_kind NAT', '10.40.0.100', ['10.41.0.21', '10.41.0.21'])
+        .replace('10.41.0.21 80 ', '10.41.0.21 8001 ')
+        .replace('10.41.0.21 80 ', '10.41.0.21 8002 ')
+        .replaceAll('TCP_CHECK {', 'HTTP_GET {\n      url {\n        path /\n      }'),
+    },
+    /PASSED/,
+    'port-8001',
+  ],
+];
+
+function toStepVariant([name, files, expected, step]: (typeof MISLEADING)[number]): Variant {
+  const variant = toVariant([name, files, expected], 0);
+  return { ...variant, write: async (folder) => [...(await variant.write(folder)), '--grep', step] };
+}
+
+export const IMPORTED_VARIANTS = [
+  ...MISLEADING.map(toStepVariant),
+  ...WORKING.map((c) => toVariant(c, 0)),
+  ...BROKEN.map((c) => toVariant(c, 1)),
+];

@@ -9,20 +9,35 @@ import { getServiceProgram } from '../../nodes/apps/index.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import { faultDefinitions, noticesSilence } from './definitions.ts';
 
-/** Returns the program that serves a service on one of its real servers, if the node's supervisor runs it. */
-export function findServerProgram(lab: Pick<Lab, 'nodes'>, service: VirtualService, node: string): string | undefined {
-  const conditions = service.realServers.flatMap((r) => (r.node === node ? `${service.protocol}:${r.port}` : []));
+/**
+ * Returns the program that serves a service on one of its real servers, if the node's supervisor runs it.
+ * @param port Selects one of several real servers on the node.
+ */
+export function findServerProgram(
+  lab: Pick<Lab, 'nodes'>,
+  service: VirtualService,
+  node: string,
+  port?: number,
+): string | undefined {
+  const ports = port === undefined ? service.realServers.flatMap((r) => (r.node === node ? r.port : [])) : [port];
   const server = getNode(lab, node);
-  const own = server.programs?.find(({ ready }) => conditions.some((c) => ready.includes(c)));
-  return own || server.isBlank ? own?.name : getServiceProgram(server, service);
+  const own = server.programs?.find(({ ready }) => ports.some((one) => ready.includes(`${service.protocol}:${one}`)));
+  return own || server.isBlank ? own?.name : getServiceProgram(server, service, port);
+}
+
+/** Returns whether a fault's program serves one of a service's real servers. */
+function isServedBy(lab: Lab, service: VirtualService, server: RealServer, { node, program }: Fault): boolean {
+  return (
+    server.node === node && program !== undefined && program === findServerProgram(lab, service, node, server.port)
+  );
 }
 
 /** Returns whether a fault targets a program other than the one that serves the service, or a health check that it lacks. */
 export function leavesServerUnaffected(lab: Lab, service: VirtualService, fault: Fault): boolean {
-  const { kind, node, program } = fault;
+  const { kind, program } = fault;
   if (kind === 'unhealthy') return !noticesSilence(service);
   if (kind === 'close') return !service.realServers.some((server) => closesPort(fault, service, server));
-  return program !== undefined && program !== KERNEL_PROGRAM && program !== findServerProgram(lab, service, node);
+  return program !== undefined && program !== KERNEL_PROGRAM && !targetsServerProgram(lab, service, fault);
 }
 
 function closesPort({ node, amount }: Fault, { protocol }: VirtualService, server: RealServer): boolean {
@@ -38,8 +53,8 @@ export function affectsOnlyRealServer(lab: Lab, service: VirtualService, fault: 
 }
 
 /** Returns whether a fault hits only the program or the port of a server. A director on the same node keeps checking it. */
-export function targetsServerProgram(lab: Lab, service: VirtualService, { kind, node, program }: Fault): boolean {
-  return kind === 'close' || (program !== undefined && program === findServerProgram(lab, service, node));
+export function targetsServerProgram(lab: Lab, service: VirtualService, fault: Fault): boolean {
+  return fault.kind === 'close' || service.realServers.some((server) => isServedBy(lab, service, server, fault));
 }
 
 /** Returns the real servers of a service that cannot serve new connections while a fault is active. */
@@ -51,6 +66,8 @@ export function listDisabledServers(lab: Lab, service: VirtualService, fault: Fa
     fault.segments.includes(getLinkSegment(node, getEgressLinkOrFirst(node, address)));
   if (effect === 'unbounded' || leavesServerUnaffected(lab, service, fault)) return [];
   if (fault.kind === 'close') return service.realServers.filter((server) => closesPort(fault, service, server));
+  if (fault.program !== undefined && fault.program !== KERNEL_PROGRAM)
+    return service.realServers.filter((server) => isServedBy(lab, service, server, fault));
   if (targetKind === 'server' && fault.kind !== 'unhealthy' && service.protocol !== 'tcp') return [];
   return service.realServers.filter((r) => r.node === node.name && (targetKind !== 'links' || isCutOff(r)));
 }

@@ -10,6 +10,7 @@ import { getPortKind, type ServerDefinition, type ServerPort } from '../../nodes
 import { findPassivePorts } from '../../nodes/apps/ftp.ts';
 import { httpApp, NGINX_CONF } from '../../nodes/apps/http.ts';
 import {
+  findPortProgram,
   getAppServer,
   getNodeServer,
   getServiceApp,
@@ -61,7 +62,9 @@ function getListeners(lab: Lab, node: LabNode): readonly Listener[] {
   const own = (NGINX_CONF in node.files ? (node.standIns ?? []) : []).flatMap(({ port, program }): Listener | [] =>
     port && !program ? { server: httpApp, port, portKind: 'tcp', addresses: [] } : [],
   );
-  const listeners = [...balanced, ...listed, ...own];
+  const listeners = [...balanced, ...listed, ...own].filter(
+    ({ server, port }) => server !== httpApp || findPortProgram(node, port) === undefined,
+  );
   // The responder does not speak QUIC.
   return listeners.map((one) => (one.portKind === 'http3' ? one : { ...one, server: getNodeServer(node, one.server) }));
 }

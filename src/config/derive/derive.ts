@@ -38,6 +38,7 @@ import { declareListeners } from './machines.ts';
 import { withBalancerFiles, withResponder, withServerPorts, withTableManager } from './nodes.ts';
 import { deriveProxyServices, listProxies, toUserProxy, withProxy } from './proxies.ts';
 import { deriveAnycastProbes, withRoutingFiles } from './routing.ts';
+import { listStartupSteps } from './scenario.ts';
 import { planScripts, withNamedInputs } from './scripts.ts';
 import {
   deriveProbeServices,
@@ -255,6 +256,9 @@ function deriveLab(original: DeclaredLab, errors: LabErrors, access: FileAccess,
       message: 'keepalived ignores this line and any other that is indented with no-break spaces (U+00A0)',
     });
   const isUnsupported = !misread && lab.findings?.some(({ verdict }) => verdict === 'inconclusive');
+  const startup = isUnsupported ? listStartupSteps(lab) : [];
+  if (startup.length > 0)
+    return ok({ lab: { ...lab, scenario: startup }, tables, remarks: remarks.map(formatImportWarning) });
   const message = "nothing to test: the directors' files have no service or VRRP instance that a lab supports";
   return fail([{ file: origin, message, ...(isUnsupported && { isUnsupported }) }, ...reasons]);
 }

@@ -2,7 +2,14 @@
 
 import { posix, resolve } from 'node:path';
 import { getCommandEffects } from '../../cluster/script-effects.ts';
-import { extendNode, extendNodes, SAFE_NAME, SAFE_PATH, withStandIns } from '../../cluster/stand-ins.ts';
+import {
+  extendNode,
+  extendNodes,
+  getPortProgram,
+  SAFE_NAME,
+  SAFE_PATH,
+  withStandIns,
+} from '../../cluster/stand-ins.ts';
 import { hasOwnServer } from '../../core/model/derived-services.ts';
 import { parseKniName } from '../../core/model/dpvs.ts';
 import type { App, Protocol } from '../../core/model/keywords.ts';
@@ -39,6 +46,7 @@ import { hasWholeDeclarations } from '../declarations.ts';
 import { type ImportedDirector, listServers } from '../import/cluster.ts';
 import { isSameEndpoint, toServedProtocol } from '../resolve/app.ts';
 import type { RawNode } from '../schema/lab.ts';
+import { isPortTaken } from './backends.ts';
 import type { DeriveContext } from './context.ts';
 import { findWholeService } from './declared.ts';
 import { buildIncludeStandIns } from './missing-files.ts';
@@ -104,10 +112,29 @@ export function withServerPorts(node: LabNode, services: readonly VirtualServerC
   return extendNode(node, {
     pages,
     serve: ports.map(({ port, protocol }) => ({ port, protocol })),
-    standIns: ports.flatMap(({ port, speaksSmtp }) =>
-      speaksSmtp && node.responder ? { port, greeting: SMTP_GREETING } : [],
-    ),
+    standIns: [
+      ...ports.flatMap(({ port, speaksSmtp }) =>
+        speaksSmtp && node.responder ? { port, greeting: SMTP_GREETING } : [],
+      ),
+      ...listSiblingPorts(node, services, context).map((port) => ({ port, program: getPortProgram(port) })),
+    ],
   });
+}
+
+/** Lists the ports on which a node has several web servers of one service. Each needs a process that can fail alone. */
+function listSiblingPorts(node: LabNode, services: readonly VirtualServerConfig[], context: DeriveContext) {
+  if (node.responder !== RESPONDER || node.container) return [];
+  const isWeb = (service: VirtualServerConfig) =>
+    service.protocol === 'tcp' && ['http', 'https'].includes(getApp(service, context));
+  const listPorts = ({ realServers }: VirtualServerConfig) => [
+    ...new Set(realServers.filter(({ address }) => hasAddress(node, address.text)).map(({ port }) => port)),
+  ];
+  return services
+    .filter(isWeb)
+    .map(listPorts)
+    .filter((ports) => ports.length > 1)
+    .flat()
+    .filter((port) => !hasOwnServer(node, 'tcp', port) && !isPortTaken(node, port, undefined, context));
 }
 
 /** Returns a director that runs its table manager, if it has one. A blank node already has the packages. */

@@ -112,7 +112,7 @@ function describeRealServer(lab: Lab, service: VirtualService, server: RealServe
     if (checkers.some((checker) => checksApplication(checker, service, serverConfig ?? server))) return 'service';
     return checkers.some(mayReportOnService) ? 'agent' : 'other';
   };
-  const program = getNode(lab, node).container ? undefined : findServerProgram(lab, service, node);
+  const program = getNode(lab, node).container ? undefined : findServerProgram(lab, service, node, port);
   // Each server's script has arguments of its own.
   const checkKey = checkers.map(({ kind, target }) => (kind === 'misc' ? target : kind)).join();
   const needsResponse = ['http', 'ssl', 'dns'].includes(service.health?.probe.kind ?? '');

@@ -124,6 +124,13 @@ function listSteps(context: ScenarioContext): readonly Step[] {
   ];
 }
 
+/** A lab that can test nothing still starts keepalived, which may reject the files or name the line that it ignores. */
+export function listStartupSteps(lab: Lab): readonly Step[] {
+  const [director] = getDirectors(lab).filter(({ keepalived }) => keepalived);
+  if (!director) return [];
+  return [{ kind: 'check', expect: expectCommand(director.name, `pidof ${KEEPALIVED}`, 'keepalived loads its files') }];
+}
+
 function listFaultSteps(context: ScenarioContext): readonly FaultStep[] {
   const { lab } = context;
   const toSteps = (rows: readonly FaultRow[]) => rows.flatMap((row) => createRowStep(row, context));

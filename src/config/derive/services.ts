@@ -83,7 +83,7 @@ export function deriveVirtualServices(context: DeriveContext): readonly Definiti
       hops: listRealServerHops(context, service),
     };
   });
-  const obstacle = 'no service of the lab file has this `mark`, so its packets are unknown';
+  const obstacle = 'lvslab has found no firewall rule that says which address and port get this mark';
   for (const mark of new Set(cluster.directors.flatMap(({ config }) => config.marks)))
     services.push({ section: 'services', name: `mark${mark}`, subject: `fwm ${mark}`, obstacle });
   return services;
@@ -401,7 +401,7 @@ function buildHealth(service: VirtualServerConfig, notes: ImportNotes): RawHealt
   ].find(Boolean);
   if (!reason) return health;
   notes.warn(checks[0].statement.location, `health check: ${reason}; the limits are those of the slowest check`);
-  const timeout = getLongest(checks, 'timeoutMs');
+  const timeout = Math.max(MIN_DURATION_MS, getLongest(checks, 'timeoutMs'));
   const pages = Math.max(...checks.map((check) => check.pages.length));
   return { custom: pages > 1 ? { timeout, pages } : timeout, ...buildCommonFields(checks, realServers) };
 }
@@ -455,7 +455,7 @@ function buildCommonFields(checks: readonly CheckerConfig[], servers: readonly R
   const [intervalMs, warmupMs] = [getLongest(checks, 'intervalMs'), getLongest(checks, 'warmupMs')];
   const [retry, retryDelayMs] = [Math.max(...checks.map((check) => check.retry)), getLongest(checks, 'retryDelayMs')];
   return {
-    interval: intervalMs,
+    interval: Math.max(MIN_DURATION_MS, intervalMs),
     retry: retry === 1 ? undefined : retry,
     retry_delay: retryDelayMs === 1000 ? undefined : Math.max(MIN_DURATION_MS, retryDelayMs),
     warmup: warmupMs <= intervalMs ? undefined : warmupMs,
@@ -480,7 +480,8 @@ export function listHealthCheckPorts(service: VirtualServerConfig, realServer: R
   });
 }
 
-function buildChecker(check: CheckerConfig, service: VirtualServerConfig, realServer: RealServerConfig): RawHealth {
+function buildChecker(config: CheckerConfig, service: VirtualServerConfig, realServer: RealServerConfig): RawHealth {
+  const check = { ...config, timeoutMs: Math.max(MIN_DURATION_MS, config.timeoutMs) };
   const overTcp = ['tcp', 'http', 'ssl'].includes(check.kind) && service.protocol !== 'tcp';
   // Services with the same mark share one check, which may use the port of any of them.
   const hasExplicitPort = check.port !== undefined && (check.port !== realServer.port || service.mark !== undefined);

@@ -4,7 +4,7 @@ import { findScriptTrace, getCommandEffects } from '../../cluster/script-effects
 import { extendNode, SAFE_NAME } from '../../cluster/stand-ins.ts';
 import type { InventedPart } from '../../core/model/invented-parts.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getDirectors, isIpvsSysctlEnabled } from '../../core/model/lookup.ts';
+import { getDirectors, getNode, isIpvsSysctlEnabled } from '../../core/model/lookup.ts';
 import { findRouteClaim, type LabNode } from '../../core/model/node.ts';
 import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
 import { formatList } from '../../core/text/format.ts';
@@ -12,7 +12,9 @@ import { createFile, IPV4_FORWARDING_SYSCTLS, renderLines } from '../../nodes/ba
 import { formatConfigLocation } from '../../programs/common/notes.ts';
 import { hasWholeDeclarations } from '../declarations.ts';
 import { hasGuesses } from '../guesses.ts';
+import { listRuleTexts } from '../hosts/host.ts';
 import type { ImportedDirector } from '../import/cluster.ts';
+import { maySetMark } from '../import/facts.ts';
 import type { DeriveContext } from './context.ts';
 import { hasStandIn } from './scripts.ts';
 
@@ -138,8 +140,15 @@ function noteSuppliedMarks(directors: readonly LabNode[], { cluster, notes, sour
 }
 
 /** A script may mark other packets than those that the lab has guessed. */
-export function findGuessedMarks(lab: Lab, { source }: DeriveContext): readonly InventedPart[] {
-  if (!hasGuesses(source, 'mark') || !getDirectors(lab).some(({ hasFirewall }) => hasFirewall)) return [];
+export function findGuessedMarks(lab: Lab, { source, hosts, cluster }: DeriveContext): readonly InventedPart[] {
+  const marks = cluster.services.flatMap(({ mark }) => mark ?? []);
+  const mayHaveRule = (text: string) => marks.some((mark) => maySetMark(text, mark));
+  const mayMark = (director: ImportedDirector) => {
+    const [node, host] = [getNode(lab, director.name), hosts.get(director.name)];
+    // A machine without any such rule marks nothing, whichever packets the lab sends.
+    return host ? listRuleTexts(host).some(mayHaveRule) || hasMarkingScript(node, director) : node.hasFirewall;
+  };
+  if (!hasGuesses(source, 'mark') || !cluster.directors.some(mayMark)) return [];
   return [
     {
       kind: 'setting',

@@ -32,6 +32,9 @@ import { type Definition, type DeriveContext, findDeviceSegment, isGuessedLink }
 /** RFC 3768 §5.2.2. */
 const DEFAULT_MULTICAST_GROUP = '224.0.0.18';
 
+/** The longest interval that a lab file has. No test lasts that long. */
+const MAX_REFRESH_MS = 24 * 3_600_000;
+
 /** Derives the VRRP instances. Those that a lab cannot model have an obstacle. */
 export function deriveInstances(context: DeriveContext): readonly Definition<'vrrp'>[] {
   return context.cluster.sharedInstances.map((shared) => {
@@ -160,7 +163,7 @@ function buildInstance(shared: SharedVrrpInstance, context: DeriveContext): RawE
     group: instance.peers[0] || instance.group === DEFAULT_MULTICAST_GROUP ? undefined : instance.group,
     preempt: alwaysPreempts ? undefined : preempt && (preemptDelayMs || undefined),
     startup: Math.max(...members.map((m) => m.instance.startupDelayMs)) || undefined,
-    refresh: instance.garpRefreshMs || undefined,
+    refresh: Math.min(instance.garpRefreshMs, MAX_REFRESH_MS) || undefined,
     sync: instance.sync
       ?.replaceAll(/[^A-Za-z0-9_-]/g, '_')
       .replace(/^(?![A-Za-z])/, 'G')
@@ -214,9 +217,14 @@ export function withMemberSettings(vrrp: VrrpInstance, context: DeriveContext): 
   });
   const segments = vrrp.members.flatMap((member) => listAdvertSegments(vrrp, member, findConfig(member), context));
   const delaysMs = configured.flatMap((member) => listTrackerDelaysMs(member, vrrp));
+  const known = listVrrpAddresses({ vrrp: [vrrp] });
+  const untestedAddresses = configured
+    .flatMap(({ instance }) => instance.vips.map(({ address }) => address.text))
+    .filter((address) => !known.includes(address));
   return {
     ...vrrp,
     members,
+    ...(untestedAddresses.length > 0 && { untestedAddresses }),
     ...(segments.some((segment) => segment !== vrrp.segment) && { advertSegments: [...new Set(segments)] }),
     ...(delaysMs.length > 0 && { trackerDelayMs: Math.max(...delaysMs) }),
   };

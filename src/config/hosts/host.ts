@@ -306,3 +306,8 @@ export function readHost(path: string) {
     obstacles: findObstacles(folder, programs),
   };
 }
+
+/** Lists the texts that may have a machine's firewall rules. */
+export function listRuleTexts({ firewalls, bootCode }: Host): readonly string[] {
+  return [...firewalls.map(({ text }) => text), bootCode];
+}

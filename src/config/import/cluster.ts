@@ -128,6 +128,7 @@ export function addTableServices(config: DirectorConfig, table: DirectorConfig):
     ...config,
     services: [...config.services, ...added],
     marks: [...config.marks, ...table.marks],
+    otherCommands: [...(config.otherCommands ?? []), ...(table.otherCommands ?? [])],
     driver: config.driver ?? table.driver,
     lips: uniqueBy([...config.lips, ...(table.script ? table.lips : [])], ({ text }) => text),
     snat: [...config.snat, ...(table.script ? table.snat : [])],

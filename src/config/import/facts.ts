@@ -135,10 +135,8 @@ function convertIpJson(text: string): string {
  */
 export function parseFirewallMarks(text: string, warn: (line: number, reason: string) => void): FirewallMark[] {
   const rules = text.split('\n').flatMap((line, i) => {
-    if (PARTIAL_MATCH.test(line.replace(/ -m comment --comment ("[^"]*"|\S+)/, ''))) return [];
-    const rule = / -j MARK /.test(line) ? parseIptablesRule(line) : parseNftRule(line);
-    const mark = Number(rule.mark?.replace(/\/.*$/, '')); // without the mask
-    return Number.isInteger(mark) && mark > 0 ? { ...rule, mark, line: i + 1 } : [];
+    const { mark, isPartial, ...rule } = parseMarkRule(line);
+    return mark !== undefined && mark > 0 && !isPartial ? { ...rule, mark, line: i + 1 } : [];
   });
   return rules.flatMap((rule) => {
     const { mark, protocol } = rule;
@@ -166,6 +164,61 @@ export function parseFirewallMarks(text: string, warn: (line: number, reason: st
   });
 }
 
+/** `mark` is undefined unless the line sets a literal one. */
+function parseMarkRule(line: string) {
+  const rule = / -j MARK /.test(line) ? parseIptablesRule(line) : parseNftRule(line);
+  const mark = Number(rule.mark?.replace(/\/.*$/, '')); // without the mask
+  const isPartial = PARTIAL_MATCH.test(line.replace(/ -m comment --comment ("[^"]*"|\S+)/, ''));
+  return { ...rule, mark: Number.isInteger(mark) ? mark : undefined, setsMark: rule.mark !== undefined, isPartial };
+}
+
+/** What a rule that sets a mark suggests about its packets. It may have further conditions. */
+export interface MarkHint {
+  /** Undefined if the rule computes it, or takes it from a variable or a map. */
+  readonly mark: number | undefined;
+  /** Addresses and networks. */
+  readonly destinations: readonly string[];
+  /** The first port of each range. */
+  readonly ports: readonly number[];
+  readonly protocol: string | undefined;
+  /** Whether it selects only some clients or packets. */
+  readonly isPartial: boolean;
+}
+
+export function listMarkHints(text: string): readonly MarkHint[] {
+  let nftChain: string | undefined;
+  const rules = text.split('\n').map((line) => {
+    nftChain = /^\s*chain (\S+)/.exec(line)?.[1] ?? nftChain;
+    const chain = /(?:^| )-[AI] (\S+)/.exec(line)?.[1] ?? nftChain;
+    const target = /\s(?:-[jg]|jump|goto) (\S+)/.exec(line)?.[1];
+    const rule = parseMarkRule(line);
+    return { ...rule, to: rule.to ?? parseIptablesRule(line).to, chain, target };
+  });
+  // A rule in a chain of its own gets only the packets for which another jumps there.
+  const listJumpDestinations = (chain: string | undefined) =>
+    rules.filter(({ target }) => target !== undefined && target === chain).flatMap(({ to }) => splitList(to));
+  return rules
+    .filter(({ setsMark }) => setsMark)
+    .map(({ mark, to, ports, protocol, isPartial, chain }) => ({
+      mark,
+      destinations: to === undefined ? listJumpDestinations(chain) : splitList(to),
+      ports: splitList(ports)
+        .map((token) => Number.parseInt(token, 10))
+        .filter((port) => port > 0),
+      protocol: protocol?.match(/^(tcp|udp|sctp)$/)?.[0],
+      isPartial,
+    }));
+}
+
+/** A mask leaves the other bits of a mark to further rules. */
+const PARTIAL_MASK = /mark[ =]\w+\/(?!0xffffffff\b)/;
+
+/** Returns whether rules or a script may set a firewall mark, in whatever form, or load a file that does. */
+export function maySetMark(text: string, mark: number): boolean {
+  const lines = text.split('\n').filter((line) => /^[^#]*(mark|\binclude\b)/i.test(line));
+  return lines.some((line) => PARTIAL_MASK.test(line) || (parseMarkRule(line).mark ?? mark) === mark);
+}
+
 /** Splits a list of ports and ranges. FTP's two ports are often written as a range. */
 function listPortTokens(text: string | undefined): readonly string[] {
   return splitList(text).flatMap((token) => (/^20[:-]21$/.test(token) ? ['20', '21'] : token));
@@ -173,7 +226,7 @@ function listPortTokens(text: string | undefined): readonly string[] {
 
 /** Conditions that restrict a rule to some clients or packets. A lab can only mark all of them. */
 const PARTIAL_MATCH =
-  / (-s|--src|--source|--match-set|--sports?|--source-ports?|! --d\S+|--tcp-flags|--probability|--every|--hashlimit\S*|--ctstate) |\bsaddr\b|\bsport\b|\bdport !=|\bnumgen\b|\blimit rate\b/;
+  / (-s|--src|--source|--match-set|--sports?|--source-ports?|! --?d\S*|--tcp-flags|--probability|--every|--hashlimit\S*|--ctstate) |\bsaddr\b|\bsport\b|\bdport !=|\bnumgen\b|\blimit rate\b/;
 
 /** The fields extracted from a firewall rule. */
 type MarkRule = Readonly<Record<'mark' | 'to' | 'protocol' | 'ports', string | undefined>>;
@@ -199,7 +252,7 @@ function splitList(text: string | undefined): readonly string[] {
   return (text ?? '').split(/[{},\s]+/).filter((token) => token !== '');
 }
 
-function parseHostAddress(token: string): Address | undefined {
+export function parseHostAddress(token: string): Address | undefined {
   const { address = parseAddress(token), prefix } = parseSubnet(token) ?? {};
   return address && (prefix === undefined || prefix === getHostPrefix(address.family)) ? address : undefined;
 }

@@ -4,10 +4,10 @@ import { basename, resolve } from 'node:path';
 import { type Address, parseAddress, subnetContains } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
-import type { ImportNotes } from '../../programs/common/notes.ts';
+import { ImportNotes } from '../../programs/common/notes.ts';
 import { PROXY_PROGRAMS, ROUTING_PROGRAMS, TABLE_MANAGERS } from '../../programs/index.ts';
 import { findHostFile } from '../hosts/folder.ts';
-import { type Host, readHost } from '../hosts/host.ts';
+import { type Host, listRuleTexts, readHost } from '../hosts/host.ts';
 import { DEVICE_NAME, isLocalInterface } from '../hosts/network.ts';
 import { NODE_NAME } from '../schema/primitives.ts';
 import { readRoutingFiles, separateRoutedVips } from './anycast.ts';
@@ -21,6 +21,7 @@ import {
   readProxy,
 } from './cluster.ts';
 import { type MachineFacts, parseFirewallMarks } from './facts.ts';
+import { withGuessedMarks } from './marks.ts';
 import { type ImportRequest, readBalancerFiles } from './read-input.ts';
 import { guessSubnet } from './subnets.ts';
 
@@ -66,29 +67,43 @@ function mergeHostNames(hosts: readonly NamedHost[], notes: ImportNotes): Addres
   return merged;
 }
 
-function readMarks({ firewalls, bootCode }: Host): MachineFacts['marks'] {
-  return [...firewalls.map(({ text }) => text), bootCode].flatMap((text) => parseFirewallMarks(text, () => undefined));
+/** Returns the marks that the machines' rules set, and a guess for each other one that their services use. */
+function readMarks(hosts: readonly NamedHost[], request: ImportRequest): MachineFacts['marks'] {
+  const texts = hosts.flatMap(listRuleTexts);
+  const known = uniqueBy(
+    texts.flatMap((text) => parseFirewallMarks(text, () => undefined)),
+    ({ mark, protocol, vip, port }) => [mark, protocol, vip.text, port].join(),
+  );
+  const readConfigs = (marks: MachineFacts['marks']) =>
+    hosts.map((host) => readBalancer(host, marks, request, new ImportNotes()).source.config);
+  return withGuessedMarks(known, readConfigs, texts);
+}
+
+function listProgramPaths(host: Host, program: string): readonly string[] {
+  return (host.programs.get(program) ?? []).map(({ path }) => path);
+}
+
+const HOST_ACCESS = { allowOutside: false, isMirrored: true };
+
+function readBalancer(host: NamedHost, marks: MachineFacts['marks'], request: ImportRequest, notes: ImportNotes) {
+  const balancers = ['keepalived', ...TABLE_MANAGERS.map(({ name }) => name), 'ipvsadm'];
+  const files = balancers.flatMap((program) => listProgramPaths(host, program).slice(0, 1));
+  const resolveHost = (name: string) => host.names.find(([one]) => one === name)?.[1];
+  const machine = { name: host.name, hostname: host.hostnames[0], marks, resolveHost };
+  return { files, source: readBalancerFiles({ ...request, ...HOST_ACCESS, files }, machine, notes) };
 }
 
 function readPrograms(host: NamedHost, marks: MachineFacts['marks'], request: ImportRequest, notes: ImportNotes) {
-  const listPaths = (program: string) => (host.programs.get(program) ?? []).map(({ path }) => path);
-  const access = { allowOutside: false, isMirrored: true };
-  const proxies = PROXY_PROGRAMS.flatMap((program) => readProxy(program, listPaths(program.name), access, notes) ?? []);
-  const [routing] = ROUTING_PROGRAMS.flatMap((program) =>
-    listPaths(program.name).map((path) => readRoutingFiles(program, path, access, notes)),
+  const listPaths = (program: string) => listProgramPaths(host, program);
+  const proxies = PROXY_PROGRAMS.flatMap(
+    (program) => readProxy(program, listPaths(program.name), HOST_ACCESS, notes) ?? [],
   );
-  const balancers = ['keepalived', ...TABLE_MANAGERS.map(({ name }) => name), 'ipvsadm'];
-  const files = balancers.flatMap((program) => listPaths(program).slice(0, 1));
-  const resolveHost = (name: string) => host.names.find(([one]) => one === name)?.[1];
-  const machine = { name: host.name, hostname: host.hostnames[0], marks, resolveHost };
-  const source = readBalancerFiles({ ...request, ...access, files }, machine, notes);
+  const [routing] = ROUTING_PROGRAMS.flatMap((program) =>
+    listPaths(program.name).map((path) => readRoutingFiles(program, path, HOST_ACCESS, notes)),
+  );
+  const { files, source } = readBalancer(host, marks, request, notes);
   if (source.config.driver)
     notes.addFileError(source.config.file, "DPVS does not boot from a host's folder; give its files as arguments");
-  for (const mark of source.config.marks)
-    notes.addFileError(
-      source.config.file,
-      `no host has a rule that sets fwmark ${mark}; add the firewall file or script that does`,
-    );
   // A web server is behind a proxy on the same machine.
   proxies.sort((a, b) => Number(a.backends.length === 0) - Number(b.backends.length === 0));
   const director: DirectorSource = { ...source, proxy: proxies[0], routing };
@@ -154,9 +169,7 @@ function withProxyAddresses(director: DirectorSource, { addresses }: MachineFact
 /** Reads the folders of an import. Returns undefined if they have errors, which `notes` then lists. */
 export function readHostCluster(request: ImportRequest, notes: ImportNotes): Cluster | undefined {
   const named = readHosts(request.files);
-  const marks = uniqueBy(named.flatMap(readMarks), ({ mark, protocol, vip, port }) =>
-    [mark, protocol, vip.text, port].join(),
-  );
+  const marks = readMarks(named, request);
   const names = new Map(mergeHostNames(named, notes));
   const read = named.map((host) => ({ ...host, ...readPrograms(host, marks, request, notes) }));
   const vips = read.flatMap(({ director: { config } }) => [

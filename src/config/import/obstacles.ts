@@ -1,6 +1,7 @@
 // What no lab can test, whatever its topology.
 
 import { modes } from '../../core/modes/index.ts';
+import { describeSpecialAddress } from '../../core/net/cidr.ts';
 import {
   type CheckerConfig,
   type ImportBlocker,
@@ -26,8 +27,10 @@ export function findServiceObstacle(service: VirtualServerConfig, cluster: Clust
     (r) => r.address.family !== service.vip.family && modes[r.mode].forwardingPath.outer !== 'none',
   );
   const floating = listServers(service).find(({ address }) => includesAddress(cluster.vips, address));
+  const specialVip = describeSpecialAddress(service.vip);
   const reasons = [
     service.importBlocker ?? findTrafficBlocker(service),
+    specialVip && `${service.vip.text} is ${specialVip}, to which no client can connect`,
     hasUnmanagedVip(service, cluster) && {
       location: service.location,
       text: 'no VRRP instance manages its address',

@@ -25,17 +25,12 @@ import { addTemplateError, hasTemplateSuffix } from '../../programs/common/templ
 import { CUSTOM_BUILD_DRIVER } from '../../programs/drivers/index.ts';
 import { detectProgram, findTableManager, getProxyProgram } from '../../programs/index.ts';
 import { containsIpvsadmRules, readIpvsadmRules } from '../../programs/ipvs/read-rules.ts';
-import {
-  type DirectorConfig,
-  includesAddress,
-  listVips,
-  type VirtualServerConfig,
-} from '../../programs/keepalived/config-model.ts';
+import { includesAddress, listVips, type VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
 import { keepalived } from '../../programs/keepalived/index.ts';
 import { type PreprocessedConfig, preprocessConfig } from '../../programs/keepalived/preprocessor.ts';
 import { createEmptyConfig, readDirectorConfig } from '../../programs/keepalived/read-director.ts';
 import { toPortAddress } from '../../programs/keepalived/read-dpvs.ts';
-import { type FirewallMark, markAnyAddress } from '../../programs/keepalived/read-endpoints.ts';
+import type { FirewallMark } from '../../programs/keepalived/read-endpoints.ts';
 import { describeKeywordVersions } from '../../programs/keepalived/versions.ts';
 import { hasFirewallRules } from '../../programs/netfilter/read.ts';
 import type { Program, TableContext } from '../../programs/program.ts';
@@ -46,7 +41,6 @@ import {
   buildCluster,
   type Cluster,
   type DirectorSource,
-  describeVirtualServer,
   findUnusedName,
   type ImportedDirector,
   isEmptyDirector,
@@ -57,54 +51,12 @@ import {
   reportEmpty,
 } from './cluster.ts';
 import { derivePeerConfigs } from './derive-peers.ts';
-import { type MachineFacts, parseFirewallMarks, readMachineFacts } from './facts.ts';
+import { type MachineFacts, maySetMark, parseFirewallMarks, readMachineFacts } from './facts.ts';
 import { createUnusedFileError, describeForeignFormat, detectProxyProgram } from './formats.ts';
+import { withGuessedMarks } from './marks.ts';
 import { type ProxyGroup, placeProxies } from './stages.ts';
 import { guessSubnet } from './subnets.ts';
 import { rejectSwitchFiles } from './switches.ts';
-
-/** 192.0.2.0 and 2001:db8::, which are reserved for documentation (RFC 5737, RFC 3849). */
-const DOCUMENTATION_NETWORKS = { 4: 0xc000_0200n, 6: 0x2001_0db8n << 96n } as const;
-const FIRST_FREE_HOST = 100n;
-
-/**
- * Assumes a firewall rule for each `fwmark` service. It marks the port of the real servers, on a VRRP address if there
- * is one.
- */
-function assumeFirewallMarks(request: ProgramRequest): readonly FirewallMark[] {
-  const readConfigs = (marks: FirewallMark[]) => readSources(request, marks, new ImportNotes()).map((s) => s.config);
-  const unknown = [...new Set(readConfigs([]).flatMap(({ marks }) => marks))];
-  if (unknown.length === 0) return [];
-  const configs = readConfigs(unknown.map((mark) => markAnyAddress(mark, undefined)));
-  const services = configs.flatMap((config) => config.services);
-  const taken = new Set(services.map(describeVirtualServer));
-  return unknown.flatMap((mark) => {
-    const service = services.find((s) => s.mark === mark);
-    if (!service) return [];
-    const describe = (vip: Address) => describeVirtualServer({ ...service, vip });
-    const vip = listCandidateVips(service, configs).find((candidate) => !taken.has(describe(candidate)));
-    if (!vip) return [];
-    taken.add(describe(vip));
-    return { mark, vip, port: service.port, protocol: service.protocol };
-  });
-}
-
-/** Lists the possible VIPs, likeliest first. They share the real servers' subnet only if those reply directly. */
-function listCandidateVips(service: VirtualServerConfig, configs: readonly DirectorConfig[]): readonly Address[] {
-  const [server] = service.realServers;
-  if (!server) return [];
-  const { family } = server.address;
-  const subnet = guessSubnet(server.address);
-  const isBesideServers = modes[server.mode].forwardingPath.replySender === 'real-server';
-  const floating = configs.flatMap(listVips).map(({ address }) => address);
-  const rank = (vip: Address) => Number(subnetContains(subnet, vip) !== isBesideServers);
-  if (floating.length > 0) return floating.filter((vip) => vip.family === family).sort((a, b) => rank(a) - rank(b));
-  const network = isBesideServers ? subnet.address.value : DOCUMENTATION_NETWORKS[family];
-  const servers = configs.flatMap(({ services }) => services.flatMap(({ realServers }) => realServers));
-  return Array.from({ length: 100 }, (_, i) => network + FIRST_FREE_HOST + BigInt(i))
-    .filter((value) => !servers.some(({ address }) => address.value === value))
-    .map((value) => toAddress(value, server.address));
-}
 
 /** The input files and options of an import. */
 export interface ImportRequest {
@@ -199,8 +151,15 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Clu
     parseFirewallMarks(tryReadConfigText(file, request) ?? '', (line, text) => notes.warn({ file, line }, text));
   const allMarks = [...machines.flatMap((machine) => machine.marks), ...firewalls.flatMap(readMarks)];
   const distinctMarks = uniqueBy(allMarks, (m) => `${m.mark} ${m.protocol} ${m.vip.text} ${m.port}`);
-  // A rule that is missing from the facts may be the user's bug, so it gets no stand-in.
-  const marks = request.facts === undefined && !firewalls[0] ? assumeFirewallMarks(own) : distinctMarks;
+  const ruleTexts = [...firewalls, ...machines.flatMap(({ firewall }) => firewall)].map(
+    (file) => tryReadConfigText(file, request) ?? '',
+  );
+  // A rule that is missing from the given ones may be the user's bug, so it gets no stand-in.
+  const hasRules = request.facts !== undefined || firewalls.length > 0;
+  const mayGuess = (mark: number) => !hasRules || ruleTexts.some((text) => maySetMark(text, mark));
+  const readConfigs = (marks: readonly FirewallMark[]) =>
+    readSources(own, marks, new ImportNotes()).map((s) => s.config);
+  const marks = withGuessedMarks(distinctMarks, readConfigs, ruleTexts, mayGuess);
   const sources = addRuleFiles(readSources(own, marks, notes), notes);
   reportSplitDirector(sources, notes);
   const allProxies = selectFiles('proxy');

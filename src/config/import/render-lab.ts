@@ -108,11 +108,13 @@ function renderImportedLab(cluster: Cluster, request: ImportRequest, notes: Impo
   const segments = topology.segments.flatMap((s) =>
     renderEntry(s.name, s.subnets.length > 0 ? unwrapSingle(s.subnets.map(formatSubnet)) : 'none', s.guesses),
   );
-  const marked = cluster.services.flatMap(({ name, vip, port, protocol, mark, passivePorts }) => {
-    const text = `a firewall rule marks the packets of ${describeVirtualServer({ vip, port, protocol })}; give the real rules with --facts`;
+  const marked = cluster.services.flatMap(({ name, vip, port, protocol, mark, passivePorts, isMarkGuessed }) => {
     const hasRules =
-      request.facts !== undefined || request.hasHostFolders || cluster.directors.some(({ firewall }) => firewall?.[0]);
-    const guesses: Guess[] = hasRules ? [] : [{ kind: 'mark', text }];
+      request.hasHostFolders ||
+      cluster.directors.some(({ firewall, machine }) => firewall?.[0] ?? machine?.firewall[0]);
+    const advice = hasRules ? '' : '; give the real rules with --facts';
+    const text = `a firewall rule marks the packets of ${describeVirtualServer({ vip, port, protocol })}${advice}`;
+    const guesses: Guess[] = isMarkGuessed ? [{ kind: 'mark', text }] : [];
     const ftp = passivePorts && { passive_ports: passivePorts };
     return mark === undefined ? [] : renderEntry(name, { vip: vip.text, port, protocol, mark, ftp }, guesses);
   });

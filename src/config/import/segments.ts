@@ -4,6 +4,7 @@ import type { Mode } from '../../core/model/keywords.ts';
 import { modes, requiresDirectorAsGateway, requiresSharedLink } from '../../core/modes/index.ts';
 import {
   type Address,
+  describeSpecialAddress,
   formatSubnet,
   getHostPrefix,
   isLinkLocal,
@@ -215,7 +216,7 @@ export class Network {
     this.servers = this.services.flatMap(listServers);
     this.vips = [
       ...sharedInstances.flatMap((s) => s.members.flatMap((m) => m.instance.vips.map((v) => v.address))),
-      ...cluster.services.map((s) => s.vip),
+      ...cluster.services.map((s) => s.vip).filter((vip) => !describeSpecialAddress(vip)),
       // A proxy without VRRP is reached at the director's own addresses.
       ...directors.flatMap(({ proxy, config }) =>
         proxy && !config.instances[0] ? config.staticAddresses.map((a) => a.address) : [],
@@ -385,7 +386,12 @@ export class Network {
   #placeVips(): void {
     let segment: InferredSegment | undefined;
     for (const { vip } of this.cluster.services) {
-      if (this.#findSegment(vip) || isLoopback(vip) || this.routedAddresses[0] || this.#findFloatingRoute(vip))
+      if (
+        this.#findSegment(vip) ||
+        describeSpecialAddress(vip) ||
+        this.routedAddresses[0] ||
+        this.#findFloatingRoute(vip)
+      )
         continue;
       segment ??= this.#addSegment();
       this.#guessSubnet(segment, vip, 'the VIP');

@@ -11,6 +11,7 @@ import type { HostAddress, LabNode } from '../../core/model/node.ts';
 import type { Service } from '../../core/model/service.ts';
 import {
   getSyncGroup,
+  MAX_V3_ADVERT_INTERVAL_MS,
   VRRP_OWNER_PRIORITY,
   type VrrpInstance,
   type VrrpMember,
@@ -30,9 +31,6 @@ import type { RawEntry } from '../schema/lab.ts';
 import { listEarlierEntries, type Resolver, requireAddress } from './resolver.ts';
 
 type RawVrrp = RawEntry<'vrrp'>;
-
-/** The VRRPv3 interval field holds 12 bits of centiseconds (RFC 5798 §5.2.7). */
-const MAX_V3_ADVERT_INTERVAL_MS = 40_950;
 
 /** Resolves one entry of the `vrrp` section. */
 export function resolveVrrp(scope: Resolver, name: string, raw: RawVrrp): VrrpInstance {

@@ -58,6 +58,8 @@ export interface VrrpInstance {
    * keepalived.conf has. Absent if there is none, and no interface is tracked with a weight.
    */
   readonly trackerDelayMs?: number;
+  /** The addresses that the files of a member have besides `addresses`. The verdict already names them. */
+  readonly untestedAddresses?: readonly string[];
 }
 
 export interface VrrpMember {
@@ -144,3 +146,6 @@ export const JITTER_MS = 200;
 export function soleMasterConfirmationMs(vrrp: VrrpTiming): number {
   return 2.5 * vrrp.advertIntervalMs + JITTER_MS;
 }
+
+/** The VRRPv3 interval field holds 12 bits of centiseconds (RFC 5798 §5.2.7). */
+export const MAX_V3_ADVERT_INTERVAL_MS = 40_950;

@@ -239,6 +239,8 @@ export async function updateServerWeight(
 
 /** Returns the programs that serve on a real server. */
 export function listServerPrograms(lab: Lab, node: string): readonly string[] {
-  const services = findServerMemberships(lab, node).map(({ service }) => service);
-  return [...new Set(services.flatMap((service) => getServiceProgram(getNode(lab, node), service) ?? []))];
+  const programs = findServerMemberships(lab, node).flatMap(
+    ({ service, realServer }) => getServiceProgram(getNode(lab, node), service, realServer.port) ?? [],
+  );
+  return [...new Set(programs)];
 }

@@ -278,9 +278,23 @@ function getServerProgram(node: LabNode, server: ServerDefinition): string | und
   return getNodeServer(node, server) === responderServer ? node.responder : server.program;
 }
 
-/** Returns the name of the built-in program that a node runs for a service. */
-export function getServiceProgram(node: LabNode, service: VirtualService): string | undefined {
-  return getServerProgram(node, getAppServer(getServiceApp(service)));
+/** Returns the stand-in that has a TCP port of a node to itself. */
+export function findPortProgram({ standIns = [] }: LabNode, port: number | undefined): string | undefined {
+  return standIns.find((one) => one.port === port && one.program && !one.address && !one.startsLast && !one.socket)
+    ?.program;
+}
+
+/**
+ * Returns the name of the built-in program that a node runs for a service.
+ * @param port That of the real server, by default of the first one on the node.
+ */
+export function getServiceProgram(
+  node: LabNode,
+  service: VirtualService,
+  port = service.realServers.find((server) => server.node === node.name)?.port,
+): string | undefined {
+  const server = getAppServer(getServiceApp(service));
+  return (server === httpApp ? findPortProgram(node, port) : undefined) ?? getServerProgram(node, server);
 }
 
 /**

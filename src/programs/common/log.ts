@@ -48,7 +48,7 @@ export interface ConfigWarning {
   readonly message: string;
   /** Set if the statement is ignored without any effect. */
   readonly isHarmless?: boolean;
-  /** Says which version accepts the statement. */
+  /** Says which version accepts the statement, or what the program makes of it. */
   readonly hint?: string | undefined;
   /** Set if it disables or ignores something that an instance tracks. */
   readonly concernsTracker?: boolean;

@@ -21,6 +21,8 @@ export interface ConfiguredServer {
 }
 
 export interface ConfiguredService extends TableEntryKey {
+  /** Set if the table has it under a firewall mark that keepalived chooses. */
+  readonly hasAutomaticMark?: true;
   /** Changes with the service's definition, but not with its position in the file. */
   readonly digest: string;
   /** Whether healthy servers can be held back because there are too few of them. */
@@ -50,22 +52,38 @@ export function compareTable(
 ): readonly string[] {
   const keys = new Set([...config.services, ...oldConfig.services].map(formatTableEntryKey));
   for (const key of untestedKeys) keys.delete(key);
+  const markedEntries = table.services.filter(
+    (entry) => entry.protocol === 'fwm' && !findByKey(config, formatTableEntryKey(entry)),
+  );
   const differences = [...keys].flatMap((key) => {
-    const [service, entry] = [findByKey(config, key), findByKey(table, key)];
-    if (!service) return entry ? `${key} is still in the table` : [];
-    if (!entry) return `${key} is missing`;
-    const isIn = (row: TableRealServer, configured?: ConfiguredService) =>
-      configured?.realServers.some((server) => isRowOf(server, row));
-    const leftovers = entry.realServers.filter((row) => isIn(row, findByKey(oldConfig, key)) && !isIn(row, service));
-    const own = selectEntryCheckers(checkers, service, service.realServers);
-    return [
-      ...compareSettings(key, service.settings, getServiceSettings(entry)),
-      ...service.realServers.flatMap((server) => compareServer(service, server, entry, own)),
-      ...leftovers.map((row) => `${row.address} in ${key} is still in the table`),
-    ];
+    const [service, oldService] = [findByKey(config, key), findByKey(oldConfig, key)];
+    const ownEntry = findByKey(table, key);
+    if (!service) return ownEntry ? `${key} is still in the table` : [];
+    // The table does not say which packets have a mark, so the most similar of keepalived's own entries counts.
+    const entries = ownEntry ? [ownEntry] : markedEntries.filter(() => service.hasAutomaticMark);
+    const results = entries.map((entry) => compareEntry(entry, service, oldService, checkers));
+    return results.toSorted((a, b) => a.length - b.length)[0] ?? `${key} is missing`;
   });
   const timeouts = { ...table.timeouts, tcpfin: table.timeouts?.fin };
   return [...differences, ...compareSettings('lvs_timeouts', config.settings, timeouts)];
+}
+
+function compareEntry(
+  entry: TableService,
+  service: ConfiguredService,
+  oldService: ConfiguredService | undefined,
+  checkers: readonly CheckerStatus[],
+): readonly string[] {
+  const key = formatTableEntryKey(service);
+  const isIn = (row: TableRealServer, configured?: ConfiguredService) =>
+    configured?.realServers.some((server) => isRowOf(server, row));
+  const leftovers = entry.realServers.filter((row) => isIn(row, oldService) && !isIn(row, service));
+  const own = selectEntryCheckers(checkers, service, service.realServers);
+  return [
+    ...compareSettings(key, service.settings, getServiceSettings(entry)),
+    ...service.realServers.flatMap((server) => compareServer(service, server, entry, own)),
+    ...leftovers.map((row) => `${row.address} in ${key} is still in the table`),
+  ];
 }
 
 /** Describes the real servers that were in service before a reload, and fail their health check after it. */

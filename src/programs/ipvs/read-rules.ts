@@ -26,9 +26,9 @@ import { createEmptyConfig } from '../keepalived/read-director.ts';
 import { toDpvsOptions, toPortAddress, toSnatConfig } from '../keepalived/read-dpvs.ts';
 import {
   type Endpoint,
-  explainUnresolvedMark,
   type FirewallMark,
   listMarkedEndpoints,
+  UNRESOLVED_MARK_REASON,
 } from '../keepalived/read-endpoints.ts';
 import {
   LIMIT_TOO_LOW_REASON,
@@ -427,6 +427,10 @@ export function readIpvsadmRules(
   return {
     ...createEmptyConfig(file),
     services,
+    marks: balanced
+      .flatMap(({ rule: { service } }) => (service?.protocol === 'mark' ? Number(service.target) : []))
+      .filter((mark) => !services.some((service) => service.mark === mark)),
+    otherCommands: rules.filter((rule) => !rule.service).map((rule) => rule.text),
     staticAddresses: addresses.filter((address) => !isVip(address)),
     gateways: [...gateways, ...rules.flatMap((rule) => parseKniCommand(rule.text)?.gateway ?? [])],
     kniAddresses,
@@ -556,11 +560,13 @@ function parseServerEndpoint(rule: Rule, servicePort: number) {
 }
 
 /** Returns a service's address and port, or the endpoints that its firewall mark covers. */
-function listEndpoints({ service, options }: Rule, marks: readonly FirewallMark[]): readonly Endpoint[] {
+function listEndpoints({ rule, servers }: TableEntry, marks: readonly FirewallMark[]): readonly Endpoint[] {
+  const { service, options } = rule;
   const { target = '', protocol = '' } = service ?? {};
   if (protocol === 'mark') {
     const ownFamily = marks.filter(({ vip }) => (vip.family === 6) === 'ipv6' in options);
-    return listMarkedEndpoints(ownFamily, Number(target));
+    const serverPorts = [...servers.values()].map((server) => parseServerEndpoint(server, 0)?.declaredPort);
+    return listMarkedEndpoints(ownFamily, Number(target), { port: serverPorts.find(Boolean) });
   }
   const endpoint = parseEndpoint(target);
   return endpoint ? [{ vip: endpoint.address, port: endpoint.port, protocol, mark: undefined }] : [];
@@ -575,12 +581,14 @@ function readServices(
 ): readonly VirtualServerConfig[] {
   const { rule, servers } = entry;
   const { options, location, service } = rule;
-  const endpoints = listEndpoints(rule, marks);
+  const endpoints = listEndpoints(entry, marks);
   if (endpoints.length === 0) {
-    const markReason = explainUnresolvedMark(marks, Number(service?.target));
     const reason =
-      service?.protocol === 'mark' ? markReason : 'expected a numeric -t ADDRESS:PORT (use ipvsadm-save -n)';
-    notes.omit(location, `${rule.text} was not imported: ${reason}`);
+      service?.protocol === 'mark'
+        ? UNRESOLVED_MARK_REASON
+        : 'expected a numeric -t ADDRESS:PORT (use ipvsadm-save -n)';
+    const subject = service?.protocol === 'mark' ? `fwm ${service.target}` : undefined;
+    notes.omit(location, `${rule.text} was not imported: ${reason}`, subject);
   }
   if (options.pe !== undefined)
     notes.omit(location, `the lab does not test --pe ${options.pe}, with which only SIP over UDP is forwarded`);

@@ -31,6 +31,8 @@ export interface DirectorConfig extends ReturnType<typeof readHostSettings> {
   readonly snat: readonly SnatConfig[];
   /** The commands that configure DPVS, if the file is a script or a transcript. */
   readonly script?: string | undefined;
+  /** The commands of a script that do not change the table, with their variables expanded. */
+  readonly otherCommands?: readonly string[];
   readonly scriptArguments?: readonly string[];
   readonly tunnels?: readonly TunnelConfig[];
   /** The file of ipvsadm rules that it has, and the commands that build their table in the kernel. */
@@ -107,6 +109,9 @@ export interface VirtualServerConfig {
   readonly mark: number | undefined;
   /** See `FirewallMark`. */
   readonly passivePorts?: string | undefined;
+  readonly isMarkGuessed?: true;
+  /** Set if keepalived marks the packets itself, so that the table has a firewall mark of its choice instead. */
+  readonly hasAutomaticMark?: true;
   readonly protocol: string;
   readonly mode: Mode;
   readonly scheduler: string;

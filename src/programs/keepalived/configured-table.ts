@@ -12,6 +12,7 @@ import { markAnyAddress } from './read-endpoints.ts';
 import { readHostSettings } from './read-host.ts';
 import { findReferencedMarks, readVirtualServers } from './read-service.ts';
 import { KEEPALIVED_SYNTAX } from './syntax.ts';
+import { withEffectiveValues } from './values.ts';
 
 /**
  * Reads the text of a director's keepalived.conf, following includes into the node's files.
@@ -22,8 +23,9 @@ export function parseConfiguredTable(
   text: string,
   { listsHashFlags } = { listsHashFlags: true },
 ): ConfiguredTable {
-  const tree = KEEPALIVED_SYNTAX.parse(toProgramFiles(node, { ...node.files, [KEEPALIVED_SYNTAX.path]: text }));
+  const written = KEEPALIVED_SYNTAX.parse(toProgramFiles(node, { ...node.files, [KEEPALIVED_SYNTAX.path]: text }));
   const notes = new ImportNotes();
+  const tree = withEffectiveValues(written, notes);
   // The table does not depend on which packets get a mark, so any destination will do.
   const marks = findReferencedMarks(tree).map((mark) => markAnyAddress(mark, 1));
   const services = readVirtualServers({ tree, marks, notes });
@@ -45,6 +47,7 @@ function toConfiguredService(service: VirtualServerConfig, listsHashFlags: boole
     ...(mark === undefined
       ? { protocol, address: vip.text, port }
       : { protocol: 'fwm', address: String(mark), port: 0, family }),
+    ...(service.hasAutomaticMark && { hasAutomaticMark: true }),
     digest: computeDigest(service),
     needsQuorum: (service.quorum?.weight ?? 1) + (service.hysteresis?.weight ?? 0) > 1,
     settings: {

@@ -83,9 +83,10 @@ const BLOCKS: Readonly<Record<string, BlockKeywords>> = {
       lvs_netlink_cmd_rcv_bufs lvs_netlink_cmd_rcv_bufs_force lvs_netlink_monitor_rcv_bufs
       lvs_netlink_monitor_rcv_bufs_force vrrp_rx_bufs_policy vrrp_rx_bufs_multiplier umask random_seed
       reload_check_config reload_time_file reload_repeat reload_file include_check config_save_dir tmp_config_directory
-      data_use_instance json_version iproute_usr_dir iproute_etc_dir state_dump_file stats_dump_file json_dump_file`,
-    unverified: `vrrp_mcast_group6 dynamic_interfaces startup_script shutdown_script nftables_ipvs
-      nftables_ipvs_priority nftables_ipvs_start_fwmark vrrp_down_timer_adverts disable_local_igmp vmac_prefix
+      data_use_instance json_version iproute_usr_dir iproute_etc_dir state_dump_file stats_dump_file json_dump_file
+      nftables_ipvs nftables_ipvs_start_fwmark`,
+    unverified: `vrrp_mcast_group6 dynamic_interfaces startup_script shutdown_script
+      nftables_ipvs_priority vrrp_down_timer_adverts disable_local_igmp vmac_prefix
       vmac_addr_prefix`,
   },
   vrrp_instance: {

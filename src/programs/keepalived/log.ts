@@ -49,6 +49,7 @@ const CONFIG_WARNINGS = [
   /removing second/,
   /must match being address owner/,
   /Non-existent interface/,
+  /^There are \d+ missing '/,
   // Substituted values: "hysteresis 1 >= quorum 1; setting hysteresis to 0", "Using default 100".
   /[-;.,] (setting|clearing|skipping|rounding|using|defaulting)\b/i,
 ];

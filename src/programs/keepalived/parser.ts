@@ -95,15 +95,14 @@ interface MutableStatement extends ConfigStatement {
 }
 
 /** Blocks that keepalived opens even without a { (process_stream in lib/parser.c). */
-const IMPLICIT_BLOCKS = ['virtual_server', 'vrrp_instance', 'vrrp_script'];
+const IMPLICIT_BLOCKS = ['virtual_server', 'vrrp_instance', 'vrrp_script', 'virtual_ipaddress'];
 
 function lacksOpeningBrace({ tokens, block }: ConfigStatement, next: ConfigToken | undefined): boolean {
   return !block && IMPLICIT_BLOCKS.includes(tokens[0] ?? '') && next !== undefined && 'word' in next;
 }
 
 /**
- * Parses lines into nested statements. An unclosed block, an unnamed block and excessive nesting are errors. As in
- * keepalived, an unmatched closing brace is only a warning, and so is the missing opening brace of an implicit block.
+ * Parses lines into nested statements. Only excessive nesting is an error: keepalived starts with a missing or extra brace.
  */
 export function parseConfigTree(lines: readonly ConfigLine[], notes: ImportNotes): Block {
   const top: MutableStatement[] = [];
@@ -121,8 +120,8 @@ export function parseConfigTree(lines: readonly ConfigLine[], notes: ImportNotes
       if (pendingTokens.length > 0) currentBlock().push({ tokens: pendingTokens, location });
       pendingTokens = [];
     };
-    const previous = top.at(-1);
-    if (previous && openBlocks.length === 0 && lacksOpeningBrace(previous, tokens[0])) {
+    const previous = currentBlock().at(-1);
+    if (previous && lacksOpeningBrace(previous, tokens[0])) {
       notes.rejectKeyword('unknown', previous.location, `a { is missing after "${previous.tokens.join(' ')}"`);
       previous.block = [];
       openBlocks.push(previous);
@@ -136,7 +135,10 @@ export function parseConfigTree(lines: readonly ConfigLine[], notes: ImportNotes
       } else {
         finishStatement();
         const owner = currentBlock().at(-1);
-        if (!owner || owner.block) return abort('expected a block name before {');
+        if (!owner || owner.block) {
+          notes.rejectKeyword('unknown', location, 'keepalived ignores this {, because no block name precedes it');
+          continue;
+        }
         owner.block = [];
         openBlocks.push(owner);
         if (openBlocks.length > IMPORT_LIMITS.depth)
@@ -146,6 +148,6 @@ export function parseConfigTree(lines: readonly ConfigLine[], notes: ImportNotes
     finishStatement();
   }
   for (const { tokens, location } of openBlocks)
-    notes.addError(location, `the block "${tokens.join(' ')}" is not closed; a } is missing`, tokens.join(' '));
+    notes.rejectKeyword('unknown', location, `the block "${tokens.join(' ')}" is not closed; a } is missing`);
   return top;
 }

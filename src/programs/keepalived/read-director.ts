@@ -10,6 +10,7 @@ import type { FirewallMark } from './read-endpoints.ts';
 import { readHostSettings } from './read-host.ts';
 import { findReferencedMarks, readVirtualServers } from './read-service.ts';
 import { getTrackerKey, readTrackerDefinitions, readVrrpGlobals, readVrrpInstance } from './read-vrrp.ts';
+import { withEffectiveValues } from './values.ts';
 
 /** The machine's name in `@host` conditionals, and its firewall marks. */
 export interface HostContext {
@@ -19,7 +20,8 @@ export interface HostContext {
 
 /** Reads a director's configuration. */
 export function readDirectorConfig(conf: PreprocessedConfig, context: HostContext, notes: ImportNotes): DirectorConfig {
-  const tree = parseConfigTree(conf.lines, notes);
+  const written = parseConfigTree(conf.lines, notes);
+  const tree = withEffectiveValues(written, notes);
   reportUnsupportedKeywords('the_configuration', tree, notes);
   const globals = listChildren(tree, 'global_defs');
   reportUnsupportedKeywords('global_defs', globals, notes);
@@ -36,7 +38,7 @@ export function readDirectorConfig(conf: PreprocessedConfig, context: HostContex
   return {
     file: conf.files[0]?.localPath ?? '',
     host: context.host,
-    tree,
+    tree: written,
     instances,
     services,
     marks: findReferencedMarks(tree).filter((mark) => !services.some((s) => s.mark === mark)),

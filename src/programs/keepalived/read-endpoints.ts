@@ -14,6 +14,8 @@ export interface FirewallMark {
   readonly protocol: string | undefined;
   /** For FTP, the range of ports that gets the same mark, as `FIRST-LAST`. */
   readonly passivePorts?: string | undefined;
+  /** Set if no rule that the lab can read says so. */
+  readonly isMarkGuessed?: true;
 }
 
 /** Returns a placeholder rule, with which a mark's service can be read although its address is unknown. */
@@ -22,7 +24,10 @@ export function markAnyAddress(mark: number, port: number | undefined): Firewall
 }
 
 /** What a virtual server matches. With `mark`, that comes from a firewall rule. */
-export type Endpoint = Pick<VirtualServerConfig, 'vip' | 'port' | 'mark' | 'protocol' | 'passivePorts'>;
+export type Endpoint = Pick<
+  VirtualServerConfig,
+  'vip' | 'port' | 'mark' | 'protocol' | 'passivePorts' | 'isMarkGuessed' | 'hasAutomaticMark'
+>;
 
 /** Like the kernel, keepalived defaults to UDP (validate_check_config in check_data.c). */
 const DEFAULT_PROTOCOL = 'udp';
@@ -38,17 +43,27 @@ export function listMarkedEndpoints(
 ): readonly Endpoint[] {
   return marks
     .filter((m) => m.mark === mark)
-    .flatMap(({ vip, port = defaults.port, protocol = defaults.protocol ?? 'tcp', passivePorts }) =>
-      port === undefined ? [] : { vip, port, mark, protocol, ...(passivePorts && { passivePorts }) },
+    .map(
+      ({
+        vip,
+        port = defaults.port ?? DEFAULT_MARKED_PORT,
+        protocol = defaults.protocol ?? 'tcp',
+        passivePorts,
+        isMarkGuessed,
+      }) => ({
+        vip,
+        port,
+        mark,
+        protocol,
+        ...(passivePorts && { passivePorts }),
+        ...(isMarkGuessed && { isMarkGuessed }),
+      }),
     );
 }
 
-/** Explains why a mark has no endpoints. */
-export function explainUnresolvedMark(marks: readonly FirewallMark[], mark: number): string {
-  return marks.some((m) => m.mark === mark)
-    ? 'the firewall marks packets to all ports, and no real server or health check specifies a port'
-    : 'its address and port are defined only by firewall rules; add the output of iptables-save or nft list ruleset to the --facts folder (rules that match only some clients are ignored)';
-}
+/** Why a mark has no endpoints. */
+export const UNRESOLVED_MARK_REASON =
+  'its address and port are defined only by firewall rules; add the output of iptables-save or nft list ruleset to the --facts folder (rules that match only some clients are ignored)';
 
 /** What a virtual server can refer to, and where its reader reports. */
 export type ServiceScope = {
@@ -65,19 +80,41 @@ export function readEndpoints(statement: ConfigStatement, { tree, marks, notes }
   const group = findStatements(tree, 'virtual_server_group').findLast((g) => (g.tokens[1] ?? '') === name);
   if (first === 'group' && !group)
     notes.omit(location, `virtual_server_group "${name}" is not defined; the service was not imported`);
-  const protocol = readStringArg(block, 'protocol')?.toLowerCase();
+  const protocol = readProtocol(block, notes);
   const entries = first === 'group' ? (group?.block ?? []) : [{ tokens: tokens.slice(1), location }];
+  const hasAutomaticMark = first === 'group' && usesAutomaticMark(tree, entries);
   return entries.flatMap((entry) => {
-    if (entry.tokens[0] !== 'fwmark') return parseEndpoints(entry, protocol ?? DEFAULT_PROTOCOL, notes);
+    if (entry.tokens[0] !== 'fwmark') {
+      const endpoints = parseEndpoints(entry, protocol ?? DEFAULT_PROTOCOL, notes);
+      return hasAutomaticMark ? endpoints.map((endpoint) => ({ ...endpoint, hasAutomaticMark })) : endpoints;
+    }
     const [mark, port] = [Number(entry.tokens[1]), findServerPort(block) ?? DEFAULT_MARKED_PORT];
     const endpoints = listMarkedEndpoints(marks, mark, { port, protocol });
     const allPorts = marks.find((m) => m.mark === mark && m.port === undefined);
-    const omission = `fwmark ${mark} was not imported: ${explainUnresolvedMark(marks, mark)}`;
+    const omission = `fwmark ${mark} was not imported: ${UNRESOLVED_MARK_REASON}`;
     const warning = `fwmark ${mark} covers all ports of ${allPorts?.vip.text}; the lab uses only port ${port}`;
     if (endpoints.length === 0) notes.omit(entry.location, omission, `fwm ${mark}`);
     else if (allPorts) notes.warn(entry.location, warning);
     return endpoints;
   });
+}
+
+/** keepalived ignores a protocol that it does not know (proto_handler in check/check_parser.c). */
+function readProtocol(block: Block, notes: ImportNotes): string | undefined {
+  let protocol: string | undefined;
+  for (const { tokens, location } of findStatements(block, 'protocol')) {
+    const [, name = ''] = tokens;
+    const text = `unknown protocol "${name}", so keepalived uses ${(protocol ?? DEFAULT_PROTOCOL).toUpperCase()} instead`;
+    if (/^(tcp|udp|sctp)$/i.test(name)) protocol = name.toLowerCase();
+    else notes.rejectKeyword('unknown', location, text);
+  }
+  return protocol;
+}
+
+/** Returns whether keepalived gives a group a mark of its own choice (VSG_USES_AUTO_FWMARK in include/check_api.h). */
+function usesAutomaticMark(tree: Block, group: Block): boolean {
+  const usesNftables = findStatements(listChildren(tree, 'global_defs'), 'nftables_ipvs').length > 0;
+  return usesNftables && findStatements(group, 'fwmark').length === 0;
 }
 
 /** Returns the first port that a real server of a service names, or else one of their health checks. */

@@ -93,8 +93,7 @@ export function findReferencedMarks(tree: Block): readonly number[] {
 
 function readVirtualServer(statement: ConfigStatement, scope: ServiceScope): readonly VirtualServerConfig[] {
   const { tree, notes } = scope;
-  const { location } = statement;
-  const block = omitRejectedZeros(statement, notes);
+  const { location, block = [] } = statement;
   const endpoints = readEndpoints(statement, scope);
   if (endpoints.length === 0) return [];
   reportUnsupportedKeywords('virtual_server', block, notes);
@@ -157,7 +156,7 @@ function readVirtualServer(statement: ConfigStatement, scope: ServiceScope): rea
       port: Number(sorryPort ?? endpoint.port),
       location: sorry.location,
     },
-    importBlocker: findImportBlocker(block, realServers) ?? importBlocker,
+    importBlocker: findImportBlocker(realServers) ?? importBlocker,
   }));
 }
 
@@ -166,14 +165,6 @@ function reportLoopbackTranslation({ tokens, location }: ConfigStatement, mode: 
   const address = parseAddress(tokens[1] ?? '');
   const text = `${tokens[0]} ${address?.text}: in ${mode.toUpperCase()} mode the kernel does not forward to a loopback address, so clients get no response`;
   if (address && isLoopback(address) && modes[mode].forwardingPath.target === 'real') notes.remark(location, text);
-}
-
-/** Returns a block without the settings that keepalived rejects if they are 0. In a checker, `retry 0` is valid. */
-function omitRejectedZeros({ block = [] }: ConfigStatement, notes: ImportNotes): Block {
-  const rejected = findStatements(block, 'retry', 'persistence_timeout').filter(({ tokens }) => tokens[1] === '0');
-  for (const { tokens, location } of rejected)
-    notes.remark(location, `ignored "${tokens.join(' ')}": expected at least 1 (keepalived also warns about this)`);
-  return block.filter((statement) => !rejected.includes(statement));
 }
 
 /** In a mode that does not map ports, the port of a `real_server` is only the default of its health checks. */
@@ -217,13 +208,8 @@ function readScheduler(block: Block, notes: ImportNotes): string {
   return scheduler;
 }
 
-/** Finds anything that would make the director's table differ from the imported service. */
-function findImportBlocker(block: Block, realServers: readonly DeclaredServer[]): ImportBlocker | undefined {
-  for (const statements of [block, ...realServers.map((r) => r.statement.block ?? [])]) {
-    const { tokens = [], location } = findLastStatement(statements, ...METHOD_KEYWORDS) ?? {};
-    if (location && tokens[1] !== undefined && !findModeByMethodName(tokens[1].toUpperCase()))
-      return { location, text: `"${tokens.join(' ')}" does not specify a known forwarding method` };
-  }
+/** Finds a real server that is the director under an address that the lab does not know. */
+function findImportBlocker(realServers: readonly DeclaredServer[]): ImportBlocker | undefined {
   const local = realServers.find((r) => isLoopback(r.address));
   const text = `real_server ${local?.address.text} is the director itself, whose address is unknown; provide the output of ip addr with --facts`;
   return local && { location: local.statement.location, text };
@@ -274,16 +260,17 @@ function readForwardingMethod(block: Block, inherited: ForwardingSettings, notes
     const mode = findModeByMethodName(method);
     const valueAfter = (word: string) => readOption(options, word);
     const checksum = options.find((word) => word.endsWith('csum'));
-    const text = `unknown forwarding method "${method}", so keepalived uses ${settings.mode.toUpperCase()} instead; did you mean "${method.toUpperCase()}"?`;
+    const suggestion = findModeByMethodName(method.toUpperCase()) ? `; did you mean "${method.toUpperCase()}"?` : '';
+    const text = `unknown forwarding method "${method}", so keepalived uses ${settings.mode.toUpperCase()} instead${suggestion}`;
     if (mode) settings = { mode, tunnel: parseTunnelOptions(valueAfter('type'), valueAfter('port'), checksum) };
-    else if (findModeByMethodName(method.toUpperCase())) notes.rejectKeyword('unknown', location, text);
+    else notes.rejectKeyword('unknown', location, text);
   }
   return settings;
 }
 
 function readRealServer(statement: ConfigStatement, inherited: InheritedSettings, notes: ImportNotes) {
   const { checks, addresses, inhibit, weight, mode, tunnel } = inherited;
-  const block = omitRejectedZeros(statement, notes);
+  const { block = [] } = statement;
   const address = readAddressArg(statement, 1, notes);
   if (!address) return undefined;
   reportUnsupportedKeywords('real_server', block, notes);

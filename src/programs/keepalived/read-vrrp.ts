@@ -1,5 +1,5 @@
 import { basename } from 'node:path';
-import { VRRP_OWNER_PRIORITY, VRRP_PASSWORD_PATTERN } from '../../core/model/vrrp.ts';
+import { MAX_V3_ADVERT_INTERVAL_MS, VRRP_OWNER_PRIORITY, VRRP_PASSWORD_PATTERN } from '../../core/model/vrrp.ts';
 import { isLinkLocal, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import type { ConfigLocation, ImportNotes } from '../common/notes.ts';
 import {
@@ -149,7 +149,7 @@ export function readVrrpInstance(statement: ConfigStatement, globals: VrrpGlobal
   reportUnsupportedKeywords('vrrp_instance', block, notes);
   const id = readNumberArg(block, notes, 'virtual_router_id');
   if (id === undefined) {
-    notes.omit(location, `instance "${name}" was not imported: it has no virtual_router_id`);
+    notes.omit(location, `instance "${name}" was not imported: it has no valid virtual_router_id`);
     return undefined;
   }
   const advertised = readAdvertisedAddresses(block, notes);
@@ -215,12 +215,7 @@ export function readVrrpInstance(statement: ConfigStatement, globals: VrrpGlobal
 
 /** Applies keepalived's defaults (vrrp_prio_handler in vrrp/vrrp_parser.c, vrrp_complete_instance in vrrp/vrrp.c). */
 function readPriority(block: Block, startsAsMaster: boolean, notes: ImportNotes): number {
-  const statement = findLastStatement(block, 'priority');
-  if (!statement) return startsAsMaster ? VRRP_OWNER_PRIORITY : DEFAULT_PRIORITY;
-  const priority = readNumberArg(block, notes, 'priority') ?? DEFAULT_PRIORITY;
-  if (priority >= 1 && priority <= VRRP_OWNER_PRIORITY) return priority;
-  notes.remark(statement.location, `priority ${priority} is not from 1 to 255, so keepalived uses ${DEFAULT_PRIORITY}`);
-  return DEFAULT_PRIORITY;
+  return readNumberArg(block, notes, 'priority') ?? (startsAsMaster ? VRRP_OWNER_PRIORITY : DEFAULT_PRIORITY);
 }
 
 /** keepalived also tracks each interface that has one of an instance's addresses (keepalived.conf(5), no_track). */
@@ -234,10 +229,11 @@ function listImplicitInterfaces(vips: readonly ConfiguredAddress[], explicit: (s
   });
 }
 
-/** For VRRPv2, keepalived rounds the interval to whole seconds (vrrp_complete_instance). */
+/** keepalived rounds the interval to what an advert can carry: seconds in VRRPv2, and centiseconds in VRRPv3 (vrrp_complete_instance). */
 function readAdvertIntervalMs(block: Block, allowsFractions: boolean, notes: ImportNotes): number {
   const configuredMs = readDurationArgMs(block, notes, 'advert_int') ?? 1000;
-  const effectiveMs = allowsFractions ? configuredMs : Math.max(1000, 1000 * Math.round(configuredMs / 1000));
+  if (allowsFractions) return Math.min(MAX_V3_ADVERT_INTERVAL_MS, 10 * Math.round(configuredMs / 10));
+  const effectiveMs = Math.max(1000, 1000 * Math.round(configuredMs / 1000));
   const text = `advert_int ${configuredMs / 1000}: VRRP version 2 only supports whole seconds, so keepalived uses ${effectiveMs / 1000}; add vrrp_version 3 for shorter intervals`;
   if (effectiveMs !== configuredMs) notes.remark(findLastStatement(block, 'advert_int')?.location, text);
   return effectiveMs;

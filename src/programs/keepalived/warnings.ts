@@ -1,9 +1,12 @@
 import type { LabNode } from '../../core/model/node.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
+import { listLineOrigins } from '../common/line-markers.ts';
 import type { ConfigLog, ConfigWarning } from '../common/log.ts';
+import { parseNodeFiles } from '../common/syntax.ts';
 import { KEEPALIVED_CONF } from './conf.ts';
 import { CONFIG_LOAD_TIMEOUT_MS, parseConfigLoads } from './log.ts';
-import { usesKeyword } from './syntax.ts';
+import { KEEPALIVED_SYNTAX, usesKeyword } from './syntax.ts';
+import { listMisreadings, type Misreading } from './values.ts';
 import { explainUnknownKeyword } from './versions.ts';
 
 /** Statements that keepalived 2.3.3 rejects, but whose loss puts neither a service nor a failover at risk. */
@@ -22,22 +25,47 @@ const INEFFECTIVE_STATEMENTS = [
   /^quorum\s+0$/,
 ];
 
+/** Likewise for statements that are valid elsewhere, so that only the warning shows them. */
+const INEFFECTIVE_WARNINGS = [
+  /Warning - empty \w+ block$/,
+  // The instance starts as a backup, as with an unknown state.
+  /Initial state master is incompatible with AH/,
+  // A director has one sync daemon, which covers all its connections.
+  /lvs_sync_daemon\w* has already been specified/,
+  // Options of a feature that the instance does not use.
+  /vmac_xmit_base is only valid with a vmac|multicast destination specified with unicast|Cannot use unicast_ttl without/,
+];
+
+/** `line` is NaN if the warning names none. */
+function locateWarning(node: LabNode, warning: string) {
+  const [, path = KEEPALIVED_CONF, line] = /^\((?:(.+): )?Line (\d+)\) /.exec(warning) ?? [];
+  return { path, file: path === KEEPALIVED_CONF ? node.keepalived : node.files[path], line: Number(line) };
+}
+
+/** Finds what keepalived has made of the value that a warning is about. */
+function findMisreading(node: LabNode, warning: string): Misreading | undefined {
+  const { path, file, line } = locateWarning(node, warning);
+  // The statements of a derived backup have the locations of their originals.
+  const origin = listLineOrigins(readFileText(file).split('\n'), file?.path ?? path)[line - 1];
+  return listMisreadings(parseNodeFiles(KEEPALIVED_SYNTAX, node)).find(
+    ({ location }) => location.line === origin?.line && [path, origin.file].includes(location.file),
+  );
+}
+
 /** Returns whether a warning of keepalived is about a line of a director's files that it ignores without effect. */
 function concernsIneffectiveStatement(node: LabNode, warning: string): boolean {
-  if (/Warning - empty \w+ block$/.test(warning)) return true;
-  // The instance starts as a backup, as with an unknown state.
-  if (warning.includes('Initial state master is incompatible with AH')) return true;
-  const [, path = KEEPALIVED_CONF, line] = /^\((?:(.+): )?Line (\d+)\) /.exec(warning) ?? [];
-  const lines = readFileText(path === KEEPALIVED_CONF ? node.keepalived : node.files[path]).split('\n');
-  const text = lines[Number(line) - 1];
+  if (INEFFECTIVE_WARNINGS.some((pattern) => pattern.test(warning))) return true;
+  const { file, line } = locateWarning(node, warning);
+  const text = readFileText(file).split('\n')[line - 1];
   return INEFFECTIVE_STATEMENTS.some((pattern) => pattern.test(text?.replace(/[#!].*/, '').trim() ?? ''));
 }
 
 function describeWarning(node: LabNode, message: string): ConfigWarning {
+  const misreading = findMisreading(node, message);
   return {
     message,
-    isHarmless: concernsIneffectiveStatement(node, message),
-    hint: explainUnknownKeyword(message),
+    isHarmless: misreading?.isHarmless || concernsIneffectiveStatement(node, message),
+    hint: explainUnknownKeyword(message) ?? misreading?.text,
     concernsTracker: /\btrack(ed)?[ _](script|file|process|interface)\b/.test(message),
     // Logged for a script of any kind (lib/notify.c).
     unexecutableScript: /script '([^']+)' is not executable/.exec(message)?.[1],

@@ -29,8 +29,6 @@ const METHOD_OPTIONS = new Map([
 ]);
 const MAX_RANGE_LENGTH = 256;
 const DNS_PORT = 53;
-/** Where nothing names a port, any port of a marked address will do. */
-const DEFAULT_MARKED_PORT = 80;
 
 /** Splits `HOST[->HOST][:PORT] [METHOD [WEIGHT]]`. A missing port is 0, and one with an unknown name is NaN. */
 function splitTarget({ tokens: [, value = ''] }: ConfigStatement) {
@@ -101,7 +99,7 @@ function readEndpoints(virtual: ConfigStatement, context: TableContext): readonl
   if (mark !== undefined) {
     const serverPorts = findStatements(block, 'real', 'real6').map((real) => splitTarget(real).port);
     const port = [...serverPorts, Number(readStringArg(block, 'checkport'))].find((one) => one > 0);
-    return listMarkedEndpoints(context.marks, mark, { port: port ?? DEFAULT_MARKED_PORT });
+    return listMarkedEndpoints(context.marks, mark, { port });
   }
   const { port } = splitTarget(virtual);
   const protocol = readStringArg(block, 'protocol') ?? (port === DNS_PORT ? 'udp' : 'tcp');

@@ -5,6 +5,7 @@ import { getImportFolder } from '../../config/discovery.ts';
 import type { LintWarning } from '../../config/lint/lint.ts';
 import type { Failure } from '../../core/errors/failure.ts';
 import type { CheckResult, Diagnosis } from '../../core/events.ts';
+import { CHECKS } from '../../core/model/checks.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { Step } from '../../core/model/step.ts';
 import { WARNINGS, type WarningId } from '../../core/model/warnings.ts';
@@ -76,7 +77,15 @@ export function toErrorMessage(diagnosis: Diagnosis): Message {
 
 /** Returns an error for each cause. An interrupted run may have no diagnosis, and then has one for each failed step. */
 export function listErrors({ diagnoses, results }: Report): readonly Message[] {
-  if (diagnoses.length > 0) return diagnoses.map(toErrorMessage);
+  // One setting may make several servers fail in the same way.
+  const alike = listGroups(diagnoses, ({ cause, summary, source, hint, fix }) =>
+    JSON.stringify([cause, summary.replaceAll(/\brs\d+\b/g, ''), source, hint, fix]),
+  );
+  if (alike.length > 0)
+    return alike.map(([diagnosis, ...others]) => {
+      const message = toErrorMessage(diagnosis);
+      return others.length > 0 ? { ...message, text: `${message.text} (and ${others.length} more like it)` } : message;
+    });
   const failures = results.filter(({ verdict }) => verdict === 'failed');
   const firstFailures = uniqueBy(failures, ({ step }) => step);
   return firstFailures.map(({ subject, actual }) => ({ label: 'error', text: `${subject}: ${actual}` }));
@@ -119,7 +128,22 @@ export function listWarnings(lab: Lab, report: Report, stepResults: readonly Ste
       const definition = stepResults.find(({ title }) => title === step)?.steps[0];
       return { label: 'warning', text: gap, source: findHealthCheckLine(lab, definition, warning), hint };
     });
-  return mergeAlike(warnings, ({ text }) => text).map(({ item, text }) => ({ ...item, text }));
+  const merged = mergeAlike(warnings, ({ text }) => text).map(({ item, text }) => ({ ...item, text }));
+  return [...merged, ...describeHarmlessComplaint(report)];
+}
+
+/** Returns one warning for what a program has said about its files, if that changes nothing. */
+function describeHarmlessComplaint({ results }: Report): readonly Message[] {
+  const { about } = results.find(({ id, verdict }) => CHECKS[id].kind === 'files' && verdict === 'measured') ?? {};
+  const [first] = about?.messages ?? [];
+  if (first === undefined) return [];
+  return [
+    {
+      label: 'warning',
+      text: `loading the configuration gave the harmless warning "${first}"`,
+      hint: about?.explanation,
+    },
+  ];
 }
 
 /** Returns a warning for each lint rule. The lab file of an import is not the user's, so its lines are left out. */

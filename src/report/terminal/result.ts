@@ -127,7 +127,9 @@ function planFailure(content: Content, { report, lintWarnings }: TestResult) {
   const isExplained = report.diagnoses.some(({ cause }) => cause !== 'unknown');
   const lengths: Lengths = {
     steps: Math.max(1, countFailures(content.steps)),
-    faults: countFailures(content.faults),
+    // If only the files have a problem, the table is as informative as that of a pass.
+    faults:
+      countFailures([...content.steps, ...content.faults]) > 0 ? countFailures(content.faults) : content.faults.length,
     errors: content.errors.length,
     doubts: Math.min(1, content.doubts.length),
     warnings: isExplained ? 0 : listLintMessages(lintWarnings).length,

@@ -45,8 +45,15 @@ export function listStepResults(lab: Lab, report: Report): readonly StepResult[]
   const hasEndedEarly = report.interrupted || report.error !== undefined;
   const unfinishedTitle = hasEndedEarly ? report.results.at(-1)?.step : undefined;
   return [...groupBy(report.results, ({ step }) => step)].flatMap(([title, results]) => {
-    const outcome = findOutcome(results, title === unfinishedTitle);
-    return outcome ? { title, steps: stepsByTitle.get(title) ?? [], results, outcome } : [];
+    const steps = stepsByTitle.get(title) ?? [];
+    // Every such step repeats what the programs said when they loaded their files. That has a message of its own.
+    const isAboutTraffic = steps[0]?.kind === 'contract' || steps[0]?.kind === 'vrrp';
+    const own = isAboutTraffic ? results.filter(({ id }) => id !== 'configuration.clean') : results;
+    const isUnfinished = title === unfinishedTitle;
+    const ownOutcome = own.length > 0 ? findOutcome(own, isUnfinished) : undefined;
+    if (ownOutcome) return { title, steps, results: own, outcome: ownOutcome };
+    const outcome = findOutcome(results, isUnfinished);
+    return outcome ? { title, steps, results, outcome } : [];
   });
 }
 

@@ -94,7 +94,8 @@ function diagnoseWarnings(lab: Lab, incident: Incident): Diagnosis {
   const { nodes } = describeFailedCheck(incident);
   const { actual, about } = incident.failure;
   const [first = actual] = about?.messages ?? [];
-  const summary = `On ${formatList(nodes)}, loading the configuration gave the warning "${first}".`;
+  const explanation = about?.explanation ? `: ${about.explanation}` : '';
+  const summary = `On ${formatList(nodes)}, loading the configuration gave the warning "${first}"${explanation}.`;
   const source = listCitedLines(lab, nodes, first)[0]?.source;
   return { cause: 'configuration', nodes, summary, ...(source && { source }), evidence: [actual], fix: '' };
 }

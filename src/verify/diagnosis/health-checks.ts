@@ -1,7 +1,7 @@
 // Asks why a director's own connections to a server fail, and why its health checks keep a server that has failed.
 
 import { pinsClientsToDeadServers } from '../../cluster/faults/server-effects.ts';
-import { findEgressLink, findNodeByAddress, getNode, hasAddress } from '../../core/model/lookup.ts';
+import { findEgressLink, findNodeByAddress, getDirectors, getNode, hasAddress } from '../../core/model/lookup.ts';
 import { dropsClientsWhenDrained } from '../../core/model/scheduling.ts';
 import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
@@ -145,17 +145,19 @@ function findBlindSpot(
   const hint = `check port ${port}, as with TCP_CHECK or HTTP_GET`;
   if (!health || (lab.sourceMap && healthChecks?.length === 0))
     return { text: `${node} has no health check, so it stays in the table after it fails`, keywords: [address], hint };
+  const setting = getDirectors(lab).some(({ tableManager }) => tableManager) ? 'quiescent=yes' : 'inhibit_on_failure';
+  const keywords = [setting.replace(/=.*/, '')];
   if (pinsClientsToDeadServers(lab, service))
     return {
-      text: `inhibit_on_failure keeps ${node} in the table, and persistence keeps sending its clients there`,
-      keywords: ['inhibit_on_failure'],
+      text: `${setting} keeps ${node} in the table, and persistence keeps sending its clients there`,
+      keywords,
       hint: 'remove it; with kernel LVS, you can instead set net.ipv4.vs.expire_quiescent_template=1',
     };
   if (health.inhibit && dropsClientsWhenDrained(service)) {
     const { scheduler } = service;
     return {
-      text: `inhibit_on_failure keeps ${node} in the hash table of ${scheduler}, which then drops its clients`,
-      keywords: ['inhibit_on_failure'],
+      text: `${setting} keeps ${node} in the hash table of ${scheduler}, which then drops its clients`,
+      keywords,
       hint: `remove it, or add ${scheduler}-fallback`,
       repair: { pattern: '^(?:lb_algo|lvs_sched) ([sm]h)$', replacement: '$1-fallback', keepsLine: true },
     };

@@ -67,13 +67,16 @@ export function blameEmptyTable(node: string): Suspect {
   return { cause: 'service', node, text, keywords: ['delay_loop'], hint };
 }
 
+/** A rule whose mark comes from the packet, its connection or a map. It may be that of any service. */
+const COMPUTED_MARK = 'mark set [^\\d ]|--restore-mark|-j HMARK';
+
 /** Does a rule give the requests the mark of their service? */
 function askMark({ snapshots, service }: Incident, node: string): readonly Suspect[] {
   const output = snapshots.get(node)?.output;
   if (!output || service?.entry?.kind !== 'mark') return [];
   const { vip, port } = service;
   const { mark } = service.entry;
-  const setsMark = new RegExp(`mark (set )?(${mark}|0x0*${mark.toString(16)})\\b`);
+  const setsMark = new RegExp(`mark (set )?(${mark}|0x0*${mark.toString(16)})\\b|${COMPUTED_MARK}`);
   const rules = [output.filters, output.iptables, output.nftables]
     .join('\n')
     .split('\n')

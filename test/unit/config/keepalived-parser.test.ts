@@ -54,16 +54,16 @@ describe('blocks', () => {
   it('accepts an opening brace on the same or next line and a closing brace anywhere', () =>
     expect(parseSingleFile('a {\n b 1\n}\nc\n{\n d { e } }\n').tree).toBe('a { b 1 }; c { d { e } }'));
   it('reports an unclosed block at its start', () =>
-    expect(parseSingleFile('a {\n b {\n c\n}\n').errors).toMatch(
-      /^k\.conf:1:1 the block "a" is not closed; a } is missing/,
+    expect(parseSingleFile('a {\n b {\n c\n}\n').warnings.join()).toMatch(
+      /^k\.conf:1 the block "a" is not closed; a } is missing/,
     ));
   it('reports and skips an extra closing brace', () => {
     const { tree, warnings } = parseSingleFile('a { b }\n}\nc d\n');
     expect(tree).toBe('a { b }; c d');
     expect(warnings).toEqual([expect.stringMatching(/^k\.conf:2 unmatched }/)]);
   });
-  it('rejects a block without a name', () =>
-    expect(parseSingleFile('{ a }').errors).toMatch(/^k\.conf:1:1 expected a block name before {/));
+  it('ignores a brace without a block name, as keepalived does', () =>
+    expect(parseSingleFile('{ a }').warnings.join()).toMatch(/^k\.conf:1 keepalived ignores this {/));
   it.each(['interface {{ name }}', 'a {\n{% if x %}\nb\n}'])('detects template syntax: %j', (text) =>
     expect(parseSingleFile(text).errors).toMatch(/this is a template, not a configuration/),
   );

@@ -118,19 +118,25 @@ export function buildKeepalivedChecks(
     const all = startups.flatMap((s) => s.warnings).sort((a, b) => Number(a.isHarmless) - Number(b.isHarmless));
     const actual = all.map(({ node, message }) => `${node}: ${message}`).join('; ');
     const hint = all.find((warning) => warning.hint)?.hint;
+    const about = {
+      nodes: [...new Set(all.map(({ node }) => node))],
+      messages: all.map(({ message }) => message),
+      ...(all[0]?.hint && { explanation: all[0].hint }),
+    };
+    const explained = hint ? `${actual} (${hint})` : actual;
     if (all.some(({ isHarmless }) => isStrict || !isHarmless))
       return {
         verdict: 'failed',
-        actual: hint ? `${actual} (${hint})` : actual,
+        actual: explained,
         final: !starting,
         facts: all.map(({ fact }) => fact),
-        about: { nodes: [...new Set(all.map(({ node }) => node))], messages: all.map(({ message }) => message) },
+        about,
       };
     if (starting)
       return { verdict: 'inconclusive', actual: `keepalived on ${starting.node.name} did not log its startup` };
     if (!actual) return { verdict: 'passed', actual: 'no warnings' };
-    const value = `warning: ignored without effect, which fails with --strict: ${actual}`;
-    return { verdict: 'measured', value, actual };
+    const value = `warning: ignored without effect, which fails with --strict: ${explained}`;
+    return { verdict: 'measured', value, actual, about };
   };
   const expected = `keepalived loads ${nodes.map((n) => `${n.keepalived?.path} on ${n.name}`).join(' and ')} without warnings`;
   return [{ id: 'configuration.clean', subject, expected, waitMs: 2 * configLog.timeoutMs, evaluate }];

@@ -258,7 +258,26 @@ function buildServiceListCheck(lab: Lab, subject: string, nodes: readonly LabNod
       return others.length > 0 ? `${key} on ${director} covers ${others.join(', ')}` : [];
     });
   const property = { id: 'table.services', label, isList: true, getExpected, getActual, notes } as const;
-  return buildPropertyCheck(subject, nodes, waitMs, property);
+  const check = buildPropertyCheck(subject, nodes, waitMs, property);
+  if (!lab.hasDerivedScenario || !nodes.every((node) => node.keepalived ?? node.tableManager)) return check;
+  // The services come from the directors' own files, so a further one is no mistake, but one that lvslab has not read.
+  const evaluate = (recording: Recording): Evaluation => {
+    const lists = nodes.map((node) => ({
+      node,
+      expected: getExpected(node),
+      actual: getActual(recording.table(node.name)),
+    }));
+    const lacksService = lists.some(({ expected, actual }) => subtractList(expected, actual).length > 0);
+    const unknown = lists.flatMap(({ node, expected, actual }) =>
+      subtractList(actual, expected).map((key) => `${node.name} has ${key}`),
+    );
+    if (lacksService || unknown.length === 0) return check.evaluate(recording);
+    return {
+      verdict: 'inconclusive',
+      actual: `not tested: ${formatList(unknown)}, which lvslab did not find in the files`,
+    };
+  };
+  return { ...check, evaluate };
 }
 
 function hasCustomTable({ manual, keepalived }: LabNode): boolean {

@@ -94,6 +94,15 @@ function findUnadvertisedPriority(lab: Lab, vrrp: VrrpInstance, { node, newest }
   return isCustom || newest.priority === configured ? undefined : configured;
 }
 
+/** Names the VIPs that the running keepalived has, and that lvslab has not found in its files. */
+function describeUnknownAddresses(lab: Lab, vrrp: VrrpInstance, { node, newest }: AdvertSender): readonly string[] {
+  if (!node.keepalived || !lab.hasDerivedScenario) return [];
+  const known = [...vrrp.addresses.map(({ address }) => address), ...(vrrp.untestedAddresses ?? [])];
+  // An IPv6 advert begins with a link-local address, which keepalived may add itself (RFC 5798 §5.2.9).
+  const unknown = newest.addresses.filter((address) => !known.includes(address) && !address.startsWith('fe80:'));
+  return unknown.map((address) => `not tested: ${node.name} has ${address}, which lvslab did not find in its files`);
+}
+
 /** Builds the checks of an instance's election and adverts. */
 export function buildVrrpChecks(lab: Lab, vrrp: VrrpInstance): readonly Check[] {
   return [buildVrrpMasterCheck(vrrp), buildVrrpIdCheck(lab, vrrp), buildVrrpAdvertsCheck(vrrp)];
@@ -119,11 +128,14 @@ export function buildVrrpMasterCheck(vrrp: VrrpInstance): Check {
     const names = senders.map(
       (s) => `${s.node.name} (priority ${s.newest.priority}${s.expected ? `, expected ${s.expected}` : ''})`,
     );
+    const unknown = senders.flatMap((sender) => describeUnknownAddresses(lab, vrrp, sender));
+    const electedVerdict = () => (unknown.length > 0 ? 'inconclusive' : passAfterElection(recording, vrrp));
     return {
-      verdict: isConfigured && isElected ? passAfterElection(recording, vrrp) : 'failed',
+      verdict: isConfigured && isElected ? electedVerdict() : 'failed',
       actual: [
         `${formatList(names) || 'no adverts'} in the last ${formatMs(maxElectionMs(vrrp))}`,
         ...silent,
+        ...unknown,
         ...foreign.map((p) => `${p.src} is not a member of ${vrrp.name} but advertises its virtual router ID ${p.id}`),
       ].join('; '),
       value: formatList(names),

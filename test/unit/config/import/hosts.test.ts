@@ -95,11 +95,6 @@ describe('a folder for each host', () => {
     ['web3/etc/motd', 'hello', 'no file has the address'],
     ['web3/etc/network/interfaces', formatInterface('eth0', '10.7.0.23/24'), 'none forwards to 10.7.0.23'],
     ['web1/etc/hosts', '10.7.0.23 web2', 'make them agree'],
-    [
-      'lb1/etc/keepalived/keepalived.conf',
-      'virtual_server fwmark 7 {\nreal_server 10.7.0.21 80 {\n}\n}\n',
-      'sets fwmark 7',
-    ],
   ])('rejects %s', (path, text, message) => {
     expect(() => load({ ...PROXY_HOSTS, [path]: text })).toThrow(message);
   });

@@ -57,7 +57,6 @@ describe('importing a fwmark service', () => {
   });
   it.each([
     '-A PREROUTING ! -d 10.0.0.100/32 -p tcp --dport 80 -j MARK --set-mark 7\n',
-    '-A PREROUTING -d 10.0.0.0/24 -p tcp --dport 80 -j MARK --set-mark 7\n',
     '-A PREROUTING -d 10.0.0.100/32 -p tcp ! --dport 22 -j MARK --set-mark 7\n',
     '-A PREROUTING -d 10.0.0.100/32 -p tcp --dport 80 -j MARK --set-mark 8\n',
     '-A PREROUTING -s 10.1.0.0/16 -d 10.0.0.100/32 -p tcp --dport 80 -j MARK --set-mark 7\n',
@@ -72,6 +71,31 @@ describe('importing a fwmark service', () => {
       /^k\.conf:1 fwmark 7 was not imported: its address and port are defined only by firewall rules/m,
     );
   });
+});
+
+describe('a rule that the reader does not understand', () => {
+  const conf = renderInstance(100, '', 'FRONT', '10.0.0.100/24\n10.0.0.101/24') + CONF;
+  const toNft = (rule: string) => `table ip marks {\n chain in {\n  ${rule}\n }\n}\n`;
+
+  it.each([
+    [toNft('ip daddr 10.0.0.101 tcp dport 80 meta mark set tcp dport'), 'tcp 10.0.0.101:80'],
+    [toNft('ip daddr @vips udp dport 5000 meta mark set 7'), 'udp 10.0.0.100:5000'],
+    ['-A PREROUTING -d 10.0.0.101 -j mail\n-A mail -p tcp --dport 25 -j MARK --set-mark 7\n', 'tcp 10.0.0.101:25'],
+    ['-A PREROUTING -d 10.0.0.0/24 -p tcp --dport 8080 -j MARK --set-mark 7\n', 'tcp 10.0.0.100:8080'],
+  ])('is tried with the packets that %j suggests', (rules, endpoint) => {
+    expect(importedServices(rules, conf)).toEqual([`${endpoint} ${ENTRY}`]);
+  });
+});
+
+it('takes the marks of an ipvsadm script from its own rules', () => {
+  const script = `#!/bin/sh
+VIP=10.0.0.77
+iptables -t mangle -A PREROUTING -d $VIP -p tcp -m multiport --dports 80,443 -j MARK --set-mark 3
+ipvsadm -A -f 3 -s rr
+ipvsadm -a -f 3 -r 10.0.0.21 -g
+`;
+  const { lab } = importFixture({ 'lvs.sh': script });
+  expect(lab.services.map(({ vip, port }) => `${vip}:${port}`)).toEqual(['10.0.0.77:80', '10.0.0.77:443']);
 });
 
 describe('without facts, the firewall rule', () => {

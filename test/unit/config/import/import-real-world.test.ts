@@ -200,7 +200,7 @@ virtual_server 10.0.0.200 3306 {
 }
 `;
     expect(tryImportFixture({ 'a.conf': conf('virtual_router_id 1'), 'b.conf': conf('') })).toMatch(
-      /b\.conf:1:1 instance "V" was not imported: it has no virtual_router_id[\s\S]*nothing to import/,
+      /b\.conf:1:1 instance "V" was not imported: it has no valid virtual_router_id[\s\S]*nothing to import/,
     );
   });
 

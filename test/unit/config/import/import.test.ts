@@ -365,7 +365,7 @@ virtual_server 10.0.0.100 80 { protocol TCP
     expect(warnings).toEqual(Array(2).fill(expect.stringContaining('10.0.0.3 is set up for NAT')));
   });
 
-  it('falls back to NAT for a lowercase forwarding method and skips the service for an unknown one', () => {
+  it('falls back to NAT for a lowercase or unknown forwarding method', () => {
     const { lab, warnings } = importFixture({
       'k.conf': `virtual_server 10.0.0.100 80 { protocol TCP
   lb_kind dr
@@ -382,14 +382,13 @@ virtual_server 10.0.0.100 82 { protocol TCP
     });
     expect(lab.services.map((s) => [s.name, s.mode])).toEqual([
       ['tcp80', 'nat'],
+      ['tcp81', 'nat'],
       ['tcp82', 'nat'],
     ]);
     expect(warnings.join()).toMatch(
       /k\.conf:2 unknown forwarding method "dr", so keepalived uses NAT instead; did you mean "DR"\?/,
     );
-    expect(warnings.join()).toMatch(
-      /tcp 10\.0\.0\.100:81: k\.conf:6: "lb_kind LOCAL" does not specify a known forwarding method/,
-    );
+    expect(warnings.join()).toMatch(/k\.conf:6 unknown forwarding method "LOCAL", so keepalived uses NAT instead/);
   });
 
   it('maps real server 127.0.0.1 to the director if its address is known', () => {
@@ -659,7 +658,7 @@ describe('reports unsupported service settings with their location', () => {
 
 describe('importing ipvsadm rules', () => {
   it('creates a director with a generated configuration', () => {
-    const { lab, warnings } = importFixture({
+    const { lab } = importFixture({
       rules: `-A -t 10.0.0.1:80 -s wlc -p 300 -M 255.255.255.0
 -a -t 10.0.0.1:80 -r 10.0.0.11:80 -g -w 2
 -a -t 10.0.0.1:80 -r 10.0.0.12:80 -g -w 1
@@ -670,12 +669,13 @@ describe('importing ipvsadm rules', () => {
 `,
     });
     expect(lab.services.map((s) => [s.vip, s.port, s.protocol, s.mode, s.scheduler])).toEqual([
+      ['192.0.2.100', 80, 'tcp', 'nat', 'rr'],
       ['10.0.0.1', 80, 'tcp', 'dr', 'wlc'],
       ['2001:db8::1', 53, 'udp', 'tun', 'rr'],
     ]);
-    expect(lab.services[0]).toMatchObject({ persistence: { timeoutMs: 300_000, mask: 24 } });
+    expect(lab.services[1]).toMatchObject({ persistence: { timeoutMs: 300_000, mask: 24 } });
     expect(lab.nodes.find((n) => n.kind === 'director')?.keepalived).toBeUndefined();
-    expect(warnings.join('\n')).toMatch(/rules:6 .*its address and port are defined only by firewall rules/);
+    expect(lab.caveats?.assumed?.join()).toContain('a firewall rule marks the packets of service tcp 192.0.2.100:80');
   });
 });
 
@@ -835,7 +835,6 @@ describe('input that cannot be imported', () => {
       { 'k.conf': 'virtual_server fwmark 1 { }\n' },
       /k\.conf:1:1 fwmark 1 was not imported: its address and port are defined only by firewall rules/,
     ],
-    [{ 'k.conf': 'virtual_server 10.0.0.1 80 { protocol TCP\n' }, /^k\.conf:1:1 the block .* is not closed/],
   ])('%j', (files, expected) => expect(tryImportFixture(files)).toMatch(expected));
   const realServers = (count: number) =>
     Array.from({ length: count }, (_, i) => `real_server 10.1.${Math.floor(i / 250)}.${(i % 250) + 1} 80 { }\n`).join(

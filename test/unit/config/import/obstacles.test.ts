@@ -1,9 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { createInvalidLabFailure } from '../../../../src/app/library/load-lab.ts';
-import { importLab } from '../../../../src/config/import/render-lab.ts';
-import { readLab } from '../../../../src/config/read.ts';
 import { getNode } from '../../../../src/core/model/lookup.ts';
-import { importFixture, writeTempFiles } from '../../../support/import-fixtures.ts';
+import { importFixture } from '../../../support/import-fixtures.ts';
 import { listExcuses } from '../../../support/invented-parts.ts';
 
 const renderInstance = (vips = '10.0.0.100', extra = '') =>
@@ -38,11 +35,10 @@ it.each([
   expect(importConf(renderInstance(), text).findings).toMatchObject([{ subject, verdict: 'inconclusive' }]),
 );
 
-it('does not blame a file of which it can test nothing', () => {
-  const folder = writeTempFiles({ 'k.conf': renderInstance('10.0.0.100', 'use_vmac v 02:00:00:00:00:01') });
-  const imported = importLab({ files: [`${folder}/k.conf`], facts: undefined, lab: 'x', folder, allowOutside: false });
-  const lab = readLab(`${folder}/lab.yaml`, { bytes: Buffer.from(imported.ok ? imported.value.yaml : '') });
-  expect(createInvalidLabFailure(lab.ok ? [] : lab.error, 'k.conf').exitCode).toBe(3);
+it('starts keepalived with a file of which it can test nothing', () => {
+  const { scenario, findings } = importConf(renderInstance('10.0.0.100', 'use_vmac v 02:00:00:00:00:01'));
+  expect(scenario).toMatchObject([{ kind: 'check' }]);
+  expect(findings).toMatchObject([{ verdict: 'inconclusive' }]);
 });
 
 describe('a VIP on lo', () => {

@@ -65,11 +65,10 @@ describe('an instance without VIPs', () => {
     expect(lab.findings).toMatchObject([{ verdict: 'inconclusive', subject: 'instance FRONT' }]);
   });
 
-  it('is rejected if no other director has it', () => {
+  it('is not tested if no other director has it', () => {
     const backup = renderInstance(100, 'virtual_router_id 41\nnotify /opt/move.sh', 'OTHER', '');
-    expect(tryImportFixture({ ...renderElection('notify /opt/move.sh'), 'b.conf': backup })).toContain(
-      'no other director shares',
-    );
+    const { lab } = importFixture({ ...renderElection('notify /opt/move.sh'), 'b.conf': backup });
+    expect(lab.findings?.[0]?.actual).toContain('no other director shares');
   });
 });
 
