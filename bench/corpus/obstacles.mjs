@@ -31,7 +31,7 @@ export function rankObstacles(results) {
 
 /** Returns the first error in what `lab` has printed, on one line. */
 export function findFirstError(output) {
-  const [firstError] = /^.*\berror: .*(\n {2,}\S.*)*/m.exec(output) ?? [];
-  const text = firstError?.replace(/^.*?\berror: /, '') ?? output.trim().split('\n').at(-1);
+  const [, firstError] = /^(?:error|lab): (.*(?:\n {2,}\S.*)*)/m.exec(output) ?? [];
+  const text = firstError ?? output.trim().split('\n').at(-1);
   return text.replace(/\s+/g, ' ');
 }
