@@ -5,26 +5,36 @@ import type { LabSource } from './source.ts';
 
 /**
  * A guess that a run treats specially: an `address` or subnet where another would do as well, the packets that a firewall
- * `mark`s, a `gateway` that does not fail over, or a whole `node` that no file describes.
+ * `mark`s, or a `gateway` that does not fail over. At the end of its line, a guess marks what no file describes: a `node`,
+ * the stand-in of a `server`, or a director's `link`.
  */
-type GuessKind = 'address' | 'mark' | 'gateway' | 'node';
+type GuessKind = 'address' | 'mark' | 'gateway' | 'node' | 'server' | 'link';
 
 export interface Guess {
   readonly text: string;
   readonly kind?: GuessKind | undefined;
 }
 
-export const GUESS_COMMENT = /# guess(?: \((address|mark|gateway|node)\))?: ?(.*)/;
+const GUESS_COMMENT = /# guess(?: \((address|mark|gateway|node|server|link)\))?: ?(.*)/;
 
 export function renderGuess(guess: Guess | string): string {
   const { kind, text }: Guess = typeof guess === 'string' ? { text: guess } : guess;
   return `# guess${kind ? ` (${kind})` : ''}: ${escapeToSingleLine(text)}`;
 }
 
+/** Returns the guess on the line of a node's name, or of one of its keys. */
+export function findNodeGuess(source: LabSource, ...path: readonly string[]): Guess | undefined {
+  const line = source.createDiagnostic(['nodes', ...path], '', 'key').source ?? '';
+  const [, kind, text] = GUESS_COMMENT.exec(line) ?? [];
+  return text === undefined ? undefined : { kind: kind as GuessKind | undefined, text };
+}
+
+/** Lists the guesses about the user's machines and their network. The lab's own nodes are none. */
 export function listGuesses({ lines }: LabSource): readonly (Guess & { readonly line: number })[] {
   return lines.flatMap((line, i) => {
     const [, kind, text] = GUESS_COMMENT.exec(line) ?? [];
-    return text === undefined ? [] : { kind: kind as GuessKind | undefined, text, line: i + 1 };
+    if (text === undefined || kind === 'node' || kind === 'server') return [];
+    return { kind: kind as GuessKind | undefined, text, line: i + 1 };
   });
 }
 

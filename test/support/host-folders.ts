@@ -111,3 +111,30 @@ listen web
   'web1/etc/nginx/sites-enabled/shop': '-> ../sites-available/shop',
   'web1/var/www/shop/index.html': 'shop\n',
 };
+
+/** A pair without a service. Its firewall admits VRRP, and what `rules` accept. */
+export function buildFirewallHosts(...rules: readonly string[]): Files {
+  const accepted = ['iif lo', 'ct state established,related', 'ip protocol vrrp', ...rules];
+  const lines = ['type filter hook input priority 0; policy drop;', ...accepted.map((rule) => `${rule} accept`)];
+  return forEachDirector((n) => ({
+    'etc/keepalived/keepalived.conf': formatInstance(110 - 10 * n),
+    'etc/network/interfaces': formatInterface('ens3', `10.7.0.1${n}/24`),
+    'etc/nftables.conf': `table inet host {\n  chain input {\n    ${lines.join('\n    ')}\n  }\n}\n`,
+  }));
+}
+
+/** A proxy with one interface that has these options, and a server in another network. */
+export function buildRemoteServerHosts(...options: readonly string[]): Files {
+  return {
+    'lb/etc/network/interfaces': formatInterface('ens3', '10.7.0.11/24', ...options),
+    'lb/etc/haproxy/haproxy.cfg': `defaults
+  mode http
+  timeout connect 1s
+  timeout client 30s
+  timeout server 30s
+listen web
+  bind 10.7.0.11:80
+  server far 10.8.0.21:80 check
+`,
+  };
+}

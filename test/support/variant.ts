@@ -95,11 +95,12 @@ export async function prepareVariant(variant: NamedVariant, parent: string): Pro
   const args = await variant.write(folder);
   // An imported lab file names the schema by its path in this checkout.
   const input = JSON.stringify([args, variant.changes, readFiles(folder)]);
-  // The kind of a guess changes how observations are judged, but not the observations.
+  // The kind of a guess, and the mark on a node of the lab's own, change how observations are judged, but not the observations.
   const digest = hash(
     input
       .replaceAll(folder, '')
       .replaceAll(process.cwd(), '')
+      .replaceAll(/ {2}# guess \((node|server)\): [\w' -]+/g, '')
       .replaceAll(/(?<=# guess) \(\w+\)/g, ''),
   );
   return { ...variant, folder, labName: getLabName(variant), args, digest };

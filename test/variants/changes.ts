@@ -121,7 +121,7 @@ const CHANGES: Readonly<Record<string, Change>> = {
   'a rollout without a common service is inconclusive': {
     files: NGINX,
     edits: [['listen 80', 'listen 81']],
-    options: ['--accept', '192.0.2.10:80'],
+    options: ['--accept', '192.0.2.10:80', '--grep', 'rollout'],
     code: 3,
     output: [/no traffic was sent, because no service works in both versions/],
   },
@@ -167,6 +167,7 @@ const CHANGES: Readonly<Record<string, Change>> = {
       ['http://web;', 'http://web/;'],
       ['    }', '        server 10.0.0.23:8080 fail_timeout=1s;\n$&'],
     ],
+    options: ['--grep', 'rollout'],
     code: 0,
     output: [
       /"GET \/ HTTP\/1.0" instead of "GET \/shop\/ .*\n +see \S*nginx.conf:12\n/,
@@ -179,12 +180,14 @@ const CHANGES: Readonly<Record<string, Change>> = {
       ['http://web;', 'http://web$uri;'],
       [/proxy_set_header Upgrade.*/, 'client_max_body_size 1;'],
     ],
+    options: ['--grep', 'rollout'],
     code: 1,
     output: [/✗ .* POST request/, /✗ .* query string/, /✗ .* Upgrade header/],
   },
   'nginx refuses to narrow a listener': {
     files: NGINX,
     edits: [['listen 80', 'listen 192.0.2.10:80']],
+    options: ['--grep', 'rollout'],
     code: 1,
     output: [/nginx on lb1 needs a restart: .*Address already in use/],
   },
@@ -206,6 +209,13 @@ const CHANGES: Readonly<Record<string, Change>> = {
       /as a next hop for \S+ at a reload of the unchanged file/,
       /removes and adds `address-family ipv4` .* `address-family ipv4 unicast`/,
     ],
+  },
+  "a reload does not apply BGP's timers": {
+    files: readChangeFixture('frr'),
+    edits: [[/timers \d+ \d+/, 'timers 2 6']],
+    options: ['--grep', 'rollout'],
+    code: 1,
+    output: [/the reload does not apply the timers until the session is reset/, /^(?![\s\S]*update gw)/],
   },
   'another version restarts the node': {
     live: true,

@@ -1,6 +1,15 @@
 /** Clusters that have a folder for each host, and ldirectord. */
 import { expect } from 'vitest';
-import { DR_HOSTS, type Files, NAT_HOSTS, PROXY_HOSTS, TWO_ROLE_HOSTS, writeFiles } from '../support/host-folders.ts';
+import {
+  buildFirewallHosts,
+  buildRemoteServerHosts,
+  DR_HOSTS,
+  type Files,
+  NAT_HOSTS,
+  PROXY_HOSTS,
+  TWO_ROLE_HOSTS,
+  writeFiles,
+} from '../support/host-folders.ts';
 import { expectOutput, type Variant } from '../support/variant.ts';
 
 const VIP_HOOK = `auto lo\niface lo inet loopback\n  up ip address add 10.7.0.100/32 dev "$IFACE" label 'lo:vip'\n`;
@@ -10,12 +19,14 @@ function addInterfaceOption(option: string): Files {
   return { ...DR_HOSTS, [path]: `${DR_HOSTS[path]}  ${option}\n` };
 }
 
-function testFolders(title: string, files: Files, code: number, pattern: RegExp): Variant {
+const DEFAULT_STEPS = 'forwards traffic|when lb1 is killed|after lb is killed';
+
+function testFolders(title: string, files: Files, code: number, pattern: RegExp, steps = DEFAULT_STEPS): Variant {
   return {
     title,
     write(folder) {
       writeFiles(folder, files);
-      return ['.', '--bail', '--grep', 'forwards traffic|when lb1 is killed|after lb is killed'];
+      return ['.', '--bail', '--grep', steps];
     },
     verify: expectOutput(code, pattern),
   };
@@ -78,6 +89,25 @@ export const HOST_VARIANTS: readonly Variant[] = [
     { ...NAT_HOSTS, 'lb/etc/sysctl.d/forward.conf': undefined },
     1,
     /Diagnosis.*forward/,
+  ),
+  testFolders(
+    'the firewall admits only another port',
+    buildFirewallHosts('tcp dport 8853'),
+    0,
+    /own server on TCP port 8853/,
+  ),
+  testFolders(
+    'the firewall admits only ping',
+    buildFirewallHosts('ip protocol icmp'),
+    0,
+    /10.7.0.100 responds to ping/,
+  ),
+  testFolders(
+    'a proxy lacks the route to its server',
+    buildRemoteServerHosts(),
+    1,
+    /Diagnosis.*lb/,
+    'responds correctly',
   ),
   testLdirectord('scheduler=rr', ({ code, results, output }) => {
     const outage = results.find(({ id, step }) => id === 'fault.outage' && step.includes('when rs1 is killed'));

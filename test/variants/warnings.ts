@@ -107,7 +107,9 @@ const DIRECTOR_VARIANTS = [
   }),
   defineWarningPair({
     warning: 'untracked-link',
-    files: renderLvsPair(renderVirtualServer('', VIP, ['10.41.0.21', '10.41.0.22'])),
+    files: renderLvsPair(
+      `static_routes {\n  10.42.0.0/24 dev eth1\n}\n${renderVirtualServer('', VIP, ['10.41.0.21', '10.41.0.22'])}`,
+    ),
     step: 'the link of lb1 on back is cut',
     check: 'fault.impact',
     cure: {

@@ -15,7 +15,7 @@ import { formatConfigLocation, formatImportWarning } from '../../programs/common
 import { includesAddress } from '../../programs/keepalived/config-model.ts';
 import { namesProgramFiles } from '../declarations.ts';
 import { getImportFolder } from '../discovery.ts';
-import { listGuesses } from '../guesses.ts';
+import { type Guess, listGuesses } from '../guesses.ts';
 import { withStickySteps } from './affinity.ts';
 import { withAnnouncedRoutes } from './announced-routes.ts';
 import {
@@ -26,8 +26,8 @@ import {
 } from './backends.ts';
 import type { Definition, DeriveContext, ScriptPlan } from './context.ts';
 import { findUnloadableRules } from './firewall.ts';
-import { reviewHosts } from './hosts.ts';
-import { listInventedParts } from './invented-parts.ts';
+import { findDistantServers, reviewHosts } from './hosts.ts';
+import { listInventedParts, withInventedParts } from './invented-parts.ts';
 import { findAbsentServers, findFailedUnits, listMachineGaps, noteUnreadFiles, withMachineFacts } from './machines.ts';
 import { withMailServers } from './mail.ts';
 import { noteMissingIncludes } from './missing-files.ts';
@@ -120,6 +120,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     ...entries.flatMap(findMismatches),
     ...findFailedUnits(context.machines),
     ...findAbsentServers(context),
+    ...findDistantServers(context),
     ...findMissingServers(context),
     ...findTransportMismatches(context),
     ...findCheckerMismatches(context),
@@ -182,6 +183,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
         };
       }),
     }),
+    inventedParts: notes.listInventedParts(),
     findings: uniqueBy(findings, ({ id, subject }) => `${id} ${subject}`),
     ...(scripts[0] && { scripts }),
     ...(partial.length > 0 && { outlinedServices: partial.map(({ name }) => name) }),
@@ -209,6 +211,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
   // The user has never seen a lab file that was imported on the fly.
   const isGenerated = resolve(source.file).startsWith(getImportFolder());
   const guesses = listGuesses(source);
+  const isAddressGuess = ({ kind }: Guess) => kind === 'address' || kind === 'link';
   const formatGuess = ({ line, text }: (typeof guesses)[number]) =>
     isGenerated ? text : `${basename(source.file)}:${line} ${text}`;
   // Each director's file would repeat what is true of all.
@@ -225,13 +228,12 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     .map((subject) => `${subject}: the lab file lists it as untested`);
   const rateLimitStatus = context.proxies[0]?.config.rateLimitStatus;
   return {
-    ...tested,
-    ...(inventedParts.length > 0 && { inventedParts }),
+    ...withInventedParts(tested, inventedParts),
     ...(sourceMap && { sourceMap }),
     ...(rateLimitStatus && { rateLimitStatus }),
     caveats: {
-      assumed: listCaveats('assumed', guesses.filter(({ kind }) => kind !== 'address').map(formatGuess)),
-      addresses: listCaveats('addresses', guesses.filter(({ kind }) => kind === 'address').map(formatGuess)),
+      assumed: listCaveats('assumed', guesses.filter((guess) => !isAddressGuess(guess)).map(formatGuess)),
+      addresses: listCaveats('addresses', guesses.filter(isAddressGuess).map(formatGuess)),
       replaced: listCaveats('replaced'),
       untested: listCaveats('untested', [...acceptedTexts, ...gaps]),
     },

@@ -10,7 +10,7 @@ import type { ConfigFolder } from '../../programs/common/config-folder.ts';
 import type { ConfigLocation, ImportNotes } from '../../programs/common/notes.ts';
 import { stripDeviceAlias } from '../../programs/common/statements.ts';
 import type { DeclaredLab, Mismatch, Sections } from '../declarations.ts';
-import { GUESS_COMMENT } from '../guesses.ts';
+import { findNodeGuess } from '../guesses.ts';
 import type { Host } from '../hosts/host.ts';
 import type { Cluster, ProxyFiles } from '../import/cluster.ts';
 import type { RawEntry } from '../schema/lab.ts';
@@ -125,7 +125,7 @@ export type Topology = Pick<DeriveContext, 'cluster' | 'nodes' | 'file' | 'machi
 
 /** Returns whether the lab file marks a director's link to a segment as a guess. */
 export function isGuessedLink(source: LabSource, node: string, segment: string): boolean {
-  return GUESS_COMMENT.test(source.createDiagnostic(['nodes', node, segment], '').source ?? '');
+  return findNodeGuess(source, node, segment) !== undefined;
 }
 
 /** Finds a link by its name, or by that of its KNI device. */

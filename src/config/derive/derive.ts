@@ -36,6 +36,7 @@ import { withHostFolder } from './hosts.ts';
 import { withMachine } from './machine-files.ts';
 import { declareListeners } from './machines.ts';
 import { withBalancerFiles, withResponder, withServerPorts, withTableManager } from './nodes.ts';
+import { listProbePorts, withAdmittedPorts } from './probe-ports.ts';
 import { deriveProxyServices, listProxies, toUserProxy, withProxy } from './proxies.ts';
 import { deriveAnycastProbes, withRoutingFiles } from './routing.ts';
 import { listStartupSteps } from './scenario.ts';
@@ -140,7 +141,10 @@ function listDefinitions(context: DeriveContext): readonly Definition[] {
     listDeclaredVips(context.file).length > 0 ||
     getDirectors(context).some(({ programs, serve, isBlank }) => programs || serve.length > 0 || isBlank);
   const probes = servesTraffic ? [] : [...deriveProbeServices(context), ...deriveAnycastProbes(context)];
-  const all = addStageRoutes([...services, ...deriveProxyServices(context), ...probes], context);
+  const all = addStageRoutes(
+    [...services, ...deriveProxyServices(context), ...withAdmittedPorts(probes, context)],
+    context,
+  );
   return [...all, ...snat, ...deriveInstances(context)];
 }
 
@@ -207,7 +211,7 @@ function deriveLab(original: DeclaredLab, errors: LabErrors, access: FileAccess,
   };
   const candidates = applyDeclarations(listDefinitions(context), context);
   if (notes.diagnostics.count > 0) return fail(notes.listErrors());
-  const probePorts = candidates.flatMap(({ probePort }) => probePort ?? []);
+  const probePorts = listProbePorts(candidates);
   const buildBackend = planBackends(context);
   const { result: resolved, definitions } = resolveDefinitions(candidates, context, (raw, labErrors, services) => {
     const served = omitDeclaredServers(services, file);
@@ -267,7 +271,7 @@ function deriveLab(original: DeclaredLab, errors: LabErrors, access: FileAccess,
 function withServerStandIns(
   node: LabNode,
   services: readonly VirtualServerConfig[],
-  probePorts: number[],
+  probePorts: LabNode['serve'],
   buildBackend: ReturnType<typeof planBackends>,
   context: DeriveContext,
 ) {
@@ -284,9 +288,8 @@ function withServerStandIns(
   const own = director.derived ? { ...context, notes: new ImportNotes() } : context;
   const plan = planScripts(director, node, own);
   context.plans.set(node.name, plan);
-  const serve = probePorts.map((port) => ({ port, protocol: 'tcp' }) as const);
   const routed = withTableNames(withRoutingFiles(backend, director, context), director, context);
-  const balancer = withBalancerFiles(extendNode(routed, { ...plan.extension, serve }), director, own);
+  const balancer = withBalancerFiles(extendNode(routed, { ...plan.extension, serve: probePorts }), director, own);
   return withNamedInputs(
     withProxies(withClaims(withTableManager(balancer, director), director, context)),
     director,

@@ -3,7 +3,13 @@
 import { getSilentServerBudget } from '../../cluster/faults/server-effects.ts';
 import { NOTIFICATION_LOG } from '../../cluster/stand-ins.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getDirectors, getNode, getNodeAddresses, getPreferredMasters } from '../../core/model/lookup.ts';
+import {
+  findSubnetLink,
+  getDirectors,
+  getNode,
+  getNodeAddresses,
+  getPreferredMasters,
+} from '../../core/model/lookup.ts';
 import { getSchedulableServers } from '../../core/model/scheduling.ts';
 import type { VirtualService } from '../../core/model/service.ts';
 import type { Expectation, FaultStep } from '../../core/model/step.ts';
@@ -51,12 +57,19 @@ export function expectHandover(instances: readonly VrrpInstance[]): Pick<FaultSt
 export function listRoutedRequests(lab: Lab): readonly Expectation[] {
   const [client, ...others] = lab.nodes.filter(({ kind }) => kind === 'client');
   const timeoutMs = 4 * Math.max(0, ...lab.vrrp.map((v) => v.advertIntervalMs)) + 2000;
-  return others.flatMap((node) => {
+  const forwarded = others.flatMap((node) => {
     const [address, port] = [getNodeAddresses(node)[0], node.serve[0]?.port];
     if (!client || !address || !port) return [];
     const command = `curl -gfsS -m 1 http://${formatEndpoint(address, port)}/`;
     return expectCommand(client.name, command, `${client.name} gets a response from ${address}`, timeoutMs);
   });
+  const pings = (lab.inventedParts ?? []).flatMap((part) => {
+    if (part.kind !== 'ping') return [];
+    const sender = others.find((node) => findSubnetLink(node, part.vip)) ?? client;
+    const title = `${part.vip} responds to ping`;
+    return sender ? expectCommand(sender.name, `ping -c 1 -W 1 ${part.vip}`, title, timeoutMs) : [];
+  });
+  return [...forwarded, ...pings];
 }
 
 export function tracksSegment({ segment: own, track }: VrrpInstance, segment: string): boolean {

@@ -14,6 +14,7 @@ import {
 import type { LabNode } from '../../core/model/node.ts';
 import { KEEPALIVED } from '../../core/model/step.ts';
 import type { FileFinding } from '../../core/model/user-files.ts';
+import { modes, requiresSharedLink } from '../../core/modes/index.ts';
 import {
   formatSubnet,
   isInNetwork,
@@ -28,21 +29,24 @@ import { quoteArgument } from '../../core/util/shell.ts';
 import { VSFTPD_CONF } from '../../nodes/apps/ftp.ts';
 import { createFile } from '../../nodes/base/node-config.ts';
 import { toUserFile } from '../../programs/common/config-folder.ts';
-import { toDisplayPath } from '../../programs/common/notes.ts';
+import { formatConfigLocation, toDisplayPath } from '../../programs/common/notes.ts';
 import { flattenTree } from '../../programs/common/statements.ts';
 import { findMainFile } from '../../programs/common/syntax.ts';
 import { parseProgramFiles } from '../../programs/index.ts';
 import { findHostFile, type HostFile, listLines } from '../hosts/folder.ts';
-import type { BootCommand, Host } from '../hosts/host.ts';
+import { type BootCommand, type Host, isEssentialFile } from '../hosts/host.ts';
 import { DEVICE_NAME, findVlanId, type HostInterface, type HostRoute, isLocalInterface } from '../hosts/network.ts';
 import { precedesNetwork } from '../hosts/services.ts';
 import { ignoreFailure } from '../hosts/unit.ts';
+import { isOnSegments } from '../resolve/fabric.ts';
 import type { DeriveContext } from './context.ts';
 import { listAnycastVips } from './routing.ts';
+import { getServiceSubject } from './services.ts';
 
 /**
- * `run FILE COMMAND [LABEL]` runs what a file of the machine asks for, and logs a failure. Exit code 127 ends the boot,
- * because it says that the node lacks a program, which the machine may have.
+ * `run FILE COMMAND [LABEL]` runs what a file of the machine asks for, and logs a failure.
+ *
+ * `stop_daemon NAME` ends a program that such a command has started, because the lab starts it last and must control it.
  *
  * `without_addresses DEVICE COMMAND...` hides the addresses and routes that the lab has given to an interface.
  *
@@ -52,8 +56,11 @@ const FUNCTIONS = `run() {
   /bin/sh -c "$2" < /dev/null && return
   code=$?
   echo "boot: \\\`\${3:-$2}\\\` from $1 exited with code $code" >&2
-  [ $code != 127 ] || exit $code
   return $code
+}
+stop_daemon() {
+  pkill -ox "$1" || return 0
+  timeout 10 sh -c 'while pidof -q "$1"; do sleep 0.05; done' sh "$1"
 }
 without_addresses() {
   local dev=$1 saved status=0
@@ -198,6 +205,34 @@ function forgetsGateway({ kind }: LabNode, host: Host, context: DeriveContext): 
   return isStatic && !hasRoutes(host) && peers.some(([, peer]) => hasRoutes(peer));
 }
 
+function isNamedAtBoot(word: string, { bootCode }: Host): boolean {
+  return bootCode.split(/[^\w.-]+/).includes(word);
+}
+
+/**
+ * Lists the devices that boot commands name and the lab does not wire: the parent of a VLAN, and a port of a bond or bridge.
+ * Their hardware settings then have no effect, instead of failing.
+ */
+function listLowerDevices(node: LabNode, host: Host): readonly string[] {
+  const parents = host.interfaces.flatMap(({ dev }) => /^(.+)\.\d+$/.exec(dev)?.[1] ?? []);
+  const ports = host.interfaces.flatMap(({ hooks }) => {
+    const {
+      IF_BRIDGE_PORTS = '',
+      IF_BOND_SLAVES = '',
+      IF_SLAVES = '',
+      IF_VLAN_RAW_DEVICE = '',
+    } = hooks?.variables ?? {};
+    return [IF_BRIDGE_PORTS, IF_BOND_SLAVES, IF_SLAVES, IF_VLAN_RAW_DEVICE].flatMap((names) => names.split(/\s+/));
+  });
+  const wired = getLinks(node).map(({ name }) => name);
+  const isCreated = (device: string) =>
+    host.bootCode.split('\n').some((line) => /\blink +add\b/.test(line) && line.includes(device));
+  return [...new Set([...parents, ...ports])].filter(
+    (device) =>
+      DEVICE_NAME.test(device) && !wired.includes(device) && isNamedAtBoot(device, host) && !isCreated(device),
+  );
+}
+
 function renderBootScript(node: LabNode, host: Host, context: DeriveContext): string {
   const replacesRoute = host.scriptedRoutes.some(({ via }) => via.family === 4 && findSubnetLink(node, via.text));
   const preparation = replacesRoute || forgetsGateway(node, host, context) ? ['ip route flush exact 0.0.0.0/0'] : [];
@@ -206,12 +241,14 @@ function renderBootScript(node: LabNode, host: Host, context: DeriveContext): st
   const bootCommands = host.bootCommands.filter(({ steps }) => steps.length > 0);
   const moduleLists = host.helperFiles.filter(({ target }) => !target.startsWith('/etc/modprobe.d/'));
   const commands = [
+    ...listLowerDevices(node, host).map((device) => formatRun('lvslab', `ip link add ${device} type dummy`)),
     ...[...listInheritedSysctls(node, host), ...preparation].map((command) => formatRun('lvslab', command)),
     ...moduleLists.map(({ target }) => formatRun(target, 'modprobe --use-blacklist ip_vs_ftp')),
     ...host.sysctlFiles.map(({ target }) => formatRun(target, `sysctl -qep ${quoteArgument(target)}`)),
     ...bootCommands.filter(({ file }) => precedesNetwork(file)).map(formatCommand),
     ...host.interfaces.flatMap((link) => listInterfaceCommands(link, node, context)),
     ...bootCommands.filter(({ file }) => !precedesNetwork(file)).map(formatCommand),
+    ...[...host.programs.keys()].filter((name) => isNamedAtBoot(name, host)).map((name) => `stop_daemon ${name}`),
     ...node.interfaces.map(({ name, mac }) => `keep_mac ${quoteArgument(name)} ${mac}`),
   ];
   // Like a machine, the node comes up although a command fails.
@@ -237,9 +274,12 @@ export function withHostFolder(node: LabNode, context: DeriveContext): LabNode {
     ...host.helperFiles,
     ...host.sysctlFiles.map((file) => keepNetworkSysctls(file, context)),
   ];
+  const origin = `the boot of ${toDisplayPath(host.folder.path)}`;
+  const claimedRoutes = host.scriptedNetworkRoutes.map(({ to }) => ({ to, isFloating: false, origin }));
   return {
     ...node,
     isMirrored: true,
+    ...(claimedRoutes.length > 0 && { claimedRoutes }),
     preparation: [RESET_COMMAND],
     files: {
       ...Object.fromEntries(files.map((file) => [file.target, toUserFile(file)])),
@@ -248,7 +288,7 @@ export function withHostFolder(node: LabNode, context: DeriveContext): LabNode {
     },
     setup: {
       ...createFile(renderBootScript(node, host, context)),
-      path: `the boot of ${toDisplayPath(host.folder.path)}`,
+      path: origin,
     },
     ...(node.kind === 'director' ? { claimedVips: listVips(context) } : { manual: true }),
     ...(/\b(ip6?tables|nft)\b/.test(host.bootCode) && { hasFirewall: true }),
@@ -380,9 +420,60 @@ function reviewServerNames({ hosts, cluster, notes }: DeriveContext): void {
   }
 }
 
+/** Finds the servers in DR mode that are on no link of a mirrored director, which can only send them frames on a link. */
+export function findDistantServers(context: DeriveContext): readonly FileFinding[] {
+  const { hosts, cluster, accepted } = context;
+  return cluster.directors.flatMap(({ name, config }) =>
+    config.services.flatMap((service): FileFinding | [] => {
+      const subject = getServiceSubject(service);
+      const director = getNode(context, name);
+      const isDistant = ({ address, mode }: (typeof service.realServers)[number]) => {
+        const server = findNodeByAddress(context, address.text);
+        const segments = server?.interfaces.map(({ segment }) => segment);
+        return requiresSharedLink(modes[mode].forwardingPath) && segments && !isOnSegments(director, segments);
+      };
+      const server = service.realServers.find(isDistant);
+      if (!server || !hosts.has(name) || accepted.includes(subject)) return [];
+      const address = server.address.text;
+      const actual = `${formatConfigLocation(server.statement.location)}: ${name} has no interface in the network of ${address}, and direct routing cannot cross a router`;
+      return {
+        id: 'files.match',
+        subject,
+        verdict: 'failed',
+        node: name,
+        actual,
+        facts: [`distant server ${address}`],
+      };
+    }),
+  );
+}
+
+/** Reports a file that the lab cannot apply. Unless the host would be another one without it, the lab tests the rest. */
+function reviewObstacle(
+  node: string,
+  target: string,
+  reason: string,
+  { accepted, notes }: DeriveContext,
+): FileFinding | [] {
+  const subject = `file ${node}:${target}`;
+  if (accepted.includes(subject)) return [];
+  const finding = { id: 'files.tested', subject, verdict: 'inconclusive' } as const;
+  const acceptance = `add \`untested: ["${subject}"]\` to the lab file`;
+  if (isEssentialFile(target))
+    return {
+      ...finding,
+      actual: `it ${reason}; use blank nodes, or to test the rest, remove it or ${acceptance}`,
+      isFatal: true,
+    };
+  const description = `the lab's ${node}, which boots without ${target}`;
+  notes.invent(undefined, { kind: 'setting', node, description, mayFail: 'cluster' });
+  const actual = `it ${reason}, so the lab has tested the rest; use blank nodes to test it too, or ${acceptance}`;
+  return { ...finding, actual, isReportedLast: true };
+}
+
 /** Notes what the lab does otherwise than the mirrored machines, and returns what keeps it from testing them. */
 export function reviewHosts(lab: Lab, context: DeriveContext): readonly FileFinding[] {
-  const { hosts, cluster, notes, accepted } = context;
+  const { hosts, cluster, notes } = context;
   const standIns = lab.nodes.filter(({ kind, name }) => kind === 'realserver' && !hosts.has(name));
   if (hosts.size > 0 && standIns.length > 0)
     notes.replace(
@@ -409,14 +500,7 @@ export function reviewHosts(lab: Lab, context: DeriveContext): readonly FileFind
         path in node.files && !findHostFile(host.folder, path) && !/^(\/usr)?\/s?bin\/[\w-]+$/.test(path);
       if (isSupplied) notes.omit(statement.location, `the folder of ${name} lacks ${path}`, `script ${path}`);
     }
-    return [...host.obstacles, ...listOtherFtpServers(lab, name, host)].flatMap(
-      ([target, reason]): FileFinding | [] => {
-        const subject = `file ${name}:${target}`;
-        const actual = `it ${reason}; use blank nodes, or to test the rest, remove it or add \`untested: ["${subject}"]\` to the lab file`;
-        return accepted.includes(subject)
-          ? []
-          : { id: 'files.tested', subject, verdict: 'inconclusive', actual, isFatal: true };
-      },
-    );
+    const obstacles = [...host.obstacles, ...listOtherFtpServers(lab, name, host)];
+    return obstacles.flatMap(([target, reason]) => reviewObstacle(name, target, reason, context));
   });
 }

@@ -1,7 +1,12 @@
 // Collects what a lab has made up: what an import has marked as a guess, what the derivation has noted, and what may fail.
 
-import type { InventedPart } from '../../core/model/invented-parts.ts';
+import { type InventedPart, strikesInventedPart } from '../../core/model/invented-parts.ts';
 import type { Lab } from '../../core/model/lab.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import { listStepFaults, type Step } from '../../core/model/step.ts';
+import { toNetworkCidr } from '../../core/net/cidr.ts';
+import { formatList } from '../../core/text/format.ts';
+import { findNodeGuess } from '../guesses.ts';
 import type { Definition, DeriveContext } from './context.ts';
 import { findGuessesInRules } from './firewall.ts';
 import { listAbsentFiles } from './missing-files.ts';
@@ -9,6 +14,32 @@ import { findUnpreparedServers } from './reloads.ts';
 import { findReplacedHealthChecks } from './scripts.ts';
 import { findGuessedGateways, findGuessedMarks } from './surroundings.ts';
 import { findMisplacedVips } from './vrrp.ts';
+
+/** Returns whether the user has given a node settings or programs since the import has marked it. */
+function hasOwnSettings(name: string, { file }: DeriveContext): boolean {
+  const { segments, nodes } = file;
+  const generatedKeys = ['kind', 'routes', 'hostnames', 'serve', ...Object.keys(segments)];
+  return Object.entries(nodes[name] ?? {}).some(([key, value]) => value !== undefined && !generatedKeys.includes(key));
+}
+
+/** Lists the parts of a node that an import has marked in the lab file. */
+function listImportedParts({ name, interfaces }: LabNode, context: DeriveContext): readonly InventedPart[] {
+  const { kind, text } = findNodeGuess(context.source, name) ?? {};
+  if ((kind === 'node' || kind === 'server') && !hasOwnSettings(name, context))
+    return [{ kind, node: name, description: `${name}, which is ${text}` }];
+  const links = interfaces.filter(({ segment }) => findNodeGuess(context.source, name, segment)?.kind === 'link');
+  return links.map(({ name: device, segment, addresses }) => {
+    const networks = addresses.map(({ address, prefix }) => toNetworkCidr(address, prefix));
+    context.notes.assume(undefined, `the directors have an interface in ${formatList(networks)}, which no file names`);
+    return { kind: 'link', node: name, segment, description: `${device} of ${name}` };
+  });
+}
+
+/** Lists the nodes that the lab file does not have, such as a BFD peer or a host that a script contacts. */
+function listAddedNodes({ nodes }: Lab, { file }: DeriveContext): readonly InventedPart[] {
+  const added = nodes.filter(({ name, kind }) => kind === 'host' && !(name in file.nodes));
+  return added.map(({ name }) => ({ kind: 'server', node: name, description: `${name}, which is a stand-in` }));
+}
 
 function describeOutline({ name, rejection }: Definition): InventedPart {
   return {
@@ -37,5 +68,16 @@ export function listInventedParts(
     ...outlined.map(describeOutline),
     ...findUnpreparedServers(lab, context),
     ...context.notes.listInventedParts(),
+    ...context.nodes.flatMap((node) => listImportedParts(node, context)),
+    ...listAddedNodes(lab, context),
   ];
+}
+
+/** Returns a lab with these parts, and without the rows of its default scenario that are about them. */
+export function withInventedParts(lab: Lab, inventedParts: readonly InventedPart[]): Lab {
+  const isAboutInventedPart = (step: Step) =>
+    step.kind === 'fault' &&
+    step.hazard !== undefined &&
+    listStepFaults(step).some((fault) => strikesInventedPart({ inventedParts }, fault));
+  return { ...lab, inventedParts, scenario: lab.scenario.filter((step) => !isAboutInventedPart(step)) };
 }

@@ -60,7 +60,7 @@ import { inferServiceApp, listExpectedPages, listHealthCheckPorts, listUsedLips 
 export function withResponder(
   node: LabNode,
   services: readonly VirtualServerConfig[],
-  probePorts: readonly number[],
+  probePorts: LabNode['serve'],
   context: DeriveContext,
 ): LabNode {
   const { file, proxies } = context;

@@ -79,7 +79,7 @@ export function withClaims(node: LabNode, director: ImportedDirector, context: D
     sysctls: { ...Object.fromEntries(sysctls.map(({ name, value }) => [name, value])), ...node.sysctls },
     ...(hasMarkingScript(node, director) && { hasFirewall: true }),
     ...(claimedVips.length > 0 && { claimedVips }),
-    ...(claimedRoutes.length > 0 && { claimedRoutes }),
+    ...(claimedRoutes.length > 0 && { claimedRoutes: [...(node.claimedRoutes ?? []), ...claimedRoutes] }),
   };
 }
 
@@ -195,7 +195,7 @@ export function findGuessedGateways(lab: Lab, { source }: DeriveContext): readon
       kind: 'route',
       to: 'default',
       description:
-        "lvslab's guess that the real servers reply through one director: the files have no gateway address that fails over",
+        "lvslab's guess of the real servers' gateway: the files have no address on their link that fails over",
       remedy:
         'if your directors masquerade, run `lab import` and give them their `firewall` and the sysctl net.ipv4.vs.conntrack',
       mayFail: 'cluster',

@@ -297,9 +297,9 @@ export function findMisplacedVips(lab: Lab, context: DeriveContext): readonly In
       if (!segment || !member || !isElsewhere) return [];
       if (member.config.driver || !isGuessedLink(context.source, member.director, segment.name)) return [];
       return {
-        kind: 'link',
+        kind: 'address',
         node: member.director,
-        segment: segment.name,
+        address: address.text,
         description: `lvslab's guess that ${address.text} (${formatConfigLocation(location)}) is reached by another link than ${dev}`,
         remedy: `run \`lab import\` and correct the links of ${member.director}`,
         mayFail: 'cluster',

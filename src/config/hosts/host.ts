@@ -1,6 +1,7 @@
 // What a machine does with its files when it boots. Their paths decide that, as they do on the machine.
 
 import { posix } from 'node:path';
+import { formatSubnet, toNetwork } from '../../core/net/cidr.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { VSFTPD_CONF } from '../../nodes/apps/ftp.ts';
 import { selectFiles } from '../../programs/common/syntax.ts';
@@ -15,7 +16,14 @@ import {
   readHostFolder,
   selectHostFiles,
 } from './folder.ts';
-import { type HostRoute, listNetworkObstacles, parseRoute, readHostInterfaces, readHostNames } from './network.ts';
+import {
+  type HostRoute,
+  listNetworkObstacles,
+  parseAssignment,
+  parseRoute,
+  readHostInterfaces,
+  readHostNames,
+} from './network.ts';
 import { findDependencyObstacle, listStartedServices, STOCK_SERVICE } from './services.ts';
 import { type BootStep, findUnitObstacle, formatProgramCall, isOneshotUnit, listUnitSteps } from './unit.ts';
 
@@ -32,7 +40,7 @@ const RESERVED_PATH =
 /** The files that change how a machine forwards, and that only a machine with systemd could apply. */
 const UNSUPPORTED_FILES: readonly (readonly [path: RegExp, content: RegExp, description: string])[] = [
   [
-    /^\/etc\/(corosync\/corosync\.conf|ha\.d\/haresources|conntrackd\/|exabgp\/|bird\/bird6\.conf|dpvs\.conf)/,
+    /^\/etc\/(corosync\/corosync\.conf|ha\.d\/haresources|conntrackd\/conntrackd\.conf$|exabgp\/|bird\/bird6\.conf|dpvs\.conf)/,
     /./,
     'configures a daemon that the lab does not start',
   ],
@@ -66,6 +74,21 @@ const UNSUPPORTED_FILES: readonly (readonly [path: RegExp, content: RegExp, desc
   ],
   [/^\/(etc|var\/spool)\/cron/, /^@reboot/m, 'has a job that runs at boot'],
 ];
+
+/** Editors and package managers leave these, and no program reads them. */
+const BACKUP_FILE = /(~|\.(bak|old|orig|save|dpkg-\w+|ucf-\w+|rpm\w+))$/;
+/** Debian's and Ubuntu's packages install these hooks and jobs. They only carry out the options of an interface, or do not touch the network. */
+const STOCK_FILE =
+  /^\/etc\/(network\/if-(pre-)?up\.d\/(ip|ethtool|ifenslave|vlan|bridge|wireless-tools|wpasupplicant|avahi-\w+|mountnfs|openvswitch|resolved|000resolvconf|upstart)|cron\.d\/logcheck|NetworkManager\/dispatcher\.d\/(01-ifupdown|00-netreport|11-dhclient))$/;
+
+/**
+ * Returns whether a test without this file would show another cluster: it decides whether a host has its links, or which program
+ * owns its VIPs and services, and how that runs.
+ */
+export function isEssentialFile(target: string): boolean {
+  const program = /\b(keepalived|haproxy|nginx|ldirectord|ha\.d|frr|bird|corosync|exabgp|dpvs|proftpd|pure-ftpd)\b/;
+  return program.test(target) || /^\/etc\/network\/interfaces|\/ifcfg-[^/]+$/.test(target);
+}
 
 /** The files that decide how a machine forwards. A path that ends with a slash stands for all that is below it. */
 const BOOT_PATHS = [
@@ -217,6 +240,16 @@ function listScriptedRoutes(code: string): readonly HostRoute[] {
   );
 }
 
+/** Lists the routes to single networks that shell code adds with ip(8) or route(8), if it spells them out. */
+function listScriptedNetworkRoutes(code: string): readonly HostRoute[] {
+  const pattern =
+    /\b(?:ro?|route) +(?:add|replace) +(?:-net +|-host +)?([\da-f.:/]+) +(?:netmask +(\S+) +)?(?:via|gw) +([\da-f.:]+)(?![^\n;]*\btable\b)/g;
+  return [...code.matchAll(pattern)].flatMap(([, network = '', netmask, gateway]) => {
+    const [subnet] = parseAssignment(network, netmask ?? (network.includes(':') ? '128' : '32'));
+    return subnet && !network.endsWith('/0') ? parseRoute(gateway, formatSubnet(toNetwork(subnet))) : [];
+  });
+}
+
 /** Returns why a test would not show what the machine does, by the path of the file that is the reason. */
 function findObstacles(
   folder: HostFolder,
@@ -225,7 +258,8 @@ function findObstacles(
   const obstacles = new Map(listNetworkObstacles(folder));
   for (const [path, content, description] of UNSUPPORTED_FILES)
     for (const file of selectHostFiles(folder, path))
-      if (content.test(getCode(file))) obstacles.set(file.target, description);
+      if (content.test(getCode(file)) && !STOCK_FILE.test(file.target) && !BACKUP_FILE.test(file.target))
+        obstacles.set(file.target, description);
   for (const unit of listEnabledServices(folder).filter(({ target }) => target.endsWith('.service'))) {
     const reason = findUnitObstacle(folder, unit) ?? findDependencyObstacle(folder, unit);
     if (reason) obstacles.set(unit.target, `may change the network, but ${reason}`);
@@ -297,6 +331,7 @@ export function readHost(path: string) {
     /** Those commands and the hooks of the interfaces, with the text of the files that they use. */
     bootCode,
     scriptedRoutes: listScriptedRoutes(bootCode),
+    scriptedNetworkRoutes: listScriptedNetworkRoutes(bootCode),
     programs,
     firewalls,
     /** The files that the boot commands and the programs name. */

@@ -47,6 +47,8 @@ export interface HostInterface {
   readonly vlanId: string | undefined;
   /** Whether it stays down at boot. */
   readonly isDisabled?: boolean;
+  /** Whether DHCP gives it an IPv4 address and routes, which no file has. */
+  readonly usesDhcp?: boolean;
   readonly hooks?: InterfaceHooks;
 }
 
@@ -61,7 +63,7 @@ interface InterfaceHooks {
 }
 
 /** Parses `ADDRESS[/PREFIX]`. `mask` is a netmask or a prefix length. */
-function parseAssignment(text: string, mask?: string): readonly Subnet[] {
+export function parseAssignment(text: string, mask?: string): readonly Subnet[] {
   const [host = '', length = mask] = text
     .split(/[\s,;]/, 1)
     .join()
@@ -146,6 +148,7 @@ function readIfupdown(host: HostFolder): readonly HostInterface[] {
         routes: parseRoute(read('gateway')[0]),
         mtu: read('mtu')[0],
         vlanId: read('vlan-id')[0],
+        usesDhcp: family === 'inet' && method === 'dhcp',
         isDisabled: name !== 'lo' && !automatic.includes(name),
         hooks: {
           before: read('pre-up'),
@@ -175,6 +178,7 @@ function readNetworkd(host: HostFolder): readonly HostInterface[] {
       routes: routes.flatMap((section) =>
         listValues(section, 'Gateway').flatMap((via) => parseRoute(via, listValues(section, 'Destination')[0])),
       ),
+      usesDhcp: listValues(text, 'DHCP').some((value) => /^(yes|true|ipv4|both)$/.test(value)),
       mtu: listValues(text, 'MTUBytes')[0],
       vlanId: netdev && listValues(netdev.text, 'Id')[0],
     };
@@ -206,6 +210,7 @@ function readNetplan(file: HostFile): readonly HostInterface[] {
         dev: String(get('set-name') ?? get('match', 'name') ?? (get('match') ? `the device of ${id}` : id)),
         addresses: addresses.flatMap((text) => parseAssignment(text)),
         routes: [...['gateway4', 'gateway6'].flatMap((key) => parseRoute(String(get(key)))), ...routes],
+        usesDhcp: /^(true|yes|on)$/.test(String(get('dhcp4'))),
         mtu: get('mtu')?.toString(),
         vlanId: get('id')?.toString(),
       };
@@ -228,7 +233,16 @@ function readIfcfg(file: HostFile, host: HostFolder): readonly HostInterface[] {
   const gateways = read('DEFROUTE') === 'no' ? [] : listValues(`${shared}\n${file.text}`, 'GATEWAY0?|IPV6_DEFAULTGW');
   const routes = gateways.flatMap((via) => parseRoute(via));
   return [
-    { file, dev: stripDeviceAlias(name), addresses, routes, mtu: read('MTU'), vlanId: read('VLAN_ID'), isDisabled },
+    {
+      file,
+      dev: stripDeviceAlias(name),
+      addresses,
+      routes,
+      usesDhcp: read('BOOTPROTO')?.toLowerCase() === 'dhcp',
+      mtu: read('MTU'),
+      vlanId: read('VLAN_ID'),
+      isDisabled,
+    },
   ];
 }
 
@@ -243,6 +257,7 @@ function readKeyfile(file: HostFile): readonly HostInterface[] {
     dev: read('interface-name')[0] ?? `the device of ${file.target}`,
     addresses: addresses.flatMap((text) => parseAssignment(text)),
     routes: [...gateways.flatMap((via) => parseRoute(via)), ...routes.flatMap(([to, via]) => parseRoute(via, to))],
+    usesDhcp: listValues(listSections(file.text, 'ipv4').join(), 'method').includes('auto'),
     mtu: read('mtu')[0],
     vlanId: listValues(listSections(file.text, 'vlan').join(), 'id')[0],
     isDisabled: read('autoconnect').includes('false'),

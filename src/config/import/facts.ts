@@ -27,6 +27,10 @@ export interface MachineFacts {
   readonly firewall: readonly string[];
   /** The folder that mirrors it, if the facts come from one. */
   readonly root?: string;
+  /** Set if its files give all of its interfaces and routes, so that the lab adds none. */
+  readonly isComplete?: boolean;
+  /** The interfaces whose addresses come from DHCP. */
+  readonly dhcpDevices?: readonly string[];
   /** The addresses of the host names that it can resolve. */
   readonly names?: ReadonlyMap<string, Address>;
 }
@@ -97,7 +101,12 @@ function getMachineName(name: string): string {
   return parts.slice(0, end).join('');
 }
 
-type MutableFacts = { [K in Exclude<keyof MachineFacts, 'name' | 'root' | 'names'>]: MachineFacts[K][number][] };
+type MutableFacts = {
+  [K in Exclude<
+    keyof MachineFacts,
+    'name' | 'root' | 'names' | 'isComplete' | 'dhcpDevices'
+  >]: MachineFacts[K][number][];
+};
 
 /** Reads `ip addr`, `ip -o addr`, `ip -br addr` and `ip route` (ip-address(8), ip-route(8)). */
 function parseIpText(text: string): Omit<MutableFacts, 'marks' | 'firewall'> {

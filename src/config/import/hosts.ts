@@ -139,6 +139,19 @@ function listOwnAddresses(
   }));
 }
 
+/** Matches shell code that adds an address to a link, or a route that only running it would show. */
+const UNREAD_NETWORK_COMMAND =
+  /\b(?:ip +(?:-\S+ +)*a\w* +add|ifconfig) (?!.*\b(?:lo|dummy\d|tunl0)\b)|\b(?:ro?|route) +(?:add|replace) +(?!default).*\$(?!\{?IFACE)|\bdhclient\b/;
+
+/** Returns whether a machine has no link or route besides those in the files of its interfaces and its boot scripts. */
+function describesWholeNetwork({ interfaces, bootCode, obstacles, director }: HostPrograms): boolean {
+  const links = interfaces.filter((link) => !isLocalInterface(link));
+  const isStatic = links.some(({ addresses }) => addresses.length > 0) && !links.some(({ usesDhcp }) => usesDhcp);
+  const learnsRoutes = director.routing !== undefined || director.config.routes.length > 0;
+  const hasUnreadFile = [...obstacles.keys()].some((path) => /network|netplan/i.test(path));
+  return isStatic && !learnsRoutes && !hasUnreadFile && !UNREAD_NETWORK_COMMAND.test(bootCode);
+}
+
 /** Lists the addresses and names to which a machine forwards. */
 function listTargets({ director, proxies }: HostPrograms): readonly string[] {
   return [
@@ -180,7 +193,13 @@ export function readHostCluster(request: ImportRequest, notes: ImportNotes): Clu
     const machine: MachineFacts = {
       name: host.name,
       addresses: listOwnAddresses(host, vips, names),
-      routes: [...host.scriptedRoutes, ...host.interfaces.flatMap(({ routes }) => routes)],
+      routes: [
+        ...host.scriptedRoutes,
+        ...host.interfaces.flatMap(({ routes }) => routes),
+        ...host.scriptedNetworkRoutes,
+      ],
+      isComplete: describesWholeNetwork(host),
+      dhcpDevices: host.interfaces.flatMap(({ dev, usesDhcp }) => (usesDhcp && DEVICE_NAME.test(dev) ? dev : [])),
       onLink: [],
       marks,
       firewall: host.firewalls.map(({ path }) => path),

@@ -12,6 +12,7 @@ import { listensOn } from '../../core/model/proxy.ts';
 import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
 import { type Address, formatSubnet, getHostPrefix, subnetContains } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
 import { ImportNotes, type ImportWarning } from '../../programs/common/notes.ts';
 import { includesAddress, type TunnelConfig } from '../../programs/keepalived/config-model.ts';
 import { type Guess, renderGuess } from '../guesses.ts';
@@ -58,6 +59,21 @@ function renderEntry(key: string, value: unknown, guesses: readonly (Guess | str
   const text = stringify(value, ONE_LINE_STYLE).trim().replaceAll(' ::/0:', ' "::/0":');
   return [...guesses.map(renderGuess), `${key}: ${text}`];
 }
+
+/** Renders a node that no file describes. The comment on its line marks it as the lab's own. */
+function renderOwnNode(
+  name: string,
+  node: unknown,
+  mark: Guess,
+  guesses: readonly (Guess | string)[] = [],
+): readonly string[] {
+  const [entry] = renderEntry(name, node);
+  return entry === undefined ? [] : [...guesses.map(renderGuess), `${entry}  ${renderGuess(mark)}`];
+}
+
+const OWN_ROUTER: Guess = { kind: 'node', text: "the lab's router" };
+const OWN_CLIENT: Guess = { kind: 'node', text: "the lab's client" };
+const STAND_IN: Guess = { kind: 'server', text: 'a stand-in' };
 
 function renderSection(key: string, lines: readonly string[]): readonly string[] {
   return lines[0] ? [`${key}:`, ...lines.map((line) => `  ${line}`)] : [];
@@ -155,22 +171,25 @@ function renderNodes(context: ImportContext): readonly string[] {
   };
   return [
     ...clients.flatMap((client, i) => renderClient(client, i > 0, context)),
-    ...renderEntry('gw', gateway, [
+    ...renderOwnNode('gw', gateway, OWN_ROUTER, [
       ...routeGuesses,
       ...floatingGuesses,
       ...(sources.length > 0 ? ["the router has routes to the directors' own addresses on lo"] : []),
       ...describeGuessedAddresses(router, 'the router'),
     ]),
     ...otherRouters.flatMap((assignments, i) =>
-      renderEntry(`gw${i + 2}`, { kind: 'switch', ...buildInterfaces(assignments), ...buildUnnumbered(i + 1) }, [
-        `gw${i + 2} must learn the same routes as gw, but no client is behind it`,
-      ]),
+      renderOwnNode(
+        `gw${i + 2}`,
+        { kind: 'switch', ...buildInterfaces(assignments), ...buildUnnumbered(i + 1) },
+        OWN_ROUTER,
+        [`gw${i + 2} must learn the same routes as gw, but no client is behind it`],
+      ),
     ),
-    ...backendRouters.flatMap(({ front, back, via }, i) => {
+    ...backendRouters.flatMap(({ front, back, via, isRemote }, i) => {
       const subnets = back.map((a) => formatSubnet(a.subnet)).join(' and ');
       const node = { kind: 'switch', ...buildInterfaces([front, ...back]), routes: toMapping([toDefaultRoute(via)]) };
-      return renderEntry(`inner${i === 0 ? '' : i + 1}`, node, [
-        `${subnets} is behind a router whose gateway is ${via.text}: no VRRP instance has an address there`,
+      return renderOwnNode(`inner${i === 0 ? '' : i + 1}`, node, OWN_ROUTER, [
+        `${subnets} is behind a router whose gateway is ${via.text}${isRemote ? '' : ': no VRRP instance has an address there'}`,
         ...describeGuessedAddresses([front, ...back], 'this router'),
       ]);
     }),
@@ -212,7 +231,12 @@ function renderClient(client: Client, isFar: boolean, context: ImportContext): r
   const vips = listNearbyVips(client, context);
   const gateways = routedFamily
     ? vips.flatMap(({ address }) => (address.family === routedFamily ? address : [])).slice(0, 1)
-    : topology.router.filter((a) => a.segment === assignments[0]?.segment).map((a) => a.address);
+    : uniqueBy(
+        topology.router
+          .filter(({ subnet }) => assignments.some((own) => own.subnet === subnet))
+          .map(({ address }) => address),
+        ({ family }) => family,
+      );
   const isTarget = routedFamily && isFar && gateways[0];
   const listeners = directors.flatMap(({ proxy }) => proxy?.listeners ?? []);
   const isServed = ({ shared, address }: (typeof vips)[number]) =>
@@ -228,7 +252,7 @@ function renderClient(client: Client, isFar: boolean, context: ImportContext): r
     serve: isTarget ? ['80/tcp'] : undefined,
   };
   const guess = 'the directors are routers, and their VIPs are the gateways of the clients';
-  return renderEntry(name, node, isTarget ? [guess] : []);
+  return renderOwnNode(name, node, OWN_CLIENT, isTarget ? [guess] : []);
 }
 
 function renderDirector(director: ImportedDirector, context: ImportContext): readonly string[] {
@@ -277,9 +301,11 @@ function renderDirector(director: ImportedDirector, context: ImportContext): rea
   // The comment is on the line of the address, where it also marks the link as guessed.
   const links = segments.map((segment) => {
     const own = assignments.filter((a) => a.segment === segment);
+    const isInvented = segment.inventedFor?.has(name) && own.every(({ isGuessed }) => isGuessed);
+    const markLink = (guess: Guess): Guess => (isInvented ? { ...guess, kind: 'link' } : guess);
     return [
       ...renderEntry(segment.name, buildInterfaces(own)[segment.name] ?? 'none'),
-      ...describeGuessedAddresses(own, name).slice(0, 1).map(renderGuess),
+      ...describeGuessedAddresses(own, name).slice(0, 1).map(markLink).map(renderGuess),
     ].join('  ');
   });
   const stages = listStages([name, ...assignments.map(({ address }) => address.text)], context, true);
@@ -373,7 +399,8 @@ function renderServer(server: InferredServer, context: ImportContext): readonly 
     ...referToProxies(listStages([...hostnames, ...addresses], context), context),
     firewall: referToAll(machine?.firewall ?? [], context),
   };
-  return renderEntry(server.name, node, [...guesses, ...hostnames.map((host) => `${host} is next to the directors`)]);
+  const all = [...guesses, ...hostnames.map((host) => `${host} is next to the directors`)];
+  return machine ? renderEntry(server.name, node, all) : renderOwnNode(server.name, node, STAND_IN, all);
 }
 
 /** Adds an inside and an outside host for each SNAT rule. A host that several rules share is named after the first. */
@@ -436,16 +463,20 @@ function listDirectorRoutes(
   const findDefaultRoute = (family: number): RouteEntry[] => {
     const candidates = gateways.filter(({ address }) => address.family === family);
     if (uplink && candidates.length > 0) return [[family === 4 ? 'default' : '::/0', uplink.segment.name]];
-    const gateway = candidates.find(({ subnet }) => subnets.includes(subnet));
+    const stated = machine?.routes.filter(({ to }) => to === 'default').map(({ via }) => via.text) ?? [];
+    const nearby = candidates.filter(({ subnet }) => subnets.includes(subnet));
+    // Only clients behind the router need a route that the files do not have.
+    const needsRoute = !machine?.isComplete || config.services.length > 0;
+    const gateway = nearby.find(({ address }) => stated.includes(address.text)) ?? (needsRoute ? nearby[0] : undefined);
     return gateway ? [toDefaultRoute(gateway.address)] : [];
   };
   return [
     ...[4, 6]
       .filter((family) => !scriptGateways.some((gateway) => gateway.family === family))
       .flatMap(findDefaultRoute),
-    ...topology.backendRouters.flatMap(({ front, back }) =>
-      back.map((a): RouteEntry => [formatSubnet(a.subnet), front.address.text]),
-    ),
+    ...topology.backendRouters
+      .filter(({ isRemote }) => !isRemote)
+      .flatMap(({ front, back }) => back.map((a): RouteEntry => [formatSubnet(a.subnet), front.address.text])),
     ...(machine?.routes ?? [])
       .filter((r) => r.to !== 'default' && subnets.some((subnet) => subnetContains(subnet, r.via)))
       .map((r): RouteEntry => [r.to, r.via.text]),
@@ -476,7 +507,13 @@ function inferReturnRoutes(server: InferredServer, context: ImportContext) {
       usedModes.some((m) => requiresDirectorAsGateway(modes[m].forwardingPath)) ||
       lips.some((lip) => lip.family === address.family && !subnetContains(subnet, lip));
     // A machine whose folder lacks that route does not have it.
-    if (!gateway && repliesViaDirector && !machine?.root) {
+    const isBehindRouter = !director && router !== undefined;
+    if (repliesViaDirector && isBehindRouter)
+      guesses.push({
+        kind: 'gateway',
+        text: `the router sends the replies of ${server.name} to the clients, past the directors`,
+      });
+    else if (!gateway && repliesViaDirector && !machine?.root) {
       const failoverGateway =
         localVips.find((vip) => !services.some((s) => s.vip.text === vip.text)) ??
         localVips[0] ??
@@ -496,6 +533,8 @@ function inferReturnRoutes(server: InferredServer, context: ImportContext) {
       if (otherMode) guesses.push(`${name} serves both NAT and ${otherMode}, so its replies go through the director`);
     }
     if (directReplyMode) gateway ??= router;
+    // Without a director on its link, a server can only respond through a router.
+    if (!director) gateway ??= router ?? findOnSubnet(topology.backendRouters.flatMap(({ back }) => back));
     if (gateway) gateways.set(address.family, gateway);
   }
   return { routes: [...gateways.values()].map(toDefaultRoute), guesses };
@@ -515,12 +554,14 @@ function buildInterfaces(assignments: readonly AddressAssignment[]): Record<stri
   );
 }
 
-function describeGuessedAddresses(assignments: readonly AddressAssignment[], owner: string): (Guess | string)[] {
+function describeGuessedAddresses(assignments: readonly AddressAssignment[], owner: string): Guess[] {
   return assignments
     .filter((a) => a.isGuessed)
     .map(({ segment, subnet, address, isAbsentOnMachine }) =>
       isAbsentOnMachine
-        ? `${owner}'s address in ${formatSubnet(subnet)}: ip addr shows none, so the lab assigns ${address.text}; the result does not show that the machine works without it`
+        ? {
+            text: `${owner}'s address in ${formatSubnet(subnet)}: ip addr shows none, so the lab assigns ${address.text}; the result does not show that the machine works without it`,
+          }
         : {
             kind: 'address',
             text: `${owner}'s address on ${segment.name} is unknown; using the free address ${address.text}`,

@@ -141,6 +141,7 @@ class UplinkBuilder {
     const { name, machine } = director;
     const { segment, subnet } = this.#findLink(name, uplink) ?? this.#addLink(name, uplink);
     const { device = segment.devices.get(name) ?? findUnusedDevice(this.segments, name) } = uplink;
+    if (uplink.neighbour ?? uplink.device ?? uplink.network) segment.inventedFor?.delete(name);
     const other = this.segments.find((s) => s !== segment && s.devices.get(name) === device);
     if (!machine || !segment.devices.has(name)) segment.devices.set(name, device);
     other?.devices.set(name, findUnusedDevice(this.segments, name));

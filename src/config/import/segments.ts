@@ -47,6 +47,8 @@ export interface InferredSegment {
   readonly guesses: (Guess & { readonly subnet?: Subnet })[];
   /** Maps each director to its device on this segment. */
   readonly devices: Map<string, string>;
+  /** The directors whose device here no file names or implies, and that have another one. */
+  inventedFor?: Set<string>;
 }
 
 /** A node's address on a segment. */
@@ -202,6 +204,8 @@ export class Network {
   readonly routed = new Set<InferredSegment>();
   /** Segments behind a backend router, mapped to that router's gateway. */
   readonly backendGateways = new Map<InferredSegment, Address>();
+  /** The segments of servers that the directors can only reach by their own routes, because their files give every link. */
+  readonly remoteSegments = new Set<InferredSegment>();
   /** The subnets that only a single address suggests. */
   readonly #guessed = new Set<Subnet>();
 
@@ -260,9 +264,11 @@ export class Network {
     const knownSegments = [...this.segments];
     this.#placeServers();
     for (const segment of this.segments.filter((s) => !knownSegments.includes(s))) this.#reportAssumedLink(segment);
-    for (const address of this.backends)
-      if (!this.#findSegment(address))
-        this.#guessSubnet(this.#findEmptySegment() ?? this.#addSegment(), address, 'the backend');
+    for (const address of this.backends) {
+      if (this.#findSegment(address)) continue;
+      const segment = this.#addRemoteSegment() ?? this.#findEmptySegment() ?? this.#addSegment();
+      this.#guessSubnet(segment, address, 'the backend');
+    }
     if (this.backendNames[0] && !this.segments[0]) this.#addSegment();
     for (const segment of this.segments) {
       const family = linkLocalSegments.includes(segment) ? 6 : 4;
@@ -393,9 +399,34 @@ export class Network {
         this.#findFloatingRoute(vip)
       )
         continue;
-      segment ??= this.#addSegment();
+      segment ??= this.#findUplinkSegment() ?? this.#addSegment();
       this.#guessSubnet(segment, vip, 'the VIP');
     }
+  }
+
+  #hasCompleteDirectors(): boolean {
+    return this.cluster.directors.every(({ machine, derived }) => machine?.isComplete || derived);
+  }
+
+  /** Finds the segment on which clients arrive, if the directors can get no further link for them. */
+  #findUplinkSegment(): InferredSegment | undefined {
+    if (!this.#hasCompleteDirectors()) return undefined;
+    const [gateway] = this.locate(this.listDefaultGateways());
+    return gateway?.segment ?? this.segments[0];
+  }
+
+  /** Lists the default gateways in the directors' files and facts. */
+  listDefaultGateways(): readonly Address[] {
+    const routes = this.cluster.directors.flatMap(({ machine }) => machine?.routes ?? []);
+    return routes.filter(({ to }) => to === 'default').map(({ via }) => via);
+  }
+
+  /** Returns undefined if the directors may have a further link instead. */
+  #addRemoteSegment(): InferredSegment | undefined {
+    if (!this.#hasCompleteDirectors()) return undefined;
+    const segment = this.#addSegment(false);
+    this.remoteSegments.add(segment);
+    return segment;
   }
 
   #addSegment(isAttached = true): InferredSegment {
@@ -405,10 +436,16 @@ export class Network {
     return segment;
   }
 
-  /** Connects the directors that are not on a segment yet, each with its first unused ethN name. */
+  /** Connects the directors that are not on a segment yet, each by an interface with DHCP or its first unused ethN name. */
   #attach(segment: InferredSegment): void {
-    for (const { name } of this.cluster.directors)
-      if (!segment.devices.has(name)) segment.devices.set(name, findUnusedDevice(this.segments, name));
+    if (this.remoteSegments.has(segment)) return;
+    for (const { name, machine } of this.cluster.directors.filter((director) => !segment.devices.has(director.name))) {
+      const taken = this.segments.map(({ devices }) => devices.get(name));
+      const dhcpDevice = machine?.dhcpDevices?.find((device) => !taken.includes(device));
+      const hasOtherLink = taken.some((device) => device !== undefined);
+      if (hasOtherLink && dhcpDevice === undefined) segment.inventedFor = new Set(segment.inventedFor).add(name);
+      segment.devices.set(name, dhcpDevice ?? findUnusedDevice(this.segments, name));
+    }
   }
 
   #guessSubnet(segment: InferredSegment, address: Address, label: string): void {
@@ -423,7 +460,7 @@ export class Network {
         if (!this.#findSegment(address) && !isTunnelled(mode) && !this.#findFact(address))
           this.#joinSubnetsAround(address);
         if (this.#findSegment(address)) continue;
-        const emptySegment = isTunnelled(mode) ? undefined : this.#findEmptySegment();
+        const emptySegment = isTunnelled(mode) ? undefined : (this.#addRemoteSegment() ?? this.#findEmptySegment());
         const via = !isTunnelled(mode) && !emptySegment && this.#isFloatingGateway(service.vip, address, mode);
         const segment = emptySegment ?? this.#addSegment(!isTunnelled(mode) && !via);
         this.#guessSubnet(segment, address, 'the real server');
@@ -453,7 +490,7 @@ export class Network {
       ({ address, mode }) => requiresSharedLink(modes[mode].forwardingPath) && this.#findSegment(address) === segment,
     );
     const guess = `the directors have another interface, on the link of ${server?.address.text}; DR does not work if a router is in between`;
-    if (server) segment.guesses.push({ text: guess });
+    if (server && segment.devices.size > 0) segment.guesses.push({ text: guess });
   }
 
   /**

@@ -17,6 +17,7 @@ import type { ImportNotes } from '../../programs/common/notes.ts';
 import { TUNNEL_DEVICE } from '../../programs/common/statements.ts';
 import { includesAddress, type VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
 import { type Cluster, findUnusedName, type ImportedDirector } from './cluster.ts';
+import { type BackendRouter, connectGateways } from './gateways.ts';
 import { type AddressAssignment, type InferredSegment, isTunnelled, Network, needsGateway } from './segments.ts';
 import { chooseTunnelPeer, findTunnel, inferSnatRules } from './snat.ts';
 import { CLIENT_SUBNETS, findUnusedSubnet, guessSubnet } from './subnets.ts';
@@ -89,10 +90,12 @@ export function inferTopology(cluster: Cluster, tested: readonly VirtualServerCo
   const { segments, services, vips, backends, floatingRoutes, planner } = net;
   const directorAddresses = new Map(cluster.directors.map((p) => [p.name, assignDirectorAddresses(net, p)]));
   const directorLinks = [...directorAddresses.values()].flat();
-  const router = assignRouterAddresses(net, directorLinks);
-  const backendRouters = [...net.backendGateways].flatMap(([back, via]) => buildBackendRouter(net, back, via));
+  const frontRouter = assignRouterAddresses(net, directorLinks);
+  const natRouters = [...net.backendGateways].flatMap(([back, via]) => buildBackendRouter(net, back, via));
   const { client, gateway } =
     (services[0] ?? net.routedAddresses[0]) ? addClientSegment(net) : { client: placeOnLinkClients(net), gateway: [] };
+  const { router, backendRouters: remoteRouters } = connectGateways(net, frontRouter, directorLinks, client);
+  const backendRouters = [...natRouters, ...remoteRouters];
   nameSegments(segments, services.length === 0 ? vips : services.map((s) => s.vip));
   const [near] = net.locate([...backends, ...vips, ...directorLinks.map((a) => a.address)]);
   const named = net.backendNames.flatMap((host) => {
@@ -184,7 +187,7 @@ function connectStages(
  * Returns a router between the directors (`front`) and NAT real servers (`back`). It sends replies to the current master,
  * because its gateway `via` is a floating VRRP address.
  */
-function buildBackendRouter(net: Network, segment: InferredSegment, via: Address) {
+function buildBackendRouter(net: Network, segment: InferredSegment, via: Address): readonly BackendRouter[] {
   const [front] = net.locate([via]).flatMap((p) => net.allocate(p.segment, [p.subnet]));
   const back = net.allocate(segment, segment.subnets);
   return front ? [{ front, back, via }] : [];
@@ -214,6 +217,11 @@ function assignDirectorAddresses(net: Network, { name, machine, knownAddresses, 
       const hasProbeAddress = net.services.length === 0 && net.vips.some((vip) => subnetContains(subnet, vip));
       const hasNextHop = nextHops.some((address) => subnetContains(subnet, address));
       if (hasAddressOnSegment && !hasRealServers && !hasProbeAddress && !hasNextHop && !proxy && !config.snat[0])
+        continue;
+      const hasBackends = net.backends.some((backend) => subnetContains(subnet, backend));
+      const hasGateway = net.locate(net.listDefaultGateways()).some(({ address }) => address.family === family);
+      // Its gateway leads to the clients, as on the machine.
+      if (machine?.isComplete && hasAddressOnSegment && hasGateway && !hasRealServers && !hasBackends && !hasNextHop)
         continue;
       const isAbsentOnMachine = machine?.addresses.some((a) => a.address.family === family) === true;
       assignments.push(...net.allocate(segment, [subnet]).map((a) => ({ ...a, isAbsentOnMachine })));

@@ -1,14 +1,17 @@
 // What a lab has made up because the user's files do not say it. No error, fix, row of the table or stage of a rollout rests on it.
 
 import type { CheckId } from './checks.ts';
+import type { Fault } from './step.ts';
 
 /** What an invented part is, and what identifies it. Without `node`, a part is on every node that needs it. */
 type PartIdentity =
-  /** A service that no file defines, such as the port on which the lab probes a bare VIP. */
+  /** A service that no file defines, such as the port on which the lab probes a bare VIP. It measures the user's failovers. */
   | { readonly kind: 'service'; readonly service: string }
-  /** A machine that no file describes or names as a server: a router, a peer or a derived backup. */
+  /** The echo requests that take the place of such a service, if a firewall admits no port of the VIP. */
+  | { readonly kind: 'ping'; readonly vip: string }
+  /** A machine that no file describes or names as a server: a router, a peer or a client. */
   | { readonly kind: 'node'; readonly node: string }
-  /** The stand-in of a server that the files name. The server is the user's, so its failure is tested. */
+  /** The stand-in of a server that the files name. That server is the user's, so its failure is tested. */
   | { readonly kind: 'server'; readonly node: string }
   /** An interface that no file of its node names. */
   | { readonly kind: 'link'; readonly node: string; readonly segment: string }
@@ -43,4 +46,33 @@ export type InventedPart = PartIdentity & {
 /** Returns the description of a part with its remedy. */
 export function describeInventedPart({ description, remedy }: InventedPart): string {
   return remedy === undefined ? description : `${description}; ${remedy}`;
+}
+
+interface HasInventedParts {
+  readonly inventedParts?: readonly InventedPart[];
+}
+
+/** Returns whether a node stands for no machine of the user's. */
+export function isInventedNode({ inventedParts = [] }: HasInventedParts, node: string): boolean {
+  return inventedParts.some((part) => part.kind === 'node' && part.node === node);
+}
+
+export function isInventedLink({ inventedParts = [] }: HasInventedParts, node: string, segment: string): boolean {
+  return inventedParts.some((part) => part.kind === 'link' && part.node === node && part.segment === segment);
+}
+
+export function isInventedService({ inventedParts = [] }: HasInventedParts, service: string): boolean {
+  return inventedParts.some((part) => part.kind === 'service' && part.service === service);
+}
+
+/** Returns the part that a node is, if the lab has chosen all of its settings. */
+export function findInventedMachine({ inventedParts = [] }: HasInventedParts, node: string): InventedPart | undefined {
+  return inventedParts.find((part) => (part.kind === 'node' || part.kind === 'server') && part.node === node);
+}
+
+/** Returns whether a fault strikes a node or a link that the user may not have. */
+export function strikesInventedPart(lab: HasInventedParts, { kind, node, segments }: Fault): boolean {
+  return (
+    isInventedNode(lab, node) || (kind === 'cut' && segments.some((segment) => isInventedLink(lab, node, segment)))
+  );
 }

@@ -115,8 +115,7 @@ export const WARNINGS = {
     cure: { setting: 'In keepalived, track the servers with a `vrrp_script`, or withdraw the VIP in `quorum_down`.' },
   }),
   'untracked-link': defineWarningWithHints<{ node: string }>({
-    description:
-      'A director keeps its traffic without a link that nothing tracks, such as one that lvslab has guessed.',
+    description: 'A director keeps its traffic without a link that nothing tracks.',
     reason: ({ node }) => `nothing tracks that link of ${node}`,
     hint: 'make it give up the VIP when that link fails',
     hints: {

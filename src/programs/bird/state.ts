@@ -13,6 +13,8 @@ function parseSession(block: string): readonly SessionState[] {
   const peer = readField(block, 'Neighbor address')?.replace(/%.*/, '');
   if (peer === undefined) return [];
   const state = readField(block, 'BGP state');
+  // The time that is left, and the agreed time in seconds, such as `12.345/30`.
+  const holdTime = readField(block, 'Hold timer')?.split('/')[1];
   const readPolicy = (field: string, keyword: 'import' | 'export') => {
     const name = readField(block, field) ?? 'ACCEPT';
     const count = Number(new RegExp(`(\\d+) ${keyword}ed`).exec(block)?.[1] ?? 0);
@@ -25,6 +27,7 @@ function parseSession(block: string): readonly SessionState[] {
       localAs: readNumber(block, 'Local AS'),
       remoteAs: readNumber(block, 'Neighbor AS'),
       isEstablished: state === 'Established',
+      holdTimeMs: holdTime === undefined ? undefined : 1000 * Number(holdTime),
       status: [state, readField(block, 'Last error')].filter(Boolean).join(', '),
       inbound: readPolicy('Input filter', 'import'),
       outbound: readPolicy('Output filter', 'export'),

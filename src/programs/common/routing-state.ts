@@ -6,6 +6,8 @@ export interface SessionState {
   readonly localAs: number | undefined;
   readonly remoteAs: number | undefined;
   readonly isEstablished: boolean;
+  /** The hold time that both ends have agreed on when the session began. */
+  readonly holdTimeMs?: number | undefined;
   /** Its state and its last error, in the daemon's words. */
   readonly status: string;
   readonly inbound: RoutePolicy;

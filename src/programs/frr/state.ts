@@ -19,6 +19,7 @@ const NEIGHBOUR = z.object({
   localAs: number,
   remoteAs: number,
   bgpState: text,
+  bgpTimerHoldTimeMsecs: number,
   lastNotificationReason: text,
   lastResetDueTo: text,
   prefixStats: z.object({ aspathLoop: number, invalidNextHop: number }).optional(),
@@ -47,6 +48,7 @@ function toSession(peer: string, neighbour: z.infer<typeof NEIGHBOUR>, address: 
     localAs,
     remoteAs,
     isEstablished: bgpState === 'Established',
+    holdTimeMs: neighbour.bgpTimerHoldTimeMsecs,
     status: [bgpState, lastNotificationReason ?? lastResetDueTo].filter(Boolean).join(', '),
     inbound: {
       count: family.acceptedPrefixCounter ?? 0,

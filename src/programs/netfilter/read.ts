@@ -57,20 +57,34 @@ const PROTOCOLS = [
   ['icmp', /icmp/],
 ] as const;
 
-const NAMED_PORTS: Readonly<Record<string, number>> = { ssh: 22, domain: 53, http: 80, https: 443 };
+const NAMED_PORTS: Readonly<Record<string, number>> = {
+  ssh: 22,
+  smtp: 25,
+  domain: 53,
+  http: 80,
+  ntp: 123,
+  bgp: 179,
+  https: 443,
+  'domain-s': 853,
+};
+
+/** Lists the values that follow the options or keywords in a rule that `pattern` matches. */
+export function readRuleValues(rule: string, pattern: string): readonly string[] {
+  const matches = rule.matchAll(new RegExp(`(?:^|\\s)(?:${pattern}) (?:!= )?(\\{[^}]*\\}|\\S+)`, 'g'));
+  return [...matches].flatMap(([, value = '']) => value.match(/[^\s{},"]+/g) ?? []);
+}
 
 /** Lists the rules that accept or drop packets. */
 export function listRuleHints(text: string): readonly RuleHint[] {
   return text.split('\n').flatMap((line): RuleHint | [] => {
-    const read = (pattern: string) =>
-      [...line.matchAll(new RegExp(`(?:^|\\s)(?:${pattern}) (?:!= )?(\\{[^}]*\\}|\\S+)`, 'g'))].flatMap(
-        ([, value = '']) => value.match(/[^\s{},"]+/g) ?? [],
-      );
+    const read = (pattern: string) => readRuleValues(line, pattern);
     const drops = /-j (?:DROP|REJECT)\b|(?<!policy )\b(?:drop|reject)\b/.test(line);
     if (!drops && !/ -[jg] (?!LOG\b)|(?<!policy )\b(?:accept|jump|goto|mark set)\b/.test(line)) return [];
     const [protocol] = read('-p|protocol|l4proto|nexthdr');
     const ports = read('--dports?|dport').map((range) => {
-      const [first = 0, last = first] = range.split(/[:-]/).map((port) => NAMED_PORTS[port] ?? Number(port));
+      const [first = 0, last = first] = (range in NAMED_PORTS ? [range] : range.split(/[:-]/)).map(
+        (port) => NAMED_PORTS[port] ?? Number(port),
+      );
       return Number.isNaN(first + last) ? ([0, 65_535] as const) : ([first, last] as const);
     });
     return {

@@ -23,6 +23,7 @@ import { listStepFaults } from '../../core/model/step.ts';
 import type { InputRole } from '../../core/model/user-files.ts';
 import { modes } from '../../core/modes/index.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
+import { adviseImport } from '../../core/text/advice.ts';
 import { formatFirstItems, formatList } from '../../core/text/format.ts';
 import { maskCredentials } from '../../core/text/secrets.ts';
 import { groupBy } from '../../core/util/lists.ts';
@@ -80,7 +81,8 @@ export function createServiceTranslator(lab: Lab): (text: string) => string {
 export function createTranslator(lab: Lab): (text: string) => string {
   const nameServices = createServiceTranslator(lab);
   const addresses = new Map(listStandInServers(lab).map((node) => [node.name, getNodeAddresses(node)[0] ?? node.name]));
-  return (text) => nameServices(replaceNames(shortenPaths(text), addresses));
+  const advise = isImported(lab) ? adviseImport : (text: string) => text;
+  return (text) => advise(nameServices(replaceNames(shortenPaths(text), addresses)));
 }
 
 /** Returns a text such as `keepalived 2.3.3`, without the parts of a version that only Debian uses. */

@@ -18,7 +18,7 @@ import { withSharedKernel } from '../../deploy/virtual-lab.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { getReloader, PROXY_PROGRAMS } from '../../programs/index.ts';
 import { hasRecovered, readSeries } from '../analysis/samples.ts';
-import { findUnappliedChanges, type SettingDifference } from '../analysis/snapshots.ts';
+import { findUnappliedChanges, needsOnlySessionReset, type SettingDifference } from '../analysis/snapshots.ts';
 import { findWithdrawal } from '../analysis/transitions.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { maxElectionMs, maxFailureDetectionMs, maxStartupMs } from '../prediction/budget.ts';
@@ -233,7 +233,8 @@ export interface Repair extends TimeRange {
 export async function repair(testbed: Testbed, version: Version): Promise<Repair> {
   const startUs = await testbed.sync();
   const differences = testbed.recording.result(createCompareAction(version)).value;
-  const remedy = version === 'new' && differences.length > 0 ? await findRemedy(testbed) : undefined;
+  const isRemedyUnknown = differences.length > 0 && !needsOnlySessionReset(differences);
+  const remedy = version === 'new' && isRemedyUnknown ? await findRemedy(testbed) : undefined;
   return { startUs, endUs: await testbed.sync(), remedy };
 }
 

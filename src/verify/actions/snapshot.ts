@@ -34,10 +34,10 @@ import type { NodeProgramName } from '../../deploy/reload.ts';
 import { getServiceApp, speaksHttp } from '../../nodes/apps/index.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { formatTableEntryKey } from '../../programs/drivers/table-entry.ts';
-import { getProgram } from '../../programs/index.ts';
+import { getProgram, getRoutingProgram } from '../../programs/index.ts';
 import { getRequestTimeoutMs, limitRequestCount, parseRequests, type RequestOptions } from '../analysis/requests.ts';
 import { isRedirectLoop } from '../analysis/responses.ts';
-import { ADVERTS } from '../analysis/snapshots.ts';
+import { ADVERTS, BGP_SESSION } from '../analysis/snapshots.ts';
 import { parseListeners } from '../analysis/sockets.ts';
 import { REQUEST_TIMEOUT_MS } from '../analysis/traffic.ts';
 import type { Testbed } from '../collect/testbed.ts';
@@ -234,10 +234,28 @@ async function readSettings(testbed: Testbed, lab: Lab, node: LabNode): Promise<
     for (const route of routes.filter((line) => line.includes(' via ')))
       settings.push([`route to ${route.split(' ')[0]}`, (route.match(/via (inet6 )?\S+/g) ?? []).sort().join(', ')]);
   }
+  settings.push(...(await readSessionSettings(testbed, lab, node)));
   if (getNode(testbed.lab, node.name).hasFirewall)
     settings.push(...Object.entries(await readProgramSettings(testbed, { node: node.name, program: 'firewall' })));
   const subjects = [...groupBy(settings, ([subject]) => subject)];
   return Object.fromEntries(subjects.map(([key, own]) => [key, [...new Set(own.map(([, v]) => v))].sort().join('; ')]));
+}
+
+/** A reload does not change the timers of an open session, which keeps them until it is reset. */
+async function readSessionSettings(testbed: Testbed, lab: Lab, { name, routing }: LabNode): Promise<Setting[]> {
+  const vip = listServices(lab)[0]?.vip;
+  if (!routing || vip === undefined || !lab.bgp) return [];
+  const { query } = getRoutingProgram(routing.program);
+  const results = await Promise.all(
+    query.listCommands(vip).map((command) => testbed.tryRun(name, userShellCommand(command))),
+  );
+  const { sessions } = query.parse(
+    results.map(({ stdout }) => stdout),
+    vip,
+  );
+  return sessions
+    .filter(({ isEstablished, holdTimeMs }) => isEstablished && holdTimeMs !== undefined)
+    .map(({ peer, holdTimeMs = 0 }) => [`${BGP_SESSION} with ${peer}`, `hold time ${holdTimeMs / 1000} s`]);
 }
 
 async function readDirectorSettings(testbed: Testbed, lab: Lab, node: LabNode): Promise<Setting[]> {

@@ -8,6 +8,9 @@ import { compareStrings, groupBy } from '../../core/util/lists.ts';
 /** Begins the subject of the settings that only a master shows. */
 export const ADVERTS = 'VRRP adverts';
 
+/** Begins the subject of the timers of a session, which it keeps until it is reset (RFC 4271 §4.2). */
+export const BGP_SESSION = 'the BGP session';
+
 export interface SettingDifference extends Difference {
   readonly nodes: readonly string[];
 }
@@ -30,6 +33,11 @@ export function compareNodeSettings(before: Snapshot, after: Snapshot): readonly
   return [...groupBy(all, ({ difference }) => JSON.stringify(difference)).values()]
     .map((same) => ({ ...same[0].difference, nodes: same.map(({ node }) => node) }))
     .filter(({ subject }) => !hasMoved(subject));
+}
+
+/** Returns whether only the timers of open sessions differ, so that no experiment has to find the remedy. */
+export function needsOnlySessionReset(differences: readonly SettingDifference[]): boolean {
+  return differences.every(({ subject, before, after }) => subject.startsWith(BGP_SESSION) && before && after);
 }
 
 export function describeObservedResponse(response: ObservedResponse | undefined): string {

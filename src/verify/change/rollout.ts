@@ -9,6 +9,7 @@ import {
   type Version,
   type Versions,
 } from '../../core/model/change.ts';
+import { type InventedPart, isInventedNode } from '../../core/model/invented-parts.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode, listServices } from '../../core/model/lookup.ts';
 import { isVirtualService, type Service } from '../../core/model/service.ts';
@@ -21,19 +22,20 @@ import { createFailoverStep, getStepKey } from './scenarios.ts';
 export function planRolloutSteps(versions: Versions<Lab>): readonly ChangeStep[] {
   const labs = withSharedStandIns(versions);
   const directors = listRolloutOrder(labs.old);
-  const nodes = [...labs.old.nodes.flatMap(({ name }) => (directors.includes(name) ? [] : name)), ...directors];
+  const others = labs.old.nodes.map(({ name }) => name).filter((name) => !directors.includes(name));
+  const nodes = [...others.filter((name) => !isInventedNode(labs.old, name)), ...directors];
   const install = (version: Version, some: readonly string[]) =>
     some.map((node) => planInstallStep(labs, version, node)).filter((step) => step !== undefined);
   const compare = (version: Version): ChangeStep => ({ kind: 'change', stage: 'compare', version });
-  const others = install('new', nodes.slice(0, -1));
+  const earlier = install('new', nodes.slice(0, -1));
   const master = install('new', nodes.slice(-1));
-  if (others.length + master.length === 0) return [];
+  if (earlier.length + master.length === 0) return [];
 
   const fault = createFailoverStep(labs.old)?.faults[0];
-  const hasNewBackup = others.some(({ node }) => directors.includes(node));
+  const hasNewBackup = earlier.some(({ node }) => directors.includes(node));
   const failover: ChangeStep[] = fault && hasNewBackup ? [{ kind: 'change', stage: 'failover', fault }] : [];
   return [
-    ...others,
+    ...earlier,
     ...(master.length > 0 ? [...failover, ...master, compare('new')] : [compare('new'), ...failover]),
     ...install('old', nodes.toReversed()),
     compare('old'),
@@ -49,6 +51,37 @@ function planInstallStep(labs: Versions<Lab>, version: Version, node: string) {
   const hasRules = labs.new.hasDerivedScenario && !getNode(labs.new, node).keepalived && labs.new.vrrp.length === 0;
   const method = hasRules ? text.replace(`reload ${KEEPALIVED}`, 'edit the table') : text;
   return { kind: 'change', stage: 'install', version, node, method } as const;
+}
+
+/**
+ * Returns the BGP domains of a version with the slower timers of both. A session uses the shorter hold time of its two ends
+ * (RFC 4271 §4.2), so a router with these follows the directors of either version.
+ */
+function withSlowerTimers(lab: Lab, { old, new: current }: Versions<Lab>): Lab {
+  const all = [...(old.bgp ?? []), ...(current.bgp ?? [])];
+  const bgp = lab.bgp?.map((domain) => {
+    const hasOwnFiles = domain.members.every((name) => getNode(lab, name).routing);
+    if (!hasOwnFiles || !domain.routers.every((name) => isInventedNode(lab, name))) return domain;
+    const same = all.filter(({ name }) => name === domain.name);
+    const holdTimeMs = Math.max(...same.map((one) => one.holdTimeMs));
+    return { ...domain, holdTimeMs, keepaliveMs: Math.max(...same.map((one) => one.keepaliveMs)) };
+  });
+  return bgp ? { ...lab, bgp } : lab;
+}
+
+/** Lists the lab's own routers that the new version needs with other settings. No stage changes them. */
+function listOutdatedRouters(labs: Versions<Lab>): readonly InventedPart[] {
+  const [old, current] = [withSlowerTimers(labs.old, labs), withSlowerTimers(labs.new, labs)];
+  const routers = old.nodes.filter(({ name, kind }) => kind === 'switch' && isInventedNode(old, name));
+  return routers
+    .filter(({ name }) => planRolloutEdit(old, current, name))
+    .map(({ name }) => ({
+      kind: 'node',
+      node: name,
+      description: `the lab's router ${name}, whose settings suit only the old version`,
+      remedy: 'your router must change too, so name its file on a switch of a lab file',
+      mayFail: 'cluster',
+    }));
 }
 
 /** Without a failover to go by, the service must survive. */
@@ -90,11 +123,12 @@ export function buildRolloutLab(
   });
   services.sort((a, b) => Number(affected.includes(b.name)) - Number(affected.includes(a.name)));
   const acceptAnyPage = <S extends Service>(service: S): S => ({ ...service, response: {} });
-  const { findings: _, sourceMap: __, caveats: ___, blackBoxServices, ...lab } = labs.old;
+  const { findings: _, sourceMap: __, caveats: ___, blackBoxServices, ...lab } = withSlowerTimers(labs.old, labs);
   return {
     ...lab,
     services: lab.services.map(acceptAnyPage),
     ...(blackBoxServices && { blackBoxServices: blackBoxServices.map(acceptAnyPage) }),
+    inventedParts: [...listOutdatedRouters(labs), ...(lab.inventedParts ?? [])],
     scenario: planRolloutSteps(versions),
     change: { requests, vips, affected, labs, rollout: { services, snapshots } },
   };

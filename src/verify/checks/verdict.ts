@@ -4,6 +4,7 @@ import { type CheckExpectation, toExpectation } from '../../core/model/check-sum
 import { CHECKS } from '../../core/model/checks.ts';
 import type { Service } from '../../core/model/service.ts';
 import { formatMs } from '../../core/net/duration.ts';
+import { describeMissingProgram } from '../analysis/boot.ts';
 import { describeLockout, describeRateLimit } from '../analysis/lockouts.ts';
 import { explainByStall, getProbedNodes, type TimingFailure } from '../analysis/stalls.ts';
 import { minFailureDetectionMs, SCHEDULING_MARGIN_MS } from '../prediction/budget.ts';
@@ -68,13 +69,14 @@ export function evaluateStage(
   return outcomes;
 }
 
-/** Makes a result inconclusive if a server has locked out the lab's clients. */
+/** Makes a result inconclusive if a server has locked out the lab's clients, or a host has booted without one of its programs. */
 function applyLockout(outcome: Outcome, recording: Recording): Outcome {
   const hasFailed = outcome.verdict === 'failed' && CHECKS[outcome.id].kind !== 'files';
   // If the lockout began before the test, its message has been taken for the service's usual response.
   const mayBeMisled = outcome.verdict === 'passed' && outcome.id === 'service.responds';
   const confounder =
-    ((hasFailed || mayBeMisled) && describeLockout(recording)) || (hasFailed && describeRateLimit(recording));
+    ((hasFailed || mayBeMisled) && describeLockout(recording)) ||
+    (hasFailed && (describeRateLimit(recording) || describeMissingProgram(recording)));
   if (!confounder) return outcome;
   return {
     ...outcome,

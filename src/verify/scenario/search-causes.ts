@@ -3,6 +3,7 @@
 
 import { faultDefinitions } from '../../cluster/faults/definitions.ts';
 import { ignoreObservationError } from '../../core/errors/observation-error.ts';
+import { findInventedMachine, isInventedService } from '../../core/model/invented-parts.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findSubnetLink,
@@ -369,7 +370,10 @@ export function addSecondCure(first: Cure, second: Cure | undefined): Cure {
 }
 
 /** The only source of a fix, which is worded from the very corrections that were tried. */
-export function toSearchResult(lab: Lab, step: number, { candidates, effect, doubt, peers = [] }: Cure): SearchResult {
+export function toSearchResult(lab: Lab, step: number, cure: Cure): SearchResult {
+  const { candidates, effect, peers = [] } = cure;
+  const invented = candidates.map(({ node }) => findInventedMachine(lab, node)).find((part) => part !== undefined);
+  const doubt = cure.doubt ?? (invented && `that changes ${invented.description}`);
   const suspects = candidates.map((candidate) => toRecorded(lab, candidate));
   const change = describeCorrections(candidates);
   if (doubt) return { step, suspects, evidence: [`In an experiment (${change}), ${effect}, but ${doubt}`] };
@@ -449,9 +453,11 @@ function planAttempts(
 /** Lists cures that keep a firewall whose policy or final rule is to blame: each admits one kind of the lab's traffic. */
 function listNarrowerCures(lab: Lab, service: Service | undefined, trial: Trial, suspects: Group): readonly Group[] {
   if (!suspects.some(({ chain }) => chain)) return [];
-  const ports = service
-    ? [service, ...getRealServers(service)].map(({ port }) => ({ protocol: service.protocol, port }))
-    : [];
+  // The user has no reason to open a port that only the lab uses.
+  const ports =
+    service && !isInventedService(lab, service.name)
+      ? [service, ...getRealServers(service)].map(({ port }) => ({ protocol: service.protocol, port }))
+      : [];
   const control = [
     ...(lab.vrrp[0] ? [{ protocol: 'vrrp' }, { protocol: 'ah' }] : []),
     ...(lab.bgp?.[0] ? [{ protocol: 'tcp', port: 179 }] : []),

@@ -13,6 +13,7 @@ import { commandError, environmentError, Failure } from '../../../core/errors/fa
 import { mapVersions, type Versions } from '../../../core/model/change.ts';
 import { getDirectors, listServices } from '../../../core/model/lookup.ts';
 import { type InputRole, listCaveats } from '../../../core/model/user-files.ts';
+import { adviseImport } from '../../../core/text/advice.ts';
 import { escapeToSingleLine } from '../../../core/text/escape.ts';
 import { formatList, pluralize } from '../../../core/text/format.ts';
 import { uniqueBy } from '../../../core/util/lists.ts';
@@ -163,7 +164,8 @@ function readImportedLab(file: string, files: readonly string[], { allowOutside 
   const loaded = readLabFile(file, { allowOutside });
   if (!loaded.ok) {
     const own = loaded.error.filter((error) => resolve(error.file) !== resolve(file));
-    if (own[0]) throw createInvalidLabFailure(own, formatList(files));
+    const advised = own.map((error) => ({ ...error, message: adviseImport(error.message) }));
+    if (own[0]) throw createInvalidLabFailure(advised, formatList(files));
     const reasons = loaded.error.map(({ message }) => `\n  ${escapeToSingleLine(message)}`).join('');
     const message = `lvslab's guess of the network around ${formatList(files)} is invalid, which is no error in your files unless they have placeholders:${reasons}`;
     throw environmentError('invalid-guess', message, `correct the guess in ${file}, and test that file`);

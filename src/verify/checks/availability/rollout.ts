@@ -4,6 +4,7 @@ import { describeUnapplied } from '../../../core/model/settings.ts';
 import { formatFirstItems, formatList } from '../../../core/text/format.ts';
 import type { Action } from '../../actions/action.ts';
 import { createCompareAction, type Installation, type Repair, readOwnersAction } from '../../actions/rollout.ts';
+import { needsOnlySessionReset } from '../../analysis/snapshots.ts';
 import { getRollout } from '../../prediction/rollout.ts';
 import type { Recording } from '../../recording/recording.ts';
 import { type Check, type Evaluation, passIf } from '../check.ts';
@@ -59,6 +60,11 @@ export function buildFreshStartCheck(version: Version, repair: Action<Repair>): 
     );
     const problem = `after the reload, ${formatFirstItems(texts, 2)}`;
     if (version === 'old') return { verdict: 'measured', actual: `a rollback needs more than a reload: ${problem}` };
+    if (needsOnlySessionReset(differences))
+      return {
+        verdict: 'failed',
+        actual: `the reload does not apply the timers until the session is reset: ${problem}`,
+      };
     const { remedy } = recording.result(repair).value;
     if (!remedy) return { verdict: 'inconclusive', actual: `${problem}; a reboot does not give a fresh start either` };
     const need =

@@ -9,11 +9,13 @@ import { listHostFolders } from '../../../../src/config/hosts/folder.ts';
 import { importLab } from '../../../../src/config/import/render-lab.ts';
 import { type ReadOptions, readLab } from '../../../../src/config/read.ts';
 import type { Lab } from '../../../../src/core/model/lab.ts';
-import { getNode, getNodeAddresses } from '../../../../src/core/model/lookup.ts';
+import { getNode, getNodeAddresses, listServices } from '../../../../src/core/model/lookup.ts';
 import { readFileText } from '../../../../src/nodes/base/node-config.ts';
 import { buildConfigurationChecks } from '../../../../src/verify/checks/configuration/configuration.ts';
 import { listNodeTexts } from '../../../../src/verify/diagnosis/line-changes.ts';
 import {
+  buildFirewallHosts,
+  buildRemoteServerHosts,
   DR_HOSTS,
   type Files,
   formatInterface,
@@ -23,6 +25,7 @@ import {
   writeFiles,
 } from '../../../support/host-folders.ts';
 import { traceScriptsAs } from '../../../support/import-fixtures.ts';
+import { listExcuses } from '../../../support/invented-parts.ts';
 import { renderInstance } from '../../../support/keepalived-configs.ts';
 import { buildRecording, logEntry } from '../../../support/recording.ts';
 import { runInShell } from '../../../support/shells.ts';
@@ -195,9 +198,11 @@ describe('the boot of a host', () => {
   });
 
   it.each(['up no-such-program a', 'up -no-such-program a', 'up "record a"'])(
-    'fails at %j, which needs a missing program',
+    'reports that %j needs a missing program, and goes on',
     (option) => {
-      expect(boot(loadHooks(option))).toMatchObject({ status: 127, calls: [] });
+      const result = boot(loadHooks(option));
+      expect(result).toMatchObject({ status: 0, calls: [] });
+      expect(JSON.stringify(result)).toContain('exited with code 127');
     },
   );
 
@@ -384,4 +389,93 @@ it.each([
   });
   const texts = Object.values(getNode(lab, 'web1').files).map(readFileText);
   expect(texts.join().includes('root /var/www/shop')).toBe(isRun);
+});
+
+describe('the port on which the lab probes a VIP', () => {
+  it.each([
+    [['tcp dport 22', 'tcp dport { 993, 995 }'], 'tcp 993'],
+    [['tcp dport 8080', 'ip daddr 10.7.0.100 tcp dport 853'], 'tcp 853'],
+    [['tcp dport 22', 'udp dport domain'], 'udp 53'],
+    [['tcp dport ssh'], 'tcp 22'],
+    [['ip saddr 10.7.0.0/24'], 'tcp 80'],
+    [['ip saddr 10.9.0.0/24 tcp dport 22', 'ip daddr 10.7.0.11 tcp dport 9100'], ''],
+  ])('with the rules %j is "%s"', (rules, expected) => {
+    const services = listServices(load(buildFirewallHosts(...rules)));
+    expect(services.map(({ protocol, port }) => `${protocol} ${port}`).join()).toBe(expected);
+  });
+
+  it("excuses a missing response only if it is the lab's choice", () => {
+    expect(listExcuses(load(buildFirewallHosts('tcp dport 22')))).toEqual([expect.stringContaining('TCP port 22')]);
+    expect(listExcuses(load(buildFirewallHosts('ip daddr 10.7.0.100 tcp dport 853')))).toEqual([]);
+  });
+
+  it('stays the one that the rules name for the VIP, if one director blocks it', () => {
+    const blocking = buildFirewallHosts('tcp dport 22')['lb2/etc/nftables.conf'];
+    const files = {
+      ...buildFirewallHosts('tcp dport 22', 'ip daddr 10.7.0.100 tcp dport 853'),
+      'lb2/etc/nftables.conf': blocking,
+    };
+    expect(listServices(load(files))).toMatchObject([{ port: 853 }]);
+  });
+});
+
+describe('a host whose files give its whole network', () => {
+  it.each([
+    [['gateway 10.7.0.1'], ['default 10.7.0.1']],
+    [['up route add -net 10.8.0.0 netmask 255.255.0.0 gw 10.7.0.2'], ['10.8.0.0/16 10.7.0.2']],
+    [[], []],
+  ])('with %j gets no further interface or route for a server in another network', (options, routes) => {
+    const director = getNode(load(buildRemoteServerHosts(...options)), 'lb');
+    expect(director.interfaces.map(({ name }) => name)).toEqual(['ens3']);
+    expect(director.routes.map(({ to, via }) => `${to} ${via}`)).toEqual(routes);
+  });
+
+  it('gets no address in the network of a VIP', () => {
+    const lab = load({
+      'lb/etc/network/interfaces': formatInterface('eth0', '10.7.0.11/24', 'gateway 10.7.0.1'),
+      'lb/etc/keepalived/keepalived.conf': renderInstance(100),
+    });
+    expect(getNodeAddresses(getNode(lab, 'lb'))).toEqual(['10.7.0.11']);
+    expect(listServices(lab)).toHaveLength(1);
+  });
+
+  it('fails if a server in DR mode is behind its gateway', () => {
+    const { findings } = load({
+      'lb/etc/network/interfaces': formatInterface('ens3', '10.7.0.12/24', 'gateway 10.7.0.1'),
+      'lb/etc/keepalived/keepalived.conf': DR_HOSTS['lb2/etc/keepalived/keepalived.conf']?.replace(
+        '10.7.0.22',
+        '10.8.0.22',
+      ),
+    });
+    expect(findings).toContainEqual(
+      expect.objectContaining({ verdict: 'failed', actual: expect.stringContaining('10.8.0.22') }),
+    );
+  });
+
+  it('reaches that server by an interface with DHCP, if it has one', () => {
+    const files = {
+      ...buildRemoteServerHosts(),
+      'lb/etc/netplan/dhcp.yaml': 'network:\n  ethernets:\n    ens9: { dhcp4: true }\n',
+    };
+    expect(getNode(load(files), 'lb').interfaces.map(({ name }) => name)).toEqual(['ens3', 'ens9']);
+  });
+});
+
+describe('a backup of /etc', () => {
+  it('may have the hooks of packages, and old copies of files', () => {
+    const hook = '#!/bin/sh\nip link set "$IFACE" up\n';
+    const files = { 'lb1/etc/network/if-pre-up.d/vlan': hook, 'lb1/etc/network/if-up.d/routes.dpkg-old': hook };
+    expect(load({ ...DR_HOSTS, ...files }).findings).toEqual([]);
+  });
+
+  it('is tested without a file that the lab cannot apply, and neither passes nor fails', () => {
+    const lab = load({ ...DR_HOSTS, 'lb1/etc/ufw/ufw.conf': 'ENABLED=yes\n' });
+    expect(lab.findings?.map(({ verdict, isFatal }) => [verdict, isFatal])).toEqual([['inconclusive', undefined]]);
+    expect(listExcuses(lab)).toEqual([expect.stringContaining('/etc/ufw/ufw.conf')]);
+  });
+
+  it('leaves keepalived to the lab if rc.local starts it', () => {
+    const lab = load({ ...DR_HOSTS, 'lb1/etc/rc.local': '#!/bin/sh\n/usr/sbin/keepalived\n' });
+    expect(readFileText(getNode(lab, 'lb1').setup)).toMatch(/rc\.local.*\nstop_daemon keepalived/);
+  });
 });

@@ -227,8 +227,8 @@ describe('a link to the real servers that no instance tracks', () => {
     });
   });
 
-  it('is cut, but need not be survived, if the lab guessed it', () =>
-    expect(findFaultStep(importFixture({ 'k.conf': conf }), 'cut:lb1@back')?.gaps).toHaveProperty('tcp80'));
+  it('is not cut if the lab has invented it', () =>
+    expect(findFaultStep(importFixture({ 'k.conf': conf }), 'cut:lb1@back')).toBeUndefined());
 });
 
 it('reads a virtual_server whose opening brace is missing, as keepalived does', () => {

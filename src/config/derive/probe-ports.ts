@@ -1,0 +1,117 @@
+// Chooses the port on which the lab probes a VIP that has no service in the files. A firewall need not admit it.
+
+import { findSubnetLink, getAddressFamily, getDirectors, getNodeAddresses } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import { formatEndpoint } from '../../core/net/cidr.ts';
+import type { Definition, DeriveContext } from './context.ts';
+import { getInputFilter } from './firewall.ts';
+
+type Probe = Definition<'services'>;
+
+interface ProbePort {
+  readonly port: number;
+  readonly protocol: 'tcp' | 'udp';
+}
+
+/** The directors' own programs may listen on these: BGP, and BFD for one hop or several. */
+const RESERVED_PORTS = [179, 3784, 3785, 4784];
+/** A VIP is more likely for any other port that a firewall admits. */
+const SSH_PORT = 22;
+/** A rule for one of these on any director shows what the VIPs are for. */
+const WEB_PORTS = [80, 443];
+
+function findClientAddress(vip: string, { nodes }: DeriveContext): string {
+  const clients = nodes.filter(({ kind }) => kind === 'client');
+  const client = clients.find((node) => findSubnetLink(node, vip)) ?? clients[0];
+  const addresses = client ? getNodeAddresses(client) : [];
+  return addresses.find((address) => getAddressFamily(address) === getAddressFamily(vip)) ?? '';
+}
+
+/** Lists the ports to consider, the likeliest first. */
+function listCandidates(
+  firstPort: number,
+  admitted: readonly number[],
+  { cluster }: DeriveContext,
+): readonly ProbePort[] {
+  const taken = [...RESERVED_PORTS, ...cluster.services.map(({ port }) => port)];
+  const ports = [...new Set([firstPort, ...admitted])].filter((port) => !taken.includes(port));
+  const all = (['tcp', 'udp'] as const).flatMap((protocol) => ports.map((port) => ({ port, protocol })));
+  return all.toSorted((a, b) => Number(a.port === SSH_PORT) - Number(b.port === SSH_PORT));
+}
+
+function withPort(probe: Probe, vip: string, { port, protocol }: ProbePort): Probe {
+  const value = { vip, port, app: 'http', ...(protocol === 'udp' && { protocol }) } as const;
+  return { ...probe, subject: `${protocol} ${formatEndpoint(vip, port)}`, value, probePort: port };
+}
+
+/** Returns a probe on a port that the directors admit, or none if the lab does without a service. */
+function chooseProbe(probe: Probe, vip: string, context: DeriveContext): Probe | [] {
+  const { notes, cluster } = context;
+  const { name, location, probePort = 0 } = probe;
+  const filters = getDirectors(context).map((node) => getInputFilter(node.name, context));
+  const addresses = { source: findClientAddress(vip, context), destination: vip };
+  const candidates = listCandidates(
+    probePort,
+    filters.flatMap(({ ports }) => ports),
+    context,
+  );
+  const isOpened = (candidate: ProbePort, byAddress: boolean) =>
+    filters.some((filter) => filter.mayDrop && filter.opens({ ...addresses, ...candidate }, byAddress));
+
+  // Such a port is the user's, so a director that blocks it has an error.
+  const intended =
+    candidates.find((candidate) => isOpened(candidate, true)) ??
+    candidates.find((candidate) => WEB_PORTS.includes(candidate.port) && isOpened(candidate, false));
+  if (intended) {
+    notes.invent(location, {
+      kind: 'program',
+      name,
+      description: `the service on ${formatEndpoint(vip, intended.port)}, which the firewall admits, by a server of the lab`,
+    });
+    return withPort(probe, vip, intended);
+  }
+
+  const admitted = candidates.find((candidate) =>
+    filters.every((filter) => filter.admits({ ...addresses, ...candidate })),
+  );
+  const remedy = 'give the files of the real service too';
+  // Routers learn a VIP for a service, so only a VRRP address can do without one.
+  const isFloating = cluster.vips.some(({ address }) => address.text === vip);
+  if (!admitted && isFloating) {
+    if (filters.every((filter) => filter.admits({ ...addresses, protocol: 'icmp' })))
+      notes.invent(location, {
+        kind: 'ping',
+        vip,
+        description: `ping in place of requests to ${vip}, because the firewall admits no port for the lab's client`,
+        remedy,
+      });
+    else notes.warn(location, `requests to ${vip}: the firewall admits none from the lab's client; ${remedy}`);
+    return [];
+  }
+  const chosen = admitted ?? { port: probePort, protocol: 'tcp' };
+  notes.invent(undefined, {
+    kind: 'service',
+    service: name,
+    description: `the lab's own server on ${chosen.protocol.toUpperCase()} port ${chosen.port}, because no file has a service on the VIP`,
+    remedy,
+    ...(filters.some(({ mayDrop }) => mayDrop) && { mayFail: { service: name, checks: ['service.responds'] } }),
+  });
+  return withPort(probe, vip, chosen);
+}
+
+/** Moves each probe to a port that the directors' firewalls admit, and records it as invented. */
+export function withAdmittedPorts(probes: readonly Probe[], context: DeriveContext): readonly Probe[] {
+  return probes.flatMap((probe) => {
+    const vip = probe.value?.vip;
+    const hasOwnServer = context.cluster.ownServers.some(({ service }) => service.vip.text === vip);
+    return typeof vip !== 'string' || hasOwnServer ? probe : chooseProbe(probe, vip, context);
+  });
+}
+
+/** Lists the ports on which the directors respond to the probes. */
+export function listProbePorts(definitions: readonly Definition[]): LabNode['serve'] {
+  return definitions.flatMap(({ probePort: port, value }) => {
+    const isUdp = value !== undefined && 'protocol' in value && value.protocol === 'udp';
+    return port === undefined ? [] : ({ port, protocol: isUdp ? 'udp' : 'tcp' } as const);
+  });
+}

@@ -1,0 +1,24 @@
+import { expect, it } from 'vitest';
+import { adviseImport } from '../../../src/core/text/advice.ts';
+import { toSearchResult } from '../../../src/verify/scenario/search-causes.ts';
+import { importFixture } from '../../support/import-fixtures.ts';
+import { renderInstance, renderVirtualServer } from '../../support/keepalived-configs.ts';
+
+it.each([
+  ['lb1', true],
+  ['gw', false],
+  ['rs1', false],
+])('a correction on %s is a fix: %s', (node, isFix) => {
+  const { lab } = importFixture({
+    'k.conf': renderInstance(100) + renderVirtualServer('', '10.40.0.100', ['10.40.0.21']),
+  });
+  const correction = { description: 'add a route', apply: '', undo: '' };
+  const candidate = { cause: 'route', node, text: 'a route is missing', correction } as const;
+  const { fix } = toSearchResult(lab, 0, { candidates: [candidate], effect: 'requests succeed' });
+  expect(fix !== undefined).toBe(isFix);
+});
+
+it('says how to get the lab file that a message advises to edit', () => {
+  expect(adviseImport('add `untested: [firewall]` to the lab file')).toMatch(/to a lab file \(`lab import` writes/);
+  expect(adviseImport('lb1 does not respond')).toBe('lb1 does not respond');
+});
