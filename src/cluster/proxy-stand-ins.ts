@@ -1,7 +1,9 @@
 // Stand-ins for the files and names that a proxy needs in order to start.
 
 import { posix } from 'node:path';
-import type { MissingFileKind, ProxyHints } from '../core/model/proxy.ts';
+import type { LabNode } from '../core/model/node.ts';
+import type { Adaptation, MissingFileKind, ProxyHints } from '../core/model/proxy.ts';
+import { getProxyProgram } from '../programs/index.ts';
 import { AUTHORITY } from './stand-ins.ts';
 
 /** Has a certificate for every host name of a proxy, its issuer, its key, a CRL and DH parameters. A reader of PEM skips the rest. */
@@ -16,6 +18,9 @@ const FILE_COMMANDS: Readonly<Record<MissingFileKind, (path: string) => string>>
   packaged: (path) => `find /usr/lib /etc /opt -name ${posix.basename(path)} -xtype f -exec ln -s {} ${path} ';' -quit`,
 };
 
+/** Prints an empty CRL of the lab's authority. */
+const CRL_COMMAND = `printf 'database=/dev/null\\ndefault_md=sha256\\n' | openssl ca -gencrl -config /dev/stdin -name default -cert ${AUTHORITY.certificate} -keyfile ${AUTHORITY.key} -crldays 36500 2> /dev/null`;
+
 function formatPemCommand({ listeners, requests }: ProxyHints): string {
   const all = [...listeners.flatMap(({ rules }) => rules.flatMap((rule) => rule.requests)), ...requests];
   const names = [...new Set(['lvslab', ...all.flatMap(({ host }) => host ?? [])])].map((name) => `DNS:${name}`);
@@ -24,7 +29,7 @@ function formatPemCommand({ listeners, requests }: ProxyHints): string {
     `openssl req -x509 -key ${key} -CA ${certificate} -CAkey ${key} -days 36500 -not_before 20000101000000Z -subj /CN=lvslab-proxy -addext subjectAltName=${names.join(',')}`,
     `cat ${certificate} ${key}`,
     'openssl genpkey -genparam -algorithm DH -pkeyopt group:ffdhe2048',
-    `printf 'database=/dev/null\\ndefault_md=sha256\\n' | openssl ca -gencrl -config /dev/stdin -name default -cert ${certificate} -keyfile ${key} -crldays 36500 2> /dev/null`,
+    CRL_COMMAND,
   ];
   return `[ -s ${PEM_FILE} ] || { ${commands.join(' && ')}; } > ${PEM_FILE}`;
 }
@@ -41,6 +46,33 @@ export function listFileCommands(
       ([path, kind]) => `[ -e ${path} ] || { mkdir -p ${posix.dirname(path)} && ${FILE_COMMANDS[kind](path)}; }`,
     ),
   ];
+}
+
+/**
+ * Returns the shell command that adds the lab's authority and its CRL to a file of trusted ones, if that exists. The lab has
+ * no key of the user's authority, so none of its clients and servers could pass otherwise. The path must match `SAFE_PATH`.
+ */
+export function formatTrustCommand(path: string): string {
+  const isTrusted = `grep -qF "$(sed -n 2p ${AUTHORITY.certificate})" ${path}`;
+  return `[ ! -f ${path} ] || ${isTrusted} || { echo; cat ${AUTHORITY.certificate}; ${CRL_COMMAND}; } >> ${path}`;
+}
+
+/** Returns a node's files with some statements of a proxy rewritten or removed. */
+export function adaptStatements(
+  files: LabNode['files'],
+  program: string,
+  adaptations: readonly Adaptation[],
+): LabNode['files'] {
+  const edited = { ...files };
+  for (const { path, line, error } of adaptations) {
+    const file = edited[path];
+    if (!file) continue;
+    // Unlike UTF-8, this encoding keeps every other byte as it is.
+    const text = Buffer.from(file.base64, 'base64').toString('latin1');
+    const rest = getProxyProgram(program).adaptStatement(text, line, error);
+    edited[path] = { ...file, base64: Buffer.from(rest, 'latin1').toString('base64') };
+  }
+  return edited;
 }
 
 /** Returns the shell command with which a name resolves, unless it does already. It must match `SAFE_NAME`. */

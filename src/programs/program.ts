@@ -2,7 +2,7 @@ import type { Settings } from '../core/model/change.ts';
 import type { DriverName } from '../core/model/keywords.ts';
 import type { Lab } from '../core/model/lab.ts';
 import type { LabNode, UserFile } from '../core/model/node.ts';
-import type { ServerState } from '../core/model/proxy.ts';
+import type { FileLine, ServerState } from '../core/model/proxy.ts';
 import type { Address } from '../core/net/cidr.ts';
 import type { NodeConfig } from '../nodes/base/node-config.ts';
 import type { Image } from '../nodes/images/images.ts';
@@ -11,7 +11,7 @@ import type { InputAccess } from './common/files.ts';
 import type { GeneratedFiles } from './common/generated-files.ts';
 import type { ConfigLog, LogEvent } from './common/log.ts';
 import type { ImportNotes } from './common/notes.ts';
-import type { ProxyConfig } from './common/proxy-config.ts';
+import type { ProxyConfig, RejectedFiles } from './common/proxy-config.ts';
 import type { Reloader } from './common/reloader.ts';
 import type { RoutingHints } from './common/routing-hints.ts';
 import type { RoutingQuery } from './common/routing-state.ts';
@@ -131,6 +131,10 @@ export interface ProxyProgram extends Omit<ProgramBase, keyof Syntax>, Syntax {
   readonly otherBuildPattern: RegExp;
   /** Returns the includes of a node's files that match nothing, if such lines complain of a name that those could define. */
   findAbsentDefinitions?(errors: readonly string[], files: ProgramFiles): readonly string[];
+  /** Returns the statements that such a line is about, if the user's machine may accept them: with its build, or its other files. */
+  findForeignLines(error: string, files: RejectedFiles): readonly FileLine[];
+  /** Returns a file's text with one such statement rewritten or removed. The others keep their line numbers. */
+  adaptStatement(text: string, line: number, error: string): string;
   /** A shell command that succeeds once it serves. */
   readonly readyCommand: string;
   /** The statement that limits how long old workers serve after a reload. The group is its duration, by default in `unitMs`. */

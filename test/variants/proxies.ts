@@ -116,6 +116,23 @@ const SAVED_STATE = haproxy(
 const DENY_LIST = renderReload(haproxy(listen('http-request deny if { src -f /etc/haproxy/deny.lst }')), '', '');
 const PLAIN_SITE = { 'nginx.conf': 'server {\n  listen 80;\n  location / { proxy_pass http://10.40.0.21:80; }\n}\n' };
 
+/** The certificate of an authority whose key no longer exists. */
+const FOREIGN_AUTHORITY = `-----BEGIN CERTIFICATE-----
+MIIBhTCCASugAwIBAgIUe+g8LCJrTm6C3IxeF6bBM/EEQR8wCgYIKoZIzj0EAwIw
+GDEWMBQGA1UEAwwNaW5uZXIuZXhhbXBsZTAeFw0yNzAxMDQxMjQ1MjFaFw0zNzAx
+MDExMjQ1MjFaMBgxFjAUBgNVBAMMDWlubmVyLmV4YW1wbGUwWTATBgcqhkjOPQIB
+BggqhkjOPQMBBwNCAARUx4xBzPKUmRv+iNoEWOIkkBe6OdRKGgz5zLZvlLU2RLTm
+cU5wZAjfpwjVs1dbn+Dsi7bV6InURdmNH1YEvKyWo1MwUTAdBgNVHQ4EFgQUwxL6
+GAJsit3yuc0QUDvHUG97yQEwHwYDVR0jBBgwFoAUwxL6GAJsit3yuc0QUDvHUG97
+yQEwDwYDVR0TAQH/BAUwAwEB/zAKBggqhkjOPQQDAgNIADBFAiBvtmfLc9/rTUdf
+jetGHdfkZYoRzlYlIwQpZE2GUQaCkgIhAMrDcQWH+sE8AE1TL5FaINFx1bs6lKm5
+8Vt09DXBAeOd
+-----END CERTIFICATE-----
+`;
+
+const QUIC_SITE =
+  'server {\n  listen 443 ssl;\n  listen 443 quic;\n  ssl_certificate /etc/pki/a.crt;\n  ssl_certificate_key /etc/pki/a.key;\n  location / { ACTION; }\n}\n';
+
 const CASES: readonly Case[] = [
   {
     title: 'a saved state keeps a reload from changing a port',
@@ -362,9 +379,9 @@ scenario:
   },
   {
     title: 'a file for an older version fails for a defect that it has there',
-    files: haproxy(`${listen('')}  option http-tunnel\nfrontend other\n  bind :81`),
+    files: haproxy(`${listen('')}  option http-tunnel\nfrontend other\n  bind :79`),
     code: 1,
-    output: /the lab runs 2\.2 instead.*FAILED service\.responds port81/s,
+    output: /the lab runs 2\.2 instead.*FAILED service\.responds port79/s,
   },
   {
     title: 'a file passes with the version that accepts it',
@@ -378,6 +395,88 @@ scenario:
     files: haproxy(listen('ballance source')),
     code: 1,
     output: /unknown keyword 'ballance'.*no other version/s,
+  },
+  {
+    title: 'a QUIC listener of HAProxy is tested with HTTP/3',
+    live: true,
+    files: haproxy(`global\n  limited-quic\n${listen('bind quic4@:443 ssl crt /etc/site.pem alpn h3')}`),
+    code: 0,
+    output: /^passed service.responds port443udp/m,
+  },
+  {
+    title: 'a UDP socket that the reader does not know is inconclusive',
+    files: haproxy(`${listen('')}log-forward logs\n  dgram-bind :514\n  log 10.40.0.21:514 local0`),
+    code: 3,
+    output: /udp \S+:514.*found no request/s,
+  },
+  {
+    title: 'a QUIC listener of nginx is tested with HTTP/3',
+    files: { 'site.conf': QUIC_SITE.replace('ACTION', 'proxy_pass http://10.40.0.21') },
+    code: 0,
+    output: /^passed service.responds port443udp/m,
+  },
+  {
+    title: "a real server runs the user's nginx for HTTP/3",
+    live: true,
+    files: {
+      'a.conf':
+        'virtual_server 10.50.0.100 443 {\n  lb_algo rr\n  lb_kind DR\n  protocol UDP\n  real_server 10.50.0.21 443 {\n    SSL_GET {\n      url {\n        path /\n      }\n    }\n  }\n}\n',
+      'site.conf': QUIC_SITE.replace('ACTION', 'return 200 ok'),
+    },
+    code: 0,
+    output: /site\.conf: nginx on rs1/,
+  },
+  {
+    title: "the lab's clients and servers pass a proxy that trusts only the user's authority",
+    files: {
+      ...haproxy(
+        'DEFAULTS\nlisten web\n  bind :443 ssl crt /etc/site.pem verify required ca-file /etc/haproxy/ca.pem\n  server a 10.40.0.21:443 check ssl verify required ca-file /etc/haproxy/ca.pem',
+      ),
+      'ca.pem': FOREIGN_AUTHORITY,
+    },
+    code: 0,
+    output: /own authority in \/etc\/haproxy\/ca\.pem/,
+  },
+  {
+    title: 'HAProxy runs without the rules that need a missing Lua file or a backend of another file',
+    files: haproxy(
+      `global\n  lua-load /etc/haproxy/auth.lua\n${listen('http-request lua.check\n  acl known lua.is_known -m bool\n  http-request deny if known\n  use_backend archive if { path_beg /old }')}`,
+    ),
+    code: 3,
+    output: /haproxy\.cfg:10: .*lua\.check.*removed lines 10, 11, 12 and 13.*^passed service.responds/ms,
+  },
+  {
+    title: 'HAProxy runs a file for version 1.5 with the successors of its statements',
+    files: {
+      'haproxy.cfg':
+        'defaults\n  mode http\n  contimeout 1000\n  clitimeout 60000\n  srvtimeout 60000\n\nlisten web 0.0.0.0:80\n  reqadd X-Old:\\ 1\n  server a 10.40.0.21:80 check\n',
+    },
+    code: 3,
+    output: /haproxy\.cfg:3: .*contimeout.*removed lines 3, 4, 5, 7 and 8.*^passed service.responds port80/ms,
+  },
+  {
+    title: 'a backend name with a typo fails',
+    files: haproxy(listen('use_backend wbe if { path_beg /old }').replace('listen web', 'listen wbee')),
+    code: 1,
+    output: /unable to find required use_backend: 'wbe'/,
+  },
+  {
+    title: 'nginx runs without the definitions of its main file',
+    files: {
+      'site.conf':
+        'server {\n  access_log /var/log/nginx/a.log main;\n  location / { limit_req zone=all; proxy_set_header Connection $upgrade; proxy_pass http://10.40.0.21; }\n}\n',
+    },
+    code: 3,
+    output: /site\.conf:2: .*unknown log format.*removed lines 2 and 3.*^passed service.responds/ms,
+  },
+  {
+    title: 'nginx runs without the directives of a module that Debian lacks',
+    files: {
+      'site.conf':
+        'upstream app {\n  server 10.40.0.21;\n  check interval=3000\n    type=http;\n}\nserver { location / { proxy_pass http://app; } }\n',
+    },
+    code: 3,
+    output: /site\.conf:4: .*unknown directive "check".*^passed service.responds/ms,
   },
   {
     title: 'a rule that leads to a backend without servers is inconclusive',
@@ -456,15 +555,6 @@ scenario:
     },
     code: 3,
     output: /www\.example\.org:80\/ gets a redirect to itself/,
-  },
-  {
-    title: 'a directive of another distribution of nginx is no error in the file',
-    files: {
-      'site.conf':
-        'upstream a { server 10.40.0.21; check interval=1000; }\nserver { location / { proxy_pass http://a; } }\n',
-    },
-    code: 3,
-    output: /a build that Debian does not have/,
   },
   {
     title: 'a rate limit that the clients exceed is no error in the file',

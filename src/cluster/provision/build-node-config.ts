@@ -65,8 +65,12 @@ function getListeners(lab: Lab, node: LabNode): readonly Listener[] {
   const listeners = [...balanced, ...listed, ...own].filter(
     ({ server, port }) => server !== httpApp || findPortProgram(node, port) === undefined,
   );
-  // The responder does not speak QUIC.
-  return listeners.map((one) => (one.portKind === 'http3' ? one : { ...one, server: getNodeServer(node, one.server) }));
+  // The responder does not speak QUIC, and a node has only one nginx. If that is the user's, it must serve the port itself.
+  const hasOwnNginx = node.programs?.some(({ configPaths }) => configPaths?.includes(NGINX_CONF));
+  return listeners.flatMap((one) => {
+    if (one.portKind !== 'http3') return { ...one, server: getNodeServer(node, one.server) };
+    return hasOwnNginx ? [] : one;
+  });
 }
 
 /** Adds the image layers that a node's servers require. */

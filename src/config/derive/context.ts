@@ -87,6 +87,8 @@ export interface DerivedProxy extends ProxyObservation {
   readonly hints: UnobservedProxy;
   /** Those of `hints.vips` at which clients reach it directly, rather than through a virtual service or another proxy. */
   readonly publicVips: readonly string[];
+  /** Where virtual services and other proxies connect to it. */
+  readonly entrances: readonly NextHop[];
 }
 
 /** What the definitions, stand-ins and steps of a lab are derived from. */

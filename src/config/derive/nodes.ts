@@ -73,8 +73,9 @@ export function withResponder(
       getApp(service, context) === 'http3' &&
       listServers(service).some(({ address }) => hasAddress(node, address.text)),
   );
+  const hasOwnNginx = proxies.some((proxy) => proxy.node === node.name && proxy.program === 'nginx');
   const keepsNginx =
-    servesHttp3 ||
+    (servesHttp3 && !hasOwnNginx) ||
     (hasWholeDeclarations(file) && !isStandIn) ||
     Object.keys(node.files).some((path) => path.startsWith('/etc/nginx/')) ||
     (node.kind === 'director' && (isNamed || probePorts.length + node.serve.length > 0));

@@ -1,7 +1,12 @@
 // The services of the user's proxies, and the stand-ins with which their files run unchanged.
 
 import { posix } from 'node:path';
-import { formatHostCommand, listFileCommands } from '../../cluster/proxy-stand-ins.ts';
+import {
+  adaptStatements,
+  formatHostCommand,
+  formatTrustCommand,
+  listFileCommands,
+} from '../../cluster/proxy-stand-ins.ts';
 import { extendNode, type NodeExtension, SAFE_NAME, SAFE_PATH } from '../../cluster/stand-ins.ts';
 import { toFact } from '../../core/model/facts.ts';
 import type { App } from '../../core/model/keywords.ts';
@@ -36,6 +41,7 @@ import {
   type ProxyObservation,
   type Route,
   type RouteRequest,
+  speaksHttp3,
   type UserProxy,
 } from '../../core/model/proxy.ts';
 import {
@@ -55,6 +61,7 @@ import { scriptCommand } from '../../core/util/shell.ts';
 import { createFile } from '../../nodes/base/node-config.ts';
 import { toUserFile } from '../../programs/common/config-folder.ts';
 import { formatConfigLocation, toDisplayPath } from '../../programs/common/notes.ts';
+import { getProgramTitle } from '../../programs/index.ts';
 import { listBoundAddresses } from '../import/anycast.ts';
 import { withNames } from '../import/cluster.ts';
 import type { RawEntry } from '../schema/lab.ts';
@@ -149,7 +156,7 @@ export function listProxies(
       })),
     });
     const observed = observations.find((observation) => observation.node === node && observation.program === program);
-    return { ...(observed ?? guess()), config, hints, publicVips };
+    return { ...(observed ?? guess()), config, hints, publicVips, entrances };
   });
 }
 
@@ -343,11 +350,13 @@ function describeRoute(route: Route, listener: Listener, proxy: DerivedProxy, co
   const { port, protocol } = listener;
   const hints = findListenerHints(proxy.hints, { ...listener, address: vip });
   const [hint] = hints;
+  const isHttp3 = hints.some(speaksHttp3);
+  const serverProtocol = isHttp3 ? 'tcp' : protocol;
   const primary = proxy.backends.filter(({ name }) => route.backends.includes(name));
   const fallbacks = listFallbacks(proxy.hints, port, route);
   const own = [...new Set([...primary, ...proxy.backends.filter(({ name }) => fallbacks.includes(name))])];
   const servers = own
-    .flatMap((backend) => backend.servers.filter((server) => !server.isInner && server.protocol === protocol))
+    .flatMap((backend) => backend.servers.filter((server) => !server.isInner && server.protocol === serverProtocol))
     .map((server) => ({
       ...server,
       node: findServerNode(context, server, proxy.node),
@@ -374,12 +383,14 @@ function describeRoute(route: Route, listener: Listener, proxy: DerivedProxy, co
   ].find(Boolean);
   const preferred = listNodes(servers.filter(({ isUsed }) => isUsed));
   const isLocal = backends.join() === proxy.node;
-  const reachesStandIns = backends.length > 0 && !ownServers[0] && protocol === 'tcp';
+  const reachesStandIns = backends.length > 0 && !ownServers[0] && serverProtocol === 'tcp';
   const areAllUsed = preferred.length === backends.length && backends.length <= MAX_REQUIRED_SERVERS;
   const isSticky = own.some((backend) => backend.isSticky);
   const scheme: App = route.usesTls ? 'https' : 'http';
   const fullRequest = { ...request, ...(route.sendsProxyHeader && { proxy_protocol: true }) };
   const tcpApp = hint?.isTransparent && ownServers[0] ? undefined : scheme;
+  const datagramApp = hint?.isOneWay ? 'syslog' : findUdpApp(port, servers, ownServers.length > 0);
+  const udpApp = isHttp3 ? 'http3' : datagramApp;
   return {
     section: 'services' as const,
     subject: `${protocol} ${formatEndpoint(vip, port)}`,
@@ -389,10 +400,10 @@ function describeRoute(route: Route, listener: Listener, proxy: DerivedProxy, co
       vip,
       port,
       protocol,
-      app:
-        protocol === 'tcp' ? tcpApp : (hint?.isOneWay && 'syslog') || findUdpApp(port, servers, ownServers.length > 0),
+      app: protocol === 'tcp' ? tcpApp : udpApp,
       request: Object.keys(fullRequest)[0] ? fullRequest : undefined,
-      response: ownServers[0] || protocol === 'udp' ? undefined : buildPortExpectation(own, request.path ?? '/', proxy),
+      response:
+        ownServers[0] || serverProtocol === 'udp' ? undefined : buildPortExpectation(own, request.path ?? '/', proxy),
       servers:
         hint?.isOneWay || (areAllUsed && reachesStandIns && !backends.includes(proxy.node) && !isSticky)
           ? backends
@@ -429,9 +440,18 @@ function describeListener(
   const isFree = (vip: string) => !isShadowed(listener, vip, context);
   const vips = proxy.publicVips.filter((one) => listensOn(listener, one));
   const routes = listener.routes.filter((route) => vips.includes(route.vip) && isFree(route.vip));
-  if (listener.routes[0] && !routes[0]) return [];
   const hints = findListenerHints(proxy.hints, listener);
   const [hint] = hints;
+  const endpoint = `${listener.protocol === 'udp' ? 'udp ' : ''}${formatEndpoint(address, port)}`;
+  const isEntrance = proxy.entrances.some(
+    (hop) => hop.port === port && hop.protocol === listener.protocol && listensOn(listener, hop.address),
+  );
+  if (listener.routes[0] && !routes[0]) {
+    const reason =
+      vips.length > 0 ? 'a virtual server takes its connections' : 'no service of the directors leads to it';
+    if (!isEntrance) context.notes.warn(hint?.location, `${endpoint} of ${proxy.program}: ${reason}`);
+    return [];
+  }
   const isStatusPage = hints.some((one) => one.isStatusPage);
   const tested = routes.filter(({ backends }) => backends[0] ?? !isStatusPage);
   if (hint?.lastPort)
@@ -441,7 +461,7 @@ function describeListener(
     rules.some((rule) => proxy.backends.some(({ name }) => name === rule.backend)),
   );
   const vip = vips.find(isFree);
-  if (listener.protocol === 'tcp' && hint && hints.every(({ rules }) => !rules[0])) {
+  if (hint && hints.every(({ rules }) => !rules[0])) {
     context.notes.warn(hint.location, `port ${port}: it closes every connection`);
     return [];
   }
@@ -471,8 +491,8 @@ function describeListener(
     const holder = owner ? `only ${owner}` : 'no director';
     return describe(address, `no VRRP instance manages ${address}, and ${holder} has it`);
   }
-  if (parsed && isLoopback(parsed)) return [];
-  if (vip === undefined) context.notes.warn(hint?.location, `${formatEndpoint(address, port)}: it is on no VIP`);
+  if (parsed && isLoopback(parsed) && (isInner || isEntrance)) return [];
+  if (vip === undefined) context.notes.warn(hint?.location, `${endpoint}: it is on no VIP`);
   else context.notes.warn(hint?.location, `port ${port}: it serves only statistics or a health page`);
   return [];
 }
@@ -587,6 +607,35 @@ function buildNameServers({ config, hints }: DerivedProxy, context: DeriveContex
   });
 }
 
+/** Removes from an error of HAProxy or nginx its severity, its process and the place that it cites. */
+function summarizeError(error: string): string {
+  const reason = error
+    .replace(/^.*?\[(ALERT|emerg)\][\s\d/#():]*(config : )?/, '')
+    .replace(/(parsing )?\[\/\S+:\d+\] ?: | in \/\S+:\d+$/g, '');
+  // HAProxy lists every keyword that it would accept.
+  return reason.replace(/ expects .*, but got /, ' does not know ').replace(/\.( .*)?$/, '');
+}
+
+/** A lab that has changed a proxy's files can neither pass nor fail. */
+function noteAdaptations(
+  { program, config, adaptations = [] }: DerivedProxy,
+  { notes, accepted }: DeriveContext,
+): void {
+  for (const [path, own] of groupBy(adaptations, (adaptation) => adaptation.path)) {
+    const source = config.files.get(path);
+    const file = typeof source === 'object' ? source.path : path;
+    const [{ line, error }] = own;
+    const numbers = [...new Set(own.map((adaptation) => adaptation.line))].sort((a, b) => a - b);
+    const lines = `${numbers.length > 1 ? 'lines' : 'line'} ${formatList(numbers.map(String))}`;
+    const subject = `file ${posix.basename(file)}`;
+    const reason = `${getProgramTitle(program)} rejects this (${summarizeError(error)}), so the lab has rewritten or removed ${lines}`;
+    notes.omit({ file, line }, `${reason}; it may need another build, or a file that was not given`, subject);
+    if (accepted.includes(subject)) continue;
+    const description = `a copy of ${toDisplayPath(file)} with changes in ${lines}`;
+    notes.invent(undefined, { kind: 'file', path, description, mayFail: 'files' });
+  }
+}
+
 /** Returns a node that runs its proxy on the user's files. */
 export function withProxy(node: LabNode, proxy: DerivedProxy, context: DeriveContext): LabNode {
   const { notes, proxyProcess } = context;
@@ -603,6 +652,16 @@ export function withProxy(node: LabNode, proxy: DerivedProxy, context: DeriveCon
   const [first = proxy] = listCounterparts(context, context.proxies, proxy);
   const own = Object.keys(proxy.files).filter((path) => !first.files[path]);
   if (own[0]) notes.assume(undefined, `${node.name} has ${formatList(own)}, which ${first.node} does not use`);
+  const trustFiles = [...new Set(config.trustFiles)].filter((path) => SAFE_PATH.test(path) && !proxy.files[path]);
+  for (const path of trustFiles)
+    notes.invent(undefined, {
+      kind: 'certificate',
+      path,
+      description: `the lab's own authority in ${path}, because its clients and servers have no certificate of yours`,
+    });
+  if (!context.hosts.has(node.name))
+    for (const { location, text } of config.emptyIncludes ?? []) notes.warn(location, text);
+  noteAdaptations(proxy, context);
   for (const { location, text } of config.remarks) notes.remark(location, text);
   for (const text of config.assumptions ?? []) notes.assume(undefined, text);
   const foreign = [...listeners, ...hints.listeners]
@@ -639,7 +698,7 @@ export function withProxy(node: LabNode, proxy: DerivedProxy, context: DeriveCon
   return {
     ...extendNode(node, {
       packages: config.packages,
-      files: Object.fromEntries(files),
+      files: adaptStatements(Object.fromEntries(files), program, proxy.adaptations ?? []),
       programs: [
         ...helpers,
         { name: program, command, ready, check: withPeer(check), configPaths: [...config.files.keys()] },
@@ -648,6 +707,7 @@ export function withProxy(node: LabNode, proxy: DerivedProxy, context: DeriveCon
         ...(link ? [`ln -sf /usr/sbin/${program} ${link}`] : []),
         ...accounts.flatMap(({ user, group }) => formatAccountCommand(user, group)),
         ...listHostCommands(proxy, context),
+        ...trustFiles.map(formatTrustCommand),
         ...listFileCommands(proxy.files, hints),
       ],
     }),

@@ -1,7 +1,7 @@
 // The routes of a proxy that clients reach through a virtual service or another proxy.
 
 import { isDeepStrictEqual } from 'node:util';
-import { findNodeByAddress } from '../../core/model/lookup.ts';
+import { findNodeByAddress, findWellKnownApp } from '../../core/model/lookup.ts';
 import { type Listener, listensOn, listFallbacks, type Route } from '../../core/model/proxy.ts';
 import { modes } from '../../core/modes/index.ts';
 import type { VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
@@ -53,9 +53,12 @@ export function addStageRoutes(entries: readonly DerivedService[], context: Deri
         ...own,
         ...(hop?.isTransparent && sendsProxyHeader && !entry.backends && { proxy_protocol: true }),
       },
-      ...(hop?.isTransparent && { app: usesTls ? 'https' : 'http' }),
+      ...(hop?.isTransparent && value.protocol === 'tcp' && { app: usesTls ? 'https' : 'http' }),
     });
-    const [first, ...others] = value.protocol === 'tcp' ? routes : [];
+    const isHttp3 =
+      (value.app ?? findWellKnownApp({ port: value.port, protocol: value.protocol ?? 'tcp' })) === 'http3';
+    const hasRequests = value.protocol === 'tcp' || isHttp3;
+    const [first, ...others] = hasRequests ? routes : [];
     // Only a virtual service knows when its last real server is gone.
     const isFragile = !entry.backends && !(hops[1] && value.health);
     const added = others.map((route, i): DerivedService => {

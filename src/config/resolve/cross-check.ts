@@ -199,7 +199,8 @@ export function validateModel(resolver: Resolver, lab: Lab): void {
     const scope = resolver.at('nodes', node.name);
     const reason = node.container && explainIrreplaceableNode(lab, node);
     if (reason) scope.rejectKey('image', `${node.name} cannot run an image: ${reason}`);
-    for (const { name } of programs)
+    // The user has not chosen the name of a program that runs their files.
+    for (const { name } of programs.filter((program) => resolver.raw.nodes[node.name]?.programs?.[program.name]))
       if (name === KERNEL_PROGRAM || listNodePrograms(lab, node).includes(name))
         scope.rejectKey(['programs', name], `lvslab already runs "${name}" on ${node.name}; choose another name`);
   }

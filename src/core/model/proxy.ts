@@ -189,6 +189,18 @@ export interface NamedResponse extends Route, Pick<MissedRule, 'status' | 'isLoo
  */
 export type MissingFileKind = 'folder' | 'empty' | 'pem' | 'pem-list' | 'packaged';
 
+/** A line of one of the user's files. `path` is the path in the node. */
+export interface FileLine {
+  readonly path: string;
+  readonly line: number;
+}
+
+/** A statement that the lab rewrites or removes, because it needs another build of the proxy or a file that the user has not given. */
+export interface Adaptation extends FileLine {
+  /** What the proxy has said about it. */
+  readonly error: string;
+}
+
 /** What running a proxy has shown. */
 export interface ProxyObservation extends Pick<UserProxy, 'node' | 'program'> {
   /** What it needs and the user has not given. */
@@ -198,6 +210,8 @@ export interface ProxyObservation extends Pick<UserProxy, 'node' | 'program'> {
   readonly listeners: readonly ObservedListener[];
   /** Set if it runs in another version, because the default one rejects its files. */
   readonly fallback?: ProxyRejection;
+  /** Set if it starts only once these statements have been changed, in this order. */
+  readonly adaptations?: readonly Adaptation[];
   readonly backends: readonly ObservedBackend[];
   /** What it reported after this fresh start. */
   readonly settings?: Settings;
@@ -253,6 +267,11 @@ export function listensOn(listener: Pick<Listener, 'address'>, address: string):
   return (
     !parseAddress(listener.address) || [address.includes(':') ? '::' : '0.0.0.0', address].includes(listener.address)
   );
+}
+
+/** Returns whether a listener is one of QUIC, on which the proxy itself speaks HTTP/3. */
+export function speaksHttp3({ protocol, usesTls, isTransparent }: ListenerHint): boolean {
+  return protocol === 'udp' && usesTls && !isTransparent;
 }
 
 export function isWildcard({ address }: Pick<Listener, 'address'>): boolean {

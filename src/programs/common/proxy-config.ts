@@ -1,6 +1,6 @@
 // What the reader of a proxy's files returns. The proxy itself validates and runs them.
 
-import { MAX_GUESSES_PER_RULE, type ProxyHints, type RouteRequest } from '../../core/model/proxy.ts';
+import { type FileLine, MAX_GUESSES_PER_RULE, type ProxyHints, type RouteRequest } from '../../core/model/proxy.ts';
 import type { ProxyTimers } from '../../core/model/user-files.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
 import type { LocalFile } from './config-folder.ts';
@@ -42,6 +42,10 @@ export interface ProxyConfig extends ProxyHints {
   readonly sockets: readonly string[];
   /** The includes without a wildcard that match none of the user's files. */
   readonly missingIncludes?: readonly MissingInclude[];
+  /** The includes with a wildcard that match none. A machine may have none either. */
+  readonly emptyIncludes?: readonly MissingInclude[];
+  /** The paths of the authorities and CRLs by which it verifies the certificates of clients and servers. */
+  readonly trustFiles: readonly string[];
   /** What the reader has assumed about the user's machines. */
   readonly assumptions?: readonly string[];
   /** The HTTP status with which it rejects a client that exceeds a rate limit, if it has one. */
@@ -50,6 +54,25 @@ export interface ProxyConfig extends ProxyHints {
   readonly risks?: readonly Risk[];
   /** Where the proxy reads its files otherwise than their author may expect. */
   readonly remarks: readonly { readonly location: ConfigLocation; readonly text: string }[];
+}
+
+/** The files with which a proxy has not started. */
+export interface RejectedFiles {
+  /** The text of each of the user's files, by its path in the node. */
+  readonly texts: ReadonlyMap<string, string>;
+  /** The paths of the empty stand-ins. */
+  readonly emptyFiles: readonly string[];
+  /** Set if `findAbsentDefinitions` suspects some includes. */
+  readonly hasEmptyIncludes: boolean;
+  /** Set if the lab has already changed a statement, on which others may depend. */
+  readonly isAdapted: boolean;
+}
+
+/** Returns the first line of the user's files that an error cites as `PATH:LINE`, if there is one. */
+export function findCitedLines(error: string, texts: RejectedFiles['texts']): readonly FileLine[] {
+  const citations = [...error.matchAll(/(\/[\w./@+-]+):(\d+)/g)];
+  const lines = citations.map(([, path = '', line]) => ({ path, line: Number(line) }));
+  return lines.filter(({ path }) => texts.has(path)).slice(0, 1);
 }
 
 /** Splits `HOST:PORT`, `[ADDRESS]:PORT` or HAProxy's `ADDRESS:PORT` with an IPv6 address. `PORT` may be a range. */

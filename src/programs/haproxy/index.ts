@@ -1,6 +1,7 @@
 import { posix } from 'node:path';
 import { type LogEvent, type LogPattern, matchLogPatterns } from '../common/log.ts';
 import type { ProxyProgram } from '../program.ts';
+import { adaptStatement, findForeignLines, OTHER_BUILD_PATTERN } from './adaptations.ts';
 import { HAPROXY_BUILDS } from './builds.ts';
 import { HAPROXY_SYNTAX, LAB_SETTINGS, readHaproxyConfig } from './read.ts';
 import { haproxyReloader } from './reloader.ts';
@@ -46,7 +47,9 @@ export const haproxy: ProxyProgram = {
   parseLogLine: (line) => matchLogPatterns(EVENTS, line.trimEnd()) ?? parseTermination(line),
   reloader: haproxyReloader,
   errorPattern: /^\[ALERT\](?!.*(Fatal errors found|Error\(s\) found|Failed to load worker|Exiting))/,
-  otherBuildPattern: /not supported any ?more|no longer supported|(was|been) removed|deprecated/i,
+  otherBuildPattern: OTHER_BUILD_PATTERN,
+  findForeignLines,
+  adaptStatement,
   shutdownTimeout: { pattern: /\bhard-stop-after\s+"?(\w+)"?/, unitMs: 1 },
   readyCommand: `${formatQuery('show version')} | grep -q .`,
   settings: { command: SETTINGS_COMMAND, parse: parseHaproxySettings },

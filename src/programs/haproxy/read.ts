@@ -102,6 +102,8 @@ function withServerNames(rules: readonly RouteHint[], bind: readonly string[], r
   return rules.map((rule) => ({ ...rule, requests: combineRequests(hosts, rule.requests) }));
 }
 
+const QUIC_PREFIX = /^quic[46]@/;
+
 function readListeners(section: Section, backends: readonly string[], readList: ListReader): readonly ListenerHint[] {
   const has = (pattern: RegExp) => findLines(section, pattern).length > 0;
   const isTransparent = !isHttpMode(section);
@@ -115,13 +117,15 @@ function readListeners(section: Section, backends: readonly string[], readList: 
   const hasOtherPaths = !hasStatusName && has(/^stats /) && !has(/^stats uri \/$/);
   return findStatements(section.own, 'bind').flatMap(({ tokens: words, location }) =>
     (words[1] ?? '').split(',').flatMap((endpoint): ListenerHint | [] => {
-      const { host, port, lastPort } = parseEndpoint(endpoint);
+      const isQuic = QUIC_PREFIX.test(endpoint);
+      const { host, port, lastPort } = parseEndpoint(endpoint.replace(QUIC_PREFIX, ''));
       if (port === undefined || /[@/]/.test(host)) return [];
       const anyIpv6 = words.includes('v6only') ? '::' : '*';
+      const anyAddress = /^\w+6@/.test(endpoint) ? anyIpv6 : '0.0.0.0';
       return {
         location,
-        protocol: 'tcp',
-        address: { '': '0.0.0.0', '*': '0.0.0.0', localhost: '127.0.0.1', '::': anyIpv6 }[host] ?? host,
+        protocol: isQuic ? 'udp' : 'tcp',
+        address: { '': anyAddress, '*': anyAddress, localhost: '127.0.0.1', '::': anyIpv6 }[host] ?? host,
         port,
         lastPort,
         usesTls: words.includes('ssl') || (isTransparent && (has(/req[._]ssl_/) || TLS_PORTS.includes(port))),
@@ -151,6 +155,8 @@ function readPeers(section: Section, localName: string | undefined): ProxyConfig
 /** These name folders, or what HAProxy creates. A file of the user's with the same name, such as `haproxy`, is another one. */
 const NO_INPUT_KEYWORD = /^(chroot|pidfile|stats|log|[\w-]+-base)$/;
 
+const TRUST_KEYWORD = /^(ca|ca-verify|crl)-file$/;
+
 /** Finds the user's copies of the files and folders that some lines name. A relative certificate is in `crt-base` or `ca-base`. */
 function findNamedFiles(
   lines: readonly (readonly string[])[],
@@ -160,7 +166,7 @@ function findNamedFiles(
   const getBase = (keyword: string) => lines.find(([first]) => first === keyword)?.[1] ?? '/';
   const getPaths = (word: string, previous = '') => {
     if (/^(crt|crt-list)$/.test(previous)) return posix.resolve(getBase('crt-base'), word);
-    if (/^(ca|ca-verify|crl)-file$/.test(previous)) return posix.resolve(getBase('ca-base'), word);
+    if (TRUST_KEYWORD.test(previous)) return posix.resolve(getBase('ca-base'), word);
     return word.match(/(?<=^|[(,])\/[\w.@+-]+(\/[\w.@+-]+)+/g) ?? [];
   };
   for (const words of lines.filter(([keyword = '']) => !NO_INPUT_KEYWORD.test(keyword)))
@@ -175,6 +181,15 @@ function findNamedFiles(
         }
       }
   return found;
+}
+
+/** Debian's list of public authorities, which `@system-ca` includes. */
+const SYSTEM_AUTHORITIES = '/etc/ssl/certs/ca-certificates.crt';
+
+/** Lists the paths of the authorities and CRLs that some lines name (§5.1 and §5.2, ca-file). */
+function listTrustFiles(lines: readonly (readonly string[])[], base = '/'): readonly string[] {
+  const names = lines.flatMap((words) => words.filter((_, i) => TRUST_KEYWORD.test(words[i - 1] ?? '')));
+  return names.map((name) => (name === '@system-ca' ? SYSTEM_AUTHORITIES : posix.resolve(base, name)));
 }
 
 function readLines(file: LocalFile | undefined): readonly (readonly string[])[] {
@@ -282,6 +297,7 @@ export function readHaproxyConfig(
       ...listOwners('user').map((user) => ({ user, group: getGlobal('group') })),
       ...listOwners('group').map((group) => ({ user: 'haproxy', group })),
     ],
+    trustFiles: listTrustFiles(findLines(sections, /^(bind|(default-)?server)/), getGlobal('ca-base')),
     logSocket: log && posix.join(getGlobal('chroot') ?? '/', log[1] ?? ''),
     nameServers: [
       ...findLines(select('resolvers'), /^nameserver /).map(([, , endpoint]) => parseWithoutPrefix(endpoint)),

@@ -52,7 +52,10 @@ export function parseSections(files: readonly SourceFile[], given: readonly stri
       if (keyword === 'setenv') environment.push(`${name}=${value}`);
       if (keyword === 'presetenv') environment.unshift(`${name}=${value}`);
       const statement = { tokens, location: { file: path, line: i + 1 } };
-      if (SECTION.test(keyword)) tree.push({ ...statement, block: [] });
+      // Until 1.5, the line that begins a section could have its address.
+      const hasAddress = /^(listen|frontend)$/.test(keyword) && value?.includes(':');
+      const binds = hasAddress ? [{ ...statement, tokens: ['bind', value ?? ''] }] : [];
+      if (SECTION.test(keyword)) tree.push({ ...statement, block: binds });
       else if (keyword !== '') tree.at(-1)?.block.push(statement);
     }
   return tree;

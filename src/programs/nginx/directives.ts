@@ -6,7 +6,7 @@ import type { Block, ConfigStatement } from '../common/statements.ts';
 import type { ProgramFiles, SourceFile } from '../common/syntax.ts';
 
 /** A line break, a comment, a quoted string, punctuation or a word. */
-const TOKEN = /\n|#.*|"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|[{};]|(?:\$\{\w+\}|\\.|[^\s{};])+/g;
+export const TOKEN = /\n|#.*|"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|[{};]|(?:\$\{\w+\}|\\.|[^\s{};])+/g;
 
 /** Parses a file into directives, and replaces each `include` with those of the files that it finds. */
 export function parseDirectives(
@@ -45,8 +45,10 @@ export function parseWithIncludes(
     parseDirectives(file, (pattern, location) => {
       const path = posix.resolve(posix.dirname(NGINX_CONF), pattern);
       const found = find(path);
-      if (found.size === 0 && !hasWildcard(path)) {
-        const text = `include ${pattern}: file not found; copy it next to the configuration, or give it as an argument`;
+      if (found.size === 0) {
+        const text = hasWildcard(path)
+          ? `include ${pattern}: it matches no file; if your machine has some, give them as arguments`
+          : `include ${pattern}: file not found; copy it next to the configuration, or give it as an argument`;
         onMissing?.({ location, pattern, path, text });
       }
       return [...found]

@@ -1,6 +1,7 @@
 import { matchLogPatterns } from '../common/log.ts';
 import { createWorkerReloader } from '../common/reloader.ts';
 import type { ProxyProgram } from '../program.ts';
+import { adaptStatement, findForeignLines, OTHER_BUILD_PATTERN } from './adaptations.ts';
 import { NGINX_BUILDS } from './builds.ts';
 import { findAbsentDefinitions } from './directives.ts';
 import { isMainFile, NGINX_SYNTAX, readNginxConfig } from './read.ts';
@@ -16,9 +17,9 @@ export const nginx: ProxyProgram = {
   parseLogLine: (line) => matchLogPatterns([[/\d+ worker_connections are not enough/, 'overloaded']], line),
   reloader: createWorkerReloader(String.raw`nginx -T 2> /dev/null | grep -Eq '^[^#]*master_process\s+"?off'`),
   errorPattern: /\[emerg\]/,
-  // Removed directives, then those of Tengine, NGINX Plus, OpenResty and modules that Debian does not package.
-  otherBuildPattern:
-    /unknown directive "(ssl|spdy_\w+|limit_zone|check(_\w+)?|(session_)?sticky|health_check|status_zone|least_time|consistent_hash|(req_status|vhost_traffic_status|upsync|dyups|pagespeed|passenger|modsecurity)\w*)"|invalid parameter "(spdy|slow_start=\w+)"|module '[\w.]+' not found|dlopen\(\)/,
+  otherBuildPattern: OTHER_BUILD_PATTERN,
+  findForeignLines,
+  adaptStatement,
   findAbsentDefinitions,
   shutdownTimeout: { pattern: /\bworker_shutdown_timeout\s+([^;]+)/, unitMs: 1000 },
   readyCommand: "pgrep -f '^nginx: worker' > /dev/null",

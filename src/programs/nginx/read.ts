@@ -55,6 +55,7 @@ const LUA_DIRECTIVE = /^lua_|_by_lua/;
 const MODULES: readonly (readonly [name: string, directive: RegExp])[] = [
   ['stream', /^stream$/],
   ['mail', /^mail$/],
+  ['rtmp', /^rtmp$/],
   ['http-auth-pam', /^auth_pam/],
   ['http-brotli-filter', /^brotli$/],
   ['http-brotli-static', /^brotli_static$/],
@@ -75,6 +76,13 @@ const MODULES: readonly (readonly [name: string, directive: RegExp])[] = [
 
 /** The directives that name a file, which is looked up relative to the main one. */
 const FILE_DIRECTIVE = /_(certificate|certificate_key|dhparam|crl|file|key)$/;
+
+/** The directives that name the authorities, or their CRLs, by which nginx verifies a client or a server. */
+const TRUST_DIRECTIVES = [
+  'ssl_client_certificate',
+  'ssl_crl',
+  ...['proxy', 'grpc', 'uwsgi'].flatMap((module) => [`${module}_ssl_trusted_certificate`, `${module}_ssl_crl`]),
+];
 
 /** The clients of DNS, NTP and RADIUS wait for a reply, whatever `proxy_responses` says. */
 const REPLYING_PORTS = [53, 123, 1812, 1813];
@@ -111,8 +119,10 @@ function readListeners({ tokens: [kind], block: outer = [] }: ConfigStatement, r
     return (listens[0] ? listens : [defaultListen]).map(({ tokens, location }) => {
       const [, endpoint = '', ...options] = tokens;
       const { host, port = 80, lastPort } = splitEndpoint(/^[\d-]+$/.test(endpoint) ? `:${endpoint}` : endpoint);
-      const protocol = options.includes('udp') || options.includes('quic') ? 'udp' : 'tcp';
+      const isQuic = options.includes('quic');
+      const protocol = isQuic || options.includes('udp') ? 'udp' : 'tcp';
       const isTransparent = kind === 'stream';
+      const endsTls = isQuic || options.includes('ssl') || isKeywordEnabled(settings, 'ssl');
       const forwardsTls =
         isKeywordEnabled(settings, 'ssl_preread') ||
         (TLS_PORTS.includes(port) && !isKeywordEnabled(settings, 'proxy_ssl'));
@@ -122,7 +132,7 @@ function readListeners({ tokens: [kind], block: outer = [] }: ConfigStatement, r
         address: { '': '0.0.0.0', '*': '0.0.0.0', localhost: '127.0.0.1' }[host] ?? host,
         port,
         lastPort,
-        usesTls: options.includes('ssl') || isKeywordEnabled(settings, 'ssl') || (isTransparent && forwardsTls),
+        usesTls: endsTls || (isTransparent && forwardsTls),
         expectsProxyHeader: options.includes('proxy_protocol'),
         isTransparent,
         isStatusPage: findLastStatement(flattenTree(block), 'stub_status') !== undefined,
@@ -130,7 +140,7 @@ function readListeners({ tokens: [kind], block: outer = [] }: ConfigStatement, r
           protocol === 'udp' && !REPLYING_PORTS.includes(port) && readStringArg(settings, 'proxy_responses') === '0',
         rateLimits: readRateLimits(block, outer),
         ...(isTransparent && protocol === 'tcp' && { stalledPauseMs: readStalledPauseMs(settings, root) }),
-        rules: options.includes('quic') ? [] : readRules(block, outer, protocol),
+        rules: readRules(block, outer, isQuic ? 'tcp' : protocol),
         requests: listServerRequests(block),
       };
       return listener;
@@ -183,7 +193,11 @@ function parseFiles(given: readonly LocalFile[], folder: ConfigFolder) {
       return new Map(uniqueBy(included, ([target]) => target));
     };
     const missingIncludes: MissingInclude[] = [];
-    const root = parseWithIncludes(main, find, (include) => missingIncludes.push(include));
+    const root = parseWithIncludes(main, find, (include) => {
+      // The lab loads the modules itself, and the wildcards of its own main file are not the user's.
+      const isLabWildcard = hasWildcard(include.path) && (/modules/.test(include.path) || !own);
+      if (!isLabWildcard) missingIncludes.push(include);
+    });
     return { root, files, missingIncludes, unused: () => given.filter((file) => !isUsed(file)) };
   };
   const first = parse([]);
@@ -251,6 +265,9 @@ export function readNginxConfig(given: readonly LocalFile[], folder: ConfigFolde
     ),
     files,
     accounts: user === undefined ? [] : [{ user, group }],
+    trustFiles: findStatements(all, ...TRUST_DIRECTIVES).map(({ tokens: [, name = ''] }) =>
+      posix.resolve(FOLDER, name),
+    ),
     logSocket: undefined,
     nameServers: findStatements(all, 'resolver')
       .flatMap(({ tokens }) => tokens.slice(1).filter((word) => !word.includes('=')))
@@ -261,7 +278,8 @@ export function readNginxConfig(given: readonly LocalFile[], folder: ConfigFolde
     rateLimitStatus: findLastStatement(all, 'limit_req') && Number(readStringArg(all, 'limit_req_status') ?? 503),
     sockets: listeners.filter(isInner).map(({ address }) => address.slice('unix:'.length)),
     assumptions,
-    missingIncludes,
+    missingIncludes: missingIncludes.filter(({ path }) => !hasWildcard(path)),
+    emptyIncludes: missingIncludes.filter(({ path }) => hasWildcard(path)),
     listeners: outerListeners.map((listener) => ({ ...listener, rules: listener.rules.map(toHint) })),
     backends,
     requests: [

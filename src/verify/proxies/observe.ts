@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { isDeepStrictEqual } from 'node:util';
 import { buildBackendStandIns, listServerUses } from '../../cluster/backend-stand-ins.ts';
-import { formatHostCommand } from '../../cluster/proxy-stand-ins.ts';
+import { adaptStatements, formatHostCommand } from '../../cluster/proxy-stand-ins.ts';
 import { createHost, extendNode } from '../../cluster/stand-ins.ts';
 import { withProxyObservations } from '../../config/read.ts';
 import { Failure } from '../../core/errors/failure.ts';
@@ -17,6 +17,7 @@ import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
 import { getAddressFamily, getNode, getNodeAddresses } from '../../core/model/lookup.ts';
 import type { Interface, LabNode } from '../../core/model/node.ts';
 import {
+  type Adaptation,
   findListenerHints,
   isAnswered,
   isSocket,
@@ -56,7 +57,16 @@ import type { Engine } from '../../runtime/engine/engine.ts';
 import { readProgramSettings } from '../actions/snapshot.ts';
 import { parseListeners } from '../analysis/sockets.ts';
 import { findRoutes } from './routes.ts';
-import { listCitedLines, listConnections, type Rehearsal, restartProxy, startProxy, traceCommand } from './start.ts';
+import {
+  listCitedLines,
+  listConnections,
+  listForeignStatements,
+  type Rehearsal,
+  restartProxy,
+  startAdaptedProxy,
+  startProxy,
+  traceCommand,
+} from './start.ts';
 
 const OBSERVATIONS = new DiskCache<ProxyObservation>('proxies');
 
@@ -125,10 +135,13 @@ async function observeProxy(
     return fail({ errors, files: rehearsal.files, release: /\d+\.\d+\.\d+/.exec(stdout + stderr)?.[0] });
   });
   if (!result.ok) {
-    const fallback = await explainRejection(engine, lab, subject, options, result.error);
-    if (!fallback.version) return fail(fallback);
-    const other = await observeProxy(engine, withVersion(lab, subject, fallback.version), subject, options);
-    return other.ok ? ok({ ...other.value, fallback }) : fail(fallback);
+    const { adaptations, ...fallback } = await explainRejection(engine, lab, subject, options, result.error);
+    const { version } = fallback;
+    if (!version && !adaptations) return fail(fallback);
+    const edited = withAdaptations(version ? withVersion(lab, subject, version) : lab, subject, adaptations ?? []);
+    const other = await observeProxy(engine, edited, subject, options);
+    if (!other.ok) return fail(fallback);
+    return ok({ ...other.value, ...(version && { fallback }), ...(adaptations && { adaptations }) });
   }
   // Any other result may be due to the machine.
   const { listeners, backends } = result.value;
@@ -144,6 +157,11 @@ async function observeProxy(
 function withVersion(lab: Lab, { node, program }: Subject, version: string): Lab {
   const nodes = lab.nodes.map((n) => (n.name === node ? { ...n, builds: { ...n.builds, [program]: version } } : n));
   return { ...lab, nodes };
+}
+
+function withAdaptations(lab: Lab, { node, program }: Subject, adaptations: readonly Adaptation[]): Lab {
+  const edit = (own: LabNode) => ({ ...own, files: adaptStatements(own.files, program, adaptations) });
+  return { ...lab, nodes: lab.nodes.map((own) => (own.name === node ? edit(own) : own)) };
 }
 
 /** Returns a lab with a host that has a proxy's addresses and files, and another for its servers. */
@@ -230,19 +248,29 @@ async function readServerStates({ executor, node, program }: Rehearsal): Promise
   return program.state?.parse(await executor.run(node, userShellCommand(program.state.command)));
 }
 
+/** Linux gives these ports to sockets that choose none (ip(7), ip_local_port_range). */
+const EPHEMERAL_PORTS = { first: 32_768, last: 60_999 };
+
+/** Returns whether a socket is a listener for clients, whether or not the reader has understood its statement. */
+function acceptsClients(socket: Listener, hints: Subject['hints']): boolean {
+  if (findListenerHints(hints, socket).length > 0) return true;
+  const { protocol, port } = socket;
+  // A proxy sends its log messages and DNS queries from such a socket.
+  const isSender = protocol === 'udp' && port >= EPHEMERAL_PORTS.first && port <= EPHEMERAL_PORTS.last;
+  // The first port of a range stands for the others.
+  const isInRange = hints.listeners.some((hint) => port > hint.port && port <= (hint.lastPort ?? 0));
+  return !isSender && !isInRange && !hints.internalPorts.includes(port);
+}
+
 /** Asks a proxy that has started for its listeners and servers, gives it those servers, and finds its routes. */
 async function inspect(rehearsal: Rehearsal, otherSockets: readonly Listener[]): Promise<ProxyObservation> {
   const { lab, node, hints, files, names } = rehearsal;
   const sockets = (await listSockets(rehearsal)).filter(
     (socket) => !otherSockets.some((other) => isDeepStrictEqual(socket, other)),
   );
-  // The first port of a range stands for the others.
-  const isService = (socket: Listener) =>
-    findListenerHints(hints, socket)[0] ??
-    (socket.protocol === 'tcp' &&
-      !hints.internalPorts.includes(socket.port) &&
-      !hints.listeners.some(({ port, lastPort = 0 }) => socket.port > port && socket.port <= lastPort));
-  const listeners = sockets.filter(isService).sort((a, b) => a.port - b.port || compareStrings(a.address, b.address));
+  const listeners = sockets
+    .filter((socket) => acceptsClients(socket, hints))
+    .sort((a, b) => a.port - b.port || compareStrings(a.address, b.address));
   const declared = await listBackends(rehearsal, sockets);
   const sources = new Map(hints.vips.map((vip) => [vip, listClientAddresses(lab, vip)]));
   await startServers(rehearsal, declared, sockets, [...sources].flat(2));
@@ -392,6 +420,12 @@ interface FailedStart extends Pick<ProxyObservation, 'files'> {
   readonly release: string | undefined;
 }
 
+/** Why a proxy does not start, and the statements to change so that it does. */
+type Explanation = ProxyRejection & Pick<ProxyObservation, 'adaptations'>;
+
+/** A proxy accepts an empty error page, map or list, so such a stand-in is suspected only if an error names it. */
+const DATA_FILE = /\.(http|html|map|acl|lst|list|txt)$/;
+
 /** Describes why a proxy does not start. The user's files are to blame only if no other version and no stand-in is. */
 async function explainRejection(
   engine: Engine,
@@ -399,51 +433,72 @@ async function explainRejection(
   subject: Subject,
   options: ObserveOptions,
   { errors, files, release }: FailedStart,
-): Promise<ProxyRejection> {
+): Promise<Explanation> {
   const { node: name, hints } = subject;
-  const { builds, otherBuildPattern, findAbsentDefinitions, name: program } = getProxyProgram(subject.program);
+  const program = getProxyProgram(subject.program);
+  const { builds, otherBuildPattern } = program;
   const node = getNode(lab, name);
   const version = getNodeVersion(builds, lab, node);
   const toUserPaths = (line: string) => line.replace(/\/[\w./@+-]+/g, (path) => hints.sources[path] ?? path);
-  const lines = errors.slice(0, MAX_ERRORS).map((line) => `  ${collectLabSecrets(lab).redact(toUserPaths(line))}`);
-  const message = [`${builds.title} ${release ?? version} on ${name} rejects its configuration:`, ...lines].join('\n');
-  const reject = (kind: ProxyRejection['kind'], hint: string): ProxyRejection => ({ kind, message, hint });
+  const reject = (kind: ProxyRejection['kind'], hint: string, own = errors): ProxyRejection => {
+    const lines = own.slice(0, MAX_ERRORS).map((line) => `  ${collectLabSecrets(lab).redact(toUserPaths(line))}`);
+    const title = `${builds.title} ${release ?? version} on ${name} rejects its configuration:`;
+    return { kind, message: [title, ...lines].join('\n'), hint };
+  };
   const [variable] = listUnsetVariables(node, errors);
   if (variable) return reject('environment', `${variable} is not set; add --env ${variable}=VALUE`);
-  const absent = findAbsentDefinitions?.(errors, toProgramFiles(node, node.files)) ?? [];
+  const tryVersion = (other: string) =>
+    rehearse(engine, withVersion(lab, subject, other), subject, options, startAdaptedProxy).then(
+      (start) => (start.errors ? undefined : start.adaptations),
+      // The mirror may not have that version.
+      (error: unknown) =>
+        error instanceof Failure && error.reason === 'image-not-built' ? undefined : Promise.reject(error),
+    );
+  const foreign = listForeignStatements({ lab, node: name, program, hints, files }, errors);
+  const isForOtherBuild = errors.some((error) => otherBuildPattern.test(error));
+  // No other version has the files that the user has not given.
+  if (foreign.length > 0 && !isForOtherBuild) {
+    const adaptations = await tryVersion(version);
+    if (adaptations) return { ...reject('environment', 'give its other files too'), adaptations };
+  }
+  const absent = program.findAbsentDefinitions?.(errors, toProgramFiles(node, node.files)) ?? [];
   if (absent[0])
     return reject(
       'environment',
       `no file was given for ${formatList(absent)}, which may define that; put them next to the configuration`,
     );
-  const accepts = (other: string) => {
-    options.emit({ type: 'wait', lab: lab.name, text: `${builds.title} ${other} to read the same files` });
-    return rehearse(engine, withVersion(lab, subject, other), subject, options, startProxy).then(
-      (otherErrors) => !otherErrors,
-      // The mirror may not have that version.
-      (error: unknown) =>
-        error instanceof Failure && error.reason === 'image-not-built' ? false : Promise.reject(error),
-    );
-  };
   const versions = Object.keys(builds.versions);
   const others = versions.filter((other) => other !== version);
   const distance = (other: string) => Math.abs(versions.indexOf(other) - versions.indexOf(version));
+  const isChosen = resolveProgramOverride(builds.name, lab.builds) ?? node.builds?.[builds.name];
+  const candidates: { version: string; adaptations: readonly Adaptation[] }[] = [];
   for (const other of others.toSorted((a, b) => distance(a) - distance(b))) {
-    if (!(await accepts(other))) continue;
-    const isChosen = resolveProgramOverride(builds.name, lab.builds) ?? node.builds?.[builds.name];
-    const hint = `${builds.title} ${other} accepts it; if your machines run that version, add --${program} ${other}`;
-    return isChosen ? reject('failed', hint) : { ...reject('environment', hint), version: other };
+    options.emit({ type: 'wait', lab: lab.name, text: `${builds.title} ${other} to read the same files` });
+    const adaptations = await tryVersion(other);
+    if (adaptations?.length === 0) {
+      const hint = `${builds.title} ${other} accepts it; if your machines run that version, add --${program.name} ${other}`;
+      return isChosen ? reject('failed', hint) : { ...reject('environment', hint), version: other };
+    }
+    if (adaptations && !isChosen) candidates.push({ version: other, adaptations });
   }
+  const ownAdaptations = isForOtherBuild ? await tryVersion(version) : undefined;
+  if (ownAdaptations) candidates.unshift({ version, adaptations: ownAdaptations });
+  // The version that rejects the fewest statements is the closest to the user's.
+  const [best] = candidates.toSorted((a, b) => a.adaptations.length - b.adaptations.length);
   const rejected = `no other version (${others.join(', ')}) accepts it`;
   const mismatch = `it is for an older ${builds.title}, or a build that Debian does not have: ${rejected}`;
-  if (errors.some((error) => otherBuildPattern.test(error))) return reject('environment', mismatch);
-  // A proxy accepts an empty error page, so that stand-in is suspected only if an error names it.
+  if (best?.version === version) return { ...reject('environment', mismatch), adaptations: best.adaptations };
+  if (best) return { ...reject('environment', `${builds.title} ${best.version} accepts more of it`), ...best };
+  if (isForOtherBuild) return reject('environment', mismatch);
   const standIns = Object.keys(files).filter(
     (path) =>
-      (files[path] === 'empty' && !/\.(http|html)$/.test(path)) ||
+      (files[path] === 'empty' && !DATA_FILE.test(path)) ||
       (files[path] !== 'folder' && errors.some((error) => error.includes(path))),
   );
   const suspicion = `the stand-in for ${formatList(standIns)} may be the cause; put your own next to the configuration`;
   if (standIns[0]) return reject('environment', suspicion);
-  return reject('failed', `${rejected} either; correct the configuration, or add the \`packages\` that it needs`);
+  const own = errors.filter((error) => !foreign.some((statement) => statement.error === error));
+  if (own.length === 0)
+    return reject('environment', 'a file that was not given may define that; give all of its files');
+  return reject('failed', `${rejected} either; correct the configuration, or add the \`packages\` that it needs`, own);
 }

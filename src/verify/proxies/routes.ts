@@ -20,6 +20,7 @@ import {
   type Route,
   type RouteHint,
   type RouteRequest,
+  speaksHttp3,
 } from '../../core/model/proxy.ts';
 import { formatServerEndpoint, guessRoutes, listCounterparts } from '../../core/model/proxy-servers.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
@@ -68,10 +69,14 @@ function listCurlArguments({ target, vip, request, usesTls, sendsProxyHeader, co
   const endpoint = formatEndpoint(vip, listener.port);
   const { host, path = '/', method, headers = {} } = request;
   const url = `${usesTls ? 'https' : 'http'}://${host ? `${host}:${listener.port}` : endpoint}${path}`;
+  // As in the test, HTTP/3 has neither a client certificate nor a header for the connection.
+  const isHttp3 = listener.protocol === 'udp';
+  const version = isHttp3 ? '--http3-only' : '--http1.1';
   const transfer = [
-    ...['-sgk', '--path-as-is', '--http1.1', '-A', 'lvslab', '-m', String(TIMEOUT_SECONDS), '-o', '/dev/null'],
-    ...['-H', 'Connection: close', '-w', RESPONSE_FORMAT],
-    ...(usesTls ? ['--cert', AUTHORITY.certificate, '--key', AUTHORITY.key] : []),
+    ...['-sgk', '--path-as-is', version, '-A', 'lvslab', '-m', String(TIMEOUT_SECONDS), '-o', '/dev/null'],
+    ...(isHttp3 ? [] : ['-H', 'Connection: close']),
+    ...['-w', RESPONSE_FORMAT],
+    ...(usesTls && !isHttp3 ? ['--cert', AUTHORITY.certificate, '--key', AUTHORITY.key] : []),
     ...(sendsProxyHeader ? ['--haproxy-protocol'] : []),
     ...(method ? ['-X', method] : []),
     ...Object.entries(headers).flatMap(([name, value]) => ['-H', `${name}: ${value}`]),
@@ -167,7 +172,12 @@ while read -r arguments; do echo =; curl $arguments < /dev/null; eval "$1"; done
 
 /** Lists the ways to send a request to a port: as its hints say, and with every other choice if there are none. */
 function listAttempts(target: Target, request: RouteRequest): readonly Attempt[] {
-  const { vip, hints } = target;
+  const { vip, hints, listener } = target;
+  if (listener.protocol === 'udp') {
+    // curl loses one HTTP/3 request in a few hundred (docs/known-behaviour/protocol-behaviour.md).
+    const attempt = { target, vip, request, usesTls: true, sendsProxyHeader: false, count: 1 };
+    return [attempt, attempt];
+  }
   const choose = (key: 'usesTls' | 'expectsProxyHeader') =>
     hints[0] ? [hints.some((hint) => hint[key])] : [false, true];
   const schemes = hints.some(({ isTransparent }) => isTransparent)
@@ -356,7 +366,7 @@ async function sendNamedRequests(rehearsal: Rehearsal, backends: readonly Observ
 }
 
 /**
- * Finds the routes of each listener on each VIP. A UDP listener has no choice of backends, so its hint is trusted.
+ * Finds the routes of each listener on each VIP. A listener for plain datagrams has no choice of backends, so its hint is trusted.
  * @param getSources Returns the addresses from which clients reach a VIP, which the proxy's node must have.
  */
 export async function findRoutes(
@@ -366,9 +376,11 @@ export async function findRoutes(
   getSources: (vip: string) => readonly string[],
 ): Promise<ProxyObservation['listeners']> {
   const { lab, hints } = rehearsal;
+  const takesRequests = (listener: Listener) =>
+    listener.protocol === 'tcp' || findListenerHints(hints, listener).some(speaksHttp3);
   const targets = listeners.flatMap((listener) =>
     hints.vips
-      .filter((vip) => listener.protocol === 'tcp' && listensOn(listener, vip))
+      .filter((vip) => takesRequests(listener) && listensOn(listener, vip))
       .map(
         (vip): Target => ({
           listener,
@@ -386,14 +398,13 @@ export async function findRoutes(
   for (const target of targets) await sendNamedRequests(rehearsal, backends, target);
   return listeners.map((listener) => {
     const own = targets.filter((target) => target.listener === listener);
-    return listener.protocol === 'udp'
-      ? { ...listener, routes: guessRoutes(lab, hints, listener) }
-      : {
-          ...listener,
-          routes: own.flatMap((t) => t.routes),
-          missedRules: own.flatMap((t) => t.missedRules),
-          responses: own.flatMap((t) => t.responses),
-          unsentCount: sum(own.map((t) => t.unsentCount)),
-        };
+    if (!takesRequests(listener)) return { ...listener, routes: guessRoutes(lab, hints, listener) };
+    return {
+      ...listener,
+      routes: own.flatMap((t) => t.routes),
+      missedRules: own.flatMap((t) => t.missedRules),
+      responses: own.flatMap((t) => t.responses),
+      unsentCount: sum(own.map((t) => t.unsentCount)),
+    };
   });
 }

@@ -1,16 +1,18 @@
 // Starts a proxy under strace(1), and adds stand-ins for what it fails to find until it runs.
 
 import { posix } from 'node:path';
-import { formatHostCommand, listFileCommands } from '../../cluster/proxy-stand-ins.ts';
+import { adaptStatements, formatHostCommand, listFileCommands } from '../../cluster/proxy-stand-ins.ts';
 import { SAFE_NAME, SAFE_PATH } from '../../cluster/stand-ins.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { MissingFileKind, ProxyObservation, UnobservedProxy } from '../../core/model/proxy.ts';
+import type { Adaptation, MissingFileKind, ProxyObservation, UnobservedProxy } from '../../core/model/proxy.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import { readFileText, renderLines } from '../../nodes/base/node-config.ts';
+import { toProgramFiles } from '../../programs/common/syntax.ts';
 import type { ProxyProgram } from '../../programs/program.ts';
 
 /** A proxy in the copy of a lab in which it is observed. */
@@ -189,5 +191,47 @@ export async function startProxy(rehearsal: Rehearsal): Promise<readonly string[
     names.push(...newNames);
     await executor.run(node, ['sh', '-e'], Buffer.from(renderLines(newNames.map((name) => formatHostCommand(name)))));
     await addStandInFiles(rehearsal, files);
+  }
+}
+
+/** Lists the statements that some errors are about, and that the user's machine may accept. */
+export function listForeignStatements(
+  { lab, node: name, program, hints, files }: Pick<Rehearsal, 'lab' | 'node' | 'program' | 'hints' | 'files'>,
+  errors: readonly string[],
+  earlier: readonly Adaptation[] = [],
+): readonly Adaptation[] {
+  const node = getNode(lab, name);
+  const edited = adaptStatements(node.files, program.name, earlier);
+  const absent = program.findAbsentDefinitions?.(errors, toProgramFiles(node, edited)) ?? [];
+  const rejected = {
+    texts: new Map(Object.keys(hints.sources).map((path) => [path, readFileText(edited[path])])),
+    emptyFiles: Object.keys(files).filter((path) => files[path] === 'empty'),
+    hasEmptyIncludes: absent.length > 0,
+    isAdapted: earlier.length > 0,
+  };
+  const statements = errors.flatMap((error) =>
+    program.findForeignLines(error, rejected).map((line) => ({ ...line, error })),
+  );
+  return uniqueBy(statements, ({ path, line }) => `${path}:${line}`);
+}
+
+/**
+ * Starts the proxy, and changes the statements that only the lab's build, or a missing file, keeps it from accepting.
+ * @returns Those statements, and its errors if it still does not start.
+ */
+export async function startAdaptedProxy(rehearsal: Rehearsal) {
+  const { executor, lab, node, program } = rehearsal;
+  const adaptations: Adaptation[] = [];
+  let { files } = getNode(lab, node);
+  for (;;) {
+    const errors = await startProxy(rehearsal);
+    const foreign = listForeignStatements(rehearsal, errors ?? [], adaptations);
+    const edited = adaptStatements(files, program.name, foreign);
+    const changed = Object.entries(edited).filter(([path, { base64 }]) => base64 !== files[path]?.base64);
+    if (changed.length === 0) return { adaptations, errors };
+    for (const [path, { base64 }] of changed)
+      await executor.run(node, shellCommand('cat > "$1"', path), Buffer.from(base64, 'base64'));
+    adaptations.push(...foreign);
+    files = edited;
   }
 }

@@ -342,3 +342,30 @@ it('gives a further file to the proxy whose main file is closest', () => {
   const hasFile = (node: LabNode) => Object.keys(node.files).some((path) => path.endsWith('spare.cfg'));
   expect(getDirectors(lab).map(hasFile)).toEqual([false, true]);
 });
+
+describe('what a proxy does not get tested for', () => {
+  it('names a wildcard of nginx that matches nothing', () => {
+    const { warnings } = importFixture({ 'nginx.conf': renderNginx('include vhosts/*.conf;') });
+    expect(warnings).toContainEqual(expect.stringContaining('include vhosts/*.conf: it matches no file'));
+  });
+
+  it('names a listener on a loopback address', () => {
+    const { warnings } = importFixture({ 'haproxy.cfg': renderHaproxy('bind 127.0.0.1:81') });
+    expect(warnings).toContainEqual(expect.stringContaining('127.0.0.1:81: it is on no VIP'));
+  });
+
+  it('names a listener of a real server to which no virtual server leads', () => {
+    const site = 'server {\n  listen 80;\n  listen 81;\n}\n';
+    const { warnings } = importFixture({ 'a.conf': renderVirtualServer(), 'site.conf': site });
+    expect(warnings.filter((text) => text.includes('no service of the directors'))).toEqual([
+      expect.stringContaining(':81 of nginx'),
+    ]);
+  });
+});
+
+it('derives an HTTP/3 service with TCP servers from a QUIC listener of HAProxy', () => {
+  const text = renderHaproxy('', '', 'quic4@10.40.0.100:443 ssl crt /etc/site.pem');
+  expect(importFixture({ 'haproxy.cfg': text }).lab.blackBoxServices).toMatchObject([
+    { name: 'port443udp', app: 'http3', servers: ['rs1', 'rs2'] },
+  ]);
+});

@@ -1,0 +1,37 @@
+import { expect, it } from 'vitest';
+import { haproxy } from '../../../src/programs/haproxy/index.ts';
+import { nginx } from '../../../src/programs/nginx/index.ts';
+
+const COMPLETE = { emptyFiles: [], hasEmptyIncludes: false, isAdapted: false };
+
+it.each([
+  ['defaults\n  contimeout 5000\n', 2, 'defaults\n  timeout connect 5000\n'],
+  ['frontend a\n  reqadd X:\\ 1\n  bind :80', 2, 'frontend a\n\n  bind :80'],
+  ['global\n# web\nlisten a :80\n  mode http', 3, 'global\nlisten a\nbind :80\n  mode http'],
+])('adapts a statement of HAProxy, and keeps the numbers of the later lines: %#', (text, line, expected) => {
+  expect(haproxy.adaptStatement(text, line, '')).toBe(expected);
+});
+
+it.each([
+  ['a 1; check x\n  y; b 2;', 2, 'unknown directive "check"', 'a 1;\n b 2;'],
+  ['a 1;\nqueue {\n  b { c; }\n} d;', 2, 'unknown directive "queue"', 'a 1;\n\n\n d;'],
+  ['listen 443 spdy ssl;', 1, 'invalid parameter "spdy"', 'listen 443 ssl;'],
+])('removes only what nginx has rejected: %#', (text, line, error, expected) => {
+  expect(nginx.adaptStatement(text, line, error).replaceAll(/ +$| (?= )/gm, '')).toBe(expected);
+});
+
+it("takes a missing Lua function for the user's mistake if every Lua file was given", () => {
+  const error = "parsing [/etc/haproxy/haproxy.cfg:4] : unknown fetch method 'lua.user'";
+  const files = { ...COMPLETE, texts: new Map([['/etc/haproxy/haproxy.cfg', '']]) };
+  expect(haproxy.findForeignLines(error, files)).toEqual([]);
+  expect(haproxy.findForeignLines(error, { ...files, emptyFiles: ['/etc/haproxy/a.lua'] })).toMatchObject([
+    { line: 4 },
+  ]);
+});
+
+it("takes an unknown log format for the user's mistake if every file of nginx was given", () => {
+  const error = 'unknown log format "mine"';
+  const files = { ...COMPLETE, texts: new Map([['/etc/nginx/nginx.conf', 'http {\n  access_log a.log mine;\n}']]) };
+  expect(nginx.findForeignLines(error, files)).toEqual([]);
+  expect(nginx.findForeignLines(error, { ...files, hasEmptyIncludes: true })).toMatchObject([{ line: 2 }]);
+});
