@@ -324,6 +324,8 @@ function describeAdaptation(server: RealServerConfig, service: VirtualServerConf
   const ports = cluster.services.filter(({ location }) => location === service.location).map(({ port }) => port);
   if (declaredPort && service.port !== 0 && !modes[mode].mapsPorts && !ports.includes(declaredPort))
     return `${name} cannot translate to port ${declaredPort}, so it is only lvslab's guess that ${address.text} has the VIP and listens on port ${service.port}. If it does, write that port; if not, use NAT`;
+  if (declaredPort && service.port === 0 && modes[mode].mapsPorts)
+    return `its virtual server has no port, so ${name} does not translate to port ${declaredPort}: ${address.text} gets each request on the port that the client chose. To reach port ${declaredPort}, give the virtual server a port`;
   const [majority] = listGroups(service.realServers, (one) => one.mode).toSorted((a, b) => b.length - a.length);
   const usual = majority?.[0].mode.toUpperCase();
   if (usual === name) return undefined;

@@ -168,13 +168,15 @@ function resolveLoopbackServer(entry: TableService, service: VirtualService, dir
 }
 
 /**
- * Finds fwmark entries that share real servers with a service, ranked by the number shared and then by matching
- * scheduler.
+ * Finds fwmark entries that share real servers with a service, ranked by the number shared, then by matching
+ * ports, and then by matching scheduler.
  */
 function findFwmarkEntries(table: ServiceTable, { vip, realServers, scheduler }: VirtualService): TableService[] {
   const countSharedServers = (s: TableService) =>
     s.realServers.filter((t) => realServers.some((r) => r.address === t.address)).length;
-  const similarity = (s: TableService) => 2 * countSharedServers(s) + (s.scheduler === scheduler ? 1 : 0);
+  const hasSamePort = (s: TableService) => s.realServers.some((t) => realServers.some((r) => r.port === t.port));
+  const similarity = (s: TableService) =>
+    4 * countSharedServers(s) + 2 * Number(hasSamePort(s)) + Number(s.scheduler === scheduler);
   return table.services
     .filter((s) => s.protocol === 'fwm' && (s.family ?? 4) === getAddressFamily(vip) && countSharedServers(s) > 0)
     .sort((a, b) => similarity(b) - similarity(a));
@@ -222,9 +224,14 @@ export function findRealServerRow(entry: TableService, realServer: RealServer): 
 /** Returns the entry's rows with the ports that the real servers actually listen on. */
 export function getRowsWithEffectivePorts({ entry, service }: TableEntryMatch): readonly TableRealServer[] {
   const serverRows = service.realServers.map((server) => findRealServerRow(entry, server));
-  return entry.realServers.map((row) => {
+  // In a service for all ports, rows that differ only in their port are one server.
+  const coversAllPorts = entry.protocol !== 'fwm' && entry.port === 0;
+  const isRepeated = ({ address }: TableRealServer) =>
+    coversAllPorts && serverRows.some((row) => row?.address === address);
+  return entry.realServers.flatMap((row) => {
     const realServer = service.realServers[serverRows.indexOf(row)];
-    return realServer ? { ...row, port: realServer.port } : row;
+    if (realServer) return { ...row, port: realServer.port };
+    return isRepeated(row) ? [] : row;
   });
 }
 

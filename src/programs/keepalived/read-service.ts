@@ -167,10 +167,14 @@ function reportLoopbackTranslation({ tokens, location }: ConfigStatement, mode: 
   if (address && isLoopback(address) && modes[mode].forwardingPath.target === 'real') notes.remark(location, text);
 }
 
-/** In a mode that does not map ports, the port of a `real_server` is only the default of its health checks. */
+/**
+ * In a mode that does not map ports, and in a service for all ports, the port of a `real_server` is only the default of its
+ * health checks (ip_vs_sched_persist in the kernel's ip_vs_core.c).
+ */
 function applyServicePort(server: DeclaredServer, port: number): RealServerConfig {
   const { declaredPort, mode, checkers } = server;
-  if (!declaredPort || declaredPort === port || modes[mode].mapsPorts) return { ...server, port: declaredPort || port };
+  const isTranslated = modes[mode].mapsPorts && port !== 0;
+  if (!declaredPort || declaredPort === port || isTranslated) return { ...server, port: declaredPort || port };
   return { ...server, port, checkers: checkers.map((checker) => ({ ...checker, port: checker.port ?? declaredPort })) };
 }
 

@@ -237,8 +237,17 @@ function buildServiceListCheck(lab: Lab, subject: string, nodes: readonly LabNod
   // A custom configuration may match a service with a wildcard-port or firewall mark entry.
   const matchEntries = (table: ServiceTable) => {
     const matches = lab.services.map((service) => findTableEntry(table, service)?.entry);
+    // Nothing in the table tells apart the marks that keepalived has chosen for two groups with the same servers.
+    const isTwin = (entry: TableService, match: TableService | undefined, service: VirtualService) =>
+      lab.hasDerivedScenario &&
+      !service.entry &&
+      entry.protocol === 'fwm' &&
+      match?.protocol === 'fwm' &&
+      describeServers(entry, () => '') === describeServers(match, () => '');
     return table.services.map((entry) => {
-      const covered = describeEntries(lab.services.filter((_, i) => matches[i] === entry));
+      const covered = describeEntries(
+        lab.services.filter((service, i) => matches[i] === entry || isTwin(entry, matches[i], service)),
+      );
       return { ...entry, key: formatTableEntryKey(entry), covered };
     });
   };
@@ -250,7 +259,7 @@ function buildServiceListCheck(lab: Lab, subject: string, nodes: readonly LabNod
       return covered.length > 0 ? covered : key;
     });
     const skipped = new Set([...describeEntries(optional), ...untestedServices]);
-    return formatSorted(present.filter((s) => !skipped.has(s)));
+    return formatSorted([...new Set(present)].filter((s) => !skipped.has(s)));
   };
   const notes = (table: ServiceTable, director: string) =>
     matchEntries(table).flatMap(({ key, covered }) => {

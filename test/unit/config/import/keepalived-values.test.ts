@@ -48,6 +48,13 @@ describe('the model has what keepalived makes of', () => {
   });
 });
 
+it('tests a NAT service without a port, and says that it does not reach the ports of its servers', () => {
+  const text = renderVirtualServer('lb_kind NAT').replace('10.40.0.100 80', '10.40.0.100');
+  const { services, findings } = importConf(text).lab;
+  expect(services).toMatchObject([{ entry: { kind: 'ports' } }]);
+  expect(findings?.[0]?.actual).toContain('does not translate to port 80');
+});
+
 it('tests the rest beside a virtual server on the unspecified address', () => {
   const { lab } = importConf(renderInstance(100) + renderVirtualServer() + renderVirtualServer('', '0.0.0.0'));
   expect([lab.services.length, lab.untestedServices]).toEqual([1, ['tcp 0.0.0.0:80']]);
