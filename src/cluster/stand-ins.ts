@@ -8,6 +8,7 @@ import {
   getAddressFamily,
   getDirectors,
   getLinkSegment,
+  getLinks,
   hasAddress,
   type Link,
 } from '../core/model/lookup.ts';
@@ -16,7 +17,8 @@ import { findAddressOwners } from '../core/model/routing.ts';
 import type { StandIn } from '../core/model/user-files.ts';
 import { getHostPrefix } from '../core/net/cidr.ts';
 import { uniqueBy } from '../core/util/lists.ts';
-import { createFile } from '../nodes/base/node-config.ts';
+import { createFile, renderLines } from '../nodes/base/node-config.ts';
+import { getProxyProgram } from '../programs/index.ts';
 import { listNodePrograms } from './faults/enumerate.ts';
 import { buildNodeConfig } from './provision/build-node-config.ts';
 
@@ -33,19 +35,52 @@ export const SAFE_PATH = /^(\/(?!\.\.(\/|$))[\w.@+-]+)+$/;
 const PACKAGES_BY_PROGRAM: ReadonlyMap<string, string> = new Map(
   Object.entries({
     bc: 'bc',
+    conntrack: 'conntrack',
     dig: 'bind9-dnsutils',
+    drill: 'ldnsutils',
+    fping: 'fping',
+    gawk: 'gawk',
     host: 'bind9-host',
+    ipcalc: 'ipcalc',
+    ipset: 'ipset',
     jq: 'jq',
+    ldapsearch: 'ldap-utils',
     lsof: 'lsof',
     ncat: 'ncat',
     nmap: 'nmap',
     nslookup: 'bind9-dnsutils',
+    pg_isready: 'postgresql-client',
     python: 'python-is-python3',
     python3: 'python3',
+    'redis-cli': 'redis-tools',
     socat: 'socat',
     wget: 'wget',
   }),
 );
+
+/** The Debian packages of the modules that scripts import, by their names in Python and Perl. */
+const PACKAGES_BY_MODULE: ReadonlyMap<string, string> = new Map(
+  Object.entries({
+    dns: 'python3-dnspython',
+    netifaces: 'python3-netifaces',
+    psutil: 'python3-psutil',
+    redis: 'python3-redis',
+    requests: 'python3-requests',
+    urllib3: 'python3-urllib3',
+    yaml: 'python3-yaml',
+    'HTTP::Request': 'libwww-perl',
+    JSON: 'libjson-perl',
+    LWP: 'libwww-perl',
+    'LWP::Simple': 'libwww-perl',
+    'LWP::UserAgent': 'libwww-perl',
+    'Net::DNS': 'libnet-dns-perl',
+    'Net::LDAP': 'libnet-ldap-perl',
+  }),
+);
+
+export function findModulePackage(module: string): string | undefined {
+  return PACKAGES_BY_MODULE.get(module);
+}
 
 /** The file to which stand-ins append their command line, and the mail sink its mail. */
 export const NOTIFICATION_LOG = '/tmp/notifications';
@@ -143,7 +178,7 @@ function withStandIn(lab: Lab, standIn: StandIn): Lab {
       });
     }
     case 'host':
-      return withHost(lab, standIn.address);
+      return withHost(lab, standIn);
     case 'text':
       return extendNodes(lab, () => ({ pageTexts: [standIn.text] }));
     case 'file': {
@@ -161,14 +196,10 @@ function withStandIn(lab: Lab, standIn: StandIn): Lab {
       return onDirectors(() => ({ preparation: [`mkdir -p ${standIn.path}`] }));
     case 'program':
       return onDirectors(() => buildProgram(standIn.path));
-    case 'tracker': {
-      const replace = (node: LabNode) => {
-        const proxy = lab.proxies?.find((one) => one.node === node.name)?.program;
-        const text = `#!/bin/sh\n[ ! -e ${standIn.flagFile} ]${proxy ? ` && pidof -q ${proxy}` : ''}\n`;
-        return { ...node, files: { ...node.files, [standIn.path]: createFile(text, 0o755) } };
-      };
-      return { ...lab, nodes: lab.nodes.map((node) => (standIn.path in node.files ? replace(node) : node)) };
-    }
+    case 'package':
+      return onDirectors(() => ({ packages: [standIn.name] }));
+    case 'launcher':
+      return onDirectors((node) => buildLauncher(node, standIn.program));
   }
 }
 
@@ -190,8 +221,10 @@ export function describeStandIn(standIn: StandIn): string {
       return `${standIn.path}, by a test certificate and its key`;
     case 'folder':
       return `${standIn.path}, by an empty folder`;
-    case 'tracker':
-      return `${standIn.path}, by a script that fails on demand`;
+    case 'package':
+      return `a module that a script imports, by Debian's ${standIn.name}`;
+    case 'launcher':
+      return `the command with which a script starts ${standIn.program}, by a start of the lab's ${standIn.program} with your files`;
     case 'program':
       return `${standIn.path}, by ${SCRIPTS_BY_PROGRAM.has(posix.basename(standIn.path)) ? 'a script' : "the lab's program of that name"}`;
   }
@@ -223,6 +256,36 @@ function buildProgram(path: string): NodeExtension {
   };
 }
 
+/**
+ * Puts a script in the place of a proxy's program. A daemon that the user's script had started would lack the lab's options, and
+ * the lab could neither read its log nor start it again.
+ */
+function buildLauncher({ programs = [] }: LabNode, name: string): NodeExtension {
+  // With `proxy_process`, the name of the process depends on the link through which it is started.
+  const hasUsualName = programs.some((one) => one.name === name && !one.command.startsWith('/usr/local/'));
+  if (!hasUsualName) return {};
+  const path = `/usr/sbin/${name}`;
+  // A script may search the process table for the usual path.
+  const original = `${FOLDER}${path}`;
+  const launcher = `${FOLDER}/launch-${name}.sh`;
+  const runOriginal = `exec ${original} "$@"`;
+  const actions = getProxyProgram(name).commandActions.map(([options, action]) => {
+    const command = action === 'query' ? runOriginal : `exec systemctl ${action} ${name}`;
+    return `if printf '%s\\n' " $* " | grep -qE -e ' ${options} '; then ${command}; fi`;
+  });
+  const lines = [
+    '#!/bin/sh',
+    `case $(svc status ${name} 2> /dev/null) in *" $$") ${runOriginal} ;; esac`,
+    ...actions,
+    `exec systemctl start ${name}`,
+  ];
+  const install = `install -D ${path} ${original} && install ${launcher} ${path}`;
+  return {
+    files: { [launcher]: createFile(renderLines(lines), 0o755) },
+    preparation: [`[ -e ${original} ] || { ${install}; }`],
+  };
+}
+
 /** A daemon runs as the user of its name, if there is one. A `script_user` of that name may then signal it. */
 export function buildIdleProgram(standIn: Omit<Extract<StandIn, { kind: 'process' }>, 'kind'>): UserProgram {
   const { name, title = name, count = 1 } = standIn;
@@ -241,13 +304,14 @@ export function buildIdleProgram(standIn: Omit<Extract<StandIn, { kind: 'process
 }
 
 /** Adds a host on the directors' link. If the address is on none of their subnets, they get a route to it through that host. */
-function withHost(lab: Lab, address: string): Lab {
+function withHost(lab: Lab, { address, link: linkName }: Extract<StandIn, { kind: 'host' }>): Lab {
   const [director] = getDirectors(lab);
   if (!director || findAddressOwners(lab, address)[0]) return lab;
   const family = getAddressFamily(address);
   const findOwn = ({ addresses }: Link) => addresses.find((a) => getAddressFamily(a.address) === family);
   const subnetLink = findSubnetLink(director, address);
-  const link = subnetLink ?? director.interfaces.find(findOwn);
+  const boundLink = getLinks(director).find((one) => one.name === linkName && findOwn(one));
+  const link = subnetLink ?? boundLink ?? director.interfaces.find(findOwn);
   const own = link && findOwn(link);
   const via = subnetLink ? address : own && findFreeAddresses(lab, own, 1)[0];
   if (!link || !own || !via) return lab;

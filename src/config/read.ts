@@ -155,13 +155,21 @@ export function withProxyObservations(lab: Lab, proxyObservations: readonly Prox
 
 /** Likewise with what its scripts were seen to do and to need. */
 export function withObservedScripts(lab: Lab, observation: ScriptObservation): Lab {
-  const { traces: scriptTraces = [] } = observation;
+  const { traces: scriptTraces = [], replacedScripts = [] } = observation;
   const { proxyObservations } = lab;
-  const reread = scriptTraces.length > 0 ? rereadLab(lab, { proxyObservations, scriptTraces }) : lab;
+  const changesModel = scriptTraces.length > 0 || replacedScripts.length > 0;
+  const reread = changesModel ? rereadLab(lab, { proxyObservations, scriptTraces, replacedScripts }) : lab;
   return withScriptObservation(reread, observation);
 }
 
-function rereadLab(lab: Lab, observations: Pick<LabOverrides, 'proxyObservations' | 'scriptTraces'>): Lab {
+/** Returns a lab in which stand-ins run in place of the scripts with these names. */
+export function withReplacedScripts(lab: Lab, replacedScripts: readonly string[]): Lab {
+  return rereadLab(lab, { proxyObservations: lab.proxyObservations, replacedScripts });
+}
+
+type Observations = Pick<LabOverrides, 'proxyObservations' | 'scriptTraces' | 'replacedScripts'>;
+
+function rereadLab(lab: Lab, observations: Observations): Lab {
   const { file, allowOutside, overrides } = requireDefined(lab.origin, 'origin');
   const result = readLab(file, { ...overrides, name: lab.name, allowOutside, ...observations });
   if (!result.ok)
@@ -193,6 +201,7 @@ export function withMachines(lab: Lab, machines: readonly Machine[]): Lab {
           allowOutside,
           proxyObservations,
           scriptTraces: scriptObservation?.traces,
+          replacedScripts: scriptObservation?.replacedScripts,
           machines: found,
         })
       : fail([{ file, message: 'the lab file is no longer there' }]);

@@ -104,7 +104,8 @@ export interface TableManager extends DirectorProgram {
   readonly path: string;
   /** Where else a machine may have its file. */
   readonly otherPaths: readonly string[];
-  readonly packages: readonly string[];
+  /** Lists its own Debian packages, and those of the modules that the health checks in a file load. */
+  listPackages(tree: Block): readonly string[];
   readTable(file: SourceFile, context: TableContext): DirectorConfig;
   /** Returns the files of a node that runs it, the command that validates them, and the program to start. */
   configure(file: UserFile): Partial<NodeConfig>;
@@ -135,6 +136,13 @@ export interface ProxyProgram extends Omit<ProgramBase, keyof Syntax>, Syntax {
   findForeignLines(error: string, files: RejectedFiles): readonly FileLine[];
   /** Returns a file's text with one such statement rewritten or removed. The others keep their line numbers. */
   adaptStatement(text: string, line: number, error: string): string;
+  /** The option that names its configuration file. */
+  readonly configOption: string;
+  /**
+   * What a command line of it does, by the first row that has a match. Otherwise it starts the proxy. The options are in the
+   * syntax that is common to grep -E and JavaScript, and match whole words.
+   */
+  readonly commandActions: readonly (readonly [options: string, action: 'query' | 'stop' | 'reload' | 'restart'])[];
   /** A shell command that succeeds once it serves. */
   readonly readyCommand: string;
   /** The statement that limits how long old workers serve after a reload. The group is its duration, by default in `unitMs`. */

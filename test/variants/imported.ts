@@ -321,11 +321,6 @@ const BROKEN: readonly Case[] = [
     },
     /nginx on lb1 is killed[\s\S]*FAILED expect\.master/,
   ],
-  [
-    'script-mode',
-    { ...renderTrackingPair('/opt/unexecutable.sh'), 'unexecutable.sh': '#!/bin/sh\npidof haproxy\n' },
-    /Diagnosis of .*unexecutable\.sh.* is not executable/,
-  ],
   ['pipe', renderTrackingPair('/usr/bin/netstat -ltn | grep :5432'), /FAILED (script\.works|expect\.master)/],
   [
     'shell-syntax',

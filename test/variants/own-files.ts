@@ -45,6 +45,48 @@ const SCRIPT_CASES: readonly Case[] = [
     stdout: /fails without 10\.40\.0\.1\n/,
   },
   {
+    title: 'a script may accept either of two servers that the lab has',
+    files: {
+      ...trackScript('nc -z -w 1 10.40.0.21 80 || nc -z -w 1 10.40.0.22 80'),
+      'haproxy.cfg': `${HAPROXY_CFG}  server b 10.40.0.22:80 check\n`,
+    },
+    code: 0,
+    stdout: /fails without 10\.40\.0\.21\n/,
+  },
+  {
+    title: 'a script gets its host on the link to which it binds',
+    files: renderTrackingPair('/usr/bin/ping -c 1 -W 1 -I uplink0 198.18.7.7'),
+    steps: 'partitioned',
+    code: 0,
+    stdout: /fails without 198\.18\.7\.7[\s\S]*lb1 and \S+ are partitioned/,
+  },
+  {
+    title: 'a command that cannot succeed gets a stand-in, and the failover is tested',
+    files: renderTrackingPair('/usr/bin/mysql -e status'),
+    steps: 'is written',
+    code: 3,
+    stdout: /a stand-in ran in its place[\s\S]*failing-alive is written on lb1/,
+  },
+  {
+    title: 'a script is not blamed if it reports a failure with a program that the lab lacks',
+    files: trackScript('pidof varnishd || supervisorctl stop keepalived\nexit 0'),
+    code: 3,
+    stdout: /without varnishd it runs supervisorctl/,
+  },
+  {
+    title: 'a script gets the program with which it reports a failure',
+    files: trackScript('pidof varnishd || sudo systemctl stop keepalived\nexit 0'),
+    code: 0,
+    stdout: /fails without varnishd/,
+  },
+  {
+    title: 'a script runs although the copy has lost its mode',
+    files: { ...renderTrackingPair('/opt/unexecutable.sh'), 'unexecutable.sh': '#!/bin/sh\npidof varnishd\n' },
+    steps: 'cannot restart',
+    code: 3,
+    stdout: /your copy is not executable[\s\S]*varnishd on lb1 is killed/,
+  },
+  {
     title: 'a script may accept either of two processes, and give up by stopping keepalived',
     files: trackScript('pidof envoy || pidof traefik || systemctl start envoy || systemctl stop keepalived'),
     steps: 'cannot restart',
@@ -123,6 +165,12 @@ const SCRIPT_CASES: readonly Case[] = [
     files: renderTrackingPair('/usr/bin/curl -f http://localhost:8000/ || exit 1'),
     code: 1,
     stdout: 'without a shell, so it gets `|| exit 1` as arguments',
+  },
+  {
+    title: 'a broken command with a weight does not keep the rest from being tested',
+    files: renderTrackingPair('/usr/bin/[ -e /run/down ] && exit 1 || exit 0', 'weight -60'),
+    code: 1,
+    stdout: /for the rest of the test, a stand-in ran in its place[\s\S]*passed service\.responds/,
   },
   {
     title: 'a script of ipvsadm commands fails if bash rejects it',
@@ -296,6 +344,19 @@ const PROXY_CASES: readonly Case[] = [
     },
     steps: 'on rs1 is stopped',
     code: 0,
+  },
+  {
+    title: 'a proxy runs only on the master, whose script starts it with another path',
+    files: {
+      ...renderPair((p) =>
+        renderInstance(p, 'notify_master /opt/start.sh\n  notify_backup "/usr/bin/killall haproxy"'),
+      ),
+      'start.sh': '#!/bin/sh\n/opt/haproxy/sbin/haproxy -D -f /opt/haproxy/edge.cfg\n',
+      'haproxy.cfg': HAPROXY_CFG,
+    },
+    steps: 'when lb1 is killed',
+    code: 0,
+    stdout: /edge\.cfg, by a link to \/etc\/haproxy\/haproxy\.cfg/,
   },
   {
     title: 'an unchanged nginx.conf runs',

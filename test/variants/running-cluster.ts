@@ -252,7 +252,7 @@ const CASES: readonly Case[] = [
     files: renderTrackedProxy('/opt/etcd/etcdctl endpoint health | grep -q healthy'),
     steps: 'is written',
     code: 3,
-    output: [/failing-ready_sh is written on lb1/, /not tested, because \/opt\/etcd\/etcdctl does not exist/],
+    output: [/failing-alive is written on lb1/, /in its place: \/opt\/etcd\/etcdctl does not exist/],
   },
   {
     title: 'a stopped proxy is not tested if its tracker is missing',
@@ -298,7 +298,7 @@ const CASES: readonly Case[] = [
     files: { ...renderTrackedProxy(''), 'ready.sh': '#!/opt/bin/lua\nos.exit(0)\n' },
     steps: 'correctly',
     code: 3,
-    output: [/not tested, because \/opt\/bin\/lua does not exist/, /passed service\.responds/],
+    output: [/in its place: \/opt\/bin\/lua does not exist/, /passed service\.responds/],
   },
   {
     title: 'a tracker that asks its own VIP can never succeed',

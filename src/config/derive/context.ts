@@ -2,7 +2,7 @@ import type { NodeExtension } from '../../cluster/stand-ins.ts';
 import { parseKniName } from '../../core/model/dpvs.ts';
 import { findSubnetLink, getLinkSegment, getLinks } from '../../core/model/lookup.ts';
 import type { Machine } from '../../core/model/machine.ts';
-import type { LabNode } from '../../core/model/node.ts';
+import type { LabNode, UserFile } from '../../core/model/node.ts';
 import type { ProxyObservation, UnobservedProxy } from '../../core/model/proxy.ts';
 import type { Affinity, BlackBoxService } from '../../core/model/service.ts';
 import type { Dependency, FileFinding, StandIn, UserScript } from '../../core/model/user-files.ts';
@@ -71,7 +71,11 @@ export interface ScriptPlan {
   /** Those that the configuration itself shows. */
   readonly dependencies: readonly Dependency[];
   readonly findings: readonly FileFinding[];
-  /** The paths of the stand-ins. */
+  /** The stand-ins of scripts by their paths. They take the place of any file of the user's. */
+  readonly scriptFiles: Readonly<Record<string, UserFile>>;
+  /** The commands that are no file of the user's, and the path of the stand-in that keepalived runs instead of each. */
+  readonly redirections: readonly { readonly keyword: string; readonly command: string; readonly path: string }[];
+  /** The paths of the programs that stand-ins replace. */
   readonly missingScripts: readonly string[];
 }
 
@@ -105,6 +109,8 @@ export interface DeriveContext {
   readonly machines: readonly Machine[];
   /** The subjects that the lab file lists as `untested`. */
   readonly accepted: readonly string[];
+  /** See `ScriptObservation.replacedScripts`. */
+  readonly replacedScripts: readonly string[];
   /** Those of the directors come first. */
   readonly proxies: readonly DerivedProxy[];
   /** What each proxy has once the scenario has reloaded it with another file. */

@@ -40,7 +40,7 @@ import { listProbePorts, withAdmittedPorts } from './probe-ports.ts';
 import { deriveProxyServices, listProxies, toUserProxy, withProxy } from './proxies.ts';
 import { deriveAnycastProbes, withRoutingFiles } from './routing.ts';
 import { listStartupSteps } from './scenario.ts';
-import { planScripts, withNamedInputs } from './scripts.ts';
+import { planScripts, withNamedInputs, withScriptStandIns, withSwitchedProxies } from './scripts.ts';
 import {
   deriveProbeServices,
   deriveSnatRules,
@@ -197,6 +197,7 @@ function deriveLab(original: DeclaredLab, errors: LabErrors, access: FileAccess,
     ...topology,
     proxies: listProxies(topology, overrides.proxyObservations),
     accepted: [...(file.untested ?? []), ...listFtpDataSubjects(cluster)],
+    replacedScripts: overrides.replacedScripts ?? [],
     proxyProcess: file.proxy_process,
     notes,
     plans: new Map(),
@@ -290,9 +291,6 @@ function withServerStandIns(
   context.plans.set(node.name, plan);
   const routed = withTableNames(withRoutingFiles(backend, director, context), director, context);
   const balancer = withBalancerFiles(extendNode(routed, { ...plan.extension, serve: probePorts }), director, own);
-  return withNamedInputs(
-    withProxies(withClaims(withTableManager(balancer, director), director, context)),
-    director,
-    context,
-  );
+  const complete = withProxies(withClaims(withTableManager(balancer, director), director, context));
+  return withSwitchedProxies(withScriptStandIns(withNamedInputs(complete, director, context), plan), director, context);
 }

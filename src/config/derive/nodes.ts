@@ -142,8 +142,8 @@ function listSiblingPorts(node: LabNode, services: readonly VirtualServerConfig[
 export function withTableManager(node: LabNode, director: ImportedDirector | undefined): LabNode {
   const manager = director?.config.manager;
   if (!manager) return node;
-  const { program, file } = manager;
-  const packages = node.isBlank ? [] : (findTableManager(program)?.packages ?? []);
+  const { program, file, tree } = manager;
+  const packages = node.isBlank ? [] : (findTableManager(program)?.listPackages(tree) ?? []);
   return { ...extendNode(node, { packages }), tableManager: { program, file: toUserFile({ ...file, mode: 0o644 }) } };
 }
 

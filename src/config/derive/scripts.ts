@@ -1,6 +1,7 @@
 // The programs that keepalived runs. One that the user has given runs as written, and only a missing one gets a stand-in.
 
 import { basename, dirname, posix } from 'node:path';
+import { getCommandEffects } from '../../cluster/script-effects.ts';
 import {
   extendNode,
   hasProgramStandIn,
@@ -16,7 +17,7 @@ import type { Lab } from '../../core/model/lab.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
 import { KEEPALIVED } from '../../core/model/step.ts';
 import type { FileFinding, ScriptObservation, StandIn, UserScript } from '../../core/model/user-files.ts';
-import { groupBy } from '../../core/util/lists.ts';
+import { groupBy, listGroups } from '../../core/util/lists.ts';
 import { createFile, readFileText } from '../../nodes/base/node-config.ts';
 import { resolveProgramOverride } from '../../nodes/images/custom-build.ts';
 import { type ConfigFolder, toUserFile } from '../../programs/common/config-folder.ts';
@@ -270,7 +271,7 @@ export function applyScriptWeights({ services }: Lab, { weights = [] }: ScriptOb
 /** Plans the programs of a director's keepalived.conf, and reports each stand-in. */
 export function planScripts(director: ImportedDirector, node: LabNode, context: DeriveContext): ScriptPlan {
   const { config, proxy } = director;
-  const { notes, accepted, cluster } = context;
+  const { notes, accepted, replacedScripts, cluster } = context;
   const folder = context.openFolder(config.file);
   // The lab writes the scripts in this folder from the commands of the lab file.
   const listed = listCalls(director, cluster).filter(({ path }) => !path.startsWith('/lab/scripts/'));
@@ -282,31 +283,54 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
     const file = node.files[path] ?? own[path];
     const wrapped = file ? undefined : listNamedPaths(command).find((named) => isScript(named, own[named]));
     const name = wrapped ?? (file || !tracker ? path : tracker.name);
-    const isAccepted = accepted.includes(`script ${name}`);
-    const isMissing = file ? isAccepted : !isProgramAvailable(path) && !SOCKET_REDIRECTION.test(command);
+    const isAccepted = accepted.includes(`script ${name}`) || replacedScripts.includes(name);
+    const runsProxy = !file && basename(path) === proxy?.program;
+    const exists = runsProxy || isProgramAvailable(path) || SOCKET_REDIRECTION.test(command);
+    const isMissing = file ? isAccepted : !exists;
+    // Other commands may need the same program, so the statement changes instead.
+    const isRedirected = isAccepted && !isMissing && (call.role !== 'notify' || wrapped !== undefined);
     // keepalived executes only the first word. A shell before a script can run it in any case.
     const executed = argv[0] === path ? file : undefined;
     const defect = executed && explainUnexecutable(readFileText(executed));
     const lacksPermission = executed && (executed.mode & 0o111) === 0;
-    return { ...call, file, wrapped, name, isAccepted, isMissing, defect, lacksPermission };
+    return { ...call, file, wrapped, name, isAccepted, isMissing, isRedirected, runsProxy, defect, lacksPermission };
   });
   const isReplaceable = ({ path, isAccepted }: (typeof calls)[number]) =>
     getStandInPath(path) !== undefined && (isAccepted || !hasWholeDeclarations(context.file));
   const missing = calls.filter((call) => call.isMissing && isReplaceable(call));
-  const missingScripts = missing.map(({ path, statement, role, isAccepted }) => {
-    const reason = !isAccepted && folder.explainUnreadable(path);
-    if (reason) notes.addError(statement.location, reason);
-    const effect = {
+  const describeEffect = ({ role }: Call) =>
+    ({
       tracker: `fails on demand${proxy ? `, and without ${proxy.program}` : ''}`,
       check: 'only tests that the server is reachable',
       notify: 'logs its calls',
-    }[role];
-    notes.replace(statement.location, `${path}, by a script that ${effect}`);
-    const uses = missing.filter((call) => call.path === path);
+    })[role];
+  const missingScripts = missing.map((call) => {
+    const { path, statement, isAccepted } = call;
+    const reason = !isAccepted && folder.explainUnreadable(path);
+    if (reason) notes.addError(statement.location, reason);
+    notes.replace(statement.location, `${path}, by a script that ${describeEffect(call)}`);
+    const uses = missing.filter((other) => other.path === path);
     return [getStandInPath(path) ?? '', createFile(renderStandIn(uses, proxy), 0o755)] as const;
   });
+  const redirected = calls.filter(({ isRedirected }) => isRedirected);
+  for (const call of redirected)
+    notes.replace(call.statement.location, `${call.name}, by a script that ${describeEffect(call)}`);
+  const redirections = listGroups(redirected, ({ keyword, command }) => `${keyword} ${command}`).map((uses, i) => {
+    const [{ keyword, command }] = uses;
+    const file = createFile(renderStandIn(uses, proxy), 0o755);
+    return { keyword, command, path: `/usr/local/bin/stand-in-${i + 1}`, file };
+  });
+  // The user's own steps may take away something that only the real script notices.
+  for (const { name, statement } of context.file.scenario ? calls : []) {
+    if (!replacedScripts.includes(name)) continue;
+    const description = `the stand-in for ${name}`;
+    notes.invent(statement.location, { kind: 'program', name, description, mayFail: 'cluster' });
+  }
   const given = calls.filter(({ isMissing, isAccepted }) => !isMissing && !isAccepted);
-  for (const { path, statement } of given.filter(({ lacksPermission }) => lacksPermission))
+  // A download loses the mode of a file, and a playbook often sets it. A lab file that lists the file means it as it is.
+  const unexecutable = given.filter(({ lacksPermission }) => lacksPermission);
+  const repaired = hasWholeDeclarations(context.file) ? [] : unexecutable;
+  for (const { path, statement } of unexecutable)
     notes.remark(
       statement.location,
       `${path} is not executable, so keepalived will not run it; if it is executable on your machine, run chmod +x on your copy`,
@@ -317,7 +341,7 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
   const tracesNotifyScripts = !hasWholeDeclarations(context.file) || usesMarks || config.manager !== undefined;
   // Commands that only change the director, such as `ip address add`, show their effect in the scenario.
   const observed = given
-    .filter(({ defect, lacksPermission }) => !defect && !lacksPermission)
+    .filter((call) => !call.defect && (!call.lacksPermission || repaired.includes(call)))
     .filter(({ role, keyword }) => role !== 'notify' || keyword.startsWith('quorum_') || tracesNotifyScripts)
     .filter(
       ({ file, wrapped, tracker, server, command }) =>
@@ -329,10 +353,14 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
   if (shell)
     notes.replace(shell.statement.location, "/bin/sh, by bash as on Red Hat; Debian's dash cannot run this script");
   const watched = planWatchedItems(director, context);
-  const absent = given.filter(({ path, file }) => needsStandIn(path) && !file);
+  const absent = given.filter(({ path, file, runsProxy }) => (needsStandIn(path) || runsProxy) && !file);
+  const launchers = given.flatMap(({ runsProxy, path }): StandIn | [] =>
+    runsProxy ? { kind: 'launcher', program: basename(path) } : [],
+  );
+  const replaced = [...missing, ...redirected];
   return {
     extension: {
-      files: { ...own, ...Object.fromEntries(missingScripts), ...watched.files },
+      files: { ...own, ...watched.files },
       preparation: [
         ...(shell ? ['ln -sf bash /usr/bin/sh'] : []),
         ...config.programs.flatMap((program) => adaptProgramPath(program, node, context)),
@@ -352,23 +380,93 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
         ...(isRequired && { isRequired }),
       }),
     ),
-    standIns: [...watched.standIns, ...absent.map(({ path }): StandIn => ({ kind: 'program', path }))],
+    standIns: [...watched.standIns, ...absent.map(({ path }): StandIn => ({ kind: 'program', path })), ...launchers],
     dependencies: [
       ...watched.dependencies,
-      ...missing.flatMap(({ tracker, instances, path }) =>
+      ...replaced.flatMap(({ tracker, instances, path, name, isRedirected }) =>
         tracker
-          ? { instances, fault: `write:NODE=${getFlagFile(tracker)}`, node: node.name, replacedScript: path }
+          ? {
+              instances,
+              fault: `write:NODE=${getFlagFile(tracker)}`,
+              node: node.name,
+              replacedScript: isRedirected ? name : path,
+            }
           : [],
       ),
     ],
-    findings: given.flatMap(({ name, defect }): FileFinding | [] => {
-      if (!defect) return [];
-      const actual = `keepalived on ${node.name} cannot execute it, and counts that as success: ${defect}`;
-      const facts = [toFact('unexecutable', node.name, defect)];
-      return { id: 'script.works', subject: `script ${name}`, verdict: 'failed', actual, facts };
-    }),
-    missingScripts: missingScripts.map(([path]) => path),
+    findings: [
+      ...given.flatMap(({ name, defect }): FileFinding | [] => {
+        if (!defect) return [];
+        const actual = `keepalived on ${node.name} cannot execute it, and counts that as success: ${defect}`;
+        const facts = [toFact('unexecutable', node.name, defect)];
+        return { id: 'script.works', subject: `script ${name}`, verdict: 'failed', actual, facts };
+      }),
+      ...repaired.map(({ path }) => createModeFinding(path)),
+      ...redirected.flatMap((call) => findUnredirectable(call, call.name, director) ?? []),
+    ],
+    scriptFiles: Object.fromEntries([
+      ...repaired.flatMap(({ path, file }) => (file ? [[path, { ...file, mode: 0o755 }] as const] : [])),
+      ...missingScripts,
+      ...redirections.map(({ path, file }) => [path, file] as const),
+    ]),
+    redirections: redirections.map(({ file: _, ...redirection }) => redirection),
+    missingScripts: replaced.flatMap(({ path }) => getStandInPath(path) ?? []),
   };
+}
+
+function createModeFinding(path: string): FileFinding {
+  const actual =
+    'your copy is not executable, and the lab ran it as if it were; keepalived does not run such a script, so check its mode on the directors, and run chmod +x on your copy';
+  return { id: 'files.tested', subject: `mode of ${path}`, verdict: 'inconclusive', actual };
+}
+
+/** Matches the command of a statement, however it is quoted. */
+function toCommandPattern({ keyword, command }: Pick<Call, 'keyword' | 'command'>): RegExp {
+  const words = command.split(/[\s"'\\]+/).filter((word) => word !== '');
+  const gap = String.raw`[ \t"'\\]`;
+  const text = words.map((word) => word.replaceAll(/\W/g, '\\$&')).join(`${gap}+`);
+  return new RegExp(String.raw`(?<=\b${keyword}[ \t]+)["']*${text}${gap}*?(?=[ \t\r]*$|[ \t]*[#!}])`, 'gm');
+}
+
+/** A command that keepalived builds from variables is not in the files, so it would run and fail throughout the test. */
+function findUnredirectable(call: Call, name: string, { conf }: ImportedDirector): FileFinding | undefined {
+  if (conf?.files.some(({ bytes }) => toCommandPattern(call).test(bytes.toString()))) return undefined;
+  const actual = 'the lab cannot put a stand-in in the place of this command; write it out, or move it into a script';
+  return { id: 'files.tested', subject: `script ${name}`, verdict: 'inconclusive', actual, isFatal: true };
+}
+
+/** Returns a director that runs the stand-ins of its plan. Each line of its files keeps its number. */
+export function withScriptStandIns(node: LabNode, { scriptFiles, redirections }: ScriptPlan): LabNode {
+  const redirect = (file: UserFile): UserFile => {
+    const original = readFileText(file);
+    const text = redirections.reduce((rest, one) => rest.replaceAll(toCommandPattern(one), one.path), original);
+    return text === original ? file : { ...file, base64: Buffer.from(text).toString('base64') };
+  };
+  if (redirections.length === 0) return { ...node, files: { ...node.files, ...scriptFiles } };
+  const files = Object.entries(node.files).map(([path, file]) => [path, redirect(file)]);
+  return {
+    ...node,
+    files: { ...Object.fromEntries(files), ...scriptFiles },
+    ...(node.keepalived && { keepalived: redirect(node.keepalived) }),
+  };
+}
+
+/** Marks the proxies of a director that its notify scripts start or stop. */
+export function withSwitchedProxies(node: LabNode, { config }: ImportedDirector, context: DeriveContext): LabNode {
+  const notified = config.programs.filter(({ statement }) => statement.tokens[0]?.startsWith('notify'));
+  const switched = notified.flatMap(
+    ({ statement }) => getCommandEffects(node, statement.tokens[1]).switchedProxies ?? [],
+  );
+  if (switched.length === 0 || !node.programs) return node;
+  const starters = notified.filter(({ statement }) => ['notify', 'notify_master'].includes(statement.tokens[0] ?? ''));
+  for (const { path, statement } of starters.filter((one) => hasStandIn(context.plans.get(node.name), one.path))) {
+    const description = `the stand-in for ${path}, which does not start ${switched[0]}`;
+    context.notes.invent(statement.location, { kind: 'file', path, description, mayFail: 'cluster' });
+  }
+  const programs = node.programs.map((one) =>
+    switched.includes(one.name) ? { ...one, followsMaster: true as const } : one,
+  );
+  return { ...node, programs };
 }
 
 /** Lists stand-ins for the processes and files that keepalived watches itself. */

@@ -53,6 +53,8 @@ export interface LabOverrides {
   readonly proxyObservations?: readonly ProxyObservation[] | undefined;
   /** What running the lab's scripts has shown. */
   readonly scriptTraces?: readonly ScriptTrace[] | undefined;
+  /** See `ScriptObservation.replacedScripts`. */
+  readonly replacedScripts?: readonly string[] | undefined;
   /** What was found on the blank nodes of the running lab. */
   readonly machines?: readonly Machine[] | undefined;
   /** The name of the running instance. Defaults to the lab name. */

@@ -143,6 +143,8 @@ export interface UserProgram {
   readonly configPaths?: readonly string[];
   /** A command that validates those files. Its words have no spaces. */
   readonly check?: string;
+  /** Set if notify scripts start and stop it, so that it need not run on a backup. */
+  readonly followsMaster?: true;
   /** How long systemd waits before it restarts the killed program. Absent if it does not. */
   readonly restartDelayMs?: number;
 }

@@ -45,15 +45,18 @@ export type StandIn =
   | { readonly kind: 'process'; readonly name: string; readonly title?: string; readonly count?: number }
   /** A web server on each director, or on the node with `address`. */
   | { readonly kind: 'port'; readonly port: number; readonly address?: string }
-  | { readonly kind: 'host'; readonly address: string }
+  /** A node next to the directors. `link` is the interface of theirs to which a script binds its requests. */
+  | { readonly kind: 'host'; readonly address: string; readonly link?: string }
   /** Text in the default page of every web server. */
   | { readonly kind: 'text'; readonly text: string }
   | { readonly kind: 'file'; readonly path: string; readonly text: string; readonly linkTo?: string }
   /** The lab's certificate and its key, in one file. */
   | { readonly kind: 'certificate'; readonly path: string }
   | { readonly kind: 'folder'; readonly path: string }
-  /** Replaces a tracked script that cannot run in the lab. It fails while `flagFile` exists, and without the proxy. */
-  | { readonly kind: 'tracker'; readonly path: string; readonly flagFile: string }
+  /** Takes the place of a proxy's program, so that a script which runs it starts the proxy that the lab supervises. */
+  | { readonly kind: 'launcher'; readonly program: string }
+  /** The Debian package of a Python or Perl module. */
+  | { readonly kind: 'package'; readonly name: string }
   /** A program, by its name or by a path that Debian does not use. */
   | { readonly kind: 'program'; readonly path: string };
 
@@ -92,8 +95,6 @@ interface FindingBase {
   readonly node?: string;
   /** Set if the lab cannot work as a result, so that the other checks would only repeat this one. */
   readonly isFatal?: true;
-  /** Set if it must not keep a test with `--bail` from running its steps. */
-  readonly isReportedLast?: true;
 }
 
 /** What a command does, or tries to do, to its director. */
@@ -108,6 +109,8 @@ export interface ScriptEffects {
   readonly requestsDirector: boolean;
   /** The programs that it starts or stops as services. */
   readonly controlledPrograms: readonly string[];
+  /** The proxies that it starts or stops in any way, other than to restart them. */
+  readonly switchedProxies?: readonly string[];
   /** The files that it uses. */
   readonly paths: readonly string[];
 }
@@ -119,6 +122,8 @@ export type ScriptTrace = ScriptEffects & Pick<UserScript, 'node' | 'command'>;
 export interface ScriptObservation {
   readonly traces?: readonly ScriptTrace[];
   readonly standIns: readonly StandIn[];
+  /** The names of the scripts that the lab cannot make work. A stand-in runs in the place of each. */
+  readonly replacedScripts?: readonly string[];
   readonly dependencies: readonly Dependency[];
   /** The weights that `misc_dynamic` scripts set. */
   readonly weights?: readonly (WeighedServer & { readonly weight: number })[];

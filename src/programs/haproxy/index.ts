@@ -51,6 +51,11 @@ export const haproxy: ProxyProgram = {
   findForeignLines,
   adaptStatement,
   shutdownTimeout: { pattern: /\bhard-stop-after\s+"?(\w+)"?/, unitMs: 1 },
+  configOption: '-f',
+  commandActions: [
+    ['-(c|v+)', 'query'],
+    ['-s[ft]', 'restart'],
+  ],
   readyCommand: `${formatQuery('show version')} | grep -q .`,
   settings: { command: SETTINGS_COMMAND, parse: parseHaproxySettings },
   formatSaveCommand(config) {

@@ -19,6 +19,9 @@ import {
 const PROGRAM_KEYWORDS =
   /^(notify(_(master|backup|fault|stop|deleted|up|down))?|script|misc_path|quorum_(up|down)|(startup|shutdown)_script|.*notify_fifo_script)$/;
 
+/** Matches a command that sends by one interface. The group is the name of that. */
+const BOUND_COMMAND = /(?:ping[46]? (?:.* )?-I ?|curl (?:.* )?--interface )([a-z][\w.-]{0,14})(?=[\s'"]|$)/;
+
 /** Reads what a configuration needs from its machine, apart from VRRP instances and services. */
 export function readHostSettings(tree: Block, vips: readonly ConfiguredAddress[], notes: ImportNotes) {
   const statements = flattenTree(tree);
@@ -98,7 +101,14 @@ function listLinkUses(statements: Block): readonly { dev: string; gateway?: Addr
     },
   );
   const others = findStatements(statements, 'lvs_sync_daemon', 'lvs_sync_daemon_interface', 'bind_if');
-  return [...routes, ...others.flatMap(({ tokens: [, dev] }) => (dev ? { dev } : []))];
+  const bound = findStatements(statements, 'script').flatMap(
+    ({ tokens }) => BOUND_COMMAND.exec(tokens.join(' '))?.[1] ?? [],
+  );
+  return [
+    ...routes,
+    ...others.flatMap(({ tokens: [, dev] }) => (dev ? { dev } : [])),
+    ...bound.map((dev) => ({ dev })),
+  ];
 }
 
 function readRoute(statement: ConfigStatement, isFloating: boolean) {

@@ -1,6 +1,13 @@
 // The health checks of ldirectord.cf. See ld_setup and _check_real in ldirectord 4.16.
 
-import { type Block, type ConfigStatement, findLastStatement, readStringArg } from '../common/statements.ts';
+import { resolvePortName } from '../common/port-names.ts';
+import {
+  type Block,
+  type ConfigStatement,
+  findLastStatement,
+  findStatements,
+  readStringArg,
+} from '../common/statements.ts';
 import type { CheckerConfig, CheckerKind, VirtualServerConfig } from '../keepalived/config-model.ts';
 import type { Endpoint } from '../keepalived/read-endpoints.ts';
 import type { TableContext } from '../program.ts';
@@ -49,6 +56,8 @@ const NEGOTIATED_KINDS = new Map<string, CheckerKind>([
   ['submission', 'smtp'],
 ]);
 
+const NEGOTIATING_TYPE = /^(negotiate|\d+)$/;
+
 /** Returns the first number that is set. Each block is searched for all keys before the next. */
 function readNumber(blocks: readonly Block[], ...keys: string[]): number | undefined {
   const texts = blocks.flatMap((block) => keys.map((key) => readStringArg(block, key) ?? ''));
@@ -66,10 +75,19 @@ export function readIntervalMs({ globals, block }: ServiceScope): number {
 
 /** Returns the protocol that a check speaks, if it does more than connect. A number as the type alternates between both. */
 function findNegotiatedService(type: string, { block, endpoint }: ServiceScope): string | undefined {
-  if (!/^(negotiate|\d+)$/.test(type)) return undefined;
+  if (!NEGOTIATING_TYPE.test(type)) return undefined;
   const defaultService = endpoint.mark === undefined ? SERVICES[endpoint.port] : undefined;
   const service = readStringArg(block, 'service') ?? defaultService;
   return service === 'none' ? undefined : service;
+}
+
+/** Lists the protocols that the checks in a file negotiate, such as `mysql`. */
+export function listCheckedServices(tree: Block): readonly string[] {
+  return findStatements(tree, 'virtual', 'virtual6').flatMap(({ tokens: [, target = ''], block = [] }) => {
+    const port = Number(/:(\d+)$/.exec(resolvePortName(target))?.[1]);
+    const negotiates = NEGOTIATING_TYPE.test(readStringArg(block, 'checktype') ?? 'negotiate');
+    return negotiates ? (readStringArg(block, 'service') ?? SERVICES[port] ?? []) : [];
+  });
 }
 
 /** Returns undefined if nothing is checked. */

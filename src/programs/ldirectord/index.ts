@@ -1,6 +1,9 @@
 import { shellCommand } from '../../core/util/shell.ts';
+import { readFileText } from '../../nodes/base/node-config.ts';
 import { createCommandReloader } from '../common/reloader.ts';
+import type { Block } from '../common/statements.ts';
 import type { TableManager } from '../program.ts';
+import { listCheckedServices } from './checks.ts';
 import { readLdirectordConfig } from './read.ts';
 
 const NAME = 'ldirectord';
@@ -22,6 +25,25 @@ const START_COMMAND = shellCommand(
   READY_FILE,
 );
 
+/** A check of a database loads its driver, without which the whole of ldirectord exits (check_sql in ldirectord 4.16). */
+const DRIVER_PACKAGES: Readonly<Record<string, string>> = { mysql: 'libdbd-mysql-perl', pgsql: 'libdbd-pg-perl' };
+
+/** Debian has no such driver. With this one, every connection fails. Perl takes it only if it finds no other. */
+const ORACLE_DRIVER = {
+  '/usr/local/lib/site_perl/DBD/Oracle.pm': `package DBD::Oracle;
+sub driver { DBI::_new_drh('DBD::Oracle::dr', { Name => 'Oracle' }) }
+package DBD::Oracle::dr;
+our $imp_data_size = 0;
+sub connect { $_[0]->set_err(1, 'the lab has no driver for Oracle') }
+1;
+`,
+};
+
+function listDriverPackages(tree: Block): readonly string[] {
+  const services = listCheckedServices(tree);
+  return Object.entries(DRIVER_PACKAGES).flatMap(([service, name]) => (services.includes(service) ? name : []));
+}
+
 export const ldirectord: TableManager = {
   name: NAME,
   role: 'director',
@@ -31,10 +53,10 @@ export const ldirectord: TableManager = {
   otherPaths: ['/etc/ha.d/conf/ldirectord.cf', '/etc/ldirectord.cf'],
   readTable: readLdirectordConfig,
   // Debian's package lacks the dependencies for its start, for the names of protocols and for HTTP over IPv6.
-  packages: [NAME, 'perl-doc', 'netbase', 'libnet-inet6glue-perl'],
+  listPackages: (tree) => [NAME, 'perl-doc', 'netbase', 'libnet-inet6glue-perl', ...listDriverPackages(tree)],
   reloader: createCommandReloader(NAME, shellCommand('pkill -HUP -ox "$1"', NAME)),
   configure: (file) => ({
-    files: { [CONF]: file },
+    files: { [CONF]: file, ...(/oracle|:1521\b/.test(readFileText(file)) && ORACLE_DRIVER) },
     // Every command reads the file first. This one does nothing else to an instance that is not running.
     checks: [{ program: NAME, file: CONF, command: [NAME, '-d', CONF, 'stop'] }],
     programs: {

@@ -22,5 +22,11 @@ export const nginx: ProxyProgram = {
   adaptStatement,
   findAbsentDefinitions,
   shutdownTimeout: { pattern: /\bworker_shutdown_timeout\s+([^;]+)/, unitMs: 1000 },
+  configOption: '-c',
+  commandActions: [
+    ['-s (stop|quit)', 'stop'],
+    ['-s reload', 'reload'],
+    ['-q?[sthTvV]q?', 'query'],
+  ],
   readyCommand: "pgrep -f '^nginx: worker' > /dev/null",
 };

@@ -8,6 +8,7 @@ import { getImportFolder } from '../../config/discovery.ts';
 import type { Mode } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
+  findNodeByAddress,
   getDirectors,
   getNode,
   getNodeAddresses,
@@ -81,6 +82,11 @@ export function createServiceTranslator(lab: Lab): (text: string) => string {
 export function createTranslator(lab: Lab): (text: string) => string {
   const nameServices = createServiceTranslator(lab);
   const addresses = new Map(listStandInServers(lab).map((node) => [node.name, getNodeAddresses(node)[0] ?? node.name]));
+  for (const standIn of lab.scriptObservation?.standIns ?? []) {
+    if (standIn.kind !== 'host') continue;
+    const node = findNodeByAddress(lab, standIn.address);
+    if (node) addresses.set(node.name, standIn.address);
+  }
   const advise = isImported(lab) ? adviseImport : (text: string) => text;
   return (text) => advise(nameServices(replaceNames(shortenPaths(text), addresses)));
 }

@@ -115,7 +115,10 @@ function formatStep(lab: Lab, row: StepResult): readonly string[] {
   const mark = MARKS[row.outcome];
   if (step?.kind === 'contract') {
     const service = getAnyService(lab, step.service);
-    return [describeService(lab, service), `  ${mark} ${describeContract(row, service)}`];
+    // The first step also reports the parts of the files that are not tested, which say nothing about this service.
+    const own = row.results.filter(({ id, verdict }) => verdict !== 'inconclusive' || CHECKS[id].kind !== 'files');
+    const outcome = findOutcome(own, false) ?? row.outcome;
+    return [describeService(lab, service), `  ${MARKS[outcome]} ${describeContract({ ...row, outcome }, service)}`];
   }
   const measurement = row.results.find(({ series, verdict }) => series || verdict === 'measured')?.value;
   return [`  ${mark} ${row.title}${measurement ? `: ${measurement}` : ''}`];

@@ -9,6 +9,7 @@ import {
   getNodeMacs,
   getNodeVrrpInstances,
   getRoutingDomains,
+  listVrrpAddresses,
 } from '../../core/model/lookup.ts';
 import type { HostAddress, LabNode } from '../../core/model/node.ts';
 import type { ServerState } from '../../core/model/proxy.ts';
@@ -109,7 +110,7 @@ export function listNodeSuspects(lab: Lab, snapshot: NodeSnapshot): readonly Sus
     ...inspectIptables(lab, snapshot),
     ...inspectNftables(lab, snapshot),
     ...inspectFilters(node.manual ? (stack.interfaceSetup?.tc ?? []) : reference.tc, snapshot),
-    ...inspectPrograms(snapshot),
+    ...inspectPrograms(lab, node, snapshot),
   ];
   return [
     ...snapshot.differences,
@@ -125,14 +126,22 @@ function isKernelForwarding(node: LabNode): boolean {
   return !node.driver || !getDriver(node).dataPlane;
 }
 
-function* inspectPrograms({ output }: NodeSnapshot): Settings {
+function* inspectPrograms(lab: Lab, node: LabNode, { output }: NodeSnapshot): Settings {
+  const words = output.addresses.split(/[\s/"]+/);
+  const isMaster = listVrrpAddresses(lab).some((address) => words.includes(address));
+  // A backup whose tracker needs the stopped program can never take over.
+  const hasTracker = getNodeVrrpInstances(lab, node).some(({ trackerDelayMs }) => trackerDelayMs !== undefined);
+  const isOptional = (name = '') =>
+    !isMaster && !hasTracker && node.programs?.some((one) => one.name === name && one.followsMaster);
   // `svc stop` sends SIGTERM, which gives exit code 0 or 143.
-  for (const [, name, code = '0'] of output.programs.matchAll(/^(\S+) (?:stopped|ended (\d+))/gm))
+  for (const [, name, code = '0'] of output.programs.matchAll(/^(\S+) (?:stopped|ended (\d+))/gm)) {
+    if (isOptional(name)) continue;
     yield [
       'program',
       `${name} ${['0', '143'].includes(code) ? 'is stopped' : `exited with code ${code}`}`,
       correct(`start ${name}`, `timeout 2 svc start ${name}`, `svc stop ${name}`, 'stop', name ?? ''),
     ];
+  }
 }
 
 /** Returns the line of `ip link` for an interface, or an empty text. */

@@ -24,6 +24,7 @@ const PROGRAM_FIELDS: FieldRules<UserProgram> = {
   isStandIn: 'keep',
   ready: 'keep',
   configPaths: 'keep',
+  followsMaster: 'keep',
   check: 'keep',
   restartDelayMs: 'keep',
   // The command of a systemd unit has its environment. A prediction asks only whether it runs conntrackd.

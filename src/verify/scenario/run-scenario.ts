@@ -1,5 +1,6 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { CheckResult, EventSink } from '../../core/events.ts';
+import { CHECKS } from '../../core/model/checks.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { listServices } from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
@@ -73,8 +74,10 @@ export async function runScenario(
   await testbed.changes.undoAll('step');
 }
 
-export function causesBail({ verdict }: CheckResult): boolean {
-  return verdict === 'failed' || verdict === 'inconclusive';
+/** A part of the files that the lab cannot test never stops the test of the rest, unless it blocks other checks. */
+export function causesBail({ id, verdict }: CheckResult): boolean {
+  if (verdict === 'inconclusive') return CHECKS[id].kind !== 'files';
+  return verdict === 'failed' || verdict === 'blocked';
 }
 
 /** Returns whether no service responds, and no step from `index` on has a command that could change that. */

@@ -9,7 +9,7 @@ import { listNodePrograms, parseFaultOrThrow } from '../../cluster/faults/enumer
 import { classifyCommands } from '../../cluster/script-effects.ts';
 import { withServerPools } from '../../cluster/server-pools.ts';
 import { findListeningProgram, getPortProgram, withStandIns } from '../../cluster/stand-ins.ts';
-import { withObservedScripts } from '../../config/read.ts';
+import { withObservedScripts, withReplacedScripts } from '../../config/read.ts';
 import { getErrorMessage } from '../../core/errors/failure.ts';
 import { passOnlyNotes } from '../../core/events.ts';
 import { type Fact, toFact, toQuotedFact } from '../../core/model/facts.ts';
@@ -33,9 +33,12 @@ import type { Engine } from '../../runtime/engine/engine.ts';
 import type { ObserveOptions } from '../proxies/observe.ts';
 import { type KeepalivedRun, watchKeepalived, withIdleKeepalived } from './keepalived-runs.ts';
 import {
+  findMissingModule,
   listMissingPrograms,
   listNetworkLookups,
   listProcessLookups,
+  listProgramStandIns,
+  listProxyCommands,
   listWantedStandIns,
   type ScriptRun,
   selectOwnPaths,
@@ -58,6 +61,10 @@ interface Effect {
   /** Set if it is a port, which may be that of a stand-in. */
   readonly port?: { readonly isStandIn: boolean };
   readonly outcome: 'fails' | 'ignored' | 'redundant' | 'none';
+  /** The addresses that the script contacted only then. */
+  readonly fallbacks?: readonly string[];
+  /** A program that it then called, and that the lab lacks. */
+  readonly missingProgram?: string | undefined;
 }
 
 interface ScriptResult {
@@ -97,59 +104,50 @@ async function getObservationKey(engine: Engine, lab: Lab): Promise<unknown> {
   return [copy, lab.scripts, getLabImages(lab).map(getImageTag), await Promise.all(images), id, kernel, code];
 }
 
-/** A tracked script that needs a program which the lab lacks. */
-interface UnrunnableTracker {
-  readonly script: UserScript;
-  readonly program: string;
-}
-
 /**
- * Observes the scripts. A tracked one that cannot run gets a stand-in, so that giving it never tests less than leaving it out. It
- * cannot pass, because the real directors may lack that program too, as when its name is misspelled.
+ * Observes the scripts. One that the lab cannot make work gets a stand-in, so that giving it never tests less than leaving it out.
+ * It cannot pass, because it may not work on the real directors either, as when it misspells the name of a program.
  */
-async function observeOrReplace(engine: Engine, lab: Lab, options: ObserveOptions): Promise<ScriptObservation> {
-  const { unrunnable = [], ...first } = await runRehearsals(engine, lab, options);
-  if (unrunnable.length === 0 || first.findings.some(({ verdict }) => verdict === 'failed')) return first;
-  const trackers = uniqueBy(unrunnable, ({ script }) => script.name).map(({ script: { name, instances }, program }) => {
-    const flagFile = `/run/failing-${basename(name).replaceAll(/\W/g, '_')}`;
-    const subject = `script ${name}`;
-    const actual = `not tested, because ${program} does not exist, so a stand-in ran in its place; correct that name, add the program with \`packages\` or \`files\` on the directors, or add \`untested: ["${subject}"]\` to the lab file`;
-    return {
-      standIn: { kind: 'tracker', path: name, flagFile } as const,
-      dependency: { instances, fault: `write:NODE=${flagFile}`, replacedScript: name },
-      finding: { id: 'script.works', subject, verdict: 'inconclusive', actual, isReportedLast: true } as const,
-    };
-  });
-  const standIns = trackers.map(({ standIn }) => standIn);
-  const scripts = (lab.scripts ?? []).filter(({ name }) => !standIns.some(({ path }) => path === name));
-  const nothing: RehearsalResult = { standIns: [], dependencies: [], findings: [] };
-  const replaced = { ...withStandIns(lab, standIns), scripts };
-  const { unrunnable: _, ...rest } = scripts.length > 0 ? await runRehearsals(engine, replaced, options) : nothing;
-  return {
-    ...rest,
-    standIns: [...standIns, ...rest.standIns],
-    dependencies: [...trackers.map(({ dependency }) => dependency), ...rest.dependencies],
-    findings: [...trackers.map(({ finding }) => finding), ...rest.findings],
-  };
+async function observeOrReplace(engine: Engine, original: Lab, options: ObserveOptions): Promise<ScriptObservation> {
+  const replacedScripts: string[] = [];
+  const replacements: FileFinding[] = [];
+  let lab = original;
+  for (;;) {
+    const { scripts = [] } = lab;
+    const nothing = { standIns: [], dependencies: [], findings: [] };
+    const observation: ScriptObservation = scripts.length > 0 ? await runRehearsals(engine, lab, options) : nothing;
+    const fatal = observation.findings.filter(({ isFatal }) => isFatal);
+    const obstacles = fatal.flatMap((finding) => {
+      const uses = scripts.filter(
+        ({ name }) => getSubject(name) === finding.subject && !replacedScripts.includes(name),
+      );
+      const [script] = uses;
+      // Any other script that is itself at fault brings the cluster down, which ends the test.
+      const isOnlyWeighed = uses.every(({ role, isRequired }) => role === 'tracker' && !isRequired);
+      return script && (finding.verdict === 'inconclusive' || isOnlyWeighed) ? { name: script.name, finding } : [];
+    });
+    if (fatal.length === 0 || obstacles.length < fatal.length) {
+      const findings = [...replacements, ...observation.findings];
+      return { ...observation, findings, ...(replacedScripts.length > 0 && { replacedScripts }) };
+    }
+    for (const { name, finding } of obstacles) {
+      const { isFatal: _, ...rest } = finding;
+      replacedScripts.push(name);
+      const actual =
+        finding.verdict === 'failed'
+          ? `${finding.actual}; for the rest of the test, a stand-in ran in its place`
+          : `not tested, so a stand-in ran in its place: ${finding.actual}`;
+      replacements.push({ ...rest, actual });
+    }
+    lab = withReplacedScripts(original, replacedScripts);
+  }
 }
 
-/** Lists the trackers that fail for lack of a program. */
-function listUnrunnableTrackers(lab: Lab, results: readonly ScriptResult[]): readonly UnrunnableTracker[] {
-  return results.flatMap(({ script, run, defect }) => {
-    const uses = results.filter((other) => other.script.name === script.name);
-    const isOnlyTracked = uses.every((use) => use.script.role === 'tracker' && !use.script.isReversed);
-    // If it succeeds on another director, the lab lacks nothing.
-    const failsEverywhere = uses.every((use) => !use.run.succeeded);
-    const isOwnFile = script.name in getNode(lab, script.node).files;
-    if (!isOnlyTracked || !failsEverywhere || !isOwnFile || defect) return [];
-    const [program] = listMissingPrograms(run, readSource(lab, script, run));
-    return program === undefined ? [] : { script, program };
-  });
+function getSubject(scriptName: string): string {
+  return `script ${scriptName}`;
 }
 
-type RehearsalResult = ScriptObservation & { readonly unrunnable?: readonly UnrunnableTracker[] };
-
-async function runRehearsals(engine: Engine, lab: Lab, options: ObserveOptions): Promise<RehearsalResult> {
+async function runRehearsals(engine: Engine, lab: Lab, options: ObserveOptions): Promise<ScriptObservation> {
   const { scripts = [] } = lab;
   const name = `${lab.name.slice(0, 33)}-scripts`;
   const { signal = new AbortController().signal, bootTimeoutMs } = options;
@@ -159,13 +157,24 @@ async function runRehearsals(engine: Engine, lab: Lab, options: ObserveOptions):
   const notifyScripts = scripts.filter(({ role }) => role === 'notify');
   const standIns: StandIn[] = [];
   const succeededAtFirst = new Set<UserScript>();
+  /** The scripts for which the latest stand-ins were added. */
+  let askers: readonly UserScript[] = [];
   try {
     for (let round = 1; ; round++) {
       const extended = withStandIns(lab, standIns);
       const copy = withServerPools(toRehearsal(extended, name));
       const { running } = await bringUp(engine, copy, { ...options, emit, recreate: true });
       const executor = new LabExecutor(engine, running, signal);
-      const rehearsal: Rehearsal = { executor, lab: extended, standIns, bootTimeoutMs, wanted: [], needed: new Set() };
+      const rehearsal: Rehearsal = {
+        executor,
+        lab: extended,
+        standIns,
+        bootTimeoutMs,
+        wanted: [],
+        askers: new Set(),
+        late: [],
+        needed: new Set(),
+      };
       const needsRestart = () => rehearsal.wanted.length > 0 && round < MAX_ROUNDS;
       const tests = await runTests(rehearsal, testScripts);
       for (const { script, run } of tests) if (round === 1 && run.succeeded) succeededAtFirst.add(script);
@@ -173,16 +182,16 @@ async function runRehearsals(engine: Engine, lab: Lab, options: ObserveOptions):
       // keepalived comes last, because its notify scripts may stop programs.
       const ownRuns = needsRestart() ? [] : await watchKeepalived(executor, scripts);
       const notified = needsRestart() ? [] : await reviewNotifyScripts(rehearsal, notifyScripts, ownRuns);
+      askers = [...rehearsal.askers];
       if (needsRestart()) standIns.push(...rehearsal.wanted);
       else
         return {
-          standIns: standIns.filter((standIn) => isNeeded(rehearsal, standIn, notified)),
+          standIns: [...standIns.filter((standIn) => isNeeded(rehearsal, standIn, notified)), ...rehearsal.late],
           dependencies: results.flatMap(({ script: { role, instances }, effects }) =>
             role === 'tracker' ? selectDependencies(effects).map(({ fault }) => ({ instances, fault })) : [],
           ),
           traces: summarizeRuns(extended, [...results, ...notified]),
           weights: listWeights(results, ownRuns),
-          unrunnable: listUnrunnableTrackers(extended, results),
           untested: [
             ...results
               .filter(({ effects }) => effects.some(({ outcome }) => outcome === 'redundant'))
@@ -194,10 +203,13 @@ async function runRehearsals(engine: Engine, lab: Lab, options: ObserveOptions):
     }
   } catch (error) {
     if (!isStartFailure(error)) throw error;
-    // The lab itself will most likely fail in the same way, and then with a report and a diagnosis.
-    const actual = `the copy of the lab that runs them did not start: ${getErrorMessage(error)}`;
-    const finding = { id: 'script.works', subject: 'scripts', verdict: 'inconclusive', actual, isFatal: true } as const;
-    return { standIns, dependencies: [], findings: [finding] };
+    const actual = `the copy of the lab that runs the scripts did not start: ${getErrorMessage(error)}`;
+    // Without any stand-in, the lab itself will most likely fail in the same way, and then with a report and a diagnosis.
+    const subjects = askers.length > 0 ? new Set(askers.map((script) => getSubject(script.name))) : ['scripts'];
+    const findings = [...subjects].map(
+      (subject): FileFinding => ({ id: 'script.works', subject, verdict: 'inconclusive', actual, isFatal: true }),
+    );
+    return { standIns, dependencies: [], findings };
   } finally {
     await takeDown(engine, name, emit);
   }
@@ -263,14 +275,47 @@ interface Rehearsal {
   readonly bootTimeoutMs: number;
   /** What the scripts have looked for, and the copy does not have. */
   readonly wanted: StandIn[];
+  /** The scripts that have done so. */
+  readonly askers: Set<UserScript>;
+  /** What they call only once they have noticed a failure. The lab needs it, but the copy need not start again for it. */
+  readonly late: StandIn[];
   /** The faults whose stand-in made a difference, or whose absence was never tried. */
   readonly needed: Set<string>;
 }
 
-function addWantedStandIns({ lab, standIns, wanted }: Rehearsal, script: UserScript, run: ScriptRun): void {
-  const isNew = (standIn: StandIn) => ![...standIns, ...wanted].some((other) => isDeepStrictEqual(other, standIn));
-  for (const standIn of listWantedStandIns(run, readSource(lab, script, run), getNode(lab, script.node), lab, isNew))
+function isNewStandIn(known: readonly StandIn[], standIn: StandIn): boolean {
+  return !known.some((other) => isDeepStrictEqual(other, standIn));
+}
+
+function addWantedStandIns({ lab, standIns, wanted, askers }: Rehearsal, script: UserScript, run: ScriptRun): void {
+  const isNew = (standIn: StandIn) => isNewStandIn([...standIns, ...wanted], standIn);
+  for (const standIn of listWantedStandIns(run, readSource(lab, script, run), getNode(lab, script.node), lab, isNew)) {
     if (isNew(standIn)) wanted.push(standIn);
+    askers.add(script);
+  }
+}
+
+/** Runs a script while something that it uses is away, and notes the programs that it calls only then. */
+async function tryWithout(
+  rehearsal: Rehearsal,
+  { script, run }: ScriptResult,
+  candidate: Omit<Effect, 'outcome'>,
+): Promise<Effect> {
+  const { executor, lab, standIns, wanted, askers, late } = rehearsal;
+  const after = await traceScript(executor, script);
+  const outcome = compareRuns(run, after, candidate);
+  const source = readSource(lab, script, after);
+  // It may need one of them to report the failure, as in `sudo systemctl stop keepalived`.
+  const list = outcome === 'fails' ? late : wanted;
+  for (const standIn of listProgramStandIns(after, source, getNode(lab, script.node), lab)) {
+    if (!isNewStandIn([...standIns, ...list], standIn)) continue;
+    list.push(standIn);
+    askers.add(script);
+  }
+  // The fault also keeps a program from starting again, so its absence makes no difference.
+  const missingProgram = listMissingPrograms(after, source).find((path) => basename(path) !== candidate.label);
+  const fallbacks = listNewContacts(run, after).map(({ address }) => address);
+  return { ...candidate, outcome, fallbacks, missingProgram };
 }
 
 async function runTests(rehearsal: Rehearsal, scripts: readonly UserScript[]): Promise<readonly ScriptResult[]> {
@@ -359,6 +404,16 @@ async function waitForProxy({ executor, lab }: Rehearsal, script: UserScript, fa
   return (await executor.clock.pollUntil(trace, { timeoutMs, intervalMs: 500, signal: executor.signal })) ?? failed;
 }
 
+/** A socket that is bound to an interface needs no route, so the loss of its host must be that of the packets. */
+function formatHostLoss(
+  { lab, standIns }: Pick<Rehearsal, 'lab' | 'standIns'>,
+  host: { address: string; link?: string },
+): string {
+  const isStandIn = standIns.some((standIn) => standIn.kind === 'host' && standIn.address === host.address);
+  const node = host.link !== undefined && isStandIn ? findNodeByAddress(lab, host.address) : undefined;
+  return node ? `partition:NODE+${node.name}` : `remove-dependency:NODE=${host.address}`;
+}
+
 /** Lists the faults that would each take away one thing that a successful run used. */
 function listFaults({ lab, standIns }: Rehearsal, { script, run }: ScriptResult): readonly Omit<Effect, 'outcome'>[] {
   const node = getNode(lab, script.node);
@@ -373,7 +428,7 @@ function listFaults({ lab, standIns }: Rehearsal, { script, run }: ScriptResult)
   );
   const network = listNetworkLookups(run, node, lab).flatMap((lookup) => {
     if (lookup.kind === 'host' && script.role === 'check') return [];
-    if (lookup.kind === 'host') return { fault: `remove-dependency:NODE=${lookup.address}`, label: lookup.address };
+    if (lookup.kind === 'host') return { fault: formatHostLoss({ lab, standIns }, lookup), label: lookup.address };
     const { address, port } = lookup;
     const server = address === undefined ? node : script.role === 'check' && findNodeByAddress(lab, address);
     const program = server && findListeningProgram(lab, server, port);
@@ -419,9 +474,9 @@ async function takeDependenciesAway(rehearsal: Rehearsal, tests: readonly Script
     for (const text of new Set([...unused, ...used])) {
       const fault = parseFaultOrThrow(executor.lab, text.replace('NODE', node));
       await faultInjectors[fault.kind].inject(executor, fault, []);
-      for (const { script, run, faults, effects } of own)
-        for (const candidate of faults.filter((one) => one.fault === text))
-          effects.push({ ...candidate, outcome: compareRuns(run, await traceScript(executor, script), candidate) });
+      for (const test of own)
+        for (const candidate of test.faults.filter((one) => one.fault === text))
+          test.effects.push(await tryWithout(rehearsal, test, candidate));
       const matters = own.some(({ effects }) => effects.some((e) => e.fault === text && e.outcome !== 'none'));
       if (matters) needed.add(text);
       if (matters || !standInFaults.includes(text)) await heal(fault);
@@ -434,15 +489,30 @@ async function takeDependenciesAway(rehearsal: Rehearsal, tests: readonly Script
   return results;
 }
 
-/** A script may need only some of the hosts that it contacts, as for a quorum. */
-async function withRedundantHosts({ executor, bootTimeoutMs }: Rehearsal, result: ScriptResult): Promise<ScriptResult> {
+/** A script may need only some of the hosts that it contacts, as for a quorum, or fall back from one to the next. */
+async function withRedundantHosts(rehearsal: Rehearsal, result: ScriptResult): Promise<ScriptResult> {
+  const { executor, lab, bootTimeoutMs } = rehearsal;
   const { script, effects } = result;
-  const hosts = effects.filter(({ label, outcome }) => outcome === 'ignored' && parseAddress(label));
-  if (!hosts[1]) return result;
-  const faults = hosts.map(({ fault }) => parseFaultOrThrow(executor.lab, fault.replace('NODE', script.node)));
-  for (const fault of faults) await faultInjectors[fault.kind].inject(executor, fault, []);
-  const { succeeded } = await traceScript(executor, script);
-  for (const fault of faults) await faultInjectors[fault.kind].heal(executor, fault, [], bootTimeoutMs);
+  const hosts = effects.filter(({ label, outcome, fallbacks = [] }) => {
+    const hasFallenBack = outcome === 'none' && fallbacks.length > 0;
+    return parseAddress(label) && (outcome === 'ignored' || hasFallenBack);
+  });
+  if (hosts.length < 2 && hosts.every(({ outcome }) => outcome === 'ignored')) return result;
+  const faults = new Map<string, Fault>();
+  let pending = hosts.map(({ fault }) => fault);
+  let succeeded = true;
+  while (succeeded && pending.length > 0) {
+    for (const text of pending) {
+      const fault = parseFaultOrThrow(executor.lab, text.replace('NODE', script.node));
+      faults.set(text, fault);
+      await faultInjectors[fault.kind].inject(executor, fault, []);
+    }
+    const run = await traceScript(executor, script);
+    const lookups = listNetworkLookups(run, getNode(lab, script.node), lab).filter((lookup) => lookup.kind === 'host');
+    pending = [...new Set(lookups.map((host) => formatHostLoss(rehearsal, host)))].filter((text) => !faults.has(text));
+    succeeded = run.succeeded;
+  }
+  for (const fault of faults.values()) await faultInjectors[fault.kind].heal(executor, fault, [], bootTimeoutMs);
   if (succeeded) return result;
   return { ...result, effects: effects.map((one) => (hosts.includes(one) ? { ...one, outcome: 'redundant' } : one)) };
 }
@@ -458,12 +528,15 @@ function isNeeded({ lab, needed }: Rehearsal, standIn: StandIn, notified: readon
     .some((lookup) => getStandInFault(lookup) === fault);
 }
 
+function listNewContacts(before: ScriptRun, after: ScriptRun): ScriptRun['contacts'] {
+  return after.contacts.filter((contact) => !before.contacts.some((other) => isDeepStrictEqual(other, contact)));
+}
+
 function compareRuns(before: ScriptRun, after: ScriptRun, { port }: Pick<Effect, 'port'>): Effect['outcome'] {
   // A server with weight 0 gets no clients either.
   if (!after.succeeded || after.exitCode === ZERO_WEIGHT_CODE) return 'fails';
   // It has fallen back to another host.
-  if (after.contacts.some((contact) => !before.contacts.some((other) => isDeepStrictEqual(other, contact))))
-    return 'none';
+  if (listNewContacts(before, after).length > 0) return 'none';
   const wasSuccessful = (argv: readonly string[]) =>
     before.commands.some((c) => c.exitCode === 0 && isDeepStrictEqual(c.argv, argv));
   // cat(1) tests nothing. A script reads its state with it, and may have none yet.
@@ -480,15 +553,23 @@ function selectDependencies(effects: readonly Effect[]): readonly Effect[] {
 
 /** Describes the command that made a run fail, and the key of the lab file that can add what it lacks. */
 function explainFailure({ script, run }: Pick<ScriptResult, 'script' | 'run'>, lab: Lab): string {
-  const [program] = listMissingPrograms(run, readSource(lab, script, run));
+  const missing = describeMissingPart({ script, run }, lab);
+  if (missing) return `${missing} does not exist in the lab; ${MISSING_PART_ADVICE}`;
   const failed = run.commands.findLast(({ exitCode }, i) => exitCode && (i > 0 || run.commands.length === 1));
-  const cause = program
-    ? `${program} does not exist`
-    : `\`${(failed?.argv ?? script.argv).join(' ')}\` exits with ${failed?.exitCode ?? run.exitCode}`;
-  let keys = '`programs` or `files` on the directors';
-  if (program) keys = '`packages` or `files` on the directors';
-  else if (run.contacts[0]) keys = '`pages`, `programs` or `image` on the node that it contacts';
+  const cause = `\`${(failed?.argv ?? script.argv).join(' ')}\` exits with ${failed?.exitCode ?? run.exitCode}`;
+  const keys =
+    run.contacts.length > 0
+      ? '`pages`, `programs` or `image` on the node that it contacts'
+      : '`programs` or `files` on the directors';
   return `the lab cannot make it succeed on ${script.node}: ${cause}${run.stderr && ` (${run.stderr})`}; add what it needs with ${keys}`;
+}
+
+const MISSING_PART_ADVICE = 'correct that name, or add it with `packages` or `files` on the directors';
+
+/** Names a program or a module that a run did not find. */
+function describeMissingPart({ script, run }: Pick<ScriptResult, 'script' | 'run'>, lab: Lab): string | undefined {
+  const module = findMissingModule(run);
+  return module ? `the module ${module}` : listMissingPrograms(run, readSource(lab, script, run))[0];
 }
 
 /**
@@ -524,15 +605,43 @@ function describeDeadlock({ script, run }: ScriptResult, lab: Lab): string | und
   return `it fails on ${script.node} because it asks the VIP ${vip}, which no director can have until it succeeds${remark}`;
 }
 
-/** Describes a script that starts the proxy without the service manager. The lab could neither stop nor inspect that one. */
-function describeOwnStart({ script, run }: ScriptResult, lab: Lab): string | undefined {
-  const proxy = lab.proxies?.find(({ node }) => node === script.node)?.program;
-  const isControl = (word: string) => /^-(c|s|t|T|v+|V|sf|st)$/.test(word);
-  const start = run.commands.find(({ argv }) => basename(argv[0] ?? '') === proxy && !argv.some(isControl));
-  if (!start || script.role !== 'notify') return undefined;
-  const [path] = start.argv.filter((word) => run.missingPaths.includes(word));
-  const missing = path === undefined ? '' : `, and has not put your file at ${path}`;
-  return `it runs \`${start.argv.join(' ')}\`, but the lab starts ${proxy} as a service${missing}; test these files on blank nodes, or use \`systemctl start ${proxy}\``;
+/** Describes a script that starts the proxy with another of the user's files than the lab does. */
+function describeOtherConfiguration({ script, run }: ScriptResult, lab: Lab): string | undefined {
+  const node = getNode(lab, script.node);
+  const start = listProxyCommands(run, node, lab).find(({ action, configPath = '', mainPath }) => {
+    const file = node.files[configPath];
+    return action !== 'query' && file !== undefined && file.base64 !== node.files[mainPath]?.base64;
+  });
+  if (!start) return undefined;
+  return `it runs \`${start.argv.join(' ')}\`, but the lab runs ${start.program} with ${start.mainPath}; test these files on blank nodes`;
+}
+
+/** Describes why the lab cannot tell whether a script works, if it must not even run in the test. */
+function findObstacle(result: ScriptResult, { ownRuns, succeededAtFirst, lab }: Evidence): string | undefined {
+  const { script, run, effects } = result;
+  const otherConfiguration = describeOtherConfiguration(result, lab);
+  if (otherConfiguration) return otherConfiguration;
+  if (script.role === 'notify') return undefined;
+  // The exit code of these does not show that a program is missing.
+  const hidesErrors = script.weighedServer !== undefined || script.isReversed;
+  if ((hidesErrors || !run.succeeded) && describeMissingPart(result, lab)) return explainFailure(result, lab);
+  if (hasVaryingWeight(result, ownRuns))
+    return 'the weight that it sets varies, so the lab cannot predict the table; give it a fixed input';
+  const unreported = selectDependencies(effects).find(
+    ({ outcome, missingProgram }) => outcome === 'ignored' && missingProgram,
+  );
+  if (unreported)
+    return `without ${unreported.label} it runs ${unreported.missingProgram}, which does not exist in the lab; ${MISSING_PART_ADVICE}`;
+  // Its user may lack the right to a stand-in, and have that to the real thing.
+  return succeededAtFirst.has(script) ? undefined : describeFailureInKeepalived(result, ownRuns, lab);
+}
+
+/** Describes a script that succeeds, except whenever keepalived runs it. */
+function describeFailureInKeepalived({ script, run }: ScriptResult, ownRuns: readonly KeepalivedRun[], lab: Lab) {
+  const finished = ownRuns.filter((own) => own.script.name === script.name && own.state === 'exited');
+  const last = finished.at(-1);
+  if (!run.succeeded || !last || finished.some(({ succeeded }) => succeeded)) return undefined;
+  return `it succeeds in a root shell, but when keepalived runs it, ${explainFailure({ script: last.script, run: last }, lab)}`;
 }
 
 /** What the last round has shown. */
@@ -549,15 +658,13 @@ function judgeScripts(evidence: Evidence): readonly FileFinding[] {
   const findings = evidence.results.flatMap((tried): FileFinding | [] => {
     const result = preferOwnSuccess(tried, evidence);
     const { script, run } = result;
-    const subject = `script ${script.name}`;
-    const judgement = judgeScript(result, evidence);
+    const subject = getSubject(script.name);
+    const obstacle = result.defect ? undefined : findObstacle(result, evidence);
+    const judgement: Judgement | undefined = obstacle ? ['inconclusive', obstacle] : judgeScript(result, evidence);
     if (!judgement) return [];
     const [verdict, description, facts] = judgement;
     const text = script.isReversed ? `with \`reverse\`, exit code 0 counts as failure: ${description}` : description;
-    const isFatal =
-      (!run.succeeded && script.role !== 'notify') ||
-      hasVaryingWeight(result, evidence.ownRuns) ||
-      describeOwnStart(result, evidence.lab) !== undefined;
+    const isFatal = obstacle !== undefined || (!run.succeeded && script.role !== 'notify');
     return {
       id: 'script.works',
       subject,
@@ -608,18 +715,9 @@ function judgeScript(result: ScriptResult, evidence: Evidence): Judgement | unde
   const { script, run, defect } = result;
   const { ownRuns, lab } = evidence;
   if (defect) return ['failed', `on ${script.node}, ${defect.text}`, [defect.fact]];
-  const ownStart = describeOwnStart(result, lab);
-  if (ownStart) return ['inconclusive', ownStart];
-  // The exit code of these does not show that a program is missing.
-  const hidesErrors = script.role === 'notify' || script.weighedServer !== undefined || script.isReversed;
-  if (hidesErrors && listMissingPrograms(run, readSource(lab, script, run)).length > 0)
-    return ['inconclusive', explainFailure(result, lab)];
-  if (hasVaryingWeight(result, ownRuns))
-    return [
-      'inconclusive',
-      'the weight that it sets varies, so the lab cannot predict the table; give it a fixed input',
-    ];
   if (script.role !== 'notify') return judgeTest(result, evidence);
+  // keepalived ignores its exit code, and so does many a script those of its commands.
+  if (describeMissingPart(result, lab)) return ['inconclusive', explainFailure(result, lab)];
   const own = ownRuns.find((one) => one === run);
   return own && judgeNotifyRun(own, lab);
 }
@@ -631,13 +729,8 @@ function judgeTest(result: ScriptResult, { results, ownRuns, succeededAtFirst, l
       'inconclusive',
       `it succeeds on ${script.node} only while keepalived runs, so the lab cannot tell what makes it fail; test it with a \`scenario\``,
     ];
-  const finished = ownRuns.filter((own) => own.script.name === script.name && own.state === 'exited');
-  const last = finished.at(-1);
-  if (run.succeeded && last && finished.every(({ succeeded }) => !succeeded))
-    return [
-      'inconclusive',
-      `it succeeds in a root shell, but when keepalived runs it, ${explainFailure({ script: last.script, run: last }, lab)}`,
-    ];
+  const ownFailure = describeFailureInKeepalived(result, ownRuns, lab);
+  if (ownFailure) return ['inconclusive', ownFailure];
   if (run.succeeded) return judgeEffects(result, results);
   const difference = run.exitCode ? compareWithPeers(result, results, lab) : undefined;
   if (difference) return ['failed', difference, [toFact('differs-from-peer', script.node)]];

@@ -2,9 +2,17 @@
 
 import { posix } from 'node:path';
 import { listNodePrograms } from '../../cluster/faults/enumerate.ts';
-import { findListeningProgram, hasProgramStandIn, SAFE_PATH } from '../../cluster/stand-ins.ts';
+import { findProxyAction } from '../../cluster/script-effects.ts';
+import { findListeningProgram, findModulePackage, hasProgramStandIn, SAFE_PATH } from '../../cluster/stand-ins.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { findNodeByAddress, findVrrpInstanceByAddress, getNode, hasAddress } from '../../core/model/lookup.ts';
+import {
+  findNodeByAddress,
+  findVrrpInstanceByAddress,
+  getLinks,
+  getNode,
+  hasAddress,
+  type Link,
+} from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { KEEPALIVED } from '../../core/model/step.ts';
 import type { StandIn, UserScript } from '../../core/model/user-files.ts';
@@ -13,6 +21,7 @@ import { findMatchingText } from '../../core/text/patterns.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import { withEnvironment } from '../../nodes/base/node-config.ts';
+import { getProxyProgram } from '../../programs/index.ts';
 
 /** One run of a script. */
 export interface ScriptRun {
@@ -22,6 +31,8 @@ export interface ScriptRun {
   readonly stderr: string;
   /** The programs that it started, in order. */
   readonly commands: readonly TracedCommand[];
+  /** The command lines that it tried to execute, with or without success. Each begins with the path of its program. */
+  readonly attempts: readonly (readonly string[])[];
   /** The paths that it used, and those that did not exist. */
   readonly foundPaths: readonly string[];
   readonly missingPaths: readonly string[];
@@ -103,6 +114,7 @@ export function parseTrace(texts: readonly string[]): Omit<ScriptRun, 'succeeded
   const lines = texts.map(parseTraceLine);
   return {
     commands: listCommands(lines),
+    attempts: lines.filter(({ call }) => call === 'execve').map(({ path, argv }) => [path, ...argv.slice(1)]),
     ...classifyPaths(lines),
     contacts: listContacts(lines),
     sendsToLoopback: sendsToLoopback(lines),
@@ -220,10 +232,72 @@ export function listNetworkLookups(run: ScriptRun, node: LabNode, lab: Lab): rea
     if (findVrrpInstanceByAddress(lab, address.text) || lab.services.some(({ vip }) => vip === address.text)) return [];
     const server = port === undefined ? [] : [{ kind: 'port', port } as const];
     if (isLoopback(address) || address.value === 0n || hasAddress(node, address.text)) return server;
-    return describeSpecialAddress(address)
-      ? []
-      : [{ kind: 'host', address: address.text }, ...server.map((s) => ({ ...s, address: address.text }))];
+    if (describeSpecialAddress(address)) return [];
+    const link = findBoundLink(run, node, address.text);
+    const host = { kind: 'host', address: address.text, ...(link && { link }) } as const;
+    return [host, ...server.map((s) => ({ ...s, address: address.text }))];
   });
+}
+
+/** The options with which ping, arping, fping and curl send by one interface. The value is its name or its address. */
+const INTERFACE_OPTION = /(?:^| )(?:-[a-zA-Z]*I ?|--interface (?:if!)?)(\w\S*)/g;
+
+/** Returns the link to which a run has bound its requests to an address. */
+function findBoundLink({ commands }: ScriptRun, node: LabNode, address: string): string | undefined {
+  const values = commands
+    .filter(({ argv }) =>
+      argv.some((word) => word.split(/[^\w.:]+|:(?=\d+(?:\/|$))/).includes(address) || word === address),
+    )
+    .flatMap(({ argv }) => [...argv.join(' ').matchAll(INTERFACE_OPTION)].map(([, value]) => value));
+  const isNamed = ({ name, addresses }: Link) =>
+    values.includes(name) || addresses.some((own) => values.includes(own.address));
+  return getLinks(node).find(isNamed)?.name;
+}
+
+/** Returns the Python or Perl module whose absence has ended a run. */
+export function findMissingModule({ stderr, missingPaths }: ScriptRun): string | undefined {
+  if (!stderr.startsWith('BEGIN failed')) return /No module named '?(\w+)/.exec(stderr)?.[1];
+  // Perl names it in an earlier line.
+  const files = missingPaths.flatMap((path) => /^\/usr\/share\/perl5\/(.+)\.pm$/.exec(path)?.[1] ?? []);
+  return files.at(-1)?.replaceAll('/', '::');
+}
+
+/** Lists the attempts of a run to execute the proxy of its node, each with the configuration file that it names. */
+export function listProxyCommands({ attempts }: ScriptRun, node: LabNode, lab: Lab) {
+  const name = lab.proxies?.find((proxy) => proxy.node === node.name)?.program;
+  if (name === undefined) return [];
+  const program = getProxyProgram(name);
+  const [mainPath = ''] = node.programs?.find((one) => one.name === name)?.configPaths ?? [];
+  return attempts
+    .filter(([path = '']) => posix.basename(path) === name && !SYSTEM_FOLDER.test(path))
+    .map((argv) => ({
+      argv,
+      program: name,
+      mainPath,
+      action: findProxyAction(program, argv.join(' ')),
+      configPath: argv.find((_, i) => argv[i - 1] === program.configOption),
+    }));
+}
+
+/** Lists the stand-ins for the programs that a run called, and for the modules and the configuration that those need. */
+export function listProgramStandIns(run: ScriptRun, source: string, node: LabNode, lab: Lab): readonly StandIn[] {
+  const initScripts = run.foundPaths.filter((path) => path.startsWith('/etc/init.d/'));
+  const paths = [...listMissingPrograms(run, source), ...initScripts].filter(
+    (path) => SAFE_PATH.test(path) || hasProgramStandIn(path),
+  );
+  const modulePackage = findModulePackage(findMissingModule(run) ?? '');
+  const proxyStandIns = listProxyCommands(run, node, lab).flatMap(({ program, action, configPath = '', mainPath }) => {
+    const isMissing = SAFE_PATH.test(configPath) && !(configPath in node.files);
+    return [
+      ...(action === 'query' ? [] : [{ kind: 'launcher', program } as const]),
+      ...(isMissing ? [{ kind: 'file', path: configPath, text: '', linkTo: mainPath } as const] : []),
+    ];
+  });
+  return [
+    ...paths.map((path) => ({ kind: 'program', path }) as const),
+    ...(modulePackage ? [{ kind: 'package', name: modulePackage } as const] : []),
+    ...proxyStandIns,
+  ];
 }
 
 /** Lists the programs that a run found nowhere, and the init scripts that it called. */
@@ -269,10 +343,6 @@ export function listWantedStandIns(
   const hasPort = (port: number, address: string | undefined) =>
     findListeningProgram(lab, findNodeByAddress(lab, address ?? '') ?? node, port) &&
     (!address || findNodeByAddress(lab, address));
-  const initScripts = run.foundPaths.filter((path) => path.startsWith('/etc/init.d/'));
-  const programs = [...listMissingPrograms(run, source), ...initScripts].filter(
-    (path) => SAFE_PATH.test(path) || hasProgramStandIn(path),
-  );
   const folders = run.missingFolders.filter((path) => SAFE_PATH.test(path) && !SYSTEM_FOLDER.test(path));
   const lookups = listNetworkLookups(run, node, lab);
   // Only one host at a time: the next may be a fallback, which would hide the loss of this one.
@@ -286,14 +356,18 @@ export function listWantedStandIns(
     ...lookups
       .filter(({ address }) => !address || !laterHosts.includes(address))
       .filter((s) => (s.kind === 'host' ? !findNodeByAddress(lab, s.address) : !hasPort(s.port, s.address))),
-    ...programs.map((path) => ({ kind: 'program', path }) as const),
+    ...listProgramStandIns(run, source, node, lab),
     ...folders.map((path) => ({ kind: 'folder', path }) as const),
   ];
   if (needed.some(isNew) || run.succeeded) return needed.filter(isNew);
   const patterns = listFilters(run).flatMap(
     (filter) => (filter.exitCode === 1 && findMatchingText(listOperands(filter)[0] ?? '')) || [],
   );
-  const path = selectOwnPaths(run.missingPaths, source).findLast((one) => !run.missingExecutables.includes(one));
+  const explained = [
+    ...run.missingExecutables,
+    ...listProxyCommands(run, node, lab).map(({ configPath }) => configPath),
+  ];
+  const path = selectOwnPaths(run.missingPaths, source).findLast((one) => !explained.includes(one));
   const process = path && /([\w-]+)\.pid$/.exec(path)?.[1];
   const guesses: StandIn[] = run.contacts[0] ? patterns.map((text) => ({ kind: 'text', text })) : [];
   if (process && !listNodePrograms(lab, node).includes(process)) guesses.push({ kind: 'process', name: process });

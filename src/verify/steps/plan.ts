@@ -50,13 +50,11 @@ export function planStep(lab: Lab, step: Step): StepPlan {
   };
 }
 
-/** Reports the findings on the user's files in the first or the last step. A fatal one blocks every other check. */
+/** Reports the findings on the user's files in the first step. A fatal one blocks every other check. */
 function withFileFindings(lab: Lab, step: Step, stages: readonly Stage[]): readonly Stage[] {
   const { findings = [], scenario } = lab;
   const fatal = findings.filter((f) => f.isFatal).map(({ id, subject }) => ({ id, subject, mustPass: true }) as const);
-  const checks = findings
-    .filter(({ isReportedLast }) => step === scenario.at(isReportedLast ? -1 : 0))
-    .map((finding) => buildFindingCheck(lab, finding));
+  const checks = step === scenario[0] ? findings.map((finding) => buildFindingCheck(lab, finding)) : [];
   return [{ checks, isFirstRunOnly: true }, ...withPrerequisites(fatal, stages)];
 }
 

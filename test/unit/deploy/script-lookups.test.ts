@@ -41,6 +41,10 @@ it('reads the commands, paths and contacts of a trace', () =>
       { argv: ['pidof', 'x'], exitCode: 1, listsProcesses: true },
       { argv: ['curl', '-d', '"a"', 'localhost:81'], exitCode: 7, listsProcesses: false },
     ],
+    attempts: [
+      ['/usr/bin/pidof', 'x'],
+      ['/usr/bin/curl', '-d', '"a"', 'localhost:81'],
+    ],
     foundPaths: ['/usr/bin/pidof', '/proc', '/usr/bin/curl'],
     missingPaths: ['/usr/sbin/pidof'],
     missingExecutables: [],
@@ -57,6 +61,19 @@ describe('what a script wants', () => {
     const run = { ...parseTrace([...lines]), succeeded, exitCode: Number(!succeeded), stderr: '' };
     return listWantedStandIns(run, source, getNode(lab, 'lb1'), lab, () => true);
   }
+
+  it.each([
+    ["ModuleNotFoundError: No module named 'requests'", [], 'python3-requests'],
+    [
+      'BEGIN failed--compilation aborted at /opt/a.pl line 2.',
+      [lookFor('/usr/share/perl5/Net/DNS.pm')],
+      'libnet-dns-perl',
+    ],
+  ])('the package of a module, after "%s"', (stderr, lines, name) => {
+    const run = { ...parseTrace(lines), succeeded: false, exitCode: 1, stderr };
+    expect(listWantedStandIns(run, '', getNode(lab, 'lb1'), lab, () => true)).toEqual([{ kind: 'package', name }]);
+  });
+
   const PS = runCommand(10, ['ps', '-ef'], 0, READ_PROCESSES);
 
   it.each([
@@ -84,6 +101,14 @@ describe('what a script wants', () => {
         ...runCommand(11, ['grep', ':5432'], 1),
       ],
       [{ kind: 'port', port: 5432 }],
+    ],
+    [
+      'a host behind the link to which it binds',
+      runCommand(10, ['curl', '-I', '--interface', 'eth0', 'http://192.0.2.1/'], 7, connect('192.0.2.1', 80)),
+      [
+        { kind: 'host', address: '192.0.2.1', link: 'eth0' },
+        { kind: 'port', port: 80, address: '192.0.2.1' },
+      ],
     ],
     [
       'a host',

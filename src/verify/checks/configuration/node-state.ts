@@ -105,7 +105,7 @@ function findDifferences(lab: Lab, node: LabNode, state: InspectedNode, labAddre
       findRouteClaim(node, route) ? [] : describeRouteProblems(route, state.routes[i] ?? ''),
     ),
     ...state.balancerDifferences,
-    ...state.programs.split('\n').flatMap(describeProgramProblems),
+    ...state.programs.split('\n').flatMap((line) => describeProgramProblems(node, line)),
     ...Object.entries(getExpectedConfig(lab, node).sysctls)
       .filter(([name]) => !unusedSysctls.includes(name))
       .filter(([name, value]) => normalize(state.sysctls[name]) !== normalize(value))
@@ -143,8 +143,10 @@ function getAllowedAddresses(lab: Lab, node: LabNode): ReadonlySet<string> {
 }
 
 /** Returns what is wrong with a program, from its line `NAME STATE [PROCESS or EXIT CODE]`. */
-function describeProgramProblems(line: string): readonly string[] {
+function describeProgramProblems({ programs = [] }: LabNode, line: string): readonly string[] {
   const [name, state, code] = line.split(' ');
+  // The requests show whether the master runs it.
+  if (programs.some((program) => program.name === name && program.followsMaster)) return [];
   if (state === 'ended') return [`${name} exited with code ${code}`];
   return state === 'stopped' || state === 'paused' ? [`${name} is ${state}`] : [];
 }

@@ -84,7 +84,7 @@ describe('a tracker', () => {
   it.each([
     ['/opt/gone.sh 80', '/opt/gone.sh'],
     ['bash /opt/gone.sh', '/opt/gone.sh'],
-    ['redis-cli ping', '/usr/local/bin/redis-cli'],
+    ['etcdctl version', '/usr/local/bin/etcdctl'],
   ])('whose program is missing gets a stand-in that is made to fail: %s', (command, path) => {
     const imported = importFixture(renderTrackingPair(command));
     expect(listImportedSteps(imported)).toEqual([...FIRST_STEPS, 'write:lb1=/run/failing-alive']);

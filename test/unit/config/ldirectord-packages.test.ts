@@ -1,0 +1,15 @@
+import { expect, it } from 'vitest';
+import { getNode } from '../../../src/core/model/lookup.ts';
+import { importFixture } from '../../support/import-fixtures.ts';
+
+const WEB_SERVICE = 'virtual=10.40.0.100:80\n\treal=10.40.0.21:80 gate\n';
+
+it.each([
+  [3306, 'checktype=negotiate', ['libdbd-mysql-perl']],
+  [6432, 'service=pgsql', ['libdbd-pg-perl']],
+  [3306, 'checktype=connect', []],
+])('gives ldirectord the driver for port %d with %s', (port, line, drivers) => {
+  const database = `virtual=10.40.0.100:${port}\n\treal=10.40.0.31:${port} gate\n\t${line}\n`;
+  const { lab } = importFixture({ 'ldirectord.cf': WEB_SERVICE + database });
+  expect(getNode(lab, 'lb1').packages?.filter((name) => name.startsWith('libdbd-'))).toEqual(drivers);
+});
