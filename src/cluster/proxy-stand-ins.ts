@@ -15,6 +15,9 @@ const FILE_COMMANDS: Readonly<Record<MissingFileKind, (path: string) => string>>
   empty: (path) => `: > ${path}`,
   pem: (path) => `cp ${PEM_FILE} ${path}`,
   'pem-list': (path) => `echo ${PEM_FILE} > ${path}`,
+  // Every director gets the same keys.
+  'ticket-key': (path) => `printf %080d 0 > ${path}`,
+  'ticket-keys': (path) => `printf %0144d 0 | base64 -w 64 > ${path}`,
   packaged: (path) => `find /usr/lib /etc /opt -name ${posix.basename(path)} -xtype f -exec ln -s {} ${path} ';' -quit`,
 };
 

@@ -455,6 +455,21 @@ scenario:
     output: /haproxy\.cfg:3: .*contimeout.*removed lines 3, 4, 5, 7 and 8.*^passed service.responds port80/ms,
   },
   {
+    title: 'a failback fails if it comes long before the health checks of the proxy have restored a server',
+    files: { ...renderPair(renderInstance), ...haproxy(listen('', 'check inter 5s fall 1 rise 3'), 'tcp') },
+    steps: 'lb1 on lan is cut',
+    code: 1,
+    output: /health checks of its proxy can take 15\.00 s to restore a server.*preempt_delay/s,
+  },
+  {
+    title: 'nginx gets a key for its session tickets, and the version that knows its directives',
+    files: {
+      'site.conf': `ssl_certificate_compression on;\nssl_session_ticket_key /etc/tls/1.key;\n${QUIC_SITE.replace('  listen 443 quic;\n', '').replace('ACTION', 'return 200')}`,
+    },
+    code: 3,
+    output: /the lab runs 1\.30 instead.*^passed service.responds port443/ms,
+  },
+  {
     title: 'a backend name with a typo fails',
     files: haproxy(listen('use_backend wbe if { path_beg /old }').replace('listen web', 'listen wbee')),
     code: 1,

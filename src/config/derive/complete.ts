@@ -193,6 +193,8 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
         timeoutMs: getLongestMs('timeoutMs'),
         recoveryMs: getLongestMs('recoveryMs'),
         firstFailureMs: getLongestMs('firstFailureMs'),
+        downIntervalMs: getLongestMs('downIntervalMs'),
+        riseMs: getLongestMs('riseMs'),
       },
     }),
   };

@@ -140,6 +140,9 @@ export interface ProxyTimers {
   readonly recoveryMs: number;
   /** Until a server has failed its first check, if the proxy reports that. */
   readonly firstFailureMs?: number;
+  /** The interval of the checks of a server that is down, and how long they can take to restore it. */
+  readonly downIntervalMs?: number;
+  readonly riseMs?: number;
 }
 
 /** How a lab differs from the system that it stands for. Every verdict ends with this. */

@@ -203,14 +203,24 @@ function readTimers(backends: readonly Section[]): ProxyTimers {
     const readMs = (keyword: string, defaultMs = 0) => parseProxyDurationMs(getValue(options, keyword), 1) ?? defaultMs;
     const intervalMs = Math.max(readMs('inter', 2000), readMs('fastinter'), readMs('downinter'));
     const [fall, rise] = [Number(getValue(options, 'fall') ?? 3), Number(getValue(options, 'rise') ?? 2)];
-    return { intervalMs, downMs: fall * intervalMs, upMs: rise * intervalMs + readMs('slowstart') };
+    const downIntervalMs = readMs('downinter', readMs('inter', 2000));
+    // After its first success, a server is in transition.
+    const riseMs = downIntervalMs + (rise - 1) * readMs('fastinter', readMs('inter', 2000));
+    return {
+      intervalMs,
+      downIntervalMs,
+      riseMs,
+      downMs: fall * intervalMs,
+      upMs: rise * intervalMs + readMs('slowstart'),
+    };
   });
   const checkTimeoutsMs = findLines(backends, /^timeout check /).map((words) => parseProxyDurationMs(words[2], 1) ?? 0);
   const removalMs = Math.max(0, ...delays.map(({ downMs }) => downMs));
   const recoveryMs = Math.max(0, ...delays.map(({ upMs }) => upMs));
   const checkTimeoutMs = Math.max(0, ...checkTimeoutsMs);
   const firstFailureMs = Math.min(removalMs, 2 * Math.max(0, ...delays.map((d) => d.intervalMs)) + checkTimeoutMs);
-  return { removalMs, timeoutMs: 2 * removalMs + checkTimeoutMs, recoveryMs, firstFailureMs };
+  const [{ downIntervalMs = 0, riseMs = 0 } = {}] = delays.toSorted((a, b) => b.riseMs - a.riseMs);
+  return { removalMs, timeoutMs: 2 * removalMs + checkTimeoutMs, recoveryMs, firstFailureMs, downIntervalMs, riseMs };
 }
 
 /** An application's own pings usually keep a connection open for at least this long. */

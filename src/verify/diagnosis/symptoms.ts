@@ -15,7 +15,7 @@ import type { Incident } from './incident.ts';
 import { askProxies, askResponders } from './proxies.ts';
 import { askOwner, blameRoute } from './questions.ts';
 import { askDomain, askHash, askWithdrawal } from './sessions.ts';
-import { askTable, blameEmptyTable } from './table.ts';
+import { askTable, blameEmptyBackend, blameEmptyTable } from './table.ts';
 
 /** Returns a failed check as a symptom of the nodes that it names. */
 export function describeFailedCheck({ lab, failure, fault }: Incident): Symptom {
@@ -35,7 +35,8 @@ function askTimers(incident: Incident): readonly Suspect[] {
   const { directors, failure } = incident;
   const { outageMs = 0, budgetMs = Infinity, errorMs = 0 } = failure.metrics ?? {};
   const budget = incident.findBudget();
-  if (failure.metrics?.['emptyTableMs'] && incident.healedFault) return [blameEmptyTable(incident.healedFault.node)];
+  const blameEarlyReturn = incident.service ? blameEmptyTable : blameEmptyBackend;
+  if (failure.metrics?.['emptyTableMs'] && incident.healedFault) return [blameEarlyReturn(incident.healedFault.node)];
   if (!budget || budget.ms === budgetMs || outageMs <= budgetMs || outageMs > budget.ms + errorMs) return [];
   const text = `the timers allow an outage of ${formatMs(budget.ms)} (${budget.description}), but the step's limit is ${formatMs(budgetMs)}`;
   return directors.map((node) => ({ cause: 'expectation', node, text }));

@@ -67,6 +67,11 @@ export function blameEmptyTable(node: string): Suspect {
   return { cause: 'service', node, text, keywords: ['delay_loop'], hint };
 }
 
+export function blameEmptyBackend(node: string): Suspect {
+  const text = 'the traffic returns before the health checks of the proxy have restored a server';
+  return { cause: 'service', node, text, hint: 'delay the return until then, as with preempt_delay' };
+}
+
 /** A rule whose mark comes from the packet, its connection or a map. It may be that of any service. */
 const COMPUTED_MARK = 'mark set [^\\d ]|--restore-mark|-j HMARK';
 

@@ -440,16 +440,23 @@ async function explainRejection(
   const node = getNode(lab, name);
   const version = getNodeVersion(builds, lab, node);
   const toUserPaths = (line: string) => line.replace(/\/[\w./@+-]+/g, (path) => hints.sources[path] ?? path);
-  const reject = (kind: ProxyRejection['kind'], hint: string, own = errors): ProxyRejection => {
-    const lines = own.slice(0, MAX_ERRORS).map((line) => `  ${collectLabSecrets(lab).redact(toUserPaths(line))}`);
-    const title = `${builds.title} ${release ?? version} on ${name} rejects its configuration:`;
+  const reject = (kind: ProxyRejection['kind'], hint: string, start = { errors, release }): ProxyRejection => {
+    const lines = start.errors
+      .slice(0, MAX_ERRORS)
+      .map((line) => `  ${collectLabSecrets(lab).redact(toUserPaths(line))}`);
+    const title = `${builds.title} ${start.release ?? version} on ${name} rejects its configuration:`;
     return { kind, message: [title, ...lines].join('\n'), hint };
   };
   const [variable] = listUnsetVariables(node, errors);
   if (variable) return reject('environment', `${variable} is not set; add --env ${variable}=VALUE`);
+  const failures = new Map<string, FailedStart>();
   const tryVersion = (other: string) =>
     rehearse(engine, withVersion(lab, subject, other), subject, options, startAdaptedProxy).then(
-      (start) => (start.errors ? undefined : start.adaptations),
+      (start) => {
+        if (!start.errors) return start.adaptations;
+        failures.set(other, { errors: start.errors, files: start.files, release: other });
+        return undefined;
+      },
       // The mirror may not have that version.
       (error: unknown) =>
         error instanceof Failure && error.reason === 'image-not-built' ? undefined : Promise.reject(error),
@@ -490,15 +497,29 @@ async function explainRejection(
   if (best?.version === version) return { ...reject('environment', mismatch), adaptations: best.adaptations };
   if (best) return { ...reject('environment', `${builds.title} ${best.version} accepts more of it`), ...best };
   if (isForOtherBuild) return reject('environment', mismatch);
-  const standIns = Object.keys(files).filter(
+  // A statement that a later version accepts is no mistake. That version's errors show what remains.
+  const newest = versions.findLast((other) => failures.has(other)) ?? version;
+  const laterFailure = versions.indexOf(newest) > versions.indexOf(version) ? failures.get(newest) : undefined;
+  const cited = listCitedLines(node, errors.join('\n'));
+  const stillCited = listCitedLines(node, laterFailure?.errors.join('\n') ?? '');
+  const hasAdvanced = cited.length > 0 && !cited.some((line) => stillCited.includes(line));
+  const last = laterFailure && hasAdvanced ? laterFailure : { errors, files, release };
+  const standIns = listSuspectedStandIns(last);
+  const suspicion = `the stand-in for ${formatList(standIns)} may be the cause; put your own next to the configuration`;
+  if (standIns[0]) return reject('environment', suspicion, last);
+  const own = last.errors.filter((error) => !foreign.some((statement) => statement.error === error));
+  if (own.length === 0)
+    return reject('environment', 'a file that was not given may define that; give all of its files');
+  const correction = 'correct the configuration, or add the `packages` that it needs';
+  const alternatives = versions.filter((other) => other !== (last === laterFailure ? newest : version));
+  const hint = `no other version (${alternatives.join(', ')}) accepts it either; ${correction}`;
+  return reject('failed', hint, { ...last, errors: own });
+}
+
+function listSuspectedStandIns({ files, errors }: FailedStart): readonly string[] {
+  return Object.keys(files).filter(
     (path) =>
       (files[path] === 'empty' && !DATA_FILE.test(path)) ||
       (files[path] !== 'folder' && errors.some((error) => error.includes(path))),
   );
-  const suspicion = `the stand-in for ${formatList(standIns)} may be the cause; put your own next to the configuration`;
-  if (standIns[0]) return reject('environment', suspicion);
-  const own = errors.filter((error) => !foreign.some((statement) => statement.error === error));
-  if (own.length === 0)
-    return reject('environment', 'a file that was not given may define that; give all of its files');
-  return reject('failed', `${rejected} either; correct the configuration, or add the \`packages\` that it needs`, own);
 }

@@ -123,7 +123,8 @@ export async function addStandInFiles(rehearsal: Rehearsal, files: ProxyObservat
 /** Lists the stand-ins to try for a file, the likeliest first. Only the proxy knows what it should contain. */
 function listKinds(path: string): readonly MissingFileKind[] {
   if (/\.so$|\/(mime\.types|fastcgi\.conf|(fastcgi|uwsgi|scgi|proxy)_params)$/.test(path)) return ['packaged'];
-  return /\.(pem|crt|cer|key|crl)$/.test(path) ? ['pem', 'pem-list'] : ['empty', 'pem', 'pem-list'];
+  const filledKinds = ['pem', 'pem-list', 'ticket-key', 'ticket-keys'] as const;
+  return /\.(pem|crt|cer|key|crl)$/.test(path) ? filledKinds : ['empty', ...filledKinds];
 }
 
 /** Returns the text of each line of a node's files to which an error refers. */
@@ -217,7 +218,7 @@ export function listForeignStatements(
 
 /**
  * Starts the proxy, and changes the statements that only the lab's build, or a missing file, keeps it from accepting.
- * @returns Those statements, and its errors if it still does not start.
+ * @returns Those statements, its stand-ins, and its errors if it still does not start.
  */
 export async function startAdaptedProxy(rehearsal: Rehearsal) {
   const { executor, lab, node, program } = rehearsal;
@@ -228,7 +229,7 @@ export async function startAdaptedProxy(rehearsal: Rehearsal) {
     const foreign = listForeignStatements(rehearsal, errors ?? [], adaptations);
     const edited = adaptStatements(files, program.name, foreign);
     const changed = Object.entries(edited).filter(([path, { base64 }]) => base64 !== files[path]?.base64);
-    if (changed.length === 0) return { adaptations, errors };
+    if (changed.length === 0) return { adaptations, errors, files: rehearsal.files };
     for (const [path, { base64 }] of changed)
       await executor.run(node, shellCommand('cat > "$1"', path), Buffer.from(base64, 'base64'));
     adaptations.push(...foreign);

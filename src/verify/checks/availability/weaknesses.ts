@@ -61,7 +61,7 @@ export function evaluateWithWeaknesses(
 ): Evaluation {
   const { phase } = seen;
   const result = evaluate(seen);
-  const failback = measureFailback(seen);
+  const failback = measureFailback(seen) ?? measureProxyFailback(seen);
   // keepalived starts each checker at a random moment (keepalived.conf(5), warmup), so the verdict follows from the timers.
   if (
     failback &&
@@ -295,6 +295,32 @@ function measureFailback({ recording, phase, allowance }: OutageObservation) {
     emptyTableMs,
     probability: Math.max(0, (emptyTableMs - allowance.limit.ms) / intervalMs) ** getSchedulableServers(service).length,
     text: `${fault.node} is master after ${formatMs(failbackMs)}, but its health checks can take ${formatMs(intervalMs)} to restore a real server`,
+  };
+}
+
+/** Returns the same for a proxy that has rejected clients after a failback, for no longer than its health checks explain. */
+function measureProxyFailback(seen: OutageObservation): ReturnType<typeof measureFailback> {
+  const { recording, phase, allowance } = seen;
+  const { lab, fault, heals, failovers } = phase;
+  const { service, limit } = allowance;
+  const { riseMs = 0, downIntervalMs = 0 } = lab.proxyTimers ?? {};
+  if (!heals || !limit || fault.kind !== 'cut' || isVirtualService(service) || riseMs === 0) return undefined;
+  const failover = failovers.find((f) => f.failsBack && getServiceVrrpInstances(lab, service).includes(f.vrrp));
+  const advert = failover && findFailbackAdvert(recording, fault, failover.vrrp);
+  if (!advert) return undefined;
+  const returnUs = readChange(recording, phase).value.startUs;
+  const lastRejectionUs = listProxyRejections(seen).at(-1)?.at ?? returnUs;
+  const failbackMs = (advert.timeUs - returnUs) / 1000;
+  const lastRejectionMs = (lastRejectionUs - returnUs) / 1000;
+  // A check that began while the link was down may fail too.
+  const isExplained = lastRejectionMs <= riseMs + downIntervalMs + NEIGHBOUR_RETRY.ms;
+  if (lastRejectionMs - failbackMs <= limit.ms || !isExplained) return undefined;
+  const emptyTableMs = Math.max(riseMs, lastRejectionMs) - failbackMs;
+  const serverCount = lab.blackBoxServices?.find(({ name }) => name === service.name)?.backends?.length ?? 1;
+  return {
+    emptyTableMs,
+    probability: Math.min(1, Math.max(0, riseMs - failbackMs - limit.ms) / downIntervalMs) ** serverCount,
+    text: `${fault.node} is master after ${formatMs(failbackMs)}, but the health checks of its proxy can take ${formatMs(riseMs)} to restore a server`,
   };
 }
 
