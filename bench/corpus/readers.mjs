@@ -90,6 +90,7 @@ function listModelAddresses(lab) {
   return [
     ...[...hostAddresses, ...loopbacks].map(({ address }) => address),
     ...lab.nodes.flatMap((node) => [...(node.loopbacks ?? []), ...(node.claimedVips ?? [])]),
+    ...lab.nodes.flatMap(({ preparation = [] }) => preparation.flatMap((command) => command.split(/[\s/']+/))),
     ...[...lab.services, ...(lab.blackBoxServices ?? [])].map(({ vip }) => vip),
   ];
 }
@@ -139,7 +140,8 @@ function listStoppedPrograms({ tags }, actual) {
   return lacksRules ? [...stopped, 'the rules are not loaded'] : stopped;
 }
 
-async function listDifferences(setUp) {
+/** Returns `{ stopped, differences }`, each a list of messages. */
+async function inspectRunningLab(setUp) {
   const lab = await readModel();
   const deadline = Date.now() + SETTLE_TIMEOUT_MS;
   let actual = await readDirectors(setUp, lab);
@@ -147,20 +149,22 @@ async function listDifferences(setUp) {
     await setTimeout(POLL_INTERVAL_MS);
     actual = await readDirectors(setUp, lab);
   }
-  return [...listStoppedPrograms(setUp, actual), ...listMissing(lab, actual), ...listUnknown(lab, actual)];
+  const differences = [...listMissing(lab, actual), ...listUnknown(lab, actual)];
+  return { stopped: listStoppedPrograms(setUp, actual), differences };
 }
 
 /** Starts a set-up and compares it with its model. Returns `{ outcome, obstacle, output }`. */
 export async function compareWithRunningNodes(setUp) {
   try {
     const start = await runLab(setUp, 'up', ...setUp.arguments, '--name', LAB_NAME, '--no-wait');
-    const obstacles = start.ok ? await listDifferences(setUp) : [findFirstError(start.text())];
-    const output = [start.text(), ...obstacles].join('\n');
-    if (obstacles.length === 0) return { outcome: 'same', output };
+    const refusal = { stopped: [findFirstError(start.text())], differences: [] };
+    const { stopped, differences } = start.ok ? await inspectRunningLab(setUp) : refusal;
+    const output = [start.text(), ...stopped, ...differences].join('\n');
+    if (stopped.length === 0)
+      return { outcome: differences.length === 0 ? 'same' : 'different', obstacle: differences[0], output };
     const rejection = await findRejection(setUp);
-    if (rejection !== undefined)
-      return { outcome: 'rejected by the program', output: `${output}\n\nThe plain program says:\n${rejection}` };
-    return { outcome: start.ok ? 'different' : 'not started', obstacle: obstacles[0], output };
+    if (rejection === undefined) return { outcome: 'not started', obstacle: stopped[0], output };
+    return { outcome: 'rejected by the program', output: `${output}\n\nThe plain program says:\n${rejection}` };
   } finally {
     await runLab(setUp, 'down', LAB_NAME);
   }
