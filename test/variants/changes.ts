@@ -119,9 +119,12 @@ const CHANGES: Readonly<Record<string, Change>> = {
     output: [/lb1 had eth0 .*, and now has ens3/],
   },
   'a rollout without a common service is inconclusive': {
-    files: NGINX,
-    edits: [['listen 80', 'listen 81']],
-    options: ['--accept', '192.0.2.10:80', '--grep', 'rollout'],
+    files: PROXY,
+    edits: [
+      ['bind :80', 'bind :81'],
+      ['port80', 'port81'],
+    ],
+    options: ['--accept', '10.0.0.11:80', '--grep', 'rollout'],
     code: 3,
     output: [/no traffic was sent, because no service works in both versions/],
   },

@@ -101,6 +101,7 @@ export const HOST_VARIANTS: readonly Variant[] = [
     buildFirewallHosts('ip protocol icmp'),
     0,
     /10.7.0.100 responds to ping/,
+    'lb1 is killed',
   ),
   testFolders(
     'a proxy lacks the route to its server',

@@ -22,6 +22,7 @@ import { preprocessConfigFrom } from '../../programs/keepalived/preprocessor.ts'
 import { createEmptyConfig, readDirectorConfig } from '../../programs/keepalived/read-director.ts';
 import { hasFirewallRules } from '../../programs/netfilter/read.ts';
 import type { DeclaredLab } from '../declarations.ts';
+import { toBackupHost } from '../hosts/backup.ts';
 import { readHost } from '../hosts/host.ts';
 import { readRoutingFiles } from '../import/anycast.ts';
 import {
@@ -134,6 +135,11 @@ export function readDirectors(
       locateFiles(['nodes', name, 'root'], root, access.locateRoot).map((path) => [name, readHost(path)] as const),
     ),
   );
+  for (const node of nodes) {
+    const original = file.nodes[node.name]?.backup_of ?? '';
+    const host = hosts.get(original);
+    if (host && !hosts.has(node.name)) hosts.set(node.name, toBackupHost(host, getNode({ nodes }, original), node));
+  }
   const marks = Object.values(file.services ?? {}).flatMap(({ mark, vip, port, protocol = 'tcp' }) =>
     mark && vip ? { mark, vip: requireAddress(vip), port, protocol } : [],
   );

@@ -34,7 +34,7 @@ import { flattenTree } from '../../programs/common/statements.ts';
 import { findMainFile } from '../../programs/common/syntax.ts';
 import { parseProgramFiles } from '../../programs/index.ts';
 import { findHostFile, type HostFile, listLines } from '../hosts/folder.ts';
-import { type BootCommand, type Host, isEssentialFile } from '../hosts/host.ts';
+import { type BootCommand, CONNTRACKD_CONF, type Host, isEssentialFile } from '../hosts/host.ts';
 import { DEVICE_NAME, findVlanId, type HostInterface, type HostRoute, isLocalInterface } from '../hosts/network.ts';
 import { precedesNetwork } from '../hosts/services.ts';
 import { ignoreFailure } from '../hosts/unit.ts';
@@ -47,6 +47,7 @@ import { getServiceSubject } from './services.ts';
  * `run FILE COMMAND [LABEL]` runs what a file of the machine asks for, and logs a failure.
  *
  * `stop_daemon NAME` ends a program that such a command has started, because the lab starts it last and must control it.
+ * It repeats the signal, because the program may still be forking.
  *
  * `without_addresses DEVICE COMMAND...` hides the addresses and routes that the lab has given to an interface.
  *
@@ -59,8 +60,10 @@ const FUNCTIONS = `run() {
   return $code
 }
 stop_daemon() {
-  pkill -ox "$1" || return 0
-  timeout 10 sh -c 'while pidof -q "$1"; do sleep 0.05; done' sh "$1"
+  for _ in $(seq 100); do
+    pkill -x "$1" || return 0
+    sleep 0.1
+  done
 }
 without_addresses() {
   local dev=$1 saved status=0
@@ -265,6 +268,15 @@ function listVips(context: DeriveContext): readonly string[] {
   return [...new Set(addresses.map(({ text }) => text))];
 }
 
+function runsConntrackd({ bootCode }: Host): boolean {
+  return bootCode.includes(CONNTRACKD_CONF);
+}
+
+function listNeededFeatures(host: Host): LabNode['needs'] {
+  const usesArptables = /\barptables\b/.test(host.bootCode);
+  return [...(usesArptables ? ['arptables' as const] : []), ...(runsConntrackd(host) ? ['netfilter' as const] : [])];
+}
+
 /** Returns a node with the files of its `root`, and a script that applies them. */
 export function withHostFolder(node: LabNode, context: DeriveContext): LabNode {
   const host = context.hosts.get(node.name);
@@ -292,7 +304,8 @@ export function withHostFolder(node: LabNode, context: DeriveContext): LabNode {
     },
     ...(node.kind === 'director' ? { claimedVips: listVips(context) } : { manual: true }),
     ...(/\b(ip6?tables|nft)\b/.test(host.bootCode) && { hasFirewall: true }),
-    ...(/\barptables\b/.test(host.bootCode) && { needs: [...node.needs, 'arptables'] }),
+    needs: [...node.needs, ...listNeededFeatures(host)],
+    ...(runsConntrackd(host) && { packages: [...new Set([...(node.packages ?? []), 'conntrackd'])].sort() }),
   };
 }
 
@@ -468,7 +481,7 @@ function reviewObstacle(
   const description = `the lab's ${node}, which boots without ${target}`;
   notes.invent(undefined, { kind: 'setting', node, description, mayFail: 'cluster' });
   const actual = `it ${reason}, so the lab has tested the rest; use blank nodes to test it too, or ${acceptance}`;
-  return { ...finding, actual, isReportedLast: true };
+  return { ...finding, actual };
 }
 
 /** Notes what the lab does otherwise than the mirrored machines, and returns what keeps it from testing them. */
@@ -482,7 +495,8 @@ export function reviewHosts(lab: Lab, context: DeriveContext): readonly FileFind
     );
   reviewLinkSettings(context);
   reviewServerNames(context);
-  return [...hosts].flatMap(([name, host]) => {
+  const given = [...hosts].filter(([name]) => context.file.nodes[name]?.root !== undefined);
+  return given.flatMap(([name, host]) => {
     const node = getNode(lab, name);
     notes.assume(
       undefined,

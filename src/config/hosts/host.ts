@@ -40,7 +40,7 @@ const RESERVED_PATH =
 /** The files that change how a machine forwards, and that only a machine with systemd could apply. */
 const UNSUPPORTED_FILES: readonly (readonly [path: RegExp, content: RegExp, description: string])[] = [
   [
-    /^\/etc\/(corosync\/corosync\.conf|ha\.d\/haresources|conntrackd\/conntrackd\.conf$|exabgp\/|bird\/bird6\.conf|dpvs\.conf)/,
+    /^\/etc\/(corosync\/corosync\.conf|ha\.d\/haresources|exabgp\/|bird\/bird6\.conf|dpvs\.conf)/,
     /./,
     'configures a daemon that the lab does not start',
   ],
@@ -177,6 +177,17 @@ function listEnabledServices(folder: HostFolder): readonly HostFile[] {
   return listStartedServices(folder).filter((service) => mustStart(folder, service));
 }
 
+export const CONNTRACKD_CONF = '/etc/conntrackd/conntrackd.conf';
+
+/** conntrackd starts like a boot command, so that the lab tests the rest if it needs something that the node lacks. */
+function listConntrackdCommands(folder: HostFolder): readonly BootCommand[] {
+  const file = findHostFile(folder, CONNTRACKD_CONF);
+  const command = `conntrackd -d -C ${CONNTRACKD_CONF}`;
+  return file && getCode(file)
+    ? [{ file, steps: [{ label: command, script: `mkdir -p /run/lock && ${command}` }] }]
+    : [];
+}
+
 function listBootCommands(folder: HostFolder): readonly BootCommand[] {
   const defaults = findHostFile(folder, '/etc/default/ipvsadm');
   const loadsRules = !defaults || listValues(defaults.text, 'AUTO').at(-1) === 'true';
@@ -197,6 +208,7 @@ function listBootCommands(folder: HostFolder): readonly BootCommand[] {
   return [
     ...rules.filter(getCode).map(restoreRules),
     ...listEnabledServices(folder).flatMap(startService),
+    ...listConntrackdCommands(folder),
     ...uniqueBy(local, ({ path }) => path).map((file) => runScript(file)),
   ];
 }
@@ -222,10 +234,14 @@ function listNginxSites(folder: HostFolder, main: HostFile | undefined): readonl
   return sites.filter((site) => folder.links.get(site.target)?.startsWith('/') && isIncluded(site));
 }
 
+/** Where an nginx that was built from source has its main file, below a prefix such as /usr/local. */
+const BUILT_NGINX_CONF = /\/(local|opt)\/nginx\/(conf\/)?nginx\.conf$/;
+
 /** Returns the files to give to each program, by its name. `started` are the files that the boot commands use. */
 function findProgramFiles(folder: HostFolder, started: readonly HostFile[]): ReadonlyMap<string, readonly HostFile[]> {
   const installed = Object.entries(listInstalledFiles()).map(([program, paths]) => {
-    const main = paths.flatMap((path) => findHostFile(folder, path) ?? []).find(getCode);
+    const usual = paths.flatMap((path) => findHostFile(folder, path) ?? []);
+    const main = [...usual, ...(program === 'nginx' ? selectHostFiles(folder, BUILT_NGINX_CONF) : [])].find(getCode);
     return [program, [main ?? [], program === 'nginx' ? listNginxSites(folder, main) : []].flat()] as const;
   });
   const rules = ['ipvsadm', started.filter(({ text }) => getProgram('ipvsadm').recognizes(text))] as const;

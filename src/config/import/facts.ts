@@ -29,6 +29,8 @@ export interface MachineFacts {
   readonly root?: string;
   /** Set if its files give all of its interfaces and routes, so that the lab adds none. */
   readonly isComplete?: boolean;
+  /** Whether its files turn IP forwarding on. Only a folder shows that. */
+  readonly forwards?: boolean;
   /** The interfaces whose addresses come from DHCP. */
   readonly dhcpDevices?: readonly string[];
   /** The addresses of the host names that it can resolve. */
@@ -104,7 +106,7 @@ function getMachineName(name: string): string {
 type MutableFacts = {
   [K in Exclude<
     keyof MachineFacts,
-    'name' | 'root' | 'names' | 'isComplete' | 'dhcpDevices'
+    'name' | 'root' | 'names' | 'isComplete' | 'forwards' | 'dhcpDevices'
   >]: MachineFacts[K][number][];
 };
 

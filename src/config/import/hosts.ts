@@ -6,7 +6,7 @@ import { formatList } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { ImportNotes } from '../../programs/common/notes.ts';
 import { PROXY_PROGRAMS, ROUTING_PROGRAMS, TABLE_MANAGERS } from '../../programs/index.ts';
-import { findHostFile } from '../hosts/folder.ts';
+import { findHostFile, listLines } from '../hosts/folder.ts';
 import { type Host, listRuleTexts, readHost } from '../hosts/host.ts';
 import { DEVICE_NAME, isLocalInterface } from '../hosts/network.ts';
 import { NODE_NAME } from '../schema/primitives.ts';
@@ -18,8 +18,10 @@ import {
   findUnusedName,
   getInstanceDevice,
   listServers,
+  readPeer,
   readProxy,
 } from './cluster.ts';
+import { derivePeerConfigs } from './derive-peers.ts';
 import { type MachineFacts, parseFirewallMarks } from './facts.ts';
 import { withGuessedMarks } from './marks.ts';
 import { type ImportRequest, readBalancerFiles } from './read-input.ts';
@@ -152,6 +154,11 @@ function describesWholeNetwork({ interfaces, bootCode, obstacles, director }: Ho
   return isStatic && !learnsRoutes && !hasUnreadFile && !UNREAD_NETWORK_COMMAND.test(bootCode);
 }
 
+function turnsForwardingOn({ sysctlFiles, bootCode }: Host): boolean {
+  const settings = sysctlFiles.flatMap(({ text }) => listLines(text));
+  return settings.some((line) => /forward(ing)? *= *1/.test(line)) || /ip_forward|[./]forwarding/.test(bootCode);
+}
+
 /** Lists the addresses and names to which a machine forwards. */
 function listTargets({ director, proxies }: HostPrograms): readonly string[] {
   return [
@@ -199,6 +206,7 @@ export function readHostCluster(request: ImportRequest, notes: ImportNotes): Clu
         ...host.scriptedNetworkRoutes,
       ],
       isComplete: describesWholeNetwork(host),
+      forwards: turnsForwardingOn(host),
       dhcpDevices: host.interfaces.flatMap(({ dev, usesDhcp }) => (usesDhcp && DEVICE_NAME.test(dev) ? dev : [])),
       onLink: [],
       marks,
@@ -235,11 +243,13 @@ export function readHostCluster(request: ImportRequest, notes: ImportNotes): Clu
     directors.map(({ director, machine }) => withProxyAddresses(director, machine)),
     notes,
   );
-  const cluster = buildCluster(
-    sources,
-    hosts.map(({ machine }) => machine),
-    notes,
-    stages,
-  );
+  const machines = hosts.map(({ machine }) => machine);
+  const peers =
+    sources.length === 1
+      ? sources.flatMap((source) =>
+          derivePeerConfigs(source.config, machines).map((text) => readPeer(source, text, { host: undefined, marks })),
+        )
+      : [];
+  const cluster = buildCluster([...sources, ...peers], machines, notes, stages);
   return notes.diagnostics.count > 0 ? undefined : cluster;
 }

@@ -217,6 +217,8 @@ function findRoutedFamily(cluster: Cluster, topology: InferredTopology, notes: I
   const far = others
     .flat()
     .find(({ shared, address }) => shared !== near?.shared && address.family === near?.address.family);
+  const mirrored = cluster.machines.filter(({ root }) => root);
+  if (mirrored.length > 0 && !mirrored.some(({ forwards }) => forwards)) return undefined;
   if (!far || services[0] || topology.snat[0] || directors.some(({ proxy }) => proxy)) return undefined;
   if (!instances.some(({ instance }) => instance.tracked.some(({ kind }) => kind === 'script' || kind === 'process')))
     return far.address.family;
@@ -347,7 +349,7 @@ function renderDirector(director: ImportedDirector, context: ImportContext): rea
     ...renderEntry('devices', toMapping((config.tunnels ?? []).map(toDevice))),
     ...renderEntry('routes', toMapping(routes)),
     ...renderEntry('lips', guessedLips[0] && guessedLips, guessedLips.map(describeLip)),
-    ...renderEntry('sysctls', routedFamily && { [forwarding]: 1 }),
+    ...renderEntry('sysctls', routedFamily && !directors[0]?.machine?.root ? { [forwarding]: 1 } : undefined),
   ]);
 }
 

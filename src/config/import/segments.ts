@@ -94,7 +94,11 @@ interface Attachment {
 }
 
 /** @param vips The addresses that do not permanently belong to a machine. */
-function collectAttachments(director: ImportedDirector, { sharedInstances }: Cluster, vips: ReadonlySet<string>) {
+function collectAttachments(
+  director: ImportedDirector,
+  { sharedInstances, directors }: Cluster,
+  vips: ReadonlySet<string>,
+) {
   const { config } = director;
   const attachments = new Map<string, Attachment>();
   const getAttachment = (alias: string): Attachment => {
@@ -111,6 +115,9 @@ function collectAttachments(director: ImportedDirector, { sharedInstances }: Clu
   };
   for (const { address, prefix, dev } of director.machine?.addresses ?? [])
     if (!isHostAddress(address, prefix) || !vips.has(address.text)) add(dev, 'the address', address, prefix, true);
+  // A derived backup boots from the folder of its original, so it has the same interfaces.
+  const original = director.derived ? directors[0]?.machine : undefined;
+  for (const { dev } of original?.root ? original.addresses : []) getAttachment(dev);
   for (const { members, name } of sharedInstances) {
     const instance = members.find((m) => m.director === director.name)?.instance;
     if (!instance) continue;

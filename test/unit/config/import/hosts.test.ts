@@ -474,6 +474,16 @@ describe('a backup of /etc', () => {
     expect(listExcuses(lab)).toEqual([expect.stringContaining('/etc/ufw/ufw.conf')]);
   });
 
+  it('of the only director also boots its backup, which has its own address', () => {
+    const { 'lb2/etc/keepalived/keepalived.conf': _, 'lb2/etc/systemd/network/lan.network': __, ...files } = DR_HOSTS;
+    const lab = load({ ...files, 'lb1/etc/conntrackd/conntrackd.conf': 'General {\n}\n' });
+    const [original, backup] = ['lb1', 'lb2'].map((name) => getNode(lab, name));
+    expect(original?.packages).toContain('conntrackd');
+    expect(backup?.isMirrored).toBe(true);
+    expect(readFileText(backup?.setup)).not.toMatch(/10\.7\.0\.11|conntrackd/);
+    expect(lab.findings).toEqual([]);
+  });
+
   it('leaves keepalived to the lab if rc.local starts it', () => {
     const lab = load({ ...DR_HOSTS, 'lb1/etc/rc.local': '#!/bin/sh\n/usr/sbin/keepalived\n' });
     expect(readFileText(getNode(lab, 'lb1').setup)).toMatch(/rc\.local.*\nstop_daemon keepalived/);
