@@ -46,8 +46,8 @@ const EXPECTED: Record<string, readonly [code: number, result: RegExp, diagnosis
   'failback-after-health-check': [0, /^passed return.outage web/m],
   'failback-before-proxy': [
     1,
-    /^failed return.outage .*status 503/m,
-    /backend app has no available server when the traffic returns/,
+    /^failed return.outage .*health checks of its proxy can take/m,
+    /the traffic returns before the health checks of the proxy have restored a server/,
   ],
   'failback-breaks-flows': [1, /^failed return.outage web: .* 0 of 2 idle connections survived/m, /takes the VIP back/],
   'failback-empty-table': [1, /^failed return.outage web: lb1 is master after 3/m, /the table is empty/],

@@ -443,7 +443,7 @@ scenario:
       `global\n  lua-load /etc/haproxy/auth.lua\n${listen('http-request lua.check\n  acl known lua.is_known -m bool\n  http-request deny if known\n  use_backend archive if { path_beg /old }')}`,
     ),
     code: 3,
-    output: /haproxy\.cfg:10: .*lua\.check.*removed lines 10, 11, 12 and 13.*^passed service.responds/ms,
+    output: /haproxy\.cfg:10 .*lua\.check.*removed lines 10, 11, 12 and 13.*^passed service.responds/ms,
   },
   {
     title: 'HAProxy runs a file for version 1.5 with the successors of its statements',
@@ -452,7 +452,7 @@ scenario:
         'defaults\n  mode http\n  contimeout 1000\n  clitimeout 60000\n  srvtimeout 60000\n\nlisten web 0.0.0.0:80\n  reqadd X-Old:\\ 1\n  server a 10.40.0.21:80 check\n',
     },
     code: 3,
-    output: /haproxy\.cfg:3: .*contimeout.*removed lines 3, 4, 5, 7 and 8.*^passed service.responds port80/ms,
+    output: /haproxy\.cfg:3 .*contimeout.*removed lines 3, 4, 5, 7 and 8.*^passed service.responds port80/ms,
   },
   {
     title: 'a failback fails if it comes long before the health checks of the proxy have restored a server',
@@ -482,7 +482,7 @@ scenario:
         'server {\n  access_log /var/log/nginx/a.log main;\n  location / { limit_req zone=all; proxy_set_header Connection $upgrade; proxy_pass http://10.40.0.21; }\n}\n',
     },
     code: 3,
-    output: /site\.conf:2: .*unknown log format.*removed lines 2 and 3.*^passed service.responds/ms,
+    output: /site\.conf:2 .*unknown log format.*removed lines 2 and 3.*^passed service.responds/ms,
   },
   {
     title: 'nginx runs without the directives of a module that Debian lacks',
@@ -491,7 +491,7 @@ scenario:
         'upstream app {\n  server 10.40.0.21;\n  check interval=3000\n    type=http;\n}\nserver { location / { proxy_pass http://app; } }\n',
     },
     code: 3,
-    output: /site\.conf:4: .*unknown directive "check".*^passed service.responds/ms,
+    output: /site\.conf:4 .*unknown directive "check".*^passed service.responds/ms,
   },
   {
     title: 'a rule that leads to a backend without servers is inconclusive',

@@ -32,7 +32,7 @@ import { findAbsentServers, findFailedUnits, listMachineGaps, noteUnreadFiles, w
 import { withMailServers } from './mail.ts';
 import { noteMissingIncludes } from './missing-files.ts';
 import { listBfdDependencies, noteServerSettings, noteTableManagerControl, withBfdPeers } from './nodes.ts';
-import { findIdleProxies, findVersionFallbacks, reviewBackends } from './proxies.ts';
+import { findAdaptedFiles, findIdleProxies, findVersionFallbacks, reviewBackends } from './proxies.ts';
 import { noteReloadedRoutes } from './reloads.ts';
 import { reviewResponses } from './responses.ts';
 import { reviewRouting } from './routing.ts';
@@ -131,6 +131,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
   const findings = [
     ...differences.map((finding) => redactFinding(finding, context)),
     ...findVersionFallbacks(context),
+    ...findAdaptedFiles(context),
     ...collect('findings'),
     ...findLoneInstances(context),
     ...findTwoWayScripts(context),

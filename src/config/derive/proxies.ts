@@ -294,7 +294,9 @@ export function findIdleProxies(lab: Lab, context: DeriveContext): readonly File
 export function findVersionFallbacks({ proxies }: DeriveContext): readonly FileFinding[] {
   return proxies.flatMap(({ program, fallback }): FileFinding | [] => {
     if (!fallback) return [];
-    const actual = `${fallback.message.replaceAll(/\s+/g, ' ')} (${fallback.hint}); the lab runs ${fallback.version} instead`;
+    // The version's title and its first error are enough to recognize the file's age.
+    const message = fallback.message.split('\n', 2).join(' ').replaceAll(/\s+/g, ' ');
+    const actual = `${message} (${fallback.hint}); the lab runs ${fallback.version} instead`;
     return { id: 'files.tested', subject: `${program} version`, verdict: 'inconclusive', actual };
   });
 }
@@ -616,24 +618,29 @@ function summarizeError(error: string): string {
   return reason.replace(/ expects .*, but got /, ' does not know ').replace(/\.( .*)?$/, '');
 }
 
-/** A lab that has changed a proxy's files can neither pass nor fail. */
-function noteAdaptations(
-  { program, config, adaptations = [] }: DerivedProxy,
-  { notes, accepted }: DeriveContext,
-): void {
-  for (const [path, own] of groupBy(adaptations, (adaptation) => adaptation.path)) {
+/** Describes each file of a proxy that the lab has changed, unless the lab file accepts that. */
+function listAdaptedFiles({ config, adaptations = [] }: DerivedProxy, { accepted }: DeriveContext) {
+  return [...groupBy(adaptations, (adaptation) => adaptation.path)].flatMap(([path, own]) => {
     const source = config.files.get(path);
     const file = typeof source === 'object' ? source.path : path;
     const [{ line, error }] = own;
     const numbers = [...new Set(own.map((adaptation) => adaptation.line))].sort((a, b) => a - b);
     const lines = `${numbers.length > 1 ? 'lines' : 'line'} ${formatList(numbers.map(String))}`;
     const subject = `file ${posix.basename(file)}`;
-    const reason = `${getProgramTitle(program)} rejects this (${summarizeError(error)}), so the lab has rewritten or removed ${lines}`;
-    notes.omit({ file, line }, `${reason}; it may need another build, or a file that was not given`, subject);
-    if (accepted.includes(subject)) continue;
-    const description = `a copy of ${toDisplayPath(file)} with changes in ${lines}`;
-    notes.invent(undefined, { kind: 'file', path, description, mayFail: 'files' });
-  }
+    return accepted.includes(subject) ? [] : { path, location: { file, line }, error, lines, subject };
+  });
+}
+
+/** Finds the files that a proxy has accepted only after the lab changed them. Such a lab cannot pass. */
+export function findAdaptedFiles(context: DeriveContext): readonly FileFinding[] {
+  return context.proxies.flatMap((proxy) =>
+    listAdaptedFiles(proxy, context).map(({ location, error, lines, subject }): FileFinding => {
+      const rejection = `${getProgramTitle(proxy.program)} rejects ${formatConfigLocation(location)} (${summarizeError(error)})`;
+      const advice = 'that may need another build, or a file that was not given';
+      const actual = context.notes.redact(`${rejection}, so the lab has rewritten or removed ${lines}; ${advice}`);
+      return { id: 'files.tested', subject, verdict: 'inconclusive', actual };
+    }),
+  );
 }
 
 /** Returns a node that runs its proxy on the user's files. */
@@ -661,7 +668,10 @@ export function withProxy(node: LabNode, proxy: DerivedProxy, context: DeriveCon
     });
   if (!context.hosts.has(node.name))
     for (const { location, text } of config.emptyIncludes ?? []) notes.warn(location, text);
-  noteAdaptations(proxy, context);
+  for (const { path, location, lines } of listAdaptedFiles(proxy, context)) {
+    const description = `a copy of ${toDisplayPath(location.file)} with changes in ${lines}`;
+    notes.invent(undefined, { kind: 'file', path, description, mayFail: 'files' });
+  }
   for (const { location, text } of config.remarks) notes.remark(location, text);
   for (const text of config.assumptions ?? []) notes.assume(undefined, text);
   const foreign = [...listeners, ...hints.listeners]

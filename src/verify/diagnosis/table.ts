@@ -69,7 +69,7 @@ export function blameEmptyTable(node: string): Suspect {
 
 export function blameEmptyBackend(node: string): Suspect {
   const text = 'the traffic returns before the health checks of the proxy have restored a server';
-  return { cause: 'service', node, text, hint: 'delay the return until then, as with preempt_delay' };
+  return { cause: 'backend', node, text, hint: 'delay the return until then, as with preempt_delay' };
 }
 
 /** A rule whose mark comes from the packet, its connection or a map. It may be that of any service. */
