@@ -97,7 +97,8 @@ export function listDoubts({ results }: Report): readonly Message[] {
   const getReason = ({ confounder, stalled, actual }: CheckResult) => confounder ?? stalled ?? actual;
   return uniqueBy(doubts, getReason).map(({ subject, actual }) => ({
     label: 'inconclusive',
-    text: `${subject}: ${actual}`,
+    // The reason for a line that is not tested begins with its location.
+    text: /^line \S+:\d+$/.test(subject) ? actual : `${subject}: ${actual}`,
   }));
 }
 

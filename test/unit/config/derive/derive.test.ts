@@ -109,14 +109,17 @@ describe('a service or an instance that the resolver rejects', () => {
   const renderBack = (priority: number) =>
     renderInstance(priority, 'virtual_router_id 41', 'BACK', '10.40.0.101/24') + renderVirtualServer('', '10.40.0.101');
 
-  it.each(['advert_int 300', 'version 3\nadvert_int 50'])('takes the services on its VIP with it: %j', (lines) => {
-    const { lab } = importFixture(renderPair((p) => renderInstance(p, lines) + SERVICE + renderBack(p)));
-    expect(listReasons(lab)).toEqual([
-      expect.stringMatching(/^tcp 10.40.0.100:80: .*belongs to instance "FRONT"/),
-      expect.stringMatching(/^instance FRONT: /),
-    ]);
-    expect(lab.services).toMatchObject([{ vip: '10.40.0.101' }]);
-  });
+  it.each(['use_vmac\nvirtual_ipaddress_excluded {\nfd00:40::100/64\n}', 'mcast_dst_ip 224.0.0.19'])(
+    'takes the services on its VIP with it: %j',
+    (lines) => {
+      const { lab } = importFixture(renderPair((p) => renderInstance(p, lines) + SERVICE + renderBack(p)));
+      expect(listReasons(lab)).toEqual([
+        expect.stringMatching(/^tcp 10.40.0.100:80: .*belongs to instance "FRONT"/),
+        expect.stringMatching(/^instance FRONT: /),
+      ]);
+      expect(lab.services).toMatchObject([{ vip: '10.40.0.101' }]);
+    },
+  );
 
   it('is named at its line, with the value that exceeds a limit', () => {
     const { lab } = importFixture({ 'k.conf': SERVICE + renderVirtualServer('delay_loop 5000', '10.40.0.101') });
@@ -187,7 +190,7 @@ it('judges a notify script behind sudo', () => {
 });
 
 it('keeps the secrets of the files out of a finding', () => {
-  const conf = `$PW=Zq7xKw9m\n${renderInstance(100, 'authentication {\nauth_pass $PW\n}')}${renderVirtualServer('lb_kind $PW')}`;
+  const conf = `$PW=Zq7xKw9m\n${renderInstance(100, 'authentication {\nauth_pass $PW\n}')}${renderVirtualServer('persistence_engine $PW')}`;
   expect(importFixture({ 'k.conf': conf }).lab.findings).toMatchObject([
     { actual: expect.not.stringContaining('Zq7x') },
   ]);
