@@ -192,6 +192,16 @@ function listTrustFiles(lines: readonly (readonly string[])[], base = '/'): read
   return names.map((name) => (name === '@system-ca' ? SYSTEM_AUTHORITIES : posix.resolve(base, name)));
 }
 
+const EVERY_CLIENT = '0.0.0.0/0\n::/0\n';
+
+/** Lists the paths of the allow lists that the user has not given. An empty stand-in would shut out the lab's clients. */
+function listMissingAllowLists(sections: readonly Section[], folder: ConfigFolder): readonly string[] {
+  // In place of its patterns, each missing list has its own path.
+  const readPath: ListReader = (path) => (folder.find(path) ? [] : [[path]]);
+  const patterns = sections.flatMap((section) => listAllowedClients(section, readPath));
+  return [...new Set(patterns.filter((pattern) => /^(\/\w[\w.@+-]*)+$/.test(pattern)))];
+}
+
 function readLines(file: LocalFile | undefined): readonly (readonly string[])[] {
   return (file?.bytes.toString().split('\n') ?? []).map(tokenizeLine).filter((words) => words.length > 0);
 }
@@ -288,6 +298,7 @@ export function readHaproxyConfig(
     return [`${FOLDER}/${name}`, file] as const;
   });
   const args = [...own.map(([path]) => path), LAB_SETTINGS.path].map((path) => `-f ${path}`).join(' ');
+  const missingAllowLists = listMissingAllowLists(sections, folder);
   const [log] = findLines(sections, /^log \//);
   const owners = findLines(sections, /^(user|group|stats socket|bind|unix-bind) (?!.*password )/);
   const listOwners = (keyword: string) => owners.flatMap((words) => getValue(words, keyword) ?? []);
@@ -301,8 +312,10 @@ export function readHaproxyConfig(
     files: new Map<string, LocalFile | string>([
       ...own,
       ...findNamedFiles(findLines(sections, /./), folder),
+      ...missingAllowLists.map((path) => [path, EVERY_CLIENT] as const),
       [LAB_SETTINGS.path, LAB_SETTINGS.text],
     ]),
+    assumptions: missingAllowLists.map((path) => `${path}, which was not given, admits the lab's clients`),
     accounts: [
       ...listOwners('user').map((user) => ({ user, group: getGlobal('group') })),
       ...listOwners('group').map((group) => ({ user: 'haproxy', group })),

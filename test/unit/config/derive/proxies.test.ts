@@ -369,3 +369,10 @@ it('derives an HTTP/3 service with TCP servers from a QUIC listener of HAProxy',
     { name: 'port443udp', app: 'http3', servers: ['rs1', 'rs2'] },
   ]);
 });
+
+it("admits the lab's clients through a missing allow list, and leaves a missing deny list empty", () => {
+  const rules = 'http-request deny if { src -f /etc/bad.lst }\nhttp-request deny unless { src -f /etc/good.lst }';
+  const imported = importFixture({ 'haproxy.cfg': renderHaproxy(rules) });
+  expect(readNodeFile(imported, 'lb1', '/etc/good.lst')).toBe('0.0.0.0/0\n::/0\n');
+  expect(getNode(imported.lab, 'lb1').files).not.toHaveProperty(['/etc/bad.lst']);
+});
