@@ -169,6 +169,10 @@ export interface RoutingProgram extends Omit<ProgramBase, keyof Syntax>, Syntax 
   /** The version that the lab chooses for a file that fits several. Absent if Debian has only one. */
   readonly defaultVersion?: string;
   readonly role: 'router';
+  /** Where else a machine may have its main file. */
+  readonly otherPaths: readonly string[];
+  /** Returns the program that a main file seems to be for, if the lab runs this one in its place. It is then not reloaded. */
+  findPredecessor?(file: SourceFile): string | undefined;
   /** Present if the node image lacks it. */
   addToImage?(parent: Image, hints: RoutingHints): Image;
   /** The process that speaks every protocol. FRR, which also runs the lab's own routers, has one for each. */

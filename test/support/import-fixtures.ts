@@ -46,7 +46,7 @@ export interface ImportedFixture {
   readonly warnings: readonly string[];
 }
 
-interface FixtureOptions extends Pick<ImportRequest, 'environment'> {
+interface FixtureOptions extends Pick<ImportRequest, 'environment' | 'hasHostFolders'> {
   readonly confs?: readonly string[];
   readonly facts?: boolean;
   /** Changes the lab file before it is read. */
@@ -56,7 +56,13 @@ interface FixtureOptions extends Pick<ImportRequest, 'environment'> {
 /** Writes the files, imports `confs` (default: all of them), and reads the lab. Returns it, or the errors as text. */
 export function tryImportFixture(
   files: Readonly<Record<string, string | Buffer>>,
-  { confs = Object.keys(files), facts = false, environment, edit = (yaml) => yaml }: FixtureOptions = {},
+  {
+    confs = Object.keys(files),
+    facts = false,
+    environment,
+    hasHostFolders = false,
+    edit = (yaml) => yaml,
+  }: FixtureOptions = {},
 ): ImportedFixture | string {
   const folder = writeTempFiles(files);
   const paths = confs.map((c) => join(folder, c));
@@ -67,6 +73,7 @@ export function tryImportFixture(
     folder,
     allowOutside: false,
     environment,
+    hasHostFolders,
   });
   const stripFolder = (text: string) => text.replaceAll(`${folder}/`, '');
   if (!imported.ok) return stripFolder(imported.error.map(formatDiagnostic).join('\n'));

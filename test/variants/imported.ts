@@ -439,7 +439,39 @@ function toStepVariant([name, files, expected, step]: (typeof MISLEADING)[number
   return { ...variant, write: async (folder) => [...(await variant.write(folder)), '--grep', step] };
 }
 
+/** Single routing files that need something from their machine or from the router. Each gets a second director. */
+const ROUTING_FILES: typeof MISLEADING = [
+  [
+    'bird-link-local',
+    {
+      'bird.conf': `router id 10.41.0.11;
+protocol device {}
+protocol direct { disabled; ipv4; }
+protocol kernel { learn; scan time 2; ipv4 { import all; }; }
+protocol bgp {
+  local fe80::53 as 64512;
+  neighbor fe80::1%eth0 as 64513;
+  hold time 3;
+  ipv4 { extended next hop; import none; export where net = 192.0.2.53/32; };
+}
+`,
+    },
+    /passed failover\.nexthops[\s\S]*the lab's route to 192\.0\.2\.53/,
+    'when lb1 is killed',
+  ],
+  [
+    'quagga',
+    {
+      'bgpd.conf': `bgp multiple-instance\n${renderAnycast('timers bgp 1 3')}ip as-path access-list own permit ^$\nend\n`,
+      'zebra.conf': 'log trap debugging\ninterface eth1\n ip address 10.41.0.2/30\n',
+    },
+    /passed failover\.nexthops[\s\S]*Quagga/,
+    'when lb1 is killed',
+  ],
+];
+
 export const IMPORTED_VARIANTS = [
+  ...ROUTING_FILES.map(toStepVariant),
   ...MISLEADING.map(toStepVariant),
   ...WORKING.map((c) => toVariant(c, 0)),
   ...BROKEN.map((c) => toVariant(c, 1)),

@@ -14,7 +14,7 @@ import {
   listServices,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import { isStatic, type VipAnnouncement } from '../../core/model/routing-protocols.ts';
+import { isStatic, LINK_LOCAL_NEXT_HOP, type VipAnnouncement } from '../../core/model/routing-protocols.ts';
 import { isVirtualService } from '../../core/model/service.ts';
 import { getHostPrefix, parseSubnet } from '../../core/net/cidr.ts';
 import {
@@ -71,6 +71,13 @@ export function buildRoutingConfig(lab: Lab, node: LabNode): NodeConfig {
     if (via && director === name) return buildHostAddressCommand(directorAddress, 'lo');
     return via && router === name && !routing ? `route replace ${directorAddress} via ${via}` : [];
   });
+  const linkLocal = sessions.flatMap(
+    ({ director, router, directorDevice, routerDevice, directorAddress, routerAddress }) => {
+      if (!directorDevice || !routerDevice) return [];
+      if (director === name) return { device: directorDevice, address: directorAddress, isDirector: true };
+      return router === name ? { device: routerDevice, address: routerAddress, isDirector: false } : [];
+    },
+  );
   const anycast = source === 'addresses' ? listAnycastCommands(lab, node) : [];
   const ip = [...loopbacks, ...listBlackholeCommands(lab, node), ...anycast];
   // The routing domain of blank directors is not known yet when their router starts.
@@ -78,7 +85,19 @@ export function buildRoutingConfig(lab: Lab, node: LabNode): NodeConfig {
   const balances = isRouter || (node.kind === 'switch' && mayHaveEcmp);
   const sysctls = [...[4, 6].map(renderEcmpSysctls), renderHashSeed(lab, node)];
   const files = balances ? { '/etc/sysctl-optional.conf': sysctls.join('') } : {};
-  return mergeNodeConfigs([own ?? generated, { ip, files }]);
+  return mergeNodeConfigs([own ?? generated, ...linkLocal.map(buildLinkLocalConfig), { ip, files }]);
+}
+
+/** Gives an interface the link-local address that a routing file names. */
+function buildLinkLocalConfig(end: { device: string; address: string; isDirector: boolean }): Partial<NodeConfig> {
+  const { device, address, isDirector } = end;
+  // No program chooses a deprecated address as its source.
+  const nextHop = `addr replace ${LINK_LOCAL_NEXT_HOP}/64 dev ${device} nodad preferred_lft 0`;
+  const settings = Object.entries({ disable_ipv6: '0', accept_dad: '0' });
+  return {
+    sysctls: Object.fromEntries(settings.map(([key, value]) => [`net/ipv6/conf/${device}/${key}`, value])),
+    ip: [buildAddressCommand(address, 64, device), ...(isDirector ? [nextHop] : [])],
+  };
 }
 
 /** zebra reads the first byte of a kernel route's metric as its distance, so it prefers any other route to this one. */

@@ -23,7 +23,7 @@ import { createEmptyConfig, readDirectorConfig } from '../../programs/keepalived
 import { hasFirewallRules } from '../../programs/netfilter/read.ts';
 import type { DeclaredLab } from '../declarations.ts';
 import { toBackupHost } from '../hosts/backup.ts';
-import { readHost } from '../hosts/host.ts';
+import { listHostAddresses, readHost } from '../hosts/host.ts';
 import { readRoutingFiles } from '../import/anycast.ts';
 import {
   addTableServices,
@@ -35,6 +35,7 @@ import {
 } from '../import/cluster.ts';
 import { derivePeerConfigs } from '../import/derive-peers.ts';
 import type { MachineFacts } from '../import/facts.ts';
+import { deriveRoutingPeer } from '../import/routing-peer.ts';
 import { listKeys } from '../load.ts';
 import { listLinkSubnets } from '../resolve/links.ts';
 import { type ReferencedFileReader, requireAddress } from '../resolve/resolver.ts';
@@ -215,11 +216,13 @@ export function readDirectors(
     const parts = [configured ?? [], readManagedTables(name), table || []].flat();
     const config = parts.length > 0 ? parts.reduce(addTableServices) : createEmptyConfig('');
     const proxy = proxies.get(name)?.[0];
-    const [routing] = listRoutingKeys(copies.get(name) ?? file.nodes[name]).flatMap(({ program }) =>
+    const [routingFiles] = listRoutingKeys(copies.get(name) ?? file.nodes[name]).flatMap(({ program }) =>
       locate(program.name).map((path) =>
         readRoutingFiles(program, path, { allowOutside, inputs, isMirrored: hosts.has(name) }, notes),
       ),
     );
+    const hostAddresses = listHostAddresses(hosts.get(name) ?? { interfaces: [] });
+    const routing = routingFiles && { ...routingFiles, hostAddresses };
     const [dpvsConf] = locate('dpvs_conf');
     if (dpvsConf) rejectTemplate(dpvsConf, readConfigText(dpvsConf, undefined));
     const driver = dpvsConf ? CUSTOM_BUILD_DRIVER : config.driver;
@@ -235,8 +238,10 @@ export function readDirectors(
     const originalName = file.nodes[node.name]?.backup_of;
     const original = own.get(originalName ?? node.name);
     if (originalName === undefined) return original ?? [];
+    if (original?.routing && original.config.instances.length === 0)
+      return deriveRoutingPeer({ ...original, config: { ...original.config, host: node.name } });
     if (!original?.conf) {
-      const message = `expected a director that has \`keepalived\`, not "${originalName}"`;
+      const message = `expected a director that has \`keepalived\` or a routing file, not "${originalName}"`;
       errors.push(source.createDiagnostic(['nodes', node.name, 'backup_of'], message));
       return [];
     }
@@ -254,7 +259,7 @@ export function readDirectors(
       .map((other) => toMachineFacts(other.name, getLinks(other)))
       .sort((a, b) => Number(b.name === originalName) - Number(a.name === originalName));
     const texts = derivePeerConfigs(original.config, peerFacts, peers.map(pairAddresses));
-    return readPeer(original, texts[peers.indexOf(node)] ?? '', { host: node.name, marks });
+    return deriveRoutingPeer(readPeer(original, texts[peers.indexOf(node)] ?? '', { host: node.name, marks }));
   });
   // A real server at 127.0.0.1 must not get a guessed address: the other directors know it under its real one.
   const facts = nodes.map(({ name, interfaces, devices }) =>

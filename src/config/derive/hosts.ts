@@ -17,6 +17,7 @@ import type { FileFinding } from '../../core/model/user-files.ts';
 import { modes, requiresSharedLink } from '../../core/modes/index.ts';
 import {
   formatSubnet,
+  getHostPrefix,
   isInNetwork,
   isLinkLocal,
   parseDestination,
@@ -166,7 +167,11 @@ function listInterfaceCommands(link: HostInterface, node: LabNode, context: Deri
   for (const { address, prefix } of addresses.filter((one) => !added.includes(one))) {
     const own = wired?.addresses.find((one) => one.address === address.text);
     const text = `${node.name} has ${address.text}/${prefix}, but its segment in the lab is a /${own?.prefix}`;
-    if (own && own.prefix !== prefix) context.notes.omit({ file: link.file.path, line: 1 }, text);
+    if (!own || own.prefix === prefix) continue;
+    const location = { file: link.file.path, line: 1 };
+    // An address without a subnet cannot have a wrong one. Its machine reaches the router by an on-link route.
+    if (prefix === getHostPrefix(address.family)) context.notes.assume(location, text);
+    else context.notes.omit(location, text);
   }
   if (Number(mtu) > DEFAULT_MTU) context.notes.warn(undefined, `an MTU of ${mtu}: the lab's links have ${DEFAULT_MTU}`);
   const commands = [

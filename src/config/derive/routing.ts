@@ -19,7 +19,7 @@ import { listNearestDirectors, listNeighbours } from '../../core/model/routing-g
 import { isStatic, listNextHops, listStandbys } from '../../core/model/routing-protocols.ts';
 import type { FileFinding } from '../../core/model/user-files.ts';
 import { type Address, formatEndpoint, getHostRange, isInNetwork, parseAddress } from '../../core/net/cidr.ts';
-import { formatList } from '../../core/text/format.ts';
+import { formatFirstItems, formatList } from '../../core/text/format.ts';
 import { groupBy, uniqueBy } from '../../core/util/lists.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { toUserFile } from '../../programs/common/config-folder.ts';
@@ -32,6 +32,7 @@ import {
   listBoundAddresses,
   listLoneVips,
   listRoutedVips,
+  listUnpeeredAddresses,
 } from '../import/anycast.ts';
 import type { ImportedDirector } from '../import/cluster.ts';
 import { listSpeakers } from '../resolve/fabric.ts';
@@ -109,8 +110,18 @@ export function withRoutingFiles(node: LabNode, director: ImportedDirector, cont
     .flatMap((other) => listLoneVips(other, directors))
     .map(({ text }) => text);
   const enabledProtocols = enableDormantProtocols(node, director, context);
-  const own = node.routing && {
-    ...node.routing,
+  const { program, file } = routing;
+  const predecessor = program.findPredecessor?.(file);
+  if (predecessor)
+    context.notes.invent(undefined, {
+      kind: 'program',
+      name: program.name,
+      description: `${predecessor}, which the files seem to be for, by ${program.title} with its defaults; a reload is not tested`,
+    });
+  const given = director.derived ? { program: program.name, file: toUserFile(file) } : node.routing;
+  const own = given && {
+    ...given,
+    ...(predecessor && { predecessor }),
     ...(foreignVips.length > 0 && { foreignVips }),
     ...(enabledProtocols.length > 0 && { enabledProtocols }),
   };
@@ -233,12 +244,20 @@ export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFi
       );
   }
   const file = toDisplayPath(first.file.path);
-  const lacking = cluster.directors.flatMap(({ name, routing }) =>
-    (routing?.hints.neighbours ?? []).flatMap(({ address }) =>
-      parseAddress(address) && !findNodeByAddress(lab, address) ? `${address} of ${name}` : [],
+  const isRouterAddress = (address: string) =>
+    lab.bgp?.some(({ sessions = [] }) => sessions.some(({ routerAddress }) => routerAddress === address));
+  const unreached = listUnpeeredAddresses(cluster.directors).map(({ text }) => text);
+  if (unreached.length > 0)
+    notes.warn(undefined, `${formatList(unreached)}: the lab's routers have no session for that address family`);
+  const lacking = cluster.directors.flatMap(({ name, routing, derived }) =>
+    (derived ? [] : (routing?.hints.neighbours ?? [])).flatMap(({ address }) =>
+      parseAddress(address) && !findNodeByAddress(lab, address) && !isRouterAddress(address)
+        ? `${address} of ${name}`
+        : [],
     ),
   );
-  if (lacking[0] && announced[0]) notes.warn(undefined, `the session with the neighbour ${formatList(lacking)}`);
+  if (lacking[0] && announced[0])
+    notes.warn(undefined, `the session with the neighbour ${formatFirstItems(lacking, 4)}`);
   const explainUnserved = (vip: string) =>
     `the directors announce it, but the lab has no service there; declare one, or add \`untested: ["route ${vip}"]\``;
   const [unsupported] = cluster.directors.flatMap(({ routing }) => routing?.hints.unsupported ?? []);
@@ -251,7 +270,7 @@ export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFi
   };
   const idleReason =
     lab.vrrp.length > 0
-      ? `${title} runs, but a lab does not follow the routes of addresses that VRRP moves`
+      ? `${title} runs, but a lab does not follow the routes of addresses that VRRP moves; the figures are for clients on the link of the VIP`
       : `${file} announces no address of a service that the lab tests`;
   return [
     ...toFindings(listUnservedVips(lab, context).map(({ text }) => [`route ${text}`, explainUnserved(text)])),

@@ -30,6 +30,7 @@ import type { Dependency, ScriptObservation } from '../../core/model/user-files.
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { isInNetwork } from '../../core/net/cidr.ts';
 import { formatMs } from '../../core/net/duration.ts';
+import { formatList } from '../../core/text/format.ts';
 import { listGroups, uniqueBy } from '../../core/util/lists.ts';
 import { splitEndpoint } from '../../programs/common/proxy-config.ts';
 import { getProxyProgram, getRoutingProgram } from '../../programs/index.ts';
@@ -222,13 +223,24 @@ function buildReloadSteps(context: ScenarioContext): readonly FaultStep[] {
     ),
     ...proxies.filter(({ node }) => names.includes(node)).map(({ node, program }) => `${node}/${program}`),
   ];
-  return [...targets, ...listRoutingDaemons(lab)].flatMap((target) => createFaultStep(lab, `reload:${target}`));
+  return [...targets, ...listRoutingDaemons(context)].flatMap((target) => createFaultStep(lab, `reload:${target}`));
 }
 
+const MAX_RELOADED_DIRECTORS = 4;
+
 /** Lists the routing daemons that run the user's files, as `NODE/PROGRAM`. */
-function listRoutingDaemons({ nodes }: Lab): readonly string[] {
+function listRoutingDaemons({ lab, cluster, notes }: ScenarioContext): readonly string[] {
+  const derivedNames = cluster.directors.filter(({ derived }) => derived).map(({ name }) => name);
   // On a blank node, a reload would discard what was only typed into vtysh.
-  const daemons = nodes.flatMap(({ name, routing, isBlank }) => (routing && !isBlank ? { name, ...routing } : []));
+  const nodes = lab.nodes.filter(
+    ({ name, routing, isBlank }) => routing && !routing.predecessor && !isBlank && !derivedNames.includes(name),
+  );
+  const skipped = getDirectors({ nodes }).slice(MAX_RELOADED_DIRECTORS);
+  if (skipped.length > 0)
+    notes.warn(undefined, `a reload of the routing daemon on ${formatList(skipped.map(({ name }) => name))}`);
+  const daemons = nodes.flatMap((node) =>
+    node.routing && !skipped.includes(node) ? { name: node.name, ...node.routing } : [],
+  );
   return daemons.map(({ name, program }) => `${name}/${getRoutingProgram(program).reloader?.process ?? program}`);
 }
 

@@ -1,12 +1,18 @@
 // What a machine does with its files when it boots. Their paths decide that, as they do on the machine.
 
 import { posix } from 'node:path';
-import { formatSubnet, toNetwork } from '../../core/net/cidr.ts';
+import { type Address, formatSubnet, getHostPrefix, isLoopback, toNetwork } from '../../core/net/cidr.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { VSFTPD_CONF } from '../../nodes/apps/ftp.ts';
 import { selectFiles } from '../../programs/common/syntax.ts';
 import { rejectTemplate, removeTemplateSuffix } from '../../programs/common/template.ts';
-import { detectProgram, FIREWALL_PROGRAM, getProgram, listInstalledFiles } from '../../programs/index.ts';
+import {
+  detectProgram,
+  FIREWALL_PROGRAM,
+  getProgram,
+  listInstalledFiles,
+  ROUTING_PROGRAMS,
+} from '../../programs/index.ts';
 import {
   findHostFile,
   type HostFile,
@@ -18,6 +24,7 @@ import {
 } from './folder.ts';
 import {
   type HostRoute,
+  isLocalInterface,
   listNetworkObstacles,
   parseAssignment,
   parseRoute,
@@ -241,7 +248,11 @@ const BUILT_NGINX_CONF = /\/(local|opt)\/nginx\/(conf\/)?nginx\.conf$/;
 function findProgramFiles(folder: HostFolder, started: readonly HostFile[]): ReadonlyMap<string, readonly HostFile[]> {
   const installed = Object.entries(listInstalledFiles()).map(([program, paths]) => {
     const usual = paths.flatMap((path) => findHostFile(folder, path) ?? []);
-    const main = [...usual, ...(program === 'nginx' ? selectHostFiles(folder, BUILT_NGINX_CONF) : [])].find(getCode);
+    const files = [...usual, ...(program === 'nginx' ? selectHostFiles(folder, BUILT_NGINX_CONF) : [])].filter(getCode);
+    const router = ROUTING_PROGRAMS.find(({ name }) => name === program);
+    const candidates = [...files, ...(router?.otherPaths ?? []).flatMap((path) => findHostFile(folder, path) ?? [])];
+    // A package leaves a main file without protocols next to the files of the daemons.
+    const main = candidates.find(({ text }) => router?.recognizes(text)) ?? files[0];
     return [program, [main ?? [], program === 'nginx' ? listNginxSites(folder, main) : []].flat()] as const;
   });
   const rules = ['ipvsadm', started.filter(({ text }) => getProgram('ipvsadm').recognizes(text))] as const;
@@ -361,4 +372,14 @@ export function readHost(path: string) {
 /** Lists the texts that may have a machine's firewall rules. */
 export function listRuleTexts({ firewalls, bootCode }: Host): readonly string[] {
   return [...firewalls.map(({ text }) => text), bootCode];
+}
+
+/** Lists the addresses that a machine has without a link of their own, which are those that it may announce. */
+export function listHostAddresses({ interfaces }: Pick<Host, 'interfaces'>): readonly Address[] {
+  return interfaces.flatMap((link) =>
+    link.addresses
+      .filter(({ address, prefix }) => isLocalInterface(link) || prefix === getHostPrefix(address.family))
+      .map(({ address }) => address)
+      .filter((address) => !isLoopback(address)),
+  );
 }

@@ -19,6 +19,7 @@ import { type InputAccess, tryReadConfigText } from '../../programs/common/files
 import { type ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
 import type { LineRemark } from '../../programs/common/routing-hints.ts';
 import { detectProgram } from '../../programs/index.ts';
+import { listVips } from '../../programs/keepalived/config-model.ts';
 import { createEmptyConfig } from '../../programs/keepalived/read-director.ts';
 import type { RoutingProgram } from '../../programs/program.ts';
 import type { DirectorSource, RoutingSource } from './cluster.ts';
@@ -136,6 +137,7 @@ function withKniLinks(director: DirectorSource, routing: RoutingSource): Directo
 export function listSessionAddresses(directors: readonly DirectorSource[]): readonly Address[] {
   return directors
     .flatMap(({ routing }) => (routing?.hints.neighbours ?? []).map((one) => ({ ...one, id: routing?.hints.routerId })))
+    .filter(({ linkLocalFamilies }) => !linkLocalFamilies)
     .flatMap(({ address, localAddress, id = '' }) => {
       const [neighbour, routerId] = [parseAddress(address), parseAddress(id)];
       const isOnLink = neighbour && routerId && subnetContains(guessSubnet(neighbour), routerId);
@@ -163,15 +165,36 @@ export function listBoundAddresses(director: DirectorSource): readonly string[] 
 /** Lists an address for each network that a director seems to announce for its services, rather than for itself. */
 function listAnnouncedAddresses({ routing }: DirectorSource, sessionAddresses: readonly Address[]): readonly Address[] {
   const { prefixes = [], routerId } = routing?.hints ?? {};
-  const addresses = prefixes.flatMap(({ network, isRange }) => {
+  const hostAddresses = routing?.hostAddresses ?? [];
+  const named = prefixes.flatMap(({ network, isRange }) => {
     const subnet = parseSubnet(network);
     if (!subnet || (!isRange && sessionAddresses.some((address) => subnetContains(subnet, address)))) return [];
+    const assigned = hostAddresses.filter((address) => subnetContains(subnet, address));
+    if (assigned.length > 0) return assigned;
     const { first, last } = getHostRange(network);
     // The addresses of hosts and routers tend to be at the start of a range.
     return parseAddress(isRange ? last : first) ?? [];
   });
-  const others = addresses.filter(({ text }) => text !== routerId);
-  return others[0] ? others : addresses;
+  const addresses = prefixes.length > 0 ? named : hostAddresses;
+  const hasOtherIpv4 = addresses.some(({ text, family }) => family === 4 && text !== routerId);
+  return hasOtherIpv4 ? addresses.filter(({ text }) => text !== routerId) : addresses;
+}
+
+/** Returns whether a director's daemon has a neighbour or a link for the routes of a family. */
+function hasPeering({ routing }: DirectorSource, family: 4 | 6): boolean {
+  const { neighbours = [], ospfLinks = [] } = routing?.hints ?? {};
+  const carriesFamily = ({ address, linkLocalFamilies }: (typeof neighbours)[number]) =>
+    linkLocalFamilies?.includes(family) ?? (parseDestination(address, family)?.address.family ?? family) === family;
+  return neighbours.some(carriesFamily) || ospfLinks.some((link) => link.family === family);
+}
+
+/** Lists the announced addresses that no router of a lab can learn, if it can learn those of the other family. */
+export function listUnpeeredAddresses(directors: readonly DirectorSource[]): readonly Address[] {
+  const sessions = listSessionAddresses(directors);
+  const announced = directors.flatMap((director) => listAnnouncedAddresses(director, sessions));
+  const isPeered = ({ family }: Address) => directors.some((director) => hasPeering(director, family));
+  const unpeered = announced.some(isPeered) ? announced.filter((address) => !isPeered(address)) : [];
+  return uniqueBy(unpeered, ({ text }) => text);
 }
 
 /**
@@ -197,13 +220,31 @@ export function listLoneVips(director: DirectorSource, directors: readonly Direc
   return others.some(hasOnlyCommonVips) ? listUnshared(director).filter(isHostRoute) : [];
 }
 
+/** Beside VRRP, lists the VIPs of services that no instance moves and that every director's routing file names. */
+function listFixedVips(directors: readonly DirectorSource[]): readonly Address[] {
+  const floating = directors.flatMap(({ config }) => listVips(config)).map(({ address }) => address.text);
+  const served = directors.flatMap((director) => [
+    ...director.config.services.map(({ vip }) => vip),
+    ...listBindings(director).flatMap(({ address, isStatusPage }) => (address && !isStatusPage ? address : [])),
+  ]);
+  const namesVip = ({ routing }: DirectorSource, { text, family }: Address) =>
+    routing?.hints.prefixes.some(
+      ({ network, isRange }) =>
+        network === `${text}/${getHostPrefix(family)}` || (isRange && isInNetwork(text, network)),
+    );
+  const isRouted = (vip: Address) =>
+    !floating.includes(vip.text) && directors.every((director) => namesVip(director, vip));
+  return uniqueBy(served.filter(isRouted), ({ text }) => text);
+}
+
 /**
  * Lists the VIPs that only a route leads to: those of the virtual servers and the listeners, and the announced addresses
- * if anything listens on every address. It is empty with VRRP, and for a single director that nothing announces.
+ * if anything listens on every address. It is empty for a single director that nothing announces.
  */
 export function listRoutedVips(directors: readonly DirectorSource[], isAnnounced = false): readonly Address[] {
   const hasRouting = isAnnounced || directors.some(({ routing }) => routing);
-  if (directors.some(({ config }) => config.instances[0]) || !(hasRouting || directors[1])) return [];
+  if (directors.some(({ config }) => config.instances[0])) return listFixedVips(directors);
+  if (!(hasRouting || directors[1])) return [];
   const sessions = listSessionAddresses(directors);
   const countDirectors = (list: (director: DirectorSource) => readonly (Address | undefined)[], { text }: Address) =>
     directors.filter((director) => list(director).some((address) => address?.text === text)).length;
@@ -223,7 +264,8 @@ export function listRoutedVips(directors: readonly DirectorSource[], isAnnounced
   const hasWildcard = bindings.some(({ address, isStatusPage }) => !address && !isStatusPage);
   if (!hasWildcard && (balanced[0] || bindings[0])) return uniqueBy(named, ({ text }) => text);
   const listAnnounced = (director: DirectorSource) => listAnnouncedAddresses(director, sessions);
-  const announced = directors.flatMap(listAnnounced);
+  const unpeered = listUnpeeredAddresses(directors).map(({ text }) => text);
+  const announced = directors.flatMap(listAnnounced).filter(({ text }) => !unpeered.includes(text));
   const shared = announced.filter((address) => countDirectors(listAnnounced, address) > 1);
   const isCovered = ({ text }: Address) =>
     networks.some((network) => isInNetwork(text, network) && named.some((vip) => isInNetwork(vip.text, network)));

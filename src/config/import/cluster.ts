@@ -46,6 +46,8 @@ export interface RoutingSource {
   readonly included: ReadonlyMap<string, LocalFile>;
   readonly tree: Block;
   readonly hints: RoutingHints;
+  /** The addresses without a link of their own that its machine has, if the files are in a host's folder. */
+  readonly hostAddresses?: readonly Address[];
 }
 
 export type Cluster = Readonly<ReturnType<typeof buildCluster>>;

@@ -7,10 +7,10 @@ import { uniqueBy } from '../../core/util/lists.ts';
 import { ImportNotes } from '../../programs/common/notes.ts';
 import { PROXY_PROGRAMS, ROUTING_PROGRAMS, TABLE_MANAGERS } from '../../programs/index.ts';
 import { findHostFile, listLines } from '../hosts/folder.ts';
-import { type Host, listRuleTexts, readHost } from '../hosts/host.ts';
+import { type Host, listHostAddresses, listRuleTexts, readHost } from '../hosts/host.ts';
 import { DEVICE_NAME, isLocalInterface } from '../hosts/network.ts';
 import { NODE_NAME } from '../schema/primitives.ts';
-import { readRoutingFiles, separateRoutedVips } from './anycast.ts';
+import { listRoutedVips, readRoutingFiles, separateRoutedVips } from './anycast.ts';
 import {
   buildCluster,
   type Cluster,
@@ -108,7 +108,11 @@ function readPrograms(host: NamedHost, marks: MachineFacts['marks'], request: Im
     notes.addFileError(source.config.file, "DPVS does not boot from a host's folder; give its files as arguments");
   // A web server is behind a proxy on the same machine.
   proxies.sort((a, b) => Number(a.backends.length === 0) - Number(b.backends.length === 0));
-  const director: DirectorSource = { ...source, proxy: proxies[0], routing };
+  const director: DirectorSource = {
+    ...source,
+    proxy: proxies[0],
+    routing: routing && { ...routing, hostAddresses: listHostAddresses(host) },
+  };
   return { director, proxies, hasBalancer: files.length > 0 };
 }
 
@@ -192,7 +196,9 @@ export function readHostCluster(request: ImportRequest, notes: ImportNotes): Clu
   const marks = readMarks(named, request);
   const names = new Map(mergeHostNames(named, notes));
   const read = named.map((host) => ({ ...host, ...readPrograms(host, marks, request, notes) }));
+  const routedVips = listRoutedVips(read.flatMap(({ director }) => (director.routing ? director : [])));
   const vips = read.flatMap(({ director: { config } }) => [
+    ...routedVips.map(({ text }) => text),
     ...config.services.map(({ vip }) => vip.text),
     ...config.instances.flatMap((instance) => instance.vips.map(({ address }) => address.text)),
   ]);
@@ -228,7 +234,9 @@ export function readHostCluster(request: ImportRequest, notes: ImportNotes): Clu
   };
   const isFront = ({ proxies, director }: HostPrograms) =>
     proxies.some(({ backends }) => backends.length > 0 || director.routing);
-  const directors = hosts.filter((host) => host.hasBalancer || (isFront(host) && !isServer(host)));
+  const balancers = hosts.filter((host) => host.hasBalancer || (isFront(host) && !isServer(host)));
+  // Anycast servers announce their addresses without any balancer.
+  const directors = balancers.length > 0 ? balancers : hosts.filter(({ director }) => director.routing);
   for (const host of hosts.filter((one) => !directors.includes(one) && !isServer(one)))
     notes.addFileError(host.folder.path, describeIdleHost(host.machine, host));
   for (const { hasBalancer, director, machine, folder } of directors)

@@ -54,6 +54,7 @@ import { derivePeerConfigs } from './derive-peers.ts';
 import { type MachineFacts, maySetMark, parseFirewallMarks, readMachineFacts } from './facts.ts';
 import { createUnusedFileError, describeForeignFormat, detectProxyProgram } from './formats.ts';
 import { withGuessedMarks } from './marks.ts';
+import { canDeriveRoutingPeer, deriveRoutingPeer } from './routing-peer.ts';
 import { type ProxyGroup, placeProxies } from './stages.ts';
 import { guessSubnet } from './subnets.ts';
 import { rejectSwitchFiles } from './switches.ts';
@@ -178,7 +179,8 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Clu
   if (notes.diagnostics.count > 0) return undefined;
   const [first, second] = given;
   const texts = first && !second ? derivePeerConfigs(first.config, machines) : [];
-  const peers = first ? texts.map((text) => readPeer(first, text, { host: undefined, marks })) : [];
+  const peers = first ? texts.map((text) => deriveRoutingPeer(readPeer(first, text, { host: undefined, marks }))) : [];
+  if (first && !second && machines.length === 0 && canDeriveRoutingPeer(first)) peers.push(deriveRoutingPeer(first));
   for (const { config } of given.filter(isEmptyDirector)) reportEmpty(config, notes);
   const cluster = buildCluster([...addFirewalls(given, firewalls, request), ...peers], machines, notes, stages);
   reportBrokenDirectRouting(cluster, notes);

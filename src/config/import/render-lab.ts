@@ -334,7 +334,9 @@ function renderDirector(director: ImportedDirector, context: ImportContext): rea
     ...Object.entries(derived ? {} : files).flatMap(([key, value]) => renderEntry(key, value)),
     ...renderEntry('arguments', files.ipvsadm && !derived ? context.args : undefined),
     ...renderEntry('backup_of', original, [
-      `${name} is a backup with the same files as ${original}, apart from its addresses and a lower priority`,
+      config.instances.length > 0
+        ? `${name} is a backup with the same files as ${original}, apart from its addresses and a lower priority`
+        : `${name} is a second director with the same files as ${original}, apart from its addresses and its router ID`,
     ]),
     ...renderEntry('firewall', referToAll(firewalls, context)),
     ...renderEntry('dpvs_conf', director.dpvsConf && refer(director.dpvsConf)),

@@ -71,7 +71,9 @@ function listUplinks(
   };
   const bgp = neighbours
     .filter(({ address }) => !directorAddresses.includes(address))
-    .flatMap(({ address, localAddress = '', device, isV6Only }): Uplink | Uplink[] => {
+    .flatMap(({ address, localAddress = '', device, isV6Only, linkLocalFamilies }): Uplink | Uplink[] => {
+      if (linkLocalFamilies)
+        return device ? linkLocalFamilies.map((family) => ({ family, device, isUnnumbered: true })) : [];
       const [neighbour, range] = [parseAddress(address), parseSubnet(address)];
       if (!neighbour && !range) return listInterfaceUplinks(address, isV6Only);
       const link = assigned.find(({ subnet }) => neighbour && subnetContains(subnet, neighbour));
@@ -299,6 +301,9 @@ function listSourceAddresses(builder: UplinkBuilder, { directors }: Cluster, vip
   });
 }
 
+/** A director with dozens of neighbours would start as many routers, which all show the same. */
+const MAX_ROUTERS = 2;
+
 export type RoutedTopology = ReturnType<typeof withRouters>;
 
 /**
@@ -316,7 +321,7 @@ export function withRouters(topology: InferredTopology, cluster: Cluster) {
     const ofPeer = (named.find((own) => own[0]) ?? []).map(({ local: _, ...uplink }) => uplink);
     const uplinks = named.map((own, i) => (own[0] || !directors[i]?.routing ? own : ofPeer));
     // Every router must have a session with every director.
-    const routerCount = Math.min(...uplinks.map(({ length }) => length));
+    const routerCount = Math.min(MAX_ROUTERS, ...uplinks.map(({ length }) => length));
     for (let index = 0; index < routerCount; index++)
       for (const [i, director] of directors.entries()) {
         const uplink = uplinks[i]?.[index] ?? { family };

@@ -81,14 +81,22 @@ export function withLoopbacks(node: LabNode, vips: readonly string[]): LabNode {
 }
 
 /** Lists the addresses at which a neighbour statement finds a peer, each with the link to it. */
-function findSessionEnds(node: LabNode, { address, isV6Only }: RoutingHints['neighbours'][number], peer: LabNode) {
+function findSessionEnds(node: LabNode, neighbour: RoutingHints['neighbours'][number], peer: LabNode) {
+  const { address, isV6Only, device, linkLocalFamilies } = neighbour;
+  const findFarEnd = (own: Link) =>
+    getLinks(peer).findLast((link) => getLinkSegment(peer, link) === getLinkSegment(node, own));
+  if (linkLocalFamilies) {
+    const link = getLinks(node).find(({ name }) => name === device);
+    const peerDevice = link && findFarEnd(link)?.name;
+    return peerDevice ? [{ peerAddress: address, link, peerDevice }] : [];
+  }
   const named = getLinks(node).find(({ name }) => name === address);
   const ends = getNodeAddresses(peer).map((peerAddress) => ({ peerAddress, link: findSubnetLink(node, peerAddress) }));
   if (!named) return ends.filter(({ peerAddress }) => peerAddress === address || isInNetwork(peerAddress, address));
   // bgpd takes the other address of an IPv4 /30 or /31, and else learns a link-local one (bgp_peer_conf_if_to_su_update).
   const hasPair = named.addresses.some((own) => getAddressFamily(own.address) === 4 && [30, 31].includes(own.prefix));
   if (hasPair && !isV6Only) return ends.filter((end) => end.link === named && getAddressFamily(end.peerAddress) === 4);
-  const far = getLinks(peer).findLast((link) => getLinkSegment(peer, link) === getLinkSegment(node, named));
+  const far = findFarEnd(named);
   return far ? [{ peerAddress: macToLinkLocal(far.mac), link: named, peerDevice: far.name }] : [];
 }
 
@@ -98,7 +106,8 @@ function findSessionEnds(node: LabNode, { address, isV6Only }: RoutingHints['nei
  */
 export function findNeighbours({ node, hints }: Speaker, peers: readonly LabNode[], family: 4 | 6) {
   return peers.flatMap((peer) => {
-    const sessions = hints.neighbours.flatMap((neighbour) =>
+    const candidates = hints.neighbours.filter(({ linkLocalFamilies }) => linkLocalFamilies?.includes(family) ?? true);
+    const sessions = candidates.flatMap((neighbour) =>
       findSessionEnds(node, neighbour, peer).map((end) => ({ peerDevice: undefined, ...neighbour, ...end, peer })),
     );
     const native = sessions.filter((one) => one.peerDevice ?? getAddressFamily(one.peerAddress) === family);

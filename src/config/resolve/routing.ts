@@ -583,6 +583,7 @@ function addBgpSettings(scope: Resolver, stated: Stated, domain: BgpDomain): Bgp
         directorAs: neighbour.localAs ?? as,
         routerAs: neighbour.as ?? externalAs,
         ...(peerDevice && { routerDevice: peerDevice }),
+        ...(neighbour.linkLocalFamilies && link && { directorDevice: link.name }),
         ...(isLoopback && { via: linkAddress }),
         ...(isMultihop && { isMultihop }),
         ...(password && { password }),

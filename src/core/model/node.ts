@@ -105,6 +105,8 @@ export interface LabNode {
   readonly routing?: {
     readonly program: string;
     readonly file: UserFile;
+    /** The program that the file was written for, if `program` runs in its place. */
+    readonly predecessor?: string;
     /** The VIPs that another director announces, and of which this one's files know nothing. */
     readonly foreignVips?: readonly string[];
     /** The protocols that the file disables, and that the lab enables after each start. */

@@ -140,12 +140,20 @@ export interface BgpSession {
   readonly via?: string;
   /** The router's interface, if the session is unnumbered. Both addresses are then link-local. */
   readonly routerDevice?: string;
+  /** The director's interface, if its file names the router's link-local address. The lab then assigns both addresses. */
+  readonly directorDevice?: string;
   readonly isMultihop?: boolean;
   /** The key of the TCP MD5 option (RFC 2385). */
   readonly password?: string;
   /** The most hops that TTL security permits (RFC 5082). */
   readonly ttlSecurityHops?: number;
 }
+
+/**
+ * A further address of a director whose session has a `directorDevice`, which its router takes as the next hop. FRR 10.3 calls
+ * a next hop inaccessible if it is the link-local address by which a neighbour is named (bgp_find_or_add_nexthop).
+ */
+export const LINK_LOCAL_NEXT_HOP = 'fe80::1ab:1';
 
 /** Directors that are the gateways of static routes to a VIP. Only BFD can remove one. */
 export interface StaticDomain extends DomainBase {

@@ -40,12 +40,22 @@ export function readBirdHints(statements: Block): RoutingHints {
     const options = version === '1' ? block : listChildren(block, `ipv${family}`);
     return readExportTerms(findStatements(options, 'export').at(-1), statements);
   };
-  const speakers = enabled.filter(({ kind }) => kind === 'bgp' || kind === 'ospf');
+  const speakers = running.filter(({ kind }) => kind === 'bgp' || kind === 'ospf');
   const terms = speakers.flatMap((protocol) => [...readTerms(protocol, 4), ...readTerms(protocol, 6)]);
   const accepted = terms.flatMap(({ accepts, prefixes }) => (accepts ? prefixes : []));
   const routes = findStatements(getBlocks('static'), 'route');
   const stubnets = findStatements(listChildren(getBlocks('ospf'), 'area'), 'stubnet');
-  const own = [...routes, ...stubnets]
+  const localAddresses = sessions.map(({ neighbour }) => neighbour.localAddress);
+  const [routerId] = matchLast(statements, /^router id ([\d.]+)$/);
+  // A route through another machine leads to no service of this one, unless it is a host route or a filter names it.
+  const isOwnRoute = ({ tokens: [, network = '', type, gateway = ''] }: ConfigStatement) =>
+    type !== 'via' ||
+    !parseAddress(gateway) ||
+    [routerId, ...localAddresses].includes(parseAddress(gateway)?.text) ||
+    isInNetwork(gateway, network) ||
+    isHostRoute(network) ||
+    accepted.some((prefix) => prefix.network === network);
+  const own = [...routes.filter(isOwnRoute), ...stubnets]
     .flatMap(({ tokens }) => listPrefixes(tokens[1] ?? ''))
     .filter(({ network }) => !accepted[0] || accepted.some((p) => isInNetwork(network.replace(/\/.*/, ''), p.network)));
   const readsAddresses = enabled.some(({ kind }) => kind === 'direct') || ospf.some(({ isStub }) => isStub);
@@ -58,11 +68,16 @@ export function readBirdHints(statements: Block): RoutingHints {
     ...findStatements(getBlocks('direct'), 'interface').flatMap(listPatterns),
     ...ospf.flatMap(({ isStub, patterns }) => (isStub ? patterns : [])),
   ];
-  const [routerId] = matchLast(statements, /^router id ([\d.]+)$/);
   const learner = enabled.find(isLearner);
   const [table] = matchLast(learner?.block ?? [], /^kernel table (\d+)$/);
   return {
-    unsupported: running.flatMap((protocol) => findUnsupported(protocol) ?? []),
+    unsupported: [
+      ...running.flatMap((protocol) => findUnsupported(protocol) ?? []),
+      ...findStatements(statements, 'bird6').map(({ location }) => ({
+        location,
+        text: 'the routes of bird6; give only the files named bird6.conf to test them',
+      })),
+    ],
     missingIncludes: listMissingIncludes(statements),
     dormantProtocols: dormant.map(({ name, location }) => ({ name, location })),
     version,
@@ -177,13 +192,15 @@ function listMissingIncludes(tree: Block): readonly MissingInclude[] {
 }
 
 const UNSUPPORTED_OPTIONS = [
-  [/^neighbor (range )?fe80:/i, 'names a link-local address, which no router of a lab has'],
+  [/^neighbor range fe80:/i, "waits for any link-local neighbour, which the lab's routers do not look for"],
   [/^neighbor .*\bport (?!179\b)/, "needs another port than 179, on which the lab's routers speak BGP"],
   [/^vrf "/, 'is in a VRF, which no lab has'],
 ] as const;
 
 /** Finds why a protocol stays down in a lab, or has nobody to talk to. */
-function findUnsupported({ kind, name, block, location }: Protocol): LineRemark | undefined {
+function findUnsupported({ kind, name, tokens, block, location }: Protocol): LineRemark | undefined {
+  if (kind === 'ospf' && tokens.includes('v3') && find(block, /^ipv4\b/))
+    return { location, text: `protocol ${name} carries IPv4 in OSPFv3 (RFC 5838), which the lab's routers cannot` };
   if (kind === 'rip' || kind === 'babel')
     return {
       location,
@@ -220,6 +237,13 @@ function readBfdTimers(bfd: Block, kind: 'interface' | 'multihop', own: Block = 
   };
 }
 
+/** Lists the families that a session over IPv6 can carry on a link without IPv4. BIRD 1 has no channels. */
+function listChannelFamilies(block: Block): readonly (4 | 6)[] {
+  const hasIpv4 = isEnabled(listChildren(block, 'ipv4'), 'extended next hop');
+  const hasIpv6 = find(block, /^ipv6\b/) !== undefined || !find(block, /^ipv4\b/);
+  return [...(hasIpv4 ? [4 as const] : []), ...(hasIpv6 ? [6 as const] : [])];
+}
+
 function readNeighbour({ block }: Protocol, bfd: Block): BgpNeighbour {
   const [address = ''] = matchLast(block, /^neighbor (?:range )?(\S*[.:]\S*)/);
   const localAs = matchNumber(block, /^local .*\bas (\d+)/, 0) || undefined;
@@ -236,7 +260,8 @@ function readNeighbour({ block }: Protocol, bfd: Block): BgpNeighbour {
     as: remoteAs,
     localAs,
     localAddress: localAddress.includes(':') === address.includes(':') ? parseAddress(localAddress)?.text : undefined,
-    device: matchLast(block, /^interface "(.+)"/)[0],
+    device: matchLast(block, /^interface "(.+)"/)[0] ?? matchLast(block, /^neighbor \S+ % ['"]?([\w.-]+)/)[0],
+    ...(/^fe80:/i.test(address) && { linkLocalFamilies: listChannelFamilies(block) }),
     isMultihop,
     password: matchLast(block, /^password "(.*)"/)[0],
     ttlSecurityHops: isEnabled(block, 'ttl security') ? matchNumber(block, /^multihop (\d+)/, 1) : undefined,

@@ -6,11 +6,12 @@ import { flattenTree, hasMatch, matchAll } from '../common/statements.ts';
 import { parseNodeFiles } from '../common/syntax.ts';
 import type { RoutingProgram } from '../program.ts';
 import { readBirdHints } from './hints.ts';
-import { BIRD_CONF, parseBirdConf } from './parser.ts';
+import { BIRD_CONF, BIRD6_CONF, parseBirdConf } from './parser.ts';
 import { BIRD_QUERY } from './state.ts';
 
 /** The socket on which birdc expects BIRD. */
 const CONTROL_SOCKET = '/run/bird/bird.ctl';
+const IPV6_SOCKET = '/run/bird/bird6.ctl';
 
 const DEFAULT_VERSION = '2';
 
@@ -33,8 +34,11 @@ export const bird: RoutingProgram = {
   defaultVersion: DEFAULT_VERSION,
   fileName: 'bird.conf',
   recognizes: (text) =>
-    /^\s*(router id [^\n;]+;|(protocol|template) (bgp|ospf|device|kernel|direct|static)\b[\w\s'-]*\{)/m.test(text),
+    /^\s*(router id [^\n;]+;|(protocol|template) (bgp|ospf|device|kernel|direct|static)\b[\w\s'-]*\{|include "\/etc\/bird)/m.test(
+      text,
+    ),
   path: BIRD_CONF,
+  otherPaths: ['/etc/bird.conf', '/usr/local/etc/bird.conf', '/etc/bird/bird6.conf', '/etc/bird6.conf'],
   parse: parseBirdConf,
   addToImage: (parent, { version = DEFAULT_VERSION }) =>
     version === '1' ? addDebianVersion(parent, BIRD_1) : addPackages(parent, [`bird${version}`]),
@@ -55,11 +59,18 @@ export const bird: RoutingProgram = {
     const folders = logs.map((path) => [posix.join(posix.dirname(path), '.keep'), '']);
     const enabled = node.routing?.enabledProtocols ?? [];
     const command = shellCommand(START_SCRIPT, daemon, CONTROL_SOCKET, BIRD_CONF, ...enabled);
+    const runsBoth = version === '1' && daemon === 'bird' && BIRD6_CONF in node.files;
+    const bird6 = {
+      command: shellCommand(START_SCRIPT, 'bird6', IPV6_SOCKET, BIRD6_CONF),
+      ready: [IPV6_SOCKET],
+      after: [],
+    };
     return {
       capabilities: ['NET_BIND_SERVICE'],
       files: { ...Object.fromEntries(folders), [BIRD_CONF]: file },
       checks: [{ program: 'BIRD', file: BIRD_CONF, command: [daemon, '-p', '-c', BIRD_CONF] }],
       programs: {
+        ...(runsBoth && { bird6 }),
         bird: { command, ready: [CONTROL_SOCKET], after: [], configPaths: [`${posix.dirname(BIRD_CONF)}/`] },
       },
     };

@@ -7,12 +7,15 @@ import type { ProgramFiles, SourceFile } from '../common/syntax.ts';
 
 export const BIRD_CONF = '/etc/bird/bird.conf';
 
+/** BIRD 1 has a second daemon for IPv6. */
+export const BIRD6_CONF = '/etc/bird/bird6.conf';
+
 const COMMENT_OR_STRING = /#.*|\/\*[\s\S]*?(?:\*\/|$)|"[^"\n]*"/g;
 const TOKEN = /"[^"\n]*"|\[[^[\]]*\]|[\w.:/'-]+\+?|![=~]|\S|\n/g;
 
 /**
  * Replaces constants with their values. Strings keep their quotes, and a set in brackets is one token. An `include` stays
- * only if it finds no file.
+ * only if it finds no file. A bird6.conf next to bird.conf becomes the block of a statement `bird6`.
  */
 export function parseBirdConf(files: ProgramFiles): Block {
   let includeCount = 0;
@@ -46,7 +49,16 @@ export function parseBirdConf(files: ProgramFiles): Block {
     }
     return stack[0] ?? [];
   };
-  return [...files.find(BIRD_CONF).values()].flatMap(parseFile);
+  const [main] = files.find(BIRD_CONF).values();
+  if (!main) return [];
+  const statements = parseFile(main);
+  const others = posix.basename(main.path) === posix.basename(BIRD_CONF) ? [...files.find(BIRD6_CONF).values()] : [];
+  const toBlock = (file: SourceFile) => ({
+    tokens: ['bird6'],
+    block: parseFile(file),
+    location: { file: file.path, line: 1 },
+  });
+  return [...statements, ...others.map(toBlock)];
 }
 
 /** Returns the absolute path or pattern that the argument of an `include` names. */

@@ -29,6 +29,8 @@ export interface BgpNeighbour {
   readonly device: string | undefined;
   /** Set if the session of an interface ignores its IPv4 addresses. */
   readonly isV6Only?: boolean;
+  /** Present if `address` is link-local: the families of the routes that the session on `device` can carry. */
+  readonly linkLocalFamilies?: readonly (4 | 6)[];
   readonly isMultihop: boolean;
   readonly password: string | undefined;
   readonly ttlSecurityHops: number | undefined;

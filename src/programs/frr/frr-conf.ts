@@ -1,11 +1,12 @@
 import { posix } from 'node:path';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDomainVips, getLinks } from '../../core/model/lookup.ts';
-import type { LabNode } from '../../core/model/node.ts';
+import type { LabNode, UserFile } from '../../core/model/node.ts';
 import { getRoutingDaemon, isBgp, isStatic, type VipAnnouncement } from '../../core/model/routing-protocols.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import type { NodeConfig, NodeProgram } from '../../nodes/base/node-config.ts';
 import { getNodeVersion } from '../builds.ts';
+import { toProgramFiles } from '../common/syntax.ts';
 import { FRR_BUILDS, getCustomFrrChecks, hasMgmtd } from './builds.ts';
 import { type AnnouncementSource, FRR_CONF, getNodeDomains, readOwnFrrConf } from './domain.ts';
 import {
@@ -18,6 +19,7 @@ import {
   renderOspfConf,
 } from './protocols.ts';
 import { announcesVip } from './read-frr-conf.ts';
+import { listLoadedFiles } from './syntax.ts';
 
 /** Has frr-reload.py, which needs Python and so is not in the node image. */
 export const FRR_RELOAD_PACKAGE = 'frr-pythontools';
@@ -80,6 +82,20 @@ function renderDaemonConfs(lab: Lab, node: LabNode, source: AnnouncementSource):
   return Object.fromEntries(confs.flatMap(([daemon, conf]) => (conf ? [[daemon, conf]] : [])));
 }
 
+/** Joins the user's files into one frr.conf. Those of the further daemons are `parts`, so that an error names the right file. */
+function buildOwnFiles(node: LabNode): { readonly joined?: UserFile; readonly parts: Record<string, UserFile> } {
+  if (!node.routing) return { parts: {} };
+  const { file } = node.routing;
+  const loaded = listLoadedFiles(toProgramFiles(node, { ...node.files, [FRR_CONF]: file }));
+  const toFile = (path: string, text: string) => ({ ...file, path, base64: Buffer.from(text).toString('base64') });
+  const texts = loaded.map(({ bytes }) => bytes.toString());
+  const text = texts.length > 1 ? texts.join('\n').replaceAll(/^end[ \t\r]*$/gm, '!') : texts.join('');
+  const parts = loaded
+    .slice(1)
+    .map(({ path, bytes }) => [`/lab/frr/${posix.basename(path)}`, toFile(path, bytes.toString())]);
+  return { joined: toFile(file.path, text), parts: Object.fromEntries(parts) };
+}
+
 /**
  * Configures zebra, the routing daemons, bfdd if needed, and mgmtd, without which zebra constantly logs errors. Each
  * reads its own generated file. A user's file, and static routes, which only mgmtd accepts, are loaded from frr.conf.
@@ -88,13 +104,14 @@ export function buildFrrConfig(lab: Lab, node: LabNode, source: AnnouncementSour
   const own = readOwnFrrConf(node);
   const confs = own ? {} : renderDaemonConfs(lab, node, source);
   const routes = renderMonitoredRoutes(node);
-  const integrated = node.routing?.file ?? (routes[0] && [...routes, ...Object.values(confs)].join('\n'));
+  const { joined, parts } = buildOwnFiles(node);
+  const integrated = joined ?? (routes[0] && [...routes, ...Object.values(confs)].join('\n'));
   const others = own?.daemons ?? Object.keys(confs).filter((name) => name !== 'zebra');
   const version = getNodeVersion(FRR_BUILDS, lab, node);
   const mgmtd = hasMgmtd(version) ? ['mgmtd'] : [];
   const daemons = ['zebra', ...(integrated ? ['staticd'] : []), ...others];
   const files = integrated
-    ? { [FRR_CONF]: integrated }
+    ? { ...parts, [FRR_CONF]: integrated }
     : Object.fromEntries(Object.entries(confs).map(([name, conf]) => [`/etc/frr/${name}.conf`, conf]));
   const buildProgram = (name: string): NodeProgram => {
     const options = ['-u', 'root', '-g', 'frr', '--log', 'stdout'];

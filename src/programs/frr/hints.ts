@@ -37,7 +37,6 @@ const UNSUPPORTED: readonly (readonly [pattern: RegExp, reason: string])[] = [
     /^(router (?!bgp|ospf)|router ospf \d|(ip|ipv6) (router|rip|ripng|pim|igmp|mld|nhrp) |(vrrp|isis|babel|pbr-map|mpls ldp|segment-routing)\b)/,
     'needs a daemon that nodes do not have; they run BGP, OSPF, BFD and static routes',
   ],
-  [/^neighbor fe80:\S* (remote-as|peer-group)/i, 'names a link-local address, which no router of a lab has'],
 ];
 
 const UNMATCHED =
@@ -81,7 +80,7 @@ export function readFrrHints(tree: Block): RoutingHints {
         lines.every((line) => /^redistribute (kernel|static)/.test(line)),
     },
     announcesKernelRoutes: lines.some((line) => /^(redistribute kernel|network (?!.* area ))/.test(line)),
-    neighbours: neighbours.filter(({ address }) => !/^fe80:/i.test(address)),
+    neighbours,
     startDelayMs: readBgpStartDelayMs(statements),
     ospfLinks: listOspfLinks(config),
     staticRoutes: config.staticRoutes,

@@ -5,6 +5,7 @@ import { FRR_BUILDS } from './builds.ts';
 import { buildFrrConfig, FRR_RELOAD_PACKAGE } from './frr-conf.ts';
 import { FRR_GENERATED_FILES } from './generated-files.ts';
 import { readFrrHints } from './hints.ts';
+import { isQuaggaFile } from './legacy.ts';
 import { FRR_RELOADER } from './reloader.ts';
 import { FRR_QUERY } from './state.ts';
 import { FRR_SYNTAX } from './syntax.ts';
@@ -14,7 +15,12 @@ export const frr: RoutingProgram = {
   title: 'FRR',
   role: 'router',
   fileName: 'frr.conf',
-  recognizes: (text) => /^(frr (version|defaults)|router (bgp|ospf6?))\b/m.test(text),
+  otherPaths: [
+    '/etc/quagga/Quagga.conf',
+    ...['frr', 'quagga'].flatMap((folder) => ['bgpd', 'ospfd', 'ospf6d'].map((name) => `/etc/${folder}/${name}.conf`)),
+  ],
+  findPredecessor: (file) => (isQuaggaFile(file) ? 'Quagga' : undefined),
+  recognizes: (text) => /^(frr (version|defaults)|[ \t]*router (bgp|ospf6?))\b/m.test(text),
   addToImage: (parent) => addPackages(parent, [FRR_RELOAD_PACKAGE]),
   reloader: FRR_RELOADER,
   inspectCommand: ['vtysh', '-c', 'show bgp summary', '-c', 'show ip ospf neighbor'],

@@ -18,6 +18,7 @@ import {
   isBgp,
   isOspf,
   keepsDefaultOspfTimers,
+  LINK_LOCAL_NEXT_HOP,
   listBfdMembers,
   type OspfDomain,
   ospfRetransmitIntervalMs,
@@ -179,7 +180,7 @@ function listBgpNeighbours(lab: Lab, node: LabNode, domain: BgpDomain, localAs: 
     .map(({ neighbour: address, iface, isUnnumbered, peer }) => {
       const neighbour = isUnnumbered ? iface : address;
       const as = getLocalAs(lab, peer, domain);
-      return { domain, peer: peer.name, neighbour, as, options: [], isExternal: false };
+      return { domain, peer: peer.name, neighbour, as, options: [], isExternal: false, isLinkLocal: false };
     });
   const matched = sessions
     .filter(({ router }) => router === node.name)
@@ -190,6 +191,11 @@ function listBgpNeighbours(lab: Lab, node: LabNode, domain: BgpDomain, localAs: 
       const needsHops = (via ?? isMultihop) && !ttlSecurityHops && isExternal;
       const options = [
         ...(session.routerDevice ? [] : [`update-source ${routerAddress}`]),
+        // The router has a second link-local address, from which it would open a session that the director refuses.
+        ...(session.directorDevice
+          ? [`interface ${session.routerDevice}`, 'capability extended-nexthop', 'passive']
+          : []),
+        ...(session.directorDevice ? ['disable-connected-check'] : []),
         ...(routerAs === localAs ? [] : [`local-as ${routerAs} no-prepend replace-as`]),
         ...(needsHops ? ['ebgp-multihop 255'] : []),
         ...(ttlSecurityHops ? [`ttl-security hops ${ttlSecurityHops}`] : []),
@@ -199,10 +205,11 @@ function listBgpNeighbours(lab: Lab, node: LabNode, domain: BgpDomain, localAs: 
       return {
         domain,
         peer: session.director,
-        neighbour: session.routerDevice ?? directorAddress,
+        neighbour: session.directorDevice ? directorAddress : (session.routerDevice ?? directorAddress),
         as: directorAs,
         options,
         isExternal,
+        isLinkLocal: session.directorDevice !== undefined,
       };
     });
   return uniqueBy([...generated, ...matched], ({ neighbour }) => neighbour);
@@ -225,6 +232,7 @@ export function renderBgpConf(lab: Lab, node: LabNode, announcements: readonly V
   // Routers are helpers by default. They keep stale routes only if the director says that it kept forwarding (RFC 4724 §4.2).
   const restartOptions = restartTimeMs ? ['', ` restart-time ${restartTimeMs / 1000}`, ' preserve-fw-state'] : [];
   const standby = announced.filter((domain) => getStandbyMetric(domain, node) > 0);
+  const hasLinkLocalPeer = sessions.some(({ isLinkLocal }) => isLinkLocal);
   const isInFabric = domains.some(isFabric);
   const listFabricOptions = (as: number) => {
     if (!isInFabric) return [];
@@ -235,7 +243,10 @@ export function renderBgpConf(lab: Lab, node: LabNode, announcements: readonly V
   return renderLines([
     ...(isInFabric && node.kind === 'director' ? ['bgp as-path access-list own permit ^$'] : []),
     // bgpd opens no session until this timer has expired, which takes 5 s by default.
-    ...(standby[0] ? ['bgp route-map delay-timer 1'] : []),
+    ...(standby[0] || hasLinkLocalPeer ? ['bgp route-map delay-timer 1'] : []),
+    ...(hasLinkLocalPeer
+      ? ['route-map link-local permit 10', ` set ipv6 next-hop local ${LINK_LOCAL_NEXT_HOP}`, 'exit']
+      : []),
     ...standby.flatMap((d) => [`route-map ${d.name} permit 10`, ` set metric ${getStandbyMetric(d, node)}`, 'exit']),
     `router bgp ${localAs}`,
     ` bgp router-id ${getRouterId(lab, node)}`,
@@ -273,6 +284,7 @@ export function renderBgpConf(lab: Lab, node: LabNode, announcements: readonly V
         ...own.flatMap((s) => listFabricOptions(s.as).map((option) => `  neighbor ${s.neighbour} ${option}`)),
         // A router that stands for another AS too must accept its own in the path.
         ...own.flatMap((s) => (s.isExternal && s.as === localAs ? `  neighbor ${s.neighbour} allowas-in` : [])),
+        ...own.flatMap((s) => (s.isLinkLocal ? `  neighbor ${s.neighbour} route-map link-local in` : [])),
         ...mapped.map((s) => `  neighbor ${s.neighbour} route-map ${s.domain.name} out`),
         `  maximum-paths ${MAX_ECMP_PATHS}`,
         `  maximum-paths ibgp ${MAX_ECMP_PATHS}${isInFabric ? ' equal-cluster-length' : ''}`,

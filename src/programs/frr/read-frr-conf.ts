@@ -147,12 +147,19 @@ function readNeighbours(all: Block, bgp: Block, localAs?: number) {
     const sources = [source, ...listAddresses(all, `interface ${source}`), routerId].flat();
     const sourceAddresses = sources.flatMap((text) => parseAddress(text.replace(/\/.*/, ''))?.text ?? []);
     const localAddress = sourceAddresses.find(isSameFamily);
+    const isLinkLocal = /^fe80:/i.test(address);
     return {
       address,
       as: as === 'internal' ? localAs : Number(as) || undefined,
       localAs: matchNumber(own, /^local-as (\d+)/, 0) || localAs,
       localAddress,
-      device: (!localAddress && source !== 'lo' && source) || undefined,
+      device:
+        (isLinkLocal && matchLast(own, /^interface (\S+)$/)[0]) ||
+        (!localAddress && source !== 'lo' && source) ||
+        undefined,
+      ...(isLinkLocal && {
+        linkLocalFamilies: hasMatch(own, /^capability extended-nexthop/) ? ([4, 6] as const) : ([6] as const),
+      }),
       isV6Only: hasMatch(own, /^interface v6only\b/),
       isMultihop: hasMatch(own, /^ebgp-multihop\b/),
       password: matchLast(own, /^password (\S+)/)[0],

@@ -1,5 +1,6 @@
 import type { Block, ConfigStatement } from '../common/statements.ts';
-import type { SourceFile, Syntax } from '../common/syntax.ts';
+import type { ProgramFiles, SourceFile, Syntax } from '../common/syntax.ts';
+import { isLegacyFile, isQuaggaFile, listPartPaths, listQuaggaDefaults, modernizeLine } from './legacy.ts';
 
 /** The path of FRR's integrated configuration. */
 const FRR_CONF = '/etc/frr/frr.conf';
@@ -65,8 +66,23 @@ function parseFile({ path, bytes }: SourceFile): Block {
   return tree;
 }
 
+/** Lists the main file and those of the other daemons, as the lab's FRR gets them. Every line keeps its number. */
+export function listLoadedFiles(files: ProgramFiles): readonly SourceFile[] {
+  const [main] = files.find(FRR_CONF).values();
+  if (!main) return [];
+  const all = [main, ...listPartPaths(main.path).flatMap((path) => [...files.find(path).values()])];
+  if (!isLegacyFile(main)) return all;
+  return all.map(({ path, bytes }) => {
+    const lines = bytes.toString().split('\n').map(modernizeLine);
+    const defaults = isQuaggaFile(main) ? listQuaggaDefaults(bytes.toString()) : [];
+    // Nothing may follow `end`.
+    const open = defaults.length > 0 ? lines.map((line) => line.replace(/^end\s*$/, '!')) : lines;
+    return { path, bytes: Buffer.from([...open, ...defaults].join('\n')) };
+  });
+}
+
 export const FRR_SYNTAX: Syntax = {
   name: 'frr',
   path: FRR_CONF,
-  parse: (files) => [...files.find(FRR_CONF).values()].flatMap(parseFile),
+  parse: (files) => listLoadedFiles(files).flatMap(parseFile),
 };

@@ -241,7 +241,8 @@ export function createUpdateDelayAction(node: string, domain: RoutingDomain): Ac
 async function readUpdateDelayMs(testbed: Testbed, node: string, domain: RoutingDomain): Promise<number> {
   if (isBgp(domain)) {
     const neighbours = await readBgpNeighbours(testbed, node);
-    const sessions = neighbours.filter(({ name }) => (parseAddress(name)?.family ?? domain.family) === domain.family);
+    const isInFamily = (name: string) => (parseAddress(name)?.family ?? domain.family) === domain.family;
+    const sessions = neighbours.filter(({ name }) => domain.isUnnumbered || isInFamily(name));
     if (sessions.length === 0) throw new ObservationError(`${node} has no BGP neighbours`);
     return Math.max(...sessions.map((n) => n.minBtwnAdvertisementRunsTimerMsecs));
   }

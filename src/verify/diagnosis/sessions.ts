@@ -108,8 +108,13 @@ function describeSpeaker({ lab, snapshots }: Incident, node: string, peer: strin
   const { interfaces, routing } = getNode(lab, node);
   const link = interfaces.find((one) => one.segment === segment);
   const state = snapshots.get(node)?.routing;
-  const sessions =
-    state?.sessions.filter((one) => one.peer === link?.name || hasAddress(getNode(lab, peer), one.peer)) ?? [];
+  // The files may name loopback or link-local addresses, which the model's interfaces lack.
+  const named = (lab.bgp ?? [])
+    .flatMap((domain) => domain.sessions ?? [])
+    .filter(({ director, router }) => [director, router].every((end) => end === node || end === peer))
+    .map((session) => (session.director === peer ? session.directorAddress : session.routerAddress));
+  const isPeer = (name: string) => name === link?.name || named.includes(name) || hasAddress(getNode(lab, peer), name);
+  const sessions = state?.sessions.filter((one) => isPeer(one.peer)) ?? [];
   return {
     node,
     state,

@@ -255,11 +255,7 @@ it.each<[Design, RegExp]>([
   [{ route: '{ via: [10.20.0.2], bfd: {} }' }, /bfd needs a host route/],
 ])('rejects design %#', (design, message) => expect(() => load(design)).toThrow(message));
 
-it.each([
-  ['router isis x', '"router isis x" needs a daemon'],
-  ['neighbor fe80::1 remote-as external', 'names a link-local address'],
-])('runs a file with `%s`, and does not blame it for a failure', (statement, text) =>
-  expect(load(bgpPair(statement)).inventedParts).toContainEqual(
-    expect.objectContaining({ description: expect.stringContaining(text), mayFail: 'cluster' }),
-  ),
-);
+it('runs a file that needs another daemon, and does not blame it for a failure', () =>
+  expect(load(bgpPair('router isis x')).inventedParts).toContainEqual(
+    expect.objectContaining({ description: expect.stringContaining('needs a daemon'), mayFail: 'cluster' }),
+  ));

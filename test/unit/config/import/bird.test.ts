@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { predictWithdrawals } from '../../../../src/cluster/faults/failovers.ts';
 import { buildNodeConfig } from '../../../../src/cluster/provision/build-node-config.ts';
-import { withRoutingDaemon } from '../../../../src/cluster/provision/routing.ts';
+import { readRoutingHints, withRoutingDaemon } from '../../../../src/cluster/provision/routing.ts';
 import { getDomainVips, getNode, getNodeAddresses, listServices } from '../../../../src/core/model/lookup.ts';
 import { listNextHops } from '../../../../src/core/model/routing-protocols.ts';
 import { NODE_IMAGE } from '../../../../src/nodes/images/images.ts';
@@ -26,7 +26,9 @@ it('runs BIRD in place of FRR, with its included files', () => {
   const { lab } = importFixture(files, { confs: ['bird.conf'] });
   const director = getNode(lab, 'lb1');
   const { programs, ip } = buildNodeConfig(lab, director);
-  expect(lab.bgp).toMatchObject([{ program: 'bird', holdTimeMs: 9000, sessions: [{ password: 'hunter2' }] }]);
+  expect(lab.bgp).toMatchObject([
+    { program: 'bird', holdTimeMs: 9000, sessions: [{ password: 'hunter2' }, { password: 'hunter2' }] },
+  ]);
   expect(getNodeAddresses(director)).toEqual(['10.8.0.11']);
   expect(Object.keys(director.files)).toContain('/etc/bird/vips.conf');
   expect(Object.keys(programs)).not.toContain('bgpd');
@@ -130,10 +132,10 @@ it.each([
 });
 
 it('drops only the session that no router of a lab can have', () => {
-  const linkLocal = 'protocol bgp six from tor { neighbor fe80::1 as 64513; interface "eth0"; }';
-  const { lab, warnings } = importFixture({ 'bird.conf': render() + linkLocal });
+  const inVrf = 'protocol bgp blue from tor { neighbor 10.9.0.1 as 64513; vrf "blue"; }';
+  const { lab, warnings } = importFixture({ 'bird.conf': render() + inVrf });
   expect([lab.bgp?.length, lab.findings]).toEqual([1, []]);
-  expect(warnings.join()).toContain('protocol six names a link-local address');
+  expect(warnings.join()).toContain('protocol blue is in a VRF');
 });
 
 it('runs BIRD, and loses no director, if a static route stands in for its only session', () => {
@@ -161,4 +163,49 @@ it.each([
   const fixture = importFixture({ 'bird.conf': render().replace('hold time 9;', '$& error wait time 2, 4;') });
   const withdrawals = findFaultStep(fixture, text)?.faults.flatMap((fault) => predictWithdrawals(fixture.lab, fault));
   expect(withdrawals?.map((withdrawal) => getRouteRecoveryBudget(withdrawal).ms)).toEqual([limitMs]);
+});
+
+it('gives both ends of a session the link-local addresses that the file names', () => {
+  const conf = `router id 10.8.0.11;
+protocol static { ipv4; route 192.0.2.53/32 reject; route 10.0.0.0/8 via fe80::1%up0; }
+protocol bgp { local as 64512; source address fe80::53; neighbor fe80::1%up0 external; ipv4 { extended next hop; export all; }; }`;
+  const { lab } = importFixture({ 'bird.conf': conf });
+  const listCommands = (node: string) => buildNodeConfig(lab, getNode(lab, node)).ip.join('\n');
+  expect([listServices(lab).map(({ vip }) => vip), lab.findings]).toEqual([['192.0.2.53'], []]);
+  expect(listCommands('lb2')).toContain('fe80::54/64 dev up0');
+  expect(listCommands('gw')).toContain('fe80::1/64');
+});
+
+it('names an address for whose family the routers have no session, and tests the other', () => {
+  const renderFamily = (family: number, vip: string) => `protocol static { ipv${family}; route ${vip} unreachable; }
+protocol ospf v3 ospf${family} { ipv${family} { export all; }; area 0 { interface "eth0"; }; }\n`;
+  const conf = `router id 192.0.2.53;\n${renderFamily(4, '192.0.2.53/32')}${renderFamily(6, 'fd00:53::53/128')}`;
+  const { lab, warnings } = importFixture({ 'bird.conf': conf });
+  expect([listServices(lab).map(({ vip }) => vip), lab.findings]).toEqual([['fd00:53::53'], []]);
+  expect(warnings.join()).toContain("192.0.2.53: the lab's routers have no session for that address family");
+  expect(readRoutingHints(getNode(lab, 'lb2'))).toMatchObject({
+    routerId: '192.0.2.54',
+    originated: ['192.0.2.53/32', 'fd00:53::53/128'],
+  });
+});
+
+it('runs bird6 on the director whose bird.conf is next to its file', () => {
+  const renderOld = (neighbour: string) =>
+    `router id 10.8.0.11;\nprotocol bgp { local as 1; neighbor ${neighbour} as 2; export where net = 192.0.2.53/32; }`;
+  const { lab } = importFixture({ 'bird.conf': renderOld('10.8.0.1'), 'bird6.conf': renderOld('fd00::1') });
+  expect(Object.keys(buildNodeConfig(lab, getNode(lab, 'lb1')).programs)).toEqual(
+    expect.arrayContaining(['bird', 'bird6']),
+  );
+});
+
+it('takes the VIP of hosts from their network files, and finds bird.conf where Red Hat has it', () => {
+  const renderHost = (n: number) => ({
+    [`ns${n}/etc/bird.conf`]: render('all', 'protocol static { ipv4; route 192.0.2.0/24 blackhole; }', n),
+    [`ns${n}/etc/network/interfaces`]: `auto eth0 dummy0\niface eth0 inet static\n address 10.8.0.1${n}/24\niface dummy0 inet static\n address 192.0.2.53/32\n`,
+  });
+  const { lab } = importFixture(
+    { ...renderHost(1), ...renderHost(2) },
+    { confs: ['ns1', 'ns2'], hasHostFolders: true },
+  );
+  expect(lab.bgp).toMatchObject([{ name: '192.0.2.53', members: ['ns1', 'ns2'] }]);
 });

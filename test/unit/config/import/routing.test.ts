@@ -62,7 +62,7 @@ describe('a routing file', () => {
   it('is the only way to the VIP of a proxy', () => {
     const { lab } = importFixture({ 'frr.conf': renderBgp(), 'haproxy.cfg': renderProxy(`${VIP}:80`) });
     expect(lab.bgp).toMatchObject([
-      { as: 64512, peer: 64513, members: ['lb1'], routers: ['gw'], services: ['port80'] },
+      { as: 64512, peer: 64513, members: ['lb1', 'lb2'], routers: ['gw'], services: ['port80'] },
     ]);
     expect([getNode(lab, 'gw').routes, lab.segments.flatMap(({ subnets }) => subnets)]).toEqual([
       [],
@@ -155,6 +155,7 @@ describe('a routing file', () => {
   it('lets a router in the AS of a director accept its routes from an external session', () => {
     const text = `router bgp 64512\n neighbor 10.8.0.1 remote-as 64512\n neighbor fd00:8::1 remote-as 64513\n network ${VIP}/32\n address-family ipv6 unicast\n  network 2001:db8:53::1/128\n  neighbor fd00:8::1 activate\n`;
     expect(readRouterConf(importFixture({ 'frr.conf': text }).lab).match(/\S+ allowas-in/g)).toEqual([
+      expect.stringContaining('fd00:8::'),
       expect.stringContaining('fd00:8::'),
     ]);
   });
@@ -337,4 +338,44 @@ it('takes the OSPF network that has no VIP for the uplink', () => {
     'frr.conf': 'router ospf\n network 198.51.100.0/24 area 0\n network 10.8.0.0/24 area 0\n',
   });
   expect(lab.segments.flatMap(({ subnets }) => subnets)).toContain('10.8.0.0/24');
+});
+
+describe('the files of Quagga', () => {
+  const files = {
+    'bgpd.conf': `bgp multiple-instance\n${renderBgp()}ip as-path access-list own permit ^$\nend\n`,
+    'zebra.conf': 'hostname a\ninterface eth1\n ip address 10.8.0.2/30\n',
+  };
+
+  it('become one frr.conf with its defaults, which is not reloaded', () => {
+    const fixture = importFixture(files);
+    const { lab } = fixture;
+    const text = readFileText(buildNodeConfig(lab, getNode(lab, 'lb1')).files['/etc/frr/frr.conf']);
+    expect(text).toMatch(
+      /^! bgp multiple-instance[\s\S]*^bgp as-path[\s\S]*no bgp ebgp-requires-policy[\s\S]*10.8.0.2/m,
+    );
+    expect(listImportedSteps(fixture).join()).not.toContain('reload');
+  });
+
+  it('give a second director a link of its own', () => {
+    const { lab } = importFixture(files);
+    expect(lab.bgp?.[0]?.sessions).toMatchObject([
+      { directorAddress: '10.8.0.2', routerAddress: '10.8.0.1' },
+      { directorAddress: '10.8.0.6', routerAddress: '10.8.0.5' },
+    ]);
+  });
+
+  it('keep the defaults of FRR if they have its version', () => {
+    const { lab } = importFixture({ 'bgpd.conf': `frr version 9.1\n${renderBgp()}` });
+    expect(readRouterConf(lab, 'lb1')).not.toContain('ebgp-requires-policy');
+  });
+});
+
+it('follows the routes of a VIP that VRRP does not move', () => {
+  const render = (priority: number) =>
+    `vrrp_instance V {\n interface eth0\n virtual_router_id 1\n priority ${priority}\n virtual_ipaddress {\n 10.1.1.1/24\n }\n}\n${renderLvs(VIP)}`;
+  const { lab } = importFixture({
+    ...pair('keepalived.conf', render(100), render(90)),
+    ...pair('frr.conf', renderBgp()),
+  });
+  expect([lab.bgp, lab.vrrp.length, lab.findings]).toMatchObject([[{ name: VIP, members: ['lb1', 'lb2'] }], 1, []]);
 });

@@ -1,0 +1,52 @@
+// Files for Quagga and for old versions of FRR. The lab's FRR refuses some of their statements, and has stricter defaults.
+
+import { basename } from 'node:path';
+import type { SourceFile } from '../common/syntax.ts';
+
+/** The daemons that may each have a file. The first that has one counts as the main file. */
+const DAEMONS = ['bgpd', 'ospfd', 'ospf6d', 'staticd', 'bfdd', 'zebra'];
+
+/** Where a node has the files of the other daemons. FRR itself does not look there. */
+export const PARTS_FOLDER = '/etc/frr/parts';
+
+/** Lists the paths in a node of the files that belong to a main file, such as zebra.conf to ospfd.conf. */
+export function listPartPaths(mainPath: string): readonly string[] {
+  const name = basename(mainPath);
+  const daemon = DAEMONS.find((one) => name.includes(one));
+  if (daemon === undefined) return [];
+  return DAEMONS.slice(DAEMONS.indexOf(daemon) + 1).map((other) => `${PARTS_FOLDER}/${name.replace(daemon, other)}`);
+}
+
+/** Returns whether a main file seems to be one of Quagga, which has a file for each daemon and writes no version. */
+export function isQuaggaFile({ path, bytes }: SourceFile): boolean {
+  const hasQuaggaName = listPartPaths(path).length > 0 || /quagga/i.test(basename(path));
+  return hasQuaggaName && !/^frr (version|defaults) /m.test(bytes.toString());
+}
+
+/** Returns whether a main file is for Quagga, or says that it is for FRR 8 or older. */
+export function isLegacyFile(file: SourceFile): boolean {
+  return isQuaggaFile(file) || /^frr version [2-8]\./m.test(file.bytes.toString());
+}
+
+/** Statements that FRR 10.3 refuses, each with what has replaced it. Those that become comments do not affect a route. */
+const REPLACEMENTS: readonly (readonly [pattern: RegExp, replacement: string])[] = [
+  [/^\s*ip (as-path access-list|(?:ext|large-)?community-list) /, 'bgp $1 '],
+  [/^(\s*)timers lsa arrival /, '$1timers lsa min-arrival '],
+  [/^(\s*)timers spf (\d+) (\d+)\s*$/, '$1timers throttle spf $2000 $3000 $3000'],
+  [/^(\s*ip(?:v6)? route \S+) \S+ (blackhole|reject)\b/, '$1 $2'],
+  [/^\s*(log trap|no banner motd|bgp (multiple-instance|config-type|scan-time)|table 0|smux|agentx)\b/, '! $&'],
+  // vtysh prints these around a configuration.
+  [/^(Building configuration|Current configuration)/, '! $&'],
+];
+
+/** Returns a line of an old file as the lab's FRR needs it. */
+export function modernizeLine(line: string): string {
+  return REPLACEMENTS.reduce((text, [pattern, replacement]) => text.replace(pattern, replacement), line);
+}
+
+/** Lists the statements that give BGP the defaults of Quagga, which FRR changed in 7.4 (RFC 8212). */
+export function listQuaggaDefaults(text: string): readonly string[] {
+  const [router] = /^\s*router bgp \d+[ \t]*(?=\r?$)/m.exec(text) ?? [];
+  const settings = ['bgp ebgp-requires-policy', 'bgp network import-check'].filter((one) => !text.includes(one));
+  return router === undefined ? [] : [router, ...settings.map((setting) => ` no ${setting}`)];
+}
