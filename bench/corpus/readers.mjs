@@ -10,6 +10,9 @@ import { findRejection } from './plain-programs.mjs';
 const SETTLE_TIMEOUT_MS = 20_000;
 const POLL_INTERVAL_MS = 1000;
 
+/** The default of `net.ipv4.ip_local_port_range`. */
+const FIRST_EPHEMERAL_PORT = 32768;
+
 /** By the tag of a set-up: the names of the processes, of which one must run. */
 const PROCESS_NAMES = {
   bird: ['bird', 'bird6'],
@@ -53,6 +56,11 @@ function parseService(line) {
   return formatService({ '-t': 'tcp', '-u': 'udp' }[flag] ?? 'sctp', address, port);
 }
 
+/** ss lists the socket from which a proxy sends its log or its DNS queries as listening too. */
+function isClientSocket({ protocol, port }) {
+  return protocol === 'udp' && port >= FIRST_EPHEMERAL_PORT;
+}
+
 /** Returns what the directors have together. */
 async function readDirectors(setUp, lab) {
   const lines = [];
@@ -71,7 +79,8 @@ async function readDirectors(setUp, lab) {
     listeners: select('socket')
       .filter(isProxySocket)
       .map((line) => line.split(/\s+/))
-      .map(([protocol, , , , local]) => ({ protocol, ...parseEndpoint(local) })),
+      .map(([protocol, , , , local]) => ({ protocol, ...parseEndpoint(local) }))
+      .filter((socket) => !isClientSocket(socket)),
     tables: select('table'),
   };
 }
