@@ -100,7 +100,7 @@ export const HOST_VARIANTS: readonly Variant[] = [
     'the firewall admits only ping',
     buildFirewallHosts('ip protocol icmp'),
     0,
-    /10.7.0.100 responds to ping/,
+    /passed run client .*\n.*`ping /,
     'lb1 is killed',
   ),
   testFolders(

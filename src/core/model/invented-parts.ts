@@ -57,7 +57,7 @@ export function isInventedNode({ inventedParts = [] }: HasInventedParts, node: s
   return inventedParts.some((part) => part.kind === 'node' && part.node === node);
 }
 
-export function isInventedLink({ inventedParts = [] }: HasInventedParts, node: string, segment: string): boolean {
+function isInventedLink({ inventedParts = [] }: HasInventedParts, node: string, segment: string): boolean {
   return inventedParts.some((part) => part.kind === 'link' && part.node === node && part.segment === segment);
 }
 

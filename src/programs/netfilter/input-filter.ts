@@ -5,7 +5,7 @@ import { getHostPrefix, isInNetwork } from '../../core/net/cidr.ts';
 import { listRuleHints, type RuleHint, readRuleValues } from './read.ts';
 
 /** The first packet of a request. A ping has no port. */
-export interface IncomingPacket {
+interface IncomingPacket {
   readonly source: string;
   readonly destination: string;
   readonly protocol: 'tcp' | 'udp' | 'icmp';
