@@ -2,6 +2,7 @@
 
 import { posix } from 'node:path';
 import { findFreeAddresses } from '../core/model/client-addresses.ts';
+import type { InventedPart } from '../core/model/invented-parts.ts';
 import type { Lab } from '../core/model/lab.ts';
 import {
   findSubnetLink,
@@ -200,6 +201,29 @@ function withStandIn(lab: Lab, standIn: StandIn): Lab {
       return onDirectors(() => ({ packages: [standIn.name] }));
     case 'launcher':
       return onDirectors((node) => buildLauncher(node, standIn.program));
+  }
+}
+
+export function toInventedPart(standIn: StandIn): InventedPart {
+  const description = describeStandIn(standIn);
+  switch (standIn.kind) {
+    case 'process':
+    case 'package':
+      return { kind: 'program', name: standIn.name, description };
+    case 'port':
+      return { kind: 'program', name: getPortProgram(standIn.port), description };
+    case 'launcher':
+      return { kind: 'program', name: standIn.program, description };
+    case 'host':
+      return { kind: 'server', description };
+    case 'text':
+      return { kind: 'file', path: '/', description };
+    case 'certificate':
+      return { kind: 'certificate', path: standIn.path, description };
+    case 'file':
+    case 'folder':
+    case 'program':
+      return { kind: 'file', path: standIn.path, description };
   }
 }
 

@@ -28,3 +28,8 @@ export function listLabsInFolder(folder: string): string[] {
 export function getImportFolder(): string {
   return join(getStateFolder(), 'imports');
 }
+
+/** Returns whether a lab file was written for files that were given as arguments. Their owner has never seen it. */
+export function isImportedOnTheFly(labFile: string): boolean {
+  return resolve(labFile).startsWith(getImportFolder());
+}

@@ -12,6 +12,8 @@ import type { LabNode } from '../core/model/node.ts';
 import type { ProxyObservation } from '../core/model/proxy.ts';
 import { runsCustomCommand } from '../core/model/step.ts';
 import type { FileFinding, ScriptObservation } from '../core/model/user-files.ts';
+import { adviseImport } from '../core/text/advice.ts';
+import { mapStrings } from '../core/text/escape.ts';
 import { didYouMean, findClosestMatch } from '../core/text/suggest.ts';
 import { ensureFolder } from '../core/util/safe-files.ts';
 import {
@@ -36,7 +38,7 @@ import { loadLab } from './derive/derive.ts';
 import type { RulesFile } from './derive/directors.ts';
 import { readReloadFiles } from './derive/reloads.ts';
 import { withScriptObservation } from './derive/scenario.ts';
-import { BUNDLED_LABS_FOLDER, getImportFolder, getLabFolders, listLabNames } from './discovery.ts';
+import { BUNDLED_LABS_FOLDER, getImportFolder, getLabFolders, isImportedOnTheFly, listLabNames } from './discovery.ts';
 import { isBalancerConfig } from './import/formats.ts';
 import type { LabOverrides, ReferencedFileReader } from './resolve/resolver.ts';
 import { LAB_FILE_LIMITS, type LabSource, parseLabSource } from './source.ts';
@@ -159,7 +161,7 @@ export function withObservedScripts(lab: Lab, observation: ScriptObservation): L
   const { proxyObservations } = lab;
   const changesModel = scriptTraces.length > 0 || replacedScripts.length > 0;
   const reread = changesModel ? rereadLab(lab, { proxyObservations, scriptTraces, replacedScripts }) : lab;
-  return withScriptObservation(reread, observation);
+  return withImportAdvice(withScriptObservation(reread, observation), lab.origin?.file ?? '');
 }
 
 /** Returns a lab in which stand-ins run in place of the scripts with these names. */
@@ -286,7 +288,18 @@ function loadLabFile(file: string, options: ReadOptions): Result<LabFile, readon
   const loaded = loadLab(source.value, access, overrides);
   if (!loaded.ok) return loaded;
   for (const node of loaded.value.lab.nodes) rejectInstalledTemplates(node, folder);
-  return ok({ ...loaded.value, source: source.value, folder });
+  return ok({ ...loaded.value, lab: withImportAdvice(loaded.value.lab, file), source: source.value, folder });
+}
+
+/** Returns a lab whose findings and caveats do not advise editing a lab file that the user does not have. */
+function withImportAdvice(lab: Lab, labFile: string): Lab {
+  if (!isImportedOnTheFly(labFile)) return lab;
+  const { findings, caveats } = lab;
+  return {
+    ...lab,
+    ...(findings && { findings: findings.map((finding) => ({ ...finding, actual: adviseImport(finding.actual) })) }),
+    ...(caveats && { caveats: mapStrings(caveats, adviseImport) }),
+  };
 }
 
 /**

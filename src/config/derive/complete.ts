@@ -1,8 +1,8 @@
 // What no lab file can say: stand-ins, scripts, findings, timers, caveats and the default scenario.
 
-import { basename, resolve } from 'node:path';
 import { listNodePrograms } from '../../cluster/faults/enumerate.ts';
-import { describeStandIn, withStandIns } from '../../cluster/stand-ins.ts';
+import { toInventedPart, withStandIns } from '../../cluster/stand-ins.ts';
+import { describeInventedPart } from '../../core/model/invented-parts.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, listServices } from '../../core/model/lookup.ts';
 import type { Step } from '../../core/model/step.ts';
@@ -14,8 +14,6 @@ import { uniqueBy } from '../../core/util/lists.ts';
 import { formatConfigLocation, formatImportWarning } from '../../programs/common/notes.ts';
 import { includesAddress } from '../../programs/keepalived/config-model.ts';
 import { namesProgramFiles } from '../declarations.ts';
-import { getImportFolder } from '../discovery.ts';
-import { type Guess, listGuesses } from '../guesses.ts';
 import { withStickySteps } from './affinity.ts';
 import { withAnnouncedRoutes } from './announced-routes.ts';
 import {
@@ -27,7 +25,7 @@ import {
 import type { Definition, DeriveContext, ScriptPlan } from './context.ts';
 import { findUnloadableRules } from './firewall.ts';
 import { findDistantServers, reviewHosts } from './hosts.ts';
-import { listInventedParts, withInventedParts } from './invented-parts.ts';
+import { listGuessedParts, listInventedParts, withInventedParts } from './invented-parts.ts';
 import { findAbsentServers, findFailedUnits, listMachineGaps, noteUnreadFiles, withMachineFacts } from './machines.ts';
 import { withMailServers } from './mail.ts';
 import { noteMissingIncludes } from './missing-files.ts';
@@ -100,7 +98,7 @@ function redactFinding(finding: FileFinding, { notes }: DeriveContext): FileFind
 }
 
 export function completeLab(resolved: Lab, entries: readonly Definition[], context: DeriveContext): Lab {
-  const { cluster, notes, accepted, source, plans } = context;
+  const { cluster, notes, accepted, plans } = context;
   const collect = <K extends 'scripts' | 'standIns' | 'dependencies' | 'findings'>(key: K) =>
     [...plans.values()].flatMap((plan): readonly ScriptPlan[K][number][] => plan[key]);
   const local = planLocalServers(context);
@@ -148,7 +146,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
   const runsEverywhere = (program: string) =>
     getDirectors(resolved).every((node) => listNodePrograms(resolved, node).includes(program));
   const standIns = collect('standIns').filter((s) => s.kind !== 'process' || !runsEverywhere(s.name));
-  for (const standIn of standIns) notes.replace(undefined, describeStandIn(standIn));
+  for (const standIn of standIns) notes.invent(undefined, toInventedPart(standIn));
   const scripts = collect('scripts');
   const configured = {
     ...context,
@@ -211,12 +209,10 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
   const gaps = context.machines.length > 0 && !context.file.scenario ? listMachineGaps(tested, context.machines) : [];
   const hasFiles = namesProgramFiles(context.file) || context.machines.length > 0;
   const sourceMap = hasFiles ? buildSourceMap(tested, context) : undefined;
-  // The user has never seen a lab file that was imported on the fly.
-  const isGenerated = resolve(source.file).startsWith(getImportFolder());
-  const guesses = listGuesses(source);
-  const isAddressGuess = ({ kind }: Guess) => kind === 'address' || kind === 'link';
-  const formatGuess = ({ line, text }: (typeof guesses)[number]) =>
-    isGenerated ? text : `${basename(source.file)}:${line} ${text}`;
+  const describeGuesses = (kind: 'address' | 'setting') =>
+    listGuessedParts(context)
+      .filter((part) => part.kind === kind)
+      .map(describeInventedPart);
   // Each director's file would repeat what is true of all.
   const warnings = uniqueBy(notes.getWarnings(), ({ text }) => text);
   const listCaveats = (kind: keyof Caveats, first: readonly string[] = []) => {
@@ -235,8 +231,8 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     ...(sourceMap && { sourceMap }),
     ...(rateLimitStatus && { rateLimitStatus }),
     caveats: {
-      assumed: listCaveats('assumed', guesses.filter((guess) => !isAddressGuess(guess)).map(formatGuess)),
-      addresses: listCaveats('addresses', guesses.filter(isAddressGuess).map(formatGuess)),
+      assumed: listCaveats('assumed', describeGuesses('setting')),
+      addresses: listCaveats('addresses', describeGuesses('address')),
       replaced: listCaveats('replaced'),
       untested: listCaveats('untested', [...acceptedTexts, ...gaps]),
     },
@@ -250,10 +246,11 @@ function planLocalServers({ cluster, notes, plans }: DeriveContext) {
     isMissing: hasStandIn(plans.get(local.director), local.program),
   }));
   for (const { server, isMissing, program } of servers) {
-    notes.replace(
-      server.statement.location,
-      `the program on port ${server.port}, by nginx; this real server is assumed to be the director itself`,
-    );
+    notes.invent(server.statement.location, {
+      kind: 'program',
+      name: 'nginx',
+      description: `the program on port ${server.port}, by nginx; this real server is assumed to be the director itself`,
+    });
     if (isMissing)
       notes.warn(server.statement.location, `the failure of the program on port ${server.port}: ${program} is missing`);
   }

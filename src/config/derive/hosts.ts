@@ -494,10 +494,10 @@ export function reviewHosts(lab: Lab, context: DeriveContext): readonly FileFind
   const { hosts, cluster, notes } = context;
   const standIns = lab.nodes.filter(({ kind, name }) => kind === 'realserver' && !hosts.has(name));
   if (hosts.size > 0 && standIns.length > 0)
-    notes.replace(
-      undefined,
-      `${formatList(standIns.flatMap(getNodeAddresses))}, which no folder has, by servers that the lab sets up`,
-    );
+    notes.invent(undefined, {
+      kind: 'server',
+      description: `${formatList(standIns.flatMap(getNodeAddresses))}, which no folder has, by servers that the lab sets up`,
+    });
   reviewLinkSettings(context);
   reviewServerNames(context);
   const given = [...hosts].filter(([name]) => context.file.nodes[name]?.root !== undefined);

@@ -1,12 +1,14 @@
 // Collects what a lab has made up: what an import has marked as a guess, what the derivation has noted, and what may fail.
 
+import { basename } from 'node:path';
 import { type InventedPart, strikesInventedPart } from '../../core/model/invented-parts.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { listStepFaults, type Step } from '../../core/model/step.ts';
 import { toNetworkCidr } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
-import { findNodeGuess } from '../guesses.ts';
+import { isImportedOnTheFly } from '../discovery.ts';
+import { findNodeGuess, listGuesses } from '../guesses.ts';
 import type { Definition, DeriveContext } from './context.ts';
 import { findGuessesInRules } from './firewall.ts';
 import { listAbsentFiles } from './missing-files.ts';
@@ -41,6 +43,27 @@ function listAddedNodes({ nodes }: Lab, { file }: DeriveContext): readonly Inven
   return added.map(({ name }) => ({ kind: 'server', node: name, description: `${name}, which is a stand-in` }));
 }
 
+function listDerivedBackups({ cluster }: DeriveContext): readonly InventedPart[] {
+  const backups = cluster.directors.filter(({ derived }) => derived);
+  return backups.map(({ name }) => ({ kind: 'backup', node: name, description: `${name}, which is a derived backup` }));
+}
+
+/** Lists the packages that the lab installs, because the files of a node need them. */
+function listAddedPackages({ nodes }: Lab, { file }: DeriveContext): readonly InventedPart[] {
+  return nodes.flatMap(({ name: node, packages = [] }) => {
+    const added = packages.filter((name) => !file.nodes[node]?.packages?.includes(name));
+    return added.map((name): InventedPart => ({ kind: 'program', node, name, description: `Debian's ${name}` }));
+  });
+}
+
+/** Lists what an import has marked with `# guess`, apart from the lab's own nodes. */
+export function listGuessedParts({ source }: DeriveContext): readonly InventedPart[] {
+  return listGuesses(source).map(({ kind, line, text }) => ({
+    kind: kind === 'address' || kind === 'link' ? 'address' : 'setting',
+    description: isImportedOnTheFly(source.file) ? text : `${basename(source.file)}:${line} ${text}`,
+  }));
+}
+
 function describeOutline({ name, rejection }: Definition): InventedPart {
   return {
     kind: 'setting',
@@ -70,6 +93,9 @@ export function listInventedParts(
     ...context.notes.listInventedParts(),
     ...context.nodes.flatMap((node) => listImportedParts(node, context)),
     ...listAddedNodes(lab, context),
+    ...listDerivedBackups(context),
+    ...listAddedPackages(lab, context),
+    ...listGuessedParts(context),
   ];
 }
 

@@ -47,7 +47,11 @@ function withMailServer(lab: Lab, director: ImportedDirector, context: DeriveCon
     notes.warn(location, `mail to ${host}: ${obstacle}`);
     return named;
   }
-  notes.replace(location, `the mail server ${host}, by the lab's server on ${isLocal ? 'each director' : node.name}`);
+  notes.invent(location, {
+    kind: 'program',
+    name: 'mail',
+    description: `the mail server ${host}, by the lab's server on ${isLocal ? 'each director' : node.name}`,
+  });
   const sink = { port, greeting: SMTP_GREETING, mailbox: NOTIFICATION_LOG };
   const local = { address: address.text, program: 'mail', startsLast: true } as const;
   // The stand-ins of notify scripts write to the same file, possibly as another user.

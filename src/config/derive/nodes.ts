@@ -109,7 +109,11 @@ export function withServerPorts(node: LabNode, services: readonly VirtualServerC
     listExpectedPages(service, context).flatMap(({ node: name, page }) => (name === node.name && page) || []),
   );
   for (const { path } of pages)
-    context.notes.replace(undefined, `the page ${path}, by one that passes its health check`);
+    context.notes.invent(undefined, {
+      kind: 'file',
+      path,
+      description: `the page ${path}, by one that passes its health check`,
+    });
   return extendNode(node, {
     pages,
     serve: ports.map(({ port, protocol }) => ({ port, protocol })),
@@ -204,28 +208,42 @@ function listTableCommands({ rules }: DirectorConfig): readonly string[] {
 
 function listPreparation({ users, tree, programs, instances }: DirectorConfig, notes: ImportNotes): readonly string[] {
   const commands = users.flatMap(({ user, group, location }) => {
-    notes.replace(location, `the user ${user}, by one that the lab creates if it is missing`);
+    notes.invent(location, {
+      kind: 'account',
+      name: user,
+      description: `the user ${user}, by one that the lab creates if it is missing`,
+    });
     return formatAccountCommand(user, group);
   });
   // images/node/lib/check-keepalived.sh creates this user. Debian's package does not.
   const globals = listChildren(tree, 'global_defs');
   const security = findLastStatement(globals, 'enable_script_security');
   if (security && programs[0] && !findLastStatement(globals, 'script_user'))
-    notes.replace(
-      security.location,
-      'the user keepalived_script, by one that the lab creates; if your machine lacks it, keepalived disables the scripts that name no user',
-    );
+    notes.invent(security.location, {
+      kind: 'account',
+      name: 'keepalived_script',
+      description:
+        'the user keepalived_script, by one that the lab creates; if your machine lacks it, keepalived disables the scripts that name no user',
+    });
   // The director's only network namespace gets the name under which keepalived enters it (ip-netns(8)).
   const { tokens: [, namespace = ''] = [], location } = findLastStatement(tree, 'net_namespace') ?? {};
   if (SAFE_NAME.test(namespace)) {
     commands.push(`mkdir -p /run/netns && ln -sfT /proc/self/ns/net /run/netns/${namespace}`);
-    notes.replace(location, `the network namespace ${namespace}, by the one that has all of the director's interfaces`);
+    notes.invent(location, {
+      kind: 'device',
+      name: namespace,
+      description: `the network namespace ${namespace}, by the one that has all of the director's interfaces`,
+    });
   }
   const tunnelled = listVips({ instances }).find(({ dev }) => dev === TUNNEL_DEVICE);
   if (tunnelled) {
     const linkUp = `ip link set ${TUNNEL_DEVICE} up`;
     commands.push(`${linkUp} 2> /dev/null || { modprobe ipip && ${linkUp}; }`);
-    notes.replace(tunnelled.location, `whatever brings ${TUNNEL_DEVICE} up, by the lab`);
+    notes.invent(tunnelled.location, {
+      kind: 'device',
+      name: TUNNEL_DEVICE,
+      description: `whatever brings ${TUNNEL_DEVICE} up, by the lab`,
+    });
     notes.remark(
       tunnelled.location,
       `keepalived sends no gratuitous ARP for a VIP on ${TUNNEL_DEVICE}, so clients keep using the old master after a failover; remove "dev ${TUNNEL_DEVICE}"`,
@@ -248,7 +266,11 @@ export function withBfdPeers(lab: Lab, { cluster, file, notes }: DeriveContext):
       const link = findEgressLink(getNode(withHosts, director), peer.text);
       const neighbour =
         source?.text ?? link?.addresses.find(({ address }) => getAddressFamily(address) === peer.family)?.address;
-      notes.replace(undefined, `the BFD peer ${peer.text}, by keepalived on ${node.name}`);
+      notes.invent(undefined, {
+        kind: 'program',
+        name: 'bfd',
+        description: `the BFD peer ${peer.text}, by keepalived on ${node.name}`,
+      });
       // The peer works with any hop limit, so that a director with the one that routers require is not rejected.
       const options = `  multiplier 3\n  hoplimit 255\n  max_hops 255\n${isMultihop ? '  multihop\n' : ''}`;
       return `bfd_instance B${i} {\n  neighbor_ip ${neighbour}\n  source_ip ${peer.text}\n${options}}\n`;

@@ -562,7 +562,11 @@ function listHostCommands(proxy: DerivedProxy, context: DeriveContext): readonly
     ...first.names.map((name) => [name]),
   ];
   if (first.names[0])
-    context.notes.replace(undefined, `${formatList(first.names)}, by the director's loopback address`);
+    context.notes.invent(undefined, {
+      kind: 'file',
+      path: '/etc/hosts',
+      description: `${formatList(first.names)}, by the director's loopback address`,
+    });
   return entries.flatMap(([name = '', address]) =>
     SAFE_NAME.test(name) && !parseAddress(name) ? formatHostCommand(name, address) : [],
   );
@@ -584,7 +588,11 @@ function buildNameServers({ config, hints }: DerivedProxy, context: DeriveContex
   );
   return [...groupBy(endpoints, ({ port }) => port)].map(([port, own], i) => {
     const addresses = [...new Set(own.map(({ address }) => address))];
-    context.notes.replace(undefined, `the name server ${formatList(addresses)}, by dnsmasq on each director`);
+    context.notes.invent(undefined, {
+      kind: 'program',
+      name: 'dnsmasq',
+      description: `the name server ${formatList(addresses)}, by dnsmasq on each director`,
+    });
     const options = [
       '--keep-in-foreground',
       '--user=root',
@@ -655,7 +663,12 @@ export function withProxy(node: LabNode, proxy: DerivedProxy, context: DeriveCon
   const withPeer = (command: string) => (peer ? `${command} ${peer.option}` : command);
   const command = withPeer(link ? config.command.replace(/^\S+/, link) : config.command);
   const replaced = Object.keys(proxy.files).filter((path) => proxy.files[path] !== 'folder');
-  if (replaced[0]) notes.replace(undefined, `${formatList(replaced)}, by test certificates and empty files`);
+  for (const path of replaced)
+    notes.invent(undefined, {
+      kind: proxy.files[path]?.startsWith('pem') ? 'certificate' : 'file',
+      path,
+      description: `${formatList(replaced)}, by test certificates and empty files`,
+    });
   const [first = proxy] = listCounterparts(context, context.proxies, proxy);
   const own = Object.keys(proxy.files).filter((path) => !first.files[path]);
   if (own[0]) notes.assume(undefined, `${node.name} has ${formatList(own)}, which ${first.node} does not use`);

@@ -88,7 +88,11 @@ const STAND_IN_PORT = 80;
 export function deriveAnycastProbes(context: DeriveContext): readonly Definition<'services'>[] {
   const vips = listAnycastVips(context).map(({ text }) => text);
   if (vips.length > 0)
-    context.notes.replace(undefined, `the service on ${formatList(vips)}, by a web server on each director`);
+    context.notes.invent(undefined, {
+      kind: 'program',
+      name: 'responder',
+      description: `the service on ${formatList(vips)}, by a web server on each director`,
+    });
   return vips.map((vip, i) => ({
     section: 'services',
     name: `anycast${i + 1}`,

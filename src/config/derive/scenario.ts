@@ -4,7 +4,7 @@ import { reloadsProxy } from '../../cluster/faults/definitions.ts';
 import { findFault, formatNodeLoss } from '../../cluster/faults/enumerate.ts';
 import { createStopFault } from '../../cluster/faults/fault.ts';
 import { losesQuorum } from '../../cluster/faults/server-effects.ts';
-import { describeStandIn, withStandIns } from '../../cluster/stand-ins.ts';
+import { toInventedPart, withStandIns } from '../../cluster/stand-ins.ts';
 import type { Waiver } from '../../core/model/hazard.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
@@ -463,11 +463,13 @@ export function withDependencySteps(lab: Lab, dependencies: readonly Dependency[
 /** Returns a lab with what its scripts were seen to need, and with the steps that take it away. */
 export function withScriptObservation(lab: Lab, scriptObservation: ScriptObservation): Lab {
   const { standIns, dependencies, findings } = scriptObservation;
-  const replaced = [...(lab.caveats?.replaced ?? []), ...standIns.map(describeStandIn)];
+  const parts = standIns.map(toInventedPart);
+  const replaced = [...(lab.caveats?.replaced ?? []), ...parts.map(({ description }) => description)];
   const untested = [...new Set([...(lab.caveats?.untested ?? []), ...(scriptObservation.untested ?? [])])];
   const observed = {
     ...lab,
     scriptObservation,
+    inventedParts: [...(lab.inventedParts ?? []), ...parts],
     services: applyScriptWeights(lab, scriptObservation),
     findings: [...(lab.findings ?? []), ...findings, ...findMissingListeners(lab, standIns)],
     caveats: { ...lab.caveats, replaced, untested },

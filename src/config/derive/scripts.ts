@@ -308,13 +308,21 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
     const { path, statement, isAccepted } = call;
     const reason = !isAccepted && folder.explainUnreadable(path);
     if (reason) notes.addError(statement.location, reason);
-    notes.replace(statement.location, `${path}, by a script that ${describeEffect(call)}`);
+    notes.invent(statement.location, {
+      kind: 'file',
+      path,
+      description: `${path}, by a script that ${describeEffect(call)}`,
+    });
     const uses = missing.filter((other) => other.path === path);
     return [getStandInPath(path) ?? '', createFile(renderStandIn(uses, proxy), 0o755)] as const;
   });
   const redirected = calls.filter(({ isRedirected }) => isRedirected);
   for (const call of redirected)
-    notes.replace(call.statement.location, `${call.name}, by a script that ${describeEffect(call)}`);
+    notes.invent(call.statement.location, {
+      kind: 'program',
+      name: call.name,
+      description: `${call.name}, by a script that ${describeEffect(call)}`,
+    });
   const redirections = listGroups(redirected, ({ keyword, command }) => `${keyword} ${command}`).map((uses, i) => {
     const [{ keyword, command }] = uses;
     const file = createFile(renderStandIn(uses, proxy), 0o755);
@@ -351,7 +359,11 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
     notes.warn(statement.location, `the effect of ${statement.tokens[0]}: nothing checks what ${name} does`);
   const shell = given.find(({ command, file }) => needsBashAsSh(command, file && readFileText(file)));
   if (shell)
-    notes.replace(shell.statement.location, "/bin/sh, by bash as on Red Hat; Debian's dash cannot run this script");
+    notes.invent(shell.statement.location, {
+      kind: 'file',
+      path: '/bin/sh',
+      description: "/bin/sh, by bash as on Red Hat; Debian's dash cannot run this script",
+    });
   const watched = planWatchedItems(director, context);
   const absent = given.filter(({ path, file, runsProxy }) => (needsStandIn(path) || runsProxy) && !file);
   const launchers = given.flatMap(({ runsProxy, path }): StandIn | [] =>
@@ -481,7 +493,8 @@ function planWatchedItems({ name, config, proxy }: ImportedDirector, context: De
   );
   const files = items.filter(({ kind, target }) => kind === 'file' && SAFE_PATH.test(target));
   for (const { target, location, instances } of files)
-    if (instances.length > 0) notes.replace(location, `whatever writes ${target}, by the scenario`);
+    if (instances.length > 0)
+      notes.invent(location, { kind: 'file', path: target, description: `whatever writes ${target}, by the scenario` });
     else notes.warn(location, `any value other than 0 in ${target}`);
   if (proxy && processes[0] && !processes.some(({ target }) => target === proxyProcess))
     notes.assume(
@@ -531,6 +544,10 @@ function adaptProgramPath(
   }
   const actual = findRelocatedProgram(path);
   if (actual === undefined) return [];
-  notes.replace(location, `${path}, which Debian does not have, by a link to ${actual}`);
+  notes.invent(location, {
+    kind: 'file',
+    path,
+    description: `${path}, which Debian does not have, by a link to ${actual}`,
+  });
   return [`[ -e ${path} ] || { mkdir -p ${dirname(path)} && ln -s ${actual} ${path}; }`];
 }

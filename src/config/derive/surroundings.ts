@@ -100,7 +100,11 @@ export function withTableNames(
   const names = new Set([...config.tableNames, ...(routing?.hints.tableNames ?? [])]);
   if (names.size === 0 || Object.keys(node.files).some((path) => path.startsWith(RT_TABLES))) return node;
   const custom = [...names].filter((name) => !STANDARD_TABLES.has(name) && SAFE_NAME.test(name));
-  for (const name of custom) notes.assume(undefined, `${RT_TABLES} on the directors defines the table ${name}`);
+  for (const name of custom)
+    notes.invent(undefined, {
+      kind: 'setting',
+      description: `${RT_TABLES} on the directors defines the table ${name}`,
+    });
   const tables = [...STANDARD_TABLES, ...custom.map((name, i) => [name, FIRST_NAMED_TABLE + i] as const)];
   const text = renderLines(tables.map(([name, id]) => `${id} ${name}`));
   return extendNode(node, { files: { [RT_TABLES]: createFile(text) } });
@@ -117,7 +121,11 @@ function noteScriptAddresses(
     .filter(({ vip }) => !cluster.vips.some(({ address }) => address.text === vip.text))
     .map(({ vip }) => vip.text);
   for (const { line, address } of addresses.filter(({ isOnLoopback }) => !isOnLoopback)) {
-    if (vips.includes(address)) notes.assume({ file, line }, `this adds ${address} to the link that clients reach`);
+    if (vips.includes(address))
+      notes.invent(
+        { file, line },
+        { kind: 'address', address, description: `this adds ${address} to the link that clients reach` },
+      );
     else notes.warn({ file, line }, `the lab does not run this line, which adds ${address}`);
   }
   const [first] = addresses;
@@ -136,7 +144,7 @@ function noteSuppliedMarks(directors: readonly LabNode[], { cluster, notes, sour
   const text = `a firewall rule on ${formatList(supplied)} sets mark ${service.mark}`;
   if (directors.some(({ hasFirewall }) => hasFirewall))
     notes.omit(service.location, `it is only lvslab's guess that ${text}; give the rules of every director`);
-  else if (!hasGuesses(source, 'mark')) notes.assume(service.location, text);
+  else if (!hasGuesses(source, 'mark')) notes.invent(service.location, { kind: 'setting', description: text });
 }
 
 /** A script may mark other packets than those that the lab has guessed. */
@@ -171,11 +179,19 @@ export function noteMachineSettings(lab: Lab, context: DeriveContext): void {
     cluster.directors.every(({ config }) => !config.driver) &&
     lab.services.some(({ mode }) => requiresDirectorAsGateway(modes[mode].forwardingPath));
   if (usesKernelNat && directors.some(({ sysctls }) => !IPV4_FORWARDING_SYSCTLS.some((name) => name in sysctls)))
-    notes.assume(undefined, 'the directors have IP forwarding turned on, which NAT needs');
+    notes.invent(undefined, {
+      kind: 'setting',
+      description: 'the directors have IP forwarding turned on, which NAT needs',
+    });
   for (const { vip, alpha, quorum, location } of cluster.services) {
     const isFloating = cluster.vips.some(({ address }) => address.text === vip.text);
     const isSupplied = !isFloating && directors.some(({ claimedVips }) => !claimedVips?.includes(vip.text));
-    if (alpha && quorum?.up && isSupplied) notes.assume(location, `the directors have ${vip.text} without quorum_up`);
+    if (alpha && quorum?.up && isSupplied)
+      notes.invent(location, {
+        kind: 'address',
+        address: vip.text,
+        description: `the directors have ${vip.text} without quorum_up`,
+      });
   }
   for (const node of hasGuesses(source) ? directors : [])
     for (const route of node.routes.filter((own) => !findRouteClaim(node, own))) {

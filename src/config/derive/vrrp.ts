@@ -39,7 +39,8 @@ const MAX_REFRESH_MS = 24 * 3_600_000;
 export function deriveInstances(context: DeriveContext): readonly Definition<'vrrp'>[] {
   return context.cluster.sharedInstances.map((shared) => {
     const { name, instance } = shared;
-    for (const text of describeDerivedBackup(shared, context)) context.notes.assume(instance.location, text);
+    for (const description of describeDerivedBackup(shared, context))
+      context.notes.invent(instance.location, { kind: 'setting', description });
     const obstacle = findInstanceObstacle(shared) ?? describeAbsentPeers(shared, context);
     return {
       section: 'vrrp',

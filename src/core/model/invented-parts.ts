@@ -12,16 +12,21 @@ type PartIdentity =
   /** A machine that no file describes or names as a server: a router, a peer or a client. */
   | { readonly kind: 'node'; readonly node: string }
   /** The stand-in of a server that the files name. That server is the user's, so its failure is tested. */
-  | { readonly kind: 'server'; readonly node: string }
+  | { readonly kind: 'server'; readonly node?: string }
+  /** A director whose files are derived from those of another. It stands for the user's backup, so its failure is tested too. */
+  | { readonly kind: 'backup'; readonly node: string }
   /** An interface that no file of its node names. */
   | { readonly kind: 'link'; readonly node: string; readonly segment: string }
-  | { readonly kind: 'address'; readonly node?: string; readonly address: string }
+  /** An address or a subnet. A guess of the import has it only in its description. */
+  | { readonly kind: 'address'; readonly node?: string; readonly address?: string }
   /** `to` is a network in CIDR form, or `default`. */
   | { readonly kind: 'route'; readonly node?: string; readonly to: string }
   /** `path` is the path in the node. */
   | { readonly kind: 'file' | 'certificate'; readonly node?: string; readonly path: string }
   /** A package, a module, or a process that stands in for one of the user's. */
   | { readonly kind: 'program'; readonly node?: string; readonly name: string }
+  /** A user, or a device or network namespace, that the files name and something else must have set up. */
+  | { readonly kind: 'account' | 'device'; readonly name: string }
   /** Anything else that the lab has chosen, such as a firewall mark or the text of a page. */
   | { readonly kind: 'setting'; readonly node?: string };
 
@@ -46,6 +51,11 @@ export type InventedPart = PartIdentity & {
 /** Returns the description of a part with its remedy. */
 export function describeInventedPart({ description, remedy }: InventedPart): string {
   return remedy === undefined ? description : `${description}; ${remedy}`;
+}
+
+/** Returns whether a part takes the place of one that the files name. Any other is an assumption. */
+export function isStandIn({ kind }: InventedPart): boolean {
+  return ['server', 'file', 'certificate', 'program', 'account', 'device'].includes(kind);
 }
 
 interface HasInventedParts {

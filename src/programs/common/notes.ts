@@ -1,6 +1,6 @@
 import { basename, relative } from 'node:path';
 import { type Diagnostic, DiagnosticCollector, redactDiagnostic } from '../../core/errors/diagnostic.ts';
-import { describeInventedPart, type InventedPart } from '../../core/model/invented-parts.ts';
+import { describeInventedPart, type InventedPart, isStandIn } from '../../core/model/invented-parts.ts';
 import type { Warning } from '../../core/model/warnings.ts';
 import { Redactor } from '../../core/text/secrets.ts';
 
@@ -101,8 +101,7 @@ export class ImportNotes {
   /** Records a part that the lab makes up, and lists it after the verdict as a stand-in or as an assumption. */
   invent(location: ConfigLocation | undefined, part: InventedPart): void {
     this.#inventedParts.set(JSON.stringify(part), part);
-    const isStandIn = ['server', 'file', 'certificate', 'program'].includes(part.kind);
-    this.#add({ kind: isStandIn ? 'replaced' : 'assumed', location, text: describeInventedPart(part) });
+    this.#add({ kind: isStandIn(part) ? 'replaced' : 'assumed', location, text: describeInventedPart(part) });
   }
 
   /** Returns the invented parts, without the secrets of the files. */
@@ -114,12 +113,7 @@ export class ImportNotes {
     }));
   }
 
-  /** Records something that a stand-in replaces. */
-  replace(location: ConfigLocation | undefined, text: string): void {
-    this.#add({ kind: 'replaced', location, text });
-  }
-
-  /** Records something that the lab assumes about the user's machines. */
+  /** Records something that the lab assumes about the user's machines, and for which it adds nothing. Otherwise use `invent`. */
   assume(location: ConfigLocation | undefined, text: string): void {
     this.#add({ kind: 'assumed', location, text });
   }

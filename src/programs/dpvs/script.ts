@@ -29,7 +29,10 @@ export function skipMachineSetup(script: string, file: string, notes: ImportNote
     const command = commands[i] ?? '';
     // Other commands on the same line must run.
     if (!isSetup(command, i) || /;|&&|\|\||\\$/.test(command) || commands[i - 1]?.endsWith('\\')) return line;
-    notes.replace({ file, line: i + 1 }, `\`${command}\`, by the lab's own start of DPVS`);
+    notes.invent(
+      { file, line: i + 1 },
+      { kind: 'program', name: 'dpvs', description: `\`${command}\`, by the lab's own start of DPVS` },
+    );
     return ':';
   };
   return lines.map(skip).join('\n');

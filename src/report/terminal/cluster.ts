@@ -4,7 +4,7 @@ import { basename, dirname } from 'node:path';
 import { faultDefinitions } from '../../cluster/faults/definitions.ts';
 import { listNodePrograms } from '../../cluster/faults/enumerate.ts';
 import { describeFaultTarget, targetsEntireNode } from '../../cluster/faults/fault.ts';
-import { getImportFolder } from '../../config/discovery.ts';
+import { isImportedOnTheFly } from '../../config/discovery.ts';
 import type { Mode } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
@@ -43,7 +43,7 @@ const MAX_NAMES = 3;
 const GENERATED_SERVICE = /^(tcp|udp|sctp|port|vip|anycast|mark)\d/;
 
 function isImported({ origin }: Lab): boolean {
-  return origin?.file.startsWith(getImportFolder()) === true;
+  return origin !== undefined && isImportedOnTheFly(origin.file);
 }
 
 /** Lists the servers that lvslab has made up for the addresses in the user's files. */

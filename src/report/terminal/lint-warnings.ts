@@ -1,16 +1,18 @@
 import type { LintWarning } from '../../config/lint/lint.ts';
 import { formatDiagnostic } from '../../core/errors/diagnostic.ts';
+import { adviseImport } from '../../core/text/advice.ts';
 import { pluralize } from '../../core/text/format.ts';
 import { groupBy } from '../../core/util/lists.ts';
 
 /** Formats lint warnings with their source lines and how to disable them. Returns an empty string if there are none. */
-export function formatLintWarnings(warnings: readonly LintWarning[]): string {
+export function formatLintWarnings(warnings: readonly LintWarning[], { hasLabFile = true } = {}): string {
   if (warnings.length === 0) return '';
   const formatted = warnings.map((a) => formatDiagnostic({ ...a, message: `warning ${a.id}: ${a.message}` }));
   const disableSettings = [...new Set(warnings.map((a) => a.suppression))];
+  const hints = disableSettings.map((setting) => `  to disable this warning, add \`${setting}\` to the lab file`);
   return [
     ...formatted,
-    ...disableSettings.map((setting) => `  to disable this warning, add \`${setting}\` to the lab file`),
+    ...(hasLabFile ? hints : hints.map(adviseImport)),
     `  to disable it for one line, add \`# lint_ignore ${warnings[0]?.id}: the reason\` on or above that line`,
     `  run \`lab docs ${warnings[0]?.id}\` for an explanation and a fix`,
   ].join('\n');

@@ -22,3 +22,13 @@ it('says how to get the lab file that a message advises to edit', () => {
   expect(adviseImport('add `untested: [firewall]` to the lab file')).toMatch(/to a lab file \(`lab import` writes/);
   expect(adviseImport('lb1 does not respond')).toBe('lb1 does not respond');
 });
+
+it('records a derived backup, a guessed address and a stand-in, and lists them as caveats', () => {
+  const { lab } = importFixture({ 'k.conf': renderInstance(100, 'notify_master /usr/local/bin/promote') });
+  const listDescriptions = (kind: string) =>
+    (lab.inventedParts ?? []).filter((part) => part.kind === kind).map(({ description }) => description);
+  expect(lab.inventedParts).toContainEqual(expect.objectContaining({ kind: 'backup', node: 'lb2' }));
+  expect(listDescriptions('file')).toEqual(['/usr/local/bin/promote, by a script that logs its calls']);
+  expect(listDescriptions('address')).not.toEqual([]);
+  expect(listDescriptions('address')).toEqual(lab.caveats?.addresses);
+});

@@ -57,7 +57,7 @@ export const validateCommand = defineCommand({
           `${verdict} (${summary})`,
           isImported || hasProxies ? SYNTAX_NOTE : '',
           ...notes.map(escapeToSingleLine),
-          formatLintWarnings(warnings),
+          formatLintWarnings(warnings, { hasLabFile: !isImported }),
         ];
         if (ok) print(lines.filter((line) => line !== '').join('\n'));
         else printError(errors.map(formatDiagnostic).join('\n'));
