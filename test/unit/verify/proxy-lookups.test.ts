@@ -30,9 +30,10 @@ describe('stand-ins for the files of a proxy', () => {
     expect(choose("unable to stat '/etc/certs/'", ['/etc/certs/'])).toEqual({ '/etc/certs/lab.pem': 'pem' }));
 
   it('change until the proxy accepts one, and then run out', () => {
-    const kinds = ['empty', 'pem', 'pem-list'].map((kind) =>
+    const kinds = ['empty', 'pem', 'pem-list', 'ticket-key', 'ticket-keys'];
+    const choices = kinds.map((kind) =>
       choose('no certificate at a.cfg:8', [], { '/etc/list': kind }, 'crt-list /etc/list'),
     );
-    expect(kinds).toEqual([{ '/etc/list': 'pem' }, { '/etc/list': 'pem-list' }, {}]);
+    expect(choices).toEqual([...kinds.slice(1).map((kind) => ({ '/etc/list': kind })), {}]);
   });
 });
