@@ -130,6 +130,10 @@ export interface ProxyProgram extends Omit<ProgramBase, keyof Syntax>, Syntax {
   readonly errorPattern: RegExp;
   /** Matches such a line if the statement is one that an older version or another distribution has. */
   readonly otherBuildPattern: RegExp;
+  /** Matches such a line if the lab's change of that statement cannot make a request fail. */
+  readonly harmlessChangePattern: RegExp;
+  /** Returns where the mistake is and what to do, if no version accepts what such a line is about and the line does not say where it is. */
+  explainError?(error: string, texts: RejectedFiles['texts']): string | undefined;
   /** Returns the includes of a node's files that match nothing, if such lines complain of a name that those could define. */
   findAbsentDefinitions?(errors: readonly string[], files: ProgramFiles): readonly string[];
   /** Returns the statements that such a line is about, if the user's machine may accept them: with its build, or its other files. */

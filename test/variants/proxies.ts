@@ -438,12 +438,12 @@ scenario:
     output: /own authority in \/etc\/haproxy\/ca\.pem/,
   },
   {
-    title: 'HAProxy runs without the rules that need a missing Lua file or a backend of another file',
+    title: 'HAProxy runs without the rules that need a missing Lua file',
     files: haproxy(
-      `global\n  lua-load /etc/haproxy/auth.lua\n${listen('http-request lua.check\n  acl known lua.is_known -m bool\n  http-request deny if known\n  use_backend archive if { path_beg /old }')}`,
+      `global\n  lua-load /etc/haproxy/auth.lua\n${listen('http-request lua.check\n  acl known lua.is_known -m bool\n  http-request deny if known')}`,
     ),
     code: 3,
-    output: /haproxy\.cfg:10 .*lua\.check.*removed lines 10, 11, 12 and 13.*^passed service.responds/ms,
+    output: /haproxy\.cfg:10 .*lua\.check.*removed lines 10, 11 and 12.*^passed service.responds/ms,
   },
   {
     title: 'HAProxy runs a file for version 1.5 with the successors of its statements',
@@ -473,7 +473,13 @@ scenario:
     title: 'a backend name with a typo fails',
     files: haproxy(listen('use_backend wbe if { path_beg /old }').replace('listen web', 'listen wbee')),
     code: 1,
-    output: /unable to find required use_backend: 'wbe'/,
+    output: /haproxy\.cfg:\d+ names the backend "wbe".*did you mean "wbee"/s,
+  },
+  {
+    title: 'a statement for an older version does not hide a deleted backend',
+    files: haproxy(listen('reqadd X-Old:\\ 1\n  use_backend archive if { path_beg /old }')),
+    code: 1,
+    output: /haproxy\.cfg:9 names the backend "archive".*another `-f` file/s,
   },
   {
     title: 'nginx runs without the definitions of its main file',

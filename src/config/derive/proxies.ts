@@ -61,7 +61,7 @@ import { scriptCommand } from '../../core/util/shell.ts';
 import { createFile } from '../../nodes/base/node-config.ts';
 import { toUserFile } from '../../programs/common/config-folder.ts';
 import { formatConfigLocation, toDisplayPath } from '../../programs/common/notes.ts';
-import { getProgramTitle } from '../../programs/index.ts';
+import { getProgramTitle, getProxyProgram } from '../../programs/index.ts';
 import { listBoundAddresses } from '../import/anycast.ts';
 import { withNames } from '../import/cluster.ts';
 import type { RawEntry } from '../schema/lab.ts';
@@ -626,24 +626,32 @@ function summarizeError(error: string): string {
   return reason.replace(/ expects .*, but got /, ' does not know ').replace(/\.( .*)?$/, '');
 }
 
-/** Describes each file of a proxy that the lab has changed, unless the lab file accepts that. */
-function listAdaptedFiles({ config, adaptations = [] }: DerivedProxy, { accepted }: DeriveContext) {
-  return [...groupBy(adaptations, (adaptation) => adaptation.path)].flatMap(([path, own]) => {
+/** Describes each file of a proxy that the lab has changed. */
+function listAdaptedFiles({ config, program, adaptations = [] }: DerivedProxy) {
+  const { harmlessChangePattern } = getProxyProgram(program);
+  return [...groupBy(adaptations, (adaptation) => adaptation.path)].map(([path, own]) => {
     const source = config.files.get(path);
     const file = typeof source === 'object' ? source.path : path;
-    const [{ line, error }] = own;
     const numbers = [...new Set(own.map((adaptation) => adaptation.line))].sort((a, b) => a - b);
     const lines = `${numbers.length > 1 ? 'lines' : 'line'} ${formatList(numbers.map(String))}`;
-    const subject = `file ${posix.basename(file)}`;
-    return accepted.includes(subject) ? [] : { path, location: { file, line }, error, lines, subject };
+    const rejections = own.map(({ line, error }) => ({ location: { file, line }, reason: summarizeError(error) }));
+    const isHarmless = own.every(({ error }) => harmlessChangePattern.test(error));
+    return { path, file, lines, rejections, isHarmless, subject: `file ${posix.basename(file)}` };
   });
 }
+
+/** Any of a file's errors may be a real mistake, but a long list would not be read. */
+const MAX_QUOTED_REJECTIONS = 4;
 
 /** Finds the files that a proxy has accepted only after the lab changed them. Such a lab cannot pass. */
 export function findAdaptedFiles(context: DeriveContext): readonly FileFinding[] {
   return context.proxies.flatMap((proxy) =>
-    listAdaptedFiles(proxy, context).map(({ location, error, lines, subject }): FileFinding => {
-      const rejection = `${getProgramTitle(proxy.program)} rejects ${formatConfigLocation(location)} (${summarizeError(error)})`;
+    listAdaptedFiles(proxy).flatMap(({ rejections, lines, subject }): FileFinding | [] => {
+      if (context.accepted.includes(subject)) return [];
+      const quotes = uniqueBy(rejections, ({ reason }) => reason)
+        .slice(0, MAX_QUOTED_REJECTIONS)
+        .map(({ location, reason }) => `${formatConfigLocation(location)} (${reason})`);
+      const rejection = `${getProgramTitle(proxy.program)} rejects ${formatList(quotes)}`;
       const advice = 'that may need another build, or a file that was not given';
       const actual = context.notes.redact(`${rejection}, so the lab has rewritten or removed ${lines}; ${advice}`);
       return { id: 'files.tested', subject, verdict: 'inconclusive', actual };
@@ -681,9 +689,9 @@ export function withProxy(node: LabNode, proxy: DerivedProxy, context: DeriveCon
     });
   if (!context.hosts.has(node.name))
     for (const { location, text } of config.emptyIncludes ?? []) notes.warn(location, text);
-  for (const { path, location, lines } of listAdaptedFiles(proxy, context)) {
-    const description = `a copy of ${toDisplayPath(location.file)} with changes in ${lines}`;
-    notes.invent(undefined, { kind: 'file', path, description, mayFail: 'files' });
+  for (const { path, file, lines, isHarmless } of listAdaptedFiles(proxy)) {
+    const description = `a copy of ${toDisplayPath(file)} with changes in ${lines}`;
+    notes.invent(undefined, { kind: 'file', path, description, ...(!isHarmless && { mayFail: 'cluster' }) });
   }
   for (const { location, text } of config.remarks) notes.remark(location, text);
   for (const text of config.assumptions ?? []) notes.assume(undefined, text);

@@ -64,8 +64,8 @@ export interface RejectedFiles {
   readonly emptyFiles: readonly string[];
   /** Set if `findAbsentDefinitions` suspects some includes. */
   readonly hasEmptyIncludes: boolean;
-  /** Set if the lab has already changed a statement, on which others may depend. */
-  readonly isAdapted: boolean;
+  /** The former text of each line that the lab has already changed. Other statements may depend on those. */
+  readonly changedLines: readonly string[];
 }
 
 /** Returns the first line of the user's files that an error cites as `PATH:LINE`, if there is one. */

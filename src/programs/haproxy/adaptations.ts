@@ -1,7 +1,7 @@
 // The lines that HAProxy rejects in the lab, and may accept on the user's machine.
 
 import type { FileLine } from '../../core/model/proxy.ts';
-import { findClosestMatch } from '../../core/text/suggest.ts';
+import { didYouMean } from '../../core/text/suggest.ts';
 import { findCitedLines, type RejectedFiles } from '../common/proxy-config.ts';
 import { tokenizeLine } from './sections.ts';
 
@@ -9,29 +9,40 @@ import { tokenizeLine } from './sections.ts';
 export const OTHER_BUILD_PATTERN =
   /(not supported|doesn't exist) any ?more|please use the 'bind' keyword|no longer supported|(was|been) removed|deprecated|unknown keyword '(module-(load|path)|ssl-engine|(51degrees|deviceatlas|wurfl)-[\w-]+)'/i;
 
-/** Finds the lines that name a backend which a further `-f` file may define. A name like that of a backend is a typo. */
-function findBackendReferences(name: string, texts: RejectedFiles['texts']): readonly FileLine[] {
+/** The statements that have an exact successor, or that only edit a header which no stand-in reads. */
+export const HARMLESS_CHANGE_PATTERN =
+  /'((con|cli|srv)timeout|redispatch|block|reqadd|rspadd|rspi?(del|rep))'|please use the 'bind' keyword/;
+
+/** Names the line that refers to an undefined backend. HAProxy's error names only its section. */
+export function explainError(error: string, texts: RejectedFiles['texts']): string | undefined {
+  const name = /unable to find required (?:use|default)_backend: '([^']+)'/.exec(error)?.[1];
+  if (name === undefined) return undefined;
   const lines = [...texts].flatMap(([path, text]) =>
-    text.split('\n').map((line, i) => ({ path, line: i + 1, words: tokenizeLine(line) })),
+    text.split('\n').map((line, i) => ({ place: `${path}:${i + 1}`, words: tokenizeLine(line) })),
   );
   const backends = lines.flatMap(({ words: [keyword = '', own = ''] }) =>
     /^(backend|listen)$/.test(keyword) ? own : [],
   );
-  if (findClosestMatch(name, backends)) return [];
-  return lines
-    .filter(({ words: [keyword = '', target] }) => /^(use|default)_backend$/.test(keyword) && target === name)
-    .map(({ path, line }) => ({ path, line }));
+  const reference = lines.find(
+    ({ words: [keyword = '', target] }) => /^(use|default)_backend$/.test(keyword) && target === name,
+  );
+  // A definition may be in an `.if` block whose condition is false only in the lab.
+  if (!reference || backends.includes(name)) return undefined;
+  const advice = didYouMean(name, backends) || '; define it, or if another `-f` file has it, give that file too';
+  return `${reference.place} names the backend "${name}", which no given file defines${advice}`;
 }
 
-export function findForeignLines(error: string, { texts, emptyFiles, isAdapted }: RejectedFiles): readonly FileLine[] {
-  const [, backend] = /unable to find required (?:use|default)_backend: '([^']+)'/.exec(error) ?? [];
-  if (backend !== undefined) return findBackendReferences(backend, texts);
-  const mayLackLua = isAdapted || emptyFiles.some((path) => path.endsWith('.lua'));
+export function findForeignLines(error: string, files: RejectedFiles): readonly FileLine[] {
+  const { texts, emptyFiles, changedLines } = files;
+  const changed = changedLines.map(tokenizeLine);
+  const mayLackLua =
+    emptyFiles.some((path) => path.endsWith('.lua')) || changed.some(([keyword]) => keyword?.startsWith('lua-load'));
+  const missingAcl = /no such ACL ?: '([^']+)'/.exec(error)?.[1];
   const isForeign =
     OTHER_BUILD_PATTERN.test(error) ||
     /module '[\w.-]+' not found/.test(error) ||
     (mayLackLua && /'lua\.\w/.test(error)) ||
-    (isAdapted && /no such ACL/.test(error));
+    changed.some(([keyword, name]) => keyword === 'acl' && name === missingAcl);
   return isForeign ? findCitedLines(error, texts) : [];
 }
 

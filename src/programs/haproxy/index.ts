@@ -1,7 +1,13 @@
 import { posix } from 'node:path';
 import { type LogEvent, type LogPattern, matchLogPatterns } from '../common/log.ts';
 import type { ProxyProgram } from '../program.ts';
-import { adaptStatement, findForeignLines, OTHER_BUILD_PATTERN } from './adaptations.ts';
+import {
+  adaptStatement,
+  explainError,
+  findForeignLines,
+  HARMLESS_CHANGE_PATTERN,
+  OTHER_BUILD_PATTERN,
+} from './adaptations.ts';
 import { HAPROXY_BUILDS } from './builds.ts';
 import { HAPROXY_SYNTAX, LAB_SETTINGS, readHaproxyConfig } from './read.ts';
 import { haproxyReloader } from './reloader.ts';
@@ -48,6 +54,8 @@ export const haproxy: ProxyProgram = {
   reloader: haproxyReloader,
   errorPattern: /^\[ALERT\](?!.*(Fatal errors found|Error\(s\) found|Failed to load worker|Exiting))/,
   otherBuildPattern: OTHER_BUILD_PATTERN,
+  harmlessChangePattern: HARMLESS_CHANGE_PATTERN,
+  explainError,
   findForeignLines,
   adaptStatement,
   shutdownTimeout: { pattern: /\bhard-stop-after\s+"?(\w+)"?/, unitMs: 1 },

@@ -1,6 +1,7 @@
 // The directives that nginx rejects in the lab, and may accept on the user's machine.
 
 import type { FileLine } from '../../core/model/proxy.ts';
+import { findClosestMatch } from '../../core/text/suggest.ts';
 import { NGINX_CONF } from '../../nodes/apps/http.ts';
 import { findCitedLines, type RejectedFiles } from '../common/proxy-config.ts';
 import { flattenTree } from '../common/statements.ts';
@@ -9,6 +10,19 @@ import { parseDirectives, TOKEN } from './directives.ts';
 /** Removed directives, then those of Tengine, NGINX Plus, OpenResty and modules that Debian does not package. */
 export const OTHER_BUILD_PATTERN =
   /unknown directive "(ssl|spdy_\w+|limit_zone|check(_\w+)?|(session_)?sticky|health_check|status_zone|least_time|consistent_hash|jvm_route|queue|ntlm|(req_status|vhost_traffic_status|upsync|dyups|pagespeed|passenger|modsecurity|server_traffic_status|stream_server_traffic|concat|vod_|otel_|opentracing|app_protect|zstd|set_misc|keyval)\w*)"|invalid parameter "(spdy|slow_start=\w+)"|module '[\w.]+' not found|dlopen\(\)/;
+
+/** The directives that only log or count requests. */
+export const HARMLESS_CHANGE_PATTERN =
+  /unknown log format|unknown directive "(status_zone|req_status|(vhost|server|stream_server)_traffic|otel_|opentracing)/;
+
+/** The directives that nearly every file has. An unknown one that resembles them is a typo, whatever the build. */
+const COMMON_DIRECTIVES = ['listen', 'location', 'server', 'server_name', 'upstream', 'proxy_pass', 'proxy_set_header'];
+
+/** Returns whether an error is about a directive that may belong to a module which the lab lacks. */
+function mayNeedModule(error: string, changedLines: readonly string[]): boolean {
+  const name = /unknown directive "(\w+)"/.exec(error)?.[1];
+  return name !== undefined && changedLines.length > 0 && !findClosestMatch(name, COMMON_DIRECTIVES);
+}
 
 /** The errors about a name that another file may define, each with the words that use that name. */
 const UNDEFINED_NAMES: readonly (readonly [error: RegExp, isUse: (word: string, name: string) => boolean])[] = [
@@ -34,10 +48,9 @@ function matchSubject(error: string): (words: readonly string[]) => boolean {
 }
 
 export function findForeignLines(error: string, files: RejectedFiles): readonly FileLine[] {
-  const { texts, emptyFiles, isAdapted, hasEmptyIncludes } = files;
-  if (OTHER_BUILD_PATTERN.test(error) || (isAdapted && error.includes('unknown directive')))
-    return findCitedLines(error, texts);
-  const lacksFiles = isAdapted || hasEmptyIncludes || emptyFiles.length > 0 || !texts.has(NGINX_CONF);
+  const { texts, emptyFiles, changedLines, hasEmptyIncludes } = files;
+  if (OTHER_BUILD_PATTERN.test(error) || mayNeedModule(error, changedLines)) return findCitedLines(error, texts);
+  const lacksFiles = changedLines.length > 0 || hasEmptyIncludes || emptyFiles.length > 0 || !texts.has(NGINX_CONF);
   if (!lacksFiles || !UNDEFINED_NAMES.some(([pattern]) => pattern.test(error))) return [];
   const isSubject = matchSubject(error);
   return [...texts].flatMap(([path, text]) =>

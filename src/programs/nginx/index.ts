@@ -1,7 +1,7 @@
 import { matchLogPatterns } from '../common/log.ts';
 import { createWorkerReloader } from '../common/reloader.ts';
 import type { ProxyProgram } from '../program.ts';
-import { adaptStatement, findForeignLines, OTHER_BUILD_PATTERN } from './adaptations.ts';
+import { adaptStatement, findForeignLines, HARMLESS_CHANGE_PATTERN, OTHER_BUILD_PATTERN } from './adaptations.ts';
 import { NGINX_BUILDS } from './builds.ts';
 import { findAbsentDefinitions } from './directives.ts';
 import { isMainFile, NGINX_SYNTAX, readNginxConfig } from './read.ts';
@@ -18,6 +18,7 @@ export const nginx: ProxyProgram = {
   reloader: createWorkerReloader(String.raw`nginx -T 2> /dev/null | grep -Eq '^[^#]*master_process\s+"?off'`),
   errorPattern: /\[emerg\]/,
   otherBuildPattern: OTHER_BUILD_PATTERN,
+  harmlessChangePattern: HARMLESS_CHANGE_PATTERN,
   findForeignLines,
   adaptStatement,
   findAbsentDefinitions,

@@ -62,6 +62,7 @@ import {
   listConnections,
   listForeignStatements,
   type Rehearsal,
+  readSources,
   restartProxy,
   startAdaptedProxy,
   startProxy,
@@ -426,6 +427,9 @@ type Explanation = ProxyRejection & Pick<ProxyObservation, 'adaptations'>;
 /** A proxy accepts an empty error page, map or list, so such a stand-in is suspected only if an error names it. */
 const DATA_FILE = /\.(http|html|map|acl|lst|list|txt)$/;
 
+/** A proxy that the kernel has killed, or that is still starting, prints nothing like this. */
+const ANY_ERROR = /\[(emerg|alert|crit|error)\](?!.*code 137)/i;
+
 /** Describes why a proxy does not start. The user's files are to blame only if no other version and no stand-in is. */
 async function explainRejection(
   engine: Engine,
@@ -440,13 +444,24 @@ async function explainRejection(
   const node = getNode(lab, name);
   const version = getNodeVersion(builds, lab, node);
   const toUserPaths = (line: string) => line.replace(/\/[\w./@+-]+/g, (path) => hints.sources[path] ?? path);
+  const hasError = (lines: readonly string[]) => lines.some((line) => ANY_ERROR.test(line));
   const reject = (kind: ProxyRejection['kind'], hint: string, start = { errors, release }): ProxyRejection => {
     const lines = start.errors
       .slice(0, MAX_ERRORS)
       .map((line) => `  ${collectLabSecrets(lab).redact(toUserPaths(line))}`);
-    const title = `${builds.title} ${start.release ?? version} on ${name} rejects its configuration:`;
+    const outcome = hasError(start.errors) ? 'rejects its configuration' : 'has not started, and reports no error';
+    const title = `${builds.title} ${start.release ?? version} on ${name} ${outcome}:`;
     return { kind, message: [title, ...lines].join('\n'), hint };
   };
+  if (!hasError(errors))
+    return reject('environment', 'it may need more memory than a node of the lab has, as for a large cache');
+  const rejectMistake = (start: FailedStart | undefined) => {
+    const texts = readSources(node.files, hints);
+    const [explanation] = start?.errors.flatMap((error) => program.explainError?.(error, texts) ?? []) ?? [];
+    return explanation === undefined ? undefined : reject('failed', toUserPaths(explanation), start);
+  };
+  const mistake = rejectMistake({ errors, files, release });
+  if (mistake) return mistake;
   const [variable] = listUnsetVariables(node, errors);
   if (variable) return reject('environment', `${variable} is not set; add --env ${variable}=VALUE`);
   const failures = new Map<string, FailedStart>();
@@ -496,6 +511,14 @@ async function explainRejection(
   const mismatch = `it is for an older ${builds.title}, or a build that Debian does not have: ${rejected}`;
   if (best?.version === version) return { ...reject('environment', mismatch), adaptations: best.adaptations };
   if (best) return { ...reject('environment', `${builds.title} ${best.version} accepts more of it`), ...best };
+  // These errors remain after the lab's changes, so the first ones must not hide them.
+  const remaining = failures.get(version);
+  const remainingMistake = rejectMistake(remaining);
+  if (remainingMistake) return remainingMistake;
+  if (isForOtherBuild && remaining && !remaining.errors.some((error) => otherBuildPattern.test(error))) {
+    const hint = `this remains without the statements that need an older ${builds.title} or another build; correct it if yours rejects it too`;
+    return reject('environment', hint, remaining);
+  }
   if (isForOtherBuild) return reject('environment', mismatch);
   // A statement that a later version accepts is no mistake. That version's errors show what remains.
   const newest = versions.findLast((other) => failures.has(other)) ?? version;

@@ -195,6 +195,11 @@ export async function startProxy(rehearsal: Rehearsal): Promise<readonly string[
   }
 }
 
+/** Returns the text of each of a proxy's files that the user has given, by its path in the node. */
+export function readSources(files: LabNode['files'], hints: UnobservedProxy): ReadonlyMap<string, string> {
+  return new Map(Object.keys(hints.sources).map((path) => [path, readFileText(files[path])]));
+}
+
 /** Lists the statements that some errors are about, and that the user's machine may accept. */
 export function listForeignStatements(
   { lab, node: name, program, hints, files }: Pick<Rehearsal, 'lab' | 'node' | 'program' | 'hints' | 'files'>,
@@ -205,15 +210,23 @@ export function listForeignStatements(
   const edited = adaptStatements(node.files, program.name, earlier);
   const absent = program.findAbsentDefinitions?.(errors, toProgramFiles(node, edited)) ?? [];
   const rejected = {
-    texts: new Map(Object.keys(hints.sources).map((path) => [path, readFileText(edited[path])])),
+    texts: readSources(edited, hints),
     emptyFiles: Object.keys(files).filter((path) => files[path] === 'empty'),
     hasEmptyIncludes: absent.length > 0,
-    isAdapted: earlier.length > 0,
+    changedLines: earlier.map(({ path, line }) => readFileText(node.files[path]).split('\n')[line - 1] ?? ''),
   };
   const statements = errors.flatMap((error) =>
     program.findForeignLines(error, rejected).map((line) => ({ ...line, error })),
   );
-  return uniqueBy(statements, ({ path, line }) => `${path}:${line}`);
+  const unique = uniqueBy(statements, ({ path, line }) => `${path}:${line}`);
+  const countLines = (text: string) => text.split('\n').length;
+  const addsLine = ({ path, line, error }: Adaptation) => {
+    const text = rejected.texts.get(path) ?? '';
+    return countLines(program.adaptStatement(text, line, error)) > countLines(text);
+  };
+  // After such a change, the numbers in the remaining errors mean other lines.
+  const lastIndex = unique.findIndex(addsLine);
+  return lastIndex < 0 ? unique : unique.slice(0, lastIndex + 1);
 }
 
 /**

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { haproxy } from '../../../src/programs/haproxy/index.ts';
 import { nginx } from '../../../src/programs/nginx/index.ts';
 
-const COMPLETE = { emptyFiles: [], hasEmptyIncludes: false, isAdapted: false };
+const COMPLETE = { emptyFiles: [], hasEmptyIncludes: false, changedLines: [] };
 
 it.each([
   ['defaults\n  contimeout 5000\n', 2, 'defaults\n  timeout connect 5000\n'],
@@ -34,4 +34,31 @@ it("takes an unknown log format for the user's mistake if every file of nginx wa
   const files = { ...COMPLETE, texts: new Map([['/etc/nginx/nginx.conf', 'http {\n  access_log a.log mine;\n}']]) };
   expect(nginx.findForeignLines(error, files)).toEqual([]);
   expect(nginx.findForeignLines(error, { ...files, hasEmptyIncludes: true })).toMatchObject([{ line: 2 }]);
+});
+
+it('removes a rule without its ACL only if the lab has removed that ACL', () => {
+  const error = "parsing [/etc/haproxy/haproxy.cfg:4] : error detected while parsing a rule : no such ACL : 'known'.";
+  const files = { ...COMPLETE, texts: new Map([['/etc/haproxy/haproxy.cfg', '']]) };
+  expect(haproxy.findForeignLines(error, { ...files, changedLines: ['  reqadd X:\\ 1'] })).toEqual([]);
+  expect(haproxy.findForeignLines(error, { ...files, changedLines: ['  acl known lua.user'] })).toHaveLength(1);
+});
+
+it.each([
+  ['waf_mode', 1],
+  ['proxy_pas', 0],
+])('takes an unknown directive of nginx for that of a removed module, unless it is a typo: %s', (name, count) => {
+  const texts = new Map([['/etc/nginx/nginx.conf', '']]);
+  const files = { ...COMPLETE, texts, changedLines: ['load_module modules/waf.so;'] };
+  const error = `unknown directive "${name}" in /etc/nginx/nginx.conf:7`;
+  expect(nginx.findForeignLines(error, files)).toHaveLength(count);
+});
+
+it.each([
+  ['archive', /^\/a\.cfg:2 names the backend "archive".*another `-f` file/],
+  ['ordres', /did you mean "orders"/],
+])('names the line that refers to the undefined backend %s', (name, expected) => {
+  const texts = new Map([['/a.cfg', `frontend web\n  default_backend ${name}\nbackend orders\n`]]);
+  const error = `Proxy 'web': unable to find required default_backend: '${name}'.`;
+  expect(haproxy.findForeignLines(error, { ...COMPLETE, texts })).toEqual([]);
+  expect(haproxy.explainError?.(error, texts)).toMatch(expected);
 });
