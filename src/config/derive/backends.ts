@@ -2,7 +2,7 @@
 
 import { basename } from 'node:path';
 import { buildBackendStandIns, listServerPorts, listServerUses } from '../../cluster/backend-stand-ins.ts';
-import type { NodeExtension } from '../../cluster/stand-ins.ts';
+import { getPortProgram, type NodeExtension } from '../../cluster/stand-ins.ts';
 import { hasOwnServer } from '../../core/model/derived-services.ts';
 import { toFact } from '../../core/model/facts.ts';
 import type { LabNode } from '../../core/model/node.ts';
@@ -56,6 +56,19 @@ function listAllServers(context: DeriveContext) {
   });
 }
 
+/** Lists the TCP ports on which a node has several servers of one backend. Each needs a process that can fail alone. */
+function listSiblingPorts(node: LabNode, context: DeriveContext): readonly number[] {
+  return context.proxies.flatMap((proxy) =>
+    proxy.backends.flatMap(({ servers }) => {
+      const own = servers
+        .filter((server) => server.protocol === 'tcp' && !server.isInner && !isSocket(server))
+        .filter((server) => findServerNode(context, server, proxy.node)?.name === node.name);
+      const ports = [...new Set(own.map(({ port }) => port))];
+      return ports.length > 1 ? ports : [];
+    }),
+  );
+}
+
 /** Returns a function that gives the stand-ins that a node needs as a backend. */
 export function planBackends(context: DeriveContext): (node: LabNode) => NodeExtension {
   const reloaded = context.reloads
@@ -69,7 +82,14 @@ export function planBackends(context: DeriveContext): (node: LabNode) => NodeExt
       .flatMap(({ address, originals }) =>
         originals.map(({ server, responses }) => ({ server, responses, ...(address && { address }) })),
       );
-    return buildBackendStandIns(uses, (port, address) => isPortTaken(node, port, address, context));
+    const extension = buildBackendStandIns(uses, (port, address) => isPortTaken(node, port, address, context));
+    const siblingPorts = uses.length > 1 ? listSiblingPorts(node, context) : [];
+    const standIns = (extension.standIns ?? []).map((standIn) =>
+      standIn.port && siblingPorts.includes(standIn.port)
+        ? { ...standIn, program: getPortProgram(standIn.port) }
+        : standIn,
+    );
+    return { ...extension, standIns };
   };
 }
 

@@ -178,7 +178,8 @@ function describeBackend(
   const port = entries[0]?.server.port ?? service.port;
   const programs = node.kind === 'director' ? [LOCAL_BACKEND] : listNodePrograms(lab, node);
   const listener = node.programs?.find(({ ready }) => ready.includes(`${service.protocol}:${port}`))?.name;
-  const program = programs.length === 1 ? programs[0] : (listener ?? node.responder);
+  const standIn = node.standIns?.find((one) => one.port === port)?.program;
+  const program = standIn ?? (programs.length === 1 ? programs[0] : (listener ?? node.responder));
   const needsResponse = entries.some(({ backend }) => backend.hasCheckRequest);
   const checkKey = needsResponse ? 'request' : '';
   const role = { node: node.name, service, port, program, checkTarget: findTarget(), checkKey, needsResponse };

@@ -384,8 +384,12 @@ function describeRoute(route: Route, listener: Listener, proxy: DerivedProxy, co
       `backend ${failing.name}: ${failing.obstacle}; give its nodes an \`image\`, or \`programs\` with \`ready\``,
   ].find(Boolean);
   const preferred = listNodes(servers.filter(({ isUsed }) => isUsed));
-  const isLocal = backends.join() === proxy.node;
   const reachesStandIns = backends.length > 0 && !ownServers[0] && serverProtocol === 'tcp';
+  const isLocal = backends.join() === proxy.node;
+  // With a counterpart, the local servers are others after a failover. Servers that share a port cannot fail separately.
+  const isAlone = listCounterparts(context, context.proxies, proxy).length === 1;
+  const hasSeparatePorts = new Set(servers.map((server) => server.port)).size === servers.length;
+  const canFail = !isLocal || (isAlone && hasSeparatePorts && reachesStandIns);
   const areAllUsed = preferred.length === backends.length && backends.length <= MAX_REQUIRED_SERVERS;
   const isSticky = own.some((backend) => backend.isSticky);
   const scheme: App = route.usesTls ? 'https' : 'http';
@@ -411,7 +415,7 @@ function describeRoute(route: Route, listener: Listener, proxy: DerivedProxy, co
           ? backends
           : undefined,
     } satisfies RawEntry<'services'>,
-    backends: isLocal ? [] : backends,
+    backends: canFail ? backends : [],
     hops,
     preferred,
     isSticky,

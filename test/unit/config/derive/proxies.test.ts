@@ -376,3 +376,22 @@ it("admits the lab's clients through a missing allow list, and leaves a missing 
   expect(readNodeFile(imported, 'lb1', '/etc/good.lst')).toBe('0.0.0.0/0\n::/0\n');
   expect(getNode(imported.lab, 'lb1').files).not.toHaveProperty(['/etc/bad.lst']);
 });
+
+describe('several servers on one host', () => {
+  const listSteps = (host: string) => {
+    const servers = [8001, 8002].map((port) => `  server s${port} ${host}:${port} check\n`).join('');
+    const imported = importFixture({
+      'haproxy.cfg': `listen web\n  bind :80\n  mode http\n  option httpchk\n${servers}`,
+    });
+    return { imported, steps: listImportedSteps(imported) };
+  };
+
+  it.each([
+    ['127.0.0.1', 'lb1'],
+    ['10.40.0.21', 'rs1'],
+  ])('fail one at a time behind a single proxy: %s', (host, node) => {
+    const { imported, steps } = listSteps(host);
+    expect(steps).toEqual(expect.arrayContaining([`close:${node}=8001`, `close:${node}=8002`]));
+    expect(findFaultStep(imported, `hang:${node}/port-8001`)).not.toHaveProperty('gaps');
+  });
+});
