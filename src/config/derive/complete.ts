@@ -166,14 +166,16 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     }),
     ...(resolved.blackBoxServices && {
       blackBoxServices: resolved.blackBoxServices.map((service) => {
-        const { reachesStandIns, backends, alternateServers, affinity, requestPauseMs, stalledPauseMs } =
-          entries.find((e) => e.name === service.name) ?? {};
+        const entry = entries.find((e) => e.name === service.name);
+        const { reachesStandIns, backends, alternateServers, affinity, requestPauseMs, stalledPauseMs } = entry ?? {};
+        const passesTlsUnread = entry?.passesTlsUnread && !entry.isDeclared;
         const declaredHost = context.file.services?.[service.name]?.request?.host;
         const isHostDerived = service.app === 'https' && service.request?.host !== declaredHost;
         return {
           ...service,
           ...(isHostDerived && { isHostDerived }),
           ...(reachesStandIns && { reachesStandIns }),
+          ...(passesTlsUnread && { passesTlsUnread }),
           ...(backends && { backends }),
           ...(alternateServers && { alternateServers }),
           ...(affinity && { affinity }),

@@ -51,6 +51,8 @@ export interface Definition<Section extends keyof Sections = keyof Sections>
   readonly stageBackends?: readonly string[];
   /** Whether the lab's own web servers are behind this service of a proxy. */
   readonly reachesStandIns?: boolean;
+  /** See `BlackBoxService.passesTlsUnread`. */
+  readonly passesTlsUnread?: boolean;
   readonly affinity?: Affinity | undefined;
   /** See `Service.requestPauseMs`. */
   readonly requestPauseMs?: number | undefined;

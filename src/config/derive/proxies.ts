@@ -61,6 +61,7 @@ import { scriptCommand } from '../../core/util/shell.ts';
 import { createFile } from '../../nodes/base/node-config.ts';
 import { toUserFile } from '../../programs/common/config-folder.ts';
 import { formatConfigLocation, toDisplayPath } from '../../programs/common/notes.ts';
+import { flattenTree } from '../../programs/common/statements.ts';
 import { getProgramTitle, getProxyProgram } from '../../programs/index.ts';
 import { listBoundAddresses } from '../import/anycast.ts';
 import { withNames } from '../import/cluster.ts';
@@ -346,6 +347,13 @@ function findAffinity(
   return { ...affinity, cookie: { ...affinity.cookie, valuesByServer: Object.fromEntries(values) } };
 }
 
+/** The words with which HAProxy or nginx may speak TLS, or read the bytes that it passes on. */
+const CONTENT_KEYWORD = /^(ssl|content|filter|proxy_ssl|ssl_preread)$|re[qsp]+[._](ssl_|len|proto_)|payload|lua|^js_/;
+
+function mayReadContent({ config }: DerivedProxy): boolean {
+  return flattenTree(config.tree).some(({ tokens }) => tokens.some((token) => CONTENT_KEYWORD.test(token)));
+}
+
 /** Describes the service that a route provides. */
 function describeRoute(route: Route, listener: Listener, proxy: DerivedProxy, context: DeriveContext) {
   const { vip, request } = route;
@@ -395,6 +403,8 @@ function describeRoute(route: Route, listener: Listener, proxy: DerivedProxy, co
   const scheme: App = route.usesTls ? 'https' : 'http';
   const fullRequest = { ...request, ...(route.sendsProxyHeader && { proxy_protocol: true }) };
   const tcpApp = hint?.isTransparent && ownServers[0] ? undefined : scheme;
+  const hasInnerServers = own.some((backend) => backend.servers.some(({ isInner }) => isInner));
+  const passesTlsToStandIns = hint?.isTransparent === true && route.usesTls && reachesStandIns && !hasInnerServers;
   const datagramApp = hint?.isOneWay ? 'syslog' : findUdpApp(port, servers, ownServers.length > 0);
   const udpApp = isHttp3 ? 'http3' : datagramApp;
   return {
@@ -424,6 +434,7 @@ function describeRoute(route: Route, listener: Listener, proxy: DerivedProxy, co
     requestPauseMs: getRequestPauseMs(hints),
     stalledPauseMs: hint?.stalledPauseMs,
     reachesStandIns,
+    passesTlsUnread: passesTlsToStandIns && !mayReadContent(proxy),
   };
 }
 
@@ -521,7 +532,7 @@ export function deriveProxyServices(context: DeriveContext): readonly Definition
   const getKey = ({ subject, value: { request } }: RouteEntry) =>
     `${subject} ${JSON.stringify({ ...request, path: request?.path ?? '/' })}`;
   const unique = listGroups(entries, getKey).map((alike) => {
-    const [entry] = alike;
+    const entry = { ...alike[0], passesTlsUnread: alike.every((one) => one.passesTlsUnread) };
     if (entry.isSticky) return { ...entry, alternateServers: entry.backends };
     const alternateServers = listAlternateServers(alike);
     if (!alternateServers[0]) return entry;

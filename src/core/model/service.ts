@@ -173,6 +173,8 @@ export interface BlackBoxService extends Service {
   readonly isHostDerived?: true;
   /** Set if a proxy should pass the request to the lab's web servers, whose responses name them. */
   readonly reachesStandIns?: true;
+  /** Set if every director passes its TLS to those servers without reading it, so that plain HTTP takes the same path. */
+  readonly passesTlsUnread?: true;
   /** The nodes to which the proxies' files send its requests. A director may be one of them. */
   readonly backends?: readonly string[];
   /** The nodes of which any may respond: each director prefers another one, or clients stay with the one that took over. */

@@ -1,9 +1,16 @@
 import { listUnresponsiveNodes } from '../../cluster/faults/server-effects.ts';
+import type { Lab } from '../../core/model/lab.ts';
 import type { Service } from '../../core/model/service.ts';
 import { getServiceApp, getServiceRequest, listRequestOptions, speaksHttp } from '../../nodes/apps/index.ts';
 import { getExpectedStatus, getRequestTimeoutMs } from '../analysis/requests.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
-import { getProbeIntervalMs, getStalledIntervalMs, isSameSeries, listAllSeries } from '../prediction/probe-series.ts';
+import {
+  canProbeWithoutTls,
+  getProbeIntervalMs,
+  getStalledIntervalMs,
+  isSameSeries,
+  listAllSeries,
+} from '../prediction/probe-series.ts';
 import { PROBE_INTERVAL_MS, PROBE_TIMEOUT_MS, type ProbeSample, parseProbeSample } from '../recording/entries.ts';
 import type { Recording } from '../recording/recording.ts';
 import { IdleConnections } from './idle-connections.ts';
@@ -18,10 +25,10 @@ const SYNC_MARGIN_MS = 3000;
 const MIN_HEALTHY_REQUESTS = 8;
 
 /** Builds the command of a probe for these services. See images/node/src/probe/probe.c. */
-function buildProbeCommand(services: readonly Service[]): readonly string[] {
+function buildProbeCommand(lab: Lab, services: readonly Service[]): readonly string[] {
   const toArgs = (service: Service) => {
     const { host, path, message } = getServiceRequest(service);
-    const { probeMode } = getServiceApp(service).client;
+    const probeMode = canProbeWithoutTls(lab, service) ? 'http' : getServiceApp(service).client.probeMode;
     const request = speaksHttp(service) || probeMode === 'sctp' ? path : message;
     const expected = [getExpectedStatus(service) ?? 0, service.response?.contains ?? ''];
     return [probeMode, service.vip, service.port, host, request, ...expected, ...listRequestOptions(service)];
@@ -222,7 +229,7 @@ export class Probes {
     const key = toKey(series);
     const connections =
       this.#idleConnections.get(key) ??
-      new IdleConnections(this.#recorder, series, buildProbeCommand([series.service]));
+      new IdleConnections(this.#recorder, series, buildProbeCommand(this.#recorder.lab, [series.service]));
     this.#idleConnections.set(key, connections);
     return connections;
   }
@@ -255,7 +262,10 @@ export class Probes {
       this.#receipts.add(series, sample);
       this.#recordReceipts();
     };
-    const command = buildProbeCommand(targets.map(({ service }) => service));
+    const command = buildProbeCommand(
+      this.#recorder.lab,
+      targets.map(({ service }) => service),
+    );
     await this.#recorder.startCollector(COLLECTOR, client, command, onLine, { readsInput: true });
   }
 

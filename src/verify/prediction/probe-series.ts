@@ -55,6 +55,16 @@ export function listProbeSeries(lab: Lab, step?: Step): readonly ProbeSeries[] {
   return listAllSeries(lab).filter(({ service }) => !explainUnprobedService(lab, service, step));
 }
 
+/**
+ * Returns whether the probe may send plain HTTP to an HTTPS service. Its handshakes with the stand-ins would take most of the
+ * test's CPU time, and show nothing about a proxy that does not read them. The checks of each settled state still use TLS.
+ */
+export function canProbeWithoutTls(lab: Lab, service: Service): boolean {
+  // A rollout, or a step of the user's, may load other files.
+  const keepsFiles = lab.hasDerivedScenario === true && !lab.change;
+  return keepsFiles && (service as BlackBoxService).passesTlsUnread === true;
+}
+
 export function isSameSeries(a: ProbeSeries, b: ProbeSeries): boolean {
   return a.client === b.client && a.service.name === b.service.name;
 }

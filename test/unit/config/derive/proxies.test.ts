@@ -3,6 +3,7 @@ import { readLab } from '../../../../src/config/read.ts';
 import { getDirectors, getNode, getNodeAddresses, listServices } from '../../../../src/core/model/lookup.ts';
 import type { LabNode } from '../../../../src/core/model/node.ts';
 import type { ProxyObservation } from '../../../../src/core/model/proxy.ts';
+import { canProbeWithoutTls } from '../../../../src/verify/prediction/probe-series.ts';
 import { findFaultStep, importFixture, listImportedSteps, readNodeFile } from '../../../support/import-fixtures.ts';
 import { renderInstance, renderPair, renderVirtualServer } from '../../../support/keepalived-configs.ts';
 import { renderHaproxy, renderNginx } from '../../../support/proxy-configs.ts';
@@ -394,4 +395,20 @@ describe('several servers on one host', () => {
     expect(steps).toEqual(expect.arrayContaining([`close:${node}=8001`, `close:${node}=8002`]));
     expect(findFaultStep(imported, `hang:${node}/port-8001`)).not.toHaveProperty('gaps');
   });
+});
+
+it.each([
+  ['', true],
+  ['  tcp-request content accept if { req.ssl_hello_type 1 }\n', false],
+  ['  mode http\n', false],
+  ['  default-server ssl verify none\n', false],
+])('lets the probe omit TLS only if no director reads it: %j', (backupLine, expected) => {
+  const render = (line: string) => `listen api\n  bind :6443\n${line}  server a 10.40.0.21:6443 check\n`;
+  const { lab } = importFixture({
+    'lb1/keepalived.conf': renderInstance(150),
+    'lb1/haproxy.cfg': render(''),
+    'lb2/keepalived.conf': renderInstance(100),
+    'lb2/haproxy.cfg': render(backupLine),
+  });
+  expect(listServices(lab).map((service) => canProbeWithoutTls(lab, service))).toEqual([expected]);
 });
