@@ -21,6 +21,8 @@ export interface WarningDefinition<Values> {
   readonly hints?: HintsByRole<Values>;
   /** For the manual: the setting that cures it, or why none can. Each is a sentence. */
   readonly cure: { readonly setting: string } | { readonly impossible: string };
+  /** Set if the summary names only the first of these warnings, and counts the others. */
+  readonly isListedOnce?: true;
   /** Set if a health check must still remove the server. */
   readonly removesServer?: true;
   /** Set if the files promise to close the gap, so that lasting harm is a failure and never a warning. */

@@ -408,6 +408,7 @@ export const WARNINGS = {
   'host-with-port': defineWarningWithHints<{ host: string; port: number }>({
     description: 'A request whose `Host` header has the default port reaches no backend.',
     identify: ({ host }) => [host],
+    isListedOnce: true,
     reason: ({ host, port }) => `\`Host: ${host}:${port}\` does not reach the backend of ${host}`,
     hint: 'ignore the port when you match the host',
     hints: {

@@ -41,8 +41,8 @@ export function formatMessage(message: Message, translate: (text: string) => str
 }
 
 /** Merges the items whose texts differ only in their numbers, such as those of lb1 and lb2, and says how many there are. */
-function mergeAlike<T>(items: readonly T[], getText: (item: T) => string) {
-  return listGroups(uniqueBy(items, getText), (item) => getText(item).replaceAll(/\d+/g, '')).map(
+function mergeAlike<T>(items: readonly T[], getText: (item: T) => string, getKind = getText) {
+  return listGroups(uniqueBy(items, getText), (item) => getKind(item).replaceAll(/\d+/g, '')).map(
     ([item, ...others]) => {
       const count = others.length > 0 ? ` (and ${others.length} more like it)` : '';
       return { item, text: getText(item) + count };
@@ -123,13 +123,19 @@ function findHealthCheckLine(
 export function listWarnings(lab: Lab, report: Report, stepResults: readonly StepResult[]): readonly Message[] {
   const warnings = report.results
     .filter(({ verdict }) => verdict === 'warning')
-    .map(({ id, step, subject, actual, warning, gap = actual, hint }): Message => {
+    .map(({ id, step, subject, actual, warning, gap = actual, hint }): Message & { readonly kind?: string } => {
       if (id === 'files.safe') return { label: 'warning', text: `${subject}: ${gap}`, hint };
       if (id === 'reboot.persists') return { label: 'warning', text: `after a reboot, ${gap}` };
       const definition = stepResults.find(({ title }) => title === step)?.steps[0];
-      return { label: 'warning', text: gap, source: findHealthCheckLine(lab, definition, warning), hint };
+      const source = findHealthCheckLine(lab, definition, warning);
+      const isListedOnce = warning !== undefined && WARNINGS[warning].isListedOnce;
+      return { label: 'warning', text: gap, source, hint, ...(isListedOnce && { kind: warning }) };
     });
-  const merged = mergeAlike(warnings, ({ text }) => text).map(({ item, text }) => ({ ...item, text }));
+  const merged = mergeAlike(
+    warnings,
+    ({ text }) => text,
+    ({ kind, text }) => kind ?? text,
+  ).map(({ item: { kind: _, ...item }, text }) => ({ ...item, text }));
   return [...merged, ...describeHarmlessComplaint(report)];
 }
 
