@@ -479,16 +479,16 @@ scenario:
     title: 'a statement for an older version does not hide a deleted backend',
     files: haproxy(listen('reqadd X-Old:\\ 1\n  use_backend archive if { path_beg /old }')),
     code: 1,
-    output: /haproxy\.cfg:9 names the backend "archive".*another `-f` file/s,
+    output: /haproxy\.cfg:10 names the backend "archive".*another `-f` file/s,
   },
   {
     title: 'a local server of a single proxy hangs, and the other takes over',
     files: haproxy(
       'DEFAULTS\nlisten web\n  bind :80\n  option httpchk\n  default-server check inter 500\n  server a 127.0.0.1:8001\n  server b 127.0.0.1:8002\n',
     ),
-    steps: 'port-8001 on lb1 hangs|8002 of lb1 is closed',
+    steps: 'port-8001 on lb1 hangs',
     code: 0,
-    output: /^passed \S+outage port80/m,
+    output: /port-8001 on lb1 hangs\nmeasured fault\.impact port80: outage [\d.]+ s .*recovered/,
   },
   {
     title: 'nginx runs without the definitions of its main file',

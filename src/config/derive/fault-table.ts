@@ -50,9 +50,16 @@ export function listDirectorFaults(context: ScenarioContext): readonly FaultRow[
     ...listDrainedDirectors(context).map(({ name }) => createRow('drained director', `drain:${name}`)),
     ...directors.flatMap(listLinkFaults),
     ...directors.flatMap((node) => listProgramFaults(node, context)),
-    ...directors.map(({ name }) => createRow('isolated director', `isolate:${name}`)),
+    ...directors
+      .filter((node) => !hasOnlyLocalServers(node, context))
+      .map(({ name }) => createRow('isolated director', `isolate:${name}`)),
   ];
   return uniqueBy(rows, (row) => (SAMPLED_HAZARDS.includes(row.hazard) ? row.hazard : row));
+}
+
+/** Such a director cannot be cut off from its servers. */
+function hasOnlyLocalServers({ name }: LabNode, { servers }: ScenarioContext): boolean {
+  return servers.length > 0 && servers.every(({ node, service }) => node === name && !isVirtualService(service));
 }
 
 /** Lists the directors that the scenario drains: those with the user's own commands, or else the first of several active ones. */

@@ -74,6 +74,10 @@ export function describeOpenConnections(results: readonly CheckResult[]): string
   if (count('flowsBroken') + brokenIdleCount === 0)
     return findMax(results, 'flowsBroken') > 0 ? 'break on return' : 'survive';
 
+  // A client then opens another connection for its next request, and sees no error.
+  const isReload = injections.every(({ fault }) => !fault || fault.text.startsWith('reload:'));
+  if (isReload && brokenIdleCount === 0 && count('flowsClosedIdle') === count('flowsBroken')) return 'closed when idle';
+
   // The few connections of the probes are enough for "all" or "some". Only the many idle ones give a share.
   const probedShare = count('flowsBroken') === count('flows') ? 'all' : 'some';
   const share = brokenIdleCount > 0 ? describeShare(brokenIdleCount / idleCount) : probedShare;

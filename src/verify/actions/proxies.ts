@@ -22,6 +22,9 @@ import { WATCH_MS } from '../prediction/transitions.ts';
 import type { Action } from './action.ts';
 
 const POLL_INTERVAL_MS = 500;
+/** Each poll starts several processes on every proxy, so a wait for slow health checks polls less often. */
+const MAX_POLL_INTERVAL_MS = 2000;
+const POLLS_PER_WAIT = 25;
 
 async function waitForStates(
   testbed: Testbed,
@@ -41,7 +44,8 @@ async function waitForStates(
     return !state.parse(output.stdout).some((server) => server.address && isPending(server, proxy));
   };
   const areSettled = async () => (await Promise.all(proxies.map(isSettled))).every(Boolean);
-  await testbed.poll(areSettled, timeoutMs + SCHEDULING_MARGIN_MS, POLL_INTERVAL_MS);
+  const intervalMs = Math.min(MAX_POLL_INTERVAL_MS, Math.max(POLL_INTERVAL_MS, timeoutMs / POLLS_PER_WAIT));
+  await testbed.poll(areSettled, timeoutMs + SCHEDULING_MARGIN_MS, intervalMs);
 }
 
 /** A proxy that has started before its servers uses them only after they have passed their health checks. */

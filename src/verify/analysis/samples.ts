@@ -156,6 +156,9 @@ export function measureLatency(requests: readonly ProbeSample[], { startUs, endU
   return { latencyBeforeMs: before.median, latencyMs: after.median, latencyP95Ms: after.p95, latencyMaxMs: after.max };
 }
 
+/** If a connection ends between two requests, the probe takes the start of its last sample just before the end. */
+const MAX_IDLE_SAMPLE_US = 50;
+
 /** The part that a fault acts on, and which connections went through it. */
 interface FaultTarget {
   readonly name: string;
@@ -182,6 +185,9 @@ export function measureHeldConnections(samples: readonly ProbeSample[], changeUs
     descriptions.push(`${countWorking(others)} of ${others.length} connections that avoid ${target?.name} stayed open`);
   const breaks = open.filter((s) => !s.ok).sort((a, b) => a.end - b.end);
   const flowsTimedOut = breaks.filter(({ why }) => why === 'timeout').length;
+  const flowsClosedIdle = breaks.filter(
+    ({ why, at, end }) => why === 'closed' && end - at <= MAX_IDLE_SAMPLE_US,
+  ).length;
   const firstBreak = breaks[0]
     ? ` (first break: ${breaks[0].why} after ${formatMs((breaks[0].end - changeUs) / 1000)})`
     : '';
@@ -192,6 +198,7 @@ export function measureHeldConnections(samples: readonly ProbeSample[], changeUs
       flowsBroken: breaks.length,
       flowsSurvived: countWorking(affected),
       ...(flowsTimedOut > 0 && { flowsTimedOut }),
+      ...(flowsClosedIdle > 0 && { flowsClosedIdle }),
     },
   };
 }

@@ -104,3 +104,12 @@ it.each([
 ])('describes the open connections of %j as "%s"', (metrics, text) =>
   expect(describeOpenConnections([createOutage({ outageMs: 1, ...metrics })])).toBe(text),
 );
+
+it.each([
+  ['reload:lb1/haproxy', 2, 'closed when idle'],
+  ['reload:lb1/haproxy', 1, 'all break'],
+  ['stop:lb1/haproxy', 2, 'all break'],
+])('describes two connections that %s ends, %d of them between requests, as "%s"', (fault, flowsClosedIdle, text) => {
+  const outage = createOutage({ outageMs: 0, flows: 2, flowsBroken: 2, flowsClosedIdle });
+  expect(describeOpenConnections([{ ...outage, fault: { text: fault } }])).toBe(text);
+});

@@ -412,3 +412,10 @@ it.each([
   });
   expect(listServices(lab).map((service) => canProbeWithoutTls(lab, service))).toEqual([expected]);
 });
+
+it('does not cut a proxy off from servers that are all local', () => {
+  const text = 'listen web\n  bind :80\n  server a 127.0.0.1:8001\nbackend unused\n  server b 10.40.0.21:80\n';
+  const steps = listImportedSteps(importFixture({ 'haproxy.cfg': text }));
+  expect(steps).toContain('stop:lb1/backend');
+  expect(steps).not.toContain('isolate:lb1');
+});
