@@ -30,7 +30,7 @@ export function withAnnouncedRoutes(lab: Lab, context: DeriveContext): Lab {
   let extended = lab;
   for (const domain of getRoutingDomains(lab).filter((one) => !isStatic(one)))
     for (const vip of getDomainVips(lab, domain)) {
-      const announcers = domain.members.flatMap((name) => findAnnouncer(getNode(extended, name), context) ?? []);
+      const announcers = domain.members.flatMap((name) => findAnnouncer(getNode(extended, name), vip, context) ?? []);
       if (announcers.length < domain.members.length) continue;
       const changed = supplyRoute(announcers, domain, vip, context);
       const nodes = extended.nodes.map((node) => changed.find(({ name }) => name === node.name) ?? node);
@@ -39,11 +39,12 @@ export function withAnnouncedRoutes(lab: Lab, context: DeriveContext): Lab {
   return extended;
 }
 
-/** Returns undefined if the files describe the director's machine, or the lab announces its VIPs in another way. */
-function findAnnouncer(node: LabNode, { cluster }: DeriveContext): Announcer | undefined {
+/** Returns undefined if the files describe how the director's machine gets a VIP, or the lab announces its VIPs in another way. */
+function findAnnouncer(node: LabNode, vip: string, { cluster }: DeriveContext): Announcer | undefined {
   const config = cluster.directors.find(({ name }) => name === node.name)?.config;
   const hints = readRoutingHints(node);
-  if (!hints || !config || config.driver || node.setup || node.isBlank || node.isMirrored) return undefined;
+  const isDescribed = node.isMirrored ? node.claimedVips?.includes(vip) : node.setup !== undefined;
+  if (!hints || !config || config.driver || node.isBlank || isDescribed) return undefined;
   const subnets = getLinks(node).flatMap(({ addresses }) => addresses);
   const known = [
     ...hints.originated,

@@ -4,6 +4,7 @@ import { toFact } from '../../core/model/facts.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, getNode, getNodeAddresses, isDirector } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import type { BgpSession } from '../../core/model/routing-protocols.ts';
 import type { SourceDifference } from '../../core/model/source-map.ts';
 import type { FileFinding, StandIn } from '../../core/model/user-files.ts';
 import { substituteNames } from '../../core/text/output-diff.ts';
@@ -27,6 +28,27 @@ export function createAnonymizer(nodes: readonly LabNode[]): (text: string) => s
   const words = getDirectors({ nodes }).flatMap((node) => [node.name, ...getNodeAddresses(node)]);
   const names = Object.fromEntries(words.map((word) => [word, 'DIRECTOR']));
   return (text) => substituteNames(text, names);
+}
+
+/**
+ * Returns a function that also gives one spelling to the ends of the BGP sessions in a lab, because each site has its own.
+ * It keeps the AS numbers of a router about which two directors disagree.
+ */
+export function createSessionAnonymizer({ nodes, bgp = [] }: Lab): (text: string) => string {
+  const sessions = bgp.flatMap((domain) => domain.sessions ?? []);
+  const isDisputed = ({ routerAddress, routerAs }: BgpSession) =>
+    sessions.some((other) => other.routerAddress === routerAddress && other.routerAs !== routerAs);
+  const systems = sessions.flatMap((one) => (isDisputed(one) ? [one.directorAs] : [one.directorAs, one.routerAs]));
+  const ends = Object.fromEntries(
+    sessions.flatMap(({ directorAddress, routerAddress }) => [
+      [directorAddress, 'DIRECTOR'],
+      [routerAddress, 'ROUTER'],
+    ]),
+  );
+  const anonymizeDirectors = createAnonymizer(nodes);
+  const anonymizeSystem = (text: string, keyword: string, as: string) =>
+    systems.includes(Number(as)) ? `${keyword} AS` : text;
+  return (text) => substituteNames(anonymizeDirectors(text), ends).replaceAll(/\b(bgp|as) (\d+)\b/g, anonymizeSystem);
 }
 
 /** A statement, with a text that is the same on every director that has it. */

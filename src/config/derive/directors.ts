@@ -221,7 +221,8 @@ export function readDirectors(
         readRoutingFiles(program, path, { allowOutside, inputs, isMirrored: hosts.has(name) }, notes),
       ),
     );
-    const hostAddresses = listHostAddresses(hosts.get(name) ?? { interfaces: [] });
+    const host = hosts.get(name);
+    const hostAddresses = host ? listHostAddresses(host) : [];
     const routing = routingFiles && { ...routingFiles, hostAddresses };
     const [dpvsConf] = locate('dpvs_conf');
     if (dpvsConf) rejectTemplate(dpvsConf, readConfigText(dpvsConf, undefined));

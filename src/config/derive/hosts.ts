@@ -28,7 +28,7 @@ import { formatList } from '../../core/text/format.ts';
 import { attempt, getRealPath } from '../../core/util/safe-read.ts';
 import { quoteArgument } from '../../core/util/shell.ts';
 import { VSFTPD_CONF } from '../../nodes/apps/ftp.ts';
-import { createFile } from '../../nodes/base/node-config.ts';
+import { buildHostAddressCommand, createFile } from '../../nodes/base/node-config.ts';
 import { toUserFile } from '../../programs/common/config-folder.ts';
 import { formatConfigLocation, toDisplayPath } from '../../programs/common/notes.ts';
 import { flattenTree } from '../../programs/common/statements.ts';
@@ -41,7 +41,7 @@ import { precedesNetwork } from '../hosts/services.ts';
 import { ignoreFailure } from '../hosts/unit.ts';
 import { isOnSegments } from '../resolve/fabric.ts';
 import type { DeriveContext } from './context.ts';
-import { listAnycastVips } from './routing.ts';
+import { listAnycastVips, listUnassignedVips } from './routing.ts';
 import { getServiceSubject } from './services.ts';
 
 /**
@@ -241,6 +241,15 @@ function listLowerDevices(node: LabNode, host: Host): readonly string[] {
   );
 }
 
+/** Lists the commands that give a director the announced addresses that none of its files assigns. */
+function listVipCommands(node: LabNode, context: DeriveContext): readonly string[] {
+  const { routing } = context.cluster.directors.find(({ name }) => name === node.name) ?? {};
+  if (!routing) return [];
+  const dev = quoteArgument(routing.hints.source.device);
+  const creation = `{ ip link show ${dev} > /dev/null 2>&1 || ip link add ${dev} up type dummy; }`;
+  return listUnassignedVips(context).map((vip) => `${creation} && ip ${buildHostAddressCommand(vip, dev)}`);
+}
+
 function renderBootScript(node: LabNode, host: Host, context: DeriveContext): string {
   const replacesRoute = host.scriptedRoutes.some(({ via }) => via.family === 4 && findSubnetLink(node, via.text));
   const preparation = replacesRoute || forgetsGateway(node, host, context) ? ['ip route flush exact 0.0.0.0/0'] : [];
@@ -256,6 +265,7 @@ function renderBootScript(node: LabNode, host: Host, context: DeriveContext): st
     ...bootCommands.filter(({ file }) => precedesNetwork(file)).map(formatCommand),
     ...host.interfaces.flatMap((link) => listInterfaceCommands(link, node, context)),
     ...bootCommands.filter(({ file }) => !precedesNetwork(file)).map(formatCommand),
+    ...listVipCommands(node, context).map((command) => formatRun('lvslab', command)),
     ...[...host.programs.keys()].filter((name) => isNamedAtBoot(name, host)).map((name) => `stop_daemon ${name}`),
     ...node.interfaces.map(({ name, mac }) => `keep_mac ${quoteArgument(name)} ${mac}`),
   ];
@@ -292,6 +302,8 @@ export function withHostFolder(node: LabNode, context: DeriveContext): LabNode {
     ...host.sysctlFiles.map((file) => keepNetworkSysctls(file, context)),
   ];
   const origin = `the boot of ${toDisplayPath(host.folder.path)}`;
+  const unassigned = listUnassignedVips(context);
+  const claimedVips = listVips(context).filter((vip) => !unassigned.includes(vip));
   const claimedRoutes = host.scriptedNetworkRoutes.map(({ to }) => ({ to, isFloating: false, origin }));
   return {
     ...node,
@@ -307,7 +319,7 @@ export function withHostFolder(node: LabNode, context: DeriveContext): LabNode {
       ...createFile(renderBootScript(node, host, context)),
       path: origin,
     },
-    ...(node.kind === 'director' ? { claimedVips: listVips(context) } : { manual: true }),
+    ...(node.kind === 'director' ? { claimedVips } : { manual: true }),
     ...(/\b(ip6?tables|nft)\b/.test(host.bootCode) && { hasFirewall: true }),
     needs: [...node.needs, ...listNeededFeatures(host)],
     ...(runsConntrackd(host) && { packages: [...new Set([...(node.packages ?? []), 'conntrackd'])].sort() }),

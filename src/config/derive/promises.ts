@@ -169,12 +169,20 @@ function findDirectorGap(
 ): ProtectionGap | undefined {
   const { lab } = context;
   const { kind, node, program = '' } = fault;
-  if (kind === 'drain' && predictWithdrawals(lab, fault).some(({ remaining }) => remaining.members.length > 0))
+  // The others may announce other VIPs.
+  const announcers = findRoutingDomain(lab, service)?.members ?? [];
+  const isOnlyAnnouncer = announcers.length === 1 && announcers.includes(node);
+  if (
+    kind === 'drain' &&
+    !isOnlyAnnouncer &&
+    predictWithdrawals(lab, fault).some(({ remaining }) => remaining.members.length > 0)
+  )
     return undefined;
   const hasOtherUplink = predictWithdrawals(lab, fault).some(
     ({ domain, remaining }) => isFabric(domain) && remaining.members.includes(node),
   );
-  if (!listRedundantDirectors(lab).includes(node) && !hasOtherUplink) return { id: 'single-director' };
+  const hasPeer = listRedundantDirectors(lab).includes(node) && !isOnlyAnnouncer;
+  if (!hasPeer && !hasOtherUplink) return { id: 'single-director' };
   if (hazard === 'lost director' || predictWithdrawals(lab, fault).length > 0) return undefined;
   if (kind === 'isolate') return { id: 'isolated-director', service, node };
   if (kind === 'cut') return mustSurviveCut(fault, context) ? undefined : { id: 'untracked-link', service, node };

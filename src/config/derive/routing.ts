@@ -18,7 +18,15 @@ import type { LabNode } from '../../core/model/node.ts';
 import { listNearestDirectors, listNeighbours } from '../../core/model/routing-graph.ts';
 import { isStatic, listNextHops, listStandbys } from '../../core/model/routing-protocols.ts';
 import type { FileFinding } from '../../core/model/user-files.ts';
-import { type Address, formatEndpoint, getHostRange, isInNetwork, parseAddress } from '../../core/net/cidr.ts';
+import {
+  type Address,
+  formatEndpoint,
+  getHostPrefix,
+  getHostRange,
+  isInNetwork,
+  parseAddress,
+  parseSubnet,
+} from '../../core/net/cidr.ts';
 import { formatFirstItems, formatList } from '../../core/text/format.ts';
 import { groupBy, uniqueBy } from '../../core/util/lists.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
@@ -26,13 +34,14 @@ import { toUserFile } from '../../programs/common/config-folder.ts';
 import { formatConfigLocation, toDisplayPath } from '../../programs/common/notes.ts';
 import { listDeclaredAddresses, listDeclaredVips } from '../declarations.ts';
 import { hasGuesses } from '../guesses.ts';
+import { namesAddressAtBoot } from '../hosts/host.ts';
 import {
   DEFAULT_VIP,
   findPeeringObstacle,
+  listAllAnnouncedAddresses,
   listBoundAddresses,
   listLoneVips,
   listRoutedVips,
-  listUnpeeredAddresses,
 } from '../import/anycast.ts';
 import type { ImportedDirector } from '../import/cluster.ts';
 import { listSpeakers } from '../resolve/fabric.ts';
@@ -65,6 +74,23 @@ export function listAnycastVips({ cluster, nodes, file }: Topology): readonly Ad
   return uniqueBy(candidates, ({ text }) => text)
     .filter((vip) => !floating.includes(vip.text) && !isNeedlessGuess(vip))
     .filter((vip) => !findNodeByAddress({ nodes }, vip.text) && (isAnnounced || hasRoute(vip)));
+}
+
+/**
+ * Lists the announced addresses that nothing on any mirrored director assigns at boot. On the machines, a health check or
+ * a file that was not given does. If one director has such an address, the others should too.
+ */
+export function listUnassignedVips(context: DeriveContext): readonly string[] {
+  const { cluster, hosts } = context;
+  const mayAssign = ({ name, config, conf, routing }: ImportedDirector, vip: string) => {
+    const host = hosts.get(name);
+    if (!host || !routing || conf || config.services.length > 0) return true;
+    const isInRoutingFile = routing.hints.addresses.some(({ address }) => parseSubnet(address)?.address.text === vip);
+    return isInRoutingFile || namesAddressAtBoot(host, vip);
+  };
+  return listAnycastVips(context)
+    .map(({ text }) => text)
+    .filter((vip) => !cluster.directors.some((director) => mayAssign(director, vip)));
 }
 
 /** Notes whether the user's routing files must announce an address that the lab has made up. */
@@ -196,6 +222,20 @@ function listUnservedVips(lab: Lab, context: DeriveContext): readonly Address[] 
   });
 }
 
+/** Notes the static routes that stay when a director fails, beside the VIPs whose routes its daemon withdraws. */
+function noteStaticRoutes(lab: Lab, { notes }: DeriveContext): void {
+  const domains = getRoutingDomains(lab);
+  if (domains.every(isStatic)) return;
+  for (const { name: vip, family, services } of domains.filter((domain) => isStatic(domain) && !domain.bfd))
+    for (const service of services)
+      notes.invent(undefined, {
+        kind: 'route',
+        to: `${vip}/${getHostPrefix(family)}`,
+        description: `the lab's static route to ${vip}, which stays when a director fails`,
+        mayFail: { service, checks: ['fault.outage', 'failover.outage'] },
+      });
+}
+
 /** Finds the routing files, VIPs and neighbours that the lab does not test, and notes what it assumes about the others. */
 export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFinding[] {
   const { cluster, notes, accepted } = context;
@@ -206,6 +246,7 @@ export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFi
   noteUnsupportedStatements({ ...context, nodes: lab.nodes });
   if (!first) return [];
   noteInventedVip(context);
+  if (hasGuesses(context.source)) noteStaticRoutes(lab, context);
   const toFindings = (gaps: readonly (readonly [subject: string, text: string])[]): FileFinding[] =>
     gaps
       .filter(([subject]) => !accepted.includes(subject))
@@ -250,8 +291,11 @@ export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFi
   const file = toDisplayPath(first.file.path);
   const isRouterAddress = (address: string) =>
     lab.bgp?.some(({ sessions = [] }) => sessions.some(({ routerAddress }) => routerAddress === address));
-  const unreached = listUnpeeredAddresses(cluster.directors).map(({ text }) => text);
-  if (unreached.length > 0)
+  const families = routed.map(({ domain }) => domain.family);
+  const unreached = listAllAnnouncedAddresses(cluster.directors)
+    .filter(({ family }) => !families.includes(family))
+    .map(({ text }) => text);
+  if (unreached.length > 0 && announced.length > 0)
     notes.warn(undefined, `${formatList(unreached)}: the lab's routers have no session for that address family`);
   const lacking = cluster.directors.flatMap(({ name, routing, derived }) =>
     (derived ? [] : (routing?.hints.neighbours ?? [])).flatMap(({ address }) =>
@@ -272,6 +316,8 @@ export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFi
       : `not every director has a BGP neighbour or an OSPF link in the address family of ${vip}`;
     return `${reason}; the lab has a static route instead`;
   };
+  const explainUnassigned = (vip: string) =>
+    `no file that the hosts read at boot assigns it, so the lab has done that; give the file that does, or add \`untested: ["address ${vip}"]\` to the lab file`;
   const idleReason =
     lab.vrrp.length > 0
       ? `${title} runs, but a lab does not follow the routes of addresses that VRRP moves; the figures are for clients on the link of the VIP`
@@ -279,6 +325,7 @@ export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFi
   return [
     ...toFindings(listUnservedVips(lab, context).map(({ text }) => [`route ${text}`, explainUnserved(text)])),
     ...toFindings(unannounced.map((vip) => [`route ${vip}`, explainUnannounced(vip)])),
+    ...toFindings(listUnassignedVips(context).map((vip) => [`address ${vip}`, explainUnassigned(vip)])),
     ...toFindings(routed[0] ? [] : [[program, idleReason]]),
   ];
 }

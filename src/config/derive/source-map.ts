@@ -16,7 +16,7 @@ import { type ConfigLocation, toDisplayPath } from '../../programs/common/notes.
 import { type Block, flattenTree } from '../../programs/common/statements.ts';
 import type { ImportedDirector } from '../import/cluster.ts';
 import type { DeriveContext, DerivedProxy } from './context.ts';
-import { compareDirectors, createAnonymizer } from './differences.ts';
+import { compareDirectors, createAnonymizer, createSessionAnonymizer } from './differences.ts';
 
 type Item = Omit<SourceItem, 'node'>;
 
@@ -167,7 +167,7 @@ export function buildSourceMap(lab: Lab, context: DeriveContext): SourceMap {
   const [first, ...others] = blocks.filter(({ block }) => block[0]);
   const differences = first
     ? others.flatMap((other) => [
-        ...compareDirectors(first, other, createAnonymizer(lab.nodes)).map(withDisplayPath),
+        ...compareDirectors(first, other, createSessionAnonymizer(lab)).map(withDisplayPath),
         ...compareOtherFiles(lab, first.node, other.node, paths.map(toDisplayPath)),
       ])
     : [];

@@ -1,9 +1,10 @@
 // What a machine does with its files when it boots. Their paths decide that, as they do on the machine.
 
 import { posix } from 'node:path';
-import { type Address, formatSubnet, getHostPrefix, isLoopback, toNetwork } from '../../core/net/cidr.ts';
+import { type Address, formatSubnet, getHostPrefix, isLoopback, parseAddress, toNetwork } from '../../core/net/cidr.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { VSFTPD_CONF } from '../../nodes/apps/ftp.ts';
+import { LOOPBACK } from '../../programs/common/routing-hints.ts';
 import { selectFiles } from '../../programs/common/syntax.ts';
 import { rejectTemplate, removeTemplateSuffix } from '../../programs/common/template.ts';
 import {
@@ -374,12 +375,36 @@ export function listRuleTexts({ firewalls, bootCode }: Host): readonly string[] 
   return [...firewalls.map(({ text }) => text), bootCode];
 }
 
-/** Lists the addresses that a machine has without a link of their own, which are those that it may announce. */
-export function listHostAddresses({ interfaces }: Pick<Host, 'interfaces'>): readonly Address[] {
-  return interfaces.flatMap((link) =>
+/** Lists the addresses that shell code or a unit adds with ip(8) or ifconfig(8), if they lead to no other machine. */
+function listScriptedAddresses(code: string): readonly Address[] {
+  const commands = [
+    ...code.matchAll(/\bip +(?:-\S+ +)*a\w* +(?:add|replace) +(?<address>\S+) .*?\bdev +"?(?<dev>[\w.-]+)/g),
+    ...code.matchAll(/\bifconfig +(?<dev>[\w.-]+)(?::\w+)? +(?:inet6? +)?(?:add +)?(?<address>\S+)/g),
+  ];
+  const expand = (text: string) =>
+    text.replaceAll('"', '').replaceAll(/\$\{?(\w+)\}?/g, (_, name) => listValues(code, name)[0] ?? '');
+  return commands.flatMap(({ groups: { address = '', dev = '' } = {} }) =>
+    LOOPBACK.test(dev) ? parseAssignment(expand(address)).map((subnet) => subnet.address) : [],
+  );
+}
+
+/**
+ * Lists the addresses that a machine has without a link of their own, which are those that it may announce. That includes
+ * those of a script that the lab does not run, such as a health check.
+ */
+export function listHostAddresses({ interfaces, folder }: Host): readonly Address[] {
+  const configured = interfaces.flatMap((link) =>
     link.addresses
       .filter(({ address, prefix }) => isLocalInterface(link) || prefix === getHostPrefix(address.family))
-      .map(({ address }) => address)
-      .filter((address) => !isLoopback(address)),
+      .map(({ address }) => address),
   );
+  const scripted = folder.files.flatMap((file) => listScriptedAddresses(getCode(file)));
+  return uniqueBy([...configured, ...scripted], ({ text }) => text).filter((address) => !isLoopback(address));
+}
+
+/** Returns whether anything that a machine reads at boot has an address. */
+export function namesAddressAtBoot({ interfaces, bootCode }: Host, address: string): boolean {
+  const scripted = bootCode.split(/[^\w.:]+/).flatMap((word) => parseAddress(word) ?? []);
+  const configured = interfaces.flatMap(({ addresses }) => addresses.map((subnet) => subnet.address));
+  return [...configured, ...scripted].some(({ text }) => text === address);
 }

@@ -49,6 +49,8 @@ export interface HostInterface {
   readonly isDisabled?: boolean;
   /** Whether DHCP gives it an IPv4 address and routes, which no file has. */
   readonly usesDhcp?: boolean;
+  /** Set if a file gives it the type `dummy`. */
+  readonly isDummy?: boolean;
   readonly hooks?: InterfaceHooks;
 }
 
@@ -124,6 +126,11 @@ function readOptionVariables(stanza: string, addresses: readonly Subnet[]): Read
   return { ...variables, IF_ADDRESS: address.text, IF_NETMASK: netmask };
 }
 
+function createsDummy(command: string, dev: string): boolean {
+  const words = command.split(/[\s"{}$]+/);
+  return /\btype +dummy\b/.test(command) && (words.includes(dev) || words.includes('IFACE'));
+}
+
 /** See interfaces(5). */
 function readIfupdown(host: HostFolder): readonly HostInterface[] {
   const sections = listIfupdownSections(host);
@@ -148,6 +155,7 @@ function readIfupdown(host: HostFolder): readonly HostInterface[] {
         routes: parseRoute(read('gateway')[0]),
         mtu: read('mtu')[0],
         vlanId: read('vlan-id')[0],
+        isDummy: read('link-type').includes('dummy') || read('pre-up').some((command) => createsDummy(command, dev)),
         usesDhcp: family === 'inet' && method === 'dhcp',
         isDisabled: name !== 'lo' && !automatic.includes(name),
         hooks: {
@@ -179,6 +187,7 @@ function readNetworkd(host: HostFolder): readonly HostInterface[] {
         listValues(section, 'Gateway').flatMap((via) => parseRoute(via, listValues(section, 'Destination')[0])),
       ),
       usesDhcp: listValues(text, 'DHCP').some((value) => /^(yes|true|ipv4|both)$/.test(value)),
+      isDummy: listValues(netdev?.text ?? '', 'Kind').includes('dummy'),
       mtu: listValues(text, 'MTUBytes')[0],
       vlanId: netdev && listValues(netdev.text, 'Id')[0],
     };
@@ -211,6 +220,7 @@ function readNetplan(file: HostFile): readonly HostInterface[] {
         addresses: addresses.flatMap((text) => parseAssignment(text)),
         routes: [...['gateway4', 'gateway6'].flatMap((key) => parseRoute(String(get(key)))), ...routes],
         usesDhcp: /^(true|yes|on)$/.test(String(get('dhcp4'))),
+        isDummy: kind === 'dummy-devices',
         mtu: get('mtu')?.toString(),
         vlanId: get('id')?.toString(),
       };
@@ -305,9 +315,9 @@ export function listNetworkObstacles(host: HostFolder): readonly (readonly [path
 }
 
 /** Returns whether an interface only holds addresses, and leads to no other machine. */
-export function isLocalInterface({ dev, addresses }: HostInterface): boolean {
+export function isLocalInterface({ dev, addresses, isDummy }: HostInterface): boolean {
   const isSingle = ({ address, prefix }: Subnet) => prefix === getHostPrefix(address.family);
-  return /^(lo$|dummy|tunl|ip6tnl)/.test(dev) || (addresses.length > 0 && addresses.every(isSingle));
+  return isDummy || /^(lo$|dummy|tunl|ip6tnl)/.test(dev) || (addresses.length > 0 && addresses.every(isSingle));
 }
 
 /** Lists the names in /etc/hosts, apart from those of loopback and multicast addresses. */

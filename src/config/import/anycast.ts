@@ -1,6 +1,6 @@
 // Directors without VRRP share their VIPs: each has all of them, and routers spread the connections.
 
-import { basename, dirname, posix, relative, sep } from 'node:path';
+import { basename, dirname, join, posix, relative, sep } from 'node:path';
 import { isWildcard } from '../../core/model/proxy.ts';
 import {
   type Address,
@@ -14,10 +14,11 @@ import {
   subnetContains,
 } from '../../core/net/cidr.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
+import { pathExists } from '../../core/util/safe-read.ts';
 import { ConfigFolder, type LocalFile } from '../../programs/common/config-folder.ts';
 import { type InputAccess, tryReadConfigText } from '../../programs/common/files.ts';
 import { type ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
-import type { LineRemark } from '../../programs/common/routing-hints.ts';
+import type { BgpNeighbour, LineRemark } from '../../programs/common/routing-hints.ts';
 import { detectProgram } from '../../programs/index.ts';
 import { listVips } from '../../programs/keepalived/config-model.ts';
 import { createEmptyConfig } from '../../programs/keepalived/read-director.ts';
@@ -38,7 +39,7 @@ export function readRoutingFiles(program: RoutingProgram, path: string, access: 
     if (pattern === program.path) return new Map([[pattern, main.value]]);
     // A wildcard in the folder of the main file would match that too.
     const found = [...folder.findIncludes(posix.normalize(pattern))].filter(
-      ([, file]) => file.path !== main.value.path,
+      ([, file]) => file.path !== main.value.path && !belongsToPeer(file.path, main.value.path, access),
     );
     for (const [target, file] of found) included.set(target, file);
     return new Map(found);
@@ -46,6 +47,12 @@ export function readRoutingFiles(program: RoutingProgram, path: string, access: 
   const tree = program.parse({ find });
   for (const file of [main.value, ...included.values()]) notes.inputs.set(file.path, file.bytes.toString());
   return { program, file: main.value, included, tree, hints: program.read(tree) };
+}
+
+/** Returns whether a file is one of several of its name, and lies next to the main file of another director. */
+function belongsToPeer(path: string, mainPath: string, { inputs = [] }: InputAccess): boolean {
+  const isPerDirector = inputs.some((other) => other !== path && basename(other) === basename(path));
+  return isPerDirector && dirname(path) !== dirname(mainPath) && pathExists(join(dirname(path), basename(mainPath)));
 }
 
 type Request = InputAccess & { readonly files: readonly string[] };
@@ -180,21 +187,30 @@ function listAnnouncedAddresses({ routing }: DirectorSource, sessionAddresses: r
   return hasOtherIpv4 ? addresses.filter(({ text }) => text !== routerId) : addresses;
 }
 
+export function carriesFamily({ address, linkLocalFamilies }: BgpNeighbour, family: 4 | 6): boolean {
+  return (
+    linkLocalFamilies?.includes(family) ?? (parseDestination(address, family)?.address.family ?? family) === family
+  );
+}
+
 /** Returns whether a director's daemon has a neighbour or a link for the routes of a family. */
 function hasPeering({ routing }: DirectorSource, family: 4 | 6): boolean {
   const { neighbours = [], ospfLinks = [] } = routing?.hints ?? {};
-  const carriesFamily = ({ address, linkLocalFamilies }: (typeof neighbours)[number]) =>
-    linkLocalFamilies?.includes(family) ?? (parseDestination(address, family)?.address.family ?? family) === family;
-  return neighbours.some(carriesFamily) || ospfLinks.some((link) => link.family === family);
+  return neighbours.some((one) => carriesFamily(one, family)) || ospfLinks.some((link) => link.family === family);
+}
+
+/** Lists an address for each network that any of the directors seems to announce. */
+export function listAllAnnouncedAddresses(directors: readonly DirectorSource[]): readonly Address[] {
+  const sessions = listSessionAddresses(directors);
+  const announced = directors.flatMap((director) => listAnnouncedAddresses(director, sessions));
+  return uniqueBy(announced, ({ text }) => text);
 }
 
 /** Lists the announced addresses that no router of a lab can learn, if it can learn those of the other family. */
 export function listUnpeeredAddresses(directors: readonly DirectorSource[]): readonly Address[] {
-  const sessions = listSessionAddresses(directors);
-  const announced = directors.flatMap((director) => listAnnouncedAddresses(director, sessions));
+  const announced = listAllAnnouncedAddresses(directors);
   const isPeered = ({ family }: Address) => directors.some((director) => hasPeering(director, family));
-  const unpeered = announced.some(isPeered) ? announced.filter((address) => !isPeered(address)) : [];
-  return uniqueBy(unpeered, ({ text }) => text);
+  return announced.some(isPeered) ? announced.filter((address) => !isPeered(address)) : [];
 }
 
 /**

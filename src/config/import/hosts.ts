@@ -25,6 +25,7 @@ import { derivePeerConfigs } from './derive-peers.ts';
 import { type MachineFacts, parseFirewallMarks } from './facts.ts';
 import { withGuessedMarks } from './marks.ts';
 import { type ImportRequest, readBalancerFiles } from './read-input.ts';
+import { canDeriveRoutingPeer, deriveRoutingPeer } from './routing-peer.ts';
 import { guessSubnet } from './subnets.ts';
 
 interface NamedHost extends Host {
@@ -190,6 +191,12 @@ function withProxyAddresses(director: DirectorSource, { addresses }: MachineFact
   return { ...director, config: { ...config, file, staticAddresses } };
 }
 
+/** Returns whether a machine boots with commands or firewall rules that would not suit a peer with other addresses. */
+function namesOwnAddress(host: Host & { readonly machine: MachineFacts }): boolean {
+  const words = listRuleTexts(host).flatMap((text) => text.split(/[^\w.:]+/));
+  return host.machine.addresses.some(({ address }) => words.includes(address.text));
+}
+
 /** Reads the folders of an import. Returns undefined if they have errors, which `notes` then lists. */
 export function readHostCluster(request: ImportRequest, notes: ImportNotes): Cluster | undefined {
   const named = readHosts(request.files);
@@ -258,6 +265,9 @@ export function readHostCluster(request: ImportRequest, notes: ImportNotes): Clu
           derivePeerConfigs(source.config, machines).map((text) => readPeer(source, text, { host: undefined, marks })),
         )
       : [];
+  const [only] = sources.length === 1 ? sources : [];
+  if (only && canDeriveRoutingPeer(only) && !directors.some(namesOwnAddress))
+    peers.push(deriveRoutingPeer({ ...only, config: { ...only.config, host: undefined } }));
   const cluster = buildCluster([...sources, ...peers], machines, notes, stages);
   return notes.diagnostics.count > 0 ? undefined : cluster;
 }

@@ -155,7 +155,7 @@ function renderNodes(context: ImportContext): readonly string[] {
     ({ vip, via }): RouteEntry => [`${vip.text}/${getHostPrefix(vip.family)}`, via.text],
   );
   const floatingGuesses = floating.slice(0, 1).map(([to, via]) => `the router sends ${to} to the VRRP address ${via}`);
-  const { unnumbered, sources } = context.topology;
+  const { unnumbered, sources, routerLoopbacks } = context.topology;
   const buildUnnumbered = (index: number) =>
     toMapping(
       unnumbered.filter(({ routerIndex }) => routerIndex === index).map(({ segment }) => [segment.name, 'none']),
@@ -167,6 +167,7 @@ function renderNodes(context: ImportContext): readonly string[] {
     kind: 'switch',
     ...buildInterfaces(router),
     ...buildUnnumbered(0),
+    loopbacks: routerLoopbacks.length > 0 ? routerLoopbacks : undefined,
     routes: toMapping([...staticRoutes, ...floating, ...sourceRoutes]),
   };
   return [

@@ -16,8 +16,10 @@ import {
 } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
-import { findPeeringObstacle, listRoutedVips, listSessionAddresses } from './anycast.ts';
+import type { BgpNeighbour, RoutingHints } from '../../programs/common/routing-hints.ts';
+import { carriesFamily, findPeeringObstacle, listRoutedVips, listSessionAddresses } from './anycast.ts';
 import { type Cluster, findUnusedName, type ImportedDirector } from './cluster.ts';
+import type { MachineFacts } from './facts.ts';
 import { type AddressAssignment, findUnusedDevice, type InferredSegment, locateAddress } from './segments.ts';
 import { findUnusedSubnet, guessSubnet } from './subnets.ts';
 import type { InferredTopology } from './topology.ts';
@@ -32,6 +34,8 @@ interface Uplink {
   readonly network?: Subnet | undefined;
   readonly isPointToPoint?: boolean | undefined;
   readonly isUnnumbered?: true;
+  /** The address of a multihop neighbour beyond this link, which the router then has on `lo`. */
+  readonly remote?: Address;
 }
 
 /** A link without addresses between a director and the router with this index (RFC 8950). */
@@ -41,11 +45,51 @@ interface UnnumberedLink {
   readonly routerIndex: number;
 }
 
-/** Lists the links on which a director's daemon looks for routers. Other directors are no routers. */
+/**
+ * Lists the neighbours that lead to the clients, beginning with those that seem to get a VIP. Beside an external
+ * neighbour, an internal one is another machine of the owner's.
+ */
+function selectUpstreams(
+  neighbours: readonly BgpNeighbour[],
+  hints: RoutingHints,
+  vips: readonly Address[],
+): readonly BgpNeighbour[] {
+  const isInternal = ({ as, localAs }: BgpNeighbour) => as !== undefined && as === localAs;
+  const getsVip = ({ address }: BgpNeighbour) =>
+    vips.some(({ text }) => hints.getRouteCost('bgp', text, address) !== undefined);
+  const getRank = (one: BgpNeighbour) => (getsVip(one) ? 0 : 2) + Number(isInternal(one));
+  const ranked = neighbours.toSorted((a, b) => getRank(a) - getRank(b));
+  const [best] = ranked;
+  if (!best) return [];
+  return ranked.filter((one) => one === best || (!one.isReceiveOnly && isInternal(one) === isInternal(best)));
+}
+
+/**
+ * Returns the link over which a machine reaches a distant neighbour. Undefined if that is on one of its links, or if
+ * nothing is known of them.
+ */
+function findGatewayUplink(machine: MachineFacts, remote: Address, source: Address | undefined): Uplink | undefined {
+  const { family } = remote;
+  const links = machine.addresses.filter(({ address }) => address.family === family);
+  if (links.some((link) => subnetContains(link, remote))) return undefined;
+  const findGateway = (link: Subnet) =>
+    machine.routes.find(({ to, via }) => to === 'default' && subnetContains(link, via))?.via;
+  const link = links.find(findGateway) ?? links.find((one) => source && subnetContains(one, source)) ?? links[0];
+  if (link) {
+    const local = source && subnetContains(link, source) ? source : undefined;
+    return { family, remote, local, neighbour: findGateway(link), device: link.dev, network: toNetwork(link) };
+  }
+  // DHCP or a router advertisement gives the machine its address in this family.
+  const device = machine.dhcpDevices?.[0] ?? machine.addresses[0]?.dev;
+  return device === undefined ? undefined : { family, remote, local: source, device };
+}
+
+/** Lists the links on which a director's daemon looks for routers of a family. Other directors are no routers. */
 function listUplinks(
-  { routing, config, machine }: ImportedDirector,
+  { routing, config, machine, derived }: ImportedDirector,
   cluster: Cluster,
   vips: readonly Address[],
+  vipFamily: 4 | 6,
 ): readonly Uplink[] {
   if (!routing || findPeeringObstacle(cluster.directors)) return [];
   const { neighbours, addresses, ospfLinks, findOspfSettings } = routing.hints;
@@ -69,13 +113,21 @@ function listUplinks(
     if (network && !isV6Only) return [{ family: 4, device, local: network.address, network }];
     return ([4, 6] as const).map((family) => ({ family, device, isUnnumbered: true }));
   };
-  const bgp = neighbours
-    .filter(({ address }) => !directorAddresses.includes(address))
-    .flatMap(({ address, localAddress = '', device, isV6Only, linkLocalFamilies }): Uplink | Uplink[] => {
+  // A derived director boots from the folder of its original.
+  const mirrored = derived ? cluster.directors[0]?.machine : machine;
+  const candidates = neighbours.filter(
+    (neighbour) => carriesFamily(neighbour, vipFamily) && !directorAddresses.includes(neighbour.address),
+  );
+  const ownVips = vips.filter(({ family }) => family === vipFamily);
+  const bgp = selectUpstreams(candidates, routing.hints, ownVips).flatMap(
+    ({ address, localAddress = '', device, isV6Only, linkLocalFamilies, isMultihop }): Uplink | Uplink[] => {
       if (linkLocalFamilies)
         return device ? linkLocalFamilies.map((family) => ({ family, device, isUnnumbered: true })) : [];
       const [neighbour, range] = [parseAddress(address), parseSubnet(address)];
       if (!neighbour && !range) return listInterfaceUplinks(address, isV6Only);
+      const distant =
+        isMultihop && neighbour && mirrored?.root && findGatewayUplink(mirrored, neighbour, parseAddress(localAddress));
+      if (distant) return distant;
       const link = assigned.find(({ subnet }) => neighbour && subnetContains(subnet, neighbour));
       return {
         family: (neighbour ?? range?.address)?.family ?? 4,
@@ -84,7 +136,8 @@ function listUplinks(
         device: link?.device ?? device,
         network: link?.subnet ?? range,
       };
-    });
+    },
+  );
   const ospf = ospfLinks.map(({ family, device, network: text = '' }): Uplink => {
     const network = parseSubnet(text);
     const own = assigned.find(({ device: name, subnet }) =>
@@ -106,7 +159,7 @@ function listUplinks(
   });
   const hasVip = ({ network }: Uplink) => Number(vips.some((vip) => network && subnetContains(network, vip)));
   const ranked = ospf.toSorted((a, b) => hasVip(a) - hasVip(b));
-  return [...bgp, ...uniqueBy(ranked, ({ family }) => family)];
+  return [...bgp, ...uniqueBy(ranked, ({ family }) => family)].filter(({ family }) => family === vipFamily);
 }
 
 /** The prefix length of a link that nothing else describes, and of one with only two addresses. */
@@ -121,6 +174,10 @@ class UplinkBuilder {
   /** The clients are behind the first. The others stand for a director's further neighbours, and only learn routes. */
   readonly routers: AddressAssignment[][];
   readonly unnumbered: UnnumberedLink[] = [];
+  /** The addresses of the first router on `lo`. */
+  readonly routerLoopbacks = new Set<string>();
+  /** The segment on which a director has last been connected to a router, by its name and the router's index. */
+  readonly #uplinks = new Map<string, InferredSegment>();
   readonly #vips: readonly Address[];
   /** The addresses that the files name, and those of the servers. */
   readonly #reserved: readonly Address[];
@@ -141,7 +198,7 @@ class UplinkBuilder {
   /** Gives a director and a router addresses on a common link. Returns the director's. */
   connect(director: ImportedDirector, uplink: Uplink, routerIndex: number): AddressAssignment {
     const { name, machine } = director;
-    const { segment, subnet } = this.#findLink(name, uplink) ?? this.#addLink(name, uplink);
+    const { segment, subnet } = this.#findLink(name, uplink) ?? this.#addLink(name, uplink, routerIndex);
     const { device = segment.devices.get(name) ?? findUnusedDevice(this.segments, name) } = uplink;
     if (uplink.neighbour ?? uplink.device ?? uplink.network) segment.inventedFor?.delete(name);
     const other = this.segments.find((s) => s !== segment && s.devices.get(name) === device);
@@ -150,6 +207,8 @@ class UplinkBuilder {
     const local = uplink.local && subnetContains(subnet, uplink.local) ? uplink.local : undefined;
     const own = this.#assign(this.directors.get(name) ?? [], { segment, subnet }, local);
     this.addRouter({ segment, subnet }, routerIndex, uplink.neighbour);
+    this.#uplinks.set(`${name} ${routerIndex}`, segment);
+    if (uplink.remote) this.routerLoopbacks.add(uplink.remote.text);
     return own;
   }
 
@@ -175,6 +234,15 @@ class UplinkBuilder {
   addRouter(link: Link, index: number, address?: Address): void {
     this.routers[index] ??= [];
     this.#assign(this.routers[index], link, address);
+  }
+
+  /** Makes the first router the default gateway that a machine's files name, unless another node has that address. */
+  addGateways({ routes }: MachineFacts): void {
+    const assigned = [...this.directors.values(), ...this.routers].flat().map(({ address }) => address);
+    const taken = [...assigned, ...this.#reserved].map(({ text }) => text);
+    const gateways = routes.filter(({ to, via }) => to === 'default' && !taken.includes(via.text));
+    for (const link of gateways.flatMap(({ via }) => locateAddress(this.segments, via)))
+      this.addRouter(link, 0, link.address);
   }
 
   /** Adds an address to those of a node, in place of a guessed one. Without `address`, any on that link will do. */
@@ -212,14 +280,15 @@ class UplinkBuilder {
     return isPointToPoint ? undefined : links.find(matches);
   }
 
-  /** Adds a subnet, to a new segment unless the director's interface already has one of the other family, or is a port of DPVS. */
-  #addLink(director: string, uplink: Uplink): Link {
+  /** Adds a subnet, to a new segment unless the director's interface or uplink has one of the other family, or is a port of DPVS. */
+  #addLink(director: string, uplink: Uplink, routerIndex: number): Link {
     const subnet = this.#chooseSubnet(uplink);
     const isSameLink = ({ devices, subnets }: InferredSegment) =>
       uplink.device &&
       devices.get(director) === uplink.device &&
       (parseKniName(uplink.device) || subnets.every((s) => s.address.family !== uplink.family));
-    const segment = this.segments.find(isSameLink) ?? this.#addSegment();
+    const ofOtherFamily = uplink.device ? undefined : this.#uplinks.get(`${director} ${routerIndex}`);
+    const segment = this.segments.find(isSameLink) ?? ofOtherFamily ?? this.#addSegment();
     segment.subnets.push(subnet);
     if (uplink.network?.prefix !== subnet.prefix)
       segment.guesses.push({
@@ -304,6 +373,30 @@ function listSourceAddresses(builder: UplinkBuilder, { directors }: Cluster, vip
 /** A director with dozens of neighbours would start as many routers, which all show the same. */
 const MAX_ROUTERS = 2;
 
+/**
+ * Returns the uplinks of each router, one for every director. A neighbour that several directors name is one router,
+ * whatever its position in their files.
+ */
+function assignToRouters(uplinksByDirector: readonly (readonly Uplink[])[]): readonly (readonly Uplink[])[] {
+  const routers: Uplink[][] = [];
+  const hasNeighbour = (router: readonly Uplink[], { neighbour }: Uplink) =>
+    neighbour !== undefined && router.some((other) => other.neighbour?.text === neighbour.text);
+  while (routers.length < MAX_ROUTERS) {
+    const router: Uplink[] = [];
+    for (const [i, uplinks] of uplinksByDirector.entries()) {
+      // A machine's gateway is the first router, so it reaches no other one beyond its links.
+      const free = uplinks.filter(
+        (one) => !routers.some((other) => other[i] === one || hasNeighbour(other, one) || one.remote),
+      );
+      const uplink = free.find((one) => hasNeighbour(router, one)) ?? free[0];
+      if (!uplink) return routers;
+      router.push(uplink);
+    }
+    routers.push(router);
+  }
+  return routers;
+}
+
 export type RoutedTopology = ReturnType<typeof withRouters>;
 
 /**
@@ -316,19 +409,18 @@ export function withRouters(topology: InferredTopology, cluster: Cluster) {
   const builder = new UplinkBuilder(topology, cluster, vips);
   const staticRoutes: (readonly [destination: string, gateways: readonly string[]])[] = [];
   for (const family of new Set(vips.map((vip) => vip.family))) {
-    const named = directors.map((d) => listUplinks(d, cluster, vips).filter((uplink) => uplink.family === family));
+    const named = directors.map((d) => listUplinks(d, cluster, vips, family));
     // A daemon that names no router joins the links of its peer, where the test shows whether it finds one.
     const ofPeer = (named.find((own) => own[0]) ?? []).map(({ local: _, ...uplink }) => uplink);
     const uplinks = named.map((own, i) => (own[0] || !directors[i]?.routing ? own : ofPeer));
-    // Every router must have a session with every director.
-    const routerCount = Math.min(MAX_ROUTERS, ...uplinks.map(({ length }) => length));
-    for (let index = 0; index < routerCount; index++)
+    const routers = assignToRouters(uplinks);
+    for (const [index, own] of routers.entries())
       for (const [i, director] of directors.entries()) {
-        const uplink = uplinks[i]?.[index] ?? { family };
+        const uplink = own[i] ?? { family };
         if (uplink.isUnnumbered && uplink.device) builder.connectUnnumbered(director.name, uplink.device, index);
         else builder.connect(director, uplink, index);
       }
-    if (routerCount > 0) continue;
+    if (routers.length > 0) continue;
     const gateways = directors.map((director) => builder.connect(director, { family }, 0).address.text);
     for (const vip of vips.filter((one) => one.family === family))
       staticRoutes.push([`${vip.text}/${getHostPrefix(family)}`, gateways]);
@@ -336,6 +428,7 @@ export function withRouters(topology: InferredTopology, cluster: Cluster) {
   // Clients also reach a proxy at the director's own addresses.
   const own = vips[0] ? directors.flatMap(({ proxy, config }) => (proxy ? config.staticAddresses : [])) : [];
   for (const link of own.flatMap(({ address }) => locateAddress(builder.segments, address))) builder.addRouter(link, 0);
+  for (const { machine } of vips.length > 0 ? directors : []) if (machine?.root) builder.addGateways(machine);
   const [router = [], ...otherRouters] = builder.routers;
   const names = formatList(directors.map(({ name }) => name));
   const routeGuesses = staticRoutes[0] ? [`the router has static routes to the VIPs, through ${names}`] : [];
@@ -344,6 +437,7 @@ export function withRouters(topology: InferredTopology, cluster: Cluster) {
     segments: builder.segments,
     directors: builder.directors,
     router,
+    routerLoopbacks: [...builder.routerLoopbacks],
     otherRouters,
     unnumbered: builder.unnumbered,
     sources: listSourceAddresses(builder, cluster, vips),

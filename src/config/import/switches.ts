@@ -19,27 +19,30 @@ export function rejectSwitchFiles(all: readonly RoutingSource[], serviceFiles: r
     const isBeside = (path: string) => resolve(dirname(path)) === resolve(dirname(file.path));
     return serviceFiles.some(isBeside) && paths.filter(isBeside).length === 1;
   });
+  // Sites may peer with each other, and have any number of neighbours.
+  const areSites = all.every((one) => hasOwnUpstream(one, all));
   for (const own of all.filter((one) => !directors.includes(one))) {
     const others = all.filter((one) => one !== own);
     const isUnlikeDirectors =
       directors.length > 0 ||
-      others.some((other) => countLinks(other) < countLinks(own) || sharesPrefix(other, all)) ||
+      others.some((other) => (!areSites && countLinks(other) < countLinks(own)) || sharesPrefix(other, all)) ||
       (serviceFiles.length === 0 && others.length > 0 && own.hints.prefixes.length > 0);
     const isTransit = countLinks(own) > 1 && !sharesPrefix(own, all) && isUnlikeDirectors;
     const reason =
-      findSwitchSign(own, others) ?? (isTransit && 'it has several neighbours, and no VIP in common with another file');
+      findSwitchSign(own, others, areSites) ??
+      (isTransit && 'it has several neighbours, and no VIP in common with another file');
     const text = `this seems to be the file of a switch, not of a director: ${reason}. Leave it out, or write the wiring in a lab file and name it on a node of kind switch; see \`lab docs nodes\``;
     if (reason) notes.addFileError(own.file.path, text);
   }
 }
 
-function findSwitchSign(own: RoutingSource, others: readonly RoutingSource[]): string | undefined {
+function findSwitchSign(own: RoutingSource, others: readonly RoutingSource[], areSites: boolean): string | undefined {
   const statements = flattenTree(own.tree);
   const { dir, name: stem } = parse(resolve(own.file.path));
   const name = [...matchAll(statements, /^hostname ([^.]+)/), stem, basename(dir)].find((one) => SWITCH_NAME.test(one));
   if (name) return `it belongs to ${name}`;
   const [keyword] = matchAll(statements, SWITCH_STATEMENT);
-  if (keyword && others.some(({ tree }) => matchAll(flattenTree(tree), SWITCH_STATEMENT).length === 0))
+  if (keyword && !areSites && others.some(({ tree }) => matchAll(flattenTree(tree), SWITCH_STATEMENT).length === 0))
     return `it has ${keyword}`;
   const isNeighbour = (other: RoutingSource) => isPeer(own, other) || isPeer(other, own);
   // Of two neighbours, one that names addresses to announce is more likely the director.
@@ -66,6 +69,12 @@ function isPeer(own: RoutingSource, other: RoutingSource): boolean {
       listEnds(other).some((b) => a.address.text !== b.address.text && subnetContains(a, b.address)),
     )
   );
+}
+
+/** Returns whether a file has a neighbour in an AS to which none of the files belongs. */
+function hasOwnUpstream({ hints }: RoutingSource, all: readonly RoutingSource[]): boolean {
+  const systems = all.flatMap((one) => one.hints.neighbours.map(({ localAs }) => localAs));
+  return hints.neighbours.some(({ as }) => as !== undefined && !systems.includes(as));
 }
 
 function countLinks({ hints }: RoutingSource): number {

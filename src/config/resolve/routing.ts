@@ -2,6 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import {
+  findEgressLink,
   findSubnetLink,
   getAddressFamily,
   getDirectors,
@@ -537,6 +538,16 @@ function minOf<Key extends string>(ends: readonly Record<Key, number>[], key: Ke
   return Math.min(...ends.map((end) => end[key]));
 }
 
+/** Returns the address from which a director reaches a router's address: on a common link, or on `lo` of a generated router. */
+function findLinkAddress(director: LabNode, router: LabNode, peerAddress: string): string | undefined {
+  const link = findSubnetLink(director, peerAddress);
+  if (link) return link.addresses.find((own) => isInNetwork(peerAddress, `${own.address}/${own.prefix}`))?.address;
+  const egress = router.routing ? undefined : findEgressLink(director, peerAddress);
+  const isShared = (address: string) =>
+    getAddressFamily(address) === getAddressFamily(peerAddress) && findSubnetLink(router, address) !== undefined;
+  return egress?.addresses.map(({ address }) => address).find(isShared);
+}
+
 /** Takes the AS numbers and the timers from the files. */
 function addBgpSettings(scope: Resolver, stated: Stated, domain: BgpDomain): BgpDomain {
   const nodes = listDomainNodes(scope, domain);
@@ -570,9 +581,7 @@ function addBgpSettings(scope: Resolver, stated: Stated, domain: BgpDomain): Bgp
     findNeighbours(speaker, routers, domain.family).flatMap((neighbour): BgpSession | [] => {
       const { peer, peerAddress, peerDevice, link, localAddress, isMultihop, password, ttlSecurityHops } = neighbour;
       const linkAddress =
-        link && peerDevice
-          ? macToLinkLocal(link.mac)
-          : link?.addresses.find((a) => isInNetwork(peerAddress, `${a.address}/${a.prefix}`))?.address;
+        link && peerDevice ? macToLinkLocal(link.mac) : findLinkAddress(speaker.node, peer, peerAddress);
       if (linkAddress === undefined) return [];
       const isLoopback = !peerDevice && localAddress !== undefined && !findSubnetLink(peer, localAddress);
       return {

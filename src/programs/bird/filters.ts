@@ -1,6 +1,7 @@
 // Guesses what an export filter accepts, from the networks and attributes that it names. It evaluates nothing.
 
 import { isInNetwork, parseSubnet, toNetworkCidr } from '../../core/net/cidr.ts';
+import { compileGlob } from '../common/files.ts';
 import { AGGREGATE_COST, type AnnouncedPrefix, isHostRoute, toRouteCost } from '../common/routing-hints.ts';
 import { type Block, type ConfigStatement, findStatements } from '../common/statements.ts';
 
@@ -30,6 +31,17 @@ export function readExportTerms(statement: ConfigStatement | undefined, all: Blo
     const accepts = (parts[i + 1] === 'accept') !== /\bnet !|\bif (\( )?!/.test(text);
     return { text, accepts, prefixes: listPrefixes(text) };
   });
+}
+
+/** Returns false if every term that accepts routes asks for those of another protocol, as in `where proto = "anycast"`. */
+export function mayExportProtocol(terms: readonly FilterTerm[], protocol: string): boolean {
+  const accepting = terms.filter(({ accepts }) => accepts);
+  const mayMatch = ({ text }: FilterTerm) => {
+    const patterns = [...text.matchAll(/\bproto [=~] "([^"]+)"/g)].map(([, pattern = '']) => pattern);
+    const hasOtherCondition = text.replaceAll(/\| \| (\( )?proto /g, '').includes('| |');
+    return patterns.length === 0 || hasOtherCondition || patterns.some((one) => compileGlob(one)?.test(protocol));
+  };
+  return accepting.length === 0 || accepting.some(mayMatch);
 }
 
 /** Lists the networks in a text. `net ~ NETWORK`, `NETWORK+` and `NETWORK{32,32}` match its host routes too. */

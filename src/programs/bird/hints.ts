@@ -16,7 +16,7 @@ import {
   matchNumber,
   selectMatches,
 } from '../common/statements.ts';
-import { getExportCost, listPrefixes, readExportTerms } from './filters.ts';
+import { getExportCost, listPrefixes, mayExportProtocol, readExportTerms } from './filters.ts';
 import { isEnabled, resolveInclude, unquote } from './parser.ts';
 
 /** A `protocol`, whose block begins with the statements of its templates. */
@@ -43,7 +43,8 @@ export function readBirdHints(statements: Block): RoutingHints {
   const speakers = running.filter(({ kind }) => kind === 'bgp' || kind === 'ospf');
   const terms = speakers.flatMap((protocol) => [...readTerms(protocol, 4), ...readTerms(protocol, 6)]);
   const accepted = terms.flatMap(({ accepts, prefixes }) => (accepts ? prefixes : []));
-  const routes = findStatements(getBlocks('static'), 'route');
+  const exported = enabled.filter(({ kind, name }) => kind === 'static' && mayExportProtocol(terms, name));
+  const routes = exported.flatMap(({ block }) => findStatements(block, 'route'));
   const stubnets = findStatements(listChildren(getBlocks('ospf'), 'area'), 'stubnet');
   const localAddresses = sessions.map(({ neighbour }) => neighbour.localAddress);
   const [routerId] = matchLast(statements, /^router id ([\d.]+)$/);
@@ -92,7 +93,10 @@ export function readBirdHints(statements: Block): RoutingHints {
     prefixes: own[0] ? own : accepted,
     source: { device: toDevice(devices.find((name) => LOOPBACK.test(name)) ?? devices[0]) ?? 'lo', isRoute, table },
     announcesKernelRoutes: learnsRoutes,
-    neighbours: sessions.map(({ neighbour }) => neighbour),
+    neighbours: sessions.map((session) => {
+      const isReceiveOnly = readTerms(session, 4).length + readTerms(session, 6).length === 0;
+      return { ...session.neighbour, ...(isReceiveOnly && { isReceiveOnly }) };
+    }),
     startDelayMs:
       1000 * Math.max(0, ...sessions.map(({ block }) => matchNumber(block, /^connect delay time (\d+)/, 5))),
     ospfLinks: ospf.flatMap(({ isStub, family, patterns: [pattern = '*'] }) => {

@@ -31,6 +31,8 @@ export interface BgpNeighbour {
   readonly isV6Only?: boolean;
   /** Present if `address` is link-local: the families of the routes that the session on `device` can carry. */
   readonly linkLocalFamilies?: readonly (4 | 6)[];
+  /** Set if the file says that this neighbour gets no routes. */
+  readonly isReceiveOnly?: boolean;
   readonly isMultihop: boolean;
   readonly password: string | undefined;
   readonly ttlSecurityHops: number | undefined;

@@ -15,7 +15,7 @@ import {
   type RoutingDomain,
   withMemberTimers,
 } from '../../core/model/routing-protocols.ts';
-import { isInNetwork, parseAddress } from '../../core/net/cidr.ts';
+import { getHostPrefix, isInNetwork, parseAddress } from '../../core/net/cidr.ts';
 import { sum } from '../../core/util/lists.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { hasConverged } from '../analysis/routes.ts';
@@ -173,6 +173,24 @@ async function findSilentStandbys(testbed: Testbed, domain: RoutingDomain): Prom
 export function createStandbyAction(domain: RoutingDomain): Action<readonly string[]> {
   return { name: `standbys of ${domain.name}`, run: (testbed) => findSilentStandbys(testbed, domain) };
 }
+
+const KERNEL_ROUTES = z.array(z.object({ dst: z.string(), protocol: z.string().optional() }));
+
+/** Lists the networks, in CIDR notation, to which a domain's first router has learned a route. */
+export function createLearnedRoutesAction({ name, routers: [router = ''], family }: RoutingDomain) {
+  const run = async (testbed: Testbed): Promise<readonly string[]> => {
+    const output = await testbed.run(router, ['ip', '-json', '-Numeric', `-${family}`, 'route', 'show']);
+    const routes = parseJsonWithSchema(KERNEL_ROUTES, output);
+    if (!routes) throw new ObservationError(`could not parse the routes of ${router}`);
+    return routes
+      .filter(({ dst, protocol = '' }) => dst !== 'default' && LEARNED_PROTOCOLS.includes(protocol))
+      .map(({ dst }) => (dst.includes('/') ? dst : `${dst}/${getHostPrefix(family)}`));
+  };
+  return { name: `learned routes of ${name}`, run };
+}
+
+/** RTPROT_BGP and RTPROT_OSPF in linux/rtnetlink.h. */
+const LEARNED_PROTOCOLS = ['186', '188'];
 
 /** Returns the actions that read sessions and standbys, which the next hops do not show. With a timeout, they wait for the routes first. */
 export function listSessionActions(domain: RoutingDomain, routeTimeoutMs?: number): readonly Action[] {

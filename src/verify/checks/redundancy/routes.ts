@@ -2,11 +2,12 @@ import { faultDefinitions, listSilentSegments } from '../../../cluster/faults/de
 import { isOfStandby, type Withdrawal } from '../../../cluster/faults/failovers.ts';
 import { targetsEntireNode } from '../../../cluster/faults/fault.ts';
 import { readRoutingHints } from '../../../cluster/provision/routing.ts';
+import { listIfObserved } from '../../../core/errors/observation-error.ts';
 import type { Budget } from '../../../core/model/budget.ts';
 import { getCheckId } from '../../../core/model/checks.ts';
 import { isUnmodifiedNode } from '../../../core/model/customization.ts';
 import type { Lab } from '../../../core/model/lab.ts';
-import { getDomainVips, getNode, isPointToPoint } from '../../../core/model/lookup.ts';
+import { getDomainVips, getNode, getNodeAddresses, isPointToPoint, listServices } from '../../../core/model/lookup.ts';
 import type { Interface } from '../../../core/model/node.ts';
 import { areUnequal, formatShare, formatTiers } from '../../../core/model/route-walk.ts';
 import {
@@ -27,8 +28,9 @@ import {
   withMemberTimers,
 } from '../../../core/model/routing-protocols.ts';
 import type { Fault } from '../../../core/model/step.ts';
+import { isInNetwork } from '../../../core/net/cidr.ts';
 import { formatMs } from '../../../core/net/duration.ts';
-import { formatList } from '../../../core/text/format.ts';
+import { formatFirstItems, formatList } from '../../../core/text/format.ts';
 import { groupBy, sum } from '../../../core/util/lists.ts';
 import { noticesCarrier } from '../../../nodes/kernels/guest.ts';
 import type { Action } from '../../actions/action.ts';
@@ -36,6 +38,7 @@ import { createFabricAction } from '../../actions/fabric.ts';
 import { createHealAction, createInjectAction } from '../../actions/faults.ts';
 import {
   createBfdAction,
+  createLearnedRoutesAction,
   createStandbyAction,
   createUpdateDelayAction,
   hasBfdSessions,
@@ -128,6 +131,20 @@ function describeIgnoredBandwidths(lab: Lab, { vip, directors, hops, shares }: V
   return `${isWeighted ? 'not every tier weighs its next hops' : 'all next hops have the same weight'}, despite ${formatList(announced)}`;
 }
 
+/** Returns whether all that a domain's router learns comes from the directors' own files. */
+function learnsOnlyFromFiles(lab: Lab, domain: RoutingDomain): boolean {
+  const hasFile = (name: string) => getNode(lab, name).routing !== undefined;
+  return !isStatic(domain) && !isFabric(domain) && domain.members.every(hasFile) && !domain.routers.some(hasFile);
+}
+
+/** Lists the networks that the directors announce, and that have neither a service nor a node of the lab. */
+function listUnservedNetworks(lab: Lab, domain: RoutingDomain, recording: Recording): readonly string[] {
+  const learned = listIfObserved(() => recording.result(createLearnedRoutesAction(domain)).value);
+  const addresses = [...listServices(lab).map(({ vip }) => vip), ...lab.nodes.flatMap(getNodeAddresses)];
+  const sources = (lab.bgp ?? []).flatMap(({ sessions = [] }) => sessions.map((one) => one.directorAddress));
+  return learned.filter((network) => ![...addresses, ...sources].some((address) => isInNetwork(address, network)));
+}
+
 function buildNextHopsCheck(lab: Lab, domain: RoutingDomain, id: Check['id']): Check {
   const standbys = listStandbys(domain);
   const evaluate = (recording: Recording) => {
@@ -136,12 +153,19 @@ function buildNextHopsCheck(lab: Lab, domain: RoutingDomain, id: Check['id']): C
     const ignored = routes.flatMap((route) => describeIgnoredBandwidths(lab, route) ?? []);
     const reached = routes.flatMap(({ directors }) => directors);
     const idle = isConverged ? listNextHops(domain).filter((name) => !reached.includes(name)) : [];
+    const unserved = listUnservedNetworks(lab, domain, recording);
+    const untested = [
+      ...(idle.length > 0
+        ? [`traffic through ${formatList(idle)} in the healthy cluster: every client has a nearer director`]
+        : []),
+      ...(unserved.length > 0
+        ? [`${formatFirstItems(unserved, 8)}, which ${domain.routers[0]} has learned too: the lab has no service there`]
+        : []),
+    ];
     return requireSessions(recording, domain, {
       verdict: passIf(isConverged && ignored.length === 0),
       actual: [describeRoutes(recording, domain), ...ignored].join('; '),
-      ...(idle.length > 0 && {
-        untested: [`traffic through ${formatList(idle)} in the healthy cluster: every client has a nearer director`],
-      }),
+      ...(untested.length > 0 && { untested }),
     });
   };
   const expected = `${describeExpectedRoutes(lab, domain)}${standbys.length > 0 ? `, with ${formatList(standbys)} on standby` : ''}`;
@@ -261,7 +285,11 @@ export function planRoutingChecks(lab: Lab, domain: RoutingDomain): Stage {
   const nodes = isStatic(domain) ? [] : filterNodesWithLabTimers(lab, speakers);
   const directors = filterNodesWithLabTimers(lab, listBfdMembers(domain));
   return {
-    actions: [...nodes.map((node) => createUpdateDelayAction(node, domain)), ...listSessionActions(domain)],
+    actions: [
+      ...nodes.map((node) => createUpdateDelayAction(node, domain)),
+      ...listSessionActions(domain),
+      ...(learnsOnlyFromFiles(lab, domain) ? [createLearnedRoutesAction(domain)] : []),
+    ],
     checks: [
       buildNextHopsCheck(lab, domain, `${getRoutingProtocol(domain)}.nexthops`),
       ...(bfd && directors.length > 0 ? [buildBfdCheck(domain, bfd, directors)] : []),

@@ -489,3 +489,38 @@ describe('a backup of /etc', () => {
     expect(readFileText(getNode(lab, 'lb1').setup)).toMatch(/rc\.local.*\nstop_daemon keepalived/);
   });
 });
+
+describe('an anycast host', () => {
+  const files = {
+    'ns1/etc/network/interfaces': 'auto ens3\niface ens3 inet static\n address 10.1.0.20/24\n gateway 10.1.0.254\n',
+    'ns1/etc/bird/bird.conf': `router id 10.1.0.20;
+protocol static { ipv4; route 192.0.2.0/24 blackhole; }
+protocol bgp { local 10.1.0.20 as 64512; neighbor 172.31.0.1 as 64513; multihop 2; ipv4 { import none; export all; }; }`,
+  };
+
+  it('reaches a multihop neighbour through its gateway, and gets a peer', () => {
+    const lab = load(files);
+    expect(getNode(lab, 'ns1').interfaces).toMatchObject([{ name: 'ens3' }]);
+    expect(getNodeAddresses(getNode(lab, 'gw'))).toContain('10.1.0.254');
+    expect(lab.bgp?.[0]?.sessions).toMatchObject([
+      { director: 'ns1', directorAddress: '10.1.0.20', routerAddress: '172.31.0.1' },
+      { director: 'lb2', directorAddress: '10.1.0.21', routerAddress: '172.31.0.1' },
+    ]);
+  });
+
+  it('gets the VIP that only its health check assigns, and cannot pass', () => {
+    const check = 'VIP=192.0.2.53\ndig @localhost . && ip addr add $VIP/32 dev lo\n';
+    const lab = load({ ...files, 'ns1/usr/local/bin/check': check });
+    expect(readFileText(getNode(lab, 'ns1').setup)).toContain('addr replace 192.0.2.53/32 dev lo');
+    expect(lab.findings).toMatchObject([{ subject: 'address 192.0.2.53', verdict: 'inconclusive' }]);
+  });
+
+  it('has its VIP on a dummy device of any name', () => {
+    const lab = load({
+      ...files,
+      'ns1/etc/systemd/network/dns.netdev': '[NetDev]\nName=dns0\nKind=dummy\n',
+      'ns1/etc/systemd/network/dns.network': '[Match]\nName=dns0\n[Network]\nAddress=192.0.2.53/24\n',
+    });
+    expect([listServices(lab).map(({ vip }) => vip), lab.findings ?? []]).toEqual([['192.0.2.53'], []]);
+  });
+});
