@@ -41,6 +41,7 @@ import {
   listAllAnnouncedAddresses,
   listBoundAddresses,
   listLoneVips,
+  listReplacedVips,
   listRoutedVips,
 } from '../import/anycast.ts';
 import type { ImportedDirector } from '../import/cluster.ts';
@@ -135,10 +136,11 @@ export function withRoutingFiles(node: LabNode, director: ImportedDirector, cont
   const included = Object.fromEntries([...routing.included].map(([path, file]) => [path, toUserFile(file)]));
   const files = { ...buildIncludeStandIns(routing.hints.missingIncludes ?? []), ...included };
   const { directors } = context.cluster;
-  const foreignVips = directors
-    .filter((other) => other !== director)
-    .flatMap((other) => listLoneVips(other, directors))
-    .map(({ text }) => text);
+  const loneVips = directors.filter((other) => other !== director).flatMap((other) => listLoneVips(other, directors));
+  const foreignVips = [
+    ...loneVips.map(({ text }) => text),
+    ...listReplacedVips(director, directors).map(({ vip }) => vip),
+  ];
   const enabledProtocols = enableDormantProtocols(node, director, context);
   const { program, file } = routing;
   const predecessor = program.findPredecessor?.(file);
@@ -236,6 +238,18 @@ function noteStaticRoutes(lab: Lab, { notes }: DeriveContext): void {
       });
 }
 
+/** Lists the directors that name another address than their peers. Only the owner knows whether that is a mistake. */
+function listReplacementGaps({ cluster: { directors } }: DeriveContext) {
+  return directors.flatMap((director) =>
+    listReplacedVips(director, directors).map(({ vip, replacement }) => {
+      const subject = `route ${vip} on ${director.name}`;
+      const file = toDisplayPath(director.routing?.file.path ?? '');
+      const text = `${file} has ${replacement} instead, which no other director announces; make the files agree, or add \`untested: ["${subject}"]\` to the lab file`;
+      return [subject, text] as const;
+    }),
+  );
+}
+
 /** Finds the routing files, VIPs and neighbours that the lab does not test, and notes what it assumes about the others. */
 export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFinding[] {
   const { cluster, notes, accepted } = context;
@@ -326,6 +340,7 @@ export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFi
     ...toFindings(listUnservedVips(lab, context).map(({ text }) => [`route ${text}`, explainUnserved(text)])),
     ...toFindings(unannounced.map((vip) => [`route ${vip}`, explainUnannounced(vip)])),
     ...toFindings(listUnassignedVips(context).map((vip) => [`address ${vip}`, explainUnassigned(vip)])),
+    ...toFindings(listReplacementGaps(context)),
     ...toFindings(routed[0] ? [] : [[program, idleReason]]),
   ];
 }

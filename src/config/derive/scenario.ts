@@ -232,9 +232,13 @@ const MAX_RELOADED_DIRECTORS = 4;
 function listRoutingDaemons({ lab, cluster, notes }: ScenarioContext): readonly string[] {
   const derivedNames = cluster.directors.filter(({ derived }) => derived).map(({ name }) => name);
   // On a blank node, a reload would discard what was only typed into vtysh.
-  const nodes = lab.nodes.filter(
+  const given = lab.nodes.filter(
     ({ name, routing, isBlank }) => routing && !routing.predecessor && !isBlank && !derivedNames.includes(name),
   );
+  const [dormant] = given.flatMap(({ routing }) => routing?.enabledProtocols ?? []);
+  if (dormant !== undefined)
+    notes.warn(undefined, `a reload of the routing daemon: no given script enables the protocol ${dormant} afterwards`);
+  const nodes = given.filter(({ routing }) => !routing?.enabledProtocols);
   const skipped = getDirectors({ nodes }).slice(MAX_RELOADED_DIRECTORS);
   if (skipped.length > 0)
     notes.warn(undefined, `a reload of the routing daemon on ${formatList(skipped.map(({ name }) => name))}`);

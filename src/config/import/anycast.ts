@@ -213,16 +213,20 @@ export function listUnpeeredAddresses(directors: readonly DirectorSource[]): rea
   return announced.some(isPeered) ? announced.filter((address) => !isPeered(address)) : [];
 }
 
+function isKnownTo(director: DirectorSource, { text }: Address): boolean {
+  return (
+    listBoundAddresses(director).includes(text) ||
+    director.config.services.some(({ vip }) => vip.text === text) ||
+    (director.routing?.hints.prefixes ?? []).some(({ network }) => isInNetwork(text, network))
+  );
+}
+
 /**
  * Lists the VIPs that one director announces besides the common ones, and that no other has a service on. If every director
  * has such an address, those are their own.
  */
 export function listLoneVips(director: DirectorSource, directors: readonly DirectorSource[]): readonly Address[] {
   const sessions = listSessionAddresses(directors);
-  const isKnownTo = (other: DirectorSource, { text }: Address) =>
-    listBoundAddresses(other).includes(text) ||
-    other.config.services.some(({ vip }) => vip.text === text) ||
-    (other.routing?.hints.prefixes ?? []).some(({ network }) => isInNetwork(text, network));
   const listUnshared = (own: DirectorSource) =>
     listAnnouncedAddresses(own, sessions).filter(
       (address) => !directors.some((other) => other !== own && isKnownTo(other, address)),
@@ -234,6 +238,15 @@ export function listLoneVips(director: DirectorSource, directors: readonly Direc
   const isHostRoute = ({ text, family }: Address) =>
     director.routing?.hints.prefixes.some(({ network }) => network === `${text}/${getHostPrefix(family)}`);
   return others.some(hasOnlyCommonVips) ? listUnshared(director).filter(isHostRoute) : [];
+}
+
+/** Lists the VIPs of other directors in whose place a director announces an address that only it has. */
+export function listReplacedVips(director: DirectorSource, directors: readonly DirectorSource[]) {
+  const own = listLoneVips(director, directors);
+  return (own.length > 0 ? listRoutedVips(directors) : []).flatMap((vip) => {
+    const replacement = own.find(({ family }) => family === vip.family);
+    return replacement && !isKnownTo(director, vip) ? { vip: vip.text, replacement: replacement.text } : [];
+  });
 }
 
 /** Beside VRRP, lists the VIPs of services that no instance moves and that every director's routing file names. */

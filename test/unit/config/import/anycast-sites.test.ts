@@ -70,7 +70,12 @@ describe('an announced address', () => {
 
   it('is named if only one site has its family', () => {
     const { warnings } = importSites(
-      renderSite(1, upstream, 'protocol static { ipv6; route fd53::/48 blackhole; }', renderSession('fd00:1::1', 64601)),
+      renderSite(
+        1,
+        upstream,
+        'protocol static { ipv6; route fd53::/48 blackhole; }',
+        renderSession('fd00:1::1', 64601),
+      ),
       renderSite(2, upstream),
     );
     expect(warnings.join()).toContain('fd53::1: ');
@@ -80,6 +85,16 @@ describe('an announced address', () => {
     const own = 'protocol static { ipv4; route 192.0.2.54/32 blackhole; }';
     const fixture = importSites(renderSite(1, upstream, own), renderSite(2, upstream));
     expect(findFaultStep(fixture, 'kill:lb1')?.gaps).toEqual({ anycast2: { id: 'single-director' } });
+  });
+
+  it('is not expected of a director that has another one instead, which cannot pass', () => {
+    const { lab } = importSites(
+      renderSite(1, upstream),
+      renderSite(2, upstream),
+      renderSite(3, upstream).replace('.53/', '.54/'),
+    );
+    expect(lab.bgp).toMatchObject([{ members: ['lb1', 'lb2'] }, { members: ['lb3'] }]);
+    expect(lab.findings).toMatchObject([{ subject: 'route 192.0.2.53 on lb3', verdict: 'inconclusive' }]);
   });
 
   it("need not survive a director while the lab's static route leads to it", () => {
