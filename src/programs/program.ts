@@ -107,8 +107,8 @@ export interface TableManager extends DirectorProgram {
   /** Lists its own Debian packages, and those of the modules that the health checks in a file load. */
   listPackages(tree: Block): readonly string[];
   readTable(file: SourceFile, context: TableContext): DirectorConfig;
-  /** Returns the files of a node that runs it, the command that validates them, and the program to start. */
-  configure(file: UserFile): Partial<NodeConfig>;
+  /** Returns the files of a node that runs it, the commands that validate them, and a program for each. */
+  configure(file: UserFile, furtherPaths?: readonly string[]): Partial<NodeConfig>;
 }
 
 /** A program that forwards a director's packets in place of the kernel. Its file has settings, and no services. */

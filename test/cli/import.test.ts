@@ -73,14 +73,11 @@ describe('lab import', () => {
   });
 
   it('reports configuration errors with their locations and writes nothing', async () => {
-    writeFileSync(
-      join(folder, 'bad.conf'),
-      'virtual_server 10.0.0.1 80 { protocol TCP\n  real_server 10.0.0.2 80 {\n}\n',
-    );
+    writeFileSync(join(folder, 'bad.conf'), 'vrrp_instance V {\n  interface lo\n  virtual_router_id 1\n}\n');
     const { code, stderr } = await runLab(['import', 'bad.conf', '--dir', 'bad'], NO_ENGINE);
     expect([code, stderr]).toEqual([
       2,
-      expect.stringMatching(/^lab: bad\.conf:1:1 the block "virtual_server 10\.0\.0\.1 80"/),
+      expect.stringMatching(/bad\.conf:2:1 instance "V" was not imported: no advert can leave/),
     ]);
     expect(existsSync(join(folder, 'bad'))).toBe(false);
   });

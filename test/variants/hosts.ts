@@ -117,4 +117,16 @@ export const HOST_VARIANTS: readonly Variant[] = [
   }),
   { live: true, ...testLdirectord('schedular=rr', expectOutput(1, /ldirectord.cf:6 +schedular=rr/)) },
   testLdirectord('checkport=22', expectOutput(1, /FAILED health.removed/)),
+  {
+    title: 'ldirectord with two files, one of which queries a database',
+    write(folder) {
+      const render = (port: number, ...lines: string[]) => {
+        const servers = [21, 22].map((host) => `real=10.7.0.${host}:${port} gate`);
+        return `checkinterval=1\n${[`virtual=10.7.0.100:${port}`, ...servers, ...lines].join('\n\t')}\n`;
+      };
+      writeFiles(folder, { 'web.cf': render(80), 'db.cf': render(3306, 'login="watch"', 'request="SELECT 1"') });
+      return ['web.cf', 'db.cf', '--bail', '--grep', 'correctly|reloaded'];
+    },
+    verify: expectOutput(3, /has an HTTP check[\s\S]*passed service\.responds tcp3306/),
+  },
 ];

@@ -18,6 +18,13 @@ const trackScript = (text: string): Files => ({
   'check.sh': `#!/bin/sh\n${text}\n`,
 });
 
+/** Each real server is checked by a script, which gets its address. */
+const renderScriptedServer = (path: string, extra = '') =>
+  renderVirtualServer().replaceAll(
+    /(real_server (\S+) 80 \{)[^}]*/g,
+    `$1\n    MISC_CHECK {\n      misc_path "${path} $2"\n      misc_timeout 2\n      ${extra}\n    `,
+  );
+
 const SCRIPT_CASES: readonly Case[] = [
   {
     title: 'a script gets the process and the host that it looks for, and the VIP follows each',
@@ -192,6 +199,24 @@ const SCRIPT_CASES: readonly Case[] = [
     },
     steps: 'rs1 is killed',
     code: 0,
+  },
+  {
+    title: 'a broken health check does not keep the rest from being tested',
+    files: {
+      'a.conf': renderScriptedServer('/opt/ask.sh'),
+      'ask.sh': '#!/bin/sh\nif nc -z "$1" 80; then exit 0\n',
+    },
+    code: 1,
+    stdout: /its interpreter rejects it.*a stand-in ran in its place[\s\S]*passed service\.responds/,
+  },
+  {
+    title: 'a health check in Python 2 is not taken for an inverted one',
+    files: {
+      'a.conf': renderScriptedServer('/opt/ask.sh', 'misc_dynamic'),
+      'ask.sh': '#!/usr/bin/python\nprint "up"\n',
+    },
+    code: 3,
+    stdout: /Python 3 rejects it[\s\S]*passed service\.responds/,
   },
 ];
 
@@ -376,6 +401,25 @@ const PAGE_SERVICE = renderVirtualServer().replaceAll(
 );
 
 const KEEPALIVED_CASES: readonly Case[] = [
+  {
+    title: 'a service that only the running director has is named',
+    files: { 'a.conf': renderInstance(100, 'notify_master "/usr/sbin/ipvsadm -A -t 10.40.0.100:8080"') },
+    code: 3,
+    stdout: 'lb1 has tcp 10.40.0.100:8080, which lvslab did not find in its files',
+  },
+  {
+    title: 'a service is tested with a stand-in for the page of an unknown digest',
+    files: {
+      'a.conf':
+        renderInstance(100) +
+        renderVirtualServer().replaceAll(
+          'TCP_CHECK {',
+          `HTTP_GET {\n      url {\n        path /\n        digest ${'5a'.repeat(16)}\n      }`,
+        ),
+    },
+    code: 3,
+    stdout: /has the digest of a stand-in page[\s\S]*passed service\.responds/,
+  },
   { title: 'statements without effect pass', files: OBSOLETE, code: 0, stdout: 'lvs_id' },
   {
     title: 'statements without effect fail with --strict',

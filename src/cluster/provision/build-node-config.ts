@@ -164,7 +164,8 @@ export function buildNodeConfig(lab: Lab, node: LabNode): NodeConfig {
   const userPrograms = buildUserProgramsConfig(node);
   const responders = buildSeparateResponders(node, Object.keys(userPrograms.programs ?? {}));
   const { tableManager } = node;
-  const manager = tableManager && findTableManager(tableManager.program)?.configure(tableManager.file);
+  const manager =
+    tableManager && findTableManager(tableManager.program)?.configure(tableManager.file, tableManager.furtherPaths);
   const programs = mergeNodeConfigs([servers, userPrograms, responders, manager ?? {}]);
   const role = buildRoleConfig(lab, node);
   const root = { capabilities: getRootCapabilities(lab, node) };

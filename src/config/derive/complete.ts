@@ -12,7 +12,6 @@ import { formatEndpoint } from '../../core/net/cidr.ts';
 import { mapStrings } from '../../core/text/escape.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { formatConfigLocation, formatImportWarning } from '../../programs/common/notes.ts';
-import { includesAddress } from '../../programs/keepalived/config-model.ts';
 import { namesProgramFiles } from '../declarations.ts';
 import { withStickySteps } from './affinity.ts';
 import { withAnnouncedRoutes } from './announced-routes.ts';
@@ -30,12 +29,13 @@ import { findAbsentServers, findFailedUnits, listMachineGaps, noteUnreadFiles, w
 import { withMailServers } from './mail.ts';
 import { noteMissingIncludes } from './missing-files.ts';
 import { listBfdDependencies, noteServerSettings, noteTableManagerControl, withBfdPeers } from './nodes.ts';
+import { findReplacedDigests } from './pages.ts';
 import { findAdaptedFiles, findIdleProxies, findVersionFallbacks, reviewBackends } from './proxies.ts';
 import { noteReloadedRoutes } from './reloads.ts';
 import { reviewResponses } from './responses.ts';
 import { reviewRouting } from './routing.ts';
 import { withDependencySteps, withDerivedScenario } from './scenario.ts';
-import { hasStandIn } from './scripts.ts';
+import { hasStandIn, listVipInstances } from './scripts.ts';
 import { buildSourceMap } from './source-map.ts';
 import { noteMachineSettings } from './surroundings.ts';
 import {
@@ -52,8 +52,7 @@ const MAX_CAVEATS = 30;
 /** Finds the entries that the lab cannot test and the statements that it cannot read, unless the lab file accepts that. */
 function findUntestable(entries: readonly Definition[], { notes, accepted }: DeriveContext): FileFinding[] {
   const blocked = entries.flatMap(({ obstacle: text, ...entry }) => (text === undefined ? [] : { ...entry, text }));
-  const omitted = notes.omissions.map((omission) => ({ ...omission, correction: undefined }));
-  return uniqueBy([...omitted, ...blocked], ({ subject }) => subject)
+  return uniqueBy([...notes.omissions, ...blocked], ({ subject }) => subject)
     .filter(({ subject }) => !accepted.includes(subject))
     .map(({ subject, text, location, correction }) => {
       const advice = correction ?? `to test the rest, add \`untested: ["${subject}"]\` to the lab file`;
@@ -130,6 +129,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     ...differences.map((finding) => redactFinding(finding, context)),
     ...findVersionFallbacks(context),
     ...findAdaptedFiles(context),
+    ...findReplacedDigests(resolved, context),
     ...collect('findings'),
     ...findLoneInstances(context),
     ...findTwoWayScripts(context),
@@ -263,9 +263,7 @@ function planLocalServers({ cluster, notes, plans }: DeriveContext) {
     delayMs: Math.max(0, ...checkers.map((c) => c.intervalMs + c.retry * c.retryDelayMs + c.timeoutMs)),
     dependencies: tracked.map(({ service }) => ({
       fault: 'disable:NODE/nginx',
-      instances: cluster.sharedInstances
-        .filter((s) => includesAddress(s.instance.vips, service.vip))
-        .map((s) => s.name),
+      instances: listVipInstances(service.vip, cluster),
     })),
   };
 }

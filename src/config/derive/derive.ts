@@ -36,6 +36,7 @@ import { withHostFolder } from './hosts.ts';
 import { withMachine } from './machine-files.ts';
 import { declareListeners } from './machines.ts';
 import { withBalancerFiles, withResponder, withServerPorts, withTableManager } from './nodes.ts';
+import { withStandInDigests } from './pages.ts';
 import { listProbePorts, withAdmittedPorts } from './probe-ports.ts';
 import { deriveProxyServices, listProxies, toUserProxy, withProxy } from './proxies.ts';
 import { deriveAnycastProbes, withRoutingFiles } from './routing.ts';
@@ -133,8 +134,14 @@ function createReader({ cluster, file }: DeriveContext, access: FileAccess): Ref
   };
 }
 
-function listDefinitions(context: DeriveContext): readonly Definition[] {
-  const [services, snat] = [deriveVirtualServices(context), deriveSnatRules(context)];
+/** @param rejected The definitions that an earlier attempt has found untestable. */
+function listDefinitions(context: DeriveContext, rejected: readonly Definition[] = []): readonly Definition[] {
+  const findRejected = ({ subject }: Definition) => rejected.find((one) => one.subject === subject);
+  const services = deriveVirtualServices(context).map((service) => ({
+    ...service,
+    obstacle: service.obstacle ?? findRejected(service)?.obstacle,
+  }));
+  const snat = deriveSnatRules(context);
   const servesTraffic =
     context.proxies[0] ||
     [...services, ...snat].some(({ obstacle }) => !obstacle) ||
@@ -146,6 +153,19 @@ function listDefinitions(context: DeriveContext): readonly Definition[] {
     context,
   );
   return [...all, ...snat, ...deriveInstances(context)];
+}
+
+/** If the model has taken none of the services, probes measure the failovers instead. Returns undefined if there is no need. */
+function addProbes(
+  candidates: readonly Definition[],
+  resolved: readonly Definition[],
+  context: DeriveContext,
+): readonly Definition[] | undefined {
+  const hasService = (some: readonly Definition[]) =>
+    some.some(({ section, obstacle }) => section === 'services' && obstacle === undefined);
+  if (!hasService(candidates) || hasService(resolved)) return undefined;
+  const definitions = applyDeclarations(listDefinitions(context, resolved), context);
+  return definitions.length > candidates.length ? definitions : undefined;
 }
 
 /** Returns whether a lab file promises by itself to survive a fault. Blank nodes promise nothing until they have been read. */
@@ -212,26 +232,30 @@ function deriveLab(original: DeclaredLab, errors: LabErrors, access: FileAccess,
   };
   const candidates = applyDeclarations(listDefinitions(context), context);
   if (notes.diagnostics.count > 0) return fail(notes.listErrors());
-  const probePorts = listProbePorts(candidates);
   const buildBackend = planBackends(context);
-  const { result: resolved, definitions } = resolveDefinitions(candidates, context, (raw, labErrors, services) => {
-    const served = omitDeclaredServers(services, file);
-    const completeNode = (node: LabNode) => {
-      const machine = findMachine(node);
-      const director = cluster.directors.find(({ name }) => name === node.name);
-      if (machine) return withTableManager(withMachine(withDataPlane(node), machine, director), director);
-      // What blank directors use was not known when the other nodes started.
-      if (isTyped && node.kind !== 'director') return node;
-      const scriptTraces = overrides.scriptTraces?.filter((trace) => trace.node === node.name) ?? [];
-      const traced = scriptTraces.length > 0 ? { ...node, scriptTraces } : node;
-      return withFirewall(
-        withServerStandIns(withHostFolder(traced, context), served, probePorts, buildBackend, context),
-        context,
-      );
-    };
-    const resolver = resolveTopology(raw, labErrors, createReader(context, access), overrides, completeNode);
-    return resolveModel(resolver, (instance) => withMemberSettings(instance, context));
-  });
+  const resolve = (some: readonly Definition[]) =>
+    resolveDefinitions(some, context, (raw, labErrors, services) => {
+      const probePorts = listProbePorts(some);
+      const served = omitDeclaredServers(services, file);
+      const completeNode = (node: LabNode) => {
+        const machine = findMachine(node);
+        const director = cluster.directors.find(({ name }) => name === node.name);
+        if (machine) return withTableManager(withMachine(withDataPlane(node), machine, director), director);
+        // What blank directors use was not known when the other nodes started.
+        if (isTyped && node.kind !== 'director') return node;
+        const scriptTraces = overrides.scriptTraces?.filter((trace) => trace.node === node.name) ?? [];
+        const traced = scriptTraces.length > 0 ? { ...node, scriptTraces } : node;
+        return withFirewall(
+          withServerStandIns(withHostFolder(traced, context), served, probePorts, buildBackend, context),
+          context,
+        );
+      };
+      const resolver = resolveTopology(raw, labErrors, createReader(context, access), overrides, completeNode);
+      return resolveModel(resolver, (instance) => withMemberSettings(instance, context));
+    });
+  const firstAttempt = resolve(candidates);
+  const withProbes = addProbes(candidates, firstAttempt.definitions, context);
+  const { result: resolved, definitions } = withProbes ? resolve(withProbes) : firstAttempt;
   if (!resolved.ok) return resolved;
   if (notes.diagnostics.count > 0) return fail(notes.listErrors());
   const { proxyObservations } = overrides;
@@ -292,5 +316,6 @@ function withServerStandIns(
   const routed = withTableNames(withRoutingFiles(backend, director, context), director, context);
   const balancer = withBalancerFiles(extendNode(routed, { ...plan.extension, serve: probePorts }), director, own);
   const complete = withProxies(withClaims(withTableManager(balancer, director), director, context));
-  return withSwitchedProxies(withScriptStandIns(withNamedInputs(complete, director, context), plan), director, context);
+  const scripted = withScriptStandIns(withNamedInputs(complete, director, context), plan);
+  return withSwitchedProxies(withStandInDigests(scripted, services, context), director, context);
 }

@@ -209,7 +209,9 @@ export function readDirectors(
     };
     const conf = keepalived ? preprocess(keepalived) : undefined;
     const text = rules ? readLocatedFile(rules) : '';
-    const call = { args: splitArguments(file.nodes[name]?.arguments), runsWhole: hosts.has(name) };
+    const { arguments: args, firewall, ipvsadm } = file.nodes[name] ?? {};
+    const runsAsFirewall = [firewall].flat().includes(ipvsadm);
+    const call = { args: splitArguments(args), runsWhole: hosts.has(name), runsAsFirewall };
     const table = rules && readIpvsadmRules(rules, text, marks, notes, call);
     if (table) tables.push({ node: name, file: rules, text, services: table.services });
     const configured = conf && readDirectorConfig(conf, { host: name, marks }, notes);

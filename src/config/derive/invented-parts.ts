@@ -15,7 +15,7 @@ import { listAbsentFiles } from './missing-files.ts';
 import { findUnpreparedServers } from './reloads.ts';
 import { findReplacedHealthChecks } from './scripts.ts';
 import { findGuessedGateways, findGuessedMarks } from './surroundings.ts';
-import { findMisplacedVips } from './vrrp.ts';
+import { findMisplacedVips, findNeededInstances } from './vrrp.ts';
 
 /** Returns whether the user has given a node settings or programs since the import has marked it. */
 function hasOwnSettings(name: string, { file }: DeriveContext): boolean {
@@ -85,6 +85,7 @@ export function listInventedParts(
     ...listAbsentFiles(context),
     ...findGuessesInRules(lab, context),
     ...findMisplacedVips(lab, context),
+    ...findNeededInstances(lab, context),
     ...findReplacedHealthChecks(lab, context),
     ...findGuessedGateways(lab, context),
     ...findGuessedMarks(lab, context),

@@ -50,8 +50,9 @@ import { isPortTaken } from './backends.ts';
 import type { DeriveContext } from './context.ts';
 import { findWholeService } from './declared.ts';
 import { buildIncludeStandIns } from './missing-files.ts';
+import { listExpectedPages } from './pages.ts';
 import { formatAccountCommand } from './proxies.ts';
-import { inferServiceApp, listExpectedPages, listHealthCheckPorts, listUsedLips } from './services.ts';
+import { inferServiceApp, listHealthCheckPorts, listUsedLips } from './services.ts';
 
 /**
  * Returns a node whose web and mail servers are the responder. nginx stays where it is the user's, where only the lab file
@@ -146,9 +147,15 @@ function listSiblingPorts(node: LabNode, services: readonly VirtualServerConfig[
 export function withTableManager(node: LabNode, director: ImportedDirector | undefined): LabNode {
   const manager = director?.config.manager;
   if (!manager) return node;
-  const { program, file, tree } = manager;
+  const { program, file, furtherFiles, tree } = manager;
   const packages = node.isBlank ? [] : (findTableManager(program)?.listPackages(tree) ?? []);
-  return { ...extendNode(node, { packages }), tableManager: { program, file: toUserFile({ ...file, mode: 0o644 }) } };
+  const toFile = (source: typeof file) => toUserFile({ ...source, mode: 0o644 });
+  const files = Object.fromEntries(furtherFiles.map((further, i) => [`/etc/${program}-${i + 2}.cf`, toFile(further)]));
+  const furtherPaths = Object.keys(files);
+  return {
+    ...extendNode(node, { packages, files }),
+    tableManager: { program, file: toFile(file), ...(furtherPaths.length > 0 && { furtherPaths }) },
+  };
 }
 
 /** Returns a director that runs its keepalived.conf or its script of DPVS commands. */

@@ -17,18 +17,20 @@ import type { Lab } from '../../core/model/lab.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
 import { KEEPALIVED } from '../../core/model/step.ts';
 import type { FileFinding, ScriptObservation, StandIn, UserScript } from '../../core/model/user-files.ts';
+import type { Address } from '../../core/net/cidr.ts';
 import { groupBy, listGroups } from '../../core/util/lists.ts';
 import { createFile, readFileText } from '../../nodes/base/node-config.ts';
 import { resolveProgramOverride } from '../../nodes/images/custom-build.ts';
 import { type ConfigFolder, toUserFile } from '../../programs/common/config-folder.ts';
 import { getScriptPath, stripLaunchers } from '../../programs/common/statements.ts';
 import { KEEPALIVED_CONF } from '../../programs/keepalived/conf.ts';
-import type {
-  CheckerConfig,
-  RealServerConfig,
-  ReferencedProgram,
-  TrackedItemConfig,
-  TrackerConfig,
+import {
+  type CheckerConfig,
+  includesAddress,
+  type RealServerConfig,
+  type ReferencedProgram,
+  type TrackedItemConfig,
+  type TrackerConfig,
 } from '../../programs/keepalived/config-model.ts';
 import { getTrackerKey, isTrackedInReverse } from '../../programs/keepalived/read-vrrp.ts';
 import {
@@ -163,6 +165,10 @@ function listCalls({ name, config }: ImportedDirector, cluster: Cluster): readon
     const isCaller = (checker: CheckerConfig) => checker.statement.block?.includes(statement);
     const checked = servers.filter(({ checkers }) => checkers.some(isCaller));
     const [server] = checked;
+    const local = cluster.ownServers.find(
+      (own) => own.director === name && own.server.statement.block?.includes(statement),
+    );
+    if (local && keyword === 'notify_down') return { ...call, instances: listVipInstances(local.service.vip, cluster) };
     if (!server) return call;
     if (!server.checkers.find(isCaller)?.dynamic) return { ...call, server };
     // A virtual_server_group makes several services of one block.
@@ -172,6 +178,11 @@ function listCalls({ name, config }: ImportedDirector, cluster: Cluster): readon
       weighedServer: { vip, servicePort, address: address.text, port },
     }));
   });
+}
+
+/** Lists the instances that have a VIP. */
+export function listVipInstances(vip: Address, { sharedInstances }: Cluster): readonly string[] {
+  return sharedInstances.filter(({ instance }) => includesAddress(instance.vips, vip)).map(({ name }) => name);
 }
 
 /** Lists the instances in which a director tracks something. */
@@ -355,7 +366,8 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
       ({ file, wrapped, tracker, server, command }) =>
         file || wrapped || tracker || (server && command.includes(server.address.text)),
     );
-  for (const { name, statement } of given.filter(({ role }) => role === 'notify'))
+  // The scenario shows whether a script moves its instances.
+  for (const { name, statement } of given.filter(({ role, instances }) => role === 'notify' && instances.length === 0))
     notes.warn(statement.location, `the effect of ${statement.tokens[0]}: nothing checks what ${name} does`);
   const shell = given.find(({ command, file }) => needsBashAsSh(command, file && readFileText(file)));
   if (shell)

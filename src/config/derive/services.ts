@@ -1,6 +1,5 @@
 // The virtual servers and SNAT rules of keepalived.conf and of ipvsadm rules.
 
-import { createHash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import {
   type App,
@@ -20,11 +19,9 @@ import {
   getNode,
   getNodeAddresses,
 } from '../../core/model/lookup.ts';
-import type { LabNode, Page } from '../../core/model/node.ts';
+import type { LabNode } from '../../core/model/node.ts';
 import { modes } from '../../core/modes/index.ts';
 import { type Address, formatEndpoint, formatSubnet, isLoopback, subnetContains } from '../../core/net/cidr.ts';
-import { findMatchingText } from '../../core/text/patterns.ts';
-import { toUserFile } from '../../programs/common/config-folder.ts';
 import type { ImportNotes } from '../../programs/common/notes.ts';
 import { formatTableEntryKey } from '../../programs/drivers/table-entry.ts';
 import type {
@@ -43,6 +40,7 @@ import { resolveHealthCheck } from '../resolve/service.ts';
 import type { RawEntry, RawHealth, RawService } from '../schema/lab.ts';
 import { type Definition, type DeriveContext, findKernelLink } from './context.ts';
 import { loadsOwnTable } from './declared.ts';
+import { listExpectedPages } from './pages.ts';
 import { listRealServerHops } from './stages.ts';
 
 /** Returns the name of a virtual server in `untested`. */
@@ -217,53 +215,6 @@ function buildHealthSettings(
     suspend: (haSuspendLocation && !usesDpvs) || undefined,
     sorry: sorry && (isLocal ? local : findNodeByAddress(context, sorry.address.text)?.name),
   };
-}
-
-/** A page that a real server must have, or why the lab cannot serve it. */
-interface ExpectedPage {
-  readonly node: string | undefined;
-  readonly page?: Page;
-  readonly problem?: string;
-}
-
-/** What health pages usually say. Only these can be found from a digest. */
-const COMMON_PAGES = 'ok 1 0 200 up alive pong true yes good success healthy running online test hello'
-  .split(' ')
-  .flatMap((word) => [word, word.toUpperCase(), word.replace(/^./, (letter) => letter.toUpperCase())])
-  .flatMap((word) => [word, `${word}\n`, `${word}\r\n`]);
-
-/** Lists the pages that a service's health checks expect, and that neither the default page nor `pages` provides. */
-export function listExpectedPages(service: VirtualServerConfig, context: DeriveContext): readonly ExpectedPage[] {
-  return service.realServers.flatMap(({ address, port: serverPort, checkers }) => {
-    const node = findNodeByAddress(context, address.text);
-    if (node?.programs || node?.container) return [];
-    // Without a virtualhost, keepalived asks for the server's address.
-    const defaultHost = address.family === 6 ? `[${address.text}]` : address.text;
-    return checkers
-      .flatMap(({ pages, port = serverPort }) => pages.map((page) => ({ ...page, port })))
-      .flatMap(({ path: url, status, digest, regex, port, host }): ExpectedPage | [] => {
-        const path = url.replace(/\?.*/, '');
-        if (!(status ?? digest ?? regex) || node?.pages?.some((page) => page.path === path)) return [];
-        const file = digest
-          ? context.openFolder(service.location.file).find(path.replace(/\/$/, '/index.html'))
-          : undefined;
-        // A match must not end with the body (findings/keepalived-regex-needs-following-byte.sh).
-        const text = findMatchingText(regex ?? '')?.concat(regex ? '\n' : '');
-        const hasDigest = (body: Buffer | string) =>
-          createHash('md5').update(body).digest('hex') === digest?.toLowerCase();
-        const known = file && hasDigest(file.bytes) ? toUserFile(file) : COMMON_PAGES.find(hasDigest);
-        const content = digest ? known : text;
-        if (content !== undefined && /^\/[^\s"'\\$]*$/.test(path))
-          return {
-            node: node?.name,
-            page: { path, status: status ?? 200, content, host: host ?? defaultHost, ...(port > 0 && { port }) },
-          };
-        const expectations = [digest && `the digest ${digest}`, regex && `a match for "${regex}"`];
-        const expectation = expectations.find(Boolean) ?? `status ${status}`;
-        const problem = `its health check expects ${expectation} at ${path}; give its real servers \`pages: { ${path}: { file: FILE } }\``;
-        return { node: node?.name, problem };
-      });
-  });
 }
 
 /** Derives the SNAT rules. Their inside and outside nodes are the hosts in their ranges. */

@@ -308,3 +308,17 @@ export function findMisplacedVips(lab: Lab, context: DeriveContext): readonly In
     }),
   );
 }
+
+/** Finds the instances that the lab cannot test, although it needs their addresses as VIPs or as gateways. */
+export function findNeededInstances(lab: Lab, { cluster, accepted }: DeriveContext): readonly InventedPart[] {
+  const gateways = lab.nodes.flatMap(({ routes }) => routes.map(({ via }) => via));
+  const needed = [...gateways, ...listServices(lab).map(({ vip }) => vip)];
+  const known = listVrrpAddresses(lab);
+  return cluster.sharedInstances.flatMap(({ name, instance }): InventedPart | [] => {
+    const isModelled = lab.vrrp.some((vrrp) => vrrp.name === name);
+    const vip = instance.vips.find(({ address }) => needed.includes(address.text) && !known.includes(address.text));
+    if (isModelled || !vip || accepted.includes(`instance ${name}`)) return [];
+    const description = `instance ${name}, which has ${vip.address.text} and does not fit the lab's network`;
+    return { kind: 'setting', description, mayFail: 'cluster' };
+  });
+}

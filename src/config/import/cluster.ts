@@ -24,6 +24,7 @@ import { ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
 import type { ProxyConfig } from '../../programs/common/proxy-config.ts';
 import type { RoutingHints } from '../../programs/common/routing-hints.ts';
 import { type Block, findLastStatement, getScriptPath, stripDeviceAlias } from '../../programs/common/statements.ts';
+import type { SourceFile } from '../../programs/common/syntax.ts';
 import {
   type DirectorConfig,
   includesAddress,
@@ -125,7 +126,8 @@ export function readPeer(
 export function addTableServices(config: DirectorConfig, table: DirectorConfig): DirectorConfig {
   const known = config.services.map(describeVirtualServer);
   const added = table.services.filter((service) => !known.includes(describeVirtualServer(service)));
-  const isManagers = ({ statement }: ReferencedProgram) => statement.location.file === table.manager?.file.path;
+  const managerPaths = listManagerFiles(table).map(({ path }) => path);
+  const isManagers = ({ statement }: ReferencedProgram) => managerPaths.includes(statement.location.file);
   return {
     ...config,
     services: [...config.services, ...added],
@@ -135,9 +137,20 @@ export function addTableServices(config: DirectorConfig, table: DirectorConfig):
     lips: uniqueBy([...config.lips, ...(table.script ? table.lips : [])], ({ text }) => text),
     snat: [...config.snat, ...(table.script ? table.snat : [])],
     rules: table.rules ?? config.rules,
-    manager: table.manager ?? config.manager,
+    manager: joinManagers(config.manager, table.manager),
     programs: [...config.programs, ...table.programs.filter(isManagers)],
   };
+}
+
+/** Lists the files of a director's table manager, one for each process. */
+export function listManagerFiles({ manager }: Pick<DirectorConfig, 'manager'>): readonly SourceFile[] {
+  return manager ? [manager.file, ...manager.furtherFiles] : [];
+}
+
+function joinManagers(first: DirectorConfig['manager'], second: DirectorConfig['manager']): DirectorConfig['manager'] {
+  if (!first || !second) return first ?? second;
+  const furtherFiles = [...first.furtherFiles, ...listManagerFiles({ manager: second })];
+  return { ...first, furtherFiles, tree: [...first.tree, ...second.tree] };
 }
 
 /** Describes a service for messages, such as `service tcp 10.0.0.100:80`. */
@@ -265,7 +278,7 @@ function describeDifference(a: VirtualServerConfig, b: VirtualServerConfig): str
 
 /**
  * Lists the real servers that are presumably the director itself: single ones with a `notify_down` script, and health
- * checks that a web server can pass. Database pairs often use such a virtual server as a tracker: the script, `program`,
+ * checks that connect to their port or run a script. Database pairs often use such a virtual server as a tracker: the script, `program`,
  * stops keepalived when that server fails. `device` is that of the VRRP instance that has the service's VIP.
  */
 export function findLocalServers({ services, instances }: DirectorConfig) {
@@ -274,7 +287,9 @@ export function findLocalServers({ services, instances }: DirectorConfig) {
     const instance = instances.find(({ vips }) => includesAddress(vips, service.vip));
     if (!server || other || !instance || service.protocol !== 'tcp') return [];
     const command = findLastStatement(server.statement.block ?? [], 'notify_down')?.tokens[1];
-    const canPass = server.checkers.every((c) => c.kind === 'tcp' && (c.port ?? server.port) === server.port);
+    const canPass = server.checkers.every(
+      ({ kind, port = server.port }) => kind === 'misc' || (kind === 'tcp' && port === server.port),
+    );
     // With unicast, the director's address comes from the instance.
     const isOwn = isLoopback(server.address) || instance.source?.text === server.address.text;
     const isElsewhere = (instance.source ?? instance.peers[0]) && !isOwn;
@@ -464,7 +479,7 @@ function groupVrrpInstances(directors: readonly ImportedDirector[], notes: Impor
       );
       const member = { director: director.name, config: director.config, priority: instance.priority, instance };
       if (existing) {
-        reportDifferences(existing.instance, instance, notes);
+        if (!director.derived) reportDifferences(existing.instance, instance, notes);
         existing.members.push(member);
       } else instances.push({ name: makeUniqueName(instance.name, instances), instance, members: [member] });
     }

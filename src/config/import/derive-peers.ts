@@ -4,9 +4,8 @@ import { renderDerivedConfig } from '../../programs/common/line-markers.ts';
 import { type ConfigStatement, flattenTree } from '../../programs/common/statements.ts';
 import {
   type DirectorConfig,
-  findFloatingGateway,
   includesAddress,
-  isVipUnmanaged,
+  isRoutedByOtherMeans,
   listVips,
   type VrrpInstanceConfig,
 } from '../../programs/keepalived/config-model.ts';
@@ -29,10 +28,8 @@ export function derivePeerConfigs(
   counterparts: readonly ReadonlyMap<string, string>[] = [],
 ): readonly string[] {
   const { tree, instances, services } = config;
-  // A lab cannot fail over a VIP that is routed to the director by other means.
-  const isRouted = services.some(
-    (s) => !includesAddress(listVips(config), s.vip) && !isVipUnmanaged(config, s) && !findFloatingGateway(config, s),
-  );
+  // A lab cannot fail over a VIP that is routed to the director by other means. With only such VIPs, a backup would leave nothing to test.
+  const isRouted = services.length > 0 && services.every((service) => isRoutedByOtherMeans(config, service));
   const unicastCount = Math.max(0, ...instances.map((instance) => listOtherPeers(instance).length));
   const addresses = new AddressPlan(config, machines);
   for (const [index, pairs] of counterparts.entries())

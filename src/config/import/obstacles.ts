@@ -6,6 +6,7 @@ import {
   type CheckerConfig,
   type ImportBlocker,
   includesAddress,
+  isRoutedByOtherMeans,
   isVipUnmanaged,
   type RealServerConfig,
   type VirtualServerConfig,
@@ -36,6 +37,8 @@ export function findServiceObstacle(service: VirtualServerConfig, cluster: Clust
       text: 'no VRRP instance manages its address',
       correction: `add ${service.vip.text} to virtual_ipaddress`,
     },
+    cannotFailOver(service, cluster) &&
+      'no VRRP instance manages its address, so the lab cannot tell how clients reach it',
     floating && `its server ${floating.address.text} is a VIP, and a lab has no server that moves with one`,
     isCrossFamilyTunnel && 'a lab has no tunnel between IPv4 and IPv6',
     isLocalOnlyService(configs, service) &&
@@ -53,6 +56,13 @@ export function findServiceObstacle(service: VirtualServerConfig, cluster: Clust
 
 export function hasUnmanagedVip(service: VirtualServerConfig, { directors }: Cluster): boolean {
   return directors.every(({ config, derived }) => derived || isVipUnmanaged(config, service));
+}
+
+/** Returns whether nothing leads a service's clients to the master of a pair whose backup the lab has derived. */
+function cannotFailOver(service: VirtualServerConfig, { directors }: Cluster): boolean {
+  const [given] = directors;
+  if (!given || given.routing || !directors.some(({ derived }) => derived)) return false;
+  return given.config.instances.length > 0 && isRoutedByOtherMeans(given.config, service);
 }
 
 /** Finds a health check that would take a service's real servers down in the lab, and explains why. */

@@ -41,6 +41,7 @@ import {
   buildCluster,
   type Cluster,
   type DirectorSource,
+  describeVirtualServer,
   findUnusedName,
   type ImportedDirector,
   isEmptyDirector,
@@ -161,7 +162,7 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Clu
   const readConfigs = (marks: readonly FirewallMark[]) =>
     readSources(own, marks, new ImportNotes()).map((s) => s.config);
   const marks = withGuessedMarks(distinctMarks, readConfigs, ruleTexts, mayGuess);
-  const sources = addRuleFiles(readSources(own, marks, notes), notes);
+  const sources = addRuleFiles(joinManagerFiles(readSources(own, marks, notes)), notes);
   reportSplitDirector(sources, notes);
   const allProxies = selectFiles('proxy');
   const configs = sources.map(({ config }) => config);
@@ -185,6 +186,24 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Clu
   const cluster = buildCluster([...addFirewalls(given, firewalls, request), ...peers], machines, notes, stages);
   reportBrokenDirectRouting(cluster, notes);
   return notes.diagnostics.count > 0 ? undefined : cluster;
+}
+
+/** The files of a table manager that are in one folder, and have mostly different services, are the processes of one director. */
+function joinManagerFiles(sources: readonly DirectorSource[]): readonly DirectorSource[] {
+  const joined: DirectorSource[] = [];
+  for (const source of sources) {
+    const { manager, file, services } = source.config;
+    const endpoints = new Set(services.map(describeVirtualServer));
+    const isSibling = ({ config }: DirectorSource) =>
+      config.manager !== undefined &&
+      dirname(config.file) === dirname(file) &&
+      2 * config.services.filter((service) => endpoints.has(describeVirtualServer(service))).length < endpoints.size;
+    const sibling = manager && joined.find(isSibling);
+    if (sibling)
+      joined[joined.indexOf(sibling)] = { ...sibling, config: addTableServices(sibling.config, source.config) };
+    else joined.push(source);
+  }
+  return joined;
 }
 
 /** Beside VRRP, the file of ipvsadm rules or of a table manager is no director. The closest ones run it, and one for each is assigned in order. */
@@ -375,7 +394,11 @@ function readDirectorsFromFile(
   }
   if (containsIpvsadmRules(text)) {
     notes.inputs.set(file, text);
-    const call = { args: splitArguments(request.args), runsWhole: request.hasHostFolders === true };
+    const call = {
+      args: splitArguments(request.args),
+      runsWhole: request.hasHostFolders === true,
+      runsAsFirewall: hasFirewallRules(text),
+    };
     return [{ config: readIpvsadmRules(file, text, marks, notes, call) }];
   }
   const foreignFormat = describeForeignFormat(text);

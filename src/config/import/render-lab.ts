@@ -22,6 +22,7 @@ import {
   describeVirtualServer,
   findHighestPriorityMember,
   type ImportedDirector,
+  listManagerFiles,
   type ProxyFiles,
 } from './cluster.ts';
 import { readHostCluster } from './hosts.ts';
@@ -290,8 +291,12 @@ function renderDirector(director: ImportedDirector, context: ImportContext): rea
   const guessedLips = (topology.lips.get(name) ?? [])
     .map(({ text }) => text)
     .filter((lip) => !config.lips.some(({ text }) => text === lip));
+  // Among directors with VRRP, such a VIP is tested only if something leads the clients to one of them.
+  const isRouted = routing !== undefined || topology.floatingRoutes.some(({ vip }) => fixed.includes(vip.text));
+  const hasFixedVips = directors.length === 1 || vips.length === 0 || isRouted;
   const guesses = [
     !root &&
+      hasFixedVips &&
       fixed[0] &&
       `${name} always has ${fixed[0]}${new Set(fixed).size > 1 ? ' and the other VIPs' : ''}, which no VRRP instance manages`,
     !root && conf && config.rules && `${name} loads ${basename(config.rules.file)} when it boots`,
@@ -320,7 +325,9 @@ function renderDirector(director: ImportedDirector, context: ImportContext): rea
       !conf && !config.manager && (config.services[0] ?? config.snat[0])
         ? refer(config.file)
         : config.rules && refer(config.rules.file),
-    ...(config.manager && { [config.manager.program]: refer(config.manager.file.path) }),
+    ...(config.manager && {
+      [config.manager.program]: unwrapSingle(listManagerFiles(config).map(({ path }) => refer(path))),
+    }),
     ...(routing && { [routing.program.name]: refer(routing.file.path) }),
     ...referToProxies(proxy ? [proxy, ...stages] : stages, context),
   };

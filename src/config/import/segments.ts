@@ -279,11 +279,21 @@ export class Network {
     if (this.backendNames[0] && !this.segments[0]) this.#addSegment();
     for (const segment of this.segments) {
       const family = linkLocalSegments.includes(segment) ? 6 : 4;
-      if (segment.subnets.some(({ address }) => family === 4 || address.family === 6)) continue;
+      const needsFamily = family === 6 || this.#carriesIpv4Adverts(segment);
+      if (segment.subnets.some(({ address }) => !needsFamily || address.family === family)) continue;
       const used = this.segments.flatMap(({ subnets }) => subnets);
       const reason = `no ${family === 6 ? 'global IPv6 ' : ''}addresses on this segment are known`;
       this.#replaceSubnets(segment, findUnusedSubnet(family, used), reason, 'address');
     }
+  }
+
+  /** The VIPs of an instance may all be on other links. Its adverts still need a source address of their family. */
+  #carriesIpv4Adverts({ devices }: InferredSegment): boolean {
+    const members = this.cluster.sharedInstances.flatMap((shared) => shared.members);
+    return members.some(
+      ({ director, instance }) =>
+        devices.get(director) === getInstanceDevice(instance) && instance.vips[0]?.address.family === 4,
+    );
   }
 
   /** Adds a segment for each group of the directors' devices. Returns those that have a link-local VIP. */

@@ -52,7 +52,9 @@ const routingKeys: object = Object.fromEntries(
 const tableManagerKeys: object = Object.fromEntries(
   TABLE_MANAGERS.map(({ name, fileName }) => [
     name,
-    pathSchema(`Your ${fileName}. Debian's ${name} runs it unchanged`).optional(),
+    pathListSchema(
+      `Your ${fileName}, or several with different services. Debian's ${name} runs each in a process of its own`,
+    ).optional(),
   ]),
 );
 

@@ -100,7 +100,12 @@ export interface LabNode {
   /** A custom keepalived.conf. */
   readonly keepalived?: UserFile;
   /** The user's file for a daemon that fills the table in place of keepalived. `program` is its name in the registry. */
-  readonly tableManager?: { readonly program: string; readonly file: UserFile };
+  readonly tableManager?: {
+    readonly program: string;
+    readonly file: UserFile;
+    /** The paths in `files` for each of which a further process runs. */
+    readonly furtherPaths?: readonly string[];
+  };
   /** The user's file for a routing daemon. `program` is its name in the registry. */
   readonly routing?: {
     readonly program: string;

@@ -28,7 +28,7 @@ export interface UserScript {
   readonly isReversed?: boolean;
   /** Set if it has no weight, so that a director on which it fails cannot become master. */
   readonly isRequired?: boolean;
-  /** The VRRP instances that track it. */
+  /** The VRRP instances that track it, or that it must move when the director's own server fails. */
   readonly instances: readonly string[];
 }
 

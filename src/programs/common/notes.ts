@@ -66,7 +66,7 @@ export class ImportNotes {
   /** Keywords that keepalived does not accept. */
   readonly rejectedKeywords: { reason: KeywordRejection; at: ConfigLocation; message: string }[] = [];
   /** The statements that the lab cannot read, each with its name for `untested`. */
-  readonly omissions: { location: ConfigLocation; text: string; subject: string }[] = [];
+  readonly omissions: { location: ConfigLocation; text: string; subject: string; correction?: string }[] = [];
   /** The text of every file that was read, by path. */
   readonly inputs = new Map<string, string>();
   readonly #inventedParts = new Map<string, InventedPart>();
@@ -92,10 +92,18 @@ export class ImportNotes {
     this.#add({ kind: 'untested', location, text });
   }
 
-  /** Records a service, server, instance or file that is missing from the lab, which therefore cannot pass. */
-  omit(location: ConfigLocation, text: string, subject = `line ${basename(location.file)}:${location.line}`): void {
+  /**
+   * Records a service, server, instance or file that is missing from the lab, which therefore cannot pass.
+   * @param correction What would test it, if that is better advice than `untested`.
+   */
+  omit(
+    location: ConfigLocation,
+    text: string,
+    subject = `line ${basename(location.file)}:${location.line}`,
+    correction?: string,
+  ): void {
     this.warn(location, text);
-    this.omissions.push({ location, text, subject });
+    this.omissions.push({ location, text, subject, ...(correction !== undefined && { correction }) });
   }
 
   /** Records a part that the lab makes up, and lists it after the verdict as a stand-in or as an assumption. */

@@ -374,6 +374,16 @@ export function containsIpvsadmRules(text: string): boolean {
   );
 }
 
+/** How a director uses its script of ipvsadm commands. */
+interface ScriptCall {
+  readonly args: readonly string[];
+  readonly runsWhole: boolean;
+  /** Set if the director also runs its firewall commands. */
+  readonly runsAsFirewall?: boolean;
+}
+
+const FIREWALL_COMMAND = /^(sudo )?(\S*\/)?(ip6?tables(-restore)?|nft) /;
+
 /**
  * Reads a director from `ipvsadm-save -n`, `ipvsadm -Sn` or `ipvsadm -Ln` output, or from a list or script of ipvsadm
  * commands.
@@ -383,7 +393,7 @@ export function readIpvsadmRules(
   text: string,
   marks: readonly FirewallMark[],
   notes: ImportNotes,
-  { args, runsWhole }: { readonly args: readonly string[]; readonly runsWhole: boolean },
+  { args, runsWhole, runsAsFirewall }: ScriptCall,
 ): DirectorConfig {
   const rules = readRules(file, text, args, notes);
   const trace = TRACES.read([text, ...args]);
@@ -408,7 +418,8 @@ export function readIpvsadmRules(
   const setup = readScriptSetup(normalizeRuleLines(text), trace);
   const isSetup = ({ location }: Rule) =>
     [...setup.sysctls, ...setup.addresses, ...setup.helpers].some(({ line }) => line === location.line);
-  const [first, ...more] = rules.filter((rule) => !rule.service && !isDeletion(rule) && !isSetup(rule) && !isRun);
+  const isApplied = (rule: Rule) => isRun || isSetup(rule) || (runsAsFirewall && FIREWALL_COMMAND.test(rule.text));
+  const [first, ...more] = rules.filter((rule) => !rule.service && !isDeletion(rule) && !isApplied(rule));
   const subject = more[0] ? ` and ${pluralize(more.length, 'more line')}: they do` : ': it does';
   if (first && !runsWhole) {
     const command = maskCredentials(first.text).slice(0, 60);

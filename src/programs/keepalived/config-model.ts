@@ -39,14 +39,23 @@ export interface DirectorConfig extends ReturnType<typeof readHostSettings> {
   readonly rules?:
     | (ScriptSetup & { readonly file: string; readonly commands: readonly (readonly string[])[] })
     | undefined;
-  /** The table manager that runs beside keepalived or in its place, with its file. */
-  readonly manager?: { readonly program: string; readonly file: SourceFile; readonly tree: Block } | undefined;
+  /** The table manager that runs beside keepalived or in its place, with its files. */
+  readonly manager?: TableManagerConfig | undefined;
   /** The kernel's addresses on KNI devices. `isAssigned` is false if that script has only a `kni_host` route for one. */
   readonly kniAddresses?: readonly (ConfiguredAddress & { readonly dev: string; readonly isAssigned: boolean })[];
   /** Where that script expects dpip and ipvsadm. */
   readonly toolPaths?: readonly string[];
   /** The driver that this configuration requires. Undefined if kernel LVS accepts it. */
   readonly driver: DriverName | undefined;
+}
+
+export interface TableManagerConfig {
+  readonly program: string;
+  readonly file: SourceFile;
+  /** The files of further processes, each with services of its own. */
+  readonly furtherFiles: readonly SourceFile[];
+  /** The statements of all files. */
+  readonly tree: Block;
 }
 
 /** A tunnel device of DPVS, with the director's address inside it. */
@@ -212,6 +221,12 @@ export function findFloatingGateway(
     floating.some((one) => isNextTo(one, vip)) ||
     realServers.some(({ address }) => subnetContains({ address, prefix: DEFAULT_PREFIX[address.family] }, vip));
   return isLocal && !isOnLink && !config.driver ? floating[0]?.address : undefined;
+}
+
+/** Returns whether a service's VIP is neither a VRRP address, nor next to one, nor presumably routed to one. */
+export function isRoutedByOtherMeans(config: DirectorConfig, service: VirtualServerConfig): boolean {
+  const isFloating = includesAddress(listVips(config), service.vip);
+  return !isFloating && !isVipUnmanaged(config, service) && findFloatingGateway(config, service) === undefined;
 }
 
 /** What a script of ipvsadm commands sets up besides the table. */

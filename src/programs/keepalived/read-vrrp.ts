@@ -1,6 +1,6 @@
 import { basename } from 'node:path';
 import { MAX_V3_ADVERT_INTERVAL_MS, VRRP_OWNER_PRIORITY, VRRP_PASSWORD_PATTERN } from '../../core/model/vrrp.ts';
-import { isLinkLocal, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
+import { isLinkLocal, isLoopback, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import type { ConfigLocation, ImportNotes } from '../common/notes.ts';
 import {
   type Block,
@@ -141,7 +141,26 @@ function readSyncGroup({ tokens: [, name = ''], block = [] }: ConfigStatement, n
   return members.map((member) => [member, { name, block, tracked: readTrackedItems(block, notes) }] as const);
 }
 
-/** Reads a vrrp_instance. Warns and returns undefined if it has no virtual_router_id. */
+/** IFNAMSIZ in linux/if.h, without the terminating zero. */
+const MAX_DEVICE_LENGTH = 15;
+
+/** Finds a line with which an instance fits on no link of any machine. */
+function findImpossibleLink(block: Block, vips: readonly ConfiguredAddress[]) {
+  const { tokens: [, alias = ''] = [], location } = findLastStatement(block, 'interface') ?? {};
+  const device = stripDeviceAlias(alias);
+  if (location && device === 'lo') return { location, text: 'no advert can leave the loopback interface' };
+  if (location && device.length > MAX_DEVICE_LENGTH)
+    return { location, text: `the name of an interface has at most ${MAX_DEVICE_LENGTH} characters` };
+  const loopback = vips.find(({ address }) => isLoopback(address));
+  return (
+    loopback && {
+      location: loopback.location,
+      text: `no client can reach the loopback address ${loopback.address.text}`,
+    }
+  );
+}
+
+/** Reads a vrrp_instance. Notes it and returns undefined if it has no virtual_router_id, or fits on no link. */
 export function readVrrpInstance(statement: ConfigStatement, globals: VrrpGlobals, notes: ImportNotes) {
   const { tokens, location, block = [] } = statement;
   const name = tokens[1] ?? '';
@@ -154,6 +173,11 @@ export function readVrrpInstance(statement: ConfigStatement, globals: VrrpGlobal
   }
   const advertised = readAdvertisedAddresses(block, notes);
   const vips = [...advertised, ...readExcludedAddresses(block, advertised, notes)];
+  const impossible = findImpossibleLink(block, vips);
+  if (impossible) {
+    notes.omit(impossible.location, `instance "${name}" was not imported: ${impossible.text}`);
+    return undefined;
+  }
   const source = findLastStatement(block, 'unicast_src_ip', 'mcast_src_ip');
   const peers = listChildren(block, 'unicast_peer').flatMap((line) => {
     const address = readAddressArg(line, 0, notes);

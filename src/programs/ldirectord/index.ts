@@ -1,3 +1,4 @@
+import { posix } from 'node:path';
 import { shellCommand } from '../../core/util/shell.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { createCommandReloader } from '../common/reloader.ts';
@@ -8,22 +9,25 @@ import { readLdirectordConfig } from './read.ts';
 
 const NAME = 'ldirectord';
 const CONF = '/etc/ha.d/ldirectord.cf';
-const READY_FILE = '/run/ldirectord.ready';
 
 /**
  * Only `-d` keeps it in the foreground without a change to its file. It then writes no PID file, which `ldirectord status` needs.
  * An instance that is given a path looks for another PID file, so it does not mistake itself for a running one.
  * Its HTTPS check verifies the issuer of a certificate, which for the lab's servers is the lab.
  */
-const START_COMMAND = shellCommand(
-  `echo $$ > /run/ldirectord.ldirectord.pid; \
+const START_SCRIPT = `echo $$ > /run/ldirectord.$3.pid; \
   export SSL_CERT_FILE=/lab/tls/cert.pem; \
-  log=/run/ldirectord.fifo; rm -f $log; mkfifo $log; \
+  log=/run/$3.fifo; rm -f $log; mkfifo $log; \
   sed -u -e '/^DEBUG/d' -e "/virtual server/w $2" < $log & \
-  exec ldirectord -d "$1" start 2> $log`,
-  CONF,
-  READY_FILE,
-);
+  exec ldirectord -d "$1" start 2> $log`;
+
+/** Returns the process that runs a file, under the name of that file. */
+function buildProgram(path: string) {
+  const name = posix.basename(path, '.cf');
+  const readyFile = `/run/${name}.ready`;
+  const command = shellCommand(START_SCRIPT, path, readyFile, name);
+  return [name, { command, ready: [readyFile], after: [], configPaths: [path] }] as const;
+}
 
 /** A check of a database loads its driver, without which the whole of ldirectord exits (check_sql in ldirectord 4.16). */
 const DRIVER_PACKAGES: Readonly<Record<string, string>> = { mysql: 'libdbd-mysql-perl', pgsql: 'libdbd-pg-perl' };
@@ -55,12 +59,10 @@ export const ldirectord: TableManager = {
   // Debian's package lacks the dependencies for its start, for the names of protocols and for HTTP over IPv6.
   listPackages: (tree) => [NAME, 'perl-doc', 'netbase', 'libnet-inet6glue-perl', ...listDriverPackages(tree)],
   reloader: createCommandReloader(NAME, shellCommand('pkill -HUP -ox "$1"', NAME)),
-  configure: (file) => ({
+  configure: (file, furtherPaths = []) => ({
     files: { [CONF]: file, ...(/oracle|:1521\b/.test(readFileText(file)) && ORACLE_DRIVER) },
     // Every command reads the file first. This one does nothing else to an instance that is not running.
-    checks: [{ program: NAME, file: CONF, command: [NAME, '-d', CONF, 'stop'] }],
-    programs: {
-      [NAME]: { command: START_COMMAND, ready: [READY_FILE], after: [], configPaths: [CONF] },
-    },
+    checks: [CONF, ...furtherPaths].map((path) => ({ program: NAME, file: path, command: [NAME, '-d', path, 'stop'] })),
+    programs: Object.fromEntries([CONF, ...furtherPaths].map(buildProgram)),
   }),
 };

@@ -21,6 +21,7 @@ import { readHashFlags, toConnectionLimit } from '../keepalived/read-service.ts'
 import type { TableContext } from '../program.ts';
 import { maxRoundMs, readCheckers, readIntervalMs, type ServiceScope } from './checks.ts';
 import { parseLdirectordConf } from './parser.ts';
+import { withStandInChecks } from './stand-in-checks.ts';
 
 const METHOD_OPTIONS = new Map([
   ['gate', '--gatewaying'],
@@ -143,7 +144,8 @@ function noteUntested(globals: Block, { notes }: TableContext): void {
     notes.warn(location, `the effect of ${tokens[0]}`);
 }
 
-export function readLdirectordConfig(file: SourceFile, context: TableContext): DirectorConfig {
+export function readLdirectordConfig(original: SourceFile, context: TableContext): DirectorConfig {
+  const file = context.hasStandIns ? withStandInChecks(original, context.notes) : original;
   const globals = parseLdirectordConf(file);
   noteUntested(globals, context);
   const virtuals = findStatements(globals, 'virtual', 'virtual6');
@@ -166,6 +168,6 @@ export function readLdirectordConfig(file: SourceFile, context: TableContext): D
       statement,
       owner: 'virtual',
     })),
-    manager: { program: 'ldirectord', file, tree: globals },
+    manager: { program: 'ldirectord', file, furtherFiles: [], tree: globals },
   };
 }

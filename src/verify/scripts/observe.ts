@@ -122,9 +122,9 @@ async function observeOrReplace(engine: Engine, original: Lab, options: ObserveO
         ({ name }) => getSubject(name) === finding.subject && !replacedScripts.includes(name),
       );
       const [script] = uses;
-      // Any other script that is itself at fault brings the cluster down, which ends the test.
-      const isOnlyWeighed = uses.every(({ role, isRequired }) => role === 'tracker' && !isRequired);
-      return script && (finding.verdict === 'inconclusive' || isOnlyWeighed) ? { name: script.name, finding } : [];
+      // If a tracker without a weight is itself at fault, no director becomes master, which ends the test.
+      const preventsMaster = uses.some(({ isRequired }) => isRequired);
+      return script && (finding.verdict === 'inconclusive' || !preventsMaster) ? { name: script.name, finding } : [];
     });
     if (fatal.length === 0 || obstacles.length < fatal.length) {
       const findings = [...replacements, ...observation.findings];
@@ -177,7 +177,11 @@ async function runRehearsals(engine: Engine, lab: Lab, options: ObserveOptions):
       };
       const needsRestart = () => rehearsal.wanted.length > 0 && round < MAX_ROUNDS;
       const tests = await runTests(rehearsal, testScripts);
-      for (const { script, run } of tests) if (round === 1 && run.succeeded) succeededAtFirst.add(script);
+      for (const test of round === 1 ? tests : []) {
+        // With `misc_dynamic` or `reverse`, the exit code of a missing program counts as success.
+        const isMissingPart = test.run.exitCode !== 0 && describeMissingPart(test, extended) !== undefined;
+        if (test.run.succeeded && !isMissingPart) succeededAtFirst.add(test.script);
+      }
       const results = needsRestart() ? [] : await takeDependenciesAway(rehearsal, tests);
       // keepalived comes last, because its notify scripts may stop programs.
       const ownRuns = needsRestart() ? [] : await watchKeepalived(executor, scripts);
@@ -254,6 +258,8 @@ function hasVaryingWeight({ script, run }: ScriptResult, ownRuns: readonly Keepa
 function listUnfinishedScripts(scripts: readonly UserScript[], ownRuns: readonly KeepalivedRun[]): readonly string[] {
   return [...groupBy(scripts, ({ keyword, name }) => `${keyword} ${name}`)].flatMap(([title, alike]) => {
     const runs = ownRuns.filter(({ script }) => alike.includes(script));
+    // The scenario calls a script that must move an instance.
+    if (runs.length === 0 && alike.some(({ instances }) => instances.length > 0)) return [];
     if (runs.length === 0) return `${title}: keepalived did not call it during a start, a takeover and a stop`;
     const wasCutShort = runs.some(({ state }) => state !== 'exited');
     return wasCutShort ? `the end of ${title}: it had not finished when keepalived stopped` : [];
@@ -555,6 +561,8 @@ function selectDependencies(effects: readonly Effect[]): readonly Effect[] {
 function explainFailure({ script, run }: Pick<ScriptResult, 'script' | 'run'>, lab: Lab): string {
   const missing = describeMissingPart({ script, run }, lab);
   if (missing) return `${missing} does not exist in the lab; ${MISSING_PART_ADVICE}`;
+  if (isRejectedByPython3(run))
+    return `Python 3 rejects it (${run.stderr}), and Debian has no Python 2; port it to Python 3`;
   const failed = run.commands.findLast(({ exitCode }, i) => exitCode && (i > 0 || run.commands.length === 1));
   const cause = `\`${(failed?.argv ?? script.argv).join(' ')}\` exits with ${failed?.exitCode ?? run.exitCode}`;
   const keys =
@@ -562,6 +570,11 @@ function explainFailure({ script, run }: Pick<ScriptResult, 'script' | 'run'>, l
       ? '`pages`, `programs` or `image` on the node that it contacts'
       : '`programs` or `files` on the directors';
   return `the lab cannot make it succeed on ${script.node}: ${cause}${run.stderr && ` (${run.stderr})`}; add what it needs with ${keys}`;
+}
+
+/** `python` is Python 2 on many machines. A script that asks for python3 and does not parse has a defect instead. */
+function isRejectedByPython3({ stderr }: ScriptRun): boolean {
+  return /^(Syntax|Tab)Error: /.test(stderr);
 }
 
 const MISSING_PART_ADVICE = 'correct that name, or add it with `packages` or `files` on the directors';

@@ -6,7 +6,9 @@ const WEB_SERVICE = 'virtual=10.40.0.100:80\n\treal=10.40.0.21:80 gate\n';
 
 it.each([
   [3306, 'checktype=negotiate', ['libdbd-mysql-perl']],
-  [6432, 'service=pgsql', ['libdbd-pg-perl']],
+  [5432, 'checktype=negotiate', ['libdbd-pg-perl']],
+  // The lab's copy of the file has an HTTP check instead.
+  [6432, 'service=pgsql', []],
   [3306, 'checktype=connect', []],
 ])('gives ldirectord the driver for port %d with %s', (port, line, drivers) => {
   const database = `virtual=10.40.0.100:${port}\n\treal=10.40.0.31:${port} gate\n\t${line}\n`;

@@ -16,6 +16,7 @@ import { describeSpecialAddress, parseAddress } from '../../../core/net/cidr.ts'
 import { formatMs } from '../../../core/net/duration.ts';
 import type { Packet, VrrpPacket } from '../../../core/net/packet.ts';
 import { formatList } from '../../../core/text/format.ts';
+import { formatTableEntryKey } from '../../../programs/drivers/table-entry.ts';
 import {
   advertLifetimeMs,
   describeSilentMasters,
@@ -103,6 +104,16 @@ function describeUnknownAddresses(lab: Lab, vrrp: VrrpInstance, { node, newest }
   return unknown.map((address) => `not tested: ${node.name} has ${address}, which lvslab did not find in its files`);
 }
 
+/** Names the services in a master's table, if the lab has found none and so has no `table.services`. */
+function describeUnknownServices(recording: Recording, { node }: AdvertSender): readonly string[] {
+  const { services, snat, outlinedServices = [], untestedServices = [], hasDerivedScenario } = recording.lab;
+  const expectsTable = services.length + snat.length + outlinedServices.length > 0;
+  if (expectsTable || !node.keepalived || node.isBlank || !hasDerivedScenario) return [];
+  const table = recording.entries('table').findLast((entry) => entry.node === node.name)?.table;
+  const keys = (table?.services ?? []).map(formatTableEntryKey).filter((key) => !untestedServices.includes(key));
+  return keys.map((key) => `not tested: ${node.name} has ${key}, which lvslab did not find in its files`);
+}
+
 /** Builds the checks of an instance's election and adverts. */
 export function buildVrrpChecks(lab: Lab, vrrp: VrrpInstance): readonly Check[] {
   return [buildVrrpMasterCheck(vrrp), buildVrrpIdCheck(lab, vrrp), buildVrrpAdvertsCheck(vrrp)];
@@ -128,7 +139,10 @@ export function buildVrrpMasterCheck(vrrp: VrrpInstance): Check {
     const names = senders.map(
       (s) => `${s.node.name} (priority ${s.newest.priority}${s.expected ? `, expected ${s.expected}` : ''})`,
     );
-    const unknown = senders.flatMap((sender) => describeUnknownAddresses(lab, vrrp, sender));
+    const unknown = senders.flatMap((sender) => [
+      ...describeUnknownAddresses(lab, vrrp, sender),
+      ...describeUnknownServices(recording, sender),
+    ]);
     const electedVerdict = () => (unknown.length > 0 ? 'inconclusive' : passAfterElection(recording, vrrp));
     return {
       verdict: isConfigured && isElected ? electedVerdict() : 'failed',

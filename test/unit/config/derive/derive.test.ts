@@ -219,11 +219,19 @@ describe('a health check that expects a certain page', () => {
     expect([lab.findings, getNode(lab, 'rs1').pages]).toMatchObject([[], [{ content: { base64: btoa(PAGE) } }]]);
   });
 
-  it.each([{}, { 'ok.html': 'another page' }])('is inconclusive with the files %j', (pages) =>
-    expect(listVerdicts(importFixture({ 'k.conf': DIGEST, ...pages }, { confs: ['k.conf'] }).lab)).toEqual([
-      'inconclusive files.tested tcp 10.40.0.100:80',
-    ]),
-  );
+  it.each([{}, { 'ok.html': 'another page' }])('gets the digest of a stand-in with the files %j', (pages) => {
+    const imported = importFixture({ 'k.conf': DIGEST, ...pages }, { confs: ['k.conf'] });
+    const content = getNode(imported.lab, 'rs1').pages?.[0]?.content;
+    const digest = createHash('md5').update(String(content)).digest('hex');
+    expect(listVerdicts(imported.lab)).toEqual(['inconclusive files.tested digests']);
+    for (const director of ['lb1', 'lb2']) expect(readNodeFile(imported, director)).toContain(`digest ${digest}`);
+  });
+
+  it('keeps a digest on which the directors disagree', () => {
+    const backup = renderChecked(`digest ${'a'.repeat(32)}`).replace('priority 100', 'priority 90');
+    const imported = importFixture({ 'a.conf': DIGEST, 'b.conf': backup });
+    expect(readNodeFile(imported, 'lb2')).toBe(backup);
+  });
 });
 
 it('gives the VIP to a sorry server that is a real server of another service', () => {
@@ -274,7 +282,7 @@ it('rejects a backup of a node that has no keepalived.conf', () =>
       { 'k.conf': renderInstance(100) },
       { edit: (yaml) => yaml.replace('backup_of: lb1', 'backup_of: client') },
     ),
-  ).toContain('expected a director that has `keepalived`, not "client"'));
+  ).toContain('expected a director that has `keepalived` or a routing file, not "client"'));
 
 describe('configuration.clean', () => {
   const LINES = ['lvs_id one', 'nb_get_retry 1 # the default', 'nb_get_retry 3', 'priorty 90'];

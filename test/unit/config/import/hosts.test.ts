@@ -355,6 +355,12 @@ describe('ldirectord.cf', () => {
     expect(getNode(lab, 'lb').files).toHaveProperty(['/usr/local/bin/check']);
   });
 
+  it('gets an HTTP check in place of a query, and cannot pass', () => {
+    const lab = loadFile(formatVirtual(3306, 'login="watch"', 'request="SELECT 1"', 'scheduler=rr'));
+    expect(lab.services).toMatchObject([{ scheduler: 'rr', health: { probe: { kind: 'http' } } }]);
+    expect(lab.findings).toMatchObject([{ subject: 'mysql check', verdict: 'inconclusive' }]);
+  });
+
   it('checks nothing on a port whose protocol it does not know', () => {
     expect(loadFile(formatVirtual(8080)).services[0]).not.toHaveProperty('health');
   });

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { getNode } from '../../../../src/core/model/lookup.ts';
-import { importFixture } from '../../../support/import-fixtures.ts';
+import { getNode, getNodeAddresses, listServices } from '../../../../src/core/model/lookup.ts';
+import { importFixture, tryImportFixture } from '../../../support/import-fixtures.ts';
 import { listExcuses } from '../../../support/invented-parts.ts';
 
 const renderInstance = (vips = '10.0.0.100', extra = '') =>
@@ -39,6 +39,51 @@ it('starts keepalived with a file of which it can test nothing', () => {
   const { scenario, findings } = importConf(renderInstance('10.0.0.100', 'use_vmac v 02:00:00:00:00:01'));
   expect(scenario).toMatchObject([{ kind: 'check' }]);
   expect(findings).toMatchObject([{ verdict: 'inconclusive' }]);
+});
+
+it.each([
+  ['interface eth0', 'interface lo', 'k.conf:2:1 .* loopback interface'],
+  ['eth0', 'a-very-long-name0', 'k.conf:2:1 .* at most 15 characters'],
+  ['10.0.0.100', '127.0.0.5', 'k.conf:6:1 .* loopback address'],
+])('names the line if %s is changed to %s', (from, to, message) =>
+  expect(tryImportFixture({ 'k.conf': renderInstance().replace(from, to) })).toMatch(new RegExp(message)),
+);
+
+it('probes the VIP if the model takes none of the services', () => {
+  const conf = renderInstance() + renderService({ head: '172.20.0.2 80', server: '172.20.0.21 80' });
+  const { lab } = importFixture({ 'a.conf': conf, 'b.conf': conf.replace('priority 100', 'priority 90') });
+  expect(lab.findings).toMatchObject([{ subject: 'tcp 172.20.0.2:80', verdict: 'inconclusive' }]);
+  expect(listServices(lab)).toMatchObject([{ vip: '10.0.0.100', port: 81 }]);
+});
+
+it('gives a link that has only adverts an address of their family', () => {
+  const service = renderService({ head: '2001:db8::1 80', server: 'fd00::21 80' });
+  const { vrrp, findings } = importConf(renderInstance('10.0.0.100/24 dev eth1'), service);
+  expect([vrrp.length, findings]).toEqual([1, []]);
+});
+
+it('derives a backup although one of the VIPs does not fail over', () => {
+  const lab = importConf(renderInstance(), renderService(), renderService({ head: '172.20.0.2 80' }));
+  expect(lab.vrrp).toMatchObject([{ members: [{}, {}], services: ['tcp80'] }]);
+  expect(lab.findings).toMatchObject([{ subject: 'tcp 172.20.0.2:80', verdict: 'inconclusive' }]);
+});
+
+it('does not blame a cluster for the gateway of an instance that it cannot test', () => {
+  const gateway = renderInstance('10.1.0.1/24', 'use_vmac v 02:00:00:00:00:01').replace('eth0', 'eth1');
+  const service = renderService({ server: '10.1.0.21 80', extra: 'lb_kind NAT' });
+  const lab = importConf(gateway.replace('vrrp_instance V', 'vrrp_instance G'), renderInstance(), service);
+  expect(listExcuses(lab).join()).toContain('instance G, which has 10.1.0.1');
+});
+
+it('takes a single server with notify_down for the director, also if a script checks it', () => {
+  const check = 'notify_down "/usr/bin/pkill keepalived"\nMISC_CHECK {\nmisc_path /opt/ask.sh\n}';
+  const lab = importConf(renderInstance(), renderService({ check }));
+  expect(getNodeAddresses(getNode(lab, 'lb1'))).toEqual(['10.0.0.21']);
+});
+
+it('does not compare a derived backup with its original', () => {
+  const { warnings } = importFixture({ 'k.conf': renderInstance('10.0.0.100', 'state MASTER\nnopreempt') });
+  expect(warnings.join()).not.toContain('differs');
 });
 
 describe('a VIP on lo', () => {
