@@ -21,6 +21,8 @@ const INEFFECTIVE_STATEMENTS = [
   /^nb_(get|sock)_retry\s+\d+$/,
   // An unknown state counts as BACKUP, and the priorities decide the election in any case.
   /^state\s+\w+$/,
+  // Without persistence_timeout, a service is not persistent either.
+  /^persistence_timeout\s+0$/,
   // The lowest quorum is the default.
   /^quorum\s+0$/,
 ];
@@ -60,12 +62,24 @@ function concernsIneffectiveStatement(node: LabNode, warning: string): boolean {
   return INEFFECTIVE_STATEMENTS.some((pattern) => pattern.test(text?.replace(/[#!].*/, '').trim() ?? ''));
 }
 
+/** keepalived names the first line of a block that lacks its brace, not the statement that opens it. */
+function explainMissingBrace(node: LabNode, warning: string): string | undefined {
+  if (!warning.includes("Missing '{' at beginning")) return undefined;
+  const { file, line } = locateWarning(node, warning);
+  const earlier = readFileText(file)
+    .split('\n')
+    .slice(0, line - 1)
+    .map((text) => text.replace(/[#!].*/, '').trim());
+  const index = earlier.findLastIndex((text) => text !== '');
+  return index < 0 ? undefined : `add a { after "${earlier[index]}" in line ${index + 1}`;
+}
+
 function describeWarning(node: LabNode, message: string): ConfigWarning {
   const misreading = findMisreading(node, message);
   return {
     message,
     isHarmless: misreading?.isHarmless || concernsIneffectiveStatement(node, message),
-    hint: explainUnknownKeyword(message) ?? misreading?.text,
+    hint: explainUnknownKeyword(message) ?? explainMissingBrace(node, message) ?? misreading?.text,
     concernsTracker: /\btrack(ed)?[ _](script|file|process|interface)\b/.test(message),
     // Logged for a script of any kind (lib/notify.c).
     unexecutableScript: /script '([^']+)' is not executable/.exec(message)?.[1],

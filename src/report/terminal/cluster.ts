@@ -5,6 +5,7 @@ import { faultDefinitions } from '../../cluster/faults/definitions.ts';
 import { listNodePrograms } from '../../cluster/faults/enumerate.ts';
 import { describeFaultTarget, targetsEntireNode } from '../../cluster/faults/fault.ts';
 import { isImportedOnTheFly } from '../../config/discovery.ts';
+import { isInventedService } from '../../core/model/invented-parts.ts';
 import type { Mode } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
@@ -19,8 +20,7 @@ import {
 import type { LabNode } from '../../core/model/node.ts';
 import type { BlackBoxService, Service } from '../../core/model/service.ts';
 import { isVirtualService } from '../../core/model/service.ts';
-import type { Fault, FaultStep } from '../../core/model/step.ts';
-import { listStepFaults } from '../../core/model/step.ts';
+import { type Fault, type FaultStep, KEEPALIVED, listStepFaults } from '../../core/model/step.ts';
 import type { InputRole } from '../../core/model/user-files.ts';
 import { modes } from '../../core/modes/index.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
@@ -114,6 +114,8 @@ function describeDirector(lab: Lab, report: Report, node: LabNode): string {
   const isUsersProgram = (name: string) => node.programs?.some((one) => one.name === name && !one.isStandIn);
   const programs = PROGRAMS.filter(({ name }) => running.includes(name))
     .filter(({ name, role }) => role !== 'proxy' || isUsersProgram(name))
+    // The keepalived that loads the table of an ipvsadm script is the lab's.
+    .filter(({ name }) => name !== KEEPALIVED || node.keepalived !== undefined || !isImported(lab))
     // DPVS comes with a keepalived of its own.
     .filter(({ role }) => !hasDataPlane || role === 'router')
     .map(({ name }) => describeProgram(report, node, name));
@@ -155,13 +157,25 @@ export interface FaultClause {
   readonly predicate: string;
 }
 
+/** Returns the port on which the lab's nginx stands in for a director's own real server, such as its database. */
+function findOwnServerPort(lab: Lab, node: string): number | undefined {
+  const { kind, serve } = getNode(lab, node);
+  if (kind !== 'director' || !isImported(lab)) return undefined;
+  const services = listServices(lab).filter(
+    (service) => !isVirtualService(service) && !isInventedService(lab, service.name),
+  );
+  return services.find((service) => serve.some(({ port }) => port === service.port))?.port;
+}
+
 /** Words the faults of the default scenario as an operator would. */
 function findClause(lab: Lab, fault: Fault): FaultClause | undefined {
   const { kind, node, program, segments } = fault;
   const { kind: nodeKind, programs = [], interfaces } = getNode(lab, node);
   const isUsersProgram = programs.some(({ name, isStandIn }) => name === program && !isStandIn);
   const isStandIn = nodeKind === 'realserver' && !isUsersProgram;
-  const subject = isStandIn ? node : describeFaultTarget(fault);
+  const ownPort = program === 'nginx' && !isUsersProgram ? findOwnServerPort(lab, node) : undefined;
+  const target = ownPort === undefined ? describeFaultTarget(fault) : `the server on port ${ownPort} of ${node}`;
+  const subject = isStandIn ? node : target;
   switch (kind) {
     case 'kill':
     case 'disable':
@@ -177,6 +191,12 @@ function findClause(lab: Lab, fault: Fault): FaultClause | undefined {
       const devices = interfaces.filter(({ segment }) => segments.includes(segment)).map(({ name }) => name);
       const link = isImported(lab) ? formatList(devices) : `on ${formatList(segments)}`;
       return { subject: node, predicate: `loses its link ${link}` };
+    }
+    case 'write': {
+      // The file that makes a tracker's stand-in fail means nothing to the user.
+      const tracker = lab.replacedTrackers?.find((one) => one.fault.replace('NODE', node) === fault.text);
+      const script = tracker?.replacedScript;
+      return script === undefined ? undefined : { subject: `${basename(script)} on ${node}`, predicate: 'fails' };
     }
     default:
       return undefined;

@@ -1,6 +1,6 @@
 // The errors, warnings and caveats of a test's result.
 
-import { resolve } from 'node:path';
+import { basename, resolve } from 'node:path';
 import { getImportFolder } from '../../config/discovery.ts';
 import type { LintWarning } from '../../config/lint/lint.ts';
 import type { Failure } from '../../core/errors/failure.ts';
@@ -91,6 +91,14 @@ export function listErrors({ diagnoses, results }: Report): readonly Message[] {
   return firstFailures.map(({ subject, actual }) => ({ label: 'error', text: `${subject}: ${actual}` }));
 }
 
+/** Gives an error without advice the words of the lint warning on its line, such as the keyword that was meant. */
+export function withLintHint(error: Message, lintWarnings: readonly LintWarning[]): Message {
+  const warning = lintWarnings.find(({ file, location }) =>
+    error.source?.startsWith(`${toDisplayPath(file)}:${location?.line} `),
+  );
+  return warning && error.hint === undefined ? { ...error, hint: warning.message } : error;
+}
+
 /** Returns a message for each reason why checks have no verdict. */
 export function listDoubts({ results }: Report): readonly Message[] {
   const doubts = results.filter(({ verdict }) => verdict === 'inconclusive');
@@ -120,7 +128,12 @@ function findHealthCheckLine(
 }
 
 /** Returns a warning for each gap in the protection, however many faults and services show it. */
-export function listWarnings(lab: Lab, report: Report, stepResults: readonly StepResult[]): readonly Message[] {
+export function listWarnings(
+  lab: Lab,
+  report: Report,
+  stepResults: readonly StepResult[],
+  lintWarnings: readonly LintWarning[],
+): readonly Message[] {
   const warnings = report.results
     .filter(({ verdict }) => verdict === 'warning')
     .map(({ id, step, subject, actual, warning, gap = actual, hint }): Message & { readonly kind?: string } => {
@@ -136,19 +149,22 @@ export function listWarnings(lab: Lab, report: Report, stepResults: readonly Ste
     ({ text }) => text,
     ({ kind, text }) => kind ?? text,
   ).map(({ item: { kind: _, ...item }, text }) => ({ ...item, text }));
-  return [...merged, ...describeHarmlessComplaint(report)];
+  return [...merged, ...describeHarmlessComplaint(report, lintWarnings)];
 }
 
-/** Returns one warning for what a program has said about its files, if that changes nothing. */
-function describeHarmlessComplaint({ results }: Report): readonly Message[] {
+/** Returns one warning for what a program has said about its files, if that changes nothing, and no lint rule says it too. */
+function describeHarmlessComplaint({ results }: Report, lintWarnings: readonly LintWarning[]): readonly Message[] {
   const { about } = results.find(({ id, verdict }) => CHECKS[id].kind === 'files' && verdict === 'measured') ?? {};
-  const [first] = about?.messages ?? [];
+  const isLinted = (message: string) =>
+    lintWarnings.some(({ file, location }) => message.includes(`${basename(file)}: Line ${location?.line})`));
+  const { messages = [], explanation } = about ?? {};
+  const first = messages.find((message) => !isLinted(message));
   if (first === undefined) return [];
   return [
     {
       label: 'warning',
       text: `loading the configuration gave the harmless warning "${first}"`,
-      hint: about?.explanation,
+      hint: first === messages[0] ? explanation : undefined,
     },
   ];
 }

@@ -18,6 +18,7 @@ import {
   listWarnings,
   type Message,
   mergeCaveats,
+  withLintHint,
 } from './messages.ts';
 import { MAX_COLUMNS } from './print.ts';
 import {
@@ -85,11 +86,11 @@ function listAllErrors({ report, rejection }: TestResult): readonly Message[] {
 function listContent(result: TestResult, stepResults: readonly StepResult[]): Content {
   const { lab, report, lintWarnings, exitCode } = result;
   const lint = listLintMessages(lintWarnings);
-  const observed = listWarnings(lab, report, stepResults);
+  const observed = listWarnings(lab, report, stepResults, lintWarnings);
   return {
     steps: stepResults.filter((row) => !isFault(row)),
     faults: listFaultRows(lab, stepResults),
-    errors: listAllErrors(result),
+    errors: listAllErrors(result).map((error) => withLintHint(error, lintWarnings)),
     doubts: listDoubts(report),
     // A lint warning may explain a failure.
     warnings: exitCode === EXIT_CODES.failed ? [...lint, ...observed] : [...observed, ...lint],

@@ -1,6 +1,7 @@
 // Finds the evidence that is missing for the verdict on an outage.
 
 import { isOfStandby } from '../../../cluster/faults/failovers.ts';
+import { isInventedService } from '../../../core/model/invented-parts.ts';
 import { getNode, getServiceVrrpInstances } from '../../../core/model/lookup.ts';
 import type { Service } from '../../../core/model/service.ts';
 import { formatMs } from '../../../core/net/duration.ts';
@@ -147,8 +148,10 @@ export function listUntested(seen: OutageObservation): readonly string[] {
   const { recording, phase, allowance, outage } = seen;
   const { service, client, limit } = allowance;
   const { nodes, timer } = findUnexercised(seen);
-  const forwarder = nodes.find((name) => ['director', 'switch'].includes(getNode(phase.lab, name).kind));
-  const missesServers = nodes.some((name) => name !== forwarder);
+  // Only the master responds on the lab's own port, so no connection can go to the other directors.
+  const missed = isInventedService(phase.lab, service.name) ? nodes.filter((name) => name === phase.fault.node) : nodes;
+  const forwarder = missed.find((name) => ['director', 'switch'].includes(getNode(phase.lab, name).kind));
+  const missesServers = missed.some((name) => name !== forwarder);
   const isUntimed = recording.results(createWorstMomentAction(phase))[0]?.value === false;
   const hasLosses = outage.lost.length > 0;
   return [
