@@ -293,13 +293,17 @@ function buildLauncher({ programs = [] }: LabNode, name: string): NodeExtension 
   const original = `${FOLDER}${path}`;
   const launcher = `${FOLDER}/launch-${name}.sh`;
   const runOriginal = `exec ${original} "$@"`;
-  const actions = getProxyProgram(name).commandActions.map(([options, action]) => {
+  const { commandActions, configOption, needsConfigOption } = getProxyProgram(name);
+  const actions = commandActions.map(([options, action]) => {
     const command = action === 'query' ? runOriginal : `exec systemctl ${action} ${name}`;
     return `if printf '%s\\n' " $* " | grep -qE -e ' ${options} '; then ${command}; fi`;
   });
   const lines = [
     '#!/bin/sh',
     `case $(svc status ${name} 2> /dev/null) in *" $$") ${runOriginal} ;; esac`,
+    // The program itself must reject a wrong command, such as `nginx start`. With -v last, it only parses the others.
+    `${original} "$@" -v > /dev/null 2>&1 || ${runOriginal}`,
+    ...(needsConfigOption ? [`case " $* " in *" ${configOption} "*) ;; *) ${runOriginal} ;; esac`] : []),
     ...actions,
     `exec systemctl start ${name}`,
   ];

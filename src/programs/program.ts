@@ -142,6 +142,8 @@ export interface ProxyProgram extends Omit<ProgramBase, keyof Syntax>, Syntax {
   adaptStatement(text: string, line: number, error: string): string;
   /** The option that names its configuration file. */
   readonly configOption: string;
+  /** Set if it has no default file, and does not start without that option. */
+  readonly needsConfigOption?: true;
   /**
    * What a command line of it does, by the first row that has a match. Otherwise it starts the proxy. The options are in the
    * syntax that is common to grep -E and JavaScript, and match whole words.

@@ -384,6 +384,32 @@ const PROXY_CASES: readonly Case[] = [
     stdout: /edge\.cfg, by a link to \/etc\/haproxy\/haproxy\.cfg/,
   },
   {
+    title: 'the script of one director starts its proxy with a misspelt path',
+    files: {
+      ...renderPair((p) => renderInstance(p, `notify_master /opt/start-${p}.sh`)),
+      'start-150.sh': '#!/bin/sh\nhaproxy -D -f /etc/haproxy/haproxy.cfg\n',
+      'start-100.sh': '#!/bin/sh\nhaproxy -D -f /etc/haproxy/haproxy.conf\n',
+      'haproxy.cfg': HAPROXY_CFG,
+    },
+    steps: 'when lb1 is killed',
+    code: 3,
+    stdout: /haproxy\.conf`, but another director uses \/etc\/haproxy\/haproxy\.cfg/,
+  },
+  {
+    title: 'a script starts its proxy with a command that the program rejects',
+    live: true,
+    files: {
+      ...renderPair((p) =>
+        renderInstance(p, 'notify_master /opt/start.sh\n  notify_backup "/usr/bin/killall haproxy"'),
+      ),
+      'start.sh': '#!/bin/sh\nhaproxy -f /etc/haproxy/haproxy.cfg start\n',
+      'haproxy.cfg': HAPROXY_CFG,
+    },
+    steps: 'when lb1 is killed',
+    code: 1,
+    stdout: 'haproxy.cfg start` exits with 1',
+  },
+  {
     title: 'an unchanged nginx.conf runs',
     live: true,
     files: { ...renderTrackingPair('/usr/bin/pidof nginx'), 'nginx.conf': NGINX_CONF },

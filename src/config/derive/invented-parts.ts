@@ -10,6 +10,7 @@ import { formatList } from '../../core/text/format.ts';
 import { isImportedOnTheFly } from '../discovery.ts';
 import { findNodeGuess, listGuesses } from '../guesses.ts';
 import type { Definition, DeriveContext } from './context.ts';
+import { tracksSegment } from './expectations.ts';
 import { findGuessesInRules } from './firewall.ts';
 import { listAbsentFiles } from './missing-files.ts';
 import { findUnpreparedServers } from './reloads.ts';
@@ -25,11 +26,17 @@ function hasOwnSettings(name: string, { file }: DeriveContext): boolean {
 }
 
 /** Lists the parts of a node that an import has marked in the lab file. */
-function listImportedParts({ name, interfaces }: LabNode, context: DeriveContext): readonly InventedPart[] {
+function listImportedParts(
+  { name, interfaces }: LabNode,
+  { vrrp }: Lab,
+  context: DeriveContext,
+): readonly InventedPart[] {
   const { kind, text } = findNodeGuess(context.source, name) ?? {};
   if ((kind === 'node' || kind === 'server') && !hasOwnSettings(name, context))
     return [{ kind, node: name, description: `${name}, which is ${text}` }];
-  const links = interfaces.filter(({ segment }) => findNodeGuess(context.source, name, segment)?.kind === 'link');
+  const marked = interfaces.filter(({ segment }) => findNodeGuess(context.source, name, segment)?.kind === 'link');
+  // The files may have come to name a link since the import has marked it.
+  const links = marked.filter(({ segment }) => !vrrp.some((instance) => tracksSegment(instance, segment)));
   return links.map(({ name: device, segment, addresses }) => {
     const networks = addresses.map(({ address, prefix }) => toNetworkCidr(address, prefix));
     context.notes.assume(undefined, `the directors have an interface in ${formatList(networks)}, which no file names`);
@@ -92,7 +99,7 @@ export function listInventedParts(
     ...outlined.map(describeOutline),
     ...findUnpreparedServers(lab, context),
     ...context.notes.listInventedParts(),
-    ...context.nodes.flatMap((node) => listImportedParts(node, context)),
+    ...context.nodes.flatMap((node) => listImportedParts(node, lab, context)),
     ...listAddedNodes(lab, context),
     ...listDerivedBackups(context),
     ...listAddedPackages(lab, context),

@@ -27,6 +27,22 @@ function findClientAddress(vip: string, { nodes }: DeriveContext): string {
   return addresses.find((address) => getAddressFamily(address) === getAddressFamily(vip)) ?? '';
 }
 
+/** Returns what a director's firewall says about the requests of the lab's client to a VIP. */
+function getVipFilter(node: LabNode, vip: string, context: DeriveContext) {
+  const filter = getInputFilter(node.name, context);
+  const source = findClientAddress(vip, context);
+  const link = findSubnetLink(node, vip) ?? findSubnetLink(node, source);
+  const request = { source, destination: vip, device: link?.name };
+  return {
+    node: node.name,
+    mayDrop: filter.mayDrop,
+    ports: filter.ports,
+    admits: (target: ProbePort) => filter.admits({ ...request, ...target }),
+    admitsPing: filter.admits({ ...request, protocol: 'icmp' }),
+    opens: (target: ProbePort, byAddress: boolean) => filter.opens({ ...request, ...target }, byAddress),
+  };
+}
+
 /** Lists the ports to consider, the likeliest first. */
 function listCandidates(
   firstPort: number,
@@ -44,19 +60,37 @@ function withPort(probe: Probe, vip: string, { port, protocol }: ProbePort): Pro
   return { ...probe, subject: `${protocol} ${formatEndpoint(vip, port)}`, value, probePort: port };
 }
 
+/** A probe on another port would pass, although a failover ends the service on a port that only some directors admit. */
+function noteUnequalFilters(
+  { location }: Probe,
+  vip: string,
+  candidates: readonly ProbePort[],
+  filters: readonly ReturnType<typeof getVipFilter>[],
+  { notes }: DeriveContext,
+): void {
+  for (const candidate of candidates) {
+    const admitting = filters.find((filter) => filter.ports.includes(candidate.port) && filter.admits(candidate));
+    const blocking = filters.find((filter) => !filter.admits(candidate));
+    if (!location || !admitting || !blocking) continue;
+    const port = `${candidate.protocol.toUpperCase()} port ${candidate.port} of ${vip}`;
+    const difference = `the firewall of ${admitting.node} admits ${port}, and that of ${blocking.node} does not`;
+    notes.omit(location, `${difference}, so a service there would not survive a failover`);
+    return;
+  }
+}
+
 /** Returns a probe on a port that the directors admit, or none if the lab does without a service. */
 function chooseProbe(probe: Probe, vip: string, context: DeriveContext): Probe | [] {
   const { notes, cluster } = context;
   const { name, location, probePort = 0 } = probe;
-  const filters = getDirectors(context).map((node) => getInputFilter(node.name, context));
-  const addresses = { source: findClientAddress(vip, context), destination: vip };
+  const filters = getDirectors(context).map((node) => getVipFilter(node, vip, context));
   const candidates = listCandidates(
     probePort,
     filters.flatMap(({ ports }) => ports),
     context,
   );
   const isOpened = (candidate: ProbePort, byAddress: boolean) =>
-    filters.some((filter) => filter.mayDrop && filter.opens({ ...addresses, ...candidate }, byAddress));
+    filters.some((filter) => filter.mayDrop && filter.opens(candidate, byAddress));
 
   // Such a port is the user's, so a director that blocks it has an error.
   const intended =
@@ -71,14 +105,16 @@ function chooseProbe(probe: Probe, vip: string, context: DeriveContext): Probe |
     return withPort(probe, vip, intended);
   }
 
-  const admitted = candidates.find((candidate) =>
-    filters.every((filter) => filter.admits({ ...addresses, ...candidate })),
-  );
+  const admitted = candidates.find((candidate) => filters.every((filter) => filter.admits(candidate)));
+  // Without another common port, one that only some directors admit is most likely that of the service.
+  const hasCommonService = admitted !== undefined && admitted.port !== SSH_PORT;
+  const doubtful = candidates.filter(({ port }) => (hasCommonService ? port === admitted.port : port !== SSH_PORT));
+  noteUnequalFilters(probe, vip, doubtful, filters, context);
   const remedy = 'give the files of the real service too';
   // Routers learn a VIP for a service, so only a VRRP address can do without one.
   const isFloating = cluster.vips.some(({ address }) => address.text === vip);
   if (!admitted && isFloating) {
-    if (filters.every((filter) => filter.admits({ ...addresses, protocol: 'icmp' })))
+    if (filters.every(({ admitsPing }) => admitsPing))
       notes.invent(location, {
         kind: 'ping',
         vip,

@@ -348,7 +348,7 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
   const given = calls.filter(({ isMissing, isAccepted }) => !isMissing && !isAccepted);
   // A download loses the mode of a file, and a playbook often sets it. A lab file that lists the file means it as it is.
   const unexecutable = given.filter(({ lacksPermission }) => lacksPermission);
-  const repaired = hasWholeDeclarations(context.file) ? [] : unexecutable;
+  const repaired = hasWholeDeclarations(context.file) || hasKeptModes(context) ? [] : unexecutable;
   for (const { path, statement } of unexecutable)
     notes.remark(
       statement.location,
@@ -436,6 +436,12 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
     redirections: redirections.map(({ file: _, ...redirection }) => redirection),
     missingScripts: replaced.flatMap(({ path }) => getStandInPath(path) ?? []),
   };
+}
+
+/** The folders of hosts have the modes of their machines, unless copying has cleared them all. */
+function hasKeptModes({ hosts }: DeriveContext): boolean {
+  const files = [...hosts.values()].flatMap(({ folder }) => folder.files);
+  return files.some(({ mode }) => (mode & 0o111) !== 0);
 }
 
 function createModeFinding(path: string): FileFinding {

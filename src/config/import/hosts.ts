@@ -150,13 +150,18 @@ function listOwnAddresses(
 const UNREAD_NETWORK_COMMAND =
   /\b(?:ip +(?:-\S+ +)*a\w* +add|ifconfig) (?!.*\b(?:lo|dummy\d|tunl0)\b)|\b(?:ro?|route) +(?:add|replace) +(?!default).*\$(?!\{?IFACE)|\bdhclient\b/;
 
+/** Matches a route without a gateway, in shell code, netplan or systemd-networkd. It puts a further network on a link. */
+const ON_LINK_ROUTE =
+  /\b(?:ro?|route) +(?:add|replace) +(?!default|local|blackhole|unreachable|prohibit)(?!.*\b(?:via|gw|lo)\b)|\b[Ss]cope *[:=] *link\b|^\[Route\](?![^[]*^Gateway=)/m;
+
 /** Returns whether a machine has no link or route besides those in the files of its interfaces and its boot scripts. */
 function describesWholeNetwork({ interfaces, bootCode, obstacles, director }: HostPrograms): boolean {
   const links = interfaces.filter((link) => !isLocalInterface(link));
   const isStatic = links.some(({ addresses }) => addresses.length > 0) && !links.some(({ usesDhcp }) => usesDhcp);
   const learnsRoutes = director.routing !== undefined || director.config.routes.length > 0;
   const hasUnreadFile = [...obstacles.keys()].some((path) => /network|netplan/i.test(path));
-  return isStatic && !learnsRoutes && !hasUnreadFile && !UNREAD_NETWORK_COMMAND.test(bootCode);
+  const hasOnLinkRoute = [bootCode, ...links.map(({ file }) => file.text)].some((text) => ON_LINK_ROUTE.test(text));
+  return isStatic && !learnsRoutes && !hasUnreadFile && !hasOnLinkRoute && !UNREAD_NETWORK_COMMAND.test(bootCode);
 }
 
 function turnsForwardingOn({ sysctlFiles, bootCode }: Host): boolean {

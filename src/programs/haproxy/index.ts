@@ -60,6 +60,7 @@ export const haproxy: ProxyProgram = {
   adaptStatement,
   shutdownTimeout: { pattern: /\bhard-stop-after\s+"?(\w+)"?/, unitMs: 1 },
   configOption: '-f',
+  needsConfigOption: true,
   commandActions: [
     ['-(c|v+)', 'query'],
     ['-s[ft]', 'restart'],

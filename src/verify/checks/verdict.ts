@@ -63,14 +63,14 @@ export function evaluateStage(
       const { explainedBy, ...evaluation } = evaluateCheck(check, recording);
       const cause = explainedBy && describeBlocker(explainedBy, prior.concat(outcomes));
       if (cause) outcomes.push({ ...expectation, verdict: 'blocked', actual: cause });
-      else outcomes.push(applyLockout({ ...expectation, ...evaluation }, recording));
+      else outcomes.push(excuseRecordedCauses({ ...expectation, ...evaluation }, recording));
     }
   }
   return outcomes;
 }
 
 /** Makes a result inconclusive if a server has locked out the lab's clients, or a host has booted without one of its programs. */
-function applyLockout(outcome: Outcome, recording: Recording): Outcome {
+function excuseRecordedCauses(outcome: Outcome, recording: Recording): Outcome {
   const hasFailed = outcome.verdict === 'failed' && CHECKS[outcome.id].kind !== 'files';
   // If the lockout began before the test, its message has been taken for the service's usual response.
   const mayBeMisled = outcome.verdict === 'passed' && outcome.id === 'service.responds';

@@ -34,6 +34,7 @@ import type { ObserveOptions } from '../proxies/observe.ts';
 import { type KeepalivedRun, watchKeepalived, withIdleKeepalived } from './keepalived-runs.ts';
 import {
   findMissingModule,
+  hasPath,
   listMissingPrograms,
   listNetworkLookups,
   listProcessLookups,
@@ -629,6 +630,26 @@ function describeOtherConfiguration({ script, run }: ScriptResult, lab: Lab): st
   return `it runs \`${start.argv.join(' ')}\`, but the lab runs ${start.program} with ${start.mainPath}; test these files on blank nodes`;
 }
 
+/**
+ * Describes a script that gives the proxy a file for which the lab has made a link, if its name may be a mistake. Nothing says where
+ * loose files are on the directors, so the lab trusts a path on which their scripts agree.
+ */
+function describeDoubtfulConfiguration({ script, run }: ScriptResult, { results, lab }: Evidence): string | undefined {
+  const node = getNode(lab, script.node);
+  const command = listProxyCommands(run, node, lab).find(
+    ({ configPath, mainPath }) => configPath !== undefined && configPath !== mainPath && !hasPath(node, configPath),
+  );
+  if (!command) return undefined;
+  const problem = `on ${node.name}, it runs \`${command.argv.join(' ')}\``;
+  if (node.isMirrored) return `${problem}, but the host's folder lacks that file; correct that name, add the file`;
+  const peerPaths = results
+    .filter((other) => other.script.node !== node.name)
+    .flatMap((other) => listProxyCommands(other.run, getNode(lab, other.script.node), lab))
+    .map(({ configPath, mainPath }) => configPath ?? mainPath);
+  if (peerPaths.length === 0 || peerPaths.includes(command.configPath ?? '')) return undefined;
+  return `${problem}, but another director uses ${peerPaths[0]}; correct one of these names`;
+}
+
 /** Describes why the lab cannot tell whether a script works, if it must not even run in the test. */
 function findObstacle(result: ScriptResult, { ownRuns, succeededAtFirst, lab }: Evidence): string | undefined {
   const { script, run, effects } = result;
@@ -725,13 +746,17 @@ function judgeNotifyRun(run: KeepalivedRun, lab: Lab): Judgement {
 }
 
 function judgeScript(result: ScriptResult, evidence: Evidence): Judgement | undefined {
-  const { script, run, defect } = result;
-  const { ownRuns, lab } = evidence;
+  const { script, defect } = result;
   if (defect) return ['failed', `on ${script.node}, ${defect.text}`, [defect.fact]];
-  if (script.role !== 'notify') return judgeTest(result, evidence);
+  const judgement = script.role === 'notify' ? judgeNotifyScript(result, evidence) : judgeTest(result, evidence);
+  const doubt = judgement?.[0] === 'failed' ? undefined : describeDoubtfulConfiguration(result, evidence);
+  return doubt ? ['inconclusive', doubt] : judgement;
+}
+
+function judgeNotifyScript(result: ScriptResult, { ownRuns, lab }: Evidence): Judgement | undefined {
   // keepalived ignores its exit code, and so does many a script those of its commands.
   if (describeMissingPart(result, lab)) return ['inconclusive', explainFailure(result, lab)];
-  const own = ownRuns.find((one) => one === run);
+  const own = ownRuns.find((one) => one === result.run);
   return own && judgeNotifyRun(own, lab);
 }
 

@@ -279,6 +279,11 @@ export function listProxyCommands({ attempts }: ScriptRun, node: LabNode, lab: L
     }));
 }
 
+/** Returns whether a node has one of the user's files at a path, or below it. */
+export function hasPath({ files }: LabNode, path: string): boolean {
+  return Object.keys(files).some((own) => own === path || own.startsWith(posix.join(path, '/')));
+}
+
 /** Lists the stand-ins for the programs that a run called, and for the modules and the configuration that those need. */
 export function listProgramStandIns(run: ScriptRun, source: string, node: LabNode, lab: Lab): readonly StandIn[] {
   const initScripts = run.foundPaths.filter((path) => path.startsWith('/etc/init.d/'));
@@ -287,7 +292,7 @@ export function listProgramStandIns(run: ScriptRun, source: string, node: LabNod
   );
   const modulePackage = findModulePackage(findMissingModule(run) ?? '');
   const proxyStandIns = listProxyCommands(run, node, lab).flatMap(({ program, action, configPath = '', mainPath }) => {
-    const isMissing = SAFE_PATH.test(configPath) && !(configPath in node.files);
+    const isMissing = SAFE_PATH.test(configPath) && !hasPath(node, configPath);
     return [
       ...(action === 'query' ? [] : [{ kind: 'launcher', program } as const]),
       ...(isMissing ? [{ kind: 'file', path: configPath, text: '', linkTo: mainPath } as const] : []),

@@ -63,6 +63,17 @@ describe('what a script wants', () => {
   }
 
   it.each([
+    ['/opt/edge.cfg', true],
+    ['/etc/haproxy', false],
+  ])("a link from %s to the proxy's file, unless that is a folder: %s", (path, isLinked) => {
+    const cfg = 'listen web\n  bind :80\n  server a 10.40.0.21:80\n';
+    const { lab: proxied } = importFixture({ 'k.conf': renderInstance(100), 'haproxy.cfg': cfg });
+    const run = { ...parseTrace(runCommand(2, ['haproxy', '-f', path], 0)), succeeded: true, exitCode: 0, stderr: '' };
+    const wanted = listWantedStandIns(run, '', getNode(proxied, 'lb1'), proxied, () => true);
+    expect(wanted.some(({ kind }) => kind === 'file')).toBe(isLinked);
+  });
+
+  it.each([
     ["ModuleNotFoundError: No module named 'requests'", [], 'python3-requests'],
     [
       'BEGIN failed--compilation aborted at /opt/a.pl line 2.',

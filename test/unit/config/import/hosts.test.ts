@@ -24,7 +24,7 @@ import {
   TWO_ROLE_HOSTS,
   writeFiles,
 } from '../../../support/host-folders.ts';
-import { traceScriptsAs } from '../../../support/import-fixtures.ts';
+import { importFixture, traceScriptsAs } from '../../../support/import-fixtures.ts';
 import { listExcuses } from '../../../support/invented-parts.ts';
 import { renderInstance } from '../../../support/keepalived-configs.ts';
 import { buildRecording, logEntry } from '../../../support/recording.ts';
@@ -404,6 +404,8 @@ describe('the port on which the lab probes a VIP', () => {
     [['tcp dport 22', 'udp dport domain'], 'udp 53'],
     [['tcp dport ssh'], 'tcp 22'],
     [['ip saddr 10.7.0.0/24'], 'tcp 80'],
+    [['iifname ens9 tcp dport 80', 'tcp dport 993'], 'tcp 993'],
+    [['iifname != ens3 tcp dport 80', 'iifname "ens*" tcp dport 993'], 'tcp 993'],
     [['ip saddr 10.9.0.0/24 tcp dport 22', 'ip daddr 10.7.0.11 tcp dport 9100'], ''],
   ])('with the rules %j is "%s"', (rules, expected) => {
     const services = listServices(load(buildFirewallHosts(...rules)));
@@ -413,6 +415,31 @@ describe('the port on which the lab probes a VIP', () => {
   it("excuses a missing response only if it is the lab's choice", () => {
     expect(listExcuses(load(buildFirewallHosts('tcp dport 22')))).toEqual([expect.stringContaining('TCP port 22')]);
     expect(listExcuses(load(buildFirewallHosts('ip daddr 10.7.0.100 tcp dport 853')))).toEqual([]);
+  });
+
+  it("is the lab's choice if only a jump leads to its rule", () => {
+    const lab = load(buildFirewallHosts('iif ens9 jump office\n  }\n  chain office {\n    tcp dport 80'));
+    expect(listExcuses(lab)).toEqual([expect.stringContaining('TCP port 80')]);
+  });
+
+  it.each([
+    ['icmp type echo-request', true],
+    ['icmp type { destination-unreachable, time-exceeded }', false],
+  ])('is replaced by ping with the rule "%s": %s', (rule, isPinged) => {
+    const { inventedParts = [] } = load(buildFirewallHosts(rule));
+    expect(inventedParts.some(({ kind }) => kind === 'ping')).toBe(isPinged);
+  });
+
+  it.each([
+    [['tcp dport 22', 'udp dport 53'], ['tcp dport 22'], true],
+    [['tcp dport 53', 'udp dport 53'], ['tcp dport 53'], true],
+    [['tcp dport 993', 'tcp dport 9100'], ['tcp dport 993'], false],
+  ])('cannot pass if one director admits %j and the other %j: %s', (first, second, isInconclusive) => {
+    const other = buildFirewallHosts(...second)['lb2/etc/nftables.conf'];
+    const { findings = [] } = load({ ...buildFirewallHosts(...first), 'lb2/etc/nftables.conf': other });
+    const doubts = findings.filter(({ actual }) => actual.includes('lb1 admits UDP port 53 of 10.7.0.100'));
+    expect(doubts.map(({ verdict }) => verdict)).toEqual(isInconclusive ? ['inconclusive'] : []);
+    expect(findings).toEqual(doubts);
   });
 
   it('stays the one that the rules name for the VIP, if one director blocks it', () => {
@@ -458,6 +485,22 @@ describe('a host whose files give its whole network', () => {
     );
   });
 
+  it.each([
+    ['network/interfaces', formatInterface('ens3', '10.7.0.12/24', 'up ip route add 10.8.0.0/24 dev ens3')],
+    [
+      'netplan/lan.yaml',
+      'network:\n  ethernets:\n    ens3: { addresses: [10.7.0.12/24], routes: [{ to: 10.8.0.0/24, scope: link }] }\n',
+    ],
+    [
+      'systemd/network/lan.network',
+      '[Match]\nName=ens3\n[Network]\nAddress=10.7.0.12/24\n[Route]\nDestination=10.8.0.0/24\n',
+    ],
+  ])('is not blamed for a server in DR mode to which %s has a route without a gateway', (path, text) => {
+    const conf = DR_HOSTS['lb2/etc/keepalived/keepalived.conf']?.replace('10.7.0.22', '10.8.0.22');
+    const { findings = [] } = load({ [`lb/etc/${path}`]: text, 'lb/etc/keepalived/keepalived.conf': conf });
+    expect(findings.filter(({ verdict }) => verdict === 'failed')).toEqual([]);
+  });
+
   it('reaches that server by an interface with DHCP, if it has one', () => {
     const files = {
       ...buildRemoteServerHosts(),
@@ -468,6 +511,20 @@ describe('a host whose files give its whole network', () => {
 });
 
 describe('a backup of /etc', () => {
+  it.each([
+    ['keeps the mode of a script, if another file is executable', '#!/bin/sh\ntrue\n', false],
+    ['may have lost its modes, if no file is', 'true\n', true],
+  ])('%s', (_, peerScript, isExecutable) => {
+    const conf = (priority: number) => renderInstance(priority, 'notify_master /etc/keepalived/up.sh');
+    const lab = load({
+      'lb1/etc/keepalived/keepalived.conf': conf(100),
+      'lb1/etc/keepalived/up.sh': 'true\n',
+      'lb2/etc/keepalived/keepalived.conf': conf(90),
+      'lb2/etc/keepalived/up.sh': peerScript,
+    });
+    expect(getNode(lab, 'lb1').files['/etc/keepalived/up.sh']?.mode === 0o755).toBe(isExecutable);
+  });
+
   it('may have the hooks of packages, and old copies of files', () => {
     const hook = '#!/bin/sh\nip link set "$IFACE" up\n';
     const files = { 'lb1/etc/network/if-pre-up.d/vlan': hook, 'lb1/etc/network/if-up.d/routes.dpkg-old': hook };
@@ -529,4 +586,15 @@ protocol bgp { local 10.1.0.20 as 64512; neighbor 172.31.0.1 as 64513; multihop 
     });
     expect([listServices(lab).map(({ vip }) => vip), lab.findings ?? []]).toEqual([['192.0.2.53'], []]);
   });
+});
+
+it('cuts a link that the import has made up, once the files track it', () => {
+  const service = 'virtual_server 10.40.0.100 80 {\n  lb_kind DR\n  real_server 10.8.0.21 80 {\n  }\n}\n';
+  const { folder, lab } = importFixture({ 'k.conf': renderInstance(100) + service });
+  const listInventedLinks = ({ inventedParts = [] }: Lab) => inventedParts.filter(({ kind }) => kind === 'link');
+  expect(listInventedLinks(lab)).toHaveLength(2);
+
+  writeFileSync(join(folder, 'k.conf'), renderInstance(100, 'track_interface {\n    eth1\n  }') + service);
+  const edited = readLab(join(folder, 'lab.yaml'));
+  expect(edited.ok && listInventedLinks(edited.value)).toEqual([]);
 });
