@@ -23,7 +23,7 @@ import { getProxyProgram } from '../programs/index.ts';
 import { listNodePrograms } from './faults/enumerate.ts';
 import { buildNodeConfig } from './provision/build-node-config.ts';
 
-const FOLDER = '/lab/stand-ins';
+export const STAND_IN_FOLDER = '/lab/stand-ins';
 
 /** The lab's certificate authority. Every node has it. */
 export const AUTHORITY = { certificate: '/lab/tls/cert.pem', key: '/lab/tls/key.pem' };
@@ -290,8 +290,8 @@ function buildLauncher({ programs = [] }: LabNode, name: string): NodeExtension 
   if (!hasUsualName) return {};
   const path = `/usr/sbin/${name}`;
   // A script may search the process table for the usual path.
-  const original = `${FOLDER}${path}`;
-  const launcher = `${FOLDER}/launch-${name}.sh`;
+  const original = `${STAND_IN_FOLDER}${path}`;
+  const launcher = `${STAND_IN_FOLDER}/launch-${name}.sh`;
   const runOriginal = `exec ${original} "$@"`;
   const { commandActions, configOption, needsConfigOption } = getProxyProgram(name);
   const actions = commandActions.map(([options, action]) => {
@@ -317,13 +317,13 @@ function buildLauncher({ programs = [] }: LabNode, name: string): NodeExtension 
 /** A daemon runs as the user of its name, if there is one. A `script_user` of that name may then signal it. */
 export function buildIdleProgram(standIn: Omit<Extract<StandIn, { kind: 'process' }>, 'kind'>): UserProgram {
   const { name, title = name, count = 1 } = standIn;
-  const path = `${FOLDER}/${name}`;
+  const path = `${STAND_IN_FOLDER}/${name}`;
   const start = `setpriv --reuid=$(id -u ${name} 2> /dev/null || echo 0) bash -c 'exec -a "${title}" ${path} infinity'`;
   const pidFile = `/run/${name}.pid`;
   // A script can find the process only once it has its name, of which the kernel keeps 15 characters (proc_pid_comm(5)).
   const awaitName = `until grep -qxF -e ${name.slice(0, 15)} /proc/$$/comm; do sleep 0.01; done`;
   const command = [
-    `mkdir -p ${FOLDER} && ln -sf /usr/bin/sleep ${path}`,
+    `mkdir -p ${STAND_IN_FOLDER} && ln -sf /usr/bin/sleep ${path}`,
     `({ ${awaitName}; echo $$ > ${pidFile}; } &)`,
     ...Array.from({ length: count - 1 }, () => `${start} &`),
     `exec ${start}`,

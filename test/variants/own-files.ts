@@ -407,7 +407,7 @@ const PROXY_CASES: readonly Case[] = [
     },
     steps: 'when lb1 is killed',
     code: 1,
-    stdout: 'haproxy.cfg start` exits with 1',
+    stdout: /haproxy\.cfg\s+start`\s+exits\s+with\s+1/,
   },
   {
     title: 'an unchanged nginx.conf runs',

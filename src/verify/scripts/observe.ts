@@ -8,7 +8,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { listNodePrograms, parseFaultOrThrow } from '../../cluster/faults/enumerate.ts';
 import { classifyCommands } from '../../cluster/script-effects.ts';
 import { withServerPools } from '../../cluster/server-pools.ts';
-import { findListeningProgram, getPortProgram, withStandIns } from '../../cluster/stand-ins.ts';
+import { findListeningProgram, getPortProgram, STAND_IN_FOLDER, withStandIns } from '../../cluster/stand-ins.ts';
 import { withObservedScripts, withReplacedScripts } from '../../config/read.ts';
 import { getErrorMessage } from '../../core/errors/failure.ts';
 import { passOnlyNotes } from '../../core/events.ts';
@@ -565,7 +565,9 @@ function explainFailure({ script, run }: Pick<ScriptResult, 'script' | 'run'>, l
   if (isRejectedByPython3(run))
     return `Python 3 rejects it (${run.stderr}), and Debian has no Python 2; port it to Python 3`;
   const failed = run.commands.findLast(({ exitCode }, i) => exitCode && (i > 0 || run.commands.length === 1));
-  const cause = `\`${(failed?.argv ?? script.argv).join(' ')}\` exits with ${failed?.exitCode ?? run.exitCode}`;
+  // A launcher has moved the program there from its usual path.
+  const command = (failed?.argv ?? script.argv).join(' ').replace(`${STAND_IN_FOLDER}/usr/`, '/usr/');
+  const cause = `\`${command}\` exits with ${failed?.exitCode ?? run.exitCode}`;
   const keys =
     run.contacts.length > 0
       ? '`pages`, `programs` or `image` on the node that it contacts'
