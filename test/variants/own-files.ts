@@ -250,6 +250,12 @@ const OWN_RUN_CASES: readonly Case[] = [
     stdout: 'ended its notify_stop after 1 s',
   },
   {
+    title: 'keepalived is restarted by its notify_stop',
+    files: notifyScript('notify_stop', '/etc/init.d/keepalived restart'),
+    code: 0,
+    stdout: /passed service\.responds/,
+  },
+  {
     title: 'keepalived runs a script as a user who lacks the rights',
     files: {
       ...renderPair((p) => renderInstance(p, 'notify_master /etc/keepalived/role.sh nobody')),

@@ -136,12 +136,14 @@ export async function watchKeepalived(
   return runs;
 }
 
+const PRINT_TRACE = `grep -Ev '"/proc/[0-9]+/(exe|root|status|environ)"|^[0-9]+ +(write.[^2]|(openat|newfstatat).*"(/usr)?/lib/)' "$1.old" | head -c 8000000`;
+
 /** Puts the idle process back, and returns the trace. */
-function stopKeepalived(executor: LabExecutor, node: string): Promise<string> {
-  const command = shellCommand(
-    `svc stop keepalived >&2; mv "$1" "$1.old"; svc start keepalived >&2
-grep -Ev '"/proc/[0-9]+/(exe|root|status|environ)"|^[0-9]+ +(write.[^2]|(openat|newfstatat).*"(/usr)?/lib/)' "$1.old" | head -c 8000000`,
-    TRACE_PATH,
-  );
-  return executor.run(node, command);
+async function stopKeepalived(executor: LabExecutor, node: string): Promise<string> {
+  const restart = `svc stop keepalived >&2; mv "$1" "$1.old"; svc start keepalived >&2`;
+  const { code, stdout } = await executor.tryRun(node, shellCommand(`${restart}\n${PRINT_TRACE}`, TRACE_PATH));
+  if (code === 0) return stdout;
+  // A notify_stop that restarts keepalived overrides the request. Without the trace file, it starts the idle process.
+  const forcedRestart = `[ ! -e "$1" ] || mv "$1" "$1.old"; svc stop keepalived >&2 || svc stop keepalived >&2; svc start keepalived >&2`;
+  return executor.run(node, shellCommand(`${forcedRestart}\n${PRINT_TRACE}`, TRACE_PATH));
 }

@@ -1,0 +1,53 @@
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { getImportFolder } from '../../../src/config/discovery.ts';
+import type { Lab } from '../../../src/core/model/lab.ts';
+import { getNode, requireDefined } from '../../../src/core/model/lookup.ts';
+import { KEEPALIVED_CONFIG_LOG } from '../../../src/programs/keepalived/warnings.ts';
+import { describeFaults } from '../../../src/report/terminal/cluster.ts';
+import { findFaultStep, importFixture } from '../../support/import-fixtures.ts';
+import {
+  renderDatabaseDirector,
+  renderInstance,
+  renderTrackingPair,
+  renderVirtualServer,
+} from '../../support/keepalived-configs.ts';
+
+/** Words a fault as `lab test FILES` does. */
+function describeRow(files: Readonly<Record<string, string>>, fault: string): string {
+  const { lab } = importFixture(files);
+  const origin = { file: join(getImportFolder(), 'lab.yaml') } as NonNullable<Lab['origin']>;
+  const { subject, predicate } = describeFaults(
+    { ...lab, origin },
+    requireDefined(findFaultStep({ lab }, fault), fault),
+  );
+  return `${subject} ${predicate}`;
+}
+
+function readWarning(conf: string, message: string) {
+  const { lab } = importFixture({ 'k.conf': conf });
+  const log = ['Starting Keepalived v2.3.3', message, 'Startup complete'];
+  const lines = log.map((text) => `keepalived: Mon Jan  5 10:00:00 2026: ${text}`);
+  return KEEPALIVED_CONFIG_LOG.read(getNode(lab, 'lb1'), lines).warnings[0];
+}
+
+it('names the script whose stand-in fails', () =>
+  expect(describeRow(renderTrackingPair('/opt/check.sh'), 'write:lb1=/run/failing-alive')).toBe(
+    'check.sh on lb1 fails',
+  ));
+
+it("names the port of a director's own server", () => {
+  const files = { 'a.conf': renderDatabaseDirector(100, '10.40.0.11'), 'down.sh': '#!/bin/sh\npkill keepalived\n' };
+  expect(describeRow(files, 'disable:lb1/nginx')).toBe('the server on port 3306 of lb1 is killed');
+});
+
+it('names the statement that lacks a brace', () => {
+  const conf = renderVirtualServer().replace(' {', '') + renderInstance(100);
+  const warning = readWarning(conf, "(Line 2) Missing '{' at beginning of configuration block");
+  expect(warning?.hint).toBe('add a { after "virtual_server 10.40.0.100 80" in line 1');
+});
+
+it('does not fail on persistence_timeout 0', () => {
+  const conf = renderVirtualServer().replace('{\n', '{\npersistence_timeout 0\n');
+  expect(readWarning(conf, '(Line 2) persistence_timeout invalid')?.isHarmless).toBe(true);
+});
