@@ -6,7 +6,7 @@ import { flattenTree, hasMatch, matchAll } from '../common/statements.ts';
 import { parseNodeFiles } from '../common/syntax.ts';
 import type { RoutingProgram } from '../program.ts';
 import { readBirdHints } from './hints.ts';
-import { BIRD_CONF, BIRD6_CONF, parseBirdConf } from './parser.ts';
+import { BIRD_CONF, BIRD6_CONF, parseBirdConf, resolveInclude } from './parser.ts';
 import { BIRD_QUERY } from './state.ts';
 
 /** The socket on which birdc expects BIRD. */
@@ -55,8 +55,14 @@ export const bird: RoutingProgram = {
     // BIRD 1 has one program for each address family.
     const daemon = version === '1' && neighbours.some(({ address }) => address.includes(':')) ? 'bird6' : 'bird';
     // BIRD opens its log files as it parses the configuration.
-    const logs = matchAll(parseNodeFiles(bird, node), /^(?:log|mrtdump) "(\/(?!dev\/)[\w./-]+)"/);
-    const folders = logs.map((path) => [posix.join(posix.dirname(path), '.keep'), '']);
+    const tree = parseNodeFiles(bird, node);
+    const logs = matchAll(tree, /^(?:log|mrtdump) "(\/(?!dev\/)[\w./-]+)"/);
+    // A wildcard may match nothing, but its folder must exist. Git keeps no empty one.
+    const patterns = matchAll(flattenTree(tree), /^include ("[\w./-]*\*[^/]*")$/).map((token) => resolveInclude(token));
+    const folders = [...logs, ...patterns.filter((path) => path.startsWith('/etc/bird'))].map((path) => [
+      posix.join(posix.dirname(path), '.keep'),
+      '',
+    ]);
     const enabled = node.routing?.enabledProtocols ?? [];
     const command = shellCommand(START_SCRIPT, daemon, CONTROL_SOCKET, BIRD_CONF, ...enabled);
     const runsBoth = version === '1' && daemon === 'bird' && BIRD6_CONF in node.files;

@@ -20,7 +20,7 @@ const TOKEN = /"[^"\n]*"|\[[^[\]]*\]|[\w.:/'-]+\+?|![=~]|\S|\n/g;
 export function parseBirdConf(files: ProgramFiles): Block {
   let includeCount = 0;
   const constants = new Map<string, readonly string[]>();
-  const parseFile = ({ path, bytes }: SourceFile): Block => {
+  const parseFile = ({ path, bytes }: SourceFile, nodePath: string): Block => {
     const stack: ConfigStatement[][] = [[]];
     let tokens: string[] = [];
     let line = 1;
@@ -28,8 +28,10 @@ export function parseBirdConf(files: ProgramFiles): Block {
       const [keyword, name = '', , ...value] = tokens;
       if (keyword === 'define') constants.set(name, value);
       const isInclude = keyword === 'include' && includeCount++ < IMPORT_LIMITS.files;
-      const included = isInclude ? [...files.find(resolveInclude(name)).values()] : [];
-      if (included.length > 0) stack.at(-1)?.push(...included.flatMap(parseFile));
+      const included = isInclude ? [...files.find(resolveInclude(name, nodePath))] : [];
+      const isInOtherFolder = posix.dirname(nodePath) !== posix.dirname(BIRD_CONF);
+      if (isInclude && isInOtherFolder) tokens = [keyword, `"${resolveInclude(name, nodePath)}"`];
+      if (included.length > 0) stack.at(-1)?.push(...included.flatMap(([target, file]) => parseFile(file, target)));
       else if (keyword !== undefined) stack.at(-1)?.push({ tokens, block, location: { file: path, line } });
       tokens = [];
     };
@@ -51,19 +53,19 @@ export function parseBirdConf(files: ProgramFiles): Block {
   };
   const [main] = files.find(BIRD_CONF).values();
   if (!main) return [];
-  const statements = parseFile(main);
+  const statements = parseFile(main, BIRD_CONF);
   const others = posix.basename(main.path) === posix.basename(BIRD_CONF) ? [...files.find(BIRD6_CONF).values()] : [];
   const toBlock = (file: SourceFile) => ({
     tokens: ['bird6'],
-    block: parseFile(file),
+    block: parseFile(file, BIRD6_CONF),
     location: { file: file.path, line: 1 },
   });
   return [...statements, ...others.map(toBlock)];
 }
 
-/** Returns the absolute path or pattern that the argument of an `include` names. */
-export function resolveInclude(token: string): string {
-  return posix.resolve(posix.dirname(BIRD_CONF), unquote(token));
+/** Returns the absolute path or pattern that the argument of an `include` names. It is relative to the including file. */
+export function resolveInclude(token: string, includingPath = BIRD_CONF): string {
+  return posix.resolve(posix.dirname(includingPath), unquote(token));
 }
 
 export function unquote(token: string): string {

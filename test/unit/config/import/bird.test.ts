@@ -209,3 +209,15 @@ it('takes the VIP of hosts from their network files, and finds bird.conf where R
   );
   expect(lab.bgp).toMatchObject([{ name: '192.0.2.53', members: ['ns1', 'ns2'] }]);
 });
+
+it('resolves an include from the folder of its file, and creates the folder of a wildcard', () => {
+  const files = {
+    'bird.conf': render('where net ~ VIPS', 'include "parts/main.conf";'),
+    'parts/main.conf': 'include "vips.conf";\ninclude "peers/*.conf";',
+    'parts/vips.conf': 'define VIPS = [ 192.0.2.53/32 ];',
+  };
+  const { lab } = importFixture(files, { confs: ['bird.conf'] });
+  const director = getNode(lab, 'lb1');
+  expect(Object.keys(director.files)).toContain('/etc/bird/parts/vips.conf');
+  expect(Object.keys(buildNodeConfig(lab, director).files)).toContain('/etc/bird/parts/peers/.keep');
+});
