@@ -122,7 +122,9 @@ function findSnapshots(entries: readonly RecordingEntry[], checkpointIndex: numb
 /** Quotes the lines that the programs of these nodes have rejected. `output` has their messages. */
 export function diagnoseStartFailure(lab: Lab, nodes: readonly string[], output: string): Diagnosis | undefined {
   const messages = output.split('\n').filter((line) => listCitedLines(lab, nodes, line).length > 0);
-  const message = messages.find((line) => !/warn/i.test(line)) ?? messages[0];
+  // BIRD does not label its warnings, and stops at the first error.
+  const birdError = messages.findLast((line) => /\bbird6?: /.test(line));
+  const message = birdError ?? messages.find((line) => !/warn/i.test(line)) ?? messages[0];
   if (message === undefined) return undefined;
   const suspects = listCitedLines(lab, nodes, message);
   const quote = message.replace(/^.*?\| /, '').replaceAll(/ +/g, ' ');

@@ -83,6 +83,11 @@ it('names the line that a program has rejected', () =>
     { nodes: ['lb1'], source: 'lb1.conf:2  b', quote: 'parsing [/etc/x.conf:2]: unknown keyword' },
   ));
 
+it("names the line of BIRD's error, not that of a warning before it", () => {
+  const output = 'bird: /etc/x.conf:1:1: Missing authentication option\nbird: /etc/x.conf:3:2 syntax error';
+  expect(diagnoseStartFailure(createLab('a\nb\nc'), ['lb1'], output)?.source).toBe('lb1.conf:3  c');
+});
+
 it('blames no line for a failed start unless the program names it', () =>
   expect(diagnoseStartFailure(createLab('mtu 1500', 'mtu 9000'), ['lb1'], 'mtu: not ready')).toBeUndefined());
 
