@@ -143,7 +143,10 @@ async function stopKeepalived(executor: LabExecutor, node: string): Promise<stri
   const restart = `svc stop keepalived >&2; mv "$1" "$1.old"; svc start keepalived >&2`;
   const { code, stdout } = await executor.tryRun(node, shellCommand(`${restart}\n${PRINT_TRACE}`, TRACE_PATH));
   if (code === 0) return stdout;
-  // A notify_stop that restarts keepalived overrides the request. Without the trace file, it starts the idle process.
-  const forcedRestart = `[ ! -e "$1" ] || mv "$1" "$1.old"; svc stop keepalived >&2 || svc stop keepalived >&2; svc start keepalived >&2`;
-  return executor.run(node, shellCommand(`${forcedRestart}\n${PRINT_TRACE}`, TRACE_PATH));
+  // A notify_stop that restarts keepalived overrides the request, and a further one would make that script fail in turn.
+  // Without the trace file, its restart brings the idle process back. strace ends with the last script.
+  const awaitRestart = `[ ! -e "$1" ] || mv "$1" "$1.old"
+timeout ${SCRIPT_TIMEOUT_MS / 1000} sh -c 'while pidof -q strace; do sleep 0.1; done' || svc stop keepalived >&2
+svc start keepalived >&2`;
+  return executor.run(node, shellCommand(`${awaitRestart}\n${PRINT_TRACE}`, TRACE_PATH));
 }
