@@ -55,7 +55,7 @@ function findUntestable(entries: readonly Definition[], { notes, accepted }: Der
   return uniqueBy([...notes.omissions, ...blocked], ({ subject }) => subject)
     .filter(({ subject }) => !accepted.includes(subject))
     .map(({ subject, text, location, correction }) => {
-      const advice = correction ?? `to test the rest, add \`untested: ["${subject}"]\` to the lab file`;
+      const advice = correction ?? `to accept that, add \`untested: ["${subject}"]\` to the lab file`;
       const actual = `${location ? `${formatConfigLocation(location)}: ` : ''}${notes.redact(text)}; ${advice}`;
       return { id: 'files.tested', subject, verdict: 'inconclusive', actual };
     });

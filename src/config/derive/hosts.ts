@@ -35,8 +35,9 @@ import { flattenTree } from '../../programs/common/statements.ts';
 import { findMainFile } from '../../programs/common/syntax.ts';
 import { parseProgramFiles } from '../../programs/index.ts';
 import { findHostFile, type HostFile, listLines } from '../hosts/folder.ts';
-import { type BootCommand, CONNTRACKD_CONF, type Host, isEssentialFile } from '../hosts/host.ts';
+import { type BootCommand, CONNTRACKD_CONF, type Host, listRuleTexts } from '../hosts/host.ts';
 import { DEVICE_NAME, findVlanId, type HostInterface, type HostRoute, isLocalInterface } from '../hosts/network.ts';
+import { findStartedProgram, type HostObstacle } from '../hosts/program-units.ts';
 import { precedesNetwork } from '../hosts/services.ts';
 import { ignoreFailure } from '../hosts/unit.ts';
 import { isOnSegments } from '../resolve/fabric.ts';
@@ -145,6 +146,19 @@ function listHookCommands(
   });
 }
 
+/** Notes an interface whose addresses the lab has put on another one of the same subnet, whose name is `wired`. */
+function noteJoinedDevice({ dev }: HostInterface, wired: string, node: LabNode, { hosts, notes }: DeriveContext): void {
+  const host = hosts.get(node.name);
+  if (dev === wired || !host?.interfaces.some((other) => other.dev === wired)) return;
+  const isNamedByRule = listRuleTexts(host).some((text) => text.split(/[^\w.-]+/).includes(dev));
+  notes.invent(undefined, {
+    kind: 'setting',
+    node: node.name,
+    description: `one link for ${dev} and ${wired} of ${node.name}, because both are in one subnet`,
+    ...(isNamedByRule && { mayFail: 'cluster' }),
+  });
+}
+
 /** Returns the command that configures an interface. As in ifup(8), the first failure ends it. */
 function listInterfaceCommands(link: HostInterface, node: LabNode, context: DeriveContext): readonly string[] {
   const { addresses, routes, mtu } = link;
@@ -160,6 +174,7 @@ function listInterfaceCommands(link: HostInterface, node: LabNode, context: Deri
   if (!wired && /^(eth|en[ops]|em|bond)\d/.test(link.dev))
     context.notes.omit({ file: link.file.path, line: 1 }, `no file connects ${link.dev} of ${node.name} to a network`);
   const name = wired?.name ?? link.dev;
+  noteJoinedDevice(link, name, node, context);
   const dev = quoteArgument(name);
   const module = TUNNEL_MODULES[dev];
   const creation = module ? `modprobe ${module}` : `ip link add ${dev} type dummy`;
@@ -334,14 +349,18 @@ export function listUnappliedFiles(host: Host, node: LabNode): readonly string[]
   const installed = Object.values(node.files).map(({ path }) => attempt(() => getRealPath(path)));
   const isApplied = (file: HostFile) => {
     if ([...read, ...sysctlFiles, ...helperFiles, ...mainFiles].some(({ path }) => path === file.path)) return true;
-    if (file === host.vsftpdConf) return true;
+    if (file === host.vsftpdConf || file.target.startsWith('/etc/iproute2/')) return true;
     if (copied.includes(file)) return used.includes(file) || isIncludedByName(file, node);
     return (
       installed.includes(file.path) ||
       /^\/etc\/(hosts|hostname|frr\/daemons|default\/ipvsadm|sysconfig\/network)$/.test(file.target)
     );
   };
-  const describe = ({ target }: HostFile) => {
+  const describe = (file: HostFile) => {
+    const { target } = file;
+    const program = findStartedProgram(file) ?? '';
+    if (host.programs.has(program) && target.includes('.service'))
+      return `${target} (the lab starts ${program} itself)`;
     if (target.endsWith('/rc.local')) return `${target} (not executable)`;
     return /\.service$|\/init\.d\//.test(target) ? `${target} (not enabled, or changes no network setting)` : target;
   };
@@ -350,12 +369,13 @@ export function listUnappliedFiles(host: Host, node: LabNode): readonly string[]
 }
 
 /** Lists the files of the FTP servers that the lab does not run, each with that reason, if a host is a real server for FTP. */
-function listOtherFtpServers(lab: Lab, name: string, { folder }: Host): readonly (readonly [string, string])[] {
+function listOtherFtpServers(lab: Lab, name: string, { folder }: Host): readonly HostObstacle[] {
   const servesFtp = lab.services.some(
     ({ app, realServers }) => app === 'ftp' && realServers.some((r) => r.node === name),
   );
   const files = folder.files.filter(({ target }) => /^\/etc\/(proftpd(\.conf|\/)|pure-ftpd\/)/.test(target));
-  return servesFtp ? files.map(({ target }) => [target, 'configures an FTP server other than vsftpd']) : [];
+  const reason = 'configures an FTP server other than vsftpd';
+  return servesFtp ? files.map(({ target }) => ({ target, reason, isFatal: true })) : [];
 }
 
 /** Returns whether a file has statements that keepalived has read, as through a relative `include`. */
@@ -424,6 +444,19 @@ function noteDoubtfulGateways(name: string, host: Host, context: DeriveContext):
   }
 }
 
+/** Notes the default routes that the lab adds, because the files of a host leave open how it reaches the lab's clients. */
+function noteSuppliedGateways(node: LabNode, host: Host, context: DeriveContext): void {
+  if (host.scriptedRoutes.length > 0 || forgetsGateway(node, host, context)) return;
+  const stated = listDefaultGateways(host).map(({ via }) => via.text);
+  const isSupplied = node.routes.some(({ to, via = '' }) => ['default', '::/0'].includes(to) && !stated.includes(via));
+  if (!isSupplied) return;
+  const description =
+    stated.length > 0
+      ? `${node.name} reaches the clients by a gateway that its network files do not name`
+      : `${node.name} reaches the clients, although its files name no gateway`;
+  context.notes.invent(undefined, { kind: 'route', node: node.name, to: 'default', description });
+}
+
 /** The lab names an interface as keepalived.conf does, so a name that the machine does not have would work. */
 function noteRenamedDevices(node: LabNode, { interfaces }: Host, { cluster, notes }: DeriveContext): void {
   const instances = cluster.directors.find(({ name }) => name === node.name)?.config.instances ?? [];
@@ -481,21 +514,20 @@ export function findDistantServers(context: DeriveContext): readonly FileFinding
 /** Reports a file that the lab cannot apply. Unless the host would be another one without it, the lab tests the rest. */
 function reviewObstacle(
   node: string,
-  target: string,
-  reason: string,
+  { target, reason, isFatal }: HostObstacle,
   { accepted, notes }: DeriveContext,
 ): FileFinding | [] {
   const subject = `file ${node}:${target}`;
   if (accepted.includes(subject)) return [];
   const finding = { id: 'files.tested', subject, verdict: 'inconclusive' } as const;
   const acceptance = `add \`untested: ["${subject}"]\` to the lab file`;
-  if (isEssentialFile(target))
+  if (isFatal)
     return {
       ...finding,
       actual: `it ${reason}; use blank nodes, or to test the rest, remove it or ${acceptance}`,
       isFatal: true,
     };
-  const description = `the lab's ${node}, which boots without ${target}`;
+  const description = `${target} of ${node}, which the lab cannot apply in full`;
   notes.invent(undefined, { kind: 'setting', node, description, mayFail: 'cluster' });
   const actual = `it ${reason}, so the lab has tested the rest; use blank nodes to test it too, or ${acceptance}`;
   return { ...finding, actual };
@@ -519,8 +551,7 @@ export function reviewHosts(lab: Lab, context: DeriveContext): readonly FileFind
       undefined,
       'each host starts the programs and loads the firewall rules whose files it has, and has loaded its kernel modules',
     );
-    if (node.routes.length > 0 && !hasRoutes(host) && !forgetsGateway(node, host, context))
-      notes.assume(undefined, `${name} reaches the clients, although its files name no gateway`);
+    noteSuppliedGateways(node, host, context);
     noteDoubtfulGateways(name, host, context);
     noteRenamedDevices(node, host, context);
     const unapplied = listUnappliedFiles(host, node);
@@ -532,6 +563,6 @@ export function reviewHosts(lab: Lab, context: DeriveContext): readonly FileFind
       if (isSupplied) notes.omit(statement.location, `the folder of ${name} lacks ${path}`, `script ${path}`);
     }
     const obstacles = [...host.obstacles, ...listOtherFtpServers(lab, name, host)];
-    return obstacles.flatMap(([target, reason]) => reviewObstacle(name, target, reason, context));
+    return obstacles.flatMap((obstacle) => reviewObstacle(name, obstacle, context));
   });
 }

@@ -69,6 +69,7 @@ import type { RawEntry } from '../schema/lab.ts';
 import { hasUserServer } from './backends.ts';
 import type { Definition, DeriveContext, DerivedProxy, NextHop, Topology } from './context.ts';
 import { listMachineVips } from './machines.ts';
+import { supplyNonlocalBind } from './nonlocal-bind.ts';
 import { describeRequest, describeResponse, toResponseFact } from './responses.ts';
 import { listAnycastVips } from './routing.ts';
 import { findStageRoutes, isShadowed, listReachedBackends, listRealServerHops } from './stages.ts';
@@ -591,12 +592,14 @@ function listHostCommands(proxy: DerivedProxy, context: DeriveContext): readonly
 const SRV_WEIGHT = 256;
 
 /** Returns name servers that know the lab's host names, at the addresses that a proxy asks. It runs on the proxy's node. */
-function buildNameServers({ config, hints }: DerivedProxy, context: DeriveContext): NodeExtension['programs'] {
+function buildNameServers({ config, hints, node }: DerivedProxy, context: DeriveContext): NodeExtension['programs'] {
   const endpoints = config.nameServers.flatMap(({ host, port = 53 }) => {
     const address = parseAddress(host)?.text ?? '127.0.0.1';
     const isOwn = hints.listeners.some((listener) => listener.port === port && listensOn(listener, address));
     // Another node, or a VIP, cannot move to this one.
-    return isOwn || findNodeByAddress(context, address) || hints.vips.includes(address) ? [] : { address, port };
+    const owner = findNodeByAddress(context, address);
+    const isElsewhere = owner ? owner.name !== node : hints.vips.includes(address);
+    return isOwn || isElsewhere ? [] : { address, port };
   });
   const services = hints.backends.flatMap(({ servers }) =>
     servers.filter(({ host }) => host.startsWith('_') && SAFE_NAME.test(host)),
@@ -622,7 +625,8 @@ function buildNameServers({ config, hints }: DerivedProxy, context: DeriveContex
         ({ host, port: target }) => `--srv-host=${host},${host},${target},0,${SRV_WEIGHT}`,
       ),
     ];
-    const assignments = addresses.map((address) => `ip address replace ${address} dev lo scope host\n`);
+    const missing = addresses.filter((address) => !findNodeByAddress(context, address));
+    const assignments = missing.map((address) => `ip address replace ${address} dev lo scope host\n`);
     return {
       name: `dns${i || ''}`,
       command: `${assignments.join('')}exec dnsmasq ${options.join(' ')}`,
@@ -754,6 +758,7 @@ export function withProxy(node: LabNode, proxy: DerivedProxy, context: DeriveCon
         ...accounts.flatMap(({ user, group }) => formatAccountCommand(user, group)),
         ...listHostCommands(proxy, context),
         ...trustFiles.map(formatTrustCommand),
+        ...supplyNonlocalBind(node, program, foreign, context),
         ...listFileCommands(proxy.files, hints),
       ],
     }),

@@ -23,6 +23,6 @@ export function toBackupHost(host: Host, original: LabNode, backup: LabNode): Ho
     interfaces: host.interfaces.flatMap(adapt),
     // That file has the original's addresses.
     bootCommands: host.bootCommands.filter(({ file }) => file.target !== CONNTRACKD_CONF),
-    obstacles: new Map(),
+    obstacles: [],
   };
 }

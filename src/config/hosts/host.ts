@@ -32,6 +32,8 @@ import {
   readHostInterfaces,
   readHostNames,
 } from './network.ts';
+import { type HostObstacle, listStartObstacles } from './program-units.ts';
+import { listRouteFileCommands } from './route-files.ts';
 import { findDependencyObstacle, listStartedServices, STOCK_SERVICE } from './services.ts';
 import { type BootStep, findUnitObstacle, formatProgramCall, isOneshotUnit, listUnitSteps } from './unit.ts';
 
@@ -48,28 +50,14 @@ const RESERVED_PATH =
 /** The files that change how a machine forwards, and that only a machine with systemd could apply. */
 const UNSUPPORTED_FILES: readonly (readonly [path: RegExp, content: RegExp, description: string])[] = [
   [
-    /^\/etc\/(corosync\/corosync\.conf|ha\.d\/haresources|exabgp\/|bird\/bird6\.conf|dpvs\.conf)/,
+    /^\/etc\/(corosync\/corosync\.conf|ha\.d\/haresources|exabgp\/|dpvs\.conf)/,
     /./,
     'configures a daemon that the lab does not start',
   ],
   [/^\/etc\/firewalld\/(zones\/.*|direct)\.xml$/, /./, 'configures firewalld'],
   [/^\/etc\/ufw\/ufw\.conf$/, /^ENABLED=yes/m, 'turns ufw on'],
-  [
-    /^\/etc\/systemd\/system\/(keepalived|haproxy|nginx|ldirectord|frr|bird)\.service/,
-    /^(Exec|Environment|BindsTo|PartOf|Requires)/m,
-    'changes how its program runs',
-  ],
-  [
-    /^\/etc\/(default|sysconfig)\/(keepalived|haproxy)$/,
-    /^(CONFIG=(?!"?\/etc\/haproxy\/haproxy\.cfg)|.*["' =](-[fPCiVIX]|--(use-file|vrrp|check|config-id|dont-release))\b)/m,
-    'changes how its program runs',
-  ],
   [/^\/etc\/default\/ipvsadm$/, /^DAEMON="?(master|backup)/m, 'starts a sync daemon'],
-  [
-    /^\/etc\/sysconfig\/network-scripts\/(route|rule)6?-|^\/etc\/systemd\/network\/.*\.network\.d\//,
-    /./,
-    'has network settings that lvslab does not read',
-  ],
+  [/^\/etc\/systemd\/network\/.*\.network\.d\//, /./, 'has network settings that lvslab does not read'],
   [
     /^\/etc\/(netplan|systemd\/network|NetworkManager\/system-connections)\//,
     /routing-?(policy|rule)|\btable ?[:=]|\btype ?[:=] *(blackhole|unreachable|prohibit|local)|mode: *(ipip|gre)|^(Kind=(ipip|gre)|IP\w*Forward|IPMasquerade|IPv4ReversePathFilter)/im,
@@ -89,13 +77,9 @@ const BACKUP_FILE = /(~|\.(bak|old|orig|save|dpkg-\w+|ucf-\w+|rpm\w+))$/;
 const STOCK_FILE =
   /^\/etc\/(network\/if-(pre-)?up\.d\/(ip|ethtool|ifenslave|vlan|bridge|wireless-tools|wpasupplicant|avahi-\w+|mountnfs|openvswitch|resolved|000resolvconf|upstart)|cron\.d\/logcheck|NetworkManager\/dispatcher\.d\/(01-ifupdown|00-netreport|11-dhclient))$/;
 
-/**
- * Returns whether a test without this file would show another cluster: it decides whether a host has its links, or which program
- * owns its VIPs and services, and how that runs.
- */
-export function isEssentialFile(target: string): boolean {
-  const program = /\b(keepalived|haproxy|nginx|ldirectord|ha\.d|frr|bird|corosync|exabgp|dpvs|proftpd|pure-ftpd)\b/;
-  return program.test(target) || /^\/etc\/network\/interfaces|\/ifcfg-[^/]+$/.test(target);
+/** Returns whether a test without this file would show another cluster: it decides which program owns the VIPs and services. */
+function isEssentialFile(target: string): boolean {
+  return /\b(keepalived|haproxy|nginx|ldirectord|ha\.d|frr|bird|corosync|exabgp|dpvs)\b/.test(target);
 }
 
 /** The files that decide how a machine forwards. A path that ends with a slash stands for all that is below it. */
@@ -262,7 +246,9 @@ function findProgramFiles(folder: HostFolder, started: readonly HostFile[]): Rea
 
 /** Lists the default routes that shell code adds. */
 function listScriptedRoutes(code: string): readonly HostRoute[] {
-  const matches = code.matchAll(/\b(?:add|replace|change) +default +(?:via|gw) +"?(?:\$\{?(\w+)|([\w.:]+))/g);
+  const matches = code.matchAll(
+    /\b(?:add|replace|change) +default +(?:via|gw) +"?(?:\$\{?(\w+)|([\w.:]+))(?![^\n;]*\btable\b)/g,
+  );
   return [...matches].flatMap(([, variable, gateway]) =>
     parseRoute(variable ? listValues(code, variable)[0] : gateway),
   );
@@ -278,11 +264,11 @@ function listScriptedNetworkRoutes(code: string): readonly HostRoute[] {
   });
 }
 
-/** Returns why a test would not show what the machine does, by the path of the file that is the reason. */
+/** Lists the files because of which a test would not show what the machine does. */
 function findObstacles(
   folder: HostFolder,
   programs: ReadonlyMap<string, readonly HostFile[]>,
-): ReadonlyMap<string, string> {
+): readonly HostObstacle[] {
   const obstacles = new Map(listNetworkObstacles(folder));
   for (const [path, content, description] of UNSUPPORTED_FILES)
     for (const file of selectHostFiles(folder, path))
@@ -311,7 +297,10 @@ function findObstacles(
     const isMask = folder.links.get(target) === '/dev/null';
     if (isMask && programs.has(posix.basename(target, '.service'))) obstacles.set(target, 'masks its program');
   }
-  return obstacles;
+  return [
+    ...[...obstacles].map(([target, reason]) => ({ target, reason, isFatal: isEssentialFile(target) })),
+    ...listStartObstacles(folder, programs),
+  ];
 }
 
 /** Returns whether a file of a host's folder configures a program or the network, or is a template that stands for one. */
@@ -332,7 +321,7 @@ export function readHost(path: string) {
   const folder = readHostFolder(path);
   for (const file of folder.files.filter((one) => isConfiguration(folder, one))) rejectTemplate(file.path, file.text);
   const interfaces = readHostInterfaces(folder);
-  const bootCommands = listBootCommands(folder);
+  const bootCommands = [...listRouteFileCommands(folder, interfaces), ...listBootCommands(folder)];
   const commands = [
     ...interfaces.flatMap(({ hooks }) => (hooks ? [...hooks.before, ...hooks.after] : [])),
     ...bootCommands.flatMap(({ steps }) => steps.map(({ script }) => script)),

@@ -248,7 +248,7 @@ function readIfcfg(file: HostFile, host: HostFolder): readonly HostInterface[] {
       dev: stripDeviceAlias(name),
       addresses,
       routes,
-      usesDhcp: read('BOOTPROTO')?.toLowerCase() === 'dhcp',
+      usesDhcp: read('BOOTPROTO|OVSBOOTPROTO')?.toLowerCase() === 'dhcp',
       mtu: read('MTU'),
       vlanId: read('VLAN_ID'),
       isDisabled,
@@ -293,7 +293,16 @@ export function findVlanId({ dev, vlanId }: HostInterface): string | undefined {
 
 /** Lists the interfaces that come up at boot. */
 export function readHostInterfaces(host: HostFolder): readonly HostInterface[] {
-  return readAllInterfaces(host).filter(({ isDisabled }) => !isDisabled);
+  const interfaces = readAllInterfaces(host).filter(({ isDisabled }) => !isDisabled);
+  const repeated = listRepeatedGateways(interfaces);
+  return interfaces.map((link) => (repeated.includes(link) ? { ...link, routes: [] } : link));
+}
+
+/** Lists the interfaces whose gateway ifup cannot add: `ip route add` fails if there is one with the same metric. */
+function listRepeatedGateways(interfaces: readonly HostInterface[]): readonly HostInterface[] {
+  const gateways = interfaces.filter(({ routes, isDisabled, hooks }) => hooks && routes.length > 0 && !isDisabled);
+  const getRouteKey = ({ routes, hooks }: HostInterface) => `${routes[0]?.via.family} ${hooks?.variables['IF_METRIC']}`;
+  return listGroups(gateways, getRouteKey).flatMap((group) => group.slice(1));
 }
 
 /** Lists the files that leave a machine without a part of its network, which the lab would give it anyway. */
@@ -303,10 +312,7 @@ export function listNetworkObstacles(host: HostFolder): readonly (readonly [path
   const invalid = selectHostFiles(host, NETPLAN_FILE).filter(
     (file) => listLines(file.text).length > 0 && parseNetplan(file) === undefined,
   );
-  // ifup adds a gateway with `ip route add`, which fails if there is one with the same metric.
-  const gateways = readIfupdown(host).filter(({ routes, isDisabled }) => routes.length > 0 && !isDisabled);
-  const getRouteKey = ({ routes, hooks }: HostInterface) => `${routes[0]?.via.family} ${hooks?.variables['IF_METRIC']}`;
-  const repeated = listGroups(gateways, getRouteKey).flatMap((group) => group.slice(1));
+  const repeated = listRepeatedGateways(readIfupdown(host));
   return [
     ...repeated.map(({ file, dev }) => [file.target, `has a second gateway, at which ifup fails for ${dev}`] as const),
     ...disabled.map(({ file, dev }) => [file.target, `does not bring ${dev} up at boot`] as const),

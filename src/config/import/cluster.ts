@@ -111,7 +111,7 @@ export function readPeer(
   const notes = new ImportNotes();
   const files = createNodeFileSource({ keepalived: createFile(text), files: {} }, '');
   const conf = preprocessConfigFrom(files, config.file, context, notes);
-  const own = { ...readDirectorConfig(conf, context, notes), driver: config.driver };
+  const own = { ...readDirectorConfig(conf, context, notes), driver: config.driver, linkUses: config.linkUses };
   return {
     conf,
     config: (config.rules ?? config.manager) ? addTableServices(own, config) : own,

@@ -125,6 +125,21 @@ function guessDevice({ director: { config } }: HostPrograms, address: Address): 
   return getInstanceDevice(near ?? config.instances[0] ?? { device: undefined });
 }
 
+/**
+ * Puts the addresses of a subnet on one device, as for a bridge and its port: a lab has one link to each network. That device is
+ * the one that keepalived uses, or else the one with the gateway.
+ */
+function joinDevicesOfSubnets(host: HostPrograms, addresses: MachineFacts['addresses']): MachineFacts['addresses'] {
+  const vrrpDevices = host.director.config.instances.map(getInstanceDevice);
+  const gatewayDevices = host.interfaces.filter(({ routes }) => routes.length > 0).map(({ dev }) => dev);
+  return addresses.map((own) => {
+    const neighbours = addresses.filter((other) => other.prefix === own.prefix && subnetContains(other, own.address));
+    const devices = neighbours.map(({ dev }) => dev);
+    const dev = [...vrrpDevices, ...gatewayDevices, ...devices].find((name) => devices.includes(name));
+    return dev === undefined || vrrpDevices.includes(own.dev) ? own : { ...own, dev };
+  });
+}
+
 /** Lists the addresses with which the lab wires a machine. It adds the VIPs itself when it boots. */
 function listOwnAddresses(
   host: HostPrograms,
@@ -137,7 +152,7 @@ function listOwnAddresses(
       addresses.map((one) => ({ ...one, dev: DEVICE_NAME.test(dev) ? dev : guessDevice(host, one.address) })),
     )
     .filter(({ address }) => !vips.includes(address.text));
-  if (configured.length > 0) return configured;
+  if (configured.length > 0) return joinDevicesOfSubnets(host, configured);
   const named = [...names].filter(([name]) => host.hostnames.includes(stripDomain(name))).map(([, address]) => address);
   return uniqueBy(named, ({ text }) => text).map((address) => ({
     address,
@@ -159,7 +174,7 @@ function describesWholeNetwork({ interfaces, bootCode, obstacles, director }: Ho
   const links = interfaces.filter((link) => !isLocalInterface(link));
   const isStatic = links.some(({ addresses }) => addresses.length > 0) && !links.some(({ usesDhcp }) => usesDhcp);
   const learnsRoutes = director.routing !== undefined || director.config.routes.length > 0;
-  const hasUnreadFile = [...obstacles.keys()].some((path) => /network|netplan/i.test(path));
+  const hasUnreadFile = obstacles.some(({ target }) => /network|netplan/i.test(target));
   const hasOnLinkRoute = [bootCode, ...links.map(({ file }) => file.text)].some((text) => ON_LINK_ROUTE.test(text));
   return isStatic && !learnsRoutes && !hasUnreadFile && !hasOnLinkRoute && !UNREAD_NETWORK_COMMAND.test(bootCode);
 }
@@ -179,7 +194,7 @@ function listTargets({ director, proxies }: HostPrograms): readonly string[] {
 
 function describeIdleHost({ addresses }: MachineFacts, { obstacles }: Host): string {
   const [obstacle] = obstacles;
-  if (obstacle) return obstacle.join(' ');
+  if (obstacle) return `${obstacle.target} ${obstacle.reason}`;
   if (addresses.length === 0) return NO_ADDRESS;
   const list = formatList(addresses.map(({ address }) => address.text));
   return `this host runs no load balancer, and none forwards to ${list}; correct the address, or give only the other hosts' folders`;

@@ -13,7 +13,9 @@ import {
   toNetwork,
 } from '../../core/net/cidr.ts';
 import { groupBy, uniqueBy } from '../../core/util/lists.ts';
+import { attempt } from '../../core/util/safe-read.ts';
 import { splitArguments } from '../../core/util/shell.ts';
+import { ConfigFolder } from '../../programs/common/config-folder.ts';
 import {
   type InputAccess,
   readReferencedFile,
@@ -21,11 +23,17 @@ import {
   tryReadConfigText,
 } from '../../programs/common/files.ts';
 import { ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
+import { listBoundDevices } from '../../programs/common/statements.ts';
 import { addTemplateError, hasTemplateSuffix } from '../../programs/common/template.ts';
 import { CUSTOM_BUILD_DRIVER } from '../../programs/drivers/index.ts';
 import { detectProgram, findTableManager, getProxyProgram } from '../../programs/index.ts';
 import { containsIpvsadmRules, readIpvsadmRules } from '../../programs/ipvs/read-rules.ts';
-import { includesAddress, listVips, type VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
+import {
+  type DirectorConfig,
+  includesAddress,
+  listVips,
+  type VirtualServerConfig,
+} from '../../programs/keepalived/config-model.ts';
 import { keepalived } from '../../programs/keepalived/index.ts';
 import { type PreprocessedConfig, preprocessConfig } from '../../programs/keepalived/preprocessor.ts';
 import { createEmptyConfig, readDirectorConfig } from '../../programs/keepalived/read-director.ts';
@@ -377,6 +385,20 @@ function selectEnvironment({ environment = [] }: Pick<ImportRequest, 'environmen
 }
 
 /** Reads a file as one director, or with `@host` conditionals as one for each host that is not among the `earlier` ones. */
+/** Adds the interfaces by which the files of a director's trackers send requests. A host's folder has its interfaces itself. */
+function withScriptLinks(
+  config: DirectorConfig,
+  { allowOutside, inputs, hasHostFolders }: ProgramRequest,
+): DirectorConfig {
+  if (hasHostFolders) return config;
+  const folder = new ConfigFolder(config.file, { allowOutside, inputs });
+  const trackers = config.programs.filter(({ statement }) => statement.tokens[0] === 'script');
+  // The plan of the scripts reports a file that cannot be read.
+  const scripts = trackers.flatMap(({ path }) => attempt(() => folder.find(path)) ?? []);
+  const devices = scripts.flatMap(({ bytes }) => listBoundDevices(bytes.toString()));
+  return { ...config, linkUses: [...config.linkUses, ...devices.map((dev) => ({ dev }))] };
+}
+
 function readDirectorsFromFile(
   file: string,
   earlier: readonly DirectorSource[],
@@ -416,7 +438,7 @@ function readDirectorsFromFile(
     }
     return {
       conf,
-      config: readDirectorConfig(conf, { host: node, marks }, notes),
+      config: withScriptLinks(readDirectorConfig(conf, { host: node, marks }, notes), request),
       configId: host === node ? undefined : host,
       environment: environment.filter((pair) => conf.environmentUses.has(pair.replace(/=.*/s, ''))),
     };

@@ -256,7 +256,8 @@ function renderClient(client: Client, isFar: boolean, context: ImportContext): r
     serve: isTarget ? ['80/tcp'] : undefined,
   };
   const guess = 'the directors are routers, and their VIPs are the gateways of the clients';
-  return renderOwnNode(name, node, OWN_CLIENT, isTarget ? [guess] : []);
+  const nearGuess = "the clients are on the link of the VIPs, because the directors' files name no gateway";
+  return renderOwnNode(name, node, OWN_CLIENT, [isTarget ? guess : [], topology.hasNearClient ? nearGuess : []].flat());
 }
 
 function renderDirector(director: ImportedDirector, context: ImportContext): readonly string[] {
@@ -280,8 +281,10 @@ function renderDirector(director: ImportedDirector, context: ImportContext): rea
   const loopbacks = topology.sources
     .filter((source) => source.director === name && source.isGuessed)
     .map(({ address }) => address.text);
-  const segments = topology.segments.filter((segment) =>
-    [...assignments, ...unnumbered].some((a) => a.segment === segment),
+  const segments = topology.segments.filter(
+    (segment) =>
+      (segment.isBlank && segment.devices.has(name)) ||
+      [...assignments, ...unnumbered].some((a) => a.segment === segment),
   );
   const devices = segments.flatMap(({ name: segment, devices }) =>
     devices.has(name) ? [[segment, devices.get(name) ?? ''] as const] : [],
@@ -478,7 +481,7 @@ function listDirectorRoutes(
     const stated = machine?.routes.filter(({ to }) => to === 'default').map(({ via }) => via.text) ?? [];
     const nearby = candidates.filter(({ subnet }) => subnets.includes(subnet));
     // Only clients behind the router need a route that the files do not have.
-    const needsRoute = !machine?.isComplete || config.services.length > 0;
+    const needsRoute = !topology.hasNearClient && (!machine?.isComplete || config.services.length > 0);
     const gateway = nearby.find(({ address }) => stated.includes(address.text)) ?? (needsRoute ? nearby[0] : undefined);
     return gateway ? [toDefaultRoute(gateway.address)] : [];
   };
@@ -544,7 +547,7 @@ function inferReturnRoutes(server: InferredServer, context: ImportContext) {
       const otherMode = directReplyMode?.toUpperCase();
       if (otherMode) guesses.push(`${name} serves both NAT and ${otherMode}, so its replies go through the director`);
     }
-    if (directReplyMode) gateway ??= router;
+    if (directReplyMode && !(topology.hasNearClient && machine?.isComplete)) gateway ??= router;
     // Without a director on its link, a server can only respond through a router.
     if (!director) gateway ??= router ?? findOnSubnet(topology.backendRouters.flatMap(({ back }) => back));
     if (gateway) gateways.set(address.family, gateway);
@@ -572,7 +575,7 @@ function describeGuessedAddresses(assignments: readonly AddressAssignment[], own
     .map(({ segment, subnet, address, isAbsentOnMachine }) =>
       isAbsentOnMachine
         ? {
-            text: `${owner}'s address in ${formatSubnet(subnet)}: ip addr shows none, so the lab assigns ${address.text}; the result does not show that the machine works without it`,
+            text: `${owner}'s address in ${formatSubnet(subnet)}: its files and facts have none, so the lab assigns ${address.text}; the result does not show that the machine works without it`,
           }
         : {
             kind: 'address',

@@ -49,6 +49,8 @@ export interface InferredSegment {
   readonly devices: Map<string, string>;
   /** The directors whose device here no file names or implies, and that have another one. */
   inventedFor?: Set<string>;
+  /** Set if no file has an address on it. */
+  isBlank?: boolean;
 }
 
 /** A node's address on a segment. */
@@ -281,6 +283,7 @@ export class Network {
       const family = linkLocalSegments.includes(segment) ? 6 : 4;
       const needsFamily = family === 6 || this.#carriesIpv4Adverts(segment);
       if (segment.subnets.some(({ address }) => !needsFamily || address.family === family)) continue;
+      segment.isBlank = family === 4 && segment.subnets.length === 0;
       const used = this.segments.flatMap(({ subnets }) => subnets);
       const reason = `no ${family === 6 ? 'global IPv6 ' : ''}addresses on this segment are known`;
       this.#replaceSubnets(segment, findUnusedSubnet(family, used), reason, 'address');
@@ -421,13 +424,14 @@ export class Network {
     }
   }
 
-  #hasCompleteDirectors(): boolean {
+  /** Returns whether the files of every director give all of its interfaces and routes. */
+  hasCompleteDirectors(): boolean {
     return this.cluster.directors.every(({ machine, derived }) => machine?.isComplete || derived);
   }
 
   /** Finds the segment on which clients arrive, if the directors can get no further link for them. */
   #findUplinkSegment(): InferredSegment | undefined {
-    if (!this.#hasCompleteDirectors()) return undefined;
+    if (!this.hasCompleteDirectors()) return undefined;
     const [gateway] = this.locate(this.listDefaultGateways());
     return gateway?.segment ?? this.segments[0];
   }
@@ -440,7 +444,7 @@ export class Network {
 
   /** Returns undefined if the directors may have a further link instead. */
   #addRemoteSegment(): InferredSegment | undefined {
-    if (!this.#hasCompleteDirectors()) return undefined;
+    if (!this.hasCompleteDirectors()) return undefined;
     const segment = this.#addSegment(false);
     this.remoteSegments.add(segment);
     return segment;

@@ -16,7 +16,7 @@ import { uniqueBy } from '../../core/util/lists.ts';
 import type { ImportNotes } from '../../programs/common/notes.ts';
 import { TUNNEL_DEVICE } from '../../programs/common/statements.ts';
 import { includesAddress, type VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
-import { type Cluster, findUnusedName, type ImportedDirector } from './cluster.ts';
+import { type Cluster, findUnusedName, getInstanceDevice, type ImportedDirector } from './cluster.ts';
 import { type BackendRouter, connectGateways } from './gateways.ts';
 import { type AddressAssignment, type InferredSegment, isTunnelled, Network, needsGateway } from './segments.ts';
 import { chooseTunnelPeer, findTunnel, inferSnatRules } from './snat.ts';
@@ -92,8 +92,12 @@ export function inferTopology(cluster: Cluster, tested: readonly VirtualServerCo
   const directorLinks = [...directorAddresses.values()].flat();
   const frontRouter = assignRouterAddresses(net, directorLinks);
   const natRouters = [...net.backendGateways].flatMap(([back, via]) => buildBackendRouter(net, back, via));
+  const nearClient = placeNearClient(net, directorLinks);
+  const hasNearClient = nearClient.length > 0;
   const { client, gateway } =
-    (services[0] ?? net.routedAddresses[0]) ? addClientSegment(net) : { client: placeOnLinkClients(net), gateway: [] };
+    (services[0] ?? net.routedAddresses[0]) && !hasNearClient
+      ? addClientSegment(net)
+      : { client: hasNearClient ? nearClient : placeOnLinkClients(net), gateway: [] };
   const { router, backendRouters: remoteRouters } = connectGateways(net, frontRouter, directorLinks, client);
   const backendRouters = [...natRouters, ...remoteRouters];
   nameSegments(segments, services.length === 0 ? vips : services.map((s) => s.vip));
@@ -114,6 +118,8 @@ export function inferTopology(cluster: Cluster, tested: readonly VirtualServerCo
     directors: directorAddresses,
     router: [...router, ...gateway, ...routerExtras],
     backendRouters,
+    /** Whether the client of the services is on the link of their VIPs, because the directors have no gateway. */
+    hasNearClient,
     /** One behind the router, or one on each segment of the directors if there are no services. */
     clients: segments
       .map((segment) => [...client, ...clientExtras].filter((a) => a.segment === segment))
@@ -207,7 +213,11 @@ function assignDirectorAddresses(net: Network, { name, machine, knownAddresses, 
   const assignments = net
     .locate([...known, ...config.checkSources, ...translated])
     .filter((a) => isAttached(a.segment));
-  for (const segment of net.segments.filter(isAttached))
+  const sendingDevices = [...config.instances.map(getInstanceDevice), ...config.linkUses.map(({ dev }) => dev)];
+  // keepalived only tracks such a link, and the files give it no address.
+  const staysUnnumbered = ({ isBlank, devices }: InferredSegment) =>
+    isBlank && net.hasCompleteDirectors() && !sendingDevices.includes(devices.get(name) ?? '');
+  for (const segment of net.segments.filter((one) => isAttached(one) && !staysUnnumbered(one)))
     for (const subnet of segment.subnets) {
       const { family } = subnet.address;
       if (assignments.some((p) => p.subnet === subnet)) continue;
@@ -255,6 +265,16 @@ function assignRouterAddresses(
       if (isUsed && !assignments.some((p) => p.subnet === subnet)) assignments.push(...net.allocate(segment, [subnet]));
     }
   return assignments;
+}
+
+/** Places the client of directors whose files give their whole network, and no gateway: they serve only their own link. */
+function placeNearClient(net: Network, directorLinks: readonly AddressAssignment[]): readonly AddressAssignment[] {
+  if (!net.hasCompleteDirectors() || net.listDefaultGateways().length > 0 || net.floatingRoutes.length > 0) return [];
+  const vips = net.locate(net.services.map(({ vip }) => vip));
+  const subnets = [...new Set(vips.map(({ subnet }) => subnet))];
+  const [segment, ...otherSegments] = new Set(vips.map((vip) => vip.segment));
+  const isOwn = (subnet: Subnet) => directorLinks.some((link) => link.subnet === subnet);
+  return segment && otherSegments.length === 0 && subnets.every(isOwn) ? net.allocate(segment, subnets) : [];
 }
 
 /** Places a client in each subnet with a VIP, where it sees which director announces it. */

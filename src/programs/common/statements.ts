@@ -162,3 +162,16 @@ export function stripDeviceAlias(name: string): string {
 
 /** The fallback device of the ipip module. Tutorials for TUN mode often put the director's VIP on it. */
 export const TUNNEL_DEVICE = 'tunl0';
+
+/** Matches a command that sends by one interface. The group is the name of that. */
+const BOUND_COMMAND = /(?:ping[46]? (?:.* )?-I ?|curl (?:.* )?--interface )["']?([a-z][\w.-]{0,14})(?=[\s'"]|$)/;
+
+/** Lists the interfaces by which shell code sends requests, if it spells their names out or assigns them to a variable. */
+export function listBoundDevices(code: string): readonly string[] {
+  const lines = code.split('\n').filter((line) => !/^\s*#/.test(line));
+  const findValue = (name: string) =>
+    lines.flatMap((line) => new RegExp(`^\\s*${name}=["']?([\\w.-]+)`).exec(line)?.[1] ?? [])[0];
+  const expand = (line: string) =>
+    line.replaceAll(/\$\{?(\w+)\}?/g, (reference, name: string) => findValue(name) ?? reference);
+  return lines.flatMap((line) => BOUND_COMMAND.exec(expand(line))?.[1] ?? []);
+}

@@ -9,6 +9,7 @@ import {
   flattenTree,
   getScriptPath,
   isKeywordEnabled,
+  listBoundDevices,
   listChildren,
   readAddressBlock,
   readOption,
@@ -18,9 +19,6 @@ import {
 /** Keywords whose argument is a program to run. `misc_path` is part of a health check. */
 const PROGRAM_KEYWORDS =
   /^(notify(_(master|backup|fault|stop|deleted|up|down))?|script|misc_path|quorum_(up|down)|(startup|shutdown)_script|.*notify_fifo_script)$/;
-
-/** Matches a command that sends by one interface. The group is the name of that. */
-const BOUND_COMMAND = /(?:ping[46]? (?:.* )?-I ?|curl (?:.* )?--interface )([a-z][\w.-]{0,14})(?=[\s'"]|$)/;
 
 /** Reads what a configuration needs from its machine, apart from VRRP instances and services. */
 export function readHostSettings(tree: Block, vips: readonly ConfiguredAddress[], notes: ImportNotes) {
@@ -101,9 +99,7 @@ function listLinkUses(statements: Block): readonly { dev: string; gateway?: Addr
     },
   );
   const others = findStatements(statements, 'lvs_sync_daemon', 'lvs_sync_daemon_interface', 'bind_if');
-  const bound = findStatements(statements, 'script').flatMap(
-    ({ tokens }) => BOUND_COMMAND.exec(tokens.join(' '))?.[1] ?? [],
-  );
+  const bound = findStatements(statements, 'script').flatMap(({ tokens }) => listBoundDevices(tokens.join(' ')));
   return [
     ...routes,
     ...others.flatMap(({ tokens: [, dev] }) => (dev ? { dev } : [])),

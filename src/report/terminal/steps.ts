@@ -5,7 +5,7 @@ import { CHECKS } from '../../core/model/checks.ts';
 import { isServerHazard } from '../../core/model/hazard.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
-import { getAnyService } from '../../core/model/lookup.ts';
+import { getAnyService, listServices } from '../../core/model/lookup.ts';
 import { isVirtualService, type Service } from '../../core/model/service.ts';
 import type { Step } from '../../core/model/step.ts';
 import { formatColumns, formatList, pluralize, wrapLine } from '../../core/text/format.ts';
@@ -138,6 +138,12 @@ function joinRows(rows: readonly [StepResult, ...StepResult[]], title: string): 
   return { title, steps, results: rows.flatMap(({ results }) => results), outcome: rows[0].outcome };
 }
 
+/** Returns whether a fault has found nothing in a lab that has nothing to request. Its row would claim that clients are safe. */
+function isWithoutTraffic(lab: Lab, { results, outcome }: StepResult): boolean {
+  const hasTraffic = listServices(lab).length + lab.snat.length > 0 || results.some(({ id }) => id === 'run');
+  return !hasTraffic && (outcome === 'passed' || outcome === 'inconclusive');
+}
+
 /**
  * Returns the rows of the table of faults, whose titles complete "When ...". Servers share a row if they suffer the same fault,
  * and the faults of a program share one if they have the same effect.
@@ -146,7 +152,7 @@ export function listFaultRows(lab: Lab, stepResults: readonly StepResult[]): rea
   const translate = createTranslator(lab);
   const faults = stepResults.flatMap((row) => {
     const [step] = row.steps;
-    if (step?.kind !== 'fault') return [];
+    if (step?.kind !== 'fault' || isWithoutTraffic(lab, row)) return [];
     const { subject, predicate } = describeFaults(lab, step);
     const isOfServer = step.hazard !== undefined && isServerHazard(step.hazard);
     const effect = [...describeNewConnections(row.results), describeOpenConnections(row.results)];

@@ -12,14 +12,18 @@ function mayCause({ mayFail }: InventedPart, { id, subject }: CheckResult): bool
   return mayFail === 'cluster' || (mayFail.service === subject && mayFail.checks.includes(id));
 }
 
-/** Makes a failure inconclusive if an invented part may have caused it, or an earlier one in its step. */
+/**
+ * Makes a failure inconclusive if an invented part may have caused it, or an earlier one in its step.
+ * @param findCause Returns the invented part that the diagnosis of the failure names.
+ */
 export function excuseInventedParts(
   result: CheckResult,
   { inventedParts = [] }: Pick<Lab, 'inventedParts'>,
   prior: readonly CheckResult[],
+  findCause?: () => InventedPart | undefined,
 ): CheckResult {
   if (result.verdict !== 'failed') return result;
-  const part = inventedParts.find((one) => mayCause(one, result));
+  const part = inventedParts.find((one) => mayCause(one, result)) ?? findCause?.();
   const excused = prior.filter((earlier) => earlier.step === result.step && earlier.confounder);
   const inherited = CHECKS[result.id].kind === 'files' ? undefined : excused[0]?.confounder;
   const confounder = part ? describeInventedPart(part) : inherited;

@@ -8,6 +8,7 @@ import type { SavedRun } from '../recording/saved-run.ts';
 import { isObservation, type SearchResult, type Suspect, type Symptom } from './causes.ts';
 import { describeEvents } from './clues.ts';
 import { Incident, SEARCH_ACTION_NAME, SNAPSHOT_ACTION_NAME } from './incident.ts';
+import { findSuspectedPart } from './invented-cause.ts';
 import { listNodeTexts } from './line-changes.ts';
 import type { OfflineSnapshot } from './node-settings.ts';
 import { createCitationTest, describeLineChange, findSourceLine } from './rank-lines.ts';
@@ -111,7 +112,7 @@ function listCitedLines(lab: Lab, nodes: readonly string[], output: string): rea
 }
 
 /** Returns the snapshots that belong to a checkpoint: those taken right after it, or else earlier in its step. */
-function findSnapshots(entries: readonly RecordingEntry[], checkpointIndex: number): readonly OfflineSnapshot[] {
+export function findSnapshots(entries: readonly RecordingEntry[], checkpointIndex: number): readonly OfflineSnapshot[] {
   const end = entries.findIndex(({ kind }, i) => i > checkpointIndex && (kind === 'checkpoint' || kind === 'step'));
   const latest = entries
     .slice(0, end < 0 ? undefined : end)
@@ -169,7 +170,7 @@ export function toDiagnosis(lab: Lab, all: readonly Symptom[], found?: SearchRes
   const suspects = selectSuspects(
     symptoms.flatMap((one) => one.suspects),
     found,
-  );
+  ).filter((suspect) => !findSuspectedPart(lab, suspect));
   const [first] = suspects;
   const stated = all.find(({ isCause }) => isCause);
   if (stated && !found?.fix)

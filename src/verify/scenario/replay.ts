@@ -1,6 +1,9 @@
 import type { CheckResult } from '../../core/events.ts';
 import { excuseInventedParts } from '../checks/invented-parts.ts';
 import { evaluateStage, toCheckResult } from '../checks/verdict.ts';
+import { findSnapshots } from '../diagnosis/diagnose-run.ts';
+import { Incident } from '../diagnosis/incident.ts';
+import { findInventedCause } from '../diagnosis/invented-cause.ts';
 import { EntryLog, Recording } from '../recording/recording.ts';
 import type { SavedRun } from '../recording/saved-run.ts';
 import { planStep, type StepPlan } from '../steps/plan.ts';
@@ -13,15 +16,19 @@ export function replayRun({ lab, entries, capture }: SavedRun): readonly CheckRe
   const earlierParts: CheckResult[][] = [];
   const results: CheckResult[] = [];
   let plan: StepPlan | undefined;
-  for (const entry of entries) {
+  for (const [index, entry] of entries.entries()) {
     log.append(entry);
     if (entry.kind === 'guest') earlierParts.push(results.splice(0));
     const step = entry.kind === 'step' ? lab.scenario[entry.step] : undefined;
     if (step) plan = planStep(lab, step);
     if (entry.kind !== 'checkpoint' || !plan) continue;
     const checks = plan.stages.flatMap((stage) => stage.checks).filter(({ key }) => entry.checks.includes(key));
-    for (const outcome of evaluateStage(checks, new Recording(lab, log, capture, entry), results, entry.error))
-      results.push(excuseInventedParts(toCheckResult(outcome, plan.title, entry, stalls), lab, results));
+    const recording = new Recording(lab, log, capture, entry);
+    for (const outcome of evaluateStage(checks, recording, results, entry.error)) {
+      const result = toCheckResult(outcome, plan.title, entry, stalls);
+      const findCause = () => findInventedCause(new Incident(recording, result, findSnapshots(entries, index)));
+      results.push(excuseInventedParts(result, lab, results, findCause));
+    }
   }
   return [...earlierParts.flat(), ...results];
 }

@@ -11,6 +11,7 @@ import { getEvaluationDelayMs, type Testbed } from '../collect/testbed.ts';
 import type { Symptom } from '../diagnosis/causes.ts';
 import { listStepSymptoms, toDiagnosis } from '../diagnosis/diagnose-run.ts';
 import { Incident } from '../diagnosis/incident.ts';
+import { findInventedCause } from '../diagnosis/invented-cause.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
 import { declareStepChecks, type PlannedStage, planStep } from '../steps/plan.ts';
 import { CauseSearch, type SearchOptions } from './search-causes.ts';
@@ -43,9 +44,12 @@ export async function runScenario(
     }
     const { title, repetitions, stages } = planStep(lab, step);
     const symptoms: Symptom[] = [];
-    const diagnose = (failure: CheckResult) => {
+    const toIncident = (failure: CheckResult) => {
       const { recording } = testbed;
-      const incident = new Incident(recording, failure, recording.results(snapshotNodesAction).at(-1)?.value ?? []);
+      return new Incident(recording, failure, recording.results(snapshotNodesAction).at(-1)?.value ?? []);
+    };
+    const diagnose = (failure: CheckResult) => {
+      const incident = toIncident(failure);
       if (symptoms.every(({ suspects }) => !suspects[0])) symptoms.push(...listStepSymptoms(incident));
       search.addFailure(incident);
     };
@@ -54,7 +58,7 @@ export async function runScenario(
       await testbed.beginStep(index);
       for (const stage of stages.filter(({ isFirstRunOnly }) => repetition === 0 || !isFirstRunOnly))
         for (const evaluated of await runStage(testbed, stage, title, results)) {
-          const result = excuseInventedParts(evaluated, lab, results);
+          const result = excuseInventedParts(evaluated, lab, results, () => findInventedCause(toIncident(evaluated)));
           results.push(result);
           emit({ type: 'check', lab: lab.name, result });
           if (result.verdict === 'failed') diagnose(result);

@@ -106,7 +106,7 @@ async function getObservationKey(engine: Engine, lab: Lab): Promise<unknown> {
 }
 
 /**
- * Observes the scripts. One that the lab cannot make work gets a stand-in, so that giving it never tests less than leaving it out.
+ * Observes the scripts. One that does not work gets a stand-in, so that giving it never tests less than leaving it out.
  * It cannot pass, because it may not work on the real directors either, as when it misspells the name of a program.
  */
 async function observeOrReplace(engine: Engine, original: Lab, options: ObserveOptions): Promise<ScriptObservation> {
@@ -119,13 +119,10 @@ async function observeOrReplace(engine: Engine, original: Lab, options: ObserveO
     const observation: ScriptObservation = scripts.length > 0 ? await runRehearsals(engine, lab, options) : nothing;
     const fatal = observation.findings.filter(({ isFatal }) => isFatal);
     const obstacles = fatal.flatMap((finding) => {
-      const uses = scripts.filter(
+      const script = scripts.find(
         ({ name }) => getSubject(name) === finding.subject && !replacedScripts.includes(name),
       );
-      const [script] = uses;
-      // If a tracker without a weight is itself at fault, no director becomes master, which ends the test.
-      const preventsMaster = uses.some(({ isRequired }) => isRequired);
-      return script && (finding.verdict === 'inconclusive' || !preventsMaster) ? { name: script.name, finding } : [];
+      return script ? { name: script.name, finding } : [];
     });
     if (fatal.length === 0 || obstacles.length < fatal.length) {
       const findings = [...replacements, ...observation.findings];
@@ -580,7 +577,7 @@ function isRejectedByPython3({ stderr }: ScriptRun): boolean {
   return /^(Syntax|Tab)Error: /.test(stderr);
 }
 
-const MISSING_PART_ADVICE = 'correct that name, or add it with `packages` or `files` on the directors';
+const MISSING_PART_ADVICE = 'if your directors have it, add it with `packages` or `files`';
 
 /** Names a program or a module that a run did not find. */
 function describeMissingPart({ script, run }: Pick<ScriptResult, 'script' | 'run'>, lab: Lab): string | undefined {

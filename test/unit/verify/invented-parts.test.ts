@@ -1,5 +1,7 @@
 import { expect, it } from 'vitest';
 import { adviseImport } from '../../../src/core/text/advice.ts';
+import { excuseInventedParts } from '../../../src/verify/checks/invented-parts.ts';
+import { findSuspectedPart } from '../../../src/verify/diagnosis/invented-cause.ts';
 import { toSearchResult } from '../../../src/verify/scenario/search-causes.ts';
 import { importFixture } from '../../support/import-fixtures.ts';
 import { renderInstance, renderVirtualServer } from '../../support/keepalived-configs.ts';
@@ -31,4 +33,26 @@ it('records a derived backup, a guessed address and a stand-in, and lists them a
   expect(listDescriptions('file')).toEqual(['/usr/local/bin/promote, by a script that logs its calls']);
   expect(listDescriptions('address')).not.toEqual([]);
   expect(listDescriptions('address')).toEqual(lab.caveats?.addresses);
+});
+
+it.each([
+  ['gw', 'forwarding', 'inconclusive'],
+  ['rs1', 'route', 'inconclusive'],
+  ['gw', 'neighbour', 'failed'],
+  ['lb1', 'forwarding', 'failed'],
+] as const)('a failure whose cause is on %s, in %s, is %s', (node, cause, verdict) => {
+  const { lab } = importFixture({
+    'k.conf': renderInstance(100) + renderVirtualServer('', '10.40.0.100', ['10.40.0.21']),
+  });
+  const failure = {
+    id: 'service.responds',
+    subject: 'web',
+    step: 'a step',
+    expected: '',
+    actual: 'no response',
+  } as const;
+  const findCause = () => findSuspectedPart(lab, { cause, node, text: 'a setting is wrong' });
+  const result = excuseInventedParts({ ...failure, verdict: 'failed', evidence: [], ms: 0 }, lab, [], findCause);
+  expect(result.verdict).toBe(verdict);
+  expect(result.actual.includes('a part of the lab')).toBe(verdict === 'inconclusive');
 });

@@ -472,6 +472,53 @@ describe('a host whose files give its whole network', () => {
     expect(listServices(lab)).toHaveLength(1);
   });
 
+  it('gets no default route if it has none, but a client on its link', () => {
+    const lab = load(TWO_ROLE_HOSTS);
+    expect(getNode(lab, 'lb1').routes).toEqual([]);
+    expect(getNodeAddresses(getNode(lab, 'client'))).toEqual([expect.stringMatching(/^10\.7\.0\./)]);
+    expect(lab.caveats?.assumed?.join()).toContain('the clients are on the link of the VIPs');
+  });
+
+  it('gets no address on an interface that keepalived only tracks', () => {
+    const path = 'lb1/etc/keepalived/keepalived.conf';
+    const { 'lb2/etc/keepalived/keepalived.conf': _, 'lb2/etc/systemd/network/lan.network': __, ...files } = DR_HOSTS;
+    const lab = load({
+      ...files,
+      [path]: DR_HOSTS[path]?.replace('priority', 'track_interface {\n ens8\n}\npriority'),
+    });
+    for (const name of ['lb1', 'lb2'])
+      expect(getNode(lab, name).interfaces).toMatchObject([{ name: 'ens3' }, { name: 'ens8', addresses: [] }]);
+  });
+
+  it('has one link for a bridge and its port, and a name server at its own address', () => {
+    const files = buildRemoteServerHosts();
+    const lab = load({
+      'lb/etc/network/interfaces': `${files['lb/etc/network/interfaces']}${formatInterface('br0', '10.7.0.12/24', 'gateway 10.7.0.1')}`,
+      'lb/etc/haproxy/haproxy.cfg': `${files['lb/etc/haproxy/haproxy.cfg']}resolvers own\n  nameserver own 10.7.0.12:53\n`,
+    });
+    const { interfaces, programs } = getNode(lab, 'lb');
+    expect(interfaces.map(({ name, addresses }) => [name, addresses.length])).toEqual([['br0', 2]]);
+    expect(programs?.find(({ name }) => name === 'dns')?.command).toMatch(/^exec dnsmasq .*=10\.7\.0\.12/);
+  });
+
+  it.each([['10.8.0.0/16 via 10.7.0.2 dev ens3\n'], ['ADDRESS0=10.8.0.0\nNETMASK0=255.255.0.0\nGATEWAY0=10.7.0.2\n']])(
+    'has the route %j of a Red Hat interface, and its rules',
+    (route) => {
+      const folder = 'lb/etc/sysconfig/network-scripts';
+      const lab = load({
+        ...buildRemoteServerHosts(),
+        'lb/etc/network/interfaces': undefined,
+        [`${folder}/ifcfg-ens3`]: 'IPADDR=10.7.0.11\nPREFIX=24\n',
+        [`${folder}/route-ens3`]: route,
+        [`${folder}/rule-ens3`]: 'from 10.7.0.0/24 table 7\n',
+      });
+      const { routes, setup } = getNode(lab, 'lb');
+      expect(routes).toMatchObject([{ to: '10.8.0.0/16', via: '10.7.0.2' }]);
+      expect(readFileText(setup)).toContain('ip rule add from 10.7.0.0/24 table 7');
+      expect(lab.findings).toEqual([]);
+    },
+  );
+
   it('fails if a server in DR mode is behind its gateway', () => {
     const { findings } = load({
       'lb/etc/network/interfaces': formatInterface('ens3', '10.7.0.12/24', 'gateway 10.7.0.1'),
@@ -535,6 +582,33 @@ describe('a backup of /etc', () => {
     const lab = load({ ...DR_HOSTS, 'lb1/etc/ufw/ufw.conf': 'ENABLED=yes\n' });
     expect(lab.findings?.map(({ verdict, isFatal }) => [verdict, isFatal])).toEqual([['inconclusive', undefined]]);
     expect(listExcuses(lab)).toEqual([expect.stringContaining('/etc/ufw/ufw.conf')]);
+  });
+
+  it.each([
+    [
+      'systemd/system/haproxy.service',
+      'ExecStart=/opt/sbin/haproxy -f /etc/haproxy/haproxy.cfg\nExecReload=/bin/kill -USR2 $MAINPID',
+      [],
+    ],
+    ['systemd/system/haproxy.service.d/wait.conf', 'Requires=network-online.target\nExecStartPre=/bin/sleep 2', []],
+    ['sysconfig/keepalived', 'KEEPALIVED_OPTIONS="-f /etc/keepalived/keepalived.conf -D -S 0"', []],
+    ['systemd/system/keepalived.service.d/bind.conf', 'BindsTo=haproxy.service', ['inconclusive']],
+    ['systemd/system/haproxy.service.d/render.conf', 'ExecStartPre=/usr/local/bin/render', ['inconclusive']],
+    ['default/haproxy', 'CONFIG="/etc/haproxy/absent.cfg"', ['inconclusive']],
+    ['default/haproxy', 'CONFIG="/etc/haproxy/other.cfg"', ['fatal']],
+    ['default/keepalived', 'DAEMON_ARGS="--vrrp"', ['fatal']],
+  ])('may have %s with %j, or else is %j', (path, text, expected) => {
+    const lab = load({ ...PROXY_HOSTS, [`lb1/etc/${path}`]: text, 'lb1/etc/haproxy/other.cfg': '# empty\n' });
+    expect(lab.findings?.map(({ verdict, isFatal }) => (isFatal ? 'fatal' : verdict))).toEqual(expected);
+  });
+
+  it.each([
+    [undefined, [expect.stringContaining('cannot listen on 10.7.0.100 without net.ipv4.ip_nonlocal_bind=1')]],
+    ['net.ipv4.ip_forward = 1\n', []],
+  ])('with the sysctls %j gets ip_nonlocal_bind only if it has none, and then cannot pass', (text, findings) => {
+    const lab = load({ ...PROXY_HOSTS, 'lb1/etc/sysctl.conf': text });
+    expect(lab.findings?.map(({ actual }) => actual)).toEqual(findings);
+    expect(getNode(lab, 'lb1').preparation?.join().includes('ip_nonlocal_bind=1')).toBe(text === undefined);
   });
 
   it('of the only director also boots its backup, which has its own address', () => {

@@ -4,6 +4,7 @@ import type { CheckResult } from '../../../../src/core/events.ts';
 import type { CheckId } from '../../../../src/core/model/checks.ts';
 import { excuseInventedParts } from '../../../../src/verify/checks/invented-parts.ts';
 import { importFixture, readNodeFile } from '../../../support/import-fixtures.ts';
+import { renderTrackingPair } from '../../../support/keepalived-configs.ts';
 
 /** Imports a service whose servers 10.7.0.2 and 10.7.0.21 run a missing script. */
 function importChecks(getArguments: (address: string) => string) {
@@ -38,4 +39,15 @@ describe('the stand-in of a health check', () => {
     expect([health.verdict, ...later]).toEqual(['inconclusive', 'inconclusive', 'failed']);
     expect(health.actual).toContain('stand-in for /opt/check');
   });
+});
+
+it.each([
+  ['ping -c 1 -I wan0 198.18.7.7', true],
+  ['UPLINK="wan0"\ncurl -s --interface "$UPLINK" http://198.18.7.7/', true],
+  ['# ping -I wan0 198.18.7.7\nip link show wan0', false],
+])('gives both directors the interface by which the script %j sends: %s', (script, hasLink) => {
+  const { 'a.conf': conf = '' } = renderTrackingPair('/etc/keepalived/check.sh');
+  const { lab } = importFixture({ 'a.conf': conf, 'check.sh': `#!/bin/sh\n${script}\n` }, { confs: ['a.conf'] });
+  const directors = lab.nodes.filter(({ kind }) => kind === 'director');
+  expect(directors.map(({ interfaces }) => interfaces.some(({ name }) => name === 'wan0'))).toEqual([hasLink, hasLink]);
 });

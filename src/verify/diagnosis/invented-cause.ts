@@ -1,0 +1,50 @@
+// Finds out whether the cause of a failure is a part of the lab, which its user cannot correct.
+
+import { findInventedMachine, type InventedPart } from '../../core/model/invented-parts.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { getNode, getRoutingDomains } from '../../core/model/lookup.ts';
+import type { Cause, Suspect } from './causes.ts';
+import type { Incident } from './incident.ts';
+import { listSymptoms } from './symptoms.ts';
+
+/**
+ * The settings that a node has by itself. A stale neighbour entry, a closed port or a missing address can instead follow from a
+ * director's files, although it shows on another node.
+ */
+const OWN_SETTINGS: readonly Cause[] = [
+  'accept-local',
+  'arp-announce',
+  'arp-ignore',
+  'firewall',
+  'forwarding',
+  'link',
+  'mtu',
+  'prefix',
+  'route',
+  'rp-filter',
+  'rule',
+  'sysctl',
+];
+
+/** Returns the invented node or link that has a suspected setting, described with that setting. */
+export function findSuspectedPart(lab: Lab, { cause, node, text }: Suspect): InventedPart | undefined {
+  // The directors announce the routes of such a router.
+  const learnsRoutes = getRoutingDomains(lab).some(({ routers }) => routers.includes(node));
+  if (!OWN_SETTINGS.includes(cause) || (cause === 'route' && learnsRoutes)) return undefined;
+  const words = text.split(/[^\w.-]+/);
+  const named = getNode(lab, node).interfaces.filter(({ name }) => words.includes(name));
+  const link = lab.inventedParts?.find(
+    (part) => part.kind === 'link' && part.node === node && named.some(({ segment }) => segment === part.segment),
+  );
+  // Any other setting applies to the user's interfaces as well.
+  const part = findInventedMachine(lab, node) ?? (['link', 'prefix', 'mtu'].includes(cause) ? link : undefined);
+  return part && { ...part, description: `a part of the lab and not your files: on ${part.description}, ${text}` };
+}
+
+/** Returns the invented part that the diagnosis would name as the cause of a failure. */
+export function findInventedCause(incident: Incident): InventedPart | undefined {
+  const { lab } = incident;
+  if (!lab.inventedParts?.some(({ kind }) => ['node', 'server', 'link'].includes(kind))) return undefined;
+  const [first] = listSymptoms(incident).flatMap(({ suspects }) => suspects);
+  return first && findSuspectedPart(lab, first);
+}
