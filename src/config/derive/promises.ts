@@ -6,7 +6,14 @@ import { getCommandEffects } from '../../cluster/script-effects.ts';
 import { getAddressMoveBudget } from '../../core/model/cloud.ts';
 import { type Hazard, isServerHazard, type Waiver } from '../../core/model/hazard.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { findRoutingDomain, findSubnetLink, getNode, getNodeAddresses, listServices } from '../../core/model/lookup.ts';
+import {
+  findRoutingDomain,
+  findSubnetLink,
+  getNode,
+  getNodeAddresses,
+  getRoutingDomains,
+  listServices,
+} from '../../core/model/lookup.ts';
 import { isFabric, listDetouredRouters } from '../../core/model/routing-graph.ts';
 import { isBgp } from '../../core/model/routing-protocols.ts';
 import { getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
@@ -164,7 +171,7 @@ function findHealthCheckGap({ kind, node }: Fault, role: ServerRole): Protection
 function findDirectorGap(
   fault: Fault,
   { hazard }: FaultRow,
-  { name: service }: Service,
+  { name: service, vip }: Service,
   context: ScenarioContext,
 ): ProtectionGap | undefined {
   const { lab } = context;
@@ -182,7 +189,8 @@ function findDirectorGap(
     ({ domain, remaining }) => isFabric(domain) && remaining.members.includes(node),
   );
   const hasPeer = listRedundantDirectors(lab).includes(node) && !isOnlyAnnouncer;
-  if (!hasPeer && !hasOtherUplink) return { id: 'single-director' };
+  const hasOtherVips = isOnlyAnnouncer && getRoutingDomains(lab).some(({ members }) => members.length > 1);
+  if (!hasPeer && !hasOtherUplink) return { id: 'single-director', ...(hasOtherVips && { vip }) };
   if (hazard === 'lost director' || predictWithdrawals(lab, fault).length > 0) return undefined;
   if (kind === 'isolate') return { id: 'isolated-director', service, node };
   if (kind === 'cut') return mustSurviveCut(fault, context) ? undefined : { id: 'untracked-link', service, node };

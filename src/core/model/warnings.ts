@@ -78,9 +78,9 @@ export const WARNINGS = {
   }),
 
   // Directors
-  'single-director': defineWarning({
+  'single-director': defineWarning<{ readonly vip?: string }>({
     description: 'A director fails, and no other one can take over.',
-    reason: () => 'no other director can take over',
+    reason: ({ vip }) => (vip === undefined ? 'no other director can take over' : `no other director announces ${vip}`),
     cure: { setting: 'Add a second director, with VRRP or routing.' },
   }),
   'stale-address': defineWarning({

@@ -84,7 +84,9 @@ describe('an announced address', () => {
   it('need not survive the only director that has it', () => {
     const own = 'protocol static { ipv4; route 192.0.2.54/32 blackhole; }';
     const fixture = importSites(renderSite(1, upstream, own), renderSite(2, upstream));
-    expect(findFaultStep(fixture, 'kill:lb1')?.gaps).toEqual({ anycast2: { id: 'single-director' } });
+    expect(findFaultStep(fixture, 'kill:lb1')?.gaps).toEqual({
+      anycast2: { id: 'single-director', vip: '192.0.2.54' },
+    });
   });
 
   it('is not expected of a director that has another one instead, which cannot pass', () => {
