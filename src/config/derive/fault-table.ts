@@ -148,7 +148,7 @@ export function listServerFaults({ lab, servers, notes }: ScenarioContext): read
   const needsScript = ({ missingScript, checkTarget }: ServerRole) =>
     missingScript !== undefined && checkTarget === 'agent';
   for (const { missingScript } of sample.flat().filter(needsScript))
-    notes.warn(undefined, `a closed port and a hung server: give ${missingScript}, which checks the servers`);
+    notes.warn(undefined, `a closed port and a hung server: only your own ${missingScript} could notice them`);
   const checked = sample.flat().filter((role) => !needsScript(role));
   const hosts = sample.filter(([{ node }]) => !isDirector(lab, node));
   const withoutProgram = hosts.filter((roles) => roles.some(({ program }) => program === undefined));
