@@ -223,7 +223,7 @@ function hasRoutes({ interfaces, scriptedRoutes }: Host): boolean {
 /** Returns whether a machine with static addresses lacks the gateway that its peers have. If none has one, the clients are near. */
 function forgetsGateway({ kind }: LabNode, host: Host, context: DeriveContext): boolean {
   const links = host.interfaces.filter((link) => !isLocalInterface(link));
-  const isStatic = links.length > 0 && links.every(({ addresses }) => addresses.length > 0);
+  const isStatic = links.length > 0 && links.every(({ addresses, usesDhcp }) => addresses.length > 0 && !usesDhcp);
   const peers = [...context.hosts].filter(([name]) => getNode(context, name).kind === kind);
   return isStatic && !hasRoutes(host) && peers.some(([, peer]) => hasRoutes(peer));
 }

@@ -652,6 +652,15 @@ protocol bgp { local 10.1.0.20 as 64512; neighbor 172.31.0.1 as 64513; multihop 
     expect(lab.findings).toMatchObject([{ subject: 'address 192.0.2.53', verdict: 'inconclusive' }]);
   });
 
+  it('keeps the default route that DHCP gives it, although its peer names a gateway', () => {
+    const lab = load({
+      ...files,
+      'ns2/etc/systemd/network/wan.network': '[Match]\nName=wan\n[Network]\nDHCP=ipv4\nAddress=fd00:2::20/64\n',
+      'ns2/etc/bird/bird.conf': files['ns1/etc/bird/bird.conf'].replaceAll('10.1.0.20', '10.2.0.20'),
+    });
+    expect(readFileText(getNode(lab, 'ns2').setup)).not.toContain('ip route flush');
+  });
+
   it('has its VIP on a dummy device of any name', () => {
     const lab = load({
       ...files,
