@@ -52,12 +52,14 @@ export function listFileCommands(
 }
 
 /**
- * Returns the shell command that adds the lab's authority and its CRL to a file of trusted ones, if that exists. The lab has
+ * Returns the shell command that adds the lab's authority and its CRL to a file of trusted ones, if it has any. The lab has
  * no key of the user's authority, so none of its clients and servers could pass otherwise. The path must match `SAFE_PATH`.
  */
 export function formatTrustCommand(path: string): string {
   const isTrusted = `grep -qF "$(sed -n 2p ${AUTHORITY.certificate})" ${path}`;
-  return `[ ! -f ${path} ] || ${isTrusted} || { echo; cat ${AUTHORITY.certificate}; ${CRL_COMMAND}; } >> ${path}`;
+  // The proxy must still reject a file that is empty, or has only a key.
+  const lacksEntries = `! grep -qsE 'BEGIN .*(CERTIFICATE|CRL)' ${path}`;
+  return `${lacksEntries} || ${isTrusted} || { echo; cat ${AUTHORITY.certificate}; ${CRL_COMMAND}; } >> ${path}`;
 }
 
 /** Returns a node's files with some statements of a proxy rewritten or removed. */

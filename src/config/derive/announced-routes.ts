@@ -74,6 +74,12 @@ function supplyRoute(
     const isCertain = announcers.every(({ hints }) => hints.announcesKernelRoutes && !hints.source.isRoute);
     const description = `the lab's route to ${to} on each director, which the routing daemon needs and no file adds`;
     notes.invent(undefined, { kind: 'route', to, description, remedy, ...(!isCertain && { mayFail: 'cluster' }) });
+    // Files that give the machine an address in that network would probably have its route too.
+    const hasAddress = ({ hints }: Announcer) =>
+      hints.addresses.some(({ address }) => isInNetwork(address.replace(/\/.*/, ''), to));
+    const file = announcers.find((one) => isAssigned(one) || hasAddress(one))?.node.routing?.file.path;
+    const text = `a given file assigns an address in ${to}, but none adds the route that the daemon needs to announce it, so the lab has done that`;
+    if (file) notes.omit({ file, line: 1 }, text, `route ${to}`);
   }
   if (needsLocalRoute) {
     const description = `the lab's local route for ${vip} on each director, because an address would displace the route that they announce`;

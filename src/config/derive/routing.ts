@@ -120,12 +120,14 @@ export function deriveAnycastProbes(context: DeriveContext): readonly Definition
       name: 'responder',
       description: `the service on ${formatList(vips)}, by a web server on each director`,
     });
+  const [file] = context.cluster.directors.flatMap(({ routing, config }) => routing?.file.path ?? config.file);
   return vips.map((vip, i) => ({
     section: 'services',
     name: `anycast${i + 1}`,
     subject: `tcp ${formatEndpoint(vip, STAND_IN_PORT)}`,
     value: { vip, port: STAND_IN_PORT, app: 'http' },
     probePort: STAND_IN_PORT,
+    ...(file && { location: { file, line: 1 } }),
   }));
 }
 
@@ -135,12 +137,7 @@ export function withRoutingFiles(node: LabNode, director: ImportedDirector, cont
   if (!routing) return hasKniVip(director) ? withKernelVips(node, director, context) : node;
   const included = Object.fromEntries([...routing.included].map(([path, file]) => [path, toUserFile(file)]));
   const files = { ...buildIncludeStandIns(routing.hints.missingIncludes ?? []), ...included };
-  const { directors } = context.cluster;
-  const loneVips = directors.filter((other) => other !== director).flatMap((other) => listLoneVips(other, directors));
-  const foreignVips = [
-    ...loneVips.map(({ text }) => text),
-    ...listReplacedVips(director, directors).map(({ vip }) => vip),
-  ];
+  const foreignVips = listForeignVips(director, context).map(({ vip }) => vip);
   const enabledProtocols = enableDormantProtocols(node, director, context);
   const { program, file } = routing;
   const predecessor = program.findPredecessor?.(file);
@@ -162,19 +159,28 @@ export function withRoutingFiles(node: LabNode, director: ImportedDirector, cont
 
 const ENABLE_COMMAND = /\bbirdc\w*\b.*\benable\b/;
 
-/** Returns the protocols that the lab enables in place of a health check. One that only some directors disable is a mistake. */
+/**
+ * Returns the protocols that the lab enables in place of a health check. One that only some directors disable is a mistake.
+ * The others may be one too, so the lab cannot pass.
+ */
 function enableDormantProtocols(node: LabNode, { routing }: ImportedDirector, { cluster, notes }: DeriveContext) {
-  const isDormantEverywhere = cluster.directors.every((other) => other.routing?.hints.dormantProtocols?.length);
   const ownFiles = [...Object.values(node.files), node.keepalived, node.setup];
-  if (!isDormantEverywhere || ownFiles.some((file) => ENABLE_COMMAND.test(readFileText(file)))) return [];
-  const protocols = routing?.hints.dormantProtocols ?? [];
-  for (const { name, location } of protocols)
+  if (ownFiles.some((file) => ENABLE_COMMAND.test(readFileText(file)))) return [];
+  const protocols = (routing?.hints.dormantProtocols ?? []).filter(({ role }) =>
+    cluster.directors.every((other) => other.routing?.hints.dormantProtocols?.some((one) => one.role === role)),
+  );
+  for (const { name, location } of protocols) {
+    const subject = `protocol ${name}`;
+    const text = `${subject} is disabled and no given file enables it, so the lab has done that`;
+    const correction = `remove \`disabled\`, give the script that enables it, or add \`untested: ["${subject}"]\` to the lab file`;
+    notes.omit(location, text, subject, correction);
     notes.invent(location, {
       kind: 'setting',
       description: `the lab's guess that something enables the disabled protocol ${name} whenever the daemon starts`,
       remedy: 'give the script that does',
       mayFail: 'cluster',
     });
+  }
   return protocols.map(({ name }) => name);
 }
 
@@ -238,16 +244,53 @@ function noteStaticRoutes(lab: Lab, { notes }: DeriveContext): void {
       });
 }
 
-/** Lists the directors that name another address than their peers. Only the owner knows whether that is a mistake. */
-function listReplacementGaps({ cluster: { directors } }: DeriveContext) {
-  return directors.flatMap((director) =>
-    listReplacedVips(director, directors).map(({ vip, replacement }) => {
-      const subject = `route ${vip} on ${director.name}`;
-      const file = toDisplayPath(director.routing?.file.path ?? '');
-      const text = `${file} has ${replacement} instead, which no other director announces; make the files agree, or add \`untested: ["${subject}"]\` to the lab file`;
-      return [subject, text] as const;
-    }),
+/**
+ * Lists the VIPs of other directors that the lab does not expect a director to announce, each with the reason. A director that
+ * has such an address has only forgotten to announce it.
+ */
+function listForeignVips(director: ImportedDirector, context: DeriveContext) {
+  const { directors } = context.cluster;
+  const replaced = listReplacedVips(director, directors).map(({ vip, replacement }) => ({
+    vip,
+    reason: `has ${replacement} instead, which no other director announces`,
+  }));
+  const lacking = directors
+    .filter((other) => other !== director)
+    .flatMap((other) =>
+      listLoneVips(other, directors).map(({ text }) => ({
+        vip: text,
+        reason: `does not name ${text}, which only ${other.name} announces`,
+      })),
+    );
+  const { hostAddresses = [], hints } = director.routing ?? {};
+  const assigned = [
+    ...listLoopbackVips(getNode(context, director.name)),
+    ...hostAddresses.map(({ text }) => text),
+    ...(hints?.addresses ?? []).map(({ address }) => parseSubnet(address)?.address.text),
+  ];
+  return [...replaced, ...lacking].filter(({ vip }) => !assigned.includes(vip));
+}
+
+/** Lists the directors that lack a VIP of their peers. Only the owner knows whether that is a mistake, and says so in `loopbacks`. */
+function listForeignVipGaps(context: DeriveContext) {
+  const { directors } = context.cluster;
+  const declared = context.nodes.flatMap(listLoopbackVips);
+  // The mistake is then more likely in the file that has them.
+  const replacements = directors.flatMap((one) =>
+    listReplacedVips(one, directors).map(({ replacement }) => replacement),
   );
+  return directors.flatMap((director) => {
+    const { name, routing } = director;
+    if (!routing) return [];
+    const doubtful = listForeignVips(director, context).filter(
+      ({ vip }) => ![...declared, ...replacements].includes(vip),
+    );
+    return doubtful.map(({ vip, reason }) => {
+      const subject = `route ${vip} on ${name}`;
+      const advice = `make the files agree, or add \`untested: ["${subject}"]\` to the lab file`;
+      return [subject, `${toDisplayPath(routing.file.path)} ${reason}; ${advice}`] as const;
+    });
+  });
 }
 
 /** Finds the routing files, VIPs and neighbours that the lab does not test, and notes what it assumes about the others. */
@@ -340,7 +383,7 @@ export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFi
     ...toFindings(listUnservedVips(lab, context).map(({ text }) => [`route ${text}`, explainUnserved(text)])),
     ...toFindings(unannounced.map((vip) => [`route ${vip}`, explainUnannounced(vip)])),
     ...toFindings(listUnassignedVips(context).map((vip) => [`address ${vip}`, explainUnassigned(vip)])),
-    ...toFindings(listReplacementGaps(context)),
+    ...toFindings(listForeignVipGaps(context)),
     ...toFindings(routed[0] ? [] : [[program, idleReason]]),
   ];
 }

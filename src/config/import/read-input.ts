@@ -196,16 +196,29 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Clu
   return notes.diagnostics.count > 0 ? undefined : cluster;
 }
 
-/** The files of a table manager that are in one folder, and have mostly different services, are the processes of one director. */
+function formatServerEndpoints({ config: { services } }: DirectorSource): string {
+  const servers = services.flatMap(({ realServers }) => realServers);
+  return servers
+    .map(({ address, declaredPort }) => `${address.text} ${declaredPort}`)
+    .sort()
+    .join();
+}
+
+/**
+ * The files of a table manager that are in one folder, and have mostly different services, are the processes of one director.
+ * With the same real servers, they are two directors, of which one has a wrong VIP or port.
+ */
 function joinManagerFiles(sources: readonly DirectorSource[]): readonly DirectorSource[] {
   const joined: DirectorSource[] = [];
   for (const source of sources) {
     const { manager, file, services } = source.config;
     const endpoints = new Set(services.map(describeVirtualServer));
-    const isSibling = ({ config }: DirectorSource) =>
-      config.manager !== undefined &&
-      dirname(config.file) === dirname(file) &&
-      2 * config.services.filter((service) => endpoints.has(describeVirtualServer(service))).length < endpoints.size;
+    const isSibling = (other: DirectorSource) =>
+      other.config.manager !== undefined &&
+      dirname(other.config.file) === dirname(file) &&
+      formatServerEndpoints(other) !== formatServerEndpoints(source) &&
+      2 * other.config.services.filter((service) => endpoints.has(describeVirtualServer(service))).length <
+        endpoints.size;
     const sibling = manager && joined.find(isSibling);
     if (sibling)
       joined[joined.indexOf(sibling)] = { ...sibling, config: addTableServices(sibling.config, source.config) };

@@ -115,11 +115,15 @@ function listUplinks(
   };
   // A derived director boots from the folder of its original.
   const mirrored = derived ? cluster.directors[0]?.machine : machine;
-  const candidates = neighbours.filter(
-    (neighbour) => carriesFamily(neighbour, vipFamily) && !directorAddresses.includes(neighbour.address),
-  );
+  const isCandidate = (neighbour: BgpNeighbour) =>
+    carriesFamily(neighbour, vipFamily) && !directorAddresses.includes(neighbour.address);
   const ownVips = vips.filter(({ family }) => family === vipFamily);
-  const bgp = selectUpstreams(candidates, routing.hints, ownVips).flatMap(
+  const listUpstreams = (hints: RoutingHints) => selectUpstreams(hints.neighbours.filter(isCandidate), hints, ownVips);
+  // A session that another director uses for its VIPs may lack its export or have a wrong AS in this file.
+  const used = cluster.directors.flatMap((other) => (other.routing ? listUpstreams(other.routing.hints) : []));
+  const shared = neighbours.filter((one) => isCandidate(one) && used.some(({ address }) => address === one.address));
+  const upstreams = new Set([...listUpstreams(routing.hints), ...shared]);
+  const bgp = [...upstreams].flatMap(
     ({ address, localAddress = '', device, isV6Only, linkLocalFamilies, isMultihop }): Uplink | Uplink[] => {
       if (linkLocalFamilies)
         return device ? linkLocalFamilies.map((family) => ({ family, device, isUnnumbered: true })) : [];

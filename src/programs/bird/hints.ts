@@ -40,7 +40,7 @@ export function readBirdHints(statements: Block): RoutingHints {
     const options = version === '1' ? block : listChildren(block, `ipv${family}`);
     return readExportTerms(findStatements(options, 'export').at(-1), statements);
   };
-  const speakers = running.filter(({ kind }) => kind === 'bgp' || kind === 'ospf');
+  const speakers = running.filter(isSpeaker);
   const terms = speakers.flatMap((protocol) => [...readTerms(protocol, 4), ...readTerms(protocol, 6)]);
   const accepted = terms.flatMap(({ accepts, prefixes }) => (accepts ? prefixes : []));
   const exported = enabled.filter(({ kind, name }) => kind === 'static' && mayExportProtocol(terms, name));
@@ -80,7 +80,11 @@ export function readBirdHints(statements: Block): RoutingHints {
       })),
     ],
     missingIncludes: listMissingIncludes(statements),
-    dormantProtocols: dormant.map(({ name, location }) => ({ name, location })),
+    dormantProtocols: dormant.map((protocol) => ({
+      name: protocol.name,
+      role: isSpeaker(protocol) ? 'speaker' : 'source',
+      location: protocol.location,
+    })),
     version,
     risks: version === undefined ? findReservedNames(statements) : [],
     unmatched: [],
@@ -150,6 +154,10 @@ function isDisabled({ block }: Protocol): boolean {
   return isEnabled(block, 'disabled');
 }
 
+function isSpeaker({ kind }: Protocol): boolean {
+  return kind === 'bgp' || kind === 'ospf';
+}
+
 function isLearner({ kind, block }: Protocol): boolean {
   return kind === 'kernel' && isEnabled(block, 'learn');
 }
@@ -158,7 +166,6 @@ function isLearner({ kind, block }: Protocol): boolean {
 function listDormantProtocols(protocols: readonly Protocol[]): readonly Protocol[] {
   const isSource = (protocol: Protocol) =>
     protocol.kind === 'direct' || isLearner(protocol) || findStatements(protocol.block, 'route').length > 0;
-  const isSpeaker = ({ kind }: Protocol) => kind === 'bgp' || kind === 'ospf';
   const hasOspf = protocols.some((protocol) => protocol.kind === 'ospf');
   // OSPF reads the addresses of its interfaces itself.
   const groups = [hasOspf ? [] : protocols.filter(isSource), protocols.filter(isSpeaker)];

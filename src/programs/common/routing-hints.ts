@@ -78,6 +78,13 @@ export interface LineRemark {
   readonly text: string;
 }
 
+export interface DormantProtocol {
+  readonly name: string;
+  /** Whether it provides the routes, or sends them to a neighbour. */
+  readonly role: 'source' | 'speaker';
+  readonly location: ConfigLocation;
+}
+
 export interface RoutingHints {
   /** Lines that work in the lab's version of the daemon, and not in another. */
   readonly risks?: readonly Risk[];
@@ -85,7 +92,7 @@ export interface RoutingHints {
   readonly unsupported: readonly LineRemark[];
   readonly missingIncludes?: readonly MissingInclude[];
   /** The protocols that the file disables, although it announces nothing without them. The other hints count them as enabled. */
-  readonly dormantProtocols?: readonly { readonly name: string; readonly location: ConfigLocation }[];
+  readonly dormantProtocols?: readonly DormantProtocol[];
   /** The keywords that need a counterpart on the neighbour, which a generated configuration lacks. */
   readonly unmatched: readonly (LineRemark & { readonly protocol: RoutingProtocol })[];
   /** The major version whose syntax the file has, unless that is the usual one. */

@@ -1,6 +1,6 @@
 // Files for Quagga and for old versions of FRR. The lab's FRR refuses some of their statements, and has stricter defaults.
 
-import { basename } from 'node:path';
+import { basename, dirname } from 'node:path';
 import type { SourceFile } from '../common/syntax.ts';
 
 /** The daemons that may each have a file. The first that has one counts as the main file. */
@@ -17,10 +17,14 @@ export function listPartPaths(mainPath: string): readonly string[] {
   return DAEMONS.slice(DAEMONS.indexOf(daemon) + 1).map((other) => `${PARTS_FOLDER}/${name.replace(daemon, other)}`);
 }
 
-/** Returns whether a main file seems to be one of Quagga, which has a file for each daemon and writes no version. */
+/**
+ * Returns whether a main file seems to be one of Quagga, which has a file for each daemon. FRR may have those too, and Quagga's
+ * defaults would hide a missing policy, so neither the file nor its folder may name FRR.
+ */
 export function isQuaggaFile({ path, bytes }: SourceFile): boolean {
   const hasQuaggaName = listPartPaths(path).length > 0 || /quagga/i.test(basename(path));
-  return hasQuaggaName && !/^frr (version|defaults) /m.test(bytes.toString());
+  const namesFrr = basename(dirname(path)) === 'frr' || /\bfrr\b/i.test(bytes.toString());
+  return hasQuaggaName && !namesFrr;
 }
 
 /** Returns whether a main file is for Quagga, or says that it is for FRR 8 or older. */

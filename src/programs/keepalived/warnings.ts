@@ -76,9 +76,11 @@ function explainMissingBrace(node: LabNode, warning: string): string | undefined
 
 function describeWarning(node: LabNode, message: string): ConfigWarning {
   const misreading = findMisreading(node, message);
+  // keepalived may also ignore the rest of that line, and warns of it separately.
+  const isHarmlessSuffix = misreading?.isHarmless === true && /invalid number '\d+[;,]'/.test(message);
   return {
     message,
-    isHarmless: misreading?.isHarmless || concernsIneffectiveStatement(node, message),
+    isHarmless: isHarmlessSuffix || concernsIneffectiveStatement(node, message),
     hint: explainUnknownKeyword(message) ?? explainMissingBrace(node, message) ?? misreading?.text,
     concernsTracker: /\btrack(ed)?[ _](script|file|process|interface)\b/.test(message),
     // Logged for a script of any kind (lib/notify.c).

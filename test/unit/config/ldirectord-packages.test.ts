@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { getNode } from '../../../src/core/model/lookup.ts';
+import { getDirectors, getNode } from '../../../src/core/model/lookup.ts';
 import { importFixture } from '../../support/import-fixtures.ts';
 
 const WEB_SERVICE = 'virtual=10.40.0.100:80\n\treal=10.40.0.21:80 gate\n';
@@ -14,4 +14,12 @@ it.each([
   const database = `virtual=10.40.0.100:${port}\n\treal=10.40.0.31:${port} gate\n\t${line}\n`;
   const { lab } = importFixture({ 'ldirectord.cf': WEB_SERVICE + database });
   expect(getNode(lab, 'lb1').packages?.filter((name) => name.startsWith('libdbd-'))).toEqual(drivers);
+});
+
+it.each([
+  ['a service of its own', WEB_SERVICE.replaceAll(':80', ':8080'), 1],
+  ['the same servers behind a wrong port', WEB_SERVICE.replace('100:80', '100:8080'), 2],
+])('counts the directors if a second file in the folder has %s', (_, second, count) => {
+  const { lab } = importFixture({ 'a.cf': WEB_SERVICE, 'b.cf': second });
+  expect(getDirectors(lab)).toHaveLength(count);
 });

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import { getNode } from '../../../src/core/model/lookup.ts';
 import { KEEPALIVED_CONFIG_LOG } from '../../../src/programs/keepalived/warnings.ts';
+import { importFixture } from '../../support/import-fixtures.ts';
 import { getCatalogueLab } from '../../support/loaded-once.ts';
 
 it.each([
@@ -11,5 +12,16 @@ it.each([
   const lines = ['Starting Keepalived v2.3.3', message, 'Startup complete'].map(
     (line) => `keepalived: Sat Jan  2 08:00:00 2027: ${line}`,
   );
+  expect(KEEPALIVED_CONFIG_LOG.read(node, lines).warnings).toMatchObject([{ message, isHarmless }]);
+});
+
+it.each([
+  ["(Line 5) WARNING - invalid number '24;'", true],
+  ["(Line 5) Unknown configuration entry '10.40.0.101/24;' for ip address - ignoring", false],
+])('excuses only the semicolon in a line with two addresses: %s', (message, isHarmless) => {
+  const addresses = '10.40.0.100/24; 10.40.0.101/24;';
+  const conf = `vrrp_instance A {\n interface eth0\n virtual_router_id 5\n virtual_ipaddress {\n ${addresses}\n }\n}\n`;
+  const node = getNode(importFixture({ 'keepalived.conf': conf }).lab, 'lb1');
+  const lines = ['Starting Keepalived v2.3.3', message].map((line) => `keepalived: Sat Jan  2 08:00:00 2027: ${line}`);
   expect(KEEPALIVED_CONFIG_LOG.read(node, lines).warnings).toMatchObject([{ message, isHarmless }]);
 });

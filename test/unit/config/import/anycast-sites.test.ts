@@ -28,6 +28,15 @@ describe('sites with upstreams of their own', () => {
     expect(warnings.join()).toContain('the session with the neighbour 10.9.0.2 of lb1');
   });
 
+  it.each([
+    ['exports nothing', renderSession('10.2.0.1', 64602, 'none')],
+    ['has their own AS', renderSession('10.2.0.1', 64512)],
+  ])('keep a session that %s in only one file', (_, mistaken) => {
+    const first = renderSession('10.1.0.1', 64601);
+    const { lab } = importSites(renderSite(1, first, renderSession('10.2.0.1', 64602)), renderSite(2, first, mistaken));
+    expect(listRouterAddresses(lab)?.toSorted()).toEqual(['10.1.0.1', '10.1.0.1', '10.2.0.1', '10.2.0.1']);
+  });
+
   it('get no router for a session that exports nothing', () => {
     const { lab } = importSites(
       renderSite(1, renderSession('10.7.0.1', 64700, 'none'), renderSession('10.1.0.1', 64601)),
@@ -81,12 +90,23 @@ describe('an announced address', () => {
     expect(warnings.join()).toContain('fd53::1: ');
   });
 
-  it('need not survive the only director that has it', () => {
+  it('need not survive the only director that has it, but another may have forgotten it', () => {
     const own = 'protocol static { ipv4; route 192.0.2.54/32 blackhole; }';
     const fixture = importSites(renderSite(1, upstream, own), renderSite(2, upstream));
     expect(findFaultStep(fixture, 'kill:lb1')?.gaps).toEqual({
       anycast2: { id: 'single-director', vip: '192.0.2.54' },
     });
+    expect(fixture.lab.findings).toMatchObject([{ subject: 'route 192.0.2.54 on lb2', verdict: 'inconclusive' }]);
+  });
+
+  it('is expected of a director that has the address, and has forgotten to announce it', () => {
+    const common = 'router bgp 64512\n neighbor 10.1.0.1 remote-as 64601\n network 192.0.2.53/32\n';
+    const { lab } = importFixture({
+      'a/frr.conf': `${common} network 192.0.2.54/32\n`,
+      'b/frr.conf': `interface lo\n ip address 192.0.2.54/32\n${common}`,
+    });
+    expect(listServices(lab).map(({ vip }) => vip)).toContain('192.0.2.54');
+    expect(lab.bgp).toMatchObject([{ members: ['lb1', 'lb2'] }]);
   });
 
   it('is not expected of a director that has another one instead, which cannot pass', () => {

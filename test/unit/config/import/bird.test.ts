@@ -126,9 +126,15 @@ it.each([
 it.each([
   ['every director disables it', withoutDirect(render(undefined, '', 2)), ['direct1']],
   ['its peer does not disable it', render(undefined, '', 2), undefined],
+  ['its peer disables its session instead', render(undefined, '', 2).replace('password', 'disabled; $&'), undefined],
 ])('enables the only source of routes, or not, if %s', (_, peer, enabled) => {
   const { lab } = importFixture({ 'a/bird.conf': withoutDirect(render()), 'b/bird.conf': peer });
   expect(getNode(lab, 'lb1').routing?.enabledProtocols).toEqual(enabled);
+});
+
+it('cannot pass if it has enabled a protocol', () => {
+  const { lab } = importFixture({ 'bird.conf': withoutDirect(render()) });
+  expect(lab.findings).toMatchObject([{ subject: 'protocol direct1', verdict: 'inconclusive' }]);
 });
 
 it('drops only the session that no router of a lab can have', () => {

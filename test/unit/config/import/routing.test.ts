@@ -340,6 +340,25 @@ it('takes the OSPF network that has no VIP for the uplink', () => {
   expect(lab.segments.flatMap(({ subnets }) => subnets)).toContain('10.8.0.0/24');
 });
 
+it.each([
+  ['/32', ['route 198.51.100.0/24']],
+  ['/24', []],
+])('cannot pass if a file assigns the VIP with %s, and lacks the route of its `network`', (prefix, subjects) => {
+  const conf = `interface lo\n ip address ${VIP}${prefix}\n${renderBgp(undefined, 'network 198.51.100.0/24')}`;
+  const { lab } = importFixture(pair('frr.conf', conf));
+  expect(lab.findings?.map(({ subject }) => subject)).toEqual(subjects);
+});
+
+it('cannot pass if the firewall of only one director admits the service on an announced address', () => {
+  const renderRules = (ports: string) =>
+    `*filter\n:INPUT DROP [0:0]\n-A INPUT -p tcp -m multiport --dports ${ports} -j ACCEPT\nCOMMIT\n`;
+  const files = {
+    ...pair('frr.conf', renderBgp()),
+    ...pair('rules.v4', renderRules('22,179,53'), renderRules('22,179')),
+  };
+  expect(importFixture(files).lab.findings).toMatchObject([{ actual: expect.stringContaining('port 53') }]);
+});
+
 describe('the files of Quagga', () => {
   const files = {
     'bgpd.conf': `bgp multiple-instance\n${renderBgp()}ip as-path access-list own permit ^$\nend\n`,
@@ -354,6 +373,15 @@ describe('the files of Quagga', () => {
       /^! bgp multiple-instance[\s\S]*^bgp as-path[\s\S]*no bgp ebgp-requires-policy[\s\S]*10.8.0.2/m,
     );
     expect(listImportedSteps(fixture).join()).not.toContain('reload');
+  });
+
+  it.each([
+    ['frr/bgpd.conf', ''],
+    ['bgpd.conf', 'log file /var/log/frr/bgpd.log\n'],
+  ])('are not assumed in %s, whose missing policy they would hide (%#)', (name, line) => {
+    const { lab } = importFixture({ [name]: line + renderBgp() });
+    const text = readFileText(buildNodeConfig(lab, getNode(lab, 'lb1')).files['/etc/frr/frr.conf']);
+    expect(text).not.toContain('ebgp-requires-policy');
   });
 
   it('give a second director a link of its own', () => {
