@@ -678,6 +678,23 @@ export function findAdaptedFiles(context: DeriveContext): readonly FileFinding[]
   );
 }
 
+/** A list that only some directors lack is misspelt or was not copied, which a stand-in that admits everyone would hide. */
+function noteMissingAllowLists(proxy: DerivedProxy, context: DeriveContext): void {
+  const { notes, proxies } = context;
+  const { missingAllowLists = [], tree } = proxy.config;
+  for (const path of missingAllowLists) {
+    const description = `${path}, which was not given, by a list that admits the lab's clients`;
+    notes.invent(undefined, { kind: 'file', path, description });
+    const peer = listCounterparts(context, proxies, proxy).find(
+      ({ config }) => !config.missingAllowLists?.includes(path),
+    );
+    const statement = flattenTree(tree).find(({ tokens }) => tokens.includes(path));
+    if (!peer || !statement) continue;
+    const text = `${proxy.node} needs the allow list ${path}, which was not given, and ${peer.node} lacks no such file`;
+    notes.omit(statement.location, text, `file ${posix.basename(path)}`, 'correct the path, or give the list');
+  }
+}
+
 /** Returns a node that runs its proxy on the user's files. */
 export function withProxy(node: LabNode, proxy: DerivedProxy, context: DeriveContext): LabNode {
   const { notes, proxyProcess } = context;
@@ -714,6 +731,7 @@ export function withProxy(node: LabNode, proxy: DerivedProxy, context: DeriveCon
   }
   for (const { location, text } of config.remarks) notes.remark(location, text);
   for (const text of config.assumptions ?? []) notes.assume(undefined, text);
+  noteMissingAllowLists(proxy, context);
   const foreign = [...listeners, ...hints.listeners]
     .flatMap((listener) => (isWildcard(listener) ? [] : (parseAddress(listener.address) ?? [])))
     .filter((address) => !isLoopback(address) && !hasAddress(node, address.text));

@@ -157,15 +157,24 @@ export function withRoutingFiles(node: LabNode, director: ImportedDirector, cont
   return withKernelVips(extendNode({ ...node, ...(own && { routing: own }) }, { files }), director, context);
 }
 
-const ENABLE_COMMAND = /\bbirdc\w*\b.*\benable\b/;
+/** A script may pass the command in a variable, so the words need not be on one line. */
+function mayEnableProtocol(script: string): boolean {
+  return /\bbirdc/.test(script) && /\benable\b/.test(script);
+}
 
 /**
  * Returns the protocols that the lab enables in place of a health check. One that only some directors disable is a mistake.
  * The others may be one too, so the lab cannot pass.
  */
-function enableDormantProtocols(node: LabNode, { routing }: ImportedDirector, { cluster, notes }: DeriveContext) {
-  const ownFiles = [...Object.values(node.files), node.keepalived, node.setup];
-  if (ownFiles.some((file) => ENABLE_COMMAND.test(readFileText(file)))) return [];
+function enableDormantProtocols(
+  node: LabNode,
+  { routing, config }: ImportedDirector,
+  { cluster, notes, plans }: DeriveContext,
+) {
+  const files = { ...node.files, ...plans.get(node.name)?.extension.files };
+  const scripts = [...Object.values(files), node.setup].map((file) => readFileText(file));
+  const commands = config.programs.map(({ statement }) => statement.tokens.join(' '));
+  if ([...scripts, ...commands].some(mayEnableProtocol)) return [];
   const protocols = (routing?.hints.dormantProtocols ?? []).filter(({ role }) =>
     cluster.directors.every((other) => other.routing?.hints.dormantProtocols?.some((one) => one.role === role)),
   );

@@ -46,6 +46,8 @@ export interface ProxyConfig extends ProxyHints {
   readonly emptyIncludes?: readonly MissingInclude[];
   /** The paths of the authorities and CRLs by which it verifies the certificates of clients and servers. */
   readonly trustFiles: readonly string[];
+  /** The paths of the allow lists that the user has not given. In `files`, they admit every client. */
+  readonly missingAllowLists?: readonly string[];
   /** What the reader has assumed about the user's machines. */
   readonly assumptions?: readonly string[];
   /** The HTTP status with which it rejects a client that exceeds a rate limit, if it has one. */

@@ -315,7 +315,7 @@ export function readHaproxyConfig(
       ...missingAllowLists.map((path) => [path, EVERY_CLIENT] as const),
       [LAB_SETTINGS.path, LAB_SETTINGS.text],
     ]),
-    assumptions: missingAllowLists.map((path) => `${path}, which was not given, admits the lab's clients`),
+    missingAllowLists,
     accounts: [
       ...listOwners('user').map((user) => ({ user, group: getGlobal('group') })),
       ...listOwners('group').map((group) => ({ user: 'haproxy', group })),

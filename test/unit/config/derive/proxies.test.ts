@@ -378,6 +378,17 @@ it("admits the lab's clients through a missing allow list, and leaves a missing 
   expect(getNode(imported.lab, 'lb1').files).not.toHaveProperty(['/etc/bad.lst']);
 });
 
+it('cannot pass if only one director lacks its allow list', () => {
+  const render = (path: string) => renderHaproxy(`http-request deny unless { src -f ${path} }`);
+  const files = {
+    'a/haproxy.cfg': render('/etc/good.lst'),
+    'a/good.lst': '0.0.0.0/0\n',
+    'b/haproxy.cfg': render('/etc/goof.lst'),
+  };
+  const { lab } = importFixture(files, { confs: ['a/haproxy.cfg', 'b/haproxy.cfg'] });
+  expect(lab.findings).toMatchObject([{ subject: 'file goof.lst', verdict: 'inconclusive' }]);
+});
+
 describe('several servers on one host', () => {
   const listSteps = (host: string) => {
     const servers = [8001, 8002].map((port) => `  server s${port} ${host}:${port} check\n`).join('');

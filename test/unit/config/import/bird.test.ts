@@ -137,6 +137,17 @@ it('cannot pass if it has enabled a protocol', () => {
   expect(lab.findings).toMatchObject([{ subject: 'protocol direct1', verdict: 'inconclusive' }]);
 });
 
+it('leaves a disabled protocol to a script that has the command in a variable', () => {
+  const files = {
+    'bird.conf': withoutDirect(render()),
+    'keepalived.conf':
+      'virtual_server 192.0.2.53 80 {\n lb_kind DR\n protocol TCP\n quorum_up /etc/keepalived/up.sh\n real_server 10.8.0.21 80 {\n }\n}\n',
+    'up.sh': '#!/bin/sh\naction=enable\nbirdc "$action" direct1\n',
+  };
+  const { lab } = importFixture(files, { confs: ['bird.conf', 'keepalived.conf'] });
+  expect(getNode(lab, 'lb1').routing).not.toHaveProperty('enabledProtocols');
+});
+
 it('drops only the session that no router of a lab can have', () => {
   const inVrf = 'protocol bgp blue from tor { neighbor 10.9.0.1 as 64513; vrf "blue"; }';
   const { lab, warnings } = importFixture({ 'bird.conf': render() + inVrf });
