@@ -136,3 +136,8 @@ export function mergeDeclaration<T>(source: LabSource, root: YamlPath, value: T,
   };
   return { value: merge(value, own, root) as T, mismatches };
 }
+
+/** Returns whether a node must not start if a program would skip a part of its files. */
+export function refusesConfigErrors(file: DeclaredLab, node: string): boolean {
+  return file.nodes[node]?.config_test ?? hasWholeDeclarations(file);
+}

@@ -434,8 +434,8 @@ const MISLEADING: readonly (readonly [...Case, step: string])[] = [
   ],
 ];
 
-function toStepVariant([name, files, expected, step]: (typeof MISLEADING)[number]): Variant {
-  const variant = toVariant([name, files, expected], 0);
+function toStepVariant([name, files, expected, step]: (typeof MISLEADING)[number], expectedCode = 0): Variant {
+  const variant = toVariant([name, files, expected], expectedCode);
   return { ...variant, write: async (folder) => [...(await variant.write(folder)), '--grep', step] };
 }
 
@@ -470,9 +470,18 @@ protocol bgp {
   ],
 ];
 
+/** FRR runs without a statement that it refuses, and so serves the VIP. */
+const SKIPPED_FRR_STATEMENT: (typeof MISLEADING)[number] = [
+  'frr-skips-statement',
+  { 'frr.conf': renderAnycast('no bgp ebgp-requires-policy\n neighbor 10.41.0.9 timers 1 3') },
+  /passed service\.responds[\s\S]*FRR\s+skips\s+line\s+\d+:\s+neighbor\s+10\.41\.0\.9/,
+  'responds correctly',
+];
+
 export const IMPORTED_VARIANTS = [
-  ...ROUTING_FILES.map(toStepVariant),
-  ...MISLEADING.map(toStepVariant),
+  ...ROUTING_FILES.map((c) => toStepVariant(c)),
+  toStepVariant(SKIPPED_FRR_STATEMENT, 1),
+  ...MISLEADING.map((c) => toStepVariant(c)),
   ...WORKING.map((c) => toVariant(c, 0)),
   ...BROKEN.map((c) => toVariant(c, 1)),
 ];

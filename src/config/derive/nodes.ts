@@ -42,7 +42,7 @@ import {
   type VirtualServerConfig,
 } from '../../programs/keepalived/config-model.ts';
 import { type LoadedConfigFile, toLocalFile } from '../../programs/keepalived/preprocessor.ts';
-import { hasWholeDeclarations } from '../declarations.ts';
+import { hasWholeDeclarations, refusesConfigErrors } from '../declarations.ts';
 import { type ImportedDirector, listServers } from '../import/cluster.ts';
 import { isSameEndpoint, toServedProtocol } from '../resolve/app.ts';
 import type { RawNode } from '../schema/lab.ts';
@@ -191,12 +191,12 @@ export function withBalancerFiles(node: LabNode, director: ImportedDirector, con
   const isDescribed = hasWholeDeclarations(context.file);
   // keepalived watches the interface of every instance, where the director can notice a cut link at all.
   const watchesLinks = isDescribed ? node.carrier : config.instances.length > 0 && node.ports !== 'virtio';
-  const { carrier = watchesLinks, config_test: isStrict = isDescribed } = context.file.nodes[node.name] ?? {};
+  const { carrier = watchesLinks } = context.file.nodes[node.name] ?? {};
   return {
     ...extendNode(config.rules ? withRulesScript(node, config.rules.file, context) : node, extension),
     carrier,
     keepalived: node.keepalived ?? toFile(main),
-    ...(!isStrict && { allowsConfigErrors: true }),
+    ...(!refusesConfigErrors(context.file, node.name) && { allowsConfigErrors: true }),
   };
 }
 

@@ -32,7 +32,7 @@ import { groupBy, uniqueBy } from '../../core/util/lists.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { toUserFile } from '../../programs/common/config-folder.ts';
 import { formatConfigLocation, toDisplayPath } from '../../programs/common/notes.ts';
-import { listDeclaredAddresses, listDeclaredVips } from '../declarations.ts';
+import { listDeclaredAddresses, listDeclaredVips, refusesConfigErrors } from '../declarations.ts';
 import { hasGuesses } from '../guesses.ts';
 import { namesAddressAtBoot } from '../hosts/host.ts';
 import {
@@ -154,7 +154,12 @@ export function withRoutingFiles(node: LabNode, director: ImportedDirector, cont
     ...(foreignVips.length > 0 && { foreignVips }),
     ...(enabledProtocols.length > 0 && { enabledProtocols }),
   };
-  return withKernelVips(extendNode({ ...node, ...(own && { routing: own }) }, { files }), director, context);
+  const routed: LabNode = {
+    ...node,
+    ...(own && { routing: own }),
+    ...(!refusesConfigErrors(context.file, node.name) && { allowsConfigErrors: true }),
+  };
+  return withKernelVips(extendNode(routed, { files }), director, context);
 }
 
 /** A script may pass the command in a variable, so the words need not be on one line. */

@@ -320,7 +320,7 @@ export const nodeSchema = mappingSchema('a node: { kind: ..., SEGMENT: ADDRESS }
     /^\w[\w.-]*$/,
   ).optional(),
   config_test: booleanSchema(
-    'Refuse to start if keepalived would skip a part of its configuration (default: true if this file declares a service with `mode` and `reals`, or a whole VRRP instance). Otherwise it runs as in production, and `configuration.clean` fails',
+    'Refuse to start if keepalived or FRR would skip a part of its configuration (default: true if this file declares a service with `mode` and `reals`, or a whole VRRP instance). Otherwise it runs as in production, and `configuration.clean` fails',
   ).optional(),
   carrier: booleanSchema(
     'Interfaces lose their carrier when a link is cut (default: with VRRP, if it tracks an interface or has a sync group, or if the lab has no scenario). Virtio ports never do',

@@ -121,7 +121,7 @@ export interface LabNode {
   readonly builds?: Readonly<Record<string, string>>;
   /** The name that keepalived compares with `@` conditionals. Defaults to the node's name. */
   readonly configId?: string;
-  /** Set if keepalived starts although it skips parts of its configuration, as it would in production. */
+  /** Set if keepalived and FRR start although they skip parts of their configuration, as they would in production. */
   readonly allowsConfigErrors?: true;
   /** `NAME=VALUE` pairs for keepalived and the user's programs. */
   readonly environment?: readonly string[];

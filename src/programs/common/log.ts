@@ -50,6 +50,8 @@ export interface ConfigWarning {
   readonly isHarmless?: boolean;
   /** Says which version accepts the statement, or what the program makes of it. */
   readonly hint?: string | undefined;
+  /** Set if the owner's build of the program may accept the statement. `hint` says why. */
+  readonly mayNeedOtherBuild?: true;
   /** Set if it disables or ignores something that an instance tracks. */
   readonly concernsTracker?: boolean;
   /** The path of the script that it disables for lack of execute permission. */

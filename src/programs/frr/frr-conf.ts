@@ -32,10 +32,13 @@ function getLoadedMarker(daemon: string): string {
 }
 
 /**
- * Runs a daemon and loads frr.conf into it with vtysh, as FRR's frrcommon.sh does after every start. Unlike that script,
- * it stops a daemon that rejects a statement, so that the node does not start.
+ * Renders a script that runs a daemon and loads frr.conf into it with vtysh, as FRR's frrcommon.sh does after every start.
+ * @param allowsErrors Whether the daemon goes on without a statement that it rejects, as with frrcommon.sh. Otherwise it is
+ *   stopped, so that the node does not start.
  */
-const START_SCRIPT = `# Usage: start-frr-daemon.sh DAEMON 'DAEMON_TO_CONFIGURE...' COMMAND...
+function renderStartScript(allowsErrors: boolean): string {
+  const onError = allowsErrors ? 'true' : '{ kill -KILL $$; exit; }';
+  return `# Usage: start-frr-daemon.sh DAEMON 'DAEMON_TO_CONFIGURE...' COMMAND...
 name=$1 targets=$2
 shift 2
 # The daemons run as root without DAC_OVERRIDE, and could not write to Debian's folder.
@@ -46,12 +49,13 @@ rm -f "/run/frr/$name.vty"
 {
   until [ -S "/run/frr/$name.vty" ]; do kill -0 $$ || exit; sleep 0.02; done
   for target in $targets; do
-    vtysh -d "$target" -f ${FRR_CONF} || { kill -KILL $$; exit; }
+    vtysh -d "$target" -f ${FRR_CONF} || ${onError}
   done
   echo loaded > "${getLoadedMarker('$name')}"
 } &
 exec "$@"
 `;
+}
 
 /** Returns a director's VIP announcements across all its domains, without duplicates. */
 export function getVipAnnouncements(lab: Lab, node: LabNode, source: AnnouncementSource): readonly VipAnnouncement[] {
@@ -135,7 +139,8 @@ export function buildFrrConfig(lab: Lab, node: LabNode, source: AnnouncementSour
   };
   // The bundled FRR is known to accept the generated files.
   const isCustom = own || node.setup || version !== FRR_BUILDS.bundled;
-  const toValidate = Object.keys(files).filter((file) => isCustom || node.files[file]);
+  const allowsErrors = own !== undefined && node.allowsConfigErrors === true;
+  const toValidate = allowsErrors ? [] : Object.keys(files).filter((file) => isCustom || node.files[file]);
   const checks = toValidate.map((file) => ({
     program: integrated ? 'FRR' : posix.basename(file, '.conf'),
     file,
@@ -151,7 +156,7 @@ export function buildFrrConfig(lab: Lab, node: LabNode, source: AnnouncementSour
     ),
     // bgpd listens on port 179.
     capabilities: daemons.includes('bgpd') ? ['NET_BIND_SERVICE'] : [],
-    files: { ...files, ...(integrated && { [START_SCRIPT_PATH]: START_SCRIPT }) },
+    files: { ...files, ...(integrated && { [START_SCRIPT_PATH]: renderStartScript(allowsErrors) }) },
     programs: Object.fromEntries([...mgmtd, ...daemons].map((name) => [name, buildProgram(name)])),
   };
 }

@@ -2,6 +2,7 @@ import { addPackages } from '../../nodes/images/images.ts';
 import { flattenTree, formatStatement, hasMatch, selectMatches } from '../common/statements.ts';
 import type { RoutingProgram } from '../program.ts';
 import { FRR_BUILDS } from './builds.ts';
+import { FRR_CONFIG_LOG } from './config-log.ts';
 import { buildFrrConfig, FRR_RELOAD_PACKAGE } from './frr-conf.ts';
 import { FRR_GENERATED_FILES } from './generated-files.ts';
 import { readFrrHints } from './hints.ts';
@@ -22,6 +23,7 @@ export const frr: RoutingProgram = {
   findPredecessor: (file) => (isQuaggaFile(file) ? 'Quagga' : undefined),
   recognizes: (text) => /^(frr (version|defaults)|[ \t]*router (bgp|ospf6?))\b/m.test(text),
   addToImage: (parent) => addPackages(parent, [FRR_RELOAD_PACKAGE]),
+  configLog: FRR_CONFIG_LOG,
   reloader: FRR_RELOADER,
   inspectCommand: ['vtysh', '-c', 'show bgp summary', '-c', 'show ip ospf neighbor'],
   query: FRR_QUERY,

@@ -134,6 +134,8 @@ function readNeighbours(all: Block, bgp: Block, localAs?: number) {
     const own = selectOwn(bgp);
     const inherited = [...bgp, ...own];
     const [as] = matchLast(own, /\bremote-as (\S+)/);
+    // bgpd refuses every statement for an address that no `remote-as` or `peer-group` has made a neighbour.
+    if (as === undefined && group === undefined && parseAddress(name)) return [];
     const timers = matchLast(inherited, /^timers (?:bgp )?(\d+) (\d+)/);
     const [keepalive = isDatacenter ? 3 : 60, hold = isDatacenter ? 9 : 180] = timers;
     const [restartMode] = matchLast(inherited, /^(?:bgp )?(graceful-restart(?:-\w+)?)$/);

@@ -16,6 +16,7 @@ import {
   findByKey,
 } from '../../../programs/drivers/configured-table.ts';
 import { formatTableEntryKey } from '../../../programs/drivers/table-entry.ts';
+import { getProgram } from '../../../programs/index.ts';
 import { restoreSourcePaths } from '../../../programs/source-paths.ts';
 import type { Action } from '../../actions/action.ts';
 import { createChangeAction, createUpgradeActions } from '../../actions/faults.ts';
@@ -38,6 +39,7 @@ export function buildConfigurationChecks(lab: Lab, subject: string): readonly Ch
     ...buildBootChecks(lab),
     ...buildKeepalivedChecks(getDirectors(lab), subject, lab.isStrict),
     ...buildDataPlaneChecks(lab),
+    ...buildRoutingDaemonChecks(lab),
   ];
 }
 
@@ -81,6 +83,34 @@ function buildDataPlaneChecks(lab: Lab): readonly Check[] {
     const expected = `DPVS loads ${dpvsConf.path} on ${node.name} without warnings`;
     return { id: 'configuration.clean', subject: node.name, expected, evaluate };
   });
+}
+
+/** Checks that the routing daemons have skipped no statement. One that refuses to start instead has no `configLog`. */
+function buildRoutingDaemonChecks(lab: Lab): readonly Check[] {
+  const daemons = getDirectors(lab).flatMap((node) => {
+    const configLog = node.routing && node.allowsConfigErrors && getProgram(node.routing.program).configLog;
+    return configLog ? { node, configLog } : [];
+  });
+  if (daemons.length === 0) return [];
+  const evaluate = (recording: Recording): Evaluation => {
+    const warnings = daemons.flatMap(({ node, configLog }) => {
+      recording.requireCollector('log', node.name);
+      const log = recording.logs(node.name).map(({ text }) => text);
+      return configLog.read(node, log).warnings.map((warning) => ({ ...warning, node: node.name }));
+    });
+    if (warnings.length === 0) return { verdict: 'passed', actual: 'no statement was skipped' };
+    const errors = warnings.filter(({ mayNeedOtherBuild }) => !mayNeedOtherBuild);
+    const reported = errors.length > 0 ? errors : warnings;
+    const nodes = [...new Set(reported.map(({ node }) => node))];
+    const messages = [...new Set(reported.map(({ message, hint }) => (hint ? `${message} (${hint})` : message)))];
+    const actual = `on ${formatList(nodes)}, ${messages.join('; ')}`;
+    if (errors.length === 0) return { verdict: 'inconclusive', actual };
+    // A statement that moves to another line is the same mistake.
+    const facts = errors.map(({ node, message }) => toQuotedFact(node, message.replace(/line \d+/, 'line')));
+    return { verdict: 'failed', actual, facts, about: { nodes, messages } };
+  };
+  const expected = `the routing daemons of ${formatList(daemons.map(({ node }) => node.name))} load every statement`;
+  return [{ id: 'configuration.clean', subject: 'routing', expected, evaluate }];
 }
 
 /**
