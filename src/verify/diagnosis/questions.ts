@@ -1,5 +1,6 @@
 // Asks the node at which a packet has ended, in a fixed order. The first answer is the cause, and the others are tried after it.
 
+import { findInventedMachine } from '../../core/model/invented-parts.ts';
 import {
   findNodeByAddress,
   findVrrpInstanceByAddress,
@@ -76,6 +77,9 @@ export function listGateways(route: string): readonly string[] {
 export function blameRoute(incident: Incident, node: string, destination: string, source?: string): readonly Suspect[] {
   const route = incident.findRoute(node, destination, source);
   if (!route) return [];
+  // The lab's own machines have the right prefixes, so a route without a gateway is no mistake there.
+  const isDirect = listGateways(route).length === 0;
+  if (isDirect && findInventedMachine(incident.lab, node)) return [];
   const text = `packets to ${destination} take the route "${route}"`;
   const [gateway = route.replace(/ .*/, '')] = listGateways(route);
   return [{ cause: 'route', node, destination, text, keywords: [gateway] }];
