@@ -73,7 +73,7 @@ export const importCommand = defineCommand({
     const { files, warnings } = writeLab(confs, { file, lab: deriveLabName(dir), isMovable: true }, options);
     let loaded: LabFile;
     try {
-      const imported = readImportedLab(file, files, options);
+      const imported = readImportedLab(file, files, options, `correct the guess in ${file}, and test that file`);
       printRoles(imported.roles, print);
       loaded = imported.loaded;
     } catch (error) {
@@ -158,9 +158,10 @@ function writeLab(
 
 /**
  * Reads a lab that has just been imported from `files`, and finds the role of each.
+ * @param hint Says how to correct an invalid topology.
  * @throws Failure if they have errors, one has no role, or the inferred topology is invalid.
  */
-function readImportedLab(file: string, files: readonly string[], { allowOutside }: ImportOptions) {
+function readImportedLab(file: string, files: readonly string[], { allowOutside }: ImportOptions, hint: string) {
   const loaded = readLabFile(file, { allowOutside });
   if (!loaded.ok) {
     const own = loaded.error.filter((error) => resolve(error.file) !== resolve(file));
@@ -168,7 +169,7 @@ function readImportedLab(file: string, files: readonly string[], { allowOutside 
     if (own[0]) throw createInvalidLabFailure(advised, formatList(files));
     const reasons = loaded.error.map(({ message }) => `\n  ${escapeToSingleLine(message)}`).join('');
     const message = `lvslab's guess of the network around ${formatList(files)} is invalid, which is no error in your files unless they have placeholders:${reasons}`;
-    throw environmentError('invalid-guess', message, `correct the guess in ${file}, and test that file`);
+    throw environmentError('invalid-guess', message, hint);
   }
   const roles = describeInputRoles(loaded.value, files);
   if (!roles.ok) throw createInvalidLabFailure(roles.error, formatList(files));
@@ -202,8 +203,16 @@ export function importArguments(
   const lab = `${deriveLabName('.').slice(0, 20).replace(/-$/, '')}-${id}`;
   const file = join(getImportFolder(), lab, 'lab.yaml');
   const imported = writeLab(files, { file, lab, isMovable: false }, options);
-  onRoles(readImportedLab(file, imported.files, options).roles);
+  onRoles(readImportedLab(file, imported.files, options, describeGuessCorrection(files, options)).roles);
   return [file, ...args.filter((arg) => !files.includes(arg))];
+}
+
+/** Says how to get an editable copy of a lab file that is kept with lvslab's state. */
+function describeGuessCorrection(files: readonly string[], { args, allowOutside }: ImportOptions): string {
+  const outsideFlags = allowOutside ? ['--allow-outside'] : [];
+  const scriptFlags = args === undefined ? [] : ['--args', args];
+  const command = ['lab', 'import', ...files, ...scriptFlags, ...outsideFlags].map(quoteArgument).join(' ');
+  return `run \`${command} --dir mine\`, correct the guess in mine/lab.yaml, and test that file`;
 }
 
 /** @throws Failure if an argument is meant as a file or folder, but is missing or cannot be read. */
