@@ -51,10 +51,21 @@ export function listDirectorFaults(context: ScenarioContext): readonly FaultRow[
     ...directors.flatMap(listLinkFaults),
     ...directors.flatMap((node) => listProgramFaults(node, context)),
     ...directors
-      .filter((node) => !hasOnlyLocalServers(node, context))
+      .filter((node) => !hasOnlyLocalServers(node, context) && !mayKeepClientsLocal(node, context))
       .map(({ name }) => createRow('isolated director', `isolate:${name}`)),
   ];
   return uniqueBy(rows, (row) => (SAMPLED_HAZARDS.includes(row.hazard) ? row.hazard : row));
+}
+
+/** Persistence may keep the lab's client on a director that serves at the VIP, where it misses the loss of the others. */
+function mayKeepClientsLocal({ name }: LabNode, { servers }: ScenarioContext): boolean {
+  return servers.some(
+    ({ node, service }) =>
+      node === name &&
+      isVirtualService(service) &&
+      service.persistence !== undefined &&
+      service.realServers.some(({ address }) => address === service.vip),
+  );
 }
 
 /** Such a director cannot be cut off from its servers. */

@@ -448,12 +448,13 @@ function isServer({ addresses }: MachineFacts, configs: readonly DirectorConfig[
  * list.
  */
 function inferAddresses(config: DirectorConfig, configs: readonly DirectorConfig[]): readonly DeviceAddress[] {
-  // Without VRRP, a VIP that is a real server on another port is the director's own address, as with a node port.
+  // Without VRRP, a VIP that is also a real server is the director's own address, as with a node port.
   if (config.instances.length === 0) {
     const servers = config.services.flatMap((s) => s.realServers);
-    const own = config.services.find(
-      ({ vip, port }) => !isLoopback(vip) && servers.some((r) => r.address.text === vip.text && r.port !== port),
-    );
+    // Several directors would all have it on the same port, as a shared VIP.
+    const isOwnServer = ({ vip, port }: VirtualServerConfig) =>
+      servers.some((r) => r.address.text === vip.text && (r.port !== port || configs.length === 1));
+    const own = config.services.find((service) => !isLoopback(service.vip) && isOwnServer(service));
     return own ? [{ address: own.vip, dev: 'eth0' }] : [];
   }
   return config.instances.flatMap((instance) => {

@@ -236,7 +236,22 @@ function assignDirectorAddresses(net: Network, { name, machine, knownAddresses, 
       const isAbsentOnMachine = machine?.addresses.some((a) => a.address.family === family) === true;
       assignments.push(...net.allocate(segment, [subnet]).map((a) => ({ ...a, isAbsentOnMachine })));
     }
-  return assignments;
+  return machine ? assignments : withPrimaryAddresses(net, assignments);
+}
+
+/**
+ * Puts a further address before a VIP that is a director's only one in a subnet, if other servers have that VIP too, as
+ * with DR. They would ignore ARP requests that come from it.
+ */
+function withPrimaryAddresses(net: Network, assignments: readonly AddressAssignment[]): AddressAssignment[] {
+  const sharesVip = ({ vip, realServers }: VirtualServerConfig) =>
+    includesAddress(realServers, vip) &&
+    realServers.some(({ address, mode }) => address.text !== vip.text && modes[mode].forwardingPath.target === 'vip');
+  const sharedVips = net.services.filter(sharesVip).map(({ vip }) => vip.text);
+  return assignments.flatMap((own) => {
+    const isAlone = !assignments.some((other) => other !== own && other.subnet === own.subnet);
+    return isAlone && sharedVips.includes(own.address.text) ? [...net.allocate(own.segment, [own.subnet]), own] : own;
+  });
 }
 
 /** Assigns addresses to the router that connects clients, directors and real servers that reply directly. */

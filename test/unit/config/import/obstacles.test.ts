@@ -102,3 +102,21 @@ describe('a VIP on lo', () => {
   it('makes a failure inconclusive if nothing shows how clients reach it', () =>
     expect(listExcuses(importConf(renderInstance('198.51.100.1/32 dev lo'), service))[0]).toContain('than lo'));
 });
+
+it.each(['DR', 'TUN'])('takes a real server at the VIP for a single director itself, with %s', (mode) => {
+  const service = renderService({ extra: `lb_kind ${mode}\nreal_server 10.0.0.100 80 {\n}` });
+  const lab = importConf(service);
+  expect(lab.findings).toEqual([]);
+  expect(lab.services[0]?.realServers).toMatchObject([
+    { node: 'lb1', address: '10.0.0.100' },
+    { node: 'rs1', address: '10.0.0.21' },
+  ]);
+  expect(getNodeAddresses(getNode(lab, 'lb1'))).toEqual(['10.0.0.254', '10.0.0.100']);
+});
+
+it('does not cut a director off from its servers if persistence may keep the client on the director', () => {
+  const formatScenario = (option: string) =>
+    JSON.stringify(importConf(renderService({ extra: `${option}\nreal_server 10.0.0.100 80 {\n}` })).scenario);
+  expect(formatScenario('')).toContain('isolate');
+  expect(formatScenario('persistence_timeout 60')).not.toContain('isolate');
+});
