@@ -1,7 +1,7 @@
 // Builds a cluster from a folder for each machine. Its files say what a machine runs, and its addresses which server it is.
 
 import { basename, resolve } from 'node:path';
-import { type Address, parseAddress, subnetContains } from '../../core/net/cidr.ts';
+import { type Address, isLinkLocal, isLoopback, parseAddress, subnetContains } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { ImportNotes } from '../../programs/common/notes.ts';
@@ -151,7 +151,9 @@ function listOwnAddresses(
     .flatMap(({ dev, addresses }) =>
       addresses.map((one) => ({ ...one, dev: DEVICE_NAME.test(dev) ? dev : guessDevice(host, one.address) })),
     )
-    .filter(({ address }) => !vips.includes(address.text));
+    .filter(({ address }) => !vips.includes(address.text))
+    // Every machine or link can have the same such address, so it says nothing about the network.
+    .filter(({ address }) => !isLoopback(address) && !isLinkLocal(address));
   if (configured.length > 0) return joinDevicesOfSubnets(host, configured);
   const named = [...names].filter(([name]) => host.hostnames.includes(stripDomain(name))).map(([, address]) => address);
   return uniqueBy(named, ({ text }) => text).map((address) => ({
