@@ -43,6 +43,7 @@ import {
   listLoneVips,
   listReplacedVips,
   listRoutedVips,
+  listVipsOfOtherGroups,
 } from '../import/anycast.ts';
 import type { ImportedDirector } from '../import/cluster.ts';
 import { listSpeakers } from '../resolve/fabric.ts';
@@ -276,13 +277,17 @@ function listForeignVips(director: ImportedDirector, context: DeriveContext) {
         reason: `does not name ${text}, which only ${other.name} announces`,
       })),
     );
+  const ofOtherGroups = listVipsOfOtherGroups(director, directors).map(({ text }) => ({
+    vip: text,
+    reason: `does not name ${text}, and has no VIP in common with the hosts that announce it`,
+  }));
   const { hostAddresses = [], hints } = director.routing ?? {};
   const assigned = [
     ...listLoopbackVips(getNode(context, director.name)),
     ...hostAddresses.map(({ text }) => text),
     ...(hints?.addresses ?? []).map(({ address }) => parseSubnet(address)?.address.text),
   ];
-  return [...replaced, ...lacking].filter(({ vip }) => !assigned.includes(vip));
+  return [...replaced, ...lacking, ...ofOtherGroups].filter(({ vip }) => !assigned.includes(vip));
 }
 
 /** Lists the directors that lack a VIP of their peers. Only the owner knows whether that is a mistake, and says so in `loopbacks`. */

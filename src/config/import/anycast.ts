@@ -249,6 +249,22 @@ export function listReplacedVips(director: DirectorSource, directors: readonly D
   });
 }
 
+/** Lists the VIPs of other groups, if the hosts form groups of several that have no VIP in common. */
+export function listVipsOfOtherGroups(director: DirectorSource, directors: readonly DirectorSource[]) {
+  const vips = listRoutedVips(directors);
+  const listOwners = ({ text }: Address) =>
+    directors.filter(({ routing }) => routing?.hostAddresses?.some((address) => address.text === text));
+  const group = vips
+    .map(listOwners)
+    .filter((owners) => owners.includes(director))
+    .flat();
+  if (new Set(group).size < 2) return [];
+  return vips.filter((vip) => {
+    const owners = listOwners(vip);
+    return owners.length > 1 && !owners.some((owner) => group.includes(owner)) && !isKnownTo(director, vip);
+  });
+}
+
 /** Beside VRRP, lists the VIPs of services that no instance moves and that every director's routing file names. */
 function listFixedVips(directors: readonly DirectorSource[]): readonly Address[] {
   const floating = directors.flatMap(({ config }) => listVips(config)).map(({ address }) => address.text);

@@ -84,16 +84,24 @@ function findGatewayUplink(machine: MachineFacts, remote: Address, source: Addre
   return device === undefined ? undefined : { family, remote, local: source, device };
 }
 
+/** Returns a director's router ID if that may be its address. One that was copied from another machine's file is not. */
+function findRouterIdAddress({ routing, machine }: ImportedDirector, { machines }: Cluster): Address | undefined {
+  const id = parseAddress(routing?.hints.routerId ?? '');
+  const owners = machines.filter(({ addresses }) => addresses.some(({ address }) => address.text === id?.text));
+  return owners.length === 0 || owners.some((owner) => owner === machine) ? id : undefined;
+}
+
 /** Lists the links on which a director's daemon looks for routers of a family. Other directors are no routers. */
 function listUplinks(
-  { routing, config, machine, derived }: ImportedDirector,
+  director: ImportedDirector,
   cluster: Cluster,
   vips: readonly Address[],
   vipFamily: 4 | 6,
 ): readonly Uplink[] {
+  const { routing, config, machine, derived } = director;
   if (!routing || findPeeringObstacle(cluster.directors)) return [];
   const { neighbours, addresses, ospfLinks, findOspfSettings } = routing.hints;
-  const id = parseAddress(routing.hints.routerId ?? '');
+  const id = findRouterIdAddress(director, cluster);
   const isNextTo = (other?: Address) =>
     id && other && subnetContains(guessSubnet(other), id) && !vips.some(({ text }) => text === id.text);
   const directorAddresses = cluster.directors.flatMap(({ routing: other }) => [

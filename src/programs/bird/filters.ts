@@ -57,8 +57,14 @@ export function listPrefixes(text: string): readonly AnnouncedPrefix[] {
 /**
  * Returns the cost that the first term for a VIP gives its route. Undefined if no term seems to accept it.
  * @param hasHostRoute Whether BIRD may have a host route to the VIP. Without one, it can only announce a shorter prefix.
+ * @param defaultPreference The local preference of a route for which no term sets one.
  */
-export function getExportCost(terms: readonly FilterTerm[], vip: string, hasHostRoute: boolean): number | undefined {
+export function getExportCost(
+  terms: readonly FilterTerm[],
+  vip: string,
+  hasHostRoute: boolean,
+  defaultPreference = 100,
+): number | undefined {
   const findTerm = (matches: (prefix: AnnouncedPrefix) => boolean) =>
     terms.findIndex(({ accepts, prefixes }) => accepts && (prefixes.length === 0 || prefixes.some(matches)));
   const coversVip = ({ network }: AnnouncedPrefix) => isInNetwork(vip, network);
@@ -77,7 +83,7 @@ export function getExportCost(terms: readonly FilterTerm[], vip: string, hasHost
   const read = (attribute: string, defaultValue: number) =>
     Number(new RegExp(`\\b${attribute} = (\\d+)`).exec(text)?.[1] ?? defaultValue);
   const cost = toRouteCost({
-    localPreference: read('bgp_local_pref', 100),
+    localPreference: read('bgp_local_pref', defaultPreference),
     prepends: text.match(/\bprepend\b/g)?.length ?? 0,
     metric: read('(?:bgp_med|ospf_metric[12])', 0),
   });

@@ -126,7 +126,10 @@ export function readBirdHints(statements: Block): RoutingHints {
       const covering = own.filter(({ network }) => isInNetwork(vip, network));
       const hasOnlyAggregates = covering.length > 0 && !covering.some(({ network }) => isHostRoute(network));
       const hasHostRoute = !hasOnlyAggregates || readsAddresses || learnsRoutes;
-      return stub?.cost ?? (speaker && getExportCost(readTerms(speaker, family), vip, hasHostRoute));
+      // Only an internal neighbour gets the local preference (RFC 4271 §5.1.5).
+      const isInternal = protocol === 'bgp' && session?.neighbour.as === session?.neighbour.localAs;
+      const preference = matchNumber((isInternal && session?.block) || [], /^default bgp_local_pref (\d+)/, 100);
+      return stub?.cost ?? (speaker && getExportCost(readTerms(speaker, family), vip, hasHostRoute, preference));
     },
   };
 }

@@ -627,6 +627,18 @@ describe('a backup of /etc', () => {
   });
 });
 
+it('makes no subnet of the loopback and link-local addresses of hosts, which still have them', () => {
+  const formatNetwork = (address: string) =>
+    `[Match]\nName=ens3\n[Network]\nAddress=${address}/24\nAddress=127.0.0.2/8\nAddress=fe80::1/64\n`;
+  const lab = load({
+    ...PROXY_HOSTS,
+    'lb1/etc/systemd/network/lan.network': formatNetwork('10.7.0.11'),
+    'lb2/etc/systemd/network/lan.network': formatNetwork('10.7.0.12'),
+  });
+  expect(getNodeAddresses(getNode(lab, 'lb2'))).toEqual(['10.7.0.12']);
+  expect(readFileText(getNode(lab, 'lb2').setup)).toContain('ip address replace fe80::1/64 dev ens3');
+});
+
 describe('an anycast host', () => {
   const files = {
     'ns1/etc/network/interfaces': 'auto ens3\niface ens3 inet static\n address 10.1.0.20/24\n gateway 10.1.0.254\n',
@@ -659,6 +671,35 @@ protocol bgp { local 10.1.0.20 as 64512; neighbor 172.31.0.1 as 64513; multihop 
       'ns2/etc/bird/bird.conf': files['ns1/etc/bird/bird.conf'].replaceAll('10.1.0.20', '10.2.0.20'),
     });
     expect(readFileText(getNode(lab, 'ns2').setup)).not.toContain('ip route flush');
+  });
+
+  it('does not get the address of another host whose router ID it has', () => {
+    const bird = `router id 10.1.0.20;
+protocol static { ipv4; route 192.0.2.53/32 blackhole; }
+protocol bgp { local as 64512; neighbor 10.1.0.1 as 64512; ipv4 { import none; export all; }; }`;
+    const lab = load({
+      'ns1/etc/network/interfaces': formatInterface('ens3', '10.1.0.20/24'),
+      'ns1/etc/bird/bird.conf': bird,
+      'ns2/etc/network/interfaces': formatInterface('ens3', '10.1.0.21/24'),
+      'ns2/etc/bird/bird.conf': bird,
+    });
+    expect(getNodeAddresses(getNode(lab, 'ns2'))).toEqual(['10.1.0.21']);
+  });
+
+  it('is expected to announce only the VIP of its group, with its default local preference', () => {
+    const buildHost = (id: number, vip: string, preference: number) => ({
+      [`ns${id}/etc/network/interfaces`]:
+        formatInterface('ens3', `10.1.0.2${id}/24`) + formatInterface('lo:0', `${vip}/32`),
+      [`ns${id}/etc/bird/bird.conf`]: `protocol static { ipv4; route ${vip}/32 blackhole; }
+protocol bgp { local as 64512; neighbor 10.1.0.1 as 64512; default bgp_local_pref ${preference}; ipv4 { export all; }; }`,
+    });
+    const lab = load({
+      ...buildHost(1, '192.0.2.53', 200),
+      ...buildHost(2, '192.0.2.53', 100),
+      ...buildHost(3, '192.0.2.54', 100),
+      ...buildHost(4, '192.0.2.54', 100),
+    });
+    expect(lab.bgp).toMatchObject([{ members: ['ns1', 'ns2'], standbyRanks: { ns2: 1 } }, { members: ['ns3', 'ns4'] }]);
   });
 
   it('has its VIP on a dummy device of any name', () => {
