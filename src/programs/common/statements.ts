@@ -6,6 +6,8 @@ export interface ConfigStatement {
   readonly tokens: readonly string[];
   readonly location: ConfigLocation;
   readonly block?: Block | undefined;
+  /** The line of the brace that closes the block. Only the parser of keepalived.conf sets it. */
+  readonly closingLine?: number;
 }
 
 /** The statements between two braces, or those of a whole file. */

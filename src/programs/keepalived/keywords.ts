@@ -1,6 +1,7 @@
+import { formatList } from '../../core/text/format.ts';
 import { findClosestMatch } from '../../core/text/suggest.ts';
 import type { ImportNotes } from '../common/notes.ts';
-import { type Block, hasNoBreakSpace } from '../common/statements.ts';
+import { type Block, type ConfigStatement, hasNoBreakSpace } from '../common/statements.ts';
 import { describeKeywordVersions } from './versions.ts';
 
 /** The keywords that keepalived 2.4.3 accepts in a block (keepalived.conf(5)), separated by white space. */
@@ -136,14 +137,44 @@ const REPLACEMENTS: Readonly<Record<string, Readonly<Record<string, string>>>> =
 /** Blocks in which each keyword must be on a separate line. */
 const ONE_KEYWORD_PER_LINE = /^(\w+_(CHECK|GET)|real_server|virtual_server|vrrp_instance|vrrp_script)$/;
 
+function acceptsKeyword(block: string, keyword: string): boolean {
+  const { supported, unverified } = BLOCKS[block] ?? {};
+  return [...splitKeywords(supported), ...splitKeywords(unverified)].includes(keyword);
+}
+
+function describeBlock(block: string): string {
+  if (block === 'the_configuration') return 'the top level';
+  return block in CHECKERS ? 'health checks' : block;
+}
+
+/**
+ * Explains a keyword that only other blocks accept.
+ * @param previous The last statement before it that is valid in `block`.
+ */
+function explainMisplacedKeyword(
+  block: string,
+  { tokens: [keyword = ''], location }: ConfigStatement,
+  previous: ConfigStatement | undefined,
+): string | undefined {
+  const owners = Object.keys(BLOCKS).filter((name) => acceptsKeyword(name, keyword));
+  if (owners.length === 0) return undefined;
+  const previousName = previous?.tokens[0] ?? '';
+  if (previous?.closingLine && previous.location.file === location.file && owners.includes(previousName))
+    return `"${keyword}" is outside the ${previousName} of line ${previous.location.line}, because a } in line ${previous.closingLine} closes that block too early`;
+  const places = formatList([...new Set(owners.map(describeBlock))]);
+  return `"${keyword}" is in the wrong block: it is a keyword of ${places}, not of ${block in CHECKERS ? block : describeBlock(block)}`;
+}
+
 /** Reports the keywords in a block that the lab does not verify or that keepalived does not accept there. */
 export function reportUnsupportedKeywords(block: string, statements: Block, notes: ImportNotes): void {
   const keywords = BLOCKS[block];
   if (!keywords) return;
   const unverified = splitKeywords(keywords.unverified);
   const known = [...splitKeywords(keywords.supported), ...unverified];
+  let previous: ConfigStatement | undefined;
   for (const statement of statements) {
     const [keyword = ''] = statement.tokens;
+    if (known.includes(keyword)) previous = statement;
     const extra = ONE_KEYWORD_PER_LINE.test(block) && statement.tokens.slice(2).find((word) => known.includes(word));
     if (extra) {
       const text = `"${extra}" is on the same line as ${keyword}; keepalived reads one keyword per line and ignores it`;
@@ -159,7 +190,13 @@ export function reportUnsupportedKeywords(block: string, statements: Block, note
       notes.remark(statement.location, 'keepalived ignores this line because it has a no-break space (U+00A0)');
       continue;
     }
-    const suggestion = REPLACEMENTS[block]?.[keyword] ?? findClosestMatch(keyword, known);
+    const replacement = REPLACEMENTS[block]?.[keyword];
+    const misplacement = replacement === undefined && explainMisplacedKeyword(block, statement, previous);
+    if (misplacement) {
+      notes.rejectKeyword('unknown', statement.location, misplacement);
+      continue;
+    }
+    const suggestion = replacement ?? findClosestMatch(keyword, known);
     const text = `unknown keyword "${keyword}" in ${block.replaceAll('_configuration', ' configuration')}${suggestion === undefined ? '' : `; did you mean "${suggestion}"?`}`;
     // Without a close match, the keyword may belong to another keepalived version.
     if (suggestion === undefined) notes.remark(statement.location, text);

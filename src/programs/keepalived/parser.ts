@@ -92,6 +92,7 @@ export interface ConfigLine {
 
 interface MutableStatement extends ConfigStatement {
   block?: MutableStatement[];
+  closingLine?: number;
 }
 
 /** Blocks that keepalived opens even without a { (process_stream in lib/parser.c). */
@@ -131,7 +132,9 @@ export function parseConfigTree(lines: readonly ConfigLine[], notes: ImportNotes
       else if (token.brace === '}') {
         finishStatement();
         const message = 'unmatched }: either an earlier { is missing or this brace is extra';
-        if (!openBlocks.pop()) notes.rejectKeyword('unknown', location, message);
+        const closed = openBlocks.pop();
+        if (!closed) notes.rejectKeyword('unknown', location, message);
+        else if (closed.location.file === location.file) closed.closingLine = location.line;
       } else {
         finishStatement();
         const owner = currentBlock().at(-1);

@@ -92,9 +92,14 @@ function addsTo(earlier: Diagnosis, { cause, nodes }: Diagnosis): boolean {
 }
 
 function diagnoseWarnings(lab: Lab, incident: Incident): Diagnosis {
-  const { nodes } = describeFailedCheck(incident);
   const { actual, about } = incident.failure;
   const [first = actual] = about?.messages ?? [];
+  const warned = describeFailedCheck(incident).nodes;
+  // The check lists each warning as `NODE: MESSAGE`. Another node may have the same mistake in a file of its own.
+  const entries = actual.split(/; (?=[\w.-]+: )/);
+  const text = first.replace(/^\([^)]*Line \d+\) /, '');
+  const quoted = warned.filter((node) => entries.some((one) => one.startsWith(`${node}: `) && one.includes(text)));
+  const nodes = quoted.length > 0 ? quoted : warned;
   const explanation = about?.explanation ? `: ${about.explanation}` : '';
   const summary = `On ${formatList(nodes)}, loading the configuration gave the warning "${first}"${explanation}.`;
   const source = listCitedLines(lab, nodes, first)[0]?.source;

@@ -658,6 +658,17 @@ it('reports the warnings about a configuration once', () =>
     },
   ]));
 
+it('names only the nodes that gave the quoted warning', () =>
+  expect(
+    diagnose({
+      result: {
+        id: 'configuration.clean',
+        actual: "lb2: Unknown keyword 'priorty'; lb1: unknown state 'SPARE'",
+        about: { nodes: ['lb2', 'lb1'], messages: ["Unknown keyword 'priorty'", "unknown state 'SPARE'"] },
+      },
+    }),
+  ).toMatchObject([{ nodes: ['lb2'], summary: expect.stringMatching(/^On lb2, /) }]));
+
 it('does not blame a failed command on a notify script that the lab file lacks', () =>
   expect(
     diagnose({
