@@ -5,6 +5,7 @@ import type { ConfigLog, ConfigWarning } from '../common/log.ts';
 import { parseNodeFiles } from '../common/syntax.ts';
 import { KEEPALIVED_CONF } from './conf.ts';
 import { CONFIG_LOAD_TIMEOUT_MS, parseConfigLoads } from './log.ts';
+import { stripConfigComment } from './parser.ts';
 import { KEEPALIVED_SYNTAX, usesKeyword } from './syntax.ts';
 import { listMisreadings, type Misreading } from './values.ts';
 import { explainUnknownKeyword } from './versions.ts';
@@ -74,6 +75,18 @@ function explainMissingBrace(node: LabNode, warning: string): string | undefined
   return index < 0 ? undefined : `add a { after "${earlier[index]}" in line ${index + 1}`;
 }
 
+/** Explains a warning about the text after `//`, which keepalived reads as part of the statement. */
+function explainSlashComment(node: LabNode, warning: string): Pick<ConfigWarning, 'hint' | 'endsBlock'> | undefined {
+  const { file, line } = locateWarning(node, warning);
+  const text = stripConfigComment(readFileText(file).split('\n')[line - 1] ?? '');
+  const comment = /^[^"']*?(?:^|\s)(\/\/.*)/.exec(text)?.[1];
+  if (comment === undefined) return undefined;
+  const rule = 'only # and ! start a comment, not //';
+  if (warning.includes("Unexpected '{'") && /\{.*\}/.test(comment))
+    return { hint: `${rule}, so the } in this line ends the block, and the rest of the block is ignored`, endsBlock: true };
+  return /[ ']\/\//.test(warning) ? { hint: rule } : undefined;
+}
+
 function describeWarning(node: LabNode, message: string): ConfigWarning {
   const misreading = findMisreading(node, message);
   // keepalived may also ignore the rest of that line, and warns of it separately.
@@ -82,6 +95,7 @@ function describeWarning(node: LabNode, message: string): ConfigWarning {
     message,
     isHarmless: isHarmlessSuffix || concernsIneffectiveStatement(node, message),
     hint: explainUnknownKeyword(message) ?? explainMissingBrace(node, message) ?? misreading?.text,
+    ...explainSlashComment(node, message),
     concernsTracker: /\btrack(ed)?[ _](script|file|process|interface)\b/.test(message),
     // Logged for a script of any kind (lib/notify.c).
     unexecutableScript: /script '([^']+)' is not executable/.exec(message)?.[1],

@@ -83,12 +83,16 @@ export function askElection(incident: Incident): readonly Suspect[] {
     const settings = incident.findSuspects(members, 'vrrp-advert');
     // Directors that differ from the lab file in the same way still agree with each other.
     const isShared = ({ text }: Suspect) => settings.filter((one) => one.text === text).length === members.length;
+    // These settings decide which director is master, so they do not explain a VIP that none has.
+    const hasHolder = vrrp.addresses.some(({ address }) => members.some((node) => incident.hasAddress(node, address)));
+    const isRanking = ({ setting }: Suspect) => ['priority', 'nopreempt'].includes(setting?.keyword ?? '');
     return [
       ...askTrackers(incident, vrrp),
       ...incident.findSuspects(members, 'program', 'link'),
       ...settings.filter((suspect) => !isShared(suspect)),
       ...followAdverts(incident, vrrp),
-      ...incident.findSuspects(members, 'vrrp-address', 'vrrp-tracking', 'vrrp-priority'),
+      ...incident.findSuspects(members, 'vrrp-address', 'vrrp-tracking'),
+      ...incident.findSuspects(members, 'vrrp-priority').filter((suspect) => hasHolder || !isRanking(suspect)),
       ...members.filter((node) => !incident.isFaulty(node)).flatMap((node) => quoteObstacles(incident, node)),
     ];
   });

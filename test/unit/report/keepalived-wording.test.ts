@@ -47,6 +47,16 @@ it('names the statement that lacks a brace', () => {
   expect(warning?.hint).toBe('add a { after "virtual_server 10.40.0.100 80" in line 1');
 });
 
+it.each([
+  ["Unexpected '{' - ignoring", /not \/\/, so the } in this line ends the block/, true],
+  ["Unknown keyword '//the'", /^only # and ! start a comment, not \/\/$/, undefined],
+])('explains the warning %j about a comment that starts with //', (message, hint, endsBlock) => {
+  const conf = renderVirtualServer().replace('{\n', '{\ndelay_loop 2 //the {seconds}\n');
+  const warning = readWarning(conf, `(Line 2) ${message}`);
+  expect(warning?.hint).toMatch(hint);
+  expect(warning?.endsBlock).toBe(endsBlock);
+});
+
 it('does not fail on persistence_timeout 0', () => {
   const conf = renderVirtualServer().replace('{\n', '{\npersistence_timeout 0\n');
   expect(readWarning(conf, '(Line 2) persistence_timeout invalid')?.isHarmless).toBe(true);

@@ -669,6 +669,12 @@ it('names only the nodes that gave the quoted warning', () =>
     }),
   ).toMatchObject([{ nodes: ['lb2'], summary: expect.stringMatching(/^On lb2, /) }]));
 
+it('does not blame nopreempt for a VIP that no director has', () => {
+  const lb1 = { addresses: '2: eth0    inet 10.0.0.1/24', conf: ['priority 100', 'priority 100\nnopreempt'] } as const;
+  const diagnoses = diagnose({ result: { id: 'vip.arp' }, packets: [], nodes: { lb1 } });
+  expect(diagnoses.map(({ cause }) => cause)).not.toContain('vrrp-priority');
+});
+
 it('does not blame a failed command on a notify script that the lab file lacks', () =>
   expect(
     diagnose({

@@ -145,7 +145,9 @@ export function buildKeepalivedChecks(
       return { node, warnings, isOver: !pending || ageUs >= 1000 * configLog.timeoutMs };
     });
     const starting = startups.find((s) => !s.isOver);
-    const all = startups.flatMap((s) => s.warnings).sort((a, b) => Number(a.isHarmless) - Number(b.isHarmless));
+    const all = startups
+      .flatMap((s) => s.warnings)
+      .sort((a, b) => Number(a.isHarmless) - Number(b.isHarmless) || Number(!a.endsBlock) - Number(!b.endsBlock));
     const actual = all.map(({ node, message }) => `${node}: ${message}`).join('; ');
     const hint = all.find((warning) => warning.hint)?.hint;
     const about = {
