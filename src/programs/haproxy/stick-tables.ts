@@ -65,7 +65,7 @@ export function readAffinity(backend: Section, all: readonly Section[]): Affinit
   const lifetimesMs = ['maxidle', 'maxlife'].map((key) => parseProxyDurationMs(getValue(options, key), 1000));
   const timeoutMs = Math.min(...[...lifetimesMs, byAddress?.timeoutMs].filter((ms) => ms !== undefined));
   const ignoresHealth = hasOption(backend, 'persist') && !hasOption(backend, 'redispatch');
-  const cookie = { name, ...(ignoresHealth && { ignoresHealth }) };
+  const cookie = { name, ...(ignoresHealth && { ignoresHealth }), ...(!hasValues && { lacksValues: true as const }) };
   return { kind: byAddress?.kind ?? 'cookie', cookie, ...(Number.isFinite(timeoutMs) && { timeoutMs }) };
 }
 

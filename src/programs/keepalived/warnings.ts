@@ -83,7 +83,10 @@ function explainSlashComment(node: LabNode, warning: string): Pick<ConfigWarning
   if (comment === undefined) return undefined;
   const rule = 'only # and ! start a comment, not //';
   if (warning.includes("Unexpected '{'") && /\{.*\}/.test(comment))
-    return { hint: `${rule}, so the } in this line ends the block, and the rest of the block is ignored`, endsBlock: true };
+    return {
+      hint: `${rule}, so the } in this line ends the block, and the rest of the block is ignored`,
+      endsBlock: true,
+    };
   return /[ ']\/\//.test(warning) ? { hint: rule } : undefined;
 }
 

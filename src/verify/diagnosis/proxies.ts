@@ -102,6 +102,15 @@ function askPersistence({ target, fault, failure }: Incident, { node }: Proxy): 
   ];
 }
 
+/** Have clients moved because the proxy's cookie names no server? */
+export function askCookieValues({ target, failure, directors }: Incident): readonly Suspect[] {
+  const { affinity } = (target ?? {}) as Partial<BlackBoxService>;
+  if (affinity?.kind !== 'cookie' || !affinity.cookie?.lacksValues || !failure.about?.moves) return [];
+  const text = 'clients do not keep their servers: the backend has a `cookie` line, but no `server` has a value for it';
+  const hint = 'give each `server` line the option `cookie`, with a value of its own';
+  return directors.map((node) => ({ cause: 'backend', node, text, keywords: ['cookie '], hint }));
+}
+
 function askLog(incident: Incident, { node, program }: Proxy): readonly Suspect[] {
   const title = getProgramTitle(program);
   const events = listCurrentEvents(program, incident.readLog(node));

@@ -12,7 +12,7 @@ import { askReplySource, followRequest } from './follow-request.ts';
 import { askDataConnection } from './ftp.ts';
 import { askHealthCheck, askRemoval } from './health-checks.ts';
 import type { Incident } from './incident.ts';
-import { askProxies, askResponders } from './proxies.ts';
+import { askCookieValues, askProxies, askResponders } from './proxies.ts';
 import { askOwner, blameRoute } from './questions.ts';
 import { askDomain, askHash, askWithdrawal } from './sessions.ts';
 import { askTable, blameEmptyBackend, blameEmptyTable } from './table.ts';
@@ -56,6 +56,8 @@ function askPrograms(incident: Incident): readonly Suspect[] {
   const servers = service?.realServers.filter(({ node }) => !incident.isFaulty(node)) ?? [];
   const domain = getRoutingDomains(lab).find(({ name }) => name === subject);
   const routed = target && follows(id, 'hash') ? findRoutingDomain(lab, target.name) : undefined;
+  const cookieSuspects = askCookieValues(incident);
+  if (cookieSuspects.length > 0) return cookieSuspects;
   if (routed) return askHash(incident, routed);
   if (domain) return askDomain(incident, domain);
   if (follows(id, 'election')) return askElection(incident);

@@ -78,7 +78,7 @@ export function planProxyPersistenceCheck(lab: Lab, service: BlackBoxService): r
   const { before, after } = createProxyAffinityActions(lab, service, isRouted);
   const evaluate = (recording: Recording) =>
     evaluateProxyAffinity(lab, service, [recording.result(before).value, recording.result(after).value], false);
-  const expected = `each client gets the same server again${service.affinity.kind === 'cookie' ? ' when it sends its cookie back' : ''}`;
+  const expected = `each client gets the same server again${service.affinity.kind === 'cookie' ? ' when it sends back its cookie' : ''}`;
   const check = { id: 'persistence.sticky', subject: service.name, expected, evaluate } as const;
   const requires = [{ id: 'service.responds', subject: service.name, mustPass: true } as const];
   return withProbesPaused([{ requires, actions: [before, after], checks: [check] }]);

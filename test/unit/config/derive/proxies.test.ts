@@ -69,7 +69,17 @@ describe('a pair of proxies', () => {
     ['# option persist', undefined],
   ])('with %j, has a cookie that leads to a failed server: %s', (lines, ignoresHealth) => {
     const { lab } = importPair(renderHaproxy('', `cookie S insert\n${lines}`));
-    expect(lab.blackBoxServices?.[0]?.affinity?.cookie).toEqual({ name: 'S', valuesByServer: {}, ignoresHealth });
+    expect(lab.blackBoxServices?.[0]?.affinity?.cookie).toEqual({
+      name: 'S',
+      valuesByServer: {},
+      ignoresHealth,
+      lacksValues: true,
+    });
+  });
+
+  it('has a cookie with values if they are dynamic', () => {
+    const { lab } = importPair(renderHaproxy('', 'cookie S insert dynamic'));
+    expect(lab.blackBoxServices?.[0]?.affinity?.cookie).toEqual({ name: 'S', valuesByServer: {} });
   });
 
   const renderLimit = (count: number) =>
