@@ -105,7 +105,11 @@ export function lintLab({
  */
 function buildSubject(lab: Lab, folder: string, tables: LintSubject['tables']) {
   const notes = new ImportNotes();
-  const parse = (node: LabNode, keepalived: UserFile) => readNodeConfig({ ...node, keepalived }, folder, [], notes);
+  const parse = (node: LabNode, keepalived: UserFile) => {
+    // A derived file repeats the keywords of its original, but its braces are in other lines.
+    const ownNotes = isDerivedConfig(readFileText(keepalived)) ? new ImportNotes() : notes;
+    return readNodeConfig({ ...node, keepalived }, folder, [], ownNotes);
+  };
   const parsed = lab.nodes.flatMap((node) =>
     node.keepalived ? { ...parse(node, node.keepalived), name: node.name } : [],
   );
