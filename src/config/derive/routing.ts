@@ -34,7 +34,7 @@ import { toUserFile } from '../../programs/common/config-folder.ts';
 import { formatConfigLocation, toDisplayPath } from '../../programs/common/notes.ts';
 import { listDeclaredAddresses, listDeclaredVips, refusesConfigErrors } from '../declarations.ts';
 import { hasGuesses } from '../guesses.ts';
-import { namesAddressAtBoot } from '../hosts/host.ts';
+import { listHostAddresses, namesAddressAtBoot } from '../hosts/host.ts';
 import {
   DEFAULT_VIP,
   findPeeringObstacle,
@@ -80,19 +80,22 @@ export function listAnycastVips({ cluster, nodes, file }: Topology): readonly Ad
 
 /**
  * Lists the announced addresses that nothing on any mirrored director assigns at boot. On the machines, a health check or
- * a file that was not given does. If one director has such an address, the others should too.
+ * a file that was not given does. If one director has such an address, the others should too. A host whose files describe
+ * `lo`, and have no script for the address, really lacks it.
  */
 export function listUnassignedVips(context: DeriveContext): readonly string[] {
   const { cluster, hosts } = context;
-  const mayAssign = ({ name, config, conf, routing }: ImportedDirector, vip: string) => {
+  const isDescribed = ({ name, config, conf, routing }: ImportedDirector, vip: string) => {
     const host = hosts.get(name);
     if (!host || !routing || conf || config.services.length > 0) return true;
     const isInRoutingFile = routing.hints.addresses.some(({ address }) => parseSubnet(address)?.address.text === vip);
-    return isInRoutingFile || namesAddressAtBoot(host, vip);
+    const describesLoopback = host.interfaces.some((link) => link.dev === 'lo');
+    const isScripted = listHostAddresses(host).some(({ text }) => text === vip);
+    return isInRoutingFile || namesAddressAtBoot(host, vip) || (describesLoopback && !isScripted);
   };
   return listAnycastVips(context)
     .map(({ text }) => text)
-    .filter((vip) => !cluster.directors.some((director) => mayAssign(director, vip)));
+    .filter((vip) => !cluster.directors.some((director) => isDescribed(director, vip)));
 }
 
 /** Notes whether the user's routing files must announce an address that the lab has made up. */
