@@ -60,7 +60,7 @@ const ROUTED_PAIR = ['lb1/frr.conf', 'lb1/keepalived.conf', 'lb2/frr.conf', 'lb2
 /** The labs in test/fixtures/diagnosis: the nodes and the text of the first diagnosis, and the arguments if there is no lab file. */
 const MISTAKES: Record<string, readonly [nodes: readonly string[], text: RegExp, ...args: string[]]> = {
   'announced-without-address': [
-    ['lb1'],
+    ['lb1', 'lb2'],
     /no interface has that address.*add 198.51.100.7 to lo with this fix/,
     'hosts',
   ],

@@ -4,6 +4,7 @@ import { findInventedMachine } from '../../core/model/invented-parts.ts';
 import {
   findNodeByAddress,
   findVrrpInstanceByAddress,
+  getNode,
   getRoutingDomains,
   listServices,
 } from '../../core/model/lookup.ts';
@@ -119,14 +120,20 @@ function askAddress(incident: Incident, { node, task, packet: { dst } }: Visit):
   if (mayBeLocal || known.length > 0) return known;
   if (fault?.kind === 'delete-vip')
     return [{ cause: 'address', node, text: `nothing has restored the deleted VIP ${dst}` }];
-  const isAnnounced = getRoutingDomains(lab).some(({ members }) => members.includes(node));
-  if (!isAnnounced) return [{ cause: 'address', node, text: `no interface has ${dst}` }];
+  const domain = getRoutingDomains(lab).find(({ members }) => members.includes(node));
+  if (!domain) return [{ cause: 'address', node, text: `no interface has ${dst}` }];
   const correction = {
     description: `add ${dst} to lo`,
     apply: `ip addr add ${dst} dev lo`,
     undo: `ip addr del ${dst} dev lo`,
   };
-  return [{ cause: 'announcement', node, text: `${dst} is announced, but no interface has that address`, correction }];
+  const text = `${dst} is announced, but no interface has that address`;
+  // Alike directors share the mistake, and requests fail until it is corrected on all of them.
+  const announcers = domain.members.filter((other) => !getNode(lab, other).routing?.foreignVips?.includes(dst));
+  const alike = announcers.filter(
+    (other) => other !== node && incident.findRoute(other, dst)?.startsWith('local') === false,
+  );
+  return [node, ...alike].map((director) => ({ cause: 'announcement', node: director, text, correction }));
 }
 
 /** Is there a listener? */
