@@ -4,10 +4,9 @@ import { extendNodes, NOTIFICATION_LOG, SAFE_NAME, withStandIns } from '../../cl
 import type { Lab } from '../../core/model/lab.ts';
 import { findNodeByAddress, getNode, listServices } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import { type Address, isLoopback, parseAddress } from '../../core/net/cidr.ts';
+import { type Address, includesAddress, isLoopback, parseAddress } from '../../core/net/cidr.ts';
 import { SMTP_GREETING } from '../../nodes/apps/responder.ts';
 import { ImportNotes } from '../../programs/common/notes.ts';
-import { includesAddress } from '../../programs/keepalived/config-model.ts';
 import type { ImportedDirector } from '../import/cluster.ts';
 import { requireAddress } from '../resolve/resolver.ts';
 import { isPortTaken } from './backends.ts';

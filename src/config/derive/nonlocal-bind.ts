@@ -2,8 +2,7 @@
 
 import { getCommandEffects } from '../../cluster/script-effects.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { Address } from '../../core/net/cidr.ts';
-import { includesAddress } from '../../programs/keepalived/config-model.ts';
+import { type Address, includesAddress } from '../../core/net/cidr.ts';
 import type { DeriveContext } from './context.ts';
 
 /**

@@ -12,9 +12,11 @@ import { memoize } from '../../core/util/memoize.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { toUserFile } from '../../programs/common/config-folder.ts';
 import { formatConfigLocation } from '../../programs/common/notes.ts';
-import type { VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
 import { hasWholeDeclarations } from '../declarations.ts';
+import type { ImportedDirector } from '../import/cluster.ts';
 import type { DeriveContext } from './context.ts';
+
+type VirtualServerConfig = ImportedDirector['config']['services'][number];
 
 /** A page that a real server must have, or why the lab cannot serve it. */
 interface ExpectedPage {

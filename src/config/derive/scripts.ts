@@ -17,20 +17,19 @@ import type { Lab } from '../../core/model/lab.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
 import { KEEPALIVED } from '../../core/model/step.ts';
 import type { FileFinding, ScriptObservation, StandIn, UserScript } from '../../core/model/user-files.ts';
-import type { Address } from '../../core/net/cidr.ts';
+import { type Address, includesAddress } from '../../core/net/cidr.ts';
 import { groupBy, listGroups } from '../../core/util/lists.ts';
 import { createFile, readFileText } from '../../nodes/base/node-config.ts';
 import { resolveProgramOverride } from '../../nodes/images/custom-build.ts';
 import { type ConfigFolder, toUserFile } from '../../programs/common/config-folder.ts';
 import { getScriptPath, stripLaunchers } from '../../programs/common/statements.ts';
 import { KEEPALIVED_CONF } from '../../programs/keepalived/conf.ts';
-import {
-  type CheckerConfig,
-  includesAddress,
-  type RealServerConfig,
-  type ReferencedProgram,
-  type TrackedItemConfig,
-  type TrackerConfig,
+import type {
+  CheckerConfig,
+  RealServerConfig,
+  ReferencedProgram,
+  TrackedItemConfig,
+  TrackerConfig,
 } from '../../programs/keepalived/config-model.ts';
 import { getTrackerKey, isTrackedInReverse } from '../../programs/keepalived/read-vrrp.ts';
 import {

@@ -11,6 +11,7 @@ import {
   type Address,
   describeSpecialAddress,
   formatEndpoint,
+  includesAddress,
   isLinkLocal,
   isLoopback,
   parseAddress,
@@ -27,7 +28,6 @@ import { type Block, findLastStatement, getScriptPath, stripDeviceAlias } from '
 import type { SourceFile } from '../../programs/common/syntax.ts';
 import {
   type DirectorConfig,
-  includesAddress,
   listVips,
   type ReferencedProgram,
   type VirtualServerConfig,

@@ -1,10 +1,9 @@
 import { VRRP_OWNER_PRIORITY } from '../../core/model/vrrp.ts';
-import { type Address, formatAddress, isLoopback, parseAddress } from '../../core/net/cidr.ts';
+import { type Address, formatAddress, includesAddress, isLoopback, parseAddress } from '../../core/net/cidr.ts';
 import { renderDerivedConfig } from '../../programs/common/line-markers.ts';
 import { type ConfigStatement, flattenTree } from '../../programs/common/statements.ts';
 import {
   type DirectorConfig,
-  includesAddress,
   isRoutedByOtherMeans,
   listVips,
   type VrrpInstanceConfig,

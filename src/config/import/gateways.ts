@@ -1,8 +1,7 @@
 // Puts routers at the gateways of directors whose files give their whole network. Such a director gets no further link or address.
 
-import { type Address, parseDestination, subnetContains } from '../../core/net/cidr.ts';
+import { type Address, includesAddress, parseDestination, subnetContains } from '../../core/net/cidr.ts';
 import { listGroups, uniqueBy } from '../../core/util/lists.ts';
-import { includesAddress } from '../../programs/keepalived/config-model.ts';
 import type { MachineFacts } from './facts.ts';
 import type { AddressAssignment, InferredSegment, Network } from './segments.ts';
 

@@ -1,11 +1,10 @@
 // What no lab can test, whatever its topology.
 
 import { modes } from '../../core/modes/index.ts';
-import { describeSpecialAddress } from '../../core/net/cidr.ts';
+import { describeSpecialAddress, includesAddress } from '../../core/net/cidr.ts';
 import {
   type CheckerConfig,
   type ImportBlocker,
-  includesAddress,
   isRoutedByOtherMeans,
   isVipUnmanaged,
   type RealServerConfig,

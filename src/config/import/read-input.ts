@@ -5,6 +5,7 @@ import {
   type Address,
   describeSpecialAddress,
   getHostPrefix,
+  includesAddress,
   parseAddress,
   parseDestination,
   parseSubnet,
@@ -28,12 +29,7 @@ import { addTemplateError, hasTemplateSuffix } from '../../programs/common/templ
 import { CUSTOM_BUILD_DRIVER } from '../../programs/drivers/index.ts';
 import { detectProgram, findTableManager, getProxyProgram } from '../../programs/index.ts';
 import { containsIpvsadmRules, readIpvsadmRules } from '../../programs/ipvs/read-rules.ts';
-import {
-  type DirectorConfig,
-  includesAddress,
-  listVips,
-  type VirtualServerConfig,
-} from '../../programs/keepalived/config-model.ts';
+import { type DirectorConfig, listVips, type VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
 import { keepalived } from '../../programs/keepalived/index.ts';
 import { type PreprocessedConfig, preprocessConfig } from '../../programs/keepalived/preprocessor.ts';
 import { createEmptyConfig, readDirectorConfig } from '../../programs/keepalived/read-director.ts';

@@ -10,11 +10,11 @@ import { addsAddressWithDpip } from '../../core/model/dpvs.ts';
 import { MODES } from '../../core/model/keywords.ts';
 import { listensOn } from '../../core/model/proxy.ts';
 import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
-import { type Address, formatSubnet, getHostPrefix, subnetContains } from '../../core/net/cidr.ts';
+import { type Address, formatSubnet, getHostPrefix, includesAddress, subnetContains } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { ImportNotes, type ImportWarning } from '../../programs/common/notes.ts';
-import { includesAddress, type TunnelConfig } from '../../programs/keepalived/config-model.ts';
+import type { TunnelConfig } from '../../programs/keepalived/config-model.ts';
 import { type Guess, renderGuess } from '../guesses.ts';
 import { findLimitViolation } from '../source.ts';
 import {

@@ -11,7 +11,6 @@ import {
 } from '../../core/net/cidr.ts';
 import type { LocalFile } from '../../programs/common/config-folder.ts';
 import { selectFiles } from '../../programs/common/syntax.ts';
-import { listVips } from '../../programs/keepalived/config-model.ts';
 import { listBoundAddresses, listRoutedVips, listUnpeeredAddresses } from './anycast.ts';
 import type { DirectorSource, RoutingSource } from './cluster.ts';
 import { needsGateway } from './segments.ts';
@@ -40,7 +39,7 @@ export function deriveRoutingPeer(original: DirectorSource): DirectorSource {
   const rewrite = createRewriter(routing, [
     ...listRoutedVips([original]),
     ...listUnpeeredAddresses([original]),
-    ...listVips(original.config).map(({ address }) => address),
+    ...original.config.instances.flatMap(({ vips }) => vips).map(({ address }) => address),
   ]);
   const rewriteFile = (own: LocalFile) => ({ ...own, bytes: Buffer.from(rewrite(own.bytes.toString())) });
   const file = rewriteFile(routing.file);

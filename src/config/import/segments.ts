@@ -7,6 +7,7 @@ import {
   describeSpecialAddress,
   formatSubnet,
   getHostPrefix,
+  includesAddress,
   isLinkLocal,
   isLoopback,
   parseAddress,
@@ -22,7 +23,6 @@ import { stripDeviceAlias, TUNNEL_DEVICE } from '../../programs/common/statement
 import {
   DEFAULT_PREFIX,
   findFloatingGateway,
-  includesAddress,
   type VirtualServerConfig,
 } from '../../programs/keepalived/config-model.ts';
 import type { Guess } from '../guesses.ts';

@@ -5,6 +5,7 @@ import { modes } from '../../core/modes/index.ts';
 import {
   type Address,
   getHostRange,
+  includesAddress,
   isInNetwork,
   isLoopback,
   parseAddress,
@@ -15,7 +16,7 @@ import {
 import { uniqueBy } from '../../core/util/lists.ts';
 import type { ImportNotes } from '../../programs/common/notes.ts';
 import { TUNNEL_DEVICE } from '../../programs/common/statements.ts';
-import { includesAddress, type VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
+import type { VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
 import { type Cluster, findUnusedName, getInstanceDevice, type ImportedDirector } from './cluster.ts';
 import { type BackendRouter, connectGateways } from './gateways.ts';
 import { type AddressAssignment, type InferredSegment, isTunnelled, Network, needsGateway } from './segments.ts';

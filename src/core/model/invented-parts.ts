@@ -34,7 +34,7 @@ type PartIdentity =
  * The checks that a part may make fail: those of the running `cluster`, those and the checks on the user's `files`, or
  * some checks of one service.
  */
-export type FailureScope = 'cluster' | 'files' | { readonly service: string; readonly checks: readonly CheckId[] };
+type FailureScope = 'cluster' | 'files' | { readonly service: string; readonly checks: readonly CheckId[] };
 
 export type InventedPart = PartIdentity & {
   /** A noun phrase that completes "this may be due to ...", such as "the lab's certificate in place of /etc/ssl/site.pem". */

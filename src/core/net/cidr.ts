@@ -210,3 +210,8 @@ export function formatAddressSet(entries: readonly string[]): string {
   const ranges = toAddressRanges(entries).map(({ first, last }) => (first === last ? first : `${first}-${last}`));
   return [...ranges, ...entries.filter((entry) => !parseSubnetOrAddress(entry))].join(', ');
 }
+
+/** Returns whether one of the items has an address. */
+export function includesAddress(items: readonly { readonly address: Address }[], { text }: Address): boolean {
+  return items.some(({ address }) => address.text === text);
+}

@@ -78,7 +78,7 @@ export interface LineRemark {
   readonly text: string;
 }
 
-export interface DormantProtocol {
+interface DormantProtocol {
   readonly name: string;
   /** Whether it provides the routes, or sends them to a neighbour. */
   readonly role: 'source' | 'speaker';

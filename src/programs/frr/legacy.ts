@@ -7,7 +7,7 @@ import type { SourceFile } from '../common/syntax.ts';
 const DAEMONS = ['bgpd', 'ospfd', 'ospf6d', 'staticd', 'bfdd', 'zebra'];
 
 /** Where a node has the files of the other daemons. FRR itself does not look there. */
-export const PARTS_FOLDER = '/etc/frr/parts';
+const PARTS_FOLDER = '/etc/frr/parts';
 
 /** Lists the paths in a node of the files that belong to a main file, such as zebra.conf to ospfd.conf. */
 export function listPartPaths(mainPath: string): readonly string[] {

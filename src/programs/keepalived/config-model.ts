@@ -1,6 +1,6 @@
 import type { DriverName, Mode } from '../../core/model/keywords.ts';
 import type { ConnectionLimit, DpvsServiceOptions, TunnelOptions } from '../../core/model/service.ts';
-import { type Address, isLinkLocal, subnetContains } from '../../core/net/cidr.ts';
+import { type Address, includesAddress, isLinkLocal, subnetContains } from '../../core/net/cidr.ts';
 import type { ConfigLocation } from '../common/notes.ts';
 import type { Block, ConfigStatement, ConfiguredAddress } from '../common/statements.ts';
 import type { SourceFile } from '../common/syntax.ts';
@@ -49,7 +49,7 @@ export interface DirectorConfig extends ReturnType<typeof readHostSettings> {
   readonly driver: DriverName | undefined;
 }
 
-export interface TableManagerConfig {
+interface TableManagerConfig {
   readonly program: string;
   readonly file: SourceFile;
   /** The files of further processes, each with services of its own. */
@@ -181,11 +181,6 @@ export function isNextTo({ address, prefix }: ConfiguredAddress, other: Address)
 /** Returns whether a service's persistence engine drops all of its traffic (ip_vs_sip_fill_param in ip_vs_pe_sip.c). */
 export function isBlockedByEngine({ persistenceEngine, persistence, protocol }: VirtualServerConfig): boolean {
   return persistenceEngine?.name === 'sip' && persistence !== undefined && protocol !== 'udp';
-}
-
-/** Returns whether one of the items has an address. */
-export function includesAddress(items: readonly { readonly address: Address }[], { text }: Address): boolean {
-  return items.some(({ address }) => address.text === text);
 }
 
 /** Lists the addresses of all VRRP instances of a director. */
