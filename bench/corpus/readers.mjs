@@ -101,6 +101,7 @@ function listModelAddresses(lab) {
     ...lab.nodes.flatMap((node) => [...(node.loopbacks ?? []), ...(node.claimedVips ?? [])]),
     ...lab.nodes.flatMap(({ preparation = [] }) => preparation.flatMap((command) => command.split(/[\s/']+/))),
     ...[...lab.services, ...(lab.blackBoxServices ?? [])].map(({ vip }) => vip),
+    ...(lab.bgp ?? []).flatMap(({ sessions = [] }) => sessions.map(({ directorAddress }) => directorAddress)),
   ];
 }
 
