@@ -19,11 +19,13 @@ const CHECKS = {
   // With a valid file, `status` exits with code 3 of the LSB: the program is not running.
   ldirectord: { folder: '/etc/ha.d', command: 'ldirectord "$1" status; [ $? = 3 ]' },
   nftables: { folder: '/etc/nftables', command: 'nft --check --file "$1"' },
-  // A file without an `events` block is one of conf.d.
+  // A file may be the main one, or belong at the top level, in `http` or in `stream`.
   nginx: {
     folder: '/etc/nginx',
-    command: `if grep -Eq '^[[:space:]]*events' "$1"; then nginx -t -c "$1"; else
-      printf 'events {}\nhttp { include %s; }\n' "$1" > /etc/nginx/main.conf && nginx -t -c /etc/nginx/main.conf; fi`,
+    command: `nginx -t -c "$1" || for body in "include $1;" "http { include $1; }" "stream { include $1; }"; do
+      echo "include modules-enabled/*.conf; events {} $body" > lab-main.conf
+      nginx -t -c /etc/nginx/lab-main.conf && exit
+    done`,
   },
 };
 
@@ -38,7 +40,7 @@ export async function findRejection(setUp) {
   if (!check) return undefined;
   await buildImage();
   const file = resolve(setUp.folder, setUp.arguments[0]);
-  const script = `mkdir -p ${check.folder} && cp -R /given/. ${check.folder} && cd ${check.folder} && ${check.command}`;
+  const script = `mkdir -p ${check.folder} && cp -R /given/. ${check.folder} && cd ${check.folder} && { ${check.command}; }`;
   const container = ['--rm', '--network', 'none', '--cap-add', 'NET_ADMIN', '--volume', `${dirname(file)}:/given:ro`];
   const command = ['sh', '-c', script, 'check', `${check.folder}/${basename(file)}`];
   const result = await $({ quiet: true, nothrow: true })`docker run ${container} ${IMAGE} ${command}`;

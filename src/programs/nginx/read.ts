@@ -26,14 +26,8 @@ import { listMentionedRequests, listServerRequests, type NginxRule, readBackend,
 
 const FOLDER = posix.dirname(NGINX_CONF);
 
-/** The main file for those that belong in an `http` or a `stream` block. */
-const DEFAULT_MAIN = `include ${FOLDER}/modules-enabled/*.conf;
-events { worker_connections 1024; }
-http {
-    include ${FOLDER}/mime.types;
-    include ${FOLDER}/conf.d/*.conf;
-}
-`;
+/** Where the lab's main file includes the files that have their own `http` or `stream` block. */
+const TOP_LEVEL_PATTERN = `${FOLDER}/main.d/*.conf`;
 
 /** What the main file of Debian's package includes, for a machine whose files lack it. */
 const PACKAGED_MAIN = 'http { include conf.d/*.conf; include sites-enabled/*; }';
@@ -154,6 +148,26 @@ function isStreamFile(file: LocalFile): boolean {
   return findStatements(directives, 'server').some(({ block = [] }) => findLastStatement(block, 'proxy_pass'));
 }
 
+/** Returns whether a file has one of these blocks at its top level. */
+function hasTopLevelBlock(file: LocalFile, ...names: readonly string[]): boolean {
+  const directives = parseDirectives(file, () => []);
+  return findStatements(directives, ...names).length > 0;
+}
+
+/** Renders the main file for given files of which none is one. nginx accepts only one `http` and one `stream` block. */
+function renderMainFile(given: readonly LocalFile[]): string {
+  const isGiven = (...names: readonly string[]) => given.some((file) => hasTopLevelBlock(file, ...names));
+  const httpBlock = `http {\n    include ${FOLDER}/mime.types;\n    include ${FOLDER}/conf.d/*.conf;\n}\n`;
+  const streamBlock = `stream {\n    include ${FOLDER}/stream.d/*.conf;\n}\n`;
+  return [
+    `include ${FOLDER}/modules-enabled/*.conf;\n`,
+    'events { worker_connections 1024; }\n',
+    isGiven('http') ? '' : httpBlock,
+    given.some(isStreamFile) && !isGiven('stream') ? streamBlock : '',
+    isGiven('http', 'stream') ? `include ${TOP_LEVEL_PATTERN};\n` : '',
+  ].join('');
+}
+
 export function isMainFile(text: string): boolean {
   return /^\s*events\s*\{/m.test(text);
 }
@@ -173,15 +187,17 @@ function findIncludes(pattern: string, folder: ConfigFolder): ReadonlyMap<string
 /** Parses the main file and its includes. A given file that none of them finds goes into the first folder that `http` includes. */
 function parseFiles(given: readonly LocalFile[], folder: ConfigFolder) {
   const own = given.find(({ bytes }) => isMainFile(bytes.toString()));
-  const streams = given.some(isStreamFile) ? `stream {\n    include ${FOLDER}/stream.d/*.conf;\n}\n` : '';
-  const main = own ?? { path: given[0]?.path ?? '', bytes: Buffer.from(DEFAULT_MAIN + streams) };
+  const main = own ?? { path: given[0]?.path ?? '', bytes: Buffer.from(renderMainFile(given)) };
   const parse = (loose: readonly LocalFile[]) => {
     const files = new Map<string, LocalFile | string>([[NGINX_CONF, own ?? main.bytes.toString()]]);
     const isUsed = ({ path }: LocalFile) => [...files.values()].some((f) => typeof f !== 'string' && f.path === path);
     const find = (path: string) => {
       const takesLooseFiles = /\*(\.conf)?$/.test(path) && !/modules/.test(path);
-      const fits = (file: LocalFile) =>
-        !isUsed(file) && isStreamFile(file) === /stream|tcp/.test(path) && !(own && isNearMiss(file, path));
+      const hasSameContext = (file: LocalFile) =>
+        !own && hasTopLevelBlock(file, 'http', 'stream')
+          ? path === TOP_LEVEL_PATTERN
+          : path !== TOP_LEVEL_PATTERN && isStreamFile(file) === /stream|tcp/.test(path);
+      const fits = (file: LocalFile) => !isUsed(file) && hasSameContext(file) && !(own && isNearMiss(file, path));
       const getTarget = (file: LocalFile) => `${posix.dirname(path)}/${basename(file.path, '.conf')}.conf`;
       const placed = takesLooseFiles ? loose.filter(fits).map((file) => [getTarget(file), file] as const) : [];
       const isByName = !hasWildcard(path);

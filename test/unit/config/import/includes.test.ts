@@ -31,3 +31,13 @@ it.each([
   );
   expect([sources.length, assumptions?.length]).toEqual(isLoaded ? [2, 1] : [1, 0]);
 });
+
+it.each([
+  ['stream', 'stream { server { listen 3306; proxy_pass 10.0.0.21:3306; } }', 3306],
+  ['http', 'http { server { listen 81; } }', 81],
+])('includes a file with its own %s block at the top level of nginx.conf', (_, text, port) => {
+  const file = { path: '/site/part.conf', bytes: Buffer.from(text), mode: 0 };
+  const { files, listeners } = readNginxConfig([file], new ConfigFolder(file.path, { allowOutside: false }));
+  expect([...files.keys()]).toContain('/etc/nginx/main.d/part.conf');
+  expect(listeners).toMatchObject([{ port }]);
+});
