@@ -52,28 +52,57 @@ function listMainFiles(node: string, { firewalls, accepted, openFolder }: Derive
   return mains.length > 0 ? mains : files;
 }
 
+/** nft(8): `iif` and `oif` take the index of an interface, so the rules load only if it exists. `iifname` needs none. */
+const INDEXED_INTERFACES = /\b[io]if\s+(?:!=\s*)?(\{[^}]*\}|"[^"]*"|\S+)/g;
+const INTERFACE_NAME = /^[a-z][\w.-]{0,14}$/i;
+
+/** Returns a node with an idle interface for each that its rules need and its other files do not name. */
+function withRuleInterfaces(node: LabNode, context: DeriveContext): LabNode {
+  if (context.hosts.has(node.name)) return node;
+  const rules = listLoadedRules(node.name, context).map(({ text }) => text.replaceAll(/#.*/g, ''));
+  const values = [...rules.join('\n').matchAll(INDEXED_INTERFACES)].flatMap(([, value = '']) =>
+    value.split(/[{}",\s]+/),
+  );
+  const created = context.cluster.directors.find(({ name }) => name === node.name)?.config.ownDevices ?? [];
+  const known = ['lo', ...created, ...getLinks(node).map(({ name }) => name)];
+  const missing = [...new Set(values)].filter((name) => INTERFACE_NAME.test(name) && !known.includes(name));
+  if (missing.length === 0) return node;
+  for (const name of missing) {
+    const description = `the interface ${name} that the firewall names, by one without traffic`;
+    context.notes.invent(undefined, { kind: 'device', name, description });
+  }
+  // Not every kernel has dummy devices.
+  const preparation = missing.map(
+    (name, i) => `ip link show ${name} > /dev/null 2>&1 || ip link add ${name} type veth peer name idle-peer${i}`,
+  );
+  return extendNode(node, { preparation });
+}
+
 export function withFirewall(node: LabNode, context: DeriveContext): LabNode {
   // Other rules refer to the sets.
   const files = listMainFiles(node.name, context).toSorted(
     (a, b) => Number(b.format === 'ipset') - Number(a.format === 'ipset'),
   );
-  return files.reduce((extended, { file, text, format, included, missing }, i): LabNode => {
-    // nft would refuse the whole file, but it skips a wildcard without matches.
-    const lacksNamedFile = missing.some((pattern) => !hasWildcard(pattern));
-    if (format === undefined || lacksNamedFile) return extended;
-    const path = `${FIREWALL_FOLDER}${i + 1}.rules`;
-    const isScript = format.endsWith('script');
-    const extension = {
-      files: {
-        ...Object.fromEntries([...included].map(([place, one]) => [place, toUserFile(one)])),
-        ...(isScript && { [SCRIPT_RUNNER_PATH]: createFile(SCRIPT_RUNNER) }),
-        [path]: { ...createFile(text), path: toDisplayPath(file) },
-      },
-      packages: format === 'ipset' || (isScript && /\bipset\b/.test(text)) ? ['ipset'] : [],
-      preparation: [buildLoadCommand(format, path)],
-    };
-    return { ...extendNode(extended, extension), hasFirewall: true };
-  }, node);
+  return files.reduce(
+    (extended, { file, text, format, included, missing }, i): LabNode => {
+      // nft would refuse the whole file, but it skips a wildcard without matches.
+      const lacksNamedFile = missing.some((pattern) => !hasWildcard(pattern));
+      if (format === undefined || lacksNamedFile) return extended;
+      const path = `${FIREWALL_FOLDER}${i + 1}.rules`;
+      const isScript = format.endsWith('script');
+      const extension = {
+        files: {
+          ...Object.fromEntries([...included].map(([place, one]) => [place, toUserFile(one)])),
+          ...(isScript && { [SCRIPT_RUNNER_PATH]: createFile(SCRIPT_RUNNER) }),
+          [path]: { ...createFile(text), path: toDisplayPath(file) },
+        },
+        packages: format === 'ipset' || (isScript && /\bipset\b/.test(text)) ? ['ipset'] : [],
+        preparation: [buildLoadCommand(format, path)],
+      };
+      return { ...extendNode(extended, extension), hasFirewall: true };
+    },
+    withRuleInterfaces(node, context),
+  );
 }
 
 /** Lists the files that the rules of any node include, and the user has not given. */

@@ -157,3 +157,11 @@ it("lists a node's rules without counters, defaults and the tables of other prog
     'firewall rule "tcp dport 23 drop"',
   ]);
 });
+
+it('supplies the interfaces without which nft refuses its rules', () => {
+  const rules = NFT.replace('policy drop;', 'policy accept;\n\t\tiif { lo, "wg0" } accept\n\t\tiifname "tun0" accept');
+  const { lab } = importFixture({ 'k.conf': CONF, 'nftables.conf': rules });
+  const created = getNode(lab, 'lb1').preparation?.flatMap((command) => /ip link add (\S+)/.exec(command)?.[1] ?? []);
+  expect(created).toEqual(['wg0']);
+  expect(lab.inventedParts).toContainEqual(expect.objectContaining({ kind: 'device', name: 'wg0' }));
+});
