@@ -6,8 +6,8 @@ export interface ConfigStatement {
   readonly tokens: readonly string[];
   readonly location: ConfigLocation;
   readonly block?: Block | undefined;
-  /** The line of the brace that closes the block. Only the parser of keepalived.conf sets it. */
-  readonly closingLine?: number;
+  /** That of the brace that closes the block, if it is in the same file. Only the parser of keepalived.conf sets it. */
+  readonly closingLocation?: ConfigLocation;
 }
 
 /** The statements between two braces, or those of a whole file. */

@@ -159,8 +159,8 @@ function explainMisplacedKeyword(
   const owners = Object.keys(BLOCKS).filter((name) => acceptsKeyword(name, keyword));
   if (owners.length === 0) return undefined;
   const previousName = previous?.tokens[0] ?? '';
-  if (previous?.closingLine && previous.location.file === location.file && owners.includes(previousName))
-    return `"${keyword}" is outside the ${previousName} of line ${previous.location.line}, because a } in line ${previous.closingLine} closes that block too early`;
+  if (previous?.closingLocation && previous.location.file === location.file && owners.includes(previousName))
+    return `"${keyword}" is outside the ${previousName} of line ${previous.location.line}, because a } in line ${previous.closingLocation.line} closes that block too early`;
   const places = formatList([...new Set(owners.map(describeBlock))]);
   return `"${keyword}" is in the wrong block: it is a keyword of ${places}, not of ${block in CHECKERS ? block : describeBlock(block)}`;
 }

@@ -92,7 +92,7 @@ export interface ConfigLine {
 
 interface MutableStatement extends ConfigStatement {
   block?: MutableStatement[];
-  closingLine?: number;
+  closingLocation?: ConfigLocation;
 }
 
 /** Blocks that keepalived opens even without a { (process_stream in lib/parser.c). */
@@ -134,7 +134,7 @@ export function parseConfigTree(lines: readonly ConfigLine[], notes: ImportNotes
         const message = 'unmatched }: either an earlier { is missing or this brace is extra';
         const closed = openBlocks.pop();
         if (!closed) notes.rejectKeyword('unknown', location, message);
-        else if (closed.location.file === location.file) closed.closingLine = location.line;
+        else if (closed.location.file === location.file) closed.closingLocation = location;
       } else {
         finishStatement();
         const owner = currentBlock().at(-1);

@@ -42,9 +42,8 @@ export function findSuspectedPart(lab: Lab, { cause, node, text }: Suspect): Inv
 }
 
 /** Returns the invented part that the diagnosis would name as the cause of a failure. */
-export function findInventedCause(incident: Incident): InventedPart | undefined {
-  const { lab } = incident;
+export function findInventedCause(lab: Lab, createIncident: () => Incident): InventedPart | undefined {
   if (!lab.inventedParts?.some(({ kind }) => ['node', 'server', 'link'].includes(kind))) return undefined;
-  const [first] = listSymptoms(incident).flatMap(({ suspects }) => suspects);
+  const [first] = listSymptoms(createIncident()).flatMap(({ suspects }) => suspects);
   return first && findSuspectedPart(lab, first);
 }

@@ -26,7 +26,8 @@ export function replayRun({ lab, entries, capture }: SavedRun): readonly CheckRe
     const recording = new Recording(lab, log, capture, entry);
     for (const outcome of evaluateStage(checks, recording, results, entry.error)) {
       const result = toCheckResult(outcome, plan.title, entry, stalls);
-      const findCause = () => findInventedCause(new Incident(recording, result, findSnapshots(entries, index)));
+      const createIncident = () => new Incident(recording, result, findSnapshots(entries, index));
+      const findCause = () => findInventedCause(lab, createIncident);
       results.push(excuseInventedParts(result, lab, results, findCause));
     }
   }

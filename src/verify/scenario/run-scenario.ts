@@ -58,7 +58,8 @@ export async function runScenario(
       await testbed.beginStep(index);
       for (const stage of stages.filter(({ isFirstRunOnly }) => repetition === 0 || !isFirstRunOnly))
         for (const evaluated of await runStage(testbed, stage, title, results)) {
-          const result = excuseInventedParts(evaluated, lab, results, () => findInventedCause(toIncident(evaluated)));
+          const findCause = () => findInventedCause(lab, () => toIncident(evaluated));
+          const result = excuseInventedParts(evaluated, lab, results, findCause);
           results.push(result);
           emit({ type: 'check', lab: lab.name, result });
           if (result.verdict === 'failed') diagnose(result);
