@@ -22,7 +22,7 @@ import {
   findTransportMismatches,
 } from './backends.ts';
 import type { Definition, DeriveContext, ScriptPlan } from './context.ts';
-import { findUnloadableRules } from './firewall.ts';
+import { findMissingInterfaces, findUnloadableRules } from './firewall.ts';
 import { findDistantServers, reviewHosts } from './hosts.ts';
 import { listGuessedParts, listInventedParts, withInventedParts } from './invented-parts.ts';
 import { findAbsentServers, findFailedUnits, listMachineGaps, noteUnreadFiles, withMachineFacts } from './machines.ts';
@@ -135,6 +135,7 @@ export function completeLab(resolved: Lab, entries: readonly Definition[], conte
     ...findTwoWayScripts(context),
     ...findUnrequestedServices(resolved, context),
     ...findUnloadableRules(context),
+    ...findMissingInterfaces(resolved, context),
     ...reviewRouting(routed, context),
     ...findRisks(context),
     ...obstacles,

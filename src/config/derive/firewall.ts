@@ -56,16 +56,33 @@ function listMainFiles(node: string, { firewalls, accepted, openFolder }: Derive
 const INDEXED_INTERFACES = /\b[io]if\s+(?:!=\s*)?(\{[^}]*\}|"[^"]*"|\S+)/g;
 const INTERFACE_NAME = /^[a-z][\w.-]{0,14}$/i;
 
-/** Returns a node with an idle interface for each that its rules need and its other files do not name. */
-function withRuleInterfaces(node: LabNode, context: DeriveContext): LabNode {
-  if (context.hosts.has(node.name)) return node;
+/** Lists the interfaces that a node's rules need and its other files do not name. */
+function listMissingInterfaces(node: LabNode, context: DeriveContext): readonly string[] {
+  if (context.hosts.has(node.name)) return [];
   const rules = listLoadedRules(node.name, context).map(({ text }) => text.replaceAll(/#.*/g, ''));
   const values = [...rules.join('\n').matchAll(INDEXED_INTERFACES)].flatMap(([, value = '']) =>
     value.split(/[{}",\s]+/),
   );
   const created = context.cluster.directors.find(({ name }) => name === node.name)?.config.ownDevices ?? [];
   const known = ['lo', ...created, ...getLinks(node).map(({ name }) => name)];
-  const missing = [...new Set(values)].filter((name) => INTERFACE_NAME.test(name) && !known.includes(name));
+  return [...new Set(values)].filter((name) => INTERFACE_NAME.test(name) && !known.includes(name));
+}
+
+/** If such a name is misspelt, the real machine loads none of its rules, so the lab must not pass. */
+export function findMissingInterfaces({ nodes }: Lab, context: DeriveContext): readonly FileFinding[] {
+  const names = new Set(nodes.flatMap((node) => listMissingInterfaces(node, context)));
+  return [...names].flatMap((name): FileFinding | [] => {
+    const subject = `interface ${name}`;
+    if (context.accepted.includes(subject)) return [];
+    const advice = `correct the name, or add \`untested: ["${subject}"]\` to the lab file`;
+    const actual = `only the firewall names it, and nft loads no rules on a machine that lacks it; ${advice}`;
+    return { id: 'files.tested', subject, verdict: 'inconclusive', actual };
+  });
+}
+
+/** Returns a node with an idle stand-in for each missing interface. */
+function withRuleInterfaces(node: LabNode, context: DeriveContext): LabNode {
+  const missing = listMissingInterfaces(node, context);
   if (missing.length === 0) return node;
   for (const name of missing) {
     const description = `the interface ${name} that the firewall names, by one without traffic`;

@@ -163,5 +163,6 @@ it('supplies the interfaces without which nft refuses its rules', () => {
   const { lab } = importFixture({ 'k.conf': CONF, 'nftables.conf': rules });
   const created = getNode(lab, 'lb1').preparation?.flatMap((command) => /ip link add (\S+)/.exec(command)?.[1] ?? []);
   expect(created).toEqual(['wg0']);
+  expect(lab.findings).toContainEqual(expect.objectContaining({ subject: 'interface wg0', verdict: 'inconclusive' }));
   expect(lab.inventedParts).toContainEqual(expect.objectContaining({ kind: 'device', name: 'wg0' }));
 });
