@@ -265,7 +265,7 @@ export function withMachines(lab: Lab, machines: readonly Machine[]): Lab {
   const setsItselfUp = startsUnconfigured && lab.nodes.some((node) => runsCustomCommand(node, lab.scenario));
   const toRunningNode = (node: LabNode) =>
     node.isBlank ? { programs: [], ...getNode(observed, node.name), kernel: node.kernel } : node;
-  const { hasDerivedScenario: _, maxServicesInFull: __, minUptimeMs: ___, ...withoutDefault } = found;
+  const { hasDerivedScenario: _, representatives: __, minUptimeMs: ___, ...withoutDefault } = found;
   const running = {
     ...(hasOwnScenario ? { ...withoutDefault, scenario: lab.scenario } : found),
     ...(setsItselfUp && { startsUnconfigured }),

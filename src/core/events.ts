@@ -105,6 +105,11 @@ export interface CheckResult {
   readonly subject: string;
   /** The name of the service, if the subject is one. */
   readonly service?: string;
+  /**
+   * Set if the check has covered the alike services of a large cluster: the names of those for which it has not passed. The rest of
+   * the result is then that of the worst one.
+   */
+  readonly unpassedServices?: readonly string[];
   /** The client, if the check judges only its requests to that service. */
   readonly client?: string;
   readonly step: string;

@@ -84,8 +84,8 @@ export function withServerImages(baseImage: Image, lab: Lab, node: LabNode): Ima
 
 /** Configures the servers for a node's services and its `serve` list. */
 export function buildServersConfig(lab: Lab, node: LabNode): NodeConfig {
-  const buildPooled = (server: LabNode) => buildPooledResponder(server, getListeners(lab, server));
-  if (node.pooledServers) return mergeNodeConfigs(node.pooledServers.map(buildPooled));
+  const pooled = node.pooledServers?.map((server) => ({ server, ports: getListeners(lab, server) }));
+  if (pooled) return mergeNodeConfigs([buildPooledResponder(node, pooled)]);
   const listeners = getListeners(lab, node);
   const backsService = (server: ServerDefinition) => listeners.some((l) => l.server === server && l.addresses[0]);
   const buildConfig = (server: ServerDefinition) => {
@@ -237,7 +237,9 @@ function buildRoleConfig(lab: Lab, node: LabNode): Partial<NodeConfig> {
         node.manual || node.isMirrored || node.hasBootFiles ? {} : buildHiddenVipConfig(lab, node),
       ]);
     case 'realserver': {
-      const config = buildRealServerConfig({ ...lab, services: lab.preparedServices ?? lab.services }, node);
+      const prepared = { ...lab, services: lab.preparedServices ?? lab.services };
+      const servers = node.pooledServers ?? [node];
+      const config = mergeNodeConfigs(servers.map((server) => buildRealServerConfig(prepared, server)));
       // If the user's own script sets up the node, the kernel must still have the modules.
       return node.manual ? { modules: config.modules } : config;
     }

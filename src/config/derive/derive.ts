@@ -120,7 +120,7 @@ function deriveSavedLab(file: DeclaredLab, errors: LabErrors, access: FileAccess
   );
   if (!result.ok) return result;
   const { lab: savedLab, remarks } = result.value;
-  const { hasDerivedScenario: _, partStarts: __, maxServicesInFull: ___, minUptimeMs: ____, ...rest } = savedLab;
+  const { hasDerivedScenario: _, partStarts: __, representatives: ___, minUptimeMs: ____, ...rest } = savedLab;
   const lab: Lab = {
     ...rest,
     hasSavedStandIns: true,

@@ -20,6 +20,7 @@ import type { Interface, LabNode } from '../../core/model/node.ts';
 import { listNearestDirectors, losesGateway } from '../../core/model/routing-graph.ts';
 import { listNextHops } from '../../core/model/routing-protocols.ts';
 import { isVirtualService, type Service } from '../../core/model/service.ts';
+import { isAlikeService } from '../../core/model/service-classes.ts';
 import { modes } from '../../core/modes/index.ts';
 import { formatFirstItems } from '../../core/text/format.ts';
 import { groupBy, listGroups, uniqueBy } from '../../core/util/lists.ts';
@@ -217,11 +218,15 @@ export function listSwitchFaults({ lab, servers }: ScenarioContext): readonly Fa
 }
 
 /** Closes the ports of every sampled server. One of each kind is also powered off, and hangs. */
-export function listServerFaults({ lab, servers, notes }: ScenarioContext): readonly FaultRow[] {
-  const sample = sampleServers(servers);
+export function listServerFaults(context: ScenarioContext): readonly FaultRow[] {
+  const { lab, servers, notes, classes } = context;
+  const sample = sampleServers(context);
   const tested = new Set(sample.flat().map(({ service }) => service));
-  const sparedNames = listBalancingProxyServices(servers).flatMap((service) =>
-    tested.has(service) ? [] : service.name,
+  const services = classes
+    ? uniqueBy(servers, ({ service }) => service).map(({ service }) => service)
+    : listBalancingProxyServices(servers);
+  const sparedNames = services.flatMap((service) =>
+    tested.has(service) || isAlikeService(lab, service.name) ? [] : service.name,
   );
   if (sparedNames.length > 0)
     notes.warn(
@@ -272,7 +277,7 @@ function formatPortClosure(
 export function listServiceFaults(context: ScenarioContext): readonly FaultRow[] {
   const { lab, servers, notes } = context;
   const hasFallback = (service: Service) => isVirtualService(service) && Boolean(service.sorry ?? service.quorum);
-  const primaries = servers.filter(({ isBackup }) => !isBackup);
+  const primaries = servers.filter(({ isBackup, service }) => !isBackup && !isAlikeService(lab, service.name));
   const services = [...groupBy(primaries, ({ service }) => service)].sort(([, a], [, b]) => a.length - b.length);
   const sample = uniqueBy(services, ([service, [{ hasBackup }]]) =>
     hasFallback(service) || hasBackup ? service.name : '',

@@ -11,6 +11,7 @@ import {
   getPreferredMasters,
   getRoutingDomains,
   listServices,
+  requireDefined,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { getRequestKey, listFallbacks, type ObservedBackend } from '../../core/model/proxy.ts';
@@ -24,6 +25,7 @@ import {
   type Service,
   type VirtualService,
 } from '../../core/model/service.ts';
+import { isAlikeService } from '../../core/model/service-classes.ts';
 import { KEEPALIVED } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { groupBy, listGroups } from '../../core/util/lists.ts';
@@ -34,6 +36,7 @@ import { getProxyProgram } from '../../programs/index.ts';
 import type { DeriveContext } from './context.ts';
 import { hasStandInRoute, listRedundantNextHops } from './routing.ts';
 import { hasStandIn } from './scripts.ts';
+import type { ServiceClasses } from './service-classes.ts';
 import { type Checker, checksApplication } from './services.ts';
 import { listUnknownPeers } from './unknown-timers.ts';
 
@@ -72,14 +75,14 @@ export interface ScenarioContext extends DeriveContext {
   readonly servers: readonly ServerRole[];
   /** The servers that each of several proxies has on its own node. They are no loss to a service when that node fails. */
   readonly localServers: readonly ServerRole[];
+  /** Set for a large cluster. */
+  readonly classes: ServiceClasses | undefined;
 }
 
 /** Stopping a server takes two cycles of its health check, so large clusters get a sample. */
 const MAX_SAMPLED_SERVERS = 4;
 /** The sample grows by at most this many servers, so that each service of a proxy loses one. */
 const MAX_FURTHER_BACKENDS = 12;
-/** With more servers than this, their health checks make every step expensive, so the sample is halved. */
-export const VERY_MANY_SERVERS = 50;
 
 export function listServerRoles(lab: Lab, context: DeriveContext): readonly ServerRole[] {
   const realServers = lab.services.flatMap((service) =>
@@ -235,21 +238,40 @@ export function listBalancingProxyServices(roles: readonly ServerRole[]): readon
   );
 }
 
-/** Returns the roles of each sampled server. */
-export function sampleServers(roles: readonly ServerRole[]): readonly (readonly [ServerRole, ...ServerRole[]])[] {
+/** Returns the roles of each server that takes faults. */
+export function sampleServers({ lab, servers, classes }: ScenarioContext): readonly ServerRoles[] {
+  return classes ? sampleServerClasses(lab, servers, classes) : sampleFewServers(servers);
+}
+
+/** The roles of one node. */
+type ServerRoles = readonly [ServerRole, ...ServerRole[]];
+
+/** Takes one server of each class. If there are too many, the smallest classes come first, because a mistake is usually alone. */
+function sampleServerClasses(lab: Lab, roles: readonly ServerRole[], classes: ServiceClasses): readonly ServerRoles[] {
+  const getKey = (role: ServerRole) => `${classes.getServerKey(role.service, role.node)} ${getServerKind([role])}`;
+  const isTestedInFull = ({ service }: ServerRole) => !isAlikeService(lab, service.name);
+  const nodes = listGroups(roles, getKey)
+    .sort((a, b) => a.length - b.length)
+    .flatMap((members) => members.find(isTestedInFull)?.node ?? []);
+  const rolesByNode = groupBy(roles.filter(isTestedInFull), ({ node }) => node);
+  const sample = [...new Set(nodes)].slice(0, MAX_SAMPLED_SERVERS + MAX_FURTHER_BACKENDS);
+  return sample.map((node) => requireDefined(rolesByNode.get(node), `role of ${node}`));
+}
+
+function sampleFewServers(roles: readonly ServerRole[]): readonly ServerRoles[] {
   const byService = [...groupBy(roles, ({ service }) => service).values()];
   const ranked = byService.flatMap((own) => own.map((role, index) => ({ role, index })));
   const interleaved = ranked.sort((a, b) => a.index - b.index).map(({ role }) => role);
   const servers = [...groupBy(interleaved, ({ node }) => node).values()];
   const firstOfEachKind = [...groupBy(servers, getServerKind).values()].map(([first]) => first);
   const ordered = [...new Set([...firstOfEachKind, ...servers])];
-  const size = servers.length > VERY_MANY_SERVERS ? MAX_SAMPLED_SERVERS / 2 : MAX_SAMPLED_SERVERS;
+  const size = MAX_SAMPLED_SERVERS;
   // The last server of a list is the likeliest to differ from the others.
   const sample = ordered.length > size ? [...ordered.slice(0, size - 1), ...ordered.slice(-1)] : ordered;
   const unusual = firstOfEachKind.filter((own) => own.some(({ checkTarget }) => checkTarget !== 'agent'));
   const chosen = new Set([...sample, ...unusual]);
   // Each backend of a proxy has its own checks and retries, so a server of another says nothing about it.
-  const maxSize = chosen.size + (servers.length > VERY_MANY_SERVERS ? 0 : MAX_FURTHER_BACKENDS);
+  const maxSize = chosen.size + MAX_FURTHER_BACKENDS;
   for (const service of listBalancingProxyServices(roles)) {
     const isUsed = (own: readonly ServerRole[]) => own.some((role) => role.service === service);
     const server = servers.find(isUsed);

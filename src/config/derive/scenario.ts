@@ -27,6 +27,7 @@ import { hasTypedWork, lacksKeepalivedUnit } from '../../core/model/machine.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { dropsClientsWhenDrained, getSchedulableServers } from '../../core/model/scheduling.ts';
 import { isVirtualService, type VirtualService } from '../../core/model/service.ts';
+import { isAlikeService, listContractSteps } from '../../core/model/service-classes.ts';
 import type { SnatRule } from '../../core/model/snat.ts';
 import { type FaultStep, KEEPALIVED, listStepFaults, type Step } from '../../core/model/step.ts';
 import type { Dependency, ScriptObservation } from '../../core/model/user-files.ts';
@@ -60,14 +61,13 @@ import {
   type ScenarioContext,
   type ServerRole,
   sampleDirectors,
-  VERY_MANY_SERVERS,
 } from './parts.ts';
 import { findVoidPromises, limitBackendLoss, withPromises } from './promises.ts';
 import { listRebootSteps } from './reboots.ts';
 import { applyScriptWeights } from './scripts.ts';
+import { findServiceClasses } from './service-classes.ts';
 import { listUnknownPeers, listUnpredictedFaults } from './unknown-timers.ts';
 
-const MAX_SERVICES_IN_FULL = 20;
 const MIN_UPTIME_MS = 30_000;
 
 /** Returns a lab with its default scenario. */
@@ -75,7 +75,8 @@ export function withDerivedScenario(described: Lab, context: DeriveContext): Lab
   const vrrp = described.vrrp.map((instance) =>
     instance.preempt ? instance : { ...instance, contenders: listLastingMasters(instance, context) },
   );
-  const lab = { ...described, vrrp };
+  const classes = findServiceClasses({ ...described, vrrp }, context);
+  const lab = { ...described, vrrp, ...(classes && { representatives: classes.representatives }) };
   noteUntestedFailover(lab, context);
   if (lab.timeouts && lab.services.some(({ protocol }) => protocol === 'tcp'))
     context.notes.assume(
@@ -83,7 +84,8 @@ export function withDerivedScenario(described: Lab, context: DeriveContext): Lab
       `no connection is idle for ${formatMs(lab.timeouts.tcpMs)}, after which the directors drop it`,
     );
   const servers = listServerRoles(lab, context);
-  const scenario = listSteps({ ...context, lab, servers, localServers: listLocalServerRoles(lab, context) });
+  const localServers = listLocalServerRoles(lab, context);
+  const scenario = listSteps({ ...context, lab, servers, localServers, classes });
   const findings = [...(lab.findings ?? []), ...findVoidPromises(lab)];
   const mayHaveUnknownTimers = context.proxies.length > 0 || lab.nodes.some(({ isBlank }) => isBlank);
   return {
@@ -91,7 +93,6 @@ export function withDerivedScenario(described: Lab, context: DeriveContext): Lab
     hasDerivedScenario: true,
     scenario,
     findings,
-    maxServicesInFull: MAX_SERVICES_IN_FULL,
     ...(mayHaveUnknownTimers && { minUptimeMs: MIN_UPTIME_MS }),
   };
 }
@@ -117,7 +118,7 @@ function listSteps(context: ScenarioContext): readonly Step[] {
   const hasOwnAddresses = ({ addresses }: VrrpInstance) =>
     !addresses[0] || addresses.some(({ address }) => !listServices(lab).some((s) => s.vip === address));
   return [
-    ...listServices(lab).map(({ name }): Step => ({ kind: 'contract', service: name })),
+    ...listContractSteps(lab),
     ...lab.vrrp.filter(hasOwnAddresses).map(({ name }): Step => ({ kind: 'vrrp', instance: name })),
     ...lab.snat
       .filter((rule) => !findSnatInstance(lab, rule) || findVrrpInstanceByAddress(lab, rule.to))
@@ -272,10 +273,12 @@ function buildUnhealthyServerSteps({ lab, servers }: ScenarioContext): readonly 
     ['tcp', 'http', 'ssl'].includes(service.health?.probe.kind ?? '') &&
     !losesQuorum(service, node);
   const checked = servers.filter(({ checkTarget }) => checkTarget !== 'none');
-  const target = listGroups(checked, ({ node }) => node).find((roles) => roles.every(isRemovable));
+  const target = listGroups(checked, ({ node }) => node)
+    .filter((roles) => roles.some(({ service }) => !isAlikeService(lab, service.name)))
+    .find((roles) => roles.every(isRemovable));
   // Rules may masquerade the requests, which then look like health checks.
   const mayMasquerade = getDirectors(lab).some(({ hasFirewall, setup }) => hasFirewall ?? setup);
-  if (!target || mayMasquerade || servers.length > VERY_MANY_SERVERS) return [];
+  if (!target || mayMasquerade) return [];
   return createFaultStep(lab, `unhealthy:${target[0].node}`);
 }
 
@@ -283,7 +286,9 @@ function buildUnhealthyServerSteps({ lab, servers }: ScenarioContext): readonly 
 function buildHashFallbackSteps(context: ScenarioContext): readonly FaultStep[] {
   const { lab } = context;
   const [director] = listDrainedDirectors(context);
-  const service = lab.services.find(({ name, fallsBack }) => fallsBack && listRoutedDirectors(lab, name).length > 1);
+  const service = lab.services
+    .filter(({ name }) => !isAlikeService(lab, name))
+    .find(({ name, fallsBack }) => fallsBack && listRoutedDirectors(lab, name).length > 1);
   const server = service && getSchedulableServers(service).find(({ node }) => !isDirector(lab, node))?.node;
   if (!director || !service || !server) return [];
   const users = lab.services.filter(({ realServers }) => realServers.some(({ node }) => node === server));
@@ -311,8 +316,7 @@ function buildProxyMaintenanceSteps(serverSteps: readonly FaultStep[], context: 
     .filter(({ node }) => isUsed(node) && isChecked(node) && !isDirector(lab, node));
   // A new worker checks the last server last.
   const fault = candidates.findLast(({ kind }) => kind === 'stop') ?? candidates.at(-1);
-  const isLarge = new Set(servers.map(({ node }) => node)).size > VERY_MANY_SERVERS;
-  if (!fault || !reload || isLarge) return [];
+  if (!fault || !reload) return [];
   const steps = [`drain:${fault.node}`, `unhealthy:${fault.node}`, [fault.text, reload.text]];
   return steps.flatMap((faults) => createFaultStep(lab, faults));
 }

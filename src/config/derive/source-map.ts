@@ -91,7 +91,10 @@ function readText(file: string, { notes }: DeriveContext): string {
 }
 
 /** Lists the statements of all programs of a director. */
-function listStatements({ name, conf, config, routing, dpvsConf }: ImportedDirector, context: DeriveContext): Block {
+export function listStatements(
+  { name, conf, config, routing, dpvsConf }: ImportedDirector,
+  context: DeriveContext,
+): Block {
   const flatFiles = [
     !conf && !config.manager && config.file,
     dpvsConf,
@@ -159,11 +162,29 @@ function noteDifferences({ files, differences }: SourceMap, { notes }: DeriveCon
     notes.noteDifference(undefined, `${rest} more of the differences between the directors: see the report`);
 }
 
+function withDisplayPath<T extends ConfigLocation>(item: T): T {
+  return { ...item, file: toDisplayPath(item.file) };
+}
+
+/** Lists the statements of the user's files that define a part of the cluster. */
+export function listSourceItems(lab: Lab, context: DeriveContext): readonly SourceItem[] {
+  const { directors } = context.cluster;
+  const given = directors.filter(({ derived }) => !derived);
+  const place = (node: string, ...lists: (readonly Item[])[]) =>
+    lists.flat().map((item) => withDisplayPath({ node, ...item }));
+  const all = [
+    ...given.flatMap((d) => place(d.name, listVrrpItems(d, context), listVirtualServerItems(d, lab))),
+    ...context.proxies
+      .filter(({ node }) => !directors.some(({ name, derived }) => derived && name === node))
+      .flatMap((proxy) => place(proxy.node, listProxyItems(proxy, lab))),
+  ];
+  return uniqueBy(all, JSON.stringify);
+}
+
 /** Builds the source map of a lab, and notes how its directors differ. A derived backup has no files of the user's. */
 export function buildSourceMap(lab: Lab, context: DeriveContext): SourceMap {
   const { directors } = context.cluster;
   const given = directors.filter(({ derived }) => !derived);
-  const withDisplayPath = <T extends ConfigLocation>(item: T) => ({ ...item, file: toDisplayPath(item.file) });
   const blocks = given.map((director) => ({ node: director.name, block: listStatements(director, context) }));
   const trees = [...blocks.map(({ block }) => block), ...context.proxies.map(({ config }) => config.tree)];
   const paths = [...new Set(flattenTree(trees.flat()).map(({ location }) => location.file))];
@@ -184,15 +205,7 @@ export function buildSourceMap(lab: Lab, context: DeriveContext): SourceMap {
       ...compareOtherFiles(lab, first.node, other.node, paths.map(toDisplayPath)),
     ];
   });
-  const place = (node: string, ...lists: (readonly Item[])[]) =>
-    lists.flat().map((item) => withDisplayPath({ node, ...item }));
-  const all = [
-    ...given.flatMap((d) => place(d.name, listVrrpItems(d, context), listVirtualServerItems(d, lab))),
-    ...context.proxies
-      .filter(({ node }) => !directors.some(({ name, derived }) => derived && name === node))
-      .flatMap((proxy) => place(proxy.node, listProxyItems(proxy, lab))),
-  ];
-  const items = uniqueBy(all, JSON.stringify);
+  const items = listSourceItems(lab, context);
   const sections = uniqueBy(listSections(trees.flat()), ({ file, line }) => `${file}:${line}`).map(withDisplayPath);
   const map = { files, items, sections, differences };
   noteDifferences(map, context);

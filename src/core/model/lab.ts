@@ -65,8 +65,11 @@ export interface Lab {
   readonly omittedServices?: readonly string[];
   /** Set with `omittedServices`: the names of the VRRP instances and routing domains that no other service uses. */
   readonly omittedGroups?: readonly string[];
-  /** With more services than this, the scenario samples its contracts, and leaves most states to the probe. */
-  readonly maxServicesInFull?: number;
+  /**
+   * Set for the derived scenario of a large cluster. For each service that is only checked together with the others, it has the name
+   * of the one with the same settings and path that is tested in full. See service-classes.ts.
+   */
+  readonly representatives?: Readonly<Record<string, string>>;
   /**
    * How long the healthy lab is watched after its contracts, for timers that no reader knows. During the faults, a loss that such
    * a timer causes could pass for a part of their outages.

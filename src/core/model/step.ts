@@ -81,6 +81,7 @@ interface StepBase {
 export type Step = StepBase &
   (
     | { readonly kind: 'contract'; readonly service: string }
+    | { readonly kind: 'alike-services' }
     | { readonly kind: 'snat'; readonly rule: string }
     | { readonly kind: 'vrrp'; readonly instance: string }
     | FaultStep

@@ -23,3 +23,8 @@ export function compareStrings(a: string, b: string): number {
   if (a === b) return 0;
   return a < b ? -1 : 1;
 }
+
+/** Returns the distinct strings in an order that does not depend on theirs. */
+export function toSortedSet(texts: readonly string[]): string[] {
+  return [...new Set(texts)].sort(compareStrings);
+}

@@ -37,24 +37,60 @@ export function buildSeparateResponders(node: LabNode, after: readonly string[])
   );
 }
 
-/** Configures the process of a server in a pool. `ports` are those of its virtual services. */
-export function buildPooledResponder(server: LabNode, ports: readonly ServerPort[]): Partial<NodeConfig> {
-  const bind = (standIn: StandInPort) =>
-    getNodeAddresses(server).map((address) => ({ ...standIn, address }) as StandInPort);
-  const standIns = [...(server.standIns ?? []), ...ports.map(({ port }) => ({ port }))];
-  return buildProcess(server, server.name, standIns.flatMap(bind), []);
+/** A server of a pool, and the ports of its virtual services. */
+interface PooledServer {
+  readonly server: LabNode;
+  readonly ports: readonly ServerPort[];
 }
 
-function buildProcess(node: LabNode, name: string, standIns: readonly StandInPort[], after: readonly string[]) {
+/** Configures one process that is all servers of a pool. It knows each by the endpoint on which it accepts a connection. */
+export function buildPooledResponder(pool: LabNode, servers: readonly PooledServer[]): Partial<NodeConfig> {
+  const endpoints = servers.flatMap((pooled) =>
+    listPooledEndpoints(pooled).map((standIn) => ({ server: pooled.server, standIn })),
+  );
+  const rules = endpoints.flatMap(({ server, standIn }) => listPooledRules(server, standIn));
+  const standIns = endpoints.map(({ standIn }) => standIn);
+  return buildProcess(pool, RESPONDER, standIns, [], rules);
+}
+
+/** A server has all its ports on its own addresses, for health checks, and those of DR and TUN services on their VIPs. */
+function listPooledEndpoints({ server, ports }: PooledServer): readonly StandInPort[] {
+  const standIns = [...(server.standIns ?? []), ...ports.map(({ port }) => ({ port }))];
+  const own = standIns.flatMap((standIn) => getNodeAddresses(server).map((address) => ({ ...standIn, address })));
+  const shared = ports.flatMap(({ port, addresses }) =>
+    addresses.map((address) => ({ ...standIns.find((one) => one.port === port), port, address })),
+  );
+  return [...own, ...shared] as StandInPort[];
+}
+
+/** Lists the rules that apply to all of a separate server, for one endpoint of a pooled one. */
+function listPooledRules({ name, pages = [], pageTexts = [] }: LabNode, { address = '', port = 0 }: StandInPort) {
+  const ownPages = pages.filter((page) => (page.address ?? address) === address && (page.port ?? port) === port);
+  return [
+    ['server', address, port, name],
+    ...ownPages.map((page, index) => buildPageRule({ ...page, address, port }, index)),
+    ...pageTexts.map((text) => ['text', address, port, toBytes(text)]),
+  ];
+}
+
+function buildProcess(
+  node: LabNode,
+  name: string,
+  standIns: readonly StandInPort[],
+  after: readonly string[],
+  pooledRules: readonly Rule[] = [],
+) {
   if (!standIns[0]) return {};
   const { pages = [], pageTexts = [] } = node;
   const path = `/lab/responder/${name}`;
   const rules = [
+    ...pooledRules,
     ...pages.map(buildPageRule),
     ...pageTexts.map((text) => ['text', '', '', toBytes(text)]),
     ...standIns.flatMap(listStandInRules),
   ];
-  const isCovered = ({ port, address }: StandInPort) => address && standIns.some((s) => s.port === port && !s.address);
+  const wildcardPorts = new Set(standIns.filter(({ address }) => !address).map(({ port }) => port));
+  const isCovered = ({ port, address }: StandInPort) => address && wildcardPorts.has(port);
   const listeners = standIns
     .filter((standIn) => !isCovered(standIn))
     .map(({ port, address, socket }) => socket ?? `${port}${address ? `@${address}` : ''}`);

@@ -1,4 +1,6 @@
 import type { HealthTimers } from '../../core/model/service.ts';
+import { groupBy } from '../../core/util/lists.ts';
+import { memoize } from '../../core/util/memoize.ts';
 import type { TableEntryKey } from './table-entry.ts';
 
 /** One health checker of a running keepalived. */
@@ -31,6 +33,17 @@ export function formatServerGroupName({ protocol, address, port }: TableEntryKey
   return `${address}-${port}${protocol === 'tcp' ? '' : `-${protocol}`}`;
 }
 
+/** Matches what follows the name of a virtual_server_group. */
+const GROUP_SUFFIX = /(?<=\]):\d+$/;
+
+const indexCheckers = memoize((checkers: readonly CheckerStatus[]) => {
+  const grouped = checkers.filter(({ virtualServer }) => GROUP_SUFFIX.test(virtualServer));
+  return {
+    byVirtualServer: groupBy(checkers, ({ virtualServer }) => virtualServer.replace(GROUP_SUFFIX, '')),
+    groupedByRealServer: groupBy(grouped, ({ realServer }) => realServer),
+  };
+});
+
 /**
  * Selects the checkers of a table entry. Those of a virtual_server_group carry only the group's name, so they are
  * matched by real server unless lvslab named the group.
@@ -41,12 +54,12 @@ export function selectEntryCheckers(
   realServers: readonly { readonly address: string; readonly port: number }[],
 ): CheckerStatus[] {
   const name = protocol === 'fwm' ? `FWM ${address}` : `[${address}]:${protocol}:${port}`;
-  const groupPrefix = `[${formatServerGroupName({ protocol, address, port })}]:`;
-  const direct = checkers.filter((c) => c.virtualServer === name || c.virtualServer.startsWith(groupPrefix));
+  const group = `[${formatServerGroupName({ protocol, address, port })}]`;
+  const { byVirtualServer, groupedByRealServer } = indexCheckers(checkers);
+  const direct = [name, group].flatMap((key) => byVirtualServer.get(key) ?? []);
   if (direct.length > 0) return direct;
-  const grouped = checkers.filter((c) => /\]:\d+$/.test(c.virtualServer));
   return realServers.flatMap((server) => {
-    const onHost = grouped.filter((c) => c.realServer === server.address);
+    const onHost = groupedByRealServer.get(server.address) ?? [];
     const onPort = onHost.filter((c) => c.port === server.port);
     return onPort.length > 0 ? onPort : onHost;
   });

@@ -8,6 +8,7 @@ import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
 import { getAnyService, listServices } from '../../core/model/lookup.ts';
 import { getSchedulableServers } from '../../core/model/scheduling.ts';
 import { isVirtualService, type Service, type VirtualService } from '../../core/model/service.ts';
+import { listAlikeServices } from '../../core/model/service-classes.ts';
 import type { FaultStep, Step } from '../../core/model/step.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { formatColumns, formatFirstItems, formatList, pluralize, wrapLine } from '../../core/text/format.ts';
@@ -119,7 +120,7 @@ function groupResultsBySteps(lab: Lab, report: Report): readonly StepResult[] {
     if (isFaultBlocked(results)) return [];
     if (results.some((result) => isOmission(lab, result)))
       return toPartialRow(lab, { title, steps, results }, isUnfinished);
-    const isAboutTraffic = steps[0]?.kind === 'contract' || steps[0]?.kind === 'vrrp';
+    const isAboutTraffic = ['contract', 'alike-services', 'vrrp'].includes(steps[0]?.kind ?? '');
     const own = isAboutTraffic ? selectTrafficResults(lab, report, results) : results;
     const ownOutcome = own.length > 0 ? findOutcome(own, isUnfinished) : undefined;
     if (ownOutcome) return { title, steps, results: own, outcome: ownOutcome };
@@ -195,6 +196,31 @@ function describeContract({ results, outcome }: StepResult, service: Service): s
   return activity;
 }
 
+/** Counts the alike services that work, and shows the first that has a problem. */
+function formatAlikeServices(lab: Lab, row: StepResult): readonly string[] {
+  const services = listAlikeServices(lab);
+  const unpassed = new Set(row.results.flatMap(({ unpassedServices = [] }) => unpassedServices));
+  const worstName = row.results.find(({ verdict }) => verdict === row.outcome && unpassed.size > 0)?.service;
+  const worst = services.find(({ name }) => name === worstName);
+  const heading = `${pluralize(services.length, 'other service')} with the same settings`;
+  const activity = services.every(isVirtualService) ? 'forward traffic' : 'respond';
+  if (row.outcome === 'passed') return [heading, `  ${MARKS.passed} all ${activity}`];
+  if (!worst)
+    return [
+      heading,
+      `  ${MARKS[row.outcome]} ${row.outcome === 'inconclusive' ? 'were not fully tested' : 'have a problem'}`,
+    ];
+  const workingCount = services.length - unpassed.size;
+  return [
+    describeService(lab, worst),
+    `  ${MARKS[row.outcome]} ${describeContract(row, worst)}`,
+    ...(unpassed.size > 1
+      ? [`  ${MARKS[row.outcome]} ${pluralize(unpassed.size - 1, 'other service')} did not pass either`]
+      : []),
+    ...(workingCount > 0 ? [`  ${MARKS.passed} ${pluralize(workingCount, 'other service')} passed`] : []),
+  ];
+}
+
 function formatStep(lab: Lab, row: StepResult): readonly string[] {
   const [step] = row.steps;
   const mark = MARKS[row.outcome];
@@ -202,6 +228,7 @@ function formatStep(lab: Lab, row: StepResult): readonly string[] {
     const service = getAnyService(lab, step.service);
     return [describeService(lab, service), `  ${mark} ${describeContract(row, service)}`];
   }
+  if (step?.kind === 'alike-services') return formatAlikeServices(lab, row);
   const measurement = row.results.find(({ series, verdict }) => series || verdict === 'measured')?.value;
   return [`  ${mark} ${row.title}${measurement ? `: ${measurement}` : ''}`];
 }

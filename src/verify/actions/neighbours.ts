@@ -1,5 +1,11 @@
 import type { Lab } from '../../core/model/lab.ts';
-import { getEgressLinkOrFirst, getRoutingDomains, listServices, listVrrpAddresses } from '../../core/model/lookup.ts';
+import {
+  getEgressLinkOrFirst,
+  getNode,
+  getRoutingDomains,
+  listServices,
+  listVrrpAddresses,
+} from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { isFabric } from '../../core/model/routing-graph.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
@@ -44,27 +50,31 @@ export function createAddressWaitAction(vrrp: VrrpInstance, address: string): Ac
   return { name: `wait for ${vrrp.name}`, run };
 }
 
-/** Empties the neighbour and path MTU caches of nodes, which can hide that an address or an ICMP error no longer arrives. */
-export function createCacheFlushAction(nodes: readonly string[]): Action {
+/**
+ * Empties the neighbour and path MTU caches of nodes, which can hide that an address or an ICMP error no longer arrives.
+ * @param keptAddresses The neighbours that stay.
+ */
+export function createCacheFlushAction(nodes: readonly string[], keptAddresses: readonly string[] = []): Action {
   const run = async (testbed: Testbed) => {
-    const flush = (node: string) => testbed.run(node, ['netctl', 'flush', ...listNeighbours(testbed.lab, node)]);
+    const flush = (node: string) =>
+      testbed.run(node, ['netctl', 'flush', ...listFlushArguments(testbed.lab, node, keptAddresses)]);
     await Promise.all(nodes.map(flush));
   };
   return { name: 'flush caches', run };
 }
 
-/** Lists the neighbours that a node may forget. */
-function listNeighbours(lab: Lab, node: string): readonly string[] {
+/** Returns the arguments of `netctl flush` for the neighbours that a node may forget. */
+function listFlushArguments(lab: Lab, node: string, keptAddresses: readonly string[]): readonly string[] {
   // ECMP skips a next hop while its neighbour is being resolved, which would move connections to another director
   // (nexthop_is_good_nh in net/ipv4/nexthop.c).
-  if (
-    !getRoutingDomains(lab).some(
-      (domain) => domain.routers.includes(node) || (isFabric(domain) && domain.members.includes(node)),
-    )
-  )
-    return ['all'];
-  const vrrpAddresses = listVrrpAddresses(lab);
-  return [...new Set([...listServices(lab).map((s) => s.vip), ...vrrpAddresses])];
+  const usesEcmp = getRoutingDomains(lab).some(
+    (domain) => domain.routers.includes(node) || (isFabric(domain) && domain.members.includes(node)),
+  );
+  // Only these nodes resolve a VIP.
+  const mayResolveVips = !['director', 'realserver'].includes(getNode(lab, node).kind);
+  if (!usesEcmp) return mayResolveVips ? ['all', ...keptAddresses] : ['all'];
+  const addresses = new Set([...listServices(lab).map(({ vip }) => vip), ...listVrrpAddresses(lab)]);
+  return [...addresses.difference(new Set(keptAddresses))];
 }
 
 /**

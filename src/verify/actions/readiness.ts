@@ -145,23 +145,39 @@ export function readServiceCheckers(
   excluded: readonly string[] = [],
   reusesReading = false,
 ): Promise<readonly DirectorCheckers[]> {
-  const directors = services.flatMap((s) =>
-    getHealthCheckingDirectors(testbed.recording, s).filter((d) => s.health || d.keepalived),
-  );
   const readings = checkerReadings.get(testbed) ?? new Map<string, DirectorCheckers>();
   const read = async (director: string) => {
     const reading = (reusesReading && readings.get(director)) || (await readCheckerStates(testbed, director));
     checkerReadings.set(testbed, readings.set(director, reading));
-    const { checkers, ...state } = reading;
-    if (!checkers) return state;
-    await testbed.refresh();
-    const table = testbed.recording.table(director);
-    const select = (s: VirtualService) =>
-      selectEntryCheckers(checkers, findTableEntry(table, s)?.entry ?? getTableEntryKey(s), s.realServers);
-    return { ...state, checkers: [...new Set(services.flatMap(select))] };
+    if (reading.checkers) await testbed.refresh();
+    return selectServiceCheckers(testbed.recording, reading, services);
   };
-  const names = [...new Set(directors.map(({ name }) => name))];
-  return Promise.all(names.filter((name) => !excluded.includes(name)).map(read));
+  const directors = listCheckingDirectors(testbed.recording, services);
+  return Promise.all(directors.filter((name) => !excluded.includes(name)).map(read));
+}
+
+/** Lists the names of the directors that may run health checks for these services. */
+export function listCheckingDirectors(recording: Recording, services: readonly VirtualService[]): readonly string[] {
+  const directors = services.flatMap((service) =>
+    getHealthCheckingDirectors(recording, service).filter((director) => service.health || director.keepalived),
+  );
+  return [...new Set(directors.map(({ name }) => name))];
+}
+
+/** Returns a director's reading with only the checkers of these services. */
+export function selectServiceCheckers(
+  recording: Recording,
+  reading: DirectorCheckers,
+  services: readonly VirtualService[],
+): DirectorCheckers {
+  const { director, checkers } = reading;
+  if (!checkers) return reading;
+  const table = recording.table(director);
+  const select = (service: VirtualService) => {
+    const entry = findTableEntry(table, service)?.entry ?? getTableEntryKey(service);
+    return selectEntryCheckers(checkers, entry, service.realServers);
+  };
+  return { ...reading, checkers: [...new Set(services.flatMap(select))] };
 }
 
 /** Time allowed for the programs of a new lab to start listening. */

@@ -1,5 +1,6 @@
 // Follows connections through a capture, from node to node. The checks, the diagnosis and the report all read these hops.
 
+import { listSharedEndpoints } from '../../cluster/server-pools.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   getAdvertFamily,
@@ -44,12 +45,16 @@ export const TRACE_WINDOW_US = 900_000;
 /** How long a packet may be in flight. */
 export const MAX_TRANSIT_US = 100_000;
 
-/** Returns the names of the nodes by `MAC`, and of the pooled servers by `MAC ADDRESS`. */
+/** Returns the names of the nodes by `MAC`, and of the pooled servers by `MAC ADDRESS` and by `MAC VIP PORT`. */
 const getOwners = memoize((lab: Lab): ReadonlyMap<string, string> => {
+  const listServerKeys = (server: LabNode) => [
+    ...getNodeAddresses(server),
+    ...listSharedEndpoints(lab, server).map(({ vip, port }) => `${vip} ${port}`),
+  ];
   const listEntries = (node: LabNode, mac: string): [string, string][] => [
     [mac, node.name],
     ...(node.pooledServers ?? []).flatMap((server) =>
-      getNodeAddresses(server).map((address): [string, string] => [`${mac} ${address}`, server.name]),
+      listServerKeys(server).map((key): [string, string] => [`${mac} ${key}`, server.name]),
     ),
   ];
   const listMacs = (node: LabNode) => getNodeMacs(node).flatMap((mac) => [mac, toChangedMac(mac)]);
@@ -57,16 +62,20 @@ const getOwners = memoize((lab: Lab): ReadonlyMap<string, string> => {
 });
 
 /**
- * Attributes frames to nodes by MAC address, and to the servers of a pool by IP address too. A virtual MAC belongs to
+ * Attributes frames to nodes by MAC address, and to the servers of a pool by their endpoint too. A virtual MAC belongs to
  * whoever was master at its first frame.
  */
 export function toHops<P extends Packet>(capture: Capture, frames: readonly P[]): Hop<P>[] {
   const owners = getOwners(capture.lab);
   const hasPool = capture.lab.nodes.some(({ pooledServers }) => pooledServers);
   const others = new Map<string, string>();
+  const findPooledServer = (frame: Packet, mac: string, side: 'src' | 'dst') => {
+    if (!hasPool || !('src' in frame)) return undefined;
+    const port = 'srcPort' in frame ? frame[`${side}Port`] : undefined;
+    return owners.get(`${mac} ${frame[side]}`) ?? owners.get(`${mac} ${frame[side]} ${port}`);
+  };
   const findOwner = (frame: Packet, mac: string, side: 'src' | 'dst') =>
-    (hasPool && 'src' in frame && owners.get(`${mac} ${frame[side]}`)) ||
-    (owners.get(mac) ?? findOtherOwner(frame, mac));
+    findPooledServer(frame, mac, side) ?? owners.get(mac) ?? findOtherOwner(frame, mac);
   const findOtherOwner = (frame: Packet, mac: string) => {
     const key = `${mac} ${frame.segment}`;
     if (!others.has(key)) others.set(key, findMaster(capture, frame, mac) ?? mac);

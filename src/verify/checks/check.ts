@@ -66,6 +66,8 @@ export interface Check extends CheckExpectation {
    * @throws ObservationError if evidence is missing, which makes the check inconclusive.
    */
   readonly evaluate: (recording: Recording) => Evaluation;
+  /** Set if it combines the same check of many alike services. They are evaluated in its place. See `combineAlikeChecks`. */
+  readonly members?: readonly Check[];
 }
 
 /**
@@ -83,6 +85,8 @@ export interface Stage {
   readonly isFirstRunOnly?: boolean;
   /** Set for the last stage before a fault. The earlier ones may have found services that do not work. */
   readonly precedesFault?: boolean;
+  /** Set if the actions do not depend on each other, so that many can run at once. */
+  readonly isConcurrent?: boolean;
   readonly actions?: readonly Action[];
   readonly checks?: readonly Check[];
 }
@@ -128,4 +132,12 @@ export function withPrerequisites<T extends Stage | Check>(
 /** Pauses the probes during these stages. */
 export function withProbesPaused(stages: readonly Stage[]): readonly Stage[] {
   return stages.map((stage) => ({ ...stage, pausesProbes: true }));
+}
+
+/** Returns one stage with the actions and checks of several, which must have no prerequisites of their own. */
+export function mergeStages(stages: readonly Stage[]): Stage {
+  return {
+    actions: stages.flatMap(({ actions = [] }) => actions),
+    checks: stages.flatMap(({ checks = [] }) => checks),
+  };
 }

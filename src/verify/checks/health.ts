@@ -36,7 +36,13 @@ import { groupBy } from '../../core/util/lists.ts';
 import type { Action } from '../actions/action.ts';
 import { createInjectAction } from '../actions/faults.ts';
 import { createRestartWaitAction } from '../actions/prepare-fault.ts';
-import { type DirectorCheckers, hasFirstResults, waitForHealthResults } from '../actions/readiness.ts';
+import {
+  type DirectorCheckers,
+  hasFirstResults,
+  listCheckingDirectors,
+  selectServiceCheckers,
+  waitForHealthResults,
+} from '../actions/readiness.ts';
 import { readChange } from '../actions/settle.ts';
 import { getHealthCheckingDirectors } from '../analysis/directors.ts';
 import { opensFlow } from '../analysis/hops.ts';
@@ -61,7 +67,7 @@ import {
 import { listFaultNodes, type Phase } from '../prediction/phases.ts';
 import { type ServerRemoval, withQueuedChecks } from '../prediction/transitions.ts';
 import type { ActionResult, Recording } from '../recording/recording.ts';
-import { type Check, type Evaluation, type Prerequisite, passIf, planCheck, type Stage } from './check.ts';
+import { type Check, type Evaluation, type Prerequisite, passIf, type Stage } from './check.ts';
 import { evaluateDuration } from './verdict.ts';
 
 /** How to recognize a type of health check in a capture. */
@@ -321,17 +327,47 @@ export function planHealthResults(lab: Lab, service: VirtualService, reusesReadi
     name: `health checkers ${service.name}`,
     run: (testbed) => waitForHealthResults(testbed, [service], { bail: true, reusesReading }),
   };
-  const expected = 'every health check has run, and its latest result is a success';
-  const stage = planCheck(action, { id: 'health.result', subject: service.name, expected }, (result, recording) =>
-    evaluateResults(recording, service, result),
-  );
-  return [{ waitingFor: 'the first result of each health check', ...stage }];
+  return [planResultChecks(action, [service], (_, { value }) => value)];
+}
+
+/** Like `planHealthResults`, for many services with one wait. */
+export function planAllHealthResults(lab: Lab, all: readonly VirtualService[]): Stage {
+  const services = all.filter((service) => canHaveHealthChecks(lab, service));
+  if (services.length === 0) return {};
+  const action: Action<readonly DirectorCheckers[]> = {
+    name: 'health checkers of the alike services',
+    run: (testbed) => waitForHealthResults(testbed, services),
+  };
+  return planResultChecks(action, services, (recording, { value }, service) => {
+    const directors = listCheckingDirectors(recording, [service]);
+    const states = value.filter(({ director }) => directors.includes(director));
+    return states.map((state) => selectServiceCheckers(recording, state, [service]));
+  });
+}
+
+type CheckerReading = ActionResult<readonly DirectorCheckers[]>;
+
+function planResultChecks(
+  action: Action<readonly DirectorCheckers[]>,
+  services: readonly VirtualService[],
+  select: (recording: Recording, reading: CheckerReading, service: VirtualService) => readonly DirectorCheckers[],
+): Stage {
+  const buildCheck = (service: VirtualService): Check => ({
+    id: 'health.result',
+    subject: service.name,
+    expected: 'every health check has run, and its latest result is a success',
+    evaluate(recording) {
+      const reading = recording.result(action);
+      return evaluateResults(recording, service, { ...reading, value: select(recording, reading, service) });
+    },
+  });
+  return { waitingFor: 'the first result of each health check', actions: [action], checks: services.map(buildCheck) };
 }
 
 function evaluateResults(
   recording: Recording,
   service: VirtualService,
-  { value: states, startUs, endUs }: ActionResult<readonly DirectorCheckers[]>,
+  { value: states, startUs, endUs }: CheckerReading,
 ): Evaluation {
   if (states.length === 0) return { verdict: 'failed', actual: 'no director is master, so none runs health checks' };
   const all = states.flatMap(({ director, checkers = [] }) => checkers.map((c) => ({ ...c, director })));

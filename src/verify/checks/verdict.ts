@@ -1,7 +1,9 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { CheckResult } from '../../core/events.ts';
 import { type CheckExpectation, toExpectation } from '../../core/model/check-summary.ts';
+import type { Lab } from '../../core/model/lab.ts';
 import type { Service } from '../../core/model/service.ts';
+import { isAlikeService } from '../../core/model/service-classes.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { describeLockout } from '../analysis/lockouts.ts';
 import { explainByStall, getProbedNodes, type TimingFailure } from '../analysis/stalls.ts';
@@ -14,17 +16,33 @@ import {
   type RecordingEntry,
 } from '../recording/entries.ts';
 import { CaptureGapError, type Recording, type TimeRange } from '../recording/recording.ts';
+import { combineOutcomes } from './alike-services.ts';
 import { type Check, type Evaluation, type Prerequisite, passIf } from './check.ts';
 
-type PriorResult = Pick<CheckResult, 'id' | 'subject' | 'verdict' | 'actual' | 'stalled' | 'confounder'>;
+type PriorResult = Pick<
+  CheckResult,
+  'id' | 'subject' | 'verdict' | 'actual' | 'stalled' | 'confounder' | 'unpassedServices'
+>;
 
 /** An evaluation after prerequisites have been applied. */
 export interface Outcome extends Omit<Evaluation, 'verdict' | 'explainedBy'>, PriorResult, CheckExpectation {}
 
+/** Returns the latest result of a check. That of an alike service is the result of all, unless the service itself has passed. */
+function findLatestResult(lab: Lab, { id, subject }: Prerequisite, prior: readonly PriorResult[]) {
+  if (!isAlikeService(lab, subject)) return prior.findLast((result) => result.id === id && result.subject === subject);
+  const combined = prior.findLast((result) => result.id === id && result.unpassedServices);
+  return combined?.unpassedServices?.includes(subject) ? combined : undefined;
+}
+
 /** Names the failed check that blocks these prerequisites, or returns undefined if none does. */
-export function describeBlocker(required: readonly Prerequisite[], prior: readonly PriorResult[]): string | undefined {
-  for (const { id, subject, mustPass } of required) {
-    const latest = prior.findLast((result) => result.id === id && result.subject === subject);
+export function describeBlocker(
+  lab: Lab,
+  required: readonly Prerequisite[],
+  prior: readonly PriorResult[],
+): string | undefined {
+  for (const prerequisite of required) {
+    const { id, subject, mustPass } = prerequisite;
+    const latest = findLatestResult(lab, prerequisite, prior);
     const hasFailed = latest?.verdict === 'failed' || latest?.stalled || latest?.confounder;
     if (hasFailed || (mustPass && latest?.verdict === 'inconclusive')) return `blocked by ${id} ${subject}`;
     if (latest?.verdict === 'blocked') return latest.actual;
@@ -50,21 +68,23 @@ export function evaluateStage(
   prior: readonly PriorResult[],
   captureError?: string,
 ): readonly Outcome[] {
-  const outcomes: Outcome[] = [];
-  for (const check of checks) {
-    const { requires = [] } = check;
+  const results = [...prior];
+  const evaluate = (check: Check): Outcome => {
+    if (check.members) return combineOutcomes(check, check.members.map(evaluate));
     const expectation = toExpectation(check);
-    const blocker = requires.length > 0 && describeBlocker(requires, prior.concat(outcomes));
-    if (blocker) outcomes.push({ ...expectation, verdict: 'blocked', actual: blocker });
-    else if (captureError) outcomes.push({ ...expectation, verdict: 'inconclusive', actual: captureError });
-    else {
-      const { explainedBy, ...evaluation } = evaluateCheck(check, recording);
-      const cause = explainedBy && describeBlocker(explainedBy, prior.concat(outcomes));
-      if (cause) outcomes.push({ ...expectation, verdict: 'blocked', actual: cause });
-      else outcomes.push(doubtLockedOutResponse({ ...expectation, ...evaluation }, recording));
-    }
-  }
-  return outcomes;
+    const blocker = describeBlocker(recording.lab, check.requires ?? [], results);
+    if (blocker) return { ...expectation, verdict: 'blocked', actual: blocker };
+    if (captureError) return { ...expectation, verdict: 'inconclusive', actual: captureError };
+    const { explainedBy = [], ...evaluation } = evaluateCheck(check, recording);
+    const cause = describeBlocker(recording.lab, explainedBy, results);
+    if (cause) return { ...expectation, verdict: 'blocked', actual: cause };
+    return doubtLockedOutResponse({ ...expectation, ...evaluation }, recording);
+  };
+  return checks.map((check) => {
+    const outcome = evaluate(check);
+    results.push(outcome);
+    return outcome;
+  });
 }
 
 /** If a lockout of the lab's clients began before the test, its message has been taken for the service's usual response. */

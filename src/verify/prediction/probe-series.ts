@@ -6,7 +6,6 @@ import { listExpectedClients } from '../../core/model/client-addresses.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   getAddressFamily,
-  getAnyService,
   getNode,
   getServiceVrrpInstances,
   isDirector,
@@ -15,6 +14,7 @@ import {
 } from '../../core/model/lookup.ts';
 import { MAX_HELD_CONNECTIONS } from '../../core/model/scheduling.ts';
 import { type BlackBoxService, getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
+import { isAlikeService, listAlikeServices } from '../../core/model/service-classes.ts';
 import { type FaultStep, isSelected, listStepFaults, type Step } from '../../core/model/step.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { sum, uniqueBy } from '../../core/util/lists.ts';
@@ -60,9 +60,14 @@ export function listTestedServices(lab: Lab): readonly Service[] {
   return listServices(lab).filter(({ name }) => !lab.omittedServices?.includes(name));
 }
 
-/** Returns every pair of a service and a client that must reach it. */
+/** Returns those among them that are tested in full. In a large cluster, that is one of each class. */
+export function listRepresentatives(lab: Lab): readonly Service[] {
+  return listTestedServices(lab).filter(({ name }) => !isAlikeService(lab, name));
+}
+
+/** Returns every pair of such a service and a client that must reach it. */
 export const listAllSeries = memoize((lab: Lab): readonly ProbeSeries[] =>
-  listTestedServices(lab).flatMap((service) =>
+  listRepresentatives(lab).flatMap((service) =>
     listExpectedClients(lab, service).map(({ name }) => ({ service, client: name })),
   ),
 );
@@ -153,7 +158,7 @@ function isProxiedToStandIns(service: Service): boolean {
 }
 
 /** Returns whether a step has a fault of one of a service's servers. Any service may have some on a director. */
-function mayAffectServers(lab: Lab, step: Step, service: Service): boolean {
+export function mayAffectServers(lab: Lab, step: Step, service: Service): boolean {
   const servers = listServerNames(service) ?? [];
   return listStepFaults(step).some(({ node }) => servers.includes(node) || getNode(lab, node).kind !== 'realserver');
 }
@@ -166,8 +171,9 @@ export function listRepeatedListeners(lab: Lab, step: Step): readonly Service[] 
   const proxied = listTestedServices(lab).filter(isProxiedToStandIns);
   if (step.kind !== 'fault' || !keepsFiles(lab) || proxied.length <= FEW_PROXIED_SERVICES) return [];
   if (step.faults.some((fault) => isDirector(lab, fault.node) && isNodeLoss(lab, fault))) return [];
-  const first = proxied.find((service) => mayAffectServers(lab, step, service));
-  return proxied.filter((service) => service !== first);
+  const representatives = listRepresentatives(lab).filter(isProxiedToStandIns);
+  const first = representatives.find((service) => mayAffectServers(lab, step, service));
+  return representatives.filter((service) => service !== first);
 }
 
 /**
@@ -193,18 +199,7 @@ function getShape(lab: Lab, service: Service, faulty: readonly string[]): string
   const common = [address, protocol, app, servers ? [...new Set(servers)] : name];
   if (!isVirtualService(service)) return JSON.stringify(common);
   const { mode, scheduler, persistence, health } = service;
-  if (!isLarge(lab)) return JSON.stringify([...common, mode, scheduler, persistence, health?.probe.kind]);
-  // A contract has checks for every setting. A fault step times the health checks of each service that it affects.
-  const settings = { ...service, name: '', port: 0, realServers: [], health: !faulty[0] && health?.probe.kind };
-  const weights = service.realServers.map(({ weight }) => weight);
-  const balance = [weights.length > 1, new Set(weights).size > 1, weights.includes(0)];
-  return JSON.stringify([...common, settings, balance, service.realServers.some(({ limit }) => limit)]);
-}
-
-/** Returns the services that have the shape of an earlier one. */
-function listRepeatedShapes(lab: Lab, services: readonly Service[], faulty: readonly string[] = []): readonly string[] {
-  const firsts = new Set(uniqueBy(services, (service) => getShape(lab, service, faulty)));
-  return services.flatMap((service) => (firsts.has(service) ? [] : service.name));
+  return JSON.stringify([...common, mode, scheduler, persistence, health?.probe.kind]);
 }
 
 /**
@@ -212,72 +207,49 @@ function listRepeatedShapes(lab: Lab, services: readonly Service[], faulty: read
  * tests in full the services that it names, and all if it says what must happen to their connections.
  */
 export function listSampledServices(lab: Lab, step: Step): readonly string[] {
-  const services = listTestedServices(lab);
+  const services = listRepresentatives(lab);
   if (step.kind !== 'fault' || (step.flow ?? step.failback?.flow) || services.length <= MANY_SERVICES) return [];
   const faulty = listStepFaults(step).map(({ node }) => node);
-  return listRepeatedShapes(lab, services, faulty).filter((name) => !step.services?.includes(name));
-}
-
-function isLarge(lab: Lab): boolean {
-  return listServices(lab).length > (lab.maxServicesInFull ?? Infinity);
+  const firsts = new Set(uniqueBy(services, (service) => getShape(lab, service, faulty)));
+  return services.flatMap((service) =>
+    firsts.has(service) || step.services?.includes(service.name) ? [] : service.name,
+  );
 }
 
 /** Returns the least time between two readings of a director's table, or 0 if they cost little. */
-export function getTableIntervalMs(lab: Lab): number {
-  return isLarge(lab) ? Math.min(2 * lab.services.length, MAX_TABLE_INTERVAL_MS) : 0;
+export function getTableIntervalMs({ services, representatives }: Lab): number {
+  const rowCount = sum(services.map(({ realServers }) => realServers.length));
+  return representatives ? Math.min(rowCount, MAX_TABLE_INTERVAL_MS) : 0;
 }
 
-/** Returns the names of those among these services that a large lab only samples while it is healthy. */
-export function listSampledAtStart(lab: Lab, services: readonly Service[]): readonly string[] {
-  return isLarge(lab) ? listRepeatedShapes(lab, services) : [];
-}
-
-/** Returns the names of the services of a large lab whose contract follows that of another with the same shape. */
-export const listSampledContracts = memoize((lab: Lab): readonly string[] => {
-  const services = lab.scenario.flatMap((s) => (s.kind === 'contract' ? getAnyService(lab, s.service) : []));
-  return listSampledAtStart(lab, services);
-});
-
-/**
- * Returns the names of the sampled services that only the probe requests after a phase, because neither their servers nor
- * their director can be new. A recovery brings back a director that has served before.
- */
-export function listProbedOnlyServices(lab: Lab, { step, fault, heals }: Phase): readonly string[] {
+/** Returns the names of the services that only the probe requests after a phase, because neither their servers nor their director can be new. */
+export function listProbedOnlyServices(lab: Lab, { step }: Phase): readonly string[] {
   const unaffected = listRepeatedListeners(lab, step).filter((service) => !mayAffectServers(lab, step, service));
-  const mayChangeDirector = !heals && (!getServerKinds(lab).has(fault.node) || step.during[0]);
-  const sampled = !isLarge(lab) || mayChangeDirector ? [] : listSampledServices(lab, step);
-  const isSpared = (service: Service) =>
-    sampled.includes(service.name) && listServerNames(service)?.includes(fault.node) === false;
-  return listProbeSeries(lab, step).flatMap(({ service }) =>
-    unaffected.includes(service) || isSpared(service) ? service.name : [],
-  );
+  return listProbeSeries(lab, step).flatMap(({ service }) => (unaffected.includes(service) ? service.name : []));
 }
 
 /** Describes what a test can miss because a lab has many services, or a rate limit. */
 export const describeSamplingGaps = memoize((lab: Lab): readonly string[] => {
   const all = listProbeSeries(lab);
-  const contracts = listSampledAtStart(lab, listServices(lab)).length;
+  const alikeCount = listAlikeServices(lab).length;
   const gapMs = Math.max(0, ...uniqueBy(all, (s) => s.client).map((s) => getBackgroundIntervalMs(all, s.client)));
   const sampled = new Set(lab.scenario.flatMap((step) => listSampledServices(lab, step))).size;
   const total = listServices(lab).length;
   const limitedMs = Math.max(0, ...all.map((series) => getRateLimitedIntervalMs(all, series)));
   const pacedMs = Math.max(0, ...listServices(lab).map(minRequestIntervalMs));
   return [
+    alikeCount > 0 &&
+      `outages, large transfers, schedulers and server faults of ${alikeCount} of ${total} services: each has the settings of one that is tested in full, and gets requests after every failover`,
     pacedMs > BACKGROUND_INTERVAL_MS &&
       `outages that are shorter than ${formatMs(pacedMs)}: a slow greeting or a large page limits the rate of requests`,
     limitedMs > PROBE_INTERVAL_MS &&
       `outages that are shorter than ${formatMs(limitedMs)}, and the rate limit itself: clients stay below it`,
     gapMs > BACKGROUND_INTERVAL_MS &&
-      `outages of a single service that are shorter than ${formatMs(gapMs)}: ${total} services share the probe`,
+      `outages of a single service that are shorter than ${formatMs(gapMs)}: ${total - alikeCount} services share the probe`,
     getTableIntervalMs(lab) > 0 && `changes of a table that last less than ${formatMs(getTableIntervalMs(lab))}`,
     sampled > 0 &&
       `curl, other client addresses, full-size packets and open connections for ${sampled} of ${total} services during faults: each gets a few requests, and has the VIP, protocol and kind of servers of one that is tested in full`,
     lab.scenario.some((step) => listRepeatedListeners(lab, step).length > 0) &&
       "curl, certificates and full-size packets for most of the proxy's services during faults other than the loss of a director: one is tested in full, and the others get a few requests",
-    contracts > 0 &&
-      `curl, full-size packets, retransmissions and the traffic of schedulers, service options and health checks for ${contracts} of ${total} services at the start: each gets a few requests, which must reach all its servers`,
-    sampled > 0 &&
-      isLarge(lab) &&
-      'the packet path of the sampled services, and whether they use all their servers, after a recovery and while a server of another service is down: only the probe requests them then',
   ].flatMap((text) => text || []);
 });

@@ -1,5 +1,7 @@
+import { faultDefinitions } from '../../cluster/faults/definitions.ts';
 import { listUnresponsiveNodes } from '../../cluster/faults/server-effects.ts';
 import type { Lab } from '../../core/model/lab.ts';
+import { isDirector } from '../../core/model/lookup.ts';
 import { type Fault, listStepFaults } from '../../core/model/step.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
 import { findLastingAllowance, type SeriesAllowance } from './allowances.ts';
@@ -28,6 +30,10 @@ export interface State {
   readonly degraded: readonly ProbeSeries[];
   /** Whether the user accepts that two directors answer for a VIP. */
   readonly hasSplitBrain: boolean;
+  /** Whether the neighbours of a director may have missed that a VIP has moved, and the phase permits that. */
+  readonly mayHaveStaleNeighbours: boolean;
+  /** Whether each real server of the alike services must get a request, because the director may never have served them. */
+  readonly checksEveryServer: boolean;
 }
 
 export function createHealthyState(lab: Lab, isAsDeclared = true): State {
@@ -43,6 +49,8 @@ export function createHealthyState(lab: Lab, isAsDeclared = true): State {
     addedLatencyMs: 0,
     degraded: [],
     hasSplitBrain: false,
+    mayHaveStaleNeighbours: false,
+    checksEveryServer: true,
   };
 }
 
@@ -73,7 +81,14 @@ export function predictState(initial: State, phase: Phase, allowances: readonly 
       ),
     ],
     hasSplitBrain: faults.length > 0 && phase.step.expectsSplitBrain === true,
+    mayHaveStaleNeighbours: maySkipAnnouncement(phase),
+    checksEveryServer: !phase.heals && (phase.step.hazard ?? 'lost director') === 'lost director',
   };
+}
+
+function maySkipAnnouncement({ lab, step, fault, heals }: Phase): boolean {
+  if (!isDirector(lab, fault.node)) return false;
+  return step.gaps !== undefined || (heals && faultDefinitions[fault.kind].maySkipGarpOnRecovery(fault, lab));
 }
 
 /** Returns whether the step expects a real server to be out of the table without an active fault of its own. */

@@ -130,7 +130,7 @@ const LAB_FIELDS: FieldRules<Lab> = {
   hasDerivedScenario: 'keep',
   omittedServices: 'omit',
   omittedGroups: 'omit',
-  maxServicesInFull: 'keep',
+  representatives: 'keep',
   minUptimeMs: 'keep',
   replacedTrackers: 'keep',
   partStarts: 'keep',

@@ -4,6 +4,7 @@ import type { CheckResult, Diagnosis } from '../../core/events.ts';
 import type { CheckId } from '../../core/model/checks.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { listServices } from '../../core/model/lookup.ts';
+import { isAlikeService } from '../../core/model/service-classes.ts';
 import { listGroupUsers } from '../steps/omitted-services.ts';
 
 /** If one of these has not passed, a fault would only show the same problem again. */
@@ -14,7 +15,9 @@ const SERVICE_CHECKS: readonly CheckId[] = ['service.responds', 'health.result']
 /** Lists the names of the services that have been checked, and have never responded. */
 export function listFailingServices(lab: Lab, results: readonly CheckResult[]): readonly string[] {
   const responses = results.filter(({ id }) => id === 'service.responds');
+  const firstCombined = responses.find(({ unpassedServices }) => unpassedServices);
   return listServices(lab).flatMap(({ name }) => {
+    if (isAlikeService(lab, name)) return firstCombined?.unpassedServices?.includes(name) ? name : [];
     const own = responses.filter(({ subject }) => subject === name);
     return own.length > 0 && own.every(({ verdict }) => verdict !== 'passed') ? name : [];
   });

@@ -4,6 +4,7 @@ import { CHECKS } from '../../core/model/checks.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { listServices } from '../../core/model/lookup.ts';
 import type { Step } from '../../core/model/step.ts';
+import { forEachConcurrently } from '../../core/util/concurrency.ts';
 import type { Action } from '../actions/action.ts';
 import { excuseInventedParts } from '../checks/invented-parts.ts';
 import { describeBlocker, evaluateStage, type Outcome, toCheckResult } from '../checks/verdict.ts';
@@ -20,6 +21,8 @@ import { needsSnapshot, snapshotNodesAction } from './snapshot-nodes.ts';
 
 /** The shortest time between two runs of a repeated action. */
 const MIN_REPEAT_MS = 100;
+/** Enough for timeouts to overlap, and too few for a queue of a node to overflow. */
+const MAX_CONCURRENT_ACTIONS = 32;
 
 /**
  * Runs a scenario step by step. Appends to `results` as it goes, so that they survive an interrupt. With `bail`, stops
@@ -134,7 +137,7 @@ function isHopeless(lab: Lab, index: number, results: readonly CheckResult[]): b
 
 async function runStage(
   testbed: Testbed,
-  { waitingFor, requires = [], actions = [], checks, pausesProbes = false }: PlannedStage,
+  { waitingFor, requires = [], actions = [], checks, pausesProbes = false, isConcurrent }: PlannedStage,
   title: string,
   prior: readonly CheckResult[],
 ): Promise<readonly CheckResult[]> {
@@ -142,11 +145,13 @@ async function runStage(
   if (testbed.probes.isPaused && !pausesProbes) await testbed.refresh({ afterAction: true });
   await testbed.probes.setPaused(pausesProbes);
   const startUs = testbed.beginStage();
-  if (!describeBlocker(requires, prior)) {
+  if (!describeBlocker(lab, requires, prior)) {
     if (waitingFor) emit({ type: 'wait', lab: lab.name, text: waitingFor });
     for (const { id, subject, waitMs = 0 } of checks)
       emit({ type: 'checking', lab: lab.name, id, subject, timeoutMs: waitMs });
-    for (const action of actions) await runAction(testbed, action);
+    await forEachConcurrently(actions, isConcurrent ? MAX_CONCURRENT_ACTIONS : 1, (action) =>
+      runAction(testbed, action),
+    );
   }
   if (checks.length === 0) return [];
 

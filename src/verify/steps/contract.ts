@@ -8,6 +8,7 @@ import {
   splitServiceByMode,
 } from '../../core/model/lookup.ts';
 import { isVirtualService, type Service, type VirtualService } from '../../core/model/service.ts';
+import { listAlikeServices } from '../../core/model/service-classes.ts';
 import type { StepOf } from '../../core/model/step.ts';
 import { modes } from '../../core/modes/index.ts';
 import { sendToEveryPort, sendToMissedServers } from '../actions/reach-servers.ts';
@@ -16,7 +17,12 @@ import { planHostPortCheck } from '../checks/availability/reachability.ts';
 import { type Stage, withPrerequisites } from '../checks/check.ts';
 import { buildConfigurationChecks } from '../checks/configuration/configuration.ts';
 import { planNodeStateCheck, planProgramCheck } from '../checks/configuration/node-state.ts';
-import { buildSnatTableChecks, buildTableChecks, planTableEntryChecks } from '../checks/configuration/table.ts';
+import {
+  buildEntryChecks,
+  buildSnatTableChecks,
+  buildTableChecks,
+  planTableEntryChecks,
+} from '../checks/configuration/table.ts';
 import { buildSynproxyChecks, planAccessChecks, planExpiryChecks, planPassiveHealthChecks } from '../checks/dpvs.ts';
 import { planIsolatedModeChecks } from '../checks/forwarding/mode.ts';
 import {
@@ -25,7 +31,12 @@ import {
   planRetransmissionCheck,
 } from '../checks/forwarding/network-errors.ts';
 import { buildSnatChecks } from '../checks/forwarding/snat.ts';
-import { buildHealthTrafficChecks, getHealthPrerequisites, planHealthResults } from '../checks/health.ts';
+import {
+  buildHealthTrafficChecks,
+  getHealthPrerequisites,
+  planAllHealthResults,
+  planHealthResults,
+} from '../checks/health.ts';
 import { buildStandbyCheck, buildVrrpChecks } from '../checks/redundancy/adverts.ts';
 import { planLipOwnerCheck, planVipOwnerCheck } from '../checks/redundancy/neighbour.ts';
 import { planRoutingChecks } from '../checks/redundancy/routes.ts';
@@ -34,9 +45,9 @@ import { planPortAffinityChecks, planRoutedPersistenceCheck } from '../checks/sc
 import { planProxyPersistenceCheck } from '../checks/scheduling/proxy-affinity.ts';
 import { buildRoundRobinChecks, planSchedulerChecks } from '../checks/scheduling/scheduler.ts';
 import { tableTimeoutMs } from '../prediction/budget.ts';
-import { listSampledContracts } from '../prediction/probe-series.ts';
+import { listRepresentatives } from '../prediction/probe-series.ts';
 import { createHealthyState } from '../prediction/state.ts';
-import { planSampledService, planSteadyState, type ServiceTraffic } from './steady-state.ts';
+import { planSteadyState, type ServiceTraffic } from './steady-state.ts';
 import type { StepHandler } from './step-handler.ts';
 
 /** These checks explain why a service does not respond, so that must not block them. */
@@ -48,7 +59,6 @@ export const contractStepHandler: StepHandler<StepOf<'contract'>> = {
     `${service} ${isVirtualService(getAnyService(lab, service)) ? 'forwards traffic' : 'responds'} correctly`,
   plan: (lab, step) => {
     const service = getAnyService(lab, step.service);
-    if (listSampledContracts(lab).includes(service.name)) return planSampledContract(lab, service);
     const vrrpChecks = getServiceVrrpInstances(lab, service).flatMap((vrrp) => buildVrrpChecks(lab, vrrp));
     const configuration = [
       { checks: buildConfigurationChecks(lab, service.name) },
@@ -88,17 +98,27 @@ export const contractStepHandler: StepHandler<StepOf<'contract'>> = {
   },
 };
 
-/** Leaves out what an earlier contract has shown for the whole lab, and for the service's shape. */
-function planSampledContract(lab: Lab, service: Service): readonly Stage[] {
-  const requests = planSampledService(lab, service);
-  if (!isVirtualService(service)) return [...requests, ...planProxyPersistenceCheck(lab, service)];
-  const tableChecks = buildTableChecks(lab, service, tableTimeoutMs(service.health));
-  const checks = tableChecks.filter(({ id }) => id !== 'table.services');
-  return [
-    ...planHealthResults(lab, service, true),
-    ...withPrerequisites<Stage>(getHealthPrerequisites(lab, service), [{ checks }, ...requests]),
-  ];
-}
+/** Checks the health checks, the table entries, the VIPs and the servers of all alike services at once. */
+export const alikeServicesStepHandler: StepHandler<StepOf<'alike-services'>> = {
+  title: () => 'the other services of each class respond correctly',
+  plan(lab) {
+    const services = listAlikeServices(lab);
+    const virtual = services.filter(isVirtualService);
+    const requires = (service: Service) => (isVirtualService(service) ? getHealthPrerequisites(lab, service) : []);
+    const tableChecks = virtual.flatMap((service) =>
+      withPrerequisites(requires(service), buildEntryChecks(lab, service, tableTimeoutMs(service.health))),
+    );
+    const listInstances = (users: readonly Service[]) =>
+      new Set(users.flatMap((service) => getServiceVrrpInstances(lab, service)));
+    const instances = listInstances(services).difference(listInstances(listRepresentatives(lab)));
+    return [
+      planAllHealthResults(lab, virtual),
+      { waitingFor: 'the tables to match the lab file', checks: tableChecks },
+      { checks: [...instances].flatMap((vrrp) => buildVrrpChecks(lab, vrrp)) },
+      ...planSteadyState(lab, services, createHealthyState(lab), { requires }),
+    ];
+  },
+};
 
 function planDetails(lab: Lab, service: VirtualService, { send, batches, traffic, responds }: ServiceTraffic) {
   const sendAgain: typeof send.run = async (testbed) => {

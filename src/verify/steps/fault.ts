@@ -2,9 +2,17 @@ import { faultDefinitions, reloadsProxy } from '../../cluster/faults/definitions
 import { listStrandedAddresses } from '../../cluster/faults/failovers.ts';
 import { isBehindKni } from '../../core/model/dpvs.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getNode, isDirector, isVipManaged, listServices, requireDefined } from '../../core/model/lookup.ts';
+import {
+  getNode,
+  getPrimaryClient,
+  isDirector,
+  isVipManaged,
+  listServices,
+  requireDefined,
+} from '../../core/model/lookup.ts';
 import { listStickyServices } from '../../core/model/scheduling.ts';
 import { isVirtualService, type Service } from '../../core/model/service.ts';
+import { getRepresentative, isAlikeService } from '../../core/model/service-classes.ts';
 import { type Fault, type FaultStep, isSelected, type StepOf, waives } from '../../core/model/step.ts';
 import { formatFirstItems, formatList } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
@@ -53,7 +61,7 @@ import {
 } from '../checks/check.ts';
 import { planReloadChecks, planUpgrade } from '../checks/configuration/configuration.ts';
 import { planRoutingReload } from '../checks/configuration/routing-reload.ts';
-import { buildTableChecks } from '../checks/configuration/table.ts';
+import { buildEntryChecks, buildTableChecks } from '../checks/configuration/table.ts';
 import { buildEffectCheck, buildSilenceChecks } from '../checks/fault-effect.ts';
 import { buildHealthTimingCheck, getHealthPrerequisites } from '../checks/health.ts';
 import { listAddressBaselineActions, planUniqueAddressCheck } from '../checks/redundancy/addresses.ts';
@@ -68,6 +76,7 @@ import { planAffinityCheck } from '../checks/scheduling/persistence.ts';
 import { planProxyAffinityCheck } from '../checks/scheduling/proxy-affinity.ts';
 import { findDrainGap, withProtectionGap } from '../checks/unprotected.ts';
 import {
+  findLastingAllowance,
   getStatedFlow,
   mayBlockLipPorts,
   planAllowances,
@@ -81,8 +90,10 @@ import {
   isSameSeries,
   listProbedOnlyServices,
   listProbeSeries,
+  listRepresentatives,
   listSampledServices,
   listTestedServices,
+  mayAffectServers,
 } from '../prediction/probe-series.ts';
 import { createHealthyState, predictState, type State } from '../prediction/state.ts';
 import {
@@ -164,7 +175,7 @@ function planFaultPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]
   const reload = planReloadChecks(phase);
   const routingReload = planRoutingReload(phase);
   const isDeepest = !heals && phase.active.length === step.faults.length && !interrupted;
-  const candidates = listTestedServices(lab).filter(
+  const candidates = listRepresentatives(lab).filter(
     (s) => step.stickyServices?.includes(s.name) ?? isSelected(step, s),
   );
   const sticky = step.expectsSameServer && isDeepest ? listStickyServices(candidates) : [];
@@ -206,7 +217,7 @@ function planFaultPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]
     checks: [...effects, ...withPrerequisites([effect], transitions)],
   };
   const probedOnly = listProbedOnlyServices(lab, phase);
-  const requested = listTestedServices(lab).filter(({ name }) => !probedOnly.includes(name));
+  const requested = listRepresentatives(lab).filter(({ name }) => !probedOnly.includes(name));
   const listCauses = (series: ProbeSeries) =>
     listOutageKeys([...earlier.slice(-1), plan], (d) => isSameSeries(d, series));
   const activeFaults = phase.active.map((p) => p.fault);
@@ -241,8 +252,9 @@ function planFaultPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]
     { checks: restartsDirector && state.isAsDeclared ? buildRestartedTableChecks(lab) : [] },
     ...requested.filter(isVirtualService).flatMap((service) => planRecoveredHashTableCheck(phase, service)),
     ...withProbesPaused(affinity.map(({ after }) => after)),
-    ...planSteadyState(lab, requested, state, {
-      requires: (service) => (heals ? [] : listOutageKeys([plan], (d) => d.service.name === service.name)),
+    ...planSteadyState(lab, [...requested, ...listAffectedAlikeServices(lab, phase)], state, {
+      requires: ({ name }) =>
+        heals ? [] : listOutageKeys([plan], (d) => d.service.name === getRepresentative(lab, name)),
     }),
     planWindowEnd(lab, getPhaseRules(lab, plan, state, listCauses), isDecided ? undefined : cycle),
     { checks: buildSilenceChecks(lab, activeFaults) },
@@ -261,6 +273,15 @@ function planFaultPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]
       settled,
     }),
   ];
+}
+
+/** Lists the alike services whose director or servers a phase may have changed, and that must work afterwards. */
+function listAffectedAlikeServices(lab: Lab, { step, active }: Phase): readonly Service[] {
+  const mustWork = (service: Service) =>
+    !findLastingAllowance(active, { service, client: getPrimaryClient(lab, service).name });
+  return listTestedServices(lab)
+    .filter((service) => isAlikeService(lab, service.name) && mayAffectServers(lab, step, service))
+    .filter(mustWork);
 }
 
 /**
@@ -300,12 +321,12 @@ function explainIfFailed(result: Evaluation, explainedBy: readonly Prerequisite[
 
 /** A restart reads the configuration again, which may not be the one that ran before. */
 function buildRestartedTableChecks(lab: Lab): readonly Check[] {
-  return lab.services.flatMap((service, i) =>
-    buildTableChecks(lab, service, SCHEDULING_MARGIN_MS + tableTimeoutMs(service.health)).filter(
-      // The list of services is the same for all.
-      ({ id }) => i === 0 || id !== 'table.services',
-    ),
-  );
+  // The list of services is the same for all.
+  const first = lab.services.find(({ name }) => !isAlikeService(lab, name));
+  return lab.services.flatMap((service) => {
+    const buildChecks = service === first ? buildTableChecks : buildEntryChecks;
+    return buildChecks(lab, service, SCHEDULING_MARGIN_MS + tableTimeoutMs(service.health));
+  });
 }
 
 function describeWait({ fault, heals, failovers }: Phase): string {

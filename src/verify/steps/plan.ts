@@ -2,11 +2,12 @@ import { type CheckExpectation, toExpectation } from '../../core/model/check-sum
 import type { Lab } from '../../core/model/lab.ts';
 import { listServices } from '../../core/model/lookup.ts';
 import type { Step, StepOf } from '../../core/model/step.ts';
+import { combineAlikeChecks } from '../checks/alike-services.ts';
 import { describeExpectation, planExpectation } from '../checks/availability/expectations.ts';
 import { type Check, type Stage, withPrerequisites } from '../checks/check.ts';
 import { buildConfigurationChecks, buildFindingCheck } from '../checks/configuration/configuration.ts';
 import { changeStepHandler } from './change.ts';
-import { contractStepHandler, snatStepHandler, vrrpStepHandler } from './contract.ts';
+import { alikeServicesStepHandler, contractStepHandler, snatStepHandler, vrrpStepHandler } from './contract.ts';
 import { faultStepHandler } from './fault.ts';
 import { isWorthInjecting, planOmissions, withoutOmittedChecks, withoutServices } from './omitted-services.ts';
 import { rebootStepHandler } from './reboot.ts';
@@ -57,9 +58,10 @@ export function planStep(lab: Lab, step: Step, omittedServices: readonly string[
       .filter(({ actions, checks }) => actions?.[0] ?? checks?.[0])
       .map((stage) => ({
         ...stage,
-        checks: withPrerequisites(stage.requires ?? [], stage.checks ?? [])
-          .map(addService)
-          .map(addKey),
+        checks: combineAlikeChecks(
+          lab,
+          withPrerequisites(stage.requires ?? [], stage.checks ?? []).map(addService),
+        ).map(addKey),
       })),
   };
 }
@@ -90,6 +92,7 @@ export function declareStepChecks(lab: Lab, step: Step): readonly CheckExpectati
 
 const STEP_HANDLERS: { readonly [K in Step['kind']]: StepHandler<StepOf<K>> } = {
   contract: contractStepHandler,
+  'alike-services': alikeServicesStepHandler,
   snat: snatStepHandler,
   vrrp: vrrpStepHandler,
   fault: faultStepHandler,

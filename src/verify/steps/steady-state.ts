@@ -4,8 +4,10 @@ import { listExpectedClients } from '../../core/model/client-addresses.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { findRoutingDomain, getPrimaryClient, getServiceVrrpInstances, listServices } from '../../core/model/lookup.ts';
 import { type BlackBoxService, getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
+import { isAlikeService, listAlikeServices } from '../../core/model/service-classes.ts';
 import type { Fault } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
 import type { Action } from '../actions/action.ts';
 import { recordBaseline } from '../actions/baseline.ts';
 import { createCacheFlushAction } from '../actions/neighbours.ts';
@@ -18,11 +20,13 @@ import {
   planCertificateCheck,
   planClientsCheck,
   planProxiedServersCheck,
+  toServerUse,
 } from '../checks/availability/reachability.ts';
 import { planServerUseCheck } from '../checks/availability/server-use.ts';
 import {
   type Check,
   type GetTraffic,
+  mergeStages,
   type Prerequisite,
   type Stage,
   withPrerequisites,
@@ -36,9 +40,10 @@ import { buildStandbyCheck, buildSyncGroupChecks } from '../checks/redundancy/ad
 import { planVipOwnerCheck } from '../checks/redundancy/neighbour.ts';
 import { planEcmpCheck } from '../checks/redundancy/spread.ts';
 import { listFaultNodes } from '../prediction/phases.ts';
-import { isSameSeries } from '../prediction/probe-series.ts';
-import { createHealthyState, type State } from '../prediction/state.ts';
+import { isSameSeries, listRepresentatives } from '../prediction/probe-series.ts';
+import type { State } from '../prediction/state.ts';
 import type { Recording } from '../recording/recording.ts';
+import { planAlikeServiceChecks } from './alike-services.ts';
 
 /** Adds checks of its own to those of a virtual service: before the requests that change the table, and after them. */
 type ServiceExtension = (traffic: ServiceTraffic) => {
@@ -73,24 +78,28 @@ export function planSteadyState(
   // Batches come from the first client, unless they say otherwise.
   const working = services.filter((service) => getClients(service)[0] === getPrimaryClient(lab, service).name);
   const stranded = state.faults.flatMap((fault) => findStrandedInstances(lab, fault)).map(({ name }) => name);
+  const listInstances = (users: readonly Service[]) =>
+    new Set(users.flatMap((service) => getServiceVrrpInstances(state.lab, service)));
+  const usedInstances = listInstances(listServices(lab));
+  const workingInstances = listInstances(working);
   // A lab without services still has the addresses of its instances.
   const instances = state.lab.vrrp.filter((vrrp) => {
     if (stranded.includes(vrrp.name)) return false;
-    const users = listServices(lab).filter((s) => getServiceVrrpInstances(state.lab, s).includes(vrrp));
-    return users[0]
-      ? users.some((s) => working.some(({ name }) => name === s.name))
-      : state.faults.every(settlesVrrp(state.lab, vrrp));
+    return usedInstances.has(vrrp) ? workingInstances.has(vrrp) : state.faults.every(settlesVrrp(state.lab, vrrp));
   });
+  const representatives = working.filter(({ name }) => !isAlikeService(lab, name));
+  const alike = working.filter(({ name }) => isAlikeService(lab, name));
   // While a fault is active, `failover.master` says where each instance must be.
   const groups = state.faults.length === 0 ? instances.flatMap((vrrp) => buildSyncGroupChecks(lab, vrrp)) : [];
   return [
     ...(state.hasSplitBrain ? [] : planAddressChecks(lab, working, instances, state)),
-    ...working.flatMap((service) => {
+    ...representatives.flatMap((service) => {
       const slowed =
         state.addedLatencyMs > 0 ? { ...service, latencyMs: (service.latencyMs ?? 0) + state.addedLatencyMs } : service;
       const stages = planServiceChecks(lab, slowed, getClients(service), state, extend);
       return withPrerequisites(requires(service), withProbesPaused(stages));
     }),
+    ...withProbesPaused(planAlikeServiceChecks(alike, state, requires)),
     // It sends requests to all services, so it follows the last.
     services.some(({ name }) => name === listServices(lab).at(-1)?.name) ? planServerUseCheck(lab, state) : {},
     { checks: [...instances.map((vrrp) => buildStandbyCheck(vrrp, state)), ...groups] },
@@ -108,32 +117,38 @@ function planAddressChecks(
   instances: readonly VrrpInstance[],
   state: State,
 ): readonly Stage[] {
+  const vips = new Set(listServices(lab).map(({ vip }) => vip));
   const others = instances
     .flatMap(({ addresses }) => addresses.map(({ address }) => ({ name: address, vip: address })))
-    .filter(({ vip }) => !listServices(lab).some((s) => s.vip === vip));
-  const addresses = [...services, ...others].filter((one, _, all) => one === all.find(({ vip }) => vip === one.vip));
+    .filter(({ vip }) => !vips.has(vip));
+  const addresses = uniqueBy([...services, ...others], ({ vip }) => vip);
   const affected = state.faults.flatMap(listFaultNodes);
   const nodes = lab.nodes.map(({ name }) => name).filter((name) => !affected.includes(name));
+  // Every director has a VIP to which routers have a host route, and nothing asks for its MAC address.
   const isShared = (service: string) => findRoutingDomain(lab, service)?.members[1] !== undefined;
   if (addresses.length === 0) return [];
+  const resolved = addresses.filter(({ name }) => !isShared(name));
+  const planOwnerChecks = (areAlike: boolean) =>
+    resolved
+      .filter(({ name }) => isAlikeService(lab, name) === areAlike)
+      .map((one) => planVipOwnerCheck(lab, one, state));
   return withProbesPaused([
-    { actions: [createCacheFlushAction(nodes)] },
-    // Every director has a VIP to which routers have a host route, and nothing asks for its MAC address.
-    ...addresses.filter(({ name }) => !isShared(name)).map((one) => planVipOwnerCheck(lab, one, state)),
+    { actions: [createCacheFlushAction(nodes, state.mayHaveStaleNeighbours ? [] : listUnprobedVips(lab))] },
+    ...planOwnerChecks(false),
+    { ...mergeStages(planOwnerChecks(true)), isConcurrent: true },
   ]);
+}
+
+/** No probe notices if a new master does not announce these VIPs. Their next requests do, if the neighbours keep the old MAC address. */
+function listUnprobedVips(lab: Lab): readonly string[] {
+  const listVips = (services: readonly Service[]) => new Set(services.map(({ vip }) => vip));
+  return [...listVips(listAlikeServices(lab)).difference(listVips(listRepresentatives(lab)))];
 }
 
 /** Returns enough requests for two rounds of a service's servers. */
 function countSampleRequests(service: Service): number {
   const serverCount = (service as BlackBoxService).servers?.length ?? getRealServers(service).length;
   return Math.min(2 * Math.max(serverCount, 2), REQUESTS_PER_BATCH);
-}
-
-/** Checks a service of the healthy lab with a few requests. Its addresses and instances must have been checked before. */
-export function planSampledService(lab: Lab, service: Service): readonly Stage[] {
-  const clients = listExpectedClients(lab, service).map(({ name }) => name);
-  const state = { ...createHealthyState(lab), sampledServices: [service.name] };
-  return withProbesPaused(planServiceChecks(lab, service, clients, state));
 }
 
 function planServiceChecks(
@@ -183,7 +198,7 @@ function planServiceChecks(
       actions: [sendToMissed],
       checks: [
         ...buildModeChecks(lab, service, traffic),
-        buildReachabilityCheck(service, traffic, state),
+        buildReachabilityCheck(service, (recording) => toServerUse(traffic(recording)), state),
         ...(isSampled ? [] : buildCloseChecks(service, traffic)),
       ],
     },

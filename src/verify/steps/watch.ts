@@ -15,6 +15,7 @@ import {
   listServices,
 } from '../../core/model/lookup.ts';
 import { getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
+import { isAlikeService } from '../../core/model/service-classes.ts';
 import { getExpectations, listStepFaults, type Step, waives } from '../../core/model/step.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { formatMs } from '../../core/net/duration.ts';
@@ -30,14 +31,13 @@ import { type ProbeSeries, readSeries } from '../analysis/samples.ts';
 import { matchesAny, type TransitionPattern } from '../analysis/transitions.ts';
 import { buildInvariantChecks, type WindowRules } from '../checks/availability/invariants.ts';
 import { type Stage, withProbesPaused } from '../checks/check.ts';
-import { getHealthPrerequisites, planHealthResults } from '../checks/health.ts';
+import { getHealthPrerequisites, planAllHealthResults, planHealthResults } from '../checks/health.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { maxFailureDetectionMs } from '../prediction/budget.ts';
 import {
   explainUnprobedService,
   listProbeSeries,
   listRepeatedListeners,
-  listSampledAtStart,
   listSampledServices,
   listTestedServices,
 } from '../prediction/probe-series.ts';
@@ -108,7 +108,7 @@ function isCommand(step: Step): boolean {
 }
 
 function isContract({ kind }: Step): boolean {
-  return ['contract', 'vrrp', 'snat', 'change'].includes(kind);
+  return ['contract', 'alike-services', 'vrrp', 'snat', 'change'].includes(kind);
 }
 
 /** Returns the run of `run` and `check` steps that ends with the step at `index`, or with `forward` begins there. */
@@ -266,7 +266,10 @@ function listUncheckedServices(lab: Lab, index: number): readonly Service[] {
   const earlier = lab.scenario.slice(getPartStart(lab, index), index);
   if (earlier.some((step) => !isContract(step) && !(lab.startsUnconfigured && step.kind === 'check'))) return [];
   const checked = new Set(earlier.map((step) => step.kind === 'contract' && step.service));
-  return listTestedServices(lab).filter(({ name }) => !checked.has(name));
+  const hasCheckedAlike = earlier.some(({ kind }) => kind === 'alike-services');
+  return listTestedServices(lab).filter(({ name }) =>
+    isAlikeService(lab, name) ? !hasCheckedAlike : !checked.has(name),
+  );
 }
 
 /** Returns the services that a fault step samples, and that a contract checks in full with the same master. */
@@ -289,14 +292,13 @@ function planFirstSteadyState(
   const virtual = isDeclared ? services.filter(isVirtualService) : [];
   const requires = (service: Service) => (isVirtualService(service) ? getHealthPrerequisites(lab, service) : []);
   const repeatedServices = listRepeatedListeners(lab, step).flatMap(({ name }) => (hasContract(lab, name) ? name : []));
-  const sampledServices = [
-    ...listSampledAtStart(lab, services),
-    ...listSampledBeforeFault(lab, step),
-    ...repeatedServices,
-  ];
+  const sampledServices = [...listSampledBeforeFault(lab, step), ...repeatedServices];
+  const representatives = virtual.filter(({ name }) => !isAlikeService(lab, name));
+  const alike = virtual.filter(({ name }) => isAlikeService(lab, name));
   const state = { ...createHealthyState(lab, isDeclared), sampledServices, repeatedServices };
   return [
-    ...virtual.flatMap((s) => planHealthResults(lab, s, sampledServices.includes(s.name))),
+    ...representatives.flatMap((s) => planHealthResults(lab, s, sampledServices.includes(s.name))),
+    planAllHealthResults(lab, alike),
     ...planSteadyState(lab, services, state, { requires }),
   ];
 }
@@ -366,11 +368,9 @@ export function withClusterChecks(lab: Lab, step: Step, ownStages: readonly Stag
   const mayHaveChanged = (service: Service) =>
     lastCommand >= 0 &&
     !lab.scenario.slice(lastCommand).some((s) => s.kind !== 'check' && requiresResponse(s, service));
-  const remaining = listServices(lab).filter(
-    (s) =>
-      !next &&
-      (listUncheckedServices(lab, index + 1).includes(s) || mayHaveChanged(s)) &&
-      findIntendedOutage(lab, index, s) === undefined,
+  const stillUnchecked = new Set(listUncheckedServices(lab, index + 1));
+  const remaining = (next ? [] : listServices(lab)).filter(
+    (s) => (stillUnchecked.has(s) || mayHaveChanged(s)) && findIntendedOutage(lab, index, s) === undefined,
   );
   const isLastContract = isContract(step) && !(next && isContract(next));
   const end = planWindowEnd(lab, getStepRules(lab, step, index), isLastContract ? {} : undefined);

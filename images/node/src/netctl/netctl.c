@@ -2,7 +2,8 @@
  * The network commands that a test runs most often. In a guest kernel, starting ip takes four times as long as starting this
  * static program, and vtysh forty times.
  *
- *   netctl flush [all|ADDRESS...]      forgets the path MTUs and redirects, and these neighbours
+ *   netctl flush [ADDRESS...]          forgets the path MTUs and redirects, and these neighbours
+ *   netctl flush all [ADDRESS...]      the same, but forgets all neighbours except these
  *   netctl add|del DEVICE ADDRESS...   adds or removes host addresses. Removing a missing one is no error
  *   netctl resolve DEVICE ADDRESS      asks every node on the link for an address, by ARP or NDP. Prints nothing
  *   netctl vty DAEMON COMMAND...       sends commands to a daemon of FRR, as vtysh does

@@ -55,16 +55,16 @@ static void delete_entries(int fd, uint16_t get, uint16_t delete, unsigned char 
   buf_free(&to_delete);
 }
 
-static int is_listed_neighbour(const struct nlmsghdr *n, char **addresses) {
+static int is_selected_neighbour(const struct nlmsghdr *n, char **words) {
   const struct ndmsg *entry = NLMSG_DATA(n);
   const struct rtattr *destination = (const void *)(entry + 1); /* neigh_fill_info puts NDA_DST first */
+  int selects_others = strcmp(words[0], "all") == 0;
   if (entry->ndm_state & (NUD_PERMANENT | NUD_NOARP)) return 0;
-  for (; *addresses; addresses++) {
-    if (strcmp(*addresses, "all") == 0) return 1;
-    struct ip_address a = require_address(*addresses);
-    if (a.socket.ss_family == entry->ndm_family && memcmp(RTA_DATA(destination), a.bytes, a.len) == 0) return 1;
+  for (char **address = words + selects_others; *address; address++) {
+    struct ip_address a = require_address(*address);
+    if (a.socket.ss_family == entry->ndm_family && memcmp(RTA_DATA(destination), a.bytes, a.len) == 0) return !selects_others;
   }
-  return 0;
+  return selects_others;
 }
 
 static int is_cached_route(const struct nlmsghdr *n, char **unused) {
@@ -74,7 +74,7 @@ static int is_cached_route(const struct nlmsghdr *n, char **unused) {
 
 int flush_caches(char **neighbours) {
   int fd = open_netlink(0), trigger = open("/proc/sys/net/ipv4/route/flush", O_WRONLY);
-  if (neighbours[0]) delete_entries(fd, RTM_GETNEIGH, RTM_DELNEIGH, AF_UNSPEC, is_listed_neighbour, neighbours);
+  if (neighbours[0]) delete_entries(fd, RTM_GETNEIGH, RTM_DELNEIGH, AF_UNSPEC, is_selected_neighbour, neighbours);
   delete_entries(fd, RTM_GETROUTE, RTM_DELROUTE, AF_INET6, is_cached_route, NULL);
   if (trigger < 0 || write(trigger, "-1", 2) != 2) die("cannot flush the route cache: %s", strerror(errno));
   return 0;

@@ -29,6 +29,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/epoll.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -66,9 +67,11 @@ static int tap = -1, sctp;
 static unsigned long long activity_counter;
 static struct connection **connections;
 static size_t n_connections, max_connections;
-/* The packet socket, the listeners, and then the connections. */
+/* Has the listeners. There may be thousands, which poll would scan for every event. */
+static int listeners_epoll;
+enum { TAP_POLL, LISTENERS_POLL, FIXED_POLLS };
+/* These, and then the connections. */
 static struct pollfd *polls;
-static size_t n_fixed_polls = 1;
 
 static long long now_ms(void) {
   struct timespec t;
@@ -181,9 +184,17 @@ static void accept_connection(int listener) {
   if (!c) die("out of memory");
   *c = (struct connection){.fd = fd, .last_activity = ++activity_counter, .session = {.server = name, .is_lab_app = sctp || tap >= 0}};
   describe_endpoints(c, &peer, &local);
+  const struct rule *server = find_rule(&c->session, RULE_SERVER);
+  if (server) c->session.server = server->args[0].data;
   if (tap >= 0) strcpy(c->session.toa, "none");
   resolve_toa(c);
   schedule_greeting(c);
+}
+
+static void accept_connections(void) {
+  struct epoll_event ready[64];
+  int count = epoll_wait(listeners_epoll, ready, sizeof ready / sizeof *ready, 0);
+  for (int i = 0; i < count; i++) accept_connection(ready[i].data.fd);
 }
 
 static void listen_at(const union socket_address *at, socklen_t len, const char *label) {
@@ -197,7 +208,7 @@ static void listen_at(const union socket_address *at, socklen_t len, const char 
   }
   setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
   if (bind(fd, &at->any, len) == 0 && listen(fd, SOMAXCONN) == 0) {
-    polls[n_fixed_polls++] = (struct pollfd){fd, POLLIN, 0};
+    if (epoll_ctl(listeners_epoll, EPOLL_CTL_ADD, fd, &(struct epoll_event){EPOLLIN, {.fd = fd}}) < 0) die("%s: %s", label, strerror(errno));
     return;
   }
   if (errno != EADDRINUSE) die("%s: %s", label, strerror(errno));
@@ -248,7 +259,7 @@ static size_t get_connection_limit(size_t listeners) {
 }
 
 static void handle_events(void) {
-  struct pollfd *connection_polls = polls + n_fixed_polls;
+  struct pollfd *connection_polls = polls + FIXED_POLLS;
   long long next_ms = 0;
   for (size_t i = 0; i < n_connections; i++) {
     const struct connection *c = connections[i];
@@ -257,16 +268,15 @@ static void handle_events(void) {
   }
   /* A client is silent only if a poll that began after its deadline finds nothing: this process may have stalled. */
   long long time_ms = next_ms ? now_ms() : 0;
-  if (poll(polls, n_fixed_polls + n_connections, !next_ms ? -1 : next_ms > time_ms ? (int)(next_ms - time_ms) : 0) < 0) return;
+  if (poll(polls, FIXED_POLLS + n_connections, !next_ms ? -1 : next_ms > time_ms ? (int)(next_ms - time_ms) : 0) < 0) return;
   /* Iterate backwards, because closing a connection moves the last one into its slot. */
   for (size_t i = n_connections; i-- > 0;) {
     struct connection *c = connections[i];
     if (connection_polls[i].revents ? !(c->is_sending ? flush_output(c) : read_input(c)) : c->greeting_ms && c->greeting_ms <= time_ms && !send_greeting(c))
       close_connection(i);
   }
-  if (polls[0].revents) read_tap(tap, served);
-  for (size_t i = 1; i < n_fixed_polls; i++)
-    if (polls[i].revents) accept_connection(polls[i].fd);
+  if (polls[TAP_POLL].revents) read_tap(tap, served);
+  if (polls[LISTENERS_POLL].revents) accept_connections();
 }
 
 int main(int argc, char **argv) {
@@ -293,12 +303,14 @@ int main(int argc, char **argv) {
   size_t max_listeners = 2 * (size_t)argc;
   max_connections = get_connection_limit(max_listeners);
   connections = calloc(max_connections, sizeof *connections);
-  polls = calloc(1 + max_listeners + max_connections, sizeof *polls);
+  polls = calloc(FIXED_POLLS + max_connections, sizeof *polls);
   if (!connections || !polls) die("out of memory");
   umask(0);
   /* Open the packet socket before any client can connect. poll ignores -1. */
   if (reads_toa) tap = open_tap();
-  polls[0] = (struct pollfd){tap, POLLIN, 0};
+  if ((listeners_epoll = epoll_create1(EPOLL_CLOEXEC)) < 0) die("epoll: %s", strerror(errno));
+  polls[TAP_POLL] = (struct pollfd){tap, POLLIN, 0};
+  polls[LISTENERS_POLL] = (struct pollfd){listeners_epoll, POLLIN, 0};
   for (; *argv; argv++) **argv == '/' ? listen_on_socket(*argv) : listen_on_port(*argv);
   for (;;) handle_events();
 }

@@ -13,7 +13,7 @@
 static const struct {
   const char *name;
   size_t n_args;
-} kinds[] = {{"page", 5}, {"file", 5}, {"text", 1}, {"greeting", 2}, {"reply", 3}, {"mailbox", 1}, {"name", 1}};
+} kinds[] = {{"page", 5}, {"file", 5}, {"text", 1}, {"greeting", 2}, {"reply", 3}, {"mailbox", 1}, {"name", 1}, {"server", 1}};
 
 static struct rule *first, **last = &first;
 

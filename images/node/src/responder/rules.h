@@ -11,6 +11,7 @@
  *                                                          the connection ends there
  *   mailbox   ADDRESS PORT FILE                            receives the mail that is sent with SMTP
  *   name      ADDRESS PORT NAME                            the name in the certificate, unless the client asks for one
+ *   server    ADDRESS PORT NAME                            the server's name in responses, so that one process can be many
  */
 #ifndef RULES_H
 #define RULES_H
@@ -22,7 +23,7 @@
 enum { PAGE_HOST, PAGE_PATH, PAGE_STATUS, PAGE_HEADERS, PAGE_BODY, MAX_RULE_ARGS };
 
 struct rule {
-  enum rule_kind { RULE_PAGE, RULE_FILE, RULE_TEXT, RULE_GREETING, RULE_REPLY, RULE_MAILBOX, RULE_NAME } kind;
+  enum rule_kind { RULE_PAGE, RULE_FILE, RULE_TEXT, RULE_GREETING, RULE_REPLY, RULE_MAILBOX, RULE_NAME, RULE_SERVER } kind;
   const char *address;
   int port;
   struct {

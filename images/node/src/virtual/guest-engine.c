@@ -16,6 +16,7 @@
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/mount.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/timerfd.h>
@@ -57,6 +58,12 @@ enum event {
 #define BATCH_DELAY_US 250000
 #define MAX_BATCH_BYTES (1 << 20)
 #define MAX_CLOCK_ERROR_US 1000000
+
+/* The limits of open files that systemd gives a service (systemd-system.conf(5)). The engine has five for each container. */
+#define SOFT_FILE_LIMIT 1024
+#define HARD_FILE_LIMIT 524288
+/* More neighbours than all nodes together can have in memory. */
+#define MAX_NEIGHBOURS "4194304"
 
 #define UPPER_LAYER "lab/machine/guest-upper"
 #define NAMESPACES (CLONE_NEWNS | CLONE_NEWNET | CLONE_NEWUTS | CLONE_NEWIPC)
@@ -164,6 +171,7 @@ __attribute__((noreturn, noinline)) static void run_child(const struct job *cont
   setsid();
   if (container) REQUIRE(setns(container->fds[PROCESS], NAMESPACES));
   else enter_container(words), words += 4;
+  REQUIRE(setrlimit(RLIMIT_NOFILE, &((struct rlimit){SOFT_FILE_LIMIT, HARD_FILE_LIMIT})));
   execvp(words[0], words);
   int is_missing = errno == ENOENT;
   dprintf(STDERR, "%s: %s\n", words[0], is_missing ? "command not found" : strerror(errno));
@@ -362,8 +370,22 @@ static void mount_images(int count) {
   }
 }
 
+/* The kernel's defaults are meant for one machine, but all nodes count towards them. */
+static void raise_shared_limits(void) {
+  char path[64];
+  REQUIRE(setrlimit(RLIMIT_NOFILE, &((struct rlimit){HARD_FILE_LIMIT, HARD_FILE_LIMIT})));
+  for (int version = 4; version <= 6; version += 2)
+    for (int threshold = 1; threshold <= 3; threshold++) {
+      snprintf(path, sizeof path, "/proc/sys/net/ipv%d/neigh/default/gc_thresh%d", version, threshold);
+      write_file(AT_FDCWD, path, MAX_NEIGHBOURS);
+    }
+  write_file(AT_FDCWD, "/proc/sys/net/core/netdev_max_backlog", "65536");
+  write_file(AT_FDCWD, "/proc/sys/fs/inotify/max_user_instances", "65536");
+}
+
 int main(void) {
   mount_file_systems();
+  raise_shared_limits();
   mount_images(atoi(getenv("IMAGES") ? getenv("IMAGES") : "1"));
   clearenv();
   setenv("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", 1);

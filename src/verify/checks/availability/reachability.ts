@@ -12,6 +12,7 @@ import {
   type Service,
   type VirtualService,
 } from '../../../core/model/service.ts';
+import { isAlikeService } from '../../../core/model/service-classes.ts';
 import { listStepFaults } from '../../../core/model/step.ts';
 import { formatList } from '../../../core/text/format.ts';
 import { getServiceApp, getServiceRequest, isConnectionless, speaksHttp } from '../../../nodes/apps/index.ts';
@@ -35,12 +36,7 @@ import {
 } from '../../analysis/requests.ts';
 import { describeRequestFailure, findBaseline, listExpectedServers } from '../../analysis/responses.ts';
 import { listServersInService } from '../../analysis/tables.ts';
-import {
-  describeServiceEndpoints,
-  findUnreachedServers,
-  isServiceRequest,
-  wasServerReached,
-} from '../../analysis/traffic.ts';
+import { describeServiceEndpoints, isServiceRequest, type Traffic, wasServerReached } from '../../analysis/traffic.ts';
 import type { SeriesAllowance } from '../../prediction/allowances.ts';
 import { maxServerReturnMs } from '../../prediction/budget.ts';
 import { describePhase, listFaultNodes, type Phase } from '../../prediction/phases.ts';
@@ -49,7 +45,7 @@ import type { State } from '../../prediction/state.ts';
 import { maxReactionMs } from '../../prediction/transitions.ts';
 import { PROBE_TIMEOUT_MS } from '../../recording/entries.ts';
 import type { ActionRef, ActionResult, Recording } from '../../recording/recording.ts';
-import { type Check, type Evaluation, type GetTraffic, passIf, planCheck, type Stage } from '../check.ts';
+import { type Check, type Evaluation, passIf, planCheck, type Stage } from '../check.ts';
 import { markUnprotected, withProtectionGap } from '../unprotected.ts';
 
 type Batches = readonly RequestBatch[];
@@ -154,11 +150,27 @@ function ignoresRequests(recording: Recording, service: Service, [batch]: Batche
   return isAccepted && !isRejected && batch.requests.every(({ status }) => status === 0);
 }
 
+/** Which real servers some requests have reached. */
+export interface ServerUse extends Pick<Traffic, 'servers'> {
+  readonly batches: Batches;
+  readonly wasReached: (server: RealServer) => boolean;
+}
+
+/** Returns the use that the capture shows. */
+export function toServerUse(traffic: Traffic): ServerUse {
+  const { batches, servers } = traffic;
+  return { batches, servers, wasReached: (server) => wasServerReached(traffic, server) };
+}
+
 /**
  * Checks that every real server in service gets connections, and that those with weight 0 get none. The servers of the
  * lab file must be in service, unless a fault or a command may have taken them out.
  */
-export function buildReachabilityCheck(service: VirtualService, traffic: GetTraffic, state: State): Check {
+export function buildReachabilityCheck(
+  service: VirtualService,
+  readUse: (recording: Recording) => ServerUse,
+  state: State,
+): Check {
   const idle = service.realServers.filter((r) => r.weight === 0);
   const sorry = service.realServers.some((r) => r.node === service.sorry?.node) ? undefined : service.sorry;
   const affected = state.faults.flatMap(listFaultNodes);
@@ -173,7 +185,7 @@ export function buildReachabilityCheck(service: VirtualService, traffic: GetTraf
   ].join('; ');
   const evaluate = (recording: Recording): Evaluation => {
     const { lab } = recording;
-    const sent = traffic(recording);
+    const sent = readUse(recording);
     const responses = evaluateResponses(recording, service, sent.batches);
     const faultUs = recording.entries('fault').find(({ timeUs }) => timeUs >= recording.stepStartUs)?.timeUs ?? 0;
     const wasInService = (server: RealServer) =>
@@ -183,9 +195,9 @@ export function buildReachabilityCheck(service: VirtualService, traffic: GetTraf
       ...[...new Set([...required, ...kept])]
         .filter((r) => !sent.servers.includes(r))
         .map((r) => `${getRealServerName(r)} is out of service`),
-      ...findUnreachedServers(service, sent).map((r) => `no request reached ${getRealServerName(r)}`),
+      ...sent.servers.filter((r) => !sent.wasReached(r)).map((r) => `no request reached ${getRealServerName(r)}`),
       ...idle
-        .filter((r) => (state.isAsDeclared || !sent.servers.includes(r)) && wasServerReached(sent, r))
+        .filter((r) => (state.isAsDeclared || !sent.servers.includes(r)) && sent.wasReached(r))
         .map((r) => `${getRealServerName(r)} received connections`),
     ];
     const batches = sent.batches.map((b) => `${b.description}: ${evaluateResponses(recording, service, [b]).actual}`);
@@ -249,7 +261,7 @@ export function planProxiedServersCheck(
     return listUnused(recording, responders).filter((name) => isAsDeclared || before?.value.includes(name));
   };
   const send: Action<RequestBatch> = {
-    name: 'send requests to each server',
+    name: `send requests to each server${isAlikeService(lab, service.name) ? ` of ${service.name}` : ''}`,
     repeatMs: Math.max(250, recoveryMs / BATCHES_PER_RECOVERY),
     async run(testbed) {
       const { recording } = testbed;

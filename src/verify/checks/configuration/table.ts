@@ -187,6 +187,12 @@ function buildPropertyCheck(
 
 /** Builds one check per table property of a service, plus one for unexpected services. */
 export function buildTableChecks(lab: Lab, service: VirtualService, waitMs: number): readonly Check[] {
+  const serviceList = buildServiceListCheck(lab, service.name, getServiceDirectors(lab, service), waitMs);
+  return [...buildEntryChecks(lab, service, waitMs), serviceList];
+}
+
+/** Builds one check per table property of a service. */
+export function buildEntryChecks(lab: Lab, service: VirtualService, waitMs: number): readonly Check[] {
   const directors = getServiceDirectors(lab, service);
   const build = ({ describe, ...property }: EntryProperty, isMasterOnly: boolean) =>
     buildPropertyCheck(service.name, directors, waitMs, {
@@ -204,7 +210,6 @@ export function buildTableChecks(lab: Lab, service: VirtualService, waitMs: numb
     // A director without the VIP has a stale list of real servers, or an empty one with `alpha`.
     ...SERVER_PROPERTIES.map((property) => build(property, Boolean(service.suspends))),
     ...SERVICE_PROPERTIES.filter(isReported).map((property) => build(property, service.suspends === 'table')),
-    buildServiceListCheck(lab, service.name, directors, waitMs),
   ];
 }
 

@@ -19,6 +19,7 @@ import {
 } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import type { Service, VirtualService } from '../../../core/model/service.ts';
+import { isAlikeService } from '../../../core/model/service-classes.ts';
 import type { Fault } from '../../../core/model/step.ts';
 import type { Packet } from '../../../core/net/packet.ts';
 import { formatList, pluralize } from '../../../core/text/format.ts';
@@ -159,7 +160,9 @@ export function planVipOwnerCheck(
     };
   };
   const expected = `only the active director replies to ${getAddressFamily(vip) === 4 ? 'ARP' : 'neighbour discovery'} for ${vip}${description}`;
-  const check = { id: 'vip.arp', subject: name, expected, waitMs: RESOLVE_TIMEOUT_MS, evaluate } as const;
+  // The representative of an alike service has already waited.
+  const waitMs = isAlikeService(lab, name) ? 0 : RESOLVE_TIMEOUT_MS;
+  const check = { id: 'vip.arp', subject: name, expected, waitMs, evaluate } as const;
   return { actions: [query], checks: [check] };
 }
 
