@@ -1,7 +1,7 @@
 import { usageError } from '../core/errors/failure.ts';
 import { hasOwnServer } from '../core/model/derived-services.ts';
 import type { Lab } from '../core/model/lab.ts';
-import { createNoNodeFailure } from '../core/model/lookup.ts';
+import { createNoNodeFailure, findByName } from '../core/model/lookup.ts';
 import type { LabNode } from '../core/model/node.ts';
 import type { RealServer, VirtualService } from '../core/model/service.ts';
 import { FTP_FILE, ftpApp, VSFTPD_CONF } from '../nodes/apps/ftp.ts';
@@ -44,11 +44,10 @@ export function markCustomServers(service: VirtualService, nodes: readonly LabNo
   const server = getAppServer(getServiceApp(service));
   const hasOwnSite = ({ files }: LabNode) =>
     (server === httpApp && NGINX_CONF in files) || (server === ftpApp && VSFTPD_CONF in files);
-  const isCustom = service.realServers.some(({ node: name, port }) =>
-    nodes.some(
-      (n) => n.name === name && (n.container || n.isBlank || hasOwnSite(n) || hasOwnServer(n, service.protocol, port)),
-    ),
-  );
+  const isCustom = service.realServers.some(({ node: name, port }) => {
+    const node = findByName(nodes, name);
+    return node && (node.container || node.isBlank || hasOwnSite(node) || hasOwnServer(node, service.protocol, port));
+  });
   if (!isCustom) return service;
   // With a vsftpd.conf of the user's, anonymous clients still find the built-in file.
   const runsBuiltInFtp = ({ node: name, port }: RealServer) =>

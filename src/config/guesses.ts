@@ -1,6 +1,8 @@
 // An import marks its guesses with comments in the lab file: `# guess: TEXT`, or `# guess (KIND): TEXT`.
 
 import { escapeToSingleLine } from '../core/text/escape.ts';
+
+import { memoize } from '../core/util/memoize.ts';
 import type { Omission } from '../programs/common/notes.ts';
 import type { LabSource } from './source.ts';
 
@@ -54,5 +56,7 @@ export function listGuesses({ lines }: Pick<LabSource, 'lines'>): readonly (Gues
 
 /** Without `kind`, returns whether any part of the topology is inferred, so that it may be incomplete. */
 export function hasGuesses(source: LabSource, kind?: GuessKind): boolean {
-  return listGuesses(source).some((guess) => kind === undefined || guess.kind === kind);
+  return getGuesses(source).some((guess) => kind === undefined || guess.kind === kind);
 }
+
+const getGuesses = memoize(listGuesses);

@@ -18,6 +18,7 @@ import {
   parseDocument,
   visit,
   type YAMLError,
+  type YAMLMap,
 } from 'yaml';
 import {
   type Diagnostic,
@@ -28,6 +29,7 @@ import {
 import { fail, ok, type Result } from '../core/errors/result.ts';
 import type { Step } from '../core/model/step.ts';
 import { PASSWORD_KEYWORD, Redactor } from '../core/text/secrets.ts';
+import { memoize } from '../core/util/memoize.ts';
 import { attempt, formatFileSize } from '../core/util/safe-read.ts';
 
 /** The offsets of the start and the end of a part of the text. */
@@ -136,20 +138,20 @@ function findKeysBeforeError(contents: unknown, offset: number): readonly string
   return all.slice(0, all.length - getItemsFrom(parts, offset).length).map(([key]) => `${section}.${entry}.${key}`);
 }
 
-/** Size limits for a lab file, as listed in docs/reference/nodes.md. A 300-node lab uses about a tenth of each. */
+/** Size limits for a lab file, as listed in docs/reference/nodes.md. They leave room for the largest lab that is imported. */
 export const LAB_FILE_LIMITS = {
   /** File size. */
   bytes: 1024 * 1024,
   /** YAML tokens: values, colons, brackets, the spaces between them, comments, line ends. */
-  tokens: 60_000,
+  tokens: 200_000,
   /** Depth of nested mappings and lists. */
   depth: 32,
   /** Keys of one mapping, or items of one list. */
-  entries: 1000,
+  entries: 6000,
   /** Aliases (`*name`). */
   aliases: 1000,
   /** Keys and values. Aliased values count once per use. */
-  values: 20_000,
+  values: 60_000,
 } as const;
 
 type Limit = keyof typeof LAB_FILE_LIMITS;
@@ -286,12 +288,7 @@ export class LabSource {
     this.file = file;
     this.diagnostics = new DiagnosticCollector(file);
     this.lines = text.split(/\r?\n/);
-    this.document = parseDocument(text, {
-      lineCounter: this.#counter,
-      merge: true,
-      prettyErrors: false,
-      logLevel: 'error',
-    });
+    this.document = parseYaml(text, this.#counter);
     this.#text = text;
   }
 
@@ -367,9 +364,7 @@ export class LabSource {
       isNode(node) && node.range ? [node.range[0], Math.min(node.range[1], node.range[0] + 1)] : [0, 0];
     for (const [i, key] of path.entries()) {
       if (isAlias(node)) node = this.#aliasTargets.get(node);
-      const pair = isMap(node)
-        ? node.items.findLast((p) => isScalar(p.key) && String(p.key.value) === String(key))
-        : undefined;
+      const pair = isMap(node) ? indexPairs(node).get(String(key)) : undefined;
       node = isSeq(node) ? node.items[Number(key)] : pair?.value;
       const marksValue = !pair || (i === path.length - 1 && anchor === 'value' && isNode(node));
       const target = marksValue ? node : pair.key;
@@ -379,6 +374,30 @@ export class LabSource {
     return range;
   }
 }
+
+function parseYaml(text: string, lineCounter: LineCounter): Document.Parsed {
+  const options = { merge: true, prettyErrors: false, logLevel: 'error' } as const;
+  // The parser's own search for duplicate keys compares each key with all others.
+  const document = parseDocument(text, { ...options, lineCounter, uniqueKeys: false });
+  return hasDuplicateKeys(document) ? parseDocument(text, options) : document;
+}
+
+function hasDuplicateKeys(document: Document): boolean {
+  let hasDuplicates = false;
+  visit(document, {
+    Map(_, { items }) {
+      const keys = new Set(items.map(({ key }) => (isScalar(key) ? key.value : key)));
+      hasDuplicates ||= keys.size < items.length;
+    },
+  });
+  return hasDuplicates;
+}
+
+/** Returns the pairs of a mapping by key. Of those with the same key, the last one counts. */
+const indexPairs = memoize(
+  ({ items }: YAMLMap) =>
+    new Map(items.flatMap((pair) => (isScalar(pair.key) ? [[String(pair.key.value), pair] as const] : []))),
+);
 
 /** Returns the range of a node. Only the start of a collection or of an empty value is marked. */
 function getNodeRange(node: Node): Range {

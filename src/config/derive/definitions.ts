@@ -5,6 +5,7 @@ import type { Diagnostic } from '../../core/errors/diagnostic.ts';
 import { fail, type Result } from '../../core/errors/result.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { findSubnetLink } from '../../core/model/lookup.ts';
+import { groupByEach } from '../../core/util/lists.ts';
 import { CUSTOM_BUILD_DRIVER } from '../../programs/drivers/index.ts';
 import type { VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
 import { hasWholeDeclarations, listDeclaredAddresses, type Sections, validateSections } from '../declarations.ts';
@@ -81,10 +82,9 @@ function listAddresses({ value }: Definition, { file }: DeriveContext): readonly
 function withObstacles(definitions: readonly Definition[], errors: LabErrors, context: DeriveContext) {
   const obstacles = new Map(errors.rejections);
   const optional = listOptional(definitions, context);
+  const usersByAddress = groupByEach(definitions, (one) => (isTested(one, context) ? listAddresses(one, context) : []));
   const listUsers = (section: keyof Sections, address: string) =>
-    definitions.filter(
-      (one) => one.section === section && isTested(one, context) && listAddresses(one, context).includes(address),
-    );
+    (usersByAddress.get(address) ?? []).filter((one) => one.section === section);
   const hasError = (definition: Definition) => obstacles.has(getKey(definition));
   // A VIP on no segment is reachable only as that of a service.
   const isStranded = (address: string) => {

@@ -16,6 +16,7 @@ import {
   getServiceVrrpInstances,
   hasAddress,
   isVipManaged,
+  listNodesOfKind,
   listServices,
 } from '../../core/model/lookup.ts';
 import { lacksKeepalivedUnit, type Machine } from '../../core/model/machine.ts';
@@ -84,7 +85,7 @@ function prefer<T>(items: readonly T[], test: (item: T) => boolean): readonly T[
 export function listMachineVips(topology: Topology): readonly string[] {
   const { nodes, cluster } = topology;
   const isOnSubnetOf = (kind: LabNode['kind'], address: string) =>
-    nodes.some((node) => node.kind === kind && findSubnetLink(node, address));
+    listNodesOfKind({ nodes }, kind).some((node) => findSubnetLink(node, address));
   const added = listBalancers(topology).flatMap(({ addresses }) => addresses);
   const isShared = (address: string) => added.filter((other) => other.address === address).length > 1;
   // An address on the loopback interface of one director is its router ID.

@@ -20,13 +20,15 @@ import {
   findWellKnownApp,
   getAddressFamily,
   getNode,
+  getNodeAddresses,
   hasAddress,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { type Dependency, RULES_SCRIPT } from '../../core/model/user-files.ts';
 import { modes } from '../../core/modes/index.ts';
 import { type Address, isLoopback } from '../../core/net/cidr.ts';
-import { listGroups } from '../../core/util/lists.ts';
+import { groupByEach, listGroups } from '../../core/util/lists.ts';
+import { memoize } from '../../core/util/memoize.ts';
 import { quoteArgument } from '../../core/util/shell.ts';
 import { RESPONDER, SMTP_GREETING } from '../../nodes/apps/responder.ts';
 import { createFile } from '../../nodes/base/node-config.ts';
@@ -54,17 +56,31 @@ import { listExpectedPages } from './pages.ts';
 import { formatAccountCommand } from './proxy-nodes.ts';
 import { findServiceApp, listHealthCheckPorts, listUsedLips } from './services.ts';
 
+const groupByServerAddress = memoize((services: readonly VirtualServerConfig[]) =>
+  groupByEach(services.entries(), ([, service]) => listServers(service).map(({ address }) => address.text)),
+);
+
+/** Lists the services that may have a real or sorry server on a node, in their order. */
+function listNodeServices(node: LabNode, services: readonly VirtualServerConfig[]): readonly VirtualServerConfig[] {
+  // A director is also a server under its loopback address.
+  if (node.kind === 'director') return services;
+  const byAddress = groupByServerAddress(services);
+  const entries = new Set(getNodeAddresses(node).flatMap((address) => byAddress.get(address) ?? []));
+  return [...entries].sort(([a], [b]) => a - b).map(([, service]) => service);
+}
+
 /**
  * Returns a node whose web and mail servers are the responder. nginx stays where it is the user's, where only the lab file
  * asks for a server, where it serves HTTP/3, and on a director without other servers, whose scripts usually track it.
  */
 export function withResponder(
   node: LabNode,
-  services: readonly VirtualServerConfig[],
+  allServices: readonly VirtualServerConfig[],
   probePorts: LabNode['serve'],
   context: DeriveContext,
 ): LabNode {
   const { file, proxies } = context;
+  const services = listNodeServices(node, allServices);
   const isStandIn =
     proxies.length > 0 || services.flatMap(listServers).some(({ address }) => hasAddress(node, address.text));
   // The user's own steps know the built-in web server under that name.
@@ -92,7 +108,8 @@ function getApp(service: VirtualServerConfig, context: DeriveContext): App {
 }
 
 /** Returns a node with the ports and pages that these services' health checks and sorry servers need. */
-export function withServerPorts(node: LabNode, services: readonly VirtualServerConfig[], context: DeriveContext) {
+export function withServerPorts(node: LabNode, allServices: readonly VirtualServerConfig[], context: DeriveContext) {
+  const services = listNodeServices(node, allServices);
   const isOwn = ({ address }: { readonly address: Address }) =>
     hasAddress(node, address.text) || (node.kind === 'director' && isLoopback(address));
   const checked = services.flatMap((service) =>

@@ -10,6 +10,7 @@ import {
   getNodeVrrpInstances,
   getPreferredMasters,
   getRoutingDomains,
+  listServedServices,
   listServices,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
@@ -126,7 +127,7 @@ function describeRealServer(lab: Lab, service: VirtualService, server: RealServe
   const candidates = config?.realServers.filter((own) => own.address.text === address) ?? [];
   const serverConfig = candidates.find((own) => own.port === port) ?? candidates[0];
   const checkers = config ? (serverConfig?.checkers ?? []) : listDeclaredCheckers(service);
-  const servicePorts = lab.services.flatMap(({ realServers }) =>
+  const servicePorts = listServedServices(lab, node).flatMap(({ realServers }) =>
     realServers.filter((other) => other.node === node).map((other) => other.port),
   );
   const mayReportOnService = ({ kind, port: checkPort = port }: Checker) => {

@@ -49,6 +49,10 @@ import { listUnknownPeers } from './unknown-timers.ts';
 /** Each service asks for the withdrawals of a fault, and predicting them goes through all services. */
 const getWithdrawals = memoize((lab: Lab) => memoize((fault: Fault) => predictWithdrawals(lab, fault)));
 
+const groupRolesByService = memoize((roles: ScenarioContext['servers']) =>
+  Map.groupBy(roles, ({ service }) => service.name),
+);
+
 /** Returns the step of a row with what must happen in it, and with the services that it may harm. */
 export function withPromises(step: FaultStep, row: FaultRow, context: ScenarioContext): FaultStep {
   const { lab, file } = context;
@@ -91,7 +95,10 @@ function findGap(
 ): ProtectionGap | undefined {
   const [fault] = step.faults;
   const local = isServerHazard(row.hazard) ? context.localServers.filter(({ node }) => node === fault.node) : [];
-  const roles = [...context.servers, ...local].filter((role) => role.service.name === service.name);
+  const roles = [
+    ...(groupRolesByService(context.servers).get(service.name) ?? []),
+    ...local.filter((role) => role.service.name === service.name),
+  ];
   const failed = roles.filter((role) => listStepFaults(step).some((one) => disables(one, role)));
   if (fault.kind === 'crash') return { id: 'failed-restart', program: fault.program ?? '' };
   if (row.service) return failed.length > 0 ? getFallbackGap(roles, failed) : undefined;

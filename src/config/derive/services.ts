@@ -18,6 +18,7 @@ import {
   getLinks,
   getNode,
   getNodeAddresses,
+  listNodesOfKind,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { speaksHttp3 } from '../../core/model/proxy.ts';
@@ -111,10 +112,10 @@ function adviseOnEmptyService({ realServers, sorry }: VirtualServerConfig): stri
 function findNetworkObstacle(service: VirtualServerConfig, context: DeriveContext): ImportBlocker | undefined {
   const { source, cluster, file, nodes } = context;
   if (!hasGuesses(source)) return undefined;
-  const hasOwnRouting =
+  const hasOwnRouting = () =>
     (file.ospf ?? file.bgp) !== undefined ||
     nodes.some(({ routes, programs }) => programs ?? routes.some(({ to }) => to.split('/')[0] === service.vip.text));
-  if (isUnannounced(service, cluster) && !hasOwnRouting)
+  if (isUnannounced(service, cluster) && !hasOwnRouting())
     return { location: service.location, text: UNANNOUNCED_REASON };
   const server = service.realServers.find(({ address }) => !findNodeByAddress(context, address.text));
   return server && { location: server.statement.location, text: `no node of the lab has ${server.address.text}` };
@@ -176,7 +177,7 @@ function listServiceLips(service: VirtualServerConfig, { directors }: Cluster): 
   const families = service.realServers.map(({ address }) => address.family);
   const lists = directors.map(({ config }) =>
     config.services
-      .filter((s) => describeVirtualServer(s) === describeVirtualServer(service))
+      .filter((s) => s.lips.length > 0 && describeVirtualServer(s) === describeVirtualServer(service))
       .flatMap((s) => s.lips.flatMap((lip) => (families.includes(lip.family) ? lip.text : []))),
   );
   const lips = lists.flat();
@@ -306,8 +307,8 @@ function findProbePort({ services }: Cluster): number {
 
 /** Returns whether a client is on the subnet of an address, or has a route to it and a router is there. */
 function isReachedByClient(nodes: readonly LabNode[], address: string): boolean {
-  const hasRouter = nodes.some((node) => node.kind === 'switch' && findSubnetLink(node, address));
-  const clients = nodes.filter(({ kind }) => kind === 'client');
+  const hasRouter = listNodesOfKind({ nodes }, 'switch').some((node) => findSubnetLink(node, address));
+  const clients = listNodesOfKind({ nodes }, 'client');
   return clients.some((client) => findSubnetLink(client, address) || (hasRouter && findRoute(client, address)));
 }
 

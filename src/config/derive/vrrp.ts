@@ -363,8 +363,9 @@ export function findNeededInstances(lab: Lab, { cluster, accepted }: DeriveConte
   const known = listVrrpAddresses(lab);
   return cluster.sharedInstances.flatMap(({ name, instance }): InventedPart | [] => {
     const isModelled = lab.vrrp.some((vrrp) => vrrp.name === name);
+    if (isModelled) return [];
     const vip = instance.vips.find(({ address }) => needed.includes(address.text) && !known.includes(address.text));
-    if (isModelled || !vip || accepted.includes(`instance ${name}`)) return [];
+    if (!vip || accepted.includes(`instance ${name}`)) return [];
     const description = `instance ${name}, which has ${vip.address.text} and does not fit the lab's network`;
     return { kind: 'setting', description, mayFail: 'cluster' };
   });

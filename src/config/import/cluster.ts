@@ -240,8 +240,9 @@ export function listTakeoverPrograms({ config, instance }: InstanceMember): Dire
 
 /** Returns the first of the names PREFIX1, PREFIX2 and so on that is not taken. */
 export function findUnusedName(prefix: string, taken: readonly (string | undefined)[], first = 1): string {
+  const names = new Set(taken);
   let number = first;
-  while (taken.includes(`${prefix}${number}`)) number++;
+  while (names.has(`${prefix}${number}`)) number++;
   return `${prefix}${number}`;
 }
 

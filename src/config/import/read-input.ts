@@ -160,7 +160,8 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Clu
   const selectFiles = sortFiles(request, notes);
   if (notes.diagnostics.count > 0) return undefined;
   const own = selectFiles('director');
-  const separate = own.files.length > 1 ? readSources(own, [], new ImportNotes()) : [];
+  const preview = createPreviewReader(own);
+  const separate = own.files.length > 1 ? preview([]) : [];
   const files = omitOtherClusters(request.files, separate, notes);
   if (files.length < request.files.length) return readImportInput({ ...request, files }, notes);
   // Directors in a cluster usually have the same rules.
@@ -174,15 +175,15 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Clu
   const ruleTexts = firewalls.map((file) => tryReadConfigText(file, request) ?? '');
   // A rule that is missing from the given ones may be the user's bug, so it gets no stand-in.
   const mayGuess = (mark: number) => firewalls.length === 0 || ruleTexts.some((text) => maySetMark(text, mark));
-  const readConfigs = (marks: readonly FirewallMark[]) =>
-    readSources(own, marks, new ImportNotes()).map((s) => s.config);
+  const readConfigs = (marks: readonly FirewallMark[]) => preview(marks).map((s) => s.config);
   const marks = withGuessedMarks(distinctMarks, readConfigs, ruleTexts, mayGuess);
   const { serverAddresses, vipAddresses } = chooseNamedAddresses(
-    (resolveHost) => readSources({ ...own, resolveHost }, marks, new ImportNotes()).map(({ config }) => config),
+    (resolveHost) => preview(marks, resolveHost).map(({ config }) => config),
     request.files.map((file) => tryReadConfigText(file, request) ?? ''),
   );
   const resolved = { ...own, resolveHost: (name: string) => vipAddresses.get(name) ?? serverAddresses.get(name) };
-  const sources = addRuleFiles(joinManagerFiles(readJoinedSources(resolved, marks, notes)), notes);
+  const unjoined = own.files.length > 1 ? preview(marks, resolved.resolveHost) : [];
+  const sources = addRuleFiles(joinManagerFiles(readJoinedSources(resolved, unjoined, marks, notes)), notes);
   const allProxies = selectFiles('proxy');
   const configs = sources.map(({ config }) => config);
   const { stages, frontFiles } = placeProxies(readProxyGroups(allProxies), configs);
@@ -386,8 +387,12 @@ function readSources(
 }
 
 /** Reads the directors, each from all of its files. A missing `include` may be the user's error, so such a lab cannot pass. */
-function readJoinedSources(request: ProgramRequest, marks: readonly FirewallMark[], notes: ImportNotes) {
-  const separate = request.files.length > 1 ? readSources(request, marks, new ImportNotes()) : [];
+function readJoinedSources(
+  request: ProgramRequest,
+  separate: readonly DirectorSource[],
+  marks: readonly FirewallMark[],
+  notes: ImportNotes,
+) {
   const groups = groupSplitFiles(request.files, separate);
   for (const [main = '', ...appended] of groups)
     for (const file of appended) {
@@ -504,4 +509,18 @@ function readDirectorsFromFile(
     taken.push(node);
     return toSource(preprocessConfig(file, { allowOutside, inputs, appended, host, environment }, notes), host, node);
   });
+}
+
+/** Returns a function that reads each of the directors' files by itself, and discards the notes. */
+function createPreviewReader(request: ProgramRequest) {
+  const keepalivedSources = new Map<string, readonly DirectorSource[]>();
+  return (marks: readonly FirewallMark[], resolveHost?: ProgramRequest['resolveHost']): readonly DirectorSource[] => {
+    const key = JSON.stringify(marks.map((mark) => ({ ...mark, vip: mark.vip.text })));
+    const sources =
+      keepalivedSources.get(key) ??
+      readSources({ ...request, ...(resolveHost && { resolveHost }) }, marks, new ImportNotes());
+    // Only the files of other programs have host names, so these give the same result with any resolver.
+    if (sources.every(({ conf }) => conf !== undefined)) keepalivedSources.set(key, sources);
+    return sources;
+  };
 }

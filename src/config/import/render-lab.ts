@@ -10,9 +10,11 @@ import { addsAddressWithDpip } from '../../core/model/dpvs.ts';
 import { MODES } from '../../core/model/keywords.ts';
 import { listensOn } from '../../core/model/proxy.ts';
 import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
+import type { Subnet } from '../../core/net/cidr.ts';
 import { type Address, formatSubnet, getHostPrefix, includesAddress, subnetContains } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
+import { memoize } from '../../core/util/memoize.ts';
 import { tryReadConfigText } from '../../programs/common/files.ts';
 import { ImportNotes, type ImportWarning, toDisplayPath } from '../../programs/common/notes.ts';
 import type { TunnelConfig } from '../../programs/keepalived/config-model.ts';
@@ -569,7 +571,7 @@ function inferReturnRoutes(server: InferredServer, context: ImportContext) {
     const findOnSubnet = (list: readonly AddressAssignment[]) => list.find((a) => a.subnet === subnet)?.address;
     const director = findOnSubnet(directorAddresses);
     const router = findOnSubnet(topology.router);
-    const localVips = vips.map((v) => v.address).filter((vip) => subnetContains(subnet, vip));
+    const localVips = getVipsBySubnet(vips)(subnet);
     const actualGateway = machine?.routes.find((r) => r.to === 'default' && subnetContains(subnet, r.via))?.via;
     let gateway = [...localVips, director, router].find((a) => a && a.text === actualGateway?.text);
     // NAT replies must pass through the director, and so must replies to a LIP on another subnet.
@@ -585,7 +587,7 @@ function inferReturnRoutes(server: InferredServer, context: ImportContext) {
       });
     else if (!gateway && repliesViaDirector && !machine) {
       const failoverGateway =
-        localVips.find((vip) => !services.some((s) => s.vip.text === vip.text)) ??
+        localVips.find((vip) => !getServiceVips(services).has(vip.text)) ??
         localVips[0] ??
         findOnSubnet(topology.backendRouters.flatMap((r) => r.back));
       gateway = failoverGateway ?? director;
@@ -662,3 +664,9 @@ export function importLab(request: ImportRequest): Result<ImportResult, readonly
   const files = [...request.files, ...(request.strayFiles ?? []), ...firewalls];
   return ok({ yaml, files, inputs: [...notes.inputs.keys()], warnings: notes.getWarnings() });
 }
+
+const getVipsBySubnet = memoize((vips: ImportContext['vips']) =>
+  memoize((subnet: Subnet) => vips.map(({ address }) => address).filter((vip) => subnetContains(subnet, vip))),
+);
+
+const getServiceVips = memoize((services: ImportContext['services']) => new Set(services.map(({ vip }) => vip.text)));

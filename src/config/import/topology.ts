@@ -161,22 +161,28 @@ function inferServers(net: Network, backends: readonly Address[], directorAddres
   const servers = new Map<string, InferredServer>();
   const nodes: InferredServer[] = [];
   const mirrored = net.cluster.machines.filter(({ root }) => root);
+  const mirroredNames = mirrored.map(({ name }) => name);
+  const lastNumbers = new Map<string, number>();
+  const takeName = (prefix: string) => {
+    const name = findUnusedName(prefix, mirroredNames, (lastNumbers.get(prefix) ?? 0) + 1);
+    lastNumbers.set(prefix, Number(name.slice(prefix.length)));
+    return name;
+  };
   const createServer = (address: Address, prefix: string): InferredServer => {
     const [director] = [...directorAddresses].find(([, assignments]) => includesAddress(assignments, address)) ?? [];
     const machine = mirrored.find(({ addresses }) => includesAddress(addresses, address));
-    const taken = [...nodes, ...mirrored].map((node) => node.name);
-    const name = director ?? machine?.name ?? findUnusedName(prefix, taken);
+    const name = director ?? machine?.name ?? takeName(prefix);
     const assignments = net.locate(machine ? [address, ...machine.addresses.map((own) => own.address)] : []);
     const server = { name, assignments, modes: new Set<Mode>() };
     if (director === undefined) nodes.push(server);
     return server;
   };
+  const findOnSameMachine = (address: Address) => {
+    const addresses = net.cluster.machines.find((m) => includesAddress(m.addresses, address))?.addresses;
+    return addresses && nodes.find(({ assignments }) => assignments.some((a) => includesAddress(addresses, a.address)));
+  };
   const add = (address: Address, mode: Mode | undefined, prefix: string) => {
-    const addresses = net.cluster.machines.find((m) => includesAddress(m.addresses, address))?.addresses ?? [];
-    const server =
-      servers.get(address.text) ??
-      nodes.find(({ assignments }) => assignments.some((a) => includesAddress(addresses, a.address))) ??
-      createServer(address, prefix);
+    const server = servers.get(address.text) ?? findOnSameMachine(address) ?? createServer(address, prefix);
     if (!includesAddress(server.assignments, address)) server.assignments.push(...net.locate([address]));
     if (mode) server.modes.add(mode);
     servers.set(address.text, server);

@@ -14,6 +14,7 @@ import {
   getRealServerName,
   getRealServerPorts,
   includesRealServerNode,
+  listServedServices,
   parseRealServerKey,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
@@ -211,7 +212,7 @@ export function validateNodePorts(resolver: Resolver, node: LabNode, services: r
   // The responder detects the protocol of each connection.
   const getKind = (server: ServerDefinition, kind: PortKind) =>
     getNodeServer(node, server) === responderServer ? 'tcp' : kind;
-  for (const service of services) {
+  for (const service of listServedServices({ services }, name)) {
     const app = getServiceApp(service);
     const { program } = app;
     for (const server of service.realServers.filter((r) => r.node === name && program !== undefined)) {

@@ -83,7 +83,7 @@ export function resolveTopology(
 ) {
   const resolver = new Resolver(raw, errors, readFile, overrides);
   resolveSegments(resolver);
-  resolver.nodes.push(...Object.keys(raw.nodes).map((name) => completeNode(resolveNode(resolver, name))));
+  resolver.lab.nodes = Object.keys(raw.nodes).map((name) => completeNode(resolveNode(resolver, name)));
   return resolver;
 }
 

@@ -152,6 +152,7 @@ export function resolveNode(resolver: Resolver, name: string): LabNode {
 
 /** Resolves the addresses on `lo`. One that a director shares with a service or another director is a VIP. */
 function resolveLoopbacks(scope: Resolver, name: string, raw: RawNode): Partial<LabNode> {
+  if (!raw.loopbacks) return {};
   const { nodes, services, blackBoxServices } = scope.raw;
   const peers = Object.entries(nodes).filter(([other, { kind }]) => other !== name && kind === 'director');
   const declared = Object.values({ ...services, ...blackBoxServices }).map(({ vip }) => vip);

@@ -7,7 +7,7 @@ import {
   PROGRAM_VERSION_PATTERN,
 } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getDirectors, listServices, requireDefined } from '../../core/model/lookup.ts';
+import { findByName, getDirectors, listServices, requireDefined } from '../../core/model/lookup.ts';
 import type { Machine } from '../../core/model/machine.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
 import type { Backend, ProxyObservation } from '../../core/model/proxy.ts';
@@ -95,7 +95,7 @@ type Rejection =
 type Section = 'services' | 'blackBoxServices' | 'vrrp' | 'snat' | 'ospf' | 'bgp' | 'staticDomains';
 
 /** The part of the model that has been resolved so far. */
-export type PartialLab = { readonly nodes: LabNode[] } & { [Key in Section]: NonNullable<Lab[Key]> };
+export type PartialLab = { nodes: readonly LabNode[] } & { [Key in Section]: NonNullable<Lab[Key]> };
 
 /** Points from an error to the entry of a section that it conflicts with. */
 export function pointToEntry(section: string, name: string): RelatedPath {
@@ -116,9 +116,8 @@ export class Resolver {
   readonly mtus = new Map<string, number>();
   /** The delay of each cloud segment. */
   readonly moveDelaysMs = new Map<string, number>();
-  readonly nodes: LabNode[] = [];
   readonly lab: PartialLab = {
-    nodes: this.nodes,
+    nodes: [],
     services: [],
     blackBoxServices: [],
     vrrp: [],
@@ -139,6 +138,10 @@ export class Resolver {
     this.errors = errors;
     this.readFile = readFile;
     this.options = options;
+  }
+
+  get nodes(): readonly LabNode[] {
+    return this.lab.nodes;
   }
 
   at(...keys: YamlPath): Resolver {
@@ -279,7 +282,7 @@ export class Resolver {
   /** Finds a node by name. Reports an error if it does not exist or has the wrong kind. */
   resolveNodeName(name: string, kind?: LabNode['kind'], anchor: Anchor = 'value'): LabNode | undefined {
     if (this.isInvalidEntry('nodes', name)) return undefined;
-    const node = this.nodes.find((n) => n.name === name);
+    const node = findByName(this.nodes, name);
     if (node && node.kind === (kind ?? node.kind)) return node;
     if (node)
       return this.report(anchor, [], `"${name}" is a ${node.kind}; expected a ${kind}`, pointToEntry('nodes', name));

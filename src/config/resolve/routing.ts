@@ -1,6 +1,7 @@
 // The routing domains: those of the lab file, and those that follow from the users' routing files.
 
 import {
+  findByName,
   getAddressFamily,
   getDirectors,
   isPointToPoint,
@@ -200,17 +201,20 @@ function resolveOspf(scope: Resolver, name: string, raw: RawEntry<'ospf'>): Ospf
 /** Resolves the `ospf` and `bgp` sections. Other VIPs outside VRRP get their domain from routing files and static routes, and name it. */
 export function resolveRouting(resolver: Resolver): void {
   const { raw, lab } = resolver;
-  const { nodes, vrrp } = lab;
   const allVips = listServices(lab).map(({ vip }) => vip);
-  for (const [i, node] of nodes.entries()) nodes[i] = withLoopbacks(node, allVips);
+  lab.nodes = lab.nodes.map((node) => withLoopbacks(node, allVips));
+  const { nodes, vrrp } = lab;
   // A black-box service may be on an address that needs no route.
   const isRouted = ({ vip }: Service) => !findAddressOwners(lab, vip)[0];
   const services = [...lab.services, ...lab.blackBoxServices.filter(isRouted)];
   for (const speaker of listSpeakers(nodes)) validateRoutingFile(resolver, speaker);
   const declared = [...Object.values(raw.ospf ?? {}), ...Object.values(raw.bgp ?? {})];
   const taken = [...vrrp.flatMap((v) => v.services), ...declared.flatMap((d) => d.addresses)];
-  const getVip = (name = '') => services.find((s) => s.name === name)?.vip ?? '';
-  const listRemaining = () => services.filter(({ vip }) => !taken.some((name) => getVip(name) === vip));
+  const getVip = (name = '') => findByName(services, name)?.vip ?? '';
+  const listRemaining = () => {
+    const takenVips = new Set(taken.map((name) => getVip(name)));
+    return services.filter(({ vip }) => !takenVips.has(vip));
+  };
   const derive = (protocol: RoutingProtocol) =>
     deriveDomains(resolver, listRemaining(), protocol).map((entry) => {
       taken.push(...entry.addresses);
@@ -240,9 +244,9 @@ export function resolveRouting(resolver: Resolver): void {
   });
   // A fabric is made of cables, whose cut both ends notice.
   const cabled = [...lab.bgp, ...lab.ospf].filter(isFabric).flatMap(({ routers, members }) => [...routers, ...members]);
-  for (const [i, node] of nodes.entries())
-    if (cabled.includes(node.name) && !node.ports)
-      nodes[i] = { ...node, carrier: raw.nodes[node.name]?.carrier ?? true };
+  lab.nodes = nodes.map((node) =>
+    cabled.includes(node.name) && !node.ports ? { ...node, carrier: raw.nodes[node.name]?.carrier ?? true } : node,
+  );
   const remaining = listRemaining();
   const vips = [...new Set(remaining.map(({ vip }) => vip))];
   lab.staticDomains = vips.flatMap((vip) => resolveStaticDomain(resolver, remaining, vip) ?? []);

@@ -34,6 +34,7 @@ import {
   parseAddress,
 } from '../../core/net/cidr.ts';
 import { formatLabDuration } from '../../core/net/duration.ts';
+import { memoize } from '../../core/util/memoize.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { getDriversOrDefault } from '../../programs/drivers/index.ts';
 import type { RawEntry, RawHealth, RawService } from '../schema/lab.ts';
@@ -48,7 +49,7 @@ type RawRealServer = ReturnType<typeof listRawRealServers>[number];
 export function resolveService(scope: Resolver, name: string, raw: RawService): VirtualService {
   const vip = requireAddress(raw.vip);
   const { protocol = 'tcp', scheduler = 'rr', mode } = raw;
-  const [twin] = Object.entries(scope.raw.services).find(([n, s]) => n < name && isSameEndpoint(raw, s)) ?? [];
+  const [twin] = listServiceEntries(scope.raw.services).find(([n, s]) => n < name && isSameEndpoint(raw, s)) ?? [];
   if (twin)
     scope.reject('port', `service "${twin}" already uses ${raw.vip} port ${raw.port}`, pointToEntry('services', twin));
   validateVip(scope.at('vip'), raw, vip);
@@ -496,3 +497,5 @@ export function validateFirewallMarks(resolver: Resolver, services: readonly Vir
     }
   }
 }
+
+const listServiceEntries = memoize((services: Readonly<Record<string, RawService>>) => Object.entries(services));

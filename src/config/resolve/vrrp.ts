@@ -5,6 +5,7 @@ import {
   getPreferredMasters,
   getVrrpAddressDevice,
   type Link,
+  listNodesOfKind,
   listServices,
 } from '../../core/model/lookup.ts';
 import type { HostAddress, LabNode } from '../../core/model/node.ts';
@@ -118,7 +119,7 @@ function mayBeAnnounced(scope: Resolver, text: string): boolean {
 /** Returns whether a VIP is on no segment, and a switch has a host route to it through one of these addresses. */
 function isRoutedTo(scope: Resolver, vip: string, gateways: readonly HostAddress[]): boolean {
   const destinations = [vip, `${vip}/${getHostPrefix(getAddressFamily(vip))}`];
-  const routes = scope.nodes.filter(({ kind }) => kind === 'switch').flatMap((node) => node.routes);
+  const routes = listNodesOfKind(scope, 'switch').flatMap((node) => node.routes);
   const isGateway = (via: string | undefined) => gateways.some(({ address }) => address === via);
   const hasRoute = routes.some(({ to, via }) => destinations.includes(to) && isGateway(via));
   return hasRoute && !scope.findSubnet(requireAddress(vip));

@@ -1,6 +1,11 @@
+// Lookups in the model. Many keep an index for each list of nodes, services or instances, so replace such a list
+// instead of changing it.
+
 import { type Failure, usageError } from '../errors/failure.ts';
 import { isInNetwork, macToLinkLocal, parseAddress, parseDestination, subnetContains } from '../net/cidr.ts';
 import { didYouMean } from '../text/suggest.ts';
+import { groupByEach, indexBy } from '../util/lists.ts';
+import { memoize } from '../util/memoize.ts';
 import type { Mode } from './keywords.ts';
 import type { Lab } from './lab.ts';
 import type { Device, Interface, LabNode, Lip, Route } from './node.ts';
@@ -85,14 +90,19 @@ export function describeMacOwner(lab: Pick<Lab, 'nodes' | 'vrrp'>, mac: string):
   return masters.length > 0 ? `the master of ${masters.join(' or ')} (${mac})` : mac;
 }
 
+const indexNodesByAddress = memoize((nodes: readonly LabNode[]) => indexBy(nodes, getNodeAddresses));
+
+const indexNodesByLinkLocal = memoize((nodes: readonly LabNode[]) =>
+  indexBy(nodes, (node) => {
+    const macs = getNodeMacs(node).filter((mac) => mac !== '');
+    return [...getNodeAddresses(node), ...macs.map(macToLinkLocal)];
+  }),
+);
+
 /** Finds the node that has an address. Also matches MAC-derived link-local addresses, which IPv6 uses as next hops. */
 export function findNodeByAddress(lab: Pick<Lab, 'nodes'>, address: string): LabNode | undefined {
-  const isLinkLocal = address.startsWith('fe80:');
-  return listUnpooledNodes(lab).find(
-    (n) =>
-      hasAddress(n, address) ||
-      (isLinkLocal && getLinks(n).some((l) => l.mac !== '' && macToLinkLocal(l.mac) === address)),
-  );
+  const indexNodes = address.startsWith('fe80:') ? indexNodesByLinkLocal : indexNodesByAddress;
+  return indexNodes(listUnpooledNodes(lab)).get(address);
 }
 
 /** Returns the link of a node whose subnet contains an address, if any. */
@@ -237,14 +247,32 @@ export function getByName<T extends { readonly name: string }>(items: readonly T
   return requireDefined(item, `${kind} ${name}`);
 }
 
+const indexByName = memoize((items: readonly { readonly name: string }[]) => indexBy(items, ({ name }) => [name]));
+
+/** Finds the first item with a name. The list is indexed, so it must not change afterwards. */
+export function findByName<T extends { readonly name: string }>(items: readonly T[], name: string): T | undefined {
+  return indexByName(items).get(name) as T | undefined;
+}
+
 /** Returns a node or a pooled server by name. The resolver has already verified that it exists. */
 export function getNode(lab: Pick<Lab, 'nodes'>, name: string): LabNode {
-  return lab.nodes.find((node) => node.name === name) ?? getByName(listUnpooledNodes(lab), 'node', name);
+  return requireDefined(findByName(lab.nodes, name) ?? findByName(listUnpooledNodes(lab), name), `node ${name}`);
+}
+
+const indexPoolsByServer = memoize((nodes: readonly LabNode[]) =>
+  indexBy(nodes, ({ pooledServers = [] }) => pooledServers.map(({ name }) => name)),
+);
+
+const groupNodesByKind = memoize((nodes: readonly LabNode[]) => Map.groupBy(nodes, ({ kind }) => kind));
+
+/** Returns the nodes of one kind in lab file order. */
+export function listNodesOfKind({ nodes }: Pick<Lab, 'nodes'>, kind: LabNode['kind']): readonly LabNode[] {
+  return groupNodesByKind(nodes).get(kind) ?? [];
 }
 
 /** Returns the name of the node on which a node's programs run: its pool, or else itself. */
 export function getHostName({ nodes }: Pick<Lab, 'nodes'>, name: string): string {
-  return nodes.find(({ pooledServers }) => pooledServers?.some((server) => server.name === name))?.name ?? name;
+  return indexPoolsByServer(nodes).get(name)?.name ?? name;
 }
 
 /**
@@ -253,7 +281,7 @@ export function getHostName({ nodes }: Pick<Lab, 'nodes'>, name: string): string
  * back to the other clients, so that checks can report what is missing.
  */
 export function getServiceClients(lab: Pick<Lab, 'nodes'>, { vip }: Pick<Service, 'vip'>): readonly LabNode[] {
-  const all = lab.nodes.filter((n) => n.kind === 'client' && !n.blockedVips?.includes(vip));
+  const all = listNodesOfKind(lab, 'client').filter((n) => !n.blockedVips?.includes(vip));
   const sameFamily = all.filter(
     (n) => n.container !== undefined || getNodeAddresses(n).some((a) => getAddressFamily(a) === getAddressFamily(vip)),
   );
@@ -284,17 +312,17 @@ export function getPrimaryClient(lab: Pick<Lab, 'nodes'>, service: Pick<Service,
 
 /** Returns all services of a lab, the virtual ones first. */
 export function listServices(lab: Pick<Lab, 'services' | 'blackBoxServices'>): readonly Service[] {
-  return [...lab.services, ...(lab.blackBoxServices ?? [])];
+  return lab.blackBoxServices?.length ? [...lab.services, ...lab.blackBoxServices] : lab.services;
 }
 
 /** Returns a service of any kind by name. The resolver has already verified that it exists. */
 export function getAnyService(lab: Lab, name: string): Service {
-  return getByName(listServices(lab), 'service', name);
+  return findByName(lab.services, name) ?? getByName(lab.blackBoxServices ?? [], 'service', name);
 }
 
 /** Returns a virtual service by name. The resolver has already verified that it exists. */
 export function getService(lab: Lab, name: string): VirtualService {
-  return getByName(lab.services, 'service', name);
+  return requireDefined(findByName(lab.services, name), `service ${name}`);
 }
 
 export function listVrrpAddresses({ vrrp }: Pick<Lab, 'vrrp'>): readonly string[] {
@@ -351,17 +379,31 @@ export function getServiceVrrpInstances(lab: Lab, { vip }: Pick<Service, 'vip'>)
   return lab.vrrp.filter((v) => group.includes(v) || isGateway(v));
 }
 
+const groupInterfacesBySegment = memoize((nodes: readonly LabNode[]) =>
+  Map.groupBy(
+    nodes.flatMap(({ name, interfaces }) => interfaces.map(({ segment }) => ({ node: name, segment }))),
+    ({ segment }) => segment,
+  ),
+);
+
 /**
  * Returns whether a segment directly connects exactly two of the given nodes, so that both ends lose carrier together.
  */
 export function isPointToPoint({ nodes }: Pick<Lab, 'nodes'>, segment: string, names: readonly string[]): boolean {
-  const ends = nodes.flatMap((n) => n.interfaces.filter((i) => i.segment === segment).map(() => n.name));
-  return ends.length === 2 && ends[0] !== ends[1] && ends.every((name) => names.includes(name));
+  const ends = groupInterfacesBySegment(nodes).get(segment) ?? [];
+  return ends.length === 2 && ends[0]?.node !== ends[1]?.node && ends.every(({ node }) => names.includes(node));
 }
+
+const indexInstancesByAddress = memoize((instances: readonly VrrpInstance[]) =>
+  indexBy(instances, ({ addresses, routedAddresses = [] }) => [
+    ...addresses.map(({ address }) => address),
+    ...routedAddresses,
+  ]),
+);
 
 /** Finds the VRRP instance that manages an address. */
 export function findVrrpInstanceByAddress({ vrrp }: Pick<Lab, 'vrrp'>, address: string): VrrpInstance | undefined {
-  return vrrp.find((v) => v.addresses.some((a) => a.address === address) || v.routedAddresses?.includes(address));
+  return indexInstancesByAddress(vrrp).get(address);
 }
 
 /** Returns a member by node name. The resolver has already verified that it exists. */
@@ -396,6 +438,17 @@ export function describeElectionTie({ preempt, contenders }: VrrpInstance): stri
     : 'their priorities are equal';
 }
 
+const groupServicesByServer = memoize((services: readonly VirtualService[]) =>
+  groupByEach(services, ({ realServers, sorry }) =>
+    [...realServers, ...(sorry ? [sorry] : [])].map(({ node }) => node),
+  ),
+);
+
+/** Returns the virtual services that have a real server or their sorry server on a node. */
+export function listServedServices({ services }: Pick<Lab, 'services'>, node: string): readonly VirtualService[] {
+  return groupServicesByServer(services).get(node) ?? [];
+}
+
 /** Returns the services for which a director is also a real server. */
 export function getLocalServices(lab: Pick<Lab, 'services'>, node: LabNode): readonly VirtualService[] {
   return node.kind === 'director' ? lab.services.filter((s) => s.realServers.some((r) => r.node === node.name)) : [];
@@ -403,7 +456,7 @@ export function getLocalServices(lab: Pick<Lab, 'services'>, node: LabNode): rea
 
 /** Returns the directors in lab file order. */
 export function getDirectors(lab: Pick<Lab, 'nodes'>): readonly LabNode[] {
-  return lab.nodes.filter((n) => n.kind === 'director');
+  return listNodesOfKind(lab, 'director');
 }
 
 /** Returns whether two directors are in separate VRRP clusters, such as a pair of balancers and a database pair behind them. */
@@ -501,15 +554,13 @@ export function createNoNodeFailure(lab: Lab, node: string): Failure {
   );
 }
 
-const unpooledNodes = new WeakMap<readonly LabNode[], readonly LabNode[]>();
+const unpoolNodes = memoize((nodes: readonly LabNode[]): readonly LabNode[] =>
+  nodes.some(({ pooledServers }) => pooledServers) ? nodes.flatMap((node) => node.pooledServers ?? node) : nodes,
+);
 
 /** Lists the nodes of a lab, with the servers of each pool in place of its node. */
 export function listUnpooledNodes({ nodes }: Pick<Lab, 'nodes'>): readonly LabNode[] {
-  if (!nodes.some(({ pooledServers }) => pooledServers)) return nodes;
-  // A check calls this for every response.
-  const unpooled = unpooledNodes.get(nodes) ?? nodes.flatMap((node) => node.pooledServers ?? node);
-  unpooledNodes.set(nodes, unpooled);
-  return unpooled;
+  return unpoolNodes(nodes);
 }
 
 /** Returns whether a VRRP instance or a routing domain of the lab decides which directors get a service's traffic. */

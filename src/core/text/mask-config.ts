@@ -48,13 +48,16 @@ function usesSemicolons(lines: Lines): boolean {
 /** Masks each line, and all of a line that continues a statement at a point where a credential may be. */
 function maskStatements(lines: Lines): string[] {
   const unfinishedEnd = usesSemicolons(lines) ? /[^;{}]$/ : /\\$/;
+  // Most lines of a large file are repeated.
+  const maskedTexts = new Map<string, string>();
+  const mask = (text: string) => maskedTexts.getOrInsertComputed(text, maskCredentials);
   let statementStart = '';
   return lines.map((line) => {
-    const masked = maskCredentials(line);
+    const masked = mask(line);
     const code = removeComment(line);
     if (code === '') return masked;
     const statement = `${statementStart} ${line.trim()}`;
-    const continuesCredential = statementStart !== '' && !maskCredentials(statement).endsWith(masked.trim());
+    const continuesCredential = statementStart !== '' && !mask(statement).endsWith(masked.trim());
     const joined = `${statementStart} ${code.replace(/\\$/, '').trimEnd()}`;
     statementStart = unfinishedEnd.test(code) ? joined.slice(0, MAX_STATEMENT_LENGTH) : '';
     return continuesCredential ? maskWholeLine(line) : masked;

@@ -23,3 +23,20 @@ export function compareStrings(a: string, b: string): number {
   if (a === b) return 0;
   return a < b ? -1 : 1;
 }
+
+/** Maps each key to the first item that has it, as `find` would return. An item may have any number of keys. */
+export function indexBy<T, K>(items: Iterable<T>, listKeys: (item: T) => readonly K[]): ReadonlyMap<K, T> {
+  const index = new Map<K, T>();
+  for (const item of items) for (const key of listKeys(item)) index.getOrInsert(key, item);
+  return index;
+}
+
+/** Maps each key to the items that have it, in their order. An item may have any number of keys. */
+export function groupByEach<T, K>(
+  items: Iterable<T>,
+  listKeys: (item: T) => readonly K[],
+): ReadonlyMap<K, readonly T[]> {
+  const groups = new Map<K, T[]>();
+  for (const item of items) for (const key of new Set(listKeys(item))) groups.getOrInsert(key, []).push(item);
+  return groups;
+}

@@ -4,6 +4,7 @@ import {
   getAddressFamily,
   getLocalServices,
   getNodeVrrpInstances,
+  listServedServices,
   splitServiceByMode,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
@@ -77,7 +78,7 @@ function getServedParts(service: VirtualService, { name }: LabNode): readonly Vi
 
 /** Lists the parts of the services of which a node is a real server or the sorry server. */
 function listServedParts(lab: Lab, node: LabNode): readonly VirtualService[] {
-  return lab.services.flatMap((service) => {
+  return listServedServices(lab, node.name).flatMap((service) => {
     const served = getServedParts(service, node);
     // A sorry server uses the service's default forwarding mode.
     const isSorryServer = service.sorry?.node === node.name && served.every((s) => s.mode !== service.mode);

@@ -12,7 +12,7 @@ import {
   requireFile,
 } from '../../core/util/safe-read.ts';
 
-/** Input limits for `lab import`. A configuration with 300 services uses about 5% of them. */
+/** Input limits for `lab import`. 1,000 services with four checked servers each fit in one file. */
 export const IMPORT_LIMITS = {
   /** Bytes per file. */
   bytes: 1024 * 1024,
@@ -30,10 +30,10 @@ export const IMPORT_LIMITS = {
   depth: 32,
   /** Addresses per range in a virtual_server_group. */
   range: 256,
-  /** Real servers per configuration. A lab file allows at most 1,000 nodes. */
-  realServers: 900,
-  /** Services per lab, which is the maximum size of a lab file mapping. */
-  services: 1000,
+  /** Real servers per configuration. A lab file allows at most 6,000 nodes. */
+  realServers: 5000,
+  /** Services per lab, which must fit in one mapping of a lab file. */
+  services: 5000,
 } as const;
 
 /** Returns the message for an exceeded limit. */

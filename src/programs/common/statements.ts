@@ -1,4 +1,5 @@
 import { type Address, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
+import { memoize } from '../../core/util/memoize.ts';
 import type { ConfigLocation, ImportNotes } from './notes.ts';
 
 /** A keyword with its arguments and optional block. */
@@ -154,7 +155,13 @@ export function getScriptPath(command: string): string {
 
 /** Lists the statements at every depth. */
 export function flattenTree(tree: Block): Block {
-  return tree.flatMap((statement) => [statement, ...flattenTree(statement.block ?? [])]);
+  const statements: ConfigStatement[] = [];
+  const visit = (statement: ConfigStatement) => {
+    statements.push(statement);
+    statement.block?.forEach(visit);
+  };
+  tree.forEach(visit);
+  return statements;
 }
 
 /** Converts an alias such as eth0:1 to its device name. */
@@ -176,4 +183,11 @@ export function listBoundDevices(code: string): readonly string[] {
   const expand = (line: string) =>
     line.replaceAll(/\$\{?(\w+)\}?/g, (reference, name: string) => findValue(name) ?? reference);
   return lines.flatMap((line) => BOUND_COMMAND.exec(expand(line))?.[1] ?? []);
+}
+
+const groupByKeyword = memoize((tree: Block) => Map.groupBy(tree, ({ tokens }) => tokens[0]));
+
+/** Like `findStatements`, for a whole file's tree that is searched once for each of its blocks. It must not change. */
+export function findTopStatements(tree: Block, keyword: string): Block {
+  return groupByKeyword(tree).get(keyword) ?? [];
 }

@@ -28,7 +28,7 @@ export function readDirectorConfig(conf: PreprocessedConfig, context: HostContex
   const vrrp = readVrrpGlobals(globals, tree, notes);
   const instances = findStatements(tree, 'vrrp_instance').flatMap((s) => readVrrpInstance(s, vrrp, notes) ?? []);
   const services = readVirtualServers({ tree, marks: context.marks, notes });
-  const statements = flattenTree(tree).map(({ tokens }) => tokens.join(' '));
+  const statements = [...new Set(flattenTree(tree).map(({ tokens }) => tokens.join(' ')))];
   const driver = Object.values(drivers).find(({ keepalivedFork }) =>
     statements.some((text) => keepalivedFork && isForkStatement(text, keepalivedFork.statements)),
   )?.name;

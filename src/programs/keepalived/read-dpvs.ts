@@ -11,6 +11,7 @@ import {
   type ConfigStatement,
   findLastStatement,
   findStatements,
+  findTopStatements,
   isKeywordEnabled,
   listChildren,
   readDurationArgMs,
@@ -42,7 +43,7 @@ export function readGroupEntry({ tokens: [text = ''] }: ConfigStatement): readon
 
 /** Returns the lines of the group that a service refers to. */
 function findGroupEntries(block: Block, tree: Block, [keyword, reference]: GroupKind): Block {
-  return findStatements(tree, keyword)
+  return findTopStatements(tree, keyword)
     .filter(({ tokens }) => tokens[1] === readStringArg(block, reference))
     .flatMap((group) => group.block ?? []);
 }
@@ -152,7 +153,7 @@ export function readDpvsOptions({ block = [], location }: ConfigStatement, tree:
 function reportIneffectiveGroup(block: Block, tree: Block, kind: GroupKind, notes: ImportNotes): void {
   const [keyword, reference] = kind;
   const { tokens: [, name] = [], location } = findLastStatement(block, reference) ?? {};
-  const names = findStatements(tree, keyword).flatMap(({ tokens }) => tokens[1] ?? []);
+  const names = findTopStatements(tree, keyword).flatMap(({ tokens }) => tokens[1] ?? []);
   if (location && name !== undefined && !names.includes(name)) {
     const hint = `define it or remove this line${didYouMean(name, names)}`;
     notes.addError(location, `there is no ${keyword} "${name}", so DPVS would admit every client; ${hint}`);

@@ -1,7 +1,14 @@
 import { type Address, getHostPrefix, parseAddress, parseSubnet, toAddress, toNetwork } from '../../core/net/cidr.ts';
 import { describeImportLimit, IMPORT_LIMITS } from '../common/files.ts';
 import type { ImportNotes } from '../common/notes.ts';
-import { type Block, type ConfigStatement, findStatements, listChildren, readStringArg } from '../common/statements.ts';
+import {
+  type Block,
+  type ConfigStatement,
+  findStatements,
+  findTopStatements,
+  listChildren,
+  readStringArg,
+} from '../common/statements.ts';
 import type { AddressRange, VirtualServerConfig } from './config-model.ts';
 
 /** A firewall rule that marks packets to an address. */
@@ -77,7 +84,7 @@ export function readEndpoints(statement: ConfigStatement, { tree, marks, notes }
   const { tokens, location, block = [] } = statement;
   const [, first, name = ''] = tokens;
   if (first === 'match') return []; // see readDpvsNetwork
-  const group = findStatements(tree, 'virtual_server_group').findLast((g) => (g.tokens[1] ?? '') === name);
+  const group = findTopStatements(tree, 'virtual_server_group').findLast((g) => (g.tokens[1] ?? '') === name);
   if (first === 'group' && !group)
     notes.omit(location, `virtual_server_group "${name}" is not defined; the service was not imported`);
   const protocol = readProtocol(block, notes);
@@ -131,11 +138,10 @@ function parseEndpoints({ tokens, location }: ConfigStatement, protocol: string,
   const [text = '', port = '0'] = tokens;
   const range = parseAddressRange(text);
   const addresses = range ? expandAddressRange(range) : [];
-  const limit = describeImportLimit(IMPORT_LIMITS.range, 'addresses in one range');
   if (!/^\d+$/.test(port) || Number(port) > 65535)
     notes.omit(location, `"${port}" is not a port; the service was not imported`);
   else if (!range) notes.omit(location, `"${text}" is not an address; the service was not imported`);
-  else if (!addresses[0]) notes.omit(location, `range ${text} was not imported: ${limit}`);
+  else if (!addresses[0]) notes.omit(location, `range ${text} was not imported: ${describeRangeLimit()}`);
   else return addresses.map((vip) => ({ vip, port: Number(port), mark: undefined, protocol }));
   return [];
 }
@@ -164,4 +170,8 @@ export function parseAddressRange(text: string): AddressRange | undefined {
   const end = Number.parseInt(to, base);
   if (!/^[0-9a-f]+$/i.test(to) || !(end < 2 ** Number(bits))) return undefined;
   return { first, last: toAddress(((first.value >> bits) << bits) + BigInt(end), first) };
+}
+
+function describeRangeLimit(): string {
+  return describeImportLimit(IMPORT_LIMITS.range, 'addresses in one range');
 }

@@ -64,8 +64,10 @@ export function readVirtualServers(scope: ServiceScope): readonly VirtualServerC
   if (firstOverLimit)
     notes.addError(firstOverLimit.location, describeImportLimit(IMPORT_LIMITS.realServers, 'real servers'));
   const [first] = services.slice(IMPORT_LIMITS.services);
-  const limit = describeImportLimit(IMPORT_LIMITS.services, 'services');
-  if (first) notes.omit(first.location, `this service and the following ones were not imported: ${limit}`);
+  if (first) {
+    const limit = describeImportLimit(IMPORT_LIMITS.services, 'services');
+    notes.omit(first.location, `this service and the following ones were not imported: ${limit}`);
+  }
   return services.slice(0, IMPORT_LIMITS.services);
 }
 

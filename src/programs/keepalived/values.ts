@@ -120,8 +120,10 @@ function checkStatement(statement: ConfigStatement, block: string): Misreading |
     if (first === 'fwmark') return checkNumber(statement, 2, COUNT);
     return first === 'group' || first === 'match' || /^0+$/.test(second) ? undefined : checkNumber(statement, 2, PORT);
   }
-  const rules = CHECKER_BLOCK.test(block) ? CHECKER_RULES : RULES_BY_BLOCK[block];
-  const rule = new Map(Object.entries(rules ?? {})).get(keyword);
+  const rules: Readonly<Record<string, NumberRule>> | undefined = CHECKER_BLOCK.test(block)
+    ? CHECKER_RULES
+    : RULES_BY_BLOCK[block];
+  const rule = rules && Object.hasOwn(rules, keyword) ? rules[keyword] : undefined;
   return rule && checkNumber(statement, 1, rule);
 }
 

@@ -29,12 +29,12 @@ describe('lab file limits', () => {
     [
       '60,000 keys',
       repeatLines(60_000, (i) => `k${i}: 1`),
-      /^lab\.yaml:1001:1 the lab file exceeds the limit of 1,000 entries in one mapping or list/,
+      /^lab\.yaml:6001:1 the lab file exceeds the limit of 6,000 entries in one mapping or list/,
     ],
     [
       '50,000 keys of a node',
       labYaml('', `  n: { kind: host, ${repeatLines(50_000, (i) => `k${i}: 10.0.0.1`, ', ')} }`),
-      /^lab\.yaml:6:\d+ the lab file exceeds the limit of 1,000 entries/,
+      /^lab\.yaml:6:\d+ the lab file exceeds the limit of 6,000 entries/,
     ],
     [
       '100,000 aliases in lists',
@@ -57,22 +57,22 @@ describe('lab file limits', () => {
     [
       'many small mappings',
       `x:\n${repeatLines(900, () => `- [${'{a: 1}, '.repeat(100)}]`)}`,
-      /limit of 60,000 YAML tokens/,
+      /limit of 200,000 YAML tokens/,
     ],
-    ['comments', '#\n'.repeat(400_000), /limit of 60,000 YAML tokens/],
-    ['empty lines', '\n'.repeat(400_000), /limit of 60,000 YAML tokens/],
-    ['documents', '---\n'.repeat(200_000), /limit of 60,000 YAML tokens/],
-    ['commas', `[${','.repeat(900_000)}`, /limit of 60,000 YAML tokens/],
-    ['anchors', '&a '.repeat(300_000), /limit of 60,000 YAML tokens/],
+    ['comments', '#\n'.repeat(400_000), /limit of 200,000 YAML tokens/],
+    ['empty lines', '\n'.repeat(400_000), /limit of 200,000 YAML tokens/],
+    ['documents', '---\n'.repeat(200_000), /limit of 200,000 YAML tokens/],
+    ['commas', `[${','.repeat(900_000)}`, /limit of 200,000 YAML tokens/],
+    ['anchors', '&a '.repeat(300_000), /limit of 200,000 YAML tokens/],
     [
       'values multiplied by aliases',
       repeatLines(5, (i) => `a${i}: &a${i} [${i === 0 ? '1,'.repeat(99) : `*a${i - 1},`.repeat(10)}]`),
-      /limit of 20,000 keys and values \(with aliases expanded\)/,
+      /limit of 60,000 keys and values \(with aliases expanded\)/,
     ],
     [
       'merges of merges',
       repeatLines(20, (i) => `a${i}: &a${i} { ${i === 0 ? 'k: 1' : `<<: [${`*a${i - 1},`.repeat(10)}]`} }`),
-      /limit of 20,000 keys and values \(with aliases expanded\)/,
+      /limit of 60,000 keys and values \(with aliases expanded\)/,
     ],
     ['bytes', 'x'.repeat(LAB_FILE_LIMITS.bytes + 1), /the file is 1 MB; the limit for a lab file is 1 MB/],
   ])('rejects %s and names the limit', (_label, text, expected) => expect(validate(text)[0]).toMatch(expected));
@@ -122,8 +122,8 @@ describe('lab file limits', () => {
         labYaml('').replace('lan: 10.0.0.1 }', `lan: [${repeatLines(n, (i) => `10.1.${i >> 8}.${i & 255}`, ', ')}] }`),
     ],
   ])('accepts %s up to the limit', (_label, buildYaml) => {
-    expect(validate(buildYaml(900))).toEqual([]);
-    expect(validate(buildYaml(1100))[0]).toMatch(/limit of 1,000 entries/);
+    expect(validate(buildYaml(5900))).toEqual([]);
+    expect(validate(buildYaml(6100))[0]).toMatch(/limit of 6,000 entries/);
   });
 });
 

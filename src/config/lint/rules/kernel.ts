@@ -41,9 +41,11 @@ export const kernelRules = {
     fix: 'Use the value 1, which turns the defence on only while memory is short.',
     isKernelOnly: true,
     *checkNode(node, { lab }) {
+      const keys = findSysctls(node, /\.vs\.secure_tcp$/, ALWAYS);
+      if (keys.length === 0) return;
       const services = lab.services.flatMap(splitServiceByMode);
       if (!services.some((s) => s.protocol === 'tcp' && requiresDirectorAsGateway(getForwardingPath(s)))) return;
-      for (const key of findSysctls(node, /\.vs\.secure_tcp$/, ALWAYS))
+      for (const key of keys)
         yield { at: ['sysctls', key], message: `${node.name} resets NAT connections that are not used within 120 s` };
     },
   },

@@ -856,8 +856,8 @@ describe('input that cannot be imported', () => {
   const virtualServerConf = (port: number, count: number) =>
     `virtual_server 10.0.0.1 ${port} { protocol TCP\nlb_kind NAT\n${realServers(count)}}\n`;
   it('rejects more real servers than a lab can have', () =>
-    expect(tryImportFixture({ 'k.conf': virtualServerConf(80, 901) })).toMatch(
-      /^k\.conf:1:1 more than 900 real servers/,
+    expect(tryImportFixture({ 'k.conf': virtualServerConf(80, 5001) })).toMatch(
+      /^k\.conf:1:1 more than 5,000 real servers/,
     ));
   it('rejects a missing file', () =>
     expect(tryImportFixture({ 'k.conf': '' }, { confs: ['gone.conf'] })).toBe('gone.conf: does not exist'));
