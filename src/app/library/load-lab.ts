@@ -3,7 +3,8 @@ import { hasKernelRequirements } from '../../cluster/provision/kernel-requiremen
 import { listLabNames } from '../../config/discovery.ts';
 import type { LintWarning } from '../../config/lint/lint.ts';
 import { lintLab } from '../../config/lint/lint.ts';
-import { findLabFile, readLabFile } from '../../config/read.ts';
+import { readLabFileOnce } from '../../config/load-once.ts';
+import { findLabFile } from '../../config/read.ts';
 import type { LabOverrides } from '../../config/resolve/resolver.ts';
 import type { LabSource } from '../../config/source.ts';
 import { type Diagnostic, formatDiagnostic } from '../../core/errors/diagnostic.ts';
@@ -83,7 +84,7 @@ export function loadLab(
   applyBuildOverrides(options);
   if (options.name !== undefined) validateLabName(options.name);
   const file = findLabFile(argument);
-  const result = readLabFile(file, options);
+  const result = readLabFileOnce(file, options);
   if (!result.ok) throw createInvalidLabFailure(result.error, file);
   const warnings = printWarnings ? summarizeLintWarnings(argument, lintLab(result.value)) : '';
   if (warnings !== '') printError(warnings);
@@ -122,8 +123,8 @@ export function loadLab(
 }
 
 /** Lints the files of a lab that has been loaded. Returns nothing if they are gone or have become invalid since. */
-export function listLintWarnings({ origin }: Lab): readonly LintWarning[] {
+export function listLintWarnings({ name, origin }: Lab): readonly LintWarning[] {
   if (!origin || !isFile(origin.file)) return [];
-  const result = readLabFile(origin.file, { ...origin.overrides, allowOutside: origin.allowOutside });
+  const result = readLabFileOnce(origin.file, { ...origin.overrides, name, allowOutside: origin.allowOutside });
   return result.ok ? lintLab(result.value) : [];
 }

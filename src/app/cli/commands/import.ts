@@ -9,7 +9,8 @@ import { importLab } from '../../../config/import/render-lab.ts';
 import { listSimplerGuesses, type SimplerGuess } from '../../../config/import/simpler-guesses.ts';
 import { describeInputRoles } from '../../../config/input-roles.ts';
 import { lintLab } from '../../../config/lint/lint.ts';
-import { createMissingFileFailure, isFileName, type LabFile, readLabFile, recordImport } from '../../../config/read.ts';
+import { readLabFileOnce } from '../../../config/load-once.ts';
+import { createMissingFileFailure, isFileName, type LabFile, recordImport } from '../../../config/read.ts';
 import { formatSchemaComment } from '../../../config/template.ts';
 import type { Diagnostic } from '../../../core/errors/diagnostic.ts';
 import { commandError, environmentError, Failure } from '../../../core/errors/failure.ts';
@@ -131,6 +132,8 @@ interface ImportOptions {
   readonly role?: string | undefined;
   readonly env?: readonly EnvironmentValue[] | undefined;
   readonly allowOutside?: boolean | undefined;
+  /** The name under which the lab is going to run. */
+  readonly instanceName?: string | undefined;
 }
 
 /**
@@ -169,7 +172,7 @@ function writeLab(
   const write = (result: typeof imported.value) => {
     writeFileSync(file, header + result.yaml, { mode: modes.file & 0o644 });
     recordImport(file, result.files);
-    return { ...result, loaded: readLabFile(file, { allowOutside }) };
+    return { ...result, loaded: readLabFileOnce(file, { allowOutside, name: options.instanceName }) };
   };
   const complete = write(imported.value);
   const isGuessInvalid = !complete.loaded.ok && listInputErrors(complete.loaded.error, file).length === 0;

@@ -1,4 +1,5 @@
 import { join, resolve } from 'node:path';
+import { withUnchangedFiles } from '../../../config/load-once.ts';
 import { commandError, EXIT_CODES, Failure, INTERRUPTED } from '../../../core/errors/failure.ts';
 import { DRIVERS } from '../../../core/model/keywords.ts';
 import type { InputRole } from '../../../core/model/user-files.ts';
@@ -78,7 +79,10 @@ export const testCommand = defineCommand({
     'lab test vrrp --grep killed --repeat 20',
     'lab test --all --report ./report',
   ],
-  run: ({ labs }, options) => runTest(labs, options),
+  run({ labs }, options) {
+    const seesChanges = options.watch || options.since !== undefined;
+    return seesChanges ? runTest(labs, options) : withUnchangedFiles(() => runTest(labs, options));
+  },
 });
 
 /**
@@ -159,7 +163,7 @@ async function selectLabs(args: readonly string[], options: TestCommandOptions, 
   if (all && args.length > 0) throw commandError('--all and --bundled cannot be combined with lab names');
   await traceRuleScripts(args, options);
   const roles: InputRole[] = [];
-  let labArguments = importArguments(args, options, (found) => roles.push(...found));
+  let labArguments = importArguments(args, { ...options, instanceName: options.name }, (found) => roles.push(...found));
   if (all) labArguments = listAllLabs(options);
   else if (args.length === 0) labArguments = earlier.failed?.map((run) => run.argument) ?? [getCurrentLab()];
   if ((labArguments.length > 1 || options.matrix) && options.name !== undefined)

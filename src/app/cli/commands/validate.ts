@@ -1,5 +1,6 @@
 import { lintLab } from '../../../config/lint/lint.ts';
-import { findLabFile, readLabFile } from '../../../config/read.ts';
+import { readLabFileOnce, withUnchangedFiles } from '../../../config/load-once.ts';
+import { findLabFile, type ReadOptions } from '../../../config/read.ts';
 import { formatDiagnostic } from '../../../core/errors/diagnostic.ts';
 import { EXIT_CODES } from '../../../core/errors/failure.ts';
 import type { Lab } from '../../../core/model/lab.ts';
@@ -23,6 +24,18 @@ function summarizeLab(lab: Lab): string {
   return `${nodes}, ${pluralize(serviceCount, 'service')}`;
 }
 
+function validateLab(name: string, options: ReadOptions) {
+  const file = findLabFile(name);
+  const result = readLabFileOnce(file, options);
+  if (!result.ok)
+    return { file, ok: false, errors: result.error, warnings: [], notes: [], summary: '', hasProxies: false };
+  const { lab, remarks } = result.value;
+  const notes = [...(lab.findings ?? []).map(({ subject, actual }) => `${subject}: ${actual}`), ...remarks];
+  const summary = summarizeLab(lab);
+  const warnings = lintLab(result.value);
+  return { file, ok: true, errors: [], warnings, notes, summary, hasProxies: lab.proxies !== undefined };
+}
+
 /** `lab validate`: reports all errors in lab files, and lint warnings for valid ones. Does not need an engine. */
 export const validateCommand = defineCommand({
   arguments: {
@@ -44,17 +57,9 @@ export const validateCommand = defineCommand({
     'lab validate dr-bgp --driver dpvs',
   ],
   async run({ labs: names }, options) {
-    const labArguments = importArguments(names[0] ? names : [getCurrentLab()], options);
-    const results = labArguments.map((name) => {
-      const file = findLabFile(name);
-      const result = readLabFile(file, options);
-      if (!result.ok)
-        return { file, ok: false, errors: result.error, warnings: [], notes: [], summary: '', hasProxies: false };
-      const { lab, remarks } = result.value;
-      const notes = [...(lab.findings ?? []).map(({ subject, actual }) => `${subject}: ${actual}`), ...remarks];
-      const summary = summarizeLab(lab);
-      const warnings = lintLab(result.value);
-      return { file, ok: true, errors: [], warnings, notes, summary, hasProxies: lab.proxies !== undefined };
+    const { labArguments, results } = await withUnchangedFiles(() => {
+      const labArguments = importArguments(names[0] ? names : [getCurrentLab()], options);
+      return { labArguments, results: labArguments.map((name) => validateLab(name, options)) };
     });
     const configs = names.filter((name) => !labArguments.includes(name));
     if (options.json) printJson(results.map(({ hasProxies: _, ...result }) => result));
