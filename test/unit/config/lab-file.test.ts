@@ -255,7 +255,7 @@ describe('lab file validation', () => {
       const current = String.fromCharCode(97 + i);
       lines.push(`${current}: &${current} [${Array(10).fill(`*${previous}`).join(',')}]`);
     }
-    expect(diagnostics(lines.join('\n')).join()).toMatch(/limit of 20,000 keys and values \(with aliases expanded\)/);
+    expect(diagnostics(lines.join('\n')).join()).toMatch(/limit of 60,000 keys and values \(with aliases expanded\)/);
   });
 
   it('reports all errors with location, source line and underline', () => {
