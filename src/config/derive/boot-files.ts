@@ -69,7 +69,12 @@ const MODELLED_SYSCTL =
 function withDirectorSysctls(node: LabNode, files: readonly BootFile[]): LabNode {
   const settings = files.flatMap(({ text }) => [...parseSysctlFile(text)]);
   const modelled = settings.filter(([name, value]) => MODELLED_SYSCTL.test(name) && /^\d$/.test(value));
-  return { ...withSysctlFiles(node, files), sysctls: { ...Object.fromEntries(modelled), ...node.sysctls } };
+  const omittedTuning = files.flatMap(({ text }) => listLines(text)).filter(tunesForLoad);
+  return {
+    ...withSysctlFiles(node, files),
+    sysctls: { ...Object.fromEntries(modelled), ...node.sysctls },
+    ...(omittedTuning.length > 0 && { omittedTuning }),
+  };
 }
 
 /** Selects the files that are no closer to the configuration of another director. A derived backup has those of its original. */

@@ -385,9 +385,11 @@ export function withHostFolder(node: LabNode, context: DeriveContext): LabNode {
   const claimedVips = listVips(context).filter((vip) => !unassigned.includes(vip));
   const claimedRoutes = host.scriptedNetworkRoutes.map(({ to }) => ({ to, isFloating: false, origin }));
   const packages = [...listCalledPackages(host.bootCode), ...(runsConntrackd(host) ? ['conntrackd'] : [])];
+  const omittedTuning = host.sysctlFiles.flatMap(({ text }) => listLines(text)).filter(tunesForLoad);
   const mirrored: LabNode = {
     ...node,
     isMirrored: true,
+    ...(omittedTuning.length > 0 && { omittedTuning }),
     ...(claimedRoutes.length > 0 && { claimedRoutes }),
     preparation: [RESET_COMMAND],
     files: {

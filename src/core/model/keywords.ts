@@ -175,6 +175,7 @@ export const LINT_RULE_IDS = [
   'udp-remote-checksum',
   'connection-limit',
   'ipvs-defence',
+  'neighbour-limit',
   'limit-counts-inactive',
   'high-fwmark',
   'ecmp-socket-hash',

@@ -29,11 +29,21 @@ export function listContractSteps(lab: Lab): readonly Step[] {
   return listAlikeServices(lab).length > 0 ? [...ownContracts, { kind: 'alike-services' }] : ownContracts;
 }
 
+/** Returns whether a step checks services of a healthy lab, as those of `listContractSteps` do. */
+export function isServiceStep({ kind }: Step): boolean {
+  return kind === 'contract' || kind === 'alike-services';
+}
+
+/** Counts the services that a representative stands for, itself included. */
+export function countClassMembers(lab: Lab, representative: string): number {
+  return 1 + Object.values(lab.representatives ?? {}).filter((name) => name === representative).length;
+}
+
 /** Returns a lab whose derived scenario tests these services in full too. */
 export function withOwnClasses(lab: Lab, names: readonly string[]): Lab {
   if (!names.some((name) => isAlikeService(lab, name))) return lab;
   const remaining = Object.entries(lab.representatives ?? {}).filter(([name]) => !names.includes(name));
   const divided = { ...lab, representatives: Object.fromEntries(remaining) };
-  const otherSteps = lab.scenario.filter(({ kind }) => kind !== 'contract' && kind !== 'alike-services');
+  const otherSteps = lab.scenario.filter((step) => !isServiceStep(step));
   return { ...divided, scenario: [...listContractSteps(divided), ...otherSteps] };
 }

@@ -1,5 +1,8 @@
 // The sysctls of a machine that cannot affect a test, but would cost it the shared kernel and with it virtual time.
 
+/** The number of neighbours that a kernel keeps for each address family (ip-sysctl.rst, neigh/default/gc_thresh3). */
+export const DEFAULT_MAX_NEIGHBOURS = 1024;
+
 /** The defaults of the limits that all network namespaces share, in Linux 6.12 with at least 4 GB of memory. */
 const DEFAULT_LIMITS: readonly (readonly [name: RegExp, value: number])[] = [
   [/^net\.core\.[rw]mem_(max|default)$/, 212_992],
@@ -8,7 +11,7 @@ const DEFAULT_LIMITS: readonly (readonly [name: RegExp, value: number])[] = [
   [/^net\.core\.netdev_budget$/, 300],
   [/^net\.ipv[46]\.neigh\.default\.gc_thresh1$/, 128],
   [/^net\.ipv[46]\.neigh\.default\.gc_thresh2$/, 512],
-  [/^net\.ipv[46]\.neigh\.default\.gc_thresh3$/, 1024],
+  [/^net\.ipv[46]\.neigh\.default\.gc_thresh3$/, DEFAULT_MAX_NEIGHBOURS],
   [/^net\.ipv4\.tcp_max_orphans$/, 16_384],
   [/^net\.ipv4\.tcp_mem$/, 45_000],
   [/^net\.ipv4\.udp_mem$/, 90_000],

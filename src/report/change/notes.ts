@@ -3,6 +3,7 @@
 import { listNewStandIns } from '../../cluster/versions.ts';
 import type { Versions } from '../../core/model/change.ts';
 import type { Lab } from '../../core/model/lab.ts';
+import { listAlikeServices } from '../../core/model/service-classes.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { formatFirstItems, formatList, pluralize } from '../../core/text/format.ts';
 import { maskCredentials } from '../../core/text/secrets.ts';
@@ -118,7 +119,8 @@ function explainSelection(lines: readonly ChangedLine[], grep: RegExp | undefine
 function describeSkippedSteps(full: Lab, tested: Lab, reason: string): readonly ChangeEntry[] {
   const skipped = listSkippedSteps(full, tested);
   if (skipped.length === 0) return [];
-  const contractCount = skipped.filter(({ kind }) => kind === 'contract').length;
+  const alikeCount = skipped.some(({ kind }) => kind === 'alike-services') ? listAlikeServices(tested).length : 0;
+  const contractCount = skipped.filter(({ kind }) => kind === 'contract').length + alikeCount;
   const services = `${pluralize(contractCount, 'other service')}, apart from their responses, settings and rollout`;
   const faultSteps = skipped.filter((step) => step.kind === 'fault');
   const faults = faultSteps.map(({ faults }) => faults.map(({ text }) => text).join(' + ')).join(', ');

@@ -8,7 +8,7 @@ import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
 import { getAnyService, listServices } from '../../core/model/lookup.ts';
 import { getSchedulableServers } from '../../core/model/scheduling.ts';
 import { isVirtualService, type Service, type VirtualService } from '../../core/model/service.ts';
-import { listAlikeServices } from '../../core/model/service-classes.ts';
+import { getRepresentative, listAlikeServices } from '../../core/model/service-classes.ts';
 import type { FaultStep, Step } from '../../core/model/step.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { formatColumns, formatFirstItems, formatList, pluralize, wrapLine } from '../../core/text/format.ts';
@@ -335,10 +335,13 @@ export function listFaultRows(lab: Lab, stepResults: readonly StepResult[]): rea
 }
 
 /** Says which ports a row's lasting outage is about, if it spares all others. Its reader would assume every service. */
-function describeScope(lab: Lab, results: readonly CheckResult[]): readonly string[] {
+function describeScope(lab: Lab, { steps, results }: StepResult): readonly string[] {
   const victims = listLastingVictims(results);
-  const harmed = listServices(lab).filter(({ name }) => victims.includes(name));
-  const spared = listServices(lab).filter(({ name }) => !victims.includes(name));
+  // An alike service is not probed. It shares the directors of its representative, but has servers of its own.
+  const hitsServers = steps.some((step) => step.kind === 'fault' && step.targetsServers);
+  const isHarmed = ({ name }: Service) => victims.includes(hitsServers ? name : getRepresentative(lab, name));
+  const harmed = listServices(lab).filter(isHarmed);
+  const spared = listServices(lab).filter((service) => !isHarmed(service));
   if (harmed.length === 0 || spared.length === 0) return [];
   const ports = [...new Set(harmed.map(({ port }) => port))];
   const isByPort = ports.length === 1 && !spared.some(({ port }) => ports.includes(port));
@@ -351,7 +354,7 @@ function listCells(lab: Lab, row: StepResult): readonly (readonly string[])[] {
   const { title, outcome, results } = row;
   const when = wrapLine(`  ${MARKS[outcome]} ${title}`, MAX_WHEN_COLUMNS, 6).split('\n');
   const [loss = '', ...onReturn] = describeNewConnections(results, createBiasTest(lab, row));
-  const losses = [[loss, ...describeScope(lab, results)].join(' '), ...onReturn];
+  const losses = [[loss, ...describeScope(lab, row)].join(' '), ...onReturn];
   const columns = [when, losses, [describeOpenConnections(lab, results, row.sparesOtherClients)]];
   const lineCount = Math.max(...columns.map((lines) => lines.length));
   return Array.from({ length: lineCount }, (_, i) => columns.map((lines) => lines[i] ?? ''));

@@ -12,6 +12,7 @@ import {
 import { type InventedPart, isInventedNode } from '../../core/model/invented-parts.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode, listServices } from '../../core/model/lookup.ts';
+import { isServiceStep } from '../../core/model/service-classes.ts';
 import { isVirtualService, type Service } from '../../core/model/service.ts';
 import { type ChangeStep, KEEPALIVED } from '../../core/model/step.ts';
 import { describeNodeEdit, planRolloutEdit } from '../../deploy/edit/plan-edit.ts';
@@ -117,12 +118,14 @@ export function buildRolloutLab(
   const labs = withSharedStandIns(versions);
   const { requests = [], vips = [], affected = [] } = runs.old.lab.change ?? {};
   const both = [runs.old, runs.new];
-  const contractResults = both.flatMap(({ results }) => results).filter((r) => r.definition.kind === 'contract');
+  const contractResults = both.flatMap(({ results }) => results).filter((r) => isServiceStep(r.definition));
   const failures = contractResults.filter(({ id, verdict }) => id === 'service.responds' && verdict === 'failed');
   const services = listServices(labs.old).flatMap((service): RolloutService | [] => {
     const label = getRequestLabel(service);
     const responses = [snapshots.old, snapshots.new].map((snapshot) => snapshot.responses[label]);
-    const isBroken = failures.some(({ subject }) => subject === label);
+    const isBroken = failures.some(
+      ({ subject, unpassedServices = [] }) => subject === label || unpassedServices.includes(service.name),
+    );
     if (!responses.every(isServed) || isBroken) return [];
     return {
       name: service.name,

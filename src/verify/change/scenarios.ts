@@ -7,6 +7,7 @@ import { getRequestLabel, mapVersions, type Versions } from '../../core/model/ch
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode, getRoutingDomains, isDirector, listServices, listVrrpAddresses } from '../../core/model/lookup.ts';
 import { type BlackBoxService, getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
+import { getRepresentative, isAlikeService, isServiceStep, withOwnClasses } from '../../core/model/service-classes.ts';
 import { type FaultStep, getExpectations, type Step } from '../../core/model/step.ts';
 import { substituteNames } from '../../core/text/output-diff.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
@@ -101,8 +102,9 @@ function narrowScenario(lab: Lab, affected: readonly Service[], servers: readonl
     .filter((node) => !lab.scenario.some((step) => isFailure(step, [node])))
     .filter((node) => affected.map(listServerNodes).some((nodes) => nodes[1] && nodes.includes(node)))
     .flatMap((node) => createFaultStep(lab, `stop:${node}/${listNodePrograms(lab, getNode(lab, node))[0]}`));
+  const affectsAlike = names.some((name) => isAlikeService(lab, name));
   const scenario = [
-    ...lab.scenario.filter(({ kind }) => kind === 'contract'),
+    ...lab.scenario.filter(({ kind }) => kind === 'contract' || (kind === 'alike-services' && affectsAlike)),
     ...lab.scenario.filter(
       (s) =>
         isFailure(s) ||
@@ -155,6 +157,26 @@ export function listRequests(lab: Lab): readonly Service[] {
 }
 
 /**
+ * Makes both versions test the same services in full, so that their results can be compared: those that either does, and one of
+ * the affected services for each class that they were in and are in.
+ */
+function withSameClasses(labs: Versions<Lab>, listAffected: (lab: Lab) => readonly Service[]): Versions<Lab> {
+  const both = [labs.old, labs.new];
+  const classesByLabel = both.map(
+    (lab) => new Map(listServices(lab).map((s) => [getRequestLabel(s), getRepresentative(lab, s.name)])),
+  );
+  const listOwn = (lab: Lab, services: readonly Service[]) => services.filter(({ name }) => !isAlikeService(lab, name));
+  // Those that are tested in full already come first, and so stand for their classes.
+  const affected = [...both.flatMap((lab) => listOwn(lab, listAffected(lab))), ...both.flatMap(listAffected)];
+  const samples = uniqueBy(affected, (s) => classesByLabel.map((classes) => classes.get(getRequestLabel(s))).join());
+  const labels = new Set([...both.flatMap((lab) => listOwn(lab, listServices(lab))), ...samples].map(getRequestLabel));
+  return mapVersions((version) => {
+    const names = listServices(labs[version]).flatMap((s) => (labels.has(getRequestLabel(s)) ? s.name : []));
+    return withOwnClasses(labs[version], names);
+  });
+}
+
+/**
  * Returns the labs that compare two versions. Each takes a snapshot.
  * @param lines If given, a large lab leaves out what these cannot affect. Without any, no lab needs faults.
  */
@@ -174,12 +196,13 @@ export function planComparison(labs: Versions<Lab>, lines: readonly ChangedLine[
   });
   const requests = uniqueBy(both.flatMap(listRequests), getRequestLabel);
   const vips = both.flatMap(listVrrpAddresses);
+  const comparable = withSameClasses(labs, listAffected);
   return mapVersions((version, other): Lab => {
-    const full = withStepsOfBoth(labs[version], labs[other]);
+    const full = withStepsOfBoth(comparable[version], comparable[other]);
     const affected = listAffected(full);
     let lab = labels ? narrowScenario(full, affected, [...new Set(servers)]) : full;
     if (lines?.length === 0 && lab.hasDerivedScenario)
-      lab = { ...lab, scenario: lab.scenario.filter(({ kind }) => kind === 'contract') };
+      lab = { ...lab, scenario: lab.scenario.filter(isServiceStep) };
     const index = lab.startsUnconfigured ? lab.scenario.length : 0;
     return {
       ...lab,

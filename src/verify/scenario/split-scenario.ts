@@ -1,8 +1,10 @@
 import type { Lab } from '../../core/model/lab.ts';
-import { getDirectors, listServices } from '../../core/model/lookup.ts';
+import { getDirectors } from '../../core/model/lookup.ts';
+import { listAlikeServices } from '../../core/model/service-classes.ts';
 import type { Step } from '../../core/model/step.ts';
 import { sum } from '../../core/util/lists.ts';
 import { listPhases } from '../prediction/phases.ts';
+import { listRepresentatives } from '../prediction/probe-series.ts';
 import { getTimerCycleMs, WATCH_MS } from '../prediction/transitions.ts';
 import { isAsDeclared } from '../steps/watch.ts';
 
@@ -37,8 +39,9 @@ export function splitScenario(lab: Lab): Lab {
   return { ...lab, partStarts: [...new Set([0, ...starts])] };
 }
 
-/** The real time that it takes to check one service, and that a second of waiting takes in virtual time. */
+/** The real time that it takes to check one service, one alike service, and that a second of waiting takes in virtual time. */
 const SERVICE_MS = 300;
+const ALIKE_SERVICE_MS = 10;
 const VIRTUAL_SECOND_MS = 100;
 /** Copies of blank nodes run systemd and its journal, and boot after each power-off. */
 const SYSTEMD_SLOWDOWN = 2;
@@ -49,8 +52,9 @@ function estimateStepMs(lab: Lab, step: Step): number {
   // Until the health checks have noticed a server, the probes run at their full rate, which slows virtual time down.
   const hitsDirector = getDirectors(lab).some(({ name }) => name === step.faults[0].node);
   const slowdown = hitsDirector ? 1 : 2;
-  const phaseMs =
-    toRealMs(WATCH_MS + slowdown * getTimerCycleMs(lab)) + SERVICE_MS * Math.sqrt(listServices(lab).length);
+  const checksMs = SERVICE_MS * Math.sqrt(listRepresentatives(lab).length);
+  const alikeMs = hitsDirector ? ALIKE_SERVICE_MS * listAlikeServices(lab).length : 0;
+  const phaseMs = toRealMs(WATCH_MS + slowdown * getTimerCycleMs(lab)) + checksMs + alikeMs;
   const systemdSlowdown = lab.nodes.some(({ isCopy }) => isCopy) ? SYSTEMD_SLOWDOWN : 1;
   return step.repeat * listPhases(lab, step).length * phaseMs * systemdSlowdown;
 }

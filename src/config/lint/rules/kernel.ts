@@ -1,14 +1,40 @@
 // Rules about the firewall rules and sysctls that harm IPVS only under load, or after a long time.
 
-import { splitServiceByMode } from '../../../core/model/lookup.ts';
+import type { Lab } from '../../../core/model/lab.ts';
+import {
+  findSubnetLink,
+  getAddressFamily,
+  getNode,
+  getNodeAddresses,
+  splitServiceByMode,
+} from '../../../core/model/lookup.ts';
+import type { LabNode } from '../../../core/model/node.ts';
+import { DEFAULT_MAX_NEIGHBOURS } from '../../../core/model/sysctl-tuning.ts';
 import { FIREWALL_FOLDER } from '../../../core/model/user-files.ts';
 import { getForwardingPath, requiresDirectorAsGateway } from '../../../core/modes/index.ts';
 import { stripShellComments } from '../../../core/util/shell.ts';
 import { enablesIpvsSysctl, readFileText } from '../../../nodes/base/node-config.ts';
-import { findSysctls, type LintRules } from '../rule.ts';
+import { findSysctls, forwardsInKernel, type LintRules } from '../rule.ts';
 
 /** The value that turns a defence strategy on regardless of free memory (ipvs-sysctl.rst). */
 const ALWAYS = 3;
+
+/** Lists the addresses of the real servers and backends that a director reaches without a router. */
+function listNeighbourServers(lab: Lab, director: LabNode): readonly string[] {
+  const realServers = lab.services.flatMap((service) => service.realServers.map(({ address }) => address));
+  const backends = (lab.blackBoxServices ?? []).flatMap((service) => service.backends ?? []);
+  const addresses = new Set([...realServers, ...backends.flatMap((name) => getNodeAddresses(getNode(lab, name)))]);
+  return [...addresses].filter((address) => findSubnetLink(director, address));
+}
+
+/** Returns the value that a node's files give a sysctl. It is NaN if a script computes it, and undefined if nothing names it. */
+function findSysctlValue(node: LabNode, name: string): number | undefined {
+  const files = [node.setup, ...Object.values(node.files)].map((file) => stripShellComments(readFileText(file)));
+  const declared = Object.entries(node.sysctls).map(([key, value]) => `${key} = ${value}`);
+  const lines = [...files.flatMap((text) => text.split('\n')), ...(node.omittedTuning ?? []), ...declared];
+  const line = lines.findLast((text) => text.replaceAll('/', '.').includes(name));
+  return line === undefined ? undefined : Number(/=\s*["']?(\d+)/.exec(line)?.[1]);
+}
 
 export const kernelRules = {
   'connection-limit': {
@@ -47,6 +73,24 @@ export const kernelRules = {
       if (!services.some((s) => s.protocol === 'tcp' && requiresDirectorAsGateway(getForwardingPath(s)))) return;
       for (const key of keys)
         yield { at: ['sysctls', key], message: `${node.name} resets NAT connections that are not used within 120 s` };
+    },
+  },
+  'neighbour-limit': {
+    title: 'more servers on the links of a director than its neighbour table holds',
+    reason:
+      'The kernel keeps at most gc_thresh3 neighbours for each address family, 1024 by default (ip-sysctl.rst). While the table is full, packets to other servers are dropped, and their health checks fail. The lab has a larger table, so its test does not show that.',
+    fix: 'On each director, set net.ipv4.neigh.default.gc_thresh3 (net.ipv6 for IPv6) well above the number of neighbours, and raise gc_thresh2 with it.',
+    isKernelOnly: true,
+    *checkNode(node, { lab }) {
+      if (node.kind !== 'director' || !forwardsInKernel(node)) return;
+      for (const [family, servers] of Map.groupBy(listNeighbourServers(lab, node), getAddressFamily)) {
+        const name = `net.ipv${family}.neigh.default.gc_thresh3`;
+        const stated = findSysctlValue(node, name);
+        const limit = stated ?? DEFAULT_MAX_NEIGHBOURS;
+        const actual = stated === undefined ? `is ${limit} unless your machine raises it` : `is ${limit}`;
+        if (servers.length >= limit)
+          yield { message: `${node.name} has ${servers.length} servers as neighbours, but ${name} ${actual}` };
+      }
     },
   },
 } satisfies LintRules;

@@ -15,6 +15,7 @@ import {
 import { isFabric } from '../../../core/model/routing-graph.ts';
 import { getSchedulableServers } from '../../../core/model/scheduling.ts';
 import { isVirtualService, type RealServer, type VirtualService } from '../../../core/model/service.ts';
+import { countClassMembers } from '../../../core/model/service-classes.ts';
 import { waives } from '../../../core/model/step.ts';
 import { describeWarning, type Warning } from '../../../core/model/warnings.ts';
 import { formatMs } from '../../../core/net/duration.ts';
@@ -129,6 +130,8 @@ function findEarlyReturn(seen: OutageObservation, probability: number | undefine
   const { phase, allowance, outage } = seen;
   const { hazard, outage: statedOutage, flow, failback } = phase.step;
   const isRouted = probability === undefined;
+  // The alike services are not probed, but each of them runs the same risk.
+  const serviceCount = countClassMembers(phase.lab, allowance.service.name);
   // A written step that states nothing about a routed director gets the verdict of the default test, whatever its luck.
   const isUnstated = isRouted && (statedOutage ?? flow ?? failback) === undefined;
   if (!phase.heals || !allowance.limit || !(hazard || isUnstated)) return undefined;
@@ -139,7 +142,7 @@ function findEarlyReturn(seen: OutageObservation, probability: number | undefine
     : listProxyRejections(seen);
   return {
     warning: { id: 'early-return' },
-    isAlwaysReported: isRouted || probability >= PROBABILITY.possible,
+    isAlwaysReported: isRouted || 1 - (1 - probability) ** serviceCount >= PROBABILITY.possible,
     period: getLossPeriod(seen, lost, maxEmptyTableMs(seen)),
   };
 }
