@@ -28,7 +28,7 @@ function recordFailover() {
   const folder = mkdtempSync(join(tmpdir(), 'lvslab-picture-'));
   try {
     const files = DIRECTORS.map((name) => `${name}/keepalived.conf`);
-    const options = ['--grep', 'when lb1 is killed', '--seed', SEED, '--report', folder];
+    const options = ['--grep', 'when lb1 is killed', '--seed', SEED, '--evidence', 'all', '--report', folder];
     execFileSync(resolve('bin/lab'), ['test', ...files, ...options], { cwd: EXAMPLE_FOLDER, stdio: 'inherit' });
     const lines = readFileSync(join(folder, 'recording.ndjson'), 'utf8').trimEnd().split('\n');
     return lines.map((line) => JSON.parse(line));

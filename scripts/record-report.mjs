@@ -38,7 +38,7 @@ for (const [name, edit] of Object.entries(EDITS)) {
   const lab = parse(readFileSync(join('labs', name, 'lab.yaml'), 'utf8'));
   edit(lab);
   writeFileSync(join(work, 'lab.yaml'), stringify(lab));
-  const args = ['test', './lab.yaml', '--clock', 'virtual', '--report', 'report'];
+  const args = ['test', './lab.yaml', '--clock', 'virtual', '--evidence', 'all', '--report', 'report'];
   spawnSync(resolve('bin/lab'), args, { cwd: work, stdio: 'inherit' });
 
   const read = (file) => readFileSync(join(work, 'report', file));

@@ -56,7 +56,7 @@ async function runCase(seed) {
   writeFileSync(join(folder, 'lab.yaml'), stringify(lab, { aliasDuplicateObjects: false }));
   if (script) writeFileSync(join(folder, 'setup.sh'), `${script}\n`);
   try {
-    const { exitCode, stderr } = await $`bin/lab test ${folder} --keep --report ${report}`.nothrow();
+    const { exitCode, stderr } = await $`bin/lab test ${folder} --keep --evidence all --report ${report}`.nothrow();
     const verdict = VERDICTS[exitCode];
     if (!verdict) throw new Error(`${lab.lab}: lab test exited with code ${exitCode}: ${stderr}`);
     const failure = await findFirstFailure(lab.lab, fault);

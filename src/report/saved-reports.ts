@@ -7,18 +7,17 @@ import { ensureFolder, PRIVATE_MODES } from '../core/util/safe-files.ts';
 import { attempt, isFolder } from '../core/util/safe-read.ts';
 import { buildRunHistory, type Report } from '../verify/results/history.ts';
 
-/** Limits for the reports of runs without `--report`. The newest one is kept whatever its size. */
+/** The limit for all reports of runs without `--report`, finished or not. Only those that are in use can exceed it. */
+export const MAX_TOTAL_BYTES = 500_000_000;
+/** Stricter limits, for which reports of the last day are never removed. */
 export const MAX_SAVED_REPORTS = 20;
 export const MAX_SAVED_BYTES = 200_000_000;
-/** A report of the last day is kept beyond those limits, up to this total. */
-export const MAX_RECENT_BYTES = 2_000_000_000;
 const RECENT_AGE_MS = 24 * 3_600_000;
 /** Leaves time to read the report of a run that ended together with others. */
 const MIN_AGE_MS = 60_000;
-/** A report that is still unfinished after this time belongs to a process that was killed. */
-const ABANDONED_AGE_MS = 7 * 24 * 3_600_000;
-/** Marks a report as finished and holds its size in bytes. */
-const SIZE_FILE = '.size';
+/** A test records continuously, so an unfinished report that is not written for this long belongs to one that was killed. */
+const ABANDONED_AGE_MS = 3_600_000;
+const FINISHED_FILE = '.finished';
 
 /** `tests.json` stores each lab's latest outcome per working directory. */
 function getStatePath(name: 'reports' | 'last-report' | 'tests.json'): string {
@@ -28,37 +27,42 @@ function getStatePath(name: 'reports' | 'last-report' | 'tests.json'): string {
 /** Creates an empty report folder in the user's state folder. Call `finishSavedReport` after writing to it. */
 export function createSavedReport(): string {
   ensureFolder(getStatePath('reports'), PRIVATE_MODES.folder);
+  // A run that is killed removes nothing at its end.
+  removeExpiredReports(getStatePath('reports'), findLastReport());
   return mkdtempSync(join(getStatePath('reports'), 'run-'));
 }
 
-/** Marks a report as finished, and removes the oldest finished reports that exceed the limits. */
+/** Marks a report as finished, and removes the oldest reports that exceed the limits. */
 export function finishSavedReport(folder: string): void {
-  const names = readdirSync(folder, { recursive: true, encoding: 'utf8' });
-  writeFileSync(join(folder, SIZE_FILE), String(sum(names.map((name) => statSync(join(folder, name)).size))));
+  writeFileSync(join(folder, FINISHED_FILE), '');
   removeExpiredReports(getStatePath('reports'));
 }
 
-function removeExpiredReports(parent: string): void {
+/** Keeps `lastReport` in any case. */
+function removeExpiredReports(parent: string, lastReport?: string): void {
   const reports = readdirSync(parent).map((name) => inspectReport(join(parent, name)));
-  const sizes: number[] = [];
-  for (const { folder, ageMs, bytes } of reports.sort((a, b) => a.ageMs - b.ageMs)) {
-    if (bytes !== undefined) sizes.push(bytes);
+  const removable = reports.filter(({ isInUse }) => !isInUse).sort((a, b) => a.ageMs - b.ageMs);
+  const inUse = reports.filter(({ isInUse }) => isInUse);
+  let count = inUse.length;
+  let totalBytes = sum(inUse.map(({ bytes }) => bytes));
+  for (const { folder, ageMs, bytes } of removable) {
+    count++;
+    totalBytes += bytes;
     const exceedsLimits =
-      ageMs < RECENT_AGE_MS
-        ? sum(sizes) > MAX_RECENT_BYTES
-        : sizes.length > MAX_SAVED_REPORTS || sum(sizes) > MAX_SAVED_BYTES;
-    const isExpired = bytes === undefined ? ageMs > ABANDONED_AGE_MS : ageMs > MIN_AGE_MS && exceedsLimits;
-    if (isExpired) rmSync(folder, { recursive: true, force: true });
+      ageMs < RECENT_AGE_MS ? totalBytes > MAX_TOTAL_BYTES : count > MAX_SAVED_REPORTS || totalBytes > MAX_SAVED_BYTES;
+    if (exceedsLimits && folder !== lastReport) rmSync(folder, { recursive: true, force: true });
   }
 }
 
-/** `bytes` is absent if the report is unfinished, or if another process is removing it. */
-function inspectReport(folder: string): { readonly folder: string; readonly ageMs: number; readonly bytes?: number } {
-  const getAgeMs = (path: string) => Date.now() - (statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? Date.now());
-  const sizeFile = join(folder, SIZE_FILE);
-  const size = attempt(() => readFileSync(sizeFile, 'utf8'));
-  if (size === undefined) return { folder, ageMs: getAgeMs(folder) };
-  return { folder, bytes: Number(size), ageMs: getAgeMs(sizeFile) };
+/** `ageMs` counts from the end of the run, or else from the last write. Another process may be removing the report. */
+function inspectReport(folder: string) {
+  const stat = (name: string) => attempt(() => statSync(join(folder, name)));
+  const names = attempt(() => readdirSync(folder, { recursive: true, encoding: 'utf8' })) ?? [];
+  const entries = ['.', ...names].flatMap((name) => stat(name) ?? []);
+  const finishedMs = stat(FINISHED_FILE)?.mtimeMs;
+  const ageMs = Date.now() - (finishedMs ?? entries.reduce((latestMs, { mtimeMs }) => Math.max(latestMs, mtimeMs), 0));
+  const isInUse = ageMs <= (finishedMs === undefined ? ABANDONED_AGE_MS : MIN_AGE_MS);
+  return { folder, ageMs, isInUse, bytes: sum(entries.map(({ size }) => size)) };
 }
 
 /** Records the report folder of the run that ended last. A concurrent reader gets either the old or the new one. */

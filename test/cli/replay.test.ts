@@ -72,6 +72,11 @@ describe('lab report replay', () => {
     ['recording.ndjson', 'no such file'],
     ['recording.ndjson', 'the file is truncated', (text) => text.slice(0, -1)],
     ['recording.ndjson', 'valid entries, found', (text) => text.slice(1)],
+    [
+      'recording.ndjson',
+      '`--evidence all`',
+      (text) => text.replace('"frames":', '"sample":{"tracedRequestsUs":[],"diagnosisFrames":{}},"frames":'),
+    ],
     ['lan.pcap', 'no such file'],
     ['lan.pcap', 'expected 1 frames, found 0', (text) => text.slice(0, -1)],
     ['lab.json', 'not a saved lab', (text) => text.replace('"lan"', '"../lan"')],

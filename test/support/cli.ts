@@ -126,13 +126,27 @@ export const CLOCK_FLAGS = ['--clock', process.env['LAB_TEST_CLOCK'] ?? 'auto'];
 /** For labs whose subject is containers or real time. */
 export const REAL_TIME = ['--clock', 'real'];
 
+/** For a report that is replayed, or whose captures are read. */
+export const ALL_EVIDENCE = ['--evidence', 'all'];
+
+/** For a report that is passed to `keepReport`. */
+export const RECORD_FLAGS = process.env['LAB_RECORD'] ? ALL_EVIDENCE : [];
+
 /** For several labs in one command, in a test file that runs beside others. */
 export const ONE_AT_A_TIME = ['--jobs', '1'];
 
 /** Runs `lab test` with these labs and options. The reports are saved in a new subfolder of `folder`. */
 export async function testLabFiles(args: readonly string[], folder: string): Promise<readonly TestedLab[]> {
   const report = mkdtempSync(join(folder, 'report-'));
-  const { stdout, stderr } = await runLab(['test', ...CLOCK_FLAGS, ...args, '--json', '--report', report]);
+  const { stdout, stderr } = await runLab([
+    'test',
+    ...CLOCK_FLAGS,
+    ...RECORD_FLAGS,
+    ...args,
+    '--json',
+    '--report',
+    report,
+  ]);
   keepReport(report, basename(report));
   if (stdout === '') throw new Error(stderr);
   return [JSON.parse(stdout) as TestedLab | TestedLab[]].flat();

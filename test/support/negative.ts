@@ -6,7 +6,7 @@ import { readLab } from '../../src/config/read.ts';
 import { getNode } from '../../src/core/model/lookup.ts';
 import { IPVS_DIALECT } from '../../src/programs/ipvs/dialect.ts';
 import { renderKeepalivedConf } from '../../src/programs/keepalived/conf.ts';
-import { CLOCK_FLAGS, formatOutput, type LabFile, runLab, writeLab } from './cli.ts';
+import { CLOCK_FLAGS, formatOutput, type LabFile, RECORD_FLAGS, runLab, writeLab } from './cli.ts';
 import type { Outcome, Variant } from './variant.ts';
 
 /** What a test of a broken lab must report. */
@@ -88,7 +88,15 @@ export async function runAndCollectChecks(
   report = `${path}-report`,
   clockFlags = CLOCK_FLAGS,
 ): Promise<LabTestOutput> {
-  const { code, stdout, stderr } = await runLab(['test', path, ...clockFlags, '--json', '--report', report]);
+  const { code, stdout, stderr } = await runLab([
+    'test',
+    path,
+    ...clockFlags,
+    ...RECORD_FLAGS,
+    '--json',
+    '--report',
+    report,
+  ]);
   const { results = [], diagnoses = [] } = JSON.parse(stdout || '{}') as Partial<LabTestOutput>;
   return { code, results, diagnoses, report, output: formatOutput(results, stderr, report) };
 }

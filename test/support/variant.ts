@@ -9,7 +9,16 @@ import type { WarningId } from '../../src/core/model/warnings.ts';
 import { readReports } from '../../src/report/read.ts';
 import { replayReports } from '../../src/report/replay.ts';
 import { ARCHIVE_EXTENSION, VARIANT_RECORDINGS_FOLDER } from './archive.ts';
-import { assertCliSuccess, CLOCK_FLAGS, type CliResult, formatOutput, keepReport, runLab, runLabOk } from './cli.ts';
+import {
+  ALL_EVIDENCE,
+  assertCliSuccess,
+  CLOCK_FLAGS,
+  type CliResult,
+  formatOutput,
+  keepReport,
+  runLab,
+  runLabOk,
+} from './cli.ts';
 import { getWorstVerdict, toExample } from './recorded.ts';
 import { findDigest, saveDigest } from './replay/digests.ts';
 import { runLabInProcess } from './replay/in-process.ts';
@@ -154,7 +163,7 @@ async function testInLab(
 ): Promise<Outcome> {
   const { args, labName, changes } = variant;
   const folder = getReportFolder(variant);
-  const test = () => run([...getTestArguments(variant), '--report', folder]);
+  const test = () => run([...getTestArguments(variant), ...ALL_EVIDENCE, '--report', folder]);
   const testAfterChanges = async () => {
     const up = ['up', args[0] ?? '', '--name', labName];
     assertCliSuccess(up, await run(up));

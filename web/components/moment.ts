@@ -29,7 +29,7 @@ function groupActiveNodes({ lanes, endMs }: Timeline, kind: LaneData['kind'], ti
   return [...groups];
 }
 
-export function getMoment({ timeline, tables }: Trace, { boxes }: Diagram, timeMs: number): LabMoment {
+export function getMoment({ timeline, tables, serviceViews }: Trace, { boxes }: Diagram, timeMs: number): LabMoment {
   const activeChanges = listActiveFaults(timeline, timeMs);
   const isKilled = (node: string) => activeChanges.includes(`kill:${node}`);
   const latestTables = new Map(tables.filter((table) => table.timeMs <= timeMs).map((table) => [table.node, table]));
@@ -37,6 +37,7 @@ export function getMoment({ timeline, tables }: Trace, { boxes }: Diagram, timeM
     nodes: boxes.map(({ name, kind }) => ({ name, kind, state: isKilled(name) ? 'killed' : 'running' })),
     masters: groupActiveNodes(timeline, 'master', timeMs).map(([instance, nodes]) => ({ instance, nodes })),
     tables: [...latestTables.values()]
+      .map(({ node, serviceIndexes }) => ({ node, services: serviceIndexes.flatMap((i) => serviceViews[i] ?? []) }))
       .filter(({ node, services }) => !isKilled(node) && services.length > 0)
       .sort((a, b) => a.node.localeCompare(b.node)),
     activeChanges,

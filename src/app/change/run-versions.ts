@@ -21,7 +21,7 @@ import { observeLab } from '../../verify/scenario/observe-lab.ts';
 import type { TestRun } from '../../verify/scenario/plan-run.ts';
 
 export interface RunOptions
-  extends Pick<TestRun, 'argument' | 'strict' | 'maxOutageMs' | 'bootTimeoutMs' | 'clock' | 'seed'> {
+  extends Pick<TestRun, 'argument' | 'strict' | 'maxOutageMs' | 'bootTimeoutMs' | 'clock' | 'seed' | 'evidence'> {
   readonly engine: Engine;
   readonly emit: EventSink;
   readonly signal: AbortSignal;

@@ -214,8 +214,16 @@ export class Lab implements AsyncDisposable {
     return new LabExecutor(this.#context.engine, await this.#getRunningLab(), this.#context.signal);
   }
 
-  #runTest(lab: LabModel, { report, bail = false }: TestOptions): Promise<Report> {
-    return runTest(this.#context, { lab, argument: this.name, alreadyRunning: true, keep: true, bail, report });
+  #runTest(lab: LabModel, { report, bail = false, evidence }: TestOptions): Promise<Report> {
+    return runTest(this.#context, {
+      lab,
+      argument: this.name,
+      alreadyRunning: true,
+      keep: true,
+      bail,
+      report,
+      evidence,
+    });
   }
 }
 
@@ -293,8 +301,8 @@ async function withObservedLab<T>(
 ): Promise<T> {
   const loaded = loadLabModel(argument, options);
   const context = await createContext(options);
-  const { report, bail = false, clock, seed } = options;
-  const run = { argument, alreadyRunning: false, keep: false, bail, report, clock, seed };
+  const { report, bail = false, evidence, clock, seed } = options;
+  const run = { argument, alreadyRunning: false, keep: false, bail, report, evidence, clock, seed };
   try {
     const observed = await observeLab(context.engine, loaded, { ...context, emit: context.events.send });
     return await work(observed, (lab) => runTest(context, { ...run, lab }));

@@ -57,6 +57,8 @@ export interface TestOptions {
   readonly report?: string;
   /** Stop after the first step with a failed check. */
   readonly bail?: boolean;
+  /** Which packets the report keeps: by default those that explain its results, or `all`, which a replay needs. */
+  readonly evidence?: 'sample' | 'all';
 }
 
 /** Options for `Lab.capture`. */

@@ -230,6 +230,10 @@ export type FlowOutcome = (typeof FLOW_OUTCOMES)[number];
 export const CLOCK_CHOICES = ['real', 'virtual', 'auto'] as const;
 export type ClockChoice = (typeof CLOCK_CHOICES)[number];
 
+/** Which packets a report keeps: those that explain its results, or all, which a replay needs. */
+export const EVIDENCE_CHOICES = ['sample', 'all'] as const;
+export type EvidenceChoice = (typeof EVIDENCE_CHOICES)[number];
+
 /** The keys of `WARNINGS`. They are spelled out so that the library's declarations do not need the table. */
 export type WarningId =
   | 'accepted'

@@ -5,6 +5,11 @@ export type PacketSelection = 'all' | 'control' | 'vrrp';
 
 const CONTROL_KINDS: readonly Packet['kind'][] = ['vrrp', 'arp', 'neighbour'];
 
+/** Returns whether a packet belongs to the selection `control`. */
+export function isControlPacket({ kind }: Packet): boolean {
+  return CONTROL_KINDS.includes(kind);
+}
+
 /** The packets of several segments, searchable by time. */
 export class PacketStore {
   readonly #bySegment = new Map<string, Record<PacketSelection, Packet[]>>();
@@ -18,7 +23,7 @@ export class PacketStore {
     const lists = this.#bySegment.get(packet.segment) ?? { all: [], control: [], vrrp: [] };
     this.#bySegment.set(packet.segment, lists);
     insertByTime(lists.all, packet);
-    if (CONTROL_KINDS.includes(packet.kind)) insertByTime(lists.control, packet);
+    if (isControlPacket(packet)) insertByTime(lists.control, packet);
     if (packet.kind === 'vrrp') insertByTime(lists.vrrp, packet);
     this.#size++;
   }

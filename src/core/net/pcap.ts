@@ -88,29 +88,9 @@ export function encodePcapRecords(frames: readonly Frame[]): Buffer {
   return records;
 }
 
-/** Receives the next bytes of a segment's pcap stream. */
-export type PcapSink = (segment: string, chunk: Buffer) => void;
-
-/** Wraps a sink so that it receives only complete frames, without secrets. The caller's bytes are not modified. */
-export function createRedactingSink(sink: PcapSink, redactor: Redactor): PcapSink {
-  const streams = new Map<string, { reader: PcapReader; pending: Buffer; headerBytes: number }>();
-  return (segment, chunk) => {
-    const stream = streams.get(segment) ?? {
-      reader: new PcapReader(),
-      pending: Buffer.alloc(0),
-      headerBytes: FILE_HEADER_BYTES,
-    };
-    streams.set(segment, stream);
-    stream.pending = Buffer.concat([stream.pending, chunk]);
-    let end = stream.headerBytes;
-    for (const { bytes } of stream.reader.push(chunk)) {
-      const start = end + RECORD_HEADER_BYTES;
-      end = start + bytes.length;
-      redactFrame(stream.pending.subarray(start, end), redactor);
-    }
-    if (end === 0 || end > stream.pending.length) return;
-    sink(segment, stream.pending.subarray(0, end));
-    stream.pending = stream.pending.subarray(end);
-    stream.headerBytes = 0;
-  };
+/** Returns a frame without its secrets. The caller's bytes are not modified. */
+export function copyRedactedFrame(frame: Frame, redactor: Redactor): Frame {
+  const bytes = Buffer.from(frame.bytes);
+  redactFrame(bytes, redactor);
+  return { ...frame, bytes };
 }

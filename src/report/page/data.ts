@@ -115,8 +115,10 @@ export interface Trace {
   readonly timeline: Timeline;
   /** The VRRP instance that moves each address. */
   readonly instancesByVip: Readonly<Record<string, string>>;
+  /** Every state that a service had in one of the tables. */
+  readonly serviceViews: readonly ServiceView[];
   /** This and the following lists are in time order. */
-  readonly tables: readonly TableSnapshot[];
+  readonly tables: readonly PackedTable[];
   readonly logs: Excerpt<LogLine>;
   /** Handshakes, resets, datagrams and control traffic. Other TCP segments are only in the pcap files. */
   readonly frames: Excerpt<FrameViewModel>;
@@ -269,6 +271,11 @@ export interface InstanceMasters {
 /** A director's table from `timeMs` on. */
 export interface TableSnapshot extends TableView {
   readonly timeMs: number;
+}
+
+/** A snapshot whose services are indexes into `Trace.serviceViews`. */
+interface PackedTable extends Omit<TableSnapshot, 'services'> {
+  readonly serviceIndexes: readonly number[];
 }
 
 /** A lab at one moment. */

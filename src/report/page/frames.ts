@@ -13,6 +13,9 @@ import { readReportFrames } from '../../verify/recording/saved-run.ts';
 import { getPcapFileName } from '../../verify/results/evidence.ts';
 import type { FrameViewModel } from './data.ts';
 
+/** The largest IP packet, with its Ethernet header and two VLAN tags. */
+const MAX_FRAME_BYTES = 65_535 + 22;
+
 /** Returns the file name for a capture that was reduced to the frames that checks refer to. */
 export function toExcerptName(captureName: string): string {
   return captureName.replace(/\.pcap$/, '.excerpt.pcap');
@@ -32,8 +35,9 @@ export function readCaptures(folder: string, lab: Lab, allRefs: readonly FrameRe
     for (const frame of readFrames(folder, segment)) {
       const isWanted = wantedTimesUs.has(frame.timeUs);
       if (!isWanted && isPlainTcpData(frame.bytes)) continue;
-      // A view would keep the whole capture in memory.
-      const packet = parsePacket({ ...frame, bytes: Buffer.from(frame.bytes) }, segment);
+      // A view would keep the whole capture in memory. Zeros in place of a payload that was cut give it its true length.
+      const bytes = Buffer.concat([frame.bytes], Math.min(frame.originalLength ?? frame.bytes.length, MAX_FRAME_BYTES));
+      const packet = parsePacket({ ...frame, bytes }, segment);
       if (isWanted && !referenced.has(getFrameKey(packet))) referenced.set(getFrameKey(packet), packet);
       if (packet.kind === 'tcp' ? isRequestFrame(packet) : packet.kind !== 'other') signalling.push(packet);
     }

@@ -2,20 +2,14 @@
 
 import type { CheckResult } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import {
-  type ConnectionHop,
-  isRequestFrame,
-  TRACE_WINDOW_US,
-  toHops,
-  traceRequest,
-} from '../../verify/analysis/hops.ts';
+import type { ConnectionHop } from '../../verify/analysis/hops.ts';
+import { traceSample } from '../../verify/analysis/sample-path.ts';
 import { isHeld } from '../../verify/analysis/samples.ts';
 import type { ProbeSample, RecordingEntry } from '../../verify/recording/entries.ts';
-import type { Recording } from '../../verify/recording/recording.ts';
 import type { CheckViewModel, Diagram, LostRequest, OutageViewModel, StepViewModel, Trace } from './data.ts';
 import { getHopPoints } from './diagram.ts';
 import { toFramePage } from './frames.ts';
-import { toServiceViews } from './tables.ts';
+import { createServiceViewBuilder, packTables } from './tables.ts';
 import { buildTimeline, groupSamples, type Observations, replayLeniently, type SampleRow } from './timeline.ts';
 
 /** How many samples take the room of one log line, frame or traced request. */
@@ -23,6 +17,8 @@ const SAMPLES_PER_ITEM = { log: 8, frame: 8, request: 50 };
 
 /** The date with which keepalived, nginx, FRR and others start a line. The page shows the time on the timeline instead. */
 const LOG_DATE = /^(\S+: )?(?:\w{3} \w{3} +\d+ [\d:.]{8,} \d{4}:|\d{4}[/-]\d\d[/-]\d\d +[\d:.]{7,}) /;
+
+const UNTRACED_OUTCOME = 'The report has no packets of this request. `lab test --evidence all` keeps them.';
 
 type Timed = { readonly timeUs: number };
 
@@ -65,9 +61,10 @@ export function buildTrace(
   const toMs = (timeUs: number) => (timeUs - originUs) / 1000;
   const rows = groupSamples(observations);
   const contexts = locateResults(entries, results, endUs);
+  const toServiceViews = createServiceViewBuilder(lab);
   const tables = entries
     .filter((entry) => entry.kind === 'table')
-    .map(({ timeUs, node, table }) => ({ timeMs: toMs(timeUs), node, services: toServiceViews(lab, table) }))
+    .map(({ timeUs, node, table }) => ({ timeMs: toMs(timeUs), node, services: toServiceViews(table) }))
     .sort((a, b) => a.timeMs - b.timeMs);
   const loads = [...contexts].flatMap(([{ series }, context]) => {
     const startUs = context.entries.find((entry) => entry.kind === 'load')?.requests[0]?.[0];
@@ -83,34 +80,38 @@ export function buildTrace(
     items: selectNearest(all, eventTimesUs, maxSamples / cost).map(convert),
     total: all.length,
   });
+  const isTraceable = createTraceableTest(entries);
+  // The others would only show that they are lost, as the timeline does.
+  const listedLosses = losses.filter(({ sample }) => isTraceable(sample) || sample.status !== undefined);
   const capture = replayLeniently(observations, Infinity);
+  const toLostRequest = ({ client, service, sample }: (typeof losses)[number]): LostRequest => {
+    const hops = isTraceable(sample) ? traceSample(capture, client, sample) : [];
+    const toLines = (isReply: boolean) =>
+      hops.flatMap((hop) => (hop.isReply === isReply ? [getHopPoints({ ...hop, ...hop.frame }, diagram)] : []));
+    return {
+      timeMs: toMs(sample.at),
+      client,
+      service,
+      reason: sample.why ?? 'lost',
+      outcome: isTraceable(sample) ? describeOutcome(client, sample, hops) : UNTRACED_OUTCOME,
+      hops: hops.map(({ frame, from, to }) => ({ ...toFramePage(lab, frame, { originUs }), from, to })),
+      path: { requests: toLines(false), replies: toLines(true) },
+    };
+  };
   const logs = entries.filter((entry) => entry.kind === 'log');
   const timeline = buildTimeline(observations, tables, { startUs: originUs, endUs, originUs }, maxSamples, rows);
   return {
     trace: {
       timeline: { ...timeline, loads },
       instancesByVip: mapVipsToInstances(lab),
-      tables,
+      ...packTables(tables),
       logs: excerpt(logs, SAMPLES_PER_ITEM.log, ({ timeUs, node, text }) => ({
         timeMs: toMs(timeUs),
         node,
         text: text.replace(LOG_DATE, '$1'),
       })),
       frames: excerpt(packets, SAMPLES_PER_ITEM.frame, (packet) => toFramePage(lab, packet, { originUs })),
-      lostRequests: excerpt(losses, SAMPLES_PER_ITEM.request, ({ client, service, sample }): LostRequest => {
-        const hops = traceSample(capture, client, sample);
-        const toLines = (isReply: boolean) =>
-          hops.flatMap((hop) => (hop.isReply === isReply ? [getHopPoints({ ...hop, ...hop.frame }, diagram)] : []));
-        return {
-          timeMs: toMs(sample.at),
-          client,
-          service,
-          reason: sample.why ?? 'lost',
-          outcome: describeOutcome(client, sample, hops),
-          hops: hops.map(({ frame, from, to }) => ({ ...toFramePage(lab, frame, { originUs }), from, to })),
-          path: { requests: toLines(false), replies: toLines(true) },
-        };
-      }),
+      lostRequests: { ...excerpt(listedLosses, SAMPLES_PER_ITEM.request, toLostRequest), total: losses.length },
     },
     locateCheck: (result) => {
       const context = contexts.get(result);
@@ -165,12 +166,11 @@ function selectNearest<T extends Timed>(items: readonly T[], eventTimesUs: reado
     .map(({ item }) => item);
 }
 
-/** Returns no hops for a held connection, whose handshake succeeded long before it broke. */
-function traceSample(capture: Recording, client: string, sample: ProbeSample): readonly ConnectionHop[] {
-  if (isHeld(sample)) return [];
-  const frames = capture.packets({ startUs: sample.at, endUs: sample.at + TRACE_WINDOW_US }).filter(isRequestFrame);
-  const request = toHops(capture, frames).find(({ frame, from }) => from === client && frame.srcPort === sample.port);
-  return request ? traceRequest(capture, request.frame) : [];
+/** A sample of the captures may have only a part of a request's path, which would seem to end at the wrong node. */
+function createTraceableTest(entries: readonly RecordingEntry[]): (sample: ProbeSample) => boolean {
+  const captureSample = entries.findLast((entry) => entry.kind === 'end')?.sample;
+  const tracedStartsUs = new Set(captureSample?.tracedRequestsUs);
+  return (sample) => !captureSample || isHeld(sample) || tracedStartsUs.has(sample.at);
 }
 
 function describeOutcome(client: string, sample: ProbeSample, hops: readonly ConnectionHop[]): string {

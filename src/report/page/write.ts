@@ -26,7 +26,7 @@ const DATA_PLACEHOLDER = '@@DATA@@';
 
 /** Embeds the data in the template as gzipped JSON. Base64 encoding makes HTML escaping unnecessary. */
 export function renderPageHtml(data: PageData, template: string): string {
-  const packed = gzipSync(JSON.stringify(data), { level: 9 }).toString('base64');
+  const packed = gzipSync(JSON.stringify(data)).toString('base64');
   return template.replace(DATA_PLACEHOLDER, () => packed);
 }
 

@@ -1,7 +1,8 @@
 import { environmentError } from '../../core/errors/failure.ts';
+import type { Packet } from '../../core/net/packet.ts';
 import { PacketStore } from '../../core/net/packet-store.ts';
 import { parsePacket } from '../../core/net/parse-packet.ts';
-import { encodePcap, encodePcapRecords, type Frame, PcapReader, type PcapSink } from '../../core/net/pcap.ts';
+import { type Frame, PcapReader } from '../../core/net/pcap.ts';
 import { type Clock, Notifier } from '../../core/util/clock.ts';
 import type { Engine, ExecStream } from '../engine/engine.ts';
 
@@ -39,9 +40,10 @@ interface SegmentCapture {
   readonly name: string;
   frameCount: number;
   dropCount: number;
-  /** The frames that the sink has not received yet. */
-  readonly unsaved: Frame[];
 }
+
+/** Receives each captured frame with its decoded form, which has its segment and number. */
+export type FrameSink = (frame: Frame, packet: Packet) => void;
 
 /**
  * Captures segments of a lab from inside the fabric. Once `startPacketCapture` returns, every frame that enters a
@@ -62,14 +64,13 @@ export class PacketCapture extends PacketStore {
   /** Why the capture can no longer be complete. */
   #error: string | undefined;
 
-  constructor(program: ExecStream, clock: Clock, segments: readonly string[], sink: PcapSink, maxPackets: number) {
+  constructor(program: ExecStream, clock: Clock, segments: readonly string[], sink: FrameSink, maxPackets: number) {
     super();
     this.#program = program;
     this.#progress = new Notifier(clock);
     this.#clock = clock;
-    this.#segments = segments.map((name) => ({ name, frameCount: 0, dropCount: 0, unsaved: [] }));
+    this.#segments = segments.map((name) => ({ name, frameCount: 0, dropCount: 0 }));
     this.#maxPackets = maxPackets;
-    for (const name of segments) sink(name, encodePcap([]));
     program.stdout.on('data', (chunk: Buffer) => this.#read(chunk, sink));
     program.stderr.on('data', (chunk: Buffer) => {
       this.#messages += chunk.toString();
@@ -91,11 +92,6 @@ export class PacketCapture extends PacketStore {
   /** Whether more than half of the packets that it can hold are buffered. */
   get isFillingUp(): boolean {
     return this.size > this.#maxPackets / 2;
-  }
-
-  /** The number of frames that the sink has received for each segment. */
-  get frameCounts(): Record<string, number> {
-    return Object.fromEntries(this.#segments.map(({ name, frameCount }) => [name, frameCount]));
   }
 
   /** @throws Failure if the program exits or stays silent. */
@@ -127,7 +123,7 @@ export class PacketCapture extends PacketStore {
     return this.#progress.waitUntil(isDone, { timeoutMs, signal });
   }
 
-  #read(chunk: Buffer, sink: PcapSink): void {
+  #read(chunk: Buffer, sink: FrameSink): void {
     let records: readonly Frame[];
     try {
       records = this.#reader.push(chunk);
@@ -139,22 +135,21 @@ export class PacketCapture extends PacketStore {
       const index = bytes.readUInt16BE(0);
       const frame = { timeUs, bytes: bytes.subarray(INDEX_BYTES), originalLength: originalLength - INDEX_BYTES };
       const segment = this.#segments[index];
-      if (segment) this.#addFrame(segment, frame);
+      if (segment) this.#addFrame(segment, frame, sink);
       else if (index === SYNC_INDEX) this.#addSync(frame);
     }
-    for (const { name, unsaved } of this.#segments)
-      if (unsaved.length > 0) sink(name, encodePcapRecords(unsaved.splice(0)));
     this.#progress.notify();
   }
 
-  #addFrame(segment: SegmentCapture, frame: Frame): void {
+  #addFrame(segment: SegmentCapture, frame: Frame, sink: FrameSink): void {
     if (this.size >= this.#maxPackets) {
       this.#error ??= `packet capture stopped after ${this.#maxPackets} packets in one step or phase; the lab has a forwarding loop, or the wait is too long for so many services`;
       if (this.#program.stdin.writable) this.#program.stdin.end();
       return;
     }
-    this.add(parsePacket(frame, segment.name, ++segment.frameCount));
-    segment.unsaved.push(frame);
+    const packet = parsePacket(frame, segment.name, ++segment.frameCount);
+    this.add(packet);
+    sink(frame, packet);
   }
 
   #addSync({ timeUs, bytes }: Frame): void {
@@ -168,7 +163,7 @@ export class PacketCapture extends PacketStore {
   }
 
   /**
-   * Stops capturing and flushes the pcap data. Returns the number of packets dropped by the kernel. Stops waiting if
+   * Stops capturing and reads the remaining frames. Returns the number of packets dropped by the kernel. Stops waiting if
    * the lab is removed.
    */
   async close(labRemoved?: AbortSignal): Promise<number> {
@@ -203,7 +198,7 @@ export async function startPacketCapture(
   engine: Engine,
   fabric: string,
   segments: readonly string[],
-  sink: PcapSink,
+  sink: FrameSink,
   { signal, labRemoved, filter = '', maxPackets = MAX_BUFFERED_PACKETS }: PacketCaptureOptions = {},
 ): Promise<PacketCapture> {
   const program = await engine.execStream(fabric, [PROGRAM, filter, ...segments]);

@@ -99,10 +99,13 @@ export async function waitForHealthResults(
   const startUs = await testbed.sync();
   const downSinceMs = new Map<string, number>();
   const getElapsedMs = () => (testbed.recording.nowUs - startUs) / 1000;
-  const countLogLines = () =>
-    testbed.recording.entries('log').filter(({ text }) => /^keepalived: (?!.*Printing)/.test(text)).length;
+  const hasLoggedSince = (lineCount: number) =>
+    testbed.recording
+      .entries('log')
+      .slice(lineCount)
+      .some(({ text }) => /^keepalived: (?!.*Printing)/.test(text));
   for (let elapsedMs = 0, reuses = reusesReading; ; elapsedMs = getElapsedMs(), reuses = false) {
-    const logLines = countLogLines();
+    const lineCount = testbed.recording.entries('log').length;
     const states = await readServiceCheckers(testbed, services, [], reuses);
     const isAnyActive = states.some(({ checkers }) => checkers?.some((c) => c.state !== 'suspended'));
     const deadlinesMs = states.flatMap((state) => {
@@ -126,7 +129,7 @@ export async function waitForHealthResults(
     const pauseMs = getCheckerReadPauseMs(testbed);
     if (pauseMs > 0) await testbed.clock.sleep(pauseMs, testbed.signal);
     const remainingMs = Math.max(0, deadlineMs - getElapsedMs());
-    await testbed.waitUntil(() => countLogLines() > logLines, Math.min(MAX_READ_INTERVAL_MS, remainingMs));
+    await testbed.waitUntil(() => hasLoggedSince(lineCount), Math.min(MAX_READ_INTERVAL_MS, remainingMs));
   }
 }
 

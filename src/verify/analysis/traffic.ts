@@ -28,6 +28,7 @@ import type { IcmpPacket, Packet, SctpPacket, TcpPacket } from '../../core/net/p
 import { uniqueBy } from '../../core/util/lists.ts';
 import { memoize } from '../../core/util/memoize.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
+import { formatFrameCitation } from '../recording/frame-citations.ts';
 import type { Recording, TimeRange } from '../recording/recording.ts';
 import {
   type Capture,
@@ -437,11 +438,8 @@ export function selectEvidenceFrames(
 /** Returns `SEGMENT.pcap (FILTER)` for each segment, with a tshark display filter for exactly these packets. */
 export function describeFrames(packets: readonly Pick<Packet, 'segment' | 'frameNumber'>[]): string[] {
   return [...new Set(packets.map((p) => p.segment))].map((segment) => {
-    const numbers = new Set(packets.flatMap((p) => (p.segment === segment ? (p.frameNumber ?? []) : [])));
-    const sorted = [...numbers].sort((a, b) => a - b);
-    const ends = sorted.filter((n) => !numbers.has(n + 1));
-    const ranges = sorted.filter((n) => !numbers.has(n - 1)).map((n, i) => (n === ends[i] ? n : `${n}..${ends[i]}`));
-    return `${segment}.pcap (frame.number in {${ranges.join(',')}})`;
+    const frameNumbers = packets.flatMap((p) => (p.segment === segment ? (p.frameNumber ?? []) : []));
+    return formatFrameCitation({ segment, frameNumbers });
   });
 }
 

@@ -16,12 +16,12 @@ import { LogCursor } from '../../runtime/engine/log-lines.ts';
 import { forEachLine, readContainerLog } from '../../runtime/engine/streams.ts';
 import { parseLogLine } from '../analysis/logs.ts';
 import { HEARTBEAT_TICK_MS, type RecordingEntry } from '../recording/entries.ts';
+import { hasSameState, shareUnchangedServices } from './readings.ts';
 import type { Recorder } from './recorder.ts';
 
 const MAX_REPORT_LENGTH = 8 * 1024 * 1024;
 /** Covers the reading in progress and the requested one. */
 const SLOW_READING_TIMEOUT_MS = 45_000;
-const COUNTERS = ['activeConnections', 'inactiveConnections', 'rate', 'timeUs', 'sinceUs'];
 
 /** Parses one reading. It always returns the same number of entries. */
 type ReadingParser = (text: string, time: { timeUs: number; sinceUs: number }) => readonly RecordingEntry[];
@@ -121,8 +121,8 @@ function createMonitor(
     starting.then(({ stdin }) => ended.aborted && stdin.end()).catch(() => undefined);
     const { stdin, stdout, stderr } = await raceWithAbort(starting, recorder.signal);
     const requests = { sent: 0, served: 0 };
-    /** The latest entries without their counters. Undefined while the state is unreadable. */
-    let known: string[] | undefined;
+    /** The latest recorded entries. Undefined while the state is unreadable. */
+    let known: readonly RecordingEntry[] | undefined;
     let text = '';
     /** In virtual time, nothing changes until the clock moves. */
     let currentAtMs: number | undefined;
@@ -132,9 +132,14 @@ function createMonitor(
     };
     const recordChanges = (entries: readonly RecordingEntry[]) => {
       if (!known) recorder.recordCollector(name, node, 'started', entries[0]?.timeUs);
-      const states = entries.map((e) => JSON.stringify(e, (key, value) => (COUNTERS.includes(key) ? 0 : value)));
-      for (const [i, entry] of entries.entries()) if (withCounters || states[i] !== known?.[i]) recorder.record(entry);
-      known = states;
+      known = entries.map((entry, i) => {
+        const previous = known?.[i];
+        if (previous && !withCounters && hasSameState(previous, entry)) return previous;
+        const isTable = entry.kind === 'table' && previous?.kind === 'table';
+        const shared = isTable ? { ...entry, table: shareUnchangedServices(entry.table, previous.table) } : entry;
+        recorder.record(shared);
+        return shared;
+      });
     };
     recorder.readCollectorOutput(stdout.once('close', onExit), (line) => {
       if (ended.aborted || text.length > MAX_REPORT_LENGTH) return onExit();

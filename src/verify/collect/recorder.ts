@@ -11,17 +11,23 @@ import { forEachLine } from '../../runtime/engine/streams.ts';
 import type { PacketCapture } from '../../runtime/fabric/capture.ts';
 import { RECORDING_FILE, type RecordingEntry } from '../recording/entries.ts';
 import { EntryLog, packetHistoryUs, Recording } from '../recording/recording.ts';
+import { TableChanges } from '../recording/table-changes.ts';
 import type { Evidence } from '../results/evidence.ts';
+import type { CaptureWriter } from './capture-writer.ts';
 
 /** How long to wait for a collector on a node that has stalled. */
 const COLLECTOR_TIMEOUT_MS = 10_000;
 /** A node can replace a collector with a program that prints indefinitely. */
 const MAX_OUTPUT_BYTES = 128 * 1024 * 1024;
+/** Most entries are samples of the probes, and a write for each would cost more than the rest of its handling. */
+const MAX_UNSAVED_SAMPLES = 256;
 
 export interface RecorderOptions extends LabExecutorOptions {
   readonly capture: PacketCapture;
   /** Where the recording is saved. Without it, the recording exists only in memory. */
   readonly evidence?: Evidence;
+  /** Saves the frames of `capture`. */
+  readonly captureWriter?: CaptureWriter;
 }
 
 /**
@@ -38,6 +44,9 @@ export class Recorder extends LabExecutor {
   readonly #stage = { startUs: 0, timeUs: 0 };
   readonly #collectors = new Map<string, AbortController>();
   readonly #streams = new Map<string, ExecStream>();
+  readonly #captureWriter: CaptureWriter | undefined;
+  readonly #tableChanges = new TableChanges();
+  readonly #unsavedLines: string[] = [];
   #entryCount = 0;
 
   /** @param running Its lab has the scenario to run. */
@@ -45,6 +54,7 @@ export class Recorder extends LabExecutor {
     super(engine, running, signal, options);
     this.#evidence = options.evidence;
     this.#capture = options.capture;
+    this.#captureWriter = options.captureWriter;
   }
 
   /** The recording as of the last `sync`. */
@@ -56,9 +66,13 @@ export class Recorder extends LabExecutor {
     if (this.#log.get('end').length > 0) return;
     this.#log.append(entry);
     this.#entryCount++;
+    this.#captureWriter?.addEntry(entry, this.#capture);
     if (!this.#evidence) return;
-    const redacted = { ...mapStrings(entry, this.#evidence.redactor.redact), kind: entry.kind };
-    this.#evidence.append(RECORDING_FILE, `${toPrintableJson(redacted)}\n`);
+    const saved = entry.kind === 'table' ? this.#tableChanges.compact(entry) : entry;
+    const redacted = { ...mapStrings(saved, this.#evidence.redactor.redact), kind: entry.kind };
+    this.#unsavedLines.push(`${toPrintableJson(redacted)}\n`);
+    if (entry.kind === 'sample' && this.#unsavedLines.length < MAX_UNSAVED_SAMPLES) return;
+    this.#evidence.append(RECORDING_FILE, Buffer.from(this.#unsavedLines.splice(0).join('')));
   }
 
   /** Waits until every packet sent so far is in the recording, and returns the engine's time in microseconds. */
@@ -74,6 +88,12 @@ export class Recorder extends LabExecutor {
     const timeUs = await this.sync();
     this.record({ kind: 'step', timeUs, step, ...(omittedServices.length > 0 && { omittedServices }) });
     this.#capture.discardBefore(timeUs - packetHistoryUs(this.lab));
+  }
+
+  /** Frees the samples of the steps before the latest one. A new step looks back to its last window, and a few seconds. */
+  releaseEarlierSamples(): void {
+    const windowStartUs = this.#log.get('window').at(-1)?.startUs ?? 0;
+    this.#log.releaseSamplesBefore(Math.min(windowStartUs, this.recording.captureStartUs));
   }
 
   async beginPhase(): Promise<void> {
@@ -183,8 +203,8 @@ export class Recorder extends LabExecutor {
 
   /** Completes the recording. Call this after closing the capture. */
   recordEnd(): void {
-    const frames = this.#capture.frameCounts;
-    this.record({ kind: 'end', timeUs: this.#stage.timeUs, entries: this.#entryCount, frames });
+    const captures = this.#captureWriter?.end(this.#capture) ?? { frames: {} };
+    this.record({ kind: 'end', timeUs: this.#stage.timeUs, entries: this.#entryCount, ...captures });
   }
 
   override async release(): Promise<void> {

@@ -56,6 +56,8 @@ export class Testbed extends Recorder {
   readonly #monitors = createMonitors(this, { minIntervalMs: getTableIntervalMs(this.lab) });
   readonly #capture: RecorderOptions['capture'];
   #followsContract = false;
+  /** How many log entries `requireKernelFeatures` has read. */
+  #checkedLogLineCount = 0;
   #throttledSinceMs: number | undefined;
   /** The least time between two readings of a monitor: while nothing happens, and during a long sleep. */
   readonly #readingIntervalsMs = { quiet: 0, sleep: 0 };
@@ -141,10 +143,14 @@ export class Testbed extends Recorder {
 
   /** @throws Failure if the recording shows that a node has asked its own kernel for something that it lacks. */
   requireKernelFeatures(): void {
+    const lines = this.recording.entries('log');
+    const newLinesByNode = Map.groupBy(lines.slice(this.#checkedLogLineCount), ({ node }) => node);
+    if (newLinesByNode.size === 0) return;
     for (const node of this.#listLimitedNodes()) {
-      const log = this.recording.entries('log').flatMap((line) => (line.node === node.name ? line.text : []));
-      requireKernelFeatures(this.lab, node, log);
+      const log = newLinesByNode.get(node.name)?.map(({ text }) => text);
+      if (log) requireKernelFeatures(this.lab, node, log);
     }
+    this.#checkedLogLineCount = lines.length;
   }
 
   /** Like `requireKernelFeatures`, but reads the whole logs. The recording may lack the latest lines, or all after an overflow. */

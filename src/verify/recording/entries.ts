@@ -108,7 +108,10 @@ interface EntryFields {
   };
   /** Requests of a load have finished, the last one at `timeUs`. */
   load: LoadBatch;
-  /** A director's table, when first read and after each change other than its counters, which happened after `sinceUs`. */
+  /**
+   * A director's table, when first read and after each change other than its counters, which happened after `sinceUs`.
+   * The file has only the services that have changed. See table-changes.ts.
+   */
   table: { node: string; table: ServiceTable; sinceUs?: number };
   /** A router's next hops for a destination, in its kernel's order, when first read and after each change. */
   route: {
@@ -126,7 +129,15 @@ interface EntryFields {
   /** The capture of a segment lost packets between `startUs` and `timeUs`. */
   gap: { segment: string; startUs: number; count: number };
   /** The last entry. It has the number of earlier entries, and of frames in each segment's pcap file. */
-  end: { entries: number; frames: Readonly<Record<string, number>> };
+  end: { entries: number; frames: Readonly<Record<string, number>>; sample?: CaptureSample };
+}
+
+/** Describes pcap files that have only some of the captured frames, and therefore prove nothing by what they lack. */
+export interface CaptureSample {
+  /** When the lost requests started whose whole path they have. */
+  readonly tracedRequestsUs: readonly number[];
+  /** The number of frames in each segment's temporary file for the diagnosis. There is no file for 0. */
+  readonly diagnosisFrames: Readonly<Record<string, number>>;
 }
 
 export type EntryKind = keyof EntryFields;

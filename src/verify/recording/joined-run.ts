@@ -1,17 +1,25 @@
 import { readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import type { Event, GuestCounts, VirtualTime } from '../../core/events.ts';
+import type { CheckResult, Event, GuestCounts, VirtualTime } from '../../core/events.ts';
 import { encodePcap, encodePcapRecords, type Frame } from '../../core/net/pcap.ts';
 import { toPrintableJson } from '../../core/text/escape.ts';
 import { sum } from '../../core/util/lists.ts';
 import { listRegularFiles } from '../../core/util/safe-files.ts';
-import { EVENTS_FILE, type Evidence, getPcapFileName, SAVED_LAB_FILE } from '../results/evidence.ts';
-import { RECORDING_FILE, type RecordingEntry } from './entries.ts';
+import {
+  EVENTS_FILE,
+  type Evidence,
+  getDiagnosisPcapName,
+  getPcapFileName,
+  SAVED_LAB_FILE,
+} from '../results/evidence.ts';
+import { type CaptureSample, RECORDING_FILE, type RecordingEntry } from './entries.ts';
+import { renumberFrames } from './frame-citations.ts';
 import { readReportFrames } from './saved-run.ts';
 
 /** The year 2001. Times are anywhere in the results of actions, and no other recorded number is this large. */
 const MIN_TIME_US = 1e15;
 const FRAMES_PER_WRITE = 4096;
+const CAPTURE_FILE = /\.pcap(\.tmp)?$/;
 const LOG_TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d/gm;
 
 /**
@@ -22,6 +30,9 @@ export class JoinedRun {
   readonly #evidence: Evidence;
   readonly #guests: VirtualTime[] = [];
   readonly #frameCounts = new Map<string, number>();
+  readonly #diagnosisFrameCounts = new Map<string, number>();
+  /** Undefined unless the captures are a sample. */
+  #tracedRequestsUs: readonly number[] | undefined;
   #entryCount = 0;
   #endUs: number | undefined;
   /** Whole seconds. */
@@ -41,10 +52,15 @@ export class JoinedRun {
 
   /** Gives an event of the next part the times and frame numbers of the joined run. */
   moveEvent(event: Event): Event {
-    const moved = this.#moveTimes(structuredClone(event));
-    if (moved.type !== 'check') return moved;
-    const evidence = moved.result.evidence.map((text) => this.#moveFrameNumbers(text));
-    return { ...moved, result: { ...moved.result, evidence } };
+    if (event.type === 'check') return { ...event, result: this.moveResult(event.result) };
+    return this.#moveTimes(structuredClone(event));
+  }
+
+  /** Like `moveEvent`, for a result. */
+  moveResult(result: CheckResult): CheckResult {
+    const move = (segment: string, frameNumber: number) => frameNumber + (this.#frameCounts.get(segment) ?? 0);
+    const evidence = result.evidence.map((text) => renumberFrames(text, move));
+    return { ...this.#moveTimes(structuredClone(result)), evidence };
   }
 
   /** Appends the files of the next part. */
@@ -52,7 +68,7 @@ export class JoinedRun {
     for (const path of listRegularFiles(folder)) {
       const name = basename(path);
       if (name === RECORDING_FILE) this.#appendRecording(folder);
-      else if (![EVENTS_FILE, SAVED_LAB_FILE].includes(name) && !name.endsWith('.pcap'))
+      else if (![EVENTS_FILE, SAVED_LAB_FILE].includes(name) && !CAPTURE_FILE.test(name))
         this.#appendText(name, readFileSync(path, 'utf8'));
     }
     if (!guest) return;
@@ -64,32 +80,49 @@ export class JoinedRun {
   end(): void {
     if (this.#endUs === undefined) return;
     const frames = Object.fromEntries(this.#frameCounts);
-    this.#record([{ kind: 'end', timeUs: this.#endUs, entries: this.#entryCount, frames }]);
+    const diagnosisFrames = Object.fromEntries(this.#diagnosisFrameCounts);
+    const tracedRequestsUs = this.#tracedRequestsUs;
+    const sample = tracedRequestsUs && { tracedRequestsUs, diagnosisFrames };
+    this.#record({ kind: 'end', timeUs: this.#endUs, entries: this.#entryCount, frames, ...(sample && { sample }) });
   }
 
   #appendRecording(folder: string): void {
     const lines = readFileSync(join(folder, RECORDING_FILE), 'utf8').split('\n').slice(0, -1);
-    const entries = lines.map((line): RecordingEntry => this.#moveTimes(JSON.parse(line)));
-    const end = entries.pop();
+    const end: RecordingEntry = this.#moveTimes(JSON.parse(lines.pop() ?? '{}'));
     // The lab did not start, or the disk is full. The part reports either.
-    if (end?.kind !== 'end') return;
-    if (this.#endUs !== undefined) this.#record([{ kind: 'guest', timeUs: this.#endUs }]);
-    this.#record(entries);
+    if (end.kind !== 'end') return;
+    if (this.#endUs !== undefined) this.#record({ kind: 'guest', timeUs: this.#endUs });
+    const moveLine = (line: string) => toPrintableJson(this.#moveTimes(JSON.parse(line)));
+    this.#appendLines(this.#offsetUs === 0 ? lines : lines.map(moveLine));
     this.#endUs = end.timeUs;
-    for (const [segment, count] of Object.entries(end.frames)) this.#appendCapture(folder, segment, count);
+    for (const [segment, count] of Object.entries(end.frames))
+      this.#appendCapture(folder, getPcapFileName(segment), this.#frameCounts, segment, count);
+    if (end.sample) this.#appendSample(folder, end.sample);
   }
 
-  #record(entries: readonly RecordingEntry[]): void {
-    this.#evidence.append(RECORDING_FILE, entries.map((entry) => `${toPrintableJson(entry)}\n`).join(''));
-    this.#entryCount += entries.length;
+  #appendSample(folder: string, { tracedRequestsUs, diagnosisFrames }: CaptureSample): void {
+    this.#tracedRequestsUs = [...(this.#tracedRequestsUs ?? []), ...tracedRequestsUs];
+    for (const [segment, count] of Object.entries(diagnosisFrames))
+      if (count > 0)
+        this.#appendCapture(folder, getDiagnosisPcapName(segment), this.#diagnosisFrameCounts, segment, count);
   }
 
-  #appendCapture(folder: string, segment: string, count: number): void {
-    if (!this.#frameCounts.has(segment)) this.#evidence.appendPacket(segment, encodePcap([]));
-    this.#frameCounts.set(segment, (this.#frameCounts.get(segment) ?? 0) + count);
+  #record(entry: RecordingEntry): void {
+    this.#appendLines([toPrintableJson(entry)]);
+  }
+
+  #appendLines(lines: readonly string[]): void {
+    this.#evidence.append(RECORDING_FILE, Buffer.from(lines.map((line) => `${line}\n`).join('')));
+    this.#entryCount += lines.length;
+  }
+
+  /** Appends the pcap file `name`, and adds its `count` frames to those of its segment in `counts`. */
+  #appendCapture(folder: string, name: string, counts: Map<string, number>, segment: string, count: number): void {
+    if (!counts.has(segment)) this.#evidence.append(name, encodePcap([]));
+    counts.set(segment, (counts.get(segment) ?? 0) + count);
     const pending: Frame[] = [];
-    const flush = () => this.#evidence.appendPacket(segment, encodePcapRecords(pending.splice(0)));
-    for (const frame of readReportFrames(folder, getPcapFileName(segment))) {
+    const flush = () => this.#evidence.append(name, encodePcapRecords(pending.splice(0)));
+    for (const frame of readReportFrames(folder, name)) {
       pending.push({ ...frame, timeUs: frame.timeUs + this.#offsetUs });
       if (pending.length === FRAMES_PER_WRITE) flush();
     }
@@ -110,13 +143,5 @@ export class JoinedRun {
       if (typeof item === 'object' && item !== null) this.#moveTimes(item);
     }
     return value;
-  }
-
-  /** See `describeFrames` for the format. */
-  #moveFrameNumbers(evidence: string): string {
-    const [, segment, filter] = /^(\S+)\.pcap (\(frame\.number in \{[\d.,]*\}\))$/.exec(evidence) ?? [];
-    if (segment === undefined || filter === undefined) return evidence;
-    const offset = this.#frameCounts.get(segment) ?? 0;
-    return `${getPcapFileName(segment)} ${filter.replace(/\d+/g, (number) => String(Number(number) + offset))}`;
   }
 }

@@ -43,6 +43,12 @@ export class EntryLog {
   readonly #byKind = new Map<EntryKind, RecordingEntry[]>();
   /** For each sample entry, the latest start of a request up to it. Unlike the entries' own times, these are sorted. */
   readonly #latestSampleStartsUs: number[] = [];
+  readonly #logsByNode = new Map<string, RecordingEntry<'log'>[]>();
+  /** The latest state of each collector, by `NAME NODE`. */
+  readonly #collectors = new Map<string, RecordingEntry<'collector'>>();
+  readonly #overflowedNodes = new Set<string>();
+  /** The requests that started before this time may no longer be in memory. */
+  #releasedBeforeUs = Number.NEGATIVE_INFINITY;
   /** The action entries of the current step. */
   stepActions: RecordingEntry<'action'>[] = [];
 
@@ -50,7 +56,13 @@ export class EntryLog {
     if (entry.kind === 'guest') {
       this.#byKind.clear();
       this.#latestSampleStartsUs.length = 0;
+      this.#logsByNode.clear();
+      this.#collectors.clear();
+      this.#overflowedNodes.clear();
     }
+    if (entry.kind === 'log') this.#logsByNode.getOrInsert(entry.node, []).push(entry);
+    if (entry.kind === 'collector') this.#collectors.set(`${entry.name} ${entry.node}`, entry);
+    if (entry.kind === 'collector' && entry.state === 'overflowed') this.#overflowedNodes.add(entry.node);
     if (entry.kind === 'step') this.stepActions = [];
     if (entry.kind === 'action') this.stepActions.push(entry);
     if (entry.kind === 'sample')
@@ -64,18 +76,44 @@ export class EntryLog {
     return (this.#byKind.get(kind) ?? []) as readonly unknown[] as readonly RecordingEntry<K>[];
   }
 
+  getLog(node: string): readonly RecordingEntry<'log'>[] {
+    return this.#logsByNode.get(node) ?? [];
+  }
+
+  hasOverflowed(node: string): boolean {
+    return this.#overflowedNodes.has(node);
+  }
+
+  findCollector(name: string, node: string): RecordingEntry<'collector'> | undefined {
+    return this.#collectors.get(`${name} ${node}`);
+  }
+
+  /** @throws ObservationError if some have been released, because a missing loss would look like a pass. */
   getSamplesSince(sinceUs: number): readonly RecordingEntry<'sample'>[] {
+    if (sinceUs < this.#releasedBeforeUs)
+      throw new ObservationError('the requests of earlier steps are no longer known');
     const first = this.#latestSampleStartsUs.findLastIndex((startUs) => startUs < sinceUs) + 1;
     return this.get('sample')
       .slice(first)
       .filter(({ sample }) => sample.at >= sinceUs);
   }
 
-  /** Drops the samples before a time, and the states of tables, routes and collectors that had been replaced by then. */
-  discardBefore(timeUs: number): void {
+  /** Frees the samples before a time, which must not be asked for again. */
+  releaseSamplesBefore(timeUs: number): void {
+    if (this.#dropSamplesBefore(timeUs) > 0) this.#releasedBeforeUs = timeUs;
+  }
+
+  /** Returns how many were dropped. */
+  #dropSamplesBefore(timeUs: number): number {
     const count = this.#latestSampleStartsUs.findLastIndex((startUs) => startUs < timeUs) + 1;
     this.#latestSampleStartsUs.splice(0, count);
     this.#byKind.get('sample')?.splice(0, count);
+    return count;
+  }
+
+  /** Drops the samples before a time, and the states of tables, routes and collectors that had been replaced by then. */
+  discardBefore(timeUs: number): void {
+    this.#dropSamplesBefore(timeUs);
     for (const kind of ['table', 'route', 'collector'] as const) {
       const entries = this.get(kind);
       const getSubject = (e: (typeof entries)[number]) =>
@@ -160,9 +198,8 @@ export class Recording {
    * @throws ObservationError if it was cut off.
    */
   logs(node: string, sinceUs = 0): readonly RecordingEntry<'log'>[] {
-    if (this.entries('collector').some((c) => c.node === node && c.state === 'overflowed'))
-      throw new ObservationError(`the log of ${node} is too large to record`);
-    return this.entries('log').filter((line) => line.node === node && line.timeUs >= sinceUs);
+    if (this.#log.hasOverflowed(node)) throw new ObservationError(`the log of ${node} is too large to record`);
+    return this.#log.getLog(node).filter((line) => line.timeUs >= sinceUs);
   }
 
   /** Returns the results of every successful run of an action in this step. */
@@ -194,7 +231,7 @@ export class Recording {
 
   /** Returns a collector's latest change of state. */
   findCollector(name: string, node: string): RecordingEntry<'collector'> | undefined {
-    return this.entries('collector').findLast((c) => c.name === name && c.node === node);
+    return this.#log.findCollector(name, node);
   }
 
   /** Returns whether a collector has been running on a node, without interruption, since `sinceUs`. */

@@ -4,14 +4,16 @@ import * as z from 'zod';
 import { type Failure, usageError } from '../../core/errors/failure.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { Packet } from '../../core/net/packet.ts';
-import { PacketStore } from '../../core/net/packet-store.ts';
+import { isControlPacket, PacketStore } from '../../core/net/packet-store.ts';
 import { parsePacket } from '../../core/net/parse-packet.ts';
 import { type Frame, PcapReader } from '../../core/net/pcap.ts';
+import { sum } from '../../core/util/lists.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { readChunksInFolder, readFileInFolder, statEntry } from '../../core/util/safe-read.ts';
-import { getPcapFileName, SAVED_LAB_FILE } from '../results/evidence.ts';
+import { getDiagnosisPcapName, getPcapFileName, SAVED_LAB_FILE } from '../results/evidence.ts';
 import { type EntryKind, LOAD_BATCH_SCHEMA, RECORDING_FILE, type RecordingEntry } from './entries.ts';
 import { type PacketSource, packetHistoryUs, type TimeRange } from './recording.ts';
+import { type SavedTableEntry, TableChanges } from './table-changes.ts';
 
 /** A finished run: the lab with the scenario that ran, and everything that was recorded. */
 export interface SavedRun {
@@ -28,6 +30,11 @@ const MAX_LOADED_PACKETS = 1_000_000;
 const text = z.string();
 const number = z.number();
 const objects = (shape: z.ZodRawShape) => z.array(z.looseObject(shape));
+const savedService = z.union([
+  z.tuple([z.int(), z.int()]),
+  z.looseObject({ realServers: objects({ weight: number }) }),
+]);
+const frameCounts = z.record(text, number);
 const ENTRY_FIELDS: Record<EntryKind, z.ZodRawShape> = {
   attach: {},
   guest: {},
@@ -43,7 +50,7 @@ const ENTRY_FIELDS: Record<EntryKind, z.ZodRawShape> = {
   collector: { name: text, node: text, state: text },
   sample: { service: text, node: text, sample: z.looseObject({ at: number, end: number, ok: z.boolean() }) },
   load: LOAD_BATCH_SCHEMA.shape,
-  table: { node: text, table: z.looseObject({ services: objects({ realServers: objects({ weight: number }) }) }) },
+  table: { node: text, table: z.looseObject({ services: z.array(savedService) }) },
   route: {
     node: text,
     destination: text,
@@ -53,44 +60,86 @@ const ENTRY_FIELDS: Record<EntryKind, z.ZodRawShape> = {
   stall: { node: text, startUs: number },
   jitter: { node: text, startUs: number, delayMs: number },
   gap: { segment: text, startUs: number, count: number },
-  end: { frames: z.record(text, number), entries: number },
+  end: {
+    frames: frameCounts,
+    entries: number,
+    sample: z.object({ tracedRequestsUs: z.array(number), diagnosisFrames: frameCounts }).optional(),
+  },
 };
 const ENTRY_SCHEMA = z.discriminatedUnion(
   'kind',
   Object.entries(ENTRY_FIELDS).map(([kind, fields]) =>
     z.looseObject({ kind: z.literal(kind), timeUs: number, ...fields }),
   ) as unknown as [z.ZodObject],
-) as unknown as z.ZodType<RecordingEntry>;
+) as unknown as z.ZodType<RecordingEntry<Exclude<EntryKind, 'table'>> | SavedTableEntry>;
 /** Segment names become file names. */
 const LAB_SCHEMA = z.looseObject({
   segments: objects({ name: text.regex(/^[\w.-]+$/) }),
   scenario: objects({ kind: text }),
 });
 
-/** Parses recording.ndjson, skipping invalid lines. */
+/** Parses recording.ndjson, skipping invalid lines. Its tables are whole again. */
 export function parseRecording(content: string): RecordingEntry[] {
-  return content.split('\n').flatMap((line) => parseJsonWithSchema(ENTRY_SCHEMA, line) ?? []);
+  const tableChanges = new TableChanges();
+  return content.split('\n').flatMap((line): RecordingEntry | [] => {
+    const entry = parseJsonWithSchema(ENTRY_SCHEMA, line);
+    return (entry?.kind === 'table' ? tableChanges.expand(entry) : entry) ?? [];
+  });
 }
 
 /**
- * Loads a run from a lab's report folder. Each file may be compressed as NAME.gz. If it has more than `maxPackets`, they
- * are read again for each step that needs them.
- * @throws Failure if a file is missing, invalid or incomplete.
+ * Loads the recording of a report folder, and returns its entries, with the last one also as `end`.
+ * @throws Failure if it is missing, invalid or incomplete.
  */
-export function loadSavedRun(folder: string, maxPackets = MAX_LOADED_PACKETS): SavedRun {
-  const lab = readRunFile(folder, SAVED_LAB_FILE, (name) => {
-    const value = parseJsonWithSchema(LAB_SCHEMA, requireReportData(folder, name).toString());
-    if (!value) throw new Error('not a saved lab');
-    return value as unknown as Lab;
-  });
-  const { entries, end } = readRunFile(folder, RECORDING_FILE, (name) => {
+export function loadRecording(folder: string) {
+  return readRunFile(folder, RECORDING_FILE, (name) => {
     const entries = parseRecording(requireReportData(folder, name).toString());
     const end = entries.at(-1);
     if (end?.kind !== 'end') throw new Error('the file is truncated');
     requireCount('valid entries', end.entries, entries.length - 1);
     return { entries, end };
   });
-  const isLarge = Object.values(end.frames).reduce((sum, count) => sum + count, 0) > maxPackets;
+}
+
+/**
+ * Loads a run from a lab's report folder. Each file may be compressed as NAME.gz. If it has more than `maxPackets`, they
+ * are read again for each step that needs them.
+ * @throws Failure if a file is missing, invalid or incomplete, or if the captures are only a sample.
+ */
+export function loadSavedRun(folder: string, maxPackets = MAX_LOADED_PACKETS): SavedRun {
+  const lab = loadLab(folder);
+  const recording = loadRecording(folder);
+  if (!recording.end.sample) return openRun(folder, lab, recording, maxPackets);
+  throw usageError(
+    'cannot-replay',
+    `cannot replay ${folder}: it has only a sample of the packets`,
+    'run `lab test` again with `--evidence all`',
+  );
+}
+
+/**
+ * Like `loadSavedRun`, for a test that is about to end. It has every packet that a failed check could see, but maybe no others.
+ * @throws Failure if a file is missing, invalid or incomplete.
+ */
+export function loadRunForDiagnosis(folder: string): SavedRun {
+  return openRun(folder, loadLab(folder), loadRecording(folder), MAX_LOADED_PACKETS);
+}
+
+function loadLab(folder: string): Lab {
+  return readRunFile(folder, SAVED_LAB_FILE, (name) => {
+    const value = parseJsonWithSchema(LAB_SCHEMA, requireReportData(folder, name).toString());
+    if (!value) throw new Error('not a saved lab');
+    return value as unknown as Lab;
+  });
+}
+
+function openRun(
+  folder: string,
+  lab: Lab,
+  { entries, end }: ReturnType<typeof loadRecording>,
+  maxPackets: number,
+): SavedRun {
+  const isLarge = sum([...Object.values(end.frames), ...Object.values(end.sample?.diagnosisFrames ?? {})]) > maxPackets;
   const boundariesUs = isLarge ? entries.flatMap(({ kind, timeUs }) => (kind === 'step' ? timeUs : [])) : [];
   const loadSteps = (firstUs: number, lastUs: number) => {
     const startUs = (boundariesUs.findLast((timeUs) => timeUs <= firstUs) ?? 0) - packetHistoryUs(lab);
@@ -107,18 +156,27 @@ export function loadSavedRun(folder: string, maxPackets = MAX_LOADED_PACKETS): S
 
 /** @throws Failure unless every capture has the number of frames that the recording states. */
 function loadPackets(folder: string, { segments }: Lab, end: RecordingEntry<'end'>, { startUs, endUs }: TimeRange) {
-  const store = new PacketStore();
-  for (const { name: segment } of segments)
-    readRunFile(folder, getPcapFileName(segment), (name) => {
+  const readPackets = (segment: string, file: string, expectedCount: number | undefined) =>
+    readRunFile(folder, file, (name) => {
       const packets: Packet[] = [];
       let count = 0;
       for (const frame of readReportFrames(folder, name)) {
         count++;
         if (frame.timeUs >= startUs && frame.timeUs <= endUs) packets.push(parsePacket(frame, segment, count));
       }
-      requireCount('frames', end.frames[segment], count);
-      for (const packet of packets.sort((a, b) => a.timeUs - b.timeUs)) store.add(packet);
+      requireCount('frames', expectedCount, count);
+      return packets;
     });
+  const readSegment = (segment: string) => {
+    const saved = readPackets(segment, getPcapFileName(segment), end.frames[segment]);
+    if (!end.sample) return saved;
+    const count = end.sample.diagnosisFrames[segment];
+    const traffic = count ? readPackets(segment, getDiagnosisPcapName(segment), count) : [];
+    return saved.filter(isControlPacket).concat(traffic);
+  };
+  const store = new PacketStore();
+  for (const { name } of segments)
+    for (const packet of readSegment(name).sort((a, b) => a.timeUs - b.timeUs)) store.add(packet);
   return store;
 }
 

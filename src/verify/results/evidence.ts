@@ -58,6 +58,13 @@ export class Evidence {
     this.#tryWrite(() => rmSync(join(this.folder, `${name}.gz`), { force: true }));
   }
 
+  /** Removes a file, if it exists. */
+  remove(name: string): void {
+    this.close();
+    this.#tryWrite(() => rmSync(join(this.folder, name), { force: true }));
+    this.#paths.delete(name);
+  }
+
   /** Replaces closed files with NAME.gz, which tshark, Wireshark and `lab report` read directly. */
   async compress(names: readonly string[]): Promise<void> {
     try {
@@ -135,6 +142,11 @@ export function getReportModes(lab: Lab): OutputModes {
 /** Returns the name of a segment's capture in the evidence folder. */
 export function getPcapFileName(segment: string): string {
   return `${segment}.pcap`;
+}
+
+/** Returns the name of the file that holds the packets of a segment's failed steps until they have been diagnosed. */
+export function getDiagnosisPcapName(segment: string): string {
+  return `${segment}.pcap.tmp`;
 }
 
 export const EVENTS_FILE = 'events.ndjson';

@@ -5,7 +5,7 @@ import type { RunningLab } from '../../deploy/lab-state.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { readContainerLog } from '../../runtime/engine/streams.ts';
 import type { Evidence } from './evidence.ts';
-import { getRunVerdict, type Report } from './history.ts';
+import type { Report } from './history.ts';
 import { formatJunit } from './report.ts';
 
 /** Returns the caveats of a lab, with what its checks could not cover. */
@@ -23,12 +23,12 @@ export async function saveLogs(engine: Engine, evidence: Evidence, nodes: Runnin
   );
 }
 
-/** Writes the report's files and closes the folder. `compressible` are the files to compress if the run had no problem. */
+/** Writes the report's files and closes the folder. Then it compresses the files `compressible`. */
 export async function writeReport(
   evidence: Evidence,
   report: Report,
   emit: EventSink,
-  compressible?: readonly string[],
+  compressible: readonly string[] = [],
 ): Promise<void> {
   const { lab, counts, ms, interrupted, virtualTime } = report;
   emit({ type: 'summary', lab, counts, ms, interrupted, ...(virtualTime && { virtualTime }) });
@@ -36,6 +36,5 @@ export async function writeReport(
   evidence.write('junit.xml', formatJunit([report]));
   emit({ type: 'note', text: `report: ${evidence.folder}`, isDetail: true });
   evidence.close();
-  const hadProblem = !['passed', 'skipped'].includes(getRunVerdict(report)) || report.attempts || evidence.writeError;
-  if (compressible && !hadProblem) await evidence.compress(compressible);
+  if (!evidence.writeError) await evidence.compress(compressible);
 }

@@ -8,7 +8,7 @@ import { isInNetwork } from '../../core/net/cidr.ts';
 import { attempt } from '../../core/util/safe-read.ts';
 import { createLearnedRoutesAction } from '../actions/routing.ts';
 import { selectUnservedNetworks } from '../checks/redundancy/routes.ts';
-import { loadSavedRun } from '../recording/saved-run.ts';
+import { loadRecording } from '../recording/saved-run.ts';
 import type { Report } from '../results/history.ts';
 import type { PlannedRun } from './plan-run.ts';
 import { grepLab } from './select-steps.ts';
@@ -19,7 +19,7 @@ function listAlternatives(lab: Lab, folder: string): readonly string[] {
   const vips = domains.flatMap((domain) => getDomainVips(lab, domain));
   if (vips.length === 0 || !vips.every((vip) => isGuessedVip(lab, vip))) return [];
   const names = domains.map((domain) => createLearnedRoutesAction(domain).name);
-  const entries = attempt(() => loadSavedRun(folder).entries) ?? [];
+  const entries = attempt(() => loadRecording(folder).entries) ?? [];
   const learned = entries.flatMap((entry) =>
     entry.kind === 'action' && names.includes(entry.name) ? ((entry.value ?? []) as readonly string[]) : [],
   );

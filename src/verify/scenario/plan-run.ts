@@ -3,7 +3,7 @@
 import { withServerPools } from '../../cluster/server-pools.ts';
 import { type Failure, getErrorMessage } from '../../core/errors/failure.ts';
 import type { EventSink } from '../../core/events.ts';
-import type { ClockChoice } from '../../core/model/keywords.ts';
+import type { ClockChoice, EvidenceChoice } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
 import { hasUnreadNodes } from '../../core/model/machine.ts';
@@ -51,7 +51,9 @@ export interface TestRun extends ClockOptions {
   readonly cellFailure?: Failure | undefined;
   /** Set to skip the lab without an error, for this reason. */
   readonly skipReason?: string | undefined;
-  /** Whether to compress the recording and the captures, unless the run had a problem. */
+  /** Defaults to `sample`. */
+  readonly evidence?: EvidenceChoice | undefined;
+  /** Whether to compress the captures too, unless the run had a problem. */
   readonly compressEvidence?: boolean;
   /** The reports of earlier runs of the same lab, when it is tested several times. */
   readonly previousReports?: readonly Report[];

@@ -1,13 +1,14 @@
 import type { CheckResult, EventSink } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { formatMs } from '../../core/net/duration.ts';
-import { createRedactingSink } from '../../core/net/pcap.ts';
 import { ABORT_GRACE_MS, UNDO_TIMEOUT_MS } from '../../deploy/changes.ts';
 import type { LabLease } from '../../deploy/lab-lease.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { startPacketCapture } from '../../runtime/fabric/capture.ts';
 import { forgetFormerMasters } from '../actions/neighbours.ts';
+import { CaptureSampler } from '../collect/capture-sampler.ts';
+import { createFullCaptureWriter } from '../collect/capture-writer.ts';
 import { Testbed } from '../collect/testbed.ts';
 import type { Evidence } from '../results/evidence.ts';
 import type { TestRun } from './plan-run.ts';
@@ -20,7 +21,7 @@ interface ScenarioContext {
   readonly hadLeftovers: boolean;
   readonly evidence: Evidence;
   readonly emit: EventSink;
-  /** Both grow during the run, so that they outlast an error. */
+  /** Both grow during the run, so that they outlast an error. The results get their final frame numbers at its end. */
   readonly results: CheckResult[];
   readonly leftoverChanges: string[];
 }
@@ -32,14 +33,21 @@ export async function recordScenario(
   context: ScenarioContext,
   signal: AbortSignal,
 ): Promise<void> {
-  const { lab, running, lease, hadLeftovers, evidence, emit, results, leftoverChanges } = context;
+  const { lab, running, lease, hadLeftovers, evidence, results, leftoverChanges } = context;
   const { keepsRunning, removed: labRemoved } = lease;
   const { bootTimeoutMs } = run;
   const segments = running.lab.segments.map((s) => s.name);
-  const savePackets = createRedactingSink(evidence.appendPacket, evidence.redactor);
-  const capture = await startPacketCapture(engine, running.fabric.id, segments, savePackets, { signal, labRemoved });
+  const captureWriter =
+    run.evidence === 'all' ? createFullCaptureWriter(segments, evidence) : new CaptureSampler(lab, segments, evidence);
+  const saveFrame = captureWriter.addFrame.bind(captureWriter);
+  const capture = await startPacketCapture(engine, running.fabric.id, segments, saveFrame, { signal, labRemoved });
+  const emit: EventSink = (event) => {
+    if (event.type !== 'check') return context.emit(event);
+    captureWriter.addResult(event.result, capture);
+    context.emit({ ...event, result: captureWriter.renumber(event.result) });
+  };
   const undoTimeoutMs = Math.max(UNDO_TIMEOUT_MS, bootTimeoutMs);
-  const options = { capture, evidence, emit, bootTimeoutMs, labRemoved, undoTimeoutMs, isTest: true };
+  const options = { capture, captureWriter, evidence, emit, bootTimeoutMs, labRemoved, undoTimeoutMs, isTest: true };
   const testbed = new Testbed(engine, { ...running, lab }, signal, options);
   try {
     if (lease.existed) testbed.record({ kind: 'attach', timeUs: await testbed.sync() });
@@ -55,6 +63,7 @@ export async function recordScenario(
     await testbed.release();
     const droppedPackets = await capture.close(labRemoved);
     testbed.recordEnd();
+    for (const [index, result] of results.entries()) results[index] = captureWriter.renumber(result);
     const text = `${droppedPackets} packets are missing from the captures of ${running.name}: the machine was too busy`;
     if (droppedPackets > 0) emit({ type: 'note', text });
   }

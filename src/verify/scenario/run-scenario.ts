@@ -14,6 +14,7 @@ import { Incident } from '../diagnosis/incident.ts';
 import { findInventedCause } from '../diagnosis/invented-cause.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
 import { declareStepChecks, type PlannedStage, planStep } from '../steps/plan.ts';
+import { followsIntendedOutage } from '../steps/watch.ts';
 import { listFailingServices, selectOmittedServices } from './failing-services.ts';
 import { CauseSearch, type SearchOptions } from './search-causes.ts';
 import { needsSnapshot, snapshotNodesAction } from './snapshot-nodes.ts';
@@ -45,6 +46,7 @@ export async function runScenario(
       });
       break;
     }
+    if (!followsIntendedOutage(lab, index)) testbed.releaseEarlierSamples();
     const diagnosis = await runStep({ testbed, search, results, diagnoses }, step, index);
     if (diagnosis) {
       diagnoses.push(diagnosis);

@@ -38,9 +38,16 @@ import { discoverExpectedServices } from '../actions/discover-services.ts';
 import { diagnoseRun, diagnoseStartFailure } from '../diagnosis/diagnose-run.ts';
 import { RECORDING_FILE } from '../recording/entries.ts';
 import { JoinedRun } from '../recording/joined-run.ts';
-import { loadSavedRun } from '../recording/saved-run.ts';
-import { EVENTS_FILE, Evidence, getPcapFileName, getReportModes, SAVED_LAB_FILE } from '../results/evidence.ts';
-import { buildRunHistory, type Report } from '../results/history.ts';
+import { loadRunForDiagnosis } from '../recording/saved-run.ts';
+import {
+  EVENTS_FILE,
+  Evidence,
+  getDiagnosisPcapName,
+  getPcapFileName,
+  getReportModes,
+  SAVED_LAB_FILE,
+} from '../results/evidence.ts';
+import { buildRunHistory, getRunVerdict, type Report } from '../results/history.ts';
 import { redactDiagnosis, redactEvent, redactResult } from '../results/redact.ts';
 import { redactLab } from '../results/saved-lab.ts';
 import { collectCaveats, saveLogs, writeReport } from '../results/write-report.ts';
@@ -104,6 +111,8 @@ export async function testPart(host: Engine, run: PlannedRun, emit: EventSink, s
 export interface PartOutcome {
   /** With what was discovered in the running lab. */
   readonly lab: Lab;
+  /** The results of its events, with all of their frame numbers. */
+  readonly results: readonly CheckResult[];
   readonly environment: Environment | undefined;
   readonly virtualTime: VirtualTime | undefined;
   readonly restart: Restart | undefined;
@@ -158,6 +167,7 @@ class LabTest {
     this.#saveLab();
     this.#recordingFiles = [RECORDING_FILE, ...this.#lab.segments.map(({ name }) => getPcapFileName(name))];
     for (const file of [...this.#recordingFiles, EVENTS_FILE]) this.#evidence.reset(file);
+    this.#removeDiagnosisCaptures();
   }
 
   /** Starts the lab if needed, and runs its scenario. An error is kept for the report. */
@@ -225,17 +235,13 @@ class LabTest {
     await this.#tearDown();
     this.#failure ??= this.#evidence.writeError;
     const diagnoses = await this.#diagnose(initial);
+    this.#removeDiagnosisCaptures();
     if (this.#leftoverChanges.length > 0) {
       this.#record({ type: 'cleanup-failed', lab: this.#lab.name, changes: this.#leftoverChanges });
       this.#failure = createUndoFailure(this.#lab.name, this.#leftoverChanges, this.#failure);
     }
     const report = this.#completeReport({ ...initial, ...environment, diagnoses });
-    await writeReport(
-      this.#evidence,
-      report,
-      this.#record,
-      this.#run.compressEvidence ? this.#recordingFiles : undefined,
-    );
+    await writeReport(this.#evidence, report, this.#record, this.#listFilesToCompress(report));
     const failure = this.#failure ?? this.#evidence.writeError;
     return { lab: this.#lab, report, files: this.#evidence.fileNames, ...(failure !== undefined && { failure }) };
   }
@@ -249,7 +255,7 @@ class LabTest {
     this.#evidence.close();
     const failure = this.#failure ?? this.#evidence.writeError;
     const hasBailed = this.#run.bail && this.#results.some(causesBail);
-    return { lab: this.#lab, environment, virtualTime, restart, failure, hasBailed };
+    return { lab: this.#lab, results: this.#results, environment, virtualTime, restart, failure, hasBailed };
   }
 
   get #virtualTime(): VirtualTime | undefined {
@@ -286,6 +292,16 @@ class LabTest {
     this.#emit(redacted);
   };
 
+  #removeDiagnosisCaptures(): void {
+    for (const { name } of this.#lab.segments) this.#evidence.remove(getDiagnosisPcapName(name));
+  }
+
+  #listFilesToCompress(report: Report): readonly string[] {
+    const hadProblem = !['passed', 'skipped'].includes(getRunVerdict(report)) || report.attempts !== undefined;
+    if (this.#run.compressEvidence && !hadProblem) return this.#recordingFiles;
+    return this.#run.evidence === 'all' ? [] : [RECORDING_FILE];
+  }
+
   #saveLab(): void {
     this.#evidence.write(SAVED_LAB_FILE, toPrintableJson(redactLab(this.#lab)));
   }
@@ -312,6 +328,10 @@ class LabTest {
     const onEnd = (outcome: PartOutcome, part: number) => {
       this.#parts.push(outcome);
       this.#failure ??= outcome.failure;
+      // When a check passes, it is not yet known which earlier frames the report will keep.
+      const firstIndex = this.#results.length - outcome.results.length;
+      for (const [index, result] of outcome.results.entries())
+        this.#results[firstIndex + index] = joined.moveResult(result);
       if (!outcome.restart) joined.append(getFolder(part), outcome.virtualTime);
       rmSync(getFolder(part), { recursive: true });
     };
@@ -455,7 +475,7 @@ class LabTest {
     if (counts.failed === 0 || interrupted) return diagnoses;
     // Only the saved files have the packets of all steps.
     const complete = await this.#catchFailure(() =>
-      diagnoseRun(loadSavedRun(this.#evidence.folder), results, this.#lab).map(redact),
+      diagnoseRun(loadRunForDiagnosis(this.#evidence.folder), results, this.#lab).map(redact),
     );
     return complete ?? diagnoses;
   }

@@ -169,6 +169,11 @@ function findIntendedOutage(lab: Lab, index: number, service: Service): number |
   return isBack || (last < 0 && !lab.startsUnconfigured) ? undefined : last + 1;
 }
 
+/** Returns whether a service may be down on purpose before the step at `index`, whose checks then read earlier steps' requests. */
+export function followsIntendedOutage(lab: Lab, index: number): boolean {
+  return listServices(lab).some((service) => findIntendedOutage(lab, index - 1, service) !== undefined);
+}
+
 /**
  * Lists what the scenario's cut links leave untested on a director that would notice them on a real machine. It stays master, so
  * no announcement is required of it afterwards (`maySkipGarpOnRecovery`).

@@ -4,7 +4,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { drivers } from '../../../src/programs/drivers/index.ts';
 import type { Report } from '../../../src/verify/results/history.ts';
 import { expectDeclaredChecks } from '../../support/catalogue.ts';
-import { CLOCK_FLAGS, copyBundledLab, listProblems, runLab } from '../../support/cli.ts';
+import { ALL_EVIDENCE, CLOCK_FLAGS, copyBundledLab, listProblems, runLab } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 import { getCatalogueLab, listDpvsOnlyLabs } from '../../support/loaded-once.ts';
 
@@ -18,9 +18,12 @@ let outcome: { code: number | null; stderr: string };
 
 beforeAll(async () => {
   for (const name of labs) copyBundledLab(name, project, PREFIX);
-  const { code, stdout, stderr } = await runLab(['test', '--all', ...CLOCK_FLAGS, '--json', '--report', folder], {
-    cwd: project,
-  });
+  const { code, stdout, stderr } = await runLab(
+    ['test', '--all', ...CLOCK_FLAGS, ...ALL_EVIDENCE, '--json', '--report', folder],
+    {
+      cwd: project,
+    },
+  );
   outcome = { code, stderr };
   reports = JSON.parse(stdout || '[]') as Report[];
 }, 2_400_000);

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { buildPageData } from '../../../src/report/page/write.ts';
 import { editFiles, readChangeFixture, writeVersion } from '../../support/change.ts';
-import { ONE_AT_A_TIME, runLabOk } from '../../support/cli.ts';
+import { ALL_EVIDENCE, ONE_AT_A_TIME, runLabOk } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 
 const folder = setUpLabSuite('since', (lab) => lab.startsWith('since-'));
@@ -33,7 +33,7 @@ it('compares the files with a git revision, and rolls them out and back', async 
     git(...args);
   const paths = writeVersion(folder, editFiles(files, ['weight 1', 'weight 3']));
   const [report, summary] = [join(folder, 'report'), join(folder, 'summary.md')];
-  const options = ['--report', report, '--summary', summary, '--verbose', ...ONE_AT_A_TIME];
+  const options = ['--report', report, '--summary', summary, '--verbose', ...ONE_AT_A_TIME, ...ALL_EVIDENCE];
 
   const { stdout } = await runLabOk(['test', ...paths, '--since', 'HEAD', ...options]);
 

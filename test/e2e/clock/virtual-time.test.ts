@@ -4,7 +4,16 @@ import { expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { getRunVerdict, Lab, type Report } from '../../../src/app/library/index.ts';
 import { LABEL } from '../../../src/core/model/docker-labels.ts';
-import { type LabFile, listProblems, runLab, runLabOk, spawnLab, testLabFiles, writeLab } from '../../support/cli.ts';
+import {
+  ALL_EVIDENCE,
+  type LabFile,
+  listProblems,
+  runLab,
+  runLabOk,
+  spawnLab,
+  testLabFiles,
+  writeLab,
+} from '../../support/cli.ts';
 import { docker, setUpLabSuite } from '../../support/docker.ts';
 import { hash } from '../../support/replay/recording.ts';
 
@@ -47,7 +56,7 @@ it('repeats every packet from its seed, with or without a cache, while the kerne
   const digests: string[] = [];
   for (const run of ['a', 'b', 'c']) {
     const report = join(folder, `console-${run}`);
-    await runLabOk(['test', path, '--seed', '1799000001', '--report', report], { env });
+    await runLabOk(['test', path, '--seed', '1799000001', ...ALL_EVIDENCE, '--report', report], { env });
     digests.push(hash(readFileSync(join(report, 'lan.pcap'))));
   }
   expect(new Set(digests).size).toBe(1);

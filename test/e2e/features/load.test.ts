@@ -1,6 +1,6 @@
 import { cpSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { keepReport, REAL_TIME, runLab, runLabOk } from '../../support/cli.ts';
+import { keepReport, REAL_TIME, RECORD_FLAGS, runLab, runLabOk } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 import { runAndCollectChecks } from '../../support/negative.ts';
 import { LOAD_LAB as LAB, summarizeChecks, writeLoadLab } from '../../variants/load.ts';
@@ -61,7 +61,15 @@ it('upgrades a director, lists the versions per node, and restores a lab that ke
     builds: { keepalived: '2.2.7' },
   });
   try {
-    const { stdout } = await runLabOk(['test', file, '--keep', '--json', '--report', `${folder}/upgrade`]);
+    const { stdout } = await runLabOk([
+      'test',
+      file,
+      ...RECORD_FLAGS,
+      '--keep',
+      '--json',
+      '--report',
+      `${folder}/upgrade`,
+    ]);
     keepReport(`${folder}/upgrade`, 'upgrade');
     const versions = JSON.parse(stdout).nodes.map((n: { software: string[] }) =>
       n.software.find((s) => s.startsWith('keepalived')),

@@ -7,6 +7,7 @@ import { realClock } from '../../../src/core/util/clock.ts';
 import { createDockerEngine } from '../../../src/runtime/engine/docker.ts';
 import { READ_ONLY_LANE } from '../../../src/runtime/engine/engine.ts';
 import {
+  ALL_EVIDENCE,
   onContainerCommand,
   readFnatLabFile,
   runLab,
@@ -226,9 +227,12 @@ describe('lab test --retries', () => {
     const path = writeLab(folder, { lab: 'stalled', segments: { lan: '10.0.0.0/24' }, nodes, scenario } as never);
     await runLabOk(['up', path]);
     const report = join(folder, 'stalled-report');
-    const { child, done } = spawnLab(['test', path, '--retries', '5', '--verbose', '--report', report], {
-      env: TRACE_COMMANDS_ENV,
-    });
+    const { child, done } = spawnLab(
+      ['test', path, '--retries', '5', '--verbose', ...ALL_EVIDENCE, '--report', report],
+      {
+        env: TRACE_COMMANDS_ENV,
+      },
+    );
     let pause: Promise<void> | undefined;
     onContainerCommand(child, (startedCommand) => {
       if (startedCommand.includes(command))

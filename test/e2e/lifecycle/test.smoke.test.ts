@@ -1,7 +1,8 @@
-import { existsSync, readFileSync, statSync } from 'node:fs';
+import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
+import { readReportData } from '../../../src/verify/recording/saved-run.ts';
 import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
 import { REAL_TIME, readFnatLabFile, runLab, runLabOk, spawnLab, writeLab } from '../../support/cli.ts';
 import { listLabContainerNames, setUpLabSuite } from '../../support/docker.ts';
@@ -57,7 +58,7 @@ describe('lab test fnat-keepalived', () => {
     expect(results.nodes.find((n) => n.name === 'lb1')?.kernelVersion).toMatch(/^\d+\.\d+/);
     expect(results.results.find((r) => r.id === 'failover.outage')?.metrics?.['outageMs']).toBeGreaterThan(2000);
     for (const name of new Set(results.results.flatMap((r) => r.evidence).map((e) => e.split(' ')[0] as string)))
-      expect([name, existsSync(join(report, name))]).toEqual([name, true]);
+      expect([name, readReportData(report, name) !== undefined]).toEqual([name, true]);
     for (const name of [
       'junit.xml',
       'report.html',
@@ -66,7 +67,7 @@ describe('lab test fnat-keepalived', () => {
       'lan.pcap',
       'log-lb1.txt',
       'log-rs1.txt',
-      'recording.ndjson',
+      'recording.ndjson.gz',
     ])
       expect(statSync(join(report, name)).size).toBeGreaterThan(100);
     expect(readFileSync(join(report, 'log-lb2.txt'), 'utf8')).toContain('Entering MASTER STATE');

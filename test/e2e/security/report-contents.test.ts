@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { runLab } from '../../support/cli.ts';
+import { ALL_EVIDENCE, runLab } from '../../support/cli.ts';
 import { findInReport } from '../../support/decode-report.ts';
 import { writeFiles } from '../../support/host-folders.ts';
 import { writeTempFiles } from '../../support/import-fixtures.ts';
@@ -18,9 +18,12 @@ it.each(CLUSTERS)(
     const { files, args } = MARKED_CLUSTERS[name];
     const cwd = writeFiles(writeTempFiles({}), files);
     const report = join(writeTempFiles({}), 'report');
-    const { stdout, stderr } = await runLab(['test', ...args, '--grep', 'correctly', '--report', report], {
-      cwd,
-    });
+    const { stdout, stderr } = await runLab(
+      ['test', ...args, '--grep', 'correctly', ...ALL_EVIDENCE, '--report', report],
+      {
+        cwd,
+      },
+    );
     expect(existsSync(join(report, 'recording.ndjson')), stdout + stderr).toBe(true);
     expect(findInReport(report, new RegExp(MARKER.source))).toEqual([]);
   },

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { expect, it, onTestFinished } from 'vitest';
-import { runLab, runLabOk } from '../../support/cli.ts';
+import { ALL_EVIDENCE, runLab, runLabOk } from '../../support/cli.ts';
 
 const NAME = `secrets-${process.pid}`;
 const LAB = `lab: ${NAME}
@@ -35,7 +35,7 @@ it('keeps secrets out of the output and the report without changing verdicts', a
   const report = join(folder, 'report');
   const leak = /Zq7x|auth_pass web|web\0{5}/;
 
-  const test = await runLabOk(['test', folder, '--keep', '--json', '--report', report]);
+  const test = await runLabOk(['test', folder, '--keep', ...ALL_EVIDENCE, '--json', '--report', report]);
   const logs = await runLabOk(['logs', NAME]);
   const inspection = await runLabOk(['inspect', NAME, '--json']);
   for (const { stdout, stderr } of [test, logs, inspection]) expect(stdout + stderr).not.toMatch(leak);

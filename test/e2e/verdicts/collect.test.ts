@@ -31,7 +31,7 @@ async function withTestbed(name: string, options: LabOptions, test: (testbed: Te
       engine,
       running.fabric.id,
       lab.segments.map((s) => s.name),
-      evidence.appendPacket,
+      () => undefined,
     );
     const testbed = new Testbed(engine, running, signal, { ...common, capture, evidence });
     await testbed.beginStep(0);

@@ -1,8 +1,7 @@
 import { execSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import type { CheckResult } from '../../../src/core/events.ts';
+import { readReportData } from '../../../src/verify/recording/saved-run.ts';
 import { runLab, runLabOk, writeLab } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 import { NEGATIVE_TEST_TIMEOUT_MS, runAndCollectChecks } from '../../support/negative.ts';
@@ -52,7 +51,7 @@ it('keeps large output of a command out of the recording', options, async () => 
   const path = writeLab(folder, { ...buildLab('curl-output', {}), scenario });
   const { code, output, report } = await runAndCollectChecks(path);
   expect(code, output).toBe(0);
-  expect(readFileSync(join(report, 'recording.ndjson'), 'utf8')).not.toMatch(/\b99998\b/);
+  expect(readReportData(report, 'recording.ndjson')?.toString()).not.toMatch(/\b99998\b/);
 });
 
 it('ends a request whose peer closes the connection during the TLS handshake', options, async () => {

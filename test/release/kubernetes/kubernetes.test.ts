@@ -26,7 +26,15 @@ import { readReports } from '../../../src/report/read.ts';
 import { createDockerEngine } from '../../../src/runtime/engine/docker.ts';
 import { ensureImages } from '../../../src/runtime/images/ensure-images.ts';
 import { pushImage } from '../../../src/runtime/images/registry.ts';
-import { type CliResult, ONE_AT_A_TIME, runLab, runLabOk, spawnLab, writeLab } from '../../support/cli.ts';
+import {
+  ALL_EVIDENCE,
+  type CliResult,
+  ONE_AT_A_TIME,
+  runLab,
+  runLabOk,
+  spawnLab,
+  writeLab,
+} from '../../support/cli.ts';
 import { installFromConda } from '../../support/conda.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 import { LOOSE_FILES, VRRP_PASSWORD, writeOwnProject } from '../../support/own-project.ts';
@@ -207,7 +215,7 @@ describe.skipIf(skipReason !== undefined)(`lab test --on kubernetes${skipReason 
 
   // The runs on this host overlap with the job, which mostly waits for the cluster.
   it('gives a lab and loose files the verdicts of one run, although a machine and the client die', async () => {
-    const labs = ['web', ...LOOSE_FILES, '--bail'];
+    const labs = ['web', ...LOOSE_FILES, '--bail', ...ALL_EVIDENCE];
     const client = spawnLab(['test', ...labs, ...ON_CLUSTER], { cwd, env });
     const testOnCluster = async () => {
       const columns = 'custom-columns=A:.spec.nodeName,B:.status.containerStatuses[0].ready';

@@ -6,7 +6,6 @@ import { LabWatcher } from '../../../src/app/live/watcher.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode, getNodeMacs, requireDefined } from '../../../src/core/model/lookup.ts';
 import { PacketStore } from '../../../src/core/net/packet-store.ts';
-import type { PcapSink } from '../../../src/core/net/pcap.ts';
 import { realClock } from '../../../src/core/util/clock.ts';
 import * as observation from '../../../src/deploy/observe.ts';
 import type { ContainerEvent } from '../../../src/runtime/engine/engine.ts';
@@ -41,7 +40,7 @@ async function watchLab(lab: Lab = fnatLab(), exited: readonly string[] = []) {
   const messages: PageMessage[] = [];
   const packets = new PacketStore();
   let onEvent = (_: ContainerEvent) => {};
-  let onPackets: PcapSink = () => {};
+  let onPackets = () => {};
   const execStream = async (node: string, wrapped: readonly string[]) => {
     await realClock.sleep(5);
     const [stdin, stdout] = [new PassThrough(), new PassThrough()];
@@ -77,7 +76,7 @@ async function watchLab(lab: Lab = fnatLab(), exited: readonly string[] = []) {
     return { name: lab.name, lab, fabric: toContainer('fabric'), revision, nodes, containers: [] } as never;
   });
   vi.spyOn(capturing, 'startPacketCapture').mockImplementation(async (_engine, _fabric, _segments, sink) => {
-    onPackets = sink;
+    onPackets = sink as () => void;
     const catchUp = async () => ({ timeUs: nowUs(), gaps: [] });
     return Object.assign(packets, { catchUp, close: async () => 0 }) as never;
   });
@@ -121,7 +120,7 @@ async function watchLab(lab: Lab = fnatLab(), exited: readonly string[] = []) {
       const { id, segment } = requireDefined(lab.vrrp[0], 'instance');
       const [srcMac] = getNodeMacs(getNode(lab, node));
       packets.add({ kind: 'vrrp', timeUs: nowUs(), segment, srcMac, src: '10.0.0.1', id, priority: 100 } as never);
-      onPackets(segment, Buffer.alloc(0));
+      onPackets();
       await advanceTime(thenMs);
     },
   };

@@ -17,9 +17,9 @@ import type { Event } from '../../../src/core/events.ts';
 import {
   createSavedReport,
   findLastReport,
-  MAX_RECENT_BYTES,
   MAX_SAVED_BYTES,
   MAX_SAVED_REPORTS,
+  MAX_TOTAL_BYTES,
 } from '../../../src/report/saved-reports.ts';
 
 const MINUTES_PER_DAY = 24 * 60;
@@ -50,7 +50,8 @@ function run({ requested, bytes = 0 }: { requested?: string; bytes?: number } = 
 
 function backdate(report: string, minutes: number): string {
   const time = new Date(Date.now() - minutes * 60_000);
-  for (const name of ['.', ...readdirSync(report)]) utimesSync(join(report, name), time, time);
+  for (const name of ['.', ...readdirSync(report, { recursive: true, encoding: 'utf8' })])
+    utimesSync(join(report, name), time, time);
   return report;
 }
 
@@ -110,15 +111,35 @@ describe('saved reports', () => {
     const first = backdate(await run({ bytes: 2 * MAX_SAVED_BYTES }), 30);
     for (let i = 0; i < MAX_SAVED_REPORTS; i++) await run();
     expect(existsSync(first)).toBe(true);
-    await run({ bytes: MAX_RECENT_BYTES });
+    await run({ bytes: MAX_TOTAL_BYTES });
     expect(existsSync(first)).toBe(false);
   });
 
+  it('count unfinished ones, even if no run ever ends', async () => {
+    const createUnfinished = (minutes: number) => {
+      const report = createSavedReport();
+      writeFileSync(join(report, 'lan.pcap'), '');
+      truncateSync(join(report, 'lan.pcap'), 0.6 * MAX_TOTAL_BYTES);
+      return backdate(report, minutes);
+    };
+    const reports = [createUnfinished(300), createUnfinished(200), createUnfinished(100)];
+    expect(reports.map(existsSync)).toEqual([false, true, true]);
+  });
+
+  it('keep a long run that still writes to one of its files', async () => {
+    const running = createSavedReport();
+    writeFileSync(join(running, 'recording.ndjson'), '');
+    backdate(running, 2 * MINUTES_PER_DAY);
+    writeFileSync(join(running, 'recording.ndjson'), 'entry');
+    await run({ bytes: 2 * MAX_TOTAL_BYTES });
+    expect(existsSync(running)).toBe(true);
+  });
+
   it('of concurrent runs are kept, and those of killed runs are removed', async () => {
-    const running = backdate(createSavedReport(), MINUTES_PER_DAY);
-    const killed = backdate(createSavedReport(), 8 * MINUTES_PER_DAY);
+    const running = backdate(createSavedReport(), 30);
+    const killed = backdate(createSavedReport(), 90);
     const justEnded = await run();
-    await run({ bytes: 2 * MAX_RECENT_BYTES });
+    await run({ bytes: 2 * MAX_TOTAL_BYTES });
     expect([running, justEnded, killed].map(existsSync)).toEqual([true, true, false]);
   });
 });

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { parseLabSource } from '../../../src/config/source.ts';
 import { fail } from '../../../src/core/errors/result.ts';
-import { createRedactingSink, encodePcap } from '../../../src/core/net/pcap.ts';
+import { copyRedactedFrame } from '../../../src/core/net/pcap.ts';
 import { redactFrame } from '../../../src/core/net/redact-frame.ts';
 import { Redactor } from '../../../src/core/text/secrets.ts';
 import { tryImportFixture } from '../../support/import-fixtures.ts';
@@ -107,16 +107,13 @@ describe('capture redaction', () => {
     for (const offset of checksummedFrom) expect(hasValidChecksum(frame.subarray(offset))).toBe(true);
   });
 
-  it.each([1, 7, 1000])('changes only the secrets of a stream that arrives in chunks of %i bytes', (size) => {
+  it('changes only the secrets of a frame, in a copy', () => {
     const secret = buildFrame(advert);
     const plain = buildFrame(buildIp('11', `0035003500101234${password}`));
-    const buildPcap = () => encodePcap([secret, plain, secret].map((bytes) => ({ timeUs: 1, bytes })));
-    const input = buildPcap();
-    const chunks: Buffer[] = [];
-    const sink = createRedactingSink((_, chunk) => chunks.push(chunk), new Redactor().addSecret('web'));
-    for (let offset = 0; offset < input.length; offset += size) sink('lan', input.subarray(offset, offset + size));
-    expect(input).toEqual(buildPcap());
+    const copy = (bytes: Buffer) => copyRedactedFrame({ timeUs: 1, bytes }, new Redactor().addSecret('web')).bytes;
+    const copies = [secret, plain].map(copy);
+    expect(secret).toEqual(buildFrame(advert));
     redactFrame(secret, new Redactor());
-    expect(Buffer.concat(chunks)).toEqual(buildPcap());
+    expect(copies).toEqual([secret, plain]);
   });
 });

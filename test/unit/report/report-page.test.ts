@@ -232,7 +232,7 @@ describe('saved models', () => {
 describe('the trace of a run', () => {
   const data = loadPage();
   const { trace, steps } = getPageLab(data, 'fnat-keepalived');
-  const { timeline, lostRequests, tables } = requireDefined(trace, 'trace');
+  const { timeline, lostRequests, tables, serviceViews } = requireDefined(trace, 'trace');
   const killMs = requireDefined(
     timeline.markers.find(({ spec }) => spec === 'kill:lb1'),
     'kill',
@@ -292,7 +292,8 @@ describe('the trace of a run', () => {
   it('shows the weights that changed, and each table', () => {
     expect(findLane('rs1')?.intervals.map(({ weight }) => weight)).toEqual([100, 0, 100]);
     expect(findLane('rs2')).toBeUndefined();
-    expect(tables[0]?.services).toMatchObject([{ name: 'web', realServers: [{ weight: 100 }, { weight: 100 }] }]);
+    const services = tables[0]?.serviceIndexes.map((index) => serviceViews[index]);
+    expect(services).toMatchObject([{ name: 'web', realServers: [{ weight: 100 }, { weight: 100 }] }]);
   });
 
   it('preserves the start and end of an outage when downsampling', () => {

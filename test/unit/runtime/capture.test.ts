@@ -1,6 +1,6 @@
 import { PassThrough } from 'node:stream';
 import { describe, expect, it } from 'vitest';
-import { encodePcap, encodePcapRecords, type Frame, PcapReader } from '../../../src/core/net/pcap.ts';
+import { encodePcap, encodePcapRecords, type Frame } from '../../../src/core/net/pcap.ts';
 import { realClock } from '../../../src/core/util/clock.ts';
 import type { Engine } from '../../../src/runtime/engine/engine.ts';
 import { startPacketCapture } from '../../../src/runtime/fabric/capture.ts';
@@ -26,13 +26,13 @@ async function openFakeCapture() {
   const [stdin, stdout, stderr] = [new PassThrough(), new PassThrough(), new PassThrough()];
   const exit = new Promise((resolve) => stdin.resume().once('close', resolve));
   const engine = { clock: realClock, execStream: async () => ({ stdin, stdout, stderr, exit }) } as unknown as Engine;
-  const saved: Record<string, Buffer[]> = { wan: [], lan: [] };
+  const saved: Record<string, Frame[]> = { wan: [], lan: [] };
   stdout.write(encodePcap([syncRecord(1)]));
   const capture = await startPacketCapture(
     engine,
     'fabric',
     ['wan', 'lan'],
-    (name, bytes) => saved[name]?.push(bytes),
+    (frame, { segment }) => saved[segment]?.push(frame),
     {
       maxPackets: PACKET_LIMIT,
     },
@@ -51,14 +51,12 @@ describe('packet capture', () => {
     expect(capture.packetsSince(2).map((p) => `${p.segment} ${p.timeUs}`)).toEqual(['lan 2', 'wan 3', 'lan 4']);
   });
 
-  it('saves one pcap file per segment, and numbers frames as that file does', async () => {
+  it('passes on the frames of each segment, and numbers them in that order', async () => {
     const { capture, respond, saved } = await openFakeCapture();
     expect(await respond(frameRecord(LAN, 30), frameRecord(LAN, 20), syncRecord(40))).toEqual({ timeUs: 40, gaps: [] });
     expect(capture.packetsSince(20, 30).map((p) => p.frameNumber)).toEqual([2, 1]);
-    expect(Buffer.concat(saved['wan'] ?? [])).toEqual(encodePcap([]));
-    expect(new PcapReader().push(Buffer.concat(saved['lan'] ?? []))).toEqual(
-      [30, 20].map((timeUs) => ({ timeUs, bytes: Buffer.alloc(18), originalLength: 3000 })),
-    );
+    expect(saved['wan']).toEqual([]);
+    expect(saved['lan']).toEqual([30, 20].map((timeUs) => ({ timeUs, bytes: Buffer.alloc(18), originalLength: 3000 })));
   });
 
   it('reports dropped packets once, and their total at the end', async () => {

@@ -1,5 +1,7 @@
 import { expect, it } from 'vitest';
+import { ObservationError } from '../../../src/core/errors/observation-error.ts';
 import { PacketStore } from '../../../src/core/net/packet-store.ts';
+import { EntryLog } from '../../../src/verify/recording/recording.ts';
 import { oneServerLab } from '../../support/lab-fixtures.ts';
 import { arpPacket, buildRecording, tcpPacket } from '../../support/recording.ts';
 
@@ -18,4 +20,16 @@ it('frees the room of earlier packets, while it keeps their control packets', ()
   store.discardBefore(50e6, 0);
   expect(store.size).toBe(2);
   expect(toSeconds(store.packetsSince(0, Infinity, 'control'))).toEqual([1, 61]);
+});
+
+it('refuses to list requests from a time whose samples it has freed', () => {
+  const log = new EntryLog();
+  for (const at of [10, 20, 30]) {
+    const sample = { kind: 'new', n: at, at, end: at, lag: 0, ok: false } as const;
+    log.append({ kind: 'sample', timeUs: at, service: 'web', node: 'c', sample });
+  }
+  log.releaseSamplesBefore(20);
+  expect(log.get('sample')).toHaveLength(2);
+  expect(log.getSamplesSince(20)).toHaveLength(2);
+  expect(() => log.getSamplesSince(10)).toThrow(ObservationError);
 });

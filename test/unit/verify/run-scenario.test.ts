@@ -45,6 +45,7 @@ async function run(stages: Stage[], { captureError = '', steps = 1, bail = false
     pace: { expect: vi.fn() },
     emit: vi.fn(),
     beginStep: vi.fn(),
+    releaseEarlierSamples: vi.fn(),
     requireKernelFeatures: vi.fn(),
     confirmKernelFeatures: vi.fn(),
     changes: { undoAll: vi.fn() },

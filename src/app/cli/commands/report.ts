@@ -91,6 +91,7 @@ export const reportReplayCommand = defineCommand({
   arguments: { folder: positional('<folder>', 'Report folder of one or several labs', 'folder') },
   flags: { json: commonFlags.json(), verbose: commonFlags.verbose() },
   notes: [
+    'The report must come from `lab test --evidence all`.',
     'Lists every verdict that differs from the saved one. The folder is not modified.',
     'Exit codes: as for `lab test`; 2 also if a recording or a capture is missing or incomplete.',
   ],

@@ -1,7 +1,7 @@
 import { hasKernelRequirements } from '../../../cluster/provision/kernel-requirements.ts';
 import { isLabPath } from '../../../config/read.ts';
 import { commandError, usageError } from '../../../core/errors/failure.ts';
-import { DRIVER_CHOICES } from '../../../core/model/keywords.ts';
+import { DRIVER_CHOICES, EVIDENCE_CHOICES } from '../../../core/model/keywords.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { getDirectors, getNode } from '../../../core/model/lookup.ts';
 import { hasOtherImage } from '../../../deploy/edit/plan-edit.ts';
@@ -82,6 +82,10 @@ export const testFlags = {
     verbose: commonFlags.verbose(),
     json: commonFlags.json(),
     report: flag('--report <dir>', 'Save results, captures, logs, tables and report.html to this folder', 'folder'),
+    evidence: flag(
+      '--evidence <amount>',
+      'Keep the packets that explain the results (sample, the default), or all, which `lab report replay` needs',
+    ).choices(EVIDENCE_CHOICES),
     summary: commonFlags.summary(),
   }),
   ...groupFlags('Repeat', {
@@ -128,8 +132,8 @@ export type TestCommandOptions = ParsedValues<typeof testFlags>;
 
 /** Returns the settings that apply to each lab's test. */
 export function getRunSettings(options: TestCommandOptions) {
-  const { keep = false, bail = false, timeout, clock, seed, strict, maxOutage, grep } = options;
-  return { keep, bail, strict, maxOutageMs: maxOutage, grep, bootTimeoutMs: timeout, clock, seed };
+  const { keep = false, bail = false, timeout, clock, seed, strict, maxOutage, grep, evidence } = options;
+  return { keep, bail, strict, maxOutageMs: maxOutage, grep, bootTimeoutMs: timeout, clock, seed, evidence };
 }
 
 export function getRepeatPolicy({ repeat, retries = 0, report }: TestCommandOptions) {

@@ -257,7 +257,8 @@ function validateFlagsForMode(options: TestCommandOptions): void {
     if (flag)
       throw commandError(`${toFlagName(flag)} has no effect ${mode}`, 'remove it, or use it with --on kubernetes');
   };
-  if (options.attach !== undefined) rejectFlags(['dryRun', 'captures', 'strict', 'maxOutage', 'jobs'], 'with --attach');
+  if (options.attach !== undefined)
+    rejectFlags(['dryRun', 'captures', 'strict', 'maxOutage', 'jobs', 'evidence'], 'with --attach');
   else if (!options.on) rejectFlags(['dryRun', 'captures'], 'without --on');
 }
 
