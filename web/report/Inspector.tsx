@@ -155,7 +155,7 @@ function MomentList<T>({ noun, excerpt, timeMs, filter, onFilter, getTimeMs, get
       <p class="list-head">
         <span class="muted">
           {excerpt.items.length < excerpt.total
-            ? `${excerpt.items.length.toLocaleString('en')} of ${total} ${noun}, those closest to steps, faults and outages`
+            ? `${excerpt.items.length.toLocaleString('en')} of ${total} ${noun}, from around steps, faults and outages`
             : `${total} ${noun}`}
         </span>
         <input

@@ -1,5 +1,5 @@
 import { InvalidArgumentError, Option } from 'commander';
-import { CLOCK_CHOICES, DRIVERS, KERNEL_CHOICES, PORT_BACKENDS } from '../../core/model/keywords.ts';
+import { CLOCK_CHOICES, DRIVERS, EVIDENCE_CHOICES, KERNEL_CHOICES, PORT_BACKENDS } from '../../core/model/keywords.ts';
 import { DEFAULT_BOOT_TIMEOUT_MS } from '../../core/model/node.ts';
 import { parseDuration } from '../../core/net/duration.ts';
 import { getBuildVariable } from '../../nodes/images/custom-build.ts';
@@ -115,6 +115,11 @@ export const commonFlags = {
   args: () => flag('--args <words>', 'Arguments for a script of ipvsadm and dpip commands, such as "-s all"'),
   verbose: () => flag('--verbose', 'Show every check, and list what was assumed, replaced by a stand-in or not tested'),
   force: () => flag('--force', 'Discard unsaved work in blank nodes'),
+  evidence: () =>
+    flag(
+      '--evidence <amount>',
+      'Keep the packets that explain the results (sample, the default), or all, which `lab report replay` needs',
+    ).choices(EVIDENCE_CHOICES),
   keep: () => flag('--keep', 'Leave the lab running afterwards'),
   jobs: (items = 'labs to test') =>
     flag(

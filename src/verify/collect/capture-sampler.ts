@@ -21,9 +21,9 @@ export const MAX_PAYLOAD_BYTES = 256;
 /** How many of the frames that a result cites are kept for each segment. */
 export const MAX_CITED_FRAMES = { passed: 16, problem: 256 };
 /** How many lost requests of a step or phase keep their path. */
-export const MAX_TRACED_REQUESTS = 16;
+const MAX_TRACED_REQUESTS = 16;
 /** The frames around all problems of a run. Each problem gets half of what is left, because later ones often repeat the first. */
-export const MAX_CONTEXT_BYTES = 1_500_000;
+export const MAX_CONTEXT_BYTES = 1_000_000;
 const PCAP_RECORD_BYTES = 16;
 const FRAMES_PER_WRITE = 4096;
 

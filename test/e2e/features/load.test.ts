@@ -20,6 +20,7 @@ it('reports the rate and latency of a load', async () => {
     writeLoadLab(folder, []),
     '--duration',
     '3s',
+    ...RECORD_FLAGS,
     '--json',
     '--report',
     `${folder}/alone`,

@@ -33,6 +33,7 @@ export const measurementFlags = () => ({
   json: commonFlags.json(),
   timeout: commonFlags.timeout(),
   report: flag('--report <dir>', 'Save results, captures, samples and logs to this folder', 'folder'),
+  evidence: commonFlags.evidence(),
   keep: commonFlags.keep(),
 });
 

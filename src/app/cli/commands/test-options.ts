@@ -1,7 +1,7 @@
 import { hasKernelRequirements } from '../../../cluster/provision/kernel-requirements.ts';
 import { isLabPath } from '../../../config/read.ts';
 import { commandError, usageError } from '../../../core/errors/failure.ts';
-import { DRIVER_CHOICES, EVIDENCE_CHOICES } from '../../../core/model/keywords.ts';
+import { DRIVER_CHOICES } from '../../../core/model/keywords.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { getDirectors, getNode } from '../../../core/model/lookup.ts';
 import { hasOtherImage } from '../../../deploy/edit/plan-edit.ts';
@@ -82,10 +82,7 @@ export const testFlags = {
     verbose: commonFlags.verbose(),
     json: commonFlags.json(),
     report: flag('--report <dir>', 'Save results, captures, logs, tables and report.html to this folder', 'folder'),
-    evidence: flag(
-      '--evidence <amount>',
-      'Keep the packets that explain the results (sample, the default), or all, which `lab report replay` needs',
-    ).choices(EVIDENCE_CHOICES),
+    evidence: commonFlags.evidence(),
     summary: commonFlags.summary(),
   }),
   ...groupFlags('Repeat', {
