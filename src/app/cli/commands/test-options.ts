@@ -82,6 +82,7 @@ export const testFlags = {
     verbose: commonFlags.verbose(),
     json: commonFlags.json(),
     report: flag('--report <dir>', 'Save results, captures, logs, tables and report.html to this folder', 'folder'),
+    evidence: commonFlags.evidence(),
     summary: commonFlags.summary(),
   }),
   ...groupFlags('Repeat', {
@@ -128,8 +129,8 @@ export type TestCommandOptions = ParsedValues<typeof testFlags>;
 
 /** Returns the settings that apply to each lab's test. */
 export function getRunSettings(options: TestCommandOptions) {
-  const { keep = false, bail = false, timeout, clock, seed, strict, maxOutage, grep } = options;
-  return { keep, bail, strict, maxOutageMs: maxOutage, grep, bootTimeoutMs: timeout, clock, seed };
+  const { keep = false, bail = false, timeout, clock, seed, strict, maxOutage, grep, evidence } = options;
+  return { keep, bail, strict, maxOutageMs: maxOutage, grep, bootTimeoutMs: timeout, clock, seed, evidence };
 }
 
 export function getRepeatPolicy({ repeat, retries = 0, report }: TestCommandOptions) {
