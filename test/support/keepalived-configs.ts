@@ -36,6 +36,14 @@ export function renderManyServices(count: number): Readonly<Record<string, strin
   return renderRouterPair(`vrrp_sync_group G {\n  group {\n    FRONT\n    INSIDE\n  }\n}\n${services.join('')}`);
 }
 
+/** Renders a pair with DR services. Service N has the VIP 10.40.0.(100 + N), and two servers of its own from 10.40.0.21. */
+export function renderManyVips(count: number): Readonly<Record<string, string>> {
+  const vips = Array.from({ length: count }, (_, i) => `10.40.0.${100 + i}`);
+  const services = vips.map((vip, i) => renderVirtualServer('', vip, [`10.40.0.${21 + 2 * i}`, `10.40.0.${22 + 2 * i}`]));
+  const addresses = vips.map((vip) => `${vip}/24`).join('\n    ');
+  return renderPair((priority) => renderInstance(priority, '', 'FRONT', addresses) + services.join(''));
+}
+
 /** Renders a director whose only real server is its own database. /opt/down.sh runs when that fails. */
 export function renderDatabaseDirector(priority: number, address: string, instanceLines = ''): string {
   const service = renderVirtualServer('', '10.40.0.100', [address]).replaceAll(' 80 ', ' 3306 ');

@@ -12,8 +12,8 @@ import {
 import { type InventedPart, isInventedNode } from '../../core/model/invented-parts.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode, listServices } from '../../core/model/lookup.ts';
-import { isServiceStep } from '../../core/model/service-classes.ts';
 import { isVirtualService, type Service } from '../../core/model/service.ts';
+import { isServiceStep } from '../../core/model/service-classes.ts';
 import { type ChangeStep, KEEPALIVED } from '../../core/model/step.ts';
 import { describeNodeEdit, planRolloutEdit } from '../../deploy/edit/plan-edit.ts';
 import type { VersionRun } from './runs.ts';

@@ -201,8 +201,7 @@ export function planComparison(labs: Versions<Lab>, lines: readonly ChangedLine[
     const full = withStepsOfBoth(comparable[version], comparable[other]);
     const affected = listAffected(full);
     let lab = labels ? narrowScenario(full, affected, [...new Set(servers)]) : full;
-    if (lines?.length === 0 && lab.hasDerivedScenario)
-      lab = { ...lab, scenario: lab.scenario.filter(isServiceStep) };
+    if (lines?.length === 0 && lab.hasDerivedScenario) lab = { ...lab, scenario: lab.scenario.filter(isServiceStep) };
     const index = lab.startsUnconfigured ? lab.scenario.length : 0;
     return {
       ...lab,

@@ -280,6 +280,21 @@ const lintDirector = (mode: string, sysctl: string, script = ':') =>
       .replace('kind: director', `$&, setup: ./s.sh, sysctls: { net.ipv4.vs.${sysctl} }`),
     { 's.sh': script },
   );
+/** Lints a director that has this many real servers on its link. */
+function lintNeighbours(count: number, script = ':'): readonly string[] {
+  const names = Array.from({ length: count }, (_, i) => `rs${i}`);
+  const servers = names.map((name, i) => `  ${name}: { kind: realserver, lan: 10.0.${1 + (i >> 7)}.${1 + (i % 128)} }`);
+  const yaml = `lab: x
+segments: { lan: 10.0.0.0/16 }
+nodes:
+  c: { kind: client, lan: 10.0.0.9 }
+  lb: { kind: director, lan: 10.0.0.1, setup: ./s.sh }
+${servers.join('\n')}
+services:
+  web: { vip: 10.0.0.100, port: 80, mode: dr, reals: { ${names.map((name) => `${name}: 1`).join(', ')} } }
+`;
+  return lintYaml(yaml, { 's.sh': script });
+}
 /** A case in which the only line of a director's script gets the warning. */
 const warnsOfRule = (mode: string, conntrack: number, rule: string) =>
   [() => lintDirector(mode, `conntrack: ${conntrack}`, rule), `s.sh:1 ${rule}`] as const;
@@ -717,6 +732,17 @@ const CASES: Readonly<
   'ipvs-defence': {
     invalid: [[() => lintDirector('nat', 'secure_tcp: 3'), 'lab.yaml:5 net.ipv4.vs.secure_tcp']],
     valid: [() => lintDirector('nat', 'secure_tcp: 1'), () => lintDirector('dr', 'secure_tcp: 3')],
+  },
+  'neighbour-limit': {
+    invalid: [
+      [() => lintNeighbours(1024), 'lab.yaml:5 lb'],
+      [() => lintNeighbours(8, 'sysctl -w net.ipv4.neigh.default.gc_thresh3=8'), 'lab.yaml:5 lb'],
+    ],
+    valid: [
+      () => lintNeighbours(1000),
+      () => lintNeighbours(1024, 'sysctl -w net.ipv4.neigh.default.gc_thresh3=4096'),
+      () => lintNeighbours(1024, 'echo 4096 > /proc/sys/net/ipv4/neigh/default/gc_thresh3'),
+    ],
   },
   'haproxy-stick-on-dst': {
     invalid: [[() => lintListen('stick on dst'), 'h.cfg:3 stick on dst']],

@@ -2,7 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { buildNodeConfig } from '../../../src/cluster/provision/build-node-config.ts';
 import { withServerPools } from '../../../src/cluster/server-pools.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
-import { getNode, listServices, requireDefined } from '../../../src/core/model/lookup.ts';
+import { getHostName, getNode, listServices, requireDefined } from '../../../src/core/model/lookup.ts';
+import { ALIKE_SERVICES, isServiceStep } from '../../../src/core/model/service-classes.ts';
 import type { FaultStep, Step } from '../../../src/core/model/step.ts';
 import { withSharedKernel } from '../../../src/deploy/virtual-lab.ts';
 import { maxUnknownRecoveryMs } from '../../../src/verify/actions/outage.ts';
@@ -18,7 +19,7 @@ import {
 } from '../../../src/verify/prediction/probe-series.ts';
 import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
 import { importFixture } from '../../support/import-fixtures.ts';
-import { renderInstance, renderManyServices, renderPair } from '../../support/keepalived-configs.ts';
+import { renderInstance, renderManyServices, renderManyVips, renderPair } from '../../support/keepalived-configs.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
 import { getPhases, listPhaseChecks } from '../../support/phases.ts';
 import { buildRecording, tcpPacket } from '../../support/recording.ts';
@@ -79,53 +80,52 @@ describe('a lab with many services', () => {
   });
 });
 
-describe('a derived scenario with very many services', () => {
-  const importLab = (count = 21) => withSharedKernel(withServerPools(importFixture(renderManyServices(count)).lab));
+describe('a derived scenario with many services', () => {
+  const importLab = (files: Readonly<Record<string, string>>) =>
+    withSharedKernel(withServerPools(importFixture(files).lab));
   const listSubjects = (lab: Lab, id: string, matches: (step: Step) => boolean) =>
     lab.scenario
       .filter(matches)
       .flatMap((step) => declareStepChecks(lab, step).flatMap((check) => (check.id === id ? check.subject : [])));
-  const isContract = ({ kind }: Step) => kind === 'contract';
   const injects = (text: string) => (step: Step) => step.kind === 'fault' && step.faults[0].text === text;
 
+  it('has the same steps and checks, however many services are alike', () => {
+    const countChecks = (lab: Lab) => lab.scenario.map((step) => declareStepChecks(lab, step).length);
+    expect(countChecks(importLab(renderManyVips(36)))).toEqual(countChecks(importLab(renderManyVips(12))));
+  });
+
   it('checks the table, the health checks and the servers of every service at the start', () => {
-    const lab = importLab();
-    for (const id of ['table.servers', 'table.weight', 'health.result', 'service.servers', 'nat.source'])
-      expect(listSubjects(lab, id, isContract)).toEqual(lab.services.map(({ name }) => name));
+    const lab = importLab(renderManyServices(21));
+    for (const id of ['table.servers', 'table.weight', 'health.result', 'service.responds', 'service.servers'])
+      expect(listSubjects(lab, id, isServiceStep), id).toEqual(['tcp8000', ALIKE_SERVICES]);
   });
 
-  it('has one full contract of each shape, and says so', () => {
-    const lab = importLab();
-    expect(listSubjects(lab, 'service.integrity', isContract)).toEqual(['tcp8000']);
-    expect(describeSamplingGaps(lab).join()).toMatch(/20 of 21 services at the start.*only the probe/);
-    expect(listSubjects(importLab(20), 'service.integrity', isContract)).toHaveLength(20);
+  it('has one full contract of each class, and says so', () => {
+    const lab = importLab(renderManyServices(21));
+    expect(listSubjects(lab, 'service.integrity', isServiceStep)).toEqual(['tcp8000']);
+    expect(describeSamplingGaps(lab).join()).toContain('20 of 21 services');
+    expect(listSubjects(importLab(renderManyServices(8)), 'service.integrity', isServiceStep)).toHaveLength(8);
   });
 
-  it('has a full contract for the first of the steps that are selected', () => {
-    const lab = importLab();
-    const selected = { ...lab, scenario: lab.scenario.slice(5) };
-    expect(listSubjects(selected, 'service.integrity', isContract)).toEqual(['tcp8005']);
+  it('requests every service on the backup, and after the failback', () => {
+    const subjects = listSubjects(importLab(renderManyServices(21)), 'service.responds', injects('kill:lb1'));
+    expect(subjects).toEqual(['tcp8000', ALIKE_SERVICES, 'tcp8000', ALIKE_SERVICES]);
   });
 
-  it('requests every service on the backup, and one of each shape after the failback', () => {
-    const lab = importLab();
-    const all = lab.services.map(({ name }) => name);
-    expect(listSubjects(lab, 'service.servers', injects('kill:lb1'))).toEqual([...all, 'tcp8000']);
-    expect(listSubjects(lab, 'return.outage', injects('kill:lb1'))).toEqual(all);
-  });
-
-  it('requests the services of a server that fails and recovers', () => {
-    const own = ['tcp8000', 'tcp8001', 'tcp8002'];
-    expect(listSubjects(importLab(), 'service.servers', injects('stop:rs3/responder'))).toEqual([...own, ...own]);
-  });
-
-  it('gives each pooled real server a process, and the frames with its address', () => {
-    const lab = importLab();
+  it('serves the real servers of a pool from one process, and gives each the frames with its address', () => {
+    const lab = importLab(renderManyServices(21));
     const pool = getNode(lab, 'rs4');
-    expect(buildNodeConfig(lab, pool).programs['rs9']?.command.slice(3)).toEqual(['rs9', '80@10.41.0.29']);
+    expect(Object.keys(buildNodeConfig(lab, pool).programs)).toHaveLength(1);
     const mac = pool.interfaces[0]?.mac ?? '';
     const frames = [tcpPacket(0, { srcMac: mac, src: '10.41.0.29', dstMac: mac, dst: '10.41.0.30' })];
     expect(toHops(buildRecording(lab), frames)).toMatchObject([{ from: 'rs9', to: 'rs10' }]);
+  });
+
+  it('pools the servers of DR services, but never two of one service', () => {
+    const lab = importLab(renderManyVips(36));
+    expect(lab.nodes.filter(({ kind }) => kind === 'realserver')).toHaveLength(4);
+    for (const { realServers } of lab.services)
+      expect(new Set(realServers.map(({ node }) => getHostName(lab, node))).size).toBe(2);
   });
 });
 

@@ -53,9 +53,10 @@ describe('a stage', () => {
 
   it('considers only the latest result with the same ID and subject', () => {
     const failed = { id: 'vip.arp', subject: 'web', verdict: 'failed', actual: '' } as const;
-    expect(describeBlocker([failed], [failed, { ...failed, verdict: 'passed' }])).toBeUndefined();
+    expect(describeBlocker(recording.lab, [failed], [failed, { ...failed, verdict: 'passed' }])).toBeUndefined();
     expect(
       describeBlocker(
+        recording.lab,
         [failed],
         [
           { ...failed, id: 'dr.source' },

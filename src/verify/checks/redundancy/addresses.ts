@@ -5,7 +5,7 @@ import { isNodeResponsive } from '../../../cluster/faults/server-effects.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { getNode, getVrrpMemberNames } from '../../../core/model/lookup.ts';
 import { type Fault, type FaultStep, waives } from '../../../core/model/step.ts';
-import { formatList } from '../../../core/text/format.ts';
+import { formatFirstItems, formatList } from '../../../core/text/format.ts';
 import { groupBy } from '../../../core/util/lists.ts';
 import { readFileText } from '../../../nodes/base/node-config.ts';
 import type { Action } from '../../actions/action.ts';
@@ -17,6 +17,7 @@ import { withProtectionGap } from '../unprotected.ts';
 /** How long a notify script may take to remove an address, after the failover has settled. */
 const SCRIPT_TIMEOUT_MS = 10_000;
 const READ_INTERVAL_MS = 1000;
+const MAX_NAMED_ADDRESSES = 3;
 
 /** The directors that have each address, if there are several. */
 type SharedAddresses = Readonly<Record<string, readonly string[]>>;
@@ -66,7 +67,10 @@ export function planUniqueAddressCheck(lab: Lab, phase: Phase): Stage {
   const evaluate = (recording: Recording): Evaluation => {
     const before = recording.result(baseline).value;
     const shared = Object.entries(recording.result(read).value).filter(([address]) => !before[address]);
-    const texts = shared.map(([address, nodes]) => `${address} is on ${formatList(nodes)}`);
+    const texts = [...Map.groupBy(shared, ([, nodes]) => formatList(nodes))].map(([nodes, entries]) => {
+      const addresses = entries.map(([address]) => address);
+      return `${formatFirstItems(addresses, MAX_NAMED_ADDRESSES)} ${addresses.length > 1 ? 'are' : 'is'} on ${nodes}`;
+    });
     return { verdict: passIf(shared.length === 0), actual: texts.join(', ') || 'no address is on two directors' };
   };
   const expected = `no address is on two directors ${describePhase(phase)}, unless it was before`;

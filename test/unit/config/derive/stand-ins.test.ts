@@ -106,19 +106,21 @@ describe('many backend servers', () => {
   };
   const listServers = ({ nodes }: Lab) => nodes.filter(({ kind }) => kind === 'realserver');
 
-  it('keep their nodes while there are few', () => expect(listServers(importServers(12))).toHaveLength(12));
+  it('keep their nodes while there are few', () => expect(listServers(importServers(8))).toHaveLength(8));
 
-  it('share a node unless a step names them, each with its own process, address and name', () => {
+  it('share a node and a process unless a step names them, each with its own address and name', () => {
     const lab = importServers(13);
-    expect(listServers(lab).map(({ name }) => name)).toEqual(['rs1', 'rs2', 'rs3', 'rs13', 'rs4']);
-    const { programs } = buildNodeConfig(lab, getNode(lab, 'rs4'));
-    expect([Object.keys(programs).length, programs['rs9']?.command.slice(3)]).toEqual([9, ['rs9', '80@10.40.0.29']]);
-    expect([findNodeByAddress(lab, '10.40.0.29')?.name, getHostName(lab, 'rs9')]).toEqual(['rs9', 'rs4']);
+    expect(listServers(lab).map(({ name }) => name)).toEqual(['rs1', 'rs2']);
+    const { programs, files } = buildNodeConfig(lab, getNode(lab, 'rs2'));
+    expect(Object.keys(programs)).toEqual(['responder']);
+    expect(JSON.stringify(files)).toContain('server 10.40.0.29 80 rs9');
+    expect([findNodeByAddress(lab, '10.40.0.29')?.name, getHostName(lab, 'rs9')]).toEqual(['rs9', 'rs2']);
   });
 
+  // The two servers of the service that is tested in full have their own nodes. The others of one DR service cannot share one.
   it.each([
-    ['NAT', 5],
-    ['DR', 14],
+    ['NAT', 3],
+    ['DR', 4],
   ])('in %s mode have %i nodes', (mode, count) => {
     const text = renderManyServices(13)['a.conf']?.replaceAll('lb_kind NAT', `lb_kind ${mode}`) ?? '';
     expect(listServers(withServerPools(importFixture({ 'a.conf': text }).lab))).toHaveLength(count);
