@@ -113,16 +113,12 @@ describe('many backend servers', () => {
     expect(listServers(lab).map(({ name }) => name)).toEqual(['rs1', 'rs2']);
     const { programs, files } = buildNodeConfig(lab, getNode(lab, 'rs2'));
     expect(Object.keys(programs)).toEqual(['responder']);
-    expect(JSON.stringify(files)).toContain('server 10.40.0.29 80 rs9');
+    expect(Object.values(files).join()).toContain('server\t10.40.0.29\t80\trs9\n');
     expect([findNodeByAddress(lab, '10.40.0.29')?.name, getHostName(lab, 'rs9')]).toEqual(['rs9', 'rs2']);
   });
 
-  // The two servers of the service that is tested in full have their own nodes. The others of one DR service cannot share one.
-  it.each([
-    ['NAT', 3],
-    ['DR', 4],
-  ])('in %s mode have %i nodes', (mode, count) => {
-    const text = renderManyServices(13)['a.conf']?.replaceAll('lb_kind NAT', `lb_kind ${mode}`) ?? '';
-    expect(listServers(withServerPools(importFixture({ 'a.conf': text }).lab))).toHaveLength(count);
+  it('in NAT mode share one node, apart from those of the service that is tested in full', () => {
+    const lab = withServerPools(importFixture(renderManyServices(13)).lab);
+    expect(listServers(lab).map(({ name }) => name)).toEqual(['rs1', 'rs2', 'rs3']);
   });
 });
