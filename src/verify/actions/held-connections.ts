@@ -36,7 +36,7 @@ import type { Action } from './action.ts';
 import { addClientAddresses } from './requests.ts';
 import { readChange } from './settle.ts';
 
-/** Of more servers, the target of a fault and the first ones get a held connection. */
+/** Of more servers, the target of a fault and the first ones that are reached get a held connection. */
 const MAX_HELD_SERVERS = 8;
 
 /** Returns how many active and idle connections a step holds for a series. */
@@ -187,12 +187,15 @@ async function holdToMissedNodes(
   // Any request shows its director. Other nodes may show only in the handshake, which can be older than this step.
   const isDirector = getNode(testbed.lab, fault.node).kind === 'director';
   const period = { startUs: isDirector ? testbed.recording.stepStartUs : 0 };
+  // A built-in real server is the end of its path, so its name in a response says all.
+  const isNamedByResponse = namesServers && !forwarder && isVirtualService(service) && !service.hasCustomServers;
+  const needsPackets = nodes.some(isTarget) && (isDirector || !isNamedByResponse);
   /** Returns the nodes that each connection reaches, by its port. */
   const readReached = async () => {
     // The probe reports a connection before the capture has its frames.
     const connections = listConnections();
     await testbed.sync();
-    const isOnPath = nodes.some(isTarget) ? createFaultPathTest(testbed.recording, series, fault, period) : undefined;
+    const isOnPath = needsPackets ? createFaultPathTest(testbed.recording, series, fault, period) : undefined;
     const listNodes = (samples: readonly ProbeSample[]) => [
       ...listResponders(samples),
       ...(isOnPath?.(samples) ? [fault.node] : []),
@@ -201,7 +204,9 @@ async function holdToMissedNodes(
   };
   const reached = await readReached();
   const listMissed = (names: readonly string[]) => names.filter((name) => ![...reached.values()].flat().includes(name));
-  const sought = nodes.slice(0, MAX_HELD_SERVERS + (forwarder ? 1 : 0));
+  const unreached = listMissed(nodes.filter((name) => !isTarget(name)));
+  const byPreference = [...nodes.filter((name) => !unreached.includes(name)), ...unreached];
+  const sought = byPreference.slice(0, MAX_HELD_SERVERS + (forwarder ? 1 : 0));
   const follows = (names: readonly string[], path: readonly string[]) => path.every((name) => names.includes(name));
   /** Lists the paths, each as the nodes on it, that need another connection. */
   const listWantedPaths = () => {

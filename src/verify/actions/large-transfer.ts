@@ -20,6 +20,7 @@ import { readRouteWalk } from '../analysis/routes.ts';
 import { isTooBig } from '../analysis/traffic.ts';
 import { findTransfers, isUploadAcknowledged } from '../analysis/transfers.ts';
 import type { Testbed } from '../collect/testbed.ts';
+import type { State } from '../prediction/state.ts';
 import { PROBE_TIMEOUT_MS } from '../recording/entries.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Action } from './action.ts';
@@ -29,6 +30,8 @@ import { sendBatch, withExtraClientAddresses } from './requests.ts';
 const REQUESTS_PER_SERVER = 4;
 /** Limit per direction. */
 const MAX_LARGE_REQUESTS = 16;
+/** Limit per direction, in a state in which a large cluster is only sampled. */
+const SAMPLE_REQUESTS = 2;
 /** ECMP then misses a director with a probability below e^-8. */
 const REQUESTS_PER_DIRECTOR = 8;
 /** Two full-size TCP segments, and less than the header limit of common HTTP servers. */
@@ -196,19 +199,23 @@ async function sendOverMissedPaths(testbed: Testbed, service: VirtualService, ea
 
 /**
  * Sends large requests from each of these clients, and through every director to every real server in service.
- * @param isRepeated Whether an earlier state has tested the real servers, so that one request each is enough.
+ * If an earlier state has tested the real servers, one request each is enough. A large cluster then takes a few of them, unless
+ * another director has taken over.
  */
 export function createAllPathsTransferAction(
   service: Service,
   [first, ...others]: readonly string[],
-  isRepeated: boolean,
+  state: State,
 ): Action<LargeTransfer> {
+  const isRepeated = state.description !== '';
+  const isSample = isRepeated && state.lab.representatives !== undefined && !state.checksEveryServer;
   const run = async (testbed: Testbed) => {
     const { lab } = testbed;
     // A proxy would take the silence of its servers for a failure.
     if (!isVirtualService(service) && ignoresPadding(testbed.recording, service))
       return { payloadBytes: 0, downloads: [], uploads: [] };
-    const count = countLargeRequests(lab, service, isRepeated ? 1 : REQUESTS_PER_SERVER);
+    const fullCount = countLargeRequests(lab, service, isRepeated ? 1 : REQUESTS_PER_SERVER);
+    const count = isSample ? Math.min(fullCount, SAMPLE_REQUESTS) : fullCount;
     const addressCount = dependsOnClientAddress(lab, service) ? count : 0;
     const main = await withExtraClientAddresses(testbed, service, addressCount, (sources) =>
       transfer(testbed, service, { count, sources, ...(first && { client: first }) }),
@@ -217,7 +224,7 @@ export function createAllPathsTransferAction(
     // A scheduler can give a server requests of only one direction.
     for (const direction of ['uploads', 'downloads'] as const) {
       const batches = all.flatMap((t) => t[direction]);
-      if (!isVirtualService(service) || batches.length === 0) continue;
+      if (!isVirtualService(service) || batches.length === 0 || isSample) continue;
       await reachMissedServers(testbed, service, batches, async (count, description) => {
         const more = await transfer(testbed, service, { count, description });
         all.push(more);

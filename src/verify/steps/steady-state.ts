@@ -145,6 +145,11 @@ function listUnprobedVips(lab: Lab): readonly string[] {
   return [...listVips(listAlikeServices(lab)).difference(listVips(listRepresentatives(lab)))];
 }
 
+/** Returns enough requests for a round of a service's servers. Those that it misses are reached by changing the table. */
+function countRequests(service: Service): number {
+  return Math.max(REQUESTS_PER_BATCH, getRealServers(service).length);
+}
+
 /** Returns enough requests for two rounds of a service's servers. */
 function countSampleRequests(service: Service): number {
   const serverCount = (service as BlackBoxService).servers?.length ?? getRealServers(service).length;
@@ -159,7 +164,7 @@ function planServiceChecks(
   extend?: ServiceExtension,
 ): readonly Stage[] {
   const isSampled = state.sampledServices.includes(service.name);
-  const count = limitRequestCount(service, isSampled ? countSampleRequests(service) : REQUESTS_PER_BATCH);
+  const count = limitRequestCount(service, isSampled ? countSampleRequests(service) : countRequests(service));
   const send: Action<readonly RequestBatch[]> = {
     name: 'send requests',
     run: async (testbed) => {

@@ -130,7 +130,7 @@ export function planLargeTransferCheck(lab: Lab, service: Service, clients: read
     service.app !== 'http3' &&
     !lab.nodes.some((n) => n.devices.some((d) => d.kind === 'bond' && d.mode === 0)) &&
     !state.faults.some(({ kind }) => faultDefinitions[kind].netem);
-  const action = createAllPathsTransferAction(service, clients, state.description !== '');
+  const action = createAllPathsTransferAction(service, clients, state);
   const evaluate = (recording: Recording): Evaluation => {
     const latest = recording.result(action);
     if (ignoresPadding(recording, service)) return evaluateUnansweredDatagrams(recording, service, latest);
