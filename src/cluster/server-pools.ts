@@ -31,7 +31,7 @@ const PLAIN_KEYS: ReadonlySet<string> = new Set<keyof LabNode>([
 ]);
 
 /** Groups the servers that only a responder stands in for by the path of their packets. Leaves out small groups. */
-export function groupAlikeServers(nodes: readonly LabNode[]): readonly (readonly [LabNode, ...LabNode[]])[] {
+export function groupPoolableServers(nodes: readonly LabNode[]): readonly (readonly [LabNode, ...LabNode[]])[] {
   return listGroups(nodes.filter(isPlainServer), getNetworkKey).filter((group) => group.length > MAX_SEPARATE_SERVERS);
 }
 
@@ -49,7 +49,7 @@ export function withServerPools(lab: Lab): Lab {
   const services = preparedServices.filter((service) => needsSeparateServers(lab, service));
   const users = [lab.scenario, services, lab.snat, lab.vrrp, getRoutingDomains(lab), lab.scripts];
   const named = new Set(JSON.stringify(users).match(/[\w-]+/g));
-  const groups = groupAlikeServers(nodes.filter(({ name }) => !named.has(name)))
+  const groups = groupPoolableServers(nodes.filter(({ name }) => !named.has(name)))
     .flatMap((servers) => separateByEndpoint(lab, servers))
     .filter((servers) => servers.length > 1);
   if (groups.length === 0) return lab;

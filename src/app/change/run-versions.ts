@@ -6,6 +6,7 @@ import type { EventSink } from '../../core/events.ts';
 import { getRequestLabel, mapVersions, type Versions } from '../../core/model/change.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { listServices } from '../../core/model/lookup.ts';
+import { ALIKE_SERVICES } from '../../core/model/service-classes.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { pluralize } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
@@ -119,8 +120,11 @@ function listBlockedInEither(runs: Versions<VersionRun>): readonly string[] {
 /** Lists the labels of the services that fail without any fault. */
 function listBrokenServices({ results }: VersionRun): readonly string[] {
   const responses = results.filter(({ id }) => id === 'service.responds');
-  const firstResponses = uniqueBy(responses, ({ subject }) => subject);
-  return firstResponses.filter(({ verdict }) => verdict !== 'passed').map(({ subject }) => subject);
+  const firstResponses = uniqueBy(responses, ({ subject, unpassedServices }) =>
+    unpassedServices ? ALIKE_SERVICES : subject,
+  );
+  const failures = firstResponses.filter(({ verdict }) => verdict !== 'passed');
+  return failures.flatMap(({ subject, unpassedServices = [subject] }) => unpassedServices);
 }
 
 /** Returns a lab with only these steps, and without the broken services. Its findings have been reported already. */

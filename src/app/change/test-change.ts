@@ -6,7 +6,7 @@ import { mapVersions, type Snapshot, type Versions } from '../../core/model/chan
 import type { Lab } from '../../core/model/lab.ts';
 import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
 import { hasUnreadNodes } from '../../core/model/machine.ts';
-import { isServiceStep } from '../../core/model/service-classes.ts';
+import { isServiceContract } from '../../core/model/service-classes.ts';
 import type { Step } from '../../core/model/step.ts';
 import { compareBehaviour } from '../../report/change/behaviour.ts';
 import { compareChecks, compareOutages } from '../../report/change/checks.ts';
@@ -130,7 +130,7 @@ function grepVersions(planned: Versions<Lab>, grep: RegExp): Versions<Lab> {
   );
   if (keys.length === 0 && !selectsRollout(grep)) throw createNoMatchFailure(grep.source, 1);
   // Every comparison needs the snapshots, and a rollout needs to know which services work.
-  const isNeeded = (step: Step) => step.kind === 'change' || (isServiceStep(step) && selectsRollout(grep));
+  const isNeeded = (step: Step) => step.kind === 'change' || (isServiceContract(step) && selectsRollout(grep));
   return mapVersions((version) => {
     const lab = planned[version];
     return { ...lab, scenario: lab.scenario.filter((step) => isNeeded(step) || keys.includes(getStepKey(lab, step))) };

@@ -8,6 +8,7 @@ import { INTERRUPTED, usageError } from '../../core/errors/failure.ts';
 import type { Event } from '../../core/events.ts';
 import type { Lab as LabModel } from '../../core/model/lab.ts';
 import { DEFAULT_BOOT_TIMEOUT_MS } from '../../core/model/node.ts';
+import { withScenario } from '../../core/model/service-classes.ts';
 import { healAll } from '../../deploy/faults/heal.ts';
 import { LabExecutor } from '../../deploy/lab-executor.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
@@ -276,7 +277,7 @@ async function measureOutage(
   const spec = { runs: 1, flows: 1, ...options };
   validateMeasurement(spec);
   const step = buildMeasurementStep(lab, spec);
-  const report = await test({ ...lab, scenario: [step] });
+  const report = await test(withScenario(lab, [step]));
   const { measured, budgetMs, uncertaintyMs } = summarizeMeasurement(step, report);
   const metrics = Object.fromEntries(measured.map((m) => [m.name, m.distribution]));
   return { report, budgetMs, uncertaintyMs, metrics };

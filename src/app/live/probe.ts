@@ -10,7 +10,7 @@ import { discoverServices } from '../../verify/actions/discover-services.ts';
 import type { ProbeSeries } from '../../verify/analysis/samples.ts';
 import { Probes } from '../../verify/collect/probes.ts';
 import type { Recorder } from '../../verify/collect/recorder.ts';
-import { listAllSeries } from '../../verify/prediction/probe-series.ts';
+import { listAllSeries, listRepresentatives } from '../../verify/prediction/probe-series.ts';
 import type { ProbeSample } from '../../verify/recording/entries.ts';
 
 /** Intervals between connections. Probing is the main cost of an open page, so it slows down while the lab is idle. */
@@ -112,7 +112,7 @@ export class LiveProbe {
       if (!this.discoveredLab) return 'detecting the services';
     }
     const { lab } = this.#recorder;
-    const [service] = listServices(lab);
+    const [service] = listRepresentatives(lab);
     if (!service) return 'the lab has no service';
     if (getServiceApp(service).oneWay) return `${service.name} does not respond to datagrams by design`;
     const clients = getServiceClients(lab, service).flatMap(({ name }) => (nodes.get(name)?.running ? name : []));
@@ -122,7 +122,7 @@ export class LiveProbe {
 
   /** Observes the services, unless the protocol of the first is known. That takes seconds if a service is down. */
   async #discover(declared: Lab): Promise<void> {
-    const [known] = this.discoveredLab ? listServices(this.discoveredLab) : [];
+    const [known] = this.discoveredLab ? listRepresentatives(this.discoveredLab) : [];
     const isDue = !this.#isDiscovering && performance.now() >= this.#nextDiscoveryMs;
     if (!isDue || (known && !('needsDetection' in known))) return;
     this.#isDiscovering = true;

@@ -12,6 +12,7 @@ import {
 } from '../../core/model/lookup.ts';
 import { getSchedulableServers } from '../../core/model/scheduling.ts';
 import type { VirtualService } from '../../core/model/service.ts';
+import { isAlikeService } from '../../core/model/service-classes.ts';
 import type { Expectation, FaultStep } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { formatEndpoint, isLoopback } from '../../core/net/cidr.ts';
@@ -95,7 +96,8 @@ export function expectStrandedServices(
         segments.some((segment) => tracksSegment(other, segment)) &&
         (other === vrrp || (vrrp.sync && other.sync === vrrp.sync)),
     );
-  return lab.services.flatMap((service): Expectation | [] => {
+  const representatives = lab.services.filter(({ name }) => !isAlikeService(lab, name));
+  return representatives.flatMap((service): Expectation | [] => {
     const vrrp = instances.find(({ addresses }) => addresses.some(({ address }) => address === service.vip));
     const nodes = [...new Set(getSchedulableServers(service).map(({ node }) => node))];
     const isCutOff = nodes.every((name) => getNode(lab, name).interfaces.every((i) => segments.includes(i.segment)));

@@ -37,7 +37,6 @@ import { getProxyProgram } from '../../programs/index.ts';
 import type { DeriveContext } from './context.ts';
 import { hasStandInRoute, listRedundantNextHops } from './routing.ts';
 import { hasStandIn } from './scripts.ts';
-import type { ServiceClasses } from './service-classes.ts';
 import { type Checker, checksApplication } from './services.ts';
 import { listUnknownPeers } from './unknown-timers.ts';
 
@@ -244,6 +243,17 @@ export function sampleServers({ lab, servers, classes }: ScenarioContext): reado
   return classes ? sampleServerClasses(lab, servers, classes) : sampleFewServers(servers);
 }
 
+/** The classes of a large cluster. See service-classes.ts. */
+export interface ServiceClasses {
+  /** See `Lab.representatives`. */
+  readonly representatives: Readonly<Record<string, string>>;
+  /** Returns a key that is equal for the servers that have the same settings and path, in services of one class. */
+  readonly getServerKey: (service: Service, node: string) => string;
+}
+
+/** Of more classes of servers than this, some take no faults. */
+const MAX_SERVER_CLASSES = 16;
+
 /** The roles of one node. */
 type ServerRoles = readonly [ServerRole, ...ServerRole[]];
 
@@ -255,7 +265,7 @@ function sampleServerClasses(lab: Lab, roles: readonly ServerRole[], classes: Se
     .sort((a, b) => a.length - b.length)
     .flatMap((members) => members.find(isTestedInFull)?.node ?? []);
   const rolesByNode = groupBy(roles.filter(isTestedInFull), ({ node }) => node);
-  const sample = [...new Set(nodes)].slice(0, MAX_SAMPLED_SERVERS + MAX_FURTHER_BACKENDS);
+  const sample = [...new Set(nodes)].slice(0, MAX_SERVER_CLASSES);
   return sample.map((node) => requireDefined(rolesByNode.get(node), `role of ${node}`));
 }
 
@@ -266,9 +276,11 @@ function sampleFewServers(roles: readonly ServerRole[]): readonly ServerRoles[] 
   const servers = [...groupBy(interleaved, ({ node }) => node).values()];
   const firstOfEachKind = [...groupBy(servers, getServerKind).values()].map(([first]) => first);
   const ordered = [...new Set([...firstOfEachKind, ...servers])];
-  const size = MAX_SAMPLED_SERVERS;
   // The last server of a list is the likeliest to differ from the others.
-  const sample = ordered.length > size ? [...ordered.slice(0, size - 1), ...ordered.slice(-1)] : ordered;
+  const sample =
+    ordered.length > MAX_SAMPLED_SERVERS
+      ? [...ordered.slice(0, MAX_SAMPLED_SERVERS - 1), ...ordered.slice(-1)]
+      : ordered;
   const unusual = firstOfEachKind.filter((own) => own.some(({ checkTarget }) => checkTarget !== 'agent'));
   const chosen = new Set([...sample, ...unusual]);
   // Each backend of a proxy has its own checks and retries, so a server of another says nothing about it.

@@ -75,7 +75,8 @@ export function withDerivedScenario(described: Lab, context: DeriveContext): Lab
   const vrrp = described.vrrp.map((instance) =>
     instance.preempt ? instance : { ...instance, contenders: listLastingMasters(instance, context) },
   );
-  const classes = findServiceClasses({ ...described, vrrp }, context);
+  const servers = listServerRoles(described, context);
+  const classes = findServiceClasses({ ...described, vrrp }, servers, context);
   const lab = { ...described, vrrp, ...(classes && { representatives: classes.representatives }) };
   noteUntestedFailover(lab, context);
   if (lab.timeouts && lab.services.some(({ protocol }) => protocol === 'tcp'))
@@ -83,7 +84,6 @@ export function withDerivedScenario(described: Lab, context: DeriveContext): Lab
       undefined,
       `no connection is idle for ${formatMs(lab.timeouts.tcpMs)}, after which the directors drop it`,
     );
-  const servers = listServerRoles(lab, context);
   const localServers = listLocalServerRoles(lab, context);
   const scenario = listSteps({ ...context, lab, servers, localServers, classes });
   const findings = [...(lab.findings ?? []), ...findVoidPromises(lab)];

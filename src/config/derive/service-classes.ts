@@ -26,53 +26,56 @@ import {
   type Service,
   type VirtualService,
 } from '../../core/model/service.ts';
-import { listGroups, toSortedSet } from '../../core/util/lists.ts';
+import { groupBy, listGroups, toSortedSet } from '../../core/util/lists.ts';
 import type { DeriveContext } from './context.ts';
+import { getServerKind, type ServerRole, type ServiceClasses } from './parts.ts';
 import { StatementPatterns } from './statement-patterns.ts';
 
 /** A cluster with no more services and servers than this has each service tested in full. */
 const MAX_SERVICES_IN_FULL = 8;
 const MAX_SERVERS_IN_FULL = 16;
 
-export interface ServiceClasses {
-  /** See `Lab.representatives`. */
-  readonly representatives: Readonly<Record<string, string>>;
-  /** Returns a key that is equal for the servers that have the same settings and path, in services of one class. */
-  readonly getServerKey: (service: Service, node: string) => string;
-}
-
 /** Returns the classes of a large cluster, or undefined for a small one. */
-export function findServiceClasses(lab: Lab, context: DeriveContext): ServiceClasses | undefined {
+export function findServiceClasses(
+  lab: Lab,
+  roles: readonly ServerRole[],
+  context: DeriveContext,
+): ServiceClasses | undefined {
   const services = listServices(lab);
   const serverCount = new Set(services.flatMap(listServerNodes)).size;
   if (services.length <= MAX_SERVICES_IN_FULL && serverCount <= MAX_SERVERS_IN_FULL) return undefined;
-  const files = new StatementPatterns(lab, context);
+  const patterns = new StatementPatterns(lab, context);
+  const rolesByService = groupBy(roles, ({ service }) => service.name);
   const describeServer = (service: Service, node: string) => {
     const server = getNode(lab, node);
-    const mentions = getNodeAddresses(server).map((address) => files.describeMentions(address));
-    return JSON.stringify([getServerPathKey(server), mentions, files.describeServer(service, node)]);
+    const mentions = getNodeAddresses(server).map((address) => patterns.describeMentions(address));
+    return JSON.stringify([getServerPathKey(server), mentions, patterns.describeServer(service, node)]);
   };
   const describeService = (service: Service) => {
     if (!canHaveClass(lab, service)) return service.name;
     const servers = toSortedSet(listServerNodes(service).map((node) => describeServer(service, node)));
+    const serverKinds = getServerKind(rolesByService.get(service.name) ?? []);
     const instance = findVrrpInstanceByAddress(lab, service.vip);
     const statements = [
-      files.describeService(service),
-      files.describeMentions(service.vip),
-      instance && files.describeInstance(instance),
+      patterns.describeService(service),
+      patterns.describeMentions(service.vip),
+      instance && patterns.describeInstance(instance),
     ];
-    return JSON.stringify([describeSettings(service), describePath(lab, service), servers, statements]);
+    return JSON.stringify([describeSettings(service), describePath(lab, service), servers, serverKinds, statements]);
   };
   const classes = listGroups(services, describeService);
-  const representatives = Object.fromEntries(classes.flatMap((members) => assignRepresentative(lab, members)));
+  const positions = new Map(listVrrpAddresses(lab).map((address, i) => [address, i]));
+  const representatives = Object.fromEntries(classes.flatMap((members) => assignRepresentative(members, positions)));
   const getServerKey = (service: Service, node: string) =>
     `${representatives[service.name] ?? service.name} ${describeServer(service, node)}`;
   return { representatives, getServerKey };
 }
 
 /** A master announces its VIPs in order, so the last one has the longest outage. */
-function assignRepresentative(lab: Lab, members: readonly [Service, ...Service[]]): (readonly [string, string])[] {
-  const positions = new Map(listVrrpAddresses(lab).map((address, i) => [address, i]));
+function assignRepresentative(
+  members: readonly [Service, ...Service[]],
+  positions: ReadonlyMap<string, number>,
+): (readonly [string, string])[] {
   const getPosition = ({ vip }: Service) => positions.get(vip) ?? 0;
   const representative = members.reduce((best, other) => (getPosition(other) > getPosition(best) ? other : best));
   return members.filter((member) => member !== representative).map(({ name }) => [name, representative.name]);

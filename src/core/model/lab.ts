@@ -67,7 +67,7 @@ export interface Lab {
   readonly omittedGroups?: readonly string[];
   /**
    * Set for the derived scenario of a large cluster. For each service that is only checked together with the others, it has the name
-   * of the one with the same settings and path that is tested in full. See service-classes.ts.
+   * of the one with the same settings and path that is tested in full. It is empty if all services differ. See service-classes.ts.
    */
   readonly representatives?: Readonly<Record<string, string>>;
   /**

@@ -30,7 +30,7 @@ export function listContractSteps(lab: Lab): readonly Step[] {
 }
 
 /** Returns whether a step checks services of a healthy lab, as those of `listContractSteps` do. */
-export function isServiceStep({ kind }: Step): boolean {
+export function isServiceContract({ kind }: Step): boolean {
   return kind === 'contract' || kind === 'alike-services';
 }
 
@@ -39,11 +39,37 @@ export function countClassMembers(lab: Lab, representative: string): number {
   return 1 + Object.values(lab.representatives ?? {}).filter((name) => name === representative).length;
 }
 
-/** Returns a lab whose derived scenario tests these services in full too. */
-export function withOwnClasses(lab: Lab, names: readonly string[]): Lab {
+/** Returns a lab in which each of these services is a class of its own. */
+export function withSeparateClasses(lab: Lab, names: readonly string[]): Lab {
   if (!names.some((name) => isAlikeService(lab, name))) return lab;
   const remaining = Object.entries(lab.representatives ?? {}).filter(([name]) => !names.includes(name));
-  const divided = { ...lab, representatives: Object.fromEntries(remaining) };
-  const otherSteps = lab.scenario.filter((step) => !isServiceStep(step));
+  return { ...lab, representatives: Object.fromEntries(remaining) };
+}
+
+/** Returns a lab with another scenario, which tests in full the services that its steps name. */
+export function withScenario(lab: Lab, scenario: readonly Step[]): Lab {
+  const listNames = (step: Step) => {
+    if ('service' in step) return step.service;
+    return step.kind === 'fault' ? (step.services ?? []) : [];
+  };
+  return { ...withSeparateClasses(lab, scenario.flatMap(listNames)), scenario };
+}
+
+/** Returns a lab whose derived scenario also has the contracts of these services. */
+export function withServicesInFull(lab: Lab, names: readonly string[]): Lab {
+  const divided = withSeparateClasses(lab, names);
+  if (divided === lab) return lab;
+  const otherSteps = lab.scenario.filter((step) => !isServiceContract(step));
   return { ...divided, scenario: [...listContractSteps(divided), ...otherSteps] };
+}
+
+/** Returns a lab in which another member stands for each class whose representative is among these failing services. */
+export function withWorkingRepresentatives(lab: Lab, failing: readonly string[]): Lab {
+  if (!lab.representatives || failing.length === 0) return lab;
+  const members = Object.entries(lab.representatives);
+  const orphans = members.filter(([name, own]) => failing.includes(own) && !failing.includes(name));
+  // The last member of a class overwrites the earlier ones.
+  const successors = new Map(orphans.map(([name, own]) => [own, name]));
+  const reassigned = members.map(([name, own]) => [name, successors.get(own) ?? own] as const);
+  return { ...lab, representatives: Object.fromEntries(reassigned.filter(([name, own]) => name !== own)) };
 }

@@ -5,6 +5,7 @@ import { listRolloutOrder } from '../../cluster/versions.ts';
 import { getRequestLabel, type Versions } from '../../core/model/change.ts';
 import { CHECKS, type CheckId } from '../../core/model/checks.ts';
 import { getRoutingDomains } from '../../core/model/lookup.ts';
+import { ALIKE_SERVICES } from '../../core/model/service-classes.ts';
 import { listStepFaults } from '../../core/model/step.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { formatFirstItems, formatList } from '../../core/text/format.ts';
@@ -31,7 +32,9 @@ function getKind({ id, isHealed }: KeyedResult): string {
 }
 
 function pairChecks(runs: Versions<VersionRun>) {
-  return pairResults(runs.old.results, runs.new.results, (r) => `${r.stepKey} ${getKind(r)} ${r.subject}`);
+  // The subject of a combined result depends on which services have failed.
+  const getSubject = ({ subject, unpassedServices }: KeyedResult) => (unpassedServices ? ALIKE_SERVICES : subject);
+  return pairResults(runs.old.results, runs.new.results, (r) => `${r.stepKey} ${getKind(r)} ${getSubject(r)}`);
 }
 
 /** Returns Infinity for a service that stays down, and undefined for another check. */
@@ -54,6 +57,7 @@ function isWorse(
   servers: readonly string[] = [],
 ): boolean {
   if (isOutageCheck(after.id)) return isClearlyLonger(getOutageMs(after), getOutageMs(before));
+  if (after.unpassedServices?.some((label) => !before.unpassedServices?.includes(label))) return true;
   if (after.facts?.some((fact) => !before.facts?.includes(fact))) return true;
   const isNewServer = (node: string) => servers.includes(node) && before.about?.nodes?.includes(node) === false;
   if (after.about?.nodes?.some(isNewServer)) return true;

@@ -121,7 +121,7 @@ function describeSkippedSteps(full: Lab, tested: Lab, reason: string): readonly 
   if (skipped.length === 0) return [];
   const alikeCount = skipped.some(({ kind }) => kind === 'alike-services') ? listAlikeServices(tested).length : 0;
   const contractCount = skipped.filter(({ kind }) => kind === 'contract').length + alikeCount;
-  const services = `${pluralize(contractCount, 'other service')}, apart from their responses, settings and rollout`;
+  const services = `${pluralize(contractCount, 'other service')}, apart from their responses${alikeCount > 0 ? ' and settings' : ', settings and rollout'}`;
   const faultSteps = skipped.filter((step) => step.kind === 'fault');
   const faults = faultSteps.map(({ faults }) => faults.map(({ text }) => text).join(' + ')).join(', ');
   const details = [contractCount > 0 ? services : '', faults].filter(Boolean);

@@ -10,6 +10,7 @@ import { type HopEndpoint, type PacketAddresses, type TracedPath, tracePacket } 
 import type { Lab } from '../../core/model/lab.ts';
 import { getAddressFamily, getNode, getNodeAddresses, getRealServerName } from '../../core/model/lookup.ts';
 import { isVirtualService, type Service } from '../../core/model/service.ts';
+import { withSeparateClasses } from '../../core/model/service-classes.ts';
 import type { SnatRule } from '../../core/model/snat.ts';
 import { isInNetwork } from '../../core/net/cidr.ts';
 import { escapeToSingleLine, mapStrings } from '../../core/text/escape.ts';
@@ -19,7 +20,10 @@ import { declareStepChecks } from '../../verify/steps/plan.ts';
 
 /** Returns one walkthrough per distinct path and forwarding mode, with the contract checks that verify it. */
 export function buildServiceWalkthroughs(lab: Lab, service: Service): readonly PacketWalkthrough[] {
-  const contract = declareStepChecks(lab, { kind: 'contract', service: service.name });
+  const contract = declareStepChecks(withSeparateClasses(lab, [service.name]), {
+    kind: 'contract',
+    service: service.name,
+  });
   // Omit the checks of other addresses, such as the gateway of the real servers.
   const checks = contract.filter(({ id, subject }) => id !== 'vip.arp' || subject === service.name);
   if (!isVirtualService(service)) return [traceBlackBoxPath(lab, service, checks)];

@@ -95,8 +95,10 @@ function selectTrafficResults(lab: Lab, report: Report, results: readonly CheckR
 /** Makes a fault inconclusive if it has failed only checks that failed without it. Those may hide its effect, so it cannot pass. */
 function discountEarlierFailures(row: StepResult, earlier: readonly CheckResult[]): StepResult {
   if (!isFault(row) || row.outcome !== 'failed') return row;
-  const isRepeated = ({ id, subject }: CheckResult) =>
-    earlier.some((other) => other.verdict === 'failed' && other.id === id && other.subject === subject);
+  const listSubjects = ({ subject, unpassedServices = [subject] }: CheckResult) => unpassedServices;
+  const hasFailed = (id: string, subject: string) =>
+    earlier.some((other) => other.verdict === 'failed' && other.id === id && listSubjects(other).includes(subject));
+  const isRepeated = (result: CheckResult) => listSubjects(result).every((subject) => hasFailed(result.id, subject));
   const failures = row.results.filter(({ verdict }) => verdict === 'failed');
   return failures.every(isRepeated) ? { ...row, outcome: 'inconclusive', repeatsFailures: true } : row;
 }
@@ -211,9 +213,12 @@ function formatAlikeServices(lab: Lab, row: StepResult): readonly string[] {
       `  ${MARKS[row.outcome]} ${row.outcome === 'inconclusive' ? 'were not fully tested' : 'have a problem'}`,
     ];
   const workingCount = services.length - unpassed.size;
+  const results = row.results.map((result) =>
+    result.unpassedServices?.includes(worst.name) === false ? { ...result, verdict: 'passed' as const } : result,
+  );
   return [
     describeService(lab, worst),
-    `  ${MARKS[row.outcome]} ${describeContract(row, worst)}`,
+    `  ${MARKS[row.outcome]} ${describeContract({ ...row, results }, worst)}`,
     ...(unpassed.size > 1
       ? [`  ${MARKS[row.outcome]} ${pluralize(unpassed.size - 1, 'other service')} did not pass either`]
       : []),

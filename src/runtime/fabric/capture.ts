@@ -12,6 +12,9 @@ import type { Engine, ExecStream } from '../engine/engine.ts';
  */
 const MAX_BUFFERED_PACKETS = 600_000;
 
+/** With this many buffered packets, expendable ones are left out. */
+const PLENTY_OF_PACKETS = 100_000;
+
 /** Timeout for starting, flushing or stopping a capture. */
 const CAPTURE_TIMEOUT_MS = 10_000;
 
@@ -53,6 +56,7 @@ export class PacketCapture extends PacketStore {
   readonly #program: ExecStream;
   readonly #segments: readonly SegmentCapture[];
   readonly #maxPackets: number;
+  readonly #isExpendable: PacketCaptureOptions['isExpendable'];
   readonly #reader = new PcapReader();
   readonly #gaps: CaptureGap[] = [];
   /** The program writes one sync record at startup, and one for each request. A guest with virtual time ends every turn with one. */
@@ -64,13 +68,20 @@ export class PacketCapture extends PacketStore {
   /** Why the capture can no longer be complete. */
   #error: string | undefined;
 
-  constructor(program: ExecStream, clock: Clock, segments: readonly string[], sink: FrameSink, maxPackets: number) {
+  constructor(
+    program: ExecStream,
+    clock: Clock,
+    segments: readonly string[],
+    sink: FrameSink,
+    options: PacketCaptureOptions,
+  ) {
     super();
     this.#program = program;
     this.#progress = new Notifier(clock);
     this.#clock = clock;
     this.#segments = segments.map((name) => ({ name, frameCount: 0, dropCount: 0 }));
-    this.#maxPackets = maxPackets;
+    this.#maxPackets = options.maxPackets ?? MAX_BUFFERED_PACKETS;
+    this.#isExpendable = options.isExpendable;
     program.stdout.on('data', (chunk: Buffer) => this.#read(chunk, sink));
     program.stderr.on('data', (chunk: Buffer) => {
       this.#messages += chunk.toString();
@@ -148,7 +159,8 @@ export class PacketCapture extends PacketStore {
       return;
     }
     const packet = parsePacket(frame, segment.name, ++segment.frameCount);
-    this.add(packet);
+    const isLeftOut = this.size >= PLENTY_OF_PACKETS && this.#isExpendable?.(packet);
+    if (!isLeftOut) this.add(packet);
     sink(frame, packet);
   }
 
@@ -183,6 +195,8 @@ export interface PacketCaptureOptions {
   readonly filter?: string;
   /** Capturing stops when more packets than this are buffered. */
   readonly maxPackets?: number;
+  /** Returns whether a packet may be left out of a buffer that is filling up. The sink still gets it. */
+  readonly isExpendable?: (packet: Packet) => boolean;
 }
 
 /** Returns whether a fabric command is an unfiltered capture, as started by tests and measurements. */
@@ -199,10 +213,11 @@ export async function startPacketCapture(
   fabric: string,
   segments: readonly string[],
   sink: FrameSink,
-  { signal, labRemoved, filter = '', maxPackets = MAX_BUFFERED_PACKETS }: PacketCaptureOptions = {},
+  options: PacketCaptureOptions = {},
 ): Promise<PacketCapture> {
+  const { signal, labRemoved, filter = '' } = options;
   const program = await engine.execStream(fabric, [PROGRAM, filter, ...segments]);
-  const capture = new PacketCapture(program, engine.clock, segments, sink, maxPackets);
+  const capture = new PacketCapture(program, engine.clock, segments, sink, options);
   await capture.waitUntilStarted(signal).catch(async (error: unknown) => {
     await capture.close(labRemoved);
     throw error;

@@ -13,7 +13,7 @@ import { type InventedPart, isInventedNode } from '../../core/model/invented-par
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode, listServices } from '../../core/model/lookup.ts';
 import { isVirtualService, type Service } from '../../core/model/service.ts';
-import { isServiceStep } from '../../core/model/service-classes.ts';
+import { isServiceContract } from '../../core/model/service-classes.ts';
 import { type ChangeStep, KEEPALIVED } from '../../core/model/step.ts';
 import { describeNodeEdit, planRolloutEdit } from '../../deploy/edit/plan-edit.ts';
 import type { VersionRun } from './runs.ts';
@@ -118,14 +118,12 @@ export function buildRolloutLab(
   const labs = withSharedStandIns(versions);
   const { requests = [], vips = [], affected = [] } = runs.old.lab.change ?? {};
   const both = [runs.old, runs.new];
-  const contractResults = both.flatMap(({ results }) => results).filter((r) => isServiceStep(r.definition));
+  const contractResults = both.flatMap(({ results }) => results).filter((r) => isServiceContract(r.definition));
   const failures = contractResults.filter(({ id, verdict }) => id === 'service.responds' && verdict === 'failed');
   const services = listServices(labs.old).flatMap((service): RolloutService | [] => {
     const label = getRequestLabel(service);
     const responses = [snapshots.old, snapshots.new].map((snapshot) => snapshot.responses[label]);
-    const isBroken = failures.some(
-      ({ subject, unpassedServices = [] }) => subject === label || unpassedServices.includes(service.name),
-    );
+    const isBroken = failures.some(({ subject, unpassedServices = [subject] }) => unpassedServices.includes(label));
     if (!responses.every(isServed) || isBroken) return [];
     return {
       name: service.name,
@@ -137,8 +135,11 @@ export function buildRolloutLab(
   services.sort((a, b) => Number(affected.includes(b.name)) - Number(affected.includes(a.name)));
   const acceptAnyPage = <S extends Service>(service: S): S => ({ ...service, response: {} });
   const { findings: _, sourceMap: __, caveats: ___, blackBoxServices, ...lab } = withSlowerTimers(labs.old, labs);
+  // The comparison has chosen the changed services that are tested in full.
+  const { representatives } = runs.old.lab;
   return {
     ...lab,
+    ...(representatives && { representatives }),
     services: lab.services.map(acceptAnyPage),
     ...(blackBoxServices && { blackBoxServices: blackBoxServices.map(acceptAnyPage) }),
     inventedParts: [...listOutdatedRouters(labs), ...(lab.inventedParts ?? [])],

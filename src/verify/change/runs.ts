@@ -3,15 +3,16 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { CheckResult, EventSink } from '../../core/events.ts';
-import { SNAPSHOT_FILE, type Snapshot } from '../../core/model/change.ts';
+import { getRequestLabel, SNAPSHOT_FILE, type Snapshot } from '../../core/model/change.ts';
 import type { Lab } from '../../core/model/lab.ts';
+import { getAnyService } from '../../core/model/lookup.ts';
 import type { Step } from '../../core/model/step.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import type { TestRun } from '../scenario/plan-run.ts';
 import { type TestOutcome, testLab } from '../scenario/test-lab.ts';
 import { getStepKey, withServiceLabels } from './scenarios.ts';
 
-/** A result whose `subject` and `service` name a service by its label. */
+/** A result whose `subject`, `service` and `unpassedServices` name a service by its label. */
 export interface KeyedResult extends CheckResult {
   readonly stepKey: string;
   readonly definition: Step;
@@ -66,7 +67,9 @@ export async function runVersion(
 
 function labelResult(lab: Lab, result: CheckResult): CheckResult {
   const subject = withServiceLabels(lab, result.subject);
-  return { ...result, subject, ...(result.service && { service: withServiceLabels(lab, result.service) }) };
+  const service = result.service && withServiceLabels(lab, result.service);
+  const unpassedServices = result.unpassedServices?.map((name) => getRequestLabel(getAnyService(lab, name)));
+  return { ...result, subject, ...(service && { service }), ...(unpassedServices && { unpassedServices }) };
 }
 
 /** Lists the keys of the fault steps that did not run, because an earlier check had failed. */

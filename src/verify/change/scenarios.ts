@@ -7,7 +7,12 @@ import { getRequestLabel, mapVersions, type Versions } from '../../core/model/ch
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode, getRoutingDomains, isDirector, listServices, listVrrpAddresses } from '../../core/model/lookup.ts';
 import { type BlackBoxService, getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
-import { getRepresentative, isAlikeService, isServiceStep, withOwnClasses } from '../../core/model/service-classes.ts';
+import {
+  getRepresentative,
+  isAlikeService,
+  isServiceContract,
+  withServicesInFull,
+} from '../../core/model/service-classes.ts';
 import { type FaultStep, getExpectations, type Step } from '../../core/model/step.ts';
 import { substituteNames } from '../../core/text/output-diff.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
@@ -16,7 +21,7 @@ import { getStepHandler } from '../steps/plan.ts';
 import type { ChangedLine } from './lines.ts';
 
 /** A lab with more services runs only the steps that a change can affect. */
-const MAX_SERVICES_IN_FULL = 8;
+const MAX_SERVICES_WITH_ALL_STEPS = 8;
 
 /** Returns the step that kills the master, if another can take over. */
 export function createFailoverStep(lab: Lab): FaultStep | undefined {
@@ -97,12 +102,13 @@ function narrowScenario(lab: Lab, affected: readonly Service[], servers: readonl
     step.faults
       .slice(-1)
       .some(({ kind, node }) => ['stop', 'kill', 'close', 'hang'].includes(kind) && nodes.includes(node));
+  const inFull = affected.filter(({ name }) => !isAlikeService(lab, name));
   // The scenario of a large lab stops only a sample of its servers.
   const unsampled = servers
     .filter((node) => !lab.scenario.some((step) => isFailure(step, [node])))
-    .filter((node) => affected.map(listServerNodes).some((nodes) => nodes[1] && nodes.includes(node)))
+    .filter((node) => inFull.map(listServerNodes).some((nodes) => nodes[1] && nodes.includes(node)))
     .flatMap((node) => createFaultStep(lab, `stop:${node}/${listNodePrograms(lab, getNode(lab, node))[0]}`));
-  const affectsAlike = names.some((name) => isAlikeService(lab, name));
+  const affectsAlike = inFull.length < affected.length;
   const scenario = [
     ...lab.scenario.filter(({ kind }) => kind === 'contract' || (kind === 'alike-services' && affectsAlike)),
     ...lab.scenario.filter(
@@ -172,7 +178,7 @@ function withSameClasses(labs: Versions<Lab>, listAffected: (lab: Lab) => readon
   const labels = new Set([...both.flatMap((lab) => listOwn(lab, listServices(lab))), ...samples].map(getRequestLabel));
   return mapVersions((version) => {
     const names = listServices(labs[version]).flatMap((s) => (labels.has(getRequestLabel(s)) ? s.name : []));
-    return withOwnClasses(labs[version], names);
+    return withServicesInFull(labs[version], names);
   });
 }
 
@@ -182,7 +188,7 @@ function withSameClasses(labs: Versions<Lab>, listAffected: (lab: Lab) => readon
  */
 export function planComparison(labs: Versions<Lab>, lines: readonly ChangedLine[] | undefined) {
   const both = [labs.old, labs.new];
-  const isLarge = both.every((lab) => lab.hasDerivedScenario && listServices(lab).length > MAX_SERVICES_IN_FULL);
+  const isLarge = both.every((lab) => lab.hasDerivedScenario && listServices(lab).length > MAX_SERVICES_WITH_ALL_STEPS);
   const labels =
     isLarge && lines?.[0] && lines.every(({ services }) => services)
       ? lines.flatMap((l) => l.services ?? [])
@@ -201,7 +207,8 @@ export function planComparison(labs: Versions<Lab>, lines: readonly ChangedLine[
     const full = withStepsOfBoth(comparable[version], comparable[other]);
     const affected = listAffected(full);
     let lab = labels ? narrowScenario(full, affected, [...new Set(servers)]) : full;
-    if (lines?.length === 0 && lab.hasDerivedScenario) lab = { ...lab, scenario: lab.scenario.filter(isServiceStep) };
+    if (lines?.length === 0 && lab.hasDerivedScenario)
+      lab = { ...lab, scenario: lab.scenario.filter(isServiceContract) };
     const index = lab.startsUnconfigured ? lab.scenario.length : 0;
     return {
       ...lab,

@@ -25,7 +25,9 @@ export function combineAlikeChecks(lab: Lab, checks: readonly Check[]): readonly
       subject: ALIKE_SERVICES,
       expected: `${first.subject}: ${first.expected}${others}`,
       waitMs: members.reduce((maxMs, { waitMs = 0 }) => Math.max(maxMs, waitMs), 0),
-      evaluate: first.evaluate,
+      evaluate() {
+        throw new Error(`the members of ${first.id} must be evaluated in its place`);
+      },
       members,
     };
   });
@@ -33,7 +35,8 @@ export function combineAlikeChecks(lab: Lab, checks: readonly Check[]): readonly
 
 /** Returns the outcome of a combined check. Unless all have passed, it is that of the worst service, so that the diagnosis follows it. */
 export function combineOutcomes({ id, subject, expected }: Check, outcomes: readonly Outcome[]): Outcome {
-  const getRank = ({ verdict }: Outcome) => WORST_FIRST.indexOf(verdict);
+  // A stall can excuse a failure with a timing, and must not excuse the others with it.
+  const getRank = ({ verdict, timing }: Outcome) => 2 * WORST_FIRST.indexOf(verdict) + Number(timing !== undefined);
   const worst = outcomes.reduce((worse, other) => (getRank(other) < getRank(worse) ? other : worse));
   const unpassed = outcomes.filter(({ verdict }) => verdict !== 'passed' && verdict !== 'measured');
   const unpassedServices = [...new Set(unpassed.map((outcome) => outcome.subject))];

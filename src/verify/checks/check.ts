@@ -137,7 +137,7 @@ export function withProbesPaused(stages: readonly Stage[]): readonly Stage[] {
 /** Returns one stage with the actions and checks of several, which must have no prerequisites of their own. */
 export function mergeStages(stages: readonly Stage[]): Stage {
   return {
-    actions: stages.flatMap(({ actions = [] }) => actions),
+    actions: [...new Set(stages.flatMap(({ actions = [] }) => actions))],
     checks: stages.flatMap(({ checks = [] }) => checks),
   };
 }

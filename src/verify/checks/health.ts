@@ -331,7 +331,7 @@ export function planHealthResults(lab: Lab, service: VirtualService, reusesReadi
 }
 
 /** Like `planHealthResults`, for many services with one wait. */
-export function planAllHealthResults(lab: Lab, all: readonly VirtualService[]): Stage {
+export function planAlikeHealthResults(lab: Lab, all: readonly VirtualService[]): Stage {
   const services = all.filter((service) => canHaveHealthChecks(lab, service));
   if (services.length === 0) return {};
   const action: Action<readonly DirectorCheckers[]> = {

@@ -72,7 +72,12 @@ export function excuseInventedParts(
   if (result.verdict !== 'failed')
     return doubtAsymmetricPath(doubtBypassedCut(result, inventedParts, recording), inventedParts, recording);
   const parts = [...(recording ? listObservedParts(recording) : []), ...inventedParts];
-  const part = parts.find((one) => mayCause(one, result)) ?? findCause?.();
+  // The result of alike services needs an excuse for each.
+  const subjects = result.unpassedServices ?? [result.subject];
+  const [firstPart, ...otherParts] = subjects.map((subject) =>
+    parts.find((one) => mayCause(one, { ...result, subject })),
+  );
+  const part = (otherParts.includes(undefined) ? undefined : firstPart) ?? findCause?.();
   const excused = prior.filter((earlier) => earlier.step === result.step && earlier.confounder);
   const inherited = CHECKS[result.id].kind === 'files' ? undefined : excused[0]?.confounder;
   const confounder = part ? describeInventedPart(part) : inherited;

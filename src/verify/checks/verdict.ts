@@ -27,11 +27,11 @@ type PriorResult = Pick<
 /** An evaluation after prerequisites have been applied. */
 export interface Outcome extends Omit<Evaluation, 'verdict' | 'explainedBy'>, PriorResult, CheckExpectation {}
 
-/** Returns the latest result of a check. That of an alike service is the result of all, unless the service itself has passed. */
+/** Returns the latest result of a check. A combined result counts for an alike service only if it lists that service as unpassed. */
 function findLatestResult(lab: Lab, { id, subject }: Prerequisite, prior: readonly PriorResult[]) {
-  if (!isAlikeService(lab, subject)) return prior.findLast((result) => result.id === id && result.subject === subject);
-  const combined = prior.findLast((result) => result.id === id && result.unpassedServices);
-  return combined?.unpassedServices?.includes(subject) ? combined : undefined;
+  const isAlike = isAlikeService(lab, subject);
+  const latest = prior.findLast((one) => one.id === id && (one.unpassedServices ? isAlike : one.subject === subject));
+  return latest?.unpassedServices?.includes(subject) === false ? undefined : latest;
 }
 
 /** Names the failed check that blocks these prerequisites, or returns undefined if none does. */

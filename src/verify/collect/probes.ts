@@ -1,6 +1,7 @@
 import { listUnresponsiveNodes } from '../../cluster/faults/server-effects.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { Service } from '../../core/model/service.ts';
+import { isAlikeService } from '../../core/model/service-classes.ts';
 import { getServiceApp, getServiceRequest, listRequestOptions, speaksHttp } from '../../nodes/apps/index.ts';
 import { getExpectedStatus, getRequestTimeoutMs } from '../analysis/requests.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
@@ -80,6 +81,8 @@ export class Probes {
   /** For each series that is failing, how many requests have succeeded since its last loss. */
   readonly #failing = new Map<string, number>();
   readonly #onOutage: () => void;
+  /** The series of the alike services that have taken the place of their representative. */
+  readonly #addedTargets: ProbeSeries[] = [];
   #rates: ProbeRates | undefined;
   #pausedSinceUs: number | undefined;
   #minIntervalMs = 0;
@@ -98,6 +101,7 @@ export class Probes {
 
   /** Starts the probes that are not running, and sets how often they send requests. */
   async setRates(rates: ProbeRates): Promise<void> {
+    await this.#addTargets(rates.series);
     this.#rates = rates;
     const down = listUnresponsiveNodes(this.#recorder.recording.faultsAt());
     const clients = listClients(rates.series).filter((client) => !down.includes(client));
@@ -243,7 +247,18 @@ export class Probes {
   }
 
   #listTargets(client: string): readonly ProbeSeries[] {
-    return listAllSeries(this.#recorder.lab).filter((series) => series.client === client);
+    return [...listAllSeries(this.#recorder.lab), ...this.#addedTargets].filter((series) => series.client === client);
+  }
+
+  /** A probe gets its targets when it starts, so one that lacks any of these series is stopped. */
+  async #addTargets(wanted: readonly ProbeSeries[]): Promise<void> {
+    const { lab } = this.#recorder;
+    const isAdded = (series: ProbeSeries) => this.#addedTargets.some((other) => isSameSeries(other, series));
+    const missing = wanted.filter((series) => isAlikeService(lab, series.service.name) && !isAdded(series));
+    if (missing.length === 0) return;
+    await this.sync();
+    await Promise.all(listClients(missing).map((client) => this.#recorder.stopCollector(COLLECTOR, client)));
+    this.#addedTargets.push(...missing);
   }
 
   #listSessions(series: ProbeSeries): readonly Session[] {

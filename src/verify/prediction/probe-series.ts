@@ -1,7 +1,7 @@
 import { reloadsProxy } from '../../cluster/faults/definitions.ts';
 import { isNodeLoss } from '../../cluster/faults/enumerate.ts';
 import { listUnresponsiveNodes } from '../../cluster/faults/server-effects.ts';
-import { groupAlikeServers } from '../../cluster/server-pools.ts';
+import { groupPoolableServers } from '../../cluster/server-pools.ts';
 import { listExpectedClients } from '../../core/model/client-addresses.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
@@ -65,7 +65,7 @@ export function listRepresentatives(lab: Lab): readonly Service[] {
   return listTestedServices(lab).filter(({ name }) => !isAlikeService(lab, name));
 }
 
-/** Returns every pair of such a service and a client that must reach it. */
+/** Returns every pair of a service that is tested in full and a client that must reach it. */
 export const listAllSeries = memoize((lab: Lab): readonly ProbeSeries[] =>
   listRepresentatives(lab).flatMap((service) =>
     listExpectedClients(lab, service).map(({ name }) => ({ service, client: name })),
@@ -144,7 +144,7 @@ function getBackgroundIntervalMs(all: readonly ProbeSeries[], client: string): n
 
 /** Returns the first of its kind for each of many alike servers, by name. */
 const getServerKinds = memoize((lab: Lab): ReadonlyMap<string, string> => {
-  const groups = groupAlikeServers(listUnpooledNodes(lab));
+  const groups = groupPoolableServers(listUnpooledNodes(lab));
   return new Map(groups.flatMap((group) => group.map((n) => [n.name, group[0].name])));
 });
 

@@ -1,6 +1,10 @@
 import type { CheckResult, EventSink } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
+import { getDirectors, getNodeAddresses } from '../../core/model/lookup.ts';
+import type { VirtualService } from '../../core/model/service.ts';
+import { isAlikeService } from '../../core/model/service-classes.ts';
 import { formatMs } from '../../core/net/duration.ts';
+import type { Packet } from '../../core/net/packet.ts';
 import { ABORT_GRACE_MS, UNDO_TIMEOUT_MS } from '../../deploy/changes.ts';
 import type { LabLease } from '../../deploy/lab-lease.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
@@ -40,7 +44,11 @@ export async function recordScenario(
   const captureWriter =
     run.evidence === 'all' ? createFullCaptureWriter(segments, evidence) : new CaptureSampler(lab, segments, evidence);
   const saveFrame = captureWriter.addFrame.bind(captureWriter);
-  const capture = await startPacketCapture(engine, running.fabric.id, segments, saveFrame, { signal, labRemoved });
+  const capture = await startPacketCapture(engine, running.fabric.id, segments, saveFrame, {
+    signal,
+    labRemoved,
+    isExpendable: createAlikeHealthCheckTest(lab),
+  });
   const emit: EventSink = (event) => {
     if (event.type !== 'check') return context.emit(event);
     captureWriter.addResult(event.result, capture);
@@ -67,4 +75,19 @@ export async function recordScenario(
     const text = `${droppedPackets} packets are missing from the captures of ${running.name}: the machine was too busy`;
     if (droppedPackets > 0) emit({ type: 'note', text });
   }
+}
+
+/**
+ * Creates the test for the packets between a director's own addresses and the real servers of alike services. Thousands of health
+ * checks would fill the buffer within one phase, and their results come from the directors.
+ */
+function createAlikeHealthCheckTest(lab: Lab): (packet: Packet) => boolean {
+  const listServers = (services: readonly VirtualService[]) =>
+    new Set(services.flatMap(({ realServers }) => realServers.map(({ address }) => address)));
+  // A director that masquerades also sends the clients' requests from its own address.
+  const watched = lab.services.filter(({ name, masquerades }) => masquerades || !isAlikeService(lab, name));
+  const servers = listServers(lab.services).difference(listServers(watched));
+  const directors = new Set(getDirectors(lab).flatMap(getNodeAddresses));
+  const isCheck = (from: string, to: string) => directors.has(from) && servers.has(to);
+  return (packet) => 'dst' in packet && (isCheck(packet.src, packet.dst) || isCheck(packet.dst, packet.src));
 }

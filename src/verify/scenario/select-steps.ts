@@ -5,7 +5,7 @@ import type { Lab } from '../../core/model/lab.ts';
 import { hasUnreadNodes } from '../../core/model/machine.ts';
 import { listStepFaults } from '../../core/model/step.ts';
 import { readFileSafely } from '../../core/util/safe-read.ts';
-import { declareStepChecks, getStepHandler } from '../steps/plan.ts';
+import { getStepHandler, planStep } from '../steps/plan.ts';
 
 /**
  * Returns the lab with only the steps that match a pattern, or undefined if none do. The pattern is tested against `LAB
@@ -17,7 +17,9 @@ export function grepLab(lab: Lab, pattern: RegExp): Lab | undefined {
   if (hasUnreadNodes(lab) && !hasOnlyExpectations) return lab;
   const scenario = lab.scenario.filter((step) => {
     const title = `${lab.name} ${getStepHandler(step).title(lab, step)}`;
-    const checks = declareStepChecks(lab, step).map(({ id, subject }) => `${title} ${id} ${subject}`);
+    const planned = planStep(lab, step).stages.flatMap(({ checks }) => checks);
+    const own = planned.flatMap((check) => check.members ?? check);
+    const checks = own.map(({ id, subject }) => `${title} ${id} ${subject}`);
     return [title, ...checks].some((text) => pattern.test(text));
   });
   return scenario.length > 0 ? { ...lab, scenario } : undefined;

@@ -14,11 +14,14 @@ import { REQUESTS_PER_BATCH, readTraffic } from '../analysis/traffic.ts';
 import {
   buildReachabilityCheck,
   buildResponseCheck,
+  planCertificateCheck,
+  planClientsCheck,
   planProxiedServersCheck,
   type ServerUse,
   toServerUse,
 } from '../checks/availability/reachability.ts';
 import { mergeStages, type Prerequisite, type Stage, withPrerequisites } from '../checks/check.ts';
+import { planFtpChecks } from '../checks/forwarding/ftp.ts';
 import type { State } from '../prediction/state.ts';
 import type { Recording } from '../recording/recording.ts';
 
@@ -69,12 +72,21 @@ function planServersCheck(service: VirtualService, earlier: Action<Batches>, sta
   return { actions: [sendMore], checks: [buildReachabilityCheck(service, readUse, state)] };
 }
 
-/** Checks that each of these services responds, and in some states that it uses all of its servers. */
+interface AlikeServiceOptions {
+  readonly requires: (service: Service) => readonly Prerequisite[];
+  /** Returns the names of the clients that must reach a service. */
+  readonly getClients: (service: Service) => readonly string[];
+}
+
+/**
+ * Plans the `responses` of these services, which each state checks. The `details` follow in some states: that a service uses all
+ * of its servers, and whatever its class does not decide, such as its certificate.
+ */
 export function planAlikeServiceChecks(
   services: readonly Service[],
   state: State,
-  requires: (service: Service) => readonly Prerequisite[],
-): readonly Stage[] {
+  { requires, getClients }: AlikeServiceOptions,
+): { readonly responses: Stage; readonly details: readonly Stage[] } {
   const sampledState = { ...state, sampledServices: services.map(({ name }) => name) };
   const plans = services.map((service) => {
     const count = countRequests(service);
@@ -90,14 +102,19 @@ export function planAlikeServiceChecks(
       ? planServersCheck(service, send, state)
       : planProxiedServersCheck(service, send, sampledState);
     const works: Prerequisite = { ...responds, mustPass: true };
+    const others = [
+      ...planClientsCheck(service, getClients(service)),
+      ...planCertificateCheck(service),
+      ...planFtpChecks(service, state),
+    ];
     return {
       responses: { actions: [send], checks: withPrerequisites(requires(service), [responds]) },
       servers: { actions, checks: withPrerequisites([works], checks) },
+      others: withPrerequisites([works], others),
     };
   });
-  const responses = mergeStages(plans.map((plan) => plan.responses));
-  return [
-    { ...responses, waitingFor: 'responses', isConcurrent: services.every(canOverlapRequests) },
-    state.checksEveryServer ? mergeStages(plans.map((plan) => plan.servers)) : {},
-  ];
+  const isConcurrent = services.every(canOverlapRequests);
+  const responses = { ...mergeStages(plans.map((plan) => plan.responses)), waitingFor: 'responses', isConcurrent };
+  const details = [mergeStages(plans.map(({ servers }) => servers)), ...plans.flatMap(({ others }) => others)];
+  return { responses, details: state.checksEveryServer ? details : [] };
 }

@@ -7,7 +7,7 @@ import {
   getServiceVrrpInstances,
   splitServiceByMode,
 } from '../../core/model/lookup.ts';
-import { isVirtualService, type Service, type VirtualService } from '../../core/model/service.ts';
+import { type BlackBoxService, isVirtualService, type Service, type VirtualService } from '../../core/model/service.ts';
 import { listAlikeServices } from '../../core/model/service-classes.ts';
 import type { StepOf } from '../../core/model/step.ts';
 import { modes } from '../../core/modes/index.ts';
@@ -34,7 +34,7 @@ import { buildSnatChecks } from '../checks/forwarding/snat.ts';
 import {
   buildHealthTrafficChecks,
   getHealthPrerequisites,
-  planAllHealthResults,
+  planAlikeHealthResults,
   planHealthResults,
 } from '../checks/health.ts';
 import { buildStandbyCheck, buildVrrpChecks } from '../checks/redundancy/adverts.ts';
@@ -73,8 +73,7 @@ export const contractStepHandler: StepHandler<StepOf<'contract'>> = {
         { checks: vrrpChecks },
         ...routing,
         ...planSteadyState(lab, [service], state),
-        ...planHostPortCheck(lab, service),
-        ...planProxyPersistenceCheck(lab, service),
+        ...planProxyDetails(lab, service),
       ];
     const health = getHealthPrerequisites(lab, service);
     const steady = planSteadyState(lab, [service], state, { extend: (traffic) => planDetails(lab, service, traffic) });
@@ -112,13 +111,18 @@ export const alikeServicesStepHandler: StepHandler<StepOf<'alike-services'>> = {
       new Set(users.flatMap((service) => getServiceVrrpInstances(lab, service)));
     const instances = listInstances(services).difference(listInstances(listRepresentatives(lab)));
     return [
-      planAllHealthResults(lab, virtual),
+      planAlikeHealthResults(lab, virtual),
       { waitingFor: 'the tables to match the lab file', checks: tableChecks },
       { checks: [...instances].flatMap((vrrp) => buildVrrpChecks(lab, vrrp)) },
       ...planSteadyState(lab, services, createHealthyState(lab), { requires }),
+      ...services.flatMap((service) => (isVirtualService(service) ? [] : planProxyDetails(lab, service))),
     ];
   },
 };
+
+function planProxyDetails(lab: Lab, service: BlackBoxService): readonly Stage[] {
+  return [...planHostPortCheck(lab, service), ...planProxyPersistenceCheck(lab, service)];
+}
 
 function planDetails(lab: Lab, service: VirtualService, { send, batches, traffic, responds }: ServiceTraffic) {
   const sendAgain: typeof send.run = async (testbed) => {

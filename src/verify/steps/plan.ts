@@ -1,6 +1,7 @@
 import { type CheckExpectation, toExpectation } from '../../core/model/check-summary.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { listServices } from '../../core/model/lookup.ts';
+import { withWorkingRepresentatives } from '../../core/model/service-classes.ts';
 import type { Step, StepOf } from '../../core/model/step.ts';
 import { combineAlikeChecks } from '../checks/alike-services.ts';
 import { describeExpectation, planExpectation } from '../checks/availability/expectations.ts';
@@ -50,7 +51,8 @@ export function planStep(lab: Lab, step: Step, omittedServices: readonly string[
     occurrences.set(name, count);
     return { ...check, key: count === 1 ? name : `${name} #${count}` };
   };
-  const stages = planStagesWithout(lab, step, omittedServices);
+  const working = withWorkingRepresentatives(lab, omittedServices);
+  const stages = planStagesWithout(working, step, omittedServices);
   return {
     title: handler.title(lab, step),
     repetitions: step.kind === 'fault' ? step.repeat : 1,
@@ -59,7 +61,7 @@ export function planStep(lab: Lab, step: Step, omittedServices: readonly string[
       .map((stage) => ({
         ...stage,
         checks: combineAlikeChecks(
-          lab,
+          working,
           withPrerequisites(stage.requires ?? [], stage.checks ?? []).map(addService),
         ).map(addKey),
       })),

@@ -91,17 +91,21 @@ export function planSteadyState(
   const alike = working.filter(({ name }) => isAlikeService(lab, name));
   // While a fault is active, `failover.master` says where each instance must be.
   const groups = state.faults.length === 0 ? instances.flatMap((vrrp) => buildSyncGroupChecks(lab, vrrp)) : [];
+  const owners = state.hasSplitBrain ? undefined : planAddressChecks(lab, working, instances, state);
+  const { responses, details } = planAlikeServiceChecks(alike, state, { requires, getClients });
+  // It sends requests to all services, so it follows the last.
+  const lastService = listAlikeServices(lab).at(-1) ?? listServices(lab).at(-1);
   return [
-    ...(state.hasSplitBrain ? [] : planAddressChecks(lab, working, instances, state)),
+    ...(owners?.first ?? []),
     ...representatives.flatMap((service) => {
       const slowed =
         state.addedLatencyMs > 0 ? { ...service, latencyMs: (service.latencyMs ?? 0) + state.addedLatencyMs } : service;
       const stages = planServiceChecks(lab, slowed, getClients(service), state, extend);
       return withPrerequisites(requires(service), withProbesPaused(stages));
     }),
-    ...withProbesPaused(planAlikeServiceChecks(alike, state, requires)),
-    // It sends requests to all services, so it follows the last.
-    services.some(({ name }) => name === listServices(lab).at(-1)?.name) ? planServerUseCheck(lab, state) : {},
+    // The reply to a query would correct a stale neighbour entry, which the requests must find.
+    ...withProbesPaused([responses, owners?.ofAlikeServices ?? {}, ...details]),
+    services.some(({ name }) => name === lastService?.name) ? planServerUseCheck(lab, state) : {},
     { checks: [...instances.map((vrrp) => buildStandbyCheck(vrrp, state)), ...groups] },
   ];
 }
@@ -116,27 +120,31 @@ function planAddressChecks(
   services: readonly Service[],
   instances: readonly VrrpInstance[],
   state: State,
-): readonly Stage[] {
+): { readonly first: readonly Stage[]; readonly ofAlikeServices: Stage } | undefined {
   const vips = new Set(listServices(lab).map(({ vip }) => vip));
   const others = instances
     .flatMap(({ addresses }) => addresses.map(({ address }) => ({ name: address, vip: address })))
     .filter(({ vip }) => !vips.has(vip));
-  const addresses = uniqueBy([...services, ...others], ({ vip }) => vip);
+  // A representative takes the place of the alike services on its VIP.
+  const ordered = services.toSorted(
+    (a, b) => Number(isAlikeService(lab, a.name)) - Number(isAlikeService(lab, b.name)),
+  );
+  const addresses = uniqueBy([...ordered, ...others], ({ vip }) => vip);
   const affected = state.faults.flatMap(listFaultNodes);
   const nodes = lab.nodes.map(({ name }) => name).filter((name) => !affected.includes(name));
   // Every director has a VIP to which routers have a host route, and nothing asks for its MAC address.
   const isShared = (service: string) => findRoutingDomain(lab, service)?.members[1] !== undefined;
-  if (addresses.length === 0) return [];
+  if (addresses.length === 0) return undefined;
   const resolved = addresses.filter(({ name }) => !isShared(name));
   const planOwnerChecks = (areAlike: boolean) =>
     resolved
       .filter(({ name }) => isAlikeService(lab, name) === areAlike)
       .map((one) => planVipOwnerCheck(lab, one, state));
-  return withProbesPaused([
-    { actions: [createCacheFlushAction(nodes, state.mayHaveStaleNeighbours ? [] : listUnprobedVips(lab))] },
-    ...planOwnerChecks(false),
-    { ...mergeStages(planOwnerChecks(true)), isConcurrent: true },
-  ]);
+  const flush = createCacheFlushAction(nodes, state.mayHaveStaleNeighbours ? [] : listUnprobedVips(lab));
+  return {
+    first: withProbesPaused([{ actions: [flush] }, ...planOwnerChecks(false)]),
+    ofAlikeServices: { ...mergeStages(planOwnerChecks(true)), isConcurrent: true },
+  };
 }
 
 /** No probe notices if a new master does not announce these VIPs. Their next requests do, if the neighbours keep the old MAC address. */

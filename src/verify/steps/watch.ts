@@ -31,7 +31,7 @@ import { type ProbeSeries, readSeries } from '../analysis/samples.ts';
 import { matchesAny, type TransitionPattern } from '../analysis/transitions.ts';
 import { buildInvariantChecks, type WindowRules } from '../checks/availability/invariants.ts';
 import { type Stage, withProbesPaused } from '../checks/check.ts';
-import { getHealthPrerequisites, planAllHealthResults, planHealthResults } from '../checks/health.ts';
+import { getHealthPrerequisites, planAlikeHealthResults, planHealthResults } from '../checks/health.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { maxFailureDetectionMs } from '../prediction/budget.ts';
 import {
@@ -303,7 +303,7 @@ function planFirstSteadyState(
   const state = { ...createHealthyState(lab, isDeclared), sampledServices, repeatedServices };
   return [
     ...representatives.flatMap((s) => planHealthResults(lab, s, sampledServices.includes(s.name))),
-    planAllHealthResults(lab, alike),
+    planAlikeHealthResults(lab, alike),
     ...planSteadyState(lab, services, state, { requires }),
   ];
 }

@@ -13,7 +13,8 @@ const EDITED_SERVICE = /virtual_server 10\.40\.0\.104 80 \{.*?\n\}\n/s;
 
 /** Imports the pair, with a replacement in one virtual server of the named files. */
 function importEdited(names: readonly string[], text: string, replacement: string): Lab {
-  const edit = (name: string) => FILES[name]?.replace(EDITED_SERVICE, (block) => block.replace(text, replacement)) ?? '';
+  const edit = (name: string) =>
+    FILES[name]?.replace(EDITED_SERVICE, (block) => block.replace(text, replacement)) ?? '';
   return importFixture({ ...FILES, ...Object.fromEntries(names.map((name) => [name, edit(name)])) }).lab;
 }
 

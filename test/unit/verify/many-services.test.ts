@@ -3,7 +3,7 @@ import { buildNodeConfig } from '../../../src/cluster/provision/build-node-confi
 import { withServerPools } from '../../../src/cluster/server-pools.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getHostName, getNode, listServices, requireDefined } from '../../../src/core/model/lookup.ts';
-import { ALIKE_SERVICES, isServiceStep } from '../../../src/core/model/service-classes.ts';
+import { ALIKE_SERVICES, isServiceContract } from '../../../src/core/model/service-classes.ts';
 import type { FaultStep, Step } from '../../../src/core/model/step.ts';
 import { withSharedKernel } from '../../../src/deploy/virtual-lab.ts';
 import { maxUnknownRecoveryMs } from '../../../src/verify/actions/outage.ts';
@@ -97,14 +97,14 @@ describe('a derived scenario with many services', () => {
   it('checks the table, the health checks and the servers of every service at the start', () => {
     const lab = importLab(renderManyServices(21));
     for (const id of ['table.servers', 'table.weight', 'health.result', 'service.responds', 'service.servers'])
-      expect(listSubjects(lab, id, isServiceStep), id).toEqual(['tcp8000', ALIKE_SERVICES]);
+      expect(listSubjects(lab, id, isServiceContract), id).toEqual(['tcp8000', ALIKE_SERVICES]);
   });
 
   it('has one full contract of each class, and says so', () => {
     const lab = importLab(renderManyServices(21));
-    expect(listSubjects(lab, 'service.integrity', isServiceStep)).toEqual(['tcp8000']);
+    expect(listSubjects(lab, 'service.integrity', isServiceContract)).toEqual(['tcp8000']);
     expect(describeSamplingGaps(lab).join()).toContain('20 of 21 services');
-    expect(listSubjects(importLab(renderManyServices(8)), 'service.integrity', isServiceStep)).toHaveLength(8);
+    expect(listSubjects(importLab(renderManyServices(8)), 'service.integrity', isServiceContract)).toHaveLength(8);
   });
 
   it('requests every service on the backup, and after the failback', () => {

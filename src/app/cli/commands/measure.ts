@@ -2,6 +2,7 @@ import { EXIT_CODES } from '../../../core/errors/failure.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { listServices, requireDefined } from '../../../core/model/lookup.ts';
 import { hasUnreadNodes } from '../../../core/model/machine.ts';
+import { withScenario } from '../../../core/model/service-classes.ts';
 import type { Step } from '../../../core/model/step.ts';
 import { formatLatencyMs, formatMs } from '../../../core/net/duration.ts';
 import { formatColumns, pluralize } from '../../../core/text/format.ts';
@@ -59,7 +60,7 @@ export async function runMeasurement(
     const running = (alreadyRunning || needsRunningLab) && (await requireRunningLab(engine, declared.name));
     const lab = running ? await discoverExpectedServices(new LabExecutor(engine, running, signal), declared) : declared;
     const { scenario, summarize } = plan(lab);
-    const run = { lab: { ...lab, scenario }, argument, alreadyRunning, ...getRunSettings(options) };
+    const run = { lab: withScenario(lab, scenario), argument, alreadyRunning, ...getRunSettings(options) };
     const { report, failure } = await withReportFolder(options.report, emit, (folder) =>
       testLab(engine, { ...run, report: folder }, emit, signal),
     );

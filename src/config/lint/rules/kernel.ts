@@ -78,7 +78,7 @@ export const kernelRules = {
   'neighbour-limit': {
     title: 'more servers on the links of a director than its neighbour table holds',
     reason:
-      'The kernel keeps at most gc_thresh3 neighbours for each address family, 1024 by default (ip-sysctl.rst). While the table is full, packets to other servers are dropped, and their health checks fail. The lab has a larger table, so its test does not show that.',
+      'The kernel keeps at most gc_thresh3 neighbours for each address family, 1024 by default (ip-sysctl.rst). While the table is full, packets to other servers are dropped, and their health checks fail. A test in virtual time does not show that, because its nodes share a larger table.',
     fix: 'On each director, set net.ipv4.neigh.default.gc_thresh3 (net.ipv6 for IPv6) well above the number of neighbours, and raise gc_thresh2 with it.',
     isKernelOnly: true,
     *checkNode(node, { lab }) {

@@ -23,6 +23,7 @@ import { isAlikeService } from '../../../core/model/service-classes.ts';
 import type { Fault } from '../../../core/model/step.ts';
 import type { Packet } from '../../../core/net/packet.ts';
 import { formatList, pluralize } from '../../../core/text/format.ts';
+import { memoize } from '../../../core/util/memoize.ts';
 import { readFileText } from '../../../nodes/base/node-config.ts';
 import { readOwnersAction } from '../../actions/floating-addresses.ts';
 import { ARP_REPLY_TIMEOUT_MS, createArpRequestAction, createNeighbourQueryAction } from '../../actions/neighbours.ts';
@@ -90,6 +91,10 @@ function findQueryNode(lab: Lab, vip: string, faults: readonly Fault[]): LabNode
   return neighbours.find((n) => n.kind === 'client') ?? neighbours[0];
 }
 
+const mentionsVmac = memoize(({ keepalived, files }: LabNode): boolean =>
+  [keepalived, ...Object.values(files)].some((file) => /^[^#!\n]*\buse_vmac\b/m.test(readFileText(file))),
+);
+
 /**
  * Returns the MAC addresses that the VIP may resolve to: the interface's or the VRRP virtual MAC. The lab file
  * determines which, but a custom configuration may use either.
@@ -109,9 +114,8 @@ export function getAllowedVipMacs(lab: Lab, vip: string, director: LabNode, segm
   if (!vrrp || !member) return [interfaceMac];
   const virtualMac = getVirtualMacs(vrrp)[getAddressFamily(vip) === 4 ? 0 : 1] ?? interfaceMac;
   // The directors need not agree on `use_vmac`, and no lab file says which of them is right.
-  const files = [director.keepalived, ...Object.values(director.files)];
-  const lacksVmac = lab.hasDerivedScenario && !files.some((file) => /^[^#!\n]*\buse_vmac\b/m.test(readFileText(file)));
-  if (vrrp.vmac !== undefined && director.keepalived && lacksVmac) return [interfaceMac];
+  const mayDisagree = vrrp.vmac !== undefined && director.keepalived && lab.hasDerivedScenario;
+  if (mayDisagree && !mentionsVmac(director)) return [interfaceMac];
   // A VIP outside the instance's segment is on that segment's interface, not on the virtual MAC device.
   if (vrrp.vmac !== undefined && device === member.device) return [virtualMac];
   return director.keepalived || director.setup || director.manual ? [interfaceMac, virtualMac] : [interfaceMac];
