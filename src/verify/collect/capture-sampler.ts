@@ -18,8 +18,8 @@ import type { CaptureWriter } from './capture-writer.ts';
 
 /** Covers a request line with its Host header, a status line, a PROXY header and a DNS question. */
 export const MAX_PAYLOAD_BYTES = 256;
-/** How many of the frames that a result cites are kept for each segment. */
-export const MAX_CITED_FRAMES = { passed: 16, problem: 256 };
+/** How many of the frames that a result cites are kept. A check that passes again, as after each recovery, shows little new. */
+export const MAX_CITED_FRAMES = { problem: 256, first: 16, repeated: 2 };
 /** How many lost requests of a step or phase keep their path. */
 const MAX_TRACED_REQUESTS = 16;
 /** The frames around all problems of a run. Each problem gets half of what is left, because later ones often repeat the first. */
@@ -41,6 +41,7 @@ interface SegmentSample {
   readonly selectedTimesUs: Set<number>;
   /** Each kept frame's number in the file. */
   readonly savedNumbers: Map<number, number>;
+  readonly savedTimesUs: Set<number>;
   /** The frames up to this number need not be written for the diagnosis any more. */
   lastDiagnosisNumber: number;
   diagnosisFrameCount: number;
@@ -61,6 +62,8 @@ export class CaptureSampler implements CaptureWriter {
   readonly #segments = new Map<string, SegmentSample>();
   readonly #lostRequests: RecordingEntry<'sample'>[] = [];
   readonly #tracedRequestsUs: number[] = [];
+  /** The checks that have had a result, as `ID SUBJECT`. */
+  readonly #reportedChecks = new Set<string>();
   #contextBytesLeft: number;
   /** The frames up to this time have been considered as the context of a problem. */
   #contextEndUs = 0;
@@ -77,6 +80,7 @@ export class CaptureSampler implements CaptureWriter {
         selectedNumbers: new Set(),
         selectedTimesUs: new Set(),
         savedNumbers: new Map(),
+        savedTimesUs: new Set(),
         lastDiagnosisNumber: 0,
         diagnosisFrameCount: 0,
       });
@@ -101,10 +105,15 @@ export class CaptureSampler implements CaptureWriter {
 
   addResult(result: CheckResult, source: PacketSource): void {
     const isProblem = result.verdict === 'failed' || result.verdict === 'inconclusive';
-    const maxFrames = isProblem ? MAX_CITED_FRAMES.problem : MAX_CITED_FRAMES.passed;
+    const check = `${result.id} ${result.subject}`;
+    const isRepeated = result.verdict === 'passed' && this.#reportedChecks.has(check);
+    this.#reportedChecks.add(check);
+    const maxUsualFrames = isRepeated ? MAX_CITED_FRAMES.repeated : MAX_CITED_FRAMES.first;
+    const maxFrames = isProblem ? MAX_CITED_FRAMES.problem : maxUsualFrames;
     for (const { segment, frameNumbers } of result.evidence.flatMap((text) => parseFrameCitation(text) ?? []))
       for (const number of frameNumbers.slice(0, maxFrames)) this.#segments.get(segment)?.selectedNumbers.add(number);
-    for (const { segment, timeUs } of result.frames ?? []) this.#segments.get(segment)?.selectedTimesUs.add(timeUs);
+    for (const { segment, timeUs } of result.frames?.slice(0, maxFrames) ?? [])
+      this.#segments.get(segment)?.selectedTimesUs.add(timeUs);
     if (result.verdict === 'failed') this.#saveForDiagnosis();
     if (!isProblem) return;
     this.#selectContext(result);
@@ -113,7 +122,11 @@ export class CaptureSampler implements CaptureWriter {
 
   renumber(result: CheckResult): CheckResult {
     const getSavedNumber = (segment: string, number: number) => this.#segments.get(segment)?.savedNumbers.get(number);
-    return { ...result, evidence: result.evidence.map((text) => renumberFrames(text, getSavedNumber)) };
+    const evidence = result.evidence.map((text) => renumberFrames(text, getSavedNumber));
+    const frames = result.frames?.filter(({ segment, timeUs }) =>
+      this.#segments.get(segment)?.savedTimesUs.has(timeUs),
+    );
+    return { ...result, evidence, ...(frames && { frames }) };
   }
 
   end(source: PacketSource): Pick<RecordingEntry<'end'>, 'frames' | 'sample'> {
@@ -183,6 +196,7 @@ export class CaptureSampler implements CaptureWriter {
       const isKept = selectedNumbers.has(frameNumber) || selectedTimesUs.has(timeUs) || isControlPacket(packet);
       if (!isKept || savedNumbers.has(frameNumber)) continue;
       savedNumbers.set(frameNumber, savedNumbers.size + 1);
+      segment.savedTimesUs.add(timeUs);
       // A secret that the cut would divide is only recognized in the whole frame.
       const { bytes, originalLength = bytes.length } = copyRedactedFrame(frame, this.#evidence.redactor);
       kept.push({ timeUs, bytes: bytes.subarray(0, getKeptLength(frame, packet)), originalLength });

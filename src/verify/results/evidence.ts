@@ -118,10 +118,18 @@ export class Evidence {
   /** Appends bytes to a capture. */
   readonly appendPacket = (segment: string, bytes: Buffer): void => this.append(getPcapFileName(segment), bytes);
 
-  /** Appends an event to the run's log, one JSON object per line, with its time. */
+  /** Appends an event to the run's log, one JSON object per line, with its time. It omits what only shows progress. */
   appendEvent(event: Event): void {
-    this.append(EVENTS_FILE, `${toPrintableJson({ at: new Date().toISOString(), ...event })}\n`);
+    if (event.type === 'checking') return;
+    this.append(EVENTS_FILE, `${toPrintableJson({ at: new Date().toISOString(), ...abbreviateEvent(event) })}\n`);
   }
+}
+
+/** Most events are passed checks, whose details are in results.json. */
+function abbreviateEvent(event: Event): object {
+  if (event.type !== 'check' || event.result.verdict !== 'passed') return event;
+  const { id, subject, verdict } = event.result;
+  return { ...event, result: { id, subject, verdict } };
 }
 
 /** Returns the modes for a lab's report: private if the lab file, or any file that it uses, is private. */

@@ -23,6 +23,13 @@ export async function saveLogs(engine: Engine, evidence: Evidence, nodes: Runnin
   );
 }
 
+/** Formats results.json with one line for each result, because indenting thousands of them doubles the size. */
+function formatResults({ results, ...summary }: Report): string {
+  const lines = results.map((result) => `\n    ${toPrintableJson(result)}`);
+  const fields = toPrintableJson(summary, 2).slice(0, -'\n}'.length);
+  return `${fields},\n  "results": [${lines.join(',')}\n  ]\n}`;
+}
+
 /** Writes the report's files and closes the folder. Then it compresses the files `compressible`. */
 export async function writeReport(
   evidence: Evidence,
@@ -32,7 +39,7 @@ export async function writeReport(
 ): Promise<void> {
   const { lab, counts, ms, interrupted, virtualTime } = report;
   emit({ type: 'summary', lab, counts, ms, interrupted, ...(virtualTime && { virtualTime }) });
-  evidence.write('results.json', toPrintableJson(report, 2));
+  evidence.write('results.json', formatResults(report));
   evidence.write('junit.xml', formatJunit([report]));
   emit({ type: 'note', text: `report: ${evidence.folder}`, isDetail: true });
   evidence.close();

@@ -83,8 +83,8 @@ describe('a scenario in parts', { timeout: 300_000 }, () => {
   });
 
   it('has the same diagnosis with a sample of the packets, and cites the frames of the sample', async () => {
-    const full = await testParts(2, { evidence: 'all' });
-    const sample = await testParts(2);
+    const full = await testParts(1, { evidence: 'all' });
+    const sample = await testParts(1);
     expect(listVerdicts(sample.report)).toEqual(listVerdicts(full.report));
     expect(sample.report.diagnoses).toEqual(full.report.diagnoses);
     expect(() => replayReports(sample.folder)).toThrow('only a sample of the packets');

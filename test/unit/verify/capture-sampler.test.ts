@@ -109,14 +109,19 @@ describe('a sample of a capture', () => {
     expect(writer.renumber(result).evidence).toEqual(['lan.pcap (frame.number in {1,3})']);
   });
 
-  it('has only the first of many frames that a passed check cites', () => {
-    const { folder, send, report, end } = openCapture();
+  it('has only the first of many frames that a passed check cites, and fewer if it passes again', () => {
+    const { folder, writer, send, report, end } = openCapture();
     report(
       'passed',
       Array.from({ length: 100 }, (_, timeMs) => send(timeMs)),
     );
+    const again = report(
+      'passed',
+      Array.from({ length: 100 }, (_, index) => send(100 + index)),
+    );
     end();
-    expect(readTimesMs(folder)).toHaveLength(MAX_CITED_FRAMES.passed);
+    expect(readTimesMs(folder)).toHaveLength(MAX_CITED_FRAMES.first + MAX_CITED_FRAMES.repeated);
+    expect(writer.renumber(again).frames?.map(({ timeUs }) => timeUs)).toEqual([100_000, 101_000]);
   });
 
   it.each(['failed', 'inconclusive'] as const)('has what a check that is %s could see, at once', (verdict) => {
