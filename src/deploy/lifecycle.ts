@@ -10,6 +10,7 @@ import { getFabricId } from '../runtime/engine/labels.ts';
 import { getFabricPorts } from '../runtime/fabric/wiring.ts';
 import { ensureImages } from '../runtime/images/ensure-images.ts';
 import { forEachContainer } from './concurrency.ts';
+import { findContainerShortage } from './container-limit.ts';
 import { chooseKernels, getLabImages, getNodeImage } from './kernels/choose-kernels.ts';
 import { createImageProvider } from './kernels/kernel-images.ts';
 import { LabExecutor } from './lab-executor.ts';
@@ -44,9 +45,14 @@ export interface LabUpResult {
   readonly running: RunningLab;
 }
 
-/** Returns the kernels of a lab's nodes. Probes kernels, and builds images that are missing. */
+/**
+ * Returns the kernels of a lab's nodes. Probes kernels, and builds images that are missing.
+ * @throws Failure if the lab has more containers than the machine can run.
+ */
 export async function prepareLab(engine: Engine, lab: Lab, emit: EventSink): Promise<KernelsByNode> {
   requireProxiesStart(lab);
+  const shortage = await findContainerShortage(engine, lab);
+  if (shortage) throw shortage;
   await ensureLabImages(engine, lab, emit);
   const provideImage = createImageProvider(engine, (text) => emit({ type: 'note', text }));
   const kernels = await chooseKernels(engine, lab, provideImage);

@@ -115,7 +115,7 @@ export async function startLabGuest(
   engine: Engine,
   lab: Lab,
   emit: EventSink,
-  options: Pick<GuestOptions, 'seed' | 'timeoutMs'> & { readonly filesBytes?: number },
+  options: Pick<GuestOptions, 'seed' | 'timeoutMs' | 'signal'> & { readonly filesBytes?: number },
 ): Promise<VirtualEngine> {
   const reason = explainRealTimeNeed(lab) ?? (await explainEngineLimit(engine));
   if (reason)

@@ -1,3 +1,4 @@
+import { addAbortListener } from 'node:events';
 import { PassThrough, Writable } from 'node:stream';
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import { Failure } from '../../core/errors/failure.ts';
@@ -96,6 +97,8 @@ export class GuestFailure extends Failure {
 const HEADER_BYTES = 24;
 /** The longest turn. It is what the wall-clock limit applies to. */
 const MAX_TURN_MS = 1000;
+/** How much real time an interrupted guest has to deliver its last packets and logs. */
+const ABORT_GRACE_MS = 1000;
 const MAX_CONSOLE_CHARS = 65_536;
 const EXIT_KILLED = 137;
 
@@ -208,6 +211,15 @@ export class Guest {
 
   close(): void {
     this.end(createExitFailure(''));
+  }
+
+  /** Ends the guest with the signal's reason if it still runs a second after the abort. One turn of a large lab takes longer. */
+  endAfterAbort(signal: AbortSignal): void {
+    const interruption = addAbortListener(signal, () => {
+      const cancel = realClock.setTimer(() => this.end(signal.reason), ABORT_GRACE_MS);
+      addAbortListener(this.ended, cancel);
+    });
+    addAbortListener(this.ended, () => interruption[Symbol.dispose]());
   }
 
   async #takeTurns(timeoutMs: number): Promise<void> {

@@ -28,6 +28,8 @@ export interface GuestOptions {
   readonly seed: number;
   /** How much real time the boot, or a second of virtual time, may take. */
   readonly timeoutMs: number;
+  /** Ends the guest soon after it aborts. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 interface GuestContainer {
@@ -90,6 +92,7 @@ export async function startVirtualEngine(host: Engine, options: GuestOptions): P
     await Promise.allSettled(starts).then(() => Promise.all(starts));
     const args = [memoryMb, seed, Math.max(seed, MIN_DATE_SECONDS), images.length - 1].map(String);
     const guest = new Guest(await host.execStream(id, scriptCommand('virtual', 'run', ...args)), timeoutMs);
+    if (options.signal) guest.endAfterAbort(options.signal);
     return new VirtualEngine(host, guest, options, removeAll);
   } catch (error) {
     await removeAll().catch(() => undefined); // the first error is the one to report

@@ -124,7 +124,7 @@ async function readRunningLab(host: Engine, declared: Lab, { emit, signal }: Cop
 async function readSavedLab(host: Engine, declared: Lab, options: CopyOptions): Promise<LabCopy> {
   const { seed, bootTimeoutMs, signal } = options;
   const emit = passOnlyNotes(options.emit);
-  const engine = await startLabGuest(host, declared, emit, { seed, timeoutMs: bootTimeoutMs });
+  const engine = await startLabGuest(host, declared, emit, { seed, timeoutMs: bootTimeoutMs, signal });
   try {
     const upOptions = { emit, signal, bootTimeoutMs, recreate: false };
     const { running } = await bringUp(engine, withSharedKernel(declared), upOptions);

@@ -18,6 +18,7 @@ import { formatList } from '../../core/text/format.ts';
 import { withCombinedSignal } from '../../core/util/abort.ts';
 import { sum, uniqueBy } from '../../core/util/lists.ts';
 import { createUndoFailure } from '../../deploy/changes.ts';
+import { findContainerShortage } from '../../deploy/container-limit.ts';
 import { saveBaseline } from '../../deploy/faults/baseline.ts';
 import { undoLeftoverChanges } from '../../deploy/faults/heal.ts';
 import { UnsupportedLabError } from '../../deploy/kernels/choose-kernels.ts';
@@ -79,7 +80,7 @@ export async function testLab(
     const test = new LabTest(host, run, emit, signal);
     await test.run();
     const { restart } = test;
-    if (restart) {
+    if (restart && (await test.confirmRestart(restart))) {
       run = await test.abandon(restart);
       continue;
     }
@@ -141,6 +142,8 @@ class LabTest {
   #virtual: VirtualEngine | undefined;
   /** The error that ended the test early. */
   #failure: unknown;
+  /** Set if the test has failed in virtual time, and is too large for real time. */
+  #shortage: Failure | undefined;
 
   constructor(host: Engine, run: PlannedRun, emit: EventSink, signal: AbortSignal) {
     this.#host = host;
@@ -170,7 +173,12 @@ class LabTest {
       const { partStarts } = this.#lab;
       if (partStarts && this.#run.part === undefined) return this.#runParts(partStarts.length);
       const archivesBytes = [...(copy?.snapshots.values() ?? [])].map(({ archive }) => archive.length);
-      const guestOptions = { seed: this.#seed, timeoutMs: bootTimeoutMs, filesBytes: 2 * sum(archivesBytes) };
+      const guestOptions = {
+        seed: this.#seed,
+        timeoutMs: bootTimeoutMs,
+        signal: this.#signal,
+        filesBytes: 2 * sum(archivesBytes),
+      };
       if (clock !== 'real')
         this.#virtual = await startLabGuest(this.#host, copy?.declared ?? lab, this.#record, guestOptions);
       const { running, hadLeftovers } = await this.#acquireLab();
@@ -199,6 +207,18 @@ class LabTest {
     return suspectsGuest ? restart : undefined;
   }
 
+  /** Returns false if the machine is too small to start again in real time. That is then the test's error. */
+  async confirmRestart({ suitableLab, staysVirtual }: Restart): Promise<boolean> {
+    const { original } = this.#run;
+    if (staysVirtual || original?.alreadyRunning) return true;
+    const cause = this.#evidence.redactor.redact(getErrorMessage(this.#failure));
+    const shortage = await this.#catchFailure(() =>
+      findContainerShortage(this.#host, original?.lab ?? suitableLab, cause),
+    );
+    this.#shortage = shortage;
+    return shortage === undefined;
+  }
+
   /** Ends the test without a report. Returns the run that replaces it. */
   async abandon({ suitableLab, staysVirtual }: Restart): Promise<PlannedRun> {
     this.#lease.stopWatching();
@@ -223,7 +243,7 @@ class LabTest {
     const initial = this.#buildReport();
     const environment = this.#parts[0]?.environment ?? (await this.#catchFailure(() => this.#inspectLab(initial)));
     await this.#tearDown();
-    this.#failure ??= this.#evidence.writeError;
+    this.#failure = this.#shortage ?? this.#failure ?? this.#evidence.writeError;
     const diagnoses = await this.#diagnose(initial);
     if (this.#leftoverChanges.length > 0) {
       this.#record({ type: 'cleanup-failed', lab: this.#lab.name, changes: this.#leftoverChanges });

@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { PassThrough } from 'node:stream';
 import { expect, it } from 'vitest';
+import { INTERRUPTED } from '../../../src/core/errors/failure.ts';
 import { Guest } from '../../../src/runtime/virtual/guest.ts';
 
 /** Connects a guest to a fake kernel, which the test drives. Its clock starts at 0. */
@@ -49,4 +50,15 @@ it.each([
   act(link.stdout);
   expect(await waits).toEqual([137, undefined]);
   expect(guest.ended.reason).toMatchObject({ reason });
+});
+
+it('ends after an interrupt, even if the kernel never ends its turn', async () => {
+  const { guest } = connect();
+  const controller = new AbortController();
+  guest.endAfterAbort(controller.signal);
+  const job = guest.startJob('X', ['sleep', '100']);
+  controller.abort(INTERRUPTED);
+  expect(guest.ended.aborted).toBe(false);
+  expect(await job.exit).toBe(137);
+  expect(guest.ended.reason).toBe(INTERRUPTED);
 });
