@@ -2,8 +2,7 @@ import { setMaxListeners } from 'node:events';
 import { Failure, INTERRUPTED } from '../../core/errors/failure.ts';
 import type { EventSink } from '../../core/events.ts';
 import { drivers } from '../../programs/drivers/index.ts';
-import { openDisplay, silentDisplay } from '../../report/terminal/display.ts';
-import type { FormatOptions } from '../../report/terminal/format.ts';
+import { type DisplayOptions, openDisplay, silentDisplay } from '../../report/terminal/display.ts';
 import type { OutputChannel } from '../../report/terminal/print.ts';
 import { createDockerEngine } from '../../runtime/engine/docker.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
@@ -22,7 +21,7 @@ export interface CommandSession {
  * Later signals are ignored, because an incomplete cleanup is worse than a slow one.
  */
 export async function withSession<T>(
-  options: FormatOptions & { quiet?: boolean | undefined; stream?: OutputChannel },
+  options: DisplayOptions & { quiet?: boolean | undefined; stream?: OutputChannel },
   work: (session: CommandSession) => Promise<T>,
 ): Promise<T> {
   const controller = new AbortController();

@@ -1,3 +1,4 @@
+import { EventEmitter } from 'node:events';
 import { basename, dirname, join, posix, relative, resolve } from 'node:path';
 import { fail, type Result } from '../../core/errors/result.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
@@ -41,9 +42,14 @@ export function describeImportLimit(max: number, unit: string): string {
   return `more than ${max.toLocaleString('en')} ${unit}, which is the limit for lab import`;
 }
 
+/** Emits `read` with the path and the size in bytes of each file that `readConfigFile` returns. */
+export const configReads = new EventEmitter<{ read: [path: string, sizeBytes: number] }>();
+
 /** Reads one of the user's configuration files, which must be in `rootDir` if that is given. */
 export function readConfigFile(path: string, rootDir: string | undefined): Result<FileContent, string> {
-  return readFileSafely(path, { rootDir, maxBytes: IMPORT_LIMITS.bytes });
+  const content = readFileSafely(path, { rootDir, maxBytes: IMPORT_LIMITS.bytes });
+  if (content.ok) configReads.emit('read', path, content.value.bytes.length);
+  return content;
 }
 
 /**

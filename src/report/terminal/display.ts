@@ -12,8 +12,21 @@ export interface Display {
   close(): void;
 }
 
+export interface DisplayOptions extends FormatOptions {
+  /** What the command does until its first event. A terminal shows it at once, and a log if it has been silent for long. */
+  readonly firstActivity?: string;
+}
+
+/** With the time that it takes to load a lab, a log then has a line within three seconds. */
+const FIRST_ACTIVITY_DELAY_MS = 1000;
+
+/** Returns whether lines can be redrawn in place. */
+function isLive(stream: NodeJS.WriteStream): boolean {
+  return stream.isTTY && !process.env['CI'];
+}
+
 /** Opens a live display on a terminal, or plain lines if there is no terminal or CI is set. */
-export function openDisplay(channel: OutputChannel, options: FormatOptions = {}): Promise<Display> {
+export function openDisplay(channel: OutputChannel, options: DisplayOptions = {}): Promise<Display> {
   return createDisplay(process[channel], options);
 }
 
@@ -21,15 +34,32 @@ export function openDisplay(channel: OutputChannel, options: FormatOptions = {})
  * Creates a display on a stream. Control characters in events are escaped; only the display itself emits colours and
  * cursor movement.
  */
-export async function createDisplay(stream: NodeJS.WriteStream, options: FormatOptions = {}): Promise<Display> {
+export async function createDisplay(stream: NodeJS.WriteStream, options: DisplayOptions = {}): Promise<Display> {
   const style = createStyle(stream);
-  const isLive = stream.isTTY && !process.env['CI'];
-  const formatter = options.isBrief ? new ProgressFormatter(style, !isLive) : new EventFormatter(style, options);
-  if (!isLive) return { ...silentDisplay, emit: (event) => writeLines(stream, formatter.format(sanitizeEvent(event))) };
+  const isLog = !isLive(stream);
+  const formatter = options.isBrief ? new ProgressFormatter(style, isLog) : new EventFormatter(style, options);
+  if (isLog) return createLogDisplay(stream, formatter, options.firstActivity);
   const logUpdate = await import('log-update');
   // Hiding the cursor would install signal handlers, and the CLI handles signals itself.
   const liveArea = logUpdate.createLogUpdate(stream, { showCursor: true });
-  return createLiveDisplay(stream, liveArea, style, formatter);
+  return createLiveDisplay(stream, liveArea, style, formatter, options.firstActivity);
+}
+
+function createLogDisplay(
+  stream: NodeJS.WriteStream,
+  formatter: EventFormatter | ProgressFormatter,
+  firstActivity: string | undefined,
+): Display {
+  const timer = firstActivity
+    ? setTimeout(() => writeLines(stream, [firstActivity]), FIRST_ACTIVITY_DELAY_MS).unref()
+    : undefined;
+  const emit: EventSink = (event) => {
+    const lines = formatter.format(sanitizeEvent(event));
+    // The result follows the summary.
+    if (lines.length > 0 || event.type === 'summary') clearTimeout(timer);
+    writeLines(stream, lines);
+  };
+  return { emit, close: () => clearTimeout(timer) };
 }
 
 function writeLines(stream: NodeJS.WriteStream, lines: readonly string[]): void {
@@ -59,10 +89,12 @@ function createLiveDisplay(
   liveArea: ReturnType<typeof createLogUpdate>,
   style: Style,
   formatter: EventFormatter | ProgressFormatter,
+  firstActivity: string | undefined,
 ): Display {
   const nodes = new Map<string, Activity>();
   let checks: readonly Activity[] = [];
-  let waiting: Activity | undefined;
+  const first = firstActivity === undefined ? undefined : { text: firstActivity, startedAtMs: performance.now() };
+  let waiting: Activity | undefined = first;
   let timer: NodeJS.Timeout | undefined;
 
   const formatActivity = ({ text, startedAtMs, finishedAtMs, timeoutMs = 0 }: Activity, minWidth = 0) => {
@@ -86,6 +118,11 @@ function createLiveDisplay(
     if (lines.length > 0) liveArea(lines.join('\n'));
   };
 
+  const keepDrawing = () => {
+    draw();
+    if (nodes.size > 0 || waiting || checks.length > 0) timer ??= setInterval(draw, REFRESH_MS).unref();
+  };
+
   const updateNodes = (event: Event, nowMs: number) => {
     if (event.type === 'retry' || event.type === 'summary') nodes.clear();
     if (event.type === 'plan') for (const node of event.nodes) nodes.set(node, { text: 'planned', startedAtMs: nowMs });
@@ -95,6 +132,7 @@ function createLiveDisplay(
     nodes.set(event.node, { startedAtMs: nowMs, ...nodes.get(event.node), text, ...end });
   };
   const updateStep = (event: Event, nowMs: number) => {
+    if (waiting === first && ['plan', 'step'].includes(event.type)) waiting = undefined;
     if (event.type === 'wait') waiting = { text: event.text, startedAtMs: nowMs };
     if (['check', 'summary', 'retry'].includes(event.type)) waiting = undefined;
     if (['step', 'summary', 'retry'].includes(event.type)) checks = [];
@@ -116,12 +154,12 @@ function createLiveDisplay(
       nodes.clear();
     }
     if (event.type !== 'node') writeLines(stream, formatter.format(event));
-    draw();
-    if (nodes.size > 0 || waiting || checks.length > 0) timer ??= setInterval(draw, REFRESH_MS).unref();
+    keepDrawing();
   };
   const close = () => {
     clearInterval(timer);
     liveArea.clear();
   };
+  keepDrawing();
   return { emit, close };
 }

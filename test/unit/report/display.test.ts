@@ -185,6 +185,29 @@ describe('the progress of a brief test', () => {
     expect(await visibleLines()).toEqual([]);
   });
 
+  it('begins on a terminal before the first event', async () => {
+    const { stream, visibleLines } = createFakeTerminal();
+    const display = await createDisplay(stream, { isBrief: true, firstActivity: 'running the test' });
+    expect(await visibleLines()).toEqual([expect.stringContaining('… running the test')]);
+    display.emit(toStep(1));
+    expect(await visibleLines()).toEqual(['[1/3] web works']);
+    display.close();
+  });
+
+  it.each([
+    ['is silent', toStep(1), ['running the test']],
+    ['has a line', { type: 'note', text: 'building an image' }, ['building an image']],
+  ] as const)('begins in a log that %s', async (_, event, expected) => {
+    vi.useRealTimers();
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+    const written: string[] = [];
+    const stream = { write: (text: string) => written.push(text.trimEnd()) } as unknown as NodeJS.WriteStream;
+    const display = await createDisplay(stream, { isBrief: true, firstActivity: 'running the test' });
+    display.emit(event);
+    vi.runAllTimers();
+    expect(written).toEqual(expected);
+  });
+
   it('reaches a log only after a long silence, unlike what could not be undone', async () => {
     const now = vi.spyOn(performance, 'now').mockReturnValue(0);
     const { stream, visibleLines } = createFakeTerminal(false);

@@ -1,12 +1,14 @@
 import { resolve } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import { explainDifferentMachines } from '../../../cluster/versions.ts';
 import { expandLooseFolders } from '../../../config/import/loose-folders.ts';
+import { withUnchangedFiles } from '../../../config/load-once.ts';
 import { findLabFile, recordImport } from '../../../config/read.ts';
 import { commandError, EXIT_CODES } from '../../../core/errors/failure.ts';
 import { mapVersions, type Versions } from '../../../core/model/change.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { collectLabSecrets } from '../../../core/model/lab-secrets.ts';
-import { getNodeAddresses } from '../../../core/model/lookup.ts';
+import { getNodeAddresses, listNodesOfKind } from '../../../core/model/lookup.ts';
 import { escapeToSingleLine, mapStrings, toPrintableJson } from '../../../core/text/escape.ts';
 import { wrapLine } from '../../../core/text/format.ts';
 import { uniqueBy } from '../../../core/util/lists.ts';
@@ -31,6 +33,7 @@ import { blameBaseline, InvalidBaselineError } from '../../change/run-versions.t
 import { testChange } from '../../change/test-change.ts';
 import { type LabOptions, loadLab } from '../../library/load-lab.ts';
 import { appendSummary, createPublisher } from '../ci.ts';
+import { withLoadingNote } from '../loading-note.ts';
 import { listLabFiles, listUnloadedFiles, OldFiles } from '../old-files.ts';
 import { withReportFolder } from '../report-folder.ts';
 import { withSession } from '../session.ts';
@@ -65,9 +68,13 @@ export async function testSince(
       `--since cannot be combined with ${conflict ? toFlagName(conflict) : '--driver both'}`,
       'it tests one change of one lab',
     );
-  const argument = await importSingleLab(args, options);
   const labOptions = { ...rest, ...(driver && { driver }) };
-  const current = loadLab(argument, labOptions);
+  const { argument, current } = await withLoadingNote(options, () =>
+    withUnchangedFiles(async () => {
+      const argument = await importSingleLab(args, { ...options, instanceName: options.name });
+      return { argument, current: loadLab(argument, labOptions) };
+    }),
+  );
   if (current.nodes.some(({ isMirrored }) => isMirrored))
     throw commandError(
       '--since cannot compare the folders of hosts',
@@ -153,8 +160,11 @@ async function loadVersions(current: Lab, configs: readonly string[], oldFiles: 
   const paths = configs[0] ? importVersions({ old, new: configs }, labFile, options) : { old: old[0], new: labFile };
   const load = (servers: readonly string[]) =>
     mapVersions((v) => loadLab(paths[v], { ...options, name: current.name, servers }));
-  const nodes = Object.values(load([])).flatMap((lab) => lab.nodes.filter(({ kind }) => kind === 'realserver'));
-  return load(nodes.flatMap(getNodeAddresses));
+  const labs = load([]);
+  const addresses = mapVersions((version) => listNodesOfKind(labs[version], 'realserver').flatMap(getNodeAddresses));
+  // The import has usually given both versions all servers already.
+  if (configs[0] && isDeepStrictEqual(addresses.old, addresses.new)) return labs;
+  return load(Object.values(addresses).flat());
 }
 
 async function compareVersions(
@@ -180,7 +190,12 @@ async function compareVersions(
   const texts = files.flatMap((file) => [file.old.text, file.new.text]);
   const { redact } = collectLabSecrets(labs.old, collectLabSecrets(labs.new)).scan(texts);
   const publish = createPublisher(options);
-  const display = { quiet: json, stream: 'stdout', isBrief: !options.verbose } as const;
+  const display = {
+    quiet: json,
+    stream: 'stdout',
+    isBrief: !options.verbose,
+    firstActivity: 'testing the change',
+  } as const;
   const { change, exitCode } = await withSession(display, (session) =>
     withReportFolder(options.report, session.emit, async (folder) => {
       const settings = { ...session, ...getRunSettings(options), argument, folder, jobs, accepted, grep: options.grep };

@@ -1,5 +1,6 @@
 import { join, resolve } from 'node:path';
 import { withUnchangedFiles } from '../../../config/load-once.ts';
+import { isLabPath } from '../../../config/read.ts';
 import { commandError, EXIT_CODES, Failure, INTERRUPTED } from '../../../core/errors/failure.ts';
 import { DRIVERS } from '../../../core/model/keywords.ts';
 import type { InputRole } from '../../../core/model/user-files.ts';
@@ -25,6 +26,7 @@ import type { TestOutcome } from '../../../verify/scenario/test-lab.ts';
 import { applyBuildOverrides, listLintWarnings, loadLab } from '../../library/load-lab.ts';
 import { createPublisher } from '../ci.ts';
 import { defineCommand, positional } from '../define-command.ts';
+import { withLoadingNote } from '../loading-note.ts';
 import { isReportFolderFull, withReportFolder } from '../report-folder.ts';
 import {
   type EarlierResults,
@@ -101,7 +103,9 @@ async function runTest(args: readonly string[], options: TestCommandOptions): Pr
       throw commandError('--attach follows an existing job and cannot be combined with lab names');
     return (await import('./test-remote.ts')).attachToJob(options.attach, options);
   }
-  const { targets, sharding, isSingleLab, roles } = await selectLabs(args, options, earlier);
+  const { targets, sharding, isSingleLab, roles } = await withLoadingNote(options, () =>
+    selectLabs(args, options, earlier),
+  );
   const isSingleRun = isSingleLab && !isRepeated(getRepeatPolicy(options));
   const isBrief = isSingleRun && !options.verbose && !options.json && !options.on;
   if (!isBrief) printRoles(roles);
@@ -117,6 +121,8 @@ async function runTest(args: readonly string[], options: TestCommandOptions): Pr
   const [firstTarget] = targets;
   if (!firstTarget) return reportNothingToTest(options, sharding);
   applyBuildOverrides(options);
+  if (isSingleLab && roles.length === 0 && !options.watch)
+    await withLoadingNote(options, () => preloadLab(firstTarget));
   const test: LocalTest = {
     options,
     targets,
@@ -132,11 +138,23 @@ async function runTest(args: readonly string[], options: TestCommandOptions): Pr
     verbose: options.verbose,
     omitsSummary: isSingleRun,
     isBrief,
+    ...(isSingleRun && { firstActivity: 'running the test' }),
   } as const;
   const testOnce = (session: CommandSession) => testLocally(session, test);
   return withSession(display, (session) =>
     options.watch ? watchLab(session, firstTarget, options, testOnce) : testOnce(session),
   );
+}
+
+/** Loads a lab file before the session handles signals, since a handler would have to wait for the end of the load. */
+function preloadLab(target: TestTarget): void {
+  if (!isLabPath(target.argument)) return;
+  try {
+    loadLab(target.argument, target);
+  } catch (error) {
+    // The test loads it again, and reports the error unless a running lab takes its place.
+    if (!(error instanceof Failure)) throw error;
+  }
 }
 
 /** Reads what the flags need of earlier runs, which may be in the `--report` folder, and then discards that folder's results. */
@@ -207,7 +225,8 @@ async function testLocally(session: CommandSession, test: LocalTest): Promise<nu
   });
   const reports = outcomes.map(({ report }) => report);
   const folderFull = outcomes.map(({ failure }) => failure).find(isReportFolderFull);
-  const pageFolder = reports.length > 0 && !folderFull ? options.report : undefined;
+  // Building the page reads all evidence again, which an interrupted command has no time for.
+  const pageFolder = reports.length > 0 && !folderFull && !session.signal.aborted ? options.report : undefined;
   const publishExitCode = test.publish(session, reports, { pageFolder, isMatrix: options.matrix !== undefined });
   const exitCode = getTestExitCode(outcomes) || publishExitCode;
 
@@ -222,7 +241,7 @@ async function testLocally(session: CommandSession, test: LocalTest): Promise<nu
     const hasPage = pageFolder !== undefined && publishExitCode === EXIT_CODES.ok;
     const page = hasPage ? join(pageFolder, PAGE_FILE) : undefined;
     const rejection = failure instanceof Failure && failure.kind === 'failed' ? failure : undefined;
-    const lintWarnings = listLintWarnings(lab);
+    const lintWarnings = interruption ? [] : listLintWarnings(lab);
     const result = { lab, report, roles: test.roles, lintWarnings, exitCode: finalCode, page, rejection };
     printResult(formatTestResult(result, getTerminalColumns()));
     if (rejection) return finalCode;
