@@ -19,6 +19,13 @@
 //   hold-9     a lost director behind three switches, with a BGP hold time of 9 s
 //   hold-180   the same with FRR's default of 180 s
 //   images     building the node image; it removes all of lvslab's images first
+// `--only sizes` selects these LVS pairs, whose names are SERVICESxSERVERS:
+//   example    docs/examples/pair
+//   10x4, 1x40, 25x4   with direct routing
+// The others may get no verdict at COMMIT. They run only in the working tree, and are compared with `example` at COMMIT:
+//   200x4-dr, 200x4-tun, 200x4-nat, 1000x4
+//   validate   `lab validate` of 1000x4
+//   since      `--since` with one changed server of 200x4-dr. The goal is half the time of that workload
 import { spawn } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -26,6 +33,8 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { $ } from 'zx';
 import { writeBgpChain } from './common/bgp-chain.mjs';
+import { describeLvsPair, PAIR_FILES, writeChangedLvsPair, writeLvsPair } from './common/lvs-pair.mjs';
+import { readContainersMemoryMb, readProcessMemoryMb } from './common/memory.mjs';
 import { writeProxyPair } from './common/proxy-pair.mjs';
 import { buildCommit, root, run } from './common/trees.mjs';
 import { TYPED_CLUSTERS, TYPED_SEGMENTS } from './common/typed-clusters.mjs';
@@ -35,6 +44,9 @@ const SERVICE_COUNT = 300;
 const KEPT_LAB = 'bench-kept';
 /** USER_HZ, the unit of /proc/stat (proc(5)). */
 const TICKS_PER_SECOND = 100;
+/** The workloads that run only in the working tree. */
+const LARGE_WORKLOADS = ['200x4-dr', '200x4-tun', '200x4-nat', '1000x4', 'validate', 'since'];
+const SIZE_WORKLOADS = ['example', '10x4', '1x40', '25x4', ...LARGE_WORKLOADS];
 
 const { values: options, positionals } = parseArgs({
   allowPositionals: true,
@@ -140,20 +152,20 @@ function measureFolderMb(folder) {
   return sizes.reduce((sum, size) => sum + size, 0) / 1e6;
 }
 
-/** Runs `lab` in a tree, and returns whether it succeeded, and its peak memory. */
+/** Runs `lab` in a tree, and returns whether it succeeded, and its peak memory without and with the containers. */
 async function runLab(tree, args, env) {
   // With exec, the child is `lab` itself and not a shell around it.
   const lab = $({ cwd: tree, env, nothrow: true, quiet: true })`exec ${process.execPath} bin/lab ${args}`;
   let peakMb = 0;
+  let totalPeakMb = 0;
   const timer = setInterval(() => {
-    // The process stays in /proc until its exit has been handled, but without its memory figures.
-    const status = lab.child.exitCode === null ? readFileSync(`/proc/${lab.pid}/status`, 'utf8') : '';
-    peakMb = Math.max(peakMb, Number(/^VmHWM:\s+(\d+)/m.exec(status)?.[1] ?? 0) / 1024);
+    peakMb = Math.max(peakMb, readProcessMemoryMb(lab.pid, 'VmHWM'));
+    totalPeakMb = Math.max(totalPeakMb, peakMb, readProcessMemoryMb(lab.pid, 'VmRSS') + readContainersMemoryMb());
   }, 250);
   const { ok, exitCode, stdall } = await lab;
   clearInterval(timer);
   if (!ok) print(`lab exited with code ${exitCode} in ${tree}:\n${stdall}`);
-  return { ok, peakMb };
+  return { ok, peakMb, totalPeakMb };
 }
 
 /** Runs the commands of a workload in a tree. Its report is kept if one fails. */
@@ -173,6 +185,7 @@ async function measure({ tree, clock }, buildCommands) {
     'stolen by the hypervisor (s)': after.stolenSeconds - before.stolenSeconds,
     'processes and threads': after.forks - before.forks,
     'peak memory of lab (MB)': Math.max(...runs.map(({ peakMb }) => peakMb)),
+    'with its containers (MB)': Math.max(...runs.map(({ totalPeakMb }) => totalPeakMb)),
     'report (MB)': measureFolderMb(report),
   };
   if (runs.every(({ ok }) => ok)) rmSync(report, { recursive: true });
@@ -200,6 +213,10 @@ function defineWorkloads(trees, folder) {
     () => [['test', ...args]];
   const virtual = (lab) => test(lab, '--name', `bench-${lab}`, '--clock', 'virtual');
   const createFolder = () => mkdtempSync(join(folder, 'files-'));
+  const writePair = (...size) => writeLvsPair(createFolder(), describeLvsPair(...size));
+  const testPair =
+    (...size) =>
+    () => [['test', ...writePair(...size)]];
   return {
     single: test('fnat-keepalived', '--name', 'bench-single'),
     virtual: virtual('fnat-keepalived'),
@@ -218,6 +235,16 @@ function defineWorkloads(trees, folder) {
     pacemaker: (tree) => typeCluster(tree, createFolder(), TYPED_CLUSTERS.pacemaker),
     'hold-9': test(writeBgpChain(createFolder(), 9), '--grep', 'when lb1 is killed', '--bail'),
     'hold-180': test(writeBgpChain(createFolder(), 180), '--grep', 'when lb1 is killed', '--bail'),
+    example: test(...PAIR_FILES.map((file) => join('docs/examples/pair', file))),
+    '10x4': testPair(10, 4),
+    '1x40': testPair(1, 40),
+    '25x4': testPair(25, 4),
+    '200x4-dr': testPair(200, 4, 'DR'),
+    '200x4-tun': testPair(200, 4, 'TUN'),
+    '200x4-nat': testPair(200, 4, 'NAT'),
+    '1000x4': testPair(1000, 4),
+    validate: () => [['validate', ...writePair(1000, 4)]],
+    since: () => [['test', ...writeChangedLvsPair(createFolder(), describeLvsPair(200, 4))]],
     images: async () => {
       await removeImages();
       return [['images', 'build']];
@@ -262,18 +289,33 @@ async function withBusyLoops(work) {
   });
 }
 
+/** Runs a workload on each side in turn. Returns the figures of each side's rounds. */
+async function measureRounds(sides, buildCommands) {
+  const results = sides.map(() => []);
+  for (let round = 0; round < Number(options.rounds); round++)
+    for (const [i, side] of sides.entries()) results[i].push(await withBusyLoops(() => measure(side, buildCommands)));
+  return results;
+}
+
 async function compare(folder) {
   const sides = await prepareSides(folder);
   const trees = [...new Set(sides.map(({ tree }) => tree))];
   const workloads = defineWorkloads(trees, folder);
-  for (const name of options.only.split(',')) {
+  const names = options.only.split(',').flatMap((name) => (name === 'sizes' ? SIZE_WORKLOADS : name));
+  let exampleResults;
+  for (const name of names) {
     if (!workloads[name]) throw new Error(`--only: expected ${Object.keys(workloads).join(', ')}, not "${name}"`);
     for (const tree of name === 'images' ? [] : trees) await warmUp(tree, name, folder);
-    const results = sides.map(() => []);
-    for (let round = 0; round < Number(options.rounds); round++)
-      for (const [i, side] of sides.entries())
-        results[i].push(await withBusyLoops(() => measure(side, workloads[name])));
-    printComparison(name, sides, results);
+    if (LARGE_WORKLOADS.includes(name)) {
+      const [baseline, current] = sides;
+      exampleResults ??= (await measureRounds([baseline], workloads.example))[0];
+      const [results] = await measureRounds([current], workloads[name]);
+      printComparison(name, [{ label: 'old example' }, current], [exampleResults, results]);
+    } else {
+      const results = await measureRounds(sides, workloads[name]);
+      if (name === 'example') [exampleResults] = results;
+      printComparison(name, sides, results);
+    }
   }
 }
 
