@@ -115,7 +115,7 @@ function plant({ kind, directorName, serviceIndex, serverIndex }, serviceCount) 
   // What is missing has no line, so the block that lacks it counts.
   const findLine = (start) => text.split('\n').findIndex((line) => line.trimStart().startsWith(start)) + 1;
   const blockLines = [`virtual_server ${service.vip} `, `real_server ${server.address} `].map(findLine);
-  const ownLines = changed.new.length > 0 ? changed.new : blockLines;
+  const ownLines = changed.new.length > 0 ? changed.new : blockLines.filter((line) => line > 0);
   // A difference between the files may be named in either, and the peer's file has the lines of the sound one.
   return { pair, places: [...toPlaces(directorName, ownLines), ...toPlaces(peerName, changed.old)] };
 }

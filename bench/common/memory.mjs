@@ -2,7 +2,8 @@
 import { globSync, readFileSync } from 'node:fs';
 
 /** With cgroup v1 or v2, and with either of Docker's cgroup drivers. */
-const CONTAINER_STATS = '/sys/fs/cgroup/{memory/,}{docker/*,system.slice/docker-*.scope}/memory.stat';
+const CGROUP_STATS = '/sys/fs/cgroup/{memory/,}{docker/,system.slice/,}*/memory.stat';
+const CONTAINER_ID = /[\da-f]{64}/;
 
 /** Returns an empty string if the process or container has ended in the meantime. */
 function readIfPresent(path) {
@@ -21,7 +22,8 @@ export function readProcessMemoryMb(pid, field) {
 
 /** Returns the memory of all containers, without the page cache. A guest's memory is a file in tmpfs, which counts as `shmem`. */
 export function readContainersMemoryMb() {
-  const stats = globSync(CONTAINER_STATS).map(readIfPresent).join('');
+  const paths = globSync(CGROUP_STATS).filter((path) => CONTAINER_ID.test(path));
+  const stats = paths.map(readIfPresent).join('');
   const sizesBytes = stats.matchAll(/^(?:rss|anon|shmem) (\d+)$/gm).map(([, bytes]) => Number(bytes));
   return sizesBytes.reduce((sum, bytes) => sum + bytes, 0) / 2 ** 20;
 }
