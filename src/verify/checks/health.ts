@@ -246,11 +246,14 @@ export function buildHealthTrafficChecks(lab: Lab, service: VirtualService): rea
       return { requests, problem: isSilent && `${realServer.node} did not respond to ${director.name}` };
     });
     const problems = checkers.length > 0 ? results.flatMap((r) => r.problem || []) : ['no director is master'];
-    const observed = visible.flatMap((check) => describeDirectorRequests(lab, service, check, packets));
+    // The checks of the other servers would bury a problem.
+    const atFault = pairs.flatMap(({ realServer }, i) => (results[i]?.problem ? realServer.address : []));
+    const shown = atFault.length > 0 ? packets.filter((p) => 'dst' in p && atFault.includes(p.dst)) : packets;
+    const observed = visible.flatMap((check) => describeDirectorRequests(lab, service, check, shown));
     return {
       // It takes a whole interval to show that the backups are silent.
       verdict: passIf(problems.length === 0 && (!vrrp || recording.captureStartUs <= lastIntervalStartUs)),
-      actual: [formatTally(observed, 'no health checks were captured'), ...problems].join('; '),
+      actual: [...problems, formatTally(observed, 'no health checks were captured')].join('; '),
       evidence: describeFrames(results.flatMap((r) => r.requests)),
     };
   };

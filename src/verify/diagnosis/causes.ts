@@ -119,6 +119,8 @@ export interface SearchResult {
 export interface Symptom {
   readonly nodes: readonly string[];
   readonly observation: string;
+  /** The names of the services that it is about, if the check says. */
+  readonly services?: readonly string[];
   /** What the failed check has expected instead. */
   readonly expected?: string;
   /** Set if the observation itself names the cause. */

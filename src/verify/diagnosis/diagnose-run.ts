@@ -13,6 +13,7 @@ import { findSuspectedPart } from './invented-cause.ts';
 import { listNodeTexts } from './line-changes.ts';
 import type { OfflineSnapshot } from './node-settings.ts';
 import { createCitationTest, describeLineChange, findSourceLine } from './rank-lines.ts';
+import { findDifferingLine } from './service-lines.ts';
 import { describeFailedCheck, listSymptoms } from './symptoms.ts';
 
 /** The fix lists every further line. */
@@ -178,6 +179,11 @@ function selectSuspects(answers: readonly Suspect[], found: SearchResult | undef
   return [...worded, ...answers.filter(({ text, chain }) => !chain && worded.some((s) => s.text === text))];
 }
 
+function citeDifference(lab: Lab, { services = [] }: Symptom): Pick<Diagnosis, 'source'> {
+  const source = findDifferingLine(lab, services);
+  return source === undefined ? {} : { source };
+}
+
 /** Reports what the search has found, or the first answer on the path of a request, or else only what was observed. */
 export function toDiagnosis(lab: Lab, all: readonly Symptom[], found?: SearchResult): Diagnosis | undefined {
   const symptoms = all.toSorted((a, b) => Number(!a.isUrgent) - Number(!b.isUrgent));
@@ -190,12 +196,23 @@ export function toDiagnosis(lab: Lab, all: readonly Symptom[], found?: SearchRes
   ).filter((suspect) => !findSuspectedPart(lab, suspect));
   const [first] = suspects;
   const stated = all.find(({ isCause }) => isCause);
-  if (stated && !found?.fix)
-    return { cause: 'files', nodes: stated.nodes, summary: stated.observation, evidence: events, fix: '' };
+  if (stated && !found?.fix) {
+    const { nodes, observation: summary } = stated;
+    return { cause: 'files', nodes, summary, ...citeDifference(lab, stated), evidence: events, fix: '' };
+  }
   if (!first) {
     const quote = symptom.expected === undefined ? events[0] : `expected: ${symptom.expected}`;
     const evidence = [...all.slice(1, 3).map((one) => one.observation), ...events.filter((event) => event !== quote)];
-    return { cause: 'unknown', nodes: symptom.nodes, summary: observation, path, quote, evidence, fix: '' };
+    return {
+      cause: 'unknown',
+      nodes: symptom.nodes,
+      summary: observation,
+      path,
+      ...citeDifference(lab, symptom),
+      quote,
+      evidence,
+      fix: '',
+    };
   }
   const listNodes = (own: readonly Suspect[], others: readonly string[] = []) =>
     [...new Set([...own.map(({ node }) => node), ...others])].sort();
@@ -206,13 +223,15 @@ export function toDiagnosis(lab: Lab, all: readonly Symptom[], found?: SearchRes
     ...suspects.flatMap(({ evidence }) => evidence ?? []),
     ...(found?.evidence ?? []),
   ]);
+  // A statement that is missing has a line only in the file of a peer.
+  const absence = first.setting && findDifferingLine(lab, symptom.services ?? []);
   const namesLine = suspects.some(({ cause }) => cause === 'line');
   return {
     cause: first.cause,
     nodes: listNodes(suspects, found?.peers),
     summary: sentences.slice(0, MAX_SENTENCES).join(' '),
     path,
-    source: namesLine ? undefined : (first.source ?? findSourceLine(lab, first)),
+    source: namesLine ? undefined : (first.source ?? findSourceLine(lab, first) ?? absence),
     quote,
     hint: first.hint,
     evidence: [observation, ...quotes, ...events.filter((event) => event !== quote)].map((sentence) => `${sentence}.`),

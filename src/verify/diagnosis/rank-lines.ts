@@ -20,6 +20,7 @@ import {
   SERVER_LINE,
   tokenize,
 } from './line-changes.ts';
+import { createServiceLineTest } from './service-lines.ts';
 
 /** What the failures of a run say about the place of their cause. */
 export interface Clues {
@@ -336,7 +337,7 @@ export function describeLineChange(lineChange: LineChange): Suspect & { readonly
 /** Returns where the user made a setting. Of the lines with its keywords, that is the one most like it. */
 export function findSourceLine(
   lab: Lab,
-  { node: name, text, correction, setting, keywords: own }: Suspect,
+  { node: name, text, correction, setting, keywords: own, scope }: Suspect,
 ): string | undefined {
   const node = lab.nodes.find((one) => one.name === name);
   const keywords =
@@ -349,8 +350,12 @@ export function findSourceLine(
   const wanted = tokenize(text);
   const scoreOverlap = (text = '') => sum(tokenize(text).map((word) => (wanted.includes(word) ? 1 : -0.1)));
   const scoreLine = ({ text, parent }: Line) => scoreOverlap(text) + scoreOverlap(parent?.text) / 2;
-  const [best] = listNodeTexts(lab, node)
-    .flatMap((file) => file.lines.flatMap((line) => (matches(line.text) ? { file, line } : [])))
+  const candidates = listNodeTexts(lab, node).flatMap((file) =>
+    file.lines.flatMap((line) => (matches(line.text) ? { file, line } : [])),
+  );
+  const isOfService = createServiceLineTest(lab, scope ? [scope] : []);
+  const ofService = candidates.filter(({ file, line }) => isOfService({ file: file.name, line: line.number }));
+  const [best] = (ofService.length > 0 ? ofService : candidates)
     .reverse()
     .sort((a, b) => scoreLine(b.line) - scoreLine(a.line));
   if (best) return formatSource(best.file, best.line);

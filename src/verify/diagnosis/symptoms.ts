@@ -4,6 +4,8 @@ import { listIfObserved } from '../../core/errors/observation-error.ts';
 import type { CheckResult } from '../../core/events.ts';
 import { CHECKS } from '../../core/model/checks.ts';
 import { findRoutingDomain, getRoutingDomains, listServices } from '../../core/model/lookup.ts';
+import type { Service } from '../../core/model/service.ts';
+import { formatEndpoint } from '../../core/net/cidr.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { toHops } from '../analysis/hops.ts';
 import { DIAGNOSES, follows } from './by-check.ts';
@@ -160,9 +162,19 @@ function followFailure(incident: Incident, check: Symptom): readonly Symptom[] {
   return request ? [{ ...request, isUrgent: failure.id === 'service.responds' }, state] : [state];
 }
 
+/** Lists the names of the services that a check has found at fault. The list of services is checked with any one of them. */
+function listFailedServices({ lab, failure, target }: Incident): readonly string[] {
+  if (failure.id !== 'table.services') return target && failure.service ? [target.name] : [];
+  const { facts = [] } = failure;
+  const isNamed = ({ protocol, vip, port }: Service) =>
+    facts.some((fact) => fact.endsWith(` ${protocol} ${formatEndpoint(vip, port)}`));
+  return lab.services.filter(isNamed).map(({ name }) => name);
+}
+
 /** Returns what went wrong in a failed check, the most specific observation first. */
 export function listSymptoms(incident: Incident): readonly Symptom[] {
   const check = describeFailedCheck(incident);
   const symptoms = listIfObserved(() => followFailure(incident, check));
-  return symptoms.length > 0 ? symptoms : [check];
+  const services = listFailedServices(incident);
+  return (symptoms.length > 0 ? symptoms : [check]).map((symptom) => ({ ...symptom, services }));
 }
