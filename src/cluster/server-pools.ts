@@ -25,6 +25,7 @@ const PLAIN_KEYS: ReadonlySet<string> = new Set<keyof LabNode>([
   'routes',
   'hostnames',
   'responder',
+  'serve',
   'standIns',
   'pages',
   'pageTexts',
@@ -60,6 +61,10 @@ export function withServerPools(lab: Lab): Lab {
     nodes: [...nodes.filter((node) => !pooled.has(node)), ...groups.map(createPool)],
     caveats: { ...caveats, replaced: [...(caveats?.replaced ?? []), text] },
   };
+}
+
+export function isPooledServer({ nodes }: Lab, name: string): boolean {
+  return nodes.some(({ pooledServers = [] }) => pooledServers.some((server) => server.name === name));
 }
 
 /** A check script is observed by stopping the servers that it contacts. Only the responder can be several servers. */
@@ -112,11 +117,13 @@ function separateByEndpoint(lab: Lab, servers: readonly LabNode[]): readonly (re
 }
 
 function isPlainServer(node: LabNode): boolean {
+  const isServedByResponder = (protocol: string) => node.responder !== undefined && ['tcp', 'tls'].includes(protocol);
   const isEmpty = (value: unknown) => !value || (typeof value === 'object' && Object.keys(value).length === 0);
   return (
     node.kind === 'realserver' &&
     node.interfaces.length === 1 &&
     (node.standIns ?? node.responder) !== undefined &&
+    node.serve.every(({ protocol, expectsProxyHeader }) => isServedByResponder(protocol) && !expectsProxyHeader) &&
     (node.standIns ?? []).every(({ port, mailbox }) => port && !mailbox) &&
     (node.pages ?? []).every(({ content }) => typeof content === 'string') &&
     Object.entries(node).every(([key, value]) => PLAIN_KEYS.has(key) || isEmpty(value))

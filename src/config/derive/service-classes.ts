@@ -1,7 +1,7 @@
 // Divides the services and servers of a large cluster into classes that have the same settings and path.
 //
 // The key of a class has the model's settings, and also the statements themselves: a keyword that no reader knows, a line that only
-// one director has, or a script that names one VIP makes a class of its own.
+// one director has, or a firewall rule for one VIP or port makes a class of its own.
 
 import { getServerPathKey } from '../../cluster/server-pools.ts';
 import { listExpectedClients } from '../../core/model/client-addresses.ts';
@@ -28,7 +28,9 @@ import {
 } from '../../core/model/service.ts';
 import { groupBy, listGroups, toSortedSet } from '../../core/util/lists.ts';
 import type { DeriveContext } from './context.ts';
-import { getServerKind, type ServerRole, type ServiceClasses } from './parts.ts';
+import { createMentionDescriber, type Target } from './mentions.ts';
+import type { ServerRole, ServiceClasses } from './parts.ts';
+import { listSourceItems } from './source-map.ts';
 import { StatementPatterns } from './statement-patterns.ts';
 
 /** A cluster with no more services and servers than this has each service tested in full. */
@@ -44,24 +46,29 @@ export function findServiceClasses(
   const services = listServices(lab);
   const serverCount = new Set(services.flatMap(listServerNodes)).size;
   if (services.length <= MAX_SERVICES_IN_FULL && serverCount <= MAX_SERVERS_IN_FULL) return undefined;
-  const patterns = new StatementPatterns(lab, context);
+  const items = listSourceItems(lab, context);
+  const patterns = new StatementPatterns(items, context);
+  const describeMentions = createMentionDescriber(lab, items);
   const rolesByService = groupBy(roles, ({ service }) => service.name);
   const describeServer = (service: Service, node: string) => {
     const server = getNode(lab, node);
-    const mentions = getNodeAddresses(server).map((address) => patterns.describeMentions(address));
+    const ports = (rolesByService.get(service.name) ?? []).flatMap((role) => (role.node === node ? role.port : []));
+    const mentions = getNodeAddresses(server).map((address) => describeMentions({ address, ports }));
     return JSON.stringify([getServerPathKey(server), mentions, patterns.describeServer(service, node)]);
   };
   const describeService = (service: Service) => {
     if (!canHaveClass(lab, service)) return service.name;
-    const servers = toSortedSet(listServerNodes(service).map((node) => describeServer(service, node)));
-    const serverKinds = getServerKind(rolesByService.get(service.name) ?? []);
+    const serverKeys = listServerNodes(service).map((node) => describeServer(service, node));
+    // The failure of a server has another effect if it is the only one of its kind.
+    const servers = toSortedSet(listGroups(serverKeys, (key) => key).map((same) => `${same[0]} ${same.length > 1}`));
+    const checkTargets = toSortedSet((rolesByService.get(service.name) ?? []).map(({ checkTarget }) => checkTarget));
     const instance = findVrrpInstanceByAddress(lab, service.vip);
     const statements = [
       patterns.describeService(service),
-      patterns.describeMentions(service.vip),
+      describeMentions(toTarget(service)),
       instance && patterns.describeInstance(instance),
     ];
-    return JSON.stringify([describeSettings(service), describePath(lab, service), servers, serverKinds, statements]);
+    return JSON.stringify([describeSettings(service), describePath(lab, service), servers, checkTargets, statements]);
   };
   const classes = listGroups(services, describeService);
   const positions = new Map(listVrrpAddresses(lab).map((address, i) => [address, i]));
@@ -79,6 +86,11 @@ function assignRepresentative(
   const getPosition = ({ vip }: Service) => positions.get(vip) ?? 0;
   const representative = members.reduce((best, other) => (getPosition(other) > getPosition(best) ? other : best));
   return members.filter((member) => member !== representative).map(({ name }) => [name, representative.name]);
+}
+
+function toTarget(service: Service): Target {
+  const entry = isVirtualService(service) ? service.entry : undefined;
+  return { address: service.vip, ports: [service.port], mark: entry?.kind === 'mark' ? entry.mark : undefined };
 }
 
 function listServerNodes(service: Service): readonly string[] {

@@ -28,7 +28,9 @@ export function splitScenario(lab: Lab): Lab {
   const independent = scenario.flatMap((step, index) =>
     step.kind === 'fault' && isAsDeclared(lab, step) ? index : [],
   );
-  const maxCount = Math.min(independent.length / MIN_PART_FAULTS, totalMs / MIN_PART_MS);
+  // Each step of a large cluster takes longer than the estimate, for the health checks of all its servers.
+  const minCount = lab.representatives ? 2 : 1;
+  const maxCount = Math.min(independent.length / MIN_PART_FAULTS, Math.max(minCount, totalMs / MIN_PART_MS));
   const count = PART_COUNTS.find((candidate) => candidate <= maxCount);
   if (count === undefined) return lab;
   const findNearestStart = (timeMs: number) => {

@@ -3,6 +3,7 @@
 import { basename } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { listNodePrograms, parseFaultOrThrow } from '../../cluster/faults/enumerate.ts';
+import { isPooledServer } from '../../cluster/server-pools.ts';
 import { findPortServer, getPortProgram } from '../../cluster/stand-ins.ts';
 import { ignoreObservationError } from '../../core/errors/observation-error.ts';
 import { findNodeByAddress, getNode } from '../../core/model/lookup.ts';
@@ -58,7 +59,10 @@ function formatHostLoss(
 }
 
 /** Lists the faults that would each take away one thing that a successful run used. */
-function listFaults({ lab, standIns }: Rehearsal, { script, run }: ScriptResult): readonly Omit<Effect, 'outcome'>[] {
+function listFaults(
+  { executor, lab, standIns }: Rehearsal,
+  { script, run }: ScriptResult,
+): readonly Omit<Effect, 'outcome'>[] {
   const node = getNode(lab, script.node);
   const isStandIn = (path: string) => standIns.some((s) => s.kind === 'file' && s.path === path && !s.linkTo);
   const absent = selectOwnPaths(run.missingPaths, readSource(lab, script, run));
@@ -75,7 +79,8 @@ function listFaults({ lab, standIns }: Rehearsal, { script, run }: ScriptResult)
     const { address, port } = lookup;
     const server = address === undefined ? node : script.role === 'check' && findNodeByAddress(lab, address);
     const program = server && findPortServer(lab, server, lookup);
-    if (!server || !program) return [];
+    // A server in a pool cannot fail alone. The same script is tried with the servers of its service's representative.
+    if (!server || !program || isPooledServer(executor.lab, server.name)) return [];
     const [target, label] =
       server === node ? ['NODE', `port ${port}`] : [server.name, `port ${port} of ${server.name}`];
     return { fault: `disable:${target}/${program}`, label, port: { isStandIn: program === getPortProgram(port) } };

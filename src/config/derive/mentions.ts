@@ -1,0 +1,97 @@
+// Finds the lines of the user's files that may treat one service or server differently, such as a firewall rule or a route.
+
+import type { Lab } from '../../core/model/lab.ts';
+import { listServices } from '../../core/model/lookup.ts';
+import type { SourceItem } from '../../core/model/source-map.ts';
+import { parseAddress, parseSubnet, type Subnet, subnetContains } from '../../core/net/cidr.ts';
+import { groupByEach, toSortedSet } from '../../core/util/lists.ts';
+import { readFileText, STAND_IN_PATH } from '../../nodes/base/node-config.ts';
+import { listLines } from '../../programs/common/lines.ts';
+import { toDisplayPath } from '../../programs/common/notes.ts';
+import { ADDRESS, toPattern } from './statement-patterns.ts';
+
+const NETWORK = new RegExp(`(?:${ADDRESS.source})/\\d+`, 'gi');
+const NUMBER = /\b(?:0x[\da-f]+|\d+)\b/gi;
+/** A number, or a range as iptables and nftables write it. */
+const NUMBER_RANGE = /\b(\d+)(?:[:-](\d+))?\b/g;
+const FILTER_COMMAND = /\b(ip6?tables|nft|tc|ipset)\b/;
+
+interface Line {
+  readonly addresses: readonly string[];
+  readonly networks: readonly Subnet[];
+  /** The ports of the lab's services that it names, or that are in one of its ranges. */
+  readonly ports: readonly number[];
+  /** Its node and its text, without any address. */
+  readonly pattern: string;
+}
+
+/** A VIP or a server, as one service uses it. */
+export interface Target {
+  readonly address: string;
+  readonly ports: readonly number[];
+  readonly mark?: number | undefined;
+}
+
+/** The classes compare the statements of a service anyway, so of those only the kind counts. */
+function readStatement(node: string, text: string): Line {
+  const pattern = toPattern(text.replace(ADDRESS, 'ADDRESS')).replaceAll(/\d+/g, '0');
+  return { addresses: text.match(ADDRESS) ?? [], networks: [], ports: [], pattern: `${node} ${pattern}` };
+}
+
+function readRule(node: string, text: string, servicePorts: readonly number[]): Line {
+  // A list may have any length.
+  const pattern = text
+    .replace(NETWORK, 'ADDRESS')
+    .replace(ADDRESS, 'ADDRESS')
+    .replace(/ADDRESS([, ]+ADDRESS)+/g, 'ADDRESS');
+  const ranges = [...pattern.matchAll(NUMBER_RANGE)].map(([, first, last = first]) => [Number(first), Number(last)]);
+  return {
+    addresses: text.match(ADDRESS) ?? [],
+    networks: (text.match(NETWORK) ?? []).flatMap((network) => parseSubnet(network) ?? []),
+    ports: servicePorts.filter((port) => ranges.some(([first = 0, last = 0]) => port >= first && port <= last)),
+    pattern: `${node} ${pattern}`,
+  };
+}
+
+function readLines(lab: Lab, items: readonly SourceItem[]): readonly Line[] {
+  const definingFiles = new Set(items.map(({ file }) => file));
+  const servicePorts = [...new Set(listServices(lab).map(({ port }) => port))];
+  return lab.nodes.flatMap(({ name, keepalived, setup, restore, routing, files }) => {
+    const allFiles = [keepalived, setup, restore, routing?.file, ...Object.values(files)];
+    return allFiles.flatMap((file) => {
+      if (!file || file.path === STAND_IN_PATH) return [];
+      const definesServices = file === keepalived || definingFiles.has(toDisplayPath(file.path));
+      return listLines(readFileText(file)).map(({ text }) =>
+        definesServices && !FILTER_COMMAND.test(text) ? readStatement(name, text) : readRule(name, text, servicePorts),
+      );
+    });
+  });
+}
+
+/** Creates a function whose result is equal for two targets if lines of the same kinds may apply to them. */
+export function createMentionDescriber(lab: Lab, items: readonly SourceItem[]): (target: Target) => readonly string[] {
+  const lines = readLines(lab, items);
+  const vips = new Set(listServices(lab).map(({ vip }) => vip));
+  const linesByAddress = groupByEach(lines, ({ addresses }) => addresses);
+  const linesWithNetworks = lines.filter(({ networks }) => networks.length > 0);
+  const linesWithoutVip = lines.filter(({ addresses }) => !addresses.some((address) => vips.has(address)));
+  const linesByPort = groupByEach(linesWithoutVip, ({ ports }) => ports);
+  return ({ address, ports, mark }) => {
+    const parsed = parseAddress(address);
+    const isInside = (network: Subnet) => parsed !== undefined && subnetContains(network, parsed);
+    const byAddress = [
+      ...(linesByAddress.get(address) ?? []),
+      ...linesWithNetworks.filter(({ networks }) => networks.some(isInside)),
+    ];
+    const isForOtherPorts = (line: Line) => line.ports.length > 0 && !line.ports.some((port) => ports.includes(port));
+    const applying = [
+      ...byAddress.filter((line) => !isForOtherPorts(line)),
+      ...ports.flatMap((port) => linesByPort.get(port) ?? []),
+    ];
+    const isOwn = (number: number) => ports.includes(number) || number === mark;
+    const patterns = new Set(applying.map(({ pattern }) => pattern));
+    return toSortedSet(
+      [...patterns].map((text) => text.replace(NUMBER, (word) => (isOwn(Number(word)) ? 'OWN' : word))),
+    );
+  };
+}
