@@ -34,11 +34,6 @@ export function isServiceContract({ kind }: Step): boolean {
   return kind === 'contract' || kind === 'alike-services';
 }
 
-/** Counts the services that a representative stands for, itself included. */
-export function countClassMembers(lab: Lab, representative: string): number {
-  return 1 + Object.values(lab.representatives ?? {}).filter((name) => name === representative).length;
-}
-
 /** Returns a lab in which each of these services is a class of its own. */
 export function withSeparateClasses(lab: Lab, names: readonly string[]): Lab {
   if (!names.some((name) => isAlikeService(lab, name))) return lab;

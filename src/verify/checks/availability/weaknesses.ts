@@ -15,7 +15,6 @@ import {
 import { isFabric } from '../../../core/model/routing-graph.ts';
 import { getSchedulableServers } from '../../../core/model/scheduling.ts';
 import { isVirtualService, type RealServer, type VirtualService } from '../../../core/model/service.ts';
-import { countClassMembers } from '../../../core/model/service-classes.ts';
 import { waives } from '../../../core/model/step.ts';
 import { describeWarning, type Warning } from '../../../core/model/warnings.ts';
 import { formatMs } from '../../../core/net/duration.ts';
@@ -32,6 +31,7 @@ import { findAddressAnnouncements, findAdvertSenders, hasAnnouncementRace } from
 import { mayBlockLipPorts, NEIGHBOUR_RETRY } from '../../prediction/allowances.ts';
 import { getAdjacencyBudget, maxHealthSettleMs } from '../../prediction/budget.ts';
 import { findPrematureRouting, type Phase } from '../../prediction/phases.ts';
+import { getTableIntervalMs } from '../../prediction/probe-series.ts';
 import type { ProbeSample } from '../../recording/entries.ts';
 import type { TimeRange } from '../../recording/recording.ts';
 import type { Evaluation } from '../check.ts';
@@ -130,8 +130,6 @@ function findEarlyReturn(seen: OutageObservation, probability: number | undefine
   const { phase, allowance, outage } = seen;
   const { hazard, outage: statedOutage, flow, failback } = phase.step;
   const isRouted = probability === undefined;
-  // The alike services are not probed, but each of them runs the same risk.
-  const serviceCount = countClassMembers(phase.lab, allowance.service.name);
   // A written step that states nothing about a routed director gets the verdict of the default test, whatever its luck.
   const isUnstated = isRouted && (statedOutage ?? flow ?? failback) === undefined;
   if (!phase.heals || !allowance.limit || !(hazard || isUnstated)) return undefined;
@@ -142,9 +140,22 @@ function findEarlyReturn(seen: OutageObservation, probability: number | undefine
     : listProxyRejections(seen);
   return {
     warning: { id: 'early-return' },
-    isAlwaysReported: isRouted || 1 - (1 - probability) ** serviceCount >= PROBABILITY.possible,
+    isAlwaysReported: isRouted || probability >= PROBABILITY.possible || hasEmptyAlikeService(seen),
     period: getLossPeriod(seen, lost, maxEmptyTableMs(seen)),
   };
+}
+
+/** No probe watches the alike services, but the table shows if one had no server when its VIP had returned. */
+function hasEmptyAlikeService({ recording, phase, allowance }: OutageObservation): boolean {
+  const { lab, fault, failovers } = phase;
+  const instances = getServiceVrrpInstances(lab, allowance.service);
+  const failover = failovers.find(({ failsBack, vrrp }) => failsBack && instances.includes(vrrp));
+  const members = lab.services.filter(({ name }) => lab.representatives?.[name] === allowance.service.name);
+  const advert = members.length > 0 && failover && findFailbackAdvert(recording, fault, failover.vrrp);
+  if (!advert) return false;
+  // A change is in the recording only after the next reading of the table.
+  const timeUs = advert.timeUs + 1000 * ((allowance.limit?.ms ?? 0) + getTableIntervalMs(lab));
+  return members.some((service) => listServersInService(recording, service, [fault.node], timeUs).length === 0);
 }
 
 function findPrematureLink(seen: OutageObservation): Weakness | undefined {
