@@ -6,6 +6,7 @@ import {
   renderDmzRouterPair,
   renderInstance,
   renderManyServices,
+  renderManyVips,
   renderPair,
   renderRouterPair,
   renderScript,
@@ -56,6 +57,7 @@ const MANY_BACKENDS = `defaults\n  timeout connect 1s\n  timeout client 1m\n  ti
   .join('')}`;
 
 /** Just enough services for the contracts to be sampled. */
+const MANY_VIPS = renderManyVips(12);
 const MANY_SERVICES = renderManyServices(21);
 const MANY_LISTENERS = Array.from({ length: 20 }, (_, i) => i).reduce(
   (text, i) =>
@@ -174,7 +176,7 @@ const WORKING: readonly Case[] = [
   [
     'many-services',
     MANY_SERVICES,
-    /passed nat\.source tcp8010[\s\S]*the nodes of 18 servers that no step names[\s\S]*20 of 21 services at the start/,
+    /passed service\.servers alike services[\s\S]*the nodes of 20 servers that no step names[\s\S]*20 of 21 services/,
   ],
   [
     'database',
@@ -282,6 +284,16 @@ const BROKEN: readonly Case[] = [
     'many-services-backup',
     { ...MANY_SERVICES, 'b.conf': MANY_SERVICES['b.conf']?.replace('10.41.0.31 80', '10.41.0.35 80') ?? '' },
     /FAILED (files\.match|table\.servers) .*8009/,
+  ],
+  [
+    'many-vips-firewall',
+    { ...MANY_VIPS, 'rules.v4': '*filter\n-A INPUT -d 10.40.0.104/31 -p tcp -j DROP\nCOMMIT\n' },
+    /FAILED service\.responds tcp80-6[\s\S]*rules\.v4:2/,
+  ],
+  [
+    'many-vips-missing-server',
+    { ...MANY_VIPS, 'b.conf': MANY_VIPS['b.conf']?.replace(/ {2}real_server 10\.40\.0\.29 .*?\n {2}\}\n/s, '') ?? '' },
+    /has no real_server 10\.40\.0\.29:80[\s\S]*a\.conf:\d+ +real_server 10\.40\.0\.29 80 \{ +\(is missing on lb2\)/,
   ],
   [
     'many-listeners-backup',

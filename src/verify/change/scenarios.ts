@@ -65,7 +65,11 @@ function withStepsOfBoth(lab: Lab, other: Lab): Lab {
     const [{ kind, node, text }] = step.faults;
     const hasTarget = isDirector(other, node) ? hasSameOrder : servers.includes(node);
     const during = step.during.filter((e) => e.kind === 'master' && lab.vrrp.some(({ name }) => name === e.instance));
-    return hasTarget && !['reload', 'drain', 'unhealthy'].includes(kind) ? createFaultStep(lab, text, { during }) : [];
+    if (!hasTarget || ['reload', 'drain', 'unhealthy'].includes(kind)) return [];
+    // A class of servers may be in only one version. Without the same hazard, its warnings would seem to be new.
+    const { hazard, waivers, targetsServers } = step;
+    const rules = other.representatives && hazard && waivers && targetsServers && { hazard, waivers, targetsServers };
+    return createFaultStep(lab, text, { during, ...rules });
   });
   const failover = lab.startsUnconfigured ? undefined : createFailoverStep(lab);
   const keys = lab.scenario.map((step) => getStepKey(lab, step));
@@ -92,6 +96,18 @@ export function selectServices(lab: Lab, names: readonly string[]): Lab {
   const kept = [...names, ...lab.services.map(({ name }) => name)];
   const vrrp = lab.vrrp.map((v) => ({ ...v, services: v.services.filter((name) => kept.includes(name)) }));
   return { ...lab, scenario, vrrp, blackBoxServices: others };
+}
+
+/** A weight decides how many requests a server gets, but not how its failure is noticed. */
+function changesOnlyWeight({ before = '', after = '' }: ChangedLine): boolean {
+  const omitWeight = (text: string) => text.replace(/\bweight[ =]+[1-9]\d*/, 'weight');
+  return before !== after && omitWeight(before) === omitWeight(after);
+}
+
+/** Leaves out the faults that differ from a closed port only in how the directors notice them. */
+function withoutSilentFailures(lab: Lab): Lab {
+  const isSilent = (step: Step) => step.kind === 'fault' && ['kill', 'hang'].includes(step.faults[0].kind);
+  return { ...lab, scenario: lab.scenario.filter((step) => !isSilent(step)) };
 }
 
 /** Keeps the steps of the affected services, and the failures of these servers. */
@@ -207,6 +223,7 @@ export function planComparison(labs: Versions<Lab>, lines: readonly ChangedLine[
     const full = withStepsOfBoth(comparable[version], comparable[other]);
     const affected = listAffected(full);
     let lab = labels ? narrowScenario(full, affected, [...new Set(servers)]) : full;
+    if (labels && lines?.every(changesOnlyWeight)) lab = withoutSilentFailures(lab);
     if (lines?.length === 0 && lab.hasDerivedScenario)
       lab = { ...lab, scenario: lab.scenario.filter(isServiceContract) };
     const index = lab.startsUnconfigured ? lab.scenario.length : 0;

@@ -341,7 +341,7 @@ export class Probes {
         const intervalMs = probed.has(toKey(target))
           ? Math.max(
               this.#getMinIntervalMs(target),
-              getProbeIntervalMs(series, this.#isResting(target, urgent) ? [] : urgent, target),
+              getProbeIntervalMs(lab, series, this.#isResting(target, urgent) ? [] : urgent, target),
               getStalledIntervalMs(lab, step, target.service),
             )
           : 0;

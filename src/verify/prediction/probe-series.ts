@@ -99,6 +99,7 @@ export function isSameSeries(a: ProbeSeries, b: ProbeSeries): boolean {
  * there are very many, or many of a proxy, and shares that rate among the others. The series that are not urgent get the background rate.
  */
 export function getProbeIntervalMs(
+  lab: Lab,
   all: readonly ProbeSeries[],
   urgent: readonly ProbeSeries[],
   series: ProbeSeries,
@@ -109,10 +110,16 @@ export function getProbeIntervalMs(
   const minMs = Math.max(probeIntervalMs, minRequestIntervalMs(series.service), getRateLimitedIntervalMs(all, series));
   // A request to a proxy costs two connections, and often a TLS handshake.
   const maxCount = isProxiedToStandIns(series.service) ? MANY_SERVICES : VERY_MANY_SERVICES;
-  const firstMs = own.length > maxCount ? BACKGROUND_INTERVAL_MS : 0;
-  if (index >= 0) return Math.max(minMs, index === 0 ? firstMs : PROBE_INTERVAL_MS * (own.length - 1));
-  return Math.max(minMs, getBackgroundIntervalMs(all, series.client));
+  const fastestMs = own.length > maxCount || hasManyListeners(lab) ? BACKGROUND_INTERVAL_MS : 0;
+  if (index >= 0) return Math.max(minMs, fastestMs, index === 0 ? 0 : PROBE_INTERVAL_MS * (own.length - 1));
+  return Math.max(minMs, getBackgroundIntervalMs(lab, all, series.client));
 }
+
+/** Returns whether a proxy has so many services that they share the probe, also if a few of them stand for the others. */
+export const hasManyListeners = memoize(
+  (lab: Lab) =>
+    listServices(lab).filter(isProxiedToStandIns).length > MANY_SERVICES && lab.representatives !== undefined,
+);
 
 /** Services may share a rate limit, and a held connection to each server sends requests too. Returns 0 without a limit. */
 function getRateLimitedIntervalMs(all: readonly ProbeSeries[], { service, client }: ProbeSeries): number {
@@ -136,9 +143,9 @@ export function getStalledIntervalMs(lab: Lab, step: Step | undefined, { name, s
   return Math.min(sharers.length * stalledPauseMs, MAX_SHARED_INTERVAL_MS);
 }
 
-function getBackgroundIntervalMs(all: readonly ProbeSeries[], client: string): number {
+function getBackgroundIntervalMs(lab: Lab, all: readonly ProbeSeries[], client: string): number {
   const count = all.filter((series) => series.client === client).length;
-  const sharers = count > MANY_SERVICES ? count : 1;
+  const sharers = count > MANY_SERVICES || hasManyListeners(lab) ? count : 1;
   return Math.max(PROBE_INTERVAL_MS * count, Math.min(BACKGROUND_INTERVAL_MS * sharers, MAX_SHARED_INTERVAL_MS));
 }
 
@@ -232,7 +239,7 @@ export function listProbedOnlyServices(lab: Lab, { step }: Phase): readonly stri
 export const describeSamplingGaps = memoize((lab: Lab): readonly string[] => {
   const all = listProbeSeries(lab);
   const alikeCount = listAlikeServices(lab).length;
-  const gapMs = Math.max(0, ...uniqueBy(all, (s) => s.client).map((s) => getBackgroundIntervalMs(all, s.client)));
+  const gapMs = Math.max(0, ...uniqueBy(all, (s) => s.client).map((s) => getBackgroundIntervalMs(lab, all, s.client)));
   const sampled = new Set(lab.scenario.flatMap((step) => listSampledServices(lab, step))).size;
   const total = listServices(lab).length;
   const limitedMs = Math.max(0, ...all.map((series) => getRateLimitedIntervalMs(all, series)));

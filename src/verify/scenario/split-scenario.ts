@@ -1,10 +1,11 @@
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors } from '../../core/model/lookup.ts';
+import { getRealServers } from '../../core/model/service.ts';
 import { listAlikeServices } from '../../core/model/service-classes.ts';
 import type { Step } from '../../core/model/step.ts';
 import { sum } from '../../core/util/lists.ts';
 import { listPhases } from '../prediction/phases.ts';
-import { listRepresentatives } from '../prediction/probe-series.ts';
+import { hasManyListeners, listRepresentatives } from '../prediction/probe-series.ts';
 import { getTimerCycleMs, WATCH_MS } from '../prediction/transitions.ts';
 import { isAsDeclared } from '../steps/watch.ts';
 
@@ -45,17 +46,21 @@ export function splitScenario(lab: Lab): Lab {
 const SERVICE_MS = 300;
 const ALIKE_SERVICE_MS = 10;
 const VIRTUAL_SECOND_MS = 100;
+/** What the health checks of one more real server add to that second. */
+const ALIKE_SERVER_MS = 0.4;
 /** Copies of blank nodes run systemd and its journal, and boot after each power-off. */
 const SYSTEMD_SLOWDOWN = 2;
 
 function estimateStepMs(lab: Lab, step: Step): number {
-  const toRealMs = (waitMs: number) => (waitMs / 1000) * VIRTUAL_SECOND_MS;
+  const alikeServices = listAlikeServices(lab);
+  const healthChecksMs = ALIKE_SERVER_MS * alikeServices.flatMap(getRealServers).length;
+  const toRealMs = (waitMs: number) => (waitMs / 1000) * (VIRTUAL_SECOND_MS + healthChecksMs);
   if (step.kind !== 'fault') return SERVICE_MS + toRealMs(step.kind === 'idle' ? step.durationMs : 0);
   // Until the health checks have noticed a server, the probes run at their full rate, which slows virtual time down.
   const hitsDirector = getDirectors(lab).some(({ name }) => name === step.faults[0].node);
-  const slowdown = hitsDirector ? 1 : 2;
+  const slowdown = hitsDirector || hasManyListeners(lab) ? 1 : 2;
   const checksMs = SERVICE_MS * Math.sqrt(listRepresentatives(lab).length);
-  const alikeMs = hitsDirector ? ALIKE_SERVICE_MS * listAlikeServices(lab).length : 0;
+  const alikeMs = hitsDirector ? ALIKE_SERVICE_MS * alikeServices.length : 0;
   const phaseMs = toRealMs(WATCH_MS + slowdown * getTimerCycleMs(lab)) + checksMs + alikeMs;
   const systemdSlowdown = lab.nodes.some(({ isCopy }) => isCopy) ? SYSTEMD_SLOWDOWN : 1;
   return step.repeat * listPhases(lab, step).length * phaseMs * systemdSlowdown;

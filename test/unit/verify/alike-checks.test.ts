@@ -25,15 +25,12 @@ describe('the checks of alike services', () => {
     ]);
   });
 
-  it.each(['failed', 'inconclusive'] as const)(
-    'report a single service that is %s by its name',
-    (verdict) => {
-      const checks = ['a', 'b', 'c'].map((name) =>
-        createCheck('service.responds', name, name === 'b' ? verdict : 'passed'),
-      );
-      expect(evaluate(...checks)).toMatchObject([{ subject: 'b', verdict, unpassedServices: ['b'] }]);
-    },
-  );
+  it.each(['failed', 'inconclusive'] as const)('report a single service that is %s by its name', (verdict) => {
+    const checks = ['a', 'b', 'c'].map((name) =>
+      createCheck('service.responds', name, name === 'b' ? verdict : 'passed'),
+    );
+    expect(evaluate(...checks)).toMatchObject([{ subject: 'b', verdict, unpassedServices: ['b'] }]);
+  });
 
   it('name the other services that have failed', () => {
     const [outcome] = evaluate(...['a', 'b', 'c'].map((name) => createCheck('service.responds', name, 'failed')));

@@ -52,7 +52,7 @@ describe('a lab with many services', () => {
   ])('probes each of %i every %i ms, and states a longer gap', (count, intervalMs, gap) => {
     const lab = createLab(count);
     const all = listProbeSeries(lab);
-    expect(new Set(all.map((series) => getProbeIntervalMs(all, [], series)))).toEqual(new Set([intervalMs]));
+    expect(new Set(all.map((series) => getProbeIntervalMs(lab, all, [], series)))).toEqual(new Set([intervalMs]));
     expect(describeSamplingGaps(lab)[0]).toEqual(gap && expect.stringContaining(gap));
   });
 

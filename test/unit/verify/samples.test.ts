@@ -59,7 +59,7 @@ describe('a series', () => {
       service: { ...service, app, latencyMs },
       client,
     }));
-    expect(all.map((series) => getProbeIntervalMs(all, all, series))).toEqual([intervalMs]);
+    expect(all.map((series) => getProbeIntervalMs(probedLab('contract: web'), all, all, series))).toEqual([intervalMs]);
   });
 
   it.each([
@@ -72,7 +72,7 @@ describe('a series', () => {
       const all = listProbeSeries(probedLab('contract: web')).flatMap(({ service, client }) =>
         Array.from({ length: count }, (_, i) => ({ service: { ...service, name: `s${i}`, reachesStandIns }, client })),
       );
-      expect(all.map((series) => getProbeIntervalMs(all, all, series))[0]).toBe(intervalMs);
+      expect(all.map((series) => getProbeIntervalMs(probedLab('contract: web'), all, all, series))[0]).toBe(intervalMs);
     },
   );
 
@@ -84,7 +84,9 @@ describe('a series', () => {
       'api client',
       'api other',
     ]);
-    expect(all.map((series) => getProbeIntervalMs(all, all.slice(2, 3), series))).toEqual([100, 100, 25, 100]);
+    expect(all.map((series) => getProbeIntervalMs(probedLab('contract: web'), all, all.slice(2, 3), series))).toEqual([
+      100, 100, 25, 100,
+    ]);
   });
 });
 
