@@ -45,8 +45,8 @@ interface SegmentCapture {
   dropCount: number;
 }
 
-/** Receives each captured frame with its decoded form, which has its segment and number. */
-export type FrameSink = (frame: Frame, packet: Packet) => void;
+/** Receives each captured frame with its decoded form, which has its segment and number. No check sees one that is left out. */
+export type FrameSink = (frame: Frame, packet: Packet, isLeftOut: boolean) => void;
 
 /**
  * Captures segments of a lab from inside the fabric. Once `startPacketCapture` returns, every frame that enters a
@@ -159,9 +159,9 @@ export class PacketCapture extends PacketStore {
       return;
     }
     const packet = parsePacket(frame, segment.name, ++segment.frameCount);
-    const isLeftOut = this.size >= PLENTY_OF_PACKETS && this.#isExpendable?.(packet);
+    const isLeftOut = this.size >= PLENTY_OF_PACKETS && this.#isExpendable?.(packet) === true;
     if (!isLeftOut) this.add(packet);
-    sink(frame, packet);
+    sink(frame, packet, isLeftOut);
   }
 
   #addSync({ timeUs, bytes }: Frame): void {

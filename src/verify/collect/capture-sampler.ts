@@ -87,8 +87,8 @@ export class CaptureSampler implements CaptureWriter {
     }
   }
 
-  addFrame(frame: Frame, packet: Packet): void {
-    this.#segments.get(packet.segment)?.pending.push({ frame, packet });
+  addFrame(frame: Frame, packet: Packet, isLeftOut = false): void {
+    if (!isLeftOut) this.#segments.get(packet.segment)?.pending.push({ frame, packet });
     this.#latestUs = Math.max(this.#latestUs, frame.timeUs);
   }
 

@@ -7,8 +7,8 @@ import type { Evidence } from '../results/evidence.ts';
 
 /** Saves the frames of a test to the pcap files of its report, without their secrets. */
 export interface CaptureWriter {
-  /** Takes the next frame of a segment. `packet` must have a frame number. */
-  addFrame(frame: Frame, packet: Packet): void;
+  /** Takes the next frame of a segment. `packet` must have a frame number. See `FrameSink`. */
+  addFrame(frame: Frame, packet: Packet, isLeftOut?: boolean): void;
   /** Takes the next entry of the recording. `source` must still have the packets of the step or phase that it ends. */
   addEntry(entry: RecordingEntry, source: PacketSource): void;
   /** Takes a result before the next step or phase begins. */

@@ -6,8 +6,10 @@ import { isAlikeService } from '../../core/model/service-classes.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import type { Packet } from '../../core/net/packet.ts';
 import { ABORT_GRACE_MS, UNDO_TIMEOUT_MS } from '../../deploy/changes.ts';
+import { LabExecutor } from '../../deploy/lab-executor.ts';
 import type { LabLease } from '../../deploy/lab-lease.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
+import { requireNeighbourCapacity } from '../../deploy/neighbour-limit.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { startPacketCapture } from '../../runtime/fabric/capture.ts';
 import { forgetFormerMasters } from '../actions/neighbours.ts';
@@ -40,6 +42,7 @@ export async function recordScenario(
   const { lab, running, lease, hadLeftovers, evidence, results, leftoverChanges } = context;
   const { keepsRunning, removed: labRemoved } = lease;
   const { bootTimeoutMs } = run;
+  if (!engine.clock.isVirtual) await requireNeighbourCapacity(new LabExecutor(engine, { ...running, lab }, signal));
   const segments = running.lab.segments.map((s) => s.name);
   const captureWriter =
     run.evidence === 'all' ? createFullCaptureWriter(segments, evidence) : new CaptureSampler(lab, segments, evidence);

@@ -1,13 +1,7 @@
 // Rules about the firewall rules and sysctls that harm IPVS only under load, or after a long time.
 
-import type { Lab } from '../../../core/model/lab.ts';
-import {
-  findSubnetLink,
-  getAddressFamily,
-  getNode,
-  getNodeAddresses,
-  splitServiceByMode,
-} from '../../../core/model/lookup.ts';
+import { getAddressFamily, splitServiceByMode } from '../../../core/model/lookup.ts';
+import { listNeighbourServers } from '../../../core/model/neighbour-servers.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import { DEFAULT_MAX_NEIGHBOURS } from '../../../core/model/sysctl-tuning.ts';
 import { FIREWALL_FOLDER } from '../../../core/model/user-files.ts';
@@ -18,14 +12,6 @@ import { findSysctls, forwardsInKernel, type LintRules } from '../rule.ts';
 
 /** The value that turns a defence strategy on regardless of free memory (ipvs-sysctl.rst). */
 const ALWAYS = 3;
-
-/** Lists the addresses of the real servers and backends that a director reaches without a router. */
-function listNeighbourServers(lab: Lab, director: LabNode): readonly string[] {
-  const realServers = lab.services.flatMap((service) => service.realServers.map(({ address }) => address));
-  const backends = (lab.blackBoxServices ?? []).flatMap((service) => service.backends ?? []);
-  const addresses = new Set([...realServers, ...backends.flatMap((name) => getNodeAddresses(getNode(lab, name)))]);
-  return [...addresses].filter((address) => findSubnetLink(director, address));
-}
 
 /** Returns the value that a node's files give a sysctl. It is NaN if a script computes it, and undefined if nothing names it. */
 function findSysctlValue(node: LabNode, name: string): number | undefined {
