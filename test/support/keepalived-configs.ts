@@ -39,7 +39,9 @@ export function renderManyServices(count: number): Readonly<Record<string, strin
 /** Renders a pair with DR services. Service N has the VIP 10.40.0.(100 + N), and two servers of its own from 10.40.0.21. */
 export function renderManyVips(count: number): Readonly<Record<string, string>> {
   const vips = Array.from({ length: count }, (_, i) => `10.40.0.${100 + i}`);
-  const services = vips.map((vip, i) => renderVirtualServer('', vip, [`10.40.0.${21 + 2 * i}`, `10.40.0.${22 + 2 * i}`]));
+  const services = vips.map((vip, i) =>
+    renderVirtualServer('', vip, [`10.40.0.${21 + 2 * i}`, `10.40.0.${22 + 2 * i}`]),
+  );
   const addresses = vips.map((vip) => `${vip}/24`).join('\n    ');
   return renderPair((priority) => renderInstance(priority, '', 'FRONT', addresses) + services.join(''));
 }

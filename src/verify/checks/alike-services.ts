@@ -5,8 +5,7 @@ import type { Lab } from '../../core/model/lab.ts';
 import { ALIKE_SERVICES, isAlikeService } from '../../core/model/service-classes.ts';
 import { formatFirstItems, pluralize } from '../../core/text/format.ts';
 import { listGroups } from '../../core/util/lists.ts';
-import type { Check } from './check.ts';
-import type { Outcome } from './verdict.ts';
+import type { Check, Outcome } from './check.ts';
 
 const WORST_FIRST: readonly Verdict[] = ['failed', 'inconclusive', 'warning', 'blocked', 'passed', 'measured'];
 const MAX_NAMED_SERVICES = 3;

@@ -141,3 +141,12 @@ export function mergeStages(stages: readonly Stage[]): Stage {
     checks: stages.flatMap(({ checks = [] }) => checks),
   };
 }
+
+/** What a later check needs to know about an earlier one. */
+export type PriorResult = Pick<
+  CheckResult,
+  'id' | 'subject' | 'verdict' | 'actual' | 'stalled' | 'confounder' | 'unpassedServices'
+>;
+
+/** An evaluation after prerequisites have been applied. */
+export interface Outcome extends Omit<Evaluation, 'verdict' | 'explainedBy'>, PriorResult, CheckExpectation {}

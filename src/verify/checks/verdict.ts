@@ -1,6 +1,6 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { CheckResult } from '../../core/events.ts';
-import { type CheckExpectation, toExpectation } from '../../core/model/check-summary.ts';
+import { toExpectation } from '../../core/model/check-summary.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { Service } from '../../core/model/service.ts';
 import { isAlikeService } from '../../core/model/service-classes.ts';
@@ -17,15 +17,7 @@ import {
 } from '../recording/entries.ts';
 import { CaptureGapError, type Recording, type TimeRange } from '../recording/recording.ts';
 import { combineOutcomes } from './alike-services.ts';
-import { type Check, type Evaluation, type Prerequisite, passIf } from './check.ts';
-
-type PriorResult = Pick<
-  CheckResult,
-  'id' | 'subject' | 'verdict' | 'actual' | 'stalled' | 'confounder' | 'unpassedServices'
->;
-
-/** An evaluation after prerequisites have been applied. */
-export interface Outcome extends Omit<Evaluation, 'verdict' | 'explainedBy'>, PriorResult, CheckExpectation {}
+import { type Check, type Evaluation, type Outcome, type Prerequisite, type PriorResult, passIf } from './check.ts';
 
 /** Returns the latest result of a check. A combined result counts for an alike service only if it lists that service as unpassed. */
 function findLatestResult(lab: Lab, { id, subject }: Prerequisite, prior: readonly PriorResult[]) {

@@ -3,6 +3,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { createFaultStep } from '../../../src/config/derive/scenario.ts';
 import { INTERRUPTED } from '../../../src/core/errors/failure.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
+import { listContractSteps } from '../../../src/core/model/service-classes.ts';
 import type { Step } from '../../../src/core/model/step.ts';
 import { resolveJobs } from '../../../src/deploy/pool.ts';
 import { type PartContext, runParts } from '../../../src/verify/scenario/run-parts.ts';
@@ -50,11 +51,19 @@ describe('splitScenario', () => {
     expect([4, 5, 6].map((index) => countChecksBeforeFault(lab, index, 'service.responds'))).toEqual([0, 1, 0]);
   });
 
-  it('samples alike services there only if they have a contract', () => {
+  it('checks the alike services there too, together', () => {
     const lab = createSlowLab(1, [80, 81, 82, 83, 84, 85, 86, 87, 88]);
+    expect(countChecksBeforeFault(lab, 0, 'service.responds')).toBe(2);
+    expect(countChecksBeforeFault(lab, 0, 'traffic.closes')).toBe(1);
+  });
+
+  it('samples other services of the same shape there only if they have a contract', () => {
+    const { representatives: _, ...classless } = createSlowLab(1, [80, 81, 82, 83, 84, 85, 86, 87, 88]);
+    const faults = classless.scenario.slice(0, 1);
+    const lab = { ...classless, scenario: [...faults, ...listContractSteps(classless)] };
     expect(countChecksBeforeFault(lab, 0, 'service.responds')).toBe(9);
     expect(countChecksBeforeFault(lab, 0, 'traffic.closes')).toBe(1);
-    expect(countChecksBeforeFault({ ...lab, scenario: lab.scenario.slice(0, 1) }, 0, 'traffic.closes')).toBe(9);
+    expect(countChecksBeforeFault({ ...lab, scenario: faults }, 0, 'traffic.closes')).toBe(9);
   });
 });
 

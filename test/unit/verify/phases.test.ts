@@ -64,5 +64,7 @@ it.each([
   const healthy = createHealthyState(lab);
   const [during, after] = getPhases(lab).map((phase) => predictState(healthy, phase, planAllowances(phase)));
   expect(during).toMatchObject(expected);
-  expect({ ...after, description: '', keepsServers: false, isRecovered: false }).toEqual(healthy);
+  expect({ ...after, description: '', keepsServers: false, isRecovered: false, checksEveryServer: true }).toEqual(
+    healthy,
+  );
 });

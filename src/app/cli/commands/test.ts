@@ -82,8 +82,9 @@ export const testCommand = defineCommand({
     'lab test --all --report ./report',
   ],
   run({ labs }, options) {
-    const seesChanges = options.watch || options.since !== undefined;
-    return seesChanges ? runTest(labs, options) : withUnchangedFiles(() => runTest(labs, options));
+    // These see other versions of the files, and a job finds its files by loading each lab again.
+    const loadsAgain = options.watch || options.since !== undefined || options.on !== undefined;
+    return loadsAgain ? runTest(labs, options) : withUnchangedFiles(() => runTest(labs, options));
   },
 });
 

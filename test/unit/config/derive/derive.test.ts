@@ -581,6 +581,6 @@ it('checks the health check of each real server if they differ', () => {
   });
   expect(check?.evaluate(buildRecording(lab, {}))).toMatchObject({
     verdict: 'failed',
-    actual: expect.stringMatching(/expected check to rs1; .* expected check to rs2$/),
+    actual: expect.stringMatching(/expected check to rs1; .* expected check to rs2; no health checks were captured$/),
   });
 });

@@ -141,9 +141,9 @@ it.each([
   },
 );
 
-it('stops a server of every listener, and names those for which there is no time', () => {
+it('stops a server of every listener with settings of its own, and names those for which there is no time', () => {
   const renderListener = (i: number) =>
-    `listen l${i}\n bind :${8000 + i}\n server a 10.7.0.${20 + i}:80 check\n server b 10.7.0.${60 + i}:80 check\n`;
+    `listen l${i}\n bind :${8000 + i}\n retries ${i}\n server a 10.7.0.${20 + i}:80 check\n server b 10.7.0.${60 + i}:80 check\n`;
   const importListeners = (length: number) =>
     importFixture({ 'haproxy.cfg': Array.from({ length }, (_, i) => renderListener(i)).join('') }).lab;
   const lab = importListeners(7);
