@@ -671,7 +671,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     broken: 'the health check uses TCP instead of ping',
     diagnosis: { setting: /TCP_CHECK/ },
     caughtBy: 'health.check',
-    actual: /^no health checks were captured; lb did not send/,
+    actual: /^lb did not send .*; no health checks were captured$/,
     node: 'lb',
     conf: [/PING_CHECK/g, 'TCP_CHECK'],
     scenario: [{ contract: 'zones' }],

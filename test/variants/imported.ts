@@ -287,8 +287,8 @@ const BROKEN: readonly Case[] = [
   ],
   [
     'many-vips-firewall',
-    { ...MANY_VIPS, 'rules.v4': '*filter\n-A INPUT -d 10.40.0.104/31 -p tcp -j DROP\nCOMMIT\n' },
-    /FAILED service\.responds tcp80-6[\s\S]*rules\.v4:2/,
+    { ...MANY_VIPS, 'rules.conf': '*filter\n-A INPUT -d 10.40.0.104/31 -p tcp -j DROP\nCOMMIT\n' },
+    /FAILED service\.responds tcp80-6[\s\S]*rules\.conf:2/,
   ],
   [
     'many-vips-missing-server',

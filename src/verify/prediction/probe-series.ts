@@ -253,7 +253,8 @@ export const describeSamplingGaps = memoize((lab: Lab): readonly string[] => {
       `outages that are shorter than ${formatMs(limitedMs)}, and the rate limit itself: clients stay below it`,
     gapMs > BACKGROUND_INTERVAL_MS &&
       `outages of a single service that are shorter than ${formatMs(gapMs)}: ${total - alikeCount} services share the probe`,
-    getTableIntervalMs(lab) > 0 && `changes of a table that last less than ${formatMs(getTableIntervalMs(lab))}`,
+    getTableIntervalMs(lab) > BACKGROUND_INTERVAL_MS &&
+      `changes of a table that last less than ${formatMs(getTableIntervalMs(lab))}`,
     sampled > 0 &&
       `curl, other client addresses, full-size packets and open connections for ${sampled} of ${total} services during faults: each gets a few requests, and has the VIP, protocol and kind of servers of one that is tested in full`,
     lab.scenario.some((step) => listRepeatedListeners(lab, step).length > 0) &&
