@@ -20,7 +20,7 @@ import { readRouteWalk } from '../analysis/routes.ts';
 import { isTooBig } from '../analysis/traffic.ts';
 import { findTransfers, isUploadAcknowledged } from '../analysis/transfers.ts';
 import type { Testbed } from '../collect/testbed.ts';
-import type { State } from '../prediction/state.ts';
+import { type State, samplesServers } from '../prediction/state.ts';
 import { PROBE_TIMEOUT_MS } from '../recording/entries.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Action } from './action.ts';
@@ -208,7 +208,7 @@ export function createAllPathsTransferAction(
   state: State,
 ): Action<LargeTransfer> {
   const isRepeated = state.description !== '';
-  const isSample = isRepeated && state.lab.representatives !== undefined && !state.checksEveryServer;
+  const isSample = samplesServers(state);
   const run = async (testbed: Testbed) => {
     const { lab } = testbed;
     // A proxy would take the silence of its servers for a failure.

@@ -36,6 +36,11 @@ export interface State {
   readonly checksEveryServer: boolean;
 }
 
+/** Returns whether a state is one of a large cluster in which a few servers stand for all. */
+export function samplesServers({ lab, checksEveryServer }: State): boolean {
+  return lab.representatives !== undefined && !checksEveryServer;
+}
+
 export function createHealthyState(lab: Lab, isAsDeclared = true): State {
   return {
     lab,

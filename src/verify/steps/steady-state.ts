@@ -41,7 +41,7 @@ import { planVipOwnerCheck } from '../checks/redundancy/neighbour.ts';
 import { planEcmpCheck } from '../checks/redundancy/spread.ts';
 import { listFaultNodes } from '../prediction/phases.ts';
 import { isSameSeries, listRepresentatives } from '../prediction/probe-series.ts';
-import type { State } from '../prediction/state.ts';
+import { type State, samplesServers } from '../prediction/state.ts';
 import type { Recording } from '../recording/recording.ts';
 import { planAlikeServiceChecks } from './alike-services.ts';
 
@@ -131,7 +131,10 @@ function planAddressChecks(
   );
   const addresses = uniqueBy([...ordered, ...others], ({ vip }) => vip);
   const affected = state.faults.flatMap(listFaultNodes);
-  const nodes = lab.nodes.map(({ name }) => name).filter((name) => !affected.includes(name));
+  // A server that keeps its caches only makes the checks stricter, and a large cluster has a node for each server of a service.
+  const sparesServers = samplesServers(state) && !state.mayHaveStaleNeighbours;
+  const flushed = lab.nodes.filter(({ kind }) => kind !== 'realserver' || !sparesServers);
+  const nodes = flushed.map(({ name }) => name).filter((name) => !affected.includes(name));
   // Every director has a VIP to which routers have a host route, and nothing asks for its MAC address.
   const isShared = (service: string) => findRoutingDomain(lab, service)?.members[1] !== undefined;
   if (addresses.length === 0) return undefined;
@@ -143,7 +146,8 @@ function planAddressChecks(
   const flush = createCacheFlushAction(nodes, state.mayHaveStaleNeighbours ? [] : listUnprobedVips(lab));
   return {
     first: withProbesPaused([{ actions: [flush] }, ...planOwnerChecks(false)]),
-    ofAlikeServices: { ...mergeStages(planOwnerChecks(true)), isConcurrent: true },
+    // In the other states, `vip.unique` finds a VIP that a director has failed to give up.
+    ofAlikeServices: state.checksEveryServer ? { ...mergeStages(planOwnerChecks(true)), isConcurrent: true } : {},
   };
 }
 
