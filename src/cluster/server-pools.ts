@@ -75,7 +75,7 @@ function needsSeparateServers(lab: Lab, service: VirtualService): boolean {
 }
 
 /** A port of a VIP. In DR and TUN mode, all real servers of a service listen there. */
-export interface SharedEndpoint {
+interface SharedEndpoint {
   readonly vip: string;
   readonly port: number;
 }

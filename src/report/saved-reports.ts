@@ -17,6 +17,7 @@ const RECENT_AGE_MS = 24 * 3_600_000;
 const MIN_AGE_MS = 60_000;
 /** A test records continuously, so an unfinished report that is not written for this long belongs to one that was killed. */
 const ABANDONED_AGE_MS = 3_600_000;
+const FOLDER_PREFIX = 'run-';
 const FINISHED_FILE = '.finished';
 
 /** `tests.json` stores each lab's latest outcome per working directory. */
@@ -29,7 +30,7 @@ export function createSavedReport(): string {
   ensureFolder(getStatePath('reports'), PRIVATE_MODES.folder);
   // A run that is killed removes nothing at its end.
   removeExpiredReports(getStatePath('reports'), findLastReport());
-  return mkdtempSync(join(getStatePath('reports'), 'run-'));
+  return mkdtempSync(join(getStatePath('reports'), FOLDER_PREFIX));
 }
 
 /** Marks a report as finished, and removes the oldest reports that exceed the limits. */
@@ -40,7 +41,9 @@ export function finishSavedReport(folder: string): void {
 
 /** Keeps `lastReport` in any case. */
 function removeExpiredReports(parent: string, lastReport?: string): void {
-  const reports = readdirSync(parent).map((name) => inspectReport(join(parent, name)));
+  // A user may have put a report of their own there.
+  const names = readdirSync(parent).filter((name) => name.startsWith(FOLDER_PREFIX));
+  const reports = names.map((name) => inspectReport(join(parent, name)));
   const removable = reports.filter(({ isInUse }) => !isInUse).sort((a, b) => a.ageMs - b.ageMs);
   const inUse = reports.filter(({ isInUse }) => isInUse);
   let count = inUse.length;

@@ -14,13 +14,20 @@ const NETWORK = new RegExp(`(?:${ADDRESS.source})/\\d+`, 'gi');
 const NUMBER = /\b(?:0x[\da-f]+|\d+)\b/gi;
 /** A number, or a range as iptables and nftables write it. */
 const NUMBER_RANGE = /\b(\d+)(?:[:-](\d+))?\b/g;
-const FILTER_COMMAND = /\b(ip6?tables|nft|tc|ipset)\b/;
+/** The destination ports of a rule of iptables or nftables. */
+const DESTINATION_PORTS = /\b(?:dports?|destination-ports?) (\{[^}]*\}|\S+)/;
+/** Matches a firewall rule or a route among the statements of services. */
+const RULE_OR_ROUTE = /\b(ip6?tables|nft|tc|ipset|ip (-[46] )?(route|rule)|via|mtu|blackhole)\b/;
 
 interface Line {
   readonly addresses: readonly string[];
   readonly networks: readonly Subnet[];
   /** The ports of the lab's services that it names, or that are in one of its ranges. */
   readonly ports: readonly number[];
+  /** Those among them to which it is certainly limited. Empty if it may apply to any. */
+  readonly destinationPorts: readonly number[];
+  /** The numbers of a line that is about firewall marks. */
+  readonly marks: readonly number[];
   /** Its node and its text, without any address. */
   readonly pattern: string;
 }
@@ -35,7 +42,14 @@ export interface Target {
 /** The classes compare the statements of a service anyway, so of those only the kind counts. */
 function readStatement(node: string, text: string): Line {
   const pattern = toPattern(text.replace(ADDRESS, 'ADDRESS')).replaceAll(/\d+/g, '0');
-  return { addresses: text.match(ADDRESS) ?? [], networks: [], ports: [], pattern: `${node} ${pattern}` };
+  const addresses = text.match(ADDRESS) ?? [];
+  return { addresses, networks: [], ports: [], destinationPorts: [], marks: [], pattern: `${node} ${pattern}` };
+}
+
+/** Selects the ports that are among the numbers and ranges of a text. */
+function selectNamedPorts(text: string, ports: readonly number[]): readonly number[] {
+  const ranges = [...text.matchAll(NUMBER_RANGE)].map(([, first, last = first]) => [Number(first), Number(last)]);
+  return ports.filter((port) => ranges.some(([first = 0, last = 0]) => port >= first && port <= last));
 }
 
 function readRule(node: string, text: string, servicePorts: readonly number[]): Line {
@@ -44,11 +58,14 @@ function readRule(node: string, text: string, servicePorts: readonly number[]): 
     .replace(NETWORK, 'ADDRESS')
     .replace(ADDRESS, 'ADDRESS')
     .replace(/ADDRESS([, ]+ADDRESS)+/g, 'ADDRESS');
-  const ranges = [...pattern.matchAll(NUMBER_RANGE)].map(([, first, last = first]) => [Number(first), Number(last)]);
+  const isNegated = pattern.includes('!');
+  const destinations = isNegated ? '' : (DESTINATION_PORTS.exec(pattern)?.[1] ?? '');
   return {
     addresses: text.match(ADDRESS) ?? [],
     networks: (text.match(NETWORK) ?? []).flatMap((network) => parseSubnet(network) ?? []),
-    ports: servicePorts.filter((port) => ranges.some(([first = 0, last = 0]) => port >= first && port <= last)),
+    ports: selectNamedPorts(pattern, servicePorts),
+    destinationPorts: selectNamedPorts(destinations, servicePorts),
+    marks: /mark/i.test(pattern) ? (pattern.match(NUMBER) ?? []).map(Number) : [],
     pattern: `${node} ${pattern}`,
   };
 }
@@ -62,7 +79,7 @@ function readLines(lab: Lab, items: readonly SourceItem[]): readonly Line[] {
       if (!file || file.path === STAND_IN_PATH) return [];
       const definesServices = file === keepalived || definingFiles.has(toDisplayPath(file.path));
       return listLines(readFileText(file)).map(({ text }) =>
-        definesServices && !FILTER_COMMAND.test(text) ? readStatement(name, text) : readRule(name, text, servicePorts),
+        definesServices && !RULE_OR_ROUTE.test(text) ? readStatement(name, text) : readRule(name, text, servicePorts),
       );
     });
   });
@@ -76,6 +93,7 @@ export function createMentionDescriber(lab: Lab, items: readonly SourceItem[]): 
   const linesWithNetworks = lines.filter(({ networks }) => networks.length > 0);
   const linesWithoutVip = lines.filter(({ addresses }) => !addresses.some((address) => vips.has(address)));
   const linesByPort = groupByEach(linesWithoutVip, ({ ports }) => ports);
+  const linesByMark = groupByEach(linesWithoutVip, ({ marks }) => marks);
   return ({ address, ports, mark }) => {
     const parsed = parseAddress(address);
     const isInside = (network: Subnet) => parsed !== undefined && subnetContains(network, parsed);
@@ -83,10 +101,12 @@ export function createMentionDescriber(lab: Lab, items: readonly SourceItem[]): 
       ...(linesByAddress.get(address) ?? []),
       ...linesWithNetworks.filter(({ networks }) => networks.some(isInside)),
     ];
-    const isForOtherPorts = (line: Line) => line.ports.length > 0 && !line.ports.some((port) => ports.includes(port));
+    const isForOtherPorts = ({ destinationPorts }: Line) =>
+      destinationPorts.length > 0 && !destinationPorts.some((port) => ports.includes(port));
     const applying = [
       ...byAddress.filter((line) => !isForOtherPorts(line)),
       ...ports.flatMap((port) => linesByPort.get(port) ?? []),
+      ...((mark !== undefined && linesByMark.get(mark)) || []),
     ];
     const isOwn = (number: number) => ports.includes(number) || number === mark;
     const patterns = new Set(applying.map(({ pattern }) => pattern));

@@ -119,7 +119,7 @@ export interface SearchResult {
 export interface Symptom {
   readonly nodes: readonly string[];
   readonly observation: string;
-  /** The names of the services that it is about, if the check says. */
+  /** The names of the services whose settings it is about, if any. */
   readonly services?: readonly string[];
   /** What the failed check has expected instead. */
   readonly expected?: string;

@@ -224,7 +224,7 @@ export function toDiagnosis(lab: Lab, all: readonly Symptom[], found?: SearchRes
     ...(found?.evidence ?? []),
   ]);
   // A statement that is missing has a line only in the file of a peer.
-  const absence = first.setting && findDifferingLine(lab, symptom.services ?? []);
+  const absence = first.setting && findDifferingLine(lab, symptom.services ?? [], first.setting.keyword);
   const namesLine = suspects.some(({ cause }) => cause === 'line');
   return {
     cause: first.cause,

@@ -20,12 +20,16 @@ export function createServiceLineTest({ sourceMap }: Lab, services: readonly str
   return (place) => blocks.some((block) => contains(block, place));
 }
 
-/** Quotes the first line in which the directors define one of these services differently, as `FILE:LINE  TEXT  (DIFFERENCE)`. */
-export function findDifferingLine(lab: Lab, services: readonly string[]): string | undefined {
+/**
+ * Quotes the first line in which the directors define one of these services differently, as `FILE:LINE  TEXT  (DIFFERENCE)`.
+ * @param keyword If given, the line must have it.
+ */
+export function findDifferingLine(lab: Lab, services: readonly string[], keyword = ''): string | undefined {
   const { differences = [], files = [] } = lab.sourceMap ?? {};
-  const difference = differences.find(createServiceLineTest(lab, services));
+  const readLine = ({ file, line }: Place) => files.find(({ path }) => path === file)?.lines[line - 1] ?? '';
+  const ofServices = differences.filter(createServiceLineTest(lab, services));
+  const difference = ofServices.find((place) => readLine(place).includes(keyword));
   if (!difference) return undefined;
-  const { file, line, text } = difference;
-  const statement = files.find(({ path }) => path === file)?.lines[line - 1] ?? '';
-  return `${file}:${line}  ${statement.trim().replaceAll(/\s+/g, ' ')}  (${text})`;
+  const statement = readLine(difference).trim().replaceAll(/\s+/g, ' ');
+  return `${difference.file}:${difference.line}  ${statement}  (${difference.text})`;
 }

@@ -162,8 +162,11 @@ function followFailure(incident: Incident, check: Symptom): readonly Symptom[] {
   return request ? [{ ...request, isUrgent: failure.id === 'service.responds' }, state] : [state];
 }
 
-/** Lists the names of the services that a check has found at fault. The list of services is checked with any one of them. */
+/** Lists the names of the services that a director has loaded otherwise than expected. Other failures may have any cause. */
 function listFailedServices({ lab, failure, target }: Incident): readonly string[] {
+  const comparesSettings = CHECKS[failure.id].kind === 'table' || follows(failure.id, 'health-check');
+  if (!comparesSettings) return [];
+  // The list of services is checked with any one of them.
   if (failure.id !== 'table.services') return target && failure.service ? [target.name] : [];
   const { facts = [] } = failure;
   const isNamed = ({ protocol, vip, port }: Service) =>

@@ -64,6 +64,29 @@ describe('the classes of services', () => {
     expect(listVipsInFull(importFixture({ ...files, 'rules.v4': rules }).lab)).toEqual([EDITED_VIP, LAST_VIP]);
   });
 
+  it.each(['-m length --length 1400:9000', '! --dport 8080'])('set apart a VIP whose rule has %s', (match) => {
+    const rules = `*filter\n-A INPUT -d 10.40.0.102 -p tcp ${match} -j DROP\nCOMMIT\n`;
+    const { lab } = importFixture({ ...editFiles(BOTH, / 80 /g, ' 8080 '), 'rules.v4': rules });
+    expect(listVipsInFull(lab)).toContain('10.40.0.102');
+  });
+
+  it('set apart a service whose servers have a route of their own', () => {
+    const text = `static_routes {\n  10.40.0.30/32 dev eth0 mtu 1200\n  10.40.0.32/32 dev eth0 mtu 1500\n}\n${FILES['a.conf']}`;
+    expect(listVipsInFull(importFixture({ 'a.conf': text }).lab)).toEqual([EDITED_VIP, '10.40.0.105', LAST_VIP]);
+  });
+
+  it('set apart a service whose firewall mark a rule names', () => {
+    const marks = Array.from({ length: 12 }, (_, i) => 100 + i);
+    const text = FILES['a.conf']?.replaceAll(/virtual_server 10\.40\.0\.(\d+) 80/g, 'virtual_server fwmark $1') ?? '';
+    const marking = marks.map(
+      (mark) => `-A PREROUTING -d 10.40.0.${mark} -p tcp --dport 80 -j MARK --set-mark ${mark}\n`,
+    );
+    const listInFull = (rule: string) =>
+      listVipsInFull(importFixture({ 'a.conf': text, 'rules.v4': `*mangle\n${marking.join('')}${rule}COMMIT\n` }).lab);
+    expect(listInFull('')).toEqual([LAST_VIP]);
+    expect(listInFull('-A INPUT -m mark --mark 104 -m length --length 1400 -j DROP\n')).toEqual([EDITED_VIP, LAST_VIP]);
+  });
+
   it('divide the services by the network of a firewall rule', () => {
     const rules = '*filter\n-A INPUT -d 10.40.0.104/30 -m limit --limit 1/s -j DROP\nCOMMIT\n';
     expect(listVipsInFull(importFixture({ ...FILES, 'rules.v4': rules }).lab)).toEqual(['10.40.0.107', LAST_VIP]);

@@ -17,7 +17,7 @@ import {
   listSampledServices,
   needsConnectionToEachServer,
 } from '../../../src/verify/prediction/probe-series.ts';
-import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
+import { declareStepChecks, planStep } from '../../../src/verify/steps/plan.ts';
 import { importFixture } from '../../support/import-fixtures.ts';
 import { renderInstance, renderManyServices, renderManyVips, renderPair } from '../../support/keepalived-configs.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
@@ -110,6 +110,20 @@ describe('a derived scenario with many services', () => {
   it('requests every service on the backup, and after the failback', () => {
     const subjects = listSubjects(importLab(renderManyServices(21)), 'service.responds', injects('kill:lb1'));
     expect(subjects).toEqual(['tcp8000', ALIKE_SERVICES, 'tcp8000', ALIKE_SERVICES]);
+  });
+
+  it('measures the failover of another service if the representative does not work', () => {
+    const lab = importLab(renderManyVips(12));
+    const step = requireDefined(lab.scenario.find(injects('kill:lb1')), 'failover');
+    const checks = planStep(lab, step, ['tcp80-12']).stages.flatMap((stage) => stage.checks);
+    expect(checks.filter(({ id }) => id === 'failover.outage').map(({ subject }) => subject)).toEqual(['tcp80-11']);
+  });
+
+  it('requests the alike services before it asks for their VIPs, which would correct a stale neighbour entry', () => {
+    const lab = importLab(renderManyVips(12));
+    const step = requireDefined(lab.scenario.find(injects('kill:lb1')), 'failover');
+    const ids = declareStepChecks(lab, step).flatMap(({ id, subject }) => (subject === ALIKE_SERVICES ? id : []));
+    expect(ids.slice(0, 3)).toEqual(['service.responds', 'vip.arp', 'service.servers']);
   });
 
   it('serves the real servers of a pool from one process, and gives each the frames with its address', () => {

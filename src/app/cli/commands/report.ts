@@ -57,7 +57,7 @@ export const reportOpenCommand = defineCommand({
   notes: [
     'The page is built from the results and the recording. It replaces any report.html that came with them.',
     'Without --report, `lab test`, `lab measure` and `lab checklist` save their report in $XDG_STATE_HOME/lvslab/reports',
-    '(default: ~/.local/state). It keeps those of the last day, up to 2 GB, and otherwise the last 20, up to 200 MB.',
+    '(default: ~/.local/state). It keeps those of the last day, up to 500 MB, and otherwise the last 20, up to 200 MB.',
   ],
   examples: ['lab report open', 'lab report open ./report'],
   async run({ folder = findLastReport() }) {
