@@ -9,7 +9,7 @@ import type { DaemonObservation, JobObservation } from '../core/model/daemons.ts
 import type { Lab } from '../core/model/lab.ts';
 import { getNode, requireDefined } from '../core/model/lookup.ts';
 import type { Machine } from '../core/model/machine.ts';
-import type { LabNode } from '../core/model/node.ts';
+import type { LabNode, RunningRule } from '../core/model/node.ts';
 import type { ProxyObservation } from '../core/model/proxy.ts';
 import { runsCustomCommand } from '../core/model/step.ts';
 import type { FileFinding, ScriptObservation } from '../core/model/user-files.ts';
@@ -184,9 +184,19 @@ export const MAX_LEARNED_NETWORKS = 2;
 
 /** Returns a lab whose VIPs are in the networks that its directors were seen to announce. */
 export function withLearnedNetworks(lab: Lab, learnedNetworks: readonly string[]): Lab {
+  return withOverrides(lab, { learnedNetworks });
+}
+
+/** Returns a lab whose classes of services also follow the rules that its nodes were seen to have. */
+export function withRunningRules(lab: Lab, runningRules: readonly RunningRule[]): Lab {
+  return withOverrides(lab, { runningRules });
+}
+
+/** Reads a lab's file again with further overrides, which later readings keep. */
+function withOverrides(lab: Lab, added: Pick<LabOverrides, 'learnedNetworks' | 'runningRules'>): Lab {
   const origin = requireDefined(lab.origin, 'origin');
-  const overrides = { ...origin.overrides, learnedNetworks };
-  const reread = rereadLab({ ...lab, origin: { ...origin, overrides } }, {});
+  const overrides = { ...origin.overrides, ...added };
+  const reread = rereadLab({ ...lab, origin: { ...origin, overrides } }, { proxyObservations: lab.proxyObservations });
   return lab.scriptObservation ? withObservedScripts(reread, lab.scriptObservation) : reread;
 }
 

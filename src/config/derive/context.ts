@@ -3,7 +3,7 @@ import type { DaemonObservation, JobObservation } from '../../core/model/daemons
 import { parseKniName } from '../../core/model/dpvs.ts';
 import { findSubnetLink, getLinkSegment, getLinks } from '../../core/model/lookup.ts';
 import type { Machine } from '../../core/model/machine.ts';
-import type { LabNode, UserFile } from '../../core/model/node.ts';
+import type { LabNode, RunningRule, UserFile } from '../../core/model/node.ts';
 import type { ProxyObservation, UnobservedProxy } from '../../core/model/proxy.ts';
 import type { Affinity, BlackBoxService } from '../../core/model/service.ts';
 import type { Dependency, FileFinding, StandIn, UserScript } from '../../core/model/user-files.ts';
@@ -139,6 +139,8 @@ export interface DeriveContext {
   readonly scriptDependencies: readonly Dependency[];
   /** See `ScriptObservation.replacedScripts`. */
   readonly replacedScripts: readonly string[];
+  /** See `LabOverrides.runningRules`. */
+  readonly runningRules: readonly RunningRule[];
   /** Those of the directors come first. */
   readonly proxies: readonly DerivedProxy[];
   readonly daemons: readonly DerivedDaemon[];

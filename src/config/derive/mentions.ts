@@ -1,7 +1,10 @@
-// Finds the lines of the user's files that may treat one service or server differently, such as a firewall rule or a route.
+// Finds the lines that may treat one service or server differently, such as a firewall rule or a route: in the user's files, and
+// in what the running nodes have.
 
 import type { Lab } from '../../core/model/lab.ts';
-import { listServices } from '../../core/model/lookup.ts';
+import { getNodeAddresses, listServices, listUnpooledNodes } from '../../core/model/lookup.ts';
+import type { RunningRule } from '../../core/model/node.ts';
+import { type BlackBoxService, isVirtualService, type Service } from '../../core/model/service.ts';
 import type { SourceItem } from '../../core/model/source-map.ts';
 import { parseAddress, parseSubnet, type Subnet, subnetContains } from '../../core/net/cidr.ts';
 import { groupByEach, toSortedSet } from '../../core/util/lists.ts';
@@ -70,9 +73,13 @@ function readRule(node: string, text: string, servicePorts: readonly number[]): 
   };
 }
 
+function listServicePorts(lab: Lab): readonly number[] {
+  return [...new Set(listServices(lab).map(({ port }) => port))];
+}
+
 function readLines(lab: Lab, items: readonly SourceItem[]): readonly Line[] {
   const definingFiles = new Set(items.map(({ file }) => file));
-  const servicePorts = [...new Set(listServices(lab).map(({ port }) => port))];
+  const servicePorts = listServicePorts(lab);
   return lab.nodes.flatMap(({ name, keepalived, setup, restore, routing, files }) => {
     const allFiles = [keepalived, setup, restore, routing?.file, ...Object.values(files)];
     return allFiles.flatMap((file) => {
@@ -85,9 +92,41 @@ function readLines(lab: Lab, items: readonly SourceItem[]): readonly Line[] {
   });
 }
 
-/** Creates a function whose result is equal for two targets if lines of the same kinds may apply to them. */
+export function toTarget(service: Service): Target {
+  const entry = isVirtualService(service) ? service.entry : undefined;
+  return { address: service.vip, ports: [service.port], mark: entry?.kind === 'mark' ? entry.mark : undefined };
+}
+
+export function listServerNodes(service: Service): readonly string[] {
+  const { servers = [], backends = servers } = service as BlackBoxService;
+  return isVirtualService(service) ? service.realServers.map(({ node }) => node) : backends;
+}
+
+/** Creates a function whose result is equal for two targets if the same kinds of lines of the files may apply to them. */
 export function createMentionDescriber(lab: Lab, items: readonly SourceItem[]): (target: Target) => readonly string[] {
-  const lines = readLines(lab, items);
+  return createLineDescriber(lab, readLines(lab, items));
+}
+
+/** Creates a function that lists the kinds of rules that may apply to the VIP or a server of a service. */
+export function createRuleDescriber(lab: Lab, rules: readonly RunningRule[]): (service: Service) => readonly string[] {
+  if (rules.length === 0) return () => [];
+  const servicePorts = listServicePorts(lab);
+  const lines = rules.map(({ node, text }) => readRule(node, text, servicePorts));
+  const describe = createLineDescriber(lab, lines);
+  const nodes = new Map(listUnpooledNodes(lab).map((node) => [node.name, node]));
+  const describeServer = (name: string) => {
+    const node = nodes.get(name);
+    if (!node) return [];
+    const ports = [...node.serve, ...(node.standIns ?? [])].flatMap(({ port }) => port ?? []);
+    return getNodeAddresses(node).flatMap((address) => describe({ address, ports }));
+  };
+  return (service) => [
+    ...describe(toTarget(service)),
+    ...toSortedSet(listServerNodes(service).flatMap(describeServer)),
+  ];
+}
+
+function createLineDescriber(lab: Lab, lines: readonly Line[]): (target: Target) => readonly string[] {
   const vips = new Set(listServices(lab).map(({ vip }) => vip));
   const linesByAddress = groupByEach(lines, ({ addresses }) => addresses);
   const linesWithNetworks = lines.filter(({ networks }) => networks.length > 0);

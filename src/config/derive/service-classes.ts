@@ -28,7 +28,7 @@ import {
 } from '../../core/model/service.ts';
 import { groupBy, listGroups, toSortedSet } from '../../core/util/lists.ts';
 import type { DeriveContext } from './context.ts';
-import { createMentionDescriber, type Target } from './mentions.ts';
+import { createMentionDescriber, createRuleDescriber, listServerNodes, toTarget } from './mentions.ts';
 import type { ServerRole, ServiceClasses } from './parts.ts';
 import { listSourceItems } from './source-map.ts';
 import { StatementPatterns } from './statement-patterns.ts';
@@ -49,6 +49,7 @@ export function findServiceClasses(
   const items = listSourceItems(lab, context);
   const patterns = new StatementPatterns(items, context);
   const describeMentions = createMentionDescriber(lab, items);
+  const describeRules = createRuleDescriber(lab, context.runningRules);
   const rolesByService = groupBy(roles, ({ service }) => service.name);
   const describeServer = (service: Service, node: string) => {
     const server = getNode(lab, node);
@@ -66,6 +67,7 @@ export function findServiceClasses(
     const statements = [
       patterns.describeService(service),
       describeMentions(toTarget(service)),
+      describeRules(service),
       instance && patterns.describeInstance(instance),
     ];
     return JSON.stringify([describeSettings(service), describePath(lab, service), servers, checkTargets, statements]);
@@ -86,16 +88,6 @@ function assignRepresentative(
   const getPosition = ({ vip }: Service) => positions.get(vip) ?? 0;
   const representative = members.reduce((best, other) => (getPosition(other) > getPosition(best) ? other : best));
   return members.filter((member) => member !== representative).map(({ name }) => [name, representative.name]);
-}
-
-function toTarget(service: Service): Target {
-  const entry = isVirtualService(service) ? service.entry : undefined;
-  return { address: service.vip, ports: [service.port], mark: entry?.kind === 'mark' ? entry.mark : undefined };
-}
-
-function listServerNodes(service: Service): readonly string[] {
-  const { servers = [], backends = servers } = service as BlackBoxService;
-  return isVirtualService(service) ? service.realServers.map(({ node }) => node) : backends;
 }
 
 /** Nothing shows that two services are alike if an unknown program serves or moves them. */

@@ -9,7 +9,7 @@ import {
 import type { Lab } from '../../core/model/lab.ts';
 import { findByName, getDirectors, listServices, requireDefined } from '../../core/model/lookup.ts';
 import type { Machine } from '../../core/model/machine.ts';
-import type { LabNode, UserFile } from '../../core/model/node.ts';
+import type { LabNode, RunningRule, UserFile } from '../../core/model/node.ts';
 import type { Backend, ProxyObservation } from '../../core/model/proxy.ts';
 import type { Service } from '../../core/model/service.ts';
 import type { Dependency, ScriptTrace, StandIn } from '../../core/model/user-files.ts';
@@ -57,6 +57,8 @@ export interface LabOverrides {
   readonly jobObservations?: readonly JobObservation[] | undefined;
   /** What the routers have learned in place of the VIP that the lab had guessed. */
   readonly learnedNetworks?: readonly string[] | undefined;
+  /** What the nodes of a large cluster had in an earlier attempt. It sets services apart that look alike in the files. */
+  readonly runningRules?: readonly RunningRule[] | undefined;
   /** What running the lab's scripts has shown. */
   readonly scriptTraces?: readonly ScriptTrace[] | undefined;
   /** What the lab has added for its scripts. */

@@ -83,6 +83,11 @@ const DEFINITIONS = {
   'cluster.servers': { kind: 'service', summary: 'Every real server gets requests from a service' },
   'load.requests': { kind: 'service', summary: 'All requests of a load succeed, except during a permitted outage' },
   'service.access': { kind: 'service', summary: 'The service admits only the clients that its lists allow' },
+  'service.alike': {
+    kind: 'service',
+    summary: 'The rules and routes of the running nodes treat the services of a class alike',
+    worstVerdict: 'inconclusive',
+  },
   'service.available': {
     kind: 'service',
     summary: 'No request is lost and no connection breaks outside a permitted outage',

@@ -2,7 +2,7 @@ import type { RolloutService, Snapshot, Versions } from './change.ts';
 import type { DaemonObservation, JobObservation, UserDaemon, UserJob } from './daemons.ts';
 import type { InventedPart } from './invented-parts.ts';
 import type { ClockChoice, DriverName, KernelChoice, LintRuleId, PortBackend } from './keywords.ts';
-import type { LabNode } from './node.ts';
+import type { LabNode, RunningRule } from './node.ts';
 import type { ProxyObservation, ProxyRejection, UserProxy } from './proxy.ts';
 import type { ObservedRoute } from './route-walk.ts';
 import type { BgpDomain, OspfDomain, StaticDomain } from './routing-protocols.ts';
@@ -165,6 +165,8 @@ interface LabOrigin {
     readonly driver?: DriverName;
     readonly dpvsPorts?: PortBackend;
     readonly servers?: readonly string[];
+    /** Set in a second attempt. */
+    readonly runningRules?: readonly RunningRule[] | undefined;
   };
 }
 

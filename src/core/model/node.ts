@@ -365,3 +365,10 @@ export const DEFAULT_BOOT_TIMEOUT_MS = 60_000;
 export function minBootTimeoutMs(nodes: readonly LabNode[]): number {
   return nodes.some(({ isBlank }) => isBlank) ? 600_000 : 0;
 }
+
+/** A firewall rule, a member of a set, a route or a traffic filter that a running node has. */
+export interface RunningRule {
+  readonly node: string;
+  /** One line, as the node's own tool prints it. */
+  readonly text: string;
+}

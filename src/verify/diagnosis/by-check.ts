@@ -192,6 +192,7 @@ export const DIAGNOSES: Readonly<Record<CheckId, DiagnosisPlan>> = {
   'cluster.servers': { ...NO_QUESTIONS, topic: 'health' },
   'load.requests': { ...NO_QUESTIONS, follows: ['request'] },
   'service.access': REQUEST,
+  'service.alike': NO_QUESTIONS,
   'service.available': { ...REQUEST, trials: ['requests'] },
   'service.certificate': { ...FORWARDING, topic: 'certificate' },
   'service.clients': { ...REQUEST, trials: ['requests'] },

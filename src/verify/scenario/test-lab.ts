@@ -14,7 +14,6 @@ import type { Lab } from '../../core/model/lab.ts';
 import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
 import { hasUnreadNodes } from '../../core/model/machine.ts';
 import { mapStrings, toPrintableJson } from '../../core/text/escape.ts';
-import { formatList } from '../../core/text/format.ts';
 import { withCombinedSignal } from '../../core/util/abort.ts';
 import { sum, uniqueBy } from '../../core/util/lists.ts';
 import { createUndoFailure } from '../../deploy/changes.ts';
@@ -55,11 +54,11 @@ import { collectCaveats, saveLogs, writeReport } from '../results/write-report.t
 import { createSeed } from './choose-clock.ts';
 import { completeCopy } from './copy-lab.ts';
 import { describeEnvironment } from './environment.ts';
-import { planSecondAttempt } from './learned-networks.ts';
 import { type PlannedRun, planRun, type TestRun, toRealTimeReason, withRunLimits } from './plan-run.ts';
 import { recordScenario } from './record-scenario.ts';
 import { type PartContext, runInWorker, runParts } from './run-parts.ts';
 import { causesBail, skipScenario } from './run-scenario.ts';
+import { planSecondAttempt } from './second-attempt.ts';
 import { selectDiscoveredSteps } from './select-steps.ts';
 import { splitScenario } from './split-scenario.ts';
 
@@ -94,8 +93,7 @@ export async function testLab(
     const outcome = await test.finish();
     const second = outcome.failure === undefined ? planSecondAttempt(run, outcome.report) : undefined;
     if (!second) return outcome;
-    const reason = `the directors announce ${formatList(second.networks)}, not the address that the lab has guessed`;
-    emit({ type: 'retry', lab: run.lab.name, reason });
+    emit({ type: 'retry', lab: run.lab.name, reason: second.reason });
     for (const name of outcome.files) rmSync(join(report, name), { force: true });
     run = { ...run, lab: second.lab, startMs: performance.now() - outcome.report.ms };
   }

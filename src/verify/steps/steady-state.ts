@@ -39,6 +39,7 @@ import { buildCloseChecks } from '../checks/forwarding/network-errors.ts';
 import { buildStandbyCheck, buildSyncGroupChecks } from '../checks/redundancy/adverts.ts';
 import { planVipOwnerCheck } from '../checks/redundancy/neighbour.ts';
 import { planEcmpCheck } from '../checks/redundancy/spread.ts';
+import { planRunningRulesCheck } from '../checks/running-rules.ts';
 import { listFaultNodes } from '../prediction/phases.ts';
 import { isSameSeries, listRepresentatives } from '../prediction/probe-series.ts';
 import { type State, samplesServers } from '../prediction/state.ts';
@@ -105,6 +106,7 @@ export function planSteadyState(
     }),
     // The reply to a query would correct a stale neighbour entry, which the requests must find.
     ...withProbesPaused([responses, owners?.ofAlikeServices ?? {}, ...details]),
+    planRunningRulesCheck(lab, alike, state),
     services.some(({ name }) => name === lastService?.name) ? planServerUseCheck(lab, state) : {},
     { checks: [...instances.map((vrrp) => buildStandbyCheck(vrrp, state)), ...groups] },
   ];

@@ -1,0 +1,50 @@
+import { createRuleDescriber } from '../../config/derive/mentions.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { getService } from '../../core/model/lookup.ts';
+import type { LabNode, RunningRule } from '../../core/model/node.ts';
+import type { Service } from '../../core/model/service.ts';
+import { ALIKE_SERVICES, getRepresentative } from '../../core/model/service-classes.ts';
+import { formatFirstItems } from '../../core/text/format.ts';
+import { createRunningRulesAction } from '../actions/running-rules.ts';
+import type { State } from '../prediction/state.ts';
+import { type Evaluation, planCheck, type Stage } from './check.ts';
+
+const MAX_NAMED_SERVICES = 3;
+
+function runsUserCommands({ kind, setup, restore, keepalived, files }: LabNode): boolean {
+  return kind === 'director' || (setup ?? restore ?? keepalived) !== undefined || Object.keys(files).length > 0;
+}
+
+function evaluateRules(lab: Lab, services: readonly Service[], rules: readonly RunningRule[]): Evaluation {
+  const describe = createRuleDescriber(lab, rules);
+  const differences = services.flatMap((service) => {
+    const representative = getService(lab, getRepresentative(lab, service.name));
+    const [rule] = new Set(describe(service)).symmetricDifference(new Set(describe(representative)));
+    return rule === undefined ? [] : { name: service.name, representative: representative.name, rule };
+  });
+  const [first] = differences;
+  if (!first) return { verdict: 'passed', actual: 'no rule or route sets a service apart from its class' };
+  const names = formatFirstItems(
+    differences.map(({ name }) => name),
+    MAX_NAMED_SERVICES,
+  );
+  return {
+    verdict: 'inconclusive',
+    actual: `${first.representative} was tested in place of ${names}, but this applies only to one of them: ${first.rule}`,
+    hint: 'run `lab test` on the files without `--since` or `--keep`, which then tests each of them in full',
+    final: true,
+  };
+}
+
+/** Checks that no rule or route of a running node sets one of these alike services apart from its representative. */
+export function planRunningRulesCheck(lab: Lab, services: readonly Service[], state: State): Stage {
+  if (services.length === 0 || !state.checksEveryServer) return {};
+  // A fault may add rules of its own.
+  const nodes = lab.nodes.filter((node) => runsUserCommands(node) && state.faults.every((f) => f.node !== node.name));
+  const expected = `the same kinds of rules and routes apply to the services of each class${state.description}`;
+  return planCheck(
+    createRunningRulesAction(nodes),
+    { id: 'service.alike', subject: ALIKE_SERVICES, expected },
+    ({ value }) => evaluateRules(lab, services, value),
+  );
+}
