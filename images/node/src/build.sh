@@ -48,7 +48,7 @@ if [ "$(uname -m)" = x86_64 ]; then
   program guest-engine "$@" virtual/guest-engine.c virtual/capture.c features/features.c common/buf.c common/die.c
   program guest-modprobe "$@" features/guest-modprobe.c common/buf.c common/die.c
   program guest-watch "$@" features/guest-watch.c features/features.c common/die.c
-  compile "$@" -shared -fPIC -Wl,-Bsymbolic-functions -o "$out/lib/umlclock.so" virtual/umlclock.c virtual/affinity.c common/buf.c common/die.c
+  compile "$@" -shared -fPIC -Wl,-Bsymbolic-functions -o "$out/lib/umlclock.so" virtual/umlclock.c virtual/affinity.c virtual/vdso.c common/buf.c common/die.c
 fi
 for library in $libraries; do
   compile "$@" -shared -fPIC -o "$out/lib/$library.so" "preload/$library.c"

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { posix } from 'node:path';
 import { buildNodeConfig } from '../../cluster/provision/build-node-config.ts';
 import { getNodeSysctls } from '../../cluster/provision/files.ts';
+import { groupPoolableServers } from '../../cluster/server-pools.ts';
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { type Bond, findBonds, getDirectors, getNode, requireDefined } from '../../core/model/lookup.ts';
@@ -32,7 +33,7 @@ const LINK_FIELDS = ['ifname', 'address', 'mtu', 'flags', 'addr_info', 'local', 
 const REUSE_FACTOR = 10;
 
 export type InspectedNode = Awaited<ReturnType<typeof inspectNode>>;
-type NodeReading = { readonly expiresUs: number; readonly states: readonly InspectedNode[] };
+type NodeReading = { readonly expiresUs: number; readonly states: readonly (InspectedNode | null)[] };
 
 const expectedConfigs = new WeakMap<Lab, ReadonlyMap<string, NodeConfig>>();
 
@@ -43,7 +44,13 @@ export function getExpectedConfig(lab: Lab, { name }: LabNode): NodeConfig {
   return requireDefined(expectedConfigs.get(lab)?.get(name), name);
 }
 
-/** Reads the state of nodes, in the given order. */
+/** Lists the stand-in servers that have the settings of an earlier one. In a new guest, nobody can have changed them. */
+function listRepeatedServers({ lab, clock }: Testbed): readonly LabNode[] {
+  if (!clock.isVirtual || !lab.representatives) return [];
+  return groupPoolableServers(lab.nodes).flatMap((servers) => servers.slice(1));
+}
+
+/** Reads the state of nodes, in the given order. It is null for a server of a large cluster for which another one stands. */
 export function createInspectAction(nodes: readonly LabNode[]): Action<NodeReading> {
   const name = 'inspect nodes';
   const run = async (testbed: Testbed) => {
@@ -55,7 +62,8 @@ export function createInspectAction(nodes: readonly LabNode[]): Action<NodeReadi
       step && lab.scenario[step.step]?.kind === 'contract' && last && last.timeUs <= recording.stepStartUs;
     if (followsContract && reading?.states.length === nodes.length && recording.nowUs < reading.expiresUs)
       return reading;
-    const states = await Promise.all(nodes.map((node) => inspectNode(testbed, node)));
+    const repeated = new Set(listRepeatedServers(testbed).map((server) => server.name));
+    const states = await Promise.all(nodes.map((node) => (repeated.has(node.name) ? null : inspectNode(testbed, node))));
     return { states, expiresUs: recording.nowUs + REUSE_FACTOR * ((await testbed.sync()) - recording.nowUs) };
   };
   return { name, repeatMs: 250, run };

@@ -4,7 +4,7 @@ import { getSilentServerBudget } from '../../cluster/faults/server-effects.ts';
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode, getPreferredMasters, getVrrpMemberNames } from '../../core/model/lookup.ts';
-import { type Fault, type FaultStep, KEEPALIVED } from '../../core/model/step.ts';
+import { type Fault, type FaultStep, KEEPALIVED, listStepFaults } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { formatList } from '../../core/text/format.ts';
 import { healFault, injectFault } from '../../deploy/faults/active.ts';
@@ -105,9 +105,12 @@ export function createFaultDurationAction(durationMs: number): Action {
 }
 
 /** Waits until the programs of a healed node have started. */
-export function createRestartWaitAction({ lab, fault, key }: Phase): Action {
+export function createRestartWaitAction({ lab, step, fault, key }: Phase): Action {
   const run = async (testbed: Testbed) => {
-    const services = lab.services.filter((s) => s.realServers.some((r) => r.node === fault.node));
+    const nodes = listStepFaults(step).map(({ node }) => node);
+    const services = lab.services
+      .filter(({ realServers }) => realServers.some(({ node }) => node === fault.node))
+      .map((service) => ({ ...service, realServers: service.realServers.filter(({ node }) => nodes.includes(node)) }));
     await waitForServersListening(testbed, services);
     if (getNode(lab, fault.node).kind === 'director') await waitForKeepalivedStartup(testbed, [fault.node]);
   };

@@ -1,6 +1,6 @@
 import { createRuleDescriber } from '../../config/derive/mentions.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getService } from '../../core/model/lookup.ts';
+import { listServices } from '../../core/model/lookup.ts';
 import type { LabNode, RunningRule } from '../../core/model/node.ts';
 import type { Service } from '../../core/model/service.ts';
 import { ALIKE_SERVICES, getRepresentative } from '../../core/model/service-classes.ts';
@@ -17,8 +17,9 @@ function runsUserCommands({ kind, setup, restore, keepalived, files }: LabNode):
 
 function evaluateRules(lab: Lab, services: readonly Service[], rules: readonly RunningRule[]): Evaluation {
   const describe = createRuleDescriber(lab, rules);
+  const servicesByName = new Map(listServices(lab).map((service) => [service.name, service]));
   const differences = services.flatMap((service) => {
-    const representative = getService(lab, getRepresentative(lab, service.name));
+    const representative = servicesByName.get(getRepresentative(lab, service.name)) ?? service;
     const [rule] = new Set(describe(service)).symmetricDifference(new Set(describe(representative)));
     return rule === undefined ? [] : { name: service.name, representative: representative.name, rule };
   });

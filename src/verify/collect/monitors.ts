@@ -4,6 +4,7 @@ import { ignoreObservationError, ObservationError } from '../../core/errors/obse
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, getDomainVips, getRoutingDomains } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import { getRealServers } from '../../core/model/service.ts';
 import { KEEPALIVED } from '../../core/model/step.ts';
 import { raceWithAbort } from '../../core/util/abort.ts';
 import { shellCommand } from '../../core/util/shell.ts';
@@ -184,11 +185,14 @@ function createMonitor(
 
 /** Nodes run user programs, which may print indefinitely. */
 const MAX_LOG_BYTES = 8 * 1024 * 1024;
+/** keepalived logs about ten lines for each real server and VIP in a failover. */
+const MAX_LOG_BYTES_PER_SERVER = 16 * 1024;
 /** If keepalived is late for an internal reason, there is no CPU pressure. */
 const STARVED_CPU_PRESSURE_PERCENT = 20;
 
 /** Records a node's log from its creation on, across restarts. */
 export function createLogCollector(recorder: Recorder, node: string) {
+  const maxBytes = MAX_LOG_BYTES + MAX_LOG_BYTES_PER_SERVER * recorder.lab.services.flatMap(getRealServers).length;
   let bytes = 0;
   const cursor = new LogCursor();
   const follow = async (ended: AbortSignal, onExit: () => void) => {
@@ -202,7 +206,7 @@ export function createLogCollector(recorder: Recorder, node: string) {
         recorder.record({ kind: 'log', timeUs, node, text });
         recordStarvation(recorder, node, text, timeUs).catch(() => undefined); // the node has exited
         bytes += line.length;
-        if (bytes <= MAX_LOG_BYTES) return;
+        if (bytes <= maxBytes) return;
         onExit();
         recorder.recordCollector('log', node, 'overflowed');
       };
@@ -216,7 +220,7 @@ export function createLogCollector(recorder: Recorder, node: string) {
   };
   return {
     async start(): Promise<void> {
-      if (bytes <= MAX_LOG_BYTES) await recorder.openCollector('log', node, follow);
+      if (bytes <= maxBytes) await recorder.openCollector('log', node, follow);
     },
   };
 }

@@ -38,9 +38,8 @@ export async function runScenario(
 ): Promise<void> {
   const { lab, emit } = testbed;
   const search = new CauseSearch(testbed, options);
-  const [start, end] = lab.partStarts?.slice(options.part) ?? [];
   const diagnoses: Diagnosis[] = [];
-  for (const [index, step] of [...lab.scenario.entries()].slice(start, end)) {
+  for (const [index, step] of listPartSteps(lab, options.part)) {
     const hasOmissions = selectOmittedServices(lab, results, diagnoses).length > 0;
     if (step.kind === 'fault' && !hasOmissions && isHopeless(lab, index, results)) {
       emit({
@@ -63,6 +62,12 @@ export async function runScenario(
   if (!search.action || options.skipsExperiments) return;
   await runAction(testbed, search.action);
   await testbed.changes.undoAll('step');
+}
+
+/** Lists the steps of one part of a scenario with their indexes, or all if it has no parts. */
+export function listPartSteps({ scenario, partStarts }: Lab, part = 0): readonly (readonly [number, Step])[] {
+  const [start, end] = partStarts?.slice(part) ?? [];
+  return [...scenario.entries()].slice(start, end);
 }
 
 /** A scenario that is running, and what its earlier steps have found. */

@@ -14,9 +14,11 @@ const PART_COUNTS = [8, 4, 2];
 /** Starting and checking another copy of the lab costs about as much as one fault step, and at least a few seconds. */
 const MIN_PART_FAULTS = 5;
 const MIN_PART_MS = 30_000;
+/** Nearly every machine has this many, so even a short test ends sooner in that many parts. */
+const MIN_CPUS = 2;
 
 /**
- * Divides a long derived scenario into parts of about the same duration, for a test in virtual time. The parts depend only on the
+ * Divides a derived scenario into parts of about the same duration, for a test in virtual time. The parts depend only on the
  * lab, so a seed repeats the test whatever the number of CPUs or jobs.
  */
 export function splitScenario(lab: Lab): Lab {
@@ -29,9 +31,7 @@ export function splitScenario(lab: Lab): Lab {
   const independent = scenario.flatMap((step, index) =>
     step.kind === 'fault' && isAsDeclared(lab, step) ? index : [],
   );
-  // Each step of a large cluster takes longer than the estimate, for the health checks of all its servers.
-  const minCount = lab.representatives ? 2 : 1;
-  const maxCount = Math.min(independent.length / MIN_PART_FAULTS, Math.max(minCount, totalMs / MIN_PART_MS));
+  const maxCount = Math.min(independent.length / MIN_PART_FAULTS, Math.max(MIN_CPUS, totalMs / MIN_PART_MS));
   const count = PART_COUNTS.find((candidate) => candidate <= maxCount);
   if (count === undefined) return lab;
   const findNearestStart = (timeMs: number) => {

@@ -57,7 +57,7 @@ import { describeEnvironment } from './environment.ts';
 import { type PlannedRun, planRun, type TestRun, toRealTimeReason, withRunLimits } from './plan-run.ts';
 import { recordScenario } from './record-scenario.ts';
 import { type PartContext, runInWorker, runParts } from './run-parts.ts';
-import { causesBail, skipScenario } from './run-scenario.ts';
+import { causesBail, listPartSteps, skipScenario } from './run-scenario.ts';
 import { planSecondAttempt } from './second-attempt.ts';
 import { selectDiscoveredSteps } from './select-steps.ts';
 import { splitScenario } from './split-scenario.ts';
@@ -116,7 +116,8 @@ export interface PartOutcome {
   readonly virtualTime: VirtualTime | undefined;
   readonly restart: Restart | undefined;
   readonly failure: unknown;
-  readonly hasBailed: boolean;
+  /** Set if the later parts need not run: after a failure with `bail`, or if no service responds. */
+  readonly hasStopped: boolean;
 }
 
 type Environment = Pick<Report, 'engine' | 'nodes' | 'software'>;
@@ -145,6 +146,7 @@ class LabTest {
   readonly #lease: LabLease;
   readonly #parts: PartOutcome[] = [];
   #joined: JoinedRun | undefined;
+  #stepCount = 0;
   #lab: Lab;
   #virtual: VirtualEngine | undefined;
   /** The error that ended the test early. */
@@ -273,7 +275,8 @@ class LabTest {
     this.#evidence.close();
     const failure = this.#failure ?? this.#evidence.writeError;
     const hasBailed = this.#run.bail && this.#results.some(causesBail);
-    return { lab: this.#lab, results: this.#results, environment, virtualTime, restart, failure, hasBailed };
+    const hasStopped = hasBailed || this.#stepCount < listPartSteps(this.#lab, this.#run.part).length;
+    return { lab: this.#lab, results: this.#results, environment, virtualTime, restart, failure, hasStopped };
   }
 
   get #virtualTime(): VirtualTime | undefined {
@@ -304,6 +307,7 @@ class LabTest {
   /** Saves an event without its secrets, and passes it on. */
   readonly #record: EventSink = (event) => {
     if (event.type === 'node' && event.state === 'failed') this.#failedNodes.push(event.node);
+    if (event.type === 'step') this.#stepCount++;
     const redacted = redactEvent(event, this.#evidence.redactor);
     if (redacted.type === 'diagnosis') this.#stepDiagnoses.push(redacted.diagnosis);
     this.#evidence.appendEvent(redacted);
@@ -353,7 +357,7 @@ class LabTest {
       if (!outcome.restart) joined.append(getFolder(part), outcome.virtualTime);
       rmSync(getFolder(part), { recursive: true });
     };
-    const endsTest = ({ failure, hasBailed }: PartOutcome) => failure !== undefined || hasBailed;
+    const endsTest = ({ failure, hasStopped }: PartOutcome) => failure !== undefined || hasStopped;
     await this.#catchFailure(() => runParts(count, jobs, { run, endsTest, onEvent, onEnd }, this.#signal));
     rmSync(folder, { recursive: true });
     joined.end();

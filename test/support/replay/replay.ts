@@ -42,7 +42,6 @@ import { replayRun } from '../../../src/verify/scenario/replay.ts';
 import { CauseSearch } from '../../../src/verify/scenario/search-causes.ts';
 import { selectDiscoveredSteps } from '../../../src/verify/scenario/select-steps.ts';
 import * as snapshots from '../../../src/verify/scenario/snapshot-nodes.ts';
-import { splitScenario } from '../../../src/verify/scenario/split-scenario.ts';
 import * as tests from '../../../src/verify/scenario/test-lab.ts';
 import * as trials from '../../../src/verify/scenario/trials.ts';
 import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
@@ -177,7 +176,7 @@ class Replay {
     const named = { ...run.lab, lab: recorded.importedName ?? run.lab.lab };
     const pooled = recorded.alreadyRunning ? named : withServerPools(named);
     const planned = recorded.original ? await this.#readOriginal(run, recorded.original, signal) : pooled;
-    const started = recorded.isVirtual ? splitScenario(withSharedKernel(planned)) : planned;
+    const started = recorded.isVirtual ? withRecordedParts(withSharedKernel(planned), recorded) : planned;
     const executor = new LabExecutor(this.engine, this.#start(started, recorded.discovery), signal);
     const discovered = await discoverExpectedServices(executor, started);
     const selected = hasUnreadNodes(planned) ? selectDiscoveredSteps(discovered, run.grep) : discovered;
@@ -245,6 +244,13 @@ class Replay {
     this.mismatches.push(text);
     return new Error(text);
   }
+}
+
+/** How a scenario is divided belongs to the live run. The entry `guest` precedes each further part. */
+function withRecordedParts(lab: Lab, { entries }: RecordedRun): Lab {
+  const markers = entries.filter((entry) => entry.kind === 'guest' || entry.kind === 'step');
+  const starts = markers.flatMap((entry, i) => (entry.kind === 'step' && markers[i - 1]?.kind === 'guest' ? entry.step : []));
+  return starts.length > 0 ? { ...lab, partStarts: [0, ...starts] } : lab;
 }
 
 /** Counts the checks of the steps that were recorded. `--bail` leaves out the others. */

@@ -15,8 +15,8 @@
 #include <sys/mman.h>
 #include <ucontext.h>
 
-#define TOP 0x7e0000000000UL
-#define SIZE (16UL << 20)
+#include "umlstub.h"
+
 /* The environment, and the auxiliary vector, which the kernel reads behind it. */
 #define STRINGS (1UL << 20)
 #define POINTERS (1UL << 20)
@@ -35,12 +35,12 @@ static void run(void) { result = real_main(saved_argc, saved_argv, low_envp); }
 
 /* Copies the environment, without this library, and the auxiliary vector; returns whether there is room. */
 static int copy_environment(char **envp, char *base) {
-  char *string = base + SIZE, **pointer = low_envp = (char **)(void *)(base + SIZE - STRINGS - POINTERS);
-  char **end = (char **)(void *)(base + SIZE - STRINGS);
+  char *string = base + STACK_BYTES, **pointer = low_envp = (char **)(void *)(base + STACK_BYTES - STRINGS - POINTERS);
+  char **end = (char **)(void *)(base + STACK_BYTES - STRINGS);
   for (; *envp; envp++) {
     size_t length = strlen(*envp) + 1;
     if (strncmp(*envp, "LD_PRELOAD=", 11) == 0) continue;
-    if (length > (size_t)(string - (base + SIZE - STRINGS)) || pointer + 1 >= end) return 0;
+    if (length > (size_t)(string - (base + STACK_BYTES - STRINGS)) || pointer + 1 >= end) return 0;
     string -= length;
     *pointer++ = memcpy(string, *envp, length);
   }
@@ -55,13 +55,13 @@ static int copy_environment(char **envp, char *base) {
 }
 
 static int low_main(int argc, char **argv, char **envp) {
-  char *base = mmap((void *)(TOP - SIZE), SIZE, PROT_READ | PROT_WRITE,
+  char *base = mmap((void *)(STACK_TOP - STACK_BYTES), STACK_BYTES, PROT_READ | PROT_WRITE,
                     MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE | MAP_FIXED_NOREPLACE, -1, 0);
-  if (base != (char *)(TOP - SIZE) || !copy_environment(envp, base) || getcontext(&low_context) != 0) return real_main(argc, argv, envp);
+  if (base != (char *)(STACK_TOP - STACK_BYTES) || !copy_environment(envp, base) || getcontext(&low_context) != 0) return real_main(argc, argv, envp);
   saved_argc = argc;
   saved_argv = argv;
   low_context.uc_stack.ss_sp = base;
-  low_context.uc_stack.ss_size = SIZE - STRINGS - POINTERS;
+  low_context.uc_stack.ss_size = STACK_BYTES - STRINGS - POINTERS;
   low_context.uc_link = &caller_context;
   makecontext(&low_context, run, 0);
   return swapcontext(&caller_context, &low_context) == 0 ? result : 1;

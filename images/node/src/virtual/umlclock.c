@@ -23,6 +23,7 @@
 #include "../common/buf.h"
 #include "affinity.h"
 #include "link.h"
+#include "vdso.h"
 
 #define SECOND_NS 1000000000LL
 /* Work must take time, or a loop that waits for the clock would never end. */
@@ -100,9 +101,13 @@ struct trap {
 /* With seccomp=on, the kernel resumes a process after each system call and page fault by waking a futex. */
 long intercept_syscall(long number, long a, long b, long c, long d, long e, long f) {
   const struct trap *trap = (const struct trap *)a;
-  if (number == SYS_futex && b == FUTEX_WAKE) advance_to(now_ns + SYSTEM_CALL_NS);
+  if (number == SYS_futex && b == FUTEX_WAKE) {
+    advance_to(now_ns + SYSTEM_CALL_NS);
+    share_time(a, now_ns);
+  }
   long result = next_syscall(number, a, b, c, d, e, f);
   if (number == SYS_futex && b == FUTEX_WAIT && trap->has_stopped) {
+    withdraw_time(a);
     work.system_calls += trap->signal == SIGSYS;
     work.page_faults += trap->signal == SIGSEGV;
     if (trap->signal == SIGSEGV) advance_to(now_ns + PAGE_FAULT_NS);
@@ -160,9 +165,10 @@ int intercept_poll(struct pollfd *fds, nfds_t count, int timeout_ms) {
 /* The timer fires only while the kernel runs, so there is no process to interrupt. */
 int kill(pid_t pid, int signal) { return signal == SIGALRM ? 0 : (int)next_syscall(SYS_kill, pid, signal); }
 
-/* If this succeeded, the kernel would execute itself again, without this library. */
+/* The kernel's main function begins with this call. If it succeeded, the kernel would execute itself again, without this library. */
 int personality(unsigned long persona) {
   (void)persona;
+  patch_vdso();
   errno = EPERM;
   return -1;
 }

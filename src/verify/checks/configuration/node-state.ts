@@ -53,8 +53,12 @@ export function planNodeStateCheck(lab: Lab, subject: string): Stage {
     if (nodes.length === 0) return { verdict: 'measured', value: '0 nodes', actual: 'no nodes were compared' };
     const { states } = recording.result(inspect).value;
     const known = new Set(lab.nodes.flatMap((n) => [...getAllowedAddresses(lab, n)]));
-    const problems = nodes.flatMap((n, i) => findDifferences(lab, n, requireDefined(states[i], n.name), known));
-    return { verdict: passIf(problems.length === 0), actual: problems.join('; ') || `all ${nodes.length} nodes match` };
+    const problems = nodes.flatMap((node, i) =>
+      states[i] === null ? [] : findDifferences(lab, node, requireDefined(states[i], node.name), known),
+    );
+    const count = states.filter((state) => state !== null).length;
+    const matches = count < nodes.length ? `${count} nodes match, and stand for the other servers` : `all ${count} nodes match`;
+    return { verdict: passIf(problems.length === 0), actual: problems.join('; ') || matches };
   };
   const expected = `links, addresses, routes, sysctls, programs and configuration files match the lab file on ${nodes.map((n) => n.name).join(', ') || '0 nodes'}${customized.length > 0 ? `; skipped ${customized.join(', ')} (configured by a custom script)` : ''}`;
   const check = { id: 'nodes.config', subject, expected, waitMs: SETTLE_TIMEOUT_MS, evaluate } as const;
