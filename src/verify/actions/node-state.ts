@@ -63,7 +63,9 @@ export function createInspectAction(nodes: readonly LabNode[]): Action<NodeReadi
     if (followsContract && reading?.states.length === nodes.length && recording.nowUs < reading.expiresUs)
       return reading;
     const repeated = new Set(listRepeatedServers(testbed).map((server) => server.name));
-    const states = await Promise.all(nodes.map((node) => (repeated.has(node.name) ? null : inspectNode(testbed, node))));
+    const states = await Promise.all(
+      nodes.map((node) => (repeated.has(node.name) ? null : inspectNode(testbed, node))),
+    );
     return { states, expiresUs: recording.nowUs + REUSE_FACTOR * ((await testbed.sync()) - recording.nowUs) };
   };
   return { name, repeatMs: 250, run };

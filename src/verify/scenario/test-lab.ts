@@ -24,6 +24,7 @@ import { UnsupportedLabError } from '../../deploy/kernels/choose-kernels.ts';
 import { LabExecutor } from '../../deploy/lab-executor.ts';
 import { LabLease } from '../../deploy/lab-lease.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
+import { ensureLabImages } from '../../deploy/lifecycle.ts';
 import { protectUnloadedEdits } from '../../deploy/machines/unloaded.ts';
 import { inspectDeployment } from '../../deploy/observe.ts';
 import { countGuestSlots } from '../../deploy/pool.ts';
@@ -330,6 +331,8 @@ class LabTest {
 
   /** Tests each part of the scenario in a guest of its own, and takes over their events and evidence. */
   async #runParts(count: number): Promise<void> {
+    // A container of the node image measures the machine.
+    await ensureLabImages(this.#host, this.#lab, this.#record);
     const jobs = Math.min(count, await countGuestSlots(this.#host, this.#lab, this.#run.jobs));
     this.#record({
       type: 'note',

@@ -57,7 +57,8 @@ export function planNodeStateCheck(lab: Lab, subject: string): Stage {
       states[i] === null ? [] : findDifferences(lab, node, requireDefined(states[i], node.name), known),
     );
     const count = states.filter((state) => state !== null).length;
-    const matches = count < nodes.length ? `${count} nodes match, and stand for the other servers` : `all ${count} nodes match`;
+    const matches =
+      count < nodes.length ? `${count} nodes match, and stand for the other servers` : `all ${count} nodes match`;
     return { verdict: passIf(problems.length === 0), actual: problems.join('; ') || matches };
   };
   const expected = `links, addresses, routes, sysctls, programs and configuration files match the lab file on ${nodes.map((n) => n.name).join(', ') || '0 nodes'}${customized.length > 0 ? `; skipped ${customized.join(', ')} (configured by a custom script)` : ''}`;
