@@ -9,6 +9,7 @@ import { FIREWALL_FOLDER } from '../core/model/user-files.ts';
 import { formatEndpoint } from '../core/net/cidr.ts';
 import { formatList } from '../core/text/format.ts';
 import { listGroups, uniqueBy } from '../core/util/lists.ts';
+import { memoize } from '../core/util/memoize.ts';
 import { STAND_IN_PATH } from '../nodes/base/node-config.ts';
 import { FRR } from '../programs/frr/domain.ts';
 import { FRR_RELOAD_PACKAGE } from '../programs/frr/frr-conf.ts';
@@ -33,7 +34,7 @@ export function explainDifferentMachines(labs: Versions<Lab>): string | undefine
 }
 
 /** Returns both versions with the nodes, servers and stand-ins of both. */
-export function withSharedStandIns(labs: Versions<Lab>): Versions<Lab> {
+export const withSharedStandIns = memoize((labs: Versions<Lab>): Versions<Lab> => {
   const both = [labs.old, labs.new];
   const nodes = listGroups([...labs.old.nodes, ...labs.new.nodes], getName);
   return mapVersions((version) => ({
@@ -42,7 +43,7 @@ export function withSharedStandIns(labs: Versions<Lab>): Versions<Lab> {
     preparedServices: both.flatMap(({ services }) => services),
     nodes: nodes.map(([old, current = old]) => mergeNode(version === 'old' ? old : current, [old, current], both)),
   }));
-}
+});
 
 function mergeNode(own: LabNode, pair: readonly [LabNode, LabNode], labs: readonly Lab[]): LabNode {
   // A blank node gets no stand-ins.

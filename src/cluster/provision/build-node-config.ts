@@ -1,6 +1,6 @@
 import { hasOwnServer } from '../../core/model/derived-services.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getForwardingMode, getRealServerPorts } from '../../core/model/lookup.ts';
+import { getForwardingMode, getRealServerPorts, selectServicesOfServer } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { isBabel } from '../../core/model/routing-protocols.ts';
 import { runsCustomCommand } from '../../core/model/step.ts';
@@ -45,7 +45,8 @@ interface Listener extends ServerPort {
 /** Returns a node's listeners: those behind a service, which have addresses, and then the node's `serve` list. */
 function getListeners(lab: Lab, node: LabNode): readonly Listener[] {
   const hasBuiltInServers = node.container === undefined && !node.isBlank;
-  const balanced = (hasBuiltInServers ? (lab.preparedServices ?? lab.services) : []).flatMap((service) => {
+  const services = hasBuiltInServers ? selectServicesOfServer(lab.preparedServices ?? lab.services, node) : [];
+  const balanced = services.flatMap((service) => {
     const app = getServiceApp(service);
     const passivePorts = service.app === 'ftp' ? findPassivePorts(lab, service) : undefined;
     const realServers = service.realServers.filter((r) => r.node === node.name);

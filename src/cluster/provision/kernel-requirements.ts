@@ -1,5 +1,6 @@
 import { OPTIONAL_KERNEL_FEATURES, type OptionalKernelFeature } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
+import { selectServicesOfServer } from '../../core/model/lookup.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
 import { tunesForLoad } from '../../core/model/sysctl-tuning.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
@@ -58,7 +59,7 @@ export function getKernelRequirements(lab: Lab, node: LabNode): readonly KernelR
   const add = (need: OptionalKernelFeature, reason: string) => requirements.push({ need, reason });
   // An SCTP service requires SCTP on its clients, directors and real servers.
   const handlesAll = node.kind === 'client' || node.kind === 'director';
-  const services = lab.services.filter((s) => handlesAll || s.realServers.some((r) => r.node === node.name));
+  const services = handlesAll ? lab.services : selectServicesOfServer(lab.services, node);
   for (const { name, protocol } of services) if (protocol === 'sctp') add('sctp', `service ${name} uses SCTP`);
   if (node.serve.some(({ protocol }) => protocol === 'sctp')) add('sctp', 'it serves a port over SCTP');
   const twosService = lab.services.find((s) => s.scheduler === 'twos');

@@ -11,6 +11,7 @@ import {
   getNode,
   getRoutingDomains,
   listLoopbackVips,
+  listNodesOfKind,
   listServices,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
@@ -196,8 +197,9 @@ export const HASH_SEED_SYSCTL = 'net.ipv4.fib_multipath_hash_seed';
 
 /** The namespaces of one kernel share its seed, so every tier would make the same choice and leave paths unused. */
 function renderHashSeed(lab: Lab, { name }: LabNode): string {
+  if (listNodesOfKind(lab, 'switch').length < 2) return '';
   const seed = createHash('sha256').update(name).digest().readUInt32BE();
-  return lab.nodes.filter(({ kind }) => kind === 'switch').length > 1 ? `${HASH_SEED_SYSCTL} = ${seed}\n` : '';
+  return `${HASH_SEED_SYSCTL} = ${seed}\n`;
 }
 
 /**

@@ -449,9 +449,18 @@ export function listServedServices({ services }: Pick<Lab, 'services'>, node: st
   return groupServicesByServer(services).get(node) ?? [];
 }
 
+/** Selects the services that have a real server on a node. */
+export function selectServicesOfServer(
+  services: readonly VirtualService[],
+  { name }: LabNode,
+): readonly VirtualService[] {
+  const users = groupServicesByServer(services).get(name) ?? [];
+  return users.filter(({ realServers }) => realServers.some(({ node }) => node === name));
+}
+
 /** Returns the services for which a director is also a real server. */
 export function getLocalServices(lab: Pick<Lab, 'services'>, node: LabNode): readonly VirtualService[] {
-  return node.kind === 'director' ? lab.services.filter((s) => s.realServers.some((r) => r.node === node.name)) : [];
+  return node.kind === 'director' ? selectServicesOfServer(lab.services, node) : [];
 }
 
 /** Returns the directors in lab file order. */

@@ -8,6 +8,7 @@ import {
 } from '../../core/model/service.ts';
 import { formatAddress, formatEndpoint, isLoopback, parseAddress } from '../../core/net/cidr.ts';
 import { groupBy } from '../../core/util/lists.ts';
+import { memoize } from '../../core/util/memoize.ts';
 import { findModeByMethodName } from './methods.ts';
 
 /** A director's virtual server table, in a driver-independent form. */
@@ -166,9 +167,15 @@ export function findCandidateEntries(table: ServiceTable, service: VirtualServic
   const entries = isExact ? exact : [...table.services.filter(isWildcard), ...findFwmarkEntries(table, service)];
   return entries.map((candidate) => {
     const entry = resolveLoopbackServer(candidate, service, table.director);
-    return { entry, service: alignWithEntry(service, entry) };
+    return {
+      entry,
+      service: getAlignedServices(entry).getOrInsertComputed(service, () => alignWithEntry(service, entry)),
+    };
   });
 }
+
+/** Successive readings of a table share the entries that have not changed. */
+const getAlignedServices = memoize((_entry: TableService) => new WeakMap<VirtualService, VirtualService>());
 
 /** Replaces 127.0.0.1 or ::1 with the director's address if the director is itself a real server. */
 function resolveLoopbackServer(entry: TableService, service: VirtualService, director?: string): TableService {

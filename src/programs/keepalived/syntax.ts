@@ -1,6 +1,7 @@
 import { fail, ok } from '../../core/errors/result.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { KEEPALIVED } from '../../core/model/step.ts';
+import { memoize } from '../../core/util/memoize.ts';
 import { ImportNotes } from '../common/notes.ts';
 import { type Block, flattenTree } from '../common/statements.ts';
 import { type ProgramFiles, parseNodeFiles, type Syntax } from '../common/syntax.ts';
@@ -28,9 +29,9 @@ function parse(files: ProgramFiles): Block {
 export const KEEPALIVED_SYNTAX: Syntax = { name: KEEPALIVED, path: KEEPALIVED_CONF, parse };
 
 /** Lists the statements of the user's keepalived.conf on a node, at every depth. */
-export function listOwnStatements(node: LabNode): Block {
-  return flattenTree(parseNodeFiles(KEEPALIVED_SYNTAX, node));
-}
+export const listOwnStatements = memoize(
+  (node: LabNode): Block => flattenTree(parseNodeFiles(KEEPALIVED_SYNTAX, node)),
+);
 
 /** Returns whether the user's keepalived.conf on a node has a keyword, in any block. */
 export function usesKeyword(node: LabNode, keyword: string): boolean {

@@ -15,12 +15,13 @@ import { getNode, listServices } from '../../core/model/lookup.ts';
 import { isVirtualService, type Service } from '../../core/model/service.ts';
 import { isServiceContract } from '../../core/model/service-classes.ts';
 import { type ChangeStep, KEEPALIVED } from '../../core/model/step.ts';
+import { memoize } from '../../core/util/memoize.ts';
 import { describeNodeEdit, planRolloutEdit } from '../../deploy/edit/plan-edit.ts';
 import type { VersionRun } from './runs.ts';
 import { createFailoverStep, getStepKey } from './scenarios.ts';
 
 /** Lists the stages of a rollout. There are none if every node is the same in both versions. */
-export function planRolloutSteps(versions: Versions<Lab>): readonly ChangeStep[] {
+export const planRolloutSteps = memoize((versions: Versions<Lab>): readonly ChangeStep[] => {
   const labs = withSharedStandIns(versions);
   const directors = listRolloutOrder(labs.old);
   const others = labs.old.nodes.map(({ name }) => name).filter((name) => !directors.includes(name));
@@ -41,7 +42,7 @@ export function planRolloutSteps(versions: Versions<Lab>): readonly ChangeStep[]
     ...install('old', nodes.toReversed()),
     compare('old'),
   ];
-}
+});
 
 /** Returns why a blank node cannot get the new version while it runs, if one cannot. Nothing says how its owner would apply that. */
 export function explainUnrehearsedEdit(versions: Versions<Lab>): string | undefined {

@@ -104,10 +104,11 @@ function changesOnlyWeight({ before = '', after = '' }: ChangedLine): boolean {
   return before !== after && omitWeight(before) === omitWeight(after);
 }
 
-/** Leaves out the faults that differ from a closed port only in how the directors notice them. */
-function withoutSilentFailures(lab: Lab): Lab {
-  const isSilent = (step: Step) => step.kind === 'fault' && ['kill', 'hang'].includes(step.faults[0].kind);
-  return { ...lab, scenario: lab.scenario.filter((step) => !isSilent(step)) };
+/** Leaves out the faults that differ from a closed port only in how the directors notice them, or that leave no weight to apply. */
+function withFaultsForWeights(lab: Lab): Lab {
+  const isIndependent = (step: Step) =>
+    step.kind === 'fault' && (['kill', 'hang'].includes(step.faults[0].kind) || step.hazard === 'all servers down');
+  return { ...lab, scenario: lab.scenario.filter((step) => !isIndependent(step)) };
 }
 
 /** Keeps the steps of the affected services, and the failures of these servers. */
@@ -223,7 +224,7 @@ export function planComparison(labs: Versions<Lab>, lines: readonly ChangedLine[
     const full = withStepsOfBoth(comparable[version], comparable[other]);
     const affected = listAffected(full);
     let lab = labels ? narrowScenario(full, affected, [...new Set(servers)]) : full;
-    if (labels && lines?.every(changesOnlyWeight)) lab = withoutSilentFailures(lab);
+    if (labels && lines?.every(changesOnlyWeight)) lab = withFaultsForWeights(lab);
     if (lines?.length === 0 && lab.hasDerivedScenario)
       lab = { ...lab, scenario: lab.scenario.filter(isServiceContract) };
     const index = lab.startsUnconfigured ? lab.scenario.length : 0;

@@ -127,6 +127,7 @@ export function getAddedLatencyMs(phases: readonly Phase[]): number {
 
 /** Returns whether a phase changes the links of a fabric across which directors check their servers. */
 export function reroutesHealthChecks({ lab, fault, withdrawals }: Phase): boolean {
+  if (withdrawals.length === 0) return false;
   const isRemote = (director: string, { address }: RealServer) => !findSubnetLink(getNode(lab, director), address);
   const servers = lab.services.flatMap(({ health, realServers }) => (health ? realServers : []));
   return withdrawals.some(({ domain, remaining }) => {
