@@ -534,7 +534,62 @@ const POOLED_BACKENDS: Case = [
   /responder on rs1 is stopped[\s\S]*the nodes of \d+ servers that no step names/,
 ];
 
+const ALIKE_PAIR = renderManyServices(9);
+/** No text of the files has the port. */
+const COMPUTED_RULE = 'iptables -A INPUT -p tcp --dport $((8000 + 3)) -m length --length 1000: -j DROP';
+const withNotifyScript = (text = '') => text.replace('priority', 'notify_master /etc/keepalived/limit.sh\n  priority');
+
+const COMPUTED_RULE_VARIANTS: readonly Variant[] = [
+  {
+    title: 'a rule that a script computes for one alike service is tested in a second attempt',
+    live: true,
+    write: (folder) => [
+      ...writeOwnFiles(folder, {
+        'a.conf': withNotifyScript(ALIKE_PAIR['a.conf']),
+        'b.conf': withNotifyScript(ALIKE_PAIR['b.conf']),
+        'limit.sh': `#!/bin/sh\n${COMPUTED_RULE}\n`,
+      }),
+      '--bail',
+    ],
+    verify: ({ code, output }) => {
+      expect(output).toMatch(/get their own\s+tests[\s\S]*failed service\.integrity tcp8003/);
+      expect(code).toBe(1);
+    },
+  },
+  {
+    title: 'a route for one alike service of a running lab is inconclusive',
+    fails: ['service.alike'],
+    write: async (folder) => [
+      await importOwnFiles(folder, writeOwnFiles(folder, ALIKE_PAIR)),
+      '--grep',
+      'other services',
+    ],
+    changes: [['lb1', 'ip', 'route', 'add', '10.41.0.24', 'dev', 'eth1', 'mtu', '1400']],
+    verify: ({ code, output }) => {
+      expect(output).toMatch(/inconclusive service\.alike .*tcp8002, tcp8003, but "10\.41\.0\.24 .*mtu 1400" on lb1/);
+      expect(code).toBe(3);
+    },
+  },
+];
+
+/** By its diagnosis, the requests of the first contract have been freed. */
+const SECOND_CONTRACT_FAILS: Variant = {
+  title: 'a failure in a later contract gets its diagnosis',
+  live: true,
+  write: (folder) => {
+    const other = (priority: number) => renderVirtualServer().replaceAll(' 80 ', priority > 100 ? ' 81 ' : ' 82 ');
+    const files = renderPair((priority) => renderInstance(priority) + renderVirtualServer() + other(priority));
+    return [...writeOwnFiles(folder, files), '--grep', 'correctly'];
+  },
+  verify: ({ code, output }) => {
+    expect(output).toMatch(/failed table\.services/);
+    expect(code).toBe(1);
+  },
+};
+
 export const IMPORTED_VARIANTS = [
+  ...COMPUTED_RULE_VARIANTS,
+  SECOND_CONTRACT_FAILS,
   toVariant(POOLED_BACKENDS, 3),
   ONE_FAILING_SERVICE,
   toStepVariant(LEARNED_ROUTE),

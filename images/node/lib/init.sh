@@ -18,8 +18,7 @@ trap '[ $? -eq 0 ] || exit "${failure_code-1}"' EXIT
 
 # Docker hides the image's hosts file behind an empty one if it does not set up the container's network.
 # As on Debian, the node's own name resolves too.
-read -r hostname < /proc/sys/kernel/hostname
-[ -s /etc/hosts ] || printf '127.0.0.1 localhost\n127.0.1.1 %s\n::1 localhost ip6-localhost ip6-loopback\n' "$hostname" > /etc/hosts
+[ -s /etc/hosts ] || printf '127.0.0.1 localhost\n127.0.1.1 %s\n::1 localhost ip6-localhost ip6-loopback\n' "$(uname -n)" > /etc/hosts
 
 # The user's files are put in place in the node's kernel: a guest has its own /run, /tmp and /dev/shm. Existing
 # folders stay unchanged, and links to folders (/var/run) are followed. A blank node keeps what the user has made of them.

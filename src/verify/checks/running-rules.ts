@@ -15,24 +15,34 @@ function runsUserCommands({ kind, setup, restore, keepalived, files }: LabNode):
   return kind === 'director' || (setup ?? restore ?? keepalived) !== undefined || Object.keys(files).length > 0;
 }
 
+/** A kind of rule that applies to only one of a service and its representative. */
+interface Difference {
+  readonly service: Service;
+  readonly representative: Service;
+  readonly kind: string;
+}
+
+function findRule(lab: Lab, rules: readonly RunningRule[], { service, representative, kind }: Difference) {
+  return rules.find((rule) => [service, representative].flatMap(createRuleDescriber(lab, [rule])).includes(kind));
+}
+
 function evaluateRules(lab: Lab, services: readonly Service[], rules: readonly RunningRule[]): Evaluation {
-  const describe = createRuleDescriber(lab, rules);
+  const listKinds = createRuleDescriber(lab, rules);
   const servicesByName = new Map(listServices(lab).map((service) => [service.name, service]));
-  const differences = services.flatMap((service) => {
+  const differences = services.flatMap((service): Difference | [] => {
     const representative = servicesByName.get(getRepresentative(lab, service.name)) ?? service;
-    const [rule] = new Set(describe(service)).symmetricDifference(new Set(describe(representative)));
-    return rule === undefined ? [] : { name: service.name, representative: representative.name, rule };
+    const [kind] = new Set(listKinds(service)).symmetricDifference(new Set(listKinds(representative)));
+    return kind === undefined ? [] : { service, representative, kind };
   });
   const [first] = differences;
   if (!first) return { verdict: 'passed', actual: 'no rule or route sets a service apart from its class' };
-  const names = formatFirstItems(
-    differences.map(({ name }) => name),
-    MAX_NAMED_SERVICES,
-  );
+  const names = differences.filter(({ kind }) => kind === first.kind).map(({ service }) => service.name);
+  const rule = findRule(lab, rules, first);
+  const reason = rule ? `"${rule.text}" on ${rule.node}` : 'a rule';
   return {
     verdict: 'inconclusive',
-    actual: `${first.representative} was tested in place of ${names}, but this applies only to one of them: ${first.rule}`,
-    hint: 'run `lab test` on the files without `--since` or `--keep`, which then tests each of them in full',
+    actual: `${first.representative.name} was tested in place of ${formatFirstItems(names, MAX_NAMED_SERVICES)}, but ${reason} sets them apart`,
+    hint: 'test the files in a new lab, without `--since` or `--keep`, so that each of these services gets its own tests',
     final: true,
   };
 }

@@ -91,7 +91,8 @@ export function readClues(incident: Incident, symptoms: readonly Symptom[]): Clu
   const alerts = directors.flatMap((node) => (incident.isFaulty(node) ? [] : readAlerts(incident, node)));
   const hasFailedServer = fault && !directors.includes(fault.node);
   const hasUnhealthyServer = !hasFailedServer && alerts.some((text) => text.includes(' is DOWN'));
-  const samples = incident.recording.samples(incident.faultChangeUs);
+  // The requests of earlier steps may have been freed.
+  const samples = incident.recording.samples(Math.max(incident.faultChangeUs, incident.recording.stepStartUs));
   const statuses = samples.flatMap(({ sample }) => (!sample.ok && sample.status) || []);
   const misbehaving = findMisbehavingDirectors(incident, symptoms);
   // A session has two ends. If no director has a route, they more often share an error.

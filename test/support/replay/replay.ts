@@ -249,7 +249,9 @@ class Replay {
 /** How a scenario is divided belongs to the live run. The entry `guest` precedes each further part. */
 function withRecordedParts(lab: Lab, { entries }: RecordedRun): Lab {
   const markers = entries.filter((entry) => entry.kind === 'guest' || entry.kind === 'step');
-  const starts = markers.flatMap((entry, i) => (entry.kind === 'step' && markers[i - 1]?.kind === 'guest' ? entry.step : []));
+  const starts = markers.flatMap((entry, i) =>
+    entry.kind === 'step' && markers[i - 1]?.kind === 'guest' ? entry.step : [],
+  );
   return starts.length > 0 ? { ...lab, partStarts: [0, ...starts] } : lab;
 }
 

@@ -32,10 +32,14 @@ describe('splitScenario', () => {
     expect(splitScenario(createSlowLab(count)).partStarts).toEqual(starts);
   });
 
-  it('leaves a short test, a written scenario and a comparison whole', () => {
+  it('divides the default test of a small pair in two', () => {
+    expect(splitScenario(importLvsPair(2)).partStarts).toHaveLength(2);
+  });
+
+  it('leaves a written scenario and a comparison whole', () => {
     const derived = createSlowLab(20);
     const { hasDerivedScenario: _, ...written } = derived;
-    for (const lab of [importLvsPair(2), written, { ...derived, change: {} }]) expect(splitScenario(lab)).toBe(lab);
+    for (const lab of [written, { ...derived, change: {} }]) expect(splitScenario(lab)).toBe(lab);
   });
 
   it('keeps a command with all later steps', () => {
