@@ -22,13 +22,14 @@ import {
   type BlackBoxService,
   type HealthCheck,
   isVirtualService,
+  listServerNodes,
   type RealServer,
   type Service,
   type VirtualService,
 } from '../../core/model/service.ts';
 import { groupBy, listGroups, toSortedSet } from '../../core/util/lists.ts';
 import type { DeriveContext } from './context.ts';
-import { createMentionDescriber, createRuleDescriber, listServerNodes, toTarget } from './mentions.ts';
+import { createMentionDescriber, createRuleDescriber, toTarget } from './mentions.ts';
 import type { ServerRole, ServiceClasses } from './parts.ts';
 import { listSourceItems } from './source-map.ts';
 import { StatementPatterns } from './statement-patterns.ts';
@@ -49,13 +50,14 @@ export function findServiceClasses(
   const items = listSourceItems(lab, context);
   const patterns = new StatementPatterns(items, context);
   const describeMentions = createMentionDescriber(lab, items);
-  const describeRules = createRuleDescriber(lab, context.runningRules);
+  const rules = createRuleDescriber(lab, context.runningRules);
   const rolesByService = groupBy(roles, ({ service }) => service.name);
   const describeServer = (service: Service, node: string) => {
     const server = getNode(lab, node);
     const ports = (rolesByService.get(service.name) ?? []).flatMap((role) => (role.node === node ? role.port : []));
     const mentions = getNodeAddresses(server).map((address) => describeMentions({ address, ports }));
-    return JSON.stringify([getServerPathKey(server), mentions, patterns.describeServer(service, node)]);
+    const statements = [mentions, patterns.describeServer(service, node), rules.describeServer(service, node)];
+    return JSON.stringify([getServerPathKey(server), statements]);
   };
   const describeService = (service: Service) => {
     if (!canHaveClass(lab, service)) return service.name;
@@ -67,7 +69,7 @@ export function findServiceClasses(
     const statements = [
       patterns.describeService(service),
       describeMentions(toTarget(service)),
-      describeRules(service),
+      rules.describeVip(service),
       instance && patterns.describeInstance(instance),
     ];
     return JSON.stringify([describeSettings(service), describePath(lab, service), servers, checkTargets, statements]);

@@ -371,4 +371,6 @@ export interface RunningRule {
   readonly node: string;
   /** One line, as the node's own tool prints it. */
   readonly text: string;
+  /** How many rules of its chain precede it and are the only ones of their kind, such as one that drops all other packets. */
+  readonly section: number;
 }

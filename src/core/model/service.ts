@@ -299,3 +299,9 @@ export const MAX_WEIGHT = 2 ** 31 - 1;
 
 /** What a health check accepts from a page without a `status` (keepalived.conf(5)). */
 export const DEFAULT_STATUS_CODES = '200-299';
+
+/** Lists the nodes of a service's real servers or backends. */
+export function listServerNodes(service: Service): readonly string[] {
+  const { servers = [], backends = servers } = service as BlackBoxService;
+  return isVirtualService(service) ? service.realServers.map(({ node }) => node) : backends;
+}

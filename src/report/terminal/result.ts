@@ -25,6 +25,7 @@ import { MAX_COLUMNS } from './print.ts';
 import {
   describeOmittedServices,
   describeRepeatedFailures,
+  describeRepresentatives,
   describeUntestedSteps,
   formatFaults,
   formatSteps,
@@ -241,7 +242,7 @@ function describeVerdict({ report, exitCode, page }: TestResult, warningCount: n
 function createLayout(result: TestResult, content: Content, stepResults: readonly StepResult[], columns: number) {
   const { lab, report, roles } = result;
   // Without this caption, the table would seem to be about the service above it.
-  const caption = describeOmittedServices(lab, stepResults);
+  const caption = describeOmittedServices(lab, stepResults) ?? describeRepresentatives(lab, stepResults);
   const untestedSteps = describeUntestedSteps(lab, report, stepResults);
   const translate = createTranslator(lab);
   const { redact } = collectLabSecrets(lab);

@@ -7,9 +7,9 @@ import type { Lab } from '../../core/model/lab.ts';
 import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
 import { getAnyService, listServices } from '../../core/model/lookup.ts';
 import { getSchedulableServers } from '../../core/model/scheduling.ts';
-import { isVirtualService, type Service, type VirtualService } from '../../core/model/service.ts';
+import { isVirtualService, listServerNodes, type Service, type VirtualService } from '../../core/model/service.ts';
 import { getRepresentative, listAlikeServices } from '../../core/model/service-classes.ts';
-import type { FaultStep, Step } from '../../core/model/step.ts';
+import { type FaultStep, listStepFaults, type Step } from '../../core/model/step.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { formatColumns, formatFirstItems, formatList, pluralize, wrapLine } from '../../core/text/format.ts';
 import { groupBy, listGroups } from '../../core/util/lists.ts';
@@ -342,9 +342,20 @@ export function listFaultRows(lab: Lab, stepResults: readonly StepResult[]): rea
 /** Says which ports a row's lasting outage is about, if it spares all others. Its reader would assume every service. */
 function describeScope(lab: Lab, { steps, results }: StepResult): readonly string[] {
   const victims = listLastingVictims(results);
-  // An alike service is not probed. It shares the directors of its representative, but has servers of its own.
-  const hitsServers = steps.some((step) => step.kind === 'fault' && step.targetsServers);
-  const isHarmed = ({ name }: Service) => victims.includes(hitsServers ? name : getRepresentative(lab, name));
+  // An alike service is not probed. It shares the directors of its representative, but may have servers of its own.
+  const serverFaults = steps.flatMap((step) =>
+    step.kind === 'fault' && step.targetsServers ? listStepFaults(step) : [],
+  );
+  const hasFailed = (server: string) => serverFaults.some(({ node }) => node === server);
+  const describeLoss = (service: Service) => {
+    const servers = listServerNodes(service);
+    return [servers.some(hasFailed), servers.every(hasFailed)].join();
+  };
+  const isHarmed = (service: Service) => {
+    const name = getRepresentative(lab, service.name);
+    if (victims.includes(service.name)) return true;
+    return victims.includes(name) && describeLoss(service) === describeLoss(getAnyService(lab, name));
+  };
   const harmed = listServices(lab).filter(isHarmed);
   const spared = listServices(lab).filter((service) => !isHarmed(service));
   if (harmed.length === 0 || spared.length === 0) return [];
@@ -393,6 +404,15 @@ export function describeOmittedServices(lab: Lab, stepResults: readonly StepResu
   const labels = isAmbiguous ? omitted.map(({ name }) => name) : endpoints;
   const subject = labels.length > MAX_NAMED_SERVICES ? pluralize(omitted.length, 'service') : formatList(labels);
   return `The faults were tested without ${subject}, which did not work before them.`;
+}
+
+/** Names the services that the table of a large cluster has measured, unless the lines above it show that. */
+export function describeRepresentatives(lab: Lab, stepResults: readonly StepResult[]): string | undefined {
+  const alikeCount = listAlikeServices(lab).length;
+  const measured = listServices(lab).filter(({ name }) => getRepresentative(lab, name) === name);
+  if (alikeCount === 0 || measured.length < 2 || !stepResults.some(isFault)) return undefined;
+  const endpoints = [...new Set(measured.map(({ vip, port }) => formatEndpoint(vip, port)))];
+  return `Measured with ${formatFirstItems(endpoints, MAX_NAMED_SERVICES)}, in place of ${alikeCount} more with the same settings.`;
 }
 
 /** Says why faults are inconclusive that have failed a check, if any are. */

@@ -6,7 +6,7 @@ import { createFaultStep } from '../../config/derive/scenario.ts';
 import { getRequestLabel, mapVersions, type Versions } from '../../core/model/change.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode, getRoutingDomains, isDirector, listServices, listVrrpAddresses } from '../../core/model/lookup.ts';
-import { type BlackBoxService, getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
+import { isVirtualService, listServerNodes, type Service } from '../../core/model/service.ts';
 import {
   getRepresentative,
   isAlikeService,
@@ -47,10 +47,6 @@ export function getStepKey(lab: Lab, step: Step): string {
 export function listSkippedSteps(full: Lab, planned: Lab): readonly Step[] {
   const keys = planned.scenario.map((step) => getStepKey(planned, step));
   return full.scenario.filter((step) => !keys.includes(getStepKey(full, step)));
-}
-
-function listServerNodes(service: Service): readonly string[] {
-  return (service as BlackBoxService).backends ?? getRealServers(service).map(({ node }) => node);
 }
 
 /**
@@ -106,9 +102,9 @@ function changesOnlyWeight({ before = '', after = '' }: ChangedLine): boolean {
 
 /** Leaves out the faults that differ from a closed port only in how the directors notice them, or that leave no weight to apply. */
 function withFaultsForWeights(lab: Lab): Lab {
-  const isIndependent = (step: Step) =>
+  const ignoresWeights = (step: Step) =>
     step.kind === 'fault' && (['kill', 'hang'].includes(step.faults[0].kind) || step.hazard === 'all servers down');
-  return { ...lab, scenario: lab.scenario.filter((step) => !isIndependent(step)) };
+  return { ...lab, scenario: lab.scenario.filter((step) => !ignoresWeights(step)) };
 }
 
 /** Keeps the steps of the affected services, and the failures of these servers. */

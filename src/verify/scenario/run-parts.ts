@@ -38,7 +38,7 @@ export async function runParts<T>(count: number, jobs: number, handlers: PartHan
   const runPart = async ({ index, emitter, controller }: (typeof parts)[number], job: number) => {
     const emit: EventSink = (event) => {
       emitter.emit('message', { event });
-      // By now, the first part has built the images that all of them need.
+      // By now, the first part has built any image that only its guest needs.
       if (event.type === 'plan') startJobs(jobs);
     };
     try {

@@ -1,10 +1,12 @@
 // A run can show that the lab was planned on a wrong assumption. The test then starts again, with what the run has shown.
 
+import { withServerPools } from '../../cluster/server-pools.ts';
 import { MAX_LEARNED_NETWORKS, withLearnedNetworks, withRunningRules } from '../../config/read.ts';
 import { isGuessedVip } from '../../core/model/invented-parts.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDomainVips, getRoutingDomains } from '../../core/model/lookup.ts';
 import type { RunningRule } from '../../core/model/node.ts';
+import { listAlikeServices } from '../../core/model/service-classes.ts';
 import { isInNetwork } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
 import { attempt } from '../../core/util/safe-read.ts';
@@ -51,12 +53,24 @@ function planWithLearnedNetworks({ lab, report }: PlannedRun): SecondAttempt | u
 }
 
 /** Services that look alike in the files get classes of their own if the running nodes treat them differently. */
-function planWithRunningRules({ lab, report }: PlannedRun, { results }: Report): SecondAttempt | undefined {
+function planWithRunningRules(
+  { lab, report, grep }: PlannedRun,
+  { results, counts }: Report,
+): SecondAttempt | undefined {
+  // A failure must not be discarded, and a selection of steps would lack those of the new classes.
+  const isDefaultTest = !grep && lab.scenario.some(({ kind }) => kind === 'alike-services');
+  if (counts.failed > 0 || !isDefaultTest) return undefined;
   const hasDifferences = results.some(({ id, verdict }) => id === 'service.alike' && verdict === 'inconclusive');
-  if (!hasDifferences || lab.origin?.overrides?.runningRules) return undefined;
-  const rules = listActionItems<RunningRule>(report, [RUNNING_RULES_ACTION_NAME]);
+  if (!hasDifferences) return undefined;
+  const earlierRules = lab.origin?.overrides.runningRules ?? [];
+  const divided = withRunningRules(lab, [
+    ...earlierRules,
+    ...listActionItems<RunningRule>(report, [RUNNING_RULES_ACTION_NAME]),
+  ]);
+  // Each attempt has more classes than the one before, so they come to an end.
+  if (listAlikeServices(divided).length >= listAlikeServices(lab).length) return undefined;
   const reason = 'the nodes have rules or routes for only some services of a class, so these get their own tests';
-  return { lab: withRunningRules(lab, rules), reason };
+  return { lab: withServerPools(divided), reason };
 }
 
 /** Returns the lab for a second attempt, if the first has shown that it needs one. */

@@ -21,11 +21,11 @@
 /* No two readings are equal. Together, these steps are no longer than a system call. */
 #define READING_NS 64
 /* A longer system call was interrupted, and does not show when the kernel has read the clock. */
-#define MAX_CALIBRATION_NS 32768
+#define MAX_CALIBRATION_NS 10240
 /* adjtimex(2) can change the speed of a clock. */
 #define MAX_OFFSET_AGE_NS SECOND_NS
 
-/* Fills the unused end of the first page of struct stub_data (arch/um/include/shared/skas/stub-data.h). Each process has its own. */
+/* Fills the unused end of the first page of struct stub_data (arch/um/include/shared/skas/stub-data.h). Each address space has its own. */
 struct shared_time {
   int64_t now_ns;
   int64_t offset_ns, offset_expiry_ns;
