@@ -15,7 +15,7 @@ import {
   TRACK_SCRIPT,
 } from '../support/keepalived-configs.ts';
 import { type Files, HAPROXY_CFG, importOwnFiles, writeOwnFiles } from '../support/own-files.ts';
-import type { Variant } from '../support/variant.ts';
+import { expectOutput, type Variant } from '../support/variant.ts';
 
 type Case = readonly [name: string, files: Files, stdout: RegExp];
 
@@ -551,10 +551,7 @@ const COMPUTED_RULE_VARIANTS: readonly Variant[] = [
       }),
       '--bail',
     ],
-    verify: ({ code, output }) => {
-      expect(output).toMatch(/get their own\s+tests[\s\S]*failed service\.integrity tcp8003/);
-      expect(code).toBe(1);
-    },
+    verify: expectOutput(1, /get\s+their\s+own\s+tests/, /FAILED service\.integrity tcp8003/),
   },
   {
     title: 'a route for one alike service of a running lab is inconclusive',
