@@ -14,13 +14,19 @@ function renderTable(heading: string, rows: readonly Row[]): string {
 /** Renders docs/generated/warnings.md. */
 export function renderWarningReference(): string {
   const rows = Object.entries(WARNINGS);
-  const warnings = rows.filter(([, { breaksPromise }]) => !breaksPromise);
+  const warnings = rows.filter(([, { breaksPromise, isInherent }]) => !breaksPromise && !isInherent);
   const brokenPromises = rows.filter(([, { breaksPromise }]) => breaksPromise);
   const page = joinBlocks(
     '# Warnings',
     'If clients are harmed, and nothing in your files [promises](../explanation/default-test.md#promises) to prevent that, the result is a warning. ' +
       'The test still passes, unless you add `--strict`. In the JSON, the field `warning` of a result has the ID.',
     renderTable('Warning', warnings),
+    '## Limits of a design',
+    'These are true of every cluster of that design. Each marks its row of the table with `!`, but gets no line below it, and does not fail `--strict`.',
+    renderTable(
+      'Limit',
+      rows.filter(([, { isInherent }]) => isInherent),
+    ),
     '## Broken promises',
     'Your files promise to prevent these, although no timer says how soon. If the harm lasts, the test fails, and the result has one of these IDs.',
     renderTable('Failure', brokenPromises),

@@ -7,7 +7,7 @@ import { expect } from 'vitest';
 import { FABRIC_VIP, type FabricEdit, ONE_SPINE, renderFabric } from '../support/fabrics.ts';
 import { renderInstance, renderPair, renderVirtualServer } from '../support/keepalived-configs.ts';
 import { type Files, HAPROXY_CFG } from '../support/own-files.ts';
-import type { Variant } from '../support/variant.ts';
+import type { Outcome, Variant } from '../support/variant.ts';
 import { defineWarningPair, replaceInFiles } from '../support/warning-pairs.ts';
 
 type Changes = NonNullable<Variant['changes']>;
@@ -371,8 +371,48 @@ const BLANK_NODE_VARIANTS = [
   ),
 ];
 
+const PACED_VIPS = Array.from({ length: 8 }, (_, i) => `10.40.0.${100 + i}/24`).join('\n    ');
+
+/** With BFD, so that the routers do not wait for the hold time. */
+function renderBfdDirector(host: number): string {
+  const bfd = 'protocol bfd { interface "*" { interval 300 ms; multiplier 3; }; }';
+  return renderBirdDirector(host).replace('protocol bgp transit {', `${bfd}\nprotocol bgp uplink {\n  bfd on;`);
+}
+
+const BFD_PAIR = { 'a/bird.conf': renderBfdDirector(11), 'b/bird.conf': renderBfdDirector(12) };
+
+const TIMER_VARIANTS: readonly Variant[] = [
+  ...defineWarningPair({
+    warning: 'paced-announcements',
+    files: renderPair(
+      (priority) =>
+        `global_defs {\n  vrrp_garp_interval 0.5\n}\n${renderInstance(priority, '', 'FRONT', PACED_VIPS)}${renderVirtualServer('', '10.40.0.107')}`,
+    ),
+    step: 'when lb1 is killed',
+    check: 'failover.outage',
+    cure: { editFiles: replaceInFiles('vrrp_garp_interval 0.5', 'vrrp_garp_interval 0.01') },
+  }),
+  ...defineWarningPair({
+    warning: 'slow-return',
+    files: BFD_PAIR,
+    step: 'bird on lb1 hangs',
+    check: 'return.nexthops',
+    flags: ['--clock', 'virtual'],
+    cure: { editFiles: replaceInFiles('bfd on;', '$&\n  error wait time 3, 300;') },
+  }).map((variant) => ({
+    ...variant,
+    // BFD stops with a hung BIRD, so its hold time does not matter.
+    verify: (outcome: Outcome) => {
+      expect(outcome.output).toMatch(/^passed failover\.nexthops/m);
+      expect(outcome.results.map(({ warning }) => warning)).not.toContain('long-outage');
+      variant.verify(outcome);
+    },
+  })),
+];
+
 export const CHECK_WARNING_VARIANTS: readonly Variant[] = [
   ...OUTAGE_VARIANTS,
+  ...TIMER_VARIANTS,
   ...ACTIVE_DIRECTOR_VARIANTS,
   ...SWITCH_VARIANTS,
   ...FILE_VARIANTS,

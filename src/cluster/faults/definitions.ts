@@ -114,8 +114,11 @@ function getProgramRoutingEffect(lab: Lab, fault: Fault, domain: RoutingDomain, 
   if (targetsEntireNode(fault)) return 'silent';
   const dataPlane = getTargetedDataPlane(lab, fault);
   if (dataPlane) return dataPlane.detection ? 'notified' : 'silent';
-  const daemon = runsFrr(lab, getNode(lab, fault.node)) ? getRoutingDaemon(domain) : domain.program;
+  const isFrr = runsFrr(lab, getNode(lab, fault.node));
+  const daemon = isFrr ? getRoutingDaemon(domain) : domain.program;
   if (fault.program !== daemon) return 'unchanged';
+  // Only FRR has a separate daemon for BFD. BIRD runs it in a thread, which stops with the process.
+  if (daemonEffect === 'silent-bfd-up' && !isFrr) return 'silent';
   // When bgpd exits, the kernel closes its connections.
   return isBgp(domain) && daemonEffect === 'silent' ? 'notified' : daemonEffect;
 }

@@ -66,6 +66,7 @@ import {
   noteMissingTakeoverScripts,
   noteUndeclaredAddresses,
   noteUnservedAddresses,
+  withAnnouncementPauses,
   withUntestedIds,
 } from './vrrp.ts';
 
@@ -232,6 +233,7 @@ export function completeLab(model: Lab, entries: readonly Definition[], context:
     ),
     vrrp: resolved.vrrp
       .map((vrrp) => withUntestedIds(vrrp, resolved, context))
+      .map((vrrp) => withAnnouncementPauses(vrrp, context))
       .map((vrrp) =>
         local.delayMs > 0 ? { ...vrrp, ...getLongestDelays([vrrp, { trackerDelayMs: local.delayMs }]) } : vrrp,
       ),

@@ -17,6 +17,7 @@ import { isInNetwork, isLinkLocal } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { formatConfigLocation } from '../../programs/common/notes.ts';
+import { formatStatement } from '../../programs/common/statements.ts';
 import type { TrackedItemConfig, TrackerConfig, VrrpInstanceConfig } from '../../programs/keepalived/config-model.ts';
 import { getTrackedWeight, getTrackerKey, isTrackedInReverse } from '../../programs/keepalived/read-vrrp.ts';
 import {
@@ -267,6 +268,20 @@ export function withUntestedIds(vrrp: VrrpInstance, lab: Lab, { cluster }: Deriv
     .filter(({ name }) => !lab.vrrp.some((tested) => tested.name === name))
     .map(({ instance }) => instance.id);
   return untestedIds.length > 0 ? { ...vrrp, untestedIds } : vrrp;
+}
+
+/** Returns an instance with the pauses that its members make between the announcements of their addresses. */
+export function withAnnouncementPauses(vrrp: VrrpInstance, { cluster }: DeriveContext): VrrpInstance {
+  const { members = [] } = cluster.sharedInstances.find(({ name }) => name === vrrp.name) ?? {};
+  const announcementPauses = members
+    .flatMap(({ instance }) => instance.announcementPauses)
+    .map(({ family, ms, statement }) => ({
+      family,
+      ms,
+      statement: formatStatement(statement),
+      line: formatConfigLocation(statement.location),
+    }));
+  return announcementPauses.length > 0 ? { ...vrrp, announcementPauses } : vrrp;
 }
 
 /** Returns a director with the MAC addresses that its instances choose themselves. */

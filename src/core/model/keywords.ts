@@ -261,6 +261,8 @@ export type WarningId =
   | 'premature-link'
   | 'routing-reload-error'
   | 'long-outage'
+  | 'paced-announcements'
+  | 'slow-return'
   | 'early-return'
   | 'announcement-race'
   | 'quic-reload'

@@ -39,6 +39,8 @@ export interface VrrpInstance {
   readonly startupDelayMs: number;
   /** Interval at which the master repeats its gratuitous ARPs. 0 disables this. */
   readonly garpRefreshMs: number;
+  /** The pauses between announcements that the members' own files ask for. Absent if there are none. */
+  readonly announcementPauses?: readonly AnnouncementPause[];
   /** How the virtual MAC address is used. Unused if absent. */
   readonly vmac?: VmacMode;
   /** Its virtual MAC address, if that is not the one of RFC 5798. */
@@ -66,6 +68,15 @@ export interface VrrpInstance {
   readonly untestedAddresses?: readonly string[];
   /** The virtual router IDs of the directors' instances that the lab does not test. They send adverts too. */
   readonly untestedIds?: readonly number[];
+}
+
+/** The least time between two announcements on one interface (`vrrp_garp_interval` and `vrrp_gna_interval` in keepalived.conf(5)). */
+export interface AnnouncementPause {
+  readonly family: 4 | 6;
+  readonly ms: number;
+  /** The statement, and its place as `FILE:LINE`. */
+  readonly statement: string;
+  readonly line: string;
 }
 
 export interface VrrpMember {

@@ -23,6 +23,11 @@ export interface WarningDefinition<Values> {
   readonly cure: { readonly setting: string } | { readonly impossible: string };
   /** Set if the summary names only the first of these warnings, and counts the others. */
   readonly isListedOnce?: true;
+  /**
+   * Set if it is true of every cluster of that design, so that no setting of the present machines cures it. It marks its row of the
+   * table, but gets no paragraph in the summary, and does not fail `--strict`.
+   */
+  readonly isInherent?: true;
   /** Set if a health check must still remove the server. */
   readonly removesServer?: true;
   /** Set if the files promise to close the gap, so that lasting harm is a failure and never a warning. */

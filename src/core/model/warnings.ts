@@ -82,11 +82,13 @@ export const WARNINGS = {
     description: 'A director fails, and no other one can take over.',
     reason: ({ vip }) => (vip === undefined ? 'no other director can take over' : `no other director announces ${vip}`),
     cure: { setting: 'Add a second director, with VRRP or routing.' },
+    isInherent: true,
   }),
   'stale-address': defineWarning({
     description: 'A killed or hung keepalived keeps its addresses, while the backup takes them too.',
     reason: () => 'a killed or hung keepalived leaves the VIP behind, so two directors have it',
     cure: { impossible: 'Only something outside keepalived, such as a watchdog, can restart it.' },
+    isInherent: true,
   }),
   'isolated-director': defineWarningWithHints({
     description: 'A director that cannot reach its servers keeps its traffic.',
@@ -209,6 +211,7 @@ export const WARNINGS = {
     reason: () => 'the service has no other server',
     cure: { setting: 'Add a second server, or a sorry server.' },
     removesServer: true,
+    isInherent: true,
   }),
   'zero-weight-spare': defineWarning<{ spare: string }>({
     description: 'A server fails, and the remaining one has weight 0.',
@@ -223,6 +226,7 @@ export const WARNINGS = {
     cure: {
       setting: 'Add a `sorry_server` in keepalived, a `fallback` in ldirectord, or a `backup` server in a proxy.',
     },
+    isInherent: true,
   }),
   'unused-server': defineWarning<{ node: string }>({
     description: "A blank node is a real server, but no director's file names it.",
@@ -237,12 +241,14 @@ export const WARNINGS = {
     description: 'A switch or its link fails, and the clients have no other path to the service.',
     reason: () => 'the clients have no other path',
     cure: { setting: 'Route the VIP over a second path.' },
+    isInherent: true,
   }),
   'servers-behind-switch': defineWarning<{ node: string }>({
     description: 'A switch or its link fails, and all servers of a service are behind it.',
     identify: ({ node }) => [node],
     reason: ({ node }) => `all servers depend on ${node}`,
     cure: { setting: 'Put the servers behind different switches.' },
+    isInherent: true,
   }),
   'unchecked-gateway': defineWarning({
     description: 'A server loses its gateway, while the directors still reach it on their own link.',
@@ -325,6 +331,21 @@ export const WARNINGS = {
     },
     cure: { setting: 'Shorten the timer that the report names, or state your own limit in `max_outage`.' },
   }),
+  'paced-announcements': defineWarning<{ statement: string; line: string; addressCount: number; delayMs: number }>({
+    description:
+      'A new master pauses between its announcements, so the last VIP returns at least a second after the first.',
+    reason: ({ statement, addressCount, delayMs }) =>
+      `with \`${statement}\`, a new master announces the last of ${addressCount} addresses ${formatMs(delayMs)} after the first`,
+    hint: ({ line }) => `shorten that interval (${line}), unless your switches drop bursts of announcements`,
+    cure: { setting: 'In keepalived, shorten or remove `vrrp_garp_interval` or `vrrp_gna_interval`.' },
+  }),
+  'slow-return': defineWarning<{ outMs: number }>({
+    description: 'BIRD waits after a lost session, so its director stays out for more than 30 s after the repair.',
+    reason: ({ outMs }) =>
+      `after a lost session, a director stays out for ${formatMs(outMs)} once it is repaired, because BIRD waits after an error`,
+    hint: 'set a short `error wait time` in the BGP protocol, such as `error wait time 3, 300`',
+    cure: { setting: 'Set a short `error wait time` in bird.conf.' },
+  }),
   'early-return': defineWarning({
     description:
       'A director gets traffic back before its health checks have restored a server. If most failbacks are that early, the test fails.',
@@ -381,6 +402,7 @@ export const WARNINGS = {
     description: 'A proxy reloads while a QUIC connection is being opened.',
     reason: () => 'a reload ends the QUIC handshakes that are under way, unlike those over TCP',
     cure: { impossible: 'The old worker does not complete them. Clients must try again, or fall back to TCP.' },
+    isInherent: true,
   }),
   'synproxy-port-reuse': defineWarning({
     description: "A director with DPVS's synproxy restarts, and uses ports that the servers still have open.",

@@ -110,6 +110,19 @@ const MAC_ADDRESS = /^([0-9a-f]{2}:){4,5}[0-9a-f]{2}:?$/i;
 /** lvs_sync_daemon options that take a value (keepalived.conf(5)). */
 const SYNC_DAEMON_OPTIONS = ['inst', 'id', 'maxlen', 'port', 'ttl', 'group'];
 
+const PAUSE_KEYWORDS = [
+  [4, 'vrrp_garp_interval'],
+  [6, 'vrrp_gna_interval'],
+] as const;
+
+function readAnnouncementPauses(globals: Block, notes: ImportNotes) {
+  return PAUSE_KEYWORDS.flatMap(([family, keyword]) => {
+    const statement = findLastStatement(globals, keyword);
+    const ms = readDurationArgMs(globals, notes, keyword);
+    return statement && ms ? { family, ms, statement } : [];
+  });
+}
+
 /** Reads the settings in `global_defs` that apply to all VRRP instances, and the sync groups. */
 export function readVrrpGlobals(globals: Block, tree: Block, notes: ImportNotes) {
   const [, device, ...daemon] = findLastStatement(globals, 'lvs_sync_daemon')?.tokens ?? [];
@@ -118,6 +131,7 @@ export function readVrrpGlobals(globals: Block, tree: Block, notes: ImportNotes)
     group: readStringArg(globals, 'vrrp_mcast_group4'),
     version: readNumberArg(globals, notes, 'vrrp_version'),
     garpRefreshMs: readDurationArgMs(globals, notes, 'vrrp_garp_master_refresh') ?? 0,
+    announcementPauses: readAnnouncementPauses(globals, notes),
     // A lab node starts keepalived as soon as it has booted.
     startupDelayMs: readLongestMs(globals, notes, 'vrrp_startup_delay', 'vrrp_delay_after_boot'),
     device: readStringArg(globals, 'default_interface'),
@@ -220,6 +234,7 @@ export function readVrrpInstance(statement: ConfigStatement, globals: VrrpGlobal
     preemptDelayMs: readDurationArgMs(block, notes, 'preempt_delay') ?? 0,
     startupDelayMs: globals.startupDelayMs,
     garpRefreshMs: readDurationArgMs(block, notes, 'garp_master_refresh') ?? globals.garpRefreshMs,
+    announcementPauses: globals.announcementPauses,
     sync: sync?.name,
     syncDaemon: usesSyncDaemon || findLastStatement(block, 'lvs_sync_daemon_interface') !== undefined,
     tracked: [...tracked, ...listImplicitInterfaces(vips, [device, ...tracked.map((item) => item.name)])],

@@ -11,6 +11,9 @@ import { listMetrics } from './faults.ts';
 /** So many requests in a row do not go to one server by chance. */
 const MIN_LOST_FOR_ALL = 10;
 
+/** With their default timers, keepalived and FRR return sooner. */
+const MIN_SHOWN_RETURN_MS = 15_000;
+
 /** Returns whether all requests of a result may have been lost only because the lab has so few, or so few clients. */
 export type BiasTest = (result: CheckResult) => boolean;
 
@@ -89,7 +92,7 @@ export function describeTakeover(results: readonly CheckResult[]): string | unde
   return `the route is withdrawn after ${formatSeconds(findMax(withdrawals, 'convergenceMs'))}`;
 }
 
-/** Says which new connections fail, for the worst client and service. A second line is about the repair. */
+/** Says which new connections fail, for the worst client and service. Further lines are about the repair. */
 export function describeNewConnections(
   results: readonly CheckResult[],
   isBiased: BiasTest = () => false,
@@ -103,9 +106,17 @@ export function describeNewConnections(
   // After a lasting outage, the time that the repair takes is no news.
   const isReturnShown = injections.every(hasEnded) || returns.some(({ verdict }) => verdict === 'failed');
   const returnLoss = isReturnShown ? describeLoss(returns, 'past its limit', isBiased) : undefined;
-  if (returnLoss) return [loss, `on return: ${returnLoss}`];
   const isReturnRisky = returns.some(({ warning }) => warning === 'early-return');
-  return isReturnRisky ? [loss, 'on return: may fail'] : [loss];
+  const onReturn = returnLoss ?? (isReturnRisky ? 'may fail' : undefined);
+  return [loss, ...(onReturn ? [`on return: ${onReturn}`] : []), ...describeTimeToReturn(results)];
+}
+
+/** Says how long a repaired director stays without traffic, if that is long. */
+function describeTimeToReturn(results: readonly CheckResult[]): readonly string[] {
+  const select = (id: CheckResult['id']) => results.filter((result) => result.id === id);
+  const routeMs = findMax(select('return.nexthops'), 'convergenceMs');
+  const returnMs = Math.max(routeMs, findMax(select('return.master'), 'firstAdvertMs'));
+  return returnMs > MIN_SHOWN_RETURN_MS ? [`back after ${formatSeconds(returnMs)}`] : [];
 }
 
 /** Lists the services that lose requests for as long as a fault lasts. */

@@ -146,6 +146,9 @@ function findHealthCheckLine(
   return text && `${item.file}:${item.line}  ${text.trim()}`;
 }
 
+/** Stands for the time until someone repairs a fault. */
+const LASTING_OUTAGE_MS = 3_600_000;
+
 const THE_SERVICE = /^the service(?= )/;
 
 /** Returns the service that a warning about "the service" means, unless it is true of all. */
@@ -156,7 +159,19 @@ function findAffectedService(lab: Lab, { results }: Report, subject: string, gap
   return names.every(isAffected) ? undefined : subject;
 }
 
-/** Returns a warning for each gap in the protection, however many faults and services show it. */
+/** Returns for how long a result shows that requests fail, weighted by their share. An outage that lasts outranks any other. */
+function measureHarmMs({ fault, metrics = {} }: CheckResult): number {
+  const { lost = 0, lostShare = 1, outageMs, worstCaseMs = 0 } = metrics;
+  const isLasting = fault !== undefined && lost > 0 && outageMs === undefined;
+  const durationMs = isLasting ? LASTING_OUTAGE_MS : (outageMs ?? 0);
+  return Math.max(worstCaseMs, lostShare * durationMs);
+}
+
+function getReturnMs({ metrics }: CheckResult): number {
+  return metrics?.['convergenceMs'] ?? 0;
+}
+
+/** Returns a warning for each gap that a setting can close, the most harmful first. Of those that are alike, it quotes the worst. */
 export function listWarnings(
   lab: Lab,
   report: Report,
@@ -164,7 +179,8 @@ export function listWarnings(
   lintWarnings: readonly LintWarning[],
 ): readonly Message[] {
   const warnings = report.results
-    .filter(({ verdict }) => verdict === 'warning')
+    .filter(({ verdict, warning }) => verdict === 'warning' && !(warning && WARNINGS[warning].isInherent))
+    .toSorted((a, b) => measureHarmMs(b) - measureHarmMs(a) || getReturnMs(b) - getReturnMs(a))
     .map(({ id, step, subject, actual, warning, gap = actual, hint }): Message & { readonly kind?: string } => {
       if (id === 'files.safe') return { label: 'warning', text: `${subject}: ${gap}`, hint };
       if (id === 'reboot.persists') return { label: 'warning', text: `after a reboot, ${gap}` };

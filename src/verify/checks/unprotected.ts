@@ -6,8 +6,8 @@ import type { Phase } from '../prediction/phases.ts';
 import type { Check, Evaluation, WarningVerdict } from './check.ts';
 
 /**
- * Turns a failure into harm that nothing promised to prevent. It stays a failure with `--strict`, unless it is accepted, and
- * if the warning's row says that it breaks a promise. Nothing else gives a check the verdict `warning`.
+ * Turns a failure into harm that nothing promised to prevent. It stays a failure with `--strict`, unless it is accepted or
+ * inherent, and if the warning's row says that it breaks a promise. Nothing else gives a check the verdict `warning`.
  */
 export function markUnprotected(
   result: Evaluation,
@@ -16,11 +16,14 @@ export function markUnprotected(
 ): Evaluation {
   // With `--strict`, a result that has this warning already is still a failure.
   if (result.verdict !== 'failed' || result.warning === warning.id) return result;
+  const { isInherent } = WARNINGS[warning.id];
+  // Nor may an inherent warning excuse an earlier one.
+  if (isInherent && result.warning !== undefined && !WARNINGS[result.warning].breaksPromise) return result;
   const { reason, hint } = describeWarningIn(lab, warning);
   const actual = [result.actual, reason, hint].filter(Boolean).join('; ');
   const identity = { warning: warning.id, facts: [toWarningFact(warning)] };
   if (WARNINGS[warning.id].breaksPromise) return { ...result, ...identity, actual };
-  const verdict = lab.isStrict && !step?.isAccepted ? 'failed' : ('warning' as WarningVerdict);
+  const verdict = lab.isStrict && !step?.isAccepted && !isInherent ? 'failed' : ('warning' as WarningVerdict);
   // The hint of an earlier warning would not fit this reason.
   const { hint: _, ...rest } = result;
   return { ...rest, ...identity, verdict, actual, gap: reason, ...(hint && { hint }) };

@@ -17,7 +17,6 @@ import {
 } from '../../cluster/faults/server-effects.ts';
 import type { Allowance } from '../../core/model/allowance.ts';
 import { addBudgets, type Budget, createBudget, getLongerBudget } from '../../core/model/budget.ts';
-import { getAddressMoveBudget } from '../../core/model/cloud.ts';
 import type { FlowOutcome } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
@@ -53,6 +52,7 @@ import { type ProtectionGap, WARNINGS } from '../../core/model/warnings.ts';
 import { modes } from '../../core/modes/index.ts';
 import { schedulesBySource } from '../analysis/client-addresses.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
+import { getRedirectionBudget } from './announcements.ts';
 import {
   getFailureDetectionBudget,
   getFirstHealthCheckBudget,
@@ -298,7 +298,7 @@ export function getOutageBudget(phase: Phase, service: Service): Budget | undefi
   const { losslessReason, getRepairBudget, isHarmlessOnBackup, isErratic, netem } = faultDefinitions[fault.kind];
   if (losslessReason) return createZeroBudget(losslessReason);
   const repair = getRepairBudget?.(fault, service, lab);
-  const move = getAddressMoveBudget(lab, [service.vip]);
+  const move = getRedirectionBudget(lab, service.vip);
   if (repair) return repair.ms > 0 ? addBudgets(repair, move) : repair;
   const instances = getServiceVrrpInstances(lab, service);
   const firstCheck = isVirtualService(service) && service.suspends ? getFirstHealthCheckBudget(service) : undefined;
@@ -384,7 +384,7 @@ function getRecoveryBudget(phase: Phase, service: Service, continues: boolean): 
     fault.kind === 'cut' && findBonds(getNode(lab, fault.node), fault.segments).length > 0 && BOND_RECOVERY,
     // A node that returns to a fabric can attract traffic before it has learned every route (RFC 3277 §1).
     ...phase.withdrawals.map(({ domain }) => isFabric(domain) && restartsSessions && getInitialUpdateBudget(domain)),
-    ...(changing[0] ? [handover, getAddressMoveBudget(lab, [service.vip]), getFirstHealthCheckBudget(service)] : []),
+    ...(changing[0] ? [handover, getRedirectionBudget(lab, service.vip), getFirstHealthCheckBudget(service)] : []),
     ...staleServers.filter((r) => r.service.name === service.name).map((r) => r.budget),
   ];
   return parts.some(Boolean) ? addBudgets(...parts) : handover;

@@ -114,9 +114,11 @@ it.each([
 it.each([
   [5135, 'passed'],
   [5136, 'failed'],
-])('a route that returns at %i ms has %s', (ms, verdict) =>
-  expect(evaluateChange('stop:lb1/ospf6d', [route(ms, 'lb2', 'lb1')], buildRouteRecoveryCheck).verdict).toBe(verdict),
-);
+])('a route that returns at %i ms has %s', (ms, verdict) => {
+  const build: typeof buildWithdrawalCheck = (_, fault, withdrawal) =>
+    buildRouteRecoveryCheck({ lab, fault }, withdrawal);
+  expect(evaluateChange('stop:lb1/ospf6d', [route(ms, 'lb2', 'lb1')], build).verdict).toBe(verdict);
+});
 
 it.each([
   [50, 'passed'],

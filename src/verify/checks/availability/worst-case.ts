@@ -15,6 +15,7 @@ import type { OutageObservation } from '../../actions/outage.ts';
 import { getProbedNodes, type TimingFailure } from '../../analysis/stalls.ts';
 import { findTrackerEventUs, findWithdrawal, reportsLateScript } from '../../analysis/transitions.ts';
 import { isPromised } from '../../prediction/allowances.ts';
+import { findDelayingQueue } from '../../prediction/announcements.ts';
 import { getTrackerBudget } from '../../prediction/budget.ts';
 import { listTrackedInstances, reconnectsDirector } from '../../prediction/phases.ts';
 import { WATCH_MS } from '../../prediction/transitions.ts';
@@ -182,6 +183,22 @@ function evaluateUnprotectedOutage(seen: OutageObservation, result: Evaluation, 
   return markUnprotected({ ...result, verdict: 'failed', timing }, warning, phase);
 }
 
+/** Pauses between announcements that add less than this to a failover are no warning. */
+const MIN_NOTABLE_DELAY_MS = 1000;
+
+/** Warns if the pauses between announcements prolong a takeover. The limit allows for them. */
+function evaluateAnnouncements({ phase, allowance: { service } }: OutageObservation, result: Evaluation): Evaluation {
+  const { lab, heals, failovers } = phase;
+  const instances = getServiceVrrpInstances(lab, service);
+  const isTakeover = !heals && failovers.some(({ vrrp }) => instances.includes(vrrp));
+  const queue = isTakeover && result.verdict === 'passed' ? findDelayingQueue(lab, service.vip) : undefined;
+  if (!queue || queue.delay.ms < MIN_NOTABLE_DELAY_MS) return result;
+  const { pause, addressCount, delay } = queue;
+  const { statement, line } = pause;
+  const warning: Warning = { id: 'paced-announcements', statement, line, addressCount, delayMs: delay.ms };
+  return markUnprotected({ ...result, verdict: 'failed', timing: undefined }, warning, phase);
+}
+
 /**
  * Compares the longest outage that a promised fault can cause with `max_outage`. That is the limit which follows from the timers,
  * or else the measured outage.
@@ -204,7 +221,7 @@ export function evaluateWorstCase(seen: OutageObservation, result: Evaluation): 
   const timers = hasTimers ? findEffectiveTimers(seen, limit, outageMs) : undefined;
   const worstCaseMs = Math.max(outageMs, timers?.ms ?? 0);
   const maxMs = maxOutageMs ?? DEFAULT_MAX_OUTAGE_MS;
-  if (worstCaseMs <= maxMs) return result;
+  if (worstCaseMs <= maxMs) return evaluateAnnouncements(seen, result);
   const warning: Warning = {
     id: 'long-outage',
     service: service.name,

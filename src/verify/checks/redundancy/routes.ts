@@ -58,9 +58,14 @@ import {
   type VipRoute,
 } from '../../analysis/routes.ts';
 import { getRouteRecoveryBudget, getWithdrawalBudget, SCHEDULING_MARGIN_MS } from '../../prediction/budget.ts';
+import type { Phase } from '../../prediction/phases.ts';
 import type { Recording, TimeRange } from '../../recording/recording.ts';
 import { type Check, type Evaluation, passIf, type Stage } from '../check.ts';
+import { markUnprotected } from '../unprotected.ts';
 import { evaluateTimer } from '../verdict.ts';
+
+/** A director that stays out for longer after its repair gets a warning. */
+const SLOW_RETURN_MS = 30_000;
 
 /** Returns the protocol name that prefixes check IDs. */
 export function getRoutingProtocol(domain: RoutingDomain): 'ospf' | 'bgp' | 'static' {
@@ -283,12 +288,23 @@ function minWithdrawalMs(lab: Lab, fault: Fault, withdrawal: Withdrawal): number
 }
 
 /** Checks that the routers use a recovered director again on time. */
-export function buildRouteRecoveryCheck(lab: Lab, fault: Fault, withdrawal: Withdrawal): Check {
+export function buildRouteRecoveryCheck(
+  phase: Pick<Phase, 'lab' | 'fault'> & Partial<Pick<Phase, 'step'>>,
+  withdrawal: Withdrawal,
+): Check {
+  const { lab, fault } = phase;
   const { domain } = withdrawal;
   if (isOfStandby(withdrawal)) return buildNextHopsCheck(lab, domain, 'return.nexthops');
   const budget = getRouteRecoveryBudget(withdrawal);
   const check = buildConvergenceCheck(lab, domain, withdrawal.from, createHealAction(fault), budget);
-  return { ...check, id: 'return.nexthops', evaluate: (r) => requireSessions(r, domain, check.evaluate(r)) };
+  const evaluate = (recording: Recording): Evaluation => {
+    const result = requireSessions(recording, domain, check.evaluate(recording));
+    const outMs = result.metrics?.['convergenceMs'] ?? 0;
+    const hasWaitedAfterError = (withdrawal.errorWaitMs ?? 0) > SLOW_RETURN_MS && outMs > SLOW_RETURN_MS;
+    if (result.verdict !== 'passed' || !hasWaitedAfterError) return result;
+    return markUnprotected({ ...result, verdict: 'failed', final: true }, { id: 'slow-return', outMs }, phase);
+  };
+  return { ...check, id: 'return.nexthops', evaluate };
 }
 
 /** Checks a converged domain: its next hops, and the timers that failover budgets depend on. */

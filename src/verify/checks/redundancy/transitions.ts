@@ -36,6 +36,7 @@ import { findKeepalivedLaunchUs } from '../../analysis/keepalived-startup.ts';
 import { citeFrames } from '../../analysis/traffic.ts';
 import { readMasterTransitions } from '../../analysis/transitions.ts';
 import { findAddressAnnouncements, findAdverts } from '../../analysis/vrrp-sender.ts';
+import { findAnnouncementQueue } from '../../prediction/announcements.ts';
 import {
   getBackupWaitBudget,
   getPreemptionBudget,
@@ -65,7 +66,7 @@ export function buildTransitionChecks(phase: Phase): readonly Check[] {
   if (heals)
     return [
       ...failovers.filter(({ failsBack }) => failsBack).flatMap((failover) => buildFailbackChecks(phase, failover)),
-      ...withdrawals.map((w) => buildRouteRecoveryCheck(lab, fault, w)),
+      ...withdrawals.map((w) => buildRouteRecoveryCheck(phase, w)),
     ];
   const mayRefuseDetour = ({ domain }: Withdrawal) =>
     domain.services.some((service) => phase.step.gaps?.[service]?.id === 'unused-detour');
@@ -296,7 +297,9 @@ function buildPhaseAnnouncementChecks(
 ) {
   const addresses = vrrp.addresses.filter(({ address }) => !findFloatingAddress(phase.lab, address));
   const prefix = phase.heals ? 'return' : 'failover';
-  return buildAnnouncementChecks(prefix, { ...vrrp, addresses }, masters, createChangeAction(phase), timeoutMs);
+  const delaysMs = addresses.map(({ address }) => findAnnouncementQueue(phase.lab, address)?.delay.ms ?? 0);
+  const totalMs = timeoutMs + Math.max(0, ...delaysMs);
+  return buildAnnouncementChecks(prefix, { ...vrrp, addresses }, masters, createChangeAction(phase), totalMs);
 }
 
 /** Checks that the new master announces every address of an instance after a change (RFC 5798 §6.4). */
