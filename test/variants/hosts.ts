@@ -10,6 +10,7 @@ import {
   TWO_ROLE_HOSTS,
   writeFiles,
 } from '../support/host-folders.ts';
+import { renderInstance, renderVirtualServer } from '../support/keepalived-configs.ts';
 import {
   buildAnycastHosts,
   buildExabgpHosts,
@@ -36,6 +37,19 @@ const EXABGP_HEALTHCHECK = [
 ].join(' ');
 
 const DEFAULT_STEPS = 'forwards traffic|when lb1 is killed|after lb is killed';
+
+/** Returns a pair whose eth1 is a cable from one director to the other. */
+function buildCabledPair(advertLink: string): Files {
+  const renderHost = (n: number, priority: number) => ({
+    [`lb${n}/etc/network/interfaces`]: [`eth0 10.40.0.1${n}/24`, `eth1 10.255.0.${n}/30`]
+      .map((link) => link.replace(/(\S+) (\S+)/, 'auto $1\niface $1 inet static\n  address $2\n'))
+      .join(''),
+    [`lb${n}/etc/keepalived/keepalived.conf`]:
+      renderInstance(priority, '', 'FRONT', '10.40.0.100/24 dev eth0').replace('eth0', advertLink) +
+      renderVirtualServer(),
+  });
+  return { ...renderHost(1, 150), ...renderHost(2, 100) };
+}
 
 function testFolders(title: string, files: Files, code: number, pattern: RegExp, steps = DEFAULT_STEPS): Variant {
   return {
@@ -161,6 +175,13 @@ export const HOST_VARIANTS: readonly Variant[] = [
     /health check has not withdrawn the route/,
     'responds correctly|port-53 on ns1',
   ),
+  testFolders(
+    'a power-off takes the carrier from the cable of the adverts',
+    buildCabledPair('eth1'),
+    1,
+    /FAULT\s+state\s+too[\s\S]*lb2\/etc\/keepalived\/keepalived\.conf:2 +interface eth1/,
+  ),
+  testFolders('a direct cable that nothing tracks is harmless', buildCabledPair('eth0'), 0, /passed failover\.outage/),
   testFolders(
     'Unbound does not start',
     buildAnycastHosts({ 'etc/unbound/unbound.conf': `${UNBOUND_CONF}  module-config: "absent iterator"\n` }),

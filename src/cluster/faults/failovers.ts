@@ -6,6 +6,7 @@ import {
   getPreferredMasters,
   getRoutingDomains,
   isPointToPoint,
+  listDirectCables,
   listServices,
   listVrrpAddresses,
 } from '../../core/model/lookup.ts';
@@ -83,14 +84,20 @@ function mayWinElection(vrrp: VrrpInstance, best: VrrpMember, other: VrrpMember)
   return skewDifferenceMs === 0 || (!vrrp.preempt && skewDifferenceMs < TIMER_JITTER_MS);
 }
 
-/**
- * Returns whether a director leaves an instance because it is the peer on a point-to-point link that the fault cuts.
- */
+/** Lists the segments on which a fault takes the carrier from the node at the other end of a point-to-point link. */
+export function listDeadPeerLinks(lab: Lab, fault: Fault, peer: string): readonly string[] {
+  const losesPower = fault.kind === 'kill' && targetsEntireNode(fault);
+  const cables = losesPower ? listDirectCables(lab, fault.node) : [];
+  const segments = faultDefinitions[fault.kind].dropsPeerCarrier ? fault.segments : cables;
+  const noticesCarrier = peer !== fault.node && getNode(lab, peer).carrier;
+  return noticesCarrier ? segments.filter((segment) => isPointToPoint(lab, segment, [fault.node, peer])) : [];
+}
+
+/** Returns whether a director leaves an instance because it is the peer on a point-to-point link that the fault takes down. */
 function losesCarrierAsPeer(lab: Lab, fault: Fault, vrrp: VrrpInstance, other: string): boolean {
-  const { dropsPeerCarrier, getAdvertEffect } = faultDefinitions[fault.kind];
-  if (!dropsPeerCarrier || !getNode(lab, other).carrier) return false;
-  const segments = fault.segments.filter((s) => isPointToPoint(lab, s, [fault.node, other]));
-  return segments.length > 0 && getAdvertEffect({ ...fault, segments }, vrrp, lab) === 'stop';
+  const segments = listDeadPeerLinks(lab, fault, other);
+  const cut: Fault = { ...fault, kind: 'cut', segments };
+  return segments.length > 0 && faultDefinitions.cut.getAdvertEffect(cut, vrrp, lab) === 'stop';
 }
 
 /**

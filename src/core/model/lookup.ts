@@ -2,13 +2,20 @@
 // instead of changing it.
 
 import { type Failure, usageError } from '../errors/failure.ts';
-import { isInNetwork, macToLinkLocal, parseAddress, parseDestination, subnetContains } from '../net/cidr.ts';
+import {
+  getHostPrefix,
+  isInNetwork,
+  macToLinkLocal,
+  parseAddress,
+  parseDestination,
+  subnetContains,
+} from '../net/cidr.ts';
 import { didYouMean } from '../text/suggest.ts';
 import { groupByEach, indexBy } from '../util/lists.ts';
 import { memoize } from '../util/memoize.ts';
 import type { Mode } from './keywords.ts';
 import type { Lab } from './lab.ts';
-import type { Device, Interface, LabNode, Lip, Route } from './node.ts';
+import type { Device, HostAddress, Interface, LabNode, Lip, Route } from './node.ts';
 import type { RoutingDomain } from './routing-protocols.ts';
 import { listNextHops } from './routing-protocols.ts';
 import { type HealthCheck, isVirtualService, type RealServer, type Service, type VirtualService } from './service.ts';
@@ -392,6 +399,19 @@ const groupInterfacesBySegment = memoize((nodes: readonly LabNode[]) =>
 export function isPointToPoint({ nodes }: Pick<Lab, 'nodes'>, segment: string, names: readonly string[]): boolean {
   const ends = groupInterfacesBySegment(nodes).get(segment) ?? [];
   return ends.length === 2 && ends[0]?.node !== ends[1]?.node && ends.every(({ node }) => names.includes(node));
+}
+
+/** A network with no more addresses than a /30 of IPv4 has room only for the two ends of a cable (RFC 3021 §1). */
+const MAX_CABLE_HOST_BITS = 2;
+
+/** Lists the segments that are a cable from a director straight to another. Any larger network may have a switch. */
+export function listDirectCables(lab: Pick<Lab, 'nodes'>, name: string): readonly string[] {
+  const directors = getDirectors(lab).map((director) => director.name);
+  const isTiny = ({ address, prefix }: HostAddress) =>
+    getHostPrefix(getAddressFamily(address)) - prefix <= MAX_CABLE_HOST_BITS;
+  return getNode(lab, name)
+    .interfaces.filter(({ segment, addresses }) => addresses.some(isTiny) && isPointToPoint(lab, segment, directors))
+    .map(({ segment }) => segment);
 }
 
 const indexInstancesByAddress = memoize((instances: readonly VrrpInstance[]) =>

@@ -342,8 +342,8 @@ export const WARNINGS = {
   'slow-return': defineWarning<{ outMs: number }>({
     description: 'BIRD waits after a lost session, so its director stays out for more than 30 s after the repair.',
     reason: ({ outMs }) =>
-      `after a lost session, a director stays out for ${formatMs(outMs)} once it is repaired, because BIRD waits after an error`,
-    hint: 'set a short `error wait time` in the BGP protocol, such as `error wait time 3, 300`',
+      `after a lost session, BIRD's \`error wait time\` keeps a repaired director out for ${formatMs(outMs)}`,
+    hint: 'set it to "3, 300" in the BGP protocol; by default, the first wait is 60 s',
     cure: { setting: 'Set a short `error wait time` in bird.conf.' },
   }),
   'early-return': defineWarning({

@@ -41,6 +41,7 @@ import {
   mustKeepPortsUp,
   removeBridgeRules,
   removeServerFilter,
+  setCableState,
   setLinkState,
   setMacs,
   sharesKernel,
@@ -119,8 +120,15 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
   kill: {
     findObstacle: findProgramObstacle,
     silence: async (executor, f) => (targetsEntireNode(f) ? disconnectNode(executor, f.node) : undefined),
-    inject: (executor, f) => (targetsEntireNode(f) ? powerOff(executor, f.node) : signalProgram(executor, f, 'kill')),
-    heal: restartFaultTarget,
+    async inject(executor, fault, others) {
+      if (!targetsEntireNode(fault)) return signalProgram(executor, fault, 'kill');
+      await setCableState(executor, fault, others, 'down');
+      return powerOff(executor, fault.node);
+    },
+    async heal(executor, fault, others, bootTimeoutMs) {
+      await setCableState(executor, fault, others, 'up');
+      return restartFaultTarget(executor, fault, others, bootTimeoutMs);
+    },
   },
   stop: {
     findObstacle: findProgramObstacle,

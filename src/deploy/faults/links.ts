@@ -1,10 +1,11 @@
 import { FAULT_KINDS, faultDefinitions } from '../../cluster/faults/definitions.ts';
+import { listDeadPeerLinks } from '../../cluster/faults/failovers.ts';
 import type { TimestampUs } from '../../cluster/faults/fault.ts';
 import { LABEL } from '../../core/model/docker-labels.ts';
 import { getFabricPortName, isBehindKni } from '../../core/model/dpvs.ts';
 import type { KernelName } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getNode, getRealServerPorts, getSegmentMtu } from '../../core/model/lookup.ts';
+import { getDirectors, getNode, getRealServerPorts, getSegmentMtu } from '../../core/model/lookup.ts';
 import type { Interface, LabNode } from '../../core/model/node.ts';
 import type { Fault } from '../../core/model/step.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
@@ -34,6 +35,7 @@ export async function setLinkState(
   executor: LabExecutor,
   { node, segments }: FaultLinks,
   state: 'up' | 'down',
+  { isNodeOff = false } = {},
 ): Promise<TimestampUs> {
   const endpoints = executor.lab.nodes.flatMap((n) =>
     n.interfaces.flatMap((iface, i) =>
@@ -44,7 +46,7 @@ export async function setLinkState(
   const isPointToPoint = (segment: string) => endpoints.filter((e) => e.iface.segment === segment).length === 2;
   const affected = endpoints.filter((e) =>
     e.node.name === node
-      ? !mustKeepPortsUp(executor, node)
+      ? !isNodeOff && !mustKeepPortsUp(executor, node)
       : isPointToPoint(e.iface.segment) && kernelNoticesCarrier(e.node),
   );
   const ports = affected.map(({ port }) => port);
@@ -57,6 +59,22 @@ export async function setLinkState(
   const guests = affected.filter((e) => kernelNoticesCarrier(e.node) && !sharesKernel(executor, e.node.name));
   await Promise.all(guests.map((e) => waitForCarrier(executor, e.node.name, e.iface, state)));
   return startedAtUs;
+}
+
+/** Takes the carrier from the far ends of the direct cables of a director that loses its power, or gives it back. */
+export async function setCableState(
+  executor: LabExecutor,
+  fault: Fault,
+  others: readonly Fault[],
+  state: 'up' | 'down',
+) {
+  const { lab } = executor;
+  const peers = getDirectors(lab).filter(({ name }) =>
+    others.every((other) => other.node !== name || faultDefinitions[other.kind].getNodeEffect(other) !== 'exited'),
+  );
+  const cut = others.flatMap((other) => (other.kind === 'cut' ? other.segments : []));
+  const segments = peers.flatMap(({ name }) => listDeadPeerLinks(lab, fault, name)).filter((one) => !cut.includes(one));
+  if (segments.length > 0) await setLinkState(executor, { node: fault.node, segments }, state, { isNodeOff: true });
 }
 
 /** Like `noticesCarrier`, but not if a userspace data plane drives the interfaces. */

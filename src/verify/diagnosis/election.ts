@@ -1,7 +1,7 @@
 // Asks keepalived, and follows its adverts, if a VIP is on no director or on the wrong one.
 
 import { faultDefinitions } from '../../cluster/faults/definitions.ts';
-import { ignoresCut } from '../../cluster/faults/failovers.ts';
+import { ignoresCut, listDeadPeerLinks } from '../../cluster/faults/failovers.ts';
 import { findFloatingAddress } from '../../core/model/cloud.ts';
 import {
   findRoutingDomain,
@@ -173,6 +173,26 @@ export function askElection(incident: Incident): readonly Suspect[] {
       ...members.filter((node) => !incident.isFaulty(node)).flatMap((node) => quoteObstacles(incident, node)),
     ];
   });
+}
+
+/** Has the backup left the election too, because the fault has taken the carrier from its end of a cable? */
+export function askDirectCable({ lab, recording, fault, instances }: Incident): readonly Suspect[] {
+  if (!fault) return [];
+  return instances.flatMap((vrrp) =>
+    vrrp.members.flatMap(({ node, device }): Suspect | [] => {
+      const segments = listDeadPeerLinks(lab, fault, node);
+      const link = getNode(lab, node).interfaces.find(({ segment }) => segments.includes(segment));
+      if (!link || findLoggedState(recording, vrrp, node) !== 'FAULT') return [];
+      const isAdvertLink = link.name === device;
+      return {
+        cause: 'vrrp-tracking',
+        node,
+        text: `${vrrp.name} goes to the FAULT state too, because ${link.name} is a direct cable to ${fault.node} and has lost its carrier`,
+        keywords: isAdvertLink ? ['interface', link.name] : [link.name],
+        hint: isAdvertLink ? 'send the adverts over a link that ends at a switch' : 'do not track that link',
+      };
+    }),
+  );
 }
 
 /** Quotes what keeps a director from taking part in an election. */

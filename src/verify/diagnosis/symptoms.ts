@@ -11,7 +11,14 @@ import { toHops } from '../analysis/hops.ts';
 import { DIAGNOSES, follows } from './by-check.ts';
 import type { Suspect, Symptom } from './causes.ts';
 import { askBrokenConnection, askSplitHandshake, askStuckFlow } from './connections.ts';
-import { askElection, askHungScript, askTrackers, askVirtualMac, hasSeveralMasters } from './election.ts';
+import {
+  askDirectCable,
+  askElection,
+  askHungScript,
+  askTrackers,
+  askVirtualMac,
+  hasSeveralMasters,
+} from './election.ts';
 import { askBypass, askReplySource, followRequest } from './follow-request.ts';
 import { askDataConnection } from './ftp.ts';
 import { askHealthCheck, askRemoval } from './health-checks.ts';
@@ -134,6 +141,9 @@ function followFailure(incident: Incident, check: Symptom): readonly Symptom[] {
   if (timers.length > 0) return [{ ...check, suspects: timers }];
   const keptRoutes = CHECKS[failure.id].kind === 'outage' ? askFailedStandIn(incident) : [];
   if (keptRoutes.length > 0) return [{ ...check, suspects: keptRoutes }];
+  // Without a master, a request ends wherever the VIP was last.
+  const deadCables = askDirectCable(incident);
+  if (deadCables.length > 0) return [{ ...check, suspects: deadCables }];
   // The capture cannot tell which director has received a frame for the virtual MAC address.
   const virtualMacs = CHECKS[failure.id].kind === 'outage' ? askVirtualMac(incident) : [];
   if (virtualMacs.length > 0) return [{ ...check, suspects: virtualMacs }];

@@ -15,6 +15,7 @@ import { renderHaproxy, renderNginx } from '../../support/proxy-configs.ts';
 const VALUES = {
   ...Object.fromEntries(['service', 'node', 'program', 'spare', 'scheduler', 'oldMaster'].map((key) => [key, 'x'])),
   ...Object.fromEntries(['host', 'side', 'backend', 'address', 'otherFile', 'name', 'error'].map((key) => [key, 'x'])),
+  ...{ statement: 'x', line: 'x', addressCount: 2, delayMs: 1000, outMs: 1000 },
   ...{ port: 80, timeoutMs: 1000, worstCaseMs: 1000, rewrites: [], losses: [], keepsEntry: true },
 };
 const MECHANISMS = ['bgp', 'ospf', 'static', 'failover', 'refresh', 'health'];
@@ -87,7 +88,9 @@ describe('a hint', () => {
       'idle-tunnel',
       'no-ftp-helper',
       'no-sloppy-tcp',
+      'paced-announcements',
       'reserved-name',
+      'slow-return',
     ]);
   });
 

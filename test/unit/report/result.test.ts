@@ -161,6 +161,33 @@ it('keeps the last server of a service apart from the others, and names that ser
   expect(text).toContain('warning: 10.40.0.101:80 has no other server');
 });
 
+it('lists the most harmful warning first, with its worst figure, and none that is inherent', () => {
+  const warn = (gap: string, metrics: Record<string, number>, fields: Partial<CheckResult> = {}) =>
+    createOutage({ lost: 9, lostShare: 1, ...metrics }, { verdict: 'warning', gap, ...fields });
+  const lines = format([
+    ...PASSING,
+    warn('connections hang', { outageMs: 100 }),
+    warn('the outage can last for 40 s', { outageMs: 3000, worstCaseMs: 40_000 }),
+    warn('the outage can last for 90 s', { outageMs: 3000, worstCaseMs: 90_000 }),
+    warn('no sorry server took over', {}, { warning: 'no-fallback-server' }),
+    warn('a director keeps its traffic', {}),
+  ]);
+  expect(lines.filter((line) => line.startsWith('warning: '))).toEqual([
+    'warning: a director keeps its traffic',
+    'warning: the outage can last for 90 s (and 1 more like it)',
+    'warning: connections hang',
+  ]);
+  expect(lines.at(-1)).toMatch(/^Passed with 3 warnings/);
+});
+
+it.each([
+  [14_000, ['all, for 3.6 s']],
+  [49_820, ['all, for 3.6 s', 'back after 49.8 s']],
+])('shows a return after %i ms as %j', (convergenceMs, cells) => {
+  const back = createResult(FAILOVER, { id: 'return.nexthops', metrics: { convergenceMs } });
+  expect(describeNewConnections([createOutage({ outageMs: 3600, lost: 9, lostShare: 1 }), back])).toEqual(cells);
+});
+
 it('counts the caveats that do not fit, and gives up stand-ins before untested parts', () => {
   const createTexts = (count: number) => Array.from({ length: count }, (_, i) => 'x'.repeat(i + 1));
   const lines = format(PASSING, { caveats: { untested: createTexts(12), replaced: createTexts(30) } });
