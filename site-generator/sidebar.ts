@@ -11,6 +11,7 @@ const SECTIONS: readonly { title: string; folder?: string; names: readonly strin
       'import',
       'machines',
       'change',
+      'harden',
       'tutorials',
       'ansible',
       'writing',

@@ -1,4 +1,6 @@
 /** The warnings for faults of directors and servers that the files do not promise to survive, each with its cured twin. */
+import { cpSync } from 'node:fs';
+import { join } from 'node:path';
 import {
   renderInstance,
   renderPair,
@@ -8,7 +10,7 @@ import {
   TRACK_SCRIPT,
 } from '../support/keepalived-configs.ts';
 import { type Files, HAPROXY_CFG } from '../support/own-files.ts';
-import type { Variant } from '../support/variant.ts';
+import { expectOutput, type Variant } from '../support/variant.ts';
 import { defineWarningPair, replaceInFiles } from '../support/warning-pairs.ts';
 
 const VIP = '10.40.0.100';
@@ -230,8 +232,25 @@ const SPARE_SERVER_VARIANTS = [
   }),
 ];
 
+/** The examples of docs/guides/harden.md. Their whole test would make too large a recording. */
+const HARDENED_EXAMPLES = [
+  ['hardened-lvs', 'sysctl.conf'],
+  ['hardened-haproxy', 'haproxy.cfg'],
+].map(
+  ([name = '', file = '']): Variant => ({
+    title: `the example ${name} passes a strict test`,
+    live: true,
+    write(folder) {
+      cpSync(join('docs/examples', name), folder, { recursive: true });
+      return ['lb1.conf', 'lb2.conf', file, '--strict'];
+    },
+    verify: expectOutput(0, /passed failover\.outage/),
+  }),
+);
+
 export const WARNING_VARIANTS: readonly Variant[] = [
   ...DIRECTOR_VARIANTS,
   ...HEALTH_CHECK_VARIANTS,
   ...SPARE_SERVER_VARIANTS,
+  ...HARDENED_EXAMPLES,
 ].flat();
