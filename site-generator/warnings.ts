@@ -22,7 +22,8 @@ export function renderWarningReference(): string {
       'The test still passes, unless you add `--strict`. In the JSON, the field `warning` of a result has the ID.',
     renderTable('Warning', warnings),
     '## Limits of a design',
-    'These are true of every cluster of that design. Each marks its row of the table with `!`, but gets no line below it, and does not fail `--strict`.',
+    'These are true of every cluster of that design. Each marks its row of the table with `!`, but gets no line below it, and does not fail `--strict`. ' +
+      '`stale-address` is an ordinary warning if requests are lost.',
     renderTable(
       'Limit',
       rows.filter(([, { isInherent }]) => isInherent),

@@ -3,7 +3,7 @@ import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { WARNINGS } from '../../src/core/model/warnings.ts';
+import { isInherentHarm } from '../../src/core/model/warnings.ts';
 import { useFakeDpvsBuild } from '../support/fake-dpvs-build.ts';
 import { replayCommand } from '../support/replay/replay.ts';
 import { findRecording, prepareVariant } from '../support/variant.ts';
@@ -41,9 +41,11 @@ describe('a test', { timeout: TIMEOUT_MS }, () => {
       expect(lines[0]).toMatch(/^(Kernel LVS|dpvs).* on lb1 and lb2\./i);
       expect(text).toMatch(/^ {2}[✓!] lb1 loses power +all, for \d\.\d s/m);
       expect(text).toMatch(/^ {2}! keepalived on lb1 is killed or hangs +none/m);
-      for (const { gap = '', warning } of results.filter((result) => result.verdict === 'warning' && result.gap)) {
+      for (const { gap = '', warning, metrics } of results.filter(
+        (result) => result.verdict === 'warning' && result.gap,
+      )) {
         const count = text.replaceAll(/\s+/g, ' ').split(gap).length - 1;
-        expect(count, gap).toBe(warning && WARNINGS[warning].isInherent ? 0 : 1);
+        expect(count, gap).toBe(warning && isInherentHarm(warning, metrics) ? 0 : 1);
       }
       expect(lines.at(-1)).toMatch(`Passed with ${text.match(/^warning: /gm)?.length} warning`);
     },

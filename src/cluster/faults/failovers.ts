@@ -96,8 +96,15 @@ export function listDeadPeerLinks(lab: Lab, fault: Fault, peer: string): readonl
 /** Returns whether a director leaves an instance because it is the peer on a point-to-point link that the fault takes down. */
 function losesCarrierAsPeer(lab: Lab, fault: Fault, vrrp: VrrpInstance, other: string): boolean {
   const segments = listDeadPeerLinks(lab, fault, other);
-  const cut: Fault = { ...fault, kind: 'cut', segments };
-  return segments.length > 0 && faultDefinitions.cut.getAdvertEffect(cut, vrrp, lab) === 'stop';
+  if (segments.length === 0) return false;
+  if (fault.kind === 'cut') return faultDefinitions.cut.getAdvertEffect({ ...fault, segments }, vrrp, lab) === 'stop';
+  const links = getNode(lab, other).interfaces.filter(({ segment }) => segments.includes(segment));
+  const needsLink = ({ members, track }: VrrpInstance) =>
+    members.some(
+      ({ node, device, ignoresOwnLink }) =>
+        node === other && !ignoresOwnLink && links.some(({ name }) => name === device),
+    ) || track.some((item) => 'segment' in item && item.weight === 0 && segments.includes(item.segment));
+  return getSyncGroup(lab.vrrp, vrrp).some(needsLink);
 }
 
 /**

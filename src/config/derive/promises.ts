@@ -3,6 +3,7 @@
 import { listStrandedServers, predictFailovers, predictWithdrawals } from '../../cluster/faults/failovers.ts';
 import { getSilentServerBudget } from '../../cluster/faults/server-effects.ts';
 import { getCommandEffects } from '../../cluster/script-effects.ts';
+import { maxAnnouncementDelayMs } from '../../core/model/announcements.ts';
 import { getAddressMoveBudget } from '../../core/model/cloud.ts';
 import { type Hazard, isServerHazard, type Waiver } from '../../core/model/hazard.ts';
 import type { Lab } from '../../core/model/lab.ts';
@@ -264,7 +265,8 @@ export function limitBackendLoss(
   const isBackend = lab.blackBoxServices?.some(({ backends }) => masters.some((name) => backends?.includes(name)));
   const removalMs = isBackend ? (lab.proxyTimers?.timeoutMs ?? 0) : 0;
   const vips = listServices(lab).map(({ vip }) => vip);
-  const takeoverMs = (getAddressMoveBudget(lab, vips)?.ms ?? 0) + Math.max(...instances.map(maxMasterChangeMs));
+  const changesMs = instances.map((vrrp) => maxMasterChangeMs(vrrp) + maxAnnouncementDelayMs(lab, vrrp));
+  const takeoverMs = (getAddressMoveBudget(lab, vips)?.ms ?? 0) + Math.max(...changesMs);
   return removalMs > 0 ? { outage: removalMs + takeoverMs, isOutageDerived: true } : {};
 }
 

@@ -20,6 +20,7 @@ import {
   getVrrpMemberNames,
   hasAddress,
   isDirector,
+  listDirectCables,
   listRoutedDirectors,
   listServices,
 } from '../../core/model/lookup.ts';
@@ -79,6 +80,7 @@ export function withDerivedScenario(described: Lab, context: DeriveContext): Lab
   const classes = findServiceClasses({ ...described, vrrp }, servers, context);
   const lab = { ...described, vrrp, ...(classes && { representatives: classes.representatives }) };
   noteUntestedFailover(lab, context);
+  noteDirectCables(lab, context);
   if (lab.timeouts && lab.services.some(({ protocol }) => protocol === 'tcp'))
     context.notes.assume(
       undefined,
@@ -111,6 +113,18 @@ function noteUntestedFailover(lab: Lab, { notes }: DeriveContext): void {
   const hasTraffic = [...listServices(lab), ...listRoutedRequests(lab), ...lab.snat].length > 0;
   if (groupByMaster(lab).size === 0) notes.warn(undefined, `failover: no other director has instance ${instance.name}`);
   else if (!hasTraffic) notes.warn(undefined, 'traffic during a failover: the lab has no address to send requests to');
+}
+
+function noteDirectCables(lab: Lab, { notes }: DeriveContext): void {
+  const cables = getDirectors(lab).flatMap(({ name, carrier, interfaces }) => {
+    const segments = carrier ? listDirectCables(lab, name) : [];
+    return interfaces.filter(({ segment }) => segments.includes(segment));
+  });
+  for (const { name } of uniqueBy(cables, ({ segment }) => segment))
+    notes.assume(
+      undefined,
+      `${name} is a direct cable between two directors, because its network has only two addresses`,
+    );
 }
 
 function listSteps(context: ScenarioContext): readonly Step[] {

@@ -208,6 +208,7 @@ export function addBgpSettings(scope: Resolver, stated: Stated, domain: BgpDomai
   const readKeepaliveMs = ({ near, ends }: (typeof sessions)[number]) =>
     Math.min(near?.keepaliveMs ?? minOf(ends, 'keepaliveMs'), 1000 * Math.floor(minOf(ends, 'holdTimeMs') / 3000));
   const errorWaitMs = Math.max(...ends.map((end) => end.errorWaitMs ?? 0));
+  const firstErrorWaitMs = Math.max(...ends.map((end) => end.firstErrorWaitMs ?? 0));
   const timers = sessions.map((session): [string, MemberTimers] => {
     const ownBfd = negotiateBfd(session.near?.bfd, session.far?.bfd);
     const own = {
@@ -231,7 +232,7 @@ export function addBgpSettings(scope: Resolver, stated: Stated, domain: BgpDomai
     advertisementIntervalMs: Math.max(...ends.map((end) => end.advertisementIntervalMs)),
     startDelayMs: Math.max(...listSpeakers(nodes).map(({ hints }) => hints.startDelayMs)),
     ...(ends.some(({ peerDevice }) => peerDevice) && { isUnnumbered: true }),
-    ...(errorWaitMs > 0 && { errorWaitMs }),
+    ...(errorWaitMs > 0 && { errorWaitMs, firstErrorWaitMs }),
     // A generated end connects sooner.
     ...(sessions.some(({ near, far }) => near && far) && {
       connectRetryMs: Math.max(...ends.map((end) => end.connectRetryMs)),

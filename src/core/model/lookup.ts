@@ -401,17 +401,21 @@ export function isPointToPoint({ nodes }: Pick<Lab, 'nodes'>, segment: string, n
   return ends.length === 2 && ends[0]?.node !== ends[1]?.node && ends.every(({ node }) => names.includes(node));
 }
 
-/** A network with no more addresses than a /30 of IPv4 has room only for the two ends of a cable (RFC 3021 §1). */
-const MAX_CABLE_HOST_BITS = 2;
+/** Returns whether a network has room for exactly two hosts, as a /30 and a /31 have (RFC 3021 §1). */
+function hasTwoHosts({ address, prefix }: HostAddress): boolean {
+  return [1, 2].includes(getHostPrefix(getAddressFamily(address)) - prefix);
+}
 
-/** Lists the segments that are a cable from a director straight to another. Any larger network may have a switch. */
-export function listDirectCables(lab: Pick<Lab, 'nodes'>, name: string): readonly string[] {
-  const directors = getDirectors(lab).map((director) => director.name);
-  const isTiny = ({ address, prefix }: HostAddress) =>
-    getHostPrefix(getAddressFamily(address)) - prefix <= MAX_CABLE_HOST_BITS;
-  return getNode(lab, name)
-    .interfaces.filter(({ segment, addresses }) => addresses.some(isTiny) && isPointToPoint(lab, segment, directors))
-    .map(({ segment }) => segment);
+/** Matches the name of a device that is no port of its own, so that a switch may be at its other end. */
+const STACKED_DEVICE = /\.|^(vlan|bond|team|br|tun|wg)/;
+
+/** Lists the segments that are taken to be a cable from a director straight to another. Any larger network may have a switch. */
+export function listDirectCables(lab: Pick<Lab, 'nodes'>, node: string): readonly string[] {
+  const directors = getDirectors(lab).map(({ name }) => name);
+  const ports = getNode(lab, node).interfaces.filter(({ name }) => !STACKED_DEVICE.test(name));
+  return ports
+    .filter(({ addresses }) => addresses.length > 0 && addresses.every(hasTwoHosts))
+    .flatMap(({ segment }) => (isPointToPoint(lab, segment, directors) ? segment : []));
 }
 
 const indexInstancesByAddress = memoize((instances: readonly VrrpInstance[]) =>

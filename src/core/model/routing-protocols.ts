@@ -124,6 +124,8 @@ export interface BgpTimers {
   readonly startDelayMs?: number;
   /** The longest time for which it refuses a session after an error, such as an expired hold time. */
   readonly errorWaitMs?: number;
+  /** That time after the first error. */
+  readonly firstErrorWaitMs?: number;
   /** With graceful restart, how long routers keep a director's routes after its session has ended (RFC 4724 §4.2). */
   readonly restartTimeMs?: number;
 }

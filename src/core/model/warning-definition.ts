@@ -24,10 +24,10 @@ export interface WarningDefinition<Values> {
   /** Set if the summary names only the first of these warnings, and counts the others. */
   readonly isListedOnce?: true;
   /**
-   * Set if it is true of every cluster of that design, so that no setting of the present machines cures it. It marks its row of the
-   * table, but gets no paragraph in the summary, and does not fail `--strict`.
+   * Set if it is true of every cluster of that design, such as one without a second director. It marks its row of the table, but gets no
+   * paragraph in the summary, and does not fail `--strict`. With `without loss`, that holds only if no request was lost.
    */
-  readonly isInherent?: true;
+  readonly isInherent?: true | 'without loss';
   /** Set if a health check must still remove the server. */
   readonly removesServer?: true;
   /** Set if the files promise to close the gap, so that lasting harm is a failure and never a warning. */

@@ -88,7 +88,7 @@ export const WARNINGS = {
     description: 'A killed or hung keepalived keeps its addresses, while the backup takes them too.',
     reason: () => 'a killed or hung keepalived leaves the VIP behind, so two directors have it',
     cure: { impossible: 'Only something outside keepalived, such as a watchdog, can restart it.' },
-    isInherent: true,
+    isInherent: 'without loss',
   }),
   'isolated-director': defineWarningWithHints({
     description: 'A director that cannot reach its servers keeps its traffic.',
@@ -555,6 +555,12 @@ export function describeWarning(warning: Warning, programs: ProgramsInUse = {}):
     return (program && format(byProgram[program])) ?? [];
   });
   return { reason: reason(warning), hint: advice.length > 0 ? advice.join(', or ') : format(hint) };
+}
+
+/** Returns whether a warning with these metrics only shows a limit of the cluster's design. */
+export function isInherentHarm(id: WarningId, metrics: Readonly<Record<string, number>> = {}): boolean {
+  const { isInherent } = WARNINGS[id];
+  return isInherent === 'without loss' ? !metrics['lost'] : isInherent === true;
 }
 
 /** Returns what identifies a warning in every version of a cluster. */

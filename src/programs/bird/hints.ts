@@ -427,6 +427,7 @@ function readNeighbour({ block }: Protocol, bfd: Block): BgpNeighbour {
     keepaliveMs: 1000 * matchNumber(block, /^keepalive time (\d+)/, Math.floor(holdSeconds / 3)),
     holdTimeMs: 1000 * holdSeconds,
     // The wait begins at the first value, 60 s by default, and doubles with each error (BIRD manual, BGP).
+    firstErrorWaitMs: 1000 * matchNumber(block, /^error wait time (\d+)/, 60),
     errorWaitMs: 1000 * matchNumber(block, /^error wait time \d+ , (\d+)/, 300),
     connectRetryMs: 1000 * matchNumber(block, /^connect retry time (\d+)/, 120),
     advertisementIntervalMs: 0,

@@ -47,6 +47,8 @@ export interface BgpNeighbour {
   readonly connectRetryMs: number;
   /** The longest time for which this end refuses a session after an error. */
   readonly errorWaitMs?: number;
+  /** That time after the first error. */
+  readonly firstErrorWaitMs?: number;
   readonly advertisementIntervalMs: number;
   /** The restart time that this end announces (RFC 4724 §3), if it restarts gracefully. */
   readonly restartTimeMs: number | undefined;

@@ -9,7 +9,7 @@ import { CHECKS } from '../../core/model/checks.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { listServices } from '../../core/model/lookup.ts';
 import type { Step } from '../../core/model/step.ts';
-import { WARNINGS, type WarningId } from '../../core/model/warnings.ts';
+import { isInherentHarm, WARNINGS, type WarningId } from '../../core/model/warnings.ts';
 import { formatList } from '../../core/text/format.ts';
 import { listGroups, uniqueBy } from '../../core/util/lists.ts';
 import { toDisplayPath } from '../../programs/common/notes.ts';
@@ -179,7 +179,7 @@ export function listWarnings(
   lintWarnings: readonly LintWarning[],
 ): readonly Message[] {
   const warnings = report.results
-    .filter(({ verdict, warning }) => verdict === 'warning' && !(warning && WARNINGS[warning].isInherent))
+    .filter(({ verdict, warning, metrics }) => verdict === 'warning' && !(warning && isInherentHarm(warning, metrics)))
     .toSorted((a, b) => measureHarmMs(b) - measureHarmMs(a) || getReturnMs(b) - getReturnMs(a))
     .map(({ id, step, subject, actual, warning, gap = actual, hint }): Message & { readonly kind?: string } => {
       if (id === 'files.safe') return { label: 'warning', text: `${subject}: ${gap}`, hint };

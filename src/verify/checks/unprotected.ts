@@ -1,6 +1,6 @@
 import type { Lab } from '../../core/model/lab.ts';
 import { waives } from '../../core/model/step.ts';
-import { toWarningFact, WARNINGS, type Warning } from '../../core/model/warnings.ts';
+import { isInherentHarm, toWarningFact, WARNINGS, type Warning } from '../../core/model/warnings.ts';
 import { describeWarningIn } from '../../programs/in-use.ts';
 import type { Phase } from '../prediction/phases.ts';
 import type { Check, Evaluation, WarningVerdict } from './check.ts';
@@ -16,7 +16,7 @@ export function markUnprotected(
 ): Evaluation {
   // With `--strict`, a result that has this warning already is still a failure.
   if (result.verdict !== 'failed' || result.warning === warning.id) return result;
-  const { isInherent } = WARNINGS[warning.id];
+  const isInherent = isInherentHarm(warning.id, result.metrics);
   // Nor may an inherent warning excuse an earlier one.
   if (isInherent && result.warning !== undefined && !WARNINGS[result.warning].breaksPromise) return result;
   const { reason, hint } = describeWarningIn(lab, warning);

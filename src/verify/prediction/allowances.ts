@@ -16,6 +16,7 @@ import {
   listDisabledServers,
 } from '../../cluster/faults/server-effects.ts';
 import type { Allowance } from '../../core/model/allowance.ts';
+import { getRedirectionBudget } from '../../core/model/announcements.ts';
 import { addBudgets, type Budget, createBudget, getLongerBudget } from '../../core/model/budget.ts';
 import type { FlowOutcome } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
@@ -52,7 +53,6 @@ import { type ProtectionGap, WARNINGS } from '../../core/model/warnings.ts';
 import { modes } from '../../core/modes/index.ts';
 import { schedulesBySource } from '../analysis/client-addresses.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
-import { getRedirectionBudget } from './announcements.ts';
 import {
   getFailureDetectionBudget,
   getFirstHealthCheckBudget,

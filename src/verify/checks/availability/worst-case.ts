@@ -1,6 +1,7 @@
 // An outage can be within its timers and still be far too long.
 
 import { targetsEntireNode } from '../../../cluster/faults/fault.ts';
+import { findDelayingQueue } from '../../../core/model/announcements.ts';
 import type { Budget } from '../../../core/model/budget.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { getNode, getServiceVrrpInstances, getVrrpMemberNames } from '../../../core/model/lookup.ts';
@@ -15,7 +16,6 @@ import type { OutageObservation } from '../../actions/outage.ts';
 import { getProbedNodes, type TimingFailure } from '../../analysis/stalls.ts';
 import { findTrackerEventUs, findWithdrawal, reportsLateScript } from '../../analysis/transitions.ts';
 import { isPromised } from '../../prediction/allowances.ts';
-import { findDelayingQueue } from '../../prediction/announcements.ts';
 import { getTrackerBudget } from '../../prediction/budget.ts';
 import { listTrackedInstances, reconnectsDirector } from '../../prediction/phases.ts';
 import { WATCH_MS } from '../../prediction/transitions.ts';
@@ -186,17 +186,16 @@ function evaluateUnprotectedOutage(seen: OutageObservation, result: Evaluation, 
 /** Pauses between announcements that add less than this to a failover are no warning. */
 const MIN_NOTABLE_DELAY_MS = 1000;
 
-/** Warns if the pauses between announcements prolong a takeover. The limit allows for them. */
-function evaluateAnnouncements({ phase, allowance: { service } }: OutageObservation, result: Evaluation): Evaluation {
+/** Returns a warning if the pauses between announcements prolong a takeover. The limit allows for them. */
+function findPacedAnnouncements({ phase, allowance: { service } }: OutageObservation) {
   const { lab, heals, failovers } = phase;
   const instances = getServiceVrrpInstances(lab, service);
   const isTakeover = !heals && failovers.some(({ vrrp }) => instances.includes(vrrp));
-  const queue = isTakeover && result.verdict === 'passed' ? findDelayingQueue(lab, service.vip) : undefined;
-  if (!queue || queue.delay.ms < MIN_NOTABLE_DELAY_MS) return result;
+  const queue = isTakeover ? findDelayingQueue(lab, service.vip) : undefined;
+  if (!queue || queue.delay.ms < MIN_NOTABLE_DELAY_MS) return undefined;
   const { pause, addressCount, delay } = queue;
   const { statement, line } = pause;
-  const warning: Warning = { id: 'paced-announcements', statement, line, addressCount, delayMs: delay.ms };
-  return markUnprotected({ ...result, verdict: 'failed', timing: undefined }, warning, phase);
+  return { id: 'paced-announcements', statement, line, addressCount, delayMs: delay.ms } as const;
 }
 
 /**
@@ -221,8 +220,12 @@ export function evaluateWorstCase(seen: OutageObservation, result: Evaluation): 
   const timers = hasTimers ? findEffectiveTimers(seen, limit, outageMs) : undefined;
   const worstCaseMs = Math.max(outageMs, timers?.ms ?? 0);
   const maxMs = maxOutageMs ?? DEFAULT_MAX_OUTAGE_MS;
-  if (worstCaseMs <= maxMs) return evaluateAnnouncements(seen, result);
-  const warning: Warning = {
+  const pacing = findPacedAnnouncements(seen);
+  if (worstCaseMs <= maxMs) {
+    if (!pacing || result.verdict !== 'passed') return result;
+    return markUnprotected({ ...result, verdict: 'failed', timing: undefined }, pacing, phase);
+  }
+  const longOutage: Warning = {
     id: 'long-outage',
     service: service.name,
     node: phase.fault.node,
@@ -232,6 +235,7 @@ export function evaluateWorstCase(seen: OutageObservation, result: Evaluation): 
     hasEndedEarly,
     ...findTimers(seen),
   };
+  const warning = pacing && worstCaseMs - pacing.delayMs <= maxMs ? pacing : longOutage;
   const failure = {
     ...result,
     verdict: 'failed',

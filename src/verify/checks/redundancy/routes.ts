@@ -300,7 +300,8 @@ export function buildRouteRecoveryCheck(
   const evaluate = (recording: Recording): Evaluation => {
     const result = requireSessions(recording, domain, check.evaluate(recording));
     const outMs = result.metrics?.['convergenceMs'] ?? 0;
-    const hasWaitedAfterError = (withdrawal.errorWaitMs ?? 0) > SLOW_RETURN_MS && outMs > SLOW_RETURN_MS;
+    const errorWaitMs = withdrawal.errorWaitMs && isBgp(domain) ? (domain.firstErrorWaitMs ?? 0) : 0;
+    const hasWaitedAfterError = Math.min(errorWaitMs, outMs) > SLOW_RETURN_MS;
     if (result.verdict !== 'passed' || !hasWaitedAfterError) return result;
     return markUnprotected({ ...result, verdict: 'failed', final: true }, { id: 'slow-return', outMs }, phase);
   };

@@ -7,6 +7,7 @@ import {
   type Withdrawal,
 } from '../../../cluster/faults/failovers.ts';
 import { ObservationError } from '../../../core/errors/observation-error.ts';
+import { maxAnnouncementDelayMs } from '../../../core/model/announcements.ts';
 import { findFloatingAddress } from '../../../core/model/cloud.ts';
 import { isBehindKni } from '../../../core/model/dpvs.ts';
 import { getAddressFamily, getNode, getVrrpMember, getVrrpMemberNames } from '../../../core/model/lookup.ts';
@@ -36,7 +37,6 @@ import { findKeepalivedLaunchUs } from '../../analysis/keepalived-startup.ts';
 import { citeFrames } from '../../analysis/traffic.ts';
 import { readMasterTransitions } from '../../analysis/transitions.ts';
 import { findAddressAnnouncements, findAdverts } from '../../analysis/vrrp-sender.ts';
-import { findAnnouncementQueue } from '../../prediction/announcements.ts';
 import {
   getBackupWaitBudget,
   getPreemptionBudget,
@@ -120,7 +120,8 @@ export function buildTrackerChecks(phase: Phase): readonly Check[] {
       return { ...timed, verdict: announced.verdict, actual: `${timed.actual}; announcements: ${announced.actual}` };
     };
     const expected = `if a tracker moves ${vrrp.name}, the new master takes over within ${formatMs(budget.ms)} (${budget.description})${announcement ? ' and announces its addresses' : ''}`;
-    return { id: `${prefix}.master`, subject: vrrp.name, expected, evaluate };
+    const waitMs = announcement ? maxAnnouncementDelayMs(lab, vrrp) : 0;
+    return { id: `${prefix}.master`, subject: vrrp.name, expected, waitMs, evaluate };
   });
 }
 
@@ -297,8 +298,7 @@ function buildPhaseAnnouncementChecks(
 ) {
   const addresses = vrrp.addresses.filter(({ address }) => !findFloatingAddress(phase.lab, address));
   const prefix = phase.heals ? 'return' : 'failover';
-  const delaysMs = addresses.map(({ address }) => findAnnouncementQueue(phase.lab, address)?.delay.ms ?? 0);
-  const totalMs = timeoutMs + Math.max(0, ...delaysMs);
+  const totalMs = timeoutMs + maxAnnouncementDelayMs(phase.lab, vrrp);
   return buildAnnouncementChecks(prefix, { ...vrrp, addresses }, masters, createChangeAction(phase), totalMs);
 }
 
