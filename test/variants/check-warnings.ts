@@ -6,8 +6,8 @@ import { readFileSync } from 'node:fs';
 import { expect } from 'vitest';
 import { FABRIC_VIP, type FabricEdit, ONE_SPINE, renderFabric } from '../support/fabrics.ts';
 import { renderInstance, renderPair, renderVirtualServer } from '../support/keepalived-configs.ts';
-import { type Files, HAPROXY_CFG } from '../support/own-files.ts';
-import type { Outcome, Variant } from '../support/variant.ts';
+import { type Files, HAPROXY_CFG, writeOwnFiles } from '../support/own-files.ts';
+import type { Variant } from '../support/variant.ts';
 import { defineWarningPair, replaceInFiles } from '../support/warning-pairs.ts';
 
 type Changes = NonNullable<Variant['changes']>;
@@ -381,6 +381,8 @@ function renderBfdDirector(host: number): string {
 
 const BFD_PAIR = { 'a/bird.conf': renderBfdDirector(11), 'b/bird.conf': renderBfdDirector(12) };
 
+const shortenErrorWait = replaceInFiles('bfd on;', '$&\n  error wait time 3, 300;');
+
 const TIMER_VARIANTS: readonly Variant[] = [
   ...defineWarningPair({
     warning: 'paced-announcements',
@@ -395,19 +397,19 @@ const TIMER_VARIANTS: readonly Variant[] = [
   ...defineWarningPair({
     warning: 'slow-return',
     files: BFD_PAIR,
-    step: 'bird on lb1 hangs',
+    step: 'link of lb1 .* is cut',
     check: 'return.nexthops',
-    flags: ['--clock', 'virtual'],
-    cure: { editFiles: replaceInFiles('bfd on;', '$&\n  error wait time 3, 300;') },
-  }).map((variant) => ({
-    ...variant,
-    // BFD stops with a hung BIRD, so its hold time does not matter.
-    verify: (outcome: Outcome) => {
-      expect(outcome.output).toMatch(/^passed failover\.nexthops/m);
-      expect(outcome.results.map(({ warning }) => warning)).not.toContain('long-outage');
-      variant.verify(outcome);
+    cure: { editFiles: shortenErrorWait },
+  }),
+  {
+    title: 'the BFD of a hung BIRD stops with it, so the hold time is no warning',
+    write: (folder) => [...writeOwnFiles(folder, shortenErrorWait(BFD_PAIR)), '--grep', 'bird on lb1 hangs'],
+    verify({ code, results, output }) {
+      expect(output).toMatch(/^passed failover\.nexthops/m);
+      expect(results.map(({ warning }) => warning)).not.toContain('long-outage');
+      expect(code).toBe(0);
     },
-  })),
+  },
 ];
 
 export const CHECK_WARNING_VARIANTS: readonly Variant[] = [
