@@ -22,7 +22,7 @@ import type { RoutingState } from '../../programs/common/routing-state.ts';
 import type { KernelNetworkScope } from '../../programs/drivers/driver.ts';
 import { findMachineSupport, getDriver } from '../../programs/drivers/index.ts';
 import { getProgram } from '../../programs/index.ts';
-import type { ResourceBan } from '../../programs/pacemaker-bans.ts';
+import type { BlockedResource } from '../../programs/pacemaker.ts';
 import { explainReplacedAlias } from './aliases.ts';
 import type { Cause, Suspect } from './causes.ts';
 
@@ -43,7 +43,7 @@ export interface NodeSnapshot {
   /** What its routing daemon says about the first VIP whose routes are wrong. */
   readonly routing?: (RoutingState & { readonly vip?: string }) | undefined;
   readonly proxyServers?: readonly ServerState[];
-  readonly resourceBans?: readonly ResourceBan[];
+  readonly blockedResources?: readonly BlockedResource[];
   /** How its configuration differs from the lab file. */
   readonly differences: readonly Suspect[];
 }

@@ -23,7 +23,7 @@ import { askBypass, askReplySource, followRequest } from './follow-request.ts';
 import { askDataConnection } from './ftp.ts';
 import { askHealthCheck, askRemoval } from './health-checks.ts';
 import type { Incident } from './incident.ts';
-import { askResourceBans } from './pacemaker.ts';
+import { askBlockedResources } from './pacemaker.ts';
 import { askCookieValues, askLateAddresses, askProxies, askResponders } from './proxies.ts';
 import { askOwner, blameRoute } from './questions.ts';
 import { askDomain, askFailedStandIn, askHash, askWithdrawal } from './sessions.ts';
@@ -138,8 +138,8 @@ function followFailure(incident: Incident, check: Symptom): readonly Symptom[] {
     return [{ ...check, observation: describeDisputedTable(failure) ?? check.observation, isCause: true }];
   if (follows(failure.id, 'message') || failure.metrics?.['worstCaseMs']) return [{ ...check, isCause: true }];
   if (follows(failure.id, 'data-connection')) return [{ ...check, suspects: askDataConnection(incident) }];
-  const bans = follows(failure.id, 'request') ? askResourceBans(incident) : [];
-  if (bans.length > 0) return [{ ...check, suspects: bans }];
+  const blocked = follows(failure.id, 'request') ? askBlockedResources(incident) : [];
+  if (blocked.length > 0) return [{ ...check, suspects: blocked }];
   const handshakes = follows(failure.id, 'request') ? askSplitHandshake(incident) : [];
   if (handshakes.length > 0) return [{ ...check, suspects: handshakes, isUrgent: true }];
   // Most faults lose a few requests, which says nothing about these failures.

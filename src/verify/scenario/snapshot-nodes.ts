@@ -6,7 +6,7 @@ import type { LabNode } from '../../core/model/node.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { getRoutingProgram, PROGRAMS } from '../../programs/index.ts';
-import { PACEMAKER_BANS_COMMAND, parseResourceBans } from '../../programs/pacemaker-bans.ts';
+import { PACEMAKER_STATE_COMMAND, parseBlockedResources } from '../../programs/pacemaker.ts';
 import type { Action } from '../actions/action.ts';
 import { isRequestFrame, toHops } from '../analysis/hops.ts';
 import { getVipRoutes } from '../analysis/routes.ts';
@@ -119,11 +119,11 @@ async function queryNode(testbed: Testbed, node: LabNode): Promise<Partial<NodeS
   const proxy = PROGRAMS.filter((one) => one.role === 'proxy').find(
     ({ name, state }) => state && programs.includes(name),
   )?.state;
-  const [neighbours = '', drops = '', servers = '', bans = '', ...routes] = await runEach(testbed, node, [
+  const [neighbours = '', drops = '', servers = '', pacemaker = '', ...routes] = await runEach(testbed, node, [
     'ip neigh show nud failed nud incomplete',
     `nstat -as ${DROP_COUNTERS}`,
     proxy?.command ?? '',
-    programs.includes('pacemaker') ? PACEMAKER_BANS_COMMAND : '',
+    programs.includes('pacemaker') ? PACEMAKER_STATE_COMMAND : '',
     ...lookups.map((lookup) => `ip -o route get fibmatch ${lookup}`),
   ]);
   const domains = getRoutingDomains(lab).filter(({ members, routers }) => [...members, ...routers].includes(node.name));
@@ -135,7 +135,7 @@ async function queryNode(testbed: Testbed, node: LabNode): Promise<Partial<NodeS
     drops: [...drops.matchAll(/^(\w+) +([1-9]\d*)/gm)].map(([, name, count]) => `${name} ${count}`),
     unresolved: neighbours.match(/^\S+/gm) ?? [],
     proxyServers: proxy?.parse(servers) ?? [],
-    ...(bans !== '' && { resourceBans: parseResourceBans(bans) }),
+    ...(pacemaker !== '' && { blockedResources: parseBlockedResources(pacemaker) }),
     routing: vip === undefined ? undefined : await queryRouting(testbed, node, vip),
   };
 }
