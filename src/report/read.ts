@@ -79,6 +79,8 @@ const tableSchema = z.object({
     z.object({ label: z.enum(['error', 'warning', 'inconclusive']), text: z.string(), details: linesSchema }),
   ),
   stepNames: z.record(z.string(), z.string()),
+  partNames: z.record(z.string(), z.string()).exactOptional(),
+  faultNames: z.record(z.string(), z.string()).exactOptional(),
   cases: z.array(
     z.object({
       group: z.string(),

@@ -101,7 +101,7 @@ describe.skipIf(browserPath === undefined)(`in a browser (needs ${BROWSER_NAMES.
     await page.getByRole('button', { name: 'Show all' }).focus();
     await page.keyboard.press('Tab');
     await pressUntil('Home', '0.000 s');
-    await pressUntil('PageDown', 'kill:lb1 · master of VI_1: lb2');
+    await pressUntil('PageDown', 'lb1 loses power · master of VI_1: lb2');
     await page.keyboard.press('+');
     await page.getByLabel('Start of the visible period').waitFor();
     await page.keyboard.press('0');
@@ -159,7 +159,7 @@ describe.skipIf(browserPath === undefined)(`in a browser (needs ${BROWSER_NAMES.
     expect(failure).toContain('cut:lb1@front2');
 
     await page.locator('.step-head').nth(2).click();
-    expect(await readout.innerText()).toContain('stop:rs1/nginx');
+    expect(await readout.innerText()).toContain('rs1 closes its port');
     await page.locator('.step-head').last().press('Enter');
     expect(await readout.innerText()).toBe(failure);
     await page.locator('.check-failed summary', { hasText: 'fault.impact' }).click();
@@ -196,7 +196,7 @@ describe.skipIf(browserPath === undefined)(`in a browser (needs ${BROWSER_NAMES.
     const { page, close } = await open('#fnat-keepalived', 'light', 1440);
     expect(await page.locator('.request, .faulty, .failure').count()).toBe(0);
     await page.evaluate("location.hash = 'fnat-keepalived/3'");
-    await page.locator('.readout', { hasText: 'kill:lb1' }).waitFor();
+    await page.locator('.readout', { hasText: 'lb1 loses power' }).waitFor();
     for (const name of ['Logs', 'Packets']) {
       await page.getByRole('tab', { name }).click();
       const heights = await page.locator('.moment-list tr').evaluateAll((rows) => rows.map((row) => row.clientHeight));

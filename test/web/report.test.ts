@@ -48,11 +48,11 @@ describe('multi-lab report', () => {
     expect(getTexts(page, 'h1')).toEqual(['Failed']);
     expect(getTexts(page, '.tile-failed')).toEqual(['failed4']);
     expect(getTexts(page, '.problem')[1]).toMatch(
-      /dr-one-arm › dr\.bypass web192\.168\.100\.254 to .*; expected: real servers reply from 192\.168\.100\.254 directly/,
+      /dr-one-arm › Real servers reply directly to the client \(web\)192\.168\.100\.254 to .*; expected: real servers reply from 192\.168\.100\.254 directly/,
     );
     expect(getTexts(page, '.environment')[0]).toContain('Load balancerskernel LVS (3 nodes)');
     expect(getTexts(page, '.labs tbody th a')).toEqual(['failed: dr-one-arm', 'passed: fnat-keepalived']);
-    expect(getTexts(page, '.dot-row')[0]).toContain('fnat-keepalived: nginx on rs1 is stopped');
+    expect(getTexts(page, '.dot-row')[0]).toContain('fnat-keepalived: rs1 closes its port');
   });
 
   it('opens with the linked check expanded', async () => {
@@ -106,8 +106,8 @@ describe('single-lab report', () => {
     expect(getTexts(page, 'h1')).toEqual(['Passed']);
     expect(getTexts(page, '.box-name')).toEqual(['client', 'lb1', 'lb2', 'rs1', 'rs2']);
     expect(getTexts(page, '.timeline .outage-label').at(-1)).toMatch(/^\d\.\d\d s of 3\.69 s$/);
-    expect(getTexts(page, '.event title').slice(2)).toEqual(['lb1 is killed', 'lb1 is restarted']);
-    expect(getTexts(page, '.dot-row .lane-name').slice(2)).toEqual(['lb1 is killed', 'lb1 is restarted']);
+    expect(getTexts(page, '.event title').slice(2)).toEqual(['lb1 loses power', 'lb1 is restarted']);
+    expect(getTexts(page, '.dot-row .lane-name').slice(2)).toEqual(['lb1 loses power', 'lb1 is restarted']);
     const links = [...page.document.querySelectorAll('.files a')].map((a) => a.getAttribute('href'));
     expect(links).toContain('./fnat-keepalived/lan.pcap.gz');
   });
@@ -142,6 +142,28 @@ describe('single-lab report', () => {
     page.document.querySelector<HTMLElement>('.result button')?.click();
     await page.waitForRender();
     expect(getTexts(page, '.result tbody th')).toHaveLength(200);
+  });
+
+  it('folds the packet paths of many services', async () => {
+    const labs = singleLabData.labs.map(({ diagram, ...lab }) => {
+      const paths = Array.from({ length: 200 }, () => diagram?.paths ?? []).flat();
+      return { ...lab, ...(diagram && { diagram: { ...diagram, paths } }) };
+    });
+    const page = await open({ ...data, labs });
+    expect(getTexts(page, '.topology > button')).toEqual(['Show 194 more paths']);
+    page.document.querySelector<HTMLElement>('.topology > button')?.click();
+    await page.waitForRender();
+    expect(getTexts(page, '.paths li')).toHaveLength(200);
+  });
+
+  it('shows the address of a stand-in, and the name that commands need', async () => {
+    const labs = singleLabData.labs.map(({ diagram, ...lab }) => {
+      const boxes = diagram?.boxes.map((box) => (box.name === 'rs2' ? { ...box, label: '10.0.0.22' } : box)) ?? [];
+      return { ...lab, ...(diagram && { diagram: { ...diagram, boxes } }) };
+    });
+    const page = await open({ ...data, labs });
+    expect(getTexts(page, '.box-name').at(-1)).toBe('10.0.0.22');
+    expect(getTexts(page, '.box-kind').at(-1)).toBe('stand-in rs2');
   });
 
   it('opens failed steps and closes passed ones', async () => {
@@ -190,6 +212,7 @@ describe('single-lab report', () => {
     input.dispatchEvent(new page.window.Event('input', { bubbles: true }));
     await page.waitForRender();
     expect(getTexts(page, '.check-id')).toEqual(['fnat.lip']);
+    expect(getTexts(page, '.check-summary')).toEqual(['Each LIP resolves to its own director']);
     expect(getTexts(page, '.step-count')).toEqual(['1 of 31 checks']);
     const failed = [...page.document.querySelectorAll<HTMLButtonElement>('.chip')].find((b) =>
       b.textContent.includes('failed'),

@@ -1,6 +1,6 @@
 import type { CheckViewModel } from '../../src/report/page/data.ts';
 import { Frames } from './Frames.tsx';
-import { formatMs } from './format.ts';
+import { formatCheckName, formatMs } from './format.ts';
 import { VerdictMark } from './VerdictMark.tsx';
 
 export interface CheckRowProps {
@@ -15,14 +15,14 @@ export interface CheckRowProps {
 
 /** A one-line check result that expands to show the expected and actual values and the evidence. */
 export function CheckRow({ check, anchor, open, current, onSelect }: CheckRowProps) {
-  const name = `${check.id} ${check.subject}`;
+  const name = formatCheckName(check);
   return (
     <li id={anchor} class={`check check-${check.verdict}${current ? ' current' : ''}`}>
       <details open={open}>
         {/* biome-ignore lint/a11y/noStaticElementInteractions: a summary is a button, also for the keyboard */}
         <summary onClick={onSelect}>
           <VerdictMark verdict={check.verdict} />
-          <code class="check-id">{check.id}</code>
+          <span class="check-summary">{check.summary}</span>
           <span class="check-subject">{check.subject}</span>
           <span class="check-actual">{check.actual}</span>
           <span class="check-value">{check.value}</span>
@@ -61,6 +61,12 @@ export function CheckRow({ check, anchor, open, current, onSelect }: CheckRowPro
               </div>
             )}
             <Metrics metrics={check.metrics} />
+            <div>
+              <dt>Check</dt>
+              <dd>
+                <code class="check-id">{check.id}</code>
+              </dd>
+            </div>
           </dl>
           <Frames frames={check.frames} name={name} />
           {anchor !== undefined && (

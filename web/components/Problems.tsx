@@ -30,7 +30,7 @@ export function Problems({ id, title, problems }: ProblemsProps) {
             <div>
               <a href={problem.href}>
                 <span class="problem-lab">{problem.lab} › </span>
-                <code>{problem.name}</code>
+                {problem.name}
               </a>
               {problem.count > 1 && <span class="muted"> and {problem.count - 1} more</span>}
               <p class="reason">{problem.reason}</p>

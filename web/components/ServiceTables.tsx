@@ -38,7 +38,7 @@ export function ServiceTables({ tables, renderWeight }: ServiceTablesProps) {
                 </tr>
                 {service.realServers.map((server) => (
                   <tr key={server.address}>
-                    <td title={server.address}>→ {server.node}</td>
+                    <td title={server.address}>→ {server.label ?? server.node}</td>
                     <td>{server.forward}</td>
                     <td class="number">{renderWeight?.(table.node, service.name, server) ?? server.weight}</td>
                     {renderWeight &&

@@ -142,13 +142,13 @@ function createFaultRow(markers: Timeline['markers']): TimelineRow {
     details: '',
     height: 22,
     draw: (x, view) =>
-      markers.map(({ timeMs, kind, spec, text }, i) => {
+      markers.map(({ timeMs, kind, text }, i) => {
         if (timeMs < view.startMs || timeMs > view.endMs) return null;
         const room = x(Math.min(markers[i + 1]?.timeMs ?? view.endMs, view.endMs)) - x(timeMs);
         return (
           <text class={`event event-${kind}`} x={px(x(timeMs) + 5)} y="15">
             <title>{text}</title>
-            {chooseLabel([text, kind === 'heal' ? 'heal' : spec], room - 8)}
+            {kind === 'heal' ? chooseLabel([text, 'heal'], room - 8) : fitText(text, room - 8)}
           </text>
         );
       }),

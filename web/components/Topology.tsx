@@ -1,11 +1,15 @@
 import { useState } from 'preact/hooks';
 import type { Diagram, DiagramLabel, PathLines } from '../../src/report/page/data.ts';
 import type { NodeBadge } from './badges.ts';
+import { formatCountWithNoun } from './format.ts';
 import { type FaultTarget, isFaultOn } from './moment.ts';
 import { Scroll } from './Scroll.tsx';
 import { px } from './scale.ts';
 
 type Polyline = PathLines['requests'][number];
+
+/** Further packet paths are folded. */
+const MAX_PATHS = 6;
 
 export interface TopologyProps {
   readonly diagram: Diagram;
@@ -28,6 +32,8 @@ export function Topology(props: TopologyProps) {
   const { diagram, name, badges = {}, flows = {}, faults = [], path, selected, onSelect } = props;
   const [hovered, setHovered] = useState<number>();
   const [pinned, setPinned] = useState<number>();
+  const [isUnfolded, setUnfolded] = useState(false);
+  const paths = isUnfolded ? diagram.paths : diagram.paths.slice(0, MAX_PATHS);
   const activeIndex = hovered ?? pinned;
   const activePath = activeIndex === undefined ? path : diagram.paths[activeIndex];
   const markFaulty = (target: FaultTarget) => (faults.some((fault) => isFaultOn(fault, target)) ? ' faulty' : '');
@@ -91,7 +97,7 @@ export function Topology(props: TopologyProps) {
             <g class={`box box-${box.kind}${markFaulty({ node: box.name })}`}>
               <rect x={box.x} y={box.y} width={box.width} height={box.height} rx="7" />
               <text class="box-name" x={box.x + 14} y={box.y + 18}>
-                {box.name}
+                {box.label ?? box.name}
               </text>
               {badges[box.name] && (
                 <text
@@ -104,7 +110,7 @@ export function Topology(props: TopologyProps) {
                 </text>
               )}
               <text class="box-kind" x={box.x + 14} y={box.y + 33}>
-                {badges[box.name]?.detail ?? box.kind}
+                {badges[box.name]?.detail ?? describeKind(box)}
               </text>
               {box.lines.map((label, i) => (
                 <Label label={label} x={box.x + 14} y={box.y + 52 + i * 16} />
@@ -122,7 +128,7 @@ export function Topology(props: TopologyProps) {
       </Scroll>
       {diagram.paths.length > 0 && (
         <ul class="paths" aria-label="Packet paths">
-          {diagram.paths.map((path, i) => (
+          {paths.map((path, i) => (
             <li>
               <button
                 type="button"
@@ -145,8 +151,18 @@ export function Topology(props: TopologyProps) {
           ))}
         </ul>
       )}
+      {paths.length < diagram.paths.length && (
+        <button type="button" class="link-button" onClick={() => setUnfolded(true)}>
+          Show {formatCountWithNoun(diagram.paths.length - paths.length, 'more path')}
+        </button>
+      )}
     </div>
   );
+}
+
+/** Commands and log files need the name that lvslab has invented, so the diagram says which node has it. */
+function describeKind({ name, label, kind }: Diagram['boxes'][number]): string {
+  return label === undefined ? kind : `stand-in ${name}`;
 }
 
 function Label({ label, x, y }: { label: DiagramLabel; x: number; y: number }) {

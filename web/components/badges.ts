@@ -1,3 +1,4 @@
+import { createVipLabel, listLabelVips } from '../../src/report/page/address-labels.ts';
 import type { Diagram, DiagramLabel, LabMoment, RealServerView, TableView } from '../../src/report/page/data.ts';
 
 /** A short label for a node's current state. */
@@ -45,18 +46,23 @@ export function hideAbsentVips(
   { picture, instancesByVip }: { readonly picture: Diagram; readonly instancesByVip: Readonly<Record<string, string>> },
   { nodes, masters }: LabMoment,
 ): Diagram {
-  const isShownOn = (name: string) => (label: DiagramLabel) => {
-    if (label.kind !== 'vip') return true;
+  const hasVip = (name: string, vip: string) => {
     const node = nodes.find((n) => n.name === name);
-    const vip = label.text.split(/[ ,]/)[1] ?? '';
     const instance = node?.kind === 'director' ? instancesByVip[vip] : undefined;
     if (instance === undefined) return node?.state === 'running' && !node.absentVips?.includes(vip);
     return masters.some((m) => m.instance === instance && m.nodes.includes(name));
   };
+  const selectLabels = (name: string, labels: readonly DiagramLabel[]) =>
+    labels.flatMap((label) => {
+      if (label.kind !== 'vip') return label;
+      const present = listLabelVips(label).filter((vip) => hasVip(name, vip));
+      if (present.length === 0) return [];
+      return label.vips ? createVipLabel(present, label.place) : label;
+    });
   return {
     ...picture,
-    links: picture.links.map((link) => ({ ...link, labels: link.labels.filter(isShownOn(link.node)) })),
-    boxes: picture.boxes.map((box) => ({ ...box, lines: box.lines.filter(isShownOn(box.name)) })),
+    links: picture.links.map((link) => ({ ...link, labels: selectLabels(link.node, link.labels) })),
+    boxes: picture.boxes.map((box) => ({ ...box, lines: selectLabels(box.name, box.lines) })),
   };
 }
 

@@ -1,4 +1,5 @@
 import type { Counts, Verdict } from '../../src/core/events.ts';
+import type { CheckViewModel } from '../../src/report/page/data.ts';
 
 /** Formats milliseconds: `420 ms`, `3.69 s`, `4 min 12 s`. */
 export function formatMs(ms: number): string {
@@ -58,4 +59,8 @@ export function summarizeVerdict(counts: Counts, isIncomplete = false): Verdict 
   if (counts.warning > 0) return 'warning';
   if (counts.passed > 0) return 'passed';
   return counts.measured > 0 ? 'measured' : 'skipped';
+}
+
+export function formatCheckName({ summary, subject }: Pick<CheckViewModel, 'summary' | 'subject'>): string {
+  return `${summary} (${subject})`;
 }

@@ -14,9 +14,9 @@ export function isFaultOn(spec: string, target: FaultTarget): boolean {
   return node === target.node && segment === target.segment;
 }
 
-function listActiveFaults({ markers }: Timeline, timeMs: number): readonly string[] {
-  const latest = new Map(markers.filter((marker) => marker.timeMs <= timeMs).map(({ spec, kind }) => [spec, kind]));
-  return [...latest].flatMap(([spec, kind]) => (kind === 'fault' ? spec : []));
+function listActiveFaults({ markers }: Timeline, timeMs: number): Timeline['markers'] {
+  const latest = new Map(markers.filter((marker) => marker.timeMs <= timeMs).map((marker) => [marker.spec, marker]));
+  return [...latest.values()].filter(({ kind }) => kind === 'fault');
 }
 
 /** Groups the nodes of the lanes that are active at a time by subject. */
@@ -30,7 +30,7 @@ function groupActiveNodes({ lanes, endMs }: Timeline, kind: LaneData['kind'], ti
 }
 
 export function getMoment({ timeline, tables, serviceViews }: Trace, { boxes }: Diagram, timeMs: number): LabMoment {
-  const activeChanges = listActiveFaults(timeline, timeMs);
+  const activeChanges = listActiveFaults(timeline, timeMs).map(({ spec }) => spec);
   const isKilled = (node: string) => activeChanges.includes(`kill:${node}`);
   const latestTables = new Map(tables.filter((table) => table.timeMs <= timeMs).map((table) => [table.node, table]));
   return {
@@ -44,14 +44,14 @@ export function getMoment({ timeline, tables, serviceViews }: Trace, { boxes }: 
   };
 }
 
-/** Returns the faults, masters and next hops at a time, such as `kill:lb1 · VI_1: lb2`. */
+/** Returns the faults, masters and next hops at a time, such as `lb1 loses power · master of VI_1: lb2`. */
 export function describeMoment(timeline: Timeline, timeMs: number): string {
   const describe = (kind: LaneData['kind'], label: string) =>
     groupActiveNodes(timeline, kind, timeMs).map(
       ([subject, nodes]) => `${label} ${subject}: ${nodes.join(', ') || 'none'}`,
     );
-  const faults = listActiveFaults(timeline, timeMs).join(', ');
-  return [faults, ...describe('master', 'master of'), ...describe('nexthop', 'next hops to')]
+  const faults = listActiveFaults(timeline, timeMs).map(({ text }) => text);
+  return [faults.join(', '), ...describe('master', 'master of'), ...describe('nexthop', 'next hops to')]
     .filter(Boolean)
     .join(' · ');
 }

@@ -186,10 +186,8 @@ function Run({ lab, filter, route }: Omit<LabViewProps, 'isOnlyLab'>) {
 
 function listTimelineSteps({ steps }: LabPage) {
   return steps.flatMap(({ period, title, checks }, i) => {
-    const failures = checks.flatMap(({ verdict, timeMs, id, subject, value }) =>
-      verdict === 'failed' && timeMs !== undefined
-        ? { timeMs, label: `${id} ${subject}${value ? `: ${value}` : ''}` }
-        : [],
+    const failures = checks.flatMap(({ verdict, timeMs, subject, actual }) =>
+      verdict === 'failed' && timeMs !== undefined ? { timeMs, label: `${subject}: ${actual}` } : [],
     );
     return period ? { ...period, number: i + 1, title, failures, verdict: summarizeVerdict(countResults(checks)) } : [];
   });

@@ -6,7 +6,7 @@ export function checkMatchesFilter(filter: CheckFilter, lab: LabPage, step: stri
   if (filter.verdict !== undefined && check.verdict !== filter.verdict) return false;
   const terms = getSearchTerms(filter);
   if (terms.length === 0) return true;
-  const text = [lab.name, lab.source, step, check.id, check.subject, check.expected, check.actual]
+  const text = [lab.name, lab.source, step, check.id, check.summary, check.subject, check.expected, check.actual]
     .join('\n')
     .toLowerCase();
   return terms.every((term) => text.includes(term));

@@ -2,7 +2,7 @@ import type { LabPage, PageData } from '../../src/report/page/data.ts';
 import type { DotRow } from '../components/DotPlot.tsx';
 import type { EnvironmentEntry } from '../components/Environment.tsx';
 import type { CheckFilter } from '../components/FilterBar.tsx';
-import { summarizeVerdict, VERDICTS } from '../components/format.ts';
+import { formatCheckName, summarizeVerdict, VERDICTS } from '../components/format.ts';
 import type { ReportProblem } from '../components/Problems.tsx';
 import { checkMatchesFilter } from './filter.ts';
 import { toFragment } from './route.ts';
@@ -26,7 +26,7 @@ export function collectReportProblems({ labs }: PageData): readonly ReportProble
             : {
                 verdict: check.verdict,
                 lab: lab.name,
-                name: `${check.id} ${check.subject}`,
+                name: formatCheckName(check),
                 reason,
                 href: `#${toFragment({ lab: lab.name, step: i + 1, check: check.key })}`,
                 count: 1,
@@ -47,7 +47,7 @@ export function searchChecks(labs: readonly LabPage[], filter: CheckFilter): rea
         .map((check) => ({
           verdict: check.verdict,
           lab: lab.name,
-          name: `${check.id} ${check.subject}`,
+          name: formatCheckName(check),
           reason: check.actual,
           href: `#${toFragment({ lab: lab.name, step: i + 1, check: check.key })}`,
           count: 1,
@@ -119,12 +119,12 @@ export function getOutageRows(labs: readonly LabPage[]): readonly DotRow[] {
 export function getStepOutageRows(lab: LabPage, index: number): readonly DotRow[] {
   const rows = new Map<string, DotRow>();
   for (const outage of lab.steps[index]?.outages ?? []) {
-    const description = `${outage.check.split(':')[0]} ${outage.subject}`;
-    const key = `${outage.change} ${description}`;
+    const [checkId] = outage.check.split(':');
+    const key = `${outage.change} ${checkId} ${outage.subject}`;
     const dots = [...(rows.get(key)?.dots ?? []), { outageMs: outage.outageMs, verdict: outage.verdict }];
     rows.set(key, {
       name: outage.change,
-      description,
+      description: outage.subject,
       href: `#${toFragment({ lab: lab.name, step: index + 1 })}`,
       dots,
       ...(outage.budgetMs === undefined ? {} : { budgetMs: outage.budgetMs }),

@@ -12,6 +12,10 @@ export interface ResultTable {
   readonly messages: readonly ResultMessage[];
   /** The name that each `step` of the results has in the user's terms, where that differs. */
   readonly stepNames: Readonly<Record<string, string>>;
+  /** What the user calls the lab, servers and services whose names lvslab has invented, such as `10.0.0.21` for `rs1`. */
+  readonly partNames?: Readonly<Record<string, string>>;
+  /** The faults in the words of the rows, such as `lb1 loses power` for `kill:lb1`. */
+  readonly faultNames?: Readonly<Record<string, string>>;
   /** Every check that has failed or is inconclusive is in a case that has not passed. */
   readonly cases: readonly TestCase[];
 }

@@ -77,6 +77,8 @@ export interface StepViewModel {
 export interface CheckViewModel extends Pick<CheckResult, 'id' | 'subject' | 'verdict' | 'expected' | 'actual'> {
   /** Identifies the check in deep links. Unique within the step. */
   readonly key: string;
+  /** What a pass means. */
+  readonly summary: string;
   readonly service?: string | undefined;
   readonly evidence: readonly EvidenceViewModel[];
   readonly value: string | undefined;
@@ -252,6 +254,8 @@ export interface NodeStatus {
 export interface RealServerView {
   /** The node name, or the address if it belongs to no node. */
   readonly node: string;
+  /** Is shown in place of `node`. */
+  readonly label?: string;
   readonly address: string;
   readonly forward: string;
   readonly weight: number;
@@ -329,6 +333,8 @@ interface DiagramSegment {
 
 interface DiagramNode {
   readonly name: string;
+  /** What the user calls it, if lvslab has invented its name. */
+  readonly label?: string;
   readonly kind: string;
   readonly x: number;
   readonly y: number;
@@ -353,6 +359,10 @@ export interface DiagramLink {
 export interface DiagramLabel {
   readonly text: string;
   readonly kind: 'address' | 'vip' | 'lip' | 'device';
+  /** Set if it counts VIPs instead of listing them. */
+  readonly vips?: readonly string[];
+  /** What follows that count, such as ` on lo`. */
+  readonly place?: string;
 }
 
 export type Polyline = readonly (readonly [x: number, y: number])[];

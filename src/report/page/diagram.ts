@@ -3,9 +3,11 @@ import type { Hop } from '../../cluster/paths/route.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getLinkSegment, getLinks, getNode } from '../../core/model/lookup.ts';
 import { sum, uniqueBy } from '../../core/util/lists.ts';
-import { buildGraph, type Graph } from '../graph/graph.ts';
+import { buildGraph, type Graph, type GraphPath } from '../graph/graph.ts';
 import { buildServiceWalkthroughs, buildSnatWalkthrough } from '../graph/walkthrough.ts';
+import { summarizeAddresses, summarizeVips } from './address-labels.ts';
 import type { Diagram, DiagramLabel, DiagramLink, Polyline } from './data.ts';
+import type { Translator } from './user-terms.ts';
 
 /** Layout dimensions, in pixels. */
 const CHAR_WIDTH = 7.3;
@@ -25,7 +27,7 @@ const MAX_LINE_LENGTH = 30;
  * second, and so on. A node goes between the segments it connects, in the first column that is not blocked by another
  * node or link.
  */
-function draftNodes({ columns, rows }: Graph) {
+function draftNodes({ columns, rows }: Graph, translate: Translator) {
   const blocked = new Set<string>();
   return columns.map(({ name, kind, notes }, index) => {
     const segmentIndexes = rows.flatMap(({ cells }, i) => (cells[index] ? i : []));
@@ -35,17 +37,19 @@ function draftNodes({ columns, rows }: Graph) {
     while (crossedBands.some((b) => blocked.has(`${b} ${column}`))) column++;
     for (const b of crossedBands) blocked.add(`${b} ${column}`);
 
-    const lines = notes.flatMap(wrapText).map(toLabel);
+    const lines = summarizeVips(notes.flatMap(wrapText).map(toLabel));
     const links = segmentIndexes.map((segmentIndex) => {
-      const labels = [...new Set(rows[segmentIndex]?.cells[index])].map(toLabel);
+      const texts = [...new Set(rows[segmentIndex]?.cells[index])];
+      const labels = summarizeAddresses(summarizeVips(texts.map(toLabel)));
       const side: 'up' | 'down' = segmentIndex < band ? 'up' : 'down';
       return { segmentIndex, side, labels, width: INSET + Math.max(20, measureLabels(labels)) };
     });
-    const headerWidth = Math.max(name.length * 8.6 + BADGE_WIDTH, kind.length * CHAR_WIDTH) + 2 * INSET;
+    const label = translate(name);
+    const headerWidth = Math.max(label.length * 8.6 + BADGE_WIDTH, kind.length * CHAR_WIDTH) + 2 * INSET;
     const sideWidths = ['up', 'down'].map((side) => sum(links.map((link) => (link.side === side ? link.width : 0))));
     const width = Math.max(headerWidth, measureLabels(lines) + 24, ...sideWidths);
     const height = HEADER_HEIGHT + lines.length * LINE_HEIGHT + (lines.length > 0 ? 8 : 0);
-    return { band, column, links, box: { name, kind, width, height, lines } };
+    return { band, column, links, box: { name, ...(label !== name && { label }), kind, width, height, lines } };
   });
 }
 
@@ -72,9 +76,9 @@ function stackBands(drafts: ReturnType<typeof draftNodes>, segmentCount: number)
 }
 
 /** Lays out a topology diagram: horizontal segments, rows of nodes between them, and packet paths. */
-export function buildDiagram(lab: Lab): Diagram {
+export function buildDiagram(lab: Lab, translate: Translator = (text) => text): Diagram {
   const graph = buildGraph(lab);
-  const drafts = draftNodes(graph);
+  const drafts = draftNodes(graph, translate);
   const bands = stackBands(drafts, graph.rows.length);
   const captions = graph.rows.flatMap(({ segment, subnets }) => [segment, ...subnets]);
   const left = MARGIN + Math.max(0, ...captions.map(({ length }) => length)) * CHAR_WIDTH + 20;
@@ -117,10 +121,22 @@ export function buildDiagram(lab: Lab): Diagram {
     links,
     paths: graph.paths.map((path, i) => ({
       service: path.title.split('  ')[0] ?? '',
-      ...path,
+      ...translatePath(path, translate),
       requests: toPolylines(roundTrips[i]?.requests),
       replies: toPolylines(roundTrips[i]?.replies),
     })),
+  };
+}
+
+/** A path gives both the name and the address of its service and servers. Where they are the same, one is enough. */
+function translatePath({ title, request, reply }: GraphPath, translate: Translator): GraphPath {
+  const [name = '', ...details] = title.split('  ');
+  const address = translate(name);
+  const repeatsAddress = address !== name && details[0]?.endsWith(` ${address.replace(/\/\w+$/, '')}`);
+  return {
+    title: (repeatsAddress ? details : [address, ...details]).join('  '),
+    request: translate(request).replaceAll(/ (\S+)(?= \[?\1\]?:)/g, ''),
+    reply: translate(reply),
   };
 }
 
@@ -186,8 +202,9 @@ function toLabel(text: string): DiagramLabel {
   return { text, kind: /^[\d:]|^[0-9a-f]+:/.test(text) ? 'address' : 'device' };
 }
 
-/** Wraps text at spaces. */
+/** Wraps text at spaces. A VIP stays with its device, so that both can be hidden or counted. */
 function wrapText(text: string): readonly string[] {
+  if (text.startsWith('VIP ')) return [text];
   const lines: string[] = [];
   for (const word of text.split(' ')) {
     const last = lines.at(-1);

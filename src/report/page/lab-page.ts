@@ -2,6 +2,7 @@ import { basename, join } from 'node:path';
 import * as z from 'zod';
 import { InputError } from '../../core/errors/input-error.ts';
 import type { CheckResult } from '../../core/events.ts';
+import { CHECKS } from '../../core/model/checks.ts';
 import { DEVICE_KINDS, MODES, NODE_KINDS, PROTOCOLS, SCHEDULERS } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { ResultRow } from '../../core/model/result-table.ts';
@@ -25,6 +26,7 @@ import { buildDiagram } from './diagram.ts';
 import { readCaptures } from './frames.ts';
 import { findSourceLines } from './source-lines.ts';
 import { buildTrace, type KeyedResult } from './trace.ts';
+import { createPageTranslator, translateLabPage } from './user-terms.ts';
 
 const text = z.string();
 const texts = z.array(text);
@@ -141,16 +143,19 @@ export function buildLabPage(
   const frames = report.results.flatMap((r) => r.frames ?? []);
   const captures = lab && readCaptures(folder, lab, frames);
   const packets = captures?.signalling ?? [];
-  const diagram = lab?.nodes[0] && buildDiagram(withObservedRoutes(lab, entries));
+  const table = getResultTable(report);
+  const translate = createPageTranslator(table);
+  const diagram = lab?.nodes[0] && buildDiagram(withObservedRoutes(lab, entries), translate);
   const run = diagram && buildTrace({ lab, entries, packets }, diagram, report.results, limits.maxSamples);
   // The schema has not validated all parts of the lab that this reads.
   const balancer = lab && attempt(() => describeSoftware(lab, report));
-  const { rows, notes, messages, stepNames } = getResultTable(report);
+  const { rows, notes, messages, stepNames } = table;
   const names = new Map(Object.entries(stepNames));
   const steps = groupByStep(report.results);
   const toCheckPage = ({ key, result }: KeyedResult): CheckViewModel => ({
     key,
     id: result.id,
+    summary: CHECKS[result.id].summary,
     subject: result.subject,
     service: result.service,
     verdict: result.verdict,
@@ -163,8 +168,8 @@ export function buildLabPage(
     frames: captures?.decode(result.frames ?? []) ?? [],
     timeMs: run?.locateCheck(result),
   });
-  return {
-    name: report.lab,
+  const page: LabPage = {
+    name: translate(report.lab),
     folder: prefix,
     source: report.source,
     ...(balancer && { balancer }),
@@ -194,6 +199,7 @@ export function buildLabPage(
     ...(run && { trace: run.trace }),
     files,
   };
+  return translateLabPage(page, table);
 }
 
 /** Finds the steps of a row. Those with its outcome come first, and of these the one that has lost most requests. */

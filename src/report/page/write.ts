@@ -50,12 +50,15 @@ export function buildPageData(folder: string, generatedAt: string, limits: PageL
     }
   });
   // Runs of the same lab are distinguished by folder. Only the last run has the complete history.
-  const distinct = labs.map(({ flaky, ...lab }) => {
-    const runs = labs.filter((l) => l.name === lab.name);
+  const distinct = labs.map(({ flaky, ...lab }, index) => {
+    const runs = labs.filter((_, other) => allRuns[other]?.report.lab === allRuns[index]?.report.lab);
+    // The imports of different files have the same name, but are no runs of one lab.
+    const hasNamesake = labs.filter(({ name }) => name === lab.name).length > 1;
     const isLast = runs.every((l) => l.started <= lab.started);
     return {
       ...lab,
-      ...(runs.length > 1 ? { name: `${lab.name} (${lab.folder})`, runs: runs.length } : {}),
+      ...(hasNamesake && { name: `${lab.name} (${lab.folder})` }),
+      ...(runs.length > 1 && { runs: runs.length }),
       ...(flaky !== undefined && isLast ? { flaky } : {}),
     };
   });

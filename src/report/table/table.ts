@@ -5,7 +5,13 @@ import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
 import { getAnyService } from '../../core/model/lookup.ts';
 import type { ResultMessage, ResultRow, ResultTable } from '../../core/model/result-table.ts';
 import { mapStrings } from '../../core/text/escape.ts';
-import { createStepNamer, createTranslator, isImported } from '../../verify/steps/step-names.ts';
+import {
+  createStepNamer,
+  createTranslator,
+  isImported,
+  mapFaultNames,
+  mapInventedNames,
+} from '../../verify/steps/step-names.ts';
 import { describeService } from '../terminal/cluster.ts';
 import { describeIdleTimeouts } from '../terminal/idle-timeouts.ts';
 import { listMessageDetails, type Message } from '../terminal/messages.ts';
@@ -61,6 +67,8 @@ export function buildResultTable(result: TestResult): ResultTable {
   const name = getStableName(lab);
   const cases = listTestCases(lab, report, stepResults, { labName: name, stepNames, messages });
   const { redact } = collectLabSecrets(lab);
+  const toRecord = (names: ReadonlyMap<string, string>) =>
+    Object.fromEntries([...names].map(([key, words]) => [redact(key), redact(words)]));
   // A secret may be a word such as "failed", so only free text is masked.
   return {
     name,
@@ -68,8 +76,17 @@ export function buildResultTable(result: TestResult): ResultTable {
     notes: notes.map(redact),
     messages: messages.map(({ label, ...texts }) => ({ label, ...mapStrings(texts, redact) })),
     stepNames: Object.fromEntries([...stepNames].map(([step, words]) => [step, redact(words)])),
+    partNames: toRecord(nameParts(lab)),
+    faultNames: toRecord(mapFaultNames(lab)),
     cases: cases.map(({ group, outcome, ...texts }) => ({ group, outcome, ...mapStrings(texts, redact) })),
   };
+}
+
+function nameParts(lab: Lab): ReadonlyMap<string, string> {
+  const names = new Map(mapInventedNames(lab));
+  const stableName = getStableName(lab);
+  if (stableName !== lab.name) names.set(lab.lab, IMPORTED_NAME).set(lab.name, stableName);
+  return names;
 }
 
 function nameSteps(lab: Lab): ReadonlyMap<string, string> {

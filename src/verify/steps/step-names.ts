@@ -58,7 +58,7 @@ export function formatServiceAddress({ vip, port, protocol, request }: Service):
 }
 
 /** Replaces whole words, except in quoted text. */
-function replaceNames(text: string, names: ReadonlyMap<string, string>): string {
+export function replaceNames(text: string, names: ReadonlyMap<string, string>): string {
   return text.replaceAll(/`[^`]*`|"[^"]*"|[\w/-]+(\.\w+)*/g, (word) => names.get(word) ?? word);
 }
 
@@ -70,16 +70,8 @@ function shortenPaths(text: string): string {
   );
 }
 
-/** Returns a function that replaces the names which lvslab has invented for services by their addresses. */
-function createServiceTranslator(lab: Lab): (text: string) => string {
-  const services = listServices(lab).filter(hasGeneratedName);
-  const addresses = new Map(services.map((service) => [service.name, formatServiceAddress(service)]));
-  return (text) => replaceNames(text, addresses);
-}
-
-/** Returns a function that puts a text into the user's terms: addresses for invented names, and relative paths. */
-export function createTranslator(lab: Lab): (text: string) => string {
-  const nameServices = createServiceTranslator(lab);
+/** Maps the names that lvslab has invented for servers, programs and services to what the user knows them by. */
+export function mapInventedNames(lab: Lab): ReadonlyMap<string, string> {
   const addresses = new Map(listStandInServers(lab).map((node) => [node.name, getNodeAddresses(node)[0] ?? node.name]));
   for (const standIn of lab.scriptObservation?.standIns ?? []) {
     if (standIn.kind !== 'host') continue;
@@ -88,8 +80,16 @@ export function createTranslator(lab: Lab): (text: string) => string {
   }
   for (const standIn of lab.scriptObservation?.standIns ?? [])
     if (standIn.kind === 'port') addresses.set(getPortProgram(standIn.port), `the server on port ${standIn.port}`);
+  for (const service of listServices(lab).filter(hasGeneratedName))
+    addresses.getOrInsert(service.name, formatServiceAddress(service));
+  return addresses;
+}
+
+/** Returns a function that puts a text into the user's terms: addresses for invented names, and relative paths. */
+export function createTranslator(lab: Lab): (text: string) => string {
+  const names = mapInventedNames(lab);
   const advise = isImported(lab) ? adviseImport : (text: string) => text;
-  return (text) => advise(nameServices(replaceNames(shortenPaths(nameCutLinks(lab, text)), addresses)));
+  return (text) => advise(replaceNames(shortenPaths(nameCutLinks(lab, text)), names));
 }
 
 /** Replaces the invented name of a segment in the description of a cut link. */
@@ -221,6 +221,17 @@ export function describeFaults(lab: Lab, step: FaultStep): FaultClause {
     return clause ? `${clause.subject} ${clause.predicate}` : faultDefinitions[fault.kind].describe(fault)[0];
   };
   return single ?? { subject: '', predicate: faults.map(describe).join(', then ') };
+}
+
+/** Maps each fault of the scenario that has a clause, such as `kill:lb1`, to it. */
+export function mapFaultNames(lab: Lab): ReadonlyMap<string, string> {
+  const translate = createTranslator(lab);
+  const names = new Map<string, string>();
+  for (const fault of lab.scenario.flatMap(listStepFaults)) {
+    const clause = findClause(lab, fault);
+    if (clause) names.set(fault.text, translate(`${clause.subject} ${clause.predicate}`));
+  }
+  return names;
 }
 
 const MAX_NAMED_NODES = 3;

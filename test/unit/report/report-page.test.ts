@@ -48,6 +48,47 @@ const getPageCheck = (data: PageData, lab: string, id: string) =>
     id,
   );
 
+describe('the page of imported files', () => {
+  const NAMES = { 'fnat-keepalived': 'cluster', web: '192.168.100.254:80', rs1: '192.168.100.2', rs2: '192.168.100.3' };
+
+  function loadRenamedPage(namesByLab: Readonly<Record<string, object>>): PageData {
+    const folder = copyReport();
+    for (const [lab, partNames] of Object.entries(namesByLab)) {
+      const path = join(folder, lab, 'results.json');
+      const report = JSON.parse(readFileSync(path, 'utf8'));
+      writeFileSync(path, JSON.stringify({ ...report, table: { ...report.table, partNames } }));
+    }
+    return loadPage(folder);
+  }
+
+  it('has the names of the table in place of the invented ones', () => {
+    const { steps, trace, diagram } = getPageLab(loadRenamedPage({ 'fnat-keepalived': NAMES }), 'cluster');
+    const { probes, lanes, markers } = requireDefined(trace, 'trace').timeline;
+    expect(probes.map(({ service }) => service)).toEqual([NAMES.web]);
+    expect(lanes.at(-1)).toMatchObject({ node: NAMES.rs1, subject: `${NAMES.web} on lb2` });
+    expect(markers.map(({ text }) => text)).toContain('nginx on 192.168.100.2 is restarted');
+    // The page finds the outages and the lost requests of a probe by its service.
+    const references = [...steps.flatMap(({ outages }) => outages), ...(trace?.lostRequests.items ?? [])];
+    expect(new Set(references.map(({ service }) => service))).toEqual(new Set([NAMES.web]));
+    const checks = steps.flatMap((step) => step.checks);
+    expect(checks.map(({ expected, actual }) => `${expected} ${actual}`).join()).not.toMatch(/ (rs\d|web)\b/);
+    expect(checks.findLast(({ id }) => id === 'fault.effect')?.subject).toBe('lb1 loses power');
+    expect(diagram?.boxes.at(-1)).toMatchObject({ name: 'rs2', label: NAMES.rs2 });
+    expect(diagram?.paths[0]).toMatchObject({
+      title: 'tcp 192.168.100.254:80  fnat, rr',
+      request: expect.stringContaining('lb1 or lb2 → 192.168.100.2:80, 192.168.100.3:80, from'),
+    });
+  });
+
+  it('tells two imports apart by their folders, and does not take them for runs of one lab', () => {
+    const { labs } = loadRenamedPage({ 'fnat-keepalived': NAMES, 'dr-one-arm': { 'dr-one-arm': 'cluster' } });
+    expect(labs.map(({ name, runs }) => [name, runs])).toEqual([
+      ['cluster (dr-one-arm)', undefined],
+      ['cluster (fnat-keepalived)', undefined],
+    ]);
+  });
+});
+
 describe('report page data', () => {
   const data = loadPage();
 
@@ -255,7 +296,7 @@ describe('the trace of a run', () => {
   it('places an outage where the check measured it, and names its cause', () => {
     const outages = steps.at(-1)?.outages;
     expect(outages).toMatchObject([
-      { change: 'lb1 is killed', outageMs: getMetric('failover.outage', 'outageMs'), budgetMs: 3687.5 },
+      { change: 'lb1 loses power', outageMs: getMetric('failover.outage', 'outageMs'), budgetMs: 3687.5 },
       { change: 'lb1 is restarted' },
     ]);
     expect(outages?.[0]?.startMs).toBeCloseTo(killMs + getMetric('failover.outage', 'firstLossMs'), 0);

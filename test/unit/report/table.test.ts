@@ -52,6 +52,26 @@ function listCases({ table }: Report): readonly string[] {
   return (table?.cases ?? []).map(({ outcome, name }) => `${outcome} ${name}`);
 }
 
+it('tells the page what the user calls the parts and the faults of an imported lab', () => {
+  const origin = { ...lab.origin, file: join(getImportFolder(), 'ci-70da90', 'lab.yaml') };
+  const { table } = summarize([createResult(CONTRACT)], {}, {
+    ...lab,
+    lab: 'ci-70da90',
+    name: 'ci-70da90',
+    origin,
+  } as Lab);
+  expect(table?.partNames).toEqual({
+    'ci-70da90': 'cluster',
+    rs1: '192.168.100.2',
+    rs2: '192.168.100.3',
+    tcp443: '192.168.100.254:443',
+  });
+  expect(table?.faultNames).toEqual({
+    'stop:rs1/nginx': '192.168.100.2 closes its port',
+    'kill:lb1': 'lb1 loses power',
+  });
+});
+
 describe('the test cases', () => {
   it('are one for each row and service, and keep their names when they fail', () => {
     const run = (verdict: CheckResult['verdict']) =>
