@@ -92,7 +92,7 @@ const CHANGES: Readonly<Record<string, Change>> = {
     edits: [NO_CHECKS],
     options: ['--grep', 'forwards|rs1 is stopped|rollout'],
     code: 1,
-    output: [/10.0.0.21 is stopped: [\d.]+ m?s → no recovery/],
+    output: [/10.0.0.21 closes its port: [\d.]+ m?s → no recovery/],
   },
   'no fault is tested if no service works in either version': {
     files: editFiles(UNCHECKED, [/weight 1/g, 'weight 0']),
@@ -117,7 +117,7 @@ const CHANGES: Readonly<Record<string, Change>> = {
     files: SYNCED,
     edits: [[/ +lvs_sync_daemon.*\n/, '']],
     code: 1,
-    output: [/✗ lb1 is killed: .*open connections now break/],
+    output: [/✗ lb1 loses power: .*open connections now break/],
   },
   'another sync ID loses connections between the versions': {
     files: SYNCED,

@@ -9,12 +9,12 @@ import { getRoutingDomains } from '../../core/model/lookup.ts';
 import { ALIKE_SERVICES } from '../../core/model/service-classes.ts';
 import { listStepFaults } from '../../core/model/step.ts';
 import { formatMs } from '../../core/net/duration.ts';
-import { formatFirstItems, formatList } from '../../core/text/format.ts';
+import { formatList, pluralize } from '../../core/text/format.ts';
 import { listGroups, uniqueBy } from '../../core/util/lists.ts';
 import { type ChangedLine, findLinesBehind, scoreLine } from '../../verify/change/lines.ts';
 import type { KeyedResult, VersionRun } from '../../verify/change/runs.ts';
 import { getStepKey } from '../../verify/change/scenarios.ts';
-import { createStepNamer } from '../../verify/steps/step-names.ts';
+import { createStepNamer, createTranslator } from '../../verify/steps/step-names.ts';
 import { pairResults } from '../compare.ts';
 import { formatLocations } from './behaviour.ts';
 import type { ChangeEntry } from './entries.ts';
@@ -68,11 +68,36 @@ function isWorse(
   return after.nodes.some((node) => directors.includes(node) && !before.nodes.includes(node));
 }
 
+/** Describes a result's moment in the words of the lab, which `findLinesBehind` looks for in the changed lines. */
 function describeMoment({ definition, isHealed, step }: KeyedResult): string {
   if (definition.kind !== 'fault') return step;
   if (definition.simultaneousFaults)
     return `${listStepFaults(definition).length} servers ${isHealed ? 'return' : 'fail at once'}`;
   return formatList(definition.faults.map((f) => faultDefinitions[f.kind].describe(f)[isHealed ? 1 : 0]));
+}
+
+/** Names the row of a result as the table of a test does, such as `lb1 loses power, on return`. */
+function nameRow(lab: Lab, { definition, isHealed }: KeyedResult): string {
+  const name = createStepNamer(lab)(definition);
+  return isHealed ? `${name}, on return` : name;
+}
+
+/** Names the row of a check, and its subject unless the row already says it. */
+function nameCheck(lab: Lab, result: KeyedResult): string {
+  // The files are checked in the first step, whatever that is about.
+  const row = CHECKS[result.id].kind === 'files' ? 'the files' : nameRow(lab, result);
+  const subject = createTranslator(lab)(result.subject);
+  const isImplied =
+    [lab.lab, lab.name, getFaultName(result)].includes(result.subject) || row.split(' ').includes(subject);
+  return isImplied ? row : `${row} (${subject})`;
+}
+
+/** Says what else has failed in a step. One cause usually fails several checks, so only the first is shown. */
+function describeOtherFailures(lab: Lab, others: readonly KeyedResult[]): readonly string[] {
+  const [first, ...rest] = others;
+  if (!first) return [];
+  const count = rest.length > 0 ? ` (and ${pluralize(rest.length, 'more check')})` : '';
+  return [`also:     ${createTranslator(lab)(first.actual)}${count}`];
 }
 
 function getFaultName({ definition }: KeyedResult): string | undefined {
@@ -148,20 +173,26 @@ export function compareChecks(runs: Versions<VersionRun>, lines: readonly Change
   );
   // Equal messages share an entry only within a fault, because `--accept` names the fault.
   const getGroup = (r: KeyedResult) => (isStaticCheck(r.id) ? `${getFaultName(r)} ${r.actual}` : r.stepKey);
+  // The versions may have given the same name to different servers.
+  const translateOld = createTranslator(runs.old.lab);
+  const translate = createTranslator(runs.new.lab);
   const entries = listGroups(all, ({ kind, after }) => `${kind} ${getGroup(after)}`).map((same): ChangeEntry => {
     const [{ kind, before, after }, ...others] = same;
     const { id, subject, actual, expected } = after;
-    const name = getFaultName(after);
-    const text = `${name ? `when ${describeMoment(after)}, ` : ''}${id} ${subject}`;
-    if (kind === 'known') return { section: 'known', kind: 'note', text, details: [actual], isDetail: true };
+    const text = nameCheck(runs.new.lab, after);
+    if (kind === 'known') return { section: 'known', kind: 'note', text, details: [translate(actual)], isDetail: true };
     const details = [
-      `expected: ${expected}`,
-      ...(before ? [`before:   ${before.value ?? before.actual}`] : []),
-      `now:      ${actual}`,
-      ...(others[0] ? [`also:     ${formatFirstItems([...new Set(others.map((one) => one.after.id))], 3)}`] : []),
+      `expected: ${translate(expected)}`,
+      ...(before ? [`before:   ${translateOld(before.value ?? before.actual)}`] : []),
+      `now:      ${translate(actual)}`,
+      ...describeOtherFailures(
+        runs.new.lab,
+        others.map((one) => one.after),
+      ),
     ];
     const aspect = id === 'service.responds' ? 'routing' : undefined;
-    const clues = { text: `${text} ${actual}`, request: subject, aspect } as const;
+    const moment = getFaultName(after) ? `when ${describeMoment(after)}, ` : '';
+    const clues = { text: `${moment}${id} ${subject} ${actual}`, request: subject, aspect } as const;
     const behind = kind === 'failed' ? formatLocations(findLinesBehind(lines, clues)) : [];
     return { section: 'checks', kind, text, details, lines: behind, names: listAcceptedNames(runs.new.lab, after) };
   });
@@ -174,7 +205,8 @@ export function compareChecks(runs: Versions<VersionRun>, lines: readonly Change
       section: 'behaviour',
       kind: 'added',
       trend: 'better',
-      text: `${r.id} ${r.subject} no longer fails${getFaultName(r) ? ` when ${describeMoment(r)}` : ''}`,
+      text: `${nameCheck(runs.old.lab, r)}: a check no longer fails`,
+      details: [`before:   ${translateOld(r.actual)}`],
       lines: formatLocations(findLinesBehind(lines, { text: r.actual })),
     }),
   );
@@ -192,7 +224,9 @@ function compareWarnings(runs: Versions<VersionRun>): readonly ChangeEntry[] {
       return verdicts.length > 0 && verdicts.every((verdict) => ['passed', 'measured', 'warning'].includes(verdict));
     };
     const warnings = own.results.filter((r) => r.verdict === 'warning' && !known.includes(identify(r)));
-    return uniqueBy(warnings.filter(hasPassed), ({ gap }) => gap);
+    const translate = createTranslator(own.lab);
+    const distinct = uniqueBy(warnings.filter(hasPassed), ({ gap }) => gap);
+    return distinct.map(({ gap = '', hint = '' }) => ({ gap: translate(gap), hint: translate(hint) }));
   };
   const base = { section: 'behaviour', kind: 'changed' } as const;
   return [
@@ -223,7 +257,7 @@ function listLostSafeguards(
     return isTracked
       ? {
           names: listAcceptedNames(old.lab, result),
-          text: `no tracker moves the VIP any more when ${describeMoment(result)}`,
+          text: `no tracker moves the VIP any more when ${nameRow(old.lab, result)}`,
         }
       : [];
   });
@@ -268,8 +302,8 @@ export function compareOutages(runs: Versions<VersionRun>, lines: readonly Chang
     });
     const changed = same.find(({ oldMs, newMs }) => isClearlyLonger(oldMs, newMs) || isClearlyLonger(newMs, oldMs));
     const { after, oldMs, newMs } = lost ?? broken ?? changed ?? same.reduce((a, b) => (b.newMs > a.newMs ? b : a));
-    const subject = same[1] && (lost ?? broken ?? changed) ? ` (${after.subject})` : '';
-    const title = describeMoment(after);
+    const subject = same[1] && (lost ?? broken ?? changed) ? ` (${createTranslator(runs.new.lab)(after.subject)})` : '';
+    const title = nameRow(runs.new.lab, after);
     const text = `${title}: ${format(oldMs)} → ${format(newMs)}${broken ? ', and open connections now break' : ''}${subject}`;
     const behind = formatLocations(findLinesBehind(lines, { text: '', request: after.subject, aspect: 'timers' }));
     if (lost ?? broken)

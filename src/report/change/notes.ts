@@ -10,6 +10,7 @@ import { maskCredentials } from '../../core/text/secrets.ts';
 import type { ChangedLine } from '../../verify/change/lines.ts';
 import { listBlockedSteps, type VersionRun } from '../../verify/change/runs.ts';
 import { listSkippedSteps } from '../../verify/change/scenarios.ts';
+import { createStepNamer, createTranslator } from '../../verify/steps/step-names.ts';
 import { describeEnvironmentChanges } from '../compare.ts';
 import { formatMessage, toErrorMessage } from '../terminal/messages.ts';
 import { formatLocations } from './behaviour.ts';
@@ -44,7 +45,7 @@ export function listCauses(runs: Versions<VersionRun>, entries: readonly ChangeE
   const knownCauses = runs.old.report.diagnoses.map(({ cause }) => cause);
   const diagnosis = runs.new.report.diagnoses.find(({ cause }) => !knownCauses.includes(cause));
   if (!hasNewFailure || !diagnosis) return [];
-  const [headline = '', ...details] = formatMessage(toErrorMessage(diagnosis), (text) => text);
+  const [headline = '', ...details] = formatMessage(toErrorMessage(diagnosis), createTranslator(runs.new.lab));
   const unindented = details.map((line) => line.slice(2));
   return [createNote('checks', headline, unindented)];
 }
@@ -123,7 +124,7 @@ function describeSkippedSteps(full: Lab, tested: Lab, reason: string): readonly 
   const contractCount = skipped.filter(({ kind }) => kind === 'contract').length + alikeCount;
   const services = `${pluralize(contractCount, 'other service')}, apart from their responses${alikeCount > 0 ? ' and settings' : ', settings and rollout'}`;
   const faultSteps = skipped.filter((step) => step.kind === 'fault');
-  const faults = faultSteps.map(({ faults }) => faults.map(({ text }) => text).join(' + ')).join(', ');
+  const faults = faultSteps.map(createStepNamer(full)).join(', ');
   const details = [contractCount > 0 ? services : '', faults].filter(Boolean);
   return [
     createNote('skipped', `${skipped.length} of ${full.scenario.length} steps, because ${reason}`),

@@ -7,6 +7,7 @@ import { listGroups, sum, uniqueBy } from '../../core/util/lists.ts';
 import type { ChangedLine } from '../../verify/change/lines.ts';
 import type { KeyedResult, VersionRun } from '../../verify/change/runs.ts';
 import { createFailoverStep, getStepKey } from '../../verify/change/scenarios.ts';
+import { createTranslator } from '../../verify/steps/step-names.ts';
 import { formatLocations } from './behaviour.ts';
 import { getOutageMs } from './checks.ts';
 import type { ChangeEntry } from './entries.ts';
@@ -18,7 +19,7 @@ type StepResults = readonly [KeyedResult, ...KeyedResult[]];
 
 /** Lists the steps of a rollout, each with its cost. `old` is the run of the old version. */
 export function listRolloutStages(
-  { results, report }: VersionRun,
+  { lab, results, report }: VersionRun,
   old: VersionRun,
   lines: readonly ChangedLine[] = [],
 ): readonly ChangeEntry[] {
@@ -27,14 +28,25 @@ export function listRolloutStages(
   const lastIndex = steps.findIndex((own) => own.some(isUnrecovered));
   const meaningful = lastIndex < 0 ? steps : steps.slice(0, lastIndex + 1);
   const remedies = steps.slice(meaningful.length, meaningful.length + 1).flatMap(selectRemedy);
-  const entries = [...meaningful.map(describeStep), ...remedies.map(describeRemedy)].map((entry) =>
-    withCitedLines(entry, lines),
-  );
+  const translate = createTranslator(lab);
+  const entries = [...meaningful.map(describeStep), ...remedies.map(describeRemedy)]
+    .map((entry) => withCitedLines(entry, lines))
+    .map((entry) => translateEntry(entry, translate));
   const inconclusive = { section: 'rollout', kind: 'inconclusive' } as const;
   if (meaningful.length + remedies.length < steps.length)
     entries.push({ ...inconclusive, text: 'the later stages began with a service down' });
   if (report.error) entries.push({ ...inconclusive, text: 'it ended early', details: report.error.split('\n') });
   return entries;
+}
+
+function translateEntry(entry: ChangeEntry, translate: (text: string) => string): ChangeEntry {
+  const { text, title, details } = entry;
+  return {
+    ...entry,
+    text: translate(text),
+    ...(title && { title: translate(title) }),
+    ...(details && { details: details.map(translate) }),
+  };
 }
 
 /** The comparison with a fresh start shows what brings back a service that the last update has taken down. */

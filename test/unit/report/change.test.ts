@@ -1,8 +1,11 @@
+import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { describeStartFailure } from '../../../src/app/change/test-change.ts';
 import { loadLab } from '../../../src/app/library/load-lab.ts';
+import { getImportFolder } from '../../../src/config/discovery.ts';
 import { Failure } from '../../../src/core/errors/failure.ts';
 import type { ObservedResponse, Snapshot } from '../../../src/core/model/change.ts';
+import type { Lab } from '../../../src/core/model/lab.ts';
 import { toWarningFact, type Warning } from '../../../src/core/model/warnings.ts';
 import { compareBehaviour } from '../../../src/report/change/behaviour.ts';
 import { compareChecks, compareOutages } from '../../../src/report/change/checks.ts';
@@ -107,6 +110,7 @@ describe('checks', () => {
     const result = {
       id: 'failover.outage',
       subject: 'web',
+      expected: '',
       actual: '',
       nodes: [],
       isHealed: false,
@@ -127,6 +131,50 @@ describe('checks', () => {
     ['a repair', run('failed'), run('passed'), 'added'],
   ])('judges %s', (_, old, current, kind) => {
     expect(listKinds(compareChecks({ old, new: current }, []))).toEqual([kind]);
+  });
+
+  describe('of imported files', () => {
+    const origin = { ...lab.origin, file: join(getImportFolder(), 'ci-70da90', 'lab.yaml') };
+    const imported = { ...lab, origin } as Lab;
+    const [contract, serverFault] = lab.scenario;
+    const withResults = (...all: readonly object[]) => {
+      const results = all.map((fields) => ({ ...run('failed').results[0], definition: serverFault, ...fields }));
+      return { lab: imported, results } as unknown as VersionRun;
+    };
+    const removal = { id: 'health.removed', subject: 'rs1', expected: 'rs1 is removed', actual: 'rs1 stays' };
+    const repaired = withResults({ ...removal, verdict: 'passed', actual: 'rs1 is out' });
+
+    it('names a new failure by its row, and its servers by their addresses', () => {
+      const others = [{ actual: 'rs1 gets requests' }, { id: 'cluster.stable' }];
+      expect(compareChecks({ old: repaired, new: withResults(removal, ...others) }, [])).toMatchObject([
+        {
+          text: '192.168.100.2 closes its port',
+          details: [
+            'expected: 192.168.100.2 is removed',
+            'before:   192.168.100.2 is out',
+            'now:      192.168.100.2 stays',
+            'also:     192.168.100.2 gets requests (and 1 more check)',
+          ],
+        },
+      ]);
+    });
+
+    it.each([
+      [{ isHealed: true }, '192.168.100.2 closes its port, on return (web)'],
+      [{ definition: contract, id: 'dr.reply', subject: '192.168.100.254:80' }, '192.168.100.254:80 forwards traffic'],
+      [{ definition: contract, id: 'configuration.clean', subject: 'keepalived' }, 'the files (keepalived)'],
+    ])('says in which row and of what failure %# is', (fields, text) =>
+      expect(compareChecks({ old: withResults(), new: withResults(fields) }, [])).toMatchObject([{ text }]),
+    );
+
+    it('names a repair and an outage by their row', () => {
+      expect(compareChecks({ old: withResults(removal), new: repaired }, [])).toMatchObject([
+        { text: '192.168.100.2 closes its port: a check no longer fails', details: ['before:   192.168.100.2 stays'] },
+      ]);
+      expect(compareOutages({ old: withResults({}), new: withResults({}) }, [])).toMatchObject([
+        { title: '192.168.100.2 closes its port' },
+      ]);
+    });
   });
 
   it('finds a further mistake in a check that a missing file makes inconclusive in both versions', () => {
