@@ -434,9 +434,9 @@ interface Attempt {
 }
 
 /** Orders the sets to try. One correction can break what another repairs, so each set is followed by its parts. */
-function planAttempts(
-  { alternatives }: Experiment,
-  trial: Trial,
+export function planAttempts(
+  { alternatives }: Pick<Experiment, 'alternatives'>,
+  trial: Omit<Trial, 'run'>,
   settings: readonly Group[],
   lines: readonly RankedChange[],
   known: Suspect | undefined,

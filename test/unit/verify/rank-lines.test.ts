@@ -5,7 +5,7 @@ import { createFile } from '../../../src/nodes/base/node-config.ts';
 import { diagnoseStartFailure, toDiagnosis } from '../../../src/verify/diagnosis/diagnose-run.ts';
 import { applyLineChanges, listLineChanges } from '../../../src/verify/diagnosis/line-changes.ts';
 import { type Clues, describeLineChange, rankLineChanges } from '../../../src/verify/diagnosis/rank-lines.ts';
-import { toSearchResult } from '../../../src/verify/scenario/search-causes.ts';
+import { planAttempts, toSearchResult } from '../../../src/verify/scenario/search-causes.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
 
 const LAB = labFromYaml(`lab: x
@@ -54,6 +54,21 @@ it('prefers the old version to the peer', () =>
   expect(findBest(createLab('a 1\nb 2', 'a 3\nb 2'), 'run', createLab('a 1\nb 1'))).toBe(
     'lb1.conf:2 has `b 2`, but the old version has `b 1`',
   ));
+
+it('tries the old line before a repair of other lines, and that before the lines of the peer', () => {
+  const lab = createLab('a 1\nb 2', 'a 3\nb 2');
+  const clues = { nodes: ['lb1'], topics: ['run'], words: [], statuses: [], alerts: [] } as const;
+  const changes = rankLineChanges(lab, clues, createLab('a 1\nb 1'));
+  const ofPeer = changes.filter(({ origin, file }) => origin === 'peer' && file.node === 'lb1');
+  const old = changes.filter(({ origin }) => origin === 'previous');
+  const repairs = ofPeer.map((change) => ({ ...change, origin: 'repair' as const }));
+  // The search lists the repairs that a question has suggested before the ranked lines.
+  const lines = [...repairs, ...old, ...ofPeer];
+  const attempts = planAttempts({ alternatives: [] }, { isDelayed: true, ignoresFiles: false }, [], lines, undefined);
+  const firstLines = attempts.map(({ groups }) => groups[0]?.[0]?.line);
+  expect([...new Set(firstLines.map((line) => line?.origin))]).toEqual(['previous', 'repair', 'peer']);
+  expect(attempts[0]?.groups.flat()).toMatchObject([{ change: 'change lb1.conf:2 to `b 1`' }]);
+});
 
 it('ignores what directors differ in on purpose', () =>
   expect(
