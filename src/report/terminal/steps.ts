@@ -186,6 +186,12 @@ function listOtherFailingServices(results: readonly CheckResult[], { name }: Ser
   return others.length === failures.length ? [...new Set(others)] : [];
 }
 
+/** Names the first check that has failed, as in `the check "Each LIP resolves to its own director"`. */
+function nameFailedCheck(results: readonly CheckResult[]): string {
+  const failure = results.find(({ verdict }) => verdict === 'failed');
+  return failure ? `the check "${CHECKS[failure.id].summary}"` : 'a check';
+}
+
 export function describeContract({ results, outcome }: StepResult, service: Service): string {
   const responses = results.filter(({ id }) => id === 'service.responds');
   const failure = responses.find(({ verdict }) => verdict === 'failed');
@@ -196,7 +202,8 @@ export function describeContract({ results, outcome }: StepResult, service: Serv
   const activity = describeActivity(service);
   const others = listOtherFailingServices(results, service);
   if (responds && others.length > 0) return `${activity}, but requests to ${formatList(others)} fail`;
-  if (outcome === 'failed') return responds ? `${activity}, but has a problem` : 'is not ready for traffic';
+  if (outcome === 'failed')
+    return responds ? `${activity}, but fails ${nameFailedCheck(results)}` : 'is not ready for traffic';
   if (outcome === 'inconclusive') return responds ? `${activity}, but was not fully tested` : 'could not be tested';
   return activity;
 }
@@ -212,7 +219,7 @@ export function summarizeAlikeServices(lab: Lab, row: StepResult) {
   const toFinding = (text: string, outcome = row.outcome) => ({ outcome, text });
   if (row.outcome === 'passed') return { heading, findings: [toFinding(`all ${activity}`)] };
   if (!worst) {
-    const problem = row.outcome === 'inconclusive' ? 'were not fully tested' : 'have a problem';
+    const problem = row.outcome === 'inconclusive' ? 'were not fully tested' : `fail ${nameFailedCheck(row.results)}`;
     return { heading, findings: [toFinding(problem)] };
   }
   const workingCount = services.length - unpassed.size;

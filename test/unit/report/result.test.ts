@@ -59,10 +59,14 @@ it('says at the top that the lab has switched to another version of a proxy', ()
 
 it.each([
   ['dns', '  ✗ forwards traffic, but requests to dns fail'],
-  ['web', '  ✗ forwards traffic, but has a problem'],
+  [
+    'web',
+    '  ✗ forwards traffic, but fails the check "No request is lost and no connection breaks outside a permitted outage"',
+  ],
 ])('says which service has lost requests during the contract of web: %s', (service, line) => {
   const loss = createResult(CONTRACT, { id: 'service.available', verdict: 'failed', about: { service } });
-  expect(format([createResult(CONTRACT), loss], {}, { exitCode: 1 })).toContain(line);
+  const text = format([createResult(CONTRACT), loss], {}, { exitCode: 1 }).join('\n');
+  expect(text.replaceAll(/\n {6}/g, ' ').split('\n')).toContain(line);
 });
 
 it('does not repeat the reason for an inconclusive check as a caveat', () => {
