@@ -3,14 +3,14 @@ import { describe, expect, it } from 'vitest';
 import { loadLab } from '../../../src/app/library/load-lab.ts';
 import { createSummarizer, listUpArguments } from '../../../src/app/library/summarize.ts';
 import { getImportFolder } from '../../../src/config/discovery.ts';
-import type { CheckResult, Diagnosis } from '../../../src/core/events.ts';
+import type { CheckResult, Diagnosis, EventSink } from '../../../src/core/events.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getAnyService } from '../../../src/core/model/lookup.ts';
 import type { ChangeEntry } from '../../../src/report/change/entries.ts';
 import { buildChangeReport, toRunReport } from '../../../src/report/change/format.ts';
 import { REPORT_SCHEMA } from '../../../src/report/read.ts';
 import { formatMarkdownSummary } from '../../../src/report/summary.ts';
-import { completeCommands } from '../../../src/report/table/reproduce.ts';
+import { completeCommands, withCompleteCommands } from '../../../src/report/table/reproduce.ts';
 import { getStableName } from '../../../src/report/table/table.ts';
 import type { Report } from '../../../src/verify/results/history.ts';
 import { formatJunit } from '../../../src/verify/results/junit.ts';
@@ -123,6 +123,15 @@ describe('the test cases', () => {
   });
 });
 
+it('names the check that alike services fail together', () => {
+  const step = { kind: 'alike-services' } as const;
+  const large = { ...lab, representatives: { tcp443: 'web' }, scenario: [step] } as Lab;
+  const failure = createResult(getStepHandler(step).title(large, step), { id: 'vrrp.master', verdict: 'failed' });
+  expect(summarize([failure], {}, large).table?.rows[0]?.findings).toEqual([
+    'fail the check "The expected director is the only master"',
+  ]);
+});
+
 describe('JUnit', () => {
   it('gives a failure its cause, and the addresses in place of invented names', () => {
     const xml = formatJunit([summarize([createOutage('tcp443', { verdict: 'failed' })], { diagnoses: [DIAGNOSIS] })]);
@@ -197,6 +206,21 @@ describe('the command of a failed check', () => {
       "lab up 'my lab' --kernel uml --name mine; lab fault mine kill:lb1; curl",
       "lab up 'my lab' --kernel uml --name mine; curl",
     ]));
+
+  it('is the same while the test runs, and has no fault of an earlier attempt', () => {
+    const printed: string[] = [];
+    const collect: EventSink = (event) => {
+      if (event.type === 'check' && event.result.reproduce) printed.push(event.result.reproduce);
+    };
+    const emit = withCompleteCommands(collect, lab, ['./mine']);
+    const emitChecks = (own: readonly CheckResult[]) => {
+      for (const result of own) emit({ type: 'check', lab: lab.name, result });
+    };
+    emitChecks(results.slice(0, 1));
+    emit({ type: 'retry', lab: lab.name, reason: 'a node was stalled' });
+    emitChecks(results);
+    expect(printed).toEqual(listCommands(lab, ['./mine']));
+  });
 
   it('is left out if the lab cannot be started again', () => expect(listCommands(lab, undefined)).toEqual([]));
 });

@@ -10,6 +10,7 @@ import { LabExecutor } from '../../../deploy/lab-executor.ts';
 import { requireRunningLab } from '../../../deploy/observe.ts';
 import { discardEarlierReport } from '../../../report/incomplete.ts';
 import { getReportsExitCode } from '../../../report/read.ts';
+import { withCompleteCommands } from '../../../report/table/reproduce.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import { printFindings } from '../../../report/terminal/verdict.ts';
 import { discoverExpectedServices } from '../../../verify/actions/discover-services.ts';
@@ -62,9 +63,11 @@ export async function runMeasurement(
     const lab = running ? await discoverExpectedServices(new LabExecutor(engine, running, signal), declared) : declared;
     const { scenario, summarize } = plan(lab);
     const run = { lab: withScenario(lab, scenario), argument, alreadyRunning, ...getRunSettings(options) };
-    const summarizer = createSummarizer({ alreadyRunning, upArguments: listUpArguments([argument], options) });
+    const upArguments = listUpArguments([argument], options);
+    const summarizer = createSummarizer({ alreadyRunning, upArguments });
+    const show = alreadyRunning ? emit : withCompleteCommands(emit, lab, upArguments);
     const { report, failure } = await withReportFolder(options.report, emit, (folder) =>
-      testLab(engine, { ...run, summarize: summarizer, report: folder }, emit, signal),
+      testLab(engine, { ...run, summarize: summarizer, report: folder }, show, signal),
     );
     if (isReportFolderFull(failure)) throw failure;
     const isWritten = tryWriteHtmlReport(options.report, emit);

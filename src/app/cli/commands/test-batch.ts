@@ -6,8 +6,9 @@ import { prepareOutputPath } from '../../../core/util/safe-files.ts';
 import { getLabImages, UnsupportedLabError } from '../../../deploy/kernels/choose-kernels.ts';
 import { estimateResourceDemand, measureCapacity, runWithinCapacity } from '../../../deploy/pool.ts';
 import { describeAbsentDriver } from '../../../programs/drivers/index.ts';
+import { withCompleteCommands } from '../../../report/table/reproduce.ts';
 import { ensureImages } from '../../../runtime/images/ensure-images.ts';
-import type { Summarizer, TestRun } from '../../../verify/scenario/plan-run.ts';
+import type { TestRun } from '../../../verify/scenario/plan-run.ts';
 import { hasRunFailed, testRepeatedly } from '../../../verify/scenario/repeat.ts';
 import { createNoMatchFailure, grepLab } from '../../../verify/scenario/select-steps.ts';
 import type { TestOutcome } from '../../../verify/scenario/test-lab.ts';
@@ -42,8 +43,8 @@ export class TestBatch {
   /** Tests one lab with full output. */
   async testSingle(target: TestTarget, printWarnings: boolean): Promise<readonly TestOutcome[]> {
     const found = await resolveLabToTest(this.#session, target, printWarnings);
-    const summarize = createTargetSummarizer(target, found.alreadyRunning);
-    const run = { ...found, argument: target.argument, report: this.#folder, jobs: this.#options.jobs, summarize };
+    const upArguments = listTargetUpArguments(target);
+    const run = { ...found, argument: target.argument, report: this.#folder, jobs: this.#options.jobs, upArguments };
     return this.#testRepeatedly(run, this.#session.emit);
   }
 
@@ -109,14 +110,17 @@ export class TestBatch {
     return outcomes;
   }
 
-  #testRepeatedly(run: LabRun, emit: EventSink): Promise<readonly TestOutcome[]> {
+  #testRepeatedly({ upArguments, ...run }: LabRun, show: EventSink): Promise<readonly TestOutcome[]> {
     const { engine, signal } = this.#session;
+    const { lab, alreadyRunning } = run;
+    const summarize = createSummarizer({ alreadyRunning, upArguments, lints: true });
+    const emit = alreadyRunning ? show : withCompleteCommands(show, lab, upArguments);
     const onRunEnd = (outcome: TestOutcome) => {
       this.#hasFailed ||= hasRunFailed(outcome);
     };
     const stop = { signal, onRunEnd, shouldStop: this.#shouldStop };
     const policy = getRepeatPolicy(this.#options);
-    return testRepeatedly(engine, { ...run, ...getRunSettings(this.#options) }, policy, emit, stop);
+    return testRepeatedly(engine, { ...run, summarize, ...getRunSettings(this.#options) }, policy, emit, stop);
   }
 
   /** Implements `--fail-fast`. */
@@ -133,8 +137,8 @@ export class TestBatch {
       return resolveLabToTest(this.#session, baseTarget);
     });
     const skipReason = skipsAbsentDrivers(this.#options) && !alreadyRunning ? describeAbsentDriver(lab) : undefined;
-    const summarize = createTargetSummarizer(target, alreadyRunning);
-    return { argument, ...(cell !== undefined && { cell }), lab, alreadyRunning, cellFailure, skipReason, summarize };
+    const upArguments = listTargetUpArguments(target);
+    return { argument, ...(cell !== undefined && { cell }), lab, alreadyRunning, cellFailure, skipReason, upArguments };
   }
 
   /**
@@ -162,13 +166,12 @@ export async function resolveLabToTest(session: CommandSession, target: TestTarg
   return { ...found, lab };
 }
 
-function createTargetSummarizer(target: TestTarget, alreadyRunning: boolean): Summarizer {
-  const upArguments = listUpArguments(target.sources ?? [target.argument], target);
-  return createSummarizer({ alreadyRunning, upArguments, lints: true });
+function listTargetUpArguments(target: TestTarget): readonly string[] {
+  return listUpArguments(target.sources ?? [target.argument], target);
 }
 
 /** What differs between the labs of a batch. */
-type LabRun = Omit<TestRun, keyof ReturnType<typeof getRunSettings>>;
+type LabRun = Omit<TestRun, keyof ReturnType<typeof getRunSettings>> & { readonly upArguments: readonly string[] };
 
 /** Filters a lab's events for multi-lab output. Failures are buffered and emitted after the lab's summary. */
 export function createBriefEmitter(emit: EventSink): EventSink {
