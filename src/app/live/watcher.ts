@@ -72,6 +72,9 @@ export class LabWatcher {
         this.#exits = [...this.#exits, event];
         this.#publish();
       }
+      // Without an event, the subscription has ended, and a start may go unreported.
+      if (!event) this.#exits = [];
+      if (event?.kind === 'started') this.#exits = this.#exits.filter(({ id }) => id !== event.id);
       this.pollNow();
     };
     this.#subscribe = createSubscriber(engine, `${LABEL.lab}=${name}`, onEvent, this.#abortController.signal);
@@ -141,7 +144,10 @@ export class LabWatcher {
         await recorder.update(deployment, this.#options.probe);
         this.#running = deployment;
       } else await this.#showStoppedLab(deployment);
-      this.#exits = this.#exits.filter((exit) => !knownExits.includes(exit));
+      // Docker reports an exit before its list of containers shows it.
+      const isListedAsRunning = (id: string) =>
+        [...deployment.nodes.values()].some((one) => one.id === id && one.running);
+      this.#exits = this.#exits.filter((exit) => !knownExits.includes(exit) || isListedAsRunning(exit.id));
       this.#publish();
       this.#failedPolls = 0;
       return isSubscribed ? SUBSCRIBED_POLL_INTERVAL_MS : POLL_INTERVAL_MS;

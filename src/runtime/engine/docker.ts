@@ -8,7 +8,7 @@ import { realClock } from '../../core/util/clock.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { attempt } from '../../core/util/safe-read.ts';
 import { DockerApi, parseEnvironment } from './docker-api.ts';
-import type { Container, ContainerSpec, Engine, EngineInfo } from './engine.ts';
+import type { Container, ContainerEvent, ContainerSpec, Engine, EngineInfo } from './engine.ts';
 import { hasHttpStatus, ignoreHttpStatus } from './engine-error.ts';
 import { ExecRunner } from './exec-runner.ts';
 import { ImageStore } from './image-store.ts';
@@ -311,7 +311,8 @@ function toContainerState(state: string): Pick<Container, 'state' | 'running'> {
   return { state: state === 'removing' || state === 'dead' ? 'removing' : 'exited', running: false };
 }
 
-function classifyAction(action: string): 'exited' | 'command' | 'other' {
+function classifyAction(action: string): ContainerEvent['kind'] {
+  if (action === 'start') return 'started';
   if (action === 'die') return 'exited';
   return action.startsWith('exec_') ? 'command' : 'other';
 }

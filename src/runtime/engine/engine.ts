@@ -95,7 +95,7 @@ export interface ExecStream {
 /** A container state change, or the start or exit of a command in the container. */
 export interface ContainerEvent {
   readonly id: string;
-  readonly kind: 'exited' | 'command' | 'other';
+  readonly kind: 'started' | 'exited' | 'command' | 'other';
 }
 
 export interface EngineInfo {

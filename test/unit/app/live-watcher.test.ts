@@ -227,10 +227,21 @@ describe('a director', () => {
     expect(takeEvents()).toEqual(['lb1 is running']);
   });
 
+  it('is reported as exited once, although the engine still lists it as running', async () => {
+    const { world, emit, advertise, takeEvents } = await watchLab();
+    await advertise('lb1', 100);
+    takeEvents();
+    await emit('exited', 'lb1');
+    world.exited = ['lb1'];
+    await emit('other', 'lb1');
+    expect(takeEvents()).toEqual(['lb1 has exited', 'VI_1 has no master', 'node lb1 is not running']);
+  });
+
   it('is followed through a restart', async () => {
     const { world, getState, emit, advertise } = await watchLab();
     await advertise('lb1', 100);
     await emit('exited', 'lb2');
+    await emit('started', 'lb2');
     world.exited = ['lb1'];
     await emit('exited', 'lb1');
     expect(getState()).toMatchObject({ masters: [{ nodes: [] }] });
