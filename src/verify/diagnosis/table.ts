@@ -1,6 +1,7 @@
 // Asks a director's IPVS table whether it has the service, its real servers and their forwarding method.
 
-import { getForwardingMode, getNode } from '../../core/model/lookup.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { getForwardingMode, getNode, getRealServerName } from '../../core/model/lookup.ts';
 import type { RealServer } from '../../core/model/service.ts';
 import { formatEndpoint, isInNetwork, isLoopback, parseAddress } from '../../core/net/cidr.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
@@ -8,6 +9,7 @@ import { findAnyTableEntry, findRealServerRow, findTableEntry } from '../../prog
 import type { Suspect } from './causes.ts';
 import { askHealthCheck, askRemoval } from './health-checks.ts';
 import type { Incident } from './incident.ts';
+import { listNodeTexts } from './line-changes.ts';
 import { askQuorumCommand } from './sessions.ts';
 import { askTableScripts } from './table-scripts.ts';
 
@@ -35,7 +37,9 @@ export function askTable(incident: Incident, node: string): readonly Suspect[] {
       const hint = `give it its port, as in \`-r ${endpoint}\``;
       return [{ ...blame(`the real server ${server.address} has port 0`, server.address), hint }];
     }
-    const absence = blame(`the table has no real server ${endpoint} with a weight above 0`, server.address);
+    const isListed = findRealServerRow(entry, server) !== undefined;
+    const text = isListed ? describeLostWeight(incident.lab, node, server) : `the table has no real server ${endpoint}`;
+    const absence = blame(text, server.address);
     return [...askHealthCheck(incident, node, server), ...configured, absence];
   };
   const working = service.realServers.filter((server) => !incident.isFaulty(server.node));
@@ -48,6 +52,16 @@ export function askTable(incident: Incident, node: string): readonly Suspect[] {
   const hasDeadServer = service.realServers.some((one) => !working.includes(one) && findRealServerRow(entry, one));
   if (hasDeadServer || working.length === 0) answers.push(...askRemoval(incident, node));
   return [...answers, ...incident.findSuspects([node], 'translation')];
+}
+
+/** Describes a server whose weight is 0 in a director's table. It cites a file only if that has the expected weight. */
+function describeLostWeight(lab: Lab, node: string, server: RealServer): string {
+  const heading = `real_server ${server.address} `;
+  const file = listNodeTexts(lab, getNode(lab, node)).find(({ lines }) =>
+    lines.some(({ text, parent }) => text === `weight ${server.weight}` && parent?.text.startsWith(heading)),
+  );
+  const contrast = file ? `; ${file.name} says ${server.weight}` : ` instead of ${server.weight}`;
+  return `${getRealServerName(server)} has weight 0${contrast}`;
 }
 
 /** Does the table translate the requests to a loopback address? ip_vs_nat_xmit drops those that come from another machine. */

@@ -471,7 +471,7 @@ describe('a table that has its real server', () => {
   const RESET = `Changing weight from 1 to 0 for active service ${SERVER} of VS [10.0.0.100]:tcp:80`;
   it.each([
     [['Reloading', RESET, 'Reload complete'], /a reload gives weight 0/],
-    [['Reloading', 'Reload complete', RESET], /has no real server 10.0.0.3:80 with a weight/],
+    [['Reloading', 'Reload complete', RESET], /^On lb1, rs has weight 0 instead of 1\.$/],
   ])('but with weight 0, is explained by %j and not by a failure of an earlier step', (messages, summary) => {
     const lab = createLab('contract: web', 'health: { misc: { script: /usr/bin/true, dynamic: true }, interval: 2s }');
     const log = (timeMs: number) => (text: string) =>
