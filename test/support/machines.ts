@@ -19,7 +19,7 @@ export interface MachineState {
   readonly sections?: Sections;
 }
 
-function toSections(state: MachineState): Sections {
+export function toSections(state: MachineState): Sections {
   const { units = {}, commands = [], failed = [], addresses = [], files = {}, table = [] } = state;
   const links = addresses.map((text) => {
     const [local, ifname = 'eth0'] = text.split('%');

@@ -261,6 +261,19 @@ function withAppDetection(service: VirtualService, { file }: Topology): VirtualS
   return hasCustomServers && !isKnown ? { ...service, ...describeCustomApp(protocol, undefined) } : service;
 }
 
+/** Says what was found instead of a service, as in `no VIP was found on lb1 and lb2; only pcsd listens there`. */
+function describeIdleMachines(topology: Topology): string {
+  const balancers = listBalancers(topology);
+  const machines = balancers.length > 0 ? balancers : topology.machines;
+  const vips = listMachineVips(topology);
+  const absence = vips.length > 0 ? `no service was found for ${formatList(vips)}` : 'no VIP was found';
+  const sockets = machines.flatMap((machine) => machine.sockets);
+  const listeners = [...new Set(sockets.map(({ unit, port }) => unit ?? `a program on port ${port}`))];
+  const subject = listeners.length > 0 ? `only ${formatList(listeners)}` : 'nothing';
+  const nodes = formatList(machines.map(({ node }) => node));
+  return `${absence} on ${nodes}; ${subject} ${listeners.length > 1 ? 'listen' : 'listens'} there`;
+}
+
 /** Returns a lab whose services say what its files leave unknown, and which servers they must use. */
 export function withMachineFacts(resolved: Lab, context: DeriveContext): Lab {
   if (context.machines.length === 0) return resolved;
@@ -309,6 +322,7 @@ export function withMachineFacts(resolved: Lab, context: DeriveContext): Lab {
     blackBoxServices: (lab.blackBoxServices ?? []).map(withTimers),
     ...(requiredServers.length > 0 && { requiredServers }),
     ...(timeouts && { timeouts }),
+    ...(listServices(lab).length + lab.snat.length === 0 && { noServiceReason: describeIdleMachines(context) }),
   };
 }
 

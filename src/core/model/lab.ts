@@ -61,6 +61,8 @@ export interface Lab {
   readonly untestedServices?: readonly string[];
   /** The servers that must get requests, although no virtual service has them. Only packets can show that. */
   readonly requiredServers?: readonly RequiredServer[];
+  /** Set if its blank nodes were read, and have no service. Says which VIPs and listeners they have. */
+  readonly noServiceReason?: string;
   readonly scenario: readonly Step[];
   /** Set for a derived scenario. */
   readonly clientSites?: readonly ClientSite[];

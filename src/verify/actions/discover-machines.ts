@@ -114,13 +114,23 @@ export function withMachineStates(lab: Lab, states: ReadonlyMap<LabNode, Section
   return withCopyFolder(load, (node, path) => `${node}:${path}`);
 }
 
+function describeWait(noServiceReason: string): string {
+  return `${noServiceReason}; waiting up to ${STARTUP_TIMEOUT_MS / 1000} s for a service to start`;
+}
+
 /**
  * Returns the lab with the services, timers and default scenario of what runs on its blank nodes. Does nothing if it has none, or
  * has been through this before.
  * @param waitsForStart Whether to wait for programs that may be about to add a VIP or a service.
+ * @param note Is told once what was found, if the wait is for the first service.
  * @throws ObservationError if a blank node is not running.
  */
-export async function discoverMachines(executor: LabExecutor, lab = executor.lab, waitsForStart = false): Promise<Lab> {
+export async function discoverMachines(
+  executor: LabExecutor,
+  lab = executor.lab,
+  waitsForStart = false,
+  note?: (text: string) => void,
+): Promise<Lab> {
   if (!hasUnreadNodes(lab)) return lab;
   const readState = async (node: LabNode) => {
     const programPaths = Object.values(listInstalledFiles()).flatMap(([usual, ...others]) => [
@@ -139,10 +149,14 @@ export async function discoverMachines(executor: LabExecutor, lab = executor.lab
     const previous = listTimers(found);
     const states = await Promise.all(lab.nodes.filter(({ isBlank }) => isBlank).map(readState));
     const result = withMachineStates(lab, new Map(states));
+    const isStarting = waitsForStart && mayBeStarting(result.lab, result.machines);
+    const { noServiceReason } = result.lab;
+    const isFirstReading = found === lab;
+    if (isStarting && isFirstReading && noServiceReason !== undefined) note?.(describeWait(noServiceReason));
     found = result.lab;
     // The faults are planned for the active director, and a backup can have the VIP for a moment after a restart.
     const hasSettled = isDeepStrictEqual(previous, listTimers(found));
-    return !waitsForStart || (hasSettled && !mayBeStarting(found, result.machines));
+    return !waitsForStart || (hasSettled && !isStarting);
   };
   await waitFor(executor, hasStarted, { timeoutMs: STARTUP_TIMEOUT_MS, intervalMs: 3000 });
   return found;

@@ -121,6 +121,7 @@ const LAB_FIELDS: FieldRules<Lab> = {
   preparedServices: 'keep',
   untestedServices: 'keep',
   requiredServers: 'keep',
+  noServiceReason: 'omit',
   startsUnconfigured: 'keep',
   snat: 'keep',
   floatingAddresses: 'keep',

@@ -2,7 +2,7 @@
 
 import { Failure } from '../../core/errors/failure.ts';
 import { ObservationError } from '../../core/errors/observation-error.ts';
-import { passOnlyNotes } from '../../core/events.ts';
+import { type EventSink, passOnlyNotes } from '../../core/events.ts';
 import { LABEL } from '../../core/model/docker-labels.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getPrimaryClient, listServices } from '../../core/model/lookup.ts';
@@ -82,8 +82,8 @@ async function describeResponses(executor: LabExecutor, service: Service): Promi
   return `${formatList([...outcomes].sort())}${isCounted ? ` from ${pluralize(pages.size, 'server')}` : ''}`;
 }
 
-async function readOriginal(executor: LabExecutor, declared: Lab): Promise<LabCopy> {
-  const discovered = await discoverMachines(executor, declared, true);
+async function readOriginal(executor: LabExecutor, declared: Lab, emit: EventSink): Promise<LabCopy> {
+  const discovered = await discoverMachines(executor, declared, true, (text) => emit({ type: 'note', text }));
   const services = listServices(await discoverServices(executor, discovered));
   const responses: ServiceResponses[] = [];
   for (const service of services.filter((one) => !getServiceApp(one).oneWay))
@@ -110,7 +110,7 @@ async function readRunningLab(host: Engine, declared: Lab, { emit, signal }: Cop
   try {
     const executor = new LabExecutor(host, running, signal);
     await requireUndisturbed(executor, declared);
-    return await readOriginal(executor, declared);
+    return await readOriginal(executor, declared, emit);
   } finally {
     releaseLock?.();
   }
@@ -127,7 +127,7 @@ async function readSavedLab(host: Engine, declared: Lab, options: CopyOptions): 
     const executor = new LabExecutor(engine, running, signal);
     const { totalMs } = getStartupTimes(await discoverMachines(executor, declared, true));
     await engine.clock.sleep(totalMs, signal);
-    return await readOriginal(executor, declared);
+    return await readOriginal(executor, declared, emit);
   } catch (error) {
     // Once the guest has ended, every other error is only a consequence.
     engine.guest.ended.throwIfAborted();

@@ -33,7 +33,7 @@ export function grepLab(lab: Lab, pattern: RegExp): Lab | undefined {
 
 /**
  * Returns a lab whose blank nodes have been read, with the steps that match the pattern.
- * @throws Failure if none does, if a fault does not apply to the cluster, or if the nodes have a problem that leaves no step to report it.
+ * @throws Failure if none does, if a fault does not apply to the cluster, or if the nodes leave no step to run.
  */
 export function selectDiscoveredSteps(lab: Lab, pattern: RegExp | undefined): Lab {
   const { findings = [], scenario } = lab;
@@ -41,6 +41,10 @@ export function selectDiscoveredSteps(lab: Lab, pattern: RegExp | undefined): La
     const kind = findings.some(({ verdict }) => verdict === 'failed') ? 'failed' : 'environment';
     const message = findings.map(({ subject, actual }) => `${subject}: ${actual}`).join('\n');
     throw new Failure(kind, 'no-testable-service', message, 'no service was found that the lab can test');
+  }
+  if (scenario.length === 0 && lab.noServiceReason !== undefined) {
+    const hint = `set up the cluster first; \`lab logs ${lab.name} NODE\` shows why a program has not started`;
+    throw usageError('nothing-to-test', `nothing to test: ${lab.noServiceReason}`, hint);
   }
   const selected = pattern && scenario.length > 0 ? grepLab(lab, pattern) : lab;
   if (!selected) throw createNoMatchFailure(pattern?.source ?? '', 1);

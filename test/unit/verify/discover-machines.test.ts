@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { loadLab } from '../../../src/app/library/load-lab.ts';
 import { findFault } from '../../../src/cluster/faults/enumerate.ts';
 import { withMachines } from '../../../src/config/read.ts';
@@ -11,10 +11,11 @@ import { listStepFaults } from '../../../src/core/model/step.ts';
 import { toProgramLogLine } from '../../../src/nodes/base/journal.ts';
 import { enablesIpvsSysctl } from '../../../src/nodes/base/node-config.ts';
 import { parseKeepalivedLogLine } from '../../../src/programs/keepalived/log.ts';
+import { discoverMachines } from '../../../src/verify/actions/discover-machines.ts';
 import { selectDiscoveredSteps } from '../../../src/verify/scenario/select-steps.ts';
 import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
 import { renderVirtualServer } from '../../support/keepalived-configs.ts';
-import { loadTypedLab, type MachineState } from '../../support/machines.ts';
+import { loadTypedLab, type MachineState, toSections } from '../../support/machines.ts';
 
 const VIP = '10.0.0.100';
 const TEMPLATE = renderBlankTemplate({ name: 'typed', arm: 'two', ha: 'vrrp' });
@@ -286,6 +287,41 @@ it('takes the packets of a mark from the running firewall', () => {
 it('is inconclusive about a firewall mark', () => {
   const lab = discover({ lb1: { table: ['-A -f 7 -s rr', '-a -f 7 -r 192.168.100.2:0 -g -w 1'] } });
   expect(() => selectDiscoveredSteps(lab, undefined)).toThrow('-f 7');
+});
+
+describe('a cluster in which nothing works', () => {
+  const onlyPcsd = { units: { pcsd: '*:2224' } };
+
+  it.each<[MachineState, string]>([
+    [onlyPcsd, 'no VIP was found on lb1 and lb2; only pcsd listens there'],
+    [{ units: { pcsd: '*:2224', ssh: '*:22' } }, 'no VIP was found on lb1 and lb2; only pcsd and ssh listen there'],
+    [{ addresses: [VIP] }, `no service was found for ${VIP} on lb1 and lb2; nothing listens there`],
+  ])('has nothing to test with %j', (state, reason) => {
+    const lab = discover({ lb1: state, lb2: state, ...SERVERS });
+    expect(() => selectDiscoveredSteps(lab, undefined)).toThrow(`nothing to test: ${reason}`);
+  });
+
+  it('is described once, before the wait for its programs', async () => {
+    const lab = loadLab(writeLabFile());
+    const sections = Object.entries(toSections(onlyPcsd));
+    const stdout = sections.flatMap(([name, lines]) => [`@@ ${name}`, ...(lines ?? [])]).join('\n');
+    const note = vi.fn();
+    const pollUntil = async (condition: () => Promise<unknown>) => {
+      await condition();
+      expect(note).toHaveBeenCalled();
+      return condition();
+    };
+    const executor = { lab, clock: { pollUntil }, runTimedWithOutput: async () => ({ stdout }) };
+    await discoverMachines(executor as never, lab, true, note);
+    expect(note.mock.calls).toEqual([
+      ['no VIP was found on lb1 and lb2; only pcsd listens there; waiting up to 90 s for a service to start'],
+    ]);
+  });
+
+  it('still runs a written scenario, which may be what configures it', () => {
+    const lab = discover({ lb1: onlyPcsd }, `${TEMPLATE}scenario: [check: { run: { on: lb1, command: 'true' } }]\n`);
+    expect(selectDiscoveredSteps(lab, undefined).scenario).toHaveLength(1);
+  });
 });
 
 describe('a written fault that needs a role', () => {
