@@ -156,7 +156,7 @@ describe.skipIf(browserPath === undefined)(`in a browser (needs ${BROWSER_NAMES.
     expect(await isInView(page.locator('.diagnosis-summary'))).toBe(true);
     const readout = page.locator('.readout');
     const failure = await readout.innerText();
-    expect(failure).toContain('cut:lb1@front2');
+    expect(failure).toContain('lb1 loses its link on front2');
 
     await page.locator('.step-head').nth(2).click();
     expect(await readout.innerText()).toContain('rs1 closes its port');
@@ -184,7 +184,7 @@ describe.skipIf(browserPath === undefined)(`in a browser (needs ${BROWSER_NAMES.
     }));
     const outageX = Number(await page.locator('.bar-outage-failed rect').getAttribute('x'));
     expect(Number(await page.locator('.cursor').getAttribute('x1'))).toBeCloseTo(outageX, 0);
-    expect(await page.locator('.failure text').first().textContent()).toMatch(/^heal\.outage web: outage \d/);
+    expect(await page.locator('.failure text').first().textContent()).toMatch(/^web: outage \d/);
     // Only checks took this server out.
     expect(await page.locator('.lane-name', { hasText: 'weight in web on lb1' }).count()).toBe(0);
     await page.getByRole('tab', { name: 'Source' }).click();
