@@ -4,12 +4,12 @@ import type { Lab } from '../../core/model/lab.ts';
 import { getForwardingMode, getNode, getRealServerName } from '../../core/model/lookup.ts';
 import type { RealServer } from '../../core/model/service.ts';
 import { formatEndpoint, isInNetwork, isLoopback, parseAddress } from '../../core/net/cidr.ts';
+import { listLines } from '../../programs/common/lines.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import { findAnyTableEntry, findRealServerRow, findTableEntry } from '../../programs/drivers/table-entry.ts';
 import type { Suspect } from './causes.ts';
 import { askHealthCheck, askRemoval } from './health-checks.ts';
 import type { Incident } from './incident.ts';
-import { listNodeTexts } from './line-changes.ts';
 import { askQuorumCommand } from './sessions.ts';
 import { askTableScripts } from './table-scripts.ts';
 
@@ -38,7 +38,9 @@ export function askTable(incident: Incident, node: string): readonly Suspect[] {
       return [{ ...blame(`the real server ${server.address} has port 0`, server.address), hint }];
     }
     const isListed = findRealServerRow(entry, server) !== undefined;
-    const text = isListed ? describeLostWeight(incident.lab, node, server) : `the table has no real server ${endpoint}`;
+    const text = isListed
+      ? describeLostWeight(incident.lab, node, service.name, server)
+      : `the table has no real server ${endpoint}`;
     const absence = blame(text, server.address);
     return [...askHealthCheck(incident, node, server), ...configured, absence];
   };
@@ -55,12 +57,13 @@ export function askTable(incident: Incident, node: string): readonly Suspect[] {
 }
 
 /** Describes a server whose weight is 0 in a director's table. It cites a file only if that has the expected weight. */
-function describeLostWeight(lab: Lab, node: string, server: RealServer): string {
-  const heading = `real_server ${server.address} `;
-  const file = listNodeTexts(lab, getNode(lab, node)).find(({ lines }) =>
-    lines.some(({ text, parent }) => text === `weight ${server.weight}` && parent?.text.startsWith(heading)),
-  );
-  const contrast = file ? `; ${file.name} says ${server.weight}` : ` instead of ${server.weight}`;
+function describeLostWeight({ sourceMap }: Lab, node: string, service: string, server: RealServer): string {
+  const definitions = sourceMap?.items.filter((item) => item.kind === 'server' && item.node === node);
+  const definition = definitions?.find((item) => item.server === server.node && item.services.includes(service));
+  const file = sourceMap?.files.find(({ path }) => path === definition?.file);
+  const block = listLines(file?.lines.join('\n') ?? '').filter(({ parent }) => parent?.number === definition?.line);
+  const hasWeight = block.some(({ text }) => text === `weight ${server.weight}`);
+  const contrast = hasWeight ? `; ${file?.path} says ${server.weight}` : ` instead of ${server.weight}`;
   return `${getRealServerName(server)} has weight 0${contrast}`;
 }
 

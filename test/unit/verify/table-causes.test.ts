@@ -4,13 +4,16 @@ import type { Lab } from '../../../src/core/model/lab.ts';
 import { requireDefined } from '../../../src/core/model/lookup.ts';
 import { Incident } from '../../../src/verify/diagnosis/incident.ts';
 import { askTable } from '../../../src/verify/diagnosis/table.ts';
+import { redactLab } from '../../../src/verify/results/saved-lab.ts';
 import { importFixture } from '../../support/import-fixtures.ts';
 import { renderInstance, renderPair, renderVirtualServer } from '../../support/keepalived-configs.ts';
 import { buildRecording, tableEntry } from '../../support/recording.ts';
 
 function importPair(serverLine: string): Lab {
   const virtualServer = renderVirtualServer().replaceAll('TCP_CHECK', `${serverLine}\n    TCP_CHECK`);
-  return importFixture(renderPair((priority) => renderInstance(priority) + virtualServer)).lab;
+  const { lab } = importFixture(renderPair((priority) => renderInstance(priority) + virtualServer));
+  // The diagnosis reads the lab of the report, whose nodes lack the contents of their files.
+  return redactLab(lab);
 }
 
 /** Returns the causes that the table of lb1 shows, if its real servers have these weights. */
@@ -27,7 +30,9 @@ function listCauses(lab: Lab, weights: readonly number[]): readonly string[] {
 }
 
 it('compares a weight that was set to 0 by hand with the file', () =>
-  expect(listCauses(importPair('weight 100'), [100, 0])).toEqual(['rs2 has weight 0; a.conf says 100']));
+  expect(listCauses(importPair('weight 100'), [100, 0])).toEqual([
+    expect.stringMatching(/^rs2 has weight 0; \S*a\.conf says 100$/),
+  ]));
 
 it('cites no file that leaves the weight to its default', () =>
   expect(listCauses(importPair(''), [1, 0])).toEqual(['rs2 has weight 0 instead of 1']));
