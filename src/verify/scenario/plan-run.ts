@@ -108,7 +108,8 @@ export async function planRun(
     const original = { lab: run.lab, alreadyRunning, keep };
     return { ...run, lab, clock, defaultSeed, startMs, copy, original, alreadyRunning: false, keep: false };
   } catch (error) {
-    if (!(error instanceof GuestFailure) || clock !== 'auto') return { ...run, clock: 'real', planFailure: error };
+    if (!(error instanceof GuestFailure) || clock !== 'auto')
+      return { ...run, clock: 'real', startMs, planFailure: error };
     const realTimeReason = toRealTimeReason(error, collectLabSecrets(run.lab));
     emit({
       type: 'note',
