@@ -96,7 +96,7 @@ describe('a test with --since', { timeout: TIMEOUT_MS }, () => {
 
   it('says what is worse', async () => {
     const { text } = await replay('changes/a-lost-sync-daemon-fails');
-    expect(text).toMatch(/^ {2}✗ lb1 is killed: .*open connections now break/m);
+    expect(text).toMatch(/^ {2}✗ lb1 loses power: .*open connections now break/m);
     expect(text.replaceAll(/\s+/g, ' ')).toMatch(/Failed since .* \(\d+ worse\)/);
   });
 });

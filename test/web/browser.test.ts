@@ -162,9 +162,9 @@ describe.skipIf(browserPath === undefined)(`in a browser (needs ${BROWSER_NAMES.
     expect(await readout.innerText()).toContain('rs1 closes its port');
     await page.locator('.step-head').last().press('Enter');
     expect(await readout.innerText()).toBe(failure);
-    await page.locator('.check-failed summary', { hasText: 'fault.impact' }).click();
+    await page.locator('.check-failed summary', { hasText: 'a fault that no timer bounds' }).click();
     expect(await readout.innerText()).not.toBe(failure);
-    expect(await page.locator('.request').innerText()).toContain('from client to tcp80: timeout');
+    expect(await page.locator('.request').innerText()).toContain('from client to 10.40.0.100:80: timeout');
     await close();
   });
 
