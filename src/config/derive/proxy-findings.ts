@@ -142,12 +142,23 @@ export function findIdleProxies(lab: Lab, context: DeriveContext): readonly File
   if (misplaced) return [misplaced];
   const isIdle = ({ listeners }: DerivedProxy) =>
     servesOnlyStatusPages(context) || listeners.every(({ routes }) => routes.length === 0);
-  const idle = context.proxies.find(isIdle)?.config;
+  const idle = context.proxies.find(isIdle);
   // `reviewRouting` names the VIPs that no client can reach.
   const lacksRoute = listServices(lab).length === 0 && lab.vrrp.some(({ routedAddresses }) => routedAddresses);
   if (!idle || lacksRoute) return [];
-  const actual = `${formatList(idle.sources.map(toDisplayPath))} has no listener that serves clients; give its other files too`;
-  return [{ id: 'files.tested', subject: idle.program, verdict: 'inconclusive', actual }];
+  return [
+    { id: 'files.tested', subject: idle.config.program, verdict: 'inconclusive', actual: describeIdleProxy(idle) },
+  ];
+}
+
+/** A proxy that listens on a VIP and has a rule for a backend lacks no file. */
+function describeIdleProxy({ config, hints, listeners }: DerivedProxy): string {
+  const missed = listeners.flatMap(({ missedRules = [] }) => missedRules.map(({ backend }) => backend));
+  const rules = hints.listeners.flatMap((listener) => listener.rules);
+  const rule = rules.find(({ backend = '', location }) => location && missed.includes(backend));
+  if (rule?.location)
+    return `${formatConfigLocation(rule.location)}: none of the lab's requests gets a response from ${rule.backend} by this rule, and no other rule serves clients`;
+  return `${formatList(config.sources.map(toDisplayPath))} has no listener that serves clients; give its other files too`;
 }
 
 /** Finds the proxies that run in a version which the lab has chosen. Their files fail on a machine with the default one. */

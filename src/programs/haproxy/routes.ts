@@ -3,8 +3,10 @@
 import { MAX_GUESSES_PER_RULE, type RouteHint, type RouteRequest } from '../../core/model/proxy.ts';
 import { findMatchingText } from '../../core/text/patterns.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
+import { formatConfigLocation } from '../common/notes.ts';
 import { combineRequests, guessHostRequests, guessPathRequests } from '../common/proxy-config.ts';
 import { findLastStatement, findStatements } from '../common/statements.ts';
+import { explainContradiction } from './contradictions.ts';
 import { findLines, getValue, isHttpMode, listStatements, type Section, tokenizeLine } from './sections.ts';
 
 /** Returns the words of each line of a map or a list of patterns. */
@@ -110,8 +112,9 @@ export function readRules(section: Section, backends: readonly string[], readLis
     const acls = listAcls(section, condition);
     const isExact = keyword !== 'unless' && acls.every(([criterion = '']) => CONTENT_CRITERION.test(criterion));
     const methods = acls.map(getMatchMethod);
-    if (!backend.includes('%['))
-      return { backend, location, requests, isExact, methods, flaw: findFlaw(section, condition) };
+    const contradiction = keyword === 'if' ? explainContradiction(section, condition) : undefined;
+    const flaw = contradiction ? `${formatConfigLocation(location)} ${contradiction}` : findFlaw(section, condition);
+    if (!backend.includes('%[')) return { backend, location, requests, isExact, methods, flaw };
     return readDynamicRules(backend, backends, readList).map((rule) => ({
       ...rule,
       location,

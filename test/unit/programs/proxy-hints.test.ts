@@ -87,6 +87,29 @@ describe('the hints of haproxy.cfg', () => {
     expect(listener?.rules[0]?.isExact).toBe(isExact);
   });
 
+  it('name the line of a rule whose ACLs exclude each other', () => {
+    const rules = 'acl shop hdr(host) -i shop.example\nacl www hdr(host) -i www.example\nuse_backend app if shop www';
+    expect(read('haproxy', renderHaproxy(rules)).listeners[0]?.rules[0]?.flaw).toMatch(
+      /main:11 needs both `shop` and `www`, but no host name matches both; put `\|\|` between them to accept either$/,
+    );
+  });
+
+  it.each([
+    ['{ path_beg /api } { path_beg /static /img }', true],
+    ['{ path /a } { method GET } { path_beg /b }', true],
+    ['{ path_beg /api } { path_beg /api/v2 }', false],
+    ['{ path_beg /api } { path /a /api/a }', false],
+    ['{ path_beg /api } || { path_beg /static }', false],
+    ['{ path_beg /api } ! { path_beg /static }', false],
+    ['{ path_beg /api } !{ path_beg /static }', false],
+    ['{ path_beg /api } { hdr(host) shop }', false],
+    ['{ path_beg /api } { path -m end .php }', false],
+    ['{ hdr(accept) a } { hdr(accept) b }', false],
+  ])('say whether `%s` can never hold', (condition, isFlawed) => {
+    const [listener] = read('haproxy', renderHaproxy(`use_backend app if ${condition}`)).listeners;
+    expect(listener?.rules[0]?.flaw !== undefined).toBe(isFlawed);
+  });
+
   it('mention the requests that get past a rule', () =>
     expect(read('haproxy', renderHaproxy('http-request deny if !{ hdr(host) shop }')).requests).toEqual([
       { host: 'shop' },

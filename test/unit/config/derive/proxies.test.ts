@@ -266,6 +266,15 @@ describe('an observation', () => {
     expect(findings[0]?.actual ?? caveats?.untested?.join()).toContain('GET shop:80/ gets');
   });
 
+  it('asks for no further file if a rule leads to a backend that no request reaches', () => {
+    const missedRules = [{ vip: route.vip, request: { host: 'shop' }, backend: 'app', status: 503 }];
+    const listeners = [{ ...listener, routes: [], missedRules }];
+    const { findings = [] } = observe({ listeners }, 'use_backend app if { hdr(host) shop }');
+    expect(findings.find(({ subject }) => subject === 'haproxy')?.actual).toMatch(
+      /haproxy\.cfg:9: none of the lab's requests gets a response from app by this rule, and no other rule serves clients$/,
+    );
+  });
+
   it('gives the node the files and names that were missing, which the verdict lists', () => {
     const lab = observe({ files: { '/etc/ssl/a.pem': 'pem' }, names: ['logs.example.org'] });
     for (const text of [getNode(lab, 'lb1').preparation, lab.caveats?.replaced])
