@@ -1,5 +1,7 @@
 // What a routing daemon says about its sessions and its routes.
 
+import type { ConfigStatement } from './statements.ts';
+
 export interface SessionState {
   /** The neighbour's address, or the interface of an unnumbered session. */
   readonly peer: string;
@@ -40,6 +42,15 @@ export interface RoutingState {
   readonly ospfInterfaces: readonly OspfInterfaceState[];
   /** Whether BGP has a valid route to the address. */
   readonly hasRoute: boolean;
+  /** The prefix of that route, if the daemon says. */
+  readonly route?: string | undefined;
+}
+
+/** A statement of a filter that was meant to permit a route, but does not. */
+export interface FilterMistake {
+  readonly statement: ConfigStatement;
+  readonly text: string;
+  readonly hint: string;
 }
 
 /** Asks a routing daemon about its sessions, and about the route to an address. */

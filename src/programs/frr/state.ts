@@ -82,10 +82,12 @@ export const FRR_QUERY: RoutingQuery = {
     const interfaces = Object.entries(parseJsonWithSchema(OSPF_INTERFACES, ospf)?.interfaces ?? {});
     // FRR shows the longest match, which may be the default route.
     const { prefix = '', paths = [] } = parseJsonWithSchema(ROUTE, route) ?? {};
+    const hasRoute = !prefix.endsWith('/0') && paths.some(({ valid }) => valid);
     return {
       sessions: peers.map(([peer, neighbour]) => toSession(peer, neighbour, address)),
       ospfInterfaces: interfaces.map(([name, link]) => toOspfInterface(name, link)),
-      hasRoute: !prefix.endsWith('/0') && paths.some(({ valid }) => valid),
+      hasRoute,
+      ...(hasRoute && { route: prefix }),
     };
   },
 };

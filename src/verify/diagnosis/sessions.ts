@@ -17,12 +17,14 @@ import { isBgp, isOspf, listBfdMembers, listNextHops } from '../../core/model/ro
 import { isInNetwork } from '../../core/net/cidr.ts';
 import { groupBy, listGroups } from '../../core/util/lists.ts';
 import type { Line } from '../../programs/common/lines.ts';
+import { formatConfigLocation } from '../../programs/common/notes.ts';
 import type {
   OspfInterfaceState,
   RoutePolicy,
   RoutingState,
   SessionState,
 } from '../../programs/common/routing-state.ts';
+import { formatStatement } from '../../programs/common/statements.ts';
 import { parseNodeFiles } from '../../programs/common/syntax.ts';
 import { detectProgram, getProgramTitle, getRoutingProgram } from '../../programs/index.ts';
 import { createBfdAction, hasBfdSessions } from '../actions/routing.ts';
@@ -172,15 +174,16 @@ function askBgp(incident: Incident, vip: string, sender: Speaker, receiver: Spea
   // The counts are of all routes. If the receiver accepts every route that is sent, the VIP's is not among them.
   const isFilteredOut =
     outbound.filter && !receiver.state?.hasRoute && outbound.count === receiver.session.inbound.count;
+  const { route } = sender.state;
   if (outbound.count === 0 || isFilteredOut)
-    return askPolicy(sender, outbound, `has the route to ${vip}, but does not announce it`);
+    return askPolicy(incident, sender, outbound, route, `has the route to ${vip}, but does not announce it`);
   const { inbound, invalidRoutes } = receiver.session;
   if (invalidRoutes && !receiver.state?.hasRoute) {
     const [reason, keyword] = INVALID_ROUTES[invalidRoutes];
     return [blame(sender, `the route to ${vip} is announced, but ${receiver.node} rejects it: ${reason}`, keyword)];
   }
   if (inbound.count === 0 || (inbound.filter && !receiver.state?.hasRoute))
-    return askPolicy(receiver, inbound, `receives the route to ${vip}, but discards it`);
+    return askPolicy(incident, receiver, inbound, route, `receives the route to ${vip}, but discards it`);
   if (incident.findRoute(receiver.node, vip) !== '') return [];
   if (receiver.state?.hasRoute)
     return [
@@ -191,8 +194,29 @@ function askBgp(incident: Incident, vip: string, sender: Speaker, receiver: Spea
   ];
 }
 
-function askPolicy(speaker: Speaker, { filter, refusal }: RoutePolicy, effect: string): readonly Suspect[] {
+/** Finds the line of a node's filter that rejects a route by mistake. */
+function findFilterMistake({ lab }: Incident, name: string, filter: string, route: string) {
+  const node = getNode(lab, name);
+  if (!node.routing) return undefined;
+  const program = getRoutingProgram(node.routing.program);
+  const mistake = program.findFilterMistake?.(parseNodeFiles(program, node), filter, route);
+  if (!mistake) return undefined;
+  const { statement, text, hint } = mistake;
+  return { text, hint, source: `${formatConfigLocation(statement.location)}  ${formatStatement(statement)}` };
+}
+
+/** @param route The prefix that the sender has for the VIP, if it is known. */
+function askPolicy(
+  incident: Incident,
+  speaker: Speaker,
+  { filter, refusal }: RoutePolicy,
+  route: string | undefined,
+  effect: string,
+): readonly Suspect[] {
   const text = `${speaker.title} ${effect}`;
+  const mistake = filter && route ? findFilterMistake(incident, speaker.node, filter, route) : undefined;
+  if (mistake && !refusal)
+    return [{ ...blame(speaker, `${text}: ${mistake.text}`), source: mistake.source, hint: mistake.hint }];
   if (!refusal)
     return [filter ? blame(speaker, `${text} because of its filter \`${filter}\``, filter) : blame(speaker, text)];
   const repair = { pattern: '^router bgp .*', replacement: 'no bgp ebgp-requires-policy', keepsLine: true } as const;
