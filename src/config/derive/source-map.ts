@@ -5,15 +5,22 @@ import { areInSeparateClusters, findNodeByAddress, getNode } from '../../core/mo
 import type { UserFile } from '../../core/model/node.ts';
 import { findListenerHints, getRequestKey, type ListenerHint } from '../../core/model/proxy.ts';
 import { findServerNode, formatServerEndpoint } from '../../core/model/proxy-servers.ts';
-import type { SourceDifference, SourceItem, SourceMap, SourceSection } from '../../core/model/source-map.ts';
+import type {
+  SourceAssignment,
+  SourceDifference,
+  SourceItem,
+  SourceMap,
+  SourceSection,
+} from '../../core/model/source-map.ts';
 import { maskConfigFiles } from '../../core/text/mask-config.ts';
-import { Redactor } from '../../core/text/secrets.ts';
+import { maskCredentials, Redactor } from '../../core/text/secrets.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { readFileText, STAND_IN_PATH } from '../../nodes/base/node-config.ts';
 import { tryReadConfigText } from '../../programs/common/files.ts';
 import { parseLines } from '../../programs/common/lines.ts';
 import { type ConfigLocation, toDisplayPath } from '../../programs/common/notes.ts';
 import { type Block, flattenTree } from '../../programs/common/statements.ts';
+import { listAssignments } from '../hosts/assignments.ts';
 import type { ImportedDirector } from '../import/cluster.ts';
 import type { DeriveContext, DerivedProxy } from './context.ts';
 import { compareDirectors, createAnonymizer, createSessionAnonymizer, withoutRoutePreferences } from './differences.ts';
@@ -181,6 +188,17 @@ export function listSourceItems(lab: Lab, context: DeriveContext): readonly Sour
   return uniqueBy(all, JSON.stringify);
 }
 
+function listSourceAssignments({ hosts }: DeriveContext): readonly SourceAssignment[] {
+  return [...hosts].flatMap(([node, host]) => {
+    const assignments = listAssignments(host);
+    const { redact } = new Redactor().scan([...new Set(assignments.map(({ file }) => file.text))]);
+    return assignments.map(({ name, value, file, line }) => {
+      const text = maskCredentials(redact(line.text));
+      return { node, name, value, file: toDisplayPath(file.path), line: line.number, text };
+    });
+  });
+}
+
 /** Builds the source map of a lab, and notes how its directors differ. A derived backup has no files of the user's. */
 export function buildSourceMap(lab: Lab, context: DeriveContext): SourceMap {
   const { directors } = context.cluster;
@@ -207,7 +225,8 @@ export function buildSourceMap(lab: Lab, context: DeriveContext): SourceMap {
   });
   const items = listSourceItems(lab, context);
   const sections = uniqueBy(listSections(trees.flat()), ({ file, line }) => `${file}:${line}`).map(withDisplayPath);
-  const map = { files, items, sections, differences };
+  const assignments = listSourceAssignments(context);
+  const map = { files, items, sections, differences, ...(assignments.length > 0 && { assignments }) };
   noteDifferences(map, context);
   return map;
 }

@@ -465,6 +465,8 @@ export function readHost(path: string) {
     /** At Debian's path or Red Hat's. */
     vsftpdConf: findHostFile(folder, VSFTPD_CONF) ?? findHostFile(folder, '/etc/vsftpd/vsftpd.conf'),
     bootCommands,
+    /** The files that those commands and the hooks of the interfaces use. */
+    startedFiles: started,
     /** Those commands and the hooks of the interfaces, with the text of the files that they use. */
     bootCode,
     scriptedRoutes: listScriptedRoutes(bootCode),

@@ -23,6 +23,19 @@ export interface SourceDifference extends SourceLine {
   readonly text: string;
 }
 
+/** A value that a node's kernel has been given. */
+export interface Assignment {
+  /** `address`, `gateway` or the name of a sysctl. */
+  readonly name: string;
+  readonly value: string;
+}
+
+/** A line of a host's folder that makes an assignment at boot. */
+export interface SourceAssignment extends SourceLine, Assignment {
+  /** Without secrets. */
+  readonly text: string;
+}
+
 export interface SourceFile {
   readonly path: string;
   /** Without secrets. */
@@ -39,5 +52,6 @@ export interface SourceMap {
   readonly files: readonly SourceFile[];
   readonly items: readonly SourceItem[];
   readonly sections?: readonly SourceSection[];
+  readonly assignments?: readonly SourceAssignment[];
   readonly differences: readonly SourceDifference[];
 }

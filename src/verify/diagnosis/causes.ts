@@ -1,3 +1,4 @@
+import type { Assignment } from '../../core/model/source-map.ts';
 import type { SettingDifference, SettingTopic } from '../../programs/common/generated-files.ts';
 
 /** The kinds of cause that a diagnosis can name. */
@@ -73,6 +74,8 @@ export interface Suspect extends Omit<SettingDifference, 'cause'> {
   readonly isUncertain?: boolean;
   /** See `Diagnosis`. */
   readonly source?: string | undefined;
+  /** The value in the kernel that is at fault, by which its line in a host's folder is found. */
+  readonly assignment?: Assignment | undefined;
   /** For a route: the address that it should reach. */
   readonly destination?: string;
   /** For a route: its gateway, if that does not answer. */

@@ -59,7 +59,8 @@ export function askWrongDirector(
   const gateway = getNodeAddresses(getNode(lab, to)).find((address) => route.includes(` via ${address} `));
   if (gateway !== undefined) {
     const text = `the route to ${dst} leads to ${gateway}, ${to}'s own address, which does not move to ${owner}`;
-    return [{ cause: 'route', node: from, destination: dst, text, keywords: [gateway] }];
+    const assignment = { name: 'gateway', value: gateway };
+    return [{ cause: 'route', node: from, destination: dst, text, keywords: [gateway], assignment }];
   }
   const gatewayInstance = lab.vrrp.find(({ addresses }) =>
     addresses.some(({ address }) => route.includes(` via ${address} `)),

@@ -51,9 +51,8 @@ export interface NodeSnapshot {
 /** What is known about a node that a fault has taken down. */
 export type OfflineSnapshot = Omit<NodeSnapshot, 'output'>;
 
-type Settings = Iterable<
-  [cause: Cause, text: string, details?: Pick<Suspect, 'scope' | 'correction' | 'mayBeNeeded' | 'chain' | 'source'>]
->;
+type Details = Pick<Suspect, 'scope' | 'correction' | 'mayBeNeeded' | 'chain' | 'source' | 'assignment'>;
+type Settings = Iterable<[cause: Cause, text: string, details?: Details]>;
 
 /** Returns the configuration that the lab would generate for a node without custom files or scripts. */
 function buildReferenceConfig(lab: Lab, { keepalived: _, isBlank: __, ...node }: LabNode): NodeConfig {
@@ -266,7 +265,8 @@ function* inspectAddresses(lab: Lab, node: LabNode, reference: NodeConfig, snaps
       const details = correct(description, formatAddAddress(wanted), formatRemoveAddress(wanted), ...keywords);
       const remark = other ? `, and ${other.device} has ${other.address} instead` : '';
       const text = replaced?.text ?? `the kernel is missing ${label}${remark}`;
-      yield ['address', text, { scope, ...details, ...(replaced && { source: replaced.source }) }];
+      const assignment = other && { name: 'address', value: other.address };
+      yield ['address', text, { scope, assignment, ...details, ...(replaced && { source: replaced.source }) }];
     }
   }
   // The subnet of a stray address, such as that of a Docker bridge, attracts packets for others.
@@ -296,6 +296,7 @@ function* compareAddress(node: LabNode, { label, scope, wanted, rows }: Configur
     const undo = `${formatAddAddress(actual)} && ${formatRemoveAddress(wanted)}`;
     const details = {
       scope,
+      assignment: { name: 'address', value: actual.address },
       ...correct(`change the address to ${formatAddress(wanted)}`, apply, undo, wanted.address),
     };
     if (belongsOnLoopback && isOnInterface(actual))
@@ -321,13 +322,10 @@ function formatRemoveAddress(row: AddressRow): string {
   return `ip addr del ${formatAddress(row)}`;
 }
 
-function correctByRemoval(row: AddressRow) {
-  return correct(
-    `remove ${row.address} from ${row.device}`,
-    formatRemoveAddress(row),
-    formatAddAddress(row),
-    row.address,
-  );
+function correctByRemoval(row: AddressRow): Details {
+  const description = `remove ${row.address} from ${row.device}`;
+  const details = correct(description, formatRemoveAddress(row), formatAddAddress(row), row.address);
+  return { ...details, assignment: { name: 'address', value: row.address } };
 }
 
 /** zebra gives this address to the peer on every unnumbered link. */
@@ -366,17 +364,19 @@ function* inspectRoutes(lab: Lab, node: LabNode, reference: NodeConfig, { output
   const mayHaveVirtualRoutes = /_routes|include|notify/.test(readFileText(node.keepalived));
   for (const { to, route, line } of actual) {
     const own = wanted.find((one) => one.to === to);
+    const gateway = / via (\S+)/.exec(route)?.[1];
+    const assignment = gateway === undefined ? undefined : { name: 'gateway', value: gateway };
     // The gateways of a multipath route follow on further lines.
     if (own?.via && !line.includes(` via ${own.via} `)) {
       const replacement = `${to} via ${own.via}`;
       const apply = `ip route del ${route}; ${formatAddRoute(replacement)}`;
       const details = correct(`change the route to ${replacement}`, apply, '', 'route', route.split(' ')[2] ?? '');
       const origin = lab.sourceMap ? '' : ' of the lab file';
-      yield ['route', `the route "${route}" replaces ${replacement}${origin}`, details];
+      yield ['route', `the route "${route}" replaces ${replacement}${origin}`, { ...details, assignment }];
     } else if (!own && !generated.some((word) => toSubnet(word, word) === to) && !mayHaveVirtualRoutes) {
       const destination = to.replace(/\/(32|128)$/, '');
       const details = correct('delete that route', `ip route del ${route}`, '', 'route', destination);
-      yield ['route', `the route "${route}" ${describeExtraSetting(lab)}`, details];
+      yield ['route', `the route "${route}" ${describeExtraSetting(lab)}`, { ...details, assignment }];
     }
   }
   for (const { to, via } of wanted.filter((one) => one.via && !actual.some((route) => route.to === one.to))) {
@@ -452,7 +452,11 @@ function* inspectSysctls(lab: Lab, node: LabNode, reference: NodeConfig, snapsho
     const scope = /\.(conf|ip_forward)/.test(name) && key !== 'send_redirects' ? `IPv${name.charAt(7)}` : undefined;
     const claimsVip = /^arp_(ignore|announce)$/.test(key) && value === '0';
     const hint = claimsVip && { hint: `set it to ${wanted}, so that ARP does not lead to this node for a VIP` };
-    yield [SYSCTL_CAUSES[key] ?? 'sysctl', `${name} is ${value}`, { scope, ...hint, ...details }];
+    yield [
+      SYSCTL_CAUSES[key] ?? 'sysctl',
+      `${name} is ${value}`,
+      { scope, assignment: { name, value }, ...hint, ...details },
+    ];
   }
   for (const family of [4, 6]) {
     const prefix = `net.ipv${family}.fib_multipath_hash`;
@@ -489,7 +493,14 @@ export function compareOwnSysctls(lab: Lab, node: string, snapshots: readonly No
     if (value === undefined || value === usual) return [];
     const set = (to: string) => `sysctl -qw '${name}=${to}'`;
     const details = correct(`set ${name}=${usual}`, set(usual), set(value), name.replace(/.*\./, ''));
-    return { cause: 'own-sysctl', node, text: `${name} is ${value}`, mayBeNeeded: true, ...details };
+    return {
+      cause: 'own-sysctl',
+      node,
+      text: `${name} is ${value}`,
+      mayBeNeeded: true,
+      assignment: { name, value },
+      ...details,
+    };
   });
 }
 

@@ -71,7 +71,7 @@ function askNextHop(incident: Incident, node: string, destination: string, sourc
   const isOnLink = silent === destination;
   const nextHop = isOnLink ? 'a link on which it' : `${silent}, which`;
   const text = `the route to ${destination} leads to ${nextHop} does not answer ARP`;
-  const gateway = isOnLink ? {} : { silentGateway: silent };
+  const gateway = isOnLink ? {} : { silentGateway: silent, assignment: { name: 'gateway', value: silent } };
   const hint = isOnLink ? undefined : adviseOnFixedGateway(incident, silent);
   return [
     ...askOwner(incident, silent),
@@ -99,7 +99,8 @@ export function blameRoute(incident: Incident, node: string, destination: string
   if (isDirect && findInventedMachine(incident.lab, node)) return [];
   const text = `packets to ${destination} take the route "${route}"`;
   const [gateway = route.replace(/ .*/, '')] = listGateways(route);
-  return [{ cause: 'route', node, destination, text, keywords: [gateway] }];
+  const assignment = isDirect ? undefined : { name: 'gateway', value: gateway };
+  return [{ cause: 'route', node, destination, text, keywords: [gateway], assignment }];
 }
 
 /** Why does the node that should have an address not answer for it? */

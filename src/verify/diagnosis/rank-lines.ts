@@ -334,10 +334,26 @@ export function describeLineChange(lineChange: LineChange): Suspect & { readonly
   return blame(`${statement}${contrast}`, `change ${range} to ${quote(added)}`);
 }
 
-/** Returns where the user made a setting. Of the lines with its keywords, that is the one most like it. */
-export function findSourceLine(
+/** Returns where the user made a setting. */
+export function findSourceLine(lab: Lab, suspect: Suspect): string | undefined {
+  const { node, assignment } = suspect;
+  if (!assignment) return findKeywordLine(lab, suspect, []);
+  const known = (lab.sourceMap?.assignments ?? []).filter((one) => one.node === node);
+  const matches = known.filter(({ name, value }) => name === assignment.name && value === assignment.value);
+  const last = matches.at(-1);
+  // In the files whose assignments are known, a line with similar words sets something else.
+  const readFiles = known.map(({ file }) => file);
+  if (!last) return findKeywordLine(lab, suspect, readFiles);
+  // A sysctl keeps its last value, but several lines with one address may be about different devices or routes.
+  const isAmbiguous = matches.length > 1 && ['address', 'gateway'].includes(assignment.name);
+  return isAmbiguous ? undefined : `${last.file}:${last.line}  ${last.text}`;
+}
+
+/** Of the lines with a setting's keywords, returns the one most like it. */
+function findKeywordLine(
   lab: Lab,
   { node: name, text, correction, setting, keywords: own, scope }: Suspect,
+  skippedFiles: readonly string[],
 ): string | undefined {
   const node = lab.nodes.find((one) => one.name === name);
   const keywords =
@@ -350,12 +366,14 @@ export function findSourceLine(
   const wanted = tokenize(text);
   const scoreOverlap = (text = '') => sum(tokenize(text).map((word) => (wanted.includes(word) ? 1 : -0.1)));
   const scoreLine = ({ text, parent }: Line) => scoreOverlap(text) + scoreOverlap(parent?.text) / 2;
-  const candidates = listNodeTexts(lab, node).flatMap((file) =>
-    file.lines.flatMap((line) => (matches(line.text) ? { file, line } : [])),
-  );
+  const files = listNodeTexts(lab, node).filter((file) => !skippedFiles.includes(file.name));
+  const candidates = files.flatMap((file) => file.lines.flatMap((line) => (matches(line.text) ? { file, line } : [])));
   const isOfService = createServiceLineTest(lab, scope ? [scope] : []);
-  const ofService = candidates.filter(({ file, line }) => isOfService({ file: file.name, line: line.number }));
-  const [best] = (ofService.length > 0 ? ofService : candidates)
+  const isOfInstance = (line: Line) => listAncestors(line).some(({ text }) => text === `vrrp_instance ${scope} {`);
+  const inScope = candidates.filter(
+    ({ file, line }) => isOfService({ file: file.name, line: line.number }) || isOfInstance(line),
+  );
+  const [best] = (inScope.length > 0 ? inScope : candidates)
     .reverse()
     .sort((a, b) => scoreLine(b.line) - scoreLine(a.line));
   if (best) return formatSource(best.file, best.line);
