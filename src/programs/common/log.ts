@@ -1,6 +1,7 @@
 // What programs report in a node's log, in terms that do not depend on their wording.
 
 import type { LabNode } from '../../core/model/node.ts';
+import type { ConfigLocation } from './notes.ts';
 
 export interface LogEvent {
   /**
@@ -61,6 +62,8 @@ export interface ConfigWarning {
   readonly mayNeedOtherBuild?: true;
   /** Set if the line ends its block unintentionally, which causes the warnings about the lines after it. */
   readonly endsBlock?: boolean;
+  /** The line that it is about, if the message names none. */
+  readonly location?: ConfigLocation;
   /** A name that several instances have. The program runs only the first of them. */
   readonly duplicateInstance?: string;
   /** Set if it disables or ignores something that an instance tracks. */

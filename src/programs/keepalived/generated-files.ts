@@ -59,7 +59,8 @@ function compareBlocks(
     const instead = extra.find((b) => b.cause === cause);
     const absence = `keepalived.conf has ${instead ? `${instead.title} but ` : ''}no ${title}`;
     if (!block) return [{ cause, scope, text: absence, setting: { keyword: title.replace(/ .*/, '') } }];
-    const evidence = `The setting belongs to ${title} in keepalived.conf`;
+    // The line may be in an outer block, from which this one inherits it.
+    const evidence = `The setting applies to ${title}`;
     const differences = (Object.keys(settings) as SettingTopic[]).flatMap((cause) =>
       Object.entries(settings[cause] ?? {}).flatMap(([keyword, value]): readonly SettingDifference[] => {
         const own = block.settings[cause]?.[keyword];
@@ -68,11 +69,18 @@ function compareBlocks(
         const text = describeDifference(keyword, own, value, keywords);
         // Differences are recorded, and a password must not be.
         const setting = { keyword, value: keyword === 'auth_pass' ? undefined : own };
-        return text ? [{ cause, text, evidence, setting }] : [];
+        const [wrongPeer] = keyword === 'unicast_peer' ? listWrongPeers(own, value) : [];
+        return text ? [{ cause, text, evidence, setting, ...(wrongPeer && { keywords: [wrongPeer] }) }] : [];
       }),
     );
     return [...differences, ...compareBlocks(block.children ?? [], children, keywords)].map((s) => ({ ...s, scope }));
   });
+}
+
+/** Each peer has a line of its own, without the keyword. */
+function listWrongPeers(actual: SettingValue, expected: SettingValue): readonly string[] {
+  const split = (peers: SettingValue) => (peers ? String(peers).split(', ') : []);
+  return split(actual).filter((peer) => !split(expected).includes(peer));
 }
 
 function describeDroppedVip(keyword: string): SettingDifference {

@@ -1,5 +1,6 @@
 import type { LabNode } from '../../core/model/node.ts';
 import { formatList } from '../../core/text/format.ts';
+import { didYouMean } from '../../core/text/suggest.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { listLineOrigins } from '../common/line-markers.ts';
 import type { ConfigLog, ConfigWarning } from '../common/log.ts';
@@ -197,6 +198,18 @@ function explainDuplicateInstance(warning: string): Pick<ConfigWarning, 'hint' |
   return { duplicateInstance, hint: 'keepalived ignores this whole instance; give it a name of its own, or remove it' };
 }
 
+/** keepalived reports a member of a sync group that is no instance after it has read the file, and so without a line. */
+function explainUnknownMember(node: LabNode, warning: string): Pick<ConfigWarning, 'hint' | 'location'> | undefined {
+  const [, member, group] = /Virtual router (\S+) specified in sync group (\S+) doesn't exist/.exec(warning) ?? [];
+  if (member === undefined) return undefined;
+  const tree = parseNodeFiles(KEEPALIVED_SYNTAX, node);
+  const { block = [] } = findStatements(tree, 'vrrp_sync_group').find(({ tokens }) => tokens[1] === group) ?? {};
+  const statement = flattenTree(findStatements(block, 'group')).find(({ tokens }) => tokens.includes(member));
+  if (!statement) return undefined;
+  const instances = findStatements(tree, 'vrrp_instance').flatMap(({ tokens }) => tokens[1] ?? []);
+  return { location: statement.location, hint: `no vrrp_instance has that name${didYouMean(member, instances)}` };
+}
+
 function describeWarning(node: LabNode, message: string): ConfigWarning {
   const misreading = findMisreading(node, message);
   // keepalived may also ignore the rest of that line, and warns of it separately.
@@ -215,6 +228,7 @@ function describeWarning(node: LabNode, message: string): ConfigWarning {
     ...explainSlashComment(node, message),
     ...explainInvalidUser(node, message),
     ...explainDuplicateInstance(message),
+    ...explainUnknownMember(node, message),
     concernsTracker: /\btrack(ed)?[ _](script|file|process|interface)\b/.test(message),
     // Logged for a script of any kind (lib/notify.c).
     unexecutableScript: /script '([^']+)' is not executable/.exec(message)?.[1],

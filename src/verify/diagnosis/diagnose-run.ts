@@ -1,14 +1,19 @@
 import type { CheckResult, Diagnosis } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
+import { getNode } from '../../core/model/lookup.ts';
+import { KEEPALIVED } from '../../core/model/step.ts';
 import { REPLACEMENT_NOTE } from '../../core/model/user-files.ts';
 import { formatList } from '../../core/text/format.ts';
 import { groupBy } from '../../core/util/lists.ts';
+import { formatConfigLocation } from '../../programs/common/notes.ts';
+import { getConfigLog } from '../analysis/logs.ts';
 import { findDifferingLine } from '../analysis/service-lines.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
 import { EntryLog, Recording } from '../recording/recording.ts';
 import type { SavedRun } from '../recording/saved-run.ts';
 import { isObservation, type SearchResult, type Suspect, type Symptom } from './causes.ts';
 import { describeEvents } from './clues.ts';
+import { withOwnFileName } from './file-names.ts';
 import { askFollowUps } from './follow-ups/index.ts';
 import { Incident, SEARCH_ACTION_NAME, SNAPSHOT_ACTION_NAME } from './incident.ts';
 import { findSuspectedPart } from './invented-cause.ts';
@@ -143,9 +148,18 @@ function diagnoseWarnings(lab: Lab, incident: Incident): Diagnosis {
   const quoted = warned.filter((node) => entries.some((one) => one.startsWith(`${node}: `) && one.includes(text)));
   const nodes = quoted.length > 0 ? quoted : warned;
   const explanation = about?.explanation ? `: ${about.explanation}` : '';
-  const summary = `On ${formatList(nodes)}, loading the configuration gave the warning "${first}"${explanation}.`;
-  const source = listCitedLines(lab, nodes, first)[0]?.source;
+  const ending = explanation.endsWith('?') ? '' : '.';
+  const summary = `On ${formatList(nodes)}, loading the configuration gave the warning "${first}"${explanation}${ending}`;
+  const source = listCitedLines(lab, nodes, first)[0]?.source ?? findWarnedLine(lab, incident, nodes, first);
   return { cause: 'configuration', nodes, summary, ...(source && { source }), evidence: [actual], fix: '' };
+}
+
+/** Quotes the line that a warning of keepalived is about, although it has no line number. */
+function findWarnedLine(lab: Lab, incident: Incident, [node]: readonly string[], message: string): string | undefined {
+  if (node === undefined) return undefined;
+  const { warnings } = getConfigLog(KEEPALIVED).read(getNode(lab, node), incident.readLog(node));
+  const location = warnings.find((warning) => warning.message === message)?.location;
+  return location && listCitedLines(lab, [node], formatConfigLocation(location))[0]?.source;
 }
 
 /** Lists the lines of these nodes' files that a program's output names. */
@@ -245,9 +259,11 @@ export function toDiagnosis(lab: Lab, all: readonly Symptom[], found?: SearchRes
   }
   const listNodes = (own: readonly Suspect[], others: readonly string[] = []) =>
     [...new Set([...own.map(({ node }) => node), ...others])].sort();
-  const sentences = [...groupBy(suspects, ({ text }) => text)].map(
-    ([text, own]) => `On ${formatList(listNodes(own))}, ${text}.`,
-  );
+  const sentences = [...groupBy(suspects, ({ text }) => text)].map(([text, own]) => {
+    const nodes = listNodes(own);
+    const isAboutLine = own.some(({ cause }) => cause === 'line');
+    return `On ${formatList(nodes)}, ${isAboutLine ? text : withOwnFileName(lab, nodes, text)}.`;
+  });
   const [quote, ...quotes] = new Set([
     ...suspects.flatMap(({ evidence }) => evidence ?? []),
     ...(found?.evidence ?? []),

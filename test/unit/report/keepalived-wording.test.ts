@@ -64,6 +64,12 @@ it('says that an instance whose name is taken is ignored', () => {
   expect(warning?.duplicateInstance).toBe('web');
 });
 
+it('suggests the instance that a sync group means', () => {
+  const conf = `vrrp_sync_group G {\n  group {\n    FRONTT\n  }\n}\n${renderInstance(100)}`;
+  const warning = readWarning(conf, "Virtual router FRONTT specified in sync group G doesn't exist - ignoring");
+  expect(warning?.hint).toBe('no vrrp_instance has that name; did you mean "FRONT"?');
+});
+
 it('names the block that is never closed', () => {
   const conf = renderVirtualServer().trimEnd().slice(0, -1);
   const warning = readWarning(conf, "There are 1 missing '}'s or extra '{'s");
