@@ -25,7 +25,7 @@ import {
 import { modes } from '../../core/modes/index.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import type { IcmpPacket, Packet, SctpPacket, TcpPacket } from '../../core/net/packet.ts';
-import { uniqueBy } from '../../core/util/lists.ts';
+import { groupBy, uniqueBy } from '../../core/util/lists.ts';
 import { memoize } from '../../core/util/memoize.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { formatFrameCitation } from '../recording/frame-citations.ts';
@@ -380,7 +380,12 @@ export function readRequests<Result extends RequestResult>(
   if (!oneWay && identifiesServer && batch.requests.every(({ source }) => source)) return batch.requests;
   const packets = recording.packets(batch);
   const { hops, arrivals } = traceService(recording, service, packets);
-  const arrivalsByKey = new Map(oneWay || !identifiesServer ? arrivals.map((hop) => [getFlowKey(hop.frame), hop]) : []);
+  const arrivalsByKey = groupBy(oneWay || !identifiesServer ? arrivals : [], ({ frame }) => getFlowKey(frame));
+  // Datagrams can have the same payload, as the queries for one name do.
+  const findArrival = (packet: TransportPacket) => {
+    const alike = arrivalsByKey.get(getFlowKey(packet));
+    return alike?.findLast(({ origin }) => origin === packet) ?? alike?.at(-1);
+  };
   // Built-in servers confirm each one-way datagram. For custom containers, its arrival at the interface counts.
   const receipts = new Set(packets.filter((p) => p.kind === 'receipt').map(getFlowKey));
   const sent = hops.flatMap(({ from, frame }) =>
@@ -393,7 +398,7 @@ export function readRequests<Result extends RequestResult>(
     const i = sent.findIndex((p) => p.srcPort === request.port);
     const [packet] = i < 0 ? [] : sent.splice(i, 1);
     const source = request.source || (packet?.src ?? '');
-    const arrival = packet && arrivalsByKey.get(getFlowKey(packet));
+    const arrival = packet && findArrival(packet);
     const isReceived = arrival && (service.hasCustomServers || receipts.has(getFlowKey(arrival.frame)));
     if (oneWay && !isReceived) return { ...request, ok: false, status: 0 };
     // A proxy on the director has passed on the endpoints that its backend saw.

@@ -43,6 +43,15 @@ describe('completing requests from the capture', () => {
     expect(read(service, packets).map((r) => (r.status === 200 ? r.server : 'lost'))).toEqual(servers),
   );
 
+  it('tells queries with the same payload apart', () => {
+    const query = (from: string, to: string, srcPort: number) => ({ ...datagram(from, to, 'query'), srcPort });
+    const packets = [query('client', 'lb', 1), query('lb', 'a', 1), query('client', 'lb', 2), query('lb', 'b', 2)];
+    const batch = buildServedBatch('cc');
+    const requests = batch.requests.map((request, i) => ({ ...request, port: i + 1 }));
+    const dns: VirtualService = { ...web, protocol: 'udp', app: 'dns', hasCustomServers: true };
+    expect(read(dns, packets, { ...batch, requests }).map((r) => r.server)).toEqual(['a', 'b']);
+  });
+
   it('names the server only if responses do not', () => {
     const packets = [
       syn('client', 'lb', { srcPort: 1, seq: 5 }),
