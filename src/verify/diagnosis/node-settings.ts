@@ -306,7 +306,8 @@ function* compareAddress(node: LabNode, { label, scope, wanted, rows }: Configur
   } else if (belongsOnLoopback) {
     const extra = rows.find(isOnInterface);
     const text = `${label} is configured on ${rows.map(({ device }) => device).join(' and ')} instead of only on lo`;
-    if (extra) yield ['duplicate-address', text, { scope, ...correctByRemoval(extra) }];
+    // The line that puts the address on lo is right, so the address alone does not identify the wrong one.
+    if (extra) yield ['duplicate-address', text, { scope, ...correctByRemoval(extra), assignment: undefined }];
   }
 }
 

@@ -56,6 +56,12 @@ it('cites the unit that passes a mistyped VIP to a script', () => {
   );
 });
 
+it('cites the line that puts a VIP on a link, and not the one for lo', () => {
+  const files = { ...DR_HOSTS, 'web1/etc/rc.local': '#!/bin/sh\nip addr add 10.7.0.100/32 dev ens4\n' };
+  const state = { addresses: '1: lo    inet 10.7.0.100/32\n2: ens4    inet 10.7.0.100/32' };
+  expect(citeState(files, 'web1', state, 'instead of only on lo')).toContain('web1/etc/rc.local:2  ');
+});
+
 const formatWrite = (value: number) => `echo "${value}" > /proc/sys/net/ipv4/conf/all/arp_ignore`;
 
 it.each([
