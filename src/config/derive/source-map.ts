@@ -192,9 +192,9 @@ function listSourceAssignments({ hosts }: DeriveContext): readonly SourceAssignm
   return [...hosts].flatMap(([node, host]) => {
     const assignments = listAssignments(host);
     const { redact } = new Redactor().scan([...new Set(assignments.map(({ file }) => file.text))]);
-    return assignments.map(({ name, value, file, line }) => {
+    return assignments.map(({ file, line, ...assignment }) => {
       const text = maskCredentials(redact(line.text));
-      return { node, name, value, file: toDisplayPath(file.path), line: line.number, text };
+      return { ...assignment, node, file: toDisplayPath(file.path), line: line.number, text };
     });
   });
 }

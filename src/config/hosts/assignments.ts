@@ -6,7 +6,7 @@ import { uniqueBy } from '../../core/util/lists.ts';
 import { type Line, listLines } from '../../programs/common/lines.ts';
 import { findHostFile, type HostFile } from './folder.ts';
 import type { Host } from './host.ts';
-import type { HostInterface } from './network.ts';
+import type { HostInterface, HostRoute } from './network.ts';
 
 export interface HostAssignment extends Assignment {
   readonly file: HostFile;
@@ -88,9 +88,13 @@ function locateSettings({ addresses, routes }: HostInterface, file: HostFile): r
     candidates
       .filter(({ text }) => listAddressTexts(text).includes(value))
       .map((line) => ({ name, value, file, line }));
+  const locateGateway = ({ to, via }: HostRoute) =>
+    locate('gateway', via.text, gatewayLines).map((one) =>
+      to === 'default' ? { ...one, isDefault: true as const } : one,
+    );
   return [
     ...addresses.flatMap(({ address }) => locate('address', address.text, lines)),
-    ...routes.flatMap(({ via }) => locate('gateway', via.text, gatewayLines)),
+    ...routes.flatMap(locateGateway),
   ];
 }
 

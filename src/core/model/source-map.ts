@@ -28,6 +28,8 @@ export interface Assignment {
   /** `address`, `gateway` or the name of a sysctl. */
   readonly name: string;
   readonly value: string;
+  /** Set for a gateway that a network file gives to the default route. */
+  readonly isDefault?: true;
 }
 
 /** A line of a host's folder that makes an assignment at boot. */

@@ -1,13 +1,16 @@
 // Asks the node at which a packet has ended, in a fixed order. The first answer is the cause, and the others are tried after it.
 
 import { findInventedMachine } from '../../core/model/invented-parts.ts';
+import type { Lab } from '../../core/model/lab.ts';
 import {
   findNodeByAddress,
   findVrrpInstanceByAddress,
+  getAddressFamily,
   getNode,
   getRoutingDomains,
   hasVrrpPeer,
   listServices,
+  listVrrpAddresses,
 } from '../../core/model/lookup.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { formatFirstItems } from '../../core/text/format.ts';
@@ -51,7 +54,7 @@ function askNextHop(incident: Incident, node: string, destination: string, sourc
   if (route === '')
     return [
       ...followAnnouncements(incident, destination, node),
-      { ...suspect, text: `there is no route to ${destination}` },
+      { ...suspect, ...explainMissingRoute(incident.lab, node, destination) },
     ];
   // A network prefix on lo makes all of its addresses local.
   if (/^(blackhole|unreachable|prohibit|local \S+\/)/.test(route))
@@ -77,6 +80,18 @@ function askNextHop(incident: Incident, node: string, destination: string, sourc
     ...askOwner(incident, silent),
     { ...suspect, ...gateway, ...(hint && { hint }), text, keywords: ['route', silent] },
   ];
+}
+
+/** The lab gives a server no default route through a gateway that no host has, so the kernel does not show that mistake. */
+export function explainMissingRoute(lab: Lab, node: string, destination: string): Pick<Suspect, 'text' | 'assignment'> {
+  const text = `there is no route to ${destination}`;
+  const own = (lab.sourceMap?.assignments ?? []).filter((one) => one.node === node && one.isDefault);
+  const [gateway, other] = own.filter(({ value }) => getAddressFamily(value) === getAddressFamily(destination));
+  if (!gateway || other || getNode(lab, node).kind !== 'realserver') return { text };
+  const { name, value } = gateway;
+  const floating = [...listVrrpAddresses(lab), ...listServices(lab).map(({ vip }) => vip)];
+  if (findNodeByAddress(lab, value) || floating.includes(value)) return { text };
+  return { text: `${text}: none of the given hosts has ${value}, the default gateway`, assignment: { name, value } };
 }
 
 /** Returns a hint if a gateway is the own address of a director that has a backup. */

@@ -8,6 +8,7 @@ import { readLab } from '../../../src/config/read.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import type { Suspect } from '../../../src/verify/diagnosis/causes.ts';
 import { listNodeSuspects, type NodeSnapshot } from '../../../src/verify/diagnosis/node-settings.ts';
+import { explainMissingRoute } from '../../../src/verify/diagnosis/questions.ts';
 import { findSourceLine } from '../../../src/verify/diagnosis/rank-lines.ts';
 import { DR_HOSTS, type Files, formatInterface, NAT_HOSTS, writeFiles } from '../../support/host-folders.ts';
 
@@ -103,4 +104,19 @@ it.each([
     assignment: { name: 'gateway', value: '10.7.1.9' },
   });
   expect(source?.split('  ')[0]).toBe(line && `web2/${path}:${line}`);
+});
+
+it.each([
+  [
+    '10.7.1.9',
+    ': none of the given hosts has 10.7.1.9, the default gateway',
+    'web2/etc/network/interfaces:4  gateway 10.7.1.9',
+  ],
+  ['10.7.1.1', '', undefined],
+])('explains a missing route by the gateway %s only if no host has it', (gateway, reason, source) => {
+  const interfaces = formatInterface('eth0', '10.7.1.22/24', `gateway ${gateway}`);
+  const lab = load({ ...NAT_HOSTS, 'web2/etc/rc.local': undefined, 'web2/etc/network/interfaces': interfaces });
+  const suspect: Suspect = { cause: 'route', node: 'web2', ...explainMissingRoute(lab, 'web2', '198.51.100.10') };
+  expect(suspect.text).toBe(`there is no route to 198.51.100.10${reason}`);
+  expect(cite(lab, suspect)).toBe(source);
 });
