@@ -32,7 +32,7 @@ const EXPECTED: Record<string, readonly [code: number, result: RegExp, diagnosis
   'dns-on-directors': [0, /^passed failover.outage 10.60.0.100:53:/m],
   'dns-other-address': [1, /^failed failover.outage web: .*NOERROR with other records/m],
   'dns-own-zone-only': [0, /^passed service.integrity names/m],
-  'dns-server-lacks-zone': [1, /^failed service.responds dns: .*NXDOMAIN/m],
+  'dns-server-lacks-zone': [1, /^failed service.responds dns: .*NXDOMAIN from rs2/m],
   'drain-by-command': [0, /^measured fault.connections web: .*after: lb2 ×200;/m],
   'drain-leaves-traffic': [1, /^failed fault.connections web: .*still gets traffic/m, /local-preference 0/],
   'ecmp-mh-fallback-restart': [1, /^failed scheduler.table web: .* of 250 clients get another server/m],

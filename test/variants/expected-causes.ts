@@ -12,7 +12,7 @@ export const EXPECTED_CAUSES: Readonly<Record<string, RegExp>> = {
   'cluster/backup-wrong-certificate': /On lb2, port 443 presents the certificate in \S+site.pem.* lb.conf:7/,
   'cluster/certificate-declared-host': /haproxy.cfg:7 +bind/,
   'cluster/dns-other-address': /On lb2, .*10.9.9.99.* lb1 has .*10.1.1.10/,
-  'cluster/dns-server-lacks-zone': /On rs2, the name server replies NXDOMAIN/,
+  'cluster/dns-server-lacks-zone': /On rs2, the server responds with NXDOMAIN/,
   'cluster/ecmp-mh-fallback-restart': /On lb1, the restart has added rs1 with weight 0/,
   'cluster/ecmp-mh-order': /listed as rs3, rs2, rs1.* lb2.conf:6/,
   'cluster/ecmp-persistence': /switch spreads a client's connections/,
