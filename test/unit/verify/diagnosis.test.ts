@@ -20,6 +20,7 @@ import {
   routeEntry,
   tableEntry,
   tcpPacket,
+  udpPacket,
   vrrpPacket,
 } from '../../support/recording.ts';
 
@@ -154,6 +155,34 @@ it('blames a reply through the backup on a split election, not on the route to t
       nodes: { lb2: { conf: ['virtual_router_id 51', 'virtual_router_id 52'] } },
     }),
   ).toEqual([expect.stringMatching(/^On lb2, keepalived.conf has virtual_router_id 52/)]));
+
+it('finds the name server that has sent an error in the capture, if the check names none', () => {
+  const lab = labFromYaml(`lab: x
+segments: { lan: 10.0.0.0/24 }
+nodes:
+  c: { kind: client, lan: 10.0.0.9 }
+  lb1: { kind: director, lan: 10.0.0.1 }
+  rs: { kind: realserver, lan: 10.0.0.3 }
+  rs2: { kind: realserver, lan: 10.0.0.4 }
+services:
+  web: { vip: 10.0.0.100, port: 53, protocol: udp, app: dns, mode: dr, reals: { rs: 1, rs2: 1 } }
+scenario: [contract: web]
+`);
+  const respond = (node: string, rcode: number) =>
+    udpPacket(10, {
+      srcMac: getNode(lab, node).interfaces[0]?.mac ?? '',
+      dstMac: getMac('c'),
+      src: '10.0.0.100',
+      dst: '10.0.0.9',
+      srcPort: 53,
+      payload: Buffer.from([0, 1, 0x80, rcode]),
+    });
+  const nodes = { rs2: { addresses: '1: lo    inet 10.0.0.100/32\n2: eth0    inet 10.0.0.4/24' } };
+  const packets = [respond('rs', 0), respond('rs2', 3)];
+  expect(summarize({ lab, nodes, packets, result: { actual: 'NXDOMAIN' } })).toEqual([
+    'On rs2, the name server replies NXDOMAIN to the query that rs answers, and it stays in service.',
+  ]);
+});
 
 it('names the server that responds with an error', () =>
   expect(summarize({ packets: [], result: { id: 'service.servers', about: { errorStatuses: { rs: 403 } } } })).toEqual([
