@@ -98,11 +98,17 @@ function withObstacles(definitions: readonly Definition[], errors: LabErrors, co
   }
   const needsInstance = ({ section, value }: Definition) =>
     section === 'snat' || (value && 'mode' in value && context.cluster.directors.length > 1);
-  for (const user of optional.filter((one) => needsInstance(one) && !hasError(one))) {
-    const instance = listAddresses(user, context)
-      .map((address) => listUsers('vrrp', address))
-      // Of several instances with the same address, one is enough to move it.
-      .find((instances) => instances.length > 0 && instances.every(hasError))?.[0];
+  const omittedInstances = definitions.filter(({ section, obstacle }) => section === 'vrrp' && obstacle);
+  const omittedByAddress = groupByEach(omittedInstances, (instance) => listAddresses(instance, context));
+  const findUntestedInstance = (user: Definition, address: string) => {
+    const instances = listUsers('vrrp', address);
+    // The model has not seen an omitted instance, so its own error would say that nothing announces the address.
+    if (hasError(user)) return instances.length === 0 ? omittedByAddress.get(address)?.[0] : undefined;
+    // Of several instances with the same address, one is enough to move it.
+    return instances.every(hasError) ? instances[0] : undefined;
+  };
+  for (const user of optional.filter(needsInstance)) {
+    const [instance] = listAddresses(user, context).flatMap((address) => findUntestedInstance(user, address) ?? []);
     if (instance)
       obstacles.set(getKey(user), `its address belongs to instance "${instance.name}", which cannot be tested`);
   }

@@ -119,3 +119,14 @@ it('does not cut a director off from its servers if persistence may keep the cli
   expect(formatScenario('')).toContain('isolate');
   expect(formatScenario('persistence_timeout 60')).not.toContain('isolate');
 });
+
+it('blames an untested instance, and no missing one, for the service on its VIP', () => {
+  const peers = 'virtual_router_id 2\nunicast_src_ip 10.0.0.11\nunicast_peer {\n10.0.0.13\n}';
+  const lone = renderInstance('10.0.0.101', peers).replace(' V ', ' LONE ');
+  const service = 'virtual_server 10.0.0.101 80 {\nprotocol TCP\nlb_kind DR\nreal_server 10.0.0.21 80 {\n}\n}\n';
+  const files = { 'a.conf': renderInstance() + lone + service, 'b.conf': renderInstance('10.0.0.100', 'priority 90') };
+  const { warnings } = importFixture(files);
+  expect(warnings).toContainEqual(expect.stringContaining('no director has the address of its peer 10.0.0.13'));
+  expect(warnings).toContainEqual(expect.stringContaining('its address belongs to instance "LONE"'));
+  expect(warnings.join()).not.toContain('no director announces');
+});
