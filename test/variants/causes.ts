@@ -71,6 +71,14 @@ export const CAUSE_VARIANTS: readonly Variant[] = [
     verify: expectOutput(0, /gw routes 198.51.100.7 to lb1, with lb2 on standby/),
   },
   {
+    ...fromFixture('route-via-neighbour', 'bird.conf', '--bail'),
+    verify: expectCause(
+      ['lb1', 'lb2'],
+      /BIRD does not send the route to 198.51.100.7, because its gateway is the BGP neighbour itself.* bird.conf:5 /,
+      /next hop self/,
+    ),
+  },
+  {
     ...fromFixture('proftpd-active-port', 'lab.yaml', '--bail'),
     verify: expectCause(['rs1'], /translates only port 20.*`RootRevoke off`/, /^(?!.*connect_from_port_20)/),
   },

@@ -1,3 +1,4 @@
+import { sum } from '../../core/util/lists.ts';
 import type { OspfInterfaceState, RoutingQuery, SessionState } from '../common/routing-state.ts';
 
 /** Returns the value of a line such as `  BGP state:  Established`. */
@@ -21,6 +22,9 @@ function parseSession(block: string): readonly SessionState[] {
     if (name === 'ACCEPT') return { count };
     return { count, filter: name === 'REJECT' || name === '(unnamed)' ? keyword : name };
   };
+  // The columns are: received, rejected, filtered, ignored and accepted. Each channel has a row.
+  const updates = [...block.matchAll(/^\s+Import updates:\s+\d+\s+\d+\s+(\d+)/gm)];
+  const filteredCount = updates.length > 0 ? sum(updates.map(([, count]) => Number(count))) : undefined;
   return [
     {
       peer,
@@ -29,7 +33,7 @@ function parseSession(block: string): readonly SessionState[] {
       isEstablished: state === 'Established',
       holdTimeMs: holdTime === undefined ? undefined : 1000 * Number(holdTime),
       status: [state, readField(block, 'Last error')].filter(Boolean).join(', '),
-      inbound: readPolicy('Input filter', 'import'),
+      inbound: { ...readPolicy('Input filter', 'import'), filteredCount },
       outbound: readPolicy('Output filter', 'export'),
     },
   ];
@@ -61,5 +65,7 @@ export const BIRD_QUERY: RoutingQuery = {
     sessions: protocols.split(/^(?=\S)/m).flatMap(parseSession),
     ospfInterfaces: ospf.split(/^(?=\S)/m).flatMap((block) => parseOspfInterface(block, neighbours)),
     hasRoute: /^[\da-f.:]+\/[1-9]/m.test(route) || exportsFromOtherTable(protocols),
+    // A star marks the preferred route.
+    gateway: /\] \*.*\n\s+via (\S+)/.exec(route)?.[1],
   }),
 };

@@ -21,6 +21,8 @@ export interface SessionState {
 export interface RoutePolicy {
   /** How many routes it has let through. */
   readonly count: number;
+  /** How many updates its filter has rejected, if the daemon says. */
+  readonly filteredCount?: number | undefined;
   /** The name of its filter, prefix list or route map. */
   readonly filter?: string | undefined;
   /** What the daemon says if it discards every route for lack of a policy (RFC 8212). */
@@ -44,6 +46,8 @@ export interface RoutingState {
   readonly hasRoute: boolean;
   /** The prefix of that route, if the daemon says. */
   readonly route?: string | undefined;
+  /** The gateway of that route, if the daemon would announce it as the next hop. */
+  readonly gateway?: string | undefined;
 }
 
 /** A statement of a filter that was meant to permit a route, but does not. */

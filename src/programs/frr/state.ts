@@ -22,7 +22,7 @@ const NEIGHBOUR = z.object({
   bgpTimerHoldTimeMsecs: number,
   lastNotificationReason: text,
   lastResetDueTo: text,
-  prefixStats: z.object({ aspathLoop: number, invalidNextHop: number }).optional(),
+  prefixStats: z.object({ inboundFiltered: number, aspathLoop: number, invalidNextHop: number }).optional(),
   addressFamilyInfo: z.record(z.string(), ADDRESS_FAMILY).optional(),
 });
 const ROUTE = z.object({ prefix: text, paths: z.array(z.object({ valid: z.boolean().optional() })) });
@@ -40,7 +40,7 @@ const OSPF_INTERFACES = z.object({ interfaces: z.record(z.string(), OSPF_INTERFA
 function toSession(peer: string, neighbour: z.infer<typeof NEIGHBOUR>, address: string): SessionState {
   const { localAs, remoteAs, bgpState, lastNotificationReason, lastResetDueTo } = neighbour;
   const family = neighbour.addressFamilyInfo?.[`ipv${getAddressFamily(address)}Unicast`] ?? {};
-  const { aspathLoop, invalidNextHop } = neighbour.prefixStats ?? {};
+  const { inboundFiltered, aspathLoop, invalidNextHop } = neighbour.prefixStats ?? {};
   const invalidAttribute = aspathLoop ? 'as-path' : 'next-hop';
   return {
     peer,
@@ -52,6 +52,7 @@ function toSession(peer: string, neighbour: z.infer<typeof NEIGHBOUR>, address: 
     status: [bgpState, lastNotificationReason ?? lastResetDueTo].filter(Boolean).join(', '),
     inbound: {
       count: family.acceptedPrefixCounter ?? 0,
+      filteredCount: inboundFiltered,
       filter: family.incomingUpdatePrefixFilterList ?? family.routeMapForIncomingAdvertisements,
       refusal: family.inboundEbgpRequiresPolicy,
     },

@@ -182,6 +182,8 @@ function askBgp(incident: Incident, vip: string, sender: Speaker, receiver: Spea
     const [reason, keyword] = INVALID_ROUTES[invalidRoutes];
     return [blame(sender, `the route to ${vip} is announced, but ${receiver.node} rejects it: ${reason}`, keyword)];
   }
+  if (inbound.filteredCount === 0 && !inbound.refusal && !receiver.state?.hasRoute)
+    return askUnsentRoute(vip, sender, receiver);
   if (inbound.count === 0 || (inbound.filter && !receiver.state?.hasRoute))
     return askPolicy(incident, receiver, inbound, route, `receives the route to ${vip}, but discards it`);
   if (incident.findRoute(receiver.node, vip) !== '') return [];
@@ -192,6 +194,19 @@ function askBgp(incident: Incident, vip: string, sender: Speaker, receiver: Spea
   return [
     blame(receiver, `${receiver.title} has no valid route to ${vip}, although it accepts the routes of ${sender.node}`),
   ];
+}
+
+/** BIRD counts a route as exported before it checks the next hop. See docs/known-behaviour/routing-behaviour.md. */
+function askUnsentRoute(vip: string, sender: Speaker, receiver: Speaker): readonly Suspect[] {
+  const { title, state, session } = sender;
+  const gateway = state?.gateway;
+  if (gateway !== undefined && gateway === session?.peer) {
+    const text = `${title} does not send the route to ${vip}, because its gateway is the BGP neighbour itself`;
+    return [{ ...blame(sender, text, 'via'), hint: 'add `next hop self;` to the channel of that session' }];
+  }
+  const filter = session?.outbound.filter;
+  const text = `${title} has the route to ${vip}, but ${receiver.node} neither has it nor has filtered it`;
+  return [filter ? blame(sender, text, filter) : blame(sender, text)];
 }
 
 /** Finds the line of a node's filter that rejects a route by mistake. */
