@@ -107,7 +107,7 @@ export function findMissingServers(context: DeriveContext): readonly FileFinding
     const ports = listPorts(use).filter((port) => !isServed(port));
     return ports.map((port): FileFinding => {
       const endpoint = isSocket(server) ? server.host : formatEndpoint(server.host, port);
-      const advice = `if that server exists, add \`serve: [${port}/${server.protocol}]\` to ${node.name} in the lab file`;
+      const advice = `if that server exists, add \`serve: [${port}/${server.protocol}]\` to its node in the lab file`;
       const actual = `${proxy.node} uses it and ${first.node} does not, so the lab has no server there${isSocket(server) ? '' : `; ${advice}`}`;
       const facts = [toFact('unshared-server', proxy.node, first.node, node.name)];
       return { id: 'files.match', subject: `server ${endpoint}`, verdict: 'failed', actual, facts };

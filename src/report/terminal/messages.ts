@@ -119,11 +119,14 @@ export function withLintHint(error: Message, lintWarnings: readonly LintWarning[
   return warning && error.hint === undefined ? { ...error, hint: warning.message } : error;
 }
 
-/** Returns a message for each reason why checks have no verdict. */
+/** Returns a message for each reason why checks have no verdict. Those that repeat another for a further address come last. */
 export function listDoubts({ results }: Report): readonly Message[] {
   const doubts = results.filter(({ verdict }) => verdict === 'inconclusive');
   const getReason = ({ confounder, stalled, actual }: CheckResult) => confounder ?? stalled ?? actual;
-  return uniqueBy(doubts, getReason).map(({ subject, actual }) => ({
+  const distinct = uniqueBy(doubts, getReason);
+  const examples = new Set(uniqueBy(distinct, ({ subject, actual }) => actual.replaceAll(subject, '')));
+  const repeats = distinct.filter((doubt) => !examples.has(doubt));
+  return [...examples, ...repeats].map(({ subject, actual }) => ({
     label: 'inconclusive',
     // The reason for a line that is not tested begins with its location.
     text: /^line \S+:\d+$/.test(subject) ? actual : `${subject}: ${actual}`,
