@@ -327,10 +327,10 @@ function buildProxyMaintenanceSteps(serverSteps: readonly FaultStep[], context: 
   const { lab, servers, proxies } = context;
   const reloads = buildReloadSteps(context).map(({ faults }) => faults[0]);
   const reload = reloads.filter(reloadsProxy).find(({ program = '' }) => getProxyProgram(program).state);
-  const used = proxies[0]?.listeners.flatMap(({ routes }) => routes.flatMap((route) => route.servers)) ?? [];
+  const pools = proxies[0]?.listeners.flatMap(({ routes }) => routes.map((route) => route.servers)) ?? [];
+  const isOn = (node: string, endpoint: string) => hasAddress(getNode(lab, node), splitEndpoint(endpoint).host);
   // A spare or disabled server has no connections to lose.
-  const isUsed = (node: string) =>
-    used.some((endpoint) => hasAddress(getNode(lab, node), splitEndpoint(endpoint).host));
+  const isUsed = (node: string) => pools.flat().some((endpoint) => isOn(node, endpoint));
   const isChecked = (node: string) => servers.every((role) => role.node !== node || role.checkTarget !== 'forgotten');
   const candidates = serverSteps
     .filter(({ gaps }) => !gaps)
@@ -339,7 +339,10 @@ function buildProxyMaintenanceSteps(serverSteps: readonly FaultStep[], context: 
   // A new worker checks the last server last.
   const fault = candidates.findLast(({ kind }) => kind === 'stop') ?? candidates.at(-1);
   if (!fault || !reload) return [];
-  const steps = [`drain:${fault.node}`, `unhealthy:${fault.node}`, [fault.text, reload.text]];
+  // These faults strike every port of a machine, which may have all servers of a backend.
+  const hasWholePool = pools.some((pool) => pool.length > 0 && pool.every((endpoint) => isOn(fault.node, endpoint)));
+  const removals = hasWholePool ? [] : [`drain:${fault.node}`, `unhealthy:${fault.node}`];
+  const steps = [...removals, [fault.text, reload.text]];
   return steps.flatMap((faults) => createFaultStep(lab, faults));
 }
 
