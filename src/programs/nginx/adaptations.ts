@@ -10,11 +10,11 @@ import { parseDirectives, TOKEN } from './directives.ts';
 
 /** Removed directives, then those of Tengine, NGINX Plus, OpenResty and modules that Debian does not package. */
 export const OTHER_BUILD_PATTERN =
-  /unknown directive "(ssl|spdy_\w+|limit_zone|check(_\w+)?|(session_)?sticky|health_check|status_zone|least_time|consistent_hash|jvm_route|queue|ntlm|(req_status|vhost_traffic_status|upsync|dyups|pagespeed|passenger|modsecurity|server_traffic_status|stream_server_traffic|concat|vod_|otel_|opentracing|app_protect|zstd|set_misc|keyval)\w*)"|invalid parameter "(spdy|slow_start=\w+)"|module '[\w.]+' not found|dlopen\(\)/;
+  /unknown directive "(ssl|spdy_\w+|limit_zone|check(_\w+)?|(session_)?sticky|health_check|status_zone|least_time|consistent_hash|jvm_route|queue|ntlm|server_(tag|info|admin)|(req_status|sysguard|vhost_traffic_status|upsync|dyups|pagespeed|passenger|modsecurity|server_traffic_status|stream_server_traffic|concat|vod_|otel_|opentracing|app_protect|zstd|set_misc|keyval)\w*)"|invalid parameter "(spdy|slow_start=\w+)"|module '[\w.]+' not found|dlopen\(\)/;
 
-/** The directives that only log or count requests. */
+/** The directives that only log or count requests, or that name the server in its responses. */
 export const HARMLESS_CHANGE_PATTERN =
-  /unknown log format|unknown directive "(status_zone|req_status|(vhost|server|stream_server)_traffic|otel_|opentracing)/;
+  /unknown log format|unknown directive "(status_zone|req_status|server_(tag|info|admin)|(vhost|server|stream_server)_traffic|otel_|opentracing)/;
 
 /** The directives that nearly every file has. An unknown one that resembles them is a typo, whatever the build. */
 const COMMON_DIRECTIVES = ['listen', 'location', 'server', 'server_name', 'upstream', 'proxy_pass', 'proxy_set_header'];
