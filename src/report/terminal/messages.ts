@@ -19,6 +19,9 @@ import type { StepResult } from './steps.ts';
 
 /** Of a long output, only so many lines of its start and of its end are shown. */
 const OUTPUT_EDGE_LINES = 4;
+/** Of a message with more clauses than this, only the first ones and the last are shown. */
+const MAX_CLAUSES = 10;
+const FIRST_CLAUSES = 3;
 
 /** An error or a warning. The other fields are those of a diagnosis, and are indented below its text. */
 export interface Message
@@ -129,8 +132,16 @@ export function listDoubts({ results }: Report): readonly Message[] {
   return [...examples, ...repeats].map(({ subject, actual }) => ({
     label: 'inconclusive',
     // The reason for a line that is not tested begins with its location.
-    text: /^line \S+:\d+$/.test(subject) ? actual : `${subject}: ${actual}`,
+    text: /^line \S+:\d+$/.test(subject) ? actual : `${subject}: ${omitLaterClauses(actual)}`,
   }));
+}
+
+/** Shortens a long list, such as a program's warning for each line of a file. The last clause has the reason or the advice. */
+function omitLaterClauses(text: string): string {
+  const clauses = text.split('; ');
+  if (clauses.length <= MAX_CLAUSES) return text;
+  const omittedCount = clauses.length - FIRST_CLAUSES - 1;
+  return clauses.toSpliced(FIRST_CLAUSES, omittedCount, `and ${omittedCount} more in the report`).join('; ');
 }
 
 /** Returns whether a caveat only repeats the reason for an inconclusive check. Its location has another form there. */

@@ -89,7 +89,11 @@ export function mapInventedNames(lab: Lab): ReadonlyMap<string, string> {
 export function createTranslator(lab: Lab): (text: string) => string {
   const names = mapInventedNames(lab);
   const advise = isImported(lab) ? adviseImport : (text: string) => text;
-  return (text) => advise(replaceNames(shortenPaths(nameCutLinks(lab, text)), names));
+  // A check of the whole cluster has the lab as its subject, and lvslab has invented the name of an imported one.
+  const subject = `${lab.lab}: `;
+  const omitSubject = (text: string) =>
+    isImported(lab) && text.startsWith(subject) ? text.slice(subject.length) : text;
+  return (text) => advise(replaceNames(shortenPaths(nameCutLinks(lab, omitSubject(text))), names));
 }
 
 /** Replaces the invented name of a segment in the description of a cut link. */

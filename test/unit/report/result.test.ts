@@ -367,3 +367,9 @@ it('says that nothing was tested after an interruption before the lab is ready',
     'Interrupted after 12 s, while the lab was being prepared. Nothing was tested.',
   ]);
 });
+
+it('omits the name that an import has given the lab', () => {
+  const { lab } = importFixture({ 'keepalived.conf': renderInstance(100) });
+  const imported = { ...lab, origin: { file: join(getImportFolder(), 'a', 'lab.yaml') } };
+  expect(createTranslator(imported as Lab)(`${lab.lab}: 1 request was lost`)).toBe('1 request was lost');
+});
