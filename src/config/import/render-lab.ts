@@ -386,6 +386,8 @@ function renderDirector(director: ImportedDirector, context: ImportContext): rea
   );
   const masteredNames = mastered.map((own) => own.name);
   const exception = masteredNames.length > 0 ? `, but the master of ${formatList(masteredNames)}` : '';
+  const givenInstances = directors[0]?.config.instances ?? [];
+  const lowerPriority = givenInstances.some(({ priority }) => priority > 1) ? ' and a lower priority' : '';
   const hasDefaultNames = devices.every(([, device], i) => device === `eth${i}`) && !config.driver;
   const forwarding = routedFamily === 4 ? 'net.ipv4.ip_forward' : 'net.ipv6.conf.all.forwarding';
   return renderSection(name, [
@@ -395,7 +397,7 @@ function renderDirector(director: ImportedDirector, context: ImportContext): rea
     ...renderEntry('arguments', files.ipvsadm && !derived ? context.args : undefined),
     ...renderEntry('backup_of', original, [
       config.instances.length > 0
-        ? `${name} is a backup with the same files as ${original}, apart from its addresses and a lower priority${exception}`
+        ? `${name} is a backup with the same files as ${original}, apart from its addresses${lowerPriority}${exception}`
         : `${name} is a second director with the same files as ${original}, apart from its addresses and its router ID`,
     ]),
     ...renderEntry('firewall', referToAll(firewalls, context)),

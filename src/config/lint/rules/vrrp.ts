@@ -1,6 +1,14 @@
-import { findNodeByAddress, getAdvertFamily, getNodeVrrpInstances, getVrrpMember } from '../../../core/model/lookup.ts';
+import {
+  findNodeByAddress,
+  getAdvertFamily,
+  getNode,
+  getNodeVrrpInstances,
+  getVrrpMember,
+} from '../../../core/model/lookup.ts';
 import { VRRP_OWNER_PRIORITY, type VrrpInstance } from '../../../core/model/vrrp.ts';
 import { parseAddress } from '../../../core/net/cidr.ts';
+import { readFileText } from '../../../nodes/base/node-config.ts';
+import { isDerivedConfig } from '../../../programs/common/line-markers.ts';
 import {
   findLastStatement,
   findStatements,
@@ -16,7 +24,9 @@ export const vrrpRules = {
     reason:
       'A backup preempts a running master only if its priority is higher. With equal priorities, the first master keeps the role; the higher address breaks the tie only between two masters (RFC 5798 §6.4.3). Backups with equal priorities take over simultaneously, and both announce the addresses.',
     fix: 'Give each director a different priority, unless it does not matter which one is master.',
-    *checkInstance({ name, candidates }) {
+    *checkInstance({ name, candidates: all }, { lab }) {
+      // The lab has chosen the priority of a derived backup, and has none below 1 to choose.
+      const candidates = all.filter(({ node }) => !isDerivedConfig(readFileText(getNode(lab, node).keepalived)));
       for (const [i, { node, priority, config, locate }] of candidates.entries()) {
         const previous = candidates[i - 1];
         const isHighest = candidates[0]?.priority === priority;

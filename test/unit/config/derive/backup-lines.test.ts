@@ -63,3 +63,11 @@ describe("an error that a derived backup shares is reported once, at the user's 
     expect(restoreSourcePaths(getNode(imported.lab, 'lb2'), warning)).toMatch(/keepalived.conf: Line 21\) Unknown/);
   });
 });
+
+it('blames no line for the priority of a derived backup, which cannot be below 1', () => {
+  const { folder, guesses } = importFixture({ 'keepalived.conf': INSTANCE.replace('priority 100', 'priority 1') });
+  const file = readLabFile(join(folder, 'lab.yaml'));
+  if (!file.ok) throw new Error('the lab file is invalid');
+  expect(lintLab(file.value).map(({ id }) => id)).not.toContain('equal-priorities');
+  expect(guesses).toContainEqual(expect.stringMatching(/lb2 is a backup .* apart from its addresses$/));
+});
