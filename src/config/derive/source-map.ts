@@ -20,7 +20,7 @@ import { tryReadConfigText } from '../../programs/common/files.ts';
 import { parseLines } from '../../programs/common/lines.ts';
 import { type ConfigLocation, toDisplayPath } from '../../programs/common/notes.ts';
 import { type Block, flattenTree } from '../../programs/common/statements.ts';
-import { listAssignments } from '../hosts/assignments.ts';
+import { listAssignments, quoteAssignment } from '../hosts/assignments.ts';
 import type { ImportedDirector } from '../import/cluster.ts';
 import type { DeriveContext, DerivedProxy } from './context.ts';
 import { compareDirectors, createAnonymizer, createSessionAnonymizer, withoutRoutePreferences } from './differences.ts';
@@ -193,7 +193,7 @@ function listSourceAssignments({ hosts }: DeriveContext): readonly SourceAssignm
     const assignments = listAssignments(host);
     const { redact } = new Redactor().scan([...new Set(assignments.map(({ file }) => file.text))]);
     return assignments.map(({ file, line, ...assignment }) => {
-      const text = maskCredentials(redact(line.text));
+      const text = maskCredentials(redact(quoteAssignment({ ...assignment, file, line })));
       return { ...assignment, node, file: toDisplayPath(file.path), line: line.number, text };
     });
   });

@@ -13,7 +13,7 @@ export interface HostAssignment extends Assignment {
   readonly line: Line;
 }
 
-const SYSCTL = /\b(?<name>net[./][\w./-]+) ?= ?(?<value>[\w-]+)/g;
+const SYSCTL = /(?<![\w./])(?<name>net[./](?:ipv[46]|core|netfilter|bridge)[./][\w./-]+) ?= ?(?<value>[\w-]+)/g;
 const PROC_WRITE = /\becho (?<value>[\w-]+) ?> ?\/proc\/sys\/(?<name>net\/[\w./-]+)/g;
 /** The group has the address. A unit may pass it to a script. */
 const ADDRESS_COMMAND =
@@ -96,6 +96,16 @@ function locateSettings({ addresses, routes }: HostInterface, file: HostFile): r
     ...addresses.flatMap(({ address }) => locate('address', address.text, lines)),
     ...routes.flatMap(locateGateway),
   ];
+}
+
+/** Returns only the command that makes an assignment. The rest of its line, or a script's further arguments, may have a password. */
+export function quoteAssignment({ line, value }: HostAssignment): string {
+  const commands = line.text.split(/ ?(?:;|&&|\|\|?) ?/);
+  const command = commands.find(
+    (text) => text.includes(value) && parseCommand(text.replaceAll(/["']/g, '')).length > 0,
+  );
+  const text = command ?? (commands.length === 1 ? line.text : '');
+  return /^ExecStart=\S+ \S+/.exec(text)?.[0] ?? text;
 }
 
 /** The sysctls are in the order of the boot: those of sysctl files, of interfaces, and then of units and scripts. */

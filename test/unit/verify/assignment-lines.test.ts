@@ -57,6 +57,18 @@ it('cites the unit that passes a mistyped VIP to a script', () => {
   );
 });
 
+it.each([
+  [
+    'etc/systemd/system/vip.service',
+    DR_HOSTS['web2/etc/systemd/system/vip.service']?.replace('.100', '.100 -P swordfish'),
+  ],
+  ['etc/rc.local', '#!/bin/sh\nregister -P swordfish && ip addr add 10.7.0.100/32 dev lo\n'],
+  ['etc/rc.local', '#!/bin/sh\ncurl https://dyn.example.net/update/code=swordfish\n'],
+])('keeps no argument of another program in %s', (path, text) => {
+  const { assignments } = load({ ...DR_HOSTS, [`web2/${path}`]: text }).sourceMap ?? {};
+  expect(JSON.stringify(assignments)).not.toContain('swordfish');
+});
+
 it('cites the line that puts a VIP on a link, and not the one for lo', () => {
   const files = { ...DR_HOSTS, 'web1/etc/rc.local': '#!/bin/sh\nip addr add 10.7.0.100/32 dev ens4\n' };
   const state = { addresses: '1: lo    inet 10.7.0.100/32\n2: ens4    inet 10.7.0.100/32' };
