@@ -66,10 +66,17 @@ export function findLengthMistake(tree: Block, filter: string, route: string): F
   const [entry, other] = entries.filter(({ permits, length }) => permits && length > 0);
   if (!entry || other) return undefined;
   const routeLength = route.split('/')[1];
+  // A list that names such routes one by one lacks an entry, or has a mistyped one.
+  const hasEntryOfLength = all.some((statement) => {
+    const [, , name = '', action, network = ''] = ENTRY.exec(formatStatement(statement)) ?? [];
+    return lists.includes(name) && action === 'permit' && network.endsWith(`/${routeLength}`);
+  });
+  if (hasEntryOfLength) return undefined;
   const lengths = entry.hasRange ? 'other prefix lengths' : `the prefix length ${entry.length}`;
   return {
     statement: entry.statement,
     text: `the prefix list ${entry.statement.tokens[2]} matches only ${lengths}, and the route is a /${routeLength}`,
-    hint: entry.hasRange ? `let \`ge\` and \`le\` include ${routeLength}` : `add \`le ${routeLength}\` to that line`,
+    // A wider range would also let every other route of that network through.
+    hint: `add an entry with \`permit ${route}\``,
   };
 }

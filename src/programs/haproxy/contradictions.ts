@@ -58,10 +58,12 @@ export function explainContradiction(section: Section, condition: readonly strin
   const texts: readonly string[] = condition.join(' ').match(/(! ?)?(\{ .*? \}|\S+)/g) ?? [];
   if (texts.some((text) => /^(\|\||or)$/i.test(text))) return undefined;
   const terms = texts.flatMap((text) => readTerm(section, text) ?? []);
+  // `||` would also free one of the two from the other terms, which may restrict the clients.
+  const advice = texts.length === 2 ? 'put `||` between them' : 'write a rule for each, with the other terms,';
   for (const first of terms) {
     const second = terms.find((other) => excludes(first, other));
     if (second)
-      return `needs both \`${first.text}\` and \`${second.text}\`, but no ${first.part} matches both; put \`||\` between them to accept either`;
+      return `needs both \`${first.text}\` and \`${second.text}\`, but no ${first.part} matches both; ${advice} to accept either`;
   }
   return undefined;
 }

@@ -13,12 +13,12 @@ function explain(lines: readonly string[], filter = 'OUT', route = '192.0.2.10/3
 
 it('names the entry that lacks `le 32`', () =>
   expect(explain([LIST, MAP])).toBe(
-    '1: the prefix list VIPS matches only the prefix length 24, and the route is a /32; add `le 32` to that line',
+    '1: the prefix list VIPS matches only the prefix length 24, and the route is a /32; add an entry with `permit 192.0.2.10/32`',
   ));
 
 it('names an entry whose range is too small', () =>
   expect(explain([`${LIST} le 28`, MAP])).toBe(
-    '1: the prefix list VIPS matches only other prefix lengths, and the route is a /32; let `ge` and `le` include 32',
+    '1: the prefix list VIPS matches only other prefix lengths, and the route is a /32; add an entry with `permit 192.0.2.10/32`',
   ));
 
 it('reads the prefix list of a neighbour', () =>
@@ -35,6 +35,7 @@ it.each([
   ['another entry denies the route', ['ip prefix-list VIPS seq 1 deny 192.0.2.10/32', LIST, MAP]],
   ['the route map denies it first', [LIST, MAP, 'route-map OUT deny 5']],
   ['the route map has another condition', [LIST, `${MAP}\n match tag 7`]],
+  ['another entry is for a single address', [LIST, 'ip prefix-list VIPS seq 9 permit 192.0.2.11/32', MAP]],
   ['the entry is for the default route', ['ip prefix-list VIPS permit 0.0.0.0/0', MAP]],
   ['the entry is for another network', ['ip prefix-list VIPS permit 198.51.100.0/24', MAP]],
 ])('blames no length if %s', (_, lines) => expect(explain(lines)).toBeUndefined());

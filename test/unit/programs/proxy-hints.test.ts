@@ -94,6 +94,13 @@ describe('the hints of haproxy.cfg', () => {
     );
   });
 
+  it('advise no `||` that would lift another term of the rule', () => {
+    const rule = 'use_backend app if { path_beg /admin } { path_beg /metrics } { src 10.0.0.0/8 }';
+    expect(read('haproxy', renderHaproxy(rule)).listeners[0]?.rules[0]?.flaw).toMatch(
+      /matches both; write a rule for each, with the other terms, to accept either$/,
+    );
+  });
+
   it.each([
     ['{ path_beg /api } { path_beg /static /img }', true],
     ['{ path /a } { method GET } { path_beg /b }', true],
