@@ -337,11 +337,16 @@ function buildProxyMaintenanceSteps(serverSteps: readonly FaultStep[], context: 
     .map(({ faults }) => faults[0])
     .filter(({ node }) => isUsed(node) && isChecked(node) && !isDirector(lab, node));
   // A new worker checks the last server last.
-  const fault = candidates.findLast(({ kind }) => kind === 'stop') ?? candidates.at(-1);
+  const choose = (faults: typeof candidates) => faults.findLast(({ kind }) => kind === 'stop') ?? faults.at(-1);
+  const fault = choose(candidates);
   if (!fault || !reload) return [];
   // These faults strike every port of a machine, which may have all servers of a backend.
-  const hasWholePool = pools.some((pool) => pool.length > 0 && pool.every((endpoint) => isOn(fault.node, endpoint)));
-  const removals = hasWholePool ? [] : [`drain:${fault.node}`, `unhealthy:${fault.node}`];
+  const hasWholePool = (node: string) =>
+    pools.some((pool) => pool.length > 0 && pool.every((endpoint) => isOn(node, endpoint)));
+  const removed = choose(candidates.filter(({ node }) => !hasWholePool(node)))?.node;
+  if (removed === undefined)
+    context.notes.warn(undefined, 'a drained or unhealthy server: each machine has all servers of a backend');
+  const removals = removed === undefined ? [] : [`drain:${removed}`, `unhealthy:${removed}`];
   const steps = [...removals, [fault.text, reload.text]];
   return steps.flatMap((faults) => createFaultStep(lab, faults));
 }
