@@ -50,7 +50,9 @@ describe.runIf(canRun)('Podman', () => {
     const socketPath = join(folder, mode, 'home', 'podman.sock');
     const podman = new Docker({ socketPath });
     // Both engines have the same ID, and would share the results of kernel probes.
-    const env = { DOCKER_HOST: `unix://${socketPath}`, XDG_CACHE_HOME: join(folder, `${mode}-cache`) };
+    const cache = join(folder, `${mode}-cache`);
+    // These engines have only the node image. With a DPVS build, lab doctor would build another.
+    const env = { DOCKER_HOST: `unix://${socketPath}`, XDG_CACHE_HOME: cache, LAB_DPVS: join(folder, 'no-dpvs') };
     let stopPodman: (() => Promise<void>) | undefined;
 
     beforeAll(async () => {

@@ -157,7 +157,13 @@ async function checkKernelSupport(
   if (buildProblem !== undefined) return { usable: false, version: '', reason: buildProblem };
   const tag = getImageTag(getImageWithKernel(name, driver));
   // Whoever has provided a build wants to know whether it starts.
-  if (driver.describeBuild) await ensureImages(engine, [getImageWithKernel(name, driver)], note);
+  try {
+    if (driver.describeBuild) await ensureImages(engine, [getImageWithKernel(name, driver)], note);
+  } catch (error) {
+    if (!(error instanceof Failure)) throw error;
+    // The rest of the report is most useful on a machine that cannot build images.
+    return { usable: false, version: '', reason: error.message.split('\n')[0] ?? '' };
+  }
   if (!(await engine.hasImage(tag))) {
     const allFlag = listAvailableImages().map(getImageTag).includes(tag) ? '' : ' --all';
     return { usable: undefined, version: '', reason: `its image is missing; run \`lab images build${allFlag}\`` };
