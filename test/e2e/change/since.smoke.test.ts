@@ -42,6 +42,9 @@ it('compares the files with a git revision, and rolls them out and back', async 
   expect(stdout).toMatch(/✓ update lb2.*\n.*✓ kill lb1.*\n.*✓ update lb1.*\n.*✓ compare.*\n.*✓ roll back lb1/);
   expect(readFileSync(summary, 'utf8')).toMatch(shares);
   const { change } = buildPageData(report, '', { maxFileBytes: 0, maxSamples: 1000 });
-  expect(change?.timeline?.probes.map(({ service }) => service)).toEqual(['tcp80 (old)', 'tcp80 (new)']);
+  expect(change?.timeline?.probes.map(({ service }) => service)).toEqual([
+    '10.0.0.100:80 (old)',
+    '10.0.0.100:80 (new)',
+  ]);
   await runLabOk(['report', 'replay', join(report, 'rollout')]);
 });
