@@ -14,7 +14,7 @@ import type { ConfigLocation, ImportNotes } from './common/notes.ts';
 import type { DeclaredServer, ProxyConfig, RejectedFiles } from './common/proxy-config.ts';
 import type { Reloader } from './common/reloader.ts';
 import type { FileChange, RoutingHints } from './common/routing-hints.ts';
-import type { FilterMistake, RoutingQuery } from './common/routing-state.ts';
+import type { FilterError, RoutingQuery } from './common/routing-state.ts';
 import type { Block } from './common/statements.ts';
 import type { ProgramFiles, SourceFile, Syntax } from './common/syntax.ts';
 import type { DirectorConfig } from './keepalived/config-model.ts';
@@ -235,7 +235,7 @@ export interface RoutingProgram extends Omit<ProgramBase, keyof Syntax>, Syntax 
    */
   findMultipathLimit(tree: Block, pathCount: number, systemCount: number): string | undefined;
   /** Finds the statement because of which the filter with this name rejects the route to a prefix. */
-  findFilterMistake?(tree: Block, filter: string, route: string): FilterMistake | undefined;
+  findFilterError?(tree: Block, filter: string, route: string): FilterError | undefined;
   /** Returns the files of a node that runs it, the commands that validate them, and the programs to start. */
   configure(lab: Lab, node: LabNode, file: UserFile, hints: RoutingHints): Partial<NodeConfig>;
 }

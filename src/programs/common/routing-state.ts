@@ -51,7 +51,7 @@ export interface RoutingState {
 }
 
 /** A statement of a filter that was meant to permit a route, but does not. */
-export interface FilterMistake {
+export interface FilterError {
   readonly statement: ConfigStatement;
   readonly text: string;
   readonly hint: string;

@@ -8,7 +8,7 @@ import { FRR_GENERATED_FILES } from './generated-files.ts';
 import { readFrrHints } from './hints.ts';
 import { isQuaggaFile, listChanges } from './legacy.ts';
 import { listModulePackages } from './modules.ts';
-import { findLengthMistake } from './prefix-lists.ts';
+import { findLengthError } from './prefix-lists.ts';
 import { FRR_RELOADER } from './reloader.ts';
 import { FRR_QUERY } from './state.ts';
 import { FRR_SYNTAX } from './syntax.ts';
@@ -40,7 +40,7 @@ export const frr: RoutingProgram = {
       ? 'lacks "bgp bestpath as-path multipath-relax", which neighbours with different AS numbers need'
       : undefined;
   },
-  findFilterMistake: findLengthMistake,
+  findFilterError: findLengthError,
   configure: (lab, node) => buildFrrConfig(lab, node, 'addresses'),
   builds: FRR_BUILDS,
   generatedFiles: FRR_GENERATED_FILES,

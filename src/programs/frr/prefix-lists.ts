@@ -2,7 +2,7 @@
 
 import { getAddressFamily } from '../../core/model/lookup.ts';
 import { isInNetwork } from '../../core/net/cidr.ts';
-import type { FilterMistake } from '../common/routing-state.ts';
+import type { FilterError } from '../common/routing-state.ts';
 import {
   type Block,
   type ConfigStatement,
@@ -55,7 +55,7 @@ function listPermittingLists(all: Block, routeMap: string, route: string): reado
 }
 
 /** Finds the only entry of a prefix list or a route map that would permit a route, if it allowed for its length. */
-export function findLengthMistake(tree: Block, filter: string, route: string): FilterMistake | undefined {
+export function findLengthError(tree: Block, filter: string, route: string): FilterError | undefined {
   const all = flattenTree(tree);
   const neighbours = findStatements(all, 'neighbor');
   const isList = neighbours.some(({ tokens: [, , kind, name] }) => kind === 'prefix-list' && name === filter);

@@ -122,7 +122,7 @@ function describeWait(noServiceReason: string): string {
  * Returns the lab with the services, timers and default scenario of what runs on its blank nodes. Does nothing if it has none, or
  * has been through this before.
  * @param waitsForStart Whether to wait for programs that may be about to add a VIP or a service.
- * @param note Is told once what was found, if the wait is for the first service.
+ * @param note Reports once what was found, if the wait is for the first service.
  * @throws ObservationError if a blank node is not running.
  */
 export async function discoverMachines(

@@ -82,7 +82,7 @@ function askNextHop(incident: Incident, node: string, destination: string, sourc
   ];
 }
 
-/** The lab gives a server no default route through a gateway that no host has, so the kernel does not show that mistake. */
+/** The lab gives a server no default route through a gateway that no host has, so the kernel does not show that error. */
 export function explainMissingRoute(lab: Lab, node: string, destination: string): Pick<Suspect, 'text' | 'assignment'> {
   const text = `there is no route to ${destination}`;
   const own = (lab.sourceMap?.assignments ?? []).filter((one) => one.node === node && one.isDefault);

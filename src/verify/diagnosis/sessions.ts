@@ -209,14 +209,14 @@ function askUnsentRoute(vip: string, sender: Speaker, receiver: Speaker): readon
   return [filter ? blame(sender, text, filter) : blame(sender, text)];
 }
 
-/** Finds the line of a node's filter that rejects a route by mistake. */
-function findFilterMistake({ lab }: Incident, name: string, filter: string, route: string) {
+/** Finds the line of a node's filter that rejects a route which it was meant to permit. */
+function findFilterError({ lab }: Incident, name: string, filter: string, route: string) {
   const node = getNode(lab, name);
   if (!node.routing) return undefined;
   const program = getRoutingProgram(node.routing.program);
-  const mistake = program.findFilterMistake?.(parseNodeFiles(program, node), filter, route);
-  if (!mistake) return undefined;
-  const { statement, text, hint } = mistake;
+  const error = program.findFilterError?.(parseNodeFiles(program, node), filter, route);
+  if (!error) return undefined;
+  const { statement, text, hint } = error;
   return { text, hint, source: `${formatConfigLocation(statement.location)}  ${formatStatement(statement)}` };
 }
 
@@ -229,9 +229,9 @@ function askPolicy(
   effect: string,
 ): readonly Suspect[] {
   const text = `${speaker.title} ${effect}`;
-  const mistake = filter && route ? findFilterMistake(incident, speaker.node, filter, route) : undefined;
-  if (mistake && !refusal)
-    return [{ ...blame(speaker, `${text}: ${mistake.text}`), source: mistake.source, hint: mistake.hint }];
+  const error = filter && route ? findFilterError(incident, speaker.node, filter, route) : undefined;
+  if (error && !refusal)
+    return [{ ...blame(speaker, `${text}: ${error.text}`), source: error.source, hint: error.hint }];
   if (!refusal)
     return [filter ? blame(speaker, `${text} because of its filter \`${filter}\``, filter) : blame(speaker, text)];
   const repair = { pattern: '^router bgp .*', replacement: 'no bgp ebgp-requires-policy', keepsLine: true } as const;

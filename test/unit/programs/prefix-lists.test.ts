@@ -1,14 +1,14 @@
 import { expect, it } from 'vitest';
 import { frr } from '../../../src/programs/frr/index.ts';
-import { findLengthMistake } from '../../../src/programs/frr/prefix-lists.ts';
+import { findLengthError } from '../../../src/programs/frr/prefix-lists.ts';
 import { parseText } from '../../support/syntax.ts';
 
 const LIST = 'ip prefix-list VIPS seq 5 permit 192.0.2.0/24';
 const MAP = 'route-map OUT permit 10\n match ip address prefix-list VIPS';
 
 function explain(lines: readonly string[], filter = 'OUT', route = '192.0.2.10/32') {
-  const mistake = findLengthMistake(parseText(frr, `${lines.join('\n')}\n`), filter, route);
-  return mistake && `${mistake.statement.location.line}: ${mistake.text}; ${mistake.hint}`;
+  const error = findLengthError(parseText(frr, `${lines.join('\n')}\n`), filter, route);
+  return error && `${error.statement.location.line}: ${error.text}; ${error.hint}`;
 }
 
 it('names the entry that lacks `le 32`', () =>

@@ -43,7 +43,7 @@ it('removes a rule without its ACL only if the lab has removed that ACL', () => 
   expect(haproxy.findForeignLines(error, { ...files, changedLines: ['  acl known lua.user'] })).toHaveLength(1);
 });
 
-it.each(['server_tag', 'server_info', 'sysguard_load'])("takes %s for Tengine's directive, and no mistake", (name) => {
+it.each(['server_tag', 'server_info', 'sysguard_load'])("takes %s for Tengine's directive, and no error", (name) => {
   const files = { ...COMPLETE, texts: new Map([['/etc/nginx/nginx.conf', '']]) };
   const error = `unknown directive "${name}" in /etc/nginx/nginx.conf:7`;
   expect(nginx.findForeignLines(error, files)).toMatchObject([{ line: 7 }]);
