@@ -25,6 +25,7 @@ import { findProgramByProcess, findTableManager } from '../../programs/index.ts'
 import { hasKernelRequirements } from '../provision/kernel-requirements.ts';
 import {
   type AdvertEffect,
+  canChangeProxyServers,
   describeFaultTarget,
   type FaultDefinition,
   type FaultParameter,
@@ -190,6 +191,10 @@ function describeLinks(describe: (links: string, amount: string) => readonly [in
   return ({ node, segments, amount = '' }: Fault) => describe(`${node} on ${segments.join(' and ')}`, amount);
 }
 
+function describeServer(describe: (server: string) => readonly [injected: string, healed: string]) {
+  return ({ node, amount }: Fault) => describe(amount === undefined ? node : `port ${amount} of ${node}`);
+}
+
 /**
  * Defines a fault that shapes a node's outgoing traffic. `effectTemplate` completes "traffic from NODE on SEGMENT ...",
  * with `%` for the amount.
@@ -241,6 +246,18 @@ const SHORT_FAULT: Partial<FaultDefinition> = {
     return nodeKind === 'client' || container ? `${kind} does not apply to a client or a custom container` : undefined;
   },
   maySkipGarpOnRecovery: () => true,
+};
+
+const TCP_PORT: FaultParameter = {
+  placeholder: 'PORT',
+  expects: 'a TCP port',
+  isValid: (text) => PARSERS.size(text) >= 1 && PARSERS.size(text) <= 65_535,
+};
+
+const validateProxyServerPort: NonNullable<FaultDefinition['validate']> = ({ kind, node, amount }, lab) => {
+  const hasProxyServers = canChangeProxyServers(lab) && getNode(lab, node).kind !== 'director';
+  if (amount === undefined || hasProxyServers) return undefined;
+  return `a port selects a server of HAProxy that is not on a director; use ${kind}:${node}`;
 };
 
 const validateTcpServer: NonNullable<FaultDefinition['validate']> = ({ kind, node }, { services }) =>
@@ -505,16 +522,21 @@ export const faultDefinitions = {
   drain: define({
     targetKind: 'server or routing director',
     appliesToBackends: true,
+    amount: { ...TCP_PORT, isOptional: true },
+    validate: validateProxyServerPort,
     summary:
-      'give a server of LVS or HAProxy no new connections on any director, keeping open ones; or route the traffic away from a director, with its `drain` command if it has one',
-    describe: ({ node }) => [`${node} is drained`, `${node} is returned to service`],
+      'give a server of LVS or HAProxy no new connections on any director, keeping open ones (PORT selects one of HAProxy); or route the traffic away from a director, with its `drain` command if it has one',
+    describe: describeServer((server) => [`${server} is drained`, `${server} is returned to service`]),
     getRoutingEffect: () => 'notified',
     getServerEffect: () => 'draining',
   }),
   unhealthy: define({
     targetKind: 'server',
     appliesToBackends: true,
-    validate({ node }, lab) {
+    amount: { ...TCP_PORT, isOptional: true },
+    validate(fault, lab) {
+      const { node, amount } = fault;
+      if (amount !== undefined) return validateProxyServerPort(fault, lab);
       const services = lab.services.filter((s) => s.realServers.some((r) => r.node === node));
       if (getNode(lab, node).kind === 'director')
         return `"${node}" is a director, and would lose its own traffic with its health checks`;
@@ -523,8 +545,12 @@ export const faultDefinitions = {
       if (services.length === 0 || services.some(noticesSilence)) return undefined;
       return `"${node}" has no health check that needs a reply; use drain:${node}`;
     },
-    summary: 'make a server of LVS or HAProxy fail its health checks while it keeps serving',
-    describe: ({ node }) => [`${node} fails its health checks`, `${node} passes its health checks again`],
+    summary:
+      'make a server of LVS or HAProxy fail its health checks while it keeps serving (PORT selects one of HAProxy)',
+    describe: describeServer((server) => [
+      `${server} fails its health checks`,
+      `${server} passes its health checks again`,
+    ]),
     getServerEffect: () => 'silent',
   }),
   withdraw: define({
@@ -606,11 +632,7 @@ export const faultDefinitions = {
   }),
   close: define({
     targetKind: 'node',
-    amount: {
-      placeholder: 'PORT',
-      expects: 'a TCP port',
-      isValid: (text) => PARSERS.size(text) >= 1 && PARSERS.size(text) <= 65_535,
-    },
+    amount: TCP_PORT,
     summary: 'make one TCP port refuse connections, while the other ports of its program stay open',
     describe: ({ node, amount }) => [`port ${amount} of ${node} is closed`, `port ${amount} of ${node} is open again`],
     getServerEffect: () => 'refusing',

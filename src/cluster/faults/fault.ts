@@ -6,6 +6,7 @@ import type { Service } from '../../core/model/service.ts';
 import { type Fault, KERNEL_PROGRAM } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
+import { PROXY_PROGRAMS } from '../../programs/index.ts';
 import { listEcmpRoutesVia } from '../provision/static-routes.ts';
 
 /**
@@ -27,8 +28,9 @@ export type FaultTargetKind =
 export interface FaultParameter {
   /** A description of valid values, for users. */
   readonly expects: string;
-  /** The default value; without one, the value is required. */
+  /** The default value; without one, the value is required unless `isOptional` is set. */
   readonly defaultValue?: string;
+  readonly isOptional?: true;
   /** The placeholder shown in usage text. Defaults to AMOUNT. */
   readonly placeholder?: string;
   readonly isValid: (text: string) => boolean;
@@ -131,6 +133,18 @@ export function targetsEntireNode({ program }: Fault): boolean {
 /** Returns the address that a `delete-vip` fault deletes, in canonical form. */
 export function getDeletedVip({ amount = '' }: Fault): string {
   return parseAddress(amount)?.text ?? amount;
+}
+
+/** Returns whether a lab has a proxy with a runtime API, through which a fault can take a server out of service. */
+export function canChangeProxyServers({ nodes }: Pick<Lab, 'nodes'>): boolean {
+  const programs = nodes.flatMap((node) => node.programs ?? []);
+  return PROXY_PROGRAMS.some((proxy) => proxy.state && programs.some(({ name }) => name === proxy.name));
+}
+
+/** Returns the port of a `drain` or `unhealthy` fault that strikes one server of the proxies, and not its whole node. */
+export function getProxyServerPort({ kind, amount }: Fault): number | undefined {
+  const isMaintenance = kind === 'drain' || kind === 'unhealthy';
+  return isMaintenance && amount !== undefined ? Number(amount) : undefined;
 }
 
 /** Returns the domains in which a director's FRR announces VIPs. */

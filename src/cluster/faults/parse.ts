@@ -3,9 +3,14 @@ import type { Lab } from '../../core/model/lab.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { Fault, FaultKind } from '../../core/model/step.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
-import { PROXY_PROGRAMS } from '../../programs/index.ts';
 import { FAULT_KINDS, faultDefinitions } from './definitions.ts';
-import { type FaultDefinition, type FaultTargetKind, getAnnouncingDomains, isDrainedByRoutes } from './fault.ts';
+import {
+  canChangeProxyServers,
+  type FaultDefinition,
+  type FaultTargetKind,
+  getAnnouncingDomains,
+  isDrainedByRoutes,
+} from './fault.ts';
 
 const TARGET_SYNTAX: Readonly<Record<FaultTargetKind, string>> = {
   node: 'NODE',
@@ -27,8 +32,8 @@ export function formatFaultSyntax(kind: FaultKind): string {
 
 function formatAmountSyntax(amount: FaultDefinition['amount']): string {
   if (amount === undefined) return '';
-  if (amount.defaultValue === undefined) return `=${amount.placeholder ?? 'AMOUNT'}`;
-  return `[=${amount.defaultValue}]`;
+  const syntax = `=${amount.defaultValue ?? amount.placeholder ?? 'AMOUNT'}`;
+  return amount.isOptional || amount.defaultValue !== undefined ? `[${syntax}]` : syntax;
 }
 
 type FaultedLab = Pick<Lab, 'nodes' | 'services' | 'ospf' | 'bgp'>;
@@ -107,10 +112,7 @@ function describeWrongRole(
   const announces = getAnnouncingDomains(lab, name).length > 0;
   if (targetKind === 'routing director' && !announces)
     return `"${name}" does not announce any VIP over OSPF or BGP with FRR`;
-  const hasProxy = PROXY_PROGRAMS.some(
-    (proxy) => proxy.state && lab.nodes.some((n) => n.programs?.some((p) => p.name === proxy.name)),
-  );
-  const mayBeBackend = appliesToBackends && hasProxy && ['host', 'realserver'].includes(kind);
+  const mayBeBackend = appliesToBackends && canChangeProxyServers(lab) && ['host', 'realserver'].includes(kind);
   const serves = mayBeBackend || lab.services.some((s) => s.realServers.some((r) => r.node === name));
   const mustServe =
     targetKind === 'server' || (targetKind === 'server or routing director' && !isDrainedByRoutes(lab, node));
@@ -123,6 +125,6 @@ function describeWrongAmount(kind: FaultKind, value: string | undefined): string
   const { amount } = faultDefinitions[kind];
   const usageHint = `use ${formatFaultSyntax(kind)}`;
   if (!amount) return value === undefined ? undefined : `${kind} does not take a value; ${usageHint}`;
-  if (value !== undefined && amount.isValid(value)) return undefined;
+  if (value === undefined ? amount.isOptional : amount.isValid(value)) return undefined;
   return `${kind} needs ${amount.expects} after "="; ${usageHint}`;
 }

@@ -14,6 +14,7 @@ import { pluralize } from '../../core/text/format.ts';
 import { findSeparateHealthProgram, getServiceProgram } from '../../nodes/apps/index.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import { faultDefinitions, noticesSilence } from './definitions.ts';
+import { getProxyServerPort } from './fault.ts';
 
 /**
  * Returns the program that serves a service on one of its real servers, if the node's supervisor runs it.
@@ -41,6 +42,7 @@ function isServedBy(lab: Lab, service: VirtualService, server: RealServer, { nod
 /** Returns whether a fault targets a program other than the one that serves the service, or a health check that it lacks. */
 export function leavesServerUnaffected(lab: Lab, service: VirtualService, fault: Fault): boolean {
   const { kind, program } = fault;
+  if (getProxyServerPort(fault) !== undefined) return true;
   if (kind === 'unhealthy') return !noticesSilence(service);
   if (kind === 'close') return !service.realServers.some((server) => closesPort(fault, service, server));
   return program !== undefined && program !== KERNEL_PROGRAM && !targetsServerProgram(lab, service, fault);

@@ -340,12 +340,18 @@ function buildProxyMaintenanceSteps(serverSteps: readonly FaultStep[], context: 
   const choose = (faults: typeof candidates) => faults.findLast(({ kind }) => kind === 'stop') ?? faults.at(-1);
   const fault = choose(candidates);
   if (!fault || !reload) return [];
-  // These faults strike every port of a machine, which may have all servers of a backend.
-  const hasWholePool = (node: string) =>
-    pools.some((pool) => pool.length > 0 && pool.every((endpoint) => isOn(node, endpoint)));
-  const removed = choose(candidates.filter(({ node }) => !hasWholePool(node)))?.node;
-  if (removed === undefined)
-    context.notes.warn(undefined, 'a drained or unhealthy server: each machine has all servers of a backend');
+  const emptiesPool = (isRemoved: (endpoint: string) => boolean) =>
+    pools.some((pool) => pool.length > 0 && pool.every(isRemoved));
+  const machine = choose(candidates.filter(({ node }) => !emptiesPool((endpoint) => isOn(node, endpoint))))?.node;
+  // If each machine has all servers of some backend, the faults strike one port.
+  const ports = pools.flat().flatMap((endpoint) => {
+    const node = candidates.find((candidate) => isOn(candidate.node, endpoint))?.node;
+    const { port } = splitEndpoint(endpoint);
+    const isSpare = node !== undefined && port !== undefined && !emptiesPool((other) => other === endpoint);
+    return isSpare ? [`${node}=${port}`] : [];
+  });
+  const removed = machine ?? ports.at(-1);
+  // Without one, each server is the only one of a backend, and nothing promises that it may be taken out.
   const removals = removed === undefined ? [] : [`drain:${removed}`, `unhealthy:${removed}`];
   const steps = [...removals, [fault.text, reload.text]];
   return steps.flatMap((faults) => createFaultStep(lab, faults));

@@ -3,6 +3,7 @@ import { findReelectingInstances, NETWORK_RESTART_MS } from '../../cluster/fault
 import {
   getAnnouncingDomains,
   getDeletedVip,
+  getProxyServerPort,
   isDrainedByRoutes,
   type TimestampUs,
   targetsEntireNode,
@@ -442,7 +443,7 @@ async function setDrained(executor: LabExecutor, fault: Fault, others: readonly 
   const { node } = fault;
   if (isDrainedByRoutes(lab, getNode(lab, node))) return setDirectorDrained(executor, fault, others, isDrained);
   const timeUs = await changeProxyServers(executor, fault, 'drain', others, !isDrained);
-  if (!findServerMemberships(lab, node)[0]) return timeUs;
+  if (getProxyServerPort(fault) !== undefined || findServerMemberships(lab, node).length === 0) return timeUs;
   return updateServerWeight(executor, node, (admin, service, server) =>
     isDrained ? admin.setWeight(service, server, 0) : admin.restoreWeight(service, server, server.weight),
   );

@@ -1,6 +1,6 @@
 // Takes a server out of service without stopping it, on kernel LVS, DPVS and the proxies that have a runtime API.
 
-import type { TimestampUs } from '../../cluster/faults/fault.ts';
+import { getProxyServerPort, type TimestampUs } from '../../cluster/faults/fault.ts';
 import { isNodeResponsive } from '../../cluster/faults/server-effects.ts';
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { Lab } from '../../core/model/lab.ts';
@@ -27,21 +27,24 @@ const STATES = {
 
 type ServerFaultKind = keyof typeof STATES;
 
-/** Lists the running proxies' servers on a node that are in one of these states. */
+/** Lists the running proxies' servers that a fault strikes and that are in one of these states. */
 async function findProxyServers(
   executor: LabExecutor,
-  node: string,
+  fault: Fault,
   states: readonly string[],
   others: readonly Fault[],
 ) {
   const { lab } = executor;
+  const node = getNode(lab, fault.node);
+  const port = getProxyServerPort(fault);
   const read = async (proxy: UserProxy) => {
     const { state } = getProxyProgram(proxy.program);
     if (!state || others.some((other) => other.node === proxy.node && !isNodeResponsive(other))) return [];
     const { stdout } = await executor.tryRun(proxy.node, userShellCommand(state.command));
     return state
       .parse(stdout)
-      .filter(({ address, health }) => address && states.includes(health) && hasAddress(getNode(lab, node), address))
+      .filter(({ address, health }) => address && states.includes(health) && hasAddress(node, address))
+      .filter((server) => port === undefined || server.port === port)
       .map((server) => ({ proxy, state, server }));
   };
   return (await Promise.all((lab.proxies ?? []).map(read))).flat();
@@ -53,26 +56,31 @@ async function findProxyServers(
  */
 export async function changeProxyServers(
   executor: LabExecutor,
-  { node, text }: Fault,
+  fault: Fault,
   kind: ServerFaultKind,
   others: readonly Fault[],
   heals = false,
 ): Promise<TimestampUs> {
+  const { node, text } = fault;
+  const port = getProxyServerPort(fault);
   const { before, after } = STATES[kind];
-  const servers = await findProxyServers(executor, node, heals ? after : before, others);
+  const servers = await findProxyServers(executor, fault, heals ? after : before, others);
   const timeUs = await executor.nowUs();
   for (const { proxy, state, server } of servers)
     await executor.run(proxy.node, userShellCommand(state.formatChange(server, kind, heals)));
-  if (heals || findServerMemberships(executor.lab, node)[0]) return timeUs;
-  if (servers[0] && (await findProxyServers(executor, node, after, others))[0]) return timeUs;
+  const strikesRealServer = port === undefined && findServerMemberships(executor.lab, node).length > 0;
+  if (heals || strikesRealServer) return timeUs;
+  if (servers.length > 0 && (await findProxyServers(executor, fault, after, others)).length > 0) return timeUs;
+  const server = port === undefined ? node : `port ${port} of ${node}`;
   throw new ObservationError(
-    `${text} had no effect: no proxy that a node's \`haproxy\` key names has ${node} in service${kind === 'drain' ? '' : ' with a health check'}`,
+    `${text} had no effect: no proxy that a node's \`haproxy\` key names has ${server} in service${kind === 'drain' ? '' : ' with a health check'}`,
   );
 }
 
 /** Builds nftables rules that drop the directors' own packets to a real server, but not tunnels or neighbour discovery. */
-export function buildHealthCheckDropRules(lab: Lab, { node }: Fault): readonly string[] {
-  const memberships = findServerMemberships(lab, node);
+export function buildHealthCheckDropRules(lab: Lab, fault: Fault): readonly string[] {
+  if (getProxyServerPort(fault) !== undefined) return [];
+  const memberships = findServerMemberships(lab, fault.node);
   const lips = getDirectors(lab).flatMap((director) => director.lips.map(({ address }) => address));
   const sources = [...getDirectors(lab).flatMap(getNodeAddresses), ...listVrrpAddresses(lab)].filter(
     (address) => !lips.includes(address),

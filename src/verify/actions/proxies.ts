@@ -1,6 +1,7 @@
 // Waits for what the user's proxies report about their servers. A timeout is silent, because the checks show its effect.
 
 import { reloadsProxy } from '../../cluster/faults/definitions.ts';
+import { getProxyServerPort } from '../../cluster/faults/fault.ts';
 import { isNodeResponsive } from '../../cluster/faults/server-effects.ts';
 import { ignoreObservationError } from '../../core/errors/observation-error.ts';
 import type { Lab } from '../../core/model/lab.ts';
@@ -143,7 +144,9 @@ export function waitForServerState(testbed: Testbed, phase: Phase): Promise<void
   const isBack = heals && !reloadsProxy(fault);
   const faults = reloadsProxy(fault) ? active.map((phase) => phase.fault) : [fault];
   const nodes = faults.filter((one) => failsHealthChecks(lab, one)).map(({ node }) => node);
-  const isPending = ({ address = '', health }: ServerState, proxy: UserProxy) =>
+  const struckPort = getProxyServerPort(fault);
+  const isPending = ({ address = '', port, health }: ServerState, proxy: UserProxy) =>
+    (struckPort === undefined || port === struckPort) &&
     nodes.includes(findServerNode(lab, { host: address }, proxy.node)?.name ?? '') &&
     (health === 'pending' || health === (isBack ? 'down' : 'up'));
   const reporting = proxies.filter((proxy) => nodes[0] && !active.some(({ fault: other }) => disturbs(other, proxy)));
