@@ -29,27 +29,38 @@ import {
   SCRIPT_RUNNER,
   SCRIPT_RUNNER_PATH,
 } from '../../programs/netfilter/load.ts';
-import { detectFirewallFormat, listIncludes, listRuleHints, type RuleHint } from '../../programs/netfilter/read.ts';
+import {
+  detectFirewallFormat,
+  listIncludes,
+  listRuleHints,
+  listSourcedFiles,
+  type RuleHint,
+} from '../../programs/netfilter/read.ts';
 import { hasGuesses } from '../guesses.ts';
 import type { Host } from '../hosts/host.ts';
 import { type DeriveContext, isGuessedLink } from './context.ts';
 
-/** Finds the files that nft includes, by their paths in the node. It would not complain of a wildcard without matches. */
+/**
+ * Finds the files that nft includes or a script sources, by their paths in the node. nft would not complain of a wildcard
+ * without matches. A script may do without a file, and complains itself otherwise.
+ */
 function findIncludes(text: string, folder: ConfigFolder, host: Host | undefined) {
   const hostFiles = Object.fromEntries((host?.folder.files ?? []).map((file) => [file.target, file]));
   const included = new Map<string, LocalFile>();
   const missing: string[] = [];
-  const patterns = new Set(listIncludes(text));
+  const isScript = detectFirewallFormat(text)?.endsWith('script') === true;
+  const listPaths = (content: string) => [...listIncludes(content), ...(isScript ? listSourcedFiles(content) : [])];
+  const patterns = new Set(listPaths(text));
   // Iterating over a set also visits what is added meanwhile.
   for (const pattern of patterns) {
     const mirrored = pattern.startsWith('/') ? selectFiles(hostFiles, pattern) : [];
     const matches = mirrored.length > 0 ? mirrored : [...folder.findIncludes(pattern)];
-    if (matches.length === 0) missing.push(pattern);
+    if (matches.length === 0 && !isScript) missing.push(pattern);
     for (const [name, file] of matches) {
       const path = posix.resolve(FIREWALL_FOLDER, name);
       if (SAFE_PATH.test(path)) included.set(path, file);
       else missing.push(name);
-      for (const nested of listIncludes(file.bytes.toString())) patterns.add(nested);
+      for (const nested of listPaths(file.bytes.toString())) patterns.add(nested);
     }
   }
   return { included, missing };

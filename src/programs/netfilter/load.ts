@@ -34,7 +34,9 @@ done
 sudo() { "$@"; }
 # Scripts save their rules there.
 mkdir -p /etc/iptables /etc/sysconfig
-(if grep -q 'start"\?[|)]' "$script"; then set -- start; else set --; fi; . "$script") < /dev/null 2>> "$errors"
+# A script finds the files that it sources in its own folder.
+cd "$(dirname "$script")" || exit
+(BASH_ARGV0=$script; if grep -q 'start"\?[|)]' "$script"; then set -- start; else set --; fi; . "$script") < /dev/null 2>> "$errors"
 cat "$errors"
 ! grep -q ': cannot run: ' "$errors" || exit
 # Rules may depend on what is missing. The other commands of an ipvsadm script are reported as not tested.

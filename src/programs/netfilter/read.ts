@@ -45,6 +45,19 @@ export function listIncludes(text: string): readonly string[] {
   return [...text.matchAll(/^[^#\n]*\binclude\s+"([^"]+)"/gm)].map(([, path = '']) => path);
 }
 
+const SOURCE_COMMAND = /(?:^|[;&|]|\bthen)[ \t]*(?:\.|source)[ \t]+(.+)/gm;
+/** The ways in which a script names its own folder: `./`, `$(dirname "$0")/`, `$DIR/`. */
+const OWN_FOLDER = /^(?:\.|\$\(.*\)|`.*`|\$\w+|\$\{[^}]*\})\//;
+
+/** Lists the files that a shell script sources, relative to its own folder. */
+export function listSourcedFiles(text: string): readonly string[] {
+  const commands = text.replaceAll(/^[ \t]*#.*/gm, '');
+  return [...commands.matchAll(SOURCE_COMMAND)].flatMap(([, argument = '']) => {
+    const path = argument.replaceAll(/["']/g, '').replace(OWN_FOLDER, '');
+    return /^\w[\w./-]*(?=$|[\s;])/.exec(path)?.[0] ?? [];
+  });
+}
+
 /** What a rule says about the packets that it matches. Only hints: a rule may have further conditions. */
 export interface RuleHint {
   readonly text: string;

@@ -102,17 +102,39 @@ it.each([
   expect(listExcuses(lab)[0]?.replace(/^.*?: (.*), and .*/, '$1')).toBe(reason);
 });
 
+const FAKE_PROGRAMS = `mkdir() { :; }
+command() { case "$*" in *-C* | *'list table '* | *BAD*) echo No such file >&2; return 1 ;; *) echo ok ;; esac; }\n`;
+
 it.each([
   ['iptables -C INPUT -j DROP || iptables -A INPUT -j DROP', 0],
   ['nft list table ip t || nft add table ip t', 0],
   ['iptables -C INPUT -j BAD || iptables -A INPUT -j BAD', 1],
 ])('runs %j with exit code %i', (line, code) => {
-  const programs = `mkdir() { :; }
-command() { case "$*" in *-C* | *'list table '* | *BAD) echo No such file >&2; return 1 ;; *) echo ok ;; esac; }\n`;
-  const cwd = writeTempFiles({ runner: programs + SCRIPT_RUNNER, rules: line });
+  const cwd = writeTempFiles({ runner: FAKE_PROGRAMS + SCRIPT_RUNNER, rules: line });
   const options = { cwd, env: { ...process.env, TMPDIR: cwd } };
   expect(detectFirewallFormat(line)).toBe('script');
   expect(spawnSync('bash', ['-O', 'extglob', 'runner', './rules'], options).status).toBe(code);
+});
+
+it.each([
+  '. ./ports.env',
+  'source ports.env # the ports',
+  'source "$(dirname "$0")/ports.env"',
+  'DIR=$(dirname "$0"); [ -f "$DIR/ports.env" ] && . "$DIR/ports.env"',
+])('gives a script the file that it sources with %j', (line) => {
+  const script = `${line}\n[ ! -e absent.env ] || . absent.env\niptables -A INPUT -p tcp --dport "\${PORT:-BAD}" -j DROP\n`;
+  const files = { 'k.conf': CONF, 'firewall.sh': script, 'ports.env': 'PORT=23\n' };
+  const imported = importFixture(files, { confs: ['k.conf', 'firewall.sh'] });
+  expect(readNodeFile(imported, 'lb1', '/etc/firewall/ports.env')).toBe('PORT=23\n');
+  expect(imported.lab.findings).toEqual([]);
+
+  const cwd = writeTempFiles({
+    runner: FAKE_PROGRAMS + SCRIPT_RUNNER,
+    'etc/rules': script,
+    'etc/ports.env': 'PORT=23\n',
+  });
+  const options = { cwd, env: { ...process.env, TMPDIR: cwd } };
+  expect(spawnSync('bash', ['-O', 'extglob', 'runner', `${cwd}/etc/rules`], options).status).toBe(0);
 });
 
 it.each([
