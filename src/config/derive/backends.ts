@@ -5,6 +5,7 @@ import { buildBackendStandIns, listServerPorts, listServerUses } from '../../clu
 import { getPortProgram, type NodeExtension } from '../../cluster/stand-ins.ts';
 import { hasOwnServer } from '../../core/model/derived-services.ts';
 import { toFact } from '../../core/model/facts.ts';
+import { getNode } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { type BackendServer, isSocket, listensOn } from '../../core/model/proxy.ts';
 import { findServerNode, getServerAddress, listCounterparts } from '../../core/model/proxy-servers.ts';
@@ -46,10 +47,25 @@ function listPlacedServers(proxy: Pick<DerivedProxy, 'node' | 'program' | 'backe
   });
 }
 
-/** Lists the servers of every proxy, each with the first proxy's counterpart if there is one. */
+/**
+ * Returns whether two directors are different sites of an anycast service: routes bring them their clients, and each has
+ * several server machines, none of which the other uses. No typo leads to that.
+ */
+function areSeparateSites(a: DerivedProxy, b: DerivedProxy, context: DeriveContext): boolean {
+  const isRouted = ({ node }: DerivedProxy) => getNode(context, node).routing !== undefined;
+  const listMachines = (proxy: DerivedProxy) =>
+    new Set(listPlacedServers(proxy, context).flatMap(({ node }) => (node.kind === 'director' ? [] : node.name)));
+  if (!isRouted(a) || !isRouted(b)) return false;
+  const machinesA = listMachines(a);
+  const machinesB = listMachines(b);
+  return machinesA.size > 1 && machinesB.size > 1 && machinesA.isDisjointFrom(machinesB);
+}
+
+/** Lists the servers of every proxy, each with its counterpart, if any, in the first proxy of that site. */
 function listAllServers(context: DeriveContext) {
   return context.proxies.flatMap((proxy) => {
-    const [first = proxy] = listCounterparts(context, context.proxies, proxy);
+    const counterparts = listCounterparts(context, context.proxies, proxy);
+    const first = counterparts.find((other) => other === proxy || !areSeparateSites(other, proxy, context)) ?? proxy;
     const originals = groupBy(listPlacedServers(first, context), ({ key }) => key);
     const uses = listPlacedServers(proxy, context);
     return uses.map((use) => ({ ...use, proxy, first, originals: originals.get(use.key) ?? [] }));
