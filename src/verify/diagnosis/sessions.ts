@@ -24,7 +24,7 @@ import type {
   RoutingState,
   SessionState,
 } from '../../programs/common/routing-state.ts';
-import { formatStatement } from '../../programs/common/statements.ts';
+import { flattenTree, formatStatement } from '../../programs/common/statements.ts';
 import { parseNodeFiles } from '../../programs/common/syntax.ts';
 import { detectProgram, getProgramTitle, getRoutingProgram } from '../../programs/index.ts';
 import { createBfdAction, hasBfdSessions } from '../actions/routing.ts';
@@ -183,7 +183,7 @@ function askBgp(incident: Incident, vip: string, sender: Speaker, receiver: Spea
     return [blame(sender, `the route to ${vip} is announced, but ${receiver.node} rejects it: ${reason}`, keyword)];
   }
   if (inbound.filteredCount === 0 && !inbound.refusal && !receiver.state?.hasRoute)
-    return askUnsentRoute(vip, sender, receiver);
+    return askUnsentRoute(incident, vip, sender, receiver);
   if (inbound.count === 0 || (inbound.filter && !receiver.state?.hasRoute))
     return askPolicy(incident, receiver, inbound, route, `receives the route to ${vip}, but discards it`);
   if (incident.findRoute(receiver.node, vip) !== '') return [];
@@ -197,16 +197,26 @@ function askBgp(incident: Incident, vip: string, sender: Speaker, receiver: Spea
 }
 
 /** BIRD counts a route as exported before it checks the next hop. See docs/known-behaviour/routing-behaviour.md. */
-function askUnsentRoute(vip: string, sender: Speaker, receiver: Speaker): readonly Suspect[] {
+function askUnsentRoute({ lab }: Incident, vip: string, sender: Speaker, receiver: Speaker): readonly Suspect[] {
   const { title, state, session } = sender;
   const gateway = state?.gateway;
-  if (gateway !== undefined && gateway === session?.peer) {
+  if (gateway !== undefined && gateway === session?.peer && !setsNextHop(lab, sender.node)) {
     const text = `${title} does not send the route to ${vip}, because its gateway is the BGP neighbour itself`;
     return [{ ...blame(sender, text, 'via'), hint: 'add `next hop self;` to the channel of that session' }];
   }
   const filter = session?.outbound.filter;
   const text = `${title} has the route to ${vip}, but ${receiver.node} neither has it nor has filtered it`;
   return [filter ? blame(sender, text, filter) : blame(sender, text)];
+}
+
+/** Returns whether BIRD's files replace the next hop of some routes, so that a route's gateway may not be what it announces. */
+function setsNextHop(lab: Lab, name: string): boolean {
+  const node = getNode(lab, name);
+  if (!node.routing) return false;
+  const statements = flattenTree(parseNodeFiles(getRoutingProgram(node.routing.program), node));
+  return statements.some(({ tokens }) =>
+    /\bnext hop (self(?! (no|off))|address)|\bbgp_next_hop ?=/.test(tokens.join(' ')),
+  );
 }
 
 /** Finds the line of a node's filter that rejects a route which it was meant to permit. */
