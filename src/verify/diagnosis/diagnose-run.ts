@@ -18,7 +18,7 @@ import { askFollowUps } from './follow-ups/index.ts';
 import { Incident, SEARCH_ACTION_NAME, SNAPSHOT_ACTION_NAME } from './incident.ts';
 import { findSuspectedPart } from './invented-cause.ts';
 import { listNodeTexts } from './line-changes.ts';
-import type { OfflineSnapshot } from './node-settings.ts';
+import type { OfflineSnapshot } from './node-snapshot.ts';
 import { createCitationTest, describeLineChange, findSourceLine } from './rank-lines.ts';
 import { describeFailedCheck, listSymptoms } from './symptoms.ts';
 

@@ -24,13 +24,8 @@ import { getOutageBudget } from '../prediction/allowances.ts';
 import { listPhases, type Phase } from '../prediction/phases.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Cause, Suspect } from './causes.ts';
-import {
-  listAddresses,
-  listNodeSuspects,
-  lookUpRoute,
-  type NodeSnapshot,
-  type OfflineSnapshot,
-} from './node-settings.ts';
+import { listAddresses, listNodeSuspects, lookUpRoute } from './node-settings.ts';
+import type { NodeSnapshot, OfflineSnapshot } from './node-snapshot.ts';
 
 export const SNAPSHOT_ACTION_NAME = 'snapshot nodes';
 export const SEARCH_ACTION_NAME = 'confirm the cause';

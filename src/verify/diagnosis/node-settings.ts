@@ -12,47 +12,17 @@ import {
   listVrrpAddresses,
 } from '../../core/model/lookup.ts';
 import type { HostAddress, LabNode } from '../../core/model/node.ts';
-import type { ServerState } from '../../core/model/proxy.ts';
 import { parseAddress, parseDestination, subnetContains } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
 import { groupBy } from '../../core/util/lists.ts';
-import { quoteArgument } from '../../core/util/shell.ts';
 import { type NodeConfig, readFileText } from '../../nodes/base/node-config.ts';
-import type { RoutingState } from '../../programs/common/routing-state.ts';
 import type { KernelNetworkScope } from '../../programs/drivers/driver.ts';
 import { findMachineSupport, getDriver } from '../../programs/drivers/index.ts';
 import { getProgram } from '../../programs/index.ts';
-import type { BlockedResource } from '../../programs/pacemaker.ts';
 import { explainReplacedAlias } from './aliases.ts';
 import type { Cause, Suspect } from './causes.ts';
-
-type NetworkSection = 'links' | 'addresses' | 'routes' | 'neighbours' | 'sysctls' | 'listeners' | 'programs';
-type FilterSection = 'iptables' | 'nftables' | 'filters' | 'qdiscs' | 'rules' | 'denyList' | 'rpFilterDrops';
-
-/** A node's state at the time of a failure. */
-export interface NodeSnapshot {
-  readonly node: string;
-  /** The output of the commands in scenario/snapshot-nodes.ts. */
-  readonly output: Readonly<Record<NetworkSection | FilterSection, string>>;
-  /** What `ip route get fibmatch` has printed, by its arguments: `ADDRESS` or `ADDRESS from SOURCE`. */
-  readonly lookups?: Readonly<Record<string, string>>;
-  /** The neighbours that have not answered. */
-  readonly unresolved?: readonly string[];
-  /** The kernel's drop counters that are above 0, as `NAME COUNT`. */
-  readonly drops?: readonly string[];
-  /** What its routing daemon says about the first VIP whose routes are wrong. */
-  readonly routing?: (RoutingState & { readonly vip?: string }) | undefined;
-  readonly proxyServers?: readonly ServerState[];
-  readonly blockedResources?: readonly BlockedResource[];
-  /** How its configuration differs from the lab file. */
-  readonly differences: readonly Suspect[];
-}
-
-/** What is known about a node that a fault has taken down. */
-export type OfflineSnapshot = Omit<NodeSnapshot, 'output'>;
-
-type Details = Pick<Suspect, 'scope' | 'correction' | 'mayBeNeeded' | 'chain' | 'source' | 'assignment'>;
-type Settings = Iterable<[cause: Cause, text: string, details?: Details]>;
+import { inspectFilters, inspectIptables, inspectNftables } from './firewall-settings.ts';
+import { correct, type Details, type NodeSnapshot, type Settings } from './node-snapshot.ts';
 
 /** Returns the configuration that the lab would generate for a node without custom files or scripts. */
 function buildReferenceConfig(lab: Lab, { keepalived: _, isBlank: __, ...node }: LabNode): NodeConfig {
@@ -118,10 +88,6 @@ export function listNodeSuspects(lab: Lab, snapshot: NodeSnapshot): readonly Sus
     ...snapshot.differences,
     ...settings.map(([cause, text, details]) => ({ cause, node: node.name, text, ...details })),
   ];
-}
-
-function correct(description: string, apply: string, undo: string, ...keywords: readonly string[]) {
-  return { correction: { description, apply, undo, keywords } };
 }
 
 /** A lab that is derived from the user's files has no lab file with which a route or an address could disagree. */
@@ -503,176 +469,6 @@ export function compareOwnSysctls(lab: Lab, node: string, snapshots: readonly No
       ...details,
     };
   });
-}
-
-/** iptables-save puts a text in double quotes, but does not escape it as a shell needs (xtables_save_string). */
-function quoteSavedRule(rule: string): string {
-  return rule.replaceAll(/"((?:\\.|[^"\\])*)"/g, (_, text: string) => quoteArgument(text.replaceAll(/\\(.)/g, '$1')));
-}
-
-/** IANA's numbers, for nodes without /etc/protocols. */
-const PROTOCOL_NUMBERS: Readonly<Record<string, number>> = { vrrp: 112, ah: 51, ospf: 89, ipip: 4, gre: 47 };
-
-/** Turns the correction of a firewall's policy or final rule into one that admits only some traffic before it. */
-export function admitTraffic(suspect: Suspect, { protocol, port }: { protocol: string; port?: number }): Suspect {
-  if (!suspect.chain) return suspect;
-  const [table, name] = suspect.chain;
-  const number = PROTOCOL_NUMBERS[protocol] ?? protocol;
-  const isNft = table.startsWith('nft ');
-  const [nft, iptables] =
-    protocol === 'established'
-      ? ['ct state established,related', '-m conntrack --ctstate ESTABLISHED,RELATED']
-      : [
-          port ? `${protocol} dport ${port}` : `meta l4proto ${number}`,
-          `-p ${number}${port ? ` --dport ${port}` : ''}`,
-        ];
-  const rule = isNft ? `${nft} accept` : `${iptables} -j ACCEPT`;
-  const chain = `${table.slice(4)} ${name}`;
-  const [apply, undo] = isNft
-    ? [
-        `nft insert rule ${chain} ${rule} comment lvslab`,
-        `nft delete rule ${chain} handle "$(nft -a list chain ${chain} | sed -n 's/.*"lvslab" # handle //p')"`,
-      ]
-    : [`${table} -I ${name} ${rule}`, `${table} -D ${name} ${rule}`];
-  return {
-    ...suspect,
-    text: `${suspect.text}, and no rule of ${name} accepts this traffic (${protocol}${port ? ` port ${port}` : ''}) first`,
-    ...correct(`insert \`${rule}\` first in ${name}`, apply, undo, ...(suspect.correction?.keywords ?? [])),
-  };
-}
-
-/** Turns that correction into one that lets stateful rules match the replies of real servers (ipvs-sysctl.rst, conntrack). */
-export function trackIpvsConnections(suspect: Suspect): Suspect {
-  if (!suspect.chain) return suspect;
-  const saved = '/run/ipvs-conntrack.conf';
-  const apply = `sysctl net.ipv4.vs.conntrack > ${saved} && sysctl -qw net.ipv4.vs.conntrack=1`;
-  return {
-    ...suspect,
-    text: `${suspect.text}, and Netfilter does not track the connections of IPVS`,
-    ...correct('set net.ipv4.vs.conntrack=1', apply, `sysctl -qp ${saved}`, ...(suspect.correction?.keywords ?? [])),
-  };
-}
-
-function* inspectIptables(lab: Lab, { output }: NodeSnapshot): Settings {
-  let [program, table, chain, position] = ['iptables', '', '', 0];
-  for (const line of output.iptables.split('\n')) {
-    program = /^# Generated by (ip6?tables)/.exec(line)?.[1] ?? program;
-    table = /^\*(\w+)/.exec(line)?.[1] ?? table;
-    const command = `${program} -t ${table}`;
-    const [, policyChain = ''] = /^:(\S+) DROP \[[1-9]/.exec(line) ?? [];
-    const setPolicy = (policy: string) => `${command} -P ${policyChain} ${policy}`;
-    const acceptance = correct(
-      `set the policy of ${policyChain} to ACCEPT`,
-      setPolicy('ACCEPT'),
-      setPolicy('DROP'),
-      policyChain,
-      'DROP',
-    );
-    const policyText = `the iptables policy "-P ${policyChain} DROP" drops packets`;
-    if (policyChain) yield ['firewall', policyText, { ...acceptance, chain: [command, policyChain] }];
-    const [, packets, name = '', match = '', target = ''] = /^\[(\d+):\d+\] -A (\S+) (.*?)-j (\w+.*)$/.exec(line) ?? [];
-    if (!line.includes('] -A ')) position = 0;
-    else [chain, position] = [line.split(' ')[2] ?? '', line.split(' ')[2] === chain ? position + 1 : 1];
-    if (!Number(packets)) continue;
-    // A rule without a target keeps its position.
-    const replace = (rule: string) => `${command} -R ${name} ${position} ${quoteSavedRule(rule)}`;
-    const rule = `${match}-j ${target}`;
-    const keywords = [name, target.replace(/ .*/, '')];
-    const details = correct('remove that rule', replace(match), replace(rule), ...keywords);
-    const quoted = `the iptables rule "-A ${name} ${rule}"`;
-    // A rule that closes a whole interface protects the machine as a policy does.
-    const isFinal =
-      /^((! )?-i \S+ )?(-m (state --state|conntrack --ctstate) \S*NEW\S* )?(-m comment --comment .*)?$/.test(match);
-    if (/^(DROP|REJECT)/.test(target))
-      yield ['firewall', `${quoted} drops packets`, { ...details, chain: isFinal ? [command, name] : undefined }];
-    else if (/^(\w?NAT|MASQUERADE|REDIRECT)/.test(target) && !lab.services.some((s) => s.masquerades))
-      yield ['nat-rule', `${quoted} translates packets`, details];
-    else if (/^(?!ACCEPT|RETURN|LOG)/.test(target) && !output.iptables.includes(`\n:${target} `))
-      yield ['rule', `the ${table} table has ${quoted}`, { ...details, mayBeNeeded: true }];
-  }
-}
-
-/** A rule, or without a handle the policy of a chain. `action` is the word by which it drops or changes packets. */
-interface NftablesRule {
-  readonly table: string;
-  readonly chain: string;
-  readonly rule: string;
-  readonly handle: string | undefined;
-  readonly action: string;
-}
-
-/** Lists the rules that may have dropped or changed packets, apart from those of keepalived and iptables-nft. */
-function* listActiveNftablesRules({ iptables, nftables }: NodeSnapshot['output']): Iterable<NftablesRule> {
-  let [table, chain] = ['', ''];
-  for (const line of nftables.split('\n')) {
-    const [, rule = '', handle] = /^\s*(.*?)(?: # handle (\d+))?$/.exec(line) ?? [];
-    table = /^table (\S+ \S+)/.exec(line)?.[1] ?? table;
-    chain = /^chain (\S+)/.exec(rule)?.[1] ?? chain;
-    const isFromIptables = iptables.includes(`*${table.replace(/^ip6? /, '')}\n`) && iptables.includes(`\n:${chain} `);
-    if (isFromIptables || table.endsWith(' keepalived')) continue;
-    const isRuleOrPolicy = (handle ?? /^type .* hook .* policy drop/.test(rule)) && !rule.endsWith('{');
-    const action = /\b(drop|reject|masquerade|[sd]nat|redirect|notrack|flow|queue|synproxy|tproxy|(?<= )set)\b/.exec(
-      rule,
-    )?.[0];
-    // A rule without a counter may never have matched.
-    if (isRuleOrPolicy && action && !rule.includes('packets 0 ')) yield { table, chain, rule, handle, action };
-  }
-}
-
-/** Only firewalld may change its table, and the user never wrote these rules, so there is no correction. */
-function* inspectFirewalldRule(lab: Lab, { chain, rule }: NftablesRule, ruleset: string): Settings {
-  if (chain !== 'filter_INPUT') return;
-  if (rule === 'ct state invalid drop' && lab.services.length > 0 && !/\bnotrack\b/.test(ruleset))
-    yield ['firewalld-invalid', 'firewalld drops packets of IPVS connections as invalid'];
-  if (rule.startsWith('reject')) yield ['firewall', 'firewalld rejects what its zones do not admit'];
-}
-
-function* inspectNftablesRule(
-  { table, chain, rule, handle, action }: NftablesRule,
-  usedPorts: readonly number[],
-): Settings {
-  const set = (text: string) =>
-    `nft ${quoteArgument(handle ? `replace rule ${table} ${chain} handle ${handle} ${text}` : `chain ${table} ${chain} { ${text}; }`)}`;
-  const [apply, undo] = handle ? [set('counter'), set(rule)] : [set('policy accept'), set('policy drop')];
-  const details = correct(handle ? 'remove that rule' : `set the policy of ${chain} to accept`, apply, undo, action);
-  const text = `nftables has the rule "${rule}"`;
-  const port = /dport (\d+) /.exec(rule)?.[1];
-  const isFinal = !handle || /^(iif(name)? (!= )?\S+ )?(counter packets \d+ bytes \d+ )?(drop|reject)/.test(rule);
-  if (!/drop|reject/.test(action) || (port && !usedPorts.includes(Number(port))))
-    yield ['rule', text, { ...details, mayBeNeeded: true }];
-  else yield ['firewall', text, { ...details, chain: isFinal ? [`nft ${table}`, chain] : undefined }];
-}
-
-function* inspectNftables(lab: Lab, { output }: NodeSnapshot): Settings {
-  const ports = lab.services.flatMap((s) => [s, ...s.realServers]).map((s) => s.port);
-  ports.push(...lab.nodes.flatMap((node) => [...node.serve, ...(node.standIns ?? [])].flatMap((s) => s.port ?? [])));
-  if (lab.bgp) ports.push(179);
-  for (const rule of listActiveNftablesRules(output))
-    if (rule.table === 'inet firewalld') yield* inspectFirewalldRule(lab, rule, output.nftables);
-    else yield* inspectNftablesRule(rule, ports);
-  for (const [, client] of output.denyList.matchAll(/:\d+ +(\S+)/g))
-    yield ['firewall', `${client} is on the deny list of DPVS`];
-}
-
-/** Finds tc filters that drop packets, and differences in those that implement Full-NAT and SNAT. */
-function* inspectFilters(referenceCommands: readonly string[], { output }: NodeSnapshot): Settings {
-  const summarize = (filter: string) =>
-    [/dev \S+ \w+/, /prio \d+/, /ip_proto \w+/, /\bnat( src addr \S+( port \S+)?)?/]
-      .flatMap((pattern) => pattern.exec(filter.replace('pref', 'prio'))?.[0] ?? [])
-      .join(' ');
-  const filters = output.filters.split(/^filter /m).filter((filter) => filter.includes('action'));
-  const actual = filters.map(summarize);
-  const expected = referenceCommands.filter((line) => line.startsWith('filter')).map(summarize);
-  const intendedDrops = referenceCommands.filter((line) => line.includes('action drop')).map(summarize);
-  for (const filter of filters.filter((f) => /action drop[\s\S]*dropped [1-9]/.test(f)).map(summarize))
-    if (!intendedDrops.includes(filter)) yield ['firewall', `the tc filter "${filter}" drops packets`];
-  const extra = actual.filter((f) => f.includes(' nat') && !expected.includes(f));
-  // A filter without an address only applies the translation that another one has set up.
-  for (const filter of extra.sort((a, b) => Number(a.endsWith(' nat')) - Number(b.endsWith(' nat'))))
-    yield ['translation', `the tc filter "${filter}" translates packets differently from the lab file`];
-  const missing = expected.filter((filter) => !actual.includes(filter));
-  const filter = missing.find((f) => f.includes(' nat')) ?? missing[0];
-  if (filter) yield ['translation', `the tc filter "${filter}" is missing`];
 }
 
 function getRouteDestination(line: string): string {

@@ -28,10 +28,11 @@ import type { Action } from '../actions/action.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { isObservation, type SearchResult, type Suspect } from '../diagnosis/causes.ts';
 import { readClues } from '../diagnosis/clues.ts';
+import { admitTraffic, trackIpvsConnections } from '../diagnosis/firewall-settings.ts';
 import { type Incident, SEARCH_ACTION_NAME } from '../diagnosis/incident.ts';
 import { findInventedOwner } from '../diagnosis/invented-cause.ts';
 import { explainDoubtfulChange, mayBypassProxy, tokenize } from '../diagnosis/line-changes.ts';
-import { admitTraffic, formatAddRoute, listNodeSuspects, trackIpvsConnections } from '../diagnosis/node-settings.ts';
+import { formatAddRoute, listNodeSuspects } from '../diagnosis/node-settings.ts';
 import {
   type Clues,
   describeLineChange,

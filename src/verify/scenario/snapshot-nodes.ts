@@ -12,14 +12,8 @@ import { isRequestFrame, toHops } from '../analysis/hops.ts';
 import { getVipRoutes } from '../analysis/routes.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { SNAPSHOT_ACTION_NAME } from '../diagnosis/incident.ts';
-import {
-  compareConfigFiles,
-  compareListeners,
-  compareOwnSysctls,
-  listOwnSysctls,
-  type NodeSnapshot,
-  type OfflineSnapshot,
-} from '../diagnosis/node-settings.ts';
+import { compareConfigFiles, compareListeners, compareOwnSysctls, listOwnSysctls } from '../diagnosis/node-settings.ts';
+import type { NodeSnapshot, OfflineSnapshot } from '../diagnosis/node-snapshot.ts';
 import type { Recording } from '../recording/recording.ts';
 
 const COMMANDS: NodeSnapshot['output'] = {

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
-import { listNodeSuspects, type NodeSnapshot } from '../../../src/verify/diagnosis/node-settings.ts';
+import { listNodeSuspects } from '../../../src/verify/diagnosis/node-settings.ts';
+import type { NodeSnapshot } from '../../../src/verify/diagnosis/node-snapshot.ts';
 import { importFixture } from '../../support/import-fixtures.ts';
 import { renderVirtualServer } from '../../support/keepalived-configs.ts';
 
