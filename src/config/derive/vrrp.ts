@@ -13,11 +13,11 @@ import {
 import type { LabNode } from '../../core/model/node.ts';
 import type { FileFinding } from '../../core/model/user-files.ts';
 import { VRRP_OWNER_PRIORITY, type VrrpInstance, type VrrpMember } from '../../core/model/vrrp.ts';
-import { isInNetwork, isLinkLocal } from '../../core/net/cidr.ts';
+import { isInNetwork, isLinkLocal, toNetworkCidr } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { formatConfigLocation } from '../../programs/common/notes.ts';
-import { formatStatement } from '../../programs/common/statements.ts';
+import { type ConfiguredAddress, formatStatement } from '../../programs/common/statements.ts';
 import type { TrackedItemConfig, TrackerConfig, VrrpInstanceConfig } from '../../programs/keepalived/config-model.ts';
 import { getTrackedWeight, getTrackerKey, isTrackedInReverse } from '../../programs/keepalived/read-vrrp.ts';
 import {
@@ -352,7 +352,8 @@ function describeDerivedBackup({ instance, members }: SharedVrrpInstance, { clus
 /** Finds the VIPs that clients resolve on another link than the one on which keepalived announces them, because of a guess. */
 export function findMisplacedVips(lab: Lab, context: DeriveContext): readonly InventedPart[] {
   return context.cluster.sharedInstances.flatMap(({ instance, members: [member] }) =>
-    instance.vips.flatMap(({ address, dev = getInstanceDevice(instance), location }): InventedPart | [] => {
+    instance.vips.flatMap((vip): InventedPart | [] => {
+      const { address, dev = getInstanceDevice(instance), location } = vip;
       const segment = lab.segments.find(({ subnets }) => subnets.some((subnet) => isInNetwork(address.text, subnet)));
       const own = findDeviceSegment(context, member?.director, dev);
       const isElsewhere = dev === 'lo' || (own !== undefined && own !== segment?.name);
@@ -364,10 +365,26 @@ export function findMisplacedVips(lab: Lab, context: DeriveContext): readonly In
         address: address.text,
         description: `lvslab's guess that ${address.text} (${formatConfigLocation(location)}) is reached by another link than ${dev}`,
         remedy: `run \`lab import\` and correct the links of ${member.director}`,
+        ...(dev === 'lo' && describeLocalNetwork(lab, vip, member.director)),
         mayFail: 'cluster',
       };
     }),
   );
+}
+
+/**
+ * An IPv4 address on lo makes its whole network local, unless a link has a longer route, and the lab has guessed that link's
+ * prefix. See docs/known-behaviour/network-behaviour.md.
+ */
+function describeLocalNetwork({ services }: Lab, { address, prefix, location }: ConfiguredAddress, director: string) {
+  if (address.family !== 4 || prefix === undefined) return undefined;
+  const network = toNetworkCidr(address.text, prefix);
+  const servers = services.flatMap(({ realServers }) => realServers).filter(({ node }) => node !== director);
+  if (!servers.some((server) => isInNetwork(server.address, network))) return undefined;
+  return {
+    description: `${address.text}/${prefix} on lo (${formatConfigLocation(location)}), with which the master takes every address of ${network} for its own`,
+    remedy: `write ${address.text}/32, or name the link on which clients resolve the VIP`,
+  };
 }
 
 /** Finds the instances that the lab cannot test, although it needs their addresses as VIPs or as gateways. */

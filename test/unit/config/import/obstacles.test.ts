@@ -100,6 +100,11 @@ describe('a VIP on lo', () => {
 
   it('makes a failure inconclusive if nothing shows how clients reach it', () =>
     expect(listExcuses(importConf(renderInstance('198.51.100.1/32 dev lo'), service))[0]).toContain('than lo'));
+
+  it('is named if its prefix covers a real server', () => {
+    const lab = importConf(renderInstance('10.0.0.100/22 dev lo'), renderService());
+    expect(listExcuses(lab)[0]).toMatch(/takes every address of 10.0.0.0\/22 for its own; write 10.0.0.100\/32/);
+  });
 });
 
 it.each(['DR', 'TUN'])('takes a real server at the VIP for a single director itself, with %s', (mode) => {
