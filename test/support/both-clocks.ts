@@ -36,6 +36,11 @@ function summarizeFaults({ results }: Report): ReadonlyMap<string, string> {
   return verdicts;
 }
 
+function formatWarnings({ results }: Report): string {
+  const warnings = results.filter(({ fault, verdict }) => fault && verdict === 'warning');
+  return warnings.map(({ step, actual }) => `${step}: ${actual}`).join('\n');
+}
+
 /** Defines the tests for a cluster that has been typed by the time they run. The last one breaks it. */
 export function defineClockComparison({ lab, nodes, minCommonFaults, misconfiguration }: TypedCluster): void {
   const exec = async (node: string, commands: string) =>
@@ -58,7 +63,8 @@ export function defineClockComparison({ lab, nodes, minCommonFaults, misconfigur
     const [virtual, real] = [summarizeFaults(copy.report), summarizeFaults(original.report)];
     const common = [...real.keys()].filter((step) => virtual.has(step));
     const describe = (verdicts: typeof real) => common.map((step) => `${step}: ${verdicts.get(step)}`);
-    expect(describe(virtual)).toEqual(describe(real));
+    const warnings = [copy, original].map(({ report }) => formatWarnings(report));
+    expect(describe(virtual), warnings.join('\nIn real time:\n')).toEqual(describe(real));
     expect(common.length).toBeGreaterThanOrEqual(minCommonFaults);
   });
 
