@@ -10,6 +10,9 @@ const EXCLUSIVE = [
   'test/release/registry/*.test.ts',
 ];
 
+/** These files keep a typed lab running while they test its copy, so each runs up to two labs. */
+const WITH_COPIES = 'test/release/copies/*.test.ts';
+
 /** Labs in real time mostly wait, so three keep two cores busy. With more, their nodes stall. */
 const MAX_LABS = 3;
 
@@ -55,13 +58,25 @@ export default defineConfig({
         test: {
           name: 'e2e',
           include: ['test/{e2e,release}/**/*.test.ts'],
-          exclude: EXCLUSIVE,
+          exclude: [...EXCLUSIVE, WITH_COPIES],
           globalSetup: ['test/support/host-state.ts'],
           // Each file runs one lab at a time.
           maxWorkers: MAX_LABS,
           maxConcurrency: 1,
           env: { LAB_JOBS: '1' },
           sequence: { groupOrder: 2 },
+        },
+      },
+      {
+        extends: true,
+        test: {
+          name: 'e2e-copies',
+          include: [WITH_COPIES],
+          globalSetup: ['test/support/host-state.ts'],
+          maxWorkers: 2,
+          maxConcurrency: 1,
+          env: { LAB_JOBS: '1' },
+          sequence: { groupOrder: 3 },
         },
       },
       {
