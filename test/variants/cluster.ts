@@ -124,7 +124,7 @@ const EXPECTED: Record<string, readonly [code: number, result: RegExp, diagnosis
   'udp-on-vip': [1, /^failed service.responds 10.52.0.100:1194\/udp/m, /replies from 10.52.0.11 instead of VIP/],
   'udp-one-flow': [1, /(^failed fault.outage [^\n]* in 4 flows.*){2}/ms, /expire_nodest_conn/],
   'unhealthy-backend-closed': [1, /^passed fault.outage .*^failed fault.impact [^\n]*0 of 1 open/ms, /still serves/],
-  'unhealthy-port-closed': [1, /^passed fault.outage .*^failed fault.impact [^\n]*0 of 1 open/ms, /still serves/],
+  'unhealthy-port-closed': [1, /^passed fault.outage (.*^failed fault.impact [^\n]*first break){2}/ms, /still serves/],
   'unhealthy-server-inhibited': [0, /^passed fault.outage web: .*1 of 1 open connections survived/m],
   'unhealthy-server-removed': [1, /^failed fault.outage web: .*0 of 1 open/m, /still serves/],
   'untracked-link': [

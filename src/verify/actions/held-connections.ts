@@ -1,5 +1,6 @@
 // The connections and UDP flows that stay open during a step.
 
+import { getProxyServerPort } from '../../cluster/faults/fault.ts';
 import { mayEnableSloppyTcp } from '../../cluster/provision/sloppy-tcp.ts';
 import { SOURCE_ADDRESS_COUNT } from '../../core/model/client-addresses.ts';
 import type { Lab } from '../../core/model/lab.ts';
@@ -197,7 +198,8 @@ async function holdToMissedNodes(
     await testbed.sync();
     const isOnPath = needsPackets ? createFaultPathTest(testbed.recording, series, fault, period) : undefined;
     const listNodes = (samples: readonly ProbeSample[]) => [
-      ...listResponders(samples),
+      // The name of the target does not show which of its ports has responded.
+      ...listResponders(samples).filter((name) => !isTarget(name) || getProxyServerPort(fault) === undefined),
       ...(isOnPath?.(samples) ? [fault.node] : []),
     ];
     return new Map([...connections].map(([port, samples]) => [port, listNodes(samples)]));

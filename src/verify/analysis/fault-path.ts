@@ -1,7 +1,9 @@
 // A connection shows whether the cluster survives a fault only if it went through the part that failed.
 
+import { getProxyServerPort } from '../../cluster/faults/fault.ts';
 import { findBonds, getNode, getNodeAddresses, getRequestPorts, parseRealServerKey } from '../../core/model/lookup.ts';
 import type { Fault } from '../../core/model/step.ts';
+import { groupBy } from '../../core/util/lists.ts';
 import type { ProbeSample } from '../recording/entries.ts';
 import type { Recording, TimeRange } from '../recording/recording.ts';
 import { type Hop, opensFlow, type TransportPacket, toHops, traceConnections } from './hops.ts';
@@ -20,6 +22,8 @@ export function createFaultPathTest(
   fault: Fault,
   period: Partial<TimeRange> = {},
 ): FaultPathTest {
+  const serverPort = getProxyServerPort(fault);
+  if (serverPort !== undefined) return createServerPortTest(recording, fault.node, serverPort, period);
   // A bond sends each connection over one of its links.
   const isBondMember = findBonds(getNode(recording.lab, fault.node), fault.segments).length > 0;
   const isAtTarget = ({ from, to, frame }: Hop) =>
@@ -43,11 +47,43 @@ export function createFaultPathTest(
   };
 }
 
+/**
+ * Responses name their node but not its port, and a proxy hides which of its connections belongs to which client. So a
+ * connection reaches a port if, during one of its requests, that port gets data on a connection that then stays open.
+ */
+function createServerPortTest(
+  recording: Recording,
+  node: string,
+  port: number,
+  period: Partial<TimeRange>,
+): FaultPathTest {
+  const addresses = getNodeAddresses(getNode(recording.lab, node));
+  const frames = recording
+    .packets({ ...period, startUs: Math.max(period.startUs ?? 0, getLastGapUs(recording)) })
+    .filter((p) => p.kind === 'tcp')
+    .filter(({ dst, dstPort }) => dstPort === port && addresses.includes(dst));
+  const requestTimesUs = [...groupBy(frames, ({ src, srcPort }) => `${src} ${srcPort}`).values()].flatMap((own) => {
+    const closedUs = own.findLast(({ fin, rst }) => fin || rst)?.timeUs ?? Infinity;
+    const requests = own.filter(({ payload, timeUs }) => payload.length > 0 && timeUs + MAX_EXCHANGE_US < closedUs);
+    return requests.map(({ timeUs }) => timeUs);
+  });
+  return (connection) =>
+    connection.some(
+      ({ server, at, end }) =>
+        (!server || parseRealServerKey(server).node === node) &&
+        requestTimesUs.some((timeUs) => at <= timeUs && timeUs <= end),
+    );
+}
+
+/** Returns when the capture has last lost frames, or 0. */
+function getLastGapUs(recording: Recording): number {
+  return Math.max(0, ...recording.entries('gap').map(({ timeUs }) => timeUs));
+}
+
 /** Returns the hops to and from the VIP, and those that follow them for the frame that opens a connection. */
 function listHopsByClientPort(recording: Recording, { service, client }: ProbeSeries, period: Partial<TimeRange>) {
-  const lastGapUs = Math.max(0, ...recording.entries('gap').map(({ timeUs }) => timeUs));
   const frames = recording
-    .packets({ ...period, startUs: Math.max(period.startUs ?? 0, lastGapUs) })
+    .packets({ ...period, startUs: Math.max(period.startUs ?? 0, getLastGapUs(recording)) })
     .filter((p): p is TransportPacket => p.kind === service.protocol);
   const ports = getRequestPorts(service);
   const otherClients = recording.lab.nodes.filter(({ kind, name }) => kind === 'client' && name !== client);
