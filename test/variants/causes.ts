@@ -79,6 +79,14 @@ export const CAUSE_VARIANTS: readonly Variant[] = [
     ),
   },
   {
+    ...fromFixture('backup-has-vip-on-lo', 'hosts', '--bail'),
+    verify: expectCause(['lb1', 'lb2'], /fix: on lb1 and lb2, set net.ipv4.conf.all.arp_ignore=1/),
+  },
+  {
+    ...fromFixture('arp-settings-in-unapplied-script', 'hosts', '--grep', 'responds'),
+    verify: expectOutput(3, /may be due to lb1 without \/opt\/web\/prepare.sh/),
+  },
+  {
     ...fromFixture('proftpd-active-port', 'lab.yaml', '--bail'),
     verify: expectCause(['rs1'], /translates only port 20.*`RootRevoke off`/, /^(?!.*connect_from_port_20)/),
   },

@@ -4,6 +4,8 @@ import { PLACEHOLDER_METRIC } from '../../cluster/provision/static-routes.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findNodeByAddress,
+  findSubnetLink,
+  getAddressFamily,
   getLinks,
   getNode,
   getNodeMacs,
@@ -376,8 +378,16 @@ const SYSCTL_CAUSES: Readonly<Record<string, Cause>> = {
   schedule_icmp: 'icmp-scheduling',
 };
 
+/** Such a director replies to ARP for that address as a backup too, unless arp_ignore is set (ip-sysctl.rst). */
+function hasVrrpAddressOnLoopback(lab: Lab, node: LabNode, snapshot: NodeSnapshot): boolean {
+  const resolved = listVrrpAddresses(lab).filter((vip) => getAddressFamily(vip) === 4 && findSubnetLink(node, vip));
+  const isOnLoopback = ({ device, address }: AddressRow) => device === 'lo' && resolved.includes(address);
+  return node.kind === 'director' && listAddresses(snapshot).some(isOnLoopback);
+}
+
 /** Returns the values with which a node works: those that the lab would set, and the kernel's defaults for the others. */
-function getWorkingSysctls(lab: Lab, node: LabNode, reference: NodeConfig, { output }: NodeSnapshot) {
+function getWorkingSysctls(lab: Lab, node: LabNode, reference: NodeConfig, snapshot: NodeSnapshot) {
+  const { output } = snapshot;
   const devices = ['all', ...getLinks(node).map((l) => l.name.replaceAll('.', '/')), 'tunl0'];
   const perDevice = (key: string, value: string) => devices.map((device) => [`net.ipv4.conf.${device}.${key}`, value]);
   const isRouter = node.kind === 'switch' || (node.kind === 'director' && isKernelForwarding(node));
@@ -385,6 +395,7 @@ function getWorkingSysctls(lab: Lab, node: LabNode, reference: NodeConfig, { out
   const forwards = isRouter && [reference, node].some(({ sysctls }) => sysctls['net.ipv4.ip_forward'] === '1');
   // keepalived then restricts ARP on the parent interface itself (vrrp_if_config.c).
   const usesVmac = getNodeVrrpInstances(lab, node).some(({ vmac }) => vmac);
+  const hidesVip = !usesVmac && hasVrrpAddressOnLoopback(lab, node, snapshot);
   const isEcmpMember = getRoutingDomains(lab).some(({ members }) => members.includes(node.name));
   const hasGlobalForwarding = /ip_forward = 1/.test(output.sysctls);
   return new Map(
@@ -392,8 +403,9 @@ function getWorkingSysctls(lab: Lab, node: LabNode, reference: NodeConfig, { out
       ...perDevice('send_redirects', '0').filter(() => isRouter),
       ...perDevice('arp_filter', '0').filter(() => !usesVmac),
       ...perDevice('arp_ignore', '0').filter(
-        () => !usesVmac && !Object.keys(reference.sysctls).some((n) => n.endsWith('arp_ignore')),
+        () => !usesVmac && !hidesVip && !Object.keys(reference.sysctls).some((n) => n.endsWith('arp_ignore')),
       ),
+      ...(hidesVip ? [['net.ipv4.conf.all.arp_ignore', '1']] : []),
       ...(/Filter +[1-9]/.test(output.rpFilterDrops) ? perDevice('rp_filter', '0') : []),
       ...(forwards ? ['net.ipv4.ip_forward', 'net.ipv6.conf.all.forwarding'].map((name) => [name, '1']) : []),
       // Without it, IPVS hides its connections from the netfilter rule that masquerades them (ipvs-sysctl).
