@@ -148,7 +148,12 @@ export function listUplinks(
     const isAddressOrInterface = parseDestination(address, 4) !== undefined || DEVICE_NAME.test(address);
     return isAddressOrInterface && !directorAddresses.includes(address) && !(parsed && isLoopback(parsed));
   };
-  const listCandidates = (hints: RoutingHints) => selectSessions(hints.neighbours.filter(isRouter), vipFamily);
+  const listCandidates = (hints: RoutingHints) => {
+    const sessions = selectSessions(hints.neighbours.filter(isRouter), vipFamily);
+    // A range only admits routers that may not exist, so it counts if the file names none.
+    const named = sessions.filter(({ address }) => parseSubnet(address) === undefined);
+    return named.length > 0 ? named : sessions;
+  };
   const ownVips = vips.filter(({ family }) => family === vipFamily);
   const listUpstreams = (hints: RoutingHints) => selectUpstreams(listCandidates(hints), hints, ownVips);
   // A session that another director uses for its VIPs may lack its export or have a wrong AS in this file.

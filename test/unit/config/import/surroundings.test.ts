@@ -15,6 +15,14 @@ const renderInstance = (options = 'interface eth0') =>
 const renderBgp = (lines: string) => `router bgp 64512\n neighbor 10.0.0.1 remote-as 64513\n ${lines}\n`;
 const listCommands = (lab: Lab) => buildNodeConfig(lab, getNode(lab, 'lb1')).ip;
 
+it('peers with the neighbour that a file names, and not with a range that it also admits', () => {
+  const group =
+    'neighbor others peer-group\n neighbor others remote-as 64513\n bgp listen range 10.0.0.0/8 peer-group others';
+  const conf = `router bgp 64512\n ${group}\n neighbor 10.0.0.9 peer-group others\n redistribute kernel\n`;
+  const { lab } = importFixture({ 'frr.conf': conf, 'k.conf': renderService('192.0.2.7') });
+  expect(new Set(lab.bgp?.[0]?.sessions?.map(({ routerAddress }) => routerAddress))).toEqual(new Set(['10.0.0.9']));
+});
+
 it.each([
   ['network 192.0.2.0/24', '192.0.2.0/24'],
   ['redistribute kernel', '192.0.2.7/32'],
