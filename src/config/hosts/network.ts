@@ -149,6 +149,10 @@ function readIfupdown(host: HostFolder): readonly HostInterface[] {
       const assignments = method === 'static' ? read('address') : [];
       const addresses = assignments.flatMap((text) => parseAssignment(text, read('netmask')[0]));
       const dev = stripDeviceAlias(name);
+      // ifup gives the address that peer, which routes may then use as their gateway.
+      const peerRoutes = read('pointopoint').flatMap((peer) =>
+        parseAddress(peer) ? `ip route replace ${peer} dev "$IFACE"` : [],
+      );
       const variables = { LOGICAL: name, ADDRFAM: family, METHOD: method, MODE: 'start', VERBOSITY: '0' };
       return {
         file,
@@ -163,7 +167,7 @@ function readIfupdown(host: HostFolder): readonly HostInterface[] {
         isDisabled: name !== 'lo' && !automatic.includes(name),
         hooks: {
           before: read('pre-up'),
-          after: read('up|post-up'),
+          after: [...peerRoutes, ...read('up|post-up')],
           alias: name.slice(dev.length),
           variables: { ...variables, ...readOptionVariables(stanza, addresses) },
         },

@@ -336,6 +336,12 @@ describe('the boot of a host', () => {
     expect(boot(loadHooks(options))).toEqual({ status: 0, stderr: '', calls });
   });
 
+  it('reaches the peer of a point-to-point address before it runs the commands of that interface', () => {
+    const lab = loadHooks('pointopoint 192.0.2.1', 'up ip route add 198.51.100.0/24 via 192.0.2.1');
+    const script = readFileText(getNode(lab, 'web1').setup);
+    expect(script).toMatch(/ip route replace 192.0.2.1 dev .*via 192.0.2.1/s);
+  });
+
   it.each([
     ['up if ! /usr/bin/dig example.test | jq .; then record; fi', ['bind9-dnsutils', 'jq']],
     ['up record host dig', []],
