@@ -17,9 +17,13 @@ export function grepLab(lab: Lab, pattern: RegExp): Lab | undefined {
   const hasOnlyExpectations = lab.scenario.length > 0 && lab.scenario.every(({ kind }) => kind === 'check');
   if (hasUnreadNodes(lab) && !hasOnlyExpectations) return lab;
   const getName = createStepNamer(lab);
-  const isOneName = !pattern.source.includes('|') && lab.scenario.some((step) => pattern.test(getName(step)));
+  const alternatives = splitAlternatives(pattern).map((part) => ({
+    part,
+    isName: !part.source.includes('|') && lab.scenario.some((step) => part.test(getName(step))),
+  }));
   // A word of a name, such as `closes`, may also be half of the ID of a check that every step has.
-  const matchesCheck = (text: string) => (isOneName ? pattern.exec(text)?.[0].includes('.') : pattern.test(text));
+  const matchesCheck = (text: string) =>
+    alternatives.some(({ part, isName }) => (isName ? part.exec(text)?.[0].includes('.') : part.test(text)));
   const scenario = lab.scenario.filter((step) => {
     if (pattern.test(getName(step))) return true;
     const title = `${lab.name} ${getStepHandler(step).title(lab, step)}`;
@@ -29,6 +33,12 @@ export function grepLab(lab: Lab, pattern: RegExp): Lab | undefined {
     return pattern.test(title) || checks.some(matchesCheck);
   });
   return scenario.length > 0 ? { ...lab, scenario } : undefined;
+}
+
+/** Splits `a|b` into its patterns. One with a group, a class or an escaped bar stays whole. */
+function splitAlternatives(pattern: RegExp): readonly RegExp[] {
+  if (/[([]|\\\|/.test(pattern.source)) return [pattern];
+  return pattern.source.split('|').map((source) => new RegExp(source, pattern.flags));
 }
 
 /**

@@ -79,6 +79,13 @@ describe('--grep', () => {
     expect(titles[0]).toMatch(/forwards traffic/);
   });
 
+  it('selects with alternatives what each selects alone', () => {
+    const select = (pattern: RegExp) => grepLab(lab, pattern)?.scenario ?? [];
+    // "traffic" is in the name of a step, and in the IDs of checks that other steps have too.
+    expect(select(/traffic|no such step/i)).toEqual(select(/traffic/i));
+    expect(select(/traffic/i).length).toBeLessThan(select(/traffic\./i).length);
+  });
+
   it('excludes a lab with no matches', () => {
     expect(grepLab(lab, /no such step/i)).toBeUndefined();
   });
