@@ -170,6 +170,7 @@ function suggestCommandForm(keyword: string, words: readonly string[]): string {
   const [, next = '', ...rest] = words;
   const nextKeyword = isNeighbourOfCommand(next) ? next : rest.find((word) => COMMAND_KEYWORDS.includes(word));
   if (nextKeyword) return `"${nextKeyword}" starts another statement: put each statement on a line of its own`;
+  if (/^[“„‘]/.test(words[0] ?? '')) return 'these quotation marks are typographic: type straight ones (")';
   // In quotes, an operator would only be an argument of the first command.
   if (words.some((word) => /[;&|<>]/.test(word)))
     return 'it runs one command, without a shell: put this line into a script, and name that';

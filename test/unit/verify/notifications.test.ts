@@ -38,6 +38,11 @@ it('does not advise quoting two commands', () => {
   expect(judgeMissedCall([warning], '/opt/move.sh ; /opt/log.sh').actual).toMatch(/put this line into a script/);
 });
 
+it('does not advise quoting typographic quotation marks', () => {
+  const warning = 'Invalid user/group for notify script “/opt/move.sh - ignoring';
+  expect(judgeMissedCall([warning], '“/opt/move.sh master”').actual).toMatch(/type straight ones/);
+});
+
 it('names no cause that keepalived has not logged', () =>
   expect(judgeMissedCall([]).actual).toBe('keepalived did not run the notify script "/opt/move.sh"'));
 
