@@ -111,7 +111,9 @@ export function listErrors({ diagnoses, results }: Report): readonly Message[] {
     });
   const failures = results.filter(({ verdict }) => verdict === 'failed');
   const firstFailures = uniqueBy(failures, ({ step }) => step);
-  return firstFailures.map(({ subject, actual }) => ({ label: 'error', text: `${subject}: ${actual}` }));
+  // Every service reports a problem of its directors.
+  const distinct = uniqueBy(firstFailures, ({ actual }) => actual);
+  return distinct.map(({ subject, actual }) => ({ label: 'error', text: `${subject}: ${actual}` }));
 }
 
 /** Gives an error without advice the words of the lint warning on its line, such as the keyword that was meant. */

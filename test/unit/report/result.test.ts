@@ -229,6 +229,13 @@ it('shows a failure without a diagnosis, also of a step that the scenario does n
   expect(lines.at(-1)).toContain('Add `--seed 7` to repeat this run.');
 });
 
+it('shows a failure that several steps of an interrupted run share once', () => {
+  const failure = { verdict: 'failed', actual: 'lb1: Unknown keyword' } as const;
+  const results = [createResult(CONTRACT, failure), createResult(SERVER_FAULT, { ...failure, subject: 'mail' })];
+  const lines = format(results, { interrupted: true }, { exitCode: 130 });
+  expect(lines.filter((line) => line.startsWith('error: '))).toEqual(['error: web: lb1: Unknown keyword']);
+});
+
 it('shortens the output of a program that has not started', () => {
   const log = Array.from({ length: 50 }, (_, i) => `line ${i + 1}`);
   const rejection = new Failure('failed', 'no-testable-service', ['lb1 did not start:', ...log].join('\n'));
