@@ -7,9 +7,9 @@ import { importFixture } from '../../support/import-fixtures.ts';
 import { renderInstance, renderPair } from '../../support/keepalived-configs.ts';
 
 /** Judges a takeover after which the stand-in of the notify script has logged nothing. */
-function judgeMissedCall(messages: readonly string[], command = '/opt/move.sh master') {
+function judgeMissedCall(messages: readonly string[], command = '/opt/move.sh master', path = '/opt/move.sh') {
   const { lab } = importFixture(renderPair((p) => renderInstance(p, `notify_master ${command}`)));
-  const expectation = expectCommand('lb2', 'grep -F /opt/move.sh /tmp/notifications', '/opt/move.sh has run', 3000);
+  const expectation = expectCommand('lb2', `grep -F ${path} /tmp/notifications`, `${path} has run`, 3000);
   const check = requireDefined(planExpectation(lab, expectation, 'key').checks?.[0], 'check');
   const log = ['Starting Keepalived v2.3.3', ...messages, 'Startup complete'];
   const sample = { endUs: 4e6, value: { code: 2, matches: true, summary: 'grep: /tmp/notifications: No such file' } };
@@ -40,7 +40,7 @@ it('does not advise quoting two commands', () => {
 
 it('does not advise quoting typographic quotation marks', () => {
   const warning = 'Invalid user/group for notify script “/opt/move.sh - ignoring';
-  expect(judgeMissedCall([warning], '“/opt/move.sh master”').actual).toMatch(/type straight ones/);
+  expect(judgeMissedCall([warning], '“/opt/move.sh master”', '“/opt/move.sh').actual).toMatch(/type straight ones/);
 });
 
 it('names no cause that keepalived has not logged', () =>
