@@ -75,7 +75,10 @@ function listMainFiles(node: string, { firewalls, accepted, openFolder, hosts }:
     format: detectFirewallFormat(text),
     ...findIncludes(text, openFolder(file), hosts.get(node)),
   }));
-  const includedPaths = files.flatMap(({ included }) => [...included.values()].map(({ path }) => path));
+  // A script may look for a file elsewhere and do without it, so a file of rules that it sources is also loaded by itself.
+  const includedPaths = files
+    .filter(({ format }) => !format?.endsWith('script'))
+    .flatMap(({ included }) => [...included.values()].map(({ path }) => path));
   const mains = files.filter(({ file }) => !includedPaths.includes(resolve(file)));
   // Files that include each other are for nft to refuse.
   return mains.length > 0 ? mains : files;

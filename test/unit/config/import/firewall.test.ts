@@ -137,6 +137,13 @@ it.each([
   expect(spawnSync('bash', ['-O', 'extglob', 'runner', `${cwd}/etc/rules`], options).status).toBe(0);
 });
 
+it('loads a given file of rules, although a script may source it', () => {
+  const extra = 'iptables -A INPUT -p 112 -j DROP\n';
+  const script = 'iptables -A INPUT -i lo -j ACCEPT\nDIR=/etc/fw; [ ! -f "$DIR/extra.sh" ] || . "$DIR/extra.sh"\n';
+  const imported = importFixture({ 'k.conf': CONF, 'fw.sh': script, 'extra.sh': extra });
+  expect([1, 2].map((n) => readNodeFile(imported, 'lb1', `/etc/firewall/${n}.rules`))).toContain(extra);
+});
+
 it.each([
   ['-A INPUT -s 10.0.0.0/8 -j ACCEPT', ['inconclusive', 'failed']],
   ['-A INPUT -i ens5 -j ACCEPT', ['inconclusive', 'failed']],
