@@ -5,7 +5,6 @@ import { buildBackendStandIns, listServerPorts, listServerUses } from '../../clu
 import { getPortProgram, type NodeExtension } from '../../cluster/stand-ins.ts';
 import { hasOwnServer } from '../../core/model/derived-services.ts';
 import { toFact } from '../../core/model/facts.ts';
-import { getNode } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { type BackendServer, isSocket, listensOn } from '../../core/model/proxy.ts';
 import { findServerNode, getServerAddress, listCounterparts } from '../../core/model/proxy-servers.ts';
@@ -48,17 +47,33 @@ function listPlacedServers(proxy: Pick<DerivedProxy, 'node' | 'program' | 'backe
 }
 
 /**
- * Returns whether two directors are different sites of an anycast service: routes bring them their clients, and each has
- * several server machines, none of which the other uses. No typo leads to that.
+ * Returns whether two directors look like different sites of an anycast service: only routes bring them their clients, and
+ * each has several server machines, none of which the other uses.
  */
 function areSeparateSites(a: DerivedProxy, b: DerivedProxy, context: DeriveContext): boolean {
-  const isRouted = ({ node }: DerivedProxy) => getNode(context, node).routing !== undefined;
+  const isRouted = ({ node }: DerivedProxy) =>
+    context.cluster.directors.some(
+      ({ name, routing, config }) => name === node && routing && config.instances.length === 0,
+    );
   const listMachines = (proxy: DerivedProxy) =>
     new Set(listPlacedServers(proxy, context).flatMap(({ node }) => (node.kind === 'director' ? [] : node.name)));
   if (!isRouted(a) || !isRouted(b)) return false;
   const machinesA = listMachines(a);
   const machinesB = listMachines(b);
   return machinesA.size > 1 && machinesB.size > 1 && machinesA.isDisjointFrom(machinesB);
+}
+
+/** Finds a director that gets servers of its own. An outdated file looks the same, so the lab must not pass. */
+export function findSeparateSites(context: DeriveContext): readonly FileFinding[] {
+  const subject = 'separate sites';
+  if (context.accepted.includes(subject)) return [];
+  return context.proxies.flatMap((proxy): FileFinding | [] => {
+    const [first = proxy] = listCounterparts(context, context.proxies, proxy);
+    if (first === proxy || !areSeparateSites(first, proxy, context)) return [];
+    const advice = `if they are different sites, add \`untested: ["${subject}"]\` to the lab file`;
+    const actual = `${proxy.node} shares no server with ${first.node}, so the lab has given each its own; ${advice}`;
+    return { id: 'files.tested', subject, verdict: 'inconclusive', actual };
+  });
 }
 
 /** Lists the servers of every proxy, each with its counterpart, if any, in the first proxy of that site. */

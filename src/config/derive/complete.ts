@@ -25,6 +25,7 @@ import {
   findBypassedListeners,
   findCheckerMismatches,
   findMissingServers,
+  findSeparateSites,
   findTransportMismatches,
 } from './backends.ts';
 import { withServerFallbacks } from './boot-environment.ts';
@@ -182,6 +183,7 @@ export function completeLab(model: Lab, entries: readonly Definition[], context:
     ...findAbsentServers(context),
     ...findDistantServers(context),
     ...findMissingServers(context),
+    ...findSeparateSites(context),
     ...findTransportMismatches(context),
     ...findCheckerMismatches(context),
     ...reviewBackends(entries, context),

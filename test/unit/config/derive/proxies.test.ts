@@ -196,8 +196,8 @@ describe('a backup', () => {
 });
 
 it.each([
-  ['all servers differ', /10\.40\.0\.2(\d)/g, '10.40.0.3$1', []],
-  ['one server differs', /10\.40\.0\.22/g, '10.40.0.32', ['server 10.40.0.32:8080']],
+  ['all servers differ', /10\.40\.0\.2(\d)/g, '10.40.0.3$1', ['inconclusive separate sites']],
+  ['one server differs', /10\.40\.0\.22/g, '10.40.0.32', ['failed server 10.40.0.32:8080']],
 ])('takes anycast directors for separate sites only if they share no server: %s', (_, pattern, address, subjects) => {
   const renderBird = (n: number) => `router id 10.40.0.1${n};
 protocol static { ipv4; route 192.0.2.53/32 reject; }
@@ -209,7 +209,7 @@ protocol bgp { local 10.40.0.1${n} as 64512; neighbor 10.40.0.1 as 64513; ipv4 {
     'a/haproxy.cfg': proxy,
     'b/haproxy.cfg': proxy.replaceAll(pattern, address),
   });
-  expect(lab.findings?.filter(({ id }) => id === 'files.match').map(({ subject }) => subject)).toEqual(subjects);
+  expect(lab.findings?.map(({ verdict, subject }) => `${verdict} ${subject}`)).toEqual(subjects);
 });
 
 it('makes each director one of the peers', () => {
