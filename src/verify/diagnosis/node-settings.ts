@@ -395,7 +395,8 @@ function getWorkingSysctls(lab: Lab, node: LabNode, reference: NodeConfig, snaps
   const forwards = isRouter && [reference, node].some(({ sysctls }) => sysctls['net.ipv4.ip_forward'] === '1');
   // keepalived then restricts ARP on the parent interface itself (vrrp_if_config.c).
   const usesVmac = getNodeVrrpInstances(lab, node).some(({ vmac }) => vmac);
-  const hidesVip = !usesVmac && hasVrrpAddressOnLoopback(lab, node, snapshot);
+  const answersForAllAddresses = !usesVmac && !/arp_ignore = [1-9]/.test(output.sysctls);
+  const mustHideVip = answersForAllAddresses && hasVrrpAddressOnLoopback(lab, node, snapshot);
   const isEcmpMember = getRoutingDomains(lab).some(({ members }) => members.includes(node.name));
   const hasGlobalForwarding = /ip_forward = 1/.test(output.sysctls);
   return new Map(
@@ -403,9 +404,9 @@ function getWorkingSysctls(lab: Lab, node: LabNode, reference: NodeConfig, snaps
       ...perDevice('send_redirects', '0').filter(() => isRouter),
       ...perDevice('arp_filter', '0').filter(() => !usesVmac),
       ...perDevice('arp_ignore', '0').filter(
-        () => !usesVmac && !hidesVip && !Object.keys(reference.sysctls).some((n) => n.endsWith('arp_ignore')),
+        () => !usesVmac && !Object.keys(reference.sysctls).some((n) => n.endsWith('arp_ignore')),
       ),
-      ...(hidesVip ? [['net.ipv4.conf.all.arp_ignore', '1']] : []),
+      ...(mustHideVip ? [['net.ipv4.conf.all.arp_ignore', '1']] : []),
       ...(/Filter +[1-9]/.test(output.rpFilterDrops) ? perDevice('rp_filter', '0') : []),
       ...(forwards ? ['net.ipv4.ip_forward', 'net.ipv6.conf.all.forwarding'].map((name) => [name, '1']) : []),
       // Without it, IPVS hides its connections from the netfilter rule that masquerades them (ipvs-sysctl).
