@@ -150,9 +150,9 @@ export function listUplinks(
   };
   const listCandidates = (hints: RoutingHints) => {
     const sessions = selectSessions(hints.neighbours.filter(isRouter), vipFamily);
-    // A range only admits routers that may not exist, so it counts if the file names none.
+    // A range only admits routers that may not exist, so it counts if the file names none that gets its routes.
     const named = sessions.filter(({ address }) => parseSubnet(address) === undefined);
-    return named.length > 0 ? named : sessions;
+    return named.some(({ isReceiveOnly }) => !isReceiveOnly) ? named : sessions;
   };
   const ownVips = vips.filter(({ family }) => family === vipFamily);
   const listUpstreams = (hints: RoutingHints) => selectUpstreams(listCandidates(hints), hints, ownVips);
