@@ -354,6 +354,7 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
   drain: {
     findObstacle: async (executor, fault, activeFaults) => {
       const { lab } = executor;
+      if (getProxyServerPort(fault) !== undefined) return undefined;
       if (getAnnouncingDomains(lab, fault.node).length > 0) return findRoutingObstacle(executor, fault, activeFaults);
       return isDrainedByRoutes(lab, getNode(lab, fault.node)) ? undefined : findDrainObstacle(executor, fault.node);
     },

@@ -21,7 +21,7 @@ import { readFileText } from '../../nodes/base/node-config.ts';
 import { parseProxyDurationMs } from '../../programs/common/proxy-config.ts';
 import { PROXY_PROGRAMS } from '../../programs/index.ts';
 import { getActiveDirectors } from '../analysis/directors.ts';
-import { createFaultPathTest } from '../analysis/fault-path.ts';
+import { createFaultPathTest, findStruckPort } from '../analysis/fault-path.ts';
 import { getRequestTimeoutMs } from '../analysis/requests.ts';
 import { listExpectedServers } from '../analysis/responses.ts';
 import { isHeld, listHeldConnections, type ProbeSeries, readSeries, readStepSamples } from '../analysis/samples.ts';
@@ -91,9 +91,11 @@ function listRecentResponders(recording: Recording, series: ProbeSeries): readon
 }
 
 /** Lists the nodes that serve a service now, beginning with the target of the next fault. */
-function listServingNodes(recording: Recording, series: ProbeSeries, { fault }: Phase): readonly string[] {
+function listServingNodes(recording: Recording, series: ProbeSeries, { fault, heals }: Phase): readonly string[] {
   const { service } = series;
-  const faulty = recording.faultsAt().map(({ node }) => node);
+  // The next fault may strike another port of a node, but the port that is about to be healed takes no connections.
+  const leavesNodeInService = (one: Fault) => !heals && getProxyServerPort(one) !== undefined;
+  const faulty = recording.faultsAt().flatMap((one) => (leavesNodeInService(one) ? [] : one.node));
   const directors = getDirectors(recording.lab).flatMap(({ name }) => (faulty.includes(name) ? [] : name));
   const nodes = isVirtualService(service)
     ? directors.flatMap((name) => listServersInService(recording, service, [name], Infinity)).map(({ node }) => node)
@@ -199,7 +201,7 @@ async function holdToMissedNodes(
     const isOnPath = needsPackets ? createFaultPathTest(testbed.recording, series, fault, period) : undefined;
     const listNodes = (samples: readonly ProbeSample[]) => [
       // The name of the target does not show which of its ports has responded.
-      ...listResponders(samples).filter((name) => !isTarget(name) || getProxyServerPort(fault) === undefined),
+      ...listResponders(samples).filter((name) => !isTarget(name) || findStruckPort(service, fault) === undefined),
       ...(isOnPath?.(samples) ? [fault.node] : []),
     ];
     return new Map([...connections].map(([port, samples]) => [port, listNodes(samples)]));

@@ -143,13 +143,15 @@ export function waitForServerState(testbed: Testbed, phase: Phase): Promise<void
   }
   const isBack = heals && !reloadsProxy(fault);
   const faults = reloadsProxy(fault) ? active.map((phase) => phase.fault) : [fault];
-  const nodes = faults.filter((one) => failsHealthChecks(lab, one)).map(({ node }) => node);
-  const struckPort = getProxyServerPort(fault);
-  const isPending = ({ address = '', port, health }: ServerState, proxy: UserProxy) =>
-    (struckPort === undefined || port === struckPort) &&
-    nodes.includes(findServerNode(lab, { host: address }, proxy.node)?.name ?? '') &&
-    (health === 'pending' || health === (isBack ? 'down' : 'up'));
-  const reporting = proxies.filter((proxy) => nodes[0] && !active.some(({ fault: other }) => disturbs(other, proxy)));
+  const failing = faults.filter((one) => failsHealthChecks(lab, one));
+  const isPending = ({ address = '', port, health }: ServerState, proxy: UserProxy) => {
+    const node = findServerNode(lab, { host: address }, proxy.node)?.name;
+    const isStruck = failing.some((one) => one.node === node && (getProxyServerPort(one) ?? port) === port);
+    return isStruck && (health === 'pending' || health === (isBack ? 'down' : 'up'));
+  };
+  const reporting = proxies.filter(
+    (proxy) => failing.length > 0 && !active.some(({ fault: other }) => disturbs(other, proxy)),
+  );
   return waitForStates(testbed, reporting, isPending, isBack ? removalMs + recoveryMs : timeoutMs);
 }
 

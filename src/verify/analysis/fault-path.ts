@@ -2,18 +2,25 @@
 
 import { getProxyServerPort } from '../../cluster/faults/fault.ts';
 import { findBonds, getNode, getNodeAddresses, getRequestPorts, parseRealServerKey } from '../../core/model/lookup.ts';
+import { isVirtualService, type Service } from '../../core/model/service.ts';
 import type { Fault } from '../../core/model/step.ts';
 import { groupBy } from '../../core/util/lists.ts';
 import type { ProbeSample } from '../recording/entries.ts';
 import type { Recording, TimeRange } from '../recording/recording.ts';
 import { type Hop, opensFlow, type TransportPacket, toHops, traceConnections } from './hops.ts';
-import type { ProbeSeries } from './samples.ts';
+import { isHeld, type ProbeSeries } from './samples.ts';
 
 /** Returns whether the connection or the UDP flow that has these samples went through the target of a fault. */
 export type FaultPathTest = (connection: readonly ProbeSample[]) => boolean;
 
 /** The frames of a request and its response lie within this time. */
 const MAX_EXCHANGE_US = 100_000;
+
+/** Returns the one port of a proxy's server that a fault strikes, unless a service reaches that node without a proxy. */
+export function findStruckPort(service: Service, fault: Fault): number | undefined {
+  const isRealServer = isVirtualService(service) && service.realServers.some(({ node }) => node === fault.node);
+  return isRealServer ? undefined : getProxyServerPort(fault);
+}
 
 /** Creates the test for a series' connections, from their responses and from their frames in a period. */
 export function createFaultPathTest(
@@ -22,8 +29,8 @@ export function createFaultPathTest(
   fault: Fault,
   period: Partial<TimeRange> = {},
 ): FaultPathTest {
-  const serverPort = getProxyServerPort(fault);
-  if (serverPort !== undefined) return createServerPortTest(recording, fault.node, serverPort, period);
+  const serverPort = findStruckPort(series.service, fault);
+  if (serverPort !== undefined) return createServerPortTest(recording, fault.node, serverPort, period.endUs);
   // A bond sends each connection over one of its links.
   const isBondMember = findBonds(getNode(recording.lab, fault.node), fault.segments).length > 0;
   const isAtTarget = ({ from, to, frame }: Hop) =>
@@ -48,18 +55,15 @@ export function createFaultPathTest(
 }
 
 /**
- * Responses name their node but not its port, and a proxy hides which of its connections belongs to which client. So a
- * connection reaches a port if, during one of its requests, that port gets data on a connection that then stays open.
+ * Responses name their node but not its port, and a proxy hides which of its connections belongs to which client. So a held
+ * connection reaches a port if, while no other has a request, that port gets data on a connection that then stays open.
  */
-function createServerPortTest(
-  recording: Recording,
-  node: string,
-  port: number,
-  period: Partial<TimeRange>,
-): FaultPathTest {
+function createServerPortTest(recording: Recording, node: string, port: number, endUs = Infinity): FaultPathTest {
+  // Only the first request of a connection has a time of its own, so the whole step counts.
+  const startUs = Math.max(recording.stepStartUs, getLastGapUs(recording));
   const addresses = getNodeAddresses(getNode(recording.lab, node));
   const frames = recording
-    .packets({ ...period, startUs: Math.max(period.startUs ?? 0, getLastGapUs(recording)) })
+    .packets({ startUs, endUs })
     .filter((p) => p.kind === 'tcp')
     .filter(({ dst, dstPort }) => dstPort === port && addresses.includes(dst));
   const requestTimesUs = [...groupBy(frames, ({ src, srcPort }) => `${src} ${srcPort}`).values()].flatMap((own) => {
@@ -67,12 +71,13 @@ function createServerPortTest(
     const requests = own.filter(({ payload, timeUs }) => payload.length > 0 && timeUs + MAX_EXCHANGE_US < closedUs);
     return requests.map(({ timeUs }) => timeUs);
   });
-  return (connection) =>
-    connection.some(
-      ({ server, at, end }) =>
-        (!server || parseRealServerKey(server).node === node) &&
-        requestTimesUs.some((timeUs) => at <= timeUs && timeUs <= end),
-    );
+  const isDuring = (timeUs: number) => (sample: ProbeSample) => sample.at <= timeUs && timeUs <= sample.end;
+  const heldRequests = recording.samples(startUs).flatMap(({ sample }) => (isHeld(sample) ? sample : []));
+  const unambiguousTimesUs = requestTimesUs.filter((timeUs) => heldRequests.filter(isDuring(timeUs)).length === 1);
+  return (connection) => {
+    const requests = connection.filter(({ server }) => !server || parseRealServerKey(server).node === node);
+    return unambiguousTimesUs.some((timeUs) => requests.some(isDuring(timeUs)));
+  };
 }
 
 /** Returns when the capture has last lost frames, or 0. */

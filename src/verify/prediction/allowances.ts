@@ -8,6 +8,7 @@ import {
   listStrandedServers,
   type Withdrawal,
 } from '../../cluster/faults/failovers.ts';
+import { getProxyServerPort } from '../../cluster/faults/fault.ts';
 import {
   affectsOnlyRealServer,
   getSilentServerBudget,
@@ -230,7 +231,9 @@ function mayBreakConnections({ lab, fault, withdrawals }: Phase, service: Servic
     faultDefinitions[fault.kind].getServerEffect(fault) === 'draining' &&
     !(isVirtualService(service) && service.expiresQuiescent);
   const isServer =
-    getRealServers(service).some((r) => r.node === fault.node) && getNode(lab, fault.node).kind !== 'director';
+    getRealServers(service).some((r) => r.node === fault.node) &&
+    getNode(lab, fault.node).kind !== 'director' &&
+    getProxyServerPort(fault) === undefined;
   return (
     withdrawals.some((w) => w.domain.services.includes(service.name) && !isOfStandby(w)) || (isServer && !isDrained)
   );

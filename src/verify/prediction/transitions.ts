@@ -7,6 +7,7 @@ import {
   isOfStandby,
   type Withdrawal,
 } from '../../cluster/faults/failovers.ts';
+import { getProxyServerPort } from '../../cluster/faults/fault.ts';
 import { getSilentServerBudget, listDisabledServers, losesQuorum } from '../../cluster/faults/server-effects.ts';
 import { isShortFault } from '../../cluster/faults/short-faults.ts';
 import type { Budget } from '../../core/model/budget.ts';
@@ -167,8 +168,9 @@ export function listLastingTransitions(phase: Phase): readonly TransitionPattern
 export function listPermittedTransitions(phase: Phase): readonly TransitionPattern[] {
   const { lab, fault, heals, withdrawals, interrupted, step } = phase;
   const masters = listMasterTransitions(phase);
+  const strikesRealServer = getProxyServerPort(fault) === undefined;
   const affected = lab.services.filter(
-    (s) => s.unknownTimers || (s.suspends && masters.length > 0) || losesQuorum(s, fault.node),
+    (s) => s.unknownTimers || (s.suspends && masters.length > 0) || (strikesRealServer && losesQuorum(s, fault.node)),
   );
   const domains = withdrawals.map((w) => w.domain);
   const unpredicted = [...step.during, ...step.healed].filter((e) => !isPredicted(phase, e));
@@ -177,7 +179,7 @@ export function listPermittedTransitions(phase: Phase): readonly TransitionPatte
   const patterns: readonly TransitionPattern[] = [
     ...listLastingTransitions(phase),
     ...masters,
-    { signal: 'weight', server: fault.node, isUp: heals },
+    ...(strikesRealServer ? [{ signal: 'weight', server: fault.node, isUp: heals } as const] : []),
     ...affected.map(permitAnyWeight),
     // Quorum commands can withdraw a VIP on every director.
     ...(affected.some((s) => s.quorum) ? [{ signal: 'nexthop' } as const] : []),

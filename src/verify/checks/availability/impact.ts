@@ -17,7 +17,7 @@ import { isRecovered, mustEndConnections, type OutageObservation } from '../../a
 import { readChange } from '../../actions/settle.ts';
 import { schedulesBySource } from '../../analysis/client-addresses.ts';
 import { findAddressClaims, getActiveDirectors } from '../../analysis/directors.ts';
-import { createFaultPathTest } from '../../analysis/fault-path.ts';
+import { createFaultPathTest, findStruckPort } from '../../analysis/fault-path.ts';
 import { formatTally } from '../../analysis/requests.ts';
 import {
   isHeld,
@@ -80,7 +80,9 @@ export function measureSurvival(seen: OutageObservation) {
   const { startUs } = readChange(recording, phase);
   const period = phase.heals ? { startUs } : { endUs: startUs };
   const isOnPath = createFaultPathTest(recording, allowance, phase.fault, period);
-  const held = measureHeldConnections(samples, startUs, { name: phase.fault.node, isOnPath });
+  const port = findStruckPort(allowance.service, phase.fault);
+  const name = port === undefined ? phase.fault.node : `port ${port} of ${phase.fault.node}`;
+  const held = measureHeldConnections(samples, startUs, { name, isOnPath });
   const flowsHanging = countHangingConnections(seen);
   if (!held || flowsHanging === 0) return held && { ...held, isHanging: false };
   const description = `${held.description}, ${flowsHanging} still hanging`;
