@@ -42,25 +42,30 @@ import { type DeriveContext, isGuessedLink } from './context.ts';
 
 /**
  * Finds the files that nft includes or a script sources, by their paths in the node. nft would not complain of a wildcard
- * without matches. A script may do without a file, and complains itself otherwise.
+ * without matches. A script may do without a file that it sources, and complains itself otherwise.
  */
 function findIncludes(text: string, folder: ConfigFolder, host: Host | undefined) {
   const hostFiles = Object.fromEntries((host?.folder.files ?? []).map((file) => [file.target, file]));
   const included = new Map<string, LocalFile>();
   const missing: string[] = [];
   const isScript = detectFirewallFormat(text)?.endsWith('script') === true;
-  const listPaths = (content: string) => [...listIncludes(content), ...(isScript ? listSourcedFiles(content) : [])];
-  const patterns = new Set(listPaths(text));
-  // Iterating over a set also visits what is added meanwhile.
-  for (const pattern of patterns) {
+  const patterns = new Map<string, { readonly isRequired: boolean }>();
+  const addPatterns = (content: string) => {
+    const sourced = isScript ? listSourcedFiles(content) : [];
+    for (const path of sourced) if (!patterns.has(path)) patterns.set(path, { isRequired: false });
+    for (const pattern of listIncludes(content)) patterns.set(pattern, { isRequired: true });
+  };
+  addPatterns(text);
+  // Iterating over a map also visits what is added meanwhile.
+  for (const [pattern, { isRequired }] of patterns) {
     const mirrored = pattern.startsWith('/') ? selectFiles(hostFiles, pattern) : [];
     const matches = mirrored.length > 0 ? mirrored : [...folder.findIncludes(pattern)];
-    if (matches.length === 0 && !isScript) missing.push(pattern);
+    if (matches.length === 0 && isRequired) missing.push(pattern);
     for (const [name, file] of matches) {
       const path = posix.resolve(FIREWALL_FOLDER, name);
       if (SAFE_PATH.test(path)) included.set(path, file);
       else missing.push(name);
-      for (const nested of listPaths(file.bytes.toString())) patterns.add(nested);
+      addPatterns(file.bytes.toString());
     }
   }
   return { included, missing };

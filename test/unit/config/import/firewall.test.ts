@@ -137,6 +137,14 @@ it.each([
   expect(spawnSync('bash', ['-O', 'extglob', 'runner', `${cwd}/etc/rules`], options).status).toBe(0);
 });
 
+it('cannot pass if a script gives nft an include that matches no file', () => {
+  const script = '#!/bin/sh\nnft add table inet filter\nnft -f - <<EOF\ninclude "/etc/nft.d/*.nft"\nEOF\n';
+  const { lab } = importFixture({ 'k.conf': CONF, 'fw.sh': script });
+  expect(lab.findings).toMatchObject([
+    { verdict: 'inconclusive', actual: expect.stringContaining('it includes /etc/nft.d/*.nft') },
+  ]);
+});
+
 it('loads a given file of rules, although a script may source it', () => {
   const extra = 'iptables -A INPUT -p 112 -j DROP\n';
   const script = 'iptables -A INPUT -i lo -j ACCEPT\nDIR=/etc/fw; [ ! -f "$DIR/extra.sh" ] || . "$DIR/extra.sh"\n';
