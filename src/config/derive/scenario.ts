@@ -339,19 +339,26 @@ function buildProxyMaintenanceSteps(serverSteps: readonly FaultStep[], context: 
   // A new worker checks the last server last.
   const choose = (faults: typeof candidates) => faults.findLast(({ kind }) => kind === 'stop') ?? faults.at(-1);
   const fault = choose(candidates);
-  if (!fault || !reload) return [];
+  if (!reload) return [];
   const emptiesPool = (isRemoved: (endpoint: string) => boolean) =>
     pools.some((pool) => pool.length > 0 && pool.every(isRemoved));
-  const machine = choose(candidates.filter(({ node }) => !emptiesPool((endpoint) => isOn(node, endpoint))))?.node;
+  const hasWholePool = (node: string) => emptiesPool((endpoint) => isOn(node, endpoint));
+  const machine = choose(candidates.filter(({ node }) => !hasWholePool(node)))?.node;
+  const findSparePort = () => {
+    const findNode = (endpoint: string) => candidates.find(({ node }) => isOn(node, endpoint))?.node;
+    const endpoint = pools
+      .flat()
+      .filter((one) => splitEndpoint(one).port !== undefined)
+      .findLast((one) => findNode(one) !== undefined && !emptiesPool((other) => other === one));
+    return endpoint && `${findNode(endpoint)}=${splitEndpoint(endpoint).port}`;
+  };
   // If each machine has all servers of some backend, the faults strike one port.
-  const ports = pools.flat().flatMap((endpoint) => {
-    const node = candidates.find((candidate) => isOn(candidate.node, endpoint))?.node;
-    const { port } = splitEndpoint(endpoint);
-    const isSpare = node !== undefined && port !== undefined && !emptiesPool((other) => other === endpoint);
-    return isSpare ? [`${node}=${port}`] : [];
-  });
-  const removed = machine ?? ports.at(-1);
-  // Without one, each server is the only one of a backend, and nothing promises that it may be taken out.
+  const removed = machine ?? findSparePort();
+  const hasRedundancy = pools.some((pool) => pool.length > 1);
+  const usedNodes = serverSteps.map(({ faults }) => faults[0].node).filter(isUsed);
+  if (removed === undefined && hasRedundancy && usedNodes.length > 0 && usedNodes.every(hasWholePool))
+    context.notes.warn(undefined, 'a drained or unhealthy server: each machine has all servers of a backend');
+  if (!fault) return [];
   const removals = removed === undefined ? [] : [`drain:${removed}`, `unhealthy:${removed}`];
   const steps = [...removals, [fault.text, reload.text]];
   return steps.flatMap((faults) => createFaultStep(lab, faults));

@@ -15,3 +15,26 @@ it.each([
   const removals = lab.scenario.flatMap(listStepFaults).filter(({ kind }) => ['drain', 'unhealthy'].includes(kind));
   expect(removals.map(({ text }) => text)).toEqual(expected);
 });
+
+it('says that it takes no server out if each is the only one of a backend', () => {
+  const config = `
+frontend web
+  mode http
+  bind 10.40.0.100:80
+  use_backend api if { path_beg /api }
+  use_backend media if { path_beg /media }
+  default_backend pages
+backend pages
+  mode http
+  server one 10.41.0.21:8000 check
+  server two 10.41.0.22:8000 check
+backend api
+  mode http
+  server one 10.41.0.21:8000 check
+backend media
+  mode http
+  server two 10.41.0.22:8000 check
+`;
+  const { warnings } = importFixture({ ...renderPair((priority) => renderInstance(priority)), 'haproxy.cfg': config });
+  expect(warnings.join('\n')).toContain('a drained or unhealthy server: each machine has all servers of a backend');
+});
