@@ -220,7 +220,7 @@ function listInterfaceCommands(
   host: Host,
   context: DeriveContext,
 ): readonly string[] {
-  const { addresses, routes, mtu } = link;
+  const { addresses, peer, routes, mtu } = link;
   const wired = getLinks(node).find(
     (own) =>
       own.name === link.dev ||
@@ -254,6 +254,7 @@ function listInterfaceCommands(
     // A lab without IPv6 turns it off.
     ...(added.some(({ address }) => address.family === 6) ? [`sysctl -qw net/ipv6/conf/${dev}/disable_ipv6=0`] : []),
     ...added.map((subnet) => `ip address replace ${formatSubnet(subnet)} dev ${dev}`),
+    ...(peer ? [`ip route replace ${peer.text} dev ${dev}`] : []),
     ...routes.flatMap((route) => listRouteCommands(route, link.file, node, context)),
   ];
   // On the machine, an interface has no address before its first stanza, so a route through it cannot be added yet.

@@ -62,8 +62,9 @@ export function toBackupHost(
     ...route,
     via: parseAddress(translate(route.via.text)) ?? route.via,
   });
-  const translateLink = ({ routes, hooks, ...link }: HostInterface): HostInterface => ({
+  const translateLink = ({ peer, routes, hooks, ...link }: HostInterface): HostInterface => ({
     ...link,
+    peer: peer && parseAddress(translate(peer.text)),
     routes: routes.map(translateRoute),
     ...(hooks && { hooks: { ...hooks, before: hooks.before.map(translate), after: hooks.after.map(translate) } }),
   });

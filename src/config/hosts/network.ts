@@ -41,6 +41,8 @@ export interface HostInterface {
   readonly file: HostFile;
   readonly dev: string;
   readonly addresses: readonly Subnet[];
+  /** The other end of a point-to-point address, which routes may use as their gateway. */
+  readonly peer?: Address | undefined;
   readonly routes: readonly HostRoute[];
   readonly mtu: string | undefined;
   /** Only where a setting states it. See `findVlanId`. */
@@ -149,15 +151,12 @@ function readIfupdown(host: HostFolder): readonly HostInterface[] {
       const assignments = method === 'static' ? read('address') : [];
       const addresses = assignments.flatMap((text) => parseAssignment(text, read('netmask')[0]));
       const dev = stripDeviceAlias(name);
-      // ifup gives the address that peer, which routes may then use as their gateway.
-      const peerRoutes = read('pointopoint').flatMap((peer) =>
-        parseAddress(peer) ? `ip route replace ${peer} dev "$IFACE"` : [],
-      );
       const variables = { LOGICAL: name, ADDRFAM: family, METHOD: method, MODE: 'start', VERBOSITY: '0' };
       return {
         file,
         dev,
         addresses,
+        peer: parseAddress(read('pointopoint')[0] ?? ''),
         routes: parseRoute(read('gateway')[0]),
         mtu: read('mtu')[0],
         vlanId: read('vlan-id')[0],
@@ -167,7 +166,7 @@ function readIfupdown(host: HostFolder): readonly HostInterface[] {
         isDisabled: name !== 'lo' && !automatic.includes(name),
         hooks: {
           before: read('pre-up'),
-          after: [...peerRoutes, ...read('up|post-up')],
+          after: read('up|post-up'),
           alias: name.slice(dev.length),
           variables: { ...variables, ...readOptionVariables(stanza, addresses) },
         },
