@@ -112,8 +112,10 @@ export function listErrors({ diagnoses, results }: Report): readonly Message[] {
   const failures = results.filter(({ verdict }) => verdict === 'failed');
   const firstFailures = uniqueBy(failures, ({ step }) => step);
   // Every service reports a problem of its directors.
-  const distinct = uniqueBy(firstFailures, ({ actual }) => actual);
-  return distinct.map(({ subject, actual }) => ({ label: 'error', text: `${subject}: ${actual}` }));
+  return listGroups(firstFailures, ({ actual }) => actual).map(([{ subject, actual }, ...others]) => {
+    const rest = others.length > 0 ? ` (and ${others.length} more like it)` : '';
+    return { label: 'error', text: `${subject}: ${actual}${rest}` };
+  });
 }
 
 /** Gives an error without advice the words of the lint warning on its line, such as the keyword that was meant. */

@@ -233,7 +233,9 @@ it('shows a failure that several steps of an interrupted run share once', () => 
   const failure = { verdict: 'failed', actual: 'lb1: Unknown keyword' } as const;
   const results = [createResult(CONTRACT, failure), createResult(SERVER_FAULT, { ...failure, subject: 'mail' })];
   const lines = format(results, { interrupted: true }, { exitCode: 130 });
-  expect(lines.filter((line) => line.startsWith('error: '))).toEqual(['error: web: lb1: Unknown keyword']);
+  expect(lines.filter((line) => line.startsWith('error: '))).toEqual([
+    'error: web: lb1: Unknown keyword (and 1 more like it)',
+  ]);
 });
 
 it('shortens the output of a program that has not started', () => {
