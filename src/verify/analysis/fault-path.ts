@@ -71,13 +71,24 @@ function createServerPortTest(recording: Recording, node: string, port: number, 
     const requests = own.filter(({ payload, timeUs }) => payload.length > 0 && timeUs + MAX_EXCHANGE_US < closedUs);
     return requests.map(({ timeUs }) => timeUs);
   });
-  const isDuring = (timeUs: number) => (sample: ProbeSample) => sample.at <= timeUs && timeUs <= sample.end;
   const heldRequests = recording.samples(startUs).flatMap(({ sample }) => (isHeld(sample) ? sample : []));
-  const unambiguousTimesUs = requestTimesUs.filter((timeUs) => heldRequests.filter(isDuring(timeUs)).length === 1);
-  return (connection) => {
-    const requests = connection.filter(({ server }) => !server || parseRealServerKey(server).node === node);
-    return unambiguousTimesUs.some((timeUs) => requests.some(isDuring(timeUs)));
-  };
+  const startTimesUs = new Set(listSoleRequests(heldRequests, requestTimesUs).map(({ at }) => at));
+  return (connection) =>
+    connection.some(({ server, at }) => startTimesUs.has(at) && (!server || parseRealServerKey(server).node === node));
+}
+
+/** Lists the requests that are the only one in progress at one of the times. */
+function listSoleRequests(requests: readonly ProbeSample[], timesUs: readonly number[]): readonly ProbeSample[] {
+  const byStart = requests.toSorted((a, b) => a.at - b.at).values();
+  let next = byStart.next().value;
+  let inProgress: ProbeSample[] = [];
+  return timesUs
+    .toSorted((a, b) => a - b)
+    .flatMap((timeUs) => {
+      for (; next && next.at <= timeUs; next = byStart.next().value) inProgress.push(next);
+      inProgress = inProgress.filter(({ end }) => end >= timeUs);
+      return inProgress.length === 1 ? inProgress : [];
+    });
 }
 
 /** Returns when the capture has last lost frames, or 0. */
