@@ -1,4 +1,3 @@
-import { type ParseArgsConfig, parseArgs } from 'node:util';
 import { formatKniName } from '../../core/model/dpvs.ts';
 import { requireDefined } from '../../core/model/lookup.ts';
 import { modes } from '../../core/modes/index.ts';
@@ -12,14 +11,12 @@ import {
 import { pluralize } from '../../core/text/format.ts';
 import { maskCredentials } from '../../core/text/secrets.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
-import { stripShellComments } from '../../core/util/shell.ts';
-import { IMPORT_LIMITS } from '../common/files.ts';
 import type { ConfigLocation, ImportNotes } from '../common/notes.ts';
 import { resolvePortName } from '../common/port-names.ts';
 import { type ConfiguredAddress, readOption } from '../common/statements.ts';
 import { isKniCommand, listToolPaths, parseKniCommand, parseTunnelCommand, skipMachineSetup } from '../dpvs/script.ts';
 import { CUSTOM_BUILD_DRIVER } from '../drivers/index.ts';
-import { findModeByMethodName, getForwardingMethod } from '../drivers/methods.ts';
+import { findModeByMethodName } from '../drivers/methods.ts';
 import type { DirectorConfig, RealServerConfig, VirtualServerConfig } from '../keepalived/config-model.ts';
 import { stripConfigComment, tokenizeConfigLine } from '../keepalived/parser.ts';
 import { createEmptyConfig } from '../keepalived/read-director.ts';
@@ -37,216 +34,14 @@ import {
   toConnectionLimit,
 } from '../keepalived/read-service.ts';
 import type { TableContext } from '../program.ts';
+import { isShellScript, normalizeRuleLines, splitCommands } from './commands.ts';
 import { resolveServerName } from './host-names.ts';
+import { findUsageError, parseRuleOptions, type RuleOptions, usesDpvsOption } from './options.ts';
 import { findTypographicDash, noteCarriageReturns, reportSyntaxError } from './pasted-text.ts';
-import {
-  type FailedCommand,
-  findMisplacedOption,
-  NO_SERVER_ADDRESS,
-  NO_SUCH_SERVICE,
-  noteFailedCommands,
-  ZERO_PORT,
-} from './refusals.ts';
+import { type FailedCommand, NO_SERVER_ADDRESS, NO_SUCH_SERVICE, noteFailedCommands, ZERO_PORT } from './refusals.ts';
 import { listEffectiveLines, readScriptSetup } from './script-setup.ts';
 import { readTimeouts, setsTimeouts } from './timeouts.ts';
-
 import { callsOwnFunction, hasStopBranch, resolveArguments, type ScriptLine, TRACES } from './trace.ts';
-
-/** An assignment of a literal, which has spaces only if it is quoted. */
-const ASSIGNMENT = /^(?:export\s+|local\s+)?([A-Za-z_]\w*)=(?:"([^"$`]*)"|'([^']*)'|([^"'\s$`]*))$/;
-
-/** Substitutes the variables that have a literal value, and drops their assignments. Anything else needs the script's trace. */
-function substituteConstants(script: readonly ScriptLine[]): readonly ScriptLine[] {
-  const values = new Map<string, string>();
-  return script.flatMap(({ line, text: original }) => {
-    const text = original
-      .replace(/^do(\s+|$)/, '')
-      .replace(/\$(?:(\w+)|\{(\w+)\})/g, (match, plain, braced) => values.get(plain ?? braced) ?? match)
-      .slice(0, IMPORT_LIMITS.line);
-    const [, name, ...value] = ASSIGNMENT.exec(text) ?? [];
-    if (name !== undefined) {
-      values.set(name, value.join(''));
-      return [];
-    }
-    const [, assigned, loopVariable] = /^(\w+)=|^for\s+(\w+)/.exec(text) ?? [];
-    values.delete(assigned ?? loopVariable ?? '');
-    return { line, text };
-  });
-}
-
-/** A shell prompt in a pasted transcript. */
-const PROMPT = /^(?:(?:\[[^\]]*\]|[\w-]+@[\w.-]+(?::\S*)?)\s?)?[$#]\s?/;
-/** A line that no transcript has. In a script, `#` starts a comment instead of being root's prompt. */
-const SCRIPT_LINE = /^[ \t]*(?:#!|(?:\S*\/)?(?:ipvsadm|dpip) |-[Aa]|\w+=\S*(?:ipvsadm|dpip))/m;
-const SUDO = /^sudo\s+(?:-\S+\s+)*/;
-/** The rows of `ipvsadm -Ln`: a service with its scheduler and flags, and a real server with its method and weight. */
-const SERVICE = /^(TCP|UDP|SCTP|FWM)\s+(\S+)(\s+IPv6)?\s+([a-z]+)\b(.*)$/;
-const SERVER = /^->\s+(\S+)\s+([A-Z]\w+)\s+(\d+)\s/;
-const LINE_OPTIONS: Readonly<Record<string, string>> = { TCP: '-t', UDP: '-u', SCTP: '--sctp-service', FWM: '-f' };
-
-/**
- * Converts text to ipvsadm commands by stripping prompts, substituting constants and translating `ipvsadm -Ln`
- * rows. Assignments and headers are dropped.
- */
-function normalizeRuleLines(text: string): readonly ScriptLine[] {
-  let service = '';
-  return substituteConstants(splitCommands(text)).flatMap(({ line, text: command }) => {
-    if (/^(IP Virtual Server version |Prot LocalAddress|-> RemoteAddress|#!)/.test(command)) return [];
-    const [, protocol, endpoint, ipv6, scheduler, flags = ''] = SERVICE.exec(command) ?? [];
-    if (protocol !== undefined) {
-      service = `${LINE_OPTIONS[protocol]} ${endpoint}${ipv6 ? ' -6' : ''}`;
-      return [{ line, text: `-A ${service} -s ${scheduler}${toServiceOptions(flags)}` }];
-    }
-    const [, address, method, weight] = SERVER.exec(`${command} `) ?? [];
-    const mode = findModeByMethodName(method ?? '');
-    const option = mode ? getForwardingMethod(modes[mode].forwardingPath).longOption : `--listed-method=${method}`;
-    if (address !== undefined) return [{ line, text: `-a ${service} -r ${address} ${option} -w ${weight}` }];
-    return [{ line, text: command }];
-  });
-}
-
-/** Returns whether a shell can run the text, unlike a transcript with prompts or the output of ipvsadm. */
-function isShellScript(text: string): boolean {
-  return /^[ \t]*(?:\S*\/)?(?:ipvsadm|dpip) /m.test(text) || text.startsWith('#!');
-}
-
-/** Of the alternatives in `ipvsadm -E ... || ipvsadm -A ...`, returns the one that has an effect on an empty table. */
-function selectAddition(command: string): string {
-  return command.split('||').find((one) => /ipvsadm\S* +(-[Aa]|--add-)/i.test(one)) ?? command;
-}
-
-/** Splits a script or a transcript into commands, without prompts and `sudo`. */
-function splitCommands(text: string): readonly ScriptLine[] {
-  const isScript = SCRIPT_LINE.test(text);
-  const commands: ScriptLine[] = [];
-  let continued: ScriptLine | undefined;
-  const lines = text.split('\n').map((line) => line.trim());
-  for (const [index, raw] of lines.entries()) {
-    if (isScript && raw.startsWith('#')) continue;
-    const { line, text: start } = continued ?? { line: index + 1, text: '' };
-    const hasPrompt = !continued && !(isScript && /^\$[\w{]/.test(raw));
-    const joined = stripShellComments(start + (hasPrompt ? raw.replace(PROMPT, '') : raw));
-    continued = joined.endsWith('\\') ? { line, text: `${joined.slice(0, -1)} ` } : undefined;
-    if (!continued)
-      commands.push(
-        ...joined.split(/&&|;/).map((part) => ({ line, text: selectAddition(part).trim().replace(SUDO, '') })),
-      );
-  }
-  return commands;
-}
-
-/** Converts the flags at the end of a service row to ipvsadm options. */
-function toServiceOptions(text: string): string {
-  const [, seconds] = /\bpersistent (\d+)/.exec(text) ?? [];
-  const [, mask] = /\bmask (\S+)/.exec(text) ?? [];
-  const [, flags] = /\(([\w,-]+)\)/.exec(text) ?? [];
-  const options = [seconds && ` -p ${seconds}`, mask && ` -M ${mask}`, flags && ` -b ${flags}`];
-  return `${options.join('')}${/\bops\b/.test(text) ? ' -o' : ''}`;
-}
-
-const flag = (short: string) => ({ type: 'boolean', short }) as const;
-const value = (short: string) => ({ type: 'string', short }) as const;
-
-/** The options of ipvsadm that only DPVS has. */
-const DPVS_OPTIONS = {
-  fullnat: flag('b'),
-  snat: flag('J'),
-  match: value('H'),
-  'add-laddr': flag('P'),
-  'del-laddr': flag('Q'),
-  laddr: value('z'),
-  ifname: value('F'),
-  'add-blklst': flag('U'),
-  'del-blklst': flag('V'),
-  blklst: value('k'),
-  'add-whtlst': flag('O'),
-  'del-whtlst': flag('Y'),
-  whtlst: value('2'),
-  synproxy: value('j'),
-  'conn-timeout': { type: 'string' },
-  'proxy-protocol': { type: 'string' },
-  'dest-check': { type: 'string' },
-  'expire-quiescent': { type: 'boolean' },
-  'hash-target': { type: 'string' },
-  quic: { type: 'boolean' },
-} as const satisfies ParseArgsConfig['options'];
-
-/** The options of ipvsadm(8) that build a table. */
-const OPTIONS = {
-  ...DPVS_OPTIONS,
-  'add-service': flag('A'),
-  'edit-service': flag('E'),
-  'delete-service': flag('D'),
-  'add-server': flag('a'),
-  'edit-server': flag('e'),
-  'delete-server': flag('d'),
-  clear: flag('C'),
-  'tcp-service': value('t'),
-  'udp-service': value('u'),
-  'sctp-service': { type: 'string' },
-  'fwmark-service': value('f'),
-  ipv6: flag('6'),
-  scheduler: value('s'),
-  'sched-flags': { type: 'string' },
-  persistent: value('p'),
-  netmask: value('M'),
-  pe: { type: 'string' },
-  ops: flag('o'),
-  'real-server': value('r'),
-  gatewaying: flag('g'),
-  ipip: flag('i'),
-  masquerading: flag('m'),
-  weight: value('w'),
-  'u-threshold': value('x'),
-  'l-threshold': value('y'),
-  'tun-type': { type: 'string' },
-  'tun-port': { type: 'string' },
-  /** Not one of ipvsadm's: a method in its listing that none of its options sets, such as `Local`. */
-  'listed-method': { type: 'string' },
-} as const satisfies ParseArgsConfig['options'];
-
-/** The options of one ipvsadm command, by long name. An option without a value is the empty string. */
-type RuleOptions = Readonly<Partial<Record<keyof typeof OPTIONS | 'tun-csum' | 'tun-remcsum', string>>>;
-
-/** The timeout of `-p` without a value (IPVS_SVC_PERSISTENT_TIMEOUT). */
-const DEFAULT_PERSISTENCE_SECONDS = '360';
-
-/** Parses the arguments of ipvsadm in all of their forms: `-At VIP`, `-w3`, `-w=3`, `--weight=3` and `--weight 3`. */
-function parseRuleOptions(words: readonly string[]): RuleOptions {
-  // parseArgs has no optional values.
-  const args = words.flatMap((word, i) =>
-    /^(-[AE6o]*p|--persistent)$/.test(word) && (words[i + 1] ?? '-').startsWith('-')
-      ? [word, DEFAULT_PERSISTENCE_SECONDS]
-      : word,
-  );
-  const parse = (options: ParseArgsConfig['options']) => parseArgs({ args, options, strict: false }).values;
-  // For a real server, -b is DPVS's forwarding method. For a service, it has the scheduler flags of kernel LVS.
-  const asServer = parse(OPTIONS);
-  const serviceOptions = { ...OPTIONS, fullnat: { type: 'boolean' }, 'sched-flags': value('b') } as const;
-  const values = 'real-server' in asServer ? asServer : parse(serviceOptions);
-  return Object.fromEntries(
-    Object.entries(values).map(([name, text]) => [name, typeof text === 'string' ? text.replace(/^=/, '') : '']),
-  );
-}
-
-function usesDpvsOption(options: RuleOptions): boolean {
-  return Object.keys(options).some((name) => name in DPVS_OPTIONS);
-}
-
-/** Long options that change nothing in a lab's model. */
-const IGNORED_OPTIONS = /^(tun-(no|rem)?csum|numeric)$/;
-
-/** Returns why ipvsadm would refuse the options of a command that adds or edits something, if it would. */
-function findUsageError(options: RuleOptions): string | undefined {
-  const names = Object.keys(options);
-  if (!names.some((name) => /^(add|edit)-(service|server)$/.test(name))) return undefined;
-  const unknown = names.find((name) => name.length > 1 && !(name in OPTIONS) && !IGNORED_OPTIONS.test(name));
-  if (unknown !== undefined) return `ipvsadm has no option --${unknown}; see ipvsadm(8)`;
-  if ('ipv6' in options && (options['tcp-service'] ?? options['udp-service']))
-    return 'ipvsadm accepts -6 only after -f; an address in brackets does not need it';
-  const methods = names.filter((name) => ['gatewaying', 'ipip', 'masquerading'].includes(name));
-  return methods.length > 1 ? 'ipvsadm accepts only one of -g, -i and -m' : findMisplacedOption(names);
-}
 
 /** Returns the words after `dpip`, without flags, or undefined for another command. */
 function parseDpipCommand(command: string): readonly string[] | undefined {
