@@ -11,6 +11,7 @@ import {
   getAddressFamily,
   getDirectors,
   getDomainVips,
+  getLinks,
   getNode,
   getNodeAddresses,
   getRoutingDomains,
@@ -29,6 +30,7 @@ import {
   isInNetwork,
   parseAddress,
   parseSubnet,
+  subnetContains,
 } from '../../core/net/cidr.ts';
 import { formatFirstItems, formatList } from '../../core/text/format.ts';
 import { groupBy, uniqueBy } from '../../core/util/lists.ts';
@@ -47,6 +49,7 @@ import {
   isKnownTo,
   listAllAnnouncedAddresses,
   listBoundAddresses,
+  listFileLinks,
   listLoneVips,
   listReplacedVips,
   listRoutedVips,
@@ -141,6 +144,27 @@ function noteInventedVip(context: DeriveContext): void {
   }
 }
 
+/** Notes the VIPs in the subnet of an interface that a routing file configures and the lab lacks, so the daemon has no route to them. */
+function noteMissingLinks(lab: Lab, context: DeriveContext): void {
+  const missingLinks = context.cluster.directors.flatMap(({ name, routing }) => {
+    const devices = getLinks(getNode(lab, name)).map((link) => link.name);
+    return routing && !context.hosts.has(name)
+      ? listFileLinks(routing).filter(({ device }) => !devices.includes(device))
+      : [];
+  });
+  for (const vip of listAnycastVips(context)) {
+    const link = missingLinks.find((subnet) => subnetContains(subnet, vip));
+    if (!link) continue;
+    context.notes.invent(undefined, {
+      kind: 'setting',
+      description: `the lab's directors, which lack the interface ${link.device} whose subnet has ${vip.text}`,
+      remedy: "if that file is a router's, give the files of the machines that announce the VIP",
+      mayFail: 'cluster',
+      unaffectedServices: listServices(lab).flatMap((service) => (service.vip === vip.text ? [] : service.name)),
+    });
+  }
+}
+
 /** Lists the loose files that assign a VIP. The lab does not run them, so it can vouch only for those that do just what it does. */
 function listAddressFileGaps(lab: Lab, { cluster }: DeriveContext) {
   const vips = new Set(listServices(lab).map(({ vip }) => vip));
@@ -168,7 +192,8 @@ function listLinkSampleGaps(context: DeriveContext) {
   ];
   const samples = directors.flatMap(({ name, routing }) => {
     const { prefixes = [], ospfLinks = [] } = routing?.hints ?? {};
-    const own = getNodeAddresses(getNode(context, name));
+    const inFile = routing ? listFileLinks(routing).map(({ address }) => address.text) : [];
+    const own = [...getNodeAddresses(getNode(context, name)), ...inFile];
     return prefixes
       .filter(({ network, isRange }) => !isRange || ospfLinks.some((link) => link.network === network))
       .filter(({ network }) => !isHostRoute(network) && own.some((address) => isInNetwork(address, network)))
@@ -481,6 +506,7 @@ export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFi
   noteUnsupportedStatements({ ...context, nodes: lab.nodes });
   if (!first) return [];
   noteInventedVip(context);
+  noteMissingLinks(lab, context);
   noteLearnedNetworks(context);
   noteUnansweredBfd(lab, context);
   if (hasGuesses(context.source)) noteStaticRoutes(lab, context);

@@ -26,6 +26,7 @@ import {
   describeLocalSpeaker,
   isHostRoute,
   type LineRemark,
+  LOOPBACK,
   listUnmatched,
   type RoutingHints,
   type RoutingProtocol,
@@ -375,6 +376,14 @@ function listSecondaryAddresses({ hostLinks = [] }: RoutingSource, network: Subn
   });
 }
 
+/** Lists the addresses that a routing file gives to interfaces with other hosts on them. */
+export function listFileLinks({ hints }: RoutingSource): readonly (Subnet & { readonly device: string })[] {
+  return hints.addresses.flatMap(({ device, address }) => {
+    const subnet = parseSubnet(address);
+    return subnet && !LOOPBACK.test(device) && !isHostRoute(address) ? { ...subnet, device } : [];
+  });
+}
+
 /** Networks this large hold no service, but a file may drop their packets. */
 const MAX_BOGON_PREFIX = 16;
 
@@ -391,7 +400,8 @@ function sampleNetwork(routing: RoutingSource, { network, isRange }: AnnouncedPr
     ...(isRange ? [] : listSecondaryAddresses(routing, subnet, known)),
   ].filter((address) => !isSessionEnd(address));
   if (assigned.length > 0) return { addresses: assigned, isDoubtful: false };
-  const onLinks = (routing.hostLinks ?? []).flatMap(({ addresses }) => addresses.map(({ address }) => address));
+  const links = [...(routing.hostLinks ?? []).flatMap(({ addresses }) => addresses), ...listFileLinks(routing)];
+  const onLinks = links.map(({ address }) => address);
   const hasLink = [...known.sessions, ...onLinks].some((address) => subnetContains(subnet, address));
   const { first, last } = getHostRange(network);
   // The addresses of hosts and routers tend to be at the start of a range.

@@ -18,6 +18,22 @@ it('tests a static route through a gateway, if FRR announces nothing else', () =
   expect(lab.findings).toMatchObject([{ subject: 'address 10.1.0.77', verdict: 'inconclusive' }]);
 });
 
+describe('the announced subnet of an interface that the lab lacks', () => {
+  const links = renderLines('interface eth0', ' ip address 10.1.0.2/24', 'interface eth1', ' ip address 10.2.0.2/24');
+
+  it('has no VIP if the file announces another network', () => {
+    const { lab } = importFixture({ 'frr.conf': links + renderBgp(' network 10.2.0.0/24', ' network 203.0.113.1/32') });
+    expect(listVips(lab)).toEqual(['203.0.113.1']);
+    expect(listExcuses(lab)).toEqual([]);
+  });
+
+  it('can otherwise neither fail nor pass', () => {
+    const { lab } = importFixture({ 'frr.conf': links + renderBgp(' network 10.2.0.0/24') });
+    expect(listExcuses(lab).join()).toContain('lack the interface eth1 whose subnet has 10.2.0.254');
+    expect(lab.findings).toMatchObject([{ subject: 'route 10.2.0.254', verdict: 'inconclusive' }]);
+  });
+});
+
 it('takes the VIP from a learned network in place of its guess, and cannot pass', () => {
   const { lab: guessed, folder } = importFixture({ 'frr.conf': renderBgp(' redistribute connected') });
   const origin = { file: join(folder, 'lab.yaml'), allowOutside: false, overrides: {} };
