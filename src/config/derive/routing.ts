@@ -390,6 +390,19 @@ function noteUnansweredBfd(lab: Lab, { notes }: DeriveContext): void {
     });
 }
 
+/** FRR 10.3 does not connect while BFD is down, and a director with a dynamic neighbour starts BFD only once it is connected. */
+function noteBfdDeadlock(lab: Lab, { notes }: DeriveContext): void {
+  const sessions = (lab.bgp ?? []).flatMap(({ bfd, sessions = [] }) => (bfd ? sessions : []));
+  if (!sessions.some(({ isDynamic }) => isDynamic)) return;
+  notes.invent(undefined, {
+    kind: 'setting',
+    description:
+      "the lab's router, which waits for BFD before it connects again, while `bgp listen range` waits for that connection",
+    remedy: 'to test with this router, name it in a `neighbor` statement',
+    mayFail: 'cluster',
+  });
+}
+
 /** Notes the static routes that stay when a director fails, beside the VIPs whose routes its daemon withdraws. */
 function noteStaticRoutes(lab: Lab, { notes }: DeriveContext): void {
   const domains = getRoutingDomains(lab);
@@ -509,6 +522,7 @@ export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFi
   noteMissingLinks(lab, context);
   noteLearnedNetworks(context);
   noteUnansweredBfd(lab, context);
+  noteBfdDeadlock(lab, context);
   if (hasGuesses(context.source)) noteStaticRoutes(lab, context);
   const toFindings = (gaps: readonly (readonly [subject: string, text: string])[]): FileFinding[] =>
     gaps

@@ -192,6 +192,7 @@ export function addBgpSettings(scope: Resolver, stated: Stated, domain: BgpDomai
         ...(neighbour.isLinkLocal && link && { directorDevice: link.name }),
         ...(isLoopback && { via: linkAddress }),
         ...(neighbour.localPort && { directorPort: neighbour.localPort }),
+        ...(neighbour.address.includes('/') && { isDynamic: true }),
         ...(isMultihop && { isMultihop }),
         ...(neighbour.confederation && { confederation: neighbour.confederation }),
         ...(password && { password }),

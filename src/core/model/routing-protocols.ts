@@ -160,6 +160,8 @@ export interface BgpSession {
   readonly directorDevice?: string;
   /** The TCP port on which the director listens, unless that is 179. */
   readonly directorPort?: number;
+  /** Set if the director only accepts sessions from a range of addresses, and so has no BFD session before one. */
+  readonly isDynamic?: true;
   readonly isMultihop?: boolean;
   /** The identifier of the confederation (RFC 5065), if both ends are members of it. */
   readonly confederation?: number;

@@ -103,3 +103,19 @@ describe("the router's own file", () => {
     ['uses one path', [first, second, ' maximum-paths 1']],
   ])('is left out if it %s', (_, lines) => expect(importSites(...lines).roles[0]).toBe('router.conf: left out'));
 });
+
+it.each([
+  [' neighbor TOR bfd', true],
+  ['', false],
+])("with a listen range and %j, doubts that the lab's router connects again: %s", (bfd, isDoubted) => {
+  const config = renderLines(
+    'router bgp 65001',
+    ' neighbor TOR peer-group',
+    ' neighbor TOR remote-as 65000',
+    bfd,
+    ' bgp listen range 10.1.0.0/24 peer-group TOR',
+    ' network 203.0.113.1/32',
+  );
+  const { lab } = importFixture({ 'frr.conf': config });
+  expect(listExcuses(lab).join().includes('waits for BFD before it connects again')).toBe(isDoubted);
+});
