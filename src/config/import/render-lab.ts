@@ -576,12 +576,12 @@ function inferReturnRoutes(server: InferredServer, context: ImportContext) {
     const localVips = getVipsBySubnet(vips)(subnet);
     const actualGateway = machine?.routes.find((r) => r.to === 'default' && subnetContains(subnet, r.via))?.via;
     let gateway = [...localVips, director, router].find((a) => a && a.text === actualGateway?.text);
-    // NAT replies must pass through the director, and so must replies to a LIP on another subnet.
+    const isBehindRouter = !director && router !== undefined;
+    // NAT replies must pass through the director, and so must replies to a LIP that no router leads to.
     const repliesViaDirector =
       usedModes.some((m) => requiresDirectorAsGateway(modes[m].forwardingPath)) ||
-      lips.some((lip) => lip.family === address.family && !subnetContains(subnet, lip));
+      (!isBehindRouter && lips.some((lip) => lip.family === address.family && !subnetContains(subnet, lip)));
     // A machine whose folder lacks that route does not have it.
-    const isBehindRouter = !director && router !== undefined;
     if (repliesViaDirector && isBehindRouter)
       guesses.push({
         kind: 'gateway',

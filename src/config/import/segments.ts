@@ -537,6 +537,7 @@ export class Network {
 
   /** Puts each real and sorry server on a matching segment, a segment with no subnet yet, or a new one. */
   #placeServers(): void {
+    const oneArmServers = new Map<InferredSegment, Address>();
     for (const service of this.services)
       for (const { address, mode } of listServers(service)) {
         if (!this.#findSegment(address) && !isTunnelled(mode) && !this.#findFact(address))
@@ -546,9 +547,12 @@ export class Network {
           ? undefined
           : (this.#addRemoteSegment() ?? this.#findNarrowedSegment(address) ?? this.#findEmptySegment());
         const via = !isTunnelled(mode) && !emptySegment && this.#isFloatingGateway(service.vip, address, mode);
-        const segment = emptySegment ?? this.#addSegment(!isTunnelled(mode) && !via);
+        const isOneArm = !emptySegment && this.#sendsFromFront(service, mode);
+        const isRouted = isTunnelled(mode) || isOneArm;
+        const segment = emptySegment ?? this.#addSegment(!isRouted && !via);
         this.#guessSubnet(segment, address, 'the real server');
-        if (isTunnelled(mode)) this.routed.add(segment);
+        if (isRouted) this.routed.add(segment);
+        if (isOneArm) oneArmServers.set(segment, address);
         if (via) this.backendGateways.set(segment, service.vip);
       }
     // Drop the backend router if another mode needs the directors directly on the segment.
@@ -560,13 +564,24 @@ export class Network {
       for (const { address, mode } of listServers(service)) {
         const segment = this.#findSegment(address);
         if (segment && modes[mode].forwardingPath.replySender === 'real-server') this.routed.add(segment);
-        if (segment && !isTunnelled(mode) && !this.backendGateways.has(segment)) this.#attach(segment);
+        if (!segment || isTunnelled(mode) || this.backendGateways.has(segment)) continue;
+        if (!oneArmServers.has(segment) || !this.#sendsFromFront(service, mode)) this.#attach(segment);
       }
       const front = this.#findSegment(service.vip);
       if (!front) continue;
       this.routed.add(front);
       this.#attach(front);
     }
+    for (const [{ devices, guesses }, { text }] of oneArmServers)
+      if (devices.size === 0)
+        guesses.push({ text: `${text} is behind the router, because the LIPs are on the link of the VIP` });
+  }
+
+  /** Returns whether a service sends from LIPs on the link of its VIP, so that it needs no link to its servers. */
+  #sendsFromFront({ vip, lips }: VirtualServerConfig, mode: Mode): boolean {
+    const front = this.#findSegment(vip);
+    if (!front || !modes[mode].needsLips) return false;
+    return lips.length > 0 && lips.every((lip) => this.#findSegment(lip) === front);
   }
 
   #reportAssumedLink(segment: InferredSegment): void {

@@ -400,7 +400,14 @@ function assignLips(net: Network, directorAddresses: DirectorAddresses) {
       lipLinks.some(
         ({ segment, address }) => segment.subnets.includes(subnet) && address.family === subnet.address.family,
       );
-    const withoutLip = [...subnets].filter((subnet) => !hasLipOnLink(subnet));
+    // The servers behind a router are reached from the link of the configured LIPs.
+    const isAttached = (subnet: Subnet) => directorAddresses.get(name)?.some((own) => own.subnet === subnet);
+    const findSource = (subnet: Subnet) => {
+      const lip = net.locate(config.lips).find(({ address }) => address.family === subnet.address.family);
+      return isAttached(subnet) ? subnet : (lip?.subnet ?? subnet);
+    };
+    const sources = new Set([...subnets].map(findSource));
+    const withoutLip = [...sources].filter((subnet) => !hasLipOnLink(subnet));
     lips.set(name, [...configured, ...withoutLip.flatMap((s) => net.planner.allocate(s) ?? [])]);
   }
   return lips;

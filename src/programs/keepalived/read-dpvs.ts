@@ -3,7 +3,7 @@
 import { DEFAULT_LIP_PORT, formatKniName } from '../../core/model/dpvs.ts';
 import { PROXY_VERSIONS } from '../../core/model/keywords.ts';
 import type { DpvsServiceOptions } from '../../core/model/service.ts';
-import { type Address, getHostPrefix, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
+import { type Address, getHostPrefix, isInNetwork, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
 import type { ConfigLocation, ImportNotes } from '../common/notes.ts';
 import {
@@ -17,7 +17,7 @@ import {
   readDurationArgMs,
   readStringArg,
 } from '../common/statements.ts';
-import type { DirectorConfig, SnatConfig } from './config-model.ts';
+import { DEFAULT_PREFIX, type DirectorConfig, type SnatConfig } from './config-model.ts';
 import { CHECKER_DEFAULTS } from './read-checker.ts';
 import { expandAddressRange, parseAddressRange } from './read-endpoints.ts';
 
@@ -58,6 +58,16 @@ export function toPortAddress(address: Address, dev: string, location: ConfigLoc
   return { address, prefix, dev, location, isTracked: false };
 }
 
+/** Returns the device of the VRRP instances if they have only one, and a VIP in the likely subnet of these LIPs. */
+function findSoleDeviceNear(tree: Block, lips: readonly Address[]): string | undefined {
+  const instances = findStatements(tree, 'vrrp_instance').map(({ block = [] }) => block);
+  const devices = [...new Set(instances.map((block) => readStringArg(block, 'interface')))];
+  const vips = instances.flatMap((block) => listChildren(block, 'virtual_ipaddress').flatMap(readGroupEntry));
+  const isNear = ({ text, family }: Address) =>
+    vips.some((vip) => isInNetwork(vip.text, `${text}/${DEFAULT_PREFIX[family]}`));
+  return devices.length === 1 && lips.every(isNear) ? devices[0] : undefined;
+}
+
 /** Reads the ports, LIPs and SNAT services of a configuration. */
 export function readDpvsNetwork(tree: Block, notes: ImportNotes) {
   const ports = new Map(
@@ -68,8 +78,11 @@ export function readDpvsNetwork(tree: Block, notes: ImportNotes) {
     }),
   );
   const portAddresses = listChildren(tree, 'local_address_group').flatMap((entry) => {
-    const device = getPortDevice(ports, entry.tokens[1] ?? DEFAULT_LIP_PORT);
-    return readGroupEntry(entry).map((lip) => toPortAddress(lip, device, entry.location));
+    const [, port] = entry.tokens;
+    const lips = readGroupEntry(entry);
+    const sharedDevice = port === undefined && ports.size === 0 ? findSoleDeviceNear(tree, lips) : undefined;
+    const device = sharedDevice ?? getPortDevice(ports, port ?? DEFAULT_LIP_PORT);
+    return lips.map((lip) => toPortAddress(lip, device, entry.location));
   });
   const snat = findStatements(tree, 'virtual_server')
     .filter(({ tokens }) => tokens[1] === 'match')

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { addLipPorts } from '../../../../src/config/derive/lip-ports.ts';
-import { getNode } from '../../../../src/core/model/lookup.ts';
+import { findNodeByAddress, getDirectors, getNode } from '../../../../src/core/model/lookup.ts';
 import { getDpvsPort } from '../../../../src/programs/dpvs/scope.ts';
 import { importFixture } from '../../../support/import-fixtures.ts';
 
@@ -12,10 +12,8 @@ it.each([
   ['# 10.40.0.9', '# 10.40.0.9'],
 ])('adapts the line %j for DPVS', (line, adapted) => expect(addLipPorts(line)).toBe(adapted));
 
-it('gives the link of the VIP another port if the LIPs have the first one', () => {
-  const { lab } = importFixture({
-    'keepalived.conf': `local_address_group inside {
-  10.40.0.9
+const renderConfig = (lip: string, server: string) => `local_address_group inside {
+  ${lip}
 }
 vrrp_instance VI_1 {
   interface eth0
@@ -28,12 +26,28 @@ virtual_server 10.30.0.100 80 {
   lb_kind FNAT
   protocol TCP
   laddr_group_name inside
-  real_server 10.40.0.21 80 {
+  real_server ${server} 80 {
   }
 }
-`,
-  });
+`;
+
+it('gives the link of the VIP another port if the LIPs have the first one', () => {
+  const { lab } = importFixture({ 'keepalived.conf': renderConfig('10.40.0.9', '10.40.0.21') });
   const director = getNode(lab, 'lb1');
   const ports = director.interfaces.map(({ name }) => [name, getDpvsPort(director, name)]);
   expect(Object.fromEntries(ports)).toEqual({ eth0: 'dpdk1', 'dpdk0.kni': 'dpdk0' });
+});
+
+it.each([
+  ['10.30.0.21', []],
+  ['10.40.0.21', ['gw']],
+])('keeps LIPs near the VIP on its link, and reaches the server %s through %j', (server, routers) => {
+  const { lab, guesses } = importFixture({ 'keepalived.conf': renderConfig('10.30.0.9', server) });
+  const directors = getDirectors(lab);
+  expect(directors.map(({ interfaces }) => interfaces.map(({ name }) => name))).toEqual([['eth0'], ['eth0']]);
+  expect(directors.flatMap(({ lips }) => lips).every(({ address }) => address.startsWith('10.30.0.'))).toBe(true);
+  const gateways = getNode(lab, 'rs1').routes.map(({ via = '' }) => findNodeByAddress(lab, via)?.name);
+  expect(gateways).toEqual(routers);
+  expect(guesses.join()).not.toContain('past the directors');
+  expect(guesses.join().includes(`${server} is behind the router`)).toBe(routers.length > 0);
 });
