@@ -42,7 +42,7 @@ import { type DeriveContext, isGuessedLink } from './context.ts';
 
 /**
  * Finds the files that nft includes or a script sources, by their paths in the node. nft would not complain of a wildcard
- * without matches. A script may do without a file that it sources, and complains itself otherwise.
+ * without matches. A script may create a named file or do without it, and fails otherwise.
  */
 function findIncludes(text: string, folder: ConfigFolder, host: Host | undefined) {
   const hostFiles = Object.fromEntries((host?.folder.files ?? []).map((file) => [file.target, file]));
@@ -53,7 +53,8 @@ function findIncludes(text: string, folder: ConfigFolder, host: Host | undefined
   const addPatterns = (content: string) => {
     const sourced = isScript ? listSourcedFiles(content) : [];
     for (const path of sourced) if (!patterns.has(path)) patterns.set(path, { isRequired: false });
-    for (const pattern of listIncludes(content)) patterns.set(pattern, { isRequired: true });
+    for (const pattern of listIncludes(content))
+      patterns.set(pattern, { isRequired: !isScript || hasWildcard(pattern) });
   };
   addPatterns(text);
   // Iterating over a map also visits what is added meanwhile.

@@ -145,6 +145,13 @@ it('cannot pass if a script gives nft an include that matches no file', () => {
   ]);
 });
 
+it('runs a script that creates the file which its rules include', () => {
+  const script = '#!/bin/sh\nnft flush ruleset\ntouch /run/a.nft\nnft -f - <<EOF\ninclude "/run/a.nft"\nEOF\n';
+  const imported = importFixture({ 'k.conf': CONF, 'fw.sh': script });
+  expect(imported.lab.findings).toEqual([]);
+  expect(readNodeFile(imported, 'lb1', '/etc/firewall/1.rules')).toBe(script);
+});
+
 it('loads a given file of rules, although a script may source it', () => {
   const extra = 'iptables -A INPUT -p 112 -j DROP\n';
   const script = 'iptables -A INPUT -i lo -j ACCEPT\nDIR=/etc/fw; [ ! -f "$DIR/extra.sh" ] || . "$DIR/extra.sh"\n';
