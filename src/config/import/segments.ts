@@ -537,7 +537,7 @@ export class Network {
 
   /** Puts each real and sorry server on a matching segment, a segment with no subnet yet, or a new one. */
   #placeServers(): void {
-    const oneArmServers = new Map<InferredSegment, Address>();
+    const oneArmSegments = new Map<InferredSegment, Address>();
     for (const service of this.services)
       for (const { address, mode } of listServers(service)) {
         if (!this.#findSegment(address) && !isTunnelled(mode) && !this.#findFact(address))
@@ -551,8 +551,8 @@ export class Network {
         const isRouted = isTunnelled(mode) || isOneArm;
         const segment = emptySegment ?? this.#addSegment(!isRouted && !via);
         this.#guessSubnet(segment, address, 'the real server');
-        if (isRouted) this.routed.add(segment);
-        if (isOneArm) oneArmServers.set(segment, address);
+        if (isTunnelled(mode)) this.routed.add(segment);
+        if (isOneArm) oneArmSegments.set(segment, address);
         if (via) this.backendGateways.set(segment, service.vip);
       }
     // Drop the backend router if another mode needs the directors directly on the segment.
@@ -565,16 +565,21 @@ export class Network {
         const segment = this.#findSegment(address);
         if (segment && modes[mode].forwardingPath.replySender === 'real-server') this.routed.add(segment);
         if (!segment || isTunnelled(mode) || this.backendGateways.has(segment)) continue;
-        if (!oneArmServers.has(segment) || !this.#sendsFromFront(service, mode)) this.#attach(segment);
+        if (!oneArmSegments.has(segment) || !this.#sendsFromFront(service, mode)) this.#attach(segment);
       }
       const front = this.#findSegment(service.vip);
       if (!front) continue;
       this.routed.add(front);
       this.#attach(front);
     }
-    for (const [{ devices, guesses }, { text }] of oneArmServers)
-      if (devices.size === 0)
-        guesses.push({ text: `${text} is behind the router, because the LIPs are on the link of the VIP` });
+    for (const [segment, server] of oneArmSegments) {
+      // Another service may need the directors on that link.
+      if (segment.devices.size > 0) continue;
+      this.routed.add(segment);
+      segment.guesses.push({
+        text: `${server.text} is behind the router, because the LIPs are on the link of the VIP`,
+      });
+    }
   }
 
   /** Returns whether a service sends from LIPs on the link of its VIP, so that it needs no link to its servers. */

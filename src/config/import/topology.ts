@@ -293,8 +293,9 @@ function assignDirectorAddresses(net: Network, director: ImportedDirector, sende
       // The director needs an address on this subnet to reach the probing client.
       const hasProbeAddress = net.services.length === 0 && net.vips.some((vip) => subnetContains(subnet, vip));
       const hasNextHop = nextHops.some((address) => subnetContains(subnet, address));
-      if (hasAddressOnSegment && !hasRealServers && !hasProbeAddress && !hasNextHop && !proxy && !config.snat[0])
-        continue;
+      const hasLip = config.lips.some((lip) => subnetContains(subnet, lip));
+      const isNeeded = hasRealServers || hasProbeAddress || hasNextHop || hasLip || proxy || config.snat.length > 0;
+      if (hasAddressOnSegment && !isNeeded) continue;
       const isAbsentOnMachine = machine?.addresses.some((a) => a.address.family === family) === true;
       // A further address would give the machine a route that it does not have.
       if (isAbsentOnMachine && machine?.isComplete) continue;
@@ -400,7 +401,7 @@ function assignLips(net: Network, directorAddresses: DirectorAddresses) {
       lipLinks.some(
         ({ segment, address }) => segment.subnets.includes(subnet) && address.family === subnet.address.family,
       );
-    // The servers behind a router are reached from the link of the configured LIPs.
+    // The servers behind a router are reached from the link of the director's first LIP in their family.
     const isAttached = (subnet: Subnet) => directorAddresses.get(name)?.some((own) => own.subnet === subnet);
     const findSource = (subnet: Subnet) => {
       const lip = net.locate(config.lips).find(({ address }) => address.family === subnet.address.family);

@@ -1,6 +1,6 @@
 // The statements that only DPVS's keepalived has (tools/keepalived/keepalived/check/check_parser.c in DPVS 1.10.2).
 
-import { DEFAULT_LIP_PORT, formatKniName } from '../../core/model/dpvs.ts';
+import { DEFAULT_LIP_PORT, formatKniName, parseKniName } from '../../core/model/dpvs.ts';
 import { PROXY_VERSIONS } from '../../core/model/keywords.ts';
 import type { DpvsServiceOptions } from '../../core/model/service.ts';
 import { type Address, getHostPrefix, isInNetwork, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
@@ -15,6 +15,7 @@ import {
   isKeywordEnabled,
   listChildren,
   readDurationArgMs,
+  readOption,
   readStringArg,
 } from '../common/statements.ts';
 import { DEFAULT_PREFIX, type DirectorConfig, type SnatConfig } from './config-model.ts';
@@ -58,14 +59,23 @@ export function toPortAddress(address: Address, dev: string, location: ConfigLoc
   return { address, prefix, dev, location, isTracked: false };
 }
 
-/** Returns the device of the VRRP instances if they have only one, and a VIP in the likely subnet of these LIPs. */
-function findSoleDeviceNear(tree: Block, lips: readonly Address[]): string | undefined {
+/**
+ * Finds the device of LIPs that name no port, if the file describes a single link: all VIPs are on one device, and all LIPs
+ * are in the likely subnet of a VIP.
+ */
+function findOneArmDevice(tree: Block, lipEntries: Block): string | undefined {
   const instances = findStatements(tree, 'vrrp_instance').map(({ block = [] }) => block);
-  const devices = [...new Set(instances.map((block) => readStringArg(block, 'interface')))];
-  const vips = instances.flatMap((block) => listChildren(block, 'virtual_ipaddress').flatMap(readGroupEntry));
-  const isNear = ({ text, family }: Address) =>
+  const vipEntries = instances.flatMap((block) => listChildren(block, 'virtual_ipaddress'));
+  const [device, ...otherDevices] = new Set([
+    ...instances.map((block) => readStringArg(block, 'interface')),
+    ...vipEntries.flatMap(({ tokens }) => readOption(tokens, 'dev') ?? []),
+  ]);
+  const namesPort = lipEntries.some(({ tokens }) => tokens.length > 1) || parseKniName(device ?? '') !== undefined;
+  if (namesPort || otherDevices.length > 0) return undefined;
+  const vips = vipEntries.flatMap(readGroupEntry);
+  const isNearVip = ({ text, family }: Address) =>
     vips.some((vip) => isInNetwork(vip.text, `${text}/${DEFAULT_PREFIX[family]}`));
-  return devices.length === 1 && lips.every(isNear) ? devices[0] : undefined;
+  return lipEntries.flatMap(readGroupEntry).every(isNearVip) ? device : undefined;
 }
 
 /** Reads the ports, LIPs and SNAT services of a configuration. */
@@ -77,12 +87,11 @@ export function readDpvsNetwork(tree: Block, notes: ImportNotes) {
       return device && port ? [[device, port] as const] : [];
     }),
   );
-  const portAddresses = listChildren(tree, 'local_address_group').flatMap((entry) => {
-    const [, port] = entry.tokens;
-    const lips = readGroupEntry(entry);
-    const sharedDevice = port === undefined && ports.size === 0 ? findSoleDeviceNear(tree, lips) : undefined;
-    const device = sharedDevice ?? getPortDevice(ports, port ?? DEFAULT_LIP_PORT);
-    return lips.map((lip) => toPortAddress(lip, device, entry.location));
+  const lipEntries = listChildren(tree, 'local_address_group');
+  const oneArmDevice = ports.size === 0 ? findOneArmDevice(tree, lipEntries) : undefined;
+  const portAddresses = lipEntries.flatMap((entry) => {
+    const device = oneArmDevice ?? getPortDevice(ports, entry.tokens[1] ?? DEFAULT_LIP_PORT);
+    return readGroupEntry(entry).map((lip) => toPortAddress(lip, device, entry.location));
   });
   const snat = findStatements(tree, 'virtual_server')
     .filter(({ tokens }) => tokens[1] === 'match')

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { addLipPorts } from '../../../../src/config/derive/lip-ports.ts';
-import { findNodeByAddress, getDirectors, getNode } from '../../../../src/core/model/lookup.ts';
+import { findNodeByAddress, findSubnetLink, getDirectors, getNode } from '../../../../src/core/model/lookup.ts';
 import { getDpvsPort } from '../../../../src/programs/dpvs/scope.ts';
 import { importFixture } from '../../../support/import-fixtures.ts';
 
@@ -50,4 +50,13 @@ it.each([
   expect(gateways).toEqual(routers);
   expect(guesses.join()).not.toContain('past the directors');
   expect(guesses.join().includes(`${server} is behind the router`)).toBe(routers.length > 0);
+});
+
+it('gives all LIPs the port that its copy of the file names, if one is in another subnet', () => {
+  const { lab } = importFixture({ 'keepalived.conf': renderConfig('10.30.0.9\n  10.30.1.9', '10.30.0.21') });
+  const director = getNode(lab, 'lb1');
+  const ports = director.lips.map(({ address }) =>
+    getDpvsPort(director, findSubnetLink(director, address)?.name ?? ''),
+  );
+  expect(new Set(ports)).toEqual(new Set(['dpdk0']));
 });
